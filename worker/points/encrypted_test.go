@@ -107,13 +107,15 @@ func TestAPlainPointIsFollowedByAnEncryptedOne(t *testing.T) {
 		b.protect(100*time.Millisecond, nil, "beta")
 		b.next()
 		b.next()
-		if b.begun != i+1 {
-			t.Errorf("the points were begun anew %d times", b.begun)
-		}
-		p := b.store("beta").Points("db")[0]
-		if b.read(p); (keyOf(filepath.Join(filepath.Dir(p.Dir), "a")) == "") != (now == nil) {
-			t.Errorf("order %d: the point's key is %q", i, keyOf(p.Dir))
-		}
+		b.between(func() {
+			if b.begun != i+1 {
+				t.Errorf("the points were begun anew %d times", b.begun)
+			}
+			p := b.store("beta").Points("db")[0]
+			if b.read(p); (keyOf(filepath.Join(filepath.Dir(p.Dir), "a")) == "") != (now == nil) {
+				t.Errorf("order %d: the point's key is %q", i, keyOf(p.Dir))
+			}
+		})
 	}
 }
 
@@ -121,9 +123,7 @@ func TestAnEncryptedPointOpensOnlyByItsKey(t *testing.T) {
 	b := newBed(t, "beta")
 	b.protect(100*time.Millisecond, nil, "beta")
 	b.next()
-	if err := b.guard.Unprotect(t.Context(), "db"); err != nil {
-		t.Fatal(err)
-	}
+	b.unprotect()
 	b.settle("beta")
 	dir := b.store("beta").Points("db")[0].Dir
 	for says, secret := range map[string]atrest.Secret{"no key came": nil, "by another key": atrest.NewSecret()} {

@@ -116,12 +116,12 @@ func TestALogThatCannotBeFollowedEndsWithAWholePoint(t *testing.T) {
 	b.next()
 	b.next()
 	s := b.store("beta")
-	b.guard.all["db"].hands.Lock()
-	s.mu.Lock()
-	k := s.all["db"]
-	k.log[len(k.log)-1].Size = mostLogs * leastLog
-	s.mu.Unlock()
-	b.guard.all["db"].hands.Unlock()
+	b.between(func() { // the copier has read these changes, and never sees the false size
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		k := s.all["db"]
+		k.log[len(k.log)-1].Size = mostLogs * leastLog
+	})
 	b.next()
 	if b.quiet("beta"); b.begun != 2 || b.read(s.Points("db")[0]) != fmt.Sprint("point ", b.taken) {
 		t.Errorf("begun %d times, there are %+v", b.begun, s.Points("db"))

@@ -168,6 +168,37 @@ func (b *bed) next() time.Time {
 	return b.guard.Status("db").Newest
 }
 
+// between calls f between two points, when all hosts are idle.
+func (b *bed) between(f func()) {
+	b.t.Helper()
+	b.guard.mu.Lock()
+	w := b.guard.all["db"]
+	b.guard.mu.Unlock()
+	if w != nil {
+		w.hands.Lock()
+		defer w.hands.Unlock()
+	}
+	for host := range b.stores {
+		b.idle(host)
+	}
+	f()
+}
+
+// unprotect ends the taking of points without cutting one short.
+func (b *bed) unprotect() {
+	b.t.Helper()
+	b.between(func() {
+		b.guard.mu.Lock()
+		defer b.guard.mu.Unlock()
+		if w := b.guard.all["db"]; w != nil {
+			w.rests = time.Now().Add(time.Hour)
+		}
+	})
+	if err := b.guard.Unprotect(b.t.Context(), "db"); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
 // settle waits until a host has done what it does after a point, and closes its store.
 func (b *bed) settle(host string) {
 	b.t.Helper()
@@ -239,9 +270,7 @@ func TestPointsFollowEachOther(t *testing.T) {
 	for range 5 {
 		b.next()
 	}
-	if err := b.guard.Unprotect(t.Context(), "db"); err != nil {
-		t.Fatal(err)
-	}
+	b.unprotect()
 	for _, host := range []string{"beta", "gamma"} {
 		s := b.store(host)
 		b.settle(host)
@@ -295,6 +324,7 @@ func TestAHostThatHasLostItsPointsGetsAll(t *testing.T) {
 	b.open("gamma", filepath.Join(t.TempDir(), "anew"), b.store("beta").log)
 	b.next()
 	b.next()
+	b.unprotect()
 	b.read(b.store("gamma").Points("db")[0])
 	b.read(b.store("beta").Points("db")[0])
 }
@@ -320,8 +350,10 @@ func TestAPointInUseStaysAsItIs(t *testing.T) {
 	s := b.store("beta")
 	b.protect(100*time.Millisecond, nil, "beta")
 	b.next()
-	dir, release, err := s.Use(s.Points("db")[0].Dir, b.key)
-	if err != nil {
+	var dir string
+	var release func()
+	var err error
+	if b.between(func() { dir, release, err = s.Use(s.Points("db")[0].Dir, b.key) }); err != nil {
 		t.Fatal(err)
 	}
 	said := b.readDir(dir)
@@ -345,9 +377,7 @@ func TestOlderPointsAreKeptByTheRule(t *testing.T) {
 	b := newBed(t, "beta")
 	b.protect(100*time.Millisecond, retention.Rule{{Count: 2, For: time.Second}}, "beta")
 	b.until("three points", func() bool { return len(b.store("beta").Points("db")) == 3 })
-	if err := b.guard.Unprotect(t.Context(), "db"); err != nil {
-		t.Fatal(err)
-	}
+	b.unprotect()
 	b.settle("beta")
 	all := b.store("beta").Points("db")
 	var said []string

@@ -12,10 +12,7 @@ import (
 // quiet ends the taking of points, and returns the store of a host once it has nothing to do.
 func (b *bed) quiet(host string) *Store {
 	b.t.Helper()
-	if err := b.guard.Unprotect(b.t.Context(), "db"); err != nil {
-		b.t.Fatal(err)
-	}
-	b.idle(host)
+	b.unprotect()
 	return b.store(host)
 }
 
