@@ -87,7 +87,7 @@ func (d *dryRun) run(ctx context.Context, f func(api.DryRun) error) error {
 		return err
 	}
 	req := workerapi.OpenRequest{
-		Migration: d.id, Epoch: d.workload.Epoch, Spec: d.workload.Spec, Inventory: d.seen.inventory, Options: d.options, DryRun: true,
+		Migration: d.id, Epoch: d.workload.Epoch, Spec: d.seen.inventory.Spec, Inventory: d.seen.inventory, Options: d.options, DryRun: true,
 		Source: workerapi.Peer{Host: src.Name, Address: src.Address}, Target: workerapi.Peer{Host: dst.Name, Address: dst.Address},
 		HostLimit: &src.Bandwidth,
 	}

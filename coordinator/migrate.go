@@ -118,8 +118,8 @@ func (c *Coordinator) inspect(ctx context.Context, l *lead, w record.Workload) (
 	if err != nil {
 		return inv, errs.New(errs.KindOf(err), "look at %s on %s: %w", w.Name, w.Owner, err)
 	}
-	inv.Spec = w.Spec // what the target mounts is not for the source to say
-	return inv, nil
+	inv.Spec = w.Spec.WithFound(inv.FoundDirs()) // what the target mounts is not for the source to say
+	return inv, inv.Spec.CheckFound()
 }
 
 func (c *Coordinator) judge(ctx context.Context, l *lead, w record.Workload, to string, inv workerapi.Inventory) (examination, error) {
@@ -244,7 +244,7 @@ func (c *Coordinator) admit(ctx context.Context, l *lead, w record.Workload, req
 	_, err := c.node.Propose(ctx, by(ctx), record.Admit{
 		Migration: id, Workload: w.Name, Source: w.Owner, Target: seen.target, Epoch: w.Epoch,
 		SourceBoot: seen.sourceBoot, TargetBoot: seen.targetBoot, Options: req.Options, Plan: req.Plan,
-		Deadline: time.Now().UTC().Add(deadline), Findings: seen.notable(),
+		Deadline: time.Now().UTC().Add(deadline), Findings: seen.notable(), Found: seen.inventory.Spec.Found(),
 	})
 	if err != nil {
 		l.drivers.NotAdmitted(id)

@@ -182,6 +182,10 @@ func (c *Coordinator) examinePointHost(
 		if err != nil {
 			return none, err
 		}
+		inv, lacking := asInPoints(inv)
+		if lacking.Why != "" {
+			return lacking, nil
+		}
 		seen, err := c.judge(ctx, l, w, host, inv)
 		if err != nil {
 			return none, err

@@ -71,6 +71,8 @@ func (v workloadView) text(w io.Writer) {
 		how := "carried"
 		if vol.Shared {
 			how = "shared"
+		} else if vol.Found {
+			how = "found and carried"
 		}
 		fact(w, "volume", fmt.Sprintf("%s at %s, %s", vol.Host, vol.Inside, how))
 	}

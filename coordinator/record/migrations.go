@@ -24,6 +24,8 @@ type Admit struct {
 	Plan       string                `json:"plan,omitempty"`
 	Deadline   time.Time             `json:"deadline"`
 	Findings   []workerapi.Finding   `json:"findings,omitempty"`
+	// Found are the volumes that were found for this move. They replace those of the last one in the workload's spec.
+	Found []string `json:"found,omitempty" since:"3,needed"`
 }
 
 func (Admit) kind() Type        { return TypeAdmit }
@@ -62,6 +64,7 @@ func (a Admit) apply(s *State, c meta) error {
 		Transitions: []api.Transition{c.transition(migration.Admitted, w, "", nil)},
 	}
 	w.Migration = a.Migration
+	w.Spec = w.Spec.WithFound(a.Found)
 	s.Workloads[w.Name] = w
 	return nil
 }

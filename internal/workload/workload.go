@@ -21,7 +21,8 @@ const (
 	Adopt Kind = "adopt" // it was there already, in its host's namespaces
 )
 
-// Spec is what the user asked for. It moves with the workload and does not change when it moves.
+// Spec is what the user asked for. It moves with the workload and does not change when it moves, but for the
+// volumes that are found.
 type Spec struct {
 	Name    string   `json:"name"`
 	Kind    Kind     `json:"kind"`
@@ -37,7 +38,9 @@ type Spec struct {
 	Gateway string `json:"gateway,omitempty"` // kind run with an address: default route, may be ""
 	Link    string `json:"link,omitempty"`    // the host's interface the address lives on; default: the one with an address in the same subnet
 
-	Volumes []Volume `json:"volumes,omitempty"` // kind run
+	Volumes []Volume `json:"volumes,omitempty"` // those that were found come last
+	// FindVolumes has each move look for directories that belong to the tree, and take them along as volumes.
+	FindVolumes bool `json:"find_volumes,omitempty" since:"3"`
 
 	// Init, kind run: the tree's first process is not the command but drover's init, which reaps orphans and passes signals on to the command.
 	Init bool `json:"init,omitempty" since:"2"`
@@ -57,6 +60,8 @@ type Volume struct {
 	Host   string `json:"host"`             // absolute, the same on every host
 	Inside string `json:"inside"`           // absolute, below the root
 	Shared bool   `json:"shared,omitempty"` // true: every host sees the same files (NFS, …), nothing is carried; false: carried with the tree
+	// Found says that drover has found the directory. It is not mounted: the tree sees it where its host has it.
+	Found bool `json:"found,omitempty" since:"3,needed"`
 }
 
 // Shared returns the directories of the volumes whose files every host sees.
@@ -195,6 +200,9 @@ func (s Spec) Validate() error {
 				return errs.New(errs.Invalid, "workload %s: volume path %q is not a clean absolute path below /", s.Name, p)
 			}
 		}
+	}
+	if err := s.CheckFound(); err != nil {
+		return err
 	}
 	if err := s.checkSight(); err != nil {
 		return err

@@ -404,6 +404,8 @@ type Inventory struct {
 	Needs []string `json:"needs,omitempty" since:"2"`
 	// Mounts are where file systems of its host are mounted that the tree uses, and that the target has of its own; outer ones first.
 	Mounts []string `json:"mounts,omitempty" since:"3,needed"`
+	// Found are the directories that belong to the tree besides its user's volumes. All else here counts them as volumes.
+	Found []FoundVolume `json:"found,omitempty" since:"3"`
 	// Sockets are the paths of the tree's unix sockets in directories that do not move with it.
 	Sockets []string `json:"sockets,omitempty" since:"3"`
 }

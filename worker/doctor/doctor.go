@@ -36,7 +36,7 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if w.Pid == 0 || !alive(w.State) {
 		return workerapi.Inventory{}, errs.New(errs.Conflict, "workload %s on %s is %s: it has no tree to look at", name, facts.Name, w.State).WithNext("drover show %s says how it ended", name)
 	}
-	l, err := lookAt(ctx, engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}, w.Spec, w.Epoch, facts)
+	l, err := lookAndFind(ctx, w, all, facts)
 	if err != nil {
 		return workerapi.Inventory{}, err
 	}
@@ -66,7 +66,7 @@ func (l *look) volumes(ctx context.Context, w workload.Status, here []workload.S
 	for _, pid := range pids {
 		l.in[pid] = true
 	}
-	all, err := lookAtVolumes(ctx, w.Spec, here, func(pid int) bool { return l.in[pid] })
+	all, err := lookAtVolumes(ctx, l.spec, here, func(pid int) bool { return l.in[pid] })
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ func judgeTarget(inv workerapi.Inventory, p place) []workerapi.Finding {
 	judgeDisks(f, inv, p.volumes)
 	judgeDirectories(f, inv, p)
 	judgeTargetVolumes(f, inv, p.volumes)
+	judgeFoundHere(f, inv, p.found)
 	judgeMounts(f, inv, p)
 	judgeFiles(f, inv, p)
 	judgePids(f, inv, p)

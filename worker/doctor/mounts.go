@@ -62,6 +62,9 @@ func (l *look) usedMounts() (used []string) {
 	}
 	for _, v := range l.spec.Volumes {
 		add(path.Dir(v.Inside))
+		if v.Found {
+			add(v.Inside)
+		}
 	}
 	slices.Sort(used)
 	return used

@@ -31,6 +31,7 @@ type place struct {
 	cpu      workerapi.CPU
 	here     []workload.Status         // this host's workloads
 	volumes  []volumeSight             // the volumes that are carried, as their directories are here
+	found    []foundSight              // those of them that were found
 	files    map[string]workerapi.File // those of the inventory that are here; BuildID only where it was asked for
 	dirs     map[string]bool           // the root and volume directories, whether they are here
 	packages map[string]string         // which package brings a file that is wrong here
@@ -136,6 +137,9 @@ func (p *place) lookAtVolumes(ctx context.Context, inv workerapi.Inventory) erro
 	}
 	var err error
 	if p.volumes, err = lookAtVolumes(ctx, inv.Spec, p.here, func(pid int) bool { return replaced[pid] }); err != nil {
+		return err
+	}
+	if err := p.lookAtFound(ctx, inv); err != nil {
 		return err
 	}
 	return measureVolumes(ctx, p.volumes)

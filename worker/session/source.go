@@ -70,6 +70,9 @@ func (s *source) lend(ctx context.Context) (err error) {
 	if s.lent, err = s.host.cfg.Trees.Lend(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration); err != nil {
 		return errs.New(errs.KindOf(err), "lend the tree: %w", err)
 	}
+	if l, ok := s.lent.(tree.Extensible); ok {
+		return l.AddFound(ctx, s.req.Spec.Found())
+	}
 	return nil
 }
 

@@ -34,7 +34,7 @@ func Mounts(s workload.Spec, apart ...string) ([]string, error) {
 
 func visible(s workload.Spec, host mounts.Table, apart []string) (paths []string) {
 	apart = slices.Concat([]string{"/proc", "/sys", "/dev", "/etc/hosts"}, apart, s.OwnDirs())
-	for _, v := range s.Volumes {
+	for _, v := range s.Named() {
 		apart = append(apart, v.Inside)
 	}
 	for _, m := range host.Under("/") {

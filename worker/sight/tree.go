@@ -55,7 +55,7 @@ func Common(s workload.Spec, tree, host mounts.Table) (paths []string) {
 }
 
 func isVolume(s workload.Spec, path string) bool {
-	return slices.ContainsFunc(s.Volumes, func(v workload.Volume) bool { return v.Inside == path })
+	return slices.ContainsFunc(s.Named(), func(v workload.Volume) bool { return v.Inside == path })
 }
 
 type device struct{ major, minor int }

@@ -47,6 +47,8 @@ type Watch struct {
 	Triggers []string
 	// Sandbox are the lines of the service's unit that turn off what gives it a file system of its own.
 	Sandbox []string
+	// Dirs are the directories that systemd makes for the service.
+	Dirs []string
 	// Parent is a living process that has started the tree and may start it again, for people; "" if there is none.
 	Parent    string
 	ParentPid int
@@ -145,5 +147,5 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	if err != nil || u.main != 0 && !within(u.main, root) {
 		return w, err
 	}
-	return Watch{Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox}, nil
+	return Watch{Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Dirs: u.dirs}, nil
 }

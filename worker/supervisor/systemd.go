@@ -224,6 +224,8 @@ type unit struct {
 	started  []string // units that are started when it ends
 	triggers []string // sockets, timers and the like that start it
 	sandbox  []string // sandboxOf
+	dirs     []string // dirsOf
+	pidFile  string
 	slice    string
 	off      bool // no boot starts it
 	exit     Exit
@@ -254,6 +256,8 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	u.group, _ = service["ControlGroup"].(string)
 	u.slice, _ = service["Slice"].(string)
 	u.sandbox = sandboxOf(service)
+	u.dirs = dirsOf(service)
+	u.pidFile, _ = service["PIDFile"].(string)
 	u.restart, _ = service["Restart"].(string)
 	if u.watchdog, _ = service["WatchdogUSec"].(uint64); u.watchdog == math.MaxUint64 {
 		u.watchdog = 0

@@ -65,6 +65,7 @@ func (systemd) TakeOver(ctx context.Context, name string, root int) error {
 	case u.main != 0:
 		return errs.New(errs.Conflict, "it runs as process %d", u.main).WithNext("see `systemctl status %s`", name)
 	}
+	_ = writePidFile(u.pidFile, root) // systemd itself needs none: it looks after the tree all the same
 	file := pidFile(name)
 	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

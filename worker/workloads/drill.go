@@ -80,6 +80,10 @@ func (h *Host) apartFromWorld(s *workload.Spec, id string) error {
 	s.Volumes = slices.Clone(s.Volumes)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
+		if v.Found {
+			return errs.New(errs.Refused, "workload %s has its host's %s: a drill would write to the files there", s.Name, v.Host).
+				WithNext("%s", s.AgainWith(s.Found()))
+		}
 		if v.Shared {
 			return errs.New(errs.Refused, "volume %s of workload %s is shared: a drill would write to the files that the workload uses", v.Host, s.Name)
 		}

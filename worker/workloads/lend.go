@@ -129,7 +129,7 @@ func (h *Host) dumpOptions(ctx context.Context, r record) (engine.Options, error
 	}
 	opts.NoRing = r.Spec.NoIOUring
 	external := []string{"mnt[" + keeper.OutputInside + "]:" + outputKey}
-	for i, v := range r.Place.Volumes {
+	for i, v := range r.Place.mounted() {
 		external = append(external, "mnt["+v.Inside+"]:"+volumeKey(i))
 	}
 	seen, err := sight.Of(r.Spec, r.Pid)
@@ -235,6 +235,7 @@ func (l *lent) Return(ctx context.Context, epoch migration.Epoch) error {
 		}
 		r.Epoch, r.State = epoch, r.Before
 		r.Service.returns()
+		r.dropAdded()
 		s, err := l.client.State(ctx)
 		if err == nil && s.Exited && s.Pid == r.Pid || err != nil && gonePid(r.Pid) {
 			r.ended(s)
@@ -331,6 +332,7 @@ func (l *lent) settle(ctx context.Context, f func(*record) error, what string) e
 		return errs.New(errs.KindOf(err), "%s workload %s: %w", what, l.e.name, err)
 	}
 	r.Migration, r.Role, r.Before = "", "", ""
+	r.Added = 0
 	l.h.mu.Lock()
 	l.e.carryAnew("")
 	l.h.mu.Unlock()

@@ -83,7 +83,7 @@ func hasVolumes(pid int, all []volumes.Volume) error {
 				here++
 			}
 		}
-		if v.Shared || here != 1 {
+		if v.Shared || here != 1 && !v.Found {
 			continue
 		}
 		dir, err := openIn(root, v.Inside)

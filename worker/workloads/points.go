@@ -32,7 +32,7 @@ func (h *Host) makeMountPoints(s workload.Spec, p *place) error {
 		return err
 	}
 	defer unix.Close(root)
-	for _, v := range p.Volumes {
+	for _, v := range p.mounted() {
 		if slices.ContainsFunc(s.OwnDirs(), func(dir string) bool { return mounts.Below(dir, v.Inside) }) {
 			continue
 		}

@@ -43,6 +43,8 @@ type record struct {
 	Restoring *restoring `json:"restoring,omitempty"`
 	// Before is the state that a lent tree returns to.
 	Before workload.State `json:"before,omitempty"`
+	// Added is how many of a lent tree's volumes, the last ones, were found for this migration.
+	Added int `json:"added,omitempty"`
 	// KeepStopped are those that were stopped before the tree was, in its own pid namespace: continuing it leaves them so.
 	KeepStopped []int `json:"keep_stopped,omitempty"`
 

@@ -156,7 +156,7 @@ func (h *Host) restoreOptions(r record) engine.Options {
 	}
 	opts.Root = h.keeperDir(r.Spec.Name).Root()
 	opts.External = []string{"mnt[" + outputKey + "]:" + h.store.output(r.Spec.Name)}
-	for i, v := range r.Place.Volumes {
+	for i, v := range r.Place.mounted() {
 		opts.External = append(opts.External, "mnt["+volumeKey(i)+"]:"+v.At())
 	}
 	for n := range tmpfs.Most { // which of them come is not known yet

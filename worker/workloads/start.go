@@ -133,7 +133,7 @@ func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
 		defer ns.Close()
 	}
 	launch := keeper.Launch{Spec: r.Spec, Output: h.store.output(r.Spec.Name)}
-	for _, v := range r.Place.Volumes {
+	for _, v := range r.Place.mounted() {
 		launch.Volumes = append(launch.Volumes, keeper.Mount{Host: v.At(), Inside: v.Inside})
 	}
 	if launch.Mounts, err = h.sees(r.Spec); err != nil {

@@ -1,0 +1,111 @@
+package workload
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"drover/internal/errs"
+)
+
+// MostFound bounds how many volumes are found for one workload.
+const MostFound = 32
+
+// parents are the directories in which programs have directories of their own, inner ones first.
+var parents = []string{
+	"/run/lock", "/run", "/var/lib", "/var/log", "/var/cache", "/var/spool", "/var/www", "/srv", "/opt",
+}
+
+// hostNames are the names in these that are the host's or hold files of many programs, whoever has a file open there.
+var hostNames = []string{
+	"apt", "containerd", "containers", "credentials", "cron", "dbus", "debconf", "docker", "dpkg", "journal", "kubelet",
+	"libvirt", "lock", "log", "lxc", "machines", "mail", "misc", "mount", "netns", "private", "rpm", "screen", "shm",
+	"snapd", "sudo", "systemd", "tmp", "udev", "user", "wtmpdb",
+}
+
+// JavaCounters begins the path of the directory in which a user's JVMs keep their counters.
+const JavaCounters = "/tmp/hsperfdata_"
+
+// ProgramDir returns the directory that a path is, or lies in, and that may be one program's: /var/lib/mysql for
+// /var/lib/mysql/ibdata1. It returns "" if there is none. Volumes are found nowhere else.
+func ProgramDir(file string) string {
+	if path.Clean(file) != file || strings.Contains(file, ".drover-") {
+		return ""
+	}
+	if rest, ok := strings.CutPrefix(file, JavaCounters); ok {
+		user, _, _ := strings.Cut(rest, "/")
+		return JavaCounters + user
+	}
+	for _, parent := range parents {
+		if rest, ok := strings.CutPrefix(file, parent+"/"); ok {
+			name, _, _ := strings.Cut(rest, "/")
+			if slices.Contains(hostNames, name) || strings.HasPrefix(name, "drover") {
+				return ""
+			}
+			return parent + "/" + name
+		}
+	}
+	return ""
+}
+
+// Named returns the volumes that the user has named.
+func (s Spec) Named() (named []Volume) {
+	for _, v := range s.Volumes {
+		if !v.Found {
+			named = append(named, v)
+		}
+	}
+	return named
+}
+
+// Found returns the directories of the volumes that drover has found.
+func (s Spec) Found() (dirs []string) {
+	for _, v := range s.Volumes {
+		if v.Found {
+			dirs = append(dirs, v.Host)
+		}
+	}
+	return dirs
+}
+
+// WithFound returns the spec with the volumes that the user has named, followed by these directories.
+func (s Spec) WithFound(dirs []string) Spec {
+	if len(dirs)+len(s.Found()) == 0 {
+		return s
+	}
+	s.Volumes = s.Named()
+	for _, dir := range dirs {
+		s.Volumes = append(s.Volumes, Volume{Host: dir, Inside: dir, Found: true})
+	}
+	return s
+}
+
+// CheckFound refuses volumes that no search can have found. A source names them, and a target relies on this check.
+func (s Spec) CheckFound() error {
+	n := 0
+	for _, v := range s.Volumes {
+		if !v.Found && n == 0 {
+			continue
+		}
+		if n++; n > MostFound || !s.FindVolumes || !v.Found || v.Shared || v.Host != v.Inside || ProgramDir(v.Host) == "" {
+			return errs.New(errs.Invalid, "workload %s: %q cannot be a volume that drover has found", s.Name, v.Host).
+				WithNext("name it with --volume")
+		}
+	}
+	return nil
+}
+
+// AgainWith tells a user how to give the workload these directories as volumes.
+func (s Spec) AgainWith(dirs []string) string {
+	var options strings.Builder
+	for _, dir := range dirs {
+		if s.Kind == Run {
+			dir += ":" + dir
+		}
+		options.WriteString(" --volume " + dir)
+	}
+	if s.Kind == Run {
+		return "start it again with" + options.String()
+	}
+	return "`drover rm " + s.Name + "`, and adopt it again with" + options.String()
+}

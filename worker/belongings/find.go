@@ -1,0 +1,281 @@
+package belongings
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"drover/internal/workload"
+	"drover/worker/mounts"
+)
+
+// Tree is what a tree has outside its volumes. Paths are absolute and have no symbolic links.
+type Tree struct {
+	Names    []string // of the workload and its unit
+	Programs []string
+	Users    []int
+	Writes   []string // files that are open for writing
+	Changes  []string // those of them that have content, and that it does not just append to
+	Sockets  []string // that it has bound
+	Cwds     []string // working directories
+	Args     []string // paths on its command lines
+	UnitDirs []string // StateDirectory= and the like
+	Volumes  []string // where it sees its volumes, Kept among them
+	Kept     []string // were found for an earlier move
+}
+
+// Host is where a tree runs.
+type Host struct {
+	Root string // comes before every path; "" but in tests
+	// Local says whether the tree sees the host's directory at that path, and no other host does.
+	Local func(dir string) bool
+	// Obstacles says for each directory what keeps it on the host, as "process 7 (cron) uses it too"; "" if nothing does.
+	Obstacles func(ctx context.Context, dirs []string) ([]string, error)
+}
+
+// Dir is a directory, and why it is taken or not.
+type Dir struct {
+	Path string
+	Why  string
+}
+
+// Result is what a search has found.
+type Result struct {
+	Taken  []Dir // empty if there are doubts
+	Doubts []Dir // may be the tree's, and cannot be taken
+	Left   []Dir // the tree may use them as other programs do: they stay, and keep nothing else from moving
+	// Splits says that a move would part the tree from files that it needs: it must be refused.
+	Splits bool
+}
+
+// search is one run of Find.
+type search struct {
+	Tree
+	Host
+	Result
+}
+
+// Find returns the directories that belong to the tree. A tree that keeps no files outside its volumes has none.
+func Find(ctx context.Context, t Tree, h Host) (Result, error) {
+	s := &search{Tree: t, Host: h}
+	s.addState()
+	if err := s.addVisited(ctx); err != nil {
+		return Result{}, err
+	}
+	if len(s.Taken)+len(s.Kept) > 0 {
+		s.addSurroundings()
+	}
+	if err := s.check(ctx); err != nil {
+		return Result{}, err
+	}
+	if len(s.Doubts) > 0 {
+		s.Splits = s.Splits || slices.ContainsFunc(slices.Concat(s.Taken, s.Doubts), s.hasData)
+		s.Taken = nil
+	}
+	slices.SortFunc(s.Taken, func(a, b Dir) int { return strings.Compare(a.Path, b.Path) })
+	return s.Result, nil
+}
+
+// hasData says whether a directory is a cluster of PostgreSQL, or has a file that the tree changes in place.
+func (s *search) hasData(d Dir) bool {
+	return s.clusterOf(d.Path) != "" || slices.ContainsFunc(s.Changes, func(file string) bool { return mounts.Below(d.Path, file) })
+}
+
+// addState adds the directories in which the tree is seen to keep files.
+func (s *search) addState() {
+	for _, dir := range s.UnitDirs {
+		if s.isOpen(dir) {
+			s.add(dir, "its unit names it")
+		}
+	}
+	for _, file := range s.Writes {
+		s.addAround(path.Dir(file), "it writes "+file)
+	}
+	for _, cwd := range s.Cwds {
+		dir := workload.ProgramDir(cwd)
+		isState := path.Dir(dir) == "/var/lib" && isNamedAfter(dir, s.Programs) && !s.holdsCluster(cwd)
+		if isState || s.clusterOf(cwd) == cwd && slices.Contains(s.Programs, "postgres") {
+			s.addAround(cwd, "it works there")
+		}
+	}
+}
+
+// addVisited adds the directories that the tree's programs are known to use, unless other programs may use them too.
+func (s *search) addVisited(ctx context.Context) error {
+	var all []Dir
+	if slices.ContainsFunc(s.Taken, func(d Dir) bool { return slices.Contains(webLogs, d.Path) }) {
+		all = append(all, Dir{pages, "Debian's web servers have their pages there"})
+	}
+	if s.hasFileOfTree(sessions) {
+		all = append(all, Dir{sessions, "PHP keeps its sessions there"})
+	}
+	for _, d := range all {
+		if !s.isOpen(d.Path) || !slices.ContainsFunc(s.Programs, func(p string) bool { return Visits(p, d.Path) }) {
+			continue
+		}
+		why, err := s.Obstacles(ctx, []string{d.Path})
+		switch {
+		case err != nil:
+			return err
+		case why[0] != "":
+			s.Left = append(s.Left, Dir{d.Path, why[0]})
+		default:
+			s.add(d.Path, d.Why)
+		}
+	}
+	return nil
+}
+
+// conventional are the directories in which a program has directories of one and the same name.
+var conventional = []string{"/var/lib", "/var/log", "/var/cache", "/var/spool", "/run", "/run/lock"}
+
+// addSurroundings adds the other directories of a tree that takes files along: it may have closed what it keeps there.
+func (s *search) addSurroundings() {
+	for _, socket := range s.Sockets {
+		if dir := workload.ProgramDir(path.Dir(socket)); dir != "" && s.isOwn(dir) {
+			s.addAround(path.Dir(socket), "it listens at "+socket)
+		}
+	}
+	for _, cwd := range s.Cwds {
+		if !s.holdsCluster(cwd) {
+			s.addAround(cwd, "it works in "+cwd)
+		}
+	}
+	for _, arg := range s.Args {
+		if s.isDir(arg) {
+			s.addAround(arg, "its command names "+arg)
+		} else if s.isFileOfUser(arg) {
+			s.addAround(path.Dir(arg), "its command names "+arg)
+		}
+	}
+	for _, d := range slices.Clone(s.Taken) {
+		if !slices.Contains(conventional, path.Dir(d.Path)) {
+			continue
+		}
+		for _, parent := range conventional {
+			dir := path.Join(parent, path.Base(d.Path))
+			if s.holdsCluster(dir) || s.holdsVolume(dir) || slices.Contains(divided, dir) {
+				continue
+			}
+			if to, err := filepath.EvalSymlinks(s.Root + dir); err == nil && to != s.Root+dir {
+				s.addAround(strings.TrimPrefix(to, s.Root), dir+" leads there")
+			} else if s.isOpen(dir) {
+				s.add(dir, "it goes with "+d.Path)
+			}
+		}
+	}
+}
+
+// addAround adds the whole of the program's directory that a used one lies in.
+func (s *search) addAround(used, why string) {
+	if isGeneral(used) || !s.isOpen(used) {
+		return
+	}
+	switch dir, cluster := workload.ProgramDir(used), s.clusterOf(used); {
+	case cluster != "":
+		s.add(cluster, "it is its cluster of PostgreSQL")
+	case mounts.Below(sessions, used): // addVisited decides
+	case slices.Contains(divided, dir) && used != dir && s.isOwn(dir):
+		part, _, _ := strings.Cut(strings.TrimPrefix(used, dir+"/"), "/")
+		s.add(path.Join(dir, part), why)
+	case dir == "":
+		s.doubt(s.outermost(used), why+", and drover cannot tell how much of what lies there is its own")
+	case !s.isOwn(dir):
+		s.doubt(dir, why+", and nothing says that all of the directory is its own")
+	default:
+		s.add(dir, why)
+	}
+}
+
+// outermost returns the outermost directory around dir that the tree works in or has on its command line, else dir.
+func (s *search) outermost(dir string) string {
+	for _, outer := range slices.Concat(s.Cwds, s.Args) {
+		if !isGeneral(outer) && mounts.Below(outer, dir) {
+			dir = outer
+		}
+	}
+	return dir
+}
+
+// isOwn says whether something speaks for all of a program's directory being this tree's.
+func (s *search) isOwn(dir string) bool {
+	owner := s.ownerOf(dir)
+	return isNamedAfter(dir, s.Programs) || isNamedAfter(dir, s.Names) || owner > 0 && slices.Contains(s.Users, owner) ||
+		slices.Contains(s.Cwds, dir) || slices.Contains(s.Args, dir) || s.writesAll(dir)
+}
+
+// add takes a directory, in the place of those that lie in it.
+func (s *search) add(dir, why string) {
+	switch {
+	case workload.ProgramDir(dir) == "":
+		s.doubt(dir, why+", and drover takes no directory there by itself")
+	case s.holdsVolume(dir):
+		s.doubt(dir, why+", and a part of it is a volume")
+	case !s.Local(dir) || !s.isDir(dir):
+		s.doubt(dir, why+", and not all of it is this host's own")
+	case len(s.Taken)+len(s.Kept) >= workload.MostFound:
+		s.doubt(dir, fmt.Sprintf("drover finds at most %d directories", workload.MostFound))
+	default:
+		s.Taken = slices.DeleteFunc(s.Taken, func(d Dir) bool { return mounts.Below(dir, d.Path) })
+		s.Taken = append(s.Taken, Dir{dir, why})
+	}
+}
+
+// doubt notes a directory that cannot be taken, unless it lies in one that is noted.
+func (s *search) doubt(dir, why string) {
+	if !within(s.Doubts, dir) && len(s.Doubts) < workload.MostFound {
+		s.Doubts = append(s.Doubts, Dir{dir, why})
+	}
+}
+
+// isOpen says whether a path is a directory of this host about which nothing is decided yet.
+func (s *search) isOpen(dir string) bool {
+	return !within(s.Taken, dir) && !within(s.Doubts, dir) && !within(s.Left, dir) && !below(s.Volumes, dir) &&
+		s.isDir(dir) && s.Local(dir)
+}
+
+func (s *search) holdsVolume(dir string) bool {
+	return slices.ContainsFunc(s.Volumes, func(v string) bool { return mounts.Below(dir, v) })
+}
+
+// clusterOf returns the data directory of PostgreSQL that a directory is or lies in, "" if there is none.
+func (s *search) clusterOf(dir string) string {
+	for ; len(dir) > 1; dir = path.Dir(dir) {
+		if _, err := os.Lstat(s.Root + path.Join(dir, clusterMark)); err == nil {
+			return dir
+		}
+	}
+	return ""
+}
+
+// holdsCluster says whether a directory is where Debian keeps all of a host's clusters, or lies above one that is taken.
+func (s *search) holdsCluster(dir string) bool {
+	return dir == "/var/lib/postgresql" || slices.ContainsFunc(slices.Concat(Paths(s.Taken), s.Kept), func(d string) bool {
+		return d != dir && mounts.Below(dir, d) && s.clusterOf(d) == d
+	})
+}
+
+// isGeneral says whether a directory is everybody's, or the system's. What a tree has open there is compared on the target.
+func isGeneral(dir string) bool {
+	return slices.Contains(conventional, dir) || path.Dir(dir) == "/home" ||
+		slices.Contains([]string{"/", "/home", "/mnt", "/opt", "/root", "/srv", "/tmp", "/var", "/var/tmp", "/var/www"}, dir) ||
+		below([]string{"/dev", "/etc", "/proc", "/sys", "/usr"}, dir) && !mounts.Below("/usr/local", dir)
+}
+
+// Paths returns the paths of the directories.
+func Paths(dirs []Dir) (all []string) {
+	for _, d := range dirs {
+		all = append(all, d.Path)
+	}
+	return all
+}
+
+func within(dirs []Dir, file string) bool { return below(Paths(dirs), file) }
+
+func below(dirs []string, file string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return mounts.Below(dir, file) })
+}

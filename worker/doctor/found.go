@@ -1,0 +1,184 @@
+package doctor
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/belongings"
+	"drover/worker/mounts"
+	"drover/worker/stat"
+	"drover/worker/supervisor"
+)
+
+// lookAndFind looks at a workload's tree as it would move: with the volumes that are found for it. here are the
+// workloads of this host.
+func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*look, error) {
+	t := engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}
+	l, err := lookAt(ctx, t, w.Spec, w.Epoch, facts)
+	if err != nil || !w.Spec.FindVolumes || w.Spec.Kind == workload.Run && !w.Spec.SeesMounts() {
+		return l, err
+	}
+	var found belongings.Result
+	kept := w.Spec.Found()
+	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
+		if found, err = l.findVolumes(ctx, w, here); err != nil {
+			return nil, errs.New(errs.KindOf(err), "look for the directories of workload %s: %w", w.Name, err)
+		}
+	}
+	var all []workerapi.FoundVolume
+	for _, dir := range kept {
+		all = append(all, workerapi.FoundVolume{Dir: dir})
+	}
+	for _, d := range found.Taken {
+		writes := slices.ContainsFunc(l.inv.Files, func(f workerapi.File) bool { return f.Append && mounts.Below(d.Path, f.Path) })
+		all = append(all, workerapi.FoundVolume{Dir: d.Path, New: true, Written: writes})
+	}
+	if len(found.Taken) > 0 {
+		if l, err = lookAt(ctx, t, w.Spec.WithFound(slices.Concat(kept, belongings.Paths(found.Taken))), w.Epoch, facts); err != nil {
+			return nil, err
+		}
+	}
+	users, err := strangersIn(ctx, kept, outside(w))
+	if err != nil {
+		return nil, err
+	}
+	f := &findings{host: l.inv.Host, list: l.inv.Findings}
+	judgeKept(f, kept, users)
+	judgeFound(f, l.inv, found)
+	l.inv.Found, l.inv.Findings = all, f.list
+	return l, nil
+}
+
+// findVolumes searches for the directories that belong to the tree.
+func (l *look) findVolumes(ctx context.Context, w workload.Status, here []workload.Status) (belongings.Result, error) {
+	host, err := mounts.Own()
+	if err != nil {
+		return belongings.Result{}, err
+	}
+	t := l.holdings()
+	if w.Spec.Kind == workload.Adopt {
+		watch, err := supervisor.Of(ctx, w.Pid)
+		if err != nil && errs.KindOf(err) != errs.Refused {
+			return belongings.Result{}, err
+		}
+		t.Names, t.UnitDirs = append(t.Names, strings.TrimSuffix(watch.Service.Name, ".service")), resolved(watch.Dirs)
+	}
+	return belongings.Find(ctx, t, belongings.Host{
+		Local: func(dir string) bool {
+			m, ok := host.At(dir)
+			return seesOurs(w.Pid, dir) && ok && !slices.Contains(distributed, m.FSType)
+		},
+		Obstacles: func(ctx context.Context, dirs []string) ([]string, error) { return obstacles(ctx, dirs, w, here, host) },
+	})
+}
+
+// holdings lists what the tree has outside its volumes.
+func (l *look) holdings() belongings.Tree {
+	t := belongings.Tree{Names: []string{l.spec.Name}, Kept: l.spec.Found(), Sockets: resolved(l.inv.Sockets)}
+	for _, v := range l.spec.Volumes {
+		t.Volumes = append(t.Volumes, v.Inside)
+		if v.Host != v.Inside {
+			t.Volumes = append(t.Volumes, v.Host)
+		}
+	}
+	for _, f := range l.inv.Files {
+		if f.Append && f.Mode&unix.S_IFMT == unix.S_IFREG {
+			t.Writes = append(t.Writes, f.Path)
+			if !f.Grows && f.Size > 0 {
+				t.Changes = append(t.Changes, f.Path)
+			}
+		}
+	}
+	words := slices.Clone(l.spec.Command) // a program may have overwritten its own
+	for _, p := range l.inv.Processes {
+		t.Programs, t.Users = append(t.Programs, p.Comm), append(t.Users, p.UID)
+		if cwd, err := os.Readlink(proc(p.Host, "cwd")); err == nil {
+			t.Cwds = append(t.Cwds, cwd)
+		}
+		line, _ := stat.Head(p.Host, "cmdline")
+		words = append(words, strings.Split(string(line), "\x00")...)
+	}
+	for i, word := range words {
+		if _, value, ok := strings.Cut(word, "="); ok && !filepath.IsAbs(word) {
+			words[i] = value
+		}
+	}
+	t.Args, t.Cwds = resolved(words), resolved(t.Cwds)
+	return t
+}
+
+// resolved returns the absolute paths among words that lead somewhere, without symbolic links, sorted and each once.
+func resolved(words []string) (paths []string) {
+	for _, word := range slices.Compact(slices.Sorted(slices.Values(words))) {
+		if !filepath.IsAbs(word) {
+			continue
+		}
+		if path, err := filepath.EvalSymlinks(word); err == nil {
+			paths = append(paths, path)
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// obstacles says for each directory why it cannot leave this host with w; "" if it can.
+func obstacles(ctx context.Context, dirs []string, w workload.Status, here []workload.Status, host mounts.Table) ([]string, error) {
+	users, err := strangersIn(ctx, dirs, outside(w))
+	if err != nil {
+		return nil, err
+	}
+	why := make([]string, len(dirs))
+	for i, dir := range dirs {
+		switch others, below := neighbours(w.Name, dir, here, host), host.Under(dir); {
+		case len(users[i]) > 0:
+			why[i] = "it is also used by " + who(ownersOf(users[i]))
+		case len(others) > 0:
+			why[i] = "it has a volume of workload " + some(others)
+		case len(below) > 0:
+			why[i] = below[0].Mountpoint + " is mounted in it"
+		}
+	}
+	return why, nil
+}
+
+// foundSight is what a target has at the directory of a volume that was found.
+type foundSight struct {
+	dir    string
+	users  []use
+	mount  string // that the directory is in, or would be
+	remote bool   // other hosts may have that mount too
+}
+
+// lookAtFound looks at the directories that volumes which were found would take.
+func (p *place) lookAtFound(ctx context.Context, inv workerapi.Inventory) error {
+	dirs := inv.Spec.Found()
+	if len(dirs) == 0 {
+		return nil
+	}
+	host, err := mounts.Own()
+	if err != nil {
+		return err
+	}
+	users, err := strangersIn(ctx, dirs, outside(workload.Status{}))
+	if err != nil {
+		return err
+	}
+	for i, dir := range dirs {
+		s := foundSight{dir: dir, users: users[i], mount: "/"}
+		if m, ok := host.At(mounts.Resolve(dir)); ok {
+			s.mount = m.Mountpoint
+			s.remote = slices.Contains(distributed, m.FSType)
+		}
+		p.found = append(p.found, s)
+	}
+	return nil
+}

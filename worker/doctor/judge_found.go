@@ -1,0 +1,64 @@
+package doctor
+
+import (
+	"cmp"
+	"slices"
+
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/belongings"
+	"drover/worker/mounts"
+)
+
+// judgeKept names the directories that have come to this host with the tree. They are removed when it leaves, so nobody
+// else may write there. users are the other processes in each.
+func judgeKept(f *findings, kept []string, users [][]use) {
+	for i, dir := range kept {
+		if writers := slices.DeleteFunc(users[i], func(u use) bool { return !u.writes }); len(writers) > 0 {
+			f.no("volumes", "stop it before the move", "%s leaves with the workload, and is also used by %s", dir, who(ownersOf(writers)))
+		} else {
+			f.ok("volumes", "%s moves along: it came here with the workload", dir)
+		}
+	}
+}
+
+// judgeFound says which directories are taken along, or why none is. A doubt refuses the move if it would part the tree from
+// its files. Otherwise the tree moves with its volumes alone, if the target has the files that it has open.
+func judgeFound(f *findings, inv workerapi.Inventory, r belongings.Result) {
+	for _, d := range r.Taken {
+		f.ok("volumes", "%s moves along (%d MiB): %s", d.Path, inv.Weights[d.Path]/mebibyte, d.Why)
+	}
+	for _, d := range r.Left {
+		f.warn("volumes", "see that the target has what the workload needs of it", "%s stays here: %s", d.Path, d.Why)
+	}
+	say := f.warn
+	if r.Splits {
+		say = f.no
+	}
+	for _, d := range r.Doubts {
+		say("volumes", nameVolumes(inv.Spec, belongings.Paths(r.Doubts)), "drover is not sure of %s, and so takes no directory by itself: %s", d.Path, d.Why)
+	}
+}
+
+// nameVolumes tells how directories become volumes of a workload.
+func nameVolumes(s workload.Spec, dirs []string) string {
+	return "if that is all the workload's, " + s.AgainWith(dirs) + "; --no-find-volumes moves it with the volumes that you name, and no others"
+}
+
+// judgeFoundHere refuses a target on which a volume that was found cannot take its directory's place.
+func judgeFoundHere(f *findings, inv workerapi.Inventory, all []foundSight) {
+	for _, v := range all {
+		quiet := slices.DeleteFunc(v.users, func(u use) bool { return u.what != v.dir }) // judgeTargetVolumes names the others
+		switch {
+		case len(quiet) > 0:
+			f.no("volumes", "stop it, or choose another target", "%s comes with the workload, and is used here by %s", v.dir, who(ownersOf(quiet)))
+		case v.remote:
+			f.no("volumes", "choose another target, or "+inv.Spec.AgainWith([]string{v.dir}),
+				"%s comes with the workload, and is on a file system here that other hosts may use", v.dir)
+		case inv.Spec.Kind == workload.Run && !mounts.Below(v.mount, cmp.Or(mountOf(inv, v.dir), "/")):
+			// The tree is rebuilt with the source's mounts, and would open the files beneath this one.
+			f.no("volumes", inv.Spec.AgainWith([]string{v.dir}), "%s comes with the workload, and %s is a file system of its own here, but not on %s",
+				v.dir, v.mount, inv.Host)
+		}
+	}
+}

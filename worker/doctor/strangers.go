@@ -1,0 +1,112 @@
+package doctor
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/worker/belongings"
+	"drover/worker/cgroup"
+	"drover/worker/mounts"
+)
+
+// outside returns a test for living processes that are neither a workload's nor this worker. It asks for the cgroup
+// each time, because a tree forks while it is looked at.
+func outside(w workload.Status) func(pid int) bool {
+	mount, _ := cgroup.Mount() // without it every process is outside
+	return func(pid int) bool {
+		group, err := cgroup.Of(strconv.Itoa(pid))
+		return err == nil && pid != os.Getpid() && (w.Cgroup == "" || !mounts.Below(w.Cgroup, mount+group))
+	}
+}
+
+// strangersIn does what usersOf does, and also finds who uses a directory with no file open in it: who has bound a
+// socket there, and programs that are known to come and go.
+func strangersIn(ctx context.Context, dirs []string, which func(pid int) bool) ([][]use, error) {
+	if len(dirs) == 0 {
+		return nil, nil
+	}
+	host, err := mounts.Own()
+	if err != nil {
+		return nil, err
+	}
+	places := make([]mounts.Place, len(dirs))
+	for i, dir := range dirs {
+		var ok bool
+		if places[i], ok = host.Place(mounts.Resolve(dir)); !ok {
+			return nil, errs.New(errs.Failed, "the mount that %s is on is not among this host's mounts", dir)
+		}
+	}
+	var pids []int
+	found, err := usersOf(ctx, places, func(pid int) bool {
+		if !which(pid) {
+			return false
+		}
+		pids = append(pids, pid)
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	bound := map[uint64]map[string]string{} // by network namespace
+	for _, pid := range pids {
+		ns := namespace(strconv.Itoa(pid), "net")
+		if ns != 0 && bound[ns] == nil {
+			bound[ns] = socketsIn(pid, dirs)
+		}
+		comm, sockets := commOf(pid), heldOf(pid, bound[ns])
+		for i, dir := range dirs {
+			listens := slices.ContainsFunc(sockets, func(s string) bool { return mounts.Below(dir, s) })
+			if (listens || belongings.Visits(comm, dir)) && seesOurs(pid, dir) {
+				found[i] = append(found[i], use{owner{pid, comm, dir}, true})
+			}
+		}
+	}
+	return found, ctx.Err()
+}
+
+// socketsIn returns the paths of the unix sockets in these directories, by "socket:[inode]", that the network namespace
+// of a process has; nil if the process has ended.
+func socketsIn(pid int, dirs []string) map[string]string {
+	b, err := os.ReadFile(proc(pid, "net/unix"))
+	if err != nil {
+		return nil
+	}
+	found := map[string]string{}
+	for line := range strings.Lines(string(b)) {
+		fields := strings.Fields(line) // Num RefCount Protocol Flags Type St Inode Path
+		if len(fields) < 8 || !strings.HasPrefix(fields[7], "/") {
+			continue
+		}
+		path := mounts.Resolve(fields[7])
+		if slices.ContainsFunc(dirs, func(dir string) bool { return mounts.Below(dir, path) }) {
+			found["socket:["+fields[6]+"]"] = path
+		}
+	}
+	return found
+}
+
+// heldOf returns the paths of those of the sockets that a process has.
+func heldOf(pid int, sockets map[string]string) (paths []string) {
+	if len(sockets) == 0 {
+		return nil
+	}
+	fds, _ := os.ReadDir(proc(pid, "fd")) // one that has ended has none
+	for _, fd := range fds {
+		if name, err := os.Readlink(proc(pid, "fd/"+fd.Name())); err == nil && sockets[name] != "" {
+			paths = append(paths, sockets[name])
+		}
+	}
+	return paths
+}
+
+// seesOurs says whether a process has this host's directory at that path.
+func seesOurs(pid int, dir string) bool {
+	ours, err1 := os.Stat(dir)
+	its, err2 := os.Stat(proc(pid, "root") + dir)
+	return err1 == nil && err2 == nil && os.SameFile(ours, its)
+}
