@@ -1,18 +1,21 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"os"
 	"runtime"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/atrest"
 	"drover/internal/blocksum"
 	"drover/internal/mapped"
+	"drover/worker/mirror/cachewatch"
 )
 
 // comparer finds the blocks of files that the copy does not have. It reads several chunks at once.
@@ -26,6 +29,10 @@ type comparer struct {
 	room    int // digests that may be kept in addition; below 0 some of the file's were not
 	longest File
 	again   bool // the file will be looked at again
+	waiting int  // buffers that have a piece
+
+	noEvents  error
+	listening time.Duration
 }
 
 // piece is one chunk being looked at.
@@ -46,47 +53,61 @@ func newComparer(d *blocksum.Summer, out writer) *comparer {
 // worthMapping is the size from which on a file stays mapped once it has changed: the next pass need not copy it to see what is new.
 const worthMapping = 2 * chunk
 
-// file sends what differs in a file of that size from what the copy has of it.
-func (c *comparer) file(ctx context.Context, f *atrest.File, size int64, has *content) error {
+// file sends what differs in these parts of a file of that size from what the copy has. It returns the holes among them.
+func (c *comparer) file(
+	ctx context.Context, f *atrest.File, size int64, parts []cachewatch.Range, has *content,
+) (holes []cachewatch.Range, err error) {
 	if size >= worthMapping && f.Plain() && (c.again || len(has.more) > 0) {
 		_ = has.mapped.Cover(f.OS(), size) // else it is read
 	}
-	waiting := 0
-	flush := func() error {
-		err := c.chunks(f, c.buffers[:waiting], has)
-		waiting = 0
-		return err
-	}
-	for at := int64(0); at < size; {
-		data, hole, err := f.Extent(at, size, extent)
-		if err != nil {
-			return err
-		}
-		if err := c.hole(at, data, size, has); err != nil {
-			return err
-		}
-		for at = data; at < hole; {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			n := at / chunk
-			end := min(hole, (n+1)*chunk)
-			if waiting > 0 && c.buffers[waiting-1].number == n { // its digests change with the part before
-				if err := flush(); err != nil {
-					return err
+	var data, hole int64 // the next extent
+	for _, part := range parts {
+		for at, end := part.Start, int64(0); at < part.End; at = end {
+			if at >= hole {
+				if data, hole, err = f.Extent(at, size, extent); err != nil {
+					return nil, err
 				}
 			}
-			p := &c.buffers[waiting]
-			p.number, p.from, p.to = n, int(at-n*chunk), int(end-n*chunk)
-			if waiting++; waiting == len(c.buffers) {
-				if err := flush(); err != nil {
-					return err
-				}
+			if at < data {
+				end = min(data, part.End)
+				holes = append(holes, cachewatch.Range{Start: at, End: end})
+				err = c.hole(at, end, size, has)
+			} else {
+				end = min(hole, part.End, (at/chunk+1)*chunk)
+				err = c.add(f, at, end, has)
 			}
-			at = end
+			if err = cmp.Or(err, ctx.Err()); err != nil {
+				return nil, err
+			}
 		}
 	}
-	return flush()
+	return holes, c.flush(f, has)
+}
+
+// smallPiece is the size up to which a piece is not worth a goroutine.
+const smallPiece = 64 << 10
+
+// add has a part of one chunk compared, now or with the next ones.
+func (c *comparer) add(f *atrest.File, at, end int64, has *content) error {
+	n := at / chunk
+	if c.waiting > 0 && c.buffers[c.waiting-1].number == n { // its digests change with the part before
+		if err := c.flush(f, has); err != nil {
+			return err
+		}
+	}
+	p := &c.buffers[c.waiting]
+	p.number, p.from, p.to = n, int(at-n*chunk), int(end-n*chunk)
+	if c.waiting++; c.waiting == len(c.buffers) || end-at <= smallPiece {
+		return c.flush(f, has)
+	}
+	return nil
+}
+
+// flush compares the pieces that wait.
+func (c *comparer) flush(f *atrest.File, has *content) error {
+	pieces := c.buffers[:c.waiting]
+	c.waiting = 0
+	return c.chunks(f, pieces, has)
 }
 
 // extent finds the next data from at on, and where it ends, on block boundaries. A file system that knows no holes has one extent.

@@ -196,7 +196,10 @@ func (v *volume) file(ctx context.Context, e *entry, n *node, fresh bool) error 
 	v.out.room = v.source.most - v.source.kept - n.content.size()
 	v.out.again = v.look.When == Running && (n.young || n.written || v.always)
 	begun := time.Now()
-	err = v.out.file(ctx, in, e.stat.Size, &n.content)
+	holes, err := v.out.file(ctx, in, e.stat.Size, v.toRead(f, e.stat.Size, n), &n.content)
+	if n.watch != nil {
+		n.watch.Skipped(holes)
+	}
 	if took := time.Since(begun); took > v.out.longest.Took {
 		v.out.longest = File{v.number, e.path, took}
 	}

@@ -30,7 +30,9 @@ type pair struct {
 }
 
 func newPair(t testing.TB, from, to string) *pair {
-	return &pair{TB: t, from: from, to: to, source: NewSource()}
+	p := &pair{TB: t, from: from, to: to, source: NewSource()}
+	t.Cleanup(func() { p.source.Close() })
+	return p
 }
 
 func dirPair(t testing.TB) *pair {
@@ -92,6 +94,9 @@ func (p *pair) look(l Look) Found {
 	r.CloseWithError(err)
 	if err := errors.Join(err, <-ended); err != nil {
 		p.Fatalf("pass: %v", err)
+	}
+	if found.NoEvents != nil && p.source.least != usualThresholds {
+		p.Fatalf("no events: %v", found.NoEvents)
 	}
 	p.wire = count.n
 	return found

@@ -17,6 +17,7 @@ import (
 
 	"drover/internal/atrest"
 	"drover/internal/blocksum"
+	"drover/worker/mirror/cachewatch"
 )
 
 // When says whether programs may write while a pass is made.
@@ -36,6 +37,10 @@ type Found struct {
 	Looked  int64 // read and compared
 	Sent    int64
 	Longest File
+	// NoEvents says why the large files of a volume are read whole when they change. Only one pass says so.
+	NoEvents error
+	// Listening is how much of the pass's time went into preparing events, which no pass over a frozen tree does.
+	Listening time.Duration
 }
 
 // File is the one that a pass took longest for.
@@ -53,17 +58,22 @@ type Source struct {
 	kept    int // digests
 	most    int // digests that it may keep
 	first   int // number by which content is kept: no file has such a name by chance
+	least   thresholds
 }
 
 // NewSource makes a source whose copies are empty.
 func NewSource() *Source {
 	key := blocksum.NewKey()
-	return &Source{key: key, digests: blocksum.New(blocksum.Best(), key), volumes: map[int]*volume{}, first: rand.Int()}
+	return &Source{
+		key: key, digests: blocksum.New(blocksum.Best(), key), volumes: map[int]*volume{}, first: rand.Int(),
+		least: usualThresholds,
+	}
 }
 
 // Close lets go of the files. The source is of no use afterwards.
 func (s *Source) Close() {
 	for _, v := range s.volumes {
+		v.events.close()
 		for _, n := range v.names {
 			n.content.forget()
 		}
@@ -99,7 +109,7 @@ type Look struct {
 func (s *Source) Pass(ctx context.Context, all []Volume, l Look, out io.Writer) (Found, error) {
 	c := newComparer(s.digests, writer{bufio.NewWriterSize(out, 64<<10)})
 	err := s.pass(ctx, all, l, c)
-	return Found{Looked: c.looked, Sent: c.sent, Longest: c.longest}, err
+	return Found{Looked: c.looked, Sent: c.sent, Longest: c.longest, NoEvents: c.noEvents, Listening: c.listening}, err
 }
 
 func (s *Source) pass(ctx context.Context, all []Volume, l Look, c *comparer) error {
@@ -140,6 +150,7 @@ type volume struct {
 	// earlier are the files that the first pass may begin with.
 	earlier map[string]*earlier
 	spare   []int // numbers of what the copy may have besides
+	events  events
 
 	// Of the pass under way:
 	number  int
@@ -163,7 +174,8 @@ type node struct {
 	written bool // somebody might have written it without a sign when it was looked at
 	unknown bool // its content is not remembered
 	content content
-	pass    int // in which it was looked at last
+	watch   *cachewatch.File // that has seen all since the content was read; nil if none has
+	pass    int              // in which it was looked at last
 	listed  listed
 }
 
@@ -224,6 +236,11 @@ func (v *volume) pass(ctx context.Context, what Volume, l Look, out *comparer) (
 	all, err := scan(ctx, what.Dir, what.Skip)
 	if err != nil {
 		return err
+	}
+	if l.When == Running && v.key == nil && !what.Watched {
+		begun := time.Now()
+		v.listen(ctx, all)
+		out.listening += time.Since(begun)
 	}
 	v.borrow(all)
 	if err := v.keep(all); err != nil {

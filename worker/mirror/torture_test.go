@@ -19,9 +19,10 @@ import (
 )
 
 var (
-	stops  = flag.Int("stops", 3, "how often TestNoChangeIsMissed stops the writer on each file system")
-	places = flag.String("on", "", "directories, separated by commas, in which TestNoChangeIsMissed works too: XFS, btrfs …")
-	seed   = flag.Int64("seed", 1, "of the first writer")
+	stops      = flag.Int("stops", 3, "how often TestNoChangeIsMissed stops the writer on each file system")
+	places     = flag.String("on", "", "directories, separated by commas, in which TestNoChangeIsMissed works too: XFS, btrfs …")
+	withEvents = flag.Bool("events", false, "use the page cache's events in the directories of -on")
+	seed       = flag.Int64("seed", 1, "of the first writer")
 )
 
 func TestMain(m *testing.M) {
@@ -40,14 +41,15 @@ func TestMain(m *testing.M) {
 //
 // The file systems are in memory, so that no program waits for a disk that others keep busy; -on adds disks.
 func TestNoChangeIsMissed(t *testing.T) {
-	const watched = "tmpfs that is watched"
+	const watched, byEvents = "tmpfs that is watched", " by events"
 	memory, disk := t.TempDir(), t.TempDir()
 	mount(t, "-t", "tmpfs", "-o", "size=1g", "drover-test", memory)
-	makeDisk(t, memory+"/disk", 512<<20)
+	makeDisk(t, memory+"/disk", 640<<20)
 	mount(t, "-t", "ext4", "-o", "loop", memory+"/disk", disk)
 	on := map[string]string{"tmpfs": memory + "/files", watched: memory + "/watched", "ext4": disk + "/files", "overlay": disk + "/merged"}
+	on["ext4"+byEvents] = disk + "/events"
 	lower, upper, work := disk+"/lower", disk+"/upper", disk+"/work"
-	for _, dir := range []string{on["tmpfs"], on[watched], on["ext4"], on["overlay"], lower, upper, work} {
+	for _, dir := range []string{on["tmpfs"], on[watched], on["ext4"], on["ext4"+byEvents], on["overlay"], lower, upper, work} {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -65,6 +67,9 @@ func TestNoChangeIsMissed(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { os.RemoveAll(own) })
+			if *withEvents {
+				dir += byEvents
+			}
 			on[filepath.Base(dir)] = own
 		}
 	}
@@ -78,6 +83,9 @@ func TestNoChangeIsMissed(t *testing.T) {
 			p := newPair(t, dir, to)
 			if name == watched {
 				p.watched()
+			}
+			if strings.HasSuffix(name, byEvents) {
+				p.source.least = thresholds{}
 			}
 			w := startTorture(t, dir, *seed)
 			for stop := range *stops {

@@ -84,11 +84,17 @@ func (s *source) carry(ctx context.Context, look mirror.Look) (cutover.Files, er
 		return err
 	})
 	took := time.Since(begun)
+	if found.NoEvents != nil {
+		s.log.Info("large files are read whole when they change", "why", found.NoEvents)
+	}
 	if look.When != mirror.Running {
 		s.spent("the file "+found.Longest.Path, found.Longest.Took)
 		s.log.Info("files of the frozen tree sent", "looked", found.Looked, "sent", found.Sent, "took", took, "longest", found.Longest.Path)
 	}
-	return cutover.Files{Sent: found.Sent, Took: took, Look: max(0, took-waited), Longest: found.Longest.Path, LongestTook: found.Longest.Took}, err
+	return cutover.Files{
+		Sent: found.Sent, Took: took, Look: max(0, took-waited-found.Listening), Listening: found.Listening,
+		Longest: found.Longest.Path, LongestTook: found.Longest.Took,
+	}, err
 }
 
 // tmpfs looks which file systems in memory go with the tree, if the target takes their files, and says whether they are

@@ -212,8 +212,12 @@ func (t *taker) carry(ctx context.Context, look mirror.Look, out io.Writer) erro
 		all = append(all, own...)
 	}
 	defer closeAll(all)
-	if err == nil {
-		_, err = t.files.Pass(ctx, all, look, out)
+	if err != nil {
+		return err
+	}
+	found, err := t.files.Pass(ctx, all, look, out)
+	if found.NoEvents != nil {
+		t.h.log.Info("large files are read whole when they change", "workload", t.tree.e.name, "why", found.NoEvents)
 	}
 	return err
 }

@@ -53,9 +53,10 @@ const (
 
 // Files is what a round had to do for the tree's files, where they go by what has changed in them.
 type Files struct {
-	Sent int64         // bytes
-	Took time.Duration // to look at them and to send that
-	Look time.Duration // part of Took in which the link was not waited for
+	Listening time.Duration // spent on preparing the page cache's events, which the freeze does not do
+	Sent      int64         // bytes
+	Took      time.Duration // to look at them and to send that
+	Look      time.Duration // part of Took in which the link was not waited for
 
 	Longest     string        // the file that took longest, as the workload sees it
 	LongestTook time.Duration // part of Took
@@ -105,7 +106,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	sent, wire := uint64(0), 0.0
 	for _, r := range rounds {
 		sent, wire = sent+r.PagesSent, wire+r.pageWire()
-		if sending := r.Took - r.Paced - r.Files.Look; r.WireBytes >= minSample && sending > 0 {
+		if sending := r.Took - r.Paced - r.Files.Look - r.Files.Listening; r.WireBytes >= minSample && sending > 0 {
 			p.Rate = float64(r.WireBytes) / sending.Seconds()
 			if r.Limit > 0 && p.Rate > 0.8*float64(r.Limit) { // the limit was measured, not the link, and there is none in the freeze
 				p.Rate = max(p.Rate, defaultRate)

@@ -1,0 +1,16 @@
+// Package cachewatch tells which parts of a file may have changed since they were read, by events of the page cache.
+//
+// What has been read is in the page cache. A later read returns something else only if
+//
+//   - its folio has become dirty: by write(2), splice(2) or a store through a mapping;
+//   - its folio was dirty already. Further writes give no event, so such a part counts as changed until Settle has found
+//     it clean;
+//   - its folio has left the cache. Direct writes, clones and the removal of a file all evict what they replace;
+//   - the file was cut, punched or zeroed. The kernel may then clear a part of a large folio in silence, so the whole
+//     file counts as changed.
+//
+// BPF programs on tracepoints report these, whichever process caused them. If an event is lost, all files count as
+// changed. It needs Linux 6.6 with BTF, and ext4 or XFS; Open tries each kind of event before it is trusted.
+//
+// Start at file.go. listener.go takes the events in, programs.go makes them.
+package cachewatch

@@ -1,0 +1,202 @@
+package cachewatch
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/btf"
+	"github.com/cilium/ebpf/link"
+	"github.com/cilium/ebpf/ringbuf"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// mostFiles is how many files a process can watch.
+	mostFiles = 1 << 16
+	// The ring holds 170,000 events: enough for 6 GB a second in single pages.
+	ringSize   = 8 << 20
+	drainEvery = 100 * time.Millisecond
+)
+
+// listener hands the kernel's events to the files that they are about. A process has one, while any Volume is open:
+// each program costs every writer of the host a little.
+type listener struct {
+	watched, ring, overflows *ebpf.Map
+	events                   *ringbuf.Reader
+	stop                     chan struct{}
+	drainer                  sync.WaitGroup
+	owned                    []io.Closer // guarded by shared
+
+	mu       sync.Mutex               // guards what follows, and the ranges of all files
+	programs map[string]*ebpf.Program // by tracepoint; changed with shared held, too
+	files    map[key][]*File
+	lost     uint64 // events, as last counted
+}
+
+var shared struct {
+	sync.Mutex
+	listener *listener
+	users    int
+}
+
+// acquire returns the listener, with programs on these tracepoints.
+func acquire(on []tracepoint) (_ *listener, err error) {
+	shared.Lock()
+	defer shared.Unlock()
+	if shared.users++; shared.users == 1 {
+		shared.listener = &listener{stop: make(chan struct{}), programs: map[string]*ebpf.Program{}, files: map[key][]*File{}}
+		err = shared.listener.start()
+	}
+	if err == nil {
+		err = shared.listener.attach(on)
+	}
+	if err != nil {
+		releaseLocked()
+		return nil, err
+	}
+	return shared.listener, nil
+}
+
+// release undoes acquire. The last user takes the programs out of the kernel.
+func release() {
+	shared.Lock()
+	defer shared.Unlock()
+	releaseLocked()
+}
+
+func releaseLocked() {
+	if shared.users--; shared.users > 0 {
+		return
+	}
+	close(shared.listener.stop)
+	shared.listener.drainer.Wait()
+	for _, c := range slices.Backward(shared.listener.owned) {
+		c.Close()
+	}
+	shared.listener = nil
+}
+
+func (l *listener) start() (err error) {
+	for into, spec := range map[**ebpf.Map]*ebpf.MapSpec{
+		&l.watched:   {Type: ebpf.Hash, KeySize: 16, ValueSize: 1, MaxEntries: mostFiles, Flags: unix.BPF_F_NO_PREALLOC},
+		&l.ring:      {Type: ebpf.RingBuf, MaxEntries: ringSize},
+		&l.overflows: {Type: ebpf.Array, KeySize: 4, ValueSize: 8, MaxEntries: 1},
+	} {
+		if *into, err = ebpf.NewMap(spec); err != nil {
+			return err
+		}
+		l.owned = append(l.owned, *into)
+	}
+	if l.events, err = ringbuf.NewReader(l.ring); err != nil {
+		return err
+	}
+	l.owned = append(l.owned, l.events)
+	l.events.SetDeadline(time.Unix(1, 0)) // a read never waits
+	l.drainer.Go(func() {
+		for tick := time.Tick(drainEvery); ; {
+			select {
+			case <-l.stop:
+				return
+			case <-tick:
+				l.mu.Lock()
+				l.drainLocked()
+				l.mu.Unlock()
+			}
+		}
+	})
+	return nil
+}
+
+func (l *listener) attach(on []tracepoint) error {
+	a := assembler{types: btf.NewCache()}
+	for _, t := range on {
+		if l.programs[t.name] != nil {
+			continue
+		}
+		code := a.program(t, l.watched, l.ring, l.overflows)
+		if a.err != nil {
+			return a.err
+		}
+		p, err := ebpf.NewProgram(&ebpf.ProgramSpec{
+			Name: "drover_files", Type: ebpf.RawTracepoint, Instructions: code, License: "Dual MIT/GPL",
+		})
+		if err != nil {
+			return fmt.Errorf("load a program for %s: %w", t.name, err)
+		}
+		attached, err := link.AttachRawTracepoint(link.RawTracepointOptions{Name: t.name, Program: p})
+		if err != nil {
+			p.Close()
+			return fmt.Errorf("attach a program to %s: %w", t.name, err)
+		}
+		l.owned = append(l.owned, p, attached)
+		l.mu.Lock()
+		l.programs[t.name] = p
+		l.mu.Unlock()
+	}
+	return nil
+}
+
+// drainLocked hands out the events that are in the ring now.
+func (l *listener) drainLocked() {
+	var r ringbuf.Record
+	number := func(at int) uint64 { return binary.NativeEndian.Uint64(r.RawSample[at:]) }
+	page := int64(os.Getpagesize())
+	for range l.events.AvailableBytes() / (unix.BPF_RINGBUF_HDR_SZ + eventSize) {
+		if err := l.events.ReadInto(&r); err != nil {
+			l.distrustLocked()
+			return
+		}
+		start := int64(number(atPage)) * page
+		folio := Range{start, start + page<<number(atOrder)}
+		for _, f := range l.files[key{number(atInode), number(atDevice)}] {
+			switch number(atKind) {
+			case dirtied:
+				f.dirty.add(folio)
+			case evicted:
+				f.changed.add(folio)
+			default:
+				f.reshaped = true
+			}
+		}
+	}
+}
+
+// catchUpLocked brings all files up to date, also if events were lost.
+func (l *listener) catchUpLocked() {
+	l.drainLocked()
+	if lost, err := l.countLostLocked(); err != nil || lost != l.lost {
+		l.lost = lost
+		l.distrustLocked()
+	}
+}
+
+// countLostLocked counts the events for which the ring had no room, or the kernel did not run the program.
+func (l *listener) countLostLocked() (lost uint64, err error) {
+	if err := l.overflows.Lookup(uint32(0), &lost); err != nil {
+		return 0, err
+	}
+	for _, p := range l.programs {
+		stats, err := p.Stats()
+		if err != nil {
+			return 0, err
+		}
+		lost += stats.RecursionMisses
+	}
+	return lost, nil
+}
+
+// distrustLocked assumes that anything has happened to every file.
+func (l *listener) distrustLocked() {
+	for _, same := range l.files {
+		for _, f := range same {
+			f.dirty.add(everything)
+			f.reshaped = true
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package cachewatch
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// The scratch file is written at once, for a large folio, and changed far from that folio's start.
+const (
+	probeSize = 256 << 10
+	probeAt   = probeSize - 3*Block
+)
+
+// probe changes a scratch file without a name in each way, and fails unless the right event comes.
+func (v *Volume) probe(dir *os.File) error {
+	fd, err := unix.Openat(int(dir.Fd()), ".", unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		return fmt.Errorf("make a scratch file: %w", err)
+	}
+	f := os.NewFile(uintptr(fd), "a scratch file")
+	defer f.Close()
+	w, err := v.Watch(f)
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	if _, err := f.Write(make([]byte, probeSize)); err != nil {
+		return err
+	}
+	err = errors.Join(awaitMarks(), unix.Cachestat(uint(fd), &unix.CachestatRange{}, new(unix.Cachestat_t), 0),
+		unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT))
+	if err != nil {
+		return err
+	}
+	has := func(s *ranges) bool {
+		return slices.ContainsFunc(s.list(), func(r Range) bool { return r.Start <= probeAt && probeAt < r.End })
+	}
+	allocate := func(mode uint32) func() error {
+		return func() error { return unix.Fallocate(fd, mode|unix.FALLOC_FL_KEEP_SIZE, Block, Block) }
+	}
+	cut := func() error {
+		_, err := f.ReadAt(make([]byte, 1), probeAt) // the steps before may have evicted it
+		return errors.Join(err, f.Truncate(0))
+	}
+	for _, step := range []struct {
+		name string
+		do   func() error
+		seen func() bool
+	}{
+		{"a write", func() error { _, err := f.WriteAt([]byte{1}, probeAt); return err }, func() bool { return has(&w.dirty) }},
+		{"zeroing", allocate(unix.FALLOC_FL_ZERO_RANGE), func() bool { return w.reshaped }},
+		{"a hole", allocate(unix.FALLOC_FL_PUNCH_HOLE), func() bool { return w.reshaped }},
+		{"a cut", cut, func() bool { return w.reshaped && has(&w.changed) }},
+	} {
+		v.listener.mu.Lock()
+		v.listener.drainLocked()
+		w.changed, w.dirty, w.reshaped = ranges{}, ranges{}, false
+		v.listener.mu.Unlock()
+		if err := step.do(); err != nil {
+			return fmt.Errorf("%s: %w", step.name, err)
+		}
+		v.listener.mu.Lock()
+		v.listener.drainLocked()
+		seen := step.seen()
+		v.listener.mu.Unlock()
+		if !seen {
+			return fmt.Errorf("%s was not reported", step.name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,212 @@
+package cachewatch
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+	"github.com/cilium/ebpf/btf"
+	"golang.org/x/sys/unix"
+)
+
+// key names a file as the kernel does.
+type key struct{ Inode, Device uint64 }
+
+// Kinds of events.
+const (
+	dirtied = iota
+	evicted
+	reshaped // cut, punched, zeroed or shifted
+)
+
+// An event is five numbers of 8 bytes. The programs put it together on their stack, at these offsets from its start.
+const (
+	atInode = 8 * iota
+	atDevice
+	atKind
+	atPage  // the folio's first
+	atOrder // the folio has 1<<order pages
+	eventSize
+
+	onStack = -eventSize
+	scratch = onStack - 8
+)
+
+// tracepoint says where events of a kind come from, and which argument leads to the file.
+type tracepoint struct {
+	name     string
+	kind     int32
+	argument int16
+	is       string // the argument's type
+}
+
+var ofPageCache = []tracepoint{
+	{"writeback_dirty_folio", dirtied, 0, "folio"},
+	{"mm_filemap_delete_from_page_cache", evicted, 0, "folio"},
+}
+
+// ofFileSystem lists the file systems that can be watched, by their magic numbers.
+var ofFileSystem = map[int64][]tracepoint{
+	unix.EXT4_SUPER_MAGIC: {
+		{"ext4_truncate_enter", reshaped, 0, "inode"},
+		{"ext4_punch_hole", reshaped, 0, "inode"},
+		{"ext4_zero_range", reshaped, 0, "inode"},
+		{"ext4_collapse_range", reshaped, 0, "inode"},
+		{"ext4_insert_range", reshaped, 0, "inode"},
+	},
+	unix.XFS_SUPER_MAGIC: {
+		{"xfs_setattr", reshaped, 0, "xfs_inode"},
+		{"xfs_free_file_space", reshaped, 0, "xfs_inode"},
+		{"xfs_insert_file_space", reshaped, 0, "xfs_inode"},
+		{"xfs_reflink_remap_range", reshaped, 3, "xfs_inode"},
+	},
+}
+
+// assembler writes programs for the running kernel, whose BTF gives the offsets of fields.
+type assembler struct {
+	types *btf.Cache
+	err   error // what the kernel lacks
+}
+
+// program returns one that puts an event into ring if the file is in files. If the ring is full it counts up lost.
+func (a *assembler) program(t tracepoint, files, ring, lost *ebpf.Map) asm.Instructions {
+	const argument, inode = asm.R6, asm.R7
+	findInode := asm.Instructions{asm.Mov.Reg(asm.R0, argument)}
+	describe := asm.Instructions{asm.Mov.Imm(asm.R0, 0), put(atPage), put(atOrder)}
+	switch t.is {
+	case "folio":
+		findInode = slices.Concat(a.read(argument, "folio", "mapping"), a.read(asm.R0, "address_space", "host"))
+		describe = a.describeFolio(argument)
+	case "xfs_inode":
+		offset, _ := a.field("xfs_inode", "i_vnode")
+		findInode = append(findInode, asm.Add.Imm(asm.R0, offset))
+	}
+	return slices.Concat(
+		asm.Instructions{asm.LoadMem(argument, asm.R1, 8*t.argument, asm.DWord)},
+		findInode, asm.Instructions{asm.Mov.Reg(inode, asm.R0)},
+		a.read(inode, "inode", "i_ino"), asm.Instructions{put(atInode)},
+		a.read(inode, "inode", "i_sb"), a.read(asm.R0, "super_block", "s_dev"), asm.Instructions{put(atDevice)},
+		mapAnd(files, onStack), asm.Instructions{
+			asm.FnMapLookupElem.Call(),
+			asm.JEq.Imm(asm.R0, 0, "out"),
+			asm.Mov.Imm(asm.R0, t.kind), put(atKind),
+		},
+		describe,
+		mapAnd(ring, onStack), asm.Instructions{
+			asm.Mov.Imm(asm.R3, eventSize),
+			asm.Mov.Imm(asm.R4, unix.BPF_RB_NO_WAKEUP),
+			asm.FnRingbufOutput.Call(),
+			asm.JEq.Imm(asm.R0, 0, "out"),
+			asm.LoadMapValue(asm.R1, lost.FD(), 0),
+			asm.Mov.Imm(asm.R2, 1),
+			asm.StoreXAdd(asm.R1, asm.R2, asm.DWord),
+			asm.Mov.Imm(asm.R0, 0).WithSymbol("out"),
+			asm.Return(),
+		})
+}
+
+// describeFolio puts a folio's place and order into the event, as folio_order in include/linux/mm.h reads it.
+func (a *assembler) describeFolio(folio asm.Register) asm.Instructions {
+	return slices.Concat(
+		a.read(folio, "folio", "index"), asm.Instructions{put(atPage)},
+		a.read(folio, "folio", "flags"), asm.Instructions{
+			asm.RSh.Imm(asm.R0, a.constant("pageflags", "PG_head")),
+			asm.And.Imm(asm.R0, 1),
+			asm.JEq.Imm(asm.R0, 0, "order"),
+		},
+		a.read(folio, "folio", "_flags_1"),
+		asm.Instructions{asm.And.Imm(asm.R0, 0xff), put(atOrder).WithSymbol("order")})
+}
+
+// put stores R0 in the event.
+func put(at int16) asm.Instruction { return asm.StoreMem(asm.RFP, onStack+at, asm.R0, asm.DWord) }
+
+// mapAnd makes a map and a place on the stack the first arguments of a call.
+func mapAnd(m *ebpf.Map, at int32) asm.Instructions {
+	return asm.Instructions{asm.LoadMapPtr(asm.R1, m.FD()), asm.Mov.Reg(asm.R2, asm.RFP), asm.Add.Imm(asm.R2, at)}
+}
+
+// read loads a field of the struct that a register points to into R0.
+func (a *assembler) read(from asm.Register, structure, field string) asm.Instructions {
+	offset, size := a.field(structure, field)
+	width := asm.DWord
+	if size == 4 {
+		width = asm.Word
+	}
+	return asm.Instructions{
+		asm.Mov.Reg(asm.R3, from), asm.Add.Imm(asm.R3, offset),
+		asm.Mov.Reg(asm.R1, asm.RFP), asm.Add.Imm(asm.R1, scratch),
+		asm.Mov.Imm(asm.R2, int32(width.Sizeof())),
+		asm.FnProbeReadKernel.Call(),
+		asm.LoadMem(asm.R0, asm.RFP, scratch, width),
+	}
+}
+
+// find looks for a type in the kernel, then in the module of XFS.
+func (a *assembler) find(name string, into any) bool {
+	spec, err := a.types.Kernel()
+	if err == nil {
+		err = spec.TypeByName(name, into)
+	}
+	if errors.Is(err, btf.ErrNotFound) {
+		if spec, err = a.types.Module("xfs"); err == nil {
+			err = spec.TypeByName(name, into)
+		}
+	}
+	if err != nil {
+		a.err = fmt.Errorf("find the kernel's type %s: %w", name, err)
+	}
+	return err == nil
+}
+
+func (a *assembler) field(structure, name string) (offset int32, size int) {
+	var s *btf.Struct
+	if !a.find(structure, &s) {
+		return 0, 0
+	}
+	m, ok := member(s, name)
+	if !ok {
+		a.err = fmt.Errorf("the kernel's %s has no field %s", structure, name)
+		return 0, 0
+	}
+	size, _ = btf.Sizeof(m.Type) // every member has one
+	return int32(m.Offset.Bytes()), size
+}
+
+// member finds a field, also within parts that have no name.
+func member(t btf.Type, name string) (btf.Member, bool) {
+	var all []btf.Member
+	switch t := btf.UnderlyingType(t).(type) {
+	case *btf.Struct:
+		all = t.Members
+	case *btf.Union:
+		all = t.Members
+	}
+	for _, m := range all {
+		if m.Name == name {
+			return m, true
+		}
+		if m.Name == "" {
+			if inner, ok := member(m.Type, name); ok {
+				inner.Offset += m.Offset
+				return inner, true
+			}
+		}
+	}
+	return btf.Member{}, false
+}
+
+func (a *assembler) constant(enum, name string) int32 {
+	var e *btf.Enum
+	if !a.find(enum, &e) {
+		return 0
+	}
+	i := slices.IndexFunc(e.Values, func(v btf.EnumValue) bool { return v.Name == name })
+	if i < 0 {
+		a.err = fmt.Errorf("the kernel's %s has no %s", enum, name)
+		return 0
+	}
+	return int32(e.Values[i].Value)
+}

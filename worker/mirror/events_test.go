@@ -1,0 +1,151 @@
+package mirror
+
+import (
+	"crypto/rand"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+const tableSize = 4 << 20
+
+// table is a file on an ext4 of its own, or in the first directory of -on, that is copied by events.
+type table struct {
+	*pair
+	*os.File
+	fd int
+}
+
+// newTable writes the file in pieces of that size, which its folios then have.
+func newTable(t *testing.T, folio int) *table {
+	memory, disk := t.TempDir(), t.TempDir()
+	mount(t, "-t", "tmpfs", "-o", "size=1g", "drover-test", memory)
+	if dir, _, _ := strings.Cut(*places, ","); dir != "" {
+		disk = dir
+	} else {
+		makeDisk(t, memory+"/disk", 512<<20)
+		mount(t, "-t", "ext4", "-o", "loop", memory+"/disk", disk)
+	}
+	from, err := os.MkdirTemp(disk, "events-")
+	if err = errors.Join(err, os.Mkdir(memory+"/copy", 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(from) })
+	f, err := os.Create(from + "/table")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { f.Close() })
+	x := &table{newPair(t, from, memory+"/copy"), f, int(f.Fd())}
+	x.source.least, x.pids = thresholds{}, []int{os.Getpid()}
+	for at := 0; at < tableSize; at += folio {
+		if err := x.scribble(at, folio); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return x
+}
+
+func (x *table) scribble(at, n int) error {
+	b := make([]byte, n)
+	rand.Read(b)
+	_, err := x.WriteAt(b, int64(at))
+	return err
+}
+
+// settle makes a pass that finds the file clean.
+func (x *table) settle() {
+	if err := x.Sync(); err != nil {
+		x.Fatal(err)
+	}
+	x.pass(Running)
+}
+
+func (x *table) writeDirectly(at int64) error {
+	b, err := unix.Mmap(-1, 0, block, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	if err != nil {
+		return err
+	}
+	defer unix.Munmap(b)
+	f, err := os.OpenFile(x.File.Name(), os.O_WRONLY|unix.O_DIRECT, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	rand.Read(b)
+	_, err = f.WriteAt(b, at)
+	return err
+}
+
+func TestOnlyWhatWasWrittenIsRead(t *testing.T) {
+	x := newTable(t, block)
+	var found Found
+	for range 5 { // the kernel may evict pages or drop an event meanwhile
+		x.settle()
+		if err := errors.Join(x.scribble(100*block, 10), x.scribble(700*block+5, block)); err != nil {
+			t.Fatal(err)
+		}
+		found = x.pass(Still)
+		if x.equal("two writes"); found.Looked <= tableSize/16 && found.Sent == 3*block {
+			return
+		}
+	}
+	t.Errorf("for two writes %d bytes were read and %d sent", found.Looked, found.Sent)
+}
+
+// Each change comes alone, so that no other one has the file read whole.
+func TestEventsTellEachKindOfChange(t *testing.T) {
+	for _, folio := range []int{block, 2 << 20} {
+		x := newTable(t, folio)
+		memory, err := unix.Mmap(x.fd, 0, 1<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unix.Munmap(memory)
+		allocate := func(mode uint32, page int64) func() error {
+			return func() error { return unix.Fallocate(x.fd, mode, page*block, 3*block) }
+		}
+		twice := func(do func() error) func() error { // the second finds the folio dirty
+			return func() error {
+				err := do()
+				x.pass(Still)
+				return errors.Join(err, do())
+			}
+		}
+		for _, step := range []struct {
+			what string
+			do   func() error
+		}{
+			{"writes", twice(func() error { return x.scribble(300*block, 100) })},
+			{"stores", twice(func() error { memory[200*block]++; return nil })},
+			{"zeros in a folio that cannot be split", func() error {
+				r, w, err := os.Pipe()
+				if err != nil {
+					return err
+				}
+				defer r.Close()
+				defer w.Close()
+				_, err = unix.Splice(x.fd, new(int64(600*block)), int(w.Fd()), nil, block, 0) // the pipe holds it
+				return errors.Join(err, allocate(unix.FALLOC_FL_ZERO_RANGE, 650)())
+			}},
+			{"direct writes", twice(func() error { return x.writeDirectly(400 * block) })},
+			{"a hole", allocate(unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 800)},
+			{"a direct write into the hole", func() error { return x.writeDirectly(801 * block) }},
+			{"a direct write behind the end", func() error { return x.writeDirectly(tableSize + 8*block) }},
+			{"a collapse", allocate(unix.FALLOC_FL_COLLAPSE_RANGE, 500)},
+			{"an insert", allocate(unix.FALLOC_FL_INSERT_RANGE, 300)},
+			{"a cut, and growth", func() error { return errors.Join(x.Truncate(3<<20+7), x.Truncate(tableSize-9)) }},
+			{"an append", func() error { return x.scribble(tableSize-9, 5) }},
+		} {
+			x.settle()
+			if err := step.do(); err != nil {
+				t.Fatalf("%s: %v", step.what, err)
+			}
+			x.pass(Still)
+			x.equal(step.what)
+		}
+	}
+}
