@@ -21,9 +21,9 @@ Exactly one of --pid, --cgroup and --unit says which tree. drover's own processe
 
 A unit of systemd goes on under systemd, and moves with it: the target's systemd takes it over as the unit of that name, which is to be there. On the source nothing starts it then, neither Restart=, a boot nor a timer, until the workload is back or was removed. docs/services.md says what moves how. Trees of other service managers (podman, docker, supervisord, runit, s6) are refused: they would start a second copy.
 
-A tree in the host's namespaces can only move where its pids, ports and files are free and the same; drover doctor says so beforehand. What it writes stays behind, unless its directory is a --volume. With --address, an address of the host that belongs to the tree moves along.`,
+A tree in the host's namespaces can only move where its pids, ports and files are free and the same; drover doctor says so beforehand. Directories that are its own, as /var/lib/NAME, move along, and the doctor names them. What it writes elsewhere stays behind, unless the directory is a --volume. With --address, an address of the host that belongs to the tree moves along.`,
 	example: `drover adopt db --pid 4711 --host alpha
-drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /var/log/nginx`,
+drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages`,
 	exits: exits{
 		errs.NotFound: "there is no such host, process, cgroup or unit",
 		errs.Conflict: "there is another workload of that name, or the tree is one already",
@@ -35,10 +35,11 @@ func (a *app) cmdAdopt() *cobra.Command {
 	spec := workload.Spec{Kind: workload.Adopt}
 	var host string
 	var dirs []string
+	var noFind bool
 	cmd := a.command(pageAdopt, nil)
 	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
 		spec.Name = args[0]
-		spec.Volumes = nil
+		spec.Volumes, spec.FindVolumes = nil, !noFind
 		for _, text := range dirs {
 			dir, shared := strings.CutSuffix(text, ":shared")
 			spec.Volumes = append(spec.Volumes, workload.Volume{Host: dir, Inside: dir, Shared: shared})
@@ -64,6 +65,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 	flags.StringVar(&spec.Find.Cgroup, "cgroup", "", "cgroup v2 path below the mount point; its topmost process is the root")
 	flags.StringVar(&spec.Find.Unit, "unit", "", "systemd unit, as postgresql@17-main.service; its main process is the root")
 	flags.StringArrayVar(&dirs, "volume", nil, "DIRECTORY[:shared], a directory of the host that the tree writes to; carried with it unless shared; may be repeated")
+	flags.BoolVar(&noFind, "no-find-volumes", false, "carry only what --volume names; do not look for directories that belong to the tree")
 	flags.StringVar(&spec.Address, "address", "", "address of the host that belongs to the tree, as 10.0.0.51/24")
 	flags.StringVar(&spec.Link, "link", "", "the host's interface that --address lives on; else the one that has it")
 	return cmd

@@ -50,7 +50,7 @@ func (a *app) cmdRun() *cobra.Command {
 	var host string
 	var volumes, vars []string
 	var envFile string
-	var noInit, ring bool
+	var noInit, ring, noFind bool
 	protect := api.Protection{Copies: 1}
 	cmd := a.command(pageRun, nil)
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
@@ -83,7 +83,7 @@ func (a *app) cmdRun() *cobra.Command {
 			return badUse(cmd, "%q is one argument too many: the command stands after --", args[1])
 		}
 		spec.Name, spec.Command, spec.Init = args[0], args[1:], !noInit
-		spec.NoIOUring = !ring
+		spec.NoIOUring, spec.FindVolumes = !ring, !noFind
 		if spec.Rootfs != "" { // what is there is its /tmp and /run, unless somebody asks
 			for flag, whose := range map[string]*workload.Whose{"tmp": &spec.Tmp, "run": &spec.Run} {
 				if !cmd.Flags().Changed(flag) {
@@ -113,6 +113,7 @@ func (a *app) cmdRun() *cobra.Command {
 	flags.StringVar(&spec.Gateway, "gateway", "", "default route, with --address")
 	flags.StringVar(&spec.Link, "link", "", "the host's interface that --address lives on; else the one in the same subnet")
 	flags.StringArrayVar(&volumes, "volume", nil, "HOST:INSIDE[:shared], a host's directory that the tree sees, made if it is not there; carried with it unless shared; may be repeated")
+	flags.BoolVar(&noFind, "no-find-volumes", false, "carry only what --volume names; do not look for directories that belong to the tree")
 	flags.StringArrayVar(&vars, "env", nil, "KEY=value for the tree's environment, or KEY to take it from drover's own; may be repeated")
 	flags.StringVar(&envFile, "env-file", "", "file with a KEY=value a line, - for standard input; --env goes before it")
 	flags.StringVar(&spec.User, "user", "", "uid[:gid], numbers (default 0:0)")
@@ -141,6 +142,7 @@ func start(ctx context.Context, c api.Coordinator, req api.RunRequest) (api.Work
 func same(asked, there workload.Spec) bool {
 	asked.Init = asked.Init && there.Init
 	asked.NoIOUring = asked.NoIOUring && there.NoIOUring
+	asked.FindVolumes, there = asked.FindVolumes && there.FindVolumes, there.WithFound(nil)
 	if there.Tmp == "" && there.Run == "" {
 		asked.Tmp, asked.Run = "", ""
 	}

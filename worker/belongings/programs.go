@@ -55,4 +55,4 @@ const clusterMark = "global/pg_control"
 const tableLink = ".isl"
 
 // divided are directories whose subdirectories belong to different programs of a family, or to its packages.
-var divided = []string{"/var/lib/apache2", "/var/lib/php", "/var/lib/prometheus"}
+var divided = []string{"/var/cache/postgresql", "/var/lib/apache2", "/var/lib/php", "/var/lib/prometheus"}

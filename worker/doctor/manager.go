@@ -3,7 +3,6 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strings"
 
 	"drover/internal/errs"
@@ -24,9 +23,7 @@ func (l *look) manager(ctx context.Context, w workload.Status) error {
 	l.inv.Unit = cmp.Or(watch.Service.Name, supervisor.Systemd(w.Spec.Find.Unit).Name)
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	judgeManager(f, watch, err)
-	if l.inv.OwnMountNS {
-		judgeSandbox(f, watch, w.Name)
-	}
+	judgeRemedies(f, remedies(l.inv, l.seen, watch), watch.Service, w.Name)
 	l.inv.Findings = f.list
 	return nil
 }
@@ -50,15 +47,6 @@ func judgeManager(f *findings, w supervisor.Watch, refused error) {
 	if len(w.Starts) > 0 {
 		f.warn(check, "mask them on this host, if they must not run", "%s starts %s here when the tree has left (OnSuccess=)", w.Service, strings.Join(w.Starts, ", "))
 	}
-}
-
-// judgeSandbox refuses a service that systemd has given a file system of its own: its mounts hang on the host's, and CRIU dumps no such.
-func judgeSandbox(f *findings, w supervisor.Watch, name string) {
-	if len(w.Sandbox) == 0 {
-		return
-	}
-	f.no("mounts", fmt.Sprintf("`systemctl edit %s`, add [Service] and %s, a line each, `systemctl restart %[1]s`, `drover rm %[3]s`, and adopt it again",
-		w.Service.Name, strings.Join(w.Sandbox, " "), name), "%s has a file system of its own, which cannot be dumped", w.Service)
 }
 
 // judgeUnit says whether the target's systemd takes the tree over as the service that it is on its source.

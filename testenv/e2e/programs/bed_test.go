@@ -109,6 +109,9 @@ func newStageOf(t *testing.T, o cluster.Options, programs ...string) *stage {
 // tell says what the workers have logged of late.
 func (s *stage) tell(t *testing.T) {
 	for _, m := range append(s.Workers, s.Coordinators...) {
+		if m.Daemon == nil { // it is a unit of systemd
+			continue
+		}
 		log := m.Daemon.Log()
 		t.Logf("--- the log of %s ends so:\n%s", m.Name, log[max(0, len(log)-6000):])
 	}
@@ -258,7 +261,7 @@ func (s *stage) nothingLeft(t *testing.T) {
 // nothingLeftBut is nothingLeft, but for lines that expected says yes to.
 func (s *stage) nothingLeftBut(t *testing.T, expected func(line string) bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), hosttest.Patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), hosttest.Patience) // a test's cleanup asks, too
 	defer cancel()
 	if err := s.Bed.NothingLeft(ctx, s.empty, func(line string) bool { return kept(line) || expected(line) }); err != nil {
 		t.Error(err)

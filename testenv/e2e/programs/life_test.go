@@ -213,7 +213,7 @@ func staleFileKeepsIt(t *testing.T, s *stage) {
 		hosttest.Run(t, m.Host, "sh", "-c", stale)
 		defer hosttest.Run(t, m.Host, "rm", "-r", "/var/lib/ledger")
 	}
-	s.do(t, "run", "ledger", "--host", "alpha", "--", "counter", "-processes", "1", "-status", "/var/lib/ledger/state", "-say", "0")
+	s.do(t, "run", "ledger", "--host", "alpha", "--no-find-volumes", "--", "counter", "-processes", "1", "-status", "/var/lib/ledger/state", "-say", "0")
 	size := func() string { return hosttest.Run(t, s.alpha.Host, "stat", "-c", "%s", "/var/lib/ledger/state") }
 	hosttest.Eventually(t, "it writes", func() bool { return strings.TrimSpace(size()) == "513" })
 	s.refuses(t, errs.Refused, []string{"/var/lib/ledger/state is written by the tree"}, "migrate", "ledger", "--to", "beta")

@@ -1,15 +1,17 @@
 package programs
 
-// zooProgram is a program as people start it by hand, and a client that knows what it must answer.
+// zooProgram is a program as Debian ships it, and a client that knows what it must answer.
 type zooProgram struct {
 	name  string
 	short bool // it moves quickly: it is moved unless others are named
-	// prepare is what somebody does on the host before the first start: a script for root, which may be empty.
+	// configure is a script for both hosts: what an administrator sets so that the program serves the network.
+	configure string
+	// prepare is a script for the host of the first start: the program's content.
 	prepare string
-	user    string   // that it runs as; "" is root
-	options []string // of `drover run`, besides the host, the address and the user
-	command []string
-	writes  []string // files and folders of its host's own that it leaves there, as its package means it to
+	command []string // that starts it by hand
+	unit    string   // that Debian has for it; "" if a plain one is written for the command
+	stays   []string // what it leaves on the host that it was started on, besides the directories that move
+	takes   []string // directories that must be found for it
 	clients int      // that ask it at the same time; 0 is one
 	connect connecting
 }
@@ -17,91 +19,88 @@ type zooProgram struct {
 // zoo are the programs that TestZoo moves. Debian's packages of them are in the hosts' root file system or in zooExtras.
 var zoo = []zooProgram{
 	{
-		name: "redis", short: true,
-		options: []string{"--volume", "/srv/cache:/data"},
-		command: []string{"redis-server", "--dir", "/data", "--appendonly", "yes", "--protected-mode", "no"},
-		clients: 4, connect: redisClient,
+		name: "redis", short: true, unit: "redis-server",
+		configure: `printf '%s\n' 'bind *' 'protected-mode no' 'appendonly yes' >> /etc/redis/redis.conf`,
+		command:   []string{"runuser", "-u", "redis", "--", "redis-server", "/etc/redis/redis.conf", "--daemonize", "no"},
+		takes:     []string{"/var/lib/redis", "/var/log/redis"},
+		clients:   4, connect: redisClient,
 	},
 	{
-		name:    "nginx",
+		name: "nginx", unit: "nginx",
 		prepare: staticPage,
-		options: []string{"--volume", "/var/log/nginx:/var/log/nginx", "--volume", "/var/www/html:/var/www/html"},
-		writes:  []string{"/var/lib/nginx"},
 		command: []string{"nginx", "-g", "daemon off;"},
+		takes:   []string{"/var/lib/nginx", "/var/log/nginx", "/var/www/html"},
+		stays:   []string{"/run/nginx.pid"},
 		clients: 4, connect: pageClient,
 	},
 	{
-		name: "postgres", short: true,
-		prepare: `install -d -o postgres -g postgres -m 0700 /srv/db
-			setpriv --reuid=postgres --regid=postgres --init-groups /usr/lib/postgresql/17/bin/initdb -D /srv/db -A trust --no-sync
-			echo "host all all 10.77.0.0/24 trust" >> /srv/db/pg_hba.conf`,
-		user:    "postgres",
-		options: []string{"--volume", "/srv/db:/srv/db"},
-		command: []string{"/usr/lib/postgresql/17/bin/postgres", "-D", "/srv/db", "-c", "listen_addresses=*", "-c", "unix_socket_directories="},
+		name: "postgres", short: true, unit: "postgresql@17-main",
+		configure: `pg_conftool 17 main set listen_addresses '*'
+			echo "host all all 10.77.0.0/24 trust" >> /etc/postgresql/17/main/pg_hba.conf`,
+		command: []string{"pg_ctlcluster", "--foreground", "17", "main", "start"},
+		takes:   []string{"/run/postgresql", "/var/lib/postgresql/17/main"},
 		clients: 4, connect: sqlClient("/usr/lib/postgresql/17/bin/psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-U", "postgres", "-h"),
 	},
 	{
-		name: "mariadb",
-		prepare: `install -d -o mysql /srv/sql
-			mariadb-install-db --user=mysql --datadir=/srv/sql --auth-root-authentication-method=normal
-			printf '%s;\n' "create database if not exists test" "create user visitor" "grant all on test.* to visitor" > /srv/sql/first.sql`,
-		options: []string{"--volume", "/srv/sql:/srv/sql"},
-		command: []string{"mariadbd", "--user=mysql", "--datadir=/srv/sql", "--bind-address=0.0.0.0", "--socket=/srv/sql/sock", "--pid-file=/srv/sql/pid", "--init-file=/srv/sql/first.sql"},
+		name: "mariadb", unit: "mariadb",
+		configure: `systemd-tmpfiles --create mariadb.conf
+			printf '%s\n' '[mysqld]' 'bind-address = 0.0.0.0' 'init-file = /etc/mysql/first.sql' > /etc/mysql/mariadb.conf.d/90-zoo.cnf
+			printf '%s;\n' "create database if not exists test" "create user if not exists visitor" "grant all on test.* to visitor" > /etc/mysql/first.sql`,
+		command: []string{"mariadbd", "--user=mysql"},
+		takes:   []string{"/run/mysqld", "/var/lib/mysql"},
 		clients: 4, connect: sqlClient("mariadb", "--skip-ssl", "--batch", "--skip-column-names", "--unbuffered", "--user=visitor", "--database=test", "--host"),
 	},
 	{
-		name:    "apache",
+		name: "apache", unit: "apache2",
 		prepare: staticPage,
-		options: []string{"--volume", "/var/log/apache2:/var/log/apache2", "--volume", "/var/www/html:/var/www/html"},
 		command: []string{"apache2ctl", "-D", "FOREGROUND"},
+		takes:   []string{"/run/apache2", "/var/log/apache2", "/var/www/html"},
+		stays:   []string{"/run/lock"},
 		clients: 4, connect: pageClient,
 	},
 	{
-		name:    "memcached",
-		command: []string{"memcached", "-u", "memcache"},
-		clients: 4, connect: memcachedClient,
+		name: "memcached", unit: "memcached",
+		configure: `sed -i '/^-l /d' /etc/memcached.conf`,
+		command:   []string{"memcached", "-u", "memcache"},
+		clients:   4, connect: memcachedClient,
 	},
 	{
-		name:    "rabbitmq",
-		prepare: `echo "loopback_users = none" > /etc/rabbitmq/rabbitmq.conf`,
-		options: []string{"--volume", "/var/lib/rabbitmq:/var/lib/rabbitmq", "--volume", "/var/log/rabbitmq:/var/log/rabbitmq"},
-		command: []string{"rabbitmq-server"},
-		writes:  []string{"/var/lib/rabbitmq"},
-		clients: 2, connect: rabbitClient,
+		name: "rabbitmq", unit: "rabbitmq-server",
+		configure: `echo "loopback_users = none" > /etc/rabbitmq/rabbitmq.conf`,
+		command:   []string{"rabbitmq-server"},
+		takes:     []string{"/var/lib/rabbitmq", "/var/log/rabbitmq"},
+		clients:   2, connect: rabbitClient,
 	},
 	{
-		name:    "node",
-		prepare: appFile("server.js", nodeApp),
-		command: []string{"node", "/srv/app/server.js"},
-		clients: 4, connect: countClient,
+		name:      "node",
+		configure: appFile("/srv/app/server.js", nodeApp),
+		command:   []string{"node", "/srv/app/server.js"},
+		clients:   4, connect: countClient,
 	},
 	{
-		name:    "java",
-		prepare: appFile("Server.java", javaApp),
-		options: []string{"--volume", "/srv/tmp:/tmp"},
-		command: []string{"java", "/srv/app/Server.java"},
-		clients: 4, connect: countClient,
+		name:      "java",
+		configure: appFile("/srv/app/Server.java", javaApp),
+		command:   []string{"java", "/srv/app/Server.java"},
+		clients:   4, connect: countClient,
 	},
 	{
 		name:    "php",
-		prepare: appFile("index.php", phpApp),
-		options: []string{"--volume", "/srv/app:/srv/app", "--volume", "/var/lib/php/sessions:/var/lib/php/sessions"},
-		command: []string{"php", "-S", "0.0.0.0:8080", "-t", "/srv/app"},
-		writes:  []string{"/var/lib/php/sessions"},
+		prepare: appFile("/srv/site/index.php", phpApp),
+		command: []string{"php", "-S", "0.0.0.0:8080", "-t", "/srv/site"},
+		takes:   []string{"/srv/site", "/var/lib/php/sessions"},
 		clients: 4, connect: countClient,
 	},
 	{
-		name:    "prometheus",
-		options: []string{"--volume", "/var/lib/prometheus:/var/lib/prometheus"},
-		command: []string{"prometheus"},
-		writes:  []string{"/var/lib/prometheus"},
+		name: "prometheus", unit: "prometheus",
+		command: []string{"runuser", "-u", "prometheus", "prometheus"},
+		takes:   []string{"/var/lib/prometheus/metrics2"},
 		connect: prometheusClient,
 	},
 	{
 		name:    "sqlite",
-		prepare: appFile("app.py", sqliteApp),
-		options: []string{"--volume", "/srv/shop:/srv/shop"},
-		command: []string{"python3", "/srv/app/app.py"},
+		prepare: appFile("/srv/shop/app.py", sqliteApp),
+		command: []string{"python3", "/srv/shop/app.py"},
+		takes:   []string{"/srv/shop"},
 		clients: 4, connect: countClient,
 	},
 	{
@@ -110,16 +109,17 @@ var zoo = []zooProgram{
 		connect: streamClient,
 	},
 	{
-		name:    "python",
-		prepare: appFile("fork.py", forkingApp),
-		command: []string{"python3", "/srv/app/fork.py"},
-		clients: 4, connect: lineClient,
+		name:      "python",
+		configure: appFile("/srv/app/fork.py", forkingApp),
+		command:   []string{"python3", "/srv/app/fork.py"},
+		clients:   4, connect: lineClient,
 	},
 	{
-		name: "sshd", short: true,
-		command: []string{"sh", "-c", "mkdir -p /run/sshd; exec /usr/sbin/sshd -D"},
-		writes:  []string{"/root/.ssh"},
-		clients: 2, connect: sshClient,
+		name: "sshd", short: true, unit: "ssh",
+		configure: "mkdir -p /run/sshd",
+		command:   []string{"/usr/sbin/sshd", "-D"},
+		stays:     []string{"/root/.ssh", "/run/sshd.pid", "/run/motd.dynamic"},
+		clients:   2, connect: sshClient,
 	},
 }
 
@@ -129,9 +129,9 @@ var zooExtras = []string{"python", "php", "java", "mariadb", "zoo"}
 // staticPage makes a page of a million bytes.
 const staticPage = `seq -f %07.0f 125000 > /var/www/html/page`
 
-// appFile is a script that writes a program to /srv/app.
+// appFile is a script that writes a program to a file.
 func appFile(name, text string) string {
-	return "mkdir -p /srv/app; cat > /srv/app/" + name + " <<'END'\n" + text + "\nEND"
+	return "install -D -m 0644 /dev/stdin " + name + " <<'END'\n" + text + "\nEND"
 }
 
 // The applications below answer each client with how often it has asked.
@@ -175,7 +175,7 @@ def shop():
 
 with shop() as db:
     db.execute("pragma journal_mode=wal")
-    db.execute("create table asked (client text, n integer, primary key (client, n))")
+    db.execute("create table if not exists asked (client text, n integer, primary key (client, n))")
 db.close()
 
 class Answer(BaseHTTPRequestHandler):

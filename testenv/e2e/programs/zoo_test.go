@@ -17,31 +17,44 @@ import (
 	"drover/testenv/host/hosttest"
 )
 
-var zooNames = flag.String("zoo", "", `programs that TestZoo moves, three times there and back: "nginx,redis", or "all"; "" is some short ones, once`)
+var (
+	zooNames  = flag.String("zoo", "", `programs that TestZoo moves, by hand and as units: "nginx,redis", or "all"; "" is three of them, by hand, once`)
+	zooRounds = flag.Int("zoo-rounds", 3, "how often the programs of -zoo move there and back")
+)
 
-// TestZoo moves programs as Debian ships them, there and back again, while clients work on them: `make zoo`.
+// TestZoo moves programs as Debian ships them, there and back again, while clients work on them: `make zoo`. No command
+// has an option but those that say where: the host and the address.
 func TestZoo(t *testing.T) {
-	chosen, rounds := chooseFromZoo(t, *zooNames), 3
+	chosen, rounds := chooseFromZoo(t, *zooNames), *zooRounds
 	if *zooNames == "" {
-		rounds = 1
+		moveZoo(t, chosen, false, 1)
+		return
 	}
-	o := cluster.Options{}
+	var byHand, asUnits []string
+	t.Cleanup(func() {
+		const head = "| program | %s | what moves along | answers | stood still, ms | longest wait, ms |\n|---|---|---|---|---|---|\n%s\n\n"
+		fmt.Printf(head, "started by `drover run … --`", strings.Join(byHand, "\n"))
+		fmt.Printf(head, "its unit, and what the doctor has it set", strings.Join(asUnits, "\n"))
+	})
+	// Side by side: most of a move's time is its probation.
+	t.Run("run", func(t *testing.T) { t.Parallel(); byHand = moveZoo(t, chosen, false, rounds) })
+	t.Run("unit", func(t *testing.T) { t.Parallel(); asUnits = moveZoo(t, chosen, true, rounds) })
+}
+
+// moveZoo moves the programs one after the other in a cluster of their own, and returns a row of figures for each.
+func moveZoo(t *testing.T, chosen []zooProgram, asUnits bool, rounds int) (rows []string) {
+	o := cluster.Options{Systemd: asUnits}
 	if slices.ContainsFunc(chosen, func(p zooProgram) bool { return !p.short }) {
 		o.With = zooExtras
 	}
 	s := newStageOf(t, o)
-	var figures strings.Builder
 	for i, p := range chosen {
-		address := fmt.Sprint("10.77.0.", 100+i)
-		s.remember(t)
-		passed := t.Run(p.name, func(t *testing.T) {
-			fmt.Fprintf(&figures, "| %s | %s |\n", p.name, p.moves(t, s, address, rounds))
-		})
-		if passed {
-			s.nothingLeftBut(t, p.isOf)
-		}
+		r := &zooRun{zooProgram: p, s: s, address: fmt.Sprint("10.77.0.", 100+i), asUnit: asUnits}
+		figures := "FAILED | | | |"
+		t.Run(p.name, func(t *testing.T) { figures = r.moves(t, rounds) })
+		rows = append(rows, fmt.Sprintf("| %s | %s |", p.name, figures))
 	}
-	t.Logf("program, answers, longest wait for one, how long the moves froze it:\n%s", figures.String())
+	return rows
 }
 
 // chooseFromZoo returns the programs of these names.
@@ -58,33 +71,74 @@ func chooseFromZoo(t *testing.T, names string) (chosen []zooProgram) {
 	return chosen
 }
 
-// moves starts the program on alpha and moves it there and back so often. It returns what a line of figures says of that.
-func (p zooProgram) moves(t *testing.T, s *stage, address string, rounds int) string {
-	if p.prepare != "" {
-		hosttest.Run(t, s.alpha.Host, "sh", "-ec", p.prepare)
+// zooRun is one program in one cluster.
+type zooRun struct {
+	zooProgram
+	s       *stage
+	address string
+	asUnit  bool
+	found   []string // directories that have moved with it
+}
+
+// moves starts the program on alpha and moves it there and back so often. It returns what a row of figures says of that.
+func (r *zooRun) moves(t *testing.T, rounds int) string {
+	s := r.s
+	for _, m := range s.Workers {
+		hosttest.Run(t, m.Host, "sh", "-ec", r.configure)
 	}
-	args := []string{"run", p.name, "--host", "alpha", "--address", address + "/24", "--run", "own"} // or pid files would stay on the hosts
-	if p.user != "" {
-		args = append(args, "--user", hosttest.Run(t, s.alpha.Host, "sh", "-c", fmt.Sprintf("echo $(id -u %[1]s):$(id -g %[1]s)", p.user)))
+	hosttest.Run(t, s.alpha.Host, "sh", "-ec", r.prepare)
+	start := r.startByHand
+	if r.asUnit {
+		start = r.startUnit
 	}
-	s.do(t, slices.Concat(args, p.options, []string{"--"}, p.command)...)
-	defer func() {
-		if t.Failed() {
-			t.Logf("%s says:\n%s", p.name, s.ask(t, "logs", p.name, "--tail", "30").out)
-		}
-		s.ask(t, "rm", "--force", p.name)
-	}()
-	load := startLoad(t, p, s, address)
+	how := start(t)
+	load := startLoad(t, r.zooProgram, s, r.address)
 	var frozen []time.Duration
 	for i := range 2 * rounds {
-		to := []string{"beta", "alpha"}[i%2]
-		frozen = append(frozen, p.move(t, s, to).Blackout)
+		to := s.Workers[(i+1)%2]
+		frozen = append(frozen, r.move(t, s, to.Name).Blackout)
 		load.goesOn(t)
+		if r.asUnit {
+			r.isUnitOf(t, to, s.Workers[i%2])
+		}
 	}
 	answers, longest := load.end(t)
-	slices.Sort(frozen)
-	return fmt.Sprintf("%d | %s | %s to %s", answers, longest.Round(time.Millisecond),
-		frozen[0].Round(time.Millisecond), frozen[len(frozen)-1].Round(time.Millisecond))
+	r.found = s.workload(t, r.name).Spec.Found()
+	for _, dir := range r.takes {
+		if !slices.Contains(r.found, dir) {
+			t.Fatalf("%s has not moved with it, only %v", dir, r.found)
+		}
+	}
+	if r.asUnit {
+		r.obeysSystemctl(t)
+	}
+	return fmt.Sprintf("%s | %s | %d | %d to %d | %d", how, asCode(r.found), answers,
+		slices.Min(frozen).Milliseconds(), slices.Max(frozen).Milliseconds(), longest.Milliseconds())
+}
+
+// startByHand has drover start the program, and returns its command.
+func (r *zooRun) startByHand(t *testing.T) string {
+	s := r.s
+	s.remember(t)
+	s.do(t, append([]string{"run", r.name, "--host", "alpha", "--address", r.address + "/24", "--"}, r.command...)...)
+	t.Cleanup(func() { // after those of the clients
+		if t.Failed() {
+			t.Logf("%s says:\n%s", r.name, s.ask(t, "logs", r.name, "--tail", "30").out)
+		}
+		s.ask(t, "rm", "--force", r.name)
+		if !t.Failed() {
+			s.nothingLeftBut(t, r.isOf)
+		}
+	})
+	return asCode([]string{strings.Join(r.command, " ")})
+}
+
+// asCode lists words for a table in Markdown.
+func asCode(words []string) string {
+	if len(words) == 0 {
+		return ""
+	}
+	return "`" + strings.Join(words, "`, `") + "`"
 }
 
 // move migrates the program without an option. What the doctor calls GO must arrive.
@@ -103,6 +157,7 @@ func (p zooProgram) move(t *testing.T, s *stage, to string) (m api.Migration) {
 // load is clients that ask a program all the time.
 type load struct {
 	stop    chan struct{}
+	halt    func() // closes stop
 	clients sync.WaitGroup
 	mu      sync.Mutex
 	answers []int // of each client
@@ -114,6 +169,8 @@ type load struct {
 func startLoad(t *testing.T, p zooProgram, s *stage, address string) *load {
 	t.Helper()
 	l := &load{stop: make(chan struct{}), answers: make([]int, max(1, p.clients))}
+	l.halt = sync.OnceFunc(func() { close(l.stop) })
+	t.Cleanup(l.halt)
 	for id := range l.answers {
 		ask := p.connect(t, s, address, id)
 		if err := ask(1); err != nil {
@@ -175,7 +232,7 @@ func (l *load) goesOn(t *testing.T) {
 // end lets the clients stop and returns how many answers they had and how long one had to wait at most.
 func (l *load) end(t *testing.T) (answers int, longest time.Duration) {
 	t.Helper()
-	close(l.stop)
+	l.halt()
 	l.clients.Wait()
 	for _, n := range l.seen(t) {
 		answers += n
@@ -184,6 +241,6 @@ func (l *load) end(t *testing.T) (answers int, longest time.Duration) {
 }
 
 // isOf says of a line of a snapshot's difference that it is a file that the program leaves on the host it was started on.
-func (p zooProgram) isOf(line string) bool {
-	return slices.ContainsFunc(p.writes, func(at string) bool { return strings.Contains(line, " alpha: file "+at) })
+func (r *zooRun) isOf(line string) bool {
+	return slices.ContainsFunc(slices.Concat(r.stays, r.found), func(at string) bool { return strings.Contains(line, " alpha: file "+at) })
 }

@@ -1,0 +1,98 @@
+package programs
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"drover/coordinator/api"
+	"drover/internal/workload"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+// startUnit has alpha's systemd start the program, adopts it, and does once what the doctor prints. It returns the unit
+// and what was set.
+func (r *zooRun) startUnit(t *testing.T) string {
+	s := r.s
+	how := asCode([]string{r.unit})
+	if r.unit == "" {
+		r.unit, how = r.name, "a plain one"
+		for _, m := range s.Workers {
+			text := "[Service]\nExecStart=" + strings.Join(r.command, " ") + "\n"
+			if err := os.WriteFile(m.Path("/etc/systemd/system/"+r.unit+".service"), []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	t.Cleanup(func() {
+		s.ask(t, "rm", "--force", r.name)
+		for _, m := range s.Workers {
+			said, _ := m.Run(context.WithoutCancel(t.Context()), "sh", "-c", `journalctl -n 25 -u "$0" -u drover-worker; systemctl stop "$0"`, r.unit)
+			if t.Failed() {
+				t.Logf("--- the journal of %s\n%s", m.Name, said)
+			}
+		}
+	})
+	hosttest.Run(t, s.alpha.Host, "systemctl", "start", r.unit)
+	r.adopt(t)
+	var report api.DoctorReport
+	if a := s.ask(t, "doctor", r.name, "--to", "beta", "--json"); json.Unmarshal([]byte(a.out), &report) != nil {
+		t.Fatalf("the doctor says %s%s", a.out, a.complaint)
+	}
+	for _, f := range report.Findings {
+		if f.Check == "unit" {
+			hosttest.Run(t, s.alpha.Host, "sh", "-ec", strings.Split(f.Mend, "`")[1])
+			s.awaitState(t, r.name, workload.Exited)
+			s.do(t, "rm", r.name)
+			r.adopt(t)
+			return how + ": " + asCode(r.settings(t))
+		}
+	}
+	return how
+}
+
+// adopt adopts the unit when it listens.
+func (r *zooRun) adopt(t *testing.T) {
+	t.Helper()
+	hosttest.Eventually(t, r.unit+" listens", func() bool {
+		return strings.Contains(hosttest.Run(t, r.s.alpha.Host, "ss", "-Hltn", "--cgroup"), "/"+r.unit+".service")
+	})
+	r.s.do(t, "adopt", r.name, "--unit", r.unit, "--host", "alpha", "--address", r.address+"/24")
+}
+
+// settings returns the names of what the doctor's command has set.
+func (r *zooRun) settings(t *testing.T) (names []string) {
+	for line := range strings.Lines(hosttest.Run(t, r.s.alpha.Host, "cat", "/etc/systemd/system/"+r.unit+".service.d/movable.conf")) {
+		if name, _, ok := strings.Cut(line, "="); ok {
+			names = append(names, name)
+		}
+	}
+	return slices.Compact(names)
+}
+
+func (r *zooRun) property(t *testing.T, m *cluster.Member, name string) string {
+	t.Helper()
+	return hosttest.Run(t, m.Host, "systemctl", "show", r.unit, "-P", name)
+}
+
+// isUnitOf returns when the systemd of one host has taken the tree over, and the unit has ended on the other one.
+func (r *zooRun) isUnitOf(t *testing.T, here, there *cluster.Member) {
+	t.Helper()
+	hosttest.Eventually(t, "the unit is active on "+here.Name+" alone", func() bool {
+		return r.property(t, here, "ActiveState") == "active" && !strings.Contains(r.property(t, here, "DropInPaths"), "zz-drover") &&
+			r.property(t, there, "ActiveState") == "inactive"
+	})
+}
+
+// obeysSystemctl has the unit, which is back on alpha, reload, and start anew from the files that have moved.
+func (r *zooRun) obeysSystemctl(t *testing.T) {
+	t.Helper()
+	if r.property(t, r.s.alpha, "CanReload") == "yes" {
+		hosttest.Run(t, r.s.alpha.Host, "systemctl", "reload", r.unit)
+	}
+	hosttest.Run(t, r.s.alpha.Host, "systemctl", "restart", r.unit)
+}

@@ -1,0 +1,79 @@
+package doctor
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	workerapi "drover/worker/api"
+	"drover/worker/supervisor"
+)
+
+// remedy is something that keeps a service from moving, and the lines of its unit with which it does without.
+type remedy struct {
+	what  string
+	lines []string
+}
+
+// epmdPort is where a host's name server for Erlang listens.
+const epmdPort = 4369
+
+// remedies returns all that a service's unit has to set, so that one restart is enough.
+func remedies(inv workerapi.Inventory, s seen, w supervisor.Watch) (all []remedy) {
+	has := func(list []owner, what string) bool {
+		return slices.ContainsFunc(list, func(o owner) bool { return o.what == what })
+	}
+	if inv.OwnMountNS && len(w.Sandbox) > 0 { // its mounts hang on the host's, and CRIU dumps no such
+		all = append(all, remedy{"a file system of its own", w.Sandbox})
+	}
+	if has(s.anon, "io_uring") {
+		all = append(all, remedy{"an io_uring", []string{"SystemCallFilter=~io_uring_setup:ENOSYS"}})
+	}
+	if has(s.families, "MPTCP") {
+		all = append(all, remedy{"sockets for multipath TCP", []string{"Environment=GODEBUG=multipathtcp=0"}})
+	}
+	if len(s.shm) > 0 && !inv.OwnIPCNS && strings.HasPrefix(w.Service.Name, "postgresql@") {
+		// PrivateIPC= would give it a file system of its own. By default it keeps more memory in the host's /dev/shm.
+		all = append(all, remedy{"shared memory among the host's", []string{"ExecStart=",
+			"ExecStart=-/usr/bin/unshare --ipc /usr/bin/pg_ctlcluster --skip-systemctl-redirect -o --dynamic_shared_memory_type=sysv %i start"}})
+	}
+	toEpmd := func(c connection) bool { return c.remote.Port() == epmdPort }
+	if w.Service.Name == "rabbitmq-server.service" && slices.ContainsFunc(s.connections, toEpmd) {
+		all = append(all, remedy{"a connection to the host's epmd (with one of its own, rabbitmqctl and other nodes need ERL_EPMD_PORT=4370)", []string{
+			"Environment=ERL_EPMD_PORT=4370", "ExecStart=",
+			`ExecStart=/bin/sh -c "epmd & until epmd -names; do sleep 0.1; done; exec /usr/lib/rabbitmq/bin/rabbitmq-server"`}})
+	}
+	return all
+}
+
+// judgeRemedies refuses a service whose unit has to be changed, with the one command that changes it. The finding comes
+// first: a refused move prints the first way to mend.
+func judgeRemedies(f *findings, all []remedy, service supervisor.Service, name string) {
+	if len(all) == 0 || service.Name == "" {
+		return
+	}
+	var whats, words []string
+	for _, r := range all {
+		whats = append(whats, r.what)
+		for _, line := range r.lines {
+			words = append(words, shellWord(line))
+		}
+	}
+	command := fmt.Sprintf(`mkdir -p %[1]s && printf '%%s\n' '[Service]' %[2]s >> %[1]s/movable.conf && systemctl daemon-reload && systemctl restart %[3]s`,
+		shellWord("/etc/systemd/system/"+service.Name+".d"), strings.Join(words, " "), shellWord(service.Name))
+	first := &findings{host: f.host}
+	first.no("unit", fmt.Sprintf("on %s: `%s`; then `drover rm %s`, and adopt it again", f.host, command, name),
+		"%s has what cannot move: %s", service, strings.Join(whats, ", "))
+	f.list = append(first.list, f.list...)
+}
+
+var plainWord = regexp.MustCompile(`^[\w@=./-]+$`)
+
+// shellWord quotes text for a shell, if it needs that.
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
