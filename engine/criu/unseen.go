@@ -209,7 +209,7 @@ func (s *unseenSpace) look(pagemap *os.File, told uint64) error {
 	for _, m := range s.may {
 		for m.Start < m.End {
 			arg := scanArg{size: uint64(unsafe.Sizeof(scanArg{})), start: m.Start, end: m.End, inverted: pageIsZero, mask: pageIsZero,
-				anyOf: pageIsPresent | pageIsSwapped, returned: told}
+				anyOf: pageIsPresent | pageIsSwapped, returned: told, maxPages: proc.ScanSlice}
 			regions, err := scan(pagemap, &arg, found)
 			switch {
 			case err != nil:

@@ -37,6 +37,7 @@ func (c *Changes) handOver(ctx context.Context, w *watch, r *reader) error {
 	}
 	same, lost, handed := c.same[w.space], []span(nil), uint64(0)
 	var read []span
+	present := w.present
 	r.begin(w.process, w.space, &handed)
 	r.lost = func(addr uint64) { lost = append(lost, span{addr, addr + image.PageSize}) }
 	for _, m := range maps {
@@ -46,14 +47,11 @@ func (c *Changes) handOver(ctx context.Context, w *watch, r *reader) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		var there []span
-		if err := w.process.scan(m.start, m.end, own, func(at region) error {
-			there = append(there, span{at.start, at.end})
-			return nil
-		}); err != nil {
+		there, err := w.pagesOf(m, &present)
+		if err != nil {
 			return err
 		}
-		changed := less(rising(there), same)
+		changed := less(there, same)
 		if n := count(changed); n > c.most.Pages {
 			c.most = Mapping{w.process.pid, m.name, n}
 		}
@@ -69,6 +67,25 @@ func (c *Changes) handOver(ctx context.Context, w *watch, r *reader) error {
 	}
 	c.same[w.space] = rising(append(less(rising(read), rising(lost)), same...))
 	return nil
+}
+
+// pagesOf returns the pages of a mapping: from present if it has some, which spares a second scan. Mappings rise from call
+// to call.
+func (w *watch) pagesOf(m mapping, present *[]span) (there []span, err error) {
+	if !touches(present, m) {
+		err = w.process.scan(m.start, m.end, own, func(at region) error {
+			there = append(there, span{at.start, at.end})
+			return nil
+		})
+		return rising(there), err
+	}
+	for _, s := range *present {
+		if s.start >= m.end {
+			break
+		}
+		there = append(there, span{max(s.start, m.start), min(s.end, m.end)})
+	}
+	return there, nil
 }
 
 // handOverShared does HandOver's work for memory that processes share: all of it is hashed.

@@ -16,6 +16,7 @@ import (
 // stands still. Only mappings count that nothing but the program writes to. One scan looks at all of them; it does not ask whose a page
 // is, for which the kernel would have to look at each one's descriptor, and that takes more than twice as long as the rest.
 func (w *watch) clean() (known []span, err error) {
+	w.present = nil
 	maps, err := w.process.maps()
 	end := uint64(0) // vsyscall, behind it, is where no address of a program may be
 	for _, m := range maps {
@@ -26,9 +27,11 @@ func (w *watch) clean() (known []span, err error) {
 	if err != nil || end == 0 {
 		return nil, err
 	}
-	var still []span
-	err = w.process.scan(maps[0].start, end, quiet, func(at region) error {
-		still = append(still, span{at.start, at.end})
+	var still, present []span
+	err = w.process.scan(maps[0].start, end, watched, func(at region) error {
+		if present = append(present, span{at.start, at.end}); at.categories&pageIsWritten == 0 {
+			still = append(still, span{at.start, at.end})
+		}
 		return nil
 	})
 	if errors.Is(err, unix.ESRCH) {
@@ -37,7 +40,7 @@ func (w *watch) clean() (known []span, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("scan for what was not written: %w", err)
 	}
-	still = rising(still)
+	still, w.present = rising(still), rising(present)
 	return less(still, rising(append(w.unsure(), w.others(maps, still)...))), nil
 }
 

@@ -49,6 +49,7 @@ type query struct {
 	none  uint64 // categories that it must not have
 	some  uint64 // categories of which it must have one; without any the kernel also looks at, and protects, pages that do not exist
 	told  uint64 // categories that are reported
+	most  uint64 // pages that one call reports; 0 for all
 }
 
 // next is one call of PAGEMAP_SCAN: ranges between start and end that match, by rising address, valid until the next call, and how
@@ -58,7 +59,7 @@ func (p *process) next(start, end uint64, q query) (found []region, to uint64, e
 		p.regions = make([]region, regionsPerScan)
 	}
 	arg := scanArg{size: scanArgSize, flags: q.flags, start: start, end: end, mask: q.all | q.none, inverted: q.none, anyOf: q.some, returned: q.told,
-		vec: uint64(uintptr(unsafe.Pointer(&p.regions[0]))), vecLen: regionsPerScan}
+		vec: uint64(uintptr(unsafe.Pointer(&p.regions[0]))), vecLen: regionsPerScan, maxPages: q.most}
 	n, _, e := unix.Syscall(unix.SYS_IOCTL, p.pagemap.Fd(), pagemapScan, uintptr(unsafe.Pointer(&arg)))
 	switch {
 	case e != 0:

@@ -23,7 +23,7 @@ var (
 	written = query{flags: scanProtect | scanOnlyWatched, all: pageIsWritten, none: own.none, some: own.some, told: pageIsWritten}
 	every   = query{flags: scanProtect | scanOnlyWatched, none: own.none, some: own.some, told: pageIsWritten}
 	whether = query{flags: scanOnlyWatched, some: own.some, told: pageIsWritten}
-	quiet   = query{all: pageIsWatched, none: pageIsWritten | own.none, some: own.some, told: pageIsWatched}
+	watched = query{all: pageIsWatched, none: own.none, some: own.some, told: pageIsWatched | pageIsWritten, most: proc.ScanSlice}
 )
 
 // of is the question put to a mapping. Pages of a file are not the program's, but to tell them the kernel looks at the descriptor
@@ -49,6 +49,8 @@ type watch struct {
 	// recent are the ranges that the last look handed over, by rising address. Whoever holds a page while it is protected (a device
 	// that reads a file into it, process_vm_writev) may still write to it unnoticed, so each is handed over once more.
 	recent []span
+	// present are the pages that clean has found in watched mappings, by rising address.
+	present []span
 }
 
 // attach begins to watch a process; nothing is registered yet. contains says whether it is still one of the tree.

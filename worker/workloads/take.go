@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/track"
@@ -41,8 +39,8 @@ type taker struct {
 	// inMemory are the tree's own file systems in memory: CRIU would archive each of them while the tree stands still.
 	inMemory *inMemory
 	held     *spool
-	torn     bool  // a pass into held was cut short
-	last     int64 // bytes that were held for the last point, 0 before the first
+	torn     bool // a pass into held was cut short
+	noEvents bool // large files are read whole when they change
 }
 
 // PointsOf begins to take the points of a workload.
@@ -111,23 +109,20 @@ func (t *taker) Close() {
 // Rounds go on while they pay. There are two at least: what the last one finds is read again in the freeze.
 const (
 	leastRounds = 2
+	mostRounds  = 5
 	shortRound  = 100 * time.Millisecond
-	// longRound is how long a round takes after which files are looked at once more. Each look reads all files that have changed, and the one in the
-	// freeze does so anyway.
+	// longRound is how long a round takes after which files without events are looked at once more. Each look reads all
+	// of them that have changed, and the one in the freeze does so anyway.
 	longRound = time.Second
-	// mostHeld is how much may have changed since a point for it to be held in memory until it is sent.
+	// mostHeld is how much the rounds hold in memory. It is sent after the freeze, so they need not wait for the link.
 	mostHeld = 256 << 20
 )
 
 // Take implements points.Taker.
 func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (points.Taken, error) {
 	t.held.reset()
-	to := out
-	if t.last > 0 && t.last < mostHeld { // what has changed since the last point is copied at once, and sent when the tree runs again
-		to = t.held
-	}
 	for least := leastRounds; ; least = 1 {
-		if err := t.rounds(ctx, to, least); err != nil {
+		if err := t.rounds(ctx, out, least); err != nil {
 			return points.Taken{}, err
 		}
 		if again := with.Ready(ctx); !again {
@@ -141,7 +136,6 @@ func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (po
 	if err := t.held.copyTo(out); err != nil {
 		return taken, err
 	}
-	t.last = max(1, t.held.size)
 	t.held.reset()
 	t.images, err = points.SendImages(out, t.dir(), t.images)
 	if err == nil {
@@ -154,18 +148,19 @@ func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (po
 func (t *taker) rounds(ctx context.Context, out io.Writer, least int) error {
 	for n, before := 1, mostPass; ; n++ {
 		begun := time.Now()
-		if err := t.round(ctx, out); err != nil {
+		to := &spill{held: t.held, most: mostHeld, out: out}
+		if err := t.round(ctx, to); err != nil {
 			return err
 		}
 		mounted, err := t.mounts()
-		if err == nil && (mounted || before > longRound) {
-			err = t.carry(ctx, mirror.Look{}, out)
+		if err == nil && (mounted || !t.noEvents || before > longRound) {
+			err = t.carry(ctx, mirror.Look{}, to)
 		}
 		if err != nil {
 			return err
 		}
 		took := time.Since(begun)
-		if n >= least && (took < shortRound || took > before/2) {
+		if n == mostRounds || n >= least && (took < shortRound || took > before/2 && !to.spilled) {
 			return nil
 		}
 		before = took
@@ -217,6 +212,7 @@ func (t *taker) carry(ctx context.Context, look mirror.Look, out io.Writer) erro
 	}
 	found, err := t.files.Pass(ctx, all, look, out)
 	if found.NoEvents != nil {
+		t.noEvents = true
 		t.h.log.Info("large files are read whole when they change", "workload", t.tree.e.name, "why", found.NoEvents)
 	}
 	return err
@@ -442,40 +438,4 @@ func (t *taker) trim(out io.Writer) error {
 		return err
 	}
 	return t.memory.End()
-}
-
-// spool takes in memory what is copied while a tree stands still.
-type spool struct {
-	file    *os.File
-	size    int64
-	changes *track.Changes // since the last round; nil if nobody knows
-}
-
-// spoolKept is how much of its memory a spool keeps from one point to the next: the kernel need not clear it again in the freeze.
-const spoolKept = 64 << 20
-
-func newSpool() (*spool, error) {
-	fd, err := unix.MemfdCreate("drover-point", unix.MFD_CLOEXEC)
-	if err != nil {
-		return nil, errs.New(errs.Failed, "make room in memory for a restore point: %w", err)
-	}
-	return &spool{file: os.NewFile(uintptr(fd), "drover-point")}, nil
-}
-
-func (s *spool) Write(b []byte) (int, error) {
-	n, err := s.file.WriteAt(b, s.size)
-	s.size += int64(n)
-	return n, err
-}
-
-// reset empties it.
-func (s *spool) reset() {
-	s.size = 0
-	_ = s.file.Truncate(spoolKept) // else it only takes more memory
-}
-
-// copyTo writes what it has.
-func (s *spool) copyTo(out io.Writer) error {
-	_, err := io.Copy(out, io.NewSectionReader(s.file, 0, s.size))
-	return err
 }

@@ -13,6 +13,10 @@ import (
 	"drover/engine"
 )
 
+// ScanSlice is how many pages one PAGEMAP_SCAN reports while CRIU dumps a process. A scan holds the lock of the memory, and
+// CRIU's parasite waits for that in mmap(2) and mprotect(2).
+const ScanSlice = 8192
+
 // OfTree lists the processes of a tree as this host sees them: those in its cgroup, or without one, its root and all below it.
 // Nothing is listed of a tree that is gone.
 func OfTree(t engine.Tree) []int {
