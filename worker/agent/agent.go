@@ -89,6 +89,7 @@ type Workloads interface {
 	Outlived(ctx context.Context, name string, epoch migration.Epoch) error
 	Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error)
 	Filled(name string)
+	Unprotected(ctx context.Context, name string) error
 	PointsOf(ctx context.Context, name string, tracking workloads.Tracking) (points.Taker, error)
 	Close()
 }

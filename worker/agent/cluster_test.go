@@ -179,6 +179,8 @@ func (m model) Workloads(context.Context) ([]workload.Status, error) {
 	return []workload.Status{{Name: name, State: workload.Running, Epoch: at}}, nil
 }
 func (m model) SetAside() ([]workerapi.SetAside, error) { return nil, nil }
+func (model) Unprotected(context.Context, string) error { return nil }
+
 func (m model) Outlived(_ context.Context, name string, epoch migration.Epoch) error {
 	m.outlived <- fmt.Sprintf("%s at %d", name, epoch)
 	return nil

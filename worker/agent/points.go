@@ -42,7 +42,10 @@ func (a *Agent) Protect(_ context.Context, name string, p workerapi.Protection) 
 
 // Unprotect is workerapi.Worker's.
 func (a *Agent) Unprotect(ctx context.Context, name string) error {
-	return a.guard.Unprotect(ctx, name)
+	if err := a.guard.Unprotect(ctx, name); err != nil {
+		return err
+	}
+	return a.workloads.Unprotected(ctx, name)
 }
 
 // Points is workerapi.Worker's.

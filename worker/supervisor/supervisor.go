@@ -41,6 +41,10 @@ type Manager interface {
 	Disarm(ctx context.Context, name string) error
 	// Rearm undoes Disarm: the service is again what its own files say. If it runs, the manager looks after it as before.
 	Rearm(ctx context.Context, name string) (State, error)
+	// Pin keeps the service from being started once the host has booted again. Until then nothing changes.
+	Pin(ctx context.Context, name string) error
+	// Unpin undoes Pin.
+	Unpin(ctx context.Context, name string) error
 	// Runs says whether the service runs, and by which main process, 0 if the manager does not know.
 	Runs(ctx context.Context, name string) (main int, runs bool, err error)
 	// Start starts the service, and does not wait until it runs.

@@ -162,6 +162,9 @@ func (h *Host) meetAgain(ctx context.Context, e *entry) error {
 		if r.State != workload.Fenced && r.Role != migration.Source && !r.Service.Ends && !r.Service.Arrives { // else it lives elsewhere, or may
 			r.Service.returns()
 		}
+		if r.Service.Pinned { // it may have been recovered, or be so later
+			r.Service.Returns = false
+		}
 		r.State, r.Pid = workload.Lost, 0 // its migration may yet ask for its files to go
 		h.log.Error("a workload was lost when its host went down", "workload", e.name)
 		return h.put(e, r)

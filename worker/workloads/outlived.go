@@ -47,7 +47,7 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	}
 	h.log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,
 		"next", "drover rm "+name+" --host with this host's name removes it")
-	return nil
+	return h.disarm(ctx, e, &r, false) // else a watchdog would end the tree, and start another
 }
 
 // endSuccessor stops the service that a tree was which went down with this host, and keeps it from being started: the workload lives on another host, and

@@ -22,6 +22,8 @@ type service struct {
 	// Arrives says that the tree comes with a migration, whose end decides: the manager takes the tree over, or what was before is again.
 	Arrives bool `json:"arrives,omitempty"`
 	New     bool `json:"new,omitempty"` // it was not disarmed before the tree came
+	// Pinned says that no boot starts it, because the workload has restore points.
+	Pinned bool `json:"pinned,omitempty"`
 }
 
 // disarm returns when nothing but drover starts r's program on this host. ends says that the tree is to end. The caller has e's turn.
@@ -36,8 +38,8 @@ func (h *Host) disarm(ctx context.Context, e *entry, r *record, ends bool) error
 	return r.Service.Disarm(ctx)
 }
 
-// returns notes that the service is to be given back, if it was disarmed. giveBack does it, once that is recorded.
-func (s *service) returns() { s.Returns, s.Ends = s.Disarmed, false }
+// returns notes that the service is to be given back, if it was disarmed or pinned. giveBack does it, once that is recorded.
+func (s *service) returns() { s.Returns, s.Ends = s.Disarmed || s.Pinned, false }
 
 // giveBack gives a service that returns back to its manager, in the background, and tries until it has been done.
 func (h *Host) giveBack(e *entry) {
@@ -98,13 +100,18 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 	if err != nil {
 		return err
 	}
-	if r.startsAgain(state) {
+	if s.Pinned = s.Pinned && r.alive(); !s.Pinned {
+		if err := s.Unpin(ctx); err != nil {
+			return err
+		}
+	}
+	if s.Disarmed && r.startsAgain(state) {
 		if err := s.Start(ctx); err != nil {
 			return err
 		}
 		h.log.Info("a service was started again", "workload", e.name, "service", s.Name)
 	}
-	if r.Service = (service{Service: s.Service}); r.State == gone {
+	if r.Service = (service{Service: s.Service, Pinned: s.Pinned}); r.State == gone {
 		r.Service = service{}
 	}
 	return h.put(e, r)
@@ -201,7 +208,7 @@ func (h *Host) Resign(ctx context.Context, id migration.ID) error {
 	}
 	defer done()
 	r := h.record(e)
-	if r.Migration != id || r.Role != migration.Source || r.Boot == h.boot {
+	if r.Migration != id || r.Role != migration.Source || r.Boot == h.boot || r.Service.Pinned {
 		return nil
 	}
 	if r.Service.returns(); r.Service.Returns {

@@ -67,6 +67,9 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 	if err := (&shell{h: h, e: e}).filled(ctx); ctx.Err() != nil {
 		return nil, err
 	}
+	if err := h.pin(ctx, e); err != nil {
+		return nil, err
+	}
 	l, err := h.lentOf(ctx, e, r)
 	if err != nil {
 		return nil, err

@@ -132,12 +132,16 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 	}
 }
 
-func TestAServiceThatWasRecoveredElsewhereIsStoppedWhenItsHostBoots(t *testing.T) {
+func TestAServiceThatWasRecoveredElsewhereIsNotStartedWhenItsHostBoots(t *testing.T) {
 	s := unitStage(t)
 	hasService(t, s.alpha)
 	hasService(t, s.beta)
 	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks")
 	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
+	dropIns := func() string { return hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-P", "DropInPaths") }
+	s.do(t, "protect", "talks", "--every", "1s", "--to", "beta")
+	s.do(t, "unprotect", "talks")
+	hosttest.Eventually(t, "the unit is as it was", func() bool { return dropIns() == "" })
 	s.do(t, "protect", "talks", "--every", "1s", "--to", "beta")
 	hosttest.Eventually(t, "beta has a restore point", func() bool {
 		w, err := s.Workload(t.Context(), "talks")
@@ -157,13 +161,17 @@ func TestAServiceThatWasRecoveredElsewhereIsStoppedWhenItsHostBoots(t *testing.T
 	copies := func(m *cluster.Member) string {
 		return hosttest.Run(t, m.Host, "sh", "-c", "pgrep -f '[t]alks.py' || true")
 	}
-	hosttest.Eventually(t, "the copy that the boot has started is stopped", func() bool {
-		return copies(s.alpha) == "" && hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-P", "DropInPaths") != ""
-	})
+	hosttest.Eventually(t, "the unit is disarmed", func() bool { return strings.Contains(dropIns(), "zz-drover.conf") })
+	said := hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-p", "ExecMainStartTimestampMonotonic,AssertTimestampMonotonic")
+	if !strings.Contains(said, "StartTimestampMonotonic=0") || strings.Contains(said, "AssertTimestampMonotonic=0") {
+		t.Errorf("the boot has started a second copy, or has not tried to:\n%s", said)
+	}
 	if said, err := s.alpha.Run(t.Context(), "systemctl", "start", "talks"); err == nil || copies(s.alpha) != "" {
 		t.Errorf("it can be started again: %s", said)
 	}
 	if log := hosttest.Run(t, s.beta.Host, "head", "-n", "2", "/srv/log/talks"); copies(s.beta) == "" || log != "0\n1" {
 		t.Errorf("where it was recovered its process is %q, and its log begins with %q", copies(s.beta), log)
 	}
+	s.do(t, "rm", "talks", "--force")
+	hosttest.Eventually(t, "the unit is alpha's again", func() bool { return dropIns() == "" })
 }

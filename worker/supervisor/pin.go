@@ -1,0 +1,91 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"drover/internal/errs"
+)
+
+// pinned is a drop-in that lets a unit start only while a file in /run exists, which no boot keeps.
+const pinned = `# drover keeps restore points of this service. If this host goes down, the service may be recovered on another one,
+# so the next boot does not start it here. drover recover WORKLOAD brings it back from its newest point.
+# To start it here from its files: drover rm WORKLOAD, or, if drover is gone, remove this file and run
+# systemctl daemon-reload.
+[Unit]
+AssertPathExists=%s
+`
+
+func pinDropIn(unit string) string {
+	return filepath.Join(units, unit+".d", "zz-drover-protected.conf")
+}
+func pinToken(unit string) string { return filepath.Join("/run", "drover-"+unit+".this-boot") }
+
+// Pin implements Manager.
+func (systemd) Pin(ctx context.Context, unit string) error {
+	if err := os.WriteFile(pinToken(unit), nil, 0o644); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(pinDropIn(unit)); err == nil {
+		return nil
+	}
+	if err := writeDropIn(pinDropIn(unit), fmt.Sprintf(pinned, pinToken("%n"))); err != nil {
+		return err
+	}
+	return reloadPin(ctx, unit, true)
+}
+
+// Unpin implements Manager.
+func (systemd) Unpin(ctx context.Context, unit string) error {
+	if err := os.Remove(pinDropIn(unit)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	_ = os.Remove(filepath.Dir(pinDropIn(unit))) // unless it has other drop-ins
+	if err := reloadPin(ctx, unit, false); err != nil {
+		return err
+	}
+	return os.RemoveAll(pinToken(unit))
+}
+
+// reloadPin has systemd read its units again, unless it knows already whether the unit is pinned.
+func reloadPin(ctx context.Context, unit string, is bool) error {
+	c, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	u, err := look(ctx, c, unit)
+	if err != nil || slices.Contains(u.dropIns, pinDropIn(unit)) == is {
+		return err
+	}
+	return c.ReloadContext(ctx)
+}
+
+// Pin calls the manager's.
+func (s Service) Pin(ctx context.Context) error {
+	m, err := s.manager()
+	if err == nil {
+		err = m.Pin(ctx, s.Name)
+	}
+	if err != nil {
+		return errs.New(errs.KindOf(err), "keep the next boot from starting %s: %w", s, err)
+	}
+	return nil
+}
+
+// Unpin calls the manager's.
+func (s Service) Unpin(ctx context.Context) error {
+	m, err := s.manager()
+	if err == nil {
+		err = m.Unpin(ctx, s.Name)
+	}
+	if err != nil {
+		return errs.New(errs.KindOf(err), "let boots start %s again: %w", s, err)
+	}
+	return nil
+}

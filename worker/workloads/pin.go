@@ -1,0 +1,48 @@
+package workloads
+
+import (
+	"context"
+
+	"drover/internal/workload"
+)
+
+// pin keeps the next boot from starting the service of a workload that is about to have restore points. By then the
+// workload may have been recovered on another host, and nobody here knows.
+func (h *Host) pin(ctx context.Context, e *entry) error {
+	done, err := e.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := h.record(e)
+	if r.Service.Name == "" || !r.alive() {
+		return nil
+	}
+	r.Service.Pinned = true
+	if err := h.put(e, r); err != nil {
+		return err
+	}
+	return r.Service.Pin(ctx)
+}
+
+// Unprotected lets boots start the service of a workload again that lives here and gets no more restore points.
+func (h *Host) Unprotected(ctx context.Context, name string) error {
+	e, err := h.known(name)
+	if err != nil || !h.record(e).Service.Pinned {
+		return nil //nolint:nilerr // a workload that is not here has nothing pinned
+	}
+	done, err := e.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := h.record(e)
+	if !r.Service.Pinned || r.State == workload.Lost {
+		return nil
+	}
+	if err := r.Service.Unpin(ctx); err != nil {
+		return err
+	}
+	r.Service.Pinned = false
+	return h.put(e, r)
+}
