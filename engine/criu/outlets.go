@@ -23,6 +23,10 @@ func outletNames(outlets []engine.Outlet) (names []string) {
 func connectOutlets(outlets []engine.Outlet) (sockets map[string]*os.File, err error) {
 	sockets = map[string]*os.File{}
 	for _, o := range outlets {
+		if o.Greeting == "" {
+			// CRIU connects a datagram socket by its peer's path. With an inherited one its restore never ends.
+			continue
+		}
 		s, err := connectOutlet(o)
 		if err != nil {
 			closeFiles(sockets)
@@ -34,17 +38,13 @@ func connectOutlets(outlets []engine.Outlet) (sockets map[string]*os.File, err e
 }
 
 func connectOutlet(o engine.Outlet) (*os.File, error) {
-	kind := unix.SOCK_DGRAM
-	if o.Greeting != "" {
-		kind = unix.SOCK_STREAM
-	}
-	fd, err := unix.Socket(unix.AF_UNIX, kind|unix.SOCK_CLOEXEC, 0)
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
 	s := os.NewFile(uintptr(fd), o.Path)
 	err = unix.Connect(fd, &unix.SockaddrUnix{Name: o.Path})
-	if err == nil && o.Greeting != "" {
+	if err == nil {
 		_, err = unix.Write(fd, []byte(o.Greeting))
 	}
 	if err != nil {
