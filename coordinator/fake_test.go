@@ -140,7 +140,8 @@ type fakeWorker struct {
 	boot       string
 	sessions   map[migration.ID]*fakeSession
 	trees      map[string]*fakeTree
-	findings   []workerapi.Finding // of Judge
+	findings   []workerapi.Finding     // of Judge
+	found      []workerapi.FoundVolume // for every tree
 	judgeFor   time.Duration
 	copyFor    time.Duration
 	restoreFor time.Duration
@@ -363,7 +364,7 @@ func (h *fakeWorker) Inspect(_ context.Context, name string) (workerapi.Inventor
 		if err != nil {
 			return workerapi.Inventory{}, err
 		}
-		return workerapi.Inventory{Workload: name, Host: h.name, Spec: t.spec, Epoch: t.epoch, Engine: h.facts().Engine}, nil
+		return workerapi.Inventory{Workload: name, Host: h.name, Spec: t.spec, Epoch: t.epoch, Engine: h.facts().Engine, Found: h.found}, nil
 	})
 }
 

@@ -23,18 +23,11 @@ var hostNames = []string{
 	"snapd", "sudo", "systemd", "tmp", "udev", "user", "wtmpdb",
 }
 
-// JavaCounters begins the path of the directory in which a user's JVMs keep their counters.
-const JavaCounters = "/tmp/hsperfdata_"
-
 // ProgramDir returns the directory that a path is, or lies in, and that may be one program's: /var/lib/mysql for
 // /var/lib/mysql/ibdata1. It returns "" if there is none. Volumes are found nowhere else.
 func ProgramDir(file string) string {
 	if path.Clean(file) != file || strings.Contains(file, ".drover-") {
 		return ""
-	}
-	if rest, ok := strings.CutPrefix(file, JavaCounters); ok {
-		user, _, _ := strings.Cut(rest, "/")
-		return JavaCounters + user
 	}
 	for _, parent := range parents {
 		if rest, ok := strings.CutPrefix(file, parent+"/"); ok {

@@ -139,8 +139,17 @@ func (s *search) isFileOfUser(file string) bool {
 	return owner > 0 && slices.Contains(s.Users, owner)
 }
 
+// mayWrite says whether a user of the tree may write in a directory, or has something in it. Every group counts as theirs.
+func (s *search) mayWrite(dir string) bool {
+	info, err := os.Lstat(s.Root + dir)
+	return err == nil && (info.Mode()&0o022 != 0 || slices.Contains(s.Users, 0) || s.isFileOfUser(dir) || s.hasFileOfTree(dir))
+}
+
 // ownerOf returns whose a file is, -1 if it is not there.
 func (s *search) ownerOf(file string) int {
+	if s.Owner != nil {
+		return s.Owner(file)
+	}
 	var st unix.Stat_t
 	if unix.Lstat(s.Root+file, &st) != nil {
 		return -1

@@ -19,7 +19,7 @@ type Tree struct {
 	Programs []string
 	Users    []int
 	Writes   []string // files that are open for writing
-	Changes  []string // those of them that have content, and that it does not just append to
+	Filled   []string // those of them that are not empty
 	Sockets  []string // that it has bound
 	Cwds     []string // working directories
 	Args     []string // paths on its command lines
@@ -31,6 +31,8 @@ type Tree struct {
 // Host is where a tree runs.
 type Host struct {
 	Root string // comes before every path; "" but in tests
+	// Owner returns whose a file is, -1 if it is not there; nil asks the kernel.
+	Owner func(file string) int
 	// Local says whether the tree sees the host's directory at that path, and no other host does.
 	Local func(dir string) bool
 	// Obstacles says for each directory what keeps it on the host, as "process 7 (cron) uses it too"; "" if nothing does.
@@ -66,23 +68,25 @@ func Find(ctx context.Context, t Tree, h Host) (Result, error) {
 	if err := s.addVisited(ctx); err != nil {
 		return Result{}, err
 	}
-	if len(s.Taken)+len(s.Kept) > 0 {
+	lasts := func(dir string) bool { return !mounts.Below("/run", dir) }
+	if slices.ContainsFunc(slices.Concat(Paths(s.Taken), s.Kept), lasts) {
 		s.addSurroundings()
 	}
 	if err := s.check(ctx); err != nil {
 		return Result{}, err
 	}
 	if len(s.Doubts) > 0 {
-		s.Splits = s.Splits || slices.ContainsFunc(slices.Concat(s.Taken, s.Doubts), s.hasData)
+		s.Splits = s.Splits || len(s.Taken) > 0 || slices.ContainsFunc(s.Doubts, s.hasData)
 		s.Taken = nil
 	}
+	s.Left = slices.DeleteFunc(s.Left, func(d Dir) bool { return within(s.Taken, d.Path) })
 	slices.SortFunc(s.Taken, func(a, b Dir) int { return strings.Compare(a.Path, b.Path) })
 	return s.Result, nil
 }
 
-// hasData says whether a directory is a cluster of PostgreSQL, or has a file that the tree changes in place.
+// hasData says whether a directory is a cluster of PostgreSQL, or has a file with content that the tree writes.
 func (s *search) hasData(d Dir) bool {
-	return s.clusterOf(d.Path) != "" || slices.ContainsFunc(s.Changes, func(file string) bool { return mounts.Below(d.Path, file) })
+	return s.clusterOf(d.Path) != "" || slices.ContainsFunc(s.Filled, func(file string) bool { return mounts.Below(d.Path, file) })
 }
 
 // addState adds the directories in which the tree is seen to keep files.
@@ -142,12 +146,12 @@ func (s *search) addSurroundings() {
 	}
 	for _, cwd := range s.Cwds {
 		if !s.holdsCluster(cwd) {
-			s.addAround(cwd, "it works in "+cwd)
+			s.addMentioned(cwd, "it works in "+cwd)
 		}
 	}
 	for _, arg := range s.Args {
 		if s.isDir(arg) {
-			s.addAround(arg, "its command names "+arg)
+			s.addMentioned(arg, "its command names "+arg)
 		} else if s.isFileOfUser(arg) {
 			s.addAround(path.Dir(arg), "its command names "+arg)
 		}
@@ -158,7 +162,8 @@ func (s *search) addSurroundings() {
 		}
 		for _, parent := range conventional {
 			dir := path.Join(parent, path.Base(d.Path))
-			if s.holdsCluster(dir) || s.holdsVolume(dir) || slices.Contains(divided, dir) {
+			hasPart := slices.ContainsFunc(s.Taken, func(part Dir) bool { return mounts.Below(dir, part.Path) })
+			if hasPart || s.holdsCluster(dir) || s.holdsVolume(dir) || slices.Contains(divided, dir) {
 				continue
 			}
 			if to, err := filepath.EvalSymlinks(s.Root + dir); err == nil && to != s.Root+dir {
@@ -170,6 +175,17 @@ func (s *search) addSurroundings() {
 	}
 }
 
+// addMentioned adds a directory in which the tree has no file open for writing, if it may keep files there.
+func (s *search) addMentioned(dir, why string) {
+	switch {
+	case isGeneral(dir) || !s.isOpen(dir):
+	case !s.mayWrite(dir) || below([]string{"/opt", "/usr/local"}, dir) && !s.isFileOfUser(dir):
+		s.Left = append(s.Left, Dir{dir, why + ", and it seems only to read there"})
+	default:
+		s.addAround(dir, why)
+	}
+}
+
 // addAround adds the whole of the program's directory that a used one lies in.
 func (s *search) addAround(used, why string) {
 	if isGeneral(used) || !s.isOpen(used) {
@@ -178,7 +194,7 @@ func (s *search) addAround(used, why string) {
 	switch dir, cluster := workload.ProgramDir(used), s.clusterOf(used); {
 	case cluster != "":
 		s.add(cluster, "it is its cluster of PostgreSQL")
-	case mounts.Below(sessions, used): // addVisited decides
+	case mounts.Below(sessions, used), dir == pages && within(s.Left, dir): // addVisited decides
 	case slices.Contains(divided, dir) && used != dir && s.isOwn(dir):
 		part, _, _ := strings.Cut(strings.TrimPrefix(used, dir+"/"), "/")
 		s.add(path.Join(dir, part), why)
@@ -234,7 +250,7 @@ func (s *search) doubt(dir, why string) {
 
 // isOpen says whether a path is a directory of this host about which nothing is decided yet.
 func (s *search) isOpen(dir string) bool {
-	return !within(s.Taken, dir) && !within(s.Doubts, dir) && !within(s.Left, dir) && !below(s.Volumes, dir) &&
+	return !within(s.Taken, dir) && !within(s.Doubts, dir) && !below(s.Volumes, dir) &&
 		s.isDir(dir) && s.Local(dir)
 }
 
@@ -263,6 +279,7 @@ func (s *search) holdsCluster(dir string) bool {
 func isGeneral(dir string) bool {
 	return slices.Contains(conventional, dir) || path.Dir(dir) == "/home" ||
 		slices.Contains([]string{"/", "/home", "/mnt", "/opt", "/root", "/srv", "/tmp", "/var", "/var/tmp", "/var/www"}, dir) ||
+		strings.HasPrefix(dir, JavaCounters) ||
 		below([]string{"/dev", "/etc", "/proc", "/sys", "/usr"}, dir) && !mounts.Below("/usr/local", dir)
 }
 

@@ -48,6 +48,9 @@ func Visits(program, dir string) bool { return slices.Contains(visitors[dir], st
 // webLogs are written by the web servers that run with Debian's configuration, which serves pages.
 var webLogs = []string{"/var/log/nginx", "/var/log/apache2"}
 
+// JavaCounters begins the path of the directory in which all JVMs of a user keep their counters.
+const JavaCounters = "/tmp/hsperfdata_"
+
 // clusterMark is in the data directory of every cluster of PostgreSQL. A host's clusters lie side by side.
 const clusterMark = "global/pg_control"
 

@@ -93,18 +93,21 @@ func (l *look) holdings() belongings.Tree {
 	for _, f := range l.inv.Files {
 		if f.Append && f.Mode&unix.S_IFMT == unix.S_IFREG {
 			t.Writes = append(t.Writes, f.Path)
-			if !f.Grows && f.Size > 0 {
-				t.Changes = append(t.Changes, f.Path)
+			if f.Size > 0 {
+				t.Filled = append(t.Filled, f.Path)
 			}
 		}
 	}
 	words := slices.Clone(l.spec.Command) // a program may have overwritten its own
-	for _, p := range l.inv.Processes {
-		t.Programs, t.Users = append(t.Programs, p.Comm), append(t.Users, p.UID)
-		if cwd, err := os.Readlink(proc(p.Host, "cwd")); err == nil {
+	for _, p := range l.procs {
+		if p.tty != 0 || p.inside == 0 { // where a person at a terminal goes says nothing; or it has ended
+			continue
+		}
+		t.Programs, t.Users = append(t.Programs, p.comm), append(t.Users, p.uid)
+		if cwd, err := os.Readlink(proc(p.pid, "cwd")); err == nil {
 			t.Cwds = append(t.Cwds, cwd)
 		}
-		line, _ := stat.Head(p.Host, "cmdline")
+		line, _ := stat.Head(p.pid, "cmdline")
 		words = append(words, strings.Split(string(line), "\x00")...)
 	}
 	for i, word := range words {

@@ -42,7 +42,8 @@ func judgeFound(f *findings, inv workerapi.Inventory, r belongings.Result) {
 
 // nameVolumes tells how directories become volumes of a workload.
 func nameVolumes(s workload.Spec, dirs []string) string {
-	return "if that is all the workload's, " + s.AgainWith(dirs) + "; --no-find-volumes moves it with the volumes that you name, and no others"
+	return "if all of that is the workload's, end what else uses it, or " + s.AgainWith(dirs) +
+		"; with --no-find-volumes it takes only the volumes that you name"
 }
 
 // judgeFoundHere refuses a target on which a volume that was found cannot take its directory's place.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	workerapi "drover/worker/api"
+	"drover/worker/belongings"
 	"drover/worker/supervisor"
 )
 
@@ -32,6 +33,9 @@ func remedies(inv workerapi.Inventory, s seen, w supervisor.Watch) (all []remedy
 	}
 	if has(s.families, "MPTCP") {
 		all = append(all, remedy{"sockets for multipath TCP", []string{"Environment=GODEBUG=multipathtcp=0"}})
+	}
+	if slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return f.Append && strings.HasPrefix(f.Path, belongings.JavaCounters) }) {
+		all = append(all, remedy{"counters for jps and jstat in /tmp", []string{"Environment=_JAVA_OPTIONS=-XX:+PerfDisableSharedMem"}})
 	}
 	if len(s.shm) > 0 && !inv.OwnIPCNS && strings.HasPrefix(w.Service.Name, "postgresql@") {
 		// PrivateIPC= would give it a file system of its own. By default it keeps more memory in the host's /dev/shm.

@@ -61,7 +61,14 @@ func (r *zooRun) adopt(t *testing.T) {
 	hosttest.Eventually(t, r.unit+" listens", func() bool {
 		return strings.Contains(hosttest.Run(t, r.s.alpha.Host, "ss", "-Hltn", "--cgroup"), "/"+r.unit+".service")
 	})
-	r.s.do(t, "adopt", r.name, "--unit", r.unit, "--host", "alpha", "--address", r.address+"/24")
+	var a answer
+	hosttest.Eventually(t, "what its start has left in the background has ended", func() bool {
+		a = r.s.ask(t, "adopt", r.name, "--unit", r.unit, "--host", "alpha", "--address", r.address+"/24")
+		return !strings.Contains(a.complaint, "trees, with the roots")
+	})
+	if a.code != 0 {
+		t.Fatal(a.complaint)
+	}
 }
 
 // settings returns the names of what the doctor's command has set.

@@ -1,0 +1,88 @@
+package programs
+
+import (
+	"strings"
+	"testing"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/testenv/host/hosttest"
+)
+
+func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
+	s := newStage(t)
+	const dir = "/var/lib/diary"
+	alpha := func(script string) string { return hosttest.Run(t, s.alpha.Host, "sh", "-ec", script) }
+	beta := func(script string) string { return hosttest.Run(t, s.beta.Host, "sh", "-ec", script) }
+	holds := func(host func(string) string, want string) {
+		t.Helper()
+		hosttest.Eventually(t, dir+" holds "+want, func() bool { return strings.Join(strings.Fields(host("cat "+dir+"/* || true")), " ") == want })
+	}
+	refused := func(words ...string) {
+		t.Helper()
+		s.refuses(t, errs.Refused, words, "migrate", "diary", "--to", "beta")
+	}
+	alpha("mkdir " + dir + "; echo closed > " + dir + "/a")
+	beta("mkdir " + dir + "; echo betas > " + dir + "/a")
+	run := []string{"run", "diary", "--host", "alpha", "--", "sh", "-c", "exec 3<>" + dir + "/b; echo open >&3; exec sleep 100000"}
+	s.do(t, run...)
+	holds(alpha, "closed open")
+	if said := s.do(t, "doctor", "diary", "--to", "beta"); !strings.Contains(said, dir+" moves along") {
+		t.Errorf("the doctor does not say what it takes:\n%s", said)
+	}
+
+	// Others use it: on the source by a socket alone, on the target as their working directory.
+	s.do(t, "run", "other", "--host", "alpha", "--", "nc", "-lU", dir+"/socket")
+	hosttest.Eventually(t, "it listens", func() bool { return strings.Contains(alpha("ls "+dir), "socket") })
+	refused("not sure of "+dir, "(nc)")
+	s.do(t, "rm", "--force", "other")
+	alpha("rm " + dir + "/socket")
+	s.do(t, "run", "other", "--host", "beta", "--dir", dir, "--", "sleep", "100000")
+	refused(dir + " is in use here")
+	s.do(t, "rm", "--force", "other")
+
+	// A part of it lies elsewhere.
+	alpha("mkdir /mnt/rest; ln -s /mnt/rest " + dir + "/rest")
+	if a := s.ask(t, "migrate", "diary", "--to", "beta"); a.code == 0 || !strings.Contains(a.complaint, "--volume /mnt/rest:/mnt/rest") {
+		t.Errorf("the move ends with %d: %s", a.code, a.complaint)
+	}
+	alpha("rm " + dir + "/rest")
+
+	// The tree would not see it on the target, and restore points would not hold it.
+	beta("mount --bind " + dir + " " + dir)
+	refused(dir + " is a file system of its own here")
+	beta("umount " + dir)
+	s.refuses(t, errs.Refused, []string{"would lack its files in " + dir}, "protect", "diary", "--every", "1m", "--to", "beta")
+
+	// A move that is undone leaves both hosts as they were.
+	s.do(t, "migrate", "diary", "--to", "beta", "--bandwidth", "100B", "--detach")
+	hosttest.Eventually(t, "beta has made room", func() bool { return strings.Contains(beta("ls /var/lib"), "diary.drover-set-aside") })
+	s.do(t, "abort", string(s.workload(t, "diary").Migration))
+	hosttest.Eventually(t, "the move is over", func() bool { return s.workload(t, "diary").Migration == "" })
+	holds(alpha, "closed open")
+	holds(beta, "betas")
+
+	// Once it has moved, it is in checkpoints.
+	s.move(t, "diary", "beta")
+	holds(beta, "closed open")
+	beta("echo later > " + dir + "/c")
+	s.do(t, "checkpoint", "diary", "--dir", "/root/diary", "--final-state", "dead")
+	s.awaitState(t, "diary", workload.Exited)
+	beta("echo spoilt > " + dir + "/b")
+	s.do(t, "restore", "diary", "--dir", "/root/diary", "--host", "beta")
+	s.move(t, "diary", "alpha")
+	holds(alpha, "closed open later")
+	holds(beta, "betas")
+	s.do(t, run...) // it is still the workload that this asks for
+
+	// From a disk of its own to a plain directory, and back.
+	s.do(t, "rm", "--force", "diary")
+	alpha("mkdir /mnt/disk; mount --bind /mnt/disk " + dir)
+	s.do(t, run...)
+	holds(alpha, "open")
+	s.move(t, "diary", "beta")
+	beta("echo again > " + dir + "/c")
+	s.move(t, "diary", "alpha")
+	holds(alpha, "open again")
+	holds(beta, "betas")
+}
