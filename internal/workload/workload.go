@@ -30,7 +30,7 @@ type Spec struct {
 	Env     []string `json:"env,omitempty"`     // kind run: KEY=value; PATH and HOME are set if absent, nothing else is inherited
 	Dir     string   `json:"dir,omitempty"`     // kind run: working directory inside the root, default "/"
 	User    string   `json:"user,omitempty"`    // kind run: uid[:gid], numeric, default 0:0
-	Rootfs  string   `json:"rootfs,omitempty"`  // kind run: directory on every host that becomes "/"; default the host's own "/"
+	Rootfs  string   `json:"rootfs,omitempty"`  // kind run: directory or OCI image that becomes "/"; default the host's own "/"
 
 	// Address moves with the tree: "10.0.0.50/24" or an IPv6 prefix. Kind run: the tree has a network namespace of its own,
 	// with this address on eth0. Kind adopt: an address that the host holds for the tree. "" means the host's network as it is.
@@ -121,6 +121,8 @@ type Status struct {
 	// Trouble is what is wrong with the tree and is tried again by its host, for people; "" if nothing is.
 	Trouble      string    `json:"trouble,omitempty"`
 	TroubleSince time.Time `json:"trouble_since,omitzero" since:"2"` // when the host first met it, or met it again after a restart of its worker
+	// Root is the directory on its host that has the tree's own copy of its root file system, "" if it has none.
+	Root string `json:"root,omitempty" since:"3"`
 	// Points says how the taking of restore points goes, nil if none are taken.
 	Points *Points `json:"points,omitempty" since:"2"`
 	// Notes are what a host has to say about a workload that it has just started.

@@ -5,6 +5,7 @@ import (
 
 	"drover/engine/criu"
 	"drover/engine/track"
+	workerapi "drover/worker/api"
 	"drover/worker/doctor"
 	"drover/worker/doctor/digest"
 	"drover/worker/keeper"
@@ -23,10 +24,14 @@ func (a *Agent) makeParts() error {
 	if a.tracker == nil {
 		a.tracker = a.chooseTracker
 	}
+	digests := digest.New()
 	a.workloads = p.Workloads
 	if a.workloads == nil {
 		h, err := workloads.Open(context.Background(), workloads.Config{
 			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Look: doctor.Look, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
+			Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
+				return doctor.Wants(ctx, inv, digests)
+			},
 		})
 		if err != nil {
 			return err
@@ -36,7 +41,7 @@ func (a *Agent) makeParts() error {
 	a.workloadCalls = a.workloads
 	a.doctorCalls = p.Doctor
 	if a.doctorCalls == nil {
-		a.doctorCalls = doctor.Doctor{Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digest.New()}
+		a.doctorCalls = doctor.Doctor{Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests}
 	}
 	return nil
 }

@@ -402,6 +402,11 @@ type Inventory struct {
 	Unit string `json:"unit,omitempty" since:"3"`
 	// Needs are kinds of memory that the tree has, or may have, and that older kernels lack.
 	Needs []string `json:"needs,omitempty" since:"2"`
+	// Nameless are the paths that programs of the tree had before they were replaced or deleted.
+	Nameless []string `json:"nameless,omitempty" since:"3"`
+	// Copies says that the tree cannot move without copies of its programs (package programs).
+	Copies bool  `json:"programs_that_come_along,omitempty" since:"3,needed"`
+	Root   *Root `json:"root,omitempty" since:"3"` // nil unless it can come along
 	// Mounts are where file systems of its host are mounted that the tree uses, and that the target has of its own; outer ones first.
 	Mounts []string `json:"mounts,omitempty" since:"3,needed"`
 	// Found are the directories that belong to the tree besides its user's volumes. All else here counts them as volumes.
@@ -454,6 +459,9 @@ type File struct {
 	// Neither is there if the file could not be read.
 	Digest string `json:"digest,omitempty" since:"2"`
 	Unread int64  `json:"unread,omitempty" since:"2"`
+	// Program says that the file comes along if the target has another one, Bound that it has come along before.
+	Program bool `json:"program,omitempty" since:"3"`
+	Bound   bool `json:"bound,omitempty" since:"3"`
 	// Origin is there for files that other hosts may see too.
 	Origin *Origin `json:"origin,omitempty" since:"2"`
 }

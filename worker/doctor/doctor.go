@@ -51,6 +51,9 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if err := l.contents(ctx, d.Digests); err != nil {
 		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "read the files of workload %s: %w", name, err)
 	}
+	if err := l.root(ctx, w); err != nil {
+		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the root of workload %s: %w", name, err)
+	}
 	if err := l.manager(ctx, w); err != nil {
 		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look for the service manager of workload %s: %w", name, err)
 	}
@@ -89,6 +92,9 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	all, facts, err := d.host(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if takesRoot(inv) {
+		inv.Files = beyondRoot(inv)
 	}
 	p, err := survey(ctx, inv, facts, all, d.Digests)
 	if err != nil {

@@ -144,13 +144,21 @@ func (l *look) file(p *process, name, path string, st unix.Stat_t, how opening) 
 	if unnamed(path) {
 		return
 	}
+	if l.isCopy(path, st) {
+		l.inv.Copies = true
+		return
+	}
 	if gone, ok := strings.CutSuffix(path, deletedMark); ok && !l.exists(p, path, st) {
 		l.lost(p, gone, st)
 		return
 	}
-	if l.comesAlong(name, path) {
-		return
+	if !l.comesAlong(name, path) {
+		l.keep(name, path, st, how)
 	}
+}
+
+// keep puts a file into the inventory.
+func (l *look) keep(name, path string, st unix.Stat_t, how opening) {
 	f, known := l.files[path]
 	if !known && len(l.files) >= maxFiles {
 		l.inv.Truncated = true

@@ -155,6 +155,12 @@ func TestRedisWithAnAddressMayMoveUntilTheTargetDiffers(t *testing.T) {
 		t.Fatalf("beta is like alpha, but:\n%s", no)
 	}
 	hosttest.Run(t, beta, "sh", "-c", "truncate -s +1 /usr/bin/redis-check-rdb")
+	if no := verdict(); no != "" {
+		t.Errorf("the program can come along, but:\n%s", no)
+	}
+	for i := range inv.Files {
+		inv.Files[i].Program = false // as a source of an earlier release says
+	}
 	if no := verdict(); !strings.Contains(no, "/usr/bin/redis-check-rdb has") || !strings.Contains(no, "package redis-tools") {
 		t.Errorf("the program differs on beta, but the doctor says %q", no)
 	}

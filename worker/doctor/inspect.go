@@ -108,6 +108,9 @@ func (l *look) run(ctx context.Context, t engine.Tree) error {
 	for _, bytes := range l.inv.Weights {
 		l.inv.Dirty += bytes
 	}
+	if err := l.programs(); err != nil {
+		return err
+	}
 	for _, f := range l.files {
 		if !l.closed(f) {
 			l.inv.Files = append(l.inv.Files, f)

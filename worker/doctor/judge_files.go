@@ -19,6 +19,7 @@ import (
 func judgeFiles(f *findings, inv workerapi.Inventory, p place) {
 	const most = 20
 	bad, told := 0, 0
+	coming := judgePrograms(f, inv, p)
 	unseen := map[string][]string{} // paths, by why they could not be compared
 	var unread []workerapi.File     // as here, and how much is unread there
 	for _, want := range inv.Files {
@@ -28,10 +29,11 @@ func judgeFiles(f *findings, inv workerapi.Inventory, p place) {
 			continue
 		}
 		switch c := compare(inv, want, have, here); {
+		case slices.Contains(coming, want.Path):
 		case c.differs != "":
 			bad++
 			if told++; told <= most {
-				f.no("files", mendFile(inv, p, want), "%s %s", want.Path, c.differs)
+				f.no("files", mendFile(inv, p, want)+orRun(inv, want), "%s %s", want.Path, c.differs)
 			}
 		case c.unseen != "":
 			unseen[c.unseen] = append(unseen[c.unseen], want.Path)
@@ -47,7 +49,7 @@ func judgeFiles(f *findings, inv workerapi.Inventory, p place) {
 	}
 	judgeUnread(f, inv, p, unread)
 	if bad+len(unseen)+len(unread) == 0 {
-		f.ok("files", "%d open or mapped files are here and equal", len(inv.Files))
+		f.ok("files", "%d open or mapped files are here and equal", len(inv.Files)-len(coming))
 	}
 }
 

@@ -53,6 +53,7 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	judgeTerminals(f, &o, inv, s)
 	judgeConnections(f, &o, inv, s)
 	judgeLostFiles(f, &o, s)
+	o.GhostLimit = max(o.GhostLimit, judgeOwnPrograms(f, inv, s))
 	judgeDatabases(f, s)
 	if len(s.locks) > 0 {
 		o.FileLocks = true

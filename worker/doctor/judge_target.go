@@ -19,6 +19,7 @@ func judgeTarget(inv workerapi.Inventory, p place) []workerapi.Finding {
 	judgeCPU(f, inv, p)
 	judgeRoom(f, inv, p)
 	judgeDisks(f, inv, p.volumes)
+	judgeRoot(f, inv, p)
 	judgeDirectories(f, inv, p)
 	judgeTargetVolumes(f, inv, p.volumes)
 	judgeFoundHere(f, inv, p.found)
@@ -132,13 +133,13 @@ func judgeRoom(f *findings, inv workerapi.Inventory, p place) {
 func judgeDirectories(f *findings, inv workerapi.Inventory, p place) {
 	var gone []string
 	for _, dir := range directories(inv.Spec) {
-		if !p.dirs[dir] {
+		if !p.dirs[dir] && (dir != inv.Spec.Rootfs || !p.takesRoot) {
 			gone = append(gone, dir)
 		}
 	}
 	if len(gone) > 0 {
 		f.no("directories", "make them here, as they are on "+inv.Host, "not a directory on this host: %s", some(gone))
-	} else if len(p.dirs) > 0 {
+	} else if len(p.dirs) > 0 && !p.takesRoot {
 		f.ok("directories", "the root and the shared volumes are here")
 	}
 }

@@ -47,6 +47,8 @@ type place struct {
 	outlets  map[string]bool           // sockets of this host that the tree has connections to on its source, whether they are here
 	mounts   map[string]layout         // of the inventory's mounts
 	sockets  []string                  // of the inventory's that a program here listens at
+
+	takesRoot bool // the tree's root comes along
 }
 
 // stateOf returns the state of this host's workload of that name.
@@ -67,6 +69,7 @@ func survey(ctx context.Context, inv workerapi.Inventory, facts workerapi.HostFa
 	if err := p.lookAtFiles(ctx, inv, digests); err != nil {
 		return p, err
 	}
+	p.packages, p.takesRoot = packagesOf(ctx, inv.Spec.Rootfs, p.wrongFiles(inv)), takesRoot(inv)
 	if err := p.lookAtVolumes(ctx, inv); err != nil {
 		return p, err
 	}
@@ -120,7 +123,6 @@ func (p *place) lookAtFiles(ctx context.Context, inv workerapi.Inventory, digest
 		p.files[want.Path] = have
 	}
 	p.digestFiles(ctx, inv, r, digests)
-	p.packages = packagesOf(ctx, inv.Spec.Rootfs, p.wrongFiles(inv))
 	return ctx.Err()
 }
 

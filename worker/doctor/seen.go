@@ -30,6 +30,9 @@ type seen struct {
 	databases    []owner // of SQLite that are open for writing; what: the path
 	connections  []connection
 	caps         uint64 // that the worker here may hand on
+
+	copiesStuck    bool  // it has copies of programs, and they cannot come along
+	largestProgram int64 // bytes, of those with no name left
 }
 
 // owner is a process that has something.

@@ -18,7 +18,12 @@ const (
 	leastKnown = 256 << 10
 	// mostKnown bounds how many files it asks for.
 	mostKnown = 10_000
+	// mostOfAll takes its place for a Root, which no earlier release is sent.
+	mostOfAll = 200_000
 )
+
+// Root is the Volume.About of a root file system. Ask asks for its small files too: a target is likely to have them.
+const Root = "root"
 
 // earlier is what the copy has of an earlier version of a file, under a name of its own.
 type earlier struct {
@@ -56,15 +61,19 @@ func (s *Source) Ask(ctx context.Context, all []Volume, lend func(need int64) in
 		if err != nil {
 			return 0, err
 		}
+		least, most := int64(leastKnown), mostKnown
+		if v.About == Root {
+			least, most = 1, mostOfAll
+		}
 		met := map[inode]bool{}
 		for i := range entries {
 			e := &entries[i]
-			if e.kind() != unix.S_IFREG || e.stat.Size < leastKnown || met[e.id()] || len(asked) == mostKnown {
+			if e.kind() != unix.S_IFREG || e.stat.Size < least || met[e.id()] || len(asked) >= most {
 				continue
 			}
 			met[e.id()] = true
 			need := (e.stat.Size + block - 1) / block * int64(len(digest{}))
-			if lend != nil && lend(need) < need {
+			if lend != nil && e.stat.Size >= leastKnown && lend(need) < need {
 				continue
 			}
 			number := s.number()

@@ -36,7 +36,7 @@ func Tell(ctx context.Context, conn io.ReadWriter, open func(number int) (Volume
 		if r.Do == doEnd {
 			break
 		}
-		if r.Do != doFile || r.Number <= 0 || r.Size <= 0 || len(r.Path) > maxPath || len(asked) == mostKnown {
+		if r.Do != doFile || r.Number <= 0 || r.Size <= 0 || len(r.Path) > maxPath || len(asked) == mostOfAll {
 			return 0, errs.New(errs.Invalid, "a question of an unknown kind came")
 		}
 		asked = append(asked, record{Volume: r.Volume, Number: r.Number, Path: r.Path, Size: r.Size})
@@ -182,7 +182,7 @@ func (t *teller) sums(ctx context.Context, r record, f *os.File, size int64) err
 	if err := t.out.record(record{Do: doFile, Volume: r.Volume, Number: r.Number, Size: size}, nil); err != nil {
 		return err
 	}
-	buf := make([]byte, chunk)
+	buf := make([]byte, min(size, chunk))
 	var all []byte // of the chunk that at is in
 	for at := int64(0); at < size; {
 		if err := ctx.Err(); err != nil {

@@ -46,6 +46,9 @@ func (in *incoming) Limits() transfer.Limits {
 	if _, ok := in.shell.(tree.Copy); ok {
 		features |= takesChanges | takesTmpfs | tellsFiles
 	}
+	if wantedBy(in.shell) != nil {
+		features |= wantsFiles
+	}
 	return transfer.Limits{
 		Migration: in.migration, Epoch: in.epoch,
 		Slots: uint32(min(2*pages+1<<18, 1<<31)), Pages: 4*apart + 1<<20, Room: in.room, Features: features,

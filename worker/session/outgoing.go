@@ -37,6 +37,7 @@ const (
 	namesShared  = 4  // the source begins with kindShared if the target has this as well
 	takesTmpfs   = 8  // the target takes files in the tree's own file systems in memory as kindChanges; others get them in CRIU's images
 	tellsFiles   = 16 // it says which files it has from before (link.ChannelFiles)
+	wantsFiles   = 32 // programs or the root must come along to it, and it says which (link.ChannelFiles)
 )
 
 // rest is what a source says last.
@@ -71,7 +72,7 @@ func (s *source) newOutgoing(ctx, life context.Context) (*outgoing, error) {
 	defer context.AfterFunc(ctx, o.cut)()
 	o.Sender, err = transfer.NewSender(life, conn, transfer.SenderConfig{
 		Migration: s.req.Migration, Epoch: s.req.Epoch, Compression: s.req.Options.Compression, Limiter: o.limiter, Redial: dial,
-		Features: takesChanges | takesShared | namesShared | takesTmpfs | tellsFiles,
+		Features: takesChanges | takesShared | namesShared | takesTmpfs | tellsFiles | wantsFiles,
 	})
 	if err != nil {
 		o.cut()

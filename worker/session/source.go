@@ -107,6 +107,9 @@ func (s *source) work(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.out.cut)()
 	copied := s.host.cfg.Nice.Copy()
 	defer copied()
+	if err := s.supply(ctx); err != nil {
+		return err
+	}
 	if s.req.DryRun {
 		return s.rehearse(ctx)
 	}

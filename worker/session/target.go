@@ -155,7 +155,7 @@ func (t *target) tellFiles(ctx context.Context, conn net.Conn) error {
 		}
 		conn.Close()
 	}()
-	return teller.Tell(ctx, conn)
+	return t.answerFiles(ctx, teller, conn)
 }
 
 // work receives the copy, rebuilds the tree from it and holds it.

@@ -55,7 +55,11 @@ func (s *shell) Keep(ctx context.Context) error {
 	}
 	defer done()
 	r := s.h.record(s.e)
-	if r.Migration != s.id || r.Role != migration.Target || !r.Service.Arrives {
+	if r.Migration != s.id || r.Role != migration.Target {
+		return nil
+	}
+	s.h.sweepPrograms(ctx, r)
+	if !r.Service.Arrives {
 		return nil
 	}
 	r.Service.Arrives, r.Service.New = false, false

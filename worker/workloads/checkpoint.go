@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"drover/engine"
@@ -150,6 +151,9 @@ func (h *Host) beginCheckpoint(ctx context.Context, r record, dir *checkpointDir
 	if err == nil {
 		err = image.MapReservations(fmt.Sprintf("/proc/self/fd/%d", dir.file.Fd())) // its path may lead elsewhere by now
 	}
+	if err == nil {
+		err = h.rebindCheckpoint(r, dir.file)
+	}
 	if err == nil && files != nil {
 		m.Format = 2
 		m.Copies, err = files.last(ctx)
@@ -237,6 +241,9 @@ func (h *Host) restoreAs(
 	if len(m.Copies) > 0 {
 		r.Restoring = &restoring{Before: old}
 	}
+	if slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == rootVolume }) {
+		r.Place.Root = h.store.root(name)
+	}
 	var notes []string
 	begin := func(ctx context.Context, r *record, u *undo) error {
 		if err := h.restore(ctx, r, u, images, m, final); err != nil {
@@ -287,6 +294,9 @@ func (h *Host) restore(ctx context.Context, r *record, u *undo, from *checkpoint
 		images, lazily = p.dir, p.lazily
 	}
 	req := engine.RestoreRequest{Images: images, Options: h.restoreOptions(*r), FinalState: final, Cgroup: r.Place.Cgroup, Lazy: lazily}
+	if err := h.restorePrograms(r, m, &req); err != nil {
+		return err
+	}
 	if h.isDrill() {
 		layers, err := h.cover(ctx, k, r.Spec)
 		if err != nil {

@@ -128,6 +128,9 @@ func (h *Host) copiesOf(r record) []fileCopy {
 			list = append(list, fileCopy{Volume: i, Inside: v.Inside, Host: v.Host})
 		}
 	}
+	if r.Place.Root != "" {
+		list = append(list, fileCopy{Volume: rootVolume, Inside: "/", Host: r.Place.Root})
+	}
 	return list
 }
 
@@ -209,7 +212,7 @@ func (h *Host) apart(dir string, r record) error {
 	if err != nil {
 		return err
 	}
-	own := []string{h.store.output(r.Spec.Name)}
+	own := []string{h.store.output(r.Spec.Name), h.store.root(r.Spec.Name)}
 	for _, v := range r.Spec.Volumes {
 		if !v.Shared {
 			own = append(own, v.Host)

@@ -13,6 +13,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
 	"drover/worker/keeper"
 	"drover/worker/memory"
@@ -32,6 +33,8 @@ type Config struct {
 	// Look finds the options CRIU needs for a tree, and the pids (in its own namespace) that are stopped by a signal. nil takes
 	// the options that are safe for any tree.
 	Look func(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error)
+	// Wants finds what must come along with a tree to this host. nil wants nothing.
+	Wants func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error)
 	// Fit says why this host can neither dump nor restore a tree, nil if it can; it is asked before anything is touched. nil means that it can.
 	Fit func() error
 	// OnExit is called, from a goroutine of its own, when a workload has ended that was not being moved.
@@ -59,6 +62,7 @@ type Host struct {
 	all map[string]*entry
 
 	asides sync.Mutex // guards store.asides
+	roots  sync.Mutex // is held while the root cache is changed
 	near   *near
 }
 
@@ -74,6 +78,7 @@ type entry struct {
 	carrier  migration.ID
 	mirror   *mirror.Source // what the target of that migration has, if it takes changes
 	inMemory *inMemory      // of that migration, if its target takes it
+	supplied supplied       // for that migration
 	trouble  string         // Status.Trouble
 	ailing   time.Time      // Status.TroubleSince
 	memory   memory.Gauge
@@ -89,6 +94,8 @@ func (e *entry) carryAnew(id migration.ID) {
 		e.mirror.Close()
 	}
 	e.inMemory.close()
+	e.supplied.close()
+	e.supplied = supplied{}
 	e.carried, e.carrier, e.mirror, e.inMemory = nil, id, nil, nil
 }
 
@@ -139,6 +146,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.sweepDrills(ctx)
 	}
 	h.tasks.Go(h.noteOutput)
+	h.tasks.Go(h.expireRoots)
 	return h, nil
 }
 

@@ -143,8 +143,9 @@ func (h *Host) dumpOptions(ctx context.Context, r record) (engine.Options, error
 			external = append(external, fmt.Sprintf("net[%d]:%s", inode, netKey))
 		}
 	}
-	opts.External = merge(opts.External, external)
-	return opts, nil
+	copies, err := h.refreshPrograms(ctx, r)
+	opts.External = merge(opts.External, append(external, copies...))
+	return opts, err
 }
 
 // merge adds what is not there yet.
@@ -184,6 +185,7 @@ func (l *lent) Options() engine.Options {
 	defer l.h.mu.Unlock()
 	opts := l.opts
 	opts.External = merge(opts.External, l.e.inMemory.external())
+	opts.External = merge(opts.External, l.e.supplied.programs.External())
 	if seen, err := sight.Of(l.rec.Spec, l.rec.Pid); err == nil { // it may have mounted or unmounted something since it was lent
 		opts.External = merge(opts.External, sight.External(seen))
 	}
@@ -247,6 +249,7 @@ func (l *lent) Return(ctx context.Context, epoch migration.Epoch) error {
 		if err := l.client.Undo(ctx, r.tree()); err != nil {
 			return err
 		}
+		l.h.sweepPrograms(ctx, *r)
 		return l.client.Forget(ctx)
 	}, "give back")
 }
@@ -279,6 +282,7 @@ func (l *lent) Leave(ctx context.Context, final migration.FinalState) error {
 		if err := l.h.unlockDead(ctx, l.client, *r); err != nil {
 			return err
 		}
+		l.h.cacheRoot(*r)
 		if err := l.h.tearDown(ctx, r.Spec, r.Place, moveAway); err != nil {
 			return err
 		}

@@ -219,6 +219,7 @@ func (m manifest) copiesFit() bool {
 	met := map[int]bool{}
 	for _, c := range m.Copies {
 		ok := c.Volume == outputVolume && m.Spec.Kind == workload.Run || c.Volume >= 0 && c.Volume < len(m.Spec.Volumes) && !m.Spec.Volumes[c.Volume].Shared
+		ok = ok || c.Volume == rootVolume && m.Spec.Rootfs != ""
 		if !ok || met[c.Volume] {
 			return false
 		}

@@ -64,14 +64,17 @@ func (l *lent) mirrored() (all []mirror.Volume, err error) {
 			}
 		}
 	}
-	return l.h.carriedFiles(l.rec)
+	if all, err = l.h.carriedFiles(l.rec); err != nil {
+		return all, err
+	}
+	return l.withSupplied(all)
 }
 
 // hasFiles says whether files belong to a workload. An adopted tree's are the host's, but for its volumes.
 func hasFiles(s workload.Spec) bool { return s.Kind == workload.Run || len(s.Volumes) > 0 }
 
-// carriedFiles opens the directories whose files belong to a workload: its volumes, but shared ones, and its output, if drover has started it. The caller
-// closes them, with an error too.
+// carriedFiles opens the directories whose files belong to a workload: its volumes, but shared ones, its own root, and
+// its output, if drover has started it. The caller closes them, with an error too.
 func (h *Host) carriedFiles(r record) (all []mirror.Volume, err error) {
 	first := outputVolume
 	if r.Spec.Kind != workload.Run {
@@ -89,6 +92,13 @@ func (h *Host) carriedFiles(r record) (all []mirror.Volume, err error) {
 		}
 		all = append(all, v)
 	}
+	if r.Place.Root != "" {
+		v, err := h.filesOf(r, rootVolume)
+		if err != nil {
+			return all, err
+		}
+		all = append(all, v)
+	}
 	return all, nil
 }
 
@@ -97,6 +107,10 @@ func (h *Host) filesOf(r record, i int) (mirror.Volume, error) {
 	if i == outputVolume {
 		dir, err := os.Open(h.store.output(r.Spec.Name))
 		return mirror.Volume{Number: i, Dir: dir, Skip: nothing}, err
+	}
+	if i == rootVolume {
+		dir, err := os.Open(r.Place.Root)
+		return rootFiles(dir), err
 	}
 	inner, _ := r.Place.within(i)
 	dir, err := r.Place.Volumes[i].OpenDir()
@@ -127,6 +141,8 @@ func (l *lent) inside(f mirror.File, memory *inMemory) string {
 	switch {
 	case f.Path == "":
 		return ""
+	case f.Volume == rootVolume:
+		return filepath.Join("/", f.Path)
 	case f.Volume == outputVolume:
 		return filepath.Join(keeper.OutputInside, f.Path)
 	case f.Volume <= firstTmpfs:
@@ -169,6 +185,10 @@ func (s *shell) Tell(ctx context.Context, conn io.ReadWriter) error {
 	defer s.files.Unlock()
 	begun := time.Now()
 	bytes, err := mirror.Tell(ctx, conn, func(i int) (mirror.Volume, *os.File, error) {
+		if i == rootVolume && s.rec.Place.awaitsRoot() {
+			v, err := s.h.filesOf(s.rec, i)
+			return v, s.h.similarRoot(s.rec.Spec), err
+		}
 		if i < 0 || i >= len(s.rec.Place.Volumes) || s.rec.Place.Volumes[i].Shared {
 			return mirror.Volume{}, nil, nil
 		}
@@ -209,6 +229,9 @@ func (s *shell) Update(ctx context.Context, in io.Reader) error {
 			inMemory = append(inMemory, t)
 			dir, err := duplicate(t.dir)
 			return mirror.Volume{Dir: dir, Skip: nothing}, err
+		}
+		if i == rootVolume && s.rec.Place.awaitsRoot() {
+			return s.h.filesOf(s.rec, i)
 		}
 		if i == outputVolume && s.rec.Spec.Kind == workload.Run {
 			dir, err := os.Open(s.h.store.output(s.e.name))

@@ -24,10 +24,11 @@ type rebuilder struct {
 	h       *Host
 	spec    workload.Spec
 	volumes []volumes.Volume
+	place   place
 }
 
 func (h *Host) rebuilder(k *keeper.Client, r record) rebuilder {
-	return rebuilder{Client: k, h: h, spec: r.Spec, volumes: r.Place.Volumes}
+	return rebuilder{Client: k, h: h, spec: r.Spec, volumes: r.Place.Volumes, place: r.Place}
 }
 
 // Restore implements engine.Engine.
@@ -46,7 +47,7 @@ func (r rebuilder) Restore(ctx context.Context, req engine.RestoreRequest) (engi
 			return nil, err
 		}
 	}
-	hold, err := r.Client.Restore(ctx, req)
+	hold, err := r.Client.Restore(ctx, r.withPrograms(req))
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
 	"drover/worker/keeper"
 	"drover/worker/volumes"
@@ -25,6 +26,14 @@ type place struct {
 	Made []string `json:"made,omitempty"`
 	// Points are directories that drover made in the tree's root to mount volumes at, as paths in that, outermost first.
 	Points []string `json:"points,omitempty"`
+	// Root is the tree's own copy of its root file system, "" if it has none.
+	Root string `json:"root,omitempty"`
+	// Wanted is what this host has asked the tree's source for, nil if nothing.
+	Wanted *workerapi.Wanted `json:"wanted,omitempty"`
+	// Covered are the paths in the tree's root that copies of its programs are mounted at. Stubs are the files and
+	// directories that drover made for that, outermost first.
+	Covered []string `json:"covered,omitempty"`
+	Stubs   []string `json:"stubs,omitempty"`
 	// Lock is the nftables table that a dump has left around the connections of a tree that stands still, "" if there is none.
 	Lock string `json:"lock,omitempty"`
 }
@@ -46,8 +55,8 @@ func rootfs(s workload.Spec) string {
 // plan returns the place that a spec needs on this host. It changes nothing. incoming says that its files come with a migration; before is the
 // place of the workload's last tree here.
 func (h *Host) plan(s workload.Spec, incoming bool, before place) (place, error) {
-	p := place{Cgroup: string(cgroup.For(h.mount, s.Name))}
-	if root := rootfs(s); root != "" {
+	p := place{Cgroup: string(cgroup.For(h.mount, s.Name)), Root: before.Root}
+	if root := rootfs(s); root != "" && p.Root == "" {
 		if info, err := os.Stat(root); err != nil || !info.IsDir() {
 			return p, errs.New(errs.NotFound, "root file system %s of workload %s is not a directory on this host", root, s.Name).
 				WithNext("put it there, or choose another --rootfs")
@@ -74,14 +83,11 @@ func (h *Host) make(ctx context.Context, s workload.Spec, p *place, fenced bool)
 	if err := p.makeVolumes(s); err != nil {
 		return nil, err
 	}
-	if err := h.makeMountPoints(s, p); err != nil {
+	if err := h.prepareRoot(s, p); err != nil {
 		return nil, err
 	}
 	if s.Kind == workload.Run {
 		if err := h.makeOutput(s); err != nil {
-			return nil, err
-		}
-		if err := makeRoot(s); err != nil {
 			return nil, err
 		}
 	}
@@ -101,7 +107,7 @@ func (h *Host) spawn(ctx context.Context, s workload.Spec, p place) (*keeper.Cli
 	e.spawning.Lock()
 	defer e.spawning.Unlock()
 	return keeper.Spawn(ctx, h.keeperDir(s.Name), keeper.Config{
-		Workload: s.Name, Cgroup: p.Cgroup, Rootfs: rootfs(s), Names: h.namesIn(s), CRIU: h.cfg.CRIU, Debug: h.cfg.Debug,
+		Workload: s.Name, Cgroup: p.Cgroup, Rootfs: rootfs(p.rooted(s)), Names: h.namesIn(s), CRIU: h.cfg.CRIU, Debug: h.cfg.Debug,
 	}, h.cfg.Binary)
 }
 
@@ -184,6 +190,7 @@ func (h *Host) tearDown(ctx context.Context, s workload.Spec, p place, files fat
 	all = errors.Join(all, keeper.EndStrays(h.images(s.Name), dumped))
 	keeper.SweepTemp(h.images(s.Name), h.log)
 	all = errors.Join(all, h.disconnect(ctx, s), h.unlock(s, p.Lock), h.unlock(s, lock), h.removeImages(s.Name))
+	h.removeStubs(s, p)
 	if files == moveAway {
 		all = errors.Join(all, h.leaveVolumes(s, p))
 	}
@@ -191,7 +198,7 @@ func (h *Host) tearDown(ctx context.Context, s workload.Spec, p place, files fat
 		all = errors.Join(all, h.dropOutputAside(s.Name))
 	}
 	if files != keepFiles {
-		all = errors.Join(all, os.RemoveAll(h.store.output(s.Name)), h.forgetAsides())
+		all = errors.Join(all, os.RemoveAll(h.store.output(s.Name)), h.dropRoot(s.Name), h.forgetAsides())
 		all = errors.Join(all, h.removeMountPoints(s, p))
 		h.removeMade(s.Name, p)
 	}

@@ -78,7 +78,7 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 
 func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (*shell, error) {
 	old.Service.Returns = false // the workload comes first
-	p, err := h.plan(inv.Spec, true, place{})
+	p, err := h.planIncoming(ctx, inv)
 	if err != nil {
 		return nil, err
 	}
@@ -119,6 +119,9 @@ func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.
 		return nil, err
 	}
 	if _, err := h.make(ctx, r.Spec, &r.Place, true); err != nil {
+		return nil, err
+	}
+	if err := h.awaitPrograms(&r, inv.Mounts); err != nil {
 		return nil, err
 	}
 	if err := h.makeImages(e.name); err != nil {

@@ -53,7 +53,7 @@ func (h *Host) bringFiles(ctx context.Context, r *record, u *undo, from *checkpo
 		if err := h.receiveVolume(r.Spec.Name, &r.Place, &f.Volume, save); err != nil {
 			return err
 		}
-		if f.Number != outputVolume {
+		if f.Number != outputVolume && f.Number != rootVolume {
 			r.Place.Volumes[f.Number] = f.after(r.Place.Volumes[f.Number])
 		}
 	}
@@ -86,9 +86,12 @@ func (h *Host) planFiles(ctx context.Context, r record, from *checkpointDir, m m
 			continue
 		}
 		f := replaced{Number: c.Volume}
-		if c.Volume == outputVolume {
+		switch c.Volume {
+		case rootVolume:
+			f.Volume, err = volumes.Incoming(workload.Volume{Host: r.Place.Root, Inside: "/"}, nil)
+		case outputVolume:
 			f.Volume, err = volumes.Incoming(workload.Volume{Host: h.store.output(r.Spec.Name), Inside: keeper.OutputInside}, nil)
-		} else {
+		default:
 			v := r.Spec.Volumes[c.Volume]
 			if other := h.user(r.Spec.Name, v.Host); other != "" {
 				return nil, errs.New(errs.Conflict, "volume %s is also workload %s's on this host, which would lose its files", v.Host, other).
@@ -171,6 +174,9 @@ func copyBack(ctx context.Context, from *checkpointDir, files []replaced) error 
 		return mirror.Apply(ctx, in, func(v mirror.Copy) (mirror.Volume, error) {
 			i := slices.IndexFunc(files, func(f replaced) bool { return f.Number == v.Number })
 			dir, err := files[i].OpenDir()
+			if v.Number == rootVolume {
+				return rootFiles(dir), err
+			}
 			return mirror.Volume{Dir: dir, Skip: volumes.Own}, err
 		})
 	})

@@ -12,6 +12,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/worker/keeper"
+	"drover/worker/oci"
 )
 
 // Start starts or adopts spec's tree and returns when it runs. Repeating it with the same spec and epoch changes nothing. On an
@@ -80,6 +81,7 @@ func (h *Host) replaceTree(ctx context.Context, e *entry, old, r record, begin f
 	var u undo
 	defer u.run(ctx, h)
 	u.add(func(context.Context) error { return h.put(e, old) })
+	h.removeStubs(old.Spec, old.Place)  // of a tree that went down with its host
 	r.Place.Volumes = old.Place.Volumes // their files are those that the last tree left
 	if err := h.put(e, r); err != nil {
 		return err
@@ -114,13 +116,23 @@ func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
 	if err := addressFree(ctx, r.Spec); err != nil {
 		return err
 	}
+	image, fromImage := oci.Find(r.Spec.Rootfs)
+	if fromImage {
+		r.Place.Root = h.store.root(r.Spec.Name)
+	}
 	if err := h.claim(r); err != nil {
 		return err
 	}
-	if err := h.clearOutput(r.Spec.Name); err != nil {
+	if err := errors.Join(h.dropRoot(r.Spec.Name), h.clearOutput(r.Spec.Name)); err != nil {
 		return err
 	}
 	u.add(func(ctx context.Context) error { return h.tearDown(ctx, r.Spec, r.Place, dropOutput) })
+	spec := r.Spec
+	if fromImage {
+		if spec, err = h.unpackImage(ctx, *r, image); err != nil {
+			return err
+		}
+	}
 	k, err := h.make(ctx, r.Spec, &r.Place, false)
 	if err != nil {
 		return err
@@ -132,7 +144,7 @@ func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
 		}
 		defer ns.Close()
 	}
-	launch := keeper.Launch{Spec: r.Spec, Output: h.store.output(r.Spec.Name)}
+	launch := keeper.Launch{Spec: spec, Output: h.store.output(r.Spec.Name)}
 	for _, v := range r.Place.mounted() {
 		launch.Volumes = append(launch.Volumes, keeper.Mount{Host: v.At(), Inside: v.Inside})
 	}

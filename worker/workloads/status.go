@@ -45,6 +45,7 @@ func (h *Host) status(e *entry) workload.Status {
 	s := workload.Status{
 		Name: e.name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Migration: r.Migration, Started: r.Started, Exited: r.Exited, Signal: r.Signal,
 	}
+	s.Root = r.Place.Root
 	if r.State == workload.Exited && r.ExitKnown && r.Signal == 0 {
 		s.ExitCode = &r.ExitCode
 	}

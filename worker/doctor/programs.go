@@ -1,0 +1,155 @@
+package doctor
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/doctor/digest"
+	"drover/worker/mounts"
+	"drover/worker/programs"
+)
+
+// programs marks the files that can come along, and notes those that have come along before or have lost their names.
+func (l *look) programs() error {
+	if l.spec.Kind != workload.Run || !l.inv.OwnMountNS {
+		return nil
+	}
+	first := &l.procs[0]
+	t := programs.Tree{Spec: l.spec, Pid: first.pid, Pids: slices.Collect(maps.Keys(l.in))}
+	seen, err := mounts.Of(strconv.Itoa(t.Pid))
+	if err != nil {
+		return err
+	}
+	bound := programs.Bound(seen)
+	l.inv.Copies = l.inv.Copies || len(bound) > 0
+	if !t.OneNamespace() {
+		l.seen.copiesStuck = l.inv.Copies
+		return nil
+	}
+	for path := range bound { // it may not be running just now
+		var st unix.Stat_t
+		if link := proc(t.Pid, "root") + path; unix.Stat(link, &st) == nil {
+			l.keep(link, path, st, opening{mapped: true})
+		}
+	}
+	for path, f := range l.files {
+		_, inVolume := volumeOf(l.spec, path)
+		m, _ := seen.At(path)
+		f.Bound = bound[path] != ""
+		f.Program = f.Bound || !inVolume && isProgram(f) && m != nil && m.Mountpoint != path
+		l.files[path] = f
+	}
+	l.namelessPrograms(t)
+	return nil
+}
+
+func isProgram(f workerapi.File) bool { return !f.Append && programs.Is(f.Path, f.Mode, f.Size) }
+
+// namelessPrograms notes which of the files that have lost their names are programs.
+func (l *look) namelessPrograms(t programs.Tree) {
+	if len(l.seen.deleted)+len(l.seen.unlinked) == 0 {
+		return
+	}
+	for _, n := range t.Use().Nameless {
+		if n.Path != programs.Detached && len(l.inv.Nameless) < maxFiles {
+			l.inv.Nameless = append(l.inv.Nameless, n.Path)
+		}
+	}
+	slices.Sort(l.inv.Nameless)
+	comes := func(f file) bool { return slices.Contains(l.inv.Nameless, f.path) }
+	for _, f := range l.seen.deleted {
+		if comes(f) {
+			l.seen.largestProgram = max(l.seen.largestProgram, f.size)
+		}
+	}
+	l.inv.Copies = l.inv.Copies || l.seen.largestProgram > ghostMost || slices.ContainsFunc(l.seen.unlinked, comes)
+	l.seen.deleted, l.seen.unlinked = slices.DeleteFunc(l.seen.deleted, comes), slices.DeleteFunc(l.seen.unlinked, comes)
+}
+
+// isCopy says whether an open file is a copy that has come along, and that covers no path.
+func (l *look) isCopy(path string, st unix.Stat_t) bool {
+	return l.spec.Kind == workload.Run && st.Mode&unix.S_IFMT == unix.S_IFREG &&
+		(path == programs.Detached || mounts.Below(programs.Inside, path))
+}
+
+// judgeOwnPrograms says which programs come along to any host. It returns the ghost limit that they need where CRIU
+// carries them: in a checkpoint, and to an older release.
+func judgeOwnPrograms(f *findings, inv workerapi.Inventory, s seen) (ghostLimit uint32) {
+	if s.copiesStuck {
+		f.no("files", "start it anew, with this host's programs", "it has programs of another host, and several mount namespaces")
+	}
+	if len(inv.Nameless) > 0 {
+		f.ok("files", "programs and libraries that were replaced or deleted here come along: %s", some(inv.Nameless))
+	}
+	if s.largestProgram <= ghostDefault {
+		return 0
+	}
+	return uint32((min(s.largestProgram, ghostMost) + mebibyte) / mebibyte * mebibyte)
+}
+
+// lacking returns the tree's programs that this host does not have as they are on the source, and their size.
+func (p *place) lacking(inv workerapi.Inventory) (paths []string, bytes int64) {
+	for _, want := range inv.Files {
+		have, here := p.files[want.Path]
+		if c := compare(inv, want, have, here); want.Program && (c.differs != "" || c.unread) {
+			paths, bytes = append(paths, want.Path), bytes+want.Size
+		}
+	}
+	return paths, bytes
+}
+
+// judgePrograms says which programs come along to this host, and returns their paths.
+func judgePrograms(f *findings, inv workerapi.Inventory, p place) []string {
+	paths, bytes := p.lacking(inv)
+	if len(paths) > 0 && hasRoomFor(f, p, "its programs and libraries", bytes) {
+		f.ok("files", "programs and libraries that differ or lack here come along (%d, %d MiB): %s",
+			len(paths), (bytes+mebibyte-1)/mebibyte, some(paths))
+	}
+	return paths
+}
+
+// hasRoomFor refuses what does not fit into the worker's state directory.
+func hasRoomFor(f *findings, p place, what string, bytes int64) bool {
+	fits := p.facts.DiskFree >= bytes+diskReserve
+	if !fits {
+		f.no("disk", "free some there", "%d MiB free in the worker's state directory, %d MiB are needed for %s",
+			p.facts.DiskFree/mebibyte, (bytes+diskReserve)/mebibyte, what)
+	}
+	return fits
+}
+
+// orRun returns the other way to mend a program that differs, for a tree that has its host's mounts.
+func orRun(inv workerapi.Inventory, want workerapi.File) string {
+	if inv.Spec.Kind != workload.Adopt || !isProgram(want) {
+		return ""
+	}
+	return ", or start the workload with `drover run`: programs come along only with a tree that has mounts of its own"
+}
+
+// Wants returns what must come along with a tree to this host, as Judge finds it; nil if nothing must.
+func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) (w *workerapi.Wanted, err error) {
+	if takesRoot(inv) {
+		w = &workerapi.Wanted{Root: true}
+		for _, f := range inv.Files {
+			if f.Bound { // the root has another file beneath it
+				w.Programs = append(w.Programs, f.Path)
+			}
+		}
+		return w, nil
+	}
+	inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return !f.Program })
+	p := place{files: map[string]workerapi.File{}, dirs: map[string]bool{}}
+	if err := p.lookAtFiles(ctx, inv, digests); err != nil {
+		return nil, err
+	}
+	if paths, _ := p.lacking(inv); len(paths)+len(inv.Nameless) > 0 || inv.Copies {
+		w = &workerapi.Wanted{Programs: paths}
+	}
+	return w, nil
+}

@@ -1,0 +1,64 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/mirror"
+	"drover/worker/mounts"
+)
+
+// root weighs the tree's root if that can come along. The host's own cannot, nor one that hosts mount from a server.
+func (l *look) root(ctx context.Context, w workload.Status) error {
+	if l.spec.Rootfs == "" {
+		return nil
+	}
+	path := mounts.Resolve(cmp.Or(w.Root, l.spec.Rootfs))
+	seen, err := mounts.Own()
+	if err != nil {
+		return err
+	}
+	if m, ok := seen.At(path); w.Root == "" && (path == "/" || ok && slices.Contains(distributed, m.FSType)) {
+		return nil
+	}
+	dir, err := mounts.RootOf(w.Pid)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	l.inv.Root = &workerapi.Root{Own: w.Root != ""}
+	l.inv.Root.Bytes, err = mirror.Size(ctx, mirror.Volume{Dir: dir, Skip: func(string) bool { return false }})
+	return err
+}
+
+// takesRoot says whether the tree's root comes along to this host: it is the tree's own, or this host has none there.
+func takesRoot(inv workerapi.Inventory) bool {
+	if inv.Root == nil || inv.Spec.Rootfs == "" {
+		return false
+	}
+	here, _ := os.ReadDir(inv.Spec.Rootfs)
+	return inv.Root.Own || len(here) == 0
+}
+
+// beyondRoot returns the tree's files that a host must have although the root comes along.
+func beyondRoot(inv workerapi.Inventory) []workerapi.File {
+	return slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool {
+		_, inVolume := volumeOf(inv.Spec, f.Path)
+		return !inVolume
+	})
+}
+
+// judgeRoot says which root the tree will have here.
+func judgeRoot(f *findings, inv workerapi.Inventory, p place) {
+	switch {
+	case inv.Root == nil:
+	case !p.takesRoot:
+		f.ok("root", "it goes on in this host's own %s; what it has changed in that of %s stays there", inv.Spec.Rootfs, inv.Host)
+	case hasRoomFor(f, p, "its root", inv.Root.Bytes):
+		f.ok("root", "%s comes along with what the tree has changed in it (%d MiB)", inv.Spec.Rootfs, inv.Root.Bytes/mebibyte)
+	}
+}

@@ -1,0 +1,83 @@
+package session
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+
+	"drover/internal/errs"
+	"drover/transfer/link"
+	workerapi "drover/worker/api"
+	"drover/worker/tree"
+)
+
+const (
+	// askWanted is the first byte on a channel for files by which a source asks what its target wants. Any other one
+	// begins the question of a tree.Asker.
+	askWanted = 0xff
+	// mostWanted bounds the answer.
+	mostWanted = 16 << 20
+)
+
+// wantedBy returns what a target wants of its source, nil if nothing.
+func wantedBy(shell tree.Shell) *workerapi.Wanted {
+	if w, ok := shell.(tree.Wanting); ok {
+		return w.Wanted()
+	}
+	return nil
+}
+
+// supply has the rounds carry the programs and the root that the target lacks.
+func (s *source) supply(ctx context.Context) error {
+	supplier, ok := s.lent.(tree.Supplier)
+	if !ok || s.out.Features()&wantsFiles == 0 {
+		return nil
+	}
+	w, err := s.wanted(ctx)
+	if err != nil {
+		return errs.New(errs.KindOf(err), "ask %s which files it lacks: %w", s.req.Target.Host, err)
+	}
+	for _, path := range w.Programs {
+		if !slices.ContainsFunc(s.req.Inventory.Files, func(f workerapi.File) bool { return f.Program && f.Path == path }) {
+			return errs.New(errs.Forbidden, "%s asks for %q, which is no program of the tree", s.req.Target.Host, path)
+		}
+	}
+	switch {
+	case w.Root && s.req.Inventory.Root == nil:
+		return errs.New(errs.Forbidden, "%s asks for a root that does not move", s.req.Target.Host)
+	case w.Root:
+		s.change("its root file system comes along", func(*workerapi.SessionState) {})
+	case len(w.Programs) > 0:
+		s.change(fmt.Sprintf("%d of its programs and libraries come along", len(w.Programs)), func(*workerapi.SessionState) {})
+	}
+	return supplier.Supply(ctx, w)
+}
+
+// wanted asks the target what it wants.
+func (s *source) wanted(ctx context.Context) (w workerapi.Wanted, err error) {
+	conn, err := s.host.cfg.Dial(ctx, link.ChannelFiles, s.req.Target, transferOf(s.req), s.req.Permit)
+	if err != nil {
+		return w, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	if _, err = conn.Write([]byte{askWanted}); err == nil {
+		err = json.NewDecoder(io.LimitReader(conn, mostWanted)).Decode(&w)
+	}
+	return w, err
+}
+
+// answerFiles answers whichever question comes on a channel for files.
+func (t *target) answerFiles(ctx context.Context, teller tree.Teller, conn io.ReadWriter) error {
+	in := bufio.NewReader(conn)
+	if first, err := in.Peek(1); err == nil && first[0] == askWanted {
+		return json.NewEncoder(conn).Encode(wantedBy(t.shell))
+	}
+	return teller.Tell(ctx, struct {
+		io.Reader
+		io.Writer
+	}{in, conn})
+}
