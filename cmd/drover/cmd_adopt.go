@@ -57,6 +57,9 @@ func (a *app) cmdAdopt() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		for _, note := range w.Status.Notes {
+			a.say("note: %s", note)
+		}
 		return a.show(workloadView(w))
 	})
 	flags := cmd.Flags()

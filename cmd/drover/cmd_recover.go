@@ -77,6 +77,9 @@ func (a *app) cmdRecover() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		for _, note := range r.Workload.Status.Notes {
+			a.say("note: %s", note)
+		}
 		return a.show(recoveredView(r))
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {

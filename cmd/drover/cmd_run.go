@@ -118,6 +118,7 @@ func (a *app) cmdRun() *cobra.Command {
 	flags.StringVar(&envFile, "env-file", "", "file with a KEY=value a line, - for standard input; --env goes before it")
 	flags.StringVar(&spec.User, "user", "", "uid[:gid], numbers (default 0:0)")
 	configs.DurationVar(flags, &protect.Every, "protect", 0, "keep restore points of it on another host, one every 1s to 24h; see drover protect")
+	flags.Var((*limitsFlag)(&spec.Limits), "limit", "what the tree may use, on every host: any of memory=2GiB,cpu=1.5,pids=500,cpu-weight=200")
 	flags.BoolVar(&noInit, "no-init", false, "make COMMAND itself the tree's first process, without drover's init")
 	flags.BoolVar(&ring, "io-uring", false, "let the tree use io_uring; it cannot move while it does")
 	flags.StringVar(&spec.Dir, "dir", "", "working directory inside the root (default /)")

@@ -68,6 +68,9 @@ func (v migrationView) text(w io.Writer) {
 	fact(w, "fallback", fallbackOf(m.Progress.Rounds))
 	fact(w, "compression", m.Progress.Compression)
 	fact(w, "found there", foundText(m))
+	if n := m.Progress.Stranded; n > 0 && m.Phase != migration.RolledBack {
+		fact(w, "broken", plural(n, "connection")+" that had not finished opening or closing in time")
+	}
 	v.reasons(w)
 	if rows := phaseRows(m); len(rows) > 0 {
 		fmt.Fprintln(w)

@@ -65,6 +65,7 @@ func (v workloadView) text(w io.Writer) {
 	if own := spec.OwnDirs(); len(own) > 0 {
 		fact(w, "own", strings.Join(own, ", "))
 	}
+	fact(w, "limits", (*limitsFlag)(&spec.Limits).String())
 	fact(w, "user", spec.User)
 	fact(w, "directory", spec.Dir)
 	for _, vol := range spec.Volumes {

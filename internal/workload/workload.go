@@ -51,6 +51,9 @@ type Spec struct {
 	Tmp Whose `json:"tmp,omitempty" since:"3"`
 	Run Whose `json:"run,omitempty" since:"3"`
 
+	// Limits, kind run, are those that the tree starts with. Moves carry what its cgroup has by then.
+	Limits Limits `json:"limits,omitzero" since:"3,needed"`
+
 	// Find names an adopted tree: exactly one of its fields is set.
 	Find Find `json:"find,omitzero"`
 }
@@ -207,6 +210,9 @@ func (s Spec) Validate() error {
 		return err
 	}
 	if err := s.checkSight(); err != nil {
+		return err
+	}
+	if err := s.checkLimits(); err != nil {
 		return err
 	}
 	for _, e := range s.Env {

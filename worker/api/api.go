@@ -279,6 +279,8 @@ type Progress struct {
 	Throttle      int           `json:"throttle,omitempty"`  // percent of its time that is taken from the tree now
 	// Note is why it cuts over although the blackout will be longer than asked for, for people; "" if it will not be.
 	Note string `json:"note,omitempty"`
+	// Stranded counts the TCP connections that had not finished opening or closing at the freeze, and do not move.
+	Stranded int `json:"stranded,omitempty" since:"3"`
 	// Waits says why it goes on copying although its rounds have done what they can; it has no code if it does not.
 	Waits    reason.Reason `json:"waits,omitzero" since:"2"`
 	TimeLeft time.Duration `json:"time_left_ns"`
@@ -400,6 +402,9 @@ type Inventory struct {
 	Distinct int64            `json:"distinct,omitempty" since:"2"` // workload.Memory.Distinct; 0 is as much as RSS
 	// Unit is the service of systemd that the tree is, or was where it was adopted: a target's systemd takes it over.
 	Unit string `json:"unit,omitempty" since:"3"`
+	// Settings are what was set on the tree; Accounts are the source's names for its users and groups.
+	Settings Settings `json:"settings,omitzero" since:"3"`
+	Accounts Accounts `json:"accounts,omitzero" since:"3"`
 	// Needs are kinds of memory that the tree has, or may have, and that older kernels lack.
 	Needs []string `json:"needs,omitempty" since:"2"`
 	// Nameless are the paths that programs of the tree had before they were replaced or deleted.

@@ -57,6 +57,10 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if err := l.manager(ctx, w); err != nil {
 		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look for the service manager of workload %s: %w", name, err)
 	}
+	if err := l.settings(w); err != nil {
+		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the settings of workload %s: %w", name, err)
+	}
+	l.accounts()
 	if err := l.volumes(ctx, w, all); err != nil {
 		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the volumes of workload %s: %w", name, err)
 	}

@@ -28,6 +28,8 @@ func judgeTarget(inv workerapi.Inventory, p place) []workerapi.Finding {
 	judgePids(f, inv, p)
 	judgeNetwork(f, inv, p)
 	judgeUsers(f, inv, p)
+	judgeAccounts(f, inv, p)
+	judgeSettings(f, inv, p)
 	judgeUnit(f, inv, p.unit)
 	judgeOutlets(f, inv, p.outlets)
 	judgeWorker(f, p.caps)
@@ -196,7 +198,7 @@ func judgeNetwork(f *findings, inv workerapi.Inventory, p place) {
 func judgeUsers(f *findings, inv workerapi.Inventory, p place) {
 	var unknown []string
 	for _, proc := range inv.Processes {
-		if uid := strconv.Itoa(proc.UID); !p.users[proc.UID] && !slices.Contains(unknown, uid) {
+		if uid := strconv.Itoa(proc.UID); !p.users[proc.UID] && inv.Accounts.Users[proc.UID] == "" && !slices.Contains(unknown, uid) {
 			unknown = append(unknown, uid)
 		}
 	}

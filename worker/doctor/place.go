@@ -48,6 +48,9 @@ type place struct {
 	mounts   map[string]layout         // of the inventory's mounts
 	sockets  []string                  // of the inventory's that a program here listens at
 
+	resources resources
+	accounts  hostAccounts
+
 	takesRoot bool // the tree's root comes along
 }
 
@@ -81,6 +84,7 @@ func survey(ctx context.Context, inv workerapi.Inventory, facts workerapi.HostFa
 		p.lookAtPids(inv)
 	}
 	p.lookAtUsers(inv)
+	p.resources, p.accounts = readResources(), readAccounts()
 	if !inv.OwnNetNS {
 		p.ports = listeningPorts("/proc/thread-self/net")
 	}
@@ -196,12 +200,8 @@ func (p *place) lookAtUsers(inv workerapi.Inventory) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	for line := range strings.Lines(string(b)) {
-		if f := strings.Split(line, ":"); len(f) > 2 {
-			if uid, err := strconv.Atoi(f[2]); err == nil {
-				p.users[uid] = true
-			}
-		}
+	for _, a := range parseAccounts(string(b)) {
+		p.users[a.id] = true
 	}
 }
 

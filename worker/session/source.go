@@ -50,6 +50,9 @@ type source struct {
 	asked     chan struct{}           // closed when it is known which files the target has already; nil if it was not asked
 	finishing atomic.Bool             // the target has been told that it has all
 
+	gate   tree.Gate // from just before the freeze on; nil if the tree has none
+	drains int       // how often it was drained, once for each freeze
+
 	mayFreeze chan struct{} // closed by CutOver
 	once      sync.Once
 
@@ -227,7 +230,11 @@ const (
 // freeze dumps the tree and returns while it is held. A dump that did not come to its hold leaves the tree running, and so
 // does freeze.
 func (s *source) freeze(ctx context.Context) error {
+	defer s.shutGate()()
 	for try := 1; ; try++ {
+		if err := s.drain(ctx); err != nil {
+			return err
+		}
 		_, err := s.run(ctx, rules.Freezing)
 		if !errors.Is(err, engine.ErrMoment) || !s.lazy() || try == moments { // else pages may have been mapped, which they are once
 			return err

@@ -223,6 +223,9 @@ func (s *source) atFreeze(ctx, frozen context.Context) error {
 	if err := s.lent.Fence(frozen); err != nil {
 		return err
 	}
+	if err := s.checkStranded(); err != nil {
+		return err
+	}
 	return s.early.wait(frozen)
 }
 

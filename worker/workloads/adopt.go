@@ -54,6 +54,7 @@ func (h *Host) adopt(ctx context.Context, r *record, u *undo) error {
 		if err != nil {
 			return err
 		}
+		r.Notes = limitsLeft(cgroup.Group(filepath.Join(h.mount, back)))
 		group := cgroup.Group(r.Place.Cgroup)
 		u.add(func(ctx context.Context) error { return group.Remove(ctx) })
 		u.add(func(context.Context) error { return moveAll(group, cgroup.Group(filepath.Join(h.mount, back))) })

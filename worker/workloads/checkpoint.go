@@ -147,7 +147,12 @@ func (h *Host) beginCheckpoint(ctx context.Context, r record, dir *checkpointDir
 		}
 		req.AtFreeze = files.atFreeze
 	}
-	hold, err := k.Dump(ctx, req)
+	gate := h.shut(r, final == migration.Running || r.Spec.Address == "")
+	defer h.tasks.Go(gate.Open) // the frozen tree does not wait for it
+	if err := gate.Drain(ctx); err != nil {
+		return nil, m, err
+	}
+	hold, err := dumper{k}.Dump(ctx, req)
 	if err == nil {
 		err = image.MapReservations(fmt.Sprintf("/proc/self/fd/%d", dir.file.Fd())) // its path may lead elsewhere by now
 	}
@@ -249,7 +254,7 @@ func (h *Host) restoreAs(
 		if err := h.restore(ctx, r, u, images, m, final); err != nil {
 			return err
 		}
-		notes, r.Restoring = r.Restoring.notes(), nil
+		notes, r.Restoring = append(r.Restoring.notes(), r.Notes...), nil
 		return nil
 	}
 	if err := h.replaceTree(ctx, e, old, r, begin); err != nil {
@@ -316,11 +321,13 @@ func (h *Host) restore(ctx context.Context, r *record, u *undo, from *checkpoint
 	if len(m.Copies) == 0 {
 		rebuild.volumes = nil // they stay as they are
 	}
-	hold, err := rebuild.Restore(ctx, req)
+	with := h.restorer(rebuild, *r)
+	hold, err := with.Restore(ctx, req)
 	if err != nil {
 		return err
 	}
 	u.add(hold.Abort)
+	r.Notes = with.missed
 	if lazily {
 		if err := at.vouched(ctx); err != nil {
 			return err

@@ -177,7 +177,7 @@ func netInode(pid int) (uint64, error) {
 }
 
 func (l *lent) Tree() engine.Tree     { return l.rec.tree() }
-func (l *lent) Engine() engine.Engine { return l.client }
+func (l *lent) Engine() engine.Engine { return dumper{l.client} }
 func (l *lent) Hold() engine.Hold     { return l.hold }
 
 func (l *lent) Options() engine.Options {

@@ -41,6 +41,8 @@ type record struct {
 	Options engine.Options `json:"options,omitzero"`
 	// Restoring is what a restore takes back if it does not come to its end; nil for any other record.
 	Restoring *restoring `json:"restoring,omitempty"`
+	// Notes say which settings the tree lost when it was adopted or restored, for whoever asked for that.
+	Notes []string `json:"-"`
 	// Before is the state that a lent tree returns to.
 	Before workload.State `json:"before,omitempty"`
 	// Added is how many of a lent tree's volumes, the last ones, were found for this migration.

@@ -124,6 +124,7 @@ func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.
 	if err := h.awaitPrograms(&r, inv.Mounts); err != nil {
 		return nil, err
 	}
+	h.prepareLimits(r, inv.Settings.Limits) // or the frozen tree would wait for it
 	if err := h.makeImages(e.name); err != nil {
 		return nil, err
 	}
@@ -169,7 +170,7 @@ func (h *Host) restoreOptions(r record) engine.Options {
 }
 
 func (s *shell) Cgroup() string          { return s.rec.Place.Cgroup }
-func (s *shell) Engine() engine.Engine   { return s.h.rebuilder(s.client, s.rec) }
+func (s *shell) Engine() engine.Engine   { return s.h.restorer(s.h.rebuilder(s.client, s.rec), s.rec) }
 func (s *shell) Options() engine.Options { return s.opts }
 func (s *shell) Hold() engine.Hold       { return s.hold }
 func (s *shell) Images() string          { return s.h.images(s.e.name) }

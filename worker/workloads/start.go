@@ -52,7 +52,7 @@ func (h *Host) Start(ctx context.Context, spec workload.Spec, epoch migration.Ep
 	}
 	h.log.Info("workload started", "workload", spec.Name, "epoch", epoch, "pid", h.record(e).Pid)
 	st := h.status(e)
-	st.Notes = h.sharedWith(spec)
+	st.Notes = append(h.sharedWith(spec), h.record(e).Notes...)
 	return st, nil
 }
 
@@ -135,6 +135,9 @@ func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
 	}
 	k, err := h.make(ctx, r.Spec, &r.Place, false)
 	if err != nil {
+		return err
+	}
+	if err := r.setLimits(); err != nil {
 		return err
 	}
 	var ns *os.File

@@ -74,7 +74,7 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 	if err != nil {
 		return nil, err
 	}
-	t := &taker{h: h, tree: l, engine: l.client, files: mirror.NewSource(), memory: points.NewMemory(), inMemory: h.newInMemory(name)}
+	t := &taker{h: h, tree: l, engine: l.Engine(), files: mirror.NewSource(), memory: points.NewMemory(), inMemory: h.newInMemory(name)}
 	if t.held, err = newSpool(); err != nil {
 		t.Close()
 		return nil, err

@@ -1,0 +1,40 @@
+package workload
+
+import "drover/internal/errs"
+
+// Limits bound what a tree may use, all its processes together. A field that is 0 sets no limit.
+type Limits struct {
+	Memory    int64   `json:"memory,omitempty"`     // bytes
+	CPU       float64 `json:"cpu,omitempty"`        // processors
+	Pids      int     `json:"pids,omitempty"`       // processes and threads
+	CPUWeight int     `json:"cpu_weight,omitempty"` // against other workloads, which have 100
+}
+
+// Bounds of Limits. Drover's own code sets the tree up in its cgroup, and needs some memory and threads for that. The
+// others are the kernel's.
+const (
+	leastMemory         = 16 << 20
+	leastCPU, mostCPU   = 0.01, 8192
+	leastPids, mostPids = 16, 1 << 22
+	mostWeight          = 10_000
+)
+
+func (s Spec) checkLimits() error {
+	wrong := func(format string, args ...any) error {
+		return errs.New(errs.Invalid, "workload %s: "+format, append([]any{s.Name}, args...)...).
+			WithNext("write it as in --limit memory=2GiB,cpu=1.5")
+	}
+	switch l := s.Limits; {
+	case l != Limits{} && s.Kind != Run:
+		return errs.New(errs.Invalid, "workload %s is adopted: it has the limits of its cgroup", s.Name)
+	case l.Memory != 0 && l.Memory < leastMemory:
+		return wrong("a memory limit of %d bytes is less than %d MiB", l.Memory, leastMemory>>20)
+	case l.CPU != 0 && !(l.CPU >= leastCPU && l.CPU <= mostCPU):
+		return wrong("a cpu limit of %g is not %g to %d processors", l.CPU, leastCPU, mostCPU)
+	case l.Pids != 0 && (l.Pids < leastPids || l.Pids > mostPids):
+		return wrong("a pids limit of %d is not %d to %d", l.Pids, leastPids, mostPids)
+	case l.CPUWeight < 0 || l.CPUWeight > mostWeight:
+		return wrong("a cpu-weight of %d is not 1 to %d", l.CPUWeight, mostWeight)
+	}
+	return nil
+}

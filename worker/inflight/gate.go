@@ -1,0 +1,162 @@
+package inflight
+
+import (
+	"context"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"drover/internal/errs"
+	"drover/worker/network"
+)
+
+const (
+	// drainTime bounds one wait for connections in flight.
+	drainTime = 2 * time.Second
+	// ackTime is the part of it that is also spent on data which was sent and has most likely arrived. A busy server
+	// always has some.
+	ackTime = 250 * time.Millisecond
+	// gateTime bounds how long new connections are held back, even if this process hangs.
+	gateTime = 10 * time.Second
+	// lookEvery is the pause between two looks at the sockets.
+	lookEvery = 2 * time.Millisecond
+)
+
+// Tree says where a tree's sockets are.
+type Tree struct {
+	Name string
+	// NetNS is the path of its own network namespace, "" if it is in the host's.
+	NetNS string
+	// Pids are its processes. They tell its ports from the others of the host.
+	Pids []int
+	// Stays says that the connections which it has closed go on at this host: no address moves with it.
+	Stays bool
+}
+
+// Gate holds back new connections to one tree. It is used by one goroutine at a time. A nil Gate does nothing.
+type Gate struct {
+	tree      Tree
+	listeners []socket
+	filter    io.Closer       // nil if the tree does not listen
+	givenUp   map[uint64]bool // sockets that Drain has waited for in vain, by their cookies
+	patience  time.Duration
+}
+
+// Shut begins to hold back new connections to the ports that a tree listens on. The caller opens the gate again. It
+// returns nil for a tree that has no port in its host's network.
+func Shut(t Tree) (*Gate, error) { return shut(t, gateTime) }
+
+func shut(t Tree, life time.Duration) (*Gate, error) {
+	g := &Gate{tree: t, givenUp: map[uint64]bool{}, patience: drainTime}
+	err := network.Within(t.NetNS, func() (err error) {
+		if g.listeners, err = list(1 << listening); err != nil {
+			return err
+		}
+		if t.NetNS == "" {
+			own := inodesOf(t.Pids)
+			g.listeners = slices.DeleteFunc(g.listeners, func(s socket) bool { return !own[s.inode] })
+		}
+		if len(g.listeners) > 0 {
+			g.filter, err = dropRequests(t, g.listeners, life)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, errs.New(errs.Failed, "hold back new connections to workload %s: %w", t.Name, err)
+	}
+	if t.NetNS == "" && g.filter == nil {
+		return nil, nil //nolint:nilnil // a nil Gate does nothing
+	}
+	return g, nil
+}
+
+// Open lets new connections in again. It takes a grace period of the kernel's, and may be repeated.
+func (g *Gate) Open() {
+	if g != nil && g.filter != nil {
+		g.filter.Close()
+		g.filter = nil
+	}
+}
+
+// Drain waits until the tree, which runs, has no connection in flight. After drainTime it gives up those that are
+// left, and later calls do not wait for them: a slow client must not keep a tree from moving.
+func (g *Gate) Drain(ctx context.Context) error {
+	for begun := time.Now(); g != nil; {
+		waited := time.Since(begun)
+		all, err := g.sockets()
+		if err != nil {
+			return err
+		}
+		all = slices.DeleteFunc(all, func(s socket) bool {
+			return g.givenUp[s.cookie] || !s.queues() && !s.stranded() && (waited >= ackTime || !s.closed())
+		})
+		if len(all) == 0 || waited >= g.patience {
+			for _, s := range all {
+				g.givenUp[s.cookie] = true
+			}
+			break
+		}
+		select {
+		case <-time.After(lookEvery):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// Stranded counts the connections that break if the tree, which is frozen, leaves now. fresh are those of them that
+// Drain has not given up: they are likely to finish if the tree runs on for a moment.
+func (g *Gate) Stranded() (all, fresh int, err error) {
+	if g == nil || g.tree.Stays {
+		return 0, 0, nil
+	}
+	sockets, err := g.sockets()
+	for _, s := range sockets {
+		if s.stranded() {
+			if all++; !g.givenUp[s.cookie] {
+				fresh++
+			}
+		}
+	}
+	return all, fresh, err
+}
+
+// sockets lists the tree's listeners and those of its connections that may be in flight. It leaves out peers that have
+// stopped answering.
+func (g *Gate) sockets() (all []socket, err error) {
+	states := uint32(1<<listening | 1<<synReceived)
+	if !g.tree.Stays {
+		states |= closingStates
+	}
+	err = network.Within(g.tree.NetNS, func() (err error) {
+		all, err = list(states)
+		return err
+	})
+	if err != nil {
+		return nil, errs.New(errs.Failed, "list the connections of workload %s: %w", g.tree.Name, err)
+	}
+	return slices.DeleteFunc(all, func(s socket) bool {
+		return s.silent() || g.tree.NetNS == "" && !slices.ContainsFunc(g.listeners, s.isOf)
+	}), nil
+}
+
+// inodesOf returns the inodes of the sockets that these processes have.
+func inodesOf(pids []int) map[uint32]bool {
+	inodes := map[uint32]bool{}
+	for _, pid := range pids {
+		dir := "/proc/" + strconv.Itoa(pid) + "/fd/"
+		fds, _ := os.ReadDir(dir) // a process that has ended has none
+		for _, fd := range fds {
+			link, _ := os.Readlink(dir + fd.Name())
+			if rest, ok := strings.CutPrefix(link, "socket:["); ok {
+				n, _ := strconv.ParseUint(strings.TrimSuffix(rest, "]"), 10, 32)
+				inodes[uint32(n)] = true
+			}
+		}
+	}
+	return inodes
+}

@@ -1,0 +1,53 @@
+package session
+
+import (
+	"context"
+
+	"drover/engine"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+	"drover/worker/session/rules"
+	"drover/worker/tree"
+)
+
+// gateTries is how many freezes may be taken back for connections in flight. It is less than moments: the tree moves
+// in the end.
+const gateTries = 5
+
+// shutGate holds back the tree's new connections until open is called. A frozen tree does not wait for open.
+func (s *source) shutGate() (open func()) {
+	gated, ok := s.lent.(tree.Gated)
+	if !ok {
+		return func() {}
+	}
+	s.gate = gated.Shut()
+	return func() { s.ending.Go(s.gate.Open) }
+}
+
+// drain lets the connections in flight finish before a freeze, while the tree runs.
+func (s *source) drain(ctx context.Context) error {
+	if s.gate == nil {
+		return nil
+	}
+	s.drains++
+	s.mark(func(st *rules.Session) { st.Progress.Stranded = 0 })
+	return s.gate.Drain(ctx)
+}
+
+// checkStranded looks for connections that the tree, frozen and fenced, would leave behind: it may have closed one
+// since drain. It has the freeze tried again if that can save them, and else says how many break.
+func (s *source) checkStranded() error {
+	if s.gate == nil {
+		return nil
+	}
+	all, fresh, err := s.gate.Stranded()
+	switch {
+	case err != nil || all == 0:
+		return err
+	case fresh > 0 && s.lazy() && s.drains <= gateTries:
+		return errs.New(errs.Failed, "connections are opening or closing (%d): %w", fresh, engine.ErrMoment)
+	}
+	s.log.Warn("connections have not finished opening or closing in time, and break", "connections", all)
+	s.tell(func(p *workerapi.Progress) { p.Stranded = all })
+	return nil
+}

@@ -1,0 +1,55 @@
+package settings
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"drover/worker/cgroup"
+)
+
+// Around names the limits that hold for a tree and are not its own cgroup's, so that they stay on this host: those of
+// groups above and below it, and of cgroup v1. root is the tree's first process.
+func Around(g cgroup.Group, root int) (left []string) {
+	if above, ok := parent(g); ok {
+		left = Inherited(above)
+	}
+	_ = filepath.WalkDir(string(g), func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && path != string(g) {
+			left = append(left, describe(cgroup.Group(path))...)
+		}
+		return nil // a group that has just been removed has no limits
+	})
+	usual := strings.Split(content(procDir(1), "cgroup")+"\n"+content(procDir(os.Getpid()), "cgroup"), "\n")
+	for line := range strings.SplitSeq(content(procDir(root), "cgroup"), "\n") {
+		f := strings.SplitN(line, ":", 3)
+		if len(f) == 3 && f[1] != "" && !strings.HasPrefix(f[1], "name=") && !slices.Contains(usual, line) {
+			left = append(left, fmt.Sprintf("whatever cgroup v1 sets in %s:%s", f[1], f[2]))
+		}
+	}
+	return left
+}
+
+// Inherited names the limits of a group and of those above it. The root's are the whole host's, and are left out.
+func Inherited(g cgroup.Group) []string {
+	above, ok := parent(g)
+	if !ok {
+		return nil
+	}
+	return append(describe(g), Inherited(above)...)
+}
+
+// describe names all that is set in one group.
+func describe(g cgroup.Group) []string {
+	limits, all := readLimits(g)
+	if len(limits) > 0 {
+		all = append(all, limits.String())
+	}
+	for i := range all {
+		all[i] += " in " + string(g)
+	}
+	return all
+}

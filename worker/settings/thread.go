@@ -1,0 +1,146 @@
+package settings
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+)
+
+// Thread is what was set on one thread. The zero value is a thread on which nothing was.
+type Thread struct {
+	Processors List     `json:"processors,omitempty"` // "" if it is not bound
+	IO         int      `json:"io,omitempty"`         // class and level, as ioprio_get(2) returns them
+	Schedule   Schedule `json:"schedule,omitzero"`
+	OOM        int      `json:"oom,omitempty"` // oom_score_adj of the process, at its first thread
+}
+
+// Schedule is how the kernel schedules a thread (sched_setattr(2)).
+type Schedule struct {
+	Policy   uint32 `json:"policy,omitempty"`
+	Flags    uint64 `json:"flags,omitempty"`
+	Nice     int32  `json:"nice,omitempty"`
+	Priority uint32 `json:"priority,omitempty"`
+}
+
+// From include/uapi/linux/ioprio.h.
+const (
+	ioOfThread   = 1
+	ioClassShift = 13
+)
+
+const oomFile = "oom_score_adj"
+
+// threadID names a thread as this host sees it.
+type threadID struct{ pid, tid int }
+
+func procDir(pid int) string { return "/proc/" + strconv.Itoa(pid) }
+
+// ended reports whether an error says that a thread is gone.
+func ended(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) }
+
+// threadsOf yields the threads of these processes.
+func threadsOf(pids []int) iter.Seq[threadID] {
+	return func(yield func(threadID) bool) {
+		for _, pid := range pids {
+			tasks, _ := os.ReadDir(procDir(pid) + "/task") // a process that has ended has none
+			for _, t := range tasks {
+				if tid, err := strconv.Atoi(t.Name()); err == nil && !yield(threadID{pid, tid}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// inside returns the thread's id in its own pid namespace, which a restore keeps; 0 if it has ended.
+func (id threadID) inside() (tid int) {
+	if ids := words(content(procDir(id.tid), "status"), "NSpid:"); len(ids) > 0 {
+		tid, _ = strconv.Atoi(ids[len(ids)-1])
+	}
+	return tid
+}
+
+// read returns the thread's settings. usual are the processors of one that is not bound.
+func (id threadID) read(usual List) (t Thread, err error) {
+	if t.Processors, err = affinity(id.tid); err != nil {
+		return t, err
+	}
+	if t.Processors == usual {
+		t.Processors = ""
+	}
+	io, _, errno := unix.Syscall(unix.SYS_IOPRIO_GET, ioOfThread, uintptr(id.tid), 0)
+	if errno == 0 && io>>ioClassShift != 0 { // without a class it follows the nice value
+		t.IO = int(io)
+	}
+	a, err := unix.SchedGetAttr(id.tid, 0)
+	if err != nil {
+		return t, err
+	}
+	t.Schedule = Schedule{Policy: a.Policy, Flags: a.Flags, Nice: a.Nice, Priority: a.Priority}
+	if id.tid == id.pid {
+		t.OOM, _ = strconv.Atoi(content(procDir(id.pid), oomFile))
+	}
+	return t, nil
+}
+
+// set changes what the thread has otherwise than it is wanted, and returns what failed. A rebuilt thread has inherited
+// its keeper's settings, so defaults are set too.
+func (id threadID) set(want Thread, usual, offered List) (failed []error) {
+	note := func(err error, format string, args ...any) {
+		if err != nil && !ended(err) {
+			failed = append(failed, fmt.Errorf("%s cannot be set: %w", fmt.Sprintf(format, args...), err))
+		}
+	}
+	have, err := id.read(usual)
+	if err != nil {
+		note(err, "a thread's settings")
+		return failed
+	}
+	if want.Processors != "" && !offered.Covers(want.Processors) {
+		note(fmt.Errorf("this host has %s", offered), "the affinity to processors %s", want.Processors)
+		want.Processors = ""
+	}
+	if to := cmp.Or(want.Processors, usual); want.Processors != have.Processors {
+		note(unix.SchedSetaffinityDynamic(id.tid, to.mask()), "the affinity to processors %s", to)
+	}
+	if want.IO != have.IO {
+		if _, _, errno := unix.Syscall(unix.SYS_IOPRIO_SET, ioOfThread, uintptr(id.tid), uintptr(want.IO)); errno != 0 {
+			note(errno, "the I/O priority of class %d", want.IO>>ioClassShift)
+		}
+	}
+	if s := want.Schedule; s != have.Schedule {
+		a := unix.SchedAttr{Policy: s.Policy, Flags: s.Flags, Nice: s.Nice, Priority: s.Priority}
+		note(unix.SchedSetAttr(id.tid, &a, 0), "scheduling policy %d, priority %d, nice %d", s.Policy, s.Priority, s.Nice)
+	}
+	if want.OOM != have.OOM {
+		note(errors.Unwrap(write(procDir(id.pid), oomFile, strconv.Itoa(want.OOM))), "the OOM score %d", want.OOM)
+	}
+	return failed
+}
+
+// dropInheritedScore takes the worker's protection from the OOM killer off rebuilt processes whose own score is not
+// known. CRIU restores every score but 0.
+func dropInheritedScore(pids []int) error {
+	own := content("/proc/self", oomFile)
+	if !strings.HasPrefix(own, "-") {
+		return nil
+	}
+	for _, pid := range pids {
+		if content(procDir(pid), oomFile) != own {
+			continue
+		}
+		if err := write(procDir(pid), oomFile, "0"); err != nil && !ended(err) {
+			return errs.New(errs.Failed, "have the OOM killer treat the tree like any other: %w", err)
+		}
+	}
+	return nil
+}

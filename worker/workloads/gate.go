@@ -1,0 +1,21 @@
+package workloads
+
+import (
+	"drover/worker/cgroup"
+	"drover/worker/inflight"
+	"drover/worker/tree"
+)
+
+// Shut implements tree.Gated.
+func (l *lent) Shut() tree.Gate { return l.h.shut(l.rec, l.rec.Spec.Address == "") }
+
+// shut holds back new connections to r's tree; stays is inflight.Tree's. If that fails the tree is dumped without a
+// gate, which most trees do not need.
+func (h *Host) shut(r record, stays bool) *inflight.Gate {
+	pids, _ := cgroup.Group(r.Place.Cgroup).Pids() // the dump says what is wrong with the tree
+	g, err := inflight.Shut(inflight.Tree{Name: r.Spec.Name, NetNS: h.netns(r.Spec), Pids: pids, Stays: stays})
+	if err != nil {
+		h.log.Warn("connections that open or close at the freeze may break", "workload", r.Spec.Name, "error", err)
+	}
+	return g
+}
