@@ -58,12 +58,13 @@ func (h *Host) ask(ctx context.Context, st workload.Status, req workerapi.ProbeR
 	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
+	deadline, _ := ctx.Deadline() // a dial sees it before ctx does
 	for _, p := range req.Probes {
 		r := workerapi.ProbeResult{Probe: p}
 		for !r.Passed && ctx.Err() == nil {
 			said, err := h.askOnce(ctx, st, p)
 			r.Passed = err == nil
-			if r.Passed || r.Said == "" || ctx.Err() == nil { // a question that the deadline cut off does not say why
+			if r.Passed || r.Said == "" || ctx.Err() == nil && time.Now().Before(deadline) { // a question that the deadline cut off does not say why
 				r.Said = said
 			}
 			if r.Passed {
