@@ -27,7 +27,7 @@ The tree's standard output and error go to files on its host (see drover logs). 
 
 The tree sees its host's file systems, each where the host has it: /home, data disks, /run. Its /tmp is its own: empty at the start, in memory, and it moves along. --tmp host gives it the host's, and --run own gives it such a /run. After a move it sees the new host's file systems (docs/volumes.md). With --rootfs it sees that directory alone.
 
-Every file that the tree uses must be on all hosts that it may move to, at the same path. What the tree writes belongs into volumes, which are carried along, or are --volume …:shared where every host sees the same files already.
+The programs and libraries that the tree uses come along to a host that has other ones, and so does a --rootfs that the host lacks (docs/files.md). What the tree writes belongs into volumes, which are carried along, or are --volume …:shared where every host sees the same files already.
 
 A secret in --env KEY=value stands in the list of processes while drover runs: give it with --env-file, or as --env KEY. Operators see a workload's environment, viewers do not.
 
@@ -106,7 +106,7 @@ func (a *app) cmdRun() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&host, "host", "", "host to start it on; else the coordinator chooses one")
-	flags.StringVar(&spec.Rootfs, "rootfs", "", "directory, on every host, that becomes the tree's /; else the host's own /")
+	flags.StringVar(&spec.Rootfs, "rootfs", "", "directory, or OCI image as PATH[:TAG], on the host that starts the tree, that becomes its /; else the host's own /")
 	flags.StringVar((*string)(&spec.Tmp), "tmp", string(workload.Own), "whose /tmp the tree has: own, in memory, which moves along; or host")
 	flags.StringVar((*string)(&spec.Run), "run", string(workload.Hosts), "whose /run the tree has: host; or own, in memory, which moves along")
 	flags.StringVar(&spec.Address, "address", "", "address that moves with the tree, as 10.0.0.50/24; it gets a network namespace of its own")

@@ -62,6 +62,7 @@ func (v workloadView) text(w io.Writer) {
 	fact(w, "address", spec.Address)
 	fact(w, "gateway", spec.Gateway)
 	fact(w, "rootfs", spec.Rootfs)
+	fact(w, "own root", l.Status.Root)
 	if own := spec.OwnDirs(); len(own) > 0 {
 		fact(w, "own", strings.Join(own, ", "))
 	}

@@ -104,8 +104,7 @@ func BenchmarkRefusal(b *testing.B) {
 	c, client := newCluster(b)
 	dialRedis(b, client, address).Close()
 	target := c.Workers[1]
-	const program = "/usr/bin/redis-check-rdb" // redis-server is a link to it
-	hosttest.Run(b, target.Host, "mv", program, program+".away")
+	hosttest.Run(b, target.Host, "mv", "/home", "/home.away") // redis's working directory
 	before, err := c.Workload(b.Context(), "redis")
 	if err != nil {
 		b.Fatal(err)
@@ -132,7 +131,7 @@ func BenchmarkRefusal(b *testing.B) {
 func newCluster(b *testing.B) (*cluster.Cluster, *host.Host) {
 	b.Helper()
 	c, client := newHosts(b)
-	if _, err := c.Drover(b.Context(), "run", "redis", "--host", "alpha", "--address", address+"/24", "--",
+	if _, err := c.Drover(b.Context(), "run", "redis", "--host", "alpha", "--address", address+"/24", "--dir", "/home", "--",
 		"redis-server", "--save", "", "--appendonly", "no", "--bind", "0.0.0.0", "--protected-mode", "no"); err != nil {
 		b.Fatal(err)
 	}

@@ -412,6 +412,8 @@ type Inventory struct {
 	// Copies says that the tree cannot move without copies of its programs (package programs).
 	Copies bool  `json:"programs_that_come_along,omitempty" since:"3,needed"`
 	Root   *Root `json:"root,omitempty" since:"3"` // nil unless it can come along
+	// OwnRoot says that the tree has a root that is no other's: no directory of the target can take its place.
+	OwnRoot bool `json:"own_root,omitempty" since:"3,needed"`
 	// Mounts are where file systems of its host are mounted that the tree uses, and that the target has of its own; outer ones first.
 	Mounts []string `json:"mounts,omitempty" since:"3,needed"`
 	// Found are the directories that belong to the tree besides its user's volumes. All else here counts them as volumes.

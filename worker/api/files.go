@@ -3,8 +3,6 @@ package api
 // Root is the root file system of a tree that was started with one.
 type Root struct {
 	Bytes int64 `json:"bytes"` // that it takes on a disk
-	// Own says that the tree has a copy that is no other's: no directory of the target can take its place.
-	Own bool `json:"own,omitempty" since:"3,needed"`
 }
 
 // Wanted is what a target asks its source for, beyond volumes and output.

@@ -30,7 +30,7 @@ func (l *look) root(ctx context.Context, w workload.Status) error {
 		return err
 	}
 	defer dir.Close()
-	l.inv.Root = &workerapi.Root{Own: w.Root != ""}
+	l.inv.Root, l.inv.OwnRoot = &workerapi.Root{}, w.Root != ""
 	l.inv.Root.Bytes, err = mirror.Size(ctx, mirror.Volume{Dir: dir, Skip: func(string) bool { return false }})
 	return err
 }
@@ -41,7 +41,7 @@ func takesRoot(inv workerapi.Inventory) bool {
 		return false
 	}
 	here, _ := os.ReadDir(inv.Spec.Rootfs)
-	return inv.Root.Own || len(here) == 0
+	return inv.OwnRoot || len(here) == 0
 }
 
 // beyondRoot returns the tree's files that a host must have although the root comes along.

@@ -43,10 +43,10 @@ func makeStub(root int, file string, kind uint32) bool {
 		return false
 	}
 	defer unix.Close(dir)
-	if kind == unix.S_IFDIR { // what is there afterwards counts
-		_ = unix.Mkdirat(dir, path.Base(file), 0o755)
-	} else {
+	if kind == unix.S_IFREG { // what is there afterwards counts
 		_ = unix.Mknodat(dir, path.Base(file), unix.S_IFREG, 0)
+	} else if unix.Mkdirat(dir, path.Base(file), 0o755) == nil {
+		_ = unix.Fchmodat(dir, path.Base(file), 0o755, unix.AT_SYMLINK_NOFOLLOW) // whatever the umask is
 	}
 	var st unix.Stat_t
 	return unix.Fstatat(dir, path.Base(file), &st, unix.AT_SYMLINK_NOFOLLOW) == nil && st.Mode&unix.S_IFMT == kind

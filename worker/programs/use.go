@@ -21,7 +21,7 @@ const MostBytes = 4 << 30
 
 var (
 	codeNames = regexp.MustCompile(`\.(so(\.[0-9.]+)?|node|dll|jar|war|jsa|sh|py|pl|rb|php)$|/lib/modules$`)
-	codeDirs  = regexp.MustCompile(`^/(usr/(local/)?)?(s?bin|lib[^/]*|share)/`)
+	codeDirs  = regexp.MustCompile(`^/(usr/(local/)?)?(s?bin|lib(32|64|exec)?|share)/`)
 )
 
 // Is says whether a file that a tree only reads is a program or part of one, and not data that others may write.

@@ -106,6 +106,11 @@ func (h *Host) spawn(ctx context.Context, s workload.Spec, p place) (*keeper.Cli
 	e := h.entry(s.Name)
 	e.spawning.Lock()
 	defer e.spawning.Unlock()
+	if p.Root != "" { // a worker may have died before it made the root, or after it removed it
+		if err := os.MkdirAll(p.Root, 0o700); err != nil {
+			return nil, err
+		}
+	}
 	return keeper.Spawn(ctx, h.keeperDir(s.Name), keeper.Config{
 		Workload: s.Name, Cgroup: p.Cgroup, Rootfs: rootfs(p.rooted(s)), Names: h.namesIn(s), CRIU: h.cfg.CRIU, Debug: h.cfg.Debug,
 	}, h.cfg.Binary)

@@ -132,7 +132,7 @@ func (h *Host) similarRoot(s workload.Spec) *os.File {
 
 // cacheRoot puts the root of a tree that has moved away into the cache, in the place of an earlier one.
 func (h *Host) cacheRoot(r record) {
-	if r.Place.Root == "" || !isThere(r.Place.Root) {
+	if files, _ := os.ReadDir(r.Place.Root); len(files) == 0 { // it has none, or this was done before
 		return
 	}
 	h.roots.Lock()
