@@ -13,12 +13,18 @@ import (
 
 // remedy is something that keeps a service from moving, and the lines of its unit with which it does without.
 type remedy struct {
-	what  string
-	lines []string
+	what   string
+	lines  []string
+	byHand string // what no line can do
 }
 
 // epmdPort is where a host's name server for Erlang listens.
 const epmdPort = 4369
+
+// The commands of Debian's units.
+const rabbitCommand = "/usr/lib/rabbitmq/bin/rabbitmq-server"
+
+var postgresCommand = regexp.MustCompile(`^/usr/bin/pg_ctlcluster --skip-systemctl-redirect \S+ start$`)
 
 // remedies returns all that a service's unit has to set, so that one restart is enough.
 func remedies(inv workerapi.Inventory, s seen, w supervisor.Watch) (all []remedy) {
@@ -26,29 +32,41 @@ func remedies(inv workerapi.Inventory, s seen, w supervisor.Watch) (all []remedy
 		return slices.ContainsFunc(list, func(o owner) bool { return o.what == what })
 	}
 	if inv.OwnMountNS && len(w.Sandbox) > 0 { // its mounts hang on the host's, and CRIU dumps no such
-		all = append(all, remedy{"a file system of its own", w.Sandbox})
+		all = append(all, remedy{what: "a file system of its own", lines: w.Sandbox})
 	}
-	if has(s.anon, "io_uring") {
-		all = append(all, remedy{"an io_uring", []string{"SystemCallFilter=~io_uring_setup:ENOSYS"}})
+	if has(s.anon, "io_uring") && w.Service.Name == "mariadb.service" { // it reserves too much for a filter: see reservations.go
+		all = append(all, byVariable(w, "an io_uring", "MYSQLD_OPTS", "--innodb-use-native-aio=0"))
+	} else if has(s.anon, "io_uring") {
+		all = append(all, remedy{what: "an io_uring", lines: []string{"SystemCallFilter=~io_uring_setup:ENOSYS"}})
 	}
 	if has(s.families, "MPTCP") {
-		all = append(all, remedy{"sockets for multipath TCP", []string{"Environment=GODEBUG=multipathtcp=0"}})
+		all = append(all, byVariable(w, "sockets for multipath TCP", "GODEBUG", "multipathtcp=0"))
 	}
 	if slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return f.Append && strings.HasPrefix(f.Path, belongings.JavaCounters) }) {
-		all = append(all, remedy{"counters for jps and jstat in /tmp", []string{"Environment=_JAVA_OPTIONS=-XX:+PerfDisableSharedMem"}})
+		all = append(all, byVariable(w, "counters for jps and jstat in /tmp", "_JAVA_OPTIONS", "-XX:+PerfDisableSharedMem"))
 	}
-	if len(s.shm) > 0 && !inv.OwnIPCNS && strings.HasPrefix(w.Service.Name, "postgresql@") {
+	// A command is replaced only where it is Debian's own.
+	if len(s.shm) > 0 && !inv.OwnIPCNS && postgresCommand.MatchString(w.Command) && strings.HasPrefix(w.Service.Name, "postgresql@") {
 		// PrivateIPC= would give it a file system of its own. By default it keeps more memory in the host's /dev/shm.
-		all = append(all, remedy{"shared memory among the host's", []string{"ExecStart=",
+		all = append(all, remedy{what: "shared memory among the host's", lines: []string{"ExecStart=",
 			"ExecStart=-/usr/bin/unshare --ipc /usr/bin/pg_ctlcluster --skip-systemctl-redirect -o --dynamic_shared_memory_type=sysv %i start"}})
 	}
-	toEpmd := func(c connection) bool { return c.remote.Port() == epmdPort }
-	if w.Service.Name == "rabbitmq-server.service" && slices.ContainsFunc(s.connections, toEpmd) {
-		all = append(all, remedy{"a connection to the host's epmd (with one of its own, rabbitmqctl and other nodes need ERL_EPMD_PORT=4370)", []string{
-			"Environment=ERL_EPMD_PORT=4370", "ExecStart=",
-			`ExecStart=/bin/sh -c "epmd & until epmd -names; do sleep 0.1; done; exec /usr/lib/rabbitmq/bin/rabbitmq-server"`}})
+	if w.Command == rabbitCommand && slices.ContainsFunc(s.connections, func(c connection) bool { return c.remote.Port() == epmdPort }) {
+		all = append(all, remedy{
+			what: "a connection to the host's epmd (with one of its own, rabbitmqctl and other nodes need ERL_EPMD_PORT=4370)",
+			lines: []string{"Environment=ERL_EPMD_PORT=4370", "ExecStart=",
+				`ExecStart=/bin/sh -c "epmd & until epmd -names; do sleep 0.1; done; exec ` + rabbitCommand + `"`},
+		})
 	}
 	return all
+}
+
+// byVariable returns the remedy that sets a variable of the environment. One that the unit sets is not overwritten.
+func byVariable(w supervisor.Watch, what, name, value string) remedy {
+	if slices.Contains(w.Variables, name) {
+		return remedy{what: what, byHand: "add " + value + " to the unit's " + name + "; "}
+	}
+	return remedy{what: what, lines: []string{"Environment=" + name + "=" + value}}
 }
 
 // judgeRemedies refuses a service whose unit has to be changed, with the one command that changes it. The finding comes
@@ -57,9 +75,9 @@ func judgeRemedies(f *findings, all []remedy, service supervisor.Service, name s
 	if len(all) == 0 || service.Name == "" {
 		return
 	}
-	var whats, words []string
+	var whats, byHand, words []string
 	for _, r := range all {
-		whats = append(whats, r.what)
+		whats, byHand = append(whats, r.what), append(byHand, r.byHand)
 		for _, line := range r.lines {
 			words = append(words, shellWord(line))
 		}
@@ -67,7 +85,7 @@ func judgeRemedies(f *findings, all []remedy, service supervisor.Service, name s
 	command := fmt.Sprintf(`mkdir -p %[1]s && printf '%%s\n' '[Service]' %[2]s >> %[1]s/movable.conf && systemctl daemon-reload && systemctl restart %[3]s`,
 		shellWord("/etc/systemd/system/"+service.Name+".d"), strings.Join(words, " "), shellWord(service.Name))
 	first := &findings{host: f.host}
-	first.no("unit", fmt.Sprintf("on %s: `%s`; then `drover rm %s`, and adopt it again", f.host, command, name),
+	first.no("unit", fmt.Sprintf("on %s: %s`%s`; then `drover rm %s`, and adopt it again", f.host, strings.Join(byHand, ""), command, name),
 		"%s has what cannot move: %s", service, strings.Join(whats, ", "))
 	f.list = append(first.list, f.list...)
 }

@@ -49,6 +49,9 @@ type Watch struct {
 	Sandbox []string
 	// Dirs are the directories that systemd makes for the service.
 	Dirs []string
+	// Command is the service's ExecStart=, and Variables are the names in its Environment=.
+	Command   string
+	Variables []string
 	// Parent is a living process that has started the tree and may start it again, for people; "" if there is none.
 	Parent    string
 	ParentPid int
@@ -147,5 +150,5 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	if err != nil || u.main != 0 && !within(u.main, root) {
 		return w, err
 	}
-	return Watch{Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Dirs: u.dirs}, nil
+	return Watch{Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Dirs: u.dirs, Command: u.command, Variables: u.env}, nil
 }

@@ -225,6 +225,8 @@ type unit struct {
 	triggers []string // sockets, timers and the like that start it
 	sandbox  []string // sandboxOf
 	dirs     []string // dirsOf
+	command  string   // commandLineOf
+	env      []string // variablesOf
 	pidFile  string
 	slice    string
 	off      bool // no boot starts it
@@ -256,7 +258,7 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	u.group, _ = service["ControlGroup"].(string)
 	u.slice, _ = service["Slice"].(string)
 	u.sandbox = sandboxOf(service)
-	u.dirs = dirsOf(service)
+	u.dirs, u.command, u.env = dirsOf(service), commandLineOf(service), variablesOf(service)
 	u.pidFile, _ = service["PIDFile"].(string)
 	u.restart, _ = service["Restart"].(string)
 	if u.watchdog, _ = service["WatchdogUSec"].(uint64); u.watchdog == math.MaxUint64 {

@@ -24,7 +24,8 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 	}
 	alpha("mkdir " + dir + "; echo closed > " + dir + "/a")
 	beta("mkdir " + dir + "; echo betas > " + dir + "/a")
-	run := []string{"run", "diary", "--host", "alpha", "--", "sh", "-c", "exec 3<>" + dir + "/b; echo open >&3; exec sleep 100000"}
+	run := []string{"run", "diary", "--host", "alpha", "--", "sh", "-c",
+		`cp /bin/sleep $0/.program; exec 3<>$0/b; echo open >&3; exec $0/.program 100000`, dir}
 	s.do(t, run...)
 	holds(alpha, "closed open")
 	if said := s.do(t, "doctor", "diary", "--to", "beta"); !strings.Contains(said, dir+" moves along") {

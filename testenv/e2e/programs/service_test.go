@@ -14,8 +14,10 @@ import (
 )
 
 // talks is a service that logs what it is told by `systemctl reload`, and has a log file of its own.
-const talks = `import itertools, signal, time
-signal.signal(signal.SIGHUP, lambda *_: print("reloaded", flush=True))
+const talks = `import itertools, signal, socket, time
+syslog = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+syslog.connect("/dev/log")
+signal.signal(signal.SIGHUP, lambda *_: (print("reloaded", flush=True), syslog.send(b"<14>talker: by syslog")))
 with open("/srv/log/talks", "a") as log:
     for n in itertools.count():
         print(n, file=log, flush=True)
@@ -98,7 +100,8 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 		}
 		hosttest.Run(t, here.Host, "systemctl", "reload", "talks")
 		hosttest.Eventually(t, "its journal has what it says", func() bool {
-			return strings.Contains(hosttest.Run(t, here.Host, "journalctl", "-u", "talks", "-t", "talker", "-o", "cat", "-n", "20"), "reloaded")
+			said := hosttest.Run(t, here.Host, "journalctl", "-u", "talks", "-t", "talker", "-o", "cat", "-n", "20")
+			return strings.Contains(said, "reloaded") && strings.Contains(said, "by syslog")
 		})
 		written := len(strings.Fields(hosttest.Run(t, here.Host, "cat", "/srv/log/talks")))
 		hosttest.Eventually(t, "it goes on writing its log file", func() bool {

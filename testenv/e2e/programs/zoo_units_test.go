@@ -3,6 +3,7 @@ package programs
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -37,6 +38,9 @@ func (r *zooRun) startUnit(t *testing.T) string {
 			}
 		}
 	})
+	for i, m := range s.Workers { // an adopted tree needs its pids free on the target, and a long run would reach the other host's
+		hosttest.Run(t, m.Host, "sh", "-c", fmt.Sprintf("echo %d > /proc/sys/kernel/ns_last_pid", 10000*(i+1)))
+	}
 	hosttest.Run(t, s.alpha.Host, "systemctl", "start", r.unit)
 	r.adopt(t)
 	var report api.DoctorReport
