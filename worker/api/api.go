@@ -416,6 +416,8 @@ type Inventory struct {
 	OwnRoot bool `json:"own_root,omitempty" since:"3,needed"`
 	// Mounts are where file systems of its host are mounted that the tree uses, and that the target has of its own; outer ones first.
 	Mounts []string `json:"mounts,omitempty" since:"3,needed"`
+	// Terminals are the pseudo-terminals that the tree has among those of its host: "/dev/pts/3".
+	Terminals []string `json:"terminals,omitempty" since:"3"`
 	// Found are the directories that belong to the tree besides its user's volumes. All else here counts them as volumes.
 	Found []FoundVolume `json:"found,omitempty" since:"3"`
 	// Sockets are the paths of the tree's unix sockets in directories that do not move with it.

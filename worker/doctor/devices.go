@@ -1,6 +1,8 @@
 package doctor
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -44,6 +46,9 @@ func (l *look) device(p *process, path, info string, st unix.Stat_t) {
 
 // lookAtTerminals finds those whose master side is not in the tree: the screen they show on does not move.
 func (l *look) lookAtTerminals() {
+	if !l.inv.OwnMountNS {
+		l.inv.Terminals = slices.Sorted(maps.Keys(l.masters))
+	}
 	for slave, o := range l.ptys {
 		if !l.masters[slave] {
 			l.seen.terminals = append(l.seen.terminals, o)

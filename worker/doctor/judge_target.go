@@ -26,6 +26,7 @@ func judgeTarget(inv workerapi.Inventory, p place) []workerapi.Finding {
 	judgeMounts(f, inv, p)
 	judgeFiles(f, inv, p)
 	judgePids(f, inv, p)
+	judgeTakenTerminals(f, p.ptys)
 	judgeNetwork(f, inv, p)
 	judgeUsers(f, inv, p)
 	judgeAccounts(f, inv, p)

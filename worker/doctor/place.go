@@ -36,6 +36,7 @@ type place struct {
 	dirs     map[string]bool           // the root and volume directories, whether they are here
 	packages map[string]string         // which package brings a file that is wrong here
 	taken    map[int]string            // pids that are in use here, by whom
+	ptys     []string                  // terminals of the tree that are in use here
 	ports    []workerapi.Listener      // that are listened on here
 	addrs    map[netip.Addr]bool       // this host's addresses
 	caps     uint64                    // that the worker here may hand on
@@ -80,6 +81,7 @@ func survey(ctx context.Context, inv workerapi.Inventory, facts workerapi.HostFa
 		return p, err
 	}
 	p.lookAtUnixSockets(inv)
+	p.ptys = takenTerminals(inv)
 	if !inv.OwnPidNS {
 		p.lookAtPids(inv)
 	}
