@@ -64,8 +64,11 @@ func Refresh(ctx context.Context, t Tree, output string) (external []string, err
 		return nil, os.RemoveAll(filepath.Join(output, Dir))
 	}
 	p, err := prepare(ctx, t, output, use, seen, slices.Collect(maps.Keys(bound)))
+	if err != nil {
+		return nil, err
+	}
 	defer p.Close()
-	return p.External(), err
+	return p.External(), nil
 }
 
 func prepare(ctx context.Context, t Tree, output string, use Use, seen mounts.Table, paths []string) (*Prepared, error) {
