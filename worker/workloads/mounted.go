@@ -51,7 +51,7 @@ func (r rebuilder) Restore(ctx context.Context, req engine.RestoreRequest) (engi
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(hasVolumes(hold.Pid(), r.volumes), host.MountFor(hold.Pid())); err != nil {
+	if err := errors.Join(host.MountFor(hold.Pid()), hasVolumes(hold.Pid(), r.volumes)); err != nil {
 		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
 	}
 	return hold, nil

@@ -23,6 +23,7 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 		s.refuses(t, errs.Refused, words, "migrate", "diary", "--to", "beta")
 	}
 	alpha("mkdir " + dir + "; echo closed > " + dir + "/a")
+	alpha("mkdir /run/diary; touch /run/diary/pid") // in a file system in which it has nothing open
 	beta("mkdir " + dir + "; echo betas > " + dir + "/a")
 	run := []string{"run", "diary", "--host", "alpha", "--", "sh", "-c",
 		`cp /bin/sleep $0/.program; exec 3<>$0/b; echo open >&3; exec $0/.program 100000`, dir}
@@ -53,7 +54,7 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 	beta("mount --bind " + dir + " " + dir)
 	refused(dir + " is a file system of its own here")
 	beta("umount " + dir)
-	s.refuses(t, errs.Refused, []string{"would lack its files in " + dir}, "protect", "diary", "--every", "1m", "--to", "beta")
+	s.refuses(t, errs.Refused, []string{"would lack its files in", dir}, "protect", "diary", "--every", "1m", "--to", "beta")
 
 	// A move that is undone leaves both hosts as they were.
 	s.do(t, "migrate", "diary", "--to", "beta", "--bandwidth", "100B", "--detach")
@@ -66,7 +67,7 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 	// Once it has moved, it is in checkpoints.
 	s.move(t, "diary", "beta")
 	holds(beta, "closed open")
-	beta("echo later > " + dir + "/c")
+	beta("test -e /run/diary/pid; echo later > " + dir + "/c")
 	s.do(t, "checkpoint", "diary", "--dir", "/root/diary", "--final-state", "dead")
 	s.awaitState(t, "diary", workload.Exited)
 	beta("echo spoilt > " + dir + "/b")

@@ -130,7 +130,13 @@ func (r *zooRun) startByHand(t *testing.T) string {
 			s.nothingLeftBut(t, r.isOf)
 		}
 	})
-	return asCode([]string{strings.Join(r.command, " ")})
+	words := slices.Clone(r.command)
+	for i, word := range words {
+		if strings.ContainsAny(word, " ?") {
+			words[i] = "'" + word + "'"
+		}
+	}
+	return asCode([]string{strings.Join(words, " ")})
 }
 
 // asCode lists words for a table in Markdown.
