@@ -116,10 +116,14 @@ func (g *Gate) Stranded() (all, fresh int, err error) {
 	}
 	sockets, err := g.sockets()
 	for _, s := range sockets {
+		n := 0
 		if s.stranded() {
-			if all++; !g.givenUp[s.cookie] {
-				fresh++
-			}
+			n = 1
+		} else if s.queues() { // in the host's network a handshake may end after CRIU has looked
+			n = int(s.waiting)
+		}
+		if all += n; !g.givenUp[s.cookie] {
+			fresh += n
 		}
 	}
 	return all, fresh, err

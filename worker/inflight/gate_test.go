@@ -114,6 +114,7 @@ func TestDrainingWaitsForWhatIsNotAcceptedOrNotSent(t *testing.T) {
 	if g.patience = time.Hour; drains(t, g, moment) {
 		t.Error("it does not wait for a connection to be accepted")
 	}
+	stranded(1, 1)
 	server := must(l.Accept())
 	if !drains(t, g, ever) {
 		t.Error("it waits for a connection that the tree has")
