@@ -33,9 +33,9 @@ func inMachine(t *testing.T, megabytes int, packages []string, f func()) {
 func runTests(t *testing.T, m *vm.Machine, pkg, match, env string) {
 	t.Helper()
 	at := installTests(t, m, pkg)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 11*time.Minute)
 	defer cancel()
-	out, err := m.Run(ctx, "env", env+"=1", at, "-test.v", "-test.timeout", "5m", "-test.run", match)
+	out, err := m.Run(ctx, "env", env+"=1", at, "-test.v", "-test.timeout", "10m", "-test.run", match)
 	if err != nil {
 		t.Fatalf("in the machine: %v\n%s", err, out)
 	}
