@@ -17,7 +17,7 @@ import (
 
 func must[T any](v T, err error) T {
 	if err != nil {
-		panic(err)
+		panic(err) //nolint:forbidigo // it fails the test
 	}
 	return v
 }
