@@ -170,7 +170,8 @@ func (h *hold) Abort(ctx context.Context) error {
 		return err
 	}
 	if h.said.Kind == opRestore {
-		return cgroup.Group(c.Cgroup).Kill(ctx)
+		_, err := killBriefly(ctx, cgroup.Group(c.Cgroup)) // whoever removes the copy waits for its end, by KillTree
+		return err
 	}
 	return h.client.undo(ctx, engine.Tree{Pid: h.Pid(), Cgroup: c.Cgroup})
 }

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/worker/cgroup"
 	"drover/worker/stat"
 )
 
@@ -27,6 +29,25 @@ func EndStrays(images ...string) (failed error) {
 		}
 	}
 	return failed
+}
+
+// KillTree kills a tree and returns when it has ended. A stray CRIU may trace its tasks without reaping them, and the init
+// of a pid namespace does not end before they are reaped. So if the tree lingers, the strays on these images are ended.
+func KillTree(ctx context.Context, tree cgroup.Group, images ...string) error {
+	if ended, err := killBriefly(ctx, tree); ended || err != nil {
+		return err
+	}
+	return errors.Join(EndStrays(images...), tree.Kill(ctx))
+}
+
+// killBriefly kills a tree, which runs no instruction from then on, and waits a second at most for its end.
+func killBriefly(ctx context.Context, tree cgroup.Group) (ended bool, err error) {
+	briefly, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if err = tree.Kill(briefly); errors.Is(err, context.DeadlineExceeded) {
+		return false, ctx.Err()
+	}
+	return err == nil, err
 }
 
 // strayTime is how long a killed process may take to end.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/netip"
 	"path/filepath"
-	"sync"
 
 	"github.com/google/nftables"
 
@@ -133,8 +132,8 @@ func (h *Host) home(ctx context.Context, s workload.Spec) {
 	}
 }
 
-// unfence shows the address and tells the neighbours where it is. Then it clears away what the fence was made of, which takes longer, while this
-// host learns the way.
+// unfence shows the address and tells the neighbours and this host where it is. Then it clears away what the fence was
+// made of, which takes longer.
 func (h *Host) unfence(ctx context.Context, s workload.Spec) error {
 	if s.Address == "" {
 		return nil
@@ -146,8 +145,6 @@ func (h *Host) unfence(ctx context.Context, s workload.Spec) error {
 	if err := network.Announce(ctx, ns, addr); err != nil {
 		return err
 	}
-	var home sync.WaitGroup
-	home.Go(func() { h.home(ctx, s) })
-	defer home.Wait()
+	h.home(ctx, s) // not beside Unfence: a fence that is just being removed may look as if it stood
 	return network.Unfence(ctx, ns, addr)
 }

@@ -184,10 +184,10 @@ func (h *Host) tearDown(ctx context.Context, s workload.Spec, p place, files fat
 	defer cancel()
 	var all error
 	group := cgroup.Group(p.Cgroup)
-	if p.Cgroup != "" {
-		all = errors.Join(all, group.Kill(ctx))
-	}
 	dumped, lock := h.client(s.Name).Images(), h.client(s.Name).NetworkLock() // of a dump that nobody came to note
+	if p.Cgroup != "" {
+		all = errors.Join(all, keeper.KillTree(ctx, group, h.images(s.Name), dumped))
+	}
 	all = errors.Join(all, h.endKeeper(ctx, s.Name))
 	if p.Cgroup != "" && !p.Foreign {
 		all = errors.Join(all, group.Remove(ctx))
