@@ -62,7 +62,8 @@ func (c *comparer) file(
 	}
 	var data, hole int64 // the next extent
 	for _, part := range parts {
-		for at, end := part.Start, int64(0); at < part.End; at = end {
+		var end int64
+		for at := part.Start; at < part.End; at = end {
 			if at >= hole {
 				if data, hole, err = f.Extent(at, size, extent); err != nil {
 					return nil, err

@@ -29,7 +29,7 @@ func (h *Host) pin(ctx context.Context, e *entry) error {
 func (h *Host) Unprotected(ctx context.Context, name string) error {
 	e, err := h.known(name)
 	if err != nil || !h.record(e).Service.Pinned {
-		return nil //nolint:nilerr // a workload that is not here has nothing pinned
+		return nil // a workload that is not here has nothing pinned
 	}
 	done, err := e.take(ctx)
 	if err != nil {
