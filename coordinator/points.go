@@ -149,7 +149,11 @@ func (c *Coordinator) pointsOf(ctx context.Context, l *lead, workloads []record.
 	defer cancel()
 	asked := map[string][]record.Workload{} // by host
 	for _, w := range workloads {
-		for _, host := range l.presence.pointHosts(w.Name) {
+		hosts := l.presence.pointHosts(w.Name)
+		if len(hosts) == 0 { // the first point is whole before its host's next heartbeat says so
+			hosts = l.protections.sentTo(w.Name)
+		}
+		for _, host := range hosts {
 			asked[host] = append(asked[host], w)
 		}
 	}

@@ -110,6 +110,16 @@ func (p *protections) reasons(name string) (all []reason.Reason) {
 	return all
 }
 
+// sentTo returns the hosts that a workload's owner was last told to send its points to.
+func (p *protections) sentTo(name string) (hosts []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, to := range p.told[name].To {
+		hosts = append(hosts, to.Host)
+	}
+	return hosts
+}
+
 // whyApart says why a workload's restore points are not of one instant with others', if they should be.
 func (p *protections) whyApart(name string) []reason.Reason {
 	p.mu.Lock()
