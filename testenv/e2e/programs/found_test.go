@@ -57,10 +57,12 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 	s.refuses(t, errs.Refused, []string{"would lack its files in", dir}, "protect", "diary", "--every", "1m", "--to", "beta")
 
 	// A move that is undone leaves both hosts as they were.
-	s.do(t, "migrate", "diary", "--to", "beta", "--bandwidth", "100B", "--detach")
+	alpha("head -c 16M /dev/urandom > " + dir + "/.ballast") // it takes minutes to send
+	s.do(t, "migrate", "diary", "--to", "beta", "--bandwidth", "100KB", "--detach")
 	hosttest.Eventually(t, "beta has made room", func() bool { return strings.Contains(beta("ls /var/lib"), "diary.drover-set-aside") })
 	s.do(t, "abort", string(s.workload(t, "diary").Migration))
 	hosttest.Eventually(t, "the move is over", func() bool { return s.workload(t, "diary").Migration == "" })
+	alpha("rm " + dir + "/.ballast")
 	holds(alpha, "closed open")
 	holds(beta, "betas")
 
