@@ -17,10 +17,10 @@ import (
 
 // elsewhere are the examples that testdata/examples.txt does not have, and where what they do is tried.
 var elsewhere = map[string]string{
-	"drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /var/log/nginx": "testenv/e2e/programs, unit_test.go",
-	"drover continue web --host alpha --force --off beta":                                  "testenv/e2e/programs, copies_test.go",
-	"drover host rm gamma --off":                                                           "testenv/e2e/programs, copies_test.go",
-	"drover resolve web":                                                                   "cmd/drover, resolve.txtar",
+	"drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages": "testenv/e2e/programs, unit_test.go",
+	"drover continue web --host alpha --force --off beta":                              "testenv/e2e/programs, copies_test.go",
+	"drover host rm gamma --off":                                                       "testenv/e2e/programs, copies_test.go",
+	"drover resolve web":                                                               "cmd/drover, resolve.txtar",
 	`drover resolve web --target-is-dead --vouch beta --reason "board burnt, power cut at 14:02, ticket 812"`: "cmd/drover, resolve.txtar",
 	"drover cluster remove c2":                                "with --yes here: it asks a person",
 	"drover cluster init home --advertise alpha.example:7201": "TestTheManualLeadsFromThePackageToAMove",
