@@ -122,9 +122,6 @@ func noDrill(w record.Workload) string {
 		return "it was adopted, and a drill would write to the files of the host"
 	}
 	for _, v := range w.Spec.Volumes {
-		if v.Found {
-			return v.Host + " was not named with --volume, and a drill would write to the host's directory"
-		}
 		if v.Shared {
 			return "volume " + v.Host + " is shared, and a drill would write to the files that the workload uses"
 		}

@@ -1,29 +1,20 @@
 package coordinator
 
 import (
-	"strings"
+	"slices"
 
-	"drover/coordinator/protect"
 	workerapi "drover/worker/api"
 )
 
-// asInPoints returns the inventory with only the volumes that a restore point holds: one that is found becomes a volume
-// by a move. It objects if the tree writes files in the others.
-func asInPoints(inv workerapi.Inventory) (workerapi.Inventory, protect.Refusal) {
-	var held, missing []string
-	written := false
-	for _, v := range inv.Found {
-		if written = written || v.Written; v.New {
-			missing = append(missing, v.Dir)
-		} else {
-			held = append(held, v.Dir)
-		}
+// asInPoints returns the inventory as a restore point has the tree. A point holds only the programs and the root that
+// have come along before: the host that restores it must have the others.
+func asInPoints(inv workerapi.Inventory) workerapi.Inventory {
+	if !inv.OwnRoot {
+		inv.Root = nil
 	}
-	inv.Spec = inv.Spec.WithFound(held)
-	if !written {
-		return inv, protect.Refusal{}
+	inv.Files = slices.Clone(inv.Files)
+	for i, f := range inv.Files {
+		inv.Files[i].Program = f.Bound
 	}
-	return inv, protect.Refusal{
-		Why: "its restore points would lack its files in " + strings.Join(missing, ", "), Mend: inv.Spec.AgainWith(missing),
-	}
+	return inv
 }

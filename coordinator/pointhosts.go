@@ -182,11 +182,7 @@ func (c *Coordinator) examinePointHost(
 		if err != nil {
 			return none, err
 		}
-		inv, lacking := asInPoints(inv)
-		if lacking.Why != "" {
-			return lacking, nil
-		}
-		seen, err := c.judge(ctx, l, w, host, inv)
+		seen, err := c.judge(ctx, l, w, host, asInPoints(inv))
 		if err != nil {
 			return none, err
 		}

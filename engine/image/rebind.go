@@ -106,15 +106,20 @@ func (b *rebinder) files(dir string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return rewriteFiles(dir, remapped, b.file)
+}
+
+// rewriteFiles returns an image of files in which change has had each regular one, but those with an id in skip.
+func rewriteFiles(dir string, skip map[uint64]bool, change func(record []byte) ([]byte, error)) ([]byte, error) {
 	out := imageHead(magicFiles)
-	err = eachRecord(dir, filesImage, magicFiles, func(record []byte) error {
+	err := eachRecord(dir, filesImage, magicFiles, func(record []byte) error {
 		f, ok := parse(record)
 		if !ok {
 			return bad(filesImage, "its entry cannot be read")
 		}
 		kind, _ := f.one(1)
-		if id, _ := f.one(2); f.text(3) != "" && !remapped[id] {
-			file, err := b.file([]byte(f.text(3)))
+		if id, _ := f.one(2); f.text(3) != "" && !skip[id] {
+			file, err := change([]byte(f.text(3)))
 			if err != nil {
 				return err
 			}

@@ -24,13 +24,13 @@ import (
 func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*look, error) {
 	t := engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}
 	l, err := lookAt(ctx, t, w.Spec, w.Epoch, facts)
-	if err != nil || !w.Spec.FindVolumes || w.Spec.Kind == workload.Run && !w.Spec.SeesMounts() {
+	if err != nil || !searches(w.Spec) {
 		return l, err
 	}
 	var found belongings.Result
 	kept := w.Spec.Found()
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
-		if found, err = l.findVolumes(ctx, w, here); err != nil {
+		if found, err = l.findVolumes(ctx, w, here, func(use) bool { return false }); err != nil {
 			return nil, errs.New(errs.KindOf(err), "look for the directories of workload %s: %w", w.Name, err)
 		}
 	}
@@ -39,8 +39,7 @@ func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status,
 		all = append(all, workerapi.FoundVolume{Dir: dir})
 	}
 	for _, d := range found.Taken {
-		writes := slices.ContainsFunc(l.inv.Files, func(f workerapi.File) bool { return f.Append && mounts.Below(d.Path, f.Path) })
-		all = append(all, workerapi.FoundVolume{Dir: d.Path, New: true, Written: writes})
+		all = append(all, workerapi.FoundVolume{Dir: d.Path, New: true})
 	}
 	if len(found.Taken) > 0 {
 		if l, err = lookAt(ctx, t, w.Spec.WithFound(slices.Concat(kept, belongings.Paths(found.Taken))), w.Epoch, facts); err != nil {
@@ -58,8 +57,15 @@ func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status,
 	return l, nil
 }
 
-// findVolumes searches for the directories that belong to the tree.
-func (l *look) findVolumes(ctx context.Context, w workload.Status, here []workload.Status) (belongings.Result, error) {
+// searches says whether volumes are found for a workload.
+func searches(s workload.Spec) bool {
+	return s.FindVolumes && (s.Kind != workload.Run || s.SeesMounts())
+}
+
+// findVolumes searches for the directories that belong to the tree. harmless picks the uses by others that do not count.
+func (l *look) findVolumes(
+	ctx context.Context, w workload.Status, here []workload.Status, harmless func(use) bool,
+) (belongings.Result, error) {
 	host, err := mounts.Own()
 	if err != nil {
 		return belongings.Result{}, err
@@ -77,7 +83,9 @@ func (l *look) findVolumes(ctx context.Context, w workload.Status, here []worklo
 			m, ok := host.At(dir)
 			return seesOurs(w.Pid, dir) && ok && !slices.Contains(distributed, m.FSType)
 		},
-		Obstacles: func(ctx context.Context, dirs []string) ([]string, error) { return obstacles(ctx, dirs, w, here, host) },
+		Obstacles: func(ctx context.Context, dirs []string) ([]string, error) {
+			return obstacles(ctx, dirs, w, here, host, harmless)
+		},
 	})
 }
 
@@ -134,13 +142,16 @@ func resolved(words []string) (paths []string) {
 }
 
 // obstacles says for each directory why it cannot leave this host with w; "" if it can.
-func obstacles(ctx context.Context, dirs []string, w workload.Status, here []workload.Status, host mounts.Table) ([]string, error) {
+func obstacles(
+	ctx context.Context, dirs []string, w workload.Status, here []workload.Status, host mounts.Table, harmless func(use) bool,
+) ([]string, error) {
 	users, err := strangersIn(ctx, dirs, outside(w))
 	if err != nil {
 		return nil, err
 	}
 	why := make([]string, len(dirs))
 	for i, dir := range dirs {
+		users[i] = slices.DeleteFunc(users[i], harmless)
 		switch others, below := neighbours(w.Name, dir, here, host), host.Under(dir); {
 		case len(users[i]) > 0:
 			why[i] = "it is also used by " + who(ownersOf(users[i]))

@@ -117,8 +117,16 @@ func (h *Host) checkpoint(ctx context.Context, e *entry, r record, dir *checkpoi
 
 // beginCheckpoint dumps the tree into dir and returns while it is held, with what is to be said of it.
 func (h *Host) beginCheckpoint(ctx context.Context, r record, dir *checkpointDir, final migration.FinalState) (engine.Hold, manifest, error) {
+	r, err := h.withFound(ctx, r)
+	if errs.KindOf(err) == errs.Refused {
+		h.log.Warn("a checkpoint holds only the workload's volumes", "workload", r.Spec.Name, "why", err)
+	} else if err != nil {
+		return nil, manifest{}, err
+	}
+	if err := h.apart(dir.path(), r); err != nil {
+		return nil, manifest{}, err
+	}
 	m := manifest{Format: 1, Spec: r.Spec, Epoch: r.Epoch, Final: final, Made: time.Now().UTC(), KeepStopped: r.KeepStopped}
-	var err error
 	if m.Options, err = h.dumpOptions(ctx, r); err != nil {
 		return nil, m, err
 	}
@@ -304,7 +312,7 @@ func (h *Host) restore(ctx context.Context, r *record, u *undo, from *checkpoint
 	}
 	if h.isDrill() {
 		layers, err := h.cover(ctx, k, r.Spec)
-		if err != nil {
+		if err := errors.Join(err, h.mountFound(r.Spec, m, images)); err != nil {
 			return err
 		}
 		req.Options.External = append(req.Options.External, layers...)

@@ -54,6 +54,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		}
 		report.Point = m.Made
 		report.Age = report.Began.Sub(m.Made)
+		m.unmounted = m.Spec.Found()
 		return h.apartFromWorld(&m.Spec, id)
 	})
 	if failed == nil {
@@ -80,14 +81,10 @@ func (h *Host) apartFromWorld(s *workload.Spec, id string) error {
 	s.Volumes = slices.Clone(s.Volumes)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
-		if v.Found {
-			return errs.New(errs.Refused, "workload %s has its host's %s: a drill would write to the files there", s.Name, v.Host).
-				WithNext("%s", s.AgainWith(s.Found()))
-		}
 		if v.Shared {
 			return errs.New(errs.Refused, "volume %s of workload %s is shared: a drill would write to the files that the workload uses", v.Host, s.Name)
 		}
-		v.Host = filepath.Join(h.drillState(id), "volumes", strconv.Itoa(i))
+		v.Host, v.Found = filepath.Join(h.drillState(id), "volumes", strconv.Itoa(i)), false
 	}
 	s.Name, s.Link = id, network.Nowhere
 	if s.Address == "" { // it was in its host's network, and would be in this one's

@@ -35,6 +35,10 @@ type Config struct {
 	Look func(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error)
 	// Wants finds what must come along with a tree to this host. nil wants nothing.
 	Wants func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error)
+	// Find returns the directories that checkpoints and restore points of w hold as volumes that were found. Vacant
+	// refuses a directory that a restore must not set aside for one. Both may be nil.
+	Find   func(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error)
+	Vacant func(ctx context.Context, dir string) error
 	// Fit says why this host can neither dump nor restore a tree, nil if it can; it is asked before anything is touched. nil means that it can.
 	Fit func() error
 	// OnExit is called, from a goroutine of its own, when a workload has ended that was not being moved.

@@ -49,6 +49,9 @@ type manifest struct {
 	Memory []points.Part `json:"memory,omitempty"`
 	// InMemory are the tree's own file systems in memory that a point has the files of. Those of other checkpoints are in CRIU's images.
 	InMemory []tmpfsCopy `json:"in_memory,omitempty"`
+
+	// unmounted are the volumes that a drill mounts and the images have no mounts for, by their paths in the tree.
+	unmounted []string
 }
 
 type imageFile struct {

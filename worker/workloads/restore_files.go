@@ -97,6 +97,9 @@ func (h *Host) planFiles(ctx context.Context, r record, from *checkpointDir, m m
 				return nil, errs.New(errs.Conflict, "volume %s is also workload %s's on this host, which would lose its files", v.Host, other).
 					WithNext("restore it on another host, or remove the other one with `drover rm %s`", other)
 			}
+			if err := h.mayReplace(ctx, v); err != nil {
+				return nil, err
+			}
 			f.Volume, err = volumes.Incoming(v, r.Spec.Volumes)
 		}
 		if err != nil {

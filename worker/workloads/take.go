@@ -41,6 +41,8 @@ type taker struct {
 	held     *spool
 	torn     bool // a pass into held was cut short
 	noEvents bool // large files are read whole when they change
+	// nextSearch is when the tree's directories are searched for again.
+	nextSearch time.Time
 }
 
 // PointsOf begins to take the points of a workload.
@@ -68,6 +70,9 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 		return nil, err
 	}
 	if err := h.pin(ctx, e); err != nil {
+		return nil, err
+	}
+	if r, err = h.withFound(ctx, r); err != nil {
 		return nil, err
 	}
 	l, err := h.lentOf(ctx, e, r)
@@ -143,6 +148,9 @@ func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (po
 	t.images, err = points.SendImages(out, t.dir(), t.images)
 	if err == nil {
 		err = t.trim(out)
+	}
+	if err == nil {
+		err = t.hasAllFound(ctx)
 	}
 	return taken, errors.Join(err, os.RemoveAll(t.dir()))
 }
@@ -274,6 +282,9 @@ func (t *taker) same(ctx context.Context) (record, error) {
 	}
 	if err == nil && (r.State != workload.Running || r.Pid != t.tree.rec.Pid || r.Birth != t.tree.rec.Birth) {
 		err = errs.New(errs.Conflict, "workload %s is %s, or has another tree by now", r.Spec.Name, r.State)
+	}
+	if err == nil {
+		err = r.addFound(t.tree.rec.Spec.Found())
 	}
 	return r, err
 }

@@ -50,11 +50,10 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 	}
 	alpha("rm " + dir + "/rest")
 
-	// The tree would not see it on the target, and restore points would not hold it.
+	// The tree would not see it on the target.
 	beta("mount --bind " + dir + " " + dir)
 	refused(dir + " is a file system of its own here")
 	beta("umount " + dir)
-	s.refuses(t, errs.Refused, []string{"would lack its files in", dir}, "protect", "diary", "--every", "1m", "--to", "beta")
 
 	// A move that is undone leaves both hosts as they were.
 	alpha("head -c 16M /dev/urandom > " + dir + "/.ballast") // it takes minutes to send
@@ -66,7 +65,7 @@ func TestADirectoryThatWasFoundMovesAndHarmsNobody(t *testing.T) {
 	holds(alpha, "closed open")
 	holds(beta, "betas")
 
-	// Once it has moved, it is in checkpoints.
+	// It is in checkpoints.
 	s.move(t, "diary", "beta")
 	holds(beta, "closed open")
 	beta("test -e /run/diary/pid; echo later > " + dir + "/c")

@@ -1,0 +1,88 @@
+package image
+
+import (
+	"errors"
+	"path"
+	"path/filepath"
+	"strconv"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// AddedMount is an external mount that a restore is to make at a directory of the tree.
+type AddedMount struct{ At, Key string }
+
+// AddMounts changes the images in dir so that the tree finds its files below those directories in external mounts.
+// Outer ones come first. like is the mount point of an external mount that the tree has. The tree must have one mount
+// namespace.
+func AddMounts(dir, like string, added []AddedMount) error {
+	all, err := filepath.Glob(filepath.Join(dir, mountImages))
+	if err != nil || len(all) != 1 {
+		return bad(mountImages, "mounts can be added to one mount namespace, and the tree has %d", len(all))
+	}
+	list, err := readMounts(dir, filepath.Base(all[0]))
+	if err != nil {
+		return err
+	}
+	t := mountTable{list: list, at: map[string]int{}}
+	for i, m := range list {
+		f, _ := parse(m.record)
+		t.at[f.text(7)], t.last = i, max(t.last, m.id, m.parent)
+	}
+	model, ok := t.at[like]
+	if !ok {
+		return bad(mountImages, "nothing is mounted at %s", like)
+	}
+	for _, a := range added {
+		t.add(a, list[model])
+	}
+	files, err := rewriteFiles(dir, nil, func(record []byte) ([]byte, error) {
+		f, _ := parse(record)
+		if i := t.holder(f.text(6)); i >= len(list) {
+			record = withNumber(record, 7, protowire.EncodeZigZag(int64(t.list[i].id)))
+		}
+		return record, nil
+	})
+	if err != nil {
+		return err
+	}
+	out := imageHead(magicMounts)
+	for _, m := range t.list {
+		out = withRecord(out, m.record)
+	}
+	return errors.Join(replace(all[0], out), replace(filepath.Join(dir, filesImage), files))
+}
+
+// mountTable is the mounts of one namespace.
+type mountTable struct {
+	list []mount
+	at   map[string]int // indexes in list, by mount point
+	last uint64         // the highest id
+}
+
+// holder returns the index of the mount that a path is in.
+func (t *mountTable) holder(file string) int {
+	for file = path.Join("/", file); ; file = path.Dir(file) {
+		if i, ok := t.at[file]; ok || file == "/" {
+			return i
+		}
+	}
+}
+
+// add makes a mount after a model, or gives the key to the one that is there. Field numbers are those of
+// images/mnt.proto.
+func (t *mountTable) add(a AddedMount, model mount) {
+	if i, ok := t.at[a.At]; ok {
+		t.list[i].record = withText(t.list[i].record, 18, a.Key)
+		return
+	}
+	parent := t.list[t.holder(a.At)]
+	f, _ := parse(parent.record)
+	flags, _ := f.one(5)
+	t.last++
+	record := withNumber(withNumber(model.record, 2, t.last), 4, parent.id)
+	record = withNumber(withNumber(withNumber(record, 5, flags), 10, 0), 11, 0)
+	record = withText(record, 6, "/added-"+strconv.FormatUint(t.last, 10)) // so that it is no bind mount of another
+	t.at[a.At] = len(t.list)
+	t.list = append(t.list, mount{id: t.last, record: withText(withText(record, 7, a.At), 18, a.Key)})
+}

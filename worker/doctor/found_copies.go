@@ -1,0 +1,52 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/belongings"
+)
+
+// FindToCopy returns the directories that a checkpoint or a restore point of a workload holds besides the volumes that
+// its user has named: those of its spec, then new ones. Others may read in them, because nothing leaves this host. It
+// refuses (errs.Refused) a tree that needs files which cannot be taken. here are the workloads of this host.
+func FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error) {
+	if !searches(w.Spec) {
+		return w.Spec.Found(), nil
+	}
+	l, err := lookAt(ctx, engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}, w.Spec, w.Epoch, workerapi.HostFacts{})
+	if err != nil {
+		return nil, err
+	}
+	found, err := l.findVolumes(ctx, w, here, func(u use) bool { return !u.writes })
+	if err != nil {
+		return nil, errs.New(errs.KindOf(err), "look for the directories of workload %s: %w", w.Name, err)
+	}
+	if found.Splits {
+		d := found.Doubts[0]
+		return nil, errs.New(errs.Refused, "drover is not sure of %s, and so copies no directory by itself: %s", d.Path, d.Why).
+			WithNext("%s", nameVolumes(w.Spec, belongings.Paths(found.Doubts)))
+	}
+	return slices.Concat(w.Spec.Found(), belongings.Paths(found.Taken)), nil
+}
+
+// Vacant refuses (errs.Conflict) a directory that a restore must not set aside for a volume that was found.
+func Vacant(ctx context.Context, dir string) error {
+	var p place
+	if err := p.lookAtFound(ctx, workerapi.Inventory{Spec: workload.Spec{}.WithFound([]string{dir})}); err != nil {
+		return err
+	}
+	switch v := p.found[0]; {
+	case len(v.users) > 0:
+		return errs.New(errs.Conflict, "%s comes with the workload, and is used here by %s", dir, who(ownersOf(v.users))).
+			WithNext("stop it, or choose another host")
+	case v.remote:
+		return errs.New(errs.Conflict, "%s comes with the workload, and is on a file system here that other hosts may use", dir).
+			WithNext("choose another host")
+	}
+	return nil
+}
