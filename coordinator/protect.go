@@ -237,8 +237,11 @@ func (c *Coordinator) nextOrders(l *lead) []protect.Action {
 		}
 	}
 	maps.DeleteFunc(p.pauses, func(_ protect.Call, until time.Time) bool { return !now.Before(until) })
-	return slices.DeleteFunc(actions,
-		func(a protect.Action) bool { return !p.pauses[a.Call].IsZero() || p.busy.taken(a.Host+" "+a.Workload) })
+	return slices.DeleteFunc(actions, func(a protect.Action) bool {
+		// A host that is just told to drop its points would drop a new one, too.
+		drops := slices.ContainsFunc(a.Order.To, func(to workerapi.Peer) bool { return p.busy.taken(to.Host + " " + a.Workload) })
+		return drops || !p.pauses[a.Call].IsZero() || p.busy.taken(a.Host+" "+a.Workload)
+	})
 }
 
 // sinceWhen returns reasons with the time since when they are so.
@@ -311,6 +314,8 @@ func (c *Coordinator) tellOfPoints(ctx context.Context, l *lead, a protect.Actio
 		p.pauses[a.Call] = time.Now().Add(tellAgain)
 	}
 	switch {
+	case a.Do == protect.End && err == nil:
+		delete(p.told, a.Workload)
 	case a.Do != protect.Begin:
 	case err == nil:
 		p.told[a.Workload] = a.Order

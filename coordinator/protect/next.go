@@ -119,9 +119,8 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 	short = map[string]reason.Reason{}
 	for _, name := range slices.Sorted(maps.Keys(v.Workloads)) {
 		w := v.Workloads[name]
-		st, said := v.Status[name]
 		switch {
-		case w.Protection == nil && said && st.Points != nil:
+		case w.Protection == nil && v.takesPoints(name):
 			actions = append(actions, Action{Call: Call{End, w.Owner, name}})
 		case w.Protection != nil && w.Life == record.Started && w.Migration == "":
 			hosts, why := v.PointHosts(w)
@@ -146,6 +145,13 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 		}
 	}
 	return actions, short
+}
+
+// takesPoints says whether the owner of a workload has said that it takes points, or has been told to.
+func (v View) takesPoints(name string) bool {
+	st, said := v.Status[name]
+	_, told := v.Told[name]
+	return said && (st.Points != nil || told)
 }
 
 func (v View) order(w record.Workload, hosts []Host) Order {
@@ -181,8 +187,8 @@ func (v View) useless(host string, kept workerapi.KeptPoints) bool {
 		owner.Silent > 0 {
 		return false
 	}
-	if w.Protection == nil {
-		return true
+	if w.Protection == nil { // while the owner's status names a point, a new protection relies on it
+		return !v.takesPoints(w.Name)
 	}
 	told, stands := v.Told[w.Name]
 	if !stands || w.Life != record.Started || told.keeps(host) {

@@ -168,7 +168,13 @@ func TestWhichOrdersAreGiven(t *testing.T) {
 			"protect web on a by d"},
 		{"it has ended", []func(*View){newLeader, web(func(w *record.Workload) { w.Life = record.Exited })}, ""},
 
-		{"it is protected no more", []func(*View){unprotected}, "unprotect web on a, drop points web on b"},
+		{"it is protected no more", []func(*View){unprotected}, "unprotect web on a"},
+		{"it is protected no more, and its owner's last status still names a point",
+			[]func(*View){unprotected, newLeader}, "unprotect web on a"},
+		{"it is protected no more before its owner has said that it takes points",
+			[]func(*View){unprotected, takesNone}, "unprotect web on a"},
+		{"it is protected no more, and its owner takes no points", []func(*View){unprotected, newLeader, takesNone},
+			"drop points web on b"},
 		{"it is protected no more, and lost",
 			[]func(*View){unprotected, web(func(w *record.Workload) { w.Life = record.Lost }), quiet}, ""},
 		{"it is protected no more, and being recovered",
@@ -214,6 +220,8 @@ func TestWhichOrdersAreGiven(t *testing.T) {
 		}
 	}
 }
+
+func takesNone(v *View) { v.Status["web"] = workload.Status{State: workload.Running} }
 
 // quiet has the owner say nothing of the workload.
 func quiet(v *View) { delete(v.Status, "web") }
