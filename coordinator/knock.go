@@ -65,12 +65,13 @@ func (c *Coordinator) knockAtSilent(ctx context.Context, l *lead) {
 	}
 }
 
-// fallenSilent returns the hosts with protected workloads that have been silent for long, but not for too long.
+// fallenSilent returns the hosts with protected workloads that have been silent for long, or will have been while
+// a try holds, but not for too long.
 func (c *Coordinator) fallenSilent(l *lead, now time.Time) (all []record.Host) {
 	c.node.Read(func(s *record.State) {
 		for name, h := range s.Hosts {
 			silent := l.presence.silentFor(name, now)
-			if silent < longSilent || silent > knockFor {
+			if silent < longSilent-knockHolds || silent > knockFor {
 				continue
 			}
 			for _, has := range l.owners.of(s, name) {

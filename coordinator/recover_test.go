@@ -249,7 +249,7 @@ func TestAHostThatWasTriedInVainIsNotWaitedFor(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, _ := c.protected()
 		c.burns(alpha)
-		time.Sleep(longSilent + 2*knockAgain) //nolint:forbidigo // in a bubble's time
+		time.Sleep(longSilent - silence) //nolint:forbidigo // in a bubble's time
 		begun := time.Now()
 		must(c.recover(off))(t)
 		if took := time.Since(begun); took > knockEvery {

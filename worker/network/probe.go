@@ -37,7 +37,7 @@ func WhoHas(ctx context.Context, link string, addr netip.Addr, wait time.Duratio
 		if err != nil {
 			return err
 		}
-		defer s.Close()
+		defer func() { go s.Close() }() // which waits for a grace period of the kernel
 		to := &unix.SockaddrLinklayer{Protocol: bigEndian(protocol), Ifindex: l.Attrs().Index, Halen: 6}
 		copy(to.Addr[:], question[:6])
 		if err := unix.Sendto(int(s.Fd()), question, 0, to); err != nil {
