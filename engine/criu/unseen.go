@@ -41,7 +41,7 @@ type unseen struct {
 type unseenSpace struct {
 	inner uint64        // its pid in the tree's own namespace
 	may   []image.Range // private anonymous memory, which is not shown; rises
-	shown []image.Range // all other; rises
+	shown []image.Range // all other private memory; rises
 	end   uint64        // of the last mapping
 
 	looked chan struct{} // closed when pages and err are known
@@ -252,8 +252,12 @@ func (s *unseenSpace) part(pid int) error {
 		if err := errors.Join(err1, err2); err != nil {
 			return err
 		}
+		s.end = end
+		if !strings.HasSuffix(line[1], "p") {
+			continue // all its pages are a file's, which CRIU does not ask for; a scan would look at each, in each process
+		}
 		into := &s.may
-		if !strings.HasSuffix(line[1], "p") || line[4] != "0" || len(line) > 5 && isKernels(line[5]) {
+		if line[4] != "0" || len(line) > 5 && isKernels(line[5]) {
 			into = &s.shown
 		}
 		if n := len(*into); n > 0 && (*into)[n-1].End == start {
@@ -261,7 +265,6 @@ func (s *unseenSpace) part(pid int) error {
 		} else {
 			*into = append(*into, image.Range{Start: start, End: end})
 		}
-		s.end = end
 	}
 	return lines.Err()
 }

@@ -13,6 +13,7 @@ type Changes struct {
 	watched []*watch               // of the processes that same is known of
 	tree    engine.Tree
 	hasher  *hasher // of the memory that processes share, as the rounds have handed it over
+	buf     []byte  // the tracker's: a new one would be cleared while the tree stands still
 	stats   RoundStats
 	shared  RoundStats // of that memory
 	most    Mapping

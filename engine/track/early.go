@@ -17,7 +17,7 @@ func (c *Changes) HandOver(ctx context.Context, emit func(s image.Space, addr ui
 		return nil
 	}
 	out := &outlet{emit: emit}
-	r := &reader{emit: out.hand, buf: make([]byte, readPages*image.PageSize)}
+	r := &reader{emit: out.hand, buf: c.buf}
 	for _, w := range c.watched {
 		switch err := c.handOver(ctx, w, r); {
 		case out.failed != nil:

@@ -179,7 +179,7 @@ func (w *wpTracker) refuse(pid int, why error) {
 
 func (w *wpTracker) Changed(ctx context.Context) (*Changes, error) {
 	begin := time.Now()
-	c := &Changes{same: map[image.Space][]span{}, tree: w.tree, hasher: w.hasher, stats: RoundStats{Tracker: w.Name()}}
+	c := &Changes{same: map[image.Space][]span{}, tree: w.tree, hasher: w.hasher, buf: w.buf, stats: RoundStats{Tracker: w.Name()}}
 	pids := proc.OfTree(w.tree)
 	clean := make([][]span, len(pids))
 	var looks errgroup.Group
