@@ -2,10 +2,12 @@ package mirror
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"io"
+	"strconv"
 	"unicode/utf8"
 
 	"drover/internal/errs"
@@ -69,11 +71,36 @@ const (
 	mostData = chunk
 )
 
+// Most records are of single blocks. Their JSON is made and read here: encoding/json takes longer for it than the block
+// takes to be encrypted.
+const dataAt, dataSize = `{"do":"data","at":`, `,"size":`
+
+func (r record) marshal() ([]byte, error) {
+	if r.Do != doData {
+		return json.Marshal(r.encoded())
+	}
+	b := strconv.AppendInt(append(make([]byte, 0, 64), dataAt...), r.At, 10)
+	return append(strconv.AppendInt(append(b, dataSize...), r.Size, 10), '}'), nil
+}
+
+// parseData reads a record of data as marshal writes it.
+func parseData(b []byte) (record, bool) {
+	b, begins := bytes.CutPrefix(b, []byte(dataAt))
+	b, ends := bytes.CutSuffix(b, []byte("}"))
+	if !begins || !ends {
+		return record{}, false
+	}
+	first, second, _ := bytes.Cut(b, []byte(dataSize))
+	at, err1 := strconv.ParseInt(string(first), 10, 64)
+	size, err2 := strconv.ParseInt(string(second), 10, 64)
+	return record{Do: doData, At: at, Size: size}, err1 == nil && err2 == nil
+}
+
 // writer writes records.
 type writer struct{ *bufio.Writer }
 
 func (w writer) record(r record, data []byte) error {
-	b, err := json.Marshal(r.encoded())
+	b, err := r.marshal()
 	if err != nil {
 		return err
 	}
@@ -108,11 +135,15 @@ func (r *reader) record() (out record, err error) {
 	if err != nil {
 		return out, err
 	}
-	if err := json.Unmarshal(b, &out); err != nil {
+	if data, ok := parseData(b); ok {
+		return data, nil
+	}
+	var other record
+	if err := json.Unmarshal(b, &other); err != nil {
 		return out, errs.New(errs.Invalid, "a record does not parse: %w", err)
 	}
-	out.decode()
-	return out, nil
+	other.decode()
+	return other, nil
 }
 
 // bytes reads n bytes, which are valid until the next call.
