@@ -25,7 +25,7 @@ func (h *Host) isDrill() bool { return h.cfg.near != nil }
 // layer is read-only. It returns what the engine is told of them.
 func (h *Host) cover(ctx context.Context, k *keeper.Client, s workload.Spec) (external []string, err error) {
 	paths, err := h.sees(s)
-	if err != nil || len(paths) == 0 {
+	if err != nil {
 		return nil, err
 	}
 	pid, err := k.Pid(ctx)
@@ -40,6 +40,9 @@ func (h *Host) cover(ctx context.Context, k *keeper.Client, s workload.Spec) (ex
 		if err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID, "mode=700"); err != nil {
 			return err
 		}
+		if err := coverRoot(h.keeperDir(s.Name).Root(), filepath.Join(dir, "root")); err != nil {
+			return errs.New(errs.Failed, "over its root: %w", err)
+		}
 		for i, path := range paths {
 			at, err := layer(path, filepath.Join(dir, strconv.Itoa(i)))
 			if err != nil {
@@ -53,6 +56,18 @@ func (h *Host) cover(ctx context.Context, k *keeper.Client, s workload.Spec) (ex
 		return nil, errs.New(errs.Failed, "keep a drill's changes apart from this host's files: %w", err)
 	}
 	return external, nil
+}
+
+// coverRoot puts a layer in the place of the mount that a tree is restored into.
+func coverRoot(root, dir string) error {
+	at, err := layer(root, dir)
+	if err == nil {
+		err = unix.Mount(at, root, "", unix.MS_BIND, "")
+	}
+	if err != nil {
+		return err
+	}
+	return unix.Mount("", root, "", unix.MS_PRIVATE, "")
 }
 
 // layer makes a place in dir that looks like path and whose changes do not get there.

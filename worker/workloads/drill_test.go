@@ -42,7 +42,7 @@ func TestADrillTouchesNothing(t *testing.T) {
 	alpha.sh("echo changed > /srv/www/greeting")
 	living := snapshot(t, bed)
 	report := alpha.do(step{Do: "drill", Name: "www", Drill: workerapi.DrillRequest{Dir: point.Dir, Key: key, Probes: []workerapi.Probe{
-		{TCP: "8080"}, {HTTP: "8080/greeting"}, {Command: []string{"sh", "-c", "cat /www/greeting; echo drilled > /www/greeting"}},
+		{TCP: "8080"}, {HTTP: "8080/greeting"}, {Command: []string{"sh", "-c", "cat /www/greeting; echo drilled > /www/greeting && echo drilled > /srv/www/greeting"}},
 	}}}).Drill
 	if report.Error != "" || report.Answered == 0 || report.Answered < report.Restored || len(report.Probes) != 3 || report.Probes[2].Said != "hello" {
 		t.Errorf("the report is %+v", report)
