@@ -129,14 +129,16 @@ func (s *Store) bring(k *kept, n int, key *atrest.Key) error {
 	defer to.use.Unlock()
 	s.has(to, nil)
 	if has < 0 || has > n {
-		has = 0
+		begun := time.Now()
 		if err := copyPoint(s.ctx, from, to.dir, base.Bytes); err != nil {
 			return err
 		}
+		has, k.copied, k.replayed = 0, time.Since(begun), 0
 		s.has(to, &base)
 	} else if err := breakPoint(to.dir); err != nil {
 		return err
 	}
+	defer func(begun time.Time) { k.replayed += time.Since(begun) }(time.Now())
 	for i, c := range todo[has:] {
 		s.has(to, nil)
 		if err := c.replay(s.ctx, to.dir, key); err != nil {
@@ -233,13 +235,18 @@ func (s *Store) settle(k *kept, key *atrest.Key) error {
 	return err
 }
 
-// fold makes the second copy the base and has the old base follow. k.copying is held.
+// fold makes the second copy the base and has the old base follow: by the changes, or as a new copy if that is
+// faster. A recovery waits for it. k.copying is held.
 func (s *Store) fold(k *kept, key *atrest.Key) error {
 	done, err := s.rebase(k)
 	if err != nil {
 		return err
 	}
 	defer s.removeChanges(done)
+	if len(done) > 0 && k.copied < k.replayed {
+		return s.bring(k, 0, key)
+	}
+	k.replayed = 0
 	to := k.copy()
 	if len(done) == 0 || !to.use.TryLock() { // it is copied anew when nobody restores from it any more
 		return nil

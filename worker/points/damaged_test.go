@@ -27,7 +27,7 @@ func TestAPointThatIsNotWhatWasSentIsNotKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	changes, err := compressed([]*sending{out})
+	changes, err := compressed([]*sending{out}, true)
 	if err != nil {
 		t.Fatal(err)
 	}

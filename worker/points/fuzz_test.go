@@ -29,7 +29,7 @@ func FuzzReceive(f *testing.F) {
 		f.Fatal(err)
 	}
 	s := &sending{frames: &frames{rw: &good, sum: sha256.New()}}
-	out, err := compressed([]*sending{s})
+	out, err := compressed([]*sending{s}, true)
 	if err != nil {
 		f.Fatal(err)
 	}

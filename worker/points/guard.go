@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -67,10 +68,13 @@ type guarded struct {
 	said  workload.Points
 	cut   context.CancelFunc // ends the point that is under way; nil between two
 	rests time.Time          // no point is begun before
+	// atOnce says that the order names a host that the last point was not sent to.
+	atOnce bool
 
 	hands sync.Mutex // is held while a point is taken; guards what follows
 	taker Taker      // nil before the first point, and after one that failed
 	base  time.Time  // the instant of the last point
+	slow  bool       // it went over a slow link
 	// resting are hosts that get no points until then.
 	resting map[string]time.Time
 }
@@ -108,6 +112,9 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 			g.run(w)
 		})
 	}
+	w.atOnce = w.atOnce || slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool {
+		return !slices.ContainsFunc(w.order.To, func(had workerapi.PointHost) bool { return had.Host == to.Host })
+	})
 	w.order, w.said.Every = order, order.Every
 	select {
 	case w.changed <- struct{}{}:
@@ -187,7 +194,9 @@ func (g *Guard) run(w *guarded) {
 			return
 		case <-w.changed: // it may be asked for more often now
 			g.mu.Lock()
-			next = earlier(next, time.Now().Add(w.order.Every))
+			if next = earlier(next, time.Now().Add(w.order.Every)); w.atOnce {
+				next = time.Now()
+			}
 			g.mu.Unlock()
 			continue
 		case <-time.After(time.Until(next)):
@@ -206,7 +215,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		return w.rests
 	}
 	ctx, cut := context.WithCancel(w.ctx)
-	w.cut = cut
+	w.cut, w.atOnce = cut, false
 	order := w.order
 	g.mu.Unlock()
 	taken, sent, err := g.point(ctx, w, order, with)
@@ -269,7 +278,7 @@ func (g *Guard) point(
 			return taken, 0, err
 		}
 	}
-	out, err := compressed(all)
+	out, err := compressed(all, w.slow)
 	if err != nil {
 		return taken, 0, err
 	}
@@ -277,6 +286,7 @@ func (g *Guard) point(
 	if err = errors.Join(err, out.Close()); err != nil {
 		return taken, 0, err
 	}
+	w.slow = slices.ContainsFunc(all, (*sending).isSlow)
 	var ends sync.WaitGroup
 	for _, s := range all {
 		sent += s.frames.n

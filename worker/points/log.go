@@ -25,6 +25,8 @@ const (
 	logPrefix = "changes" // of all files of the log; a release before it had one called so
 	logState  = ".json"
 	logBlock  = 512 << 10 // is written at once
+	// changesFormat is encrypted if its base is, and compressed by S2 or zstd. Formats 1 and 2 are zstd alone.
+	changesFormat = 3
 )
 
 // changes bring a copy from the point before to Point, whose Dir is the file that they are in.
@@ -96,7 +98,7 @@ func readChanges(path string) (changes, error) {
 	if err := json.Unmarshal(b, &c); err != nil {
 		return changes{}, err
 	}
-	if c.Format != plainFormat && c.Format != encryptedFormat {
+	if c.Format < plainFormat || c.Format > changesFormat {
 		return changes{}, errors.New("the format is not known")
 	}
 	c.Dir = path
@@ -104,13 +106,7 @@ func readChanges(path string) (changes, error) {
 }
 
 // write says beside the changes that they are whole.
-func (c changes) write(key *atrest.Key) error {
-	format := plainFormat
-	if key != nil {
-		format = encryptedFormat
-	}
-	return writeJSON(c.Dir+logState, changesState{format, c})
-}
+func (c changes) write() error { return writeJSON(c.Dir+logState, changesState{changesFormat, c}) }
 
 func (c changes) remove() error {
 	return errors.Join(os.Remove(c.Dir+logState), os.Remove(c.Dir))
@@ -146,7 +142,7 @@ func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p 
 	if err := os.Rename(path, c.Dir); err != nil {
 		return p, err
 	}
-	if err := c.write(key); err != nil {
+	if err := c.write(); err != nil {
 		return p, errors.Join(err, os.Remove(c.Dir))
 	}
 	s.mu.Lock()

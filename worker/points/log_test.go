@@ -5,29 +5,36 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"drover/internal/atrest"
 )
 
 // A host that loses its power has the newest point all the same, if its changes have come.
 func TestTheNewestPointIsOnTheDisk(t *testing.T) {
-	for _, folded := range []bool{false, true} {
+	for folded, copied := range map[string]time.Duration{"not": -1, "by a copy": 0, "by changes": time.Hour} {
 		b := newBed(t, "beta")
 		b.protect(100*time.Millisecond, nil, "beta")
 		for range 4 {
 			b.next()
 		}
 		s := b.quiet("beta")
-		if k := s.of("db"); folded {
+		if k := s.of("db"); copied >= 0 {
 			k.copying.Lock()
+			k.copied = copied
 			if err := s.fold(k, k.key); err != nil {
 				t.Error(err)
 			}
 			k.copying.Unlock()
+			if said := b.readDir(k.copy().dir); said != fmt.Sprint("point ", b.taken) {
+				t.Errorf("folded %s: after %d points the second copy is %q", folded, b.taken, said)
+			}
 		}
 		dir := filepath.Join(t.TempDir(), "after")
 		if out, err := exec.Command("cp", "--archive", s.dir, dir).CombinedOutput(); err != nil {
@@ -36,8 +43,38 @@ func TestTheNewestPointIsOnTheDisk(t *testing.T) {
 		b.open("beta", dir, s.log)
 		all := b.store("beta").Points("db")
 		if len(all) != 1 || b.read(all[0]) != fmt.Sprint("point ", b.taken) {
-			t.Errorf("folded %t: of %d points it has %+v", folded, b.taken, all)
+			t.Errorf("folded %s: of %d points it has %+v", folded, b.taken, all)
 		}
+	}
+}
+
+// Format 2 is format 3 without S2.
+func TestChangesOfFormat2AreRead(t *testing.T) {
+	b := newBed(t, "beta")
+	b.protect(100*time.Millisecond, nil, "beta")
+	b.next()
+	b.next()
+	s := b.quiet("beta")
+	k := s.of("db")
+	for _, c := range k.log {
+		f, err := os.OpenFile(c.Dir, os.O_RDWR, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		file := atrest.Open(f, k.key)
+		plain := unpack(t, io.NewSectionReader(file, 0, c.Size))
+		c.Size, err = writeLog(file, bytes.NewReader(pack(t, plain, &sending{}, false)))
+		if err = errors.Join(err, f.Close(), writeJSON(c.Dir+logState, changesState{2, c})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(s.dir)); err != nil {
+		t.Fatal(err)
+	}
+	b.open("beta", dir, s.log)
+	if all := b.store("beta").Points("db"); len(k.log) == 0 || b.read(all[0]) != fmt.Sprint("point ", b.taken) {
+		t.Errorf("of %d points it has %+v", b.taken, all)
 	}
 }
 

@@ -88,7 +88,7 @@ func (s *sending) sendDir(ctx context.Context, dir string) error {
 		return err
 	}
 	defer d.Close()
-	out, err := compressed([]*sending{s})
+	out, err := compressed([]*sending{s}, true)
 	if err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	case !follows:
 		return errors.Join(errAll, say(conn, answer{All: true}))
 	default:
-		if err = say(conn, answer{}); err == nil {
+		if err = say(conn, answer{S2: true}); err == nil {
 			p, err = s.appendChanges(k, o, key, in)
 		}
 	}
@@ -90,7 +90,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	if err := say(conn, answer{}); err != nil || !p.Apart {
 		return err
 	}
-	return s.awaitVerdict(k, p, key, conn)
+	return s.awaitVerdict(k, p, conn)
 }
 
 // follows says whether an offer's changes are to the newest point, and under the same key. Store.mu is held.
@@ -106,7 +106,7 @@ func (o offer) point(at time.Time, size int64) workerapi.Point {
 
 // awaitVerdict waits for the word that the point shares its instant with those of other workloads. If the source dies meanwhile, nobody here knows: then
 // the others may have theirs or not, and this workload has both.
-func (s *Store) awaitVerdict(k *kept, p workerapi.Point, key *atrest.Key, conn net.Conn) error {
+func (s *Store) awaitVerdict(k *kept, p workerapi.Point, conn net.Conn) error {
 	var v verdict
 	if err := hear(conn, &v); err != nil || !v.Shared {
 		return nil //nolint:nilerr // the source has what it needs
@@ -116,7 +116,7 @@ func (s *Store) awaitVerdict(k *kept, p workerapi.Point, key *atrest.Key, conn n
 		k.log[i].Apart = false
 		now := k.log[i]
 		s.mu.Unlock()
-		return now.write(key)
+		return now.write()
 	}
 	base := k.sides[k.base].point
 	if base == nil || compare(*base, p) != 0 { // it was given up meanwhile
@@ -153,7 +153,7 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 	if err := errors.Join(discard(to.dir), os.MkdirAll(to.dir, 0o700), noteKey(to.dir, key)); err != nil {
 		return p, err
 	}
-	if err := say(conn, answer{}); err != nil {
+	if err := say(conn, answer{S2: true}); err != nil {
 		return p, err
 	}
 	if err := applyTo(ctx, to.dir, key, in); err != nil {

@@ -49,6 +49,8 @@ type kept struct {
 	// copying is held by who changes the sides or removes from the log, after turn. A side's use is waited for only by who has both.
 	copying sync.Mutex
 	looked  time.Time // at the size of a side, which takes long with many files; who holds copying uses it
+	// copied is how long the last copy of a side took, replayed how long the changes since the base did; likewise.
+	copied, replayed time.Duration
 
 	// guarded by Store.mu
 	sides  [2]side

@@ -1,7 +1,6 @@
 package points
 
 import (
-	"bufio"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -13,8 +12,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
-
 	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -22,7 +19,7 @@ import (
 )
 
 // A point goes over a connection of its own: an offer, the answer to it, the changes, the last word, and the answer to that. If it shares its instant
-// with points of other workloads, a verdict follows. Offers, last words, answers and verdicts are JSON after their length. The changes are passes of worker/mirror, compressed by zstd, in frames after their length; a frame of length 0
+// with points of other workloads, a verdict follows. Offers, last words, answers and verdicts are JSON after their length. The changes are passes of worker/mirror, compressed (codec.go), in frames after their length; a frame of length 0
 // ends them.
 
 // offer says what comes.
@@ -61,6 +58,8 @@ type answer struct {
 	All bool `json:"all,omitempty"`
 	// Have says that the point that was to be moved is there already.
 	Have bool `json:"have,omitempty"`
+	// S2 says that the changes may be compressed by S2. Every release reads zstd.
+	S2 bool `json:"s2,omitempty"`
 }
 
 func (a answer) err() error {
@@ -182,7 +181,9 @@ type sending struct {
 	host   string
 	conn   net.Conn
 	frames *frames
-	err    error // why it gets no more
+	err    error         // why it gets no more
+	s2     bool          // the host reads S2
+	waited time.Duration // for the link
 }
 
 // errAll says that a host does not have the point that changes are to.
@@ -210,6 +211,7 @@ func (s *sending) heard() error {
 	if err := hear(s.conn, &a); err != nil {
 		return s.failed(err)
 	}
+	s.s2 = a.S2
 	if a.All {
 		return errAll
 	}
@@ -254,9 +256,11 @@ func (all everybody) Write(b []byte) (int, error) {
 	takes, failed := false, error(nil)
 	for _, s := range all {
 		if s.err == nil {
+			begun := time.Now()
 			if _, err := s.frames.Write(b); err != nil {
 				s.err = s.broken(err)
 			}
+			s.waited += time.Since(begun)
 		}
 		takes, failed = takes || s.err == nil, errors.Join(failed, s.err)
 	}
@@ -264,18 +268,4 @@ func (all everybody) Write(b []byte) (int, error) {
 		return 0, failed
 	}
 	return len(b), nil
-}
-
-// compressed returns a writer of changes to all of them.
-func compressed(all []*sending) (*zstd.Encoder, error) {
-	return zstd.NewWriter(everybody(all), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
-}
-
-// decompressed reads changes.
-func decompressed(r io.Reader) (*bufio.Reader, func(), error) {
-	d, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(64<<20))
-	if err != nil {
-		return nil, nil, err
-	}
-	return bufio.NewReaderSize(d, 64<<10), d.Close, nil
 }

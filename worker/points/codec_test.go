@@ -1,0 +1,54 @@
+package points
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"testing"
+)
+
+// pack returns changes as they are compressed for a host.
+func pack(t *testing.T, changes []byte, to *sending, slow bool) []byte {
+	t.Helper()
+	var wire bytes.Buffer
+	to.frames = &frames{rw: &wire, sum: sha256.New()}
+	out, err := compressed([]*sending{to}, slow)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = out.Write(changes)
+	if err = errors.Join(err, out.Close()); err != nil {
+		t.Fatal(err)
+	}
+	wire.Write(make([]byte, 4))
+	packed, err := io.ReadAll(&frames{rw: &wire, sum: sha256.New()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return packed
+}
+
+func unpack(t *testing.T, packed io.Reader) []byte {
+	t.Helper()
+	in, end, err := decompressed(packed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer end()
+	changes, err := io.ReadAll(in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return changes
+}
+
+func TestS2GoesOnlyOverFastLinksToHostsThatReadIt(t *testing.T) {
+	changes := bytes.Repeat([]byte("changes"), s2Block/3)
+	for _, c := range []struct{ reads, slow, s2 bool }{{true, false, true}, {true, true, false}, {false, false, false}} {
+		packed := pack(t, changes, &sending{s2: c.reads}, c.slow)
+		if (packed[0] == s2First) != c.s2 || !bytes.Equal(unpack(t, bytes.NewReader(packed)), changes) {
+			t.Errorf("%+v: the stream begins with %x, or has other changes", c, packed[:4])
+		}
+	}
+}
