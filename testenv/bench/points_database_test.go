@@ -1,13 +1,17 @@
 package bench
 
 import (
+	"context"
 	"flag"
+	"os"
+	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"drover/testenv/host/hosttest"
+	"drover/testenv/cluster"
 	"drover/testenv/pgload"
 )
 
@@ -19,7 +23,7 @@ const (
 )
 
 // BenchmarkPointsOfADatabase takes a restore point every five seconds of a PostgreSQL that eight clients work on, and compares how much they get done
-// with how much they do without points.
+// with how much they do without points. Then it kills the host, and looks at what is recovered.
 func BenchmarkPointsOfADatabase(b *testing.B) {
 	machine(b)
 	c, client := newHosts(b)
@@ -33,28 +37,57 @@ func BenchmarkPointsOfADatabase(b *testing.B) {
 			b.Fatal(err)
 		}
 		work := db.Begin(b.Context(), 8, *databaseRate)
-		alone := g.transactions(b, db)
+		alone := g.transactions(b, db, func() {})
 		if _, err := c.Drover(b.Context(), "protect", db.Name, "--every", databaseEvery); err != nil {
 			b.Fatal(err)
 		}
-		hosttest.Eventually(b, "points follow each other", func() bool { // the second copy of the first point is there
-			p := g.workload(b, db.Name).Status.Points
-			return p != nil && time.Since(p.Newest) < 10*time.Second && p.Sent < int64(*buffers)*mib/2
+		g.settle(b, c.Workers[1])
+		var points pointsSeen
+		takes, keeps := processorShare(b, c.Workers[0]), processorShare(b, c.Workers[1])
+		protected := g.transactions(b, db, func() { points.add(g.workload(b, db.Name)) })
+		b.Logf("%.0f transactions a second without points, %.0f with: %.1f %% fewer, to reach: 10",
+			alone, protected, 100*(1-protected/alone))
+		b.Logf("a point every %.0f ms, a pause of %.0f ms; of this machine's processors taking them needs %.0f %%, keeping %.0f %%",
+			median(points.apart), median(points.pauses), takes(), keeps())
+		b.ReportMetric(100*(1-protected/alone), "%fewer")
+		b.ReportMetric(median(points.pauses), "ms/point")
+		back := g.dies(b, db.Name, func() {}, func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_, err := db.Query(ctx, "select 1")
+			return err
 		})
-		protected := g.transactions(b, db)
-		p := g.workload(b, db.Name).Status.Points
-		if _, err := work.End(b.Context()); err != nil {
+		told, err := work.WentBack(b.Context(), g.workload(b, db.Name).Recovery.Point)
+		if err != nil {
 			b.Fatal(err)
 		}
-		b.Logf("%.0f transactions a second without points, %.0f with one every %s: %.1f %% fewer, to reach: 10; the last pause was %s",
-			alone, protected, databaseEvery, 100*(1-protected/alone), p.Pause)
-		b.ReportMetric(100*(1-protected/alone), "%fewer")
-		b.ReportMetric(float64(p.Pause.Milliseconds()), "ms/point")
+		b.Logf("%s from the word that the host is dead to the first answer; all %d transactions before the point are whole",
+			back.Round(time.Millisecond), told)
 	}
 }
 
-// transactions returns how many transactions a second a server commits.
-func (g *ground) transactions(b *testing.B, db *pgload.Server) float64 {
+// processorShare returns a function that says what a host's worker has used since, in per cent of all processors.
+func processorShare(b *testing.B, m *cluster.Member) func() float64 {
+	b.Helper()
+	used := func() (ticks int) { // of 10 ms, with those of children that have ended
+		for _, pid := range m.Processes(regexp.MustCompile(`drover worker`)) {
+			stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+			if err != nil {
+				b.Fatal(err)
+			}
+			for _, field := range strings.Fields(string(stat))[13:17] {
+				n, _ := strconv.Atoi(field) // digits
+				ticks += n
+			}
+		}
+		return ticks
+	}
+	begun, before := time.Now(), used()
+	return func() float64 { return float64(used()-before) / time.Since(begun).Seconds() / float64(runtime.NumCPU()) }
+}
+
+// transactions returns how many transactions a second a server commits. also is called each second.
+func (g *ground) transactions(b *testing.B, db *pgload.Server, also func()) float64 {
 	b.Helper()
 	committed := func() float64 {
 		said, err := db.Query(b.Context(), "select pg_stat_force_next_flush(); select sum(xact_commit) from pg_stat_database")
@@ -68,6 +101,9 @@ func (g *ground) transactions(b *testing.B, db *pgload.Server) float64 {
 		return n
 	}
 	begun, before := time.Now(), committed()
-	<-time.After(databaseFor)
+	for time.Since(begun) < databaseFor {
+		also()
+		<-time.After(time.Second)
+	}
 	return (committed() - before) / time.Since(begun).Seconds()
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/testenv/bench/report"
+	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 )
 
@@ -51,21 +53,14 @@ func BenchmarkPoints(b *testing.B) {
 		if _, err := c.Drover(b.Context(), "protect", "redis", "--every", "1s"); err != nil {
 			b.Fatal(err)
 		}
-		hosttest.Eventually(b, "points follow each other", func() bool { // the second waits until the first has been copied
-			p := g.redis(b).Status.Points
-			return p != nil && time.Since(p.Newest) < 3*time.Second && p.Sent < redis.Size/4
-		})
-		var pauses []time.Duration
-		last := time.Time{}
-		protected, gaps := g.watch(b, l, func() {
-			if p := g.redis(b).Status.Points; p != nil && p.Newest.After(last) {
-				pauses, last = append(pauses, p.Pause), p.Newest
-			}
-		})
-		back := g.dies(b, l)
+		g.settle(b, c.Workers[0])
+		var points pointsSeen
+		protected, gaps := g.watch(b, l, func() { points.add(g.redis(b)) })
+		pauses := points.pauses
+		back := g.dies(b, "redis", l.end, g.pingRedis)
 		moved := float64(m.Blackout) / float64(time.Millisecond)
-		b.Logf("%d points in %s: a pause of %.0f ms, to reach: %.0f (an eighth of a migration's, %.0f ms); longest gap of a second %.0f ms, by hand %.0f",
-			len(pauses), pointsFor, median(pauses), moved/8, moved, median(gaps), median(byHand))
+		b.Logf("a point every %.0f ms: a pause of %.0f ms, to reach: %.0f (an eighth of a migration's, %.0f ms); longest gap of a second %.0f ms, by hand %.0f",
+			median(points.apart), median(pauses), moved/8, moved, median(gaps), median(byHand))
 		b.Logf("%.0f writes a second without points, %.0f with: %.1f %% lost, to reach: 5", alone, protected, 100*(1-protected/alone))
 		b.Logf("%s from the word that the host is dead to the first answer, to reach: %.0f ms", back.Round(time.Millisecond), 2*moved)
 		b.ReportMetric(median(pauses), "ms/point")
@@ -74,6 +69,33 @@ func BenchmarkPoints(b *testing.B) {
 		b.ReportMetric(median(byHand), "ms/gap-by-hand")
 		b.ReportMetric(float64(back.Milliseconds()), "ms/recovery")
 	}
+}
+
+// pointsSeen are the restore points of a workload that its host's heartbeats have told of.
+type pointsSeen struct {
+	last          time.Time
+	pauses, apart []time.Duration
+}
+
+func (s *pointsSeen) add(w api.Workload) {
+	p := w.Status.Points
+	if p == nil || !p.Newest.After(s.last) {
+		return
+	}
+	if !s.last.IsZero() {
+		s.apart = append(s.apart, p.Newest.Sub(s.last))
+	}
+	s.pauses, s.last = append(s.pauses, p.Pause), p.Newest
+}
+
+// settle waits until a host has made its second copy of a first point, and as long again for the changes of that time.
+func (g *ground) settle(b *testing.B, keeps *cluster.Member) {
+	b.Helper()
+	begun := time.Now()
+	for copying := true; copying; copying = len(keeps.Processes(regexp.MustCompile("^cp --archive"))) > 0 {
+		<-time.After(time.Second)
+	}
+	<-time.After(time.Since(begun))
 }
 
 func (g *ground) redis(b *testing.B) api.Workload {
@@ -90,23 +112,22 @@ func (g *ground) workload(b *testing.B, name string) api.Workload {
 	return w
 }
 
-// watch lets the load go on for a while. It returns its operations a second, and the longest gap of each second; also is called some times a second.
+// watch lets the load go on for a while. It returns its operations a second, and the longest gap of each second; also is called each second.
 func (g *ground) watch(b *testing.B, l *redisLoad, also func()) (rate float64, gaps []time.Duration) {
 	b.Helper()
 	begun, had := time.Now(), l.ops()
-	for second := time.Now(); time.Since(begun) < pointsFor; {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for l.mark(); time.Since(begun) < pointsFor; {
 		if also != nil {
 			also()
 		}
-		<-time.After(100 * time.Millisecond)
-		if time.Since(second) < time.Second {
-			continue
-		}
+		<-tick.C
 		gap, err := l.gap(b.Context())
 		if err != nil {
 			b.Fatal(err)
 		}
-		gaps, second = append(gaps, gap), time.Now()
+		gaps = append(gaps, gap)
 		l.mark()
 	}
 	return float64(l.ops()-had) / time.Since(begun).Seconds(), gaps
@@ -139,10 +160,26 @@ func (g *ground) gapsByHand(b *testing.B, redis report.Case) (gaps []time.Durati
 	return gaps
 }
 
-// dies kills the host of the redis and has it recovered. It returns the time from the word that the host is dead to the first answer.
-func (g *ground) dies(b *testing.B, l *redisLoad) time.Duration {
+// pingRedis asks the redis over a new connection.
+func (g *ground) pingRedis(ctx context.Context) error {
+	try, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+	defer cancel()
+	conn, err := g.client.Dial(try, "tcp", droverAddress+":6379")
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if _, err = conn.Write([]byte("PING\r\n")); err == nil {
+		_, err = conn.Read(make([]byte, len("+PONG\r\n")))
+	}
+	return err
+}
+
+// dies kills the host of a workload, calls killed, and has the workload recovered. It returns the time from the word that
+// the host is dead to the first answer.
+func (g *ground) dies(b *testing.B, name string, killed func(), ask func(context.Context) error) time.Duration {
 	b.Helper()
-	owner := g.redis(b).Owner
+	owner := g.workload(b, name).Owner
 	for _, w := range g.Workers {
 		if w.Name == owner {
 			if err := w.Kill(b.Context()); err != nil {
@@ -150,7 +187,7 @@ func (g *ground) dies(b *testing.B, l *redisLoad) time.Duration {
 			}
 		}
 	}
-	l.end()
+	killed()
 	hosttest.Eventually(b, "the host has been silent for as long as an operator needs to look", func() bool {
 		var hosts []api.Host
 		if err := g.JSON(b.Context(), &hosts, "hosts"); err != nil {
@@ -162,17 +199,13 @@ func (g *ground) dies(b *testing.B, l *redisLoad) time.Duration {
 	begun, answered := time.Now(), make(chan time.Duration, 1)
 	go func() {
 		for ctx := b.Context(); ctx.Err() == nil; {
-			try, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
-			conn, err := g.client.Dial(try, "tcp", droverAddress+":6379")
-			cancel()
-			if err == nil {
+			if ask(ctx) == nil {
 				answered <- time.Since(begun)
-				conn.Close()
 				return
 			}
 		}
 	}()
-	if said, err := g.Drover(b.Context(), "recover", "redis", "--off", owner, "--reason", "killed"); err != nil {
+	if said, err := g.Drover(b.Context(), "recover", name, "--off", owner, "--reason", "killed"); err != nil {
 		b.Fatal(fmt.Errorf("%w: %s", err, said))
 	}
 	return <-answered

@@ -230,12 +230,10 @@ func (w *Work) End(ctx context.Context) (seen Seen, err error) {
 		return seen, fmt.Errorf("transactions failed: %s", w.said)
 	}
 	seen.Transactions, _ = strconv.Atoi(told[1]) // digits
-	if seen.Longest, err = w.longest(); err != nil {
+	if err := w.logged(func(took time.Duration, _ time.Time) { seen.Longest = max(seen.Longest, took) }); err != nil {
 		return seen, err
 	}
-	got, err := w.server.Query(ctx, `select count(*), sum(delta) = (select sum(abalance) from pgbench_accounts)
-		and sum(delta) = (select sum(tbalance) from pgbench_tellers)
-		and sum(delta) = (select sum(bbalance) from pgbench_branches) from pgbench_history`)
+	got, err := w.server.Query(ctx, balance)
 	if err == nil && got != told[1]+"|t" {
 		err = fmt.Errorf("the clients were told of %s transactions; the server has, and its tables agree: %s",
 			told[1], got)
@@ -243,26 +241,54 @@ func (w *Work) End(ctx context.Context) (seen Seen, err error) {
 	return seen, err
 }
 
-// longest reads pgbench's log: a line for each transaction, with how many microseconds it took in the third column.
-func (w *Work) longest() (longest time.Duration, err error) {
+// balance asks how many transactions the history has, and whether the three tables agree with it.
+const balance = `select count(*), sum(delta) = (select sum(abalance) from pgbench_accounts)
+	and sum(delta) = (select sum(tbalance) from pgbench_tellers)
+	and sum(delta) = (select sum(bbalance) from pgbench_branches) from pgbench_history`
+
+// WentBack is End for a server that was recovered as it was at an instant, which has reset the clients' connections. It
+// returns how many transactions they were told of by then, and fails if the server has fewer or a part of one.
+func (w *Work) WentBack(ctx context.Context, to time.Time) (told int, err error) {
+	select {
+	case <-w.ended: // with an error: its connections have broken
+	case <-ctx.Done():
+		return 0, fmt.Errorf("pgbench still waits for its old connections: %w", ctx.Err())
+	}
+	if err := w.logged(func(_ time.Duration, ended time.Time) {
+		if !ended.After(to) {
+			told++
+		}
+	}); err != nil {
+		return told, err
+	}
+	got, err := w.server.Query(ctx, balance)
+	count, agree, _ := strings.Cut(got, "|")
+	if has, _ := strconv.Atoi(count); err == nil && (told == 0 || has < told || agree != "t") {
+		err = fmt.Errorf("the clients were told of %d transactions; the server has, and its tables agree: %s", told, got)
+	}
+	return told, err
+}
+
+// logged calls f with each transaction in pgbench's log, and removes the log.
+func (w *Work) logged(f func(took time.Duration, ended time.Time)) error {
 	files, err := filepath.Glob(w.server.Client.Path(w.log) + ".*")
 	if err != nil {
-		return 0, err
+		return err
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		for line := range strings.Lines(string(text)) {
-			if columns := strings.Fields(line); len(columns) > 2 {
-				us, _ := strconv.Atoi(columns[2]) // "skipped" is none
-				longest = max(longest, time.Duration(us)*time.Microsecond)
+			var skip, took, seconds, micros int64
+			if _, err := fmt.Sscan(line, &skip, &skip, &took, &skip, &seconds, &micros); err == nil { // "skipped" is none
+				f(time.Duration(took)*time.Microsecond, time.Unix(seconds, 1000*micros))
 			}
 		}
 		if err := os.Remove(file); err != nil {
-			return 0, err
+			return err
 		}
 	}
-	return longest, nil
+	return nil
 }
