@@ -17,7 +17,7 @@ type spool struct {
 	changes *track.Changes // since the last round; nil if nobody knows
 }
 
-// spoolKept is how much of its memory a spool keeps from one point to the next: the kernel need not clear it again in the freeze.
+// spoolKept is how much of its memory a spool keeps at least from one point to the next.
 const spoolKept = 64 << 20
 
 func newSpool() (*spool, error) {
@@ -35,9 +35,12 @@ func (s *spool) Write(b []byte) (int, error) {
 }
 
 // reset empties it.
-func (s *spool) reset() {
-	s.size = 0
-	_ = s.file.Truncate(spoolKept) // else it only takes more memory
+func (s *spool) reset() { s.size = 0 }
+
+// shrink frees the memory that a point like this one does not need. The kernel need not clear the rest again in the next
+// freeze.
+func (s *spool) shrink() {
+	_ = s.file.Truncate(max(spoolKept, min(2*s.size, 2*mostHeld))) // else it only takes more memory
 }
 
 // copyTo writes what it has.
