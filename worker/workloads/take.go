@@ -119,6 +119,7 @@ const (
 	leastRounds = 2
 	mostRounds  = 5
 	shortRound  = 100 * time.Millisecond
+	fewPages    = 512
 	// longRound is how long a round takes after which files without events are looked at once more. Each look reads all
 	// of them that have changed, and the one in the freeze does so anyway.
 	longRound = time.Second
@@ -144,7 +145,7 @@ func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (po
 	if err := t.held.copyTo(out); err != nil {
 		return taken, err
 	}
-	t.held.reset()
+	t.held.shrink()
 	t.images, err = points.SendImages(out, t.dir(), t.images)
 	if err == nil {
 		err = t.trim(out)
@@ -160,7 +161,8 @@ func (t *taker) rounds(ctx context.Context, out io.Writer, least int) error {
 	for n, before := 1, mostPass; ; n++ {
 		begun := time.Now()
 		to := &spill{held: t.held, most: mostHeld, out: out}
-		if err := t.round(ctx, to); err != nil {
+		found, err := t.round(ctx, to)
+		if err != nil {
 			return err
 		}
 		mounted, err := t.mounts()
@@ -171,7 +173,9 @@ func (t *taker) rounds(ctx context.Context, out io.Writer, least int) error {
 			return err
 		}
 		took := time.Since(begun)
-		if n == mostRounds || n >= least && (took < shortRound || took > before/2 && !to.spilled) {
+		// A round that has mostly read the pages of the one before is followed by a much shorter one.
+		shrinks := found.Again > max(fewPages, 2*found.Emitted)
+		if n == mostRounds || n >= least && !shrinks && (took < shortRound || took > before/2 && !to.spilled) {
 			return nil
 		}
 		before = took
@@ -179,14 +183,14 @@ func (t *taker) rounds(ctx context.Context, out io.Writer, least int) error {
 }
 
 // round sends what has changed in memory while the tree runs.
-func (t *taker) round(ctx context.Context, out io.Writer) error {
+func (t *taker) round(ctx context.Context, out io.Writer) (found track.RoundStats, err error) {
 	if err := t.memory.Begin(out); err != nil {
-		return err
+		return found, err
 	}
-	if _, err := t.tracker.Round(ctx, t.memory.Put); err != nil {
-		return err
+	if found, err = t.tracker.Round(ctx, t.memory.Put); err != nil {
+		return found, err
 	}
-	return t.memory.End()
+	return found, t.memory.End()
 }
 
 // mounts looks which file systems in memory the tree has, and says whether they are others than before.
