@@ -28,6 +28,9 @@ func (l *look) settings(w workload.Status) error {
 	s.Left = append(s.Left, settings.Around(cgroup.Group(w.Cgroup), w.Pid)...)
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	l.inv.Settings = judgeSourceSettings(f, s)
+	if lost := settings.Uncarried(cgroup.Group(w.Cgroup)); len(lost) > 0 {
+		f.warn(checkSettings, "set cpuset.mems or cpu.uclamp.* of its cgroup instead", "a rebuilt tree does not have its %s", some(lost))
+	}
 	l.inv.Findings = f.list
 	return nil
 }

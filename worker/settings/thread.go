@@ -20,7 +20,8 @@ type Thread struct {
 	Processors List     `json:"processors,omitempty"` // "" if it is not bound
 	IO         int      `json:"io,omitempty"`         // class and level, as ioprio_get(2) returns them
 	Schedule   Schedule `json:"schedule,omitzero"`
-	OOM        int      `json:"oom,omitempty"` // oom_score_adj of the process, at its first thread
+	OOM        int      `json:"oom,omitempty"`   // oom_score_adj of the process, at its first thread
+	Slack      uint64   `json:"slack,omitempty"` // of its timers in ns; 0 is usualSlack
 }
 
 // Schedule is how the kernel schedules a thread (sched_setattr(2)).
@@ -37,7 +38,11 @@ const (
 	ioClassShift = 13
 )
 
-const oomFile = "oom_score_adj"
+const (
+	oomFile    = "oom_score_adj"
+	slackFile  = "timerslack_ns"
+	usualSlack = 50_000 // the kernel's default; real-time threads have none
+)
 
 // threadID names a thread as this host sees it.
 type threadID struct{ pid, tid int }
@@ -86,6 +91,9 @@ func (id threadID) read(usual List) (t Thread, err error) {
 		return t, err
 	}
 	t.Schedule = Schedule{Policy: a.Policy, Flags: a.Flags, Nice: a.Nice, Priority: a.Priority}
+	if slack, _ := strconv.ParseUint(content(procDir(id.tid), slackFile), 10, 64); slack != usualSlack {
+		t.Slack = slack
+	}
 	if id.tid == id.pid {
 		t.OOM, _ = strconv.Atoi(content(procDir(id.pid), oomFile))
 	}
@@ -120,6 +128,9 @@ func (id threadID) set(want Thread, usual, offered List) (failed []error) {
 	if s := want.Schedule; s != have.Schedule {
 		a := unix.SchedAttr{Policy: s.Policy, Flags: s.Flags, Nice: s.Nice, Priority: s.Priority}
 		note(unix.SchedSetAttr(id.tid, &a, 0), "scheduling policy %d, priority %d, nice %d", s.Policy, s.Priority, s.Nice)
+	}
+	if to := cmp.Or(want.Slack, usualSlack); want.Slack != have.Slack {
+		note(errors.Unwrap(write(procDir(id.tid), slackFile, strconv.FormatUint(to, 10))), "the timer slack of %d ns", to)
 	}
 	if want.OOM != have.OOM {
 		note(errors.Unwrap(write(procDir(id.pid), oomFile, strconv.Itoa(want.OOM))), "the OOM score %d", want.OOM)

@@ -16,6 +16,8 @@ const tuned = `import os, subprocess, threading, time
 def tune():
     os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
     os.nice(3)
+    with open(f"/proc/{threading.get_native_id()}/timerslack_ns", "w") as slack:
+        slack.write("7000")
     subprocess.run(["ionice", "-c", "2", "-n", "6", "-p", str(threading.get_native_id())], check=True)
     subprocess.Popen("choom -n 700 -- ionice -c 3 chrt -b 0 sleep 9999".split())
     time.sleep(9999)
@@ -27,7 +29,7 @@ const showSettings = `cd /sys/fs/cgroup/drover/tuned
 for file in "$@"; do grep -H . $file; done
 for t in $(cat cgroup.threads); do
 	echo $(awk '/^(Name|NSpid|Cpus_allowed_list)/ {print $NF}' /proc/$t/status) $(ionice -p $t) \
-		nice,priority,policy $(cut -d' ' -f19,40,41 /proc/$t/stat) oom $(cat /proc/$t/oom_score_adj)
+		nice,priority,policy $(cut -d' ' -f19,40,41 /proc/$t/stat) oom,slack $(cat /proc/$t/oom_score_adj /proc/$t/timerslack_ns)
 done | sort`
 
 // TestWhatWasSetStaysSet takes a tree through a move, a checkpoint and a recovery. The worker of beta has settings of
