@@ -51,7 +51,9 @@ func TestCoordinatorsAreUpgradedFirst(t *testing.T) {
 		f.shutsOutTheOld(t)
 
 		f.restart(t, "alpha", present)
+		moves := f.keepsWhatWouldBeLeft(t)
 		f.restart(t, "beta", present) // its trees keep the keepers that the old worker has started
+		moves()
 		f.move(t, f.old, "a", "alpha")
 		f.move(t, present, "b", "alpha")
 		f.sameOnAll(t)
