@@ -27,7 +27,7 @@ The tree's standard output and error go to files on its host (see drover logs). 
 
 The tree sees its host's file systems, each where the host has it: /home, data disks, /run. Its /tmp is its own: empty at the start, in memory, and it moves along. --tmp host gives it the host's, and --run own gives it such a /run. After a move it sees the new host's file systems (docs/volumes.md). With --rootfs it sees that directory alone.
 
-The programs and libraries that the tree uses come along to a host that has other ones, and so does a --rootfs that the host lacks (docs/files.md). What the tree writes belongs into volumes, which are carried along, or are --volume …:shared where every host sees the same files already.
+The programs and libraries that the tree uses come along to a host that has other ones, and so does a --rootfs (docs/files.md). An OCI image as --rootfs gives the command, user, environment and working directory that you leave out. What the tree writes belongs into volumes, which are carried along, or are --volume …:shared where every host sees the same files already.
 
 A secret in --env KEY=value stands in the list of processes while drover runs: give it with --env-file, or as --env KEY. Operators see a workload's environment, viewers do not.
 
@@ -77,6 +77,7 @@ func (a *app) cmdRun() *cobra.Command {
 		switch dash := cmd.ArgsLenAtDash(); {
 		case len(args) == 0 || dash == 0:
 			return badUse(cmd, "NAME is missing")
+		case len(args) == 1 && spec.Rootfs != "": // an image may have a command
 		case dash < 0 || dash == len(args):
 			return badUse(cmd, "COMMAND is missing: it stands after --")
 		case dash > 1:
@@ -116,7 +117,7 @@ func (a *app) cmdRun() *cobra.Command {
 	flags.BoolVar(&noFind, "no-find-volumes", false, "carry only what --volume names; do not look for directories that belong to the tree")
 	flags.StringArrayVar(&vars, "env", nil, "KEY=value for the tree's environment, or KEY to take it from drover's own; may be repeated")
 	flags.StringVar(&envFile, "env-file", "", "file with a KEY=value a line, - for standard input; --env goes before it")
-	flags.StringVar(&spec.User, "user", "", "uid[:gid], numbers (default 0:0)")
+	flags.StringVar(&spec.User, "user", "", "uid[:gid], numbers (default: the image's user, else 0:0)")
 	configs.DurationVar(flags, &protect.Every, "protect", 0, "keep restore points of it on another host, one every 1s to 24h; see drover protect")
 	flags.Var((*limitsFlag)(&spec.Limits), "limit", "what the tree may use, on every host: any of memory=2GiB,cpu=1.5,pids=500,cpu-weight=200")
 	flags.BoolVar(&noInit, "no-init", false, "make COMMAND itself the tree's first process, without drover's init")

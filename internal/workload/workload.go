@@ -128,6 +128,8 @@ type Status struct {
 	Root string `json:"root,omitempty" since:"3"`
 	// Points says how the taking of restore points goes, nil if none are taken.
 	Points *Points `json:"points,omitempty" since:"2"`
+	// Pinned says that no boot of its host starts its service, because it is protected.
+	Pinned bool `json:"pinned,omitempty" since:"3"`
 	// Notes are what a host has to say about a workload that it has just started.
 	Notes []string `json:"notes,omitempty" since:"2"`
 }
@@ -163,7 +165,7 @@ func (s Spec) Validate() error {
 	}
 	switch s.Kind {
 	case Run:
-		if len(s.Command) == 0 || s.Command[0] == "" {
+		if len(s.Command) == 0 && s.Rootfs == "" || len(s.Command) > 0 && s.Command[0] == "" { // an image may have one
 			return errs.New(errs.Invalid, "workload %s has no command", s.Name).WithNext("put it after --, as in `drover run %s -- redis-server`", s.Name)
 		}
 		if s.Find != (Find{}) {

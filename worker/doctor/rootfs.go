@@ -35,13 +35,14 @@ func (l *look) root(ctx context.Context, w workload.Status) error {
 	return err
 }
 
-// takesRoot says whether the tree's root comes along to this host: it is the tree's own, or this host has none there.
+// takesRoot says whether the tree's root comes along to this host. A tree that takes only what its user names
+// goes on in this host's directory, if there is one and the tree has no root of its own.
 func takesRoot(inv workerapi.Inventory) bool {
 	if inv.Root == nil || inv.Spec.Rootfs == "" {
 		return false
 	}
 	here, _ := os.ReadDir(inv.Spec.Rootfs)
-	return inv.OwnRoot || len(here) == 0
+	return inv.OwnRoot || inv.Spec.FindVolumes || len(here) == 0
 }
 
 // beyondRoot returns the tree's files that a host must have although the root comes along.
@@ -57,7 +58,8 @@ func judgeRoot(f *findings, inv workerapi.Inventory, p place) {
 	switch {
 	case inv.Root == nil:
 	case !p.takesRoot:
-		f.ok("root", "it goes on in this host's own %s; what it has changed in that of %s stays there", inv.Spec.Rootfs, inv.Host)
+		f.warn("root", "move this host's directory away, and the tree's root comes along",
+			"it goes on in this host's own %s; what it has changed in that of %s stays there", inv.Spec.Rootfs, inv.Host)
 	case hasRoomFor(f, p, "its root", inv.Root.Bytes):
 		f.ok("root", "%s comes along with what the tree has changed in it (%d MiB)", inv.Spec.Rootfs, inv.Root.Bytes/mebibyte)
 	}

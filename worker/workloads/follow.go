@@ -53,7 +53,9 @@ func (h *Host) awaitEnd(ctx context.Context, e *entry, pid int, birth uint64) (k
 			}
 			return keeper.State{Pid: pid, Exited: true, At: time.Now().UTC()}, nil
 		}
-		h.log.Warn("a keeper has died: its tree gets another", "workload", e.name, "error", err)
+		if !e.keeperYields.Swap(false) {
+			h.log.Warn("a keeper has died: its tree gets another", "workload", e.name, "error", err)
+		}
 		if err := h.replaceKeeper(ctx, e, pid, birth); err != nil {
 			h.log.Error("a tree has no keeper", "workload", e.name, "error", err)
 			select { // nothing announces that a keeper can be started again
@@ -247,6 +249,11 @@ func (h *Host) forget(ctx context.Context, e *entry, r record, files fate) error
 	if r.State == workload.Exited && !r.Uncleared || r.State == workload.Lost {
 		s.Address = "" // it was given up when the tree ended, and may be somebody else's
 		r.leaveCgroup()
+	}
+	if files == dropOutput {
+		if err := h.retireRoot(r); err != nil {
+			return err
+		}
 	}
 	if err := h.tearDown(ctx, s, r.Place, files); err != nil {
 		return errs.New(errs.KindOf(err), "forget workload %s: %w", e.name, err)

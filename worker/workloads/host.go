@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"drover/engine"
@@ -90,6 +91,8 @@ type entry struct {
 	full     bool     // its output cannot be kept within the limit; noteOutput's
 	// spawning: two keepers of one tree are not started at once. One that does not answer keeps no other tree waiting.
 	spawning sync.Mutex
+	// keeperYields says that the keeper was told to end, and give way to another one.
+	keeperYields atomic.Bool
 }
 
 // carryAnew forgets what a migration's target has of the files, and takes note of another one, "" for none. Host.mu is held.

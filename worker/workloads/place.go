@@ -126,6 +126,9 @@ func (h *Host) makeOutput(s workload.Spec) error {
 	if err != nil {
 		return err
 	}
+	if s.User == "" { // an image may have chosen the user, whose files a restore has brought
+		uid, gid = -1, -1
+	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return errs.New(errs.Failed, "open the output directory of workload %s: %w", s.Name, err)

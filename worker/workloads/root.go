@@ -7,19 +7,18 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
+	"drover/internal/errs"
 	"drover/internal/workload"
 	"drover/worker/mirror"
 	"drover/worker/oci"
 	"drover/worker/volumes"
 )
 
-// A tree has a root of its own (place.Root) if it was started from an image, or has come to a host without its
+// A tree has a root of its own (place.Root) if it was started from an image, or has moved with its
 // --rootfs. From then on the root is carried as a volume is. When the tree moves away its root goes into the root
 // cache, where the next one that comes with that --rootfs finds most of its files.
 
@@ -65,8 +64,7 @@ func (h *Host) prepareRoot(s workload.Spec, p *place) error {
 	return makeRoot(p.rooted(s))
 }
 
-// unpackImage makes r's own root of an image. It returns the spec that the tree is started by: with the image's
-// environment and working directory, where r's says nothing else.
+// unpackImage makes r's own root of an image. It returns the spec that the tree is started by.
 func (h *Host) unpackImage(ctx context.Context, r record, from oci.Source) (workload.Spec, error) {
 	s := r.Spec
 	if err := os.Mkdir(r.Place.Root, 0o700); err != nil {
@@ -81,12 +79,7 @@ func (h *Host) unpackImage(ctx context.Context, r record, from oci.Source) (work
 	if err != nil {
 		return s, err
 	}
-	s.Env = append(slices.DeleteFunc(config.Env, func(e string) bool {
-		key, _, ok := strings.Cut(e, "=")
-		return !ok || key == "" || slices.ContainsFunc(s.Env, func(asked string) bool { return strings.HasPrefix(asked, key+"=") })
-	}), s.Env...)
-	s.Dir = cmp.Or(s.Dir, path.Join("/", config.WorkingDir))
-	return s, nil
+	return oci.Complete(s, config, r.Place.Root)
 }
 
 // rootFiles returns an open root as a volume.
@@ -132,17 +125,33 @@ func (h *Host) similarRoot(s workload.Spec) *os.File {
 
 // cacheRoot puts the root of a tree that has moved away into the cache, in the place of an earlier one.
 func (h *Host) cacheRoot(r record) {
+	if err := h.moveRoot(r, h.store.cachedRoot(r.Spec)); err != nil {
+		h.log.Warn("a root is not cached: it is sent whole if it comes again", "workload", r.Spec.Name, "error", err)
+	}
+}
+
+// retireRoot puts the root of a tree that has ended into the cache, under the workload's name: what the tree wrote there
+// is in no --rootfs. A root that was unpacked here goes with its workload.
+func (h *Host) retireRoot(r record) error {
+	if _, image := oci.Find(r.Spec.Rootfs); image && !r.Place.awaitsRoot() || r.Started.IsZero() || h.isDrill() {
+		return nil
+	}
+	if err := h.moveRoot(r, filepath.Join(h.store.rootCache(), r.Spec.Name)); err != nil {
+		return errs.New(errs.Failed, "keep the root of workload %s: %w", r.Spec.Name, err).WithNext("move %s away", r.Place.Root)
+	}
+	return nil
+}
+
+// moveRoot gives r's own root a name in the cache, in the place of an earlier one.
+func (h *Host) moveRoot(r record, to string) error {
 	if files, _ := os.ReadDir(r.Place.Root); len(files) == 0 { // it has none, or this was done before
-		return
+		return nil
 	}
 	h.roots.Lock()
 	defer h.roots.Unlock()
-	to, now := h.store.cachedRoot(r.Spec), time.Now()
-	err := errors.Join(os.MkdirAll(h.store.rootCache(), 0o700), volumes.RemoveAll(to),
-		os.Rename(r.Place.Root, to), os.Chtimes(to, now, now))
-	if err != nil {
-		h.log.Warn("a root is not cached: it is sent whole if it comes again", "workload", r.Spec.Name, "error", err)
-	}
+	now := time.Now() // set first: a root with an old time would expire at once
+	return errors.Join(os.MkdirAll(h.store.rootCache(), 0o700), volumes.RemoveAll(to),
+		os.Chtimes(r.Place.Root, now, now), os.Rename(r.Place.Root, to))
 }
 
 // expireRoots removes old roots from the cache, until the Host is closed.

@@ -43,6 +43,9 @@ func (h *Host) Start(ctx context.Context, spec workload.Spec, epoch migration.Ep
 		}
 		old = h.record(e)
 	}
+	if err := h.retireRoot(old); err != nil {
+		return workload.Status{}, err
+	}
 	begin := h.run
 	if spec.Kind == workload.Adopt {
 		begin = h.adopt
@@ -119,6 +122,9 @@ func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
 	image, fromImage := oci.Find(r.Spec.Rootfs)
 	if fromImage {
 		r.Place.Root = h.store.root(r.Spec.Name)
+	} else if len(r.Spec.Command) == 0 {
+		return errs.New(errs.Invalid, "it has no command, and %s is no OCI image on this host", r.Spec.Rootfs).
+			WithNext("put the command after --")
 	}
 	if err := h.claim(r); err != nil {
 		return err
@@ -133,7 +139,7 @@ func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
 			return err
 		}
 	}
-	k, err := h.make(ctx, r.Spec, &r.Place, false)
+	k, err := h.make(ctx, spec, &r.Place, false)
 	if err != nil {
 		return err
 	}

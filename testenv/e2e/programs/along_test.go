@@ -196,10 +196,19 @@ func TestARootComesAlong(t *testing.T) {
 	soon(t, s.alpha, "test $(cat /srv/root/log) = 0 && test -e /srv/root/many/ab")
 	s.do(t, "rm", "--force", "app")
 	soon(t, s.beta, "! test -e /var/lib/drover/workloads/app/root && ! test -e /srv/root")
+	soon(t, s.beta, "grep 3 /var/lib/drover/roots/app/log")
 
-	t.Log("a host that has the directory gives the tree that one")
+	t.Log("a host that has the directory keeps it as it is")
 	hosttest.Run(t, s.beta.Host, "sh", "-ec", smallRoot+"; echo patched >> usr/bin/sh")
-	s.runObedient(t, "local", "--rootfs", "/srv/root", "--", "sh")
+	s.runObedient(t, "changed", "--rootfs", "/srv/root", "--", "sh")
+	s.obeys(t, s.alpha, "changed", "echo new > /etc/motd", "")
+	s.move(t, "changed", "beta")
+	s.obeys(t, s.beta, "changed", "cat /etc/motd", "new")
+	soon(t, s.beta, "grep old /srv/root/etc/motd")
+	s.do(t, "rm", "--force", "changed")
+
+	t.Log("a tree that takes only what is named goes on in that host's directory")
+	s.runObedient(t, "local", "--no-find-volumes", "--rootfs", "/srv/root", "--", "sh")
 	s.doctorSays(t, "local", "beta", "this host's own /srv/root", "/usr/bin/sh")
 	s.move(t, "local", "beta")
 	s.obeys(t, s.beta, "local", "echo here > /mark", "")
@@ -219,22 +228,29 @@ func TestARootFromAnImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := s.alpha.Path("/srv/image")
-	config := func(i *v1.Image) { i.Config = v1.ImageConfig{Env: []string{"A=image", "B=image"}, WorkingDir: "/etc"} }
+	config := func(i *v1.Image) {
+		i.Config = v1.ImageConfig{
+			Env: []string{"A=image", "B=image"}, WorkingDir: "/etc", User: "app", Entrypoint: []string{"sh", "-c"}, Cmd: []string{obedient},
+		}
+	}
 	ocitest.Index(t, dir, ocitest.Image(t, dir, config, base,
 		ocitest.Layer(t, ocitest.File("many/.wh..wh..opq", ""), ocitest.File("many/one", "")),
-		ocitest.Layer(t, ocitest.File("etc/motd", "new\n"))))
+		ocitest.Layer(t, ocitest.File("etc/motd", "new\n"), ocitest.File("etc/passwd", "app:x:70:71::/home/app:\n"))))
 	hosttest.Run(t, s.alpha.Host, "sh", "-ec", "cd /srv; tar cf image.tar -C image .; head -c 100000 image.tar > torn.tar")
 	s.remember(t)
 
 	s.refuses(t, errs.Invalid, []string{"/srv/torn.tar", "cut short"}, "run", "torn", "--host", "alpha", "--rootfs", "/srv/torn.tar", "--", "sh")
-	s.runObedient(t, "one", "--rootfs", "/srv/image.tar", "--env", "B=asked", "--", "sh")
-	s.runObedient(t, "two", "--rootfs", "/srv/image", "--user", "1000", "--", "sh")
+	s.runObedient(t, "one", "--rootfs", "/srv/image.tar", "--env", "B=asked", "--user", "0", "--", "sh")
+	s.refuses(t, errs.Invalid, []string{"no command"}, "run", "two", "--host", "alpha", "--rootfs", "/srv/root")
+	s.do(t, "run", "two", "--host", "alpha", "--rootfs", "/srv/image")
+	hosttest.Eventually(t, "two is ready", func() bool { return strings.Contains(s.do(t, "logs", "two"), "ready") })
 	s.obeys(t, s.alpha, "one", "echo more >> motd", "")
 	for _, to := range []*cluster.Member{s.beta, s.alpha} {
 		s.move(t, "one", to.Name)
 		s.obeys(t, to, "one", "cat motd; echo $A $B /many/*", "new more image asked /many/one")
 	}
-	s.obeys(t, s.alpha, "two", "cat motd", "new")
+	s.move(t, "two", "beta")
+	s.obeys(t, s.beta, "two", "cat motd; test -w motd || echo $HOME >> /dev/stdout", "new /home/app")
 	s.do(t, "rm", "--force", "one")
 	s.do(t, "rm", "--force", "two")
 	soon(t, s.alpha, "! ls -d /var/lib/drover/workloads/*/root")
