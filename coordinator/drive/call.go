@@ -178,6 +178,7 @@ func (d *driver) call(a Action) func(context.Context) answer {
 // open looks at the tree, unless admission has, and opens a session with what it found.
 func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer {
 	m, spec, inv := d.view.Migration, d.workload.Spec, d.inventory
+	protected := d.workload.Protection != nil
 	var past []workerapi.PastMove
 	d.log.Read(func(s *record.State) { past = Past(s, m.Source, m.Target) })
 	source, src, dst := d.worker(migration.Source), d.host(migration.Source), d.host(migration.Target)
@@ -190,8 +191,10 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 			found.Spec = spec // what the target mounts is not for the source to say
 			inv = &found
 		}
+		told := *inv
+		told.Protected = protected
 		st, err := w.Open(ctx, workerapi.OpenRequest{
-			Migration: m.ID, Role: a.Role, Epoch: a.Epoch, Boot: m.Boot(a.Role), Spec: spec, Inventory: *inv, Options: m.Options, Past: past,
+			Migration: m.ID, Role: a.Role, Epoch: a.Epoch, Boot: m.Boot(a.Role), Spec: spec, Inventory: told, Options: m.Options, Past: past,
 			Source: workerapi.Peer{Host: src.Name, Address: src.Address}, Target: workerapi.Peer{Host: dst.Name, Address: dst.Address},
 			HostLimit: &src.Bandwidth,
 		})

@@ -120,7 +120,7 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 	for _, name := range slices.Sorted(maps.Keys(v.Workloads)) {
 		w := v.Workloads[name]
 		switch {
-		case w.Protection == nil && v.takesPoints(name):
+		case w.Protection == nil && (v.takesPoints(name) || v.Status[name].Pinned):
 			actions = append(actions, Action{Call: Call{End, w.Owner, name}})
 		case w.Protection != nil && w.Life == record.Started && w.Migration == "":
 			hosts, why := v.PointHosts(w)

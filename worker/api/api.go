@@ -402,6 +402,8 @@ type Inventory struct {
 	Distinct int64            `json:"distinct,omitempty" since:"2"` // workload.Memory.Distinct; 0 is as much as RSS
 	// Unit is the service of systemd that the tree is, or was where it was adopted: a target's systemd takes it over.
 	Unit string `json:"unit,omitempty" since:"3"`
+	// Protected says that the workload has restore points: no boot of the target may start its unit. A coordinator sets it.
+	Protected bool `json:"protected,omitempty" since:"3"`
 	// Settings are what was set on the tree; Accounts are the source's names for its users and groups.
 	Settings Settings `json:"settings,omitzero" since:"3"`
 	Accounts Accounts `json:"accounts,omitzero" since:"3"`

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -22,6 +21,7 @@ import (
 	"drover/worker/cgroup"
 	"drover/worker/doctor/digest"
 	"drover/worker/network"
+	"drover/worker/pids"
 	"drover/worker/supervisor"
 )
 
@@ -36,6 +36,7 @@ type place struct {
 	dirs     map[string]bool           // the root and volume directories, whether they are here
 	packages map[string]string         // which package brings a file that is wrong here
 	taken    map[int]string            // pids that are in use here, by whom
+	roomyPid int                       // many pids after it are free
 	ptys     []string                  // terminals of the tree that are in use here
 	ports    []workerapi.Listener      // that are listened on here
 	addrs    map[netip.Addr]bool       // this host's addresses
@@ -82,8 +83,8 @@ func survey(ctx context.Context, inv workerapi.Inventory, facts workerapi.HostFa
 	}
 	p.lookAtUnixSockets(inv)
 	p.ptys = takenTerminals(inv)
-	if !inv.OwnPidNS {
-		p.lookAtPids(inv)
+	if err := p.lookAtPids(inv); err != nil {
+		return p, err
 	}
 	p.lookAtUsers(inv)
 	p.resources, p.accounts = readResources(), readAccounts()
@@ -137,8 +138,8 @@ func (p *place) lookAtVolumes(ctx context.Context, inv workerapi.Inventory) erro
 	replaced := map[int]bool{}
 	for _, w := range p.here {
 		if w.Name == inv.Workload && w.Cgroup != "" {
-			pids, _ := cgroup.Group(w.Cgroup).Pids()
-			for _, pid := range pids {
+			members, _ := cgroup.Group(w.Cgroup).Pids()
+			for _, pid := range members {
 				replaced[pid] = true
 			}
 		}
@@ -187,14 +188,13 @@ func lookAtFile(f *os.File, want workerapi.File) (have workerapi.File) {
 }
 
 // lookAtPids finds which of the tree's pids are taken. Threads have pids too, on both hosts.
-func (p *place) lookAtPids(inv workerapi.Inventory) {
-	for _, proc := range inv.Processes {
-		for _, pid := range append([]int{proc.Pid}, proc.TIDs...) {
-			if b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm"); err == nil {
-				p.taken[pid] = strings.TrimSpace(string(b))
-			}
-		}
+func (p *place) lookAtPids(inv workerapi.Inventory) error {
+	if inv.OwnPidNS {
+		return nil
 	}
+	here, err := pids.Read()
+	p.taken, p.roomyPid = here.Taken(inv.HostPids()), here.Roomy()
+	return err
 }
 
 func (p *place) lookAtUsers(inv workerapi.Inventory) {

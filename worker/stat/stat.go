@@ -11,6 +11,7 @@ import (
 // Process is one process, as this host sees it.
 type Process struct {
 	Pid, Parent, Session int
+	Group                int    // of processes
 	Comm                 string // its program's name, cut to 15 bytes; any byte may be in it
 	State                string // one letter: R, S, D, T, t, Z, X, …
 	TTY                  int    // device number of the controlling terminal, 0 if none
@@ -55,6 +56,7 @@ func Parse(line string) (p Process, ok bool) {
 		Comm: line[open+1 : end], State: f[0], Parent: int(number(4)), Session: int(number(6)), TTY: int(number(7)),
 		Kernel: number(9)&kernelThread != 0, Threads: int(number(20)), RSS: number(24) * int64(os.Getpagesize()),
 	}
+	p.Group = int(number(5))
 	p.Pid, _ = strconv.Atoi(strings.TrimSpace(line[:open]))
 	var err error
 	p.Birth, err = strconv.ParseUint(f[22-3], 10, 64)

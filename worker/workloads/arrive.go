@@ -9,6 +9,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/worker/keeper"
+	"drover/worker/pids"
 	"drover/worker/stat"
 	"drover/worker/supervisor"
 )
@@ -17,7 +18,7 @@ import (
 // its memory. Until the migration is over the manager knows nothing of it, and cannot start the service. Then it takes the tree over.
 
 // awaitService prepares r, the record of a tree that comes, for the service that the tree is on its source. unit is systemd's name of it, "" for none.
-func (h *Host) awaitService(ctx context.Context, r *record, unit string) error {
+func (h *Host) awaitService(ctx context.Context, r *record, unit string, protected bool) error {
 	if r.Spec.Kind != workload.Adopt {
 		return nil
 	}
@@ -35,8 +36,22 @@ func (h *Host) awaitService(ctx context.Context, r *record, unit string) error {
 		return nil // what r has stays
 	}
 	r.Place.Cgroup = filepath.Join(h.mount, offer.Cgroup)
-	r.Service = service{Service: s.Service, Disarmed: true, Arrives: true, New: !s.Disarmed}
+	r.Service = service{Service: s.Service, Disarmed: true, Arrives: true, New: !s.Disarmed, Pinned: protected}
 	return nil
+}
+
+// avoidPids keeps this host's next processes, the keeper and CRIU among them, from taking the pids of a tree that comes.
+func (h *Host) avoidPids(wanted []int) {
+	if len(wanted) == 0 {
+		return
+	}
+	here, err := pids.Read()
+	if err == nil {
+		err = here.Avoid(wanted)
+	}
+	if err != nil {
+		h.log.Warn("new processes may take the pids of a tree that comes", "error", err)
+	}
 }
 
 // departs notes that a tree which was to come, or has come, does not stay: its service is what it was before.
@@ -108,6 +123,7 @@ func (h *Host) orphan(ctx context.Context, e *entry, r record) error {
 			return err
 		}
 		k := h.client(e.name)
+		e.keeperYields.Store(true)
 		if err := k.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {
 			return err
 		}

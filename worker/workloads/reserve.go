@@ -86,12 +86,13 @@ func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.
 		Spec: inv.Spec, Epoch: epoch, State: reserved, Boot: h.boot, Place: p,
 		Migration: id, Role: migration.Target, KeepStopped: inv.StoppedPids, Options: inv.Options, Service: old.Service,
 	}
-	if err := h.awaitService(ctx, &r, inv.Unit); err != nil {
+	if err := h.awaitService(ctx, &r, inv.Unit, inv.Protected); err != nil {
 		return nil, err
 	}
 	if err := r.Place.mayUse(); err != nil {
 		return nil, err
 	}
+	h.avoidPids(inv.HostPids())
 	var u undo
 	defer u.run(ctx, h)
 	u.add(func(context.Context) error {

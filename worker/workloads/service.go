@@ -96,6 +96,11 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 			return h.put(e, r)
 		}
 	}
+	if s.Pinned && r.alive() { // one that has just come has no pin yet, and its restore points are on other hosts
+		if err := s.Pin(ctx); err != nil {
+			return err
+		}
+	}
 	state, err := s.Rearm(ctx)
 	if err != nil {
 		return err

@@ -54,6 +54,7 @@ func (h *Host) status(e *entry) workload.Status {
 		return s
 	}
 	s.Pid, s.Cgroup, s.Trouble, s.TroubleSince = r.Pid, r.Place.Cgroup, trouble, ailing
+	s.Pinned = r.Service.Pinned
 	resident := int64(0)
 	pids, _ := cgroup.Group(r.Place.Cgroup).Pids()
 	for _, pid := range pids {

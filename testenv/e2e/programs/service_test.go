@@ -9,6 +9,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/migration"
+	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 )
@@ -117,8 +118,14 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 			t.Errorf("where it came from it is %s: %s", show(there, "ActiveState"), said)
 		}
 	}
+	// On hosts that have booted alike, the target's next pids are the tree's.
+	hosttest.Run(t, s.beta.Host, "sh", "-c", "echo $(($0 - 500)) > /proc/sys/kernel/ns_last_pid", first)
 	s.move(t, "talks", "beta")
 	runsOn(s.beta, s.alpha)
+	soon(t, s.beta, "test $$ -gt $(("+first+" + 1000))")
+	if said := hosttest.Run(t, s.beta.Host, "journalctl", "-u", "drover-worker"); strings.Contains(said, "keeper has died") {
+		t.Errorf("the worker takes the takeover for a fault:\n%s", said)
+	}
 	s.move(t, "talks", "alpha")
 	runsOn(s.alpha, s.beta)
 
@@ -177,4 +184,34 @@ func TestAServiceThatWasRecoveredElsewhereIsNotStartedWhenItsHostBoots(t *testin
 	}
 	s.do(t, "rm", "talks", "--force")
 	hosttest.Eventually(t, "the unit is alpha's again", func() bool { return dropIns() == "" })
+}
+
+func TestAProtectedServiceIsKeptFromBootsAsSoonAsItHasMoved(t *testing.T) {
+	s := unitStage(t)
+	hasService(t, s.alpha)
+	hasService(t, s.beta)
+	adopt := func() { s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log") }
+	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks")
+	adopt()
+
+	t.Log("first the doctor's command gets it pids that are free on beta")
+	pid := strconv.Itoa(s.workload(t, "talks").Status.Pid)
+	soon(t, s.beta, "echo $(("+pid+" - 1)) > /proc/sys/kernel/ns_last_pid; sleep 9999 <>/dev/null >&0 2>&0 & test -e /proc/"+pid)
+	a := s.ask(t, "migrate", "talks", "--to", "beta")
+	if !strings.Contains(a.complaint, "taken here: "+pid) {
+		t.Fatalf("the move ends with %d: %s", a.code, a.complaint)
+	}
+	hosttest.Run(t, s.alpha.Host, "sh", "-ec", strings.Split(a.complaint, "`")[1])
+	s.awaitState(t, "talks", workload.Exited)
+	s.do(t, "rm", "talks")
+	adopt()
+
+	s.do(t, "protect", "talks", "--every", "1h")
+	s.do(t, "cordon", "alpha") // no host takes points from beta
+	s.move(t, "talks", "beta")
+	const dropIns = "/etc/systemd/system/talks.service.d/zz-drover"
+	soon(t, s.beta, "! test -e "+dropIns+".conf")
+	hosttest.Run(t, s.beta.Host, "test", "-e", dropIns+"-protected.conf")
+	s.do(t, "unprotect", "talks")
+	soon(t, s.beta, "! test -e "+dropIns+"-protected.conf")
 }

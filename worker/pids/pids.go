@@ -1,0 +1,113 @@
+// Package pids says whether a host has the pids free that a tree without a pid namespace needs, and keeps the host's new
+// processes away from them.
+package pids
+
+import (
+	"errors"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"drover/worker/stat"
+)
+
+// Counter has the pid that the kernel gave last. The next process gets the next free one.
+const Counter = "/proc/sys/kernel/ns_last_pid"
+
+// margin is how many processes and threads may begin on a host while a tree comes.
+const margin = 2000
+
+// Host is the pids of a host at one moment.
+type Host struct {
+	used      map[int]string // by whom
+	last, end int            // the counter, and the first number that is no pid
+}
+
+// Read looks at this host. Processes that end meanwhile are left out.
+func Read() (Host, error) {
+	last, err1 := number(Counter)
+	end, err2 := number("/proc/sys/kernel/pid_max")
+	entries, err3 := os.ReadDir("/proc")
+	h := Host{used: map[int]string{}, last: last, end: end}
+	for _, e := range entries {
+		if pid, err := strconv.Atoi(e.Name()); err == nil {
+			h.note(pid)
+		}
+	}
+	return h, errors.Join(err1, err2, err3)
+}
+
+// note adds the pids that a process keeps in use. Those of its session and group outlast their leaders.
+func (h Host) note(pid int) {
+	p, err := stat.Read(pid)
+	if err != nil {
+		return
+	}
+	for _, id := range []int{p.Session, p.Group} {
+		if id > 0 && h.used[id] == "" {
+			h.used[id] = "session or group of " + p.Comm
+		}
+	}
+	tasks, _ := os.ReadDir("/proc/" + strconv.Itoa(pid) + "/task")
+	for _, t := range tasks {
+		if tid, err := strconv.Atoi(t.Name()); err == nil {
+			h.used[tid] = p.Comm
+		}
+	}
+}
+
+func number(file string) (int, error) {
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(strings.TrimSpace(string(b)))
+}
+
+// Taken returns those of the pids that a tree cannot get, and why.
+func (h Host) Taken(wanted []int) map[int]string {
+	taken := map[int]string{}
+	for _, pid := range wanted {
+		if by, used := h.used[pid]; used {
+			taken[pid] = by
+		} else if pid >= h.end {
+			taken[pid] = "above kernel.pid_max"
+		}
+	}
+	return taken
+}
+
+// Roomy returns the middle of the widest range of free pids. It stays below the kernel's default limit, so that
+// another host has that pid too.
+func (h Host) Roomy() (pid int) {
+	const defaultEnd = 32768
+	end, widest, from := min(h.end, defaultEnd), 0, 0
+	for _, to := range append(slices.Sorted(maps.Keys(h.used)), end) {
+		if to = min(to, end); to-from > widest {
+			widest, pid = to-from, (from+to)/2
+		}
+		from = to
+	}
+	return pid
+}
+
+// Avoid sets the counter past the pids if it is about to reach them, as it is on hosts that have booted alike.
+func (h Host) Avoid(wanted []int) error {
+	if to := h.past(wanted); to != h.last {
+		return os.WriteFile(Counter, []byte(strconv.Itoa(to)), 0)
+	}
+	return nil
+}
+
+// past returns the counter's next value that is a margin away from all the pids. The tree's next ones follow its last.
+func (h Host) past(wanted []int) int {
+	to := h.last
+	for _, pid := range slices.Sorted(slices.Values(wanted)) {
+		if pid-margin < to && to < pid+margin {
+			to = pid + margin
+		}
+	}
+	return min(to, h.end-1)
+}
