@@ -123,6 +123,10 @@ func (h *fakeWorker) Points(_ context.Context, name string) ([]workerapi.Point, 
 	return call(h, "Points", func() ([]workerapi.Point, error) { return slices.Clone(h.points.kept[name]), nil })
 }
 
+func (h *fakeWorker) Holder(context.Context, string, workerapi.Address) (string, error) {
+	return call(h, "Holder", func() (string, error) { return "", nil })
+}
+
 func (h *fakeWorker) DropPoints(_ context.Context, name string) error {
 	_, err := call(h, "DropPoints", func() (int, error) {
 		delete(h.points.kept, name)

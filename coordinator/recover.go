@@ -81,9 +81,31 @@ func (c *Coordinator) mayRecover(
 	if point, err = c.choosePoint(ctx, l, w, o); err != nil {
 		return point, vouched, err
 	}
+	if vouched {
+		if err := c.addressSilent(ctx, l, w, point.Host); err != nil {
+			return point, vouched, err
+		}
+	}
 	gone := w
 	gone.Life, gone.Recovery = record.Lost, nil // whose word that rests on has been looked at
 	return point, vouched, c.noOther(ctx, l, gone, point.Host)
+}
+
+// addressSilent refuses if a host still hears a workload's address. The restore looks too, but by then the workload has
+// been taken from its owner, which fences a tree that is well.
+func (c *Coordinator) addressSilent(ctx context.Context, l *lead, w record.Workload, from string) error {
+	host, err := c.awake(l, from)
+	if err != nil || w.Spec.Address == "" {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	// A host of an earlier release cannot be asked.
+	holder, _ := host.Holder(ctx, w.Name, workerapi.Address{Address: w.Spec.Address, Link: w.Spec.Link})
+	if holder != "" && holder != workload.ThisHost {
+		return notOff(w, w.Owner, holder)
+	}
+	return nil
 }
 
 // notOff says that a host that is said to be off still answers at its workload's address.

@@ -3,14 +3,18 @@ package agent
 import (
 	"context"
 	"net"
+	"net/netip"
 	"path/filepath"
+	"time"
 
 	"drover/internal/atrest"
+	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
+	"drover/worker/network"
 	"drover/worker/points"
 )
 
@@ -55,6 +59,18 @@ func (a *Agent) Points(_ context.Context, name string) ([]workerapi.Point, error
 
 // DropPoints is workerapi.Worker's.
 func (a *Agent) DropPoints(ctx context.Context, name string) error { return a.kept.Drop(ctx, name) }
+
+// atOnce is how long Holder waits. The restore waits longer, beside its other work.
+const atOnce = 20 * time.Millisecond
+
+// Holder is workerapi.Worker's.
+func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (string, error) {
+	address, err := netip.ParsePrefix(at.Address)
+	if err != nil {
+		return "", errs.New(errs.Invalid, "the address of %s: %w", name, err)
+	}
+	return network.Holder(ctx, at.Link, address, atOnce)
+}
 
 // MovePoints is workerapi.Worker's.
 func (a *Agent) MovePoints(ctx context.Context, name string, m workerapi.PointsMove) error {

@@ -83,6 +83,11 @@ func (c client) Points(ctx context.Context, name string) (out []Point, err error
 	return out, c.call(ctx, "GET", ofWorkload(name, "points"), nil, &out)
 }
 
+func (c client) Holder(ctx context.Context, name string, at Address) (holder string, err error) {
+	err = c.call(ctx, "POST", ofWorkload(name, "holder"), at, &holder)
+	return holder, err
+}
+
 func (c client) DropPoints(ctx context.Context, name string) error {
 	return c.call(ctx, "DELETE", ofWorkload(name, "points"), nil, nil)
 }

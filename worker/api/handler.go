@@ -72,6 +72,9 @@ func workloadCalls(mux *http.ServeMux, w Worker) {
 	named(mux, "DELETE /v1/workloads/{name}/points", func(r *http.Request, name string, _ rpc.None) (rpc.None, error) {
 		return rpc.None{}, w.DropPoints(r.Context(), name)
 	})
+	named(mux, "POST /v1/workloads/{name}/holder", func(r *http.Request, name string, in Address) (string, error) {
+		return w.Holder(r.Context(), name, in)
+	})
 	named(mux, "POST /v1/workloads/{name}/points/move", func(r *http.Request, name string, in PointsMove) (rpc.None, error) {
 		return rpc.None{}, w.MovePoints(r.Context(), name, in)
 	})

@@ -67,3 +67,9 @@ func (p Point) Compare(q Point) int {
 func (k KeptPoints) Compare(l KeptPoints) int {
 	return cmp.Or(cmp.Compare(k.Epoch, l.Epoch), k.Newest.Compare(l.Newest))
 }
+
+// Address is where a workload is in its network, as its spec has it.
+type Address struct {
+	Address string `json:"address"`
+	Link    string `json:"link,omitempty"`
+}

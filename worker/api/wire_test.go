@@ -74,6 +74,9 @@ func (r *recorder) Drill(_ context.Context, name string, req api.DrillRequest) (
 	return api.DrillReport{Workload: name}, r.saw("Drill", name, req.Dir, req.Probes[0].String(), string(req.Key))
 }
 func (r *recorder) DropPoints(_ context.Context, name string) error { return r.saw("DropPoints", name) }
+func (r *recorder) Holder(_ context.Context, name string, at api.Address) (string, error) {
+	return "", r.saw("Holder", name, at.Address)
+}
 func (r *recorder) MovePoints(_ context.Context, name string, m api.PointsMove) error {
 	return r.saw("MovePoints", name, m.Epoch, m.To.Host)
 }
@@ -161,6 +164,10 @@ var calls = []struct {
 		return err
 	}, []any{"redis-7", "/p/a", "tcp 6379", "its key"}},
 	{"DropPoints", func(ctx context.Context, w api.Worker) error { return w.DropPoints(ctx, "redis-7") }, []any{"redis-7"}},
+	{"Holder", func(ctx context.Context, w api.Worker) error {
+		_, err := w.Holder(ctx, "redis-7", api.Address{Address: "10.0.0.5/24"})
+		return err
+	}, []any{"redis-7", "10.0.0.5/24"}},
 	{"MovePoints", func(ctx context.Context, w api.Worker) error {
 		return w.MovePoints(ctx, "redis-7", api.PointsMove{Epoch: 4, To: api.PointHost{Peer: api.Peer{Host: "beta"}}})
 	}, []any{"redis-7", migration.Epoch(4), "beta"}},

@@ -56,8 +56,8 @@ func WhoHas(ctx context.Context, link string, addr netip.Addr, wait time.Duratio
 }
 
 // Holder names who has an address that a tree on this host is about to take: this host, or the first machine that answers for it. It is ""
-// if nobody does.
-func Holder(ctx context.Context, link string, address netip.Prefix) (string, error) {
+// if nobody does in that time.
+func Holder(ctx context.Context, link string, address netip.Prefix, wait time.Duration) (string, error) {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
 		return "", errs.New(errs.Failed, "list this host's addresses: %w", err)
@@ -70,7 +70,7 @@ func Holder(ctx context.Context, link string, address netip.Prefix) (string, err
 	if link, err = LinkFor(link, address); err != nil {
 		return "", err
 	}
-	holders, err := WhoHas(ctx, link, address.Addr(), AnswersTake)
+	holders, err := WhoHas(ctx, link, address.Addr(), wait)
 	if errs.KindOf(err) == errs.Refused { // a link on which nobody can be asked
 		return "", nil
 	}

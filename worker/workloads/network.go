@@ -48,7 +48,7 @@ func addressFree(ctx context.Context, s workload.Spec) error {
 	if !hasNetNS(s) || s.Link == network.Nowhere {
 		return nil
 	}
-	who, err := network.Holder(ctx, s.Link, prefix(s))
+	who, err := network.Holder(ctx, s.Link, prefix(s), network.AnswersTake)
 	if err != nil || who == "" {
 		return err
 	}
