@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -25,6 +26,7 @@ import (
 	"drover/worker/journal"
 	"drover/worker/pace"
 	"drover/worker/points"
+	"drover/worker/quarantine"
 	"drover/worker/session"
 	"drover/worker/session/hostmem"
 	"drover/worker/tree"
@@ -87,6 +89,8 @@ type Workloads interface {
 	workloadCalls
 	SetAside() ([]workerapi.SetAside, error)
 	Outlived(ctx context.Context, name string, epoch migration.Epoch) error
+	// Mute drops what the named workloads send out of a link, until the result is closed.
+	Mute(link string, names []string) (io.Closer, error)
 	Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error)
 	Filled(name string)
 	Unprotected(ctx context.Context, name string) error
@@ -122,6 +126,7 @@ type Agent struct {
 	nice         *pace.Nice    // of copying
 	started      time.Time
 	asked        asked
+	warden       *quarantine.Warden
 	strangers    map[string]bool
 }
 
@@ -137,6 +142,7 @@ func New(cfg Config) (*Agent, error) {
 		return nil, err
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log.With("host", cfg.Name), started: time.Now(), asked: newAsked(), strangers: map[string]bool{}}
+	a.warden = quarantine.New(warded{a}, a.log)
 	if err := a.prepare(); err != nil {
 		return nil, errors.Join(errs.New(errs.KindOf(err), "start the worker of %s: %w", cfg.Name, err).WithNext("%s", errs.NextOf(err)), a.giveBack())
 	}
@@ -267,6 +273,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	a.log.Info("worker runs", "listen", a.cfg.Listen, "advertise", a.cfg.Advertise)
 	g, ctx := errgroup.WithContext(ctx)
 	a.serve(ctx, g, l)
+	g.Go(func() error { a.warden.Run(ctx); return nil })
 	g.Go(func() error { a.beat(ctx); return nil })
 	g.Go(func() error { a.pollVerdicts(ctx); return nil })
 	g.Go(func() error { a.certs.Run(ctx); return nil })

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -180,6 +181,8 @@ func (m model) Workloads(context.Context) ([]workload.Status, error) {
 }
 func (m model) SetAside() ([]workerapi.SetAside, error) { return nil, nil }
 func (model) Unprotected(context.Context, string) error { return nil }
+
+func (model) Mute(string, []string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
 func (m model) Outlived(_ context.Context, name string, epoch migration.Epoch) error {
 	m.outlived <- fmt.Sprintf("%s at %d", name, epoch)

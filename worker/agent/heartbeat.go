@@ -25,7 +25,7 @@ func (a *Agent) beat(ctx context.Context) {
 	unheard, removed := false, false
 	for {
 		err := a.beatOnce(ctx)
-		refused := err != nil && (errs.KindOf(err) == errs.Forbidden || errs.KindOf(err) == errs.NotFound)
+		refused := noMember(err)
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -46,6 +46,11 @@ func (a *Agent) beat(ctx context.Context) {
 	}
 }
 
+// noMember says whether the cluster has answered that this host is none of its.
+func noMember(err error) bool {
+	return err != nil && (errs.KindOf(err) == errs.Forbidden || errs.KindOf(err) == errs.NotFound)
+}
+
 func (a *Agent) beatOnce(ctx context.Context) error {
 	facts, err := a.Host(ctx)
 	if err != nil {
@@ -57,12 +62,18 @@ func (a *Agent) beatOnce(ctx context.Context) error {
 	}
 	hb := coordinatorapi.Heartbeat{Facts: facts, Workloads: here, Sessions: a.States()}
 	var reply coordinatorapi.HeartbeatReply
-	if err := a.coordinators.call(ctx, func(c coordinatorapi.Coordinator) (err error) {
+	var asked time.Time
+	err = a.coordinators.call(ctx, func(c coordinatorapi.Coordinator) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, beatTimeout)
 		defer cancel()
+		asked = time.Now()
 		reply, err = c.Heartbeat(ctx, hb)
 		return err
-	}); err != nil {
+	})
+	if err == nil || noMember(err) {
+		a.warden.Answered(asked, notOwned(here, reply))
+	}
+	if err != nil {
 		return err
 	}
 	a.compare(here, reply.Epochs)

@@ -71,19 +71,6 @@ func (h *heard) first(from string) witness.Beat {
 	return witness.Beat{}
 }
 
-// twice returns how long clients received both copies: that of the old host after the new host's had begun.
-func (h *heard) twice(was, is string) time.Duration {
-	begun, last := h.first(is).Seen, h.last(was, time.Now()).Seen
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, b := range h.beats {
-		if b.Host == was && b.Seen.After(begun) {
-			return last.Sub(b.Seen)
-		}
-	}
-	return 0
-}
-
 // oneAnswers holds if clients have received no beat of the old host since an instant.
 func (h *heard) oneAnswers(was, is string, since time.Time) error {
 	old := safety.Copy{Host: was, Runs: h.last(was, time.Now()).Seen.After(since)}

@@ -38,7 +38,7 @@ const (
 
 // TestAProtectedWorkloadComesBackWhenItsHostDies has the host of a protected workload die, and in the next round only
 // be cut off, at drawn instants. Each time the workload is recovered on another host, goes on from its newest point, and
-// is protected again.
+// is protected again. Before every tenth round only its worker is stopped.
 func TestAProtectedWorkloadComesBackWhenItsHostDies(t *testing.T) {
 	if *seed == 0 {
 		*seed = uint64(time.Now().UnixNano())
@@ -50,11 +50,12 @@ func TestAProtectedWorkloadComesBackWhenItsHostDies(t *testing.T) {
 			" -ledger /data & exec echo serve -listen "+service)
 	f.drover(t, "protect", name, "--every", "1s")
 	var answers [2][]time.Duration // of hosts that died, and of those that were cut off
-	var twice time.Duration
 	for n := range *recoveries {
 		cut := n%2 == 1
-		answered, both := f.round(t, cut, time.Duration(draws.Int64N(int64(2*time.Second))))
-		answers[n%2], twice = append(answers[n%2], answered), max(twice, both)
+		if n%10 == 0 {
+			f.workerStands(t, time.Duration(draws.Int64N(int64(time.Second))))
+		}
+		answers[n%2] = append(answers[n%2], f.round(t, cut, time.Duration(draws.Int64N(int64(2*time.Second)))))
 		if t.Failed() {
 			t.Fatalf("in recovery %d, drawn with -seed %d; the host was only cut off: %t", n+1, *seed, cut)
 		}
@@ -67,8 +68,74 @@ func TestAProtectedWorkloadComesBackWhenItsHostDies(t *testing.T) {
 				all[len(all)-1])
 		}
 	}
-	fmt.Printf("a host that was only cut off answered for at most %s before it was fenced\n",
-		twice.Round(time.Millisecond))
+}
+
+// A tree in its host's network is told from others there by its cgroup.
+func TestAWorkloadWithoutAnAddressIsNotHeardWhenItsHostComesBack(t *testing.T) {
+	f := newField(t)
+	f.drover(t, "run", name, "--host", "alpha", "--", "counter", "-processes", "1", "-pages", "64", "-say", "0", "-witness", hears)
+	f.drover(t, "protect", name, "--every", "1h", "--to", "beta")
+	alpha := f.worker(t, "alpha")
+	f.cutOff(t, alpha)
+	f.repair(t, alpha, true)
+	f.speaks(t, alpha)
+
+	f.cutOff(t, alpha)
+	over := time.Now()
+	f.drover(t, "recover", name, "--off", "alpha", "--reason", "a test has struck it")
+	f.repair(t, alpha, true)
+	f.fenced(t, alpha)
+	if err := f.heard.oneAnswers("alpha", "beta", over); err != nil {
+		t.Error(err)
+	}
+}
+
+// cutOff cuts a host's link, and returns when the coordinators miss it.
+func (f *field) cutOff(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	f.strike(t, m, true)
+	hosttest.Eventually(t, m.Name+" is silent", func() bool { return f.host(t, m.Name).State == "silent" })
+}
+
+// speaks returns when clients hear the workload from a host, and the coordinators that host.
+func (f *field) speaks(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	since := time.Now()
+	hosttest.Eventually(t, "it is heard from "+m.Name, func() bool {
+		return f.heard.last(m.Name, time.Now()).Seen.After(since) && f.host(t, m.Name).State == "up"
+	})
+}
+
+// fenced returns when a host has fenced its tree.
+func (f *field) fenced(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	hosttest.Eventually(t, "the tree on "+m.Name+" is fenced", func() bool {
+		return slices.ContainsFunc(f.workload(t).Copies, func(c api.Copy) bool {
+			return c.Host == m.Name && c.State == workload.Fenced
+		})
+	})
+}
+
+// workerStands stops the owner's worker and says that its host is off. That is false, and no second copy may run.
+func (f *field) workerStands(t *testing.T, after time.Duration) {
+	t.Helper()
+	owner := f.worker(t, f.protected(t).Owner)
+	<-time.After(after)
+	if err := owner.Daemon.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	hosttest.Eventually(t, owner.Name+" is silent", func() bool { return f.host(t, owner.Name).State == "silent" })
+	_, refused := f.Drover(t.Context(), "recover", name, "--off", owner.Name, "--reason", "a test is mistaken")
+	if err := owner.Daemon.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	if refused == nil || !strings.Contains(refused.Error(), "is not off") {
+		t.Fatalf("a recovery while the worker is stopped: %v", refused)
+	}
+	f.speaks(t, owner)
+	since := time.Now()
+	hosttest.Eventually(t, "it has a new point", func() bool { return f.protected(t).Newest.Time.After(since) })
+	f.onlyOn(t, owner.Name)
 }
 
 // field is a cluster with a client that hears the workload.
@@ -109,9 +176,8 @@ func newField(t *testing.T) *field {
 	return f
 }
 
-// round recovers the workload once. It returns how long after the command a client had an answer, and how long two
-// copies answered when a host that was cut off came back.
-func (f *field) round(t *testing.T, cut bool, after time.Duration) (answered, twice time.Duration) {
+// round recovers the workload once. It returns how long after the command a client had an answer.
+func (f *field) round(t *testing.T, cut bool, after time.Duration) (answered time.Duration) {
 	t.Helper()
 	f.heard.begin()
 	old := f.worker(t, f.protected(t).Owner)
@@ -139,12 +205,7 @@ func (f *field) round(t *testing.T, cut bool, after time.Duration) (answered, tw
 	f.repair(t, old, cut)
 	hosttest.Eventually(t, old.Name+" is heard of again", func() bool { return f.host(t, old.Name).State == "up" })
 	if cut {
-		hosttest.Eventually(t, "the tree on "+old.Name+" is fenced", func() bool {
-			return slices.ContainsFunc(f.workload(t).Copies, func(c api.Copy) bool {
-				return c.Host == old.Name && c.State == workload.Fenced
-			})
-		})
-		over, twice = time.Now(), f.heard.twice(old.Name, r.Recovery.To)
+		f.fenced(t, old)
 		f.drover(t, "rm", name, "--host", old.Name)
 	}
 	again := f.protected(t)
@@ -155,7 +216,7 @@ func (f *field) round(t *testing.T, cut bool, after time.Duration) (answered, tw
 	if err := f.heard.oneAnswers(old.Name, again.Owner, over); err != nil {
 		t.Error(err)
 	}
-	return answered, twice
+	return answered
 }
 
 // strike kills a host or cuts it off.

@@ -1,0 +1,153 @@
+// Package quarantine keeps the protected workloads of a host that was cut off from being heard when its network comes
+// back. They may have been recovered on another host meanwhile.
+//
+// A link is dead if no coordinator answers and nothing at all arrives on it. Muting a workload there costs nothing. It
+// stays muted until a coordinator says that it is still this host's, or the link has been alive for Patience.
+package quarantine
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// unheardFor is how long no coordinator has answered when links are first listened to. A recovery needs 5 seconds.
+	unheardFor = 2 * time.Second
+	lookEvery  = 250 * time.Millisecond
+	// Patience is how long workloads stay muted on a link that lives again, if no coordinator answers.
+	Patience = 15 * time.Second
+)
+
+// Host is what a Warden acts on.
+type Host interface {
+	// Protected returns the names of the protected workloads that live here, by the link that they use.
+	Protected(ctx context.Context) map[string][]string
+	// Hears listens for a moment whether anything arrives on a link.
+	Hears(ctx context.Context, link string) bool
+	// Mute drops what workloads send on a link, until the result is closed.
+	Mute(link string, names []string) (io.Closer, error)
+}
+
+// Warden mutes workloads and lets them speak again. Its methods may be called from several goroutines.
+type Warden struct {
+	host Host
+	log  *slog.Logger
+
+	mu       sync.Mutex
+	answered time.Time // by a coordinator, last
+	// links have been dead since a coordinator last answered, or have muted workloads.
+	links map[string]*muted
+}
+
+// muted are the workloads that are not heard on one link.
+type muted struct {
+	names []string
+	end   io.Closer // nil if there are none
+	since time.Time
+	until time.Time
+}
+
+// New returns a Warden that has muted nothing.
+func New(h Host, log *slog.Logger) *Warden {
+	return &Warden{host: h, log: log, answered: time.Now(), links: map[string]*muted{}}
+}
+
+// Run watches the links until ctx is done, and leaves nothing muted.
+func (w *Warden) Run(ctx context.Context) {
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			w.look(ctx)
+		case <-ctx.Done():
+			w.Answered(time.Now(), nil)
+			return
+		}
+	}
+}
+
+func (w *Warden) look(ctx context.Context) {
+	w.mu.Lock()
+	unheard := w.unheardLocked()
+	w.mu.Unlock()
+	if unheard {
+		var all sync.WaitGroup
+		for link, names := range w.host.Protected(ctx) {
+			all.Go(func() {
+				if !w.host.Hears(ctx, link) {
+					w.dead(link, names)
+				}
+			})
+		}
+		all.Wait()
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for link, m := range w.links {
+		if time.Now().After(m.until) {
+			w.setLocked(link, nil)
+		}
+	}
+}
+
+func (w *Warden) unheardLocked() bool { return time.Since(w.answered) > unheardFor }
+
+// dead mutes the workloads of a dead link. It does so once until a coordinator answers: on a quiet network without
+// coordinators, clients would else wait again and again.
+func (w *Warden) dead(link string, names []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.unheardLocked() {
+		return
+	}
+	if w.links[link] == nil {
+		w.links[link] = &muted{since: time.Now()}
+		w.setLocked(link, names)
+	}
+	w.links[link].until = time.Now().Add(Patience)
+}
+
+// Answered notes a coordinator's answer to a question of that time. All workloads may speak again but the strangers: those
+// that live here and that the record does not give to this host.
+func (w *Warden) Answered(asked time.Time, strangers []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.answered = time.Now()
+	for link, m := range w.links {
+		if asked.Before(m.since) { // the answer may have waited for the link
+			continue
+		}
+		m.until = time.Now().Add(Patience)
+		w.setLocked(link, slices.DeleteFunc(slices.Clone(m.names), func(name string) bool { return !slices.Contains(strangers, name) }))
+		if len(m.names) == 0 {
+			delete(w.links, link)
+		}
+	}
+}
+
+// setLocked has exactly these workloads muted on a link. They are all that are muted now, or some of them, unless none is.
+func (w *Warden) setLocked(link string, names []string) {
+	m := w.links[link]
+	if len(names) == len(m.names) {
+		return
+	}
+	if m.end != nil {
+		defer m.end.Close() // after the others are muted anew
+	}
+	if m.names, m.end = nil, nil; len(names) == 0 {
+		w.log.Info("no workload is muted any more", "link", link)
+		return
+	}
+	end, err := w.host.Mute(link, names)
+	if err != nil {
+		w.log.Warn("workloads that may be recovered elsewhere cannot be muted", "link", link, "workloads", names, "error", err)
+		return
+	}
+	m.names, m.end = names, end
+	w.log.Warn("workloads are muted until a coordinator says that they are still this host's", "link", link, "workloads", names)
+}

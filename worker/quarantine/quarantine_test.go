@@ -1,0 +1,97 @@
+package quarantine
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// host has db and web on one link.
+type host struct {
+	mu    sync.Mutex
+	cut   bool
+	mutes map[*mute]bool
+}
+
+type mute struct {
+	host  *host
+	names string
+}
+
+func (*host) Protected(context.Context) map[string][]string {
+	return map[string][]string{"eth0": {"db", "web"}}
+}
+
+func (h *host) Hears(context.Context, string) (hears bool) {
+	h.locked(func() { hears = !h.cut })
+	return hears
+}
+
+func (h *host) Mute(_ string, names []string) (io.Closer, error) {
+	m := &mute{h, strings.Join(names, " ")}
+	h.locked(func() { h.mutes[m] = true })
+	return m, nil
+}
+
+func (m *mute) Close() error {
+	m.host.locked(func() { delete(m.host.mutes, m) })
+	return nil
+}
+
+func (h *host) locked(f func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f()
+}
+
+func TestWhoIsMuted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &host{mutes: map[*mute]bool{}}
+		w := New(h, slog.New(slog.DiscardHandler))
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go w.Run(ctx)
+		begun := time.Now()
+		cut, heal := func() { h.locked(func() { h.cut = true }) }, func() { h.locked(func() { h.cut = false }) }
+		answer := func(strangers ...string) func() { return func() { w.Answered(time.Now(), strangers) } }
+		for _, step := range []struct {
+			what  string
+			do    func()
+			wait  time.Duration
+			muted string
+		}{
+			{"only the coordinators are gone", heal, time.Hour, ""},
+			{"they are back", answer(), 0, ""},
+			{"the link has just died", cut, time.Second, ""},
+			{"it stays dead", cut, time.Hour, "db web"},
+			{"it lives again", heal, time.Second, "db web"},
+			{"an old answer comes", func() { w.Answered(begun, nil) }, time.Second, "db web"},
+			{"db was recovered elsewhere", answer("db"), Patience - time.Second, "db"},
+			{"db is not fenced yet", answer("db"), Patience - time.Second, "db"},
+			{"db is fenced", answer(), 0, ""},
+			{"the link dies again", cut, 3 * time.Second, "db web"},
+			{"it lives, and no coordinator answers", heal, Patience + time.Second, ""},
+			{"it is quiet, and still none answers", cut, time.Hour, ""},
+			{"one has answered, and the link is dead", answer(), 3 * time.Second, "db web"},
+			{"the worker stops", stop, 0, ""},
+		} {
+			step.do()
+			<-time.After(step.wait)
+			synctest.Wait()
+			muted := ""
+			h.locked(func() {
+				for m := range h.mutes {
+					muted += m.names
+				}
+			})
+			if muted != step.muted {
+				t.Fatalf("%s: %q are muted, want %q", step.what, muted, step.muted)
+			}
+		}
+	})
+}
