@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -85,7 +86,11 @@ func (a *app) cmdRun() *cobra.Command {
 		}
 		spec.Name, spec.Command, spec.Init = args[0], args[1:], !noInit
 		spec.NoIOUring, spec.FindVolumes = !ring, !noFind
+		if spec.Tmp == "" || spec.Run == "" {
+			return badUse(cmd, "--tmp and --run need a value: host or own")
+		}
 		if spec.Rootfs != "" { // what is there is its /tmp and /run, unless somebody asks
+			spec.Rootfs = cmp.Or(strings.TrimRight(spec.Rootfs, "/"), "/") // as a shell completes it
 			for flag, whose := range map[string]*workload.Whose{"tmp": &spec.Tmp, "run": &spec.Run} {
 				if !cmd.Flags().Changed(flag) {
 					*whose = ""

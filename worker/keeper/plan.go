@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"math"
 	"strconv"
 	"strings"
 
@@ -46,6 +47,9 @@ func IDs(user string) (uid, gid int, err error) {
 	gid, err2 := strconv.Atoi(g)
 	if err1 != nil || err2 != nil || uid < 0 || gid < 0 {
 		return 0, 0, errs.New(errs.Invalid, "user %q is not of the form uid[:gid]", user).WithNext("use numbers: names are looked up in no root file system")
+	}
+	if max(uid, gid) >= math.MaxUint32 { // the kernel would cut it, and 1<<32 would be root
+		return 0, 0, errs.New(errs.Invalid, "user %q is out of range", user).WithNext("use numbers below %d", math.MaxUint32)
 	}
 	return uid, gid, nil
 }

@@ -241,8 +241,9 @@ func TestARootFromAnImage(t *testing.T) {
 
 	s.refuses(t, errs.Invalid, []string{"/srv/torn.tar", "cut short"}, "run", "torn", "--host", "alpha", "--rootfs", "/srv/torn.tar", "--", "sh")
 	s.runObedient(t, "one", "--rootfs", "/srv/image.tar", "--env", "B=asked", "--user", "0", "--", "sh")
+	s.refuses(t, errs.Invalid, []string{"out of range"}, "run", "two", "--host", "alpha", "--user", "4294967296", "--", "sh")
 	s.refuses(t, errs.Invalid, []string{"no command"}, "run", "two", "--host", "alpha", "--rootfs", "/srv/root")
-	s.do(t, "run", "two", "--host", "alpha", "--rootfs", "/srv/image")
+	s.do(t, "run", "two", "--host", "alpha", "--rootfs", "/srv/image/")
 	hosttest.Eventually(t, "two is ready", func() bool { return strings.Contains(s.do(t, "logs", "two"), "ready") })
 	s.obeys(t, s.alpha, "one", "echo more >> motd", "")
 	for _, to := range []*cluster.Member{s.beta, s.alpha} {
