@@ -28,6 +28,9 @@ type Taker interface {
 // ErrOver is why no points are taken any more of a workload that does not run on this host.
 var ErrOver = errors.New("it does not run here any more")
 
+// ErrAgain says that a point has failed and that a new Taker will succeed: it does not wait for the next period.
+var ErrAgain = errors.New("the point is taken again")
+
 // Taken says how a point was taken.
 type Taken struct {
 	Time  time.Time     // its instant
@@ -226,6 +229,9 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	if next = begun.Add(order.Every); err != nil && !apart && !alone {
 		if !errors.Is(err, errNotBegun) {
 			w.letGo()
+		}
+		if errors.Is(err, ErrAgain) {
+			next = begun
 		}
 		next = later(next, time.Now().Add(time.Second))
 	}

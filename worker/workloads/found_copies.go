@@ -13,6 +13,7 @@ import (
 	"drover/internal/workload"
 	"drover/worker/keeper"
 	"drover/worker/mounts"
+	"drover/worker/points"
 )
 
 // Checkpoints and restore points hold the directories that are found for a tree. Their manifests list them as volumes.
@@ -35,8 +36,12 @@ func (h *Host) withFound(ctx context.Context, r record) (record, error) {
 	return r, err
 }
 
-// searchShare bounds the time spent on searching again for a protected tree's directories: one part in so many.
-const searchShare = 100
+// A protected tree's directories are searched for again after searchShare times as long as the last search took, or after
+// searchWithin.
+const (
+	searchShare  = 100
+	searchWithin = 10 * time.Second
+)
 
 // hasAllFound refuses the point that was just taken if the tree has begun to use further directories. The next taker
 // has them.
@@ -49,9 +54,9 @@ func (t *taker) hasAllFound(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.nextSearch = begun.Add(searchShare * time.Since(begun))
+	t.nextSearch = begun.Add(min(searchShare*time.Since(begun), searchWithin))
 	if more := now.Spec.Found()[len(had.Spec.Found()):]; len(more) > 0 {
-		return errs.New(errs.Conflict, "it has begun to use %s: the next point has that too", strings.Join(more, ", "))
+		return errs.New(errs.Conflict, "it has begun to use %s: %w", strings.Join(more, ", "), points.ErrAgain)
 	}
 	return nil
 }
