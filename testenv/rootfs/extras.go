@@ -29,11 +29,11 @@ var extras = []struct {
 	{"python", []string{"python3"}}, // with its whole library
 	{"php", []string{"php-cli"}},
 	{"java", []string{"default-jdk-headless"}}, // with the compiler: `java Program.java` runs a source file
-	{"podman", []string{"podman", "crun", "netavark"}},
 	{"mariadb", []string{"mariadb-server"}},
 	{"rsync", []string{"rsync"}},
 	{"jq", []string{"jq"}},
 	{"zoo", []string{"apache2", "ffmpeg", "memcached", "prometheus", "python3-pika", "rabbitmq-server"}}, // for TestZoo of testenv/e2e/programs
+	{"podman", []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
 }
 
 // Extras lists what Layers can add.
