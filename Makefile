@@ -74,7 +74,7 @@ recoveries: testbed ## 200 times the host of a protected workload dies or is cut
 drills: testbed ## 30 workloads are drilled together on test hosts, and nothing of that is left or heard
 	$(GO) test -timeout 60m -run 'TestDrills$$' -v ./testenv/e2e/programs -args -drilled 30
 
-zoo: testbed ## fifteen programs as Debian ships them move there and back three times, under load, by hand and as units; ZOO=nginx,redis chooses
+zoo: testbed ## fifteen programs as Debian ships them move there and back three times, under load, by hand and as units, nine in containers; ZOO=nginx,redis chooses
 	$(GO) test -timeout 90m -count 1 -parallel 2 -run 'TestZoo$$' -v ./testenv/e2e/programs -args -zoo '$(or $(ZOO),all)'
 
 fuzz: ## every decoder (docs/security.md lists them), FUZZTIME each; by default about an hour in all

@@ -234,6 +234,10 @@ func (e examination) notable() (out []workerapi.Finding) {
 }
 
 func (c *Coordinator) admit(ctx context.Context, l *lead, w record.Workload, req api.MigrateRequest, seen examination) (api.Migration, error) {
+	stops := req.Options.FinalState == migration.Stopped || req.Options.SourceFinalState == migration.Stopped
+	if err := w.Spec.OnlyMoves("left stopped"); err != nil && stops {
+		return api.Migration{}, err
+	}
 	req.Options = req.Options.Resolved()
 	id := newMigrationID(w.Name)
 	deadline := req.Options.Deadline

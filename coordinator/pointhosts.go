@@ -177,6 +177,9 @@ func (c *Coordinator) examinePointHosts(
 func (c *Coordinator) examinePointHost(
 	ctx context.Context, l *lead, w record.Workload, host string,
 ) (none protect.Refusal, err error) {
+	if why := w.Spec.OnlyMoves("protected"); why != nil {
+		return protect.Refusal{Why: why.Error(), Mend: errs.NextOf(why)}, nil //nolint:nilerr // it is the finding
+	}
 	for begun := time.Now(); ; {
 		inv, err := c.inspect(ctx, l, w)
 		if err != nil {

@@ -102,6 +102,10 @@ const SharedCodeMend = "start it without shared code below its own: opcache.jit_
 // SamePath begins the keys of external mounts that a tree has of its host: see Options.External.
 const SamePath = "same-path:"
 
+// Launcher is the key in RestoreRequest.Inherit of a socket to a process that starts the engine's process (criu.Launch).
+// The tree is then a descendant of that one's ancestors, and its Cgroup may have processes of theirs.
+const Launcher = "launcher"
+
 // Options are the CRIU options a tree needs, found by looking at it (worker/doctor) and the same for dump and restore.
 type Options struct {
 	TCPEstablished bool   `json:"tcp_established,omitempty"`

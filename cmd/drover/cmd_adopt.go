@@ -17,17 +17,19 @@ var pageAdopt = page{
 	short: "take a tree that runs already as a workload",
 	long: `Takes a process tree that runs on a host already as a workload called NAME. It stays as it is, in the host's namespaces, and is put into a cgroup of its own so that it can be frozen as a whole.
 
-Exactly one of --pid, --cgroup and --unit says which tree. drover's own processes, kernel threads and the host's first process are refused.
+Exactly one of --pid, --cgroup, --unit and --container says which tree. drover's own processes, kernel threads and the host's first process are refused.
 
-A unit of systemd goes on under systemd, and moves with it: the target's systemd takes it over as the unit of that name, which is to be there. On the source nothing starts it then, neither Restart=, a boot nor a timer, until the workload is back or was removed. docs/services.md says what moves how. Trees of other service managers (podman, docker, supervisord, runit, s6) are refused: they would start a second copy.
+A unit of systemd goes on under systemd, and moves with it: the target's systemd takes it over as the unit of that name, which is to be there. On the source nothing starts it then, neither Restart=, a boot nor a timer, until the workload is back or was removed. docs/services.md says what moves how. Trees of other service managers (docker, supervisord, runit, s6) are refused: they would start a second copy.
+
+A container of root's podman moves with its image, its writable layer and its named volumes. The target's podman then has it under the same id and name, and the source's has it no more. docs/containers.md says what moves how, and which containers are refused.
 
 A tree in the host's namespaces can only move where its pids, ports and files are free and the same; drover doctor says so beforehand. Directories that are its own, as /var/lib/NAME, move along, and the doctor names them. What it writes elsewhere stays behind, unless the directory is a --volume. With --address, an address of the host that belongs to the tree moves along.`,
 	example: `drover adopt db --pid 4711 --host alpha
 drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages`,
 	exits: exits{
-		errs.NotFound: "there is no such host, process, cgroup or unit",
+		errs.NotFound: "there is no such host, process, cgroup, unit or container",
 		errs.Conflict: "there is another workload of that name, or the tree is one already",
-		errs.Refused:  "that tree cannot be adopted: a kernel thread, one of drover's own, or another service manager's",
+		errs.Refused:  "that tree cannot be adopted: a kernel thread, one of drover's own, another service manager's, or a container that could not move",
 	},
 }
 
@@ -67,6 +69,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 	flags.IntVar(&spec.Find.Pid, "pid", 0, "the tree's root, as its host sees it")
 	flags.StringVar(&spec.Find.Cgroup, "cgroup", "", "cgroup v2 path below the mount point; its topmost process is the root")
 	flags.StringVar(&spec.Find.Unit, "unit", "", "systemd unit, as postgresql@17-main.service; its main process is the root")
+	flags.StringVar(&spec.Find.Container, "container", "", "running container, as podman:NAME or podman:ID")
 	flags.StringArrayVar(&dirs, "volume", nil, "DIRECTORY[:shared], a directory of the host that the tree writes to; carried with it unless shared; may be repeated")
 	flags.BoolVar(&noFind, "no-find-volumes", false, "carry only what --volume names; do not look for directories that belong to the tree")
 	flags.StringVar(&spec.Address, "address", "", "address of the host that belongs to the tree, as 10.0.0.51/24")

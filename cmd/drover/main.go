@@ -9,7 +9,9 @@ package main
 import (
 	"context"
 	"os"
+	"path/filepath"
 
+	"drover/worker/container/standin"
 	"drover/worker/keeper"
 )
 
@@ -19,6 +21,9 @@ func main() { os.Exit(Main()) }
 
 // Main is the program; tests run it as a command of its own.
 func Main() int {
+	if filepath.Base(os.Args[0]) == standin.Name {
+		return standin.Main(os.Args[1:])
+	}
 	// A keeper may be on its way to becoming a workload's first process: nothing else is set up for it.
 	if len(os.Args) > 1 && os.Args[1] == "keeper" {
 		return keeper.Main(os.Args[2:])

@@ -93,6 +93,8 @@ func (v workloadView) text(w io.Writer) {
 
 func findText(f workload.Find) string {
 	switch {
+	case f.Container != "":
+		return "container " + f.Container
 	case f.Unit != "":
 		return "unit " + f.Unit
 	case f.Cgroup != "":

@@ -84,7 +84,7 @@ func mayRestore(req engine.RestoreRequest) error {
 	if req.Cgroup == "" {
 		return errs.New(errs.Invalid, "a restore needs a cgroup of its own, so that a half-restored tree can be swept")
 	}
-	if there := proc.InCgroup(req.Cgroup); len(there) > 0 {
+	if there := proc.InCgroup(req.Cgroup); len(there) > 0 && req.Inherit[engine.Launcher] == nil {
 		return errs.New(errs.Conflict, "restore into %s: pid %d is in it: %w", req.Cgroup, there[0], engine.ErrConflict).WithNext("give the restore an empty cgroup")
 	}
 	if err := setFrozen(req.Cgroup, false); err != nil { // or CRIU would stand as soon as it is started there
@@ -104,6 +104,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 	defer closeFiles(outlets)
 	given := maps.Clone(outlets)
 	maps.Copy(given, req.Inherit)
+	delete(given, engine.Launcher)
 	var files []*os.File
 	var inherit []*rpc.InheritFd
 	for _, key := range slices.Sorted(maps.Keys(given)) {
@@ -118,7 +119,14 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 			return nil, nil, errs.New(errs.Failed, "restore: keep the network namespace open: %w", err)
 		}
 	}
-	if r.s, err = startFrom(prepare, forked{lives: true}, e.path, req.Images, files...); err != nil {
+	rest := forked{lives: true}
+	if socket := req.Inherit[engine.Launcher]; socket != nil {
+		if rest.by, err = newLauncher(socket, req.Cgroup); err != nil {
+			r.leaveNetwork()
+			return nil, nil, errs.New(errs.Failed, "restore: %w", err)
+		}
+	}
+	if r.s, err = startFrom(prepare, rest, e.path, req.Images, files...); err != nil {
 		r.leaveNetwork()
 		return nil, nil, e.startFailed(err)
 	}
@@ -285,7 +293,7 @@ func (r *restore) commit(ctx context.Context) (engine.Stats, error) {
 		defer r.relay.Runs()
 	}
 	resp, err := r.s.result(ctx, true)
-	if err == nil && resp.GetSuccess() {
+	if err == nil && resp.GetSuccess() && r.s.forked.by.released(r.pid) == nil {
 		stats := r.s.restoreStats()
 		go r.s.close() // the tree runs: the blackout does not wait for CRIU to end
 		if r.network != nil {

@@ -30,7 +30,8 @@ const maxMessage = 64 << 10
 type swrk struct {
 	cmd  *exec.Cmd
 	conn *net.UnixConn
-	gone chan struct{} // closed when the process has been reaped; how it ended is then in cmd.ProcessState
+	gone chan struct{} // closed when the process has been reaped; how it ended is then in how
+	how  string
 
 	images     *os.File    // a descriptor of our own for the images directory, nil without one
 	stderr     *os.File    // what it says before it has opened its log
@@ -46,6 +47,7 @@ type swrk struct {
 type forked struct {
 	lives    bool          // it is a restored tree
 	patience time.Duration // for as long it may work on before it is killed
+	by       *launcher     // starts CRIU, and so inherits what lives on; nil if this process does
 }
 
 // firstFD is the number that the first of start's files has in CRIU's process; the socket is 3.
@@ -65,6 +67,9 @@ func startFrom(prepare []func() error, rest forked, path string, images *os.File
 			s.release()
 		}
 	}()
+	if rest.by != nil {
+		s.beside = append(s.beside, rest.by.conn)
+	}
 	theirs, err := s.connect()
 	if err != nil {
 		return nil, fmt.Errorf("make a socket for criu: %w", err)
@@ -97,26 +102,51 @@ func startFrom(prepare []func() error, rest forked, path string, images *os.File
 	}
 	s.cmd.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C"}
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	// What this process was left by its own parent must not reach CRIU either: Go's own descriptors are all marked already.
-	if err := unix.CloseRange(3, math.MaxInt32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
-		return nil, fmt.Errorf("keep descriptors from criu: %w", err)
+	if err := keepDescriptors(); err != nil {
+		return nil, err
 	}
-	begin := s.cmd.Start
 	if len(prepare) > 0 {
-		begin = func() error { return onDoomedThread(append(slices.Clone(prepare), s.cmd.Start)) }
+		err = onDoomedThread(append(slices.Clone(prepare), s.begin))
+	} else {
+		err = s.begin()
 	}
-	if err := begin(); err != nil {
+	if err != nil {
 		return nil, fmt.Errorf("start criu: %w", err)
 	}
 	go func() {
-		if !rest.lives {
-			s.endGroup()
-		}
-		_ = s.cmd.Wait()       // ProcessState says it
+		s.how = s.wait()
 		_ = s.conn.CloseRead() // what it has sent can still be read; what it has forked holds its end open, and would be waited for
 		close(s.gone)
 	}()
 	return s, nil
+}
+
+// keepDescriptors keeps from CRIU what this process was left by its own parent. Go's own descriptors are marked already.
+func keepDescriptors() error {
+	if err := unix.CloseRange(3, math.MaxInt32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
+		return fmt.Errorf("keep descriptors from criu: %w", err)
+	}
+	return nil
+}
+
+// begin starts the process.
+func (s *swrk) begin() error {
+	if s.forked.by != nil {
+		return s.forked.by.start(s.cmd, s.stderr)
+	}
+	return s.cmd.Start()
+}
+
+// wait returns how the process has ended.
+func (s *swrk) wait() string {
+	if s.forked.by != nil {
+		return s.forked.by.wait()
+	}
+	if !s.forked.lives {
+		s.endGroup()
+	}
+	_ = s.cmd.Wait() // ProcessState says it
+	return s.cmd.ProcessState.String()
 }
 
 // endGroup waits until the process has ended, and ends what is left of its process group before anybody else can have that number.
@@ -270,7 +300,7 @@ func (s *swrk) end() error {
 	case <-time.After(time.Second):
 		return nil
 	}
-	how := s.cmd.ProcessState.String()
+	how := s.how
 	said := make([]byte, 4096)
 	n, _ := s.stderr.ReadAt(said, 0)
 	if text := strings.TrimSpace(string(said[:n])); text != "" {

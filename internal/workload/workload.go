@@ -3,6 +3,7 @@
 package workload
 
 import (
+	"cmp"
 	"net/netip"
 	"path"
 	"regexp"
@@ -87,6 +88,8 @@ type Find struct {
 	Pid    int    `json:"pid,omitempty"`    // the root's pid on the host
 	Cgroup string `json:"cgroup,omitempty"` // cgroup v2 path below the mount point; its topmost process is the root
 	Unit   string `json:"unit,omitempty"`   // systemd unit
+	// Container is its manager and its name or id there: "podman:web".
+	Container string `json:"container,omitempty" since:"3,needed"`
 }
 
 // State is a workload's state on its host.
@@ -172,7 +175,7 @@ func (s Spec) Validate() error {
 			return errs.New(errs.Invalid, "workload %s is to be started: it cannot also be looked for", s.Name)
 		}
 	case Adopt:
-		if err := s.Find.validate(s.Name); err != nil {
+		if err := cmp.Or(s.Find.validate(s.Name), s.checkContainer()); err != nil {
 			return err
 		}
 		if len(s.Command) > 0 || s.Rootfs != "" || s.Init {
@@ -227,14 +230,14 @@ func (s Spec) Validate() error {
 
 func (f Find) validate(name string) error {
 	n := 0
-	for _, set := range []bool{f.Pid != 0, f.Cgroup != "", f.Unit != ""} {
+	for _, set := range []bool{f.Pid != 0, f.Cgroup != "", f.Unit != "", f.Container != ""} {
 		if set {
 			n++
 		}
 	}
 	switch {
 	case n != 1:
-		return errs.New(errs.Invalid, "workload %s: say which tree to adopt by exactly one of --pid, --cgroup and --unit", name)
+		return errs.New(errs.Invalid, "workload %s: say which tree to adopt by exactly one of --pid, --cgroup, --unit and --container", name)
 	case f.Pid < 0:
 		return errs.New(errs.Invalid, "workload %s: pid %d is negative", name, f.Pid)
 	}

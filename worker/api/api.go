@@ -406,6 +406,8 @@ type Inventory struct {
 	Unit string `json:"unit,omitempty" since:"3"`
 	// Protected says that the workload has restore points: no boot of the target may start its unit. A coordinator sets it.
 	Protected bool `json:"protected,omitempty" since:"3"`
+	// Container is nil unless the tree is one.
+	Container *Container `json:"container,omitempty" since:"3,needed"`
 	// Settings are what was set on the tree; Accounts are the source's names for its users and groups.
 	Settings Settings `json:"settings,omitzero" since:"3"`
 	Accounts Accounts `json:"accounts,omitzero" since:"3"`

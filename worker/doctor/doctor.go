@@ -60,7 +60,9 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if err := l.settings(w); err != nil {
 		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the settings of workload %s: %w", name, err)
 	}
-	l.accounts()
+	if l.accounts(); l.container != nil {
+		l.asOnHost()
+	}
 	if err := l.volumes(ctx, w, all); err != nil {
 		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the volumes of workload %s: %w", name, err)
 	}
@@ -104,7 +106,8 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	if err != nil {
 		return nil, errs.New(errs.KindOf(err), "look whether %s can take workload %s: %w", facts.Name, inv.Workload, err)
 	}
-	return judgeTarget(inv, p), nil
+	first, err := judgeContainer(ctx, inv, facts.Name)
+	return append(first, judgeTarget(inv, p)...), err
 }
 
 // host returns what this host says of its workloads and of itself.

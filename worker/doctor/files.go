@@ -223,6 +223,9 @@ func (l *look) lost(p *process, path string, st unix.Stat_t) {
 // comesAlong says whether the target need not have a file: it is on a volume that is carried, CRIU carries it with a mount
 // of the tree's own, or the kernel makes it.
 func (l *look) comesAlong(link, path string) bool {
+	if l.container != nil {
+		return l.hostPath(path) == ""
+	}
 	if v, ok := volumeOf(l.spec, path); ok {
 		return !v.Shared
 	}

@@ -22,6 +22,9 @@ import (
 // lookAndFind looks at a workload's tree as it would move: with the volumes that are found for it. here are the
 // workloads of this host.
 func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*look, error) {
+	if w.Spec.IsContainer() {
+		return lookAtContainer(ctx, w, facts)
+	}
 	t := engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}
 	l, err := lookAt(ctx, t, w.Spec, w.Epoch, facts)
 	if err != nil || !searches(w.Spec) {

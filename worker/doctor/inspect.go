@@ -14,6 +14,7 @@ import (
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
+	"drover/worker/container"
 	"drover/worker/mounts"
 	"drover/worker/network"
 )
@@ -43,21 +44,32 @@ type look struct {
 	deletedIno map[inode]bool
 	identified map[inode]string // build-ids
 	host, tree mounts.Table     // what this host and the tree have mounted; nil unless the tree sees its host's mounts
+
+	container *container.Report // nil unless its manager was asked
 }
 
 // lookAt looks at a tree on this host, and at nothing else. facts are this host's. Processes that end and files that close meanwhile are left out;
 // engine.ErrGone if the root ends.
 func lookAt(ctx context.Context, t engine.Tree, spec workload.Spec, epoch migration.Epoch, facts workerapi.HostFacts) (*look, error) {
 	l := newLook(spec)
+	if err := l.survey(ctx, t, epoch, facts); err != nil {
+		return nil, err
+	}
+	l.inv.Options, l.inv.Findings = judgeSource(l.inv, l.seen)
+	return l, nil
+}
+
+// survey fills the inventory, and judges nothing.
+func (l *look) survey(ctx context.Context, t engine.Tree, epoch migration.Epoch, facts workerapi.HostFacts) error {
+	spec := l.spec
 	l.inv = workerapi.Inventory{
 		Workload: spec.Name, Host: facts.Name, Spec: spec, Epoch: epoch, Engine: facts.Engine, CPU: readCPU(), Format: compat.Format,
 	}
 	if err := l.run(ctx, t); err != nil {
-		return nil, errs.New(errs.KindOf(err), "look at workload %s (pid %d): %w", spec.Name, t.Pid, err)
+		return errs.New(errs.KindOf(err), "look at workload %s (pid %d): %w", spec.Name, t.Pid, err)
 	}
 	l.seen.caps = ownCapabilities()
-	l.inv.Options, l.inv.Findings = judgeSource(l.inv, l.seen)
-	return l, nil
+	return nil
 }
 
 func newLook(spec workload.Spec) *look {
@@ -139,7 +151,7 @@ func (l *look) namespaces(root int) {
 // address notes which MAC answers for the workload's address here, so that the target can tell it from another's.
 func (l *look) address() {
 	ns := ""
-	if l.inv.OwnNetNS {
+	if l.inv.OwnNetNS && !l.spec.IsContainer() { // whose host holds the address
 		ns = proc(l.procs[0].pid, "ns/net")
 	}
 	if a, ok := prefixOf(l.spec); ok {

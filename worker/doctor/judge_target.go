@@ -183,7 +183,7 @@ func judgeNetwork(f *findings, inv workerapi.Inventory, p place) {
 	default:
 		f.ok("address", "%s can live on %s and nobody else has it", address.Addr(), p.link)
 	}
-	if inv.OwnNetNS {
+	if inv.OwnNetNS && inv.Container == nil { // which publishes ports
 		return
 	}
 	clear := true

@@ -88,7 +88,7 @@ func survey(ctx context.Context, inv workerapi.Inventory, facts workerapi.HostFa
 	}
 	p.lookAtUsers(inv)
 	p.resources, p.accounts = readResources(), readAccounts()
-	if !inv.OwnNetNS {
+	if !inv.OwnNetNS || inv.Container != nil {
 		p.ports = listeningPorts("/proc/thread-self/net")
 	}
 	if err := p.lookAtAddress(ctx, inv); err != nil {

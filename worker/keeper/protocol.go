@@ -27,7 +27,7 @@ const version = 3
 
 const (
 	maxPacket = 160 << 10 // below the kernel's default socket buffer of 208 KiB; a list of 4,096 pids fits
-	maxFiles  = 16
+	maxFiles  = 24
 	greetTime = 5 * time.Second
 )
 

@@ -233,6 +233,11 @@ func (a *applier) dress(s spot, r record) error {
 			return err
 		}
 	}
+	if a.top.About == Layer {
+		if err := dropMarks(s); err != nil {
+			return err
+		}
+	}
 	return r.dress(s)
 }
 

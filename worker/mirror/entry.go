@@ -41,7 +41,14 @@ func (v *volume) shut(path string) error {
 	return v.say(record{Do: doDress, Path: path, Attributes: &Attributes{Mode: unix.S_IFDIR | 0o700}})
 }
 
-func (v *volume) say(r record) error { return v.out.out.record(r, nil) }
+func (v *volume) say(r record) error {
+	if v.layer && r.Do == doDress {
+		if err := v.addMarks(r); err != nil {
+			return err
+		}
+	}
+	return v.out.out.record(r, nil)
+}
 
 // top keeps the copy's own directory closed to everybody else until all is in it.
 func (v *volume) top(e *entry) error {

@@ -158,6 +158,7 @@ type volume struct {
 	key     *atrest.Key
 	out     *comparer
 	look    Look
+	layer   bool            // it is a Layer
 	always  bool            // times say nothing here
 	places  map[string]int  // names for content that is kept under a number
 	stirred map[string]bool // directories of the copy in which something was made or removed
@@ -216,7 +217,7 @@ func (v *volume) young(e *entry) bool {
 // pass brings the copy up to date: first it takes out of the way what is to have another name, then removes what is gone, then makes and changes the
 // rest.
 func (v *volume) pass(ctx context.Context, what Volume, l Look, out *comparer) (err error) {
-	v.key = what.Key
+	v.key, v.layer = what.Key, what.About == Layer
 	v.number, v.dir, v.out, v.look, v.places, v.stirred, v.bare = what.Number, what.Dir, out, l, map[string]int{}, map[string]bool{}, nil
 	v.passes++
 	if v.always, err = onTmpfs(what.Dir); err != nil {

@@ -116,6 +116,9 @@ func (s *source) work(ctx context.Context) error {
 	if s.req.DryRun {
 		return s.rehearse(ctx)
 	}
+	if err := s.sendImage(ctx); err != nil {
+		return err
+	}
 	if _, err := s.run(ctx, rules.Copying); err != nil {
 		return err
 	}

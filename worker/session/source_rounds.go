@@ -24,7 +24,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 		return err
 	}
 	s.ask(ctx)
-	asked := false
+	asked, recordsDue := false, s.req.Spec.IsContainer()
 	for state := (cutover.State{}); ; {
 		if err := s.round(ctx); err != nil {
 			return err
@@ -33,6 +33,13 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 		next, do := state.Next(s.limits, s.rounds, expected)
 		if do == cutover.GiveUp {
 			return s.tooLong(next, expected)
+		}
+		if do == cutover.Freeze && recordsDue { // as late as can be; one more round carries what changes meanwhile
+			if err := s.sendRecords(ctx); err != nil {
+				return err
+			}
+			recordsDue = false
+			continue
 		}
 		if err := s.setThrottle(next.Throttle); err != nil {
 			return err

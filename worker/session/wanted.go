@@ -76,8 +76,9 @@ func (t *target) answerFiles(ctx context.Context, teller tree.Teller, conn io.Re
 	if first, err := in.Peek(1); err == nil && first[0] == askWanted {
 		return json.NewEncoder(conn).Encode(wantedBy(t.shell))
 	}
-	return teller.Tell(ctx, struct {
-		io.Reader
-		io.Writer
-	}{in, conn})
+	if first, err := in.Peek(1); err == nil && (first[0] == askImage || first[0] == askRecords) {
+		about, _ := in.ReadByte() // it is there
+		return t.answerContainer(ctx, about, readWriter{in, conn})
+	}
+	return teller.Tell(ctx, readWriter{in, conn})
 }

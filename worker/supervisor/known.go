@@ -8,13 +8,14 @@ import (
 	"strings"
 
 	"drover/internal/errs"
+	"drover/internal/workload"
 	"drover/worker/cgroup"
 	"drover/worker/stat"
 )
 
 // others are managers that drover cannot ask to keep still, by the names of the processes that look after a tree.
 var others = []struct{ process, manager, stop string }{
-	{"conmon", "podman", "podman stop CONTAINER"},
+	{"conmon", "podman", ""},
 	{"containerd-shim", "docker or containerd", "docker stop CONTAINER"},
 	{"dockerd", "docker", "docker stop CONTAINER"},
 	{"supervisord", "supervisord", "supervisorctl stop PROGRAM"},
@@ -26,7 +27,7 @@ var others = []struct{ process, manager, stop string }{
 
 // groups are parts of the cgroup paths in which such managers put their trees.
 var groups = []struct{ part, manager, stop string }{
-	{"libpod", "podman", "podman stop CONTAINER"},
+	{"libpod", "podman", ""},
 	{"docker", "docker", "docker stop CONTAINER"},
 	{"kubepods", "Kubernetes", "kubectl delete pod POD"},
 	{"cri-containerd", "containerd", "crictl stop CONTAINER"},
@@ -96,6 +97,10 @@ func Of(ctx context.Context, root int) (Watch, error) {
 }
 
 func foreign(root int, manager, stop string) error {
+	if manager == workload.Podman {
+		return errs.New(errs.Refused, "process %d is looked after by podman, which would start it again when it has moved away", root).
+			WithNext("adopt its container, with --container podman:NAME")
+	}
 	return errs.New(errs.Refused, "process %d is looked after by %s, which would start it again when it has moved away", root, manager).
 		WithNext("stop it there (%s), and start its program with `drover run`, or as a service of systemd", stop)
 }

@@ -1,7 +1,7 @@
 // Package supervisor deals with the service managers that start programs and start them again when they end. A tree that has been adopted from one
 // may move away: its end on the source must not bring an old copy back.
 //
-// Of finds out who looks after a tree. A Manager can be asked to keep still; systemd.go is the only one so far. known.go lists those that
+// Of finds out who looks after a tree. A Manager can be asked to keep still; systemd.go and container.go. known.go lists those that
 // cannot be asked, whose trees are not adopted.
 package supervisor
 
@@ -13,11 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/worker/container"
 )
 
 // Service is a tree as the manager knows it that started it. The zero value is a tree that no manager looks after.
 type Service struct {
-	Manager string `json:"manager"` // "systemd"
+	Manager string `json:"manager"` // "systemd" or "podman"
 	Name    string `json:"name"`    // as the manager calls it: "redis-server.service"
 }
 
@@ -100,6 +102,9 @@ func (s State) Restarts(e Exit) bool {
 func (s Service) manager() (Manager, error) {
 	if s.Manager == systemdName {
 		return systemd{}, nil
+	}
+	if s.Manager == workload.Podman {
+		return containers{container.For(s.Manager)}, nil
 	}
 	return nil, errs.New(errs.Failed, "this release does not know the service manager %q", s.Manager).WithNext("upgrade drover on this host")
 }

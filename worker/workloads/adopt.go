@@ -19,6 +19,9 @@ import (
 // adopt takes a tree that runs already under a keeper's watch. Its processes are moved into a cgroup of drover's unless they
 // have one for themselves.
 func (h *Host) adopt(ctx context.Context, r *record, u *undo) error {
+	if r.Spec.IsContainer() {
+		return h.adoptContainer(ctx, r, u)
+	}
 	ps, err := readProcesses()
 	if err != nil {
 		return err
@@ -62,6 +65,11 @@ func (h *Host) adopt(ctx context.Context, r *record, u *undo) error {
 			return err
 		}
 	}
+	return h.watchAdopted(ctx, r, u, root)
+}
+
+// watchAdopted gives the tree of that root its address and its keeper.
+func (h *Host) watchAdopted(ctx context.Context, r *record, u *undo, root int) error {
 	u.add(func(ctx context.Context) error {
 		return errors.Join(h.endKeeper(ctx, r.Spec.Name), h.disconnect(ctx, r.Spec))
 	})

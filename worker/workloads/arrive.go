@@ -8,6 +8,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/keeper"
 	"drover/worker/pids"
 	"drover/worker/stat"
@@ -17,14 +18,17 @@ import (
 // A tree that was adopted from a service manager is rebuilt on the target in the cgroup that the service has there, so that the service's limits count all of
 // its memory. Until the migration is over the manager knows nothing of it, and cannot start the service. Then it takes the tree over.
 
-// awaitService prepares r, the record of a tree that comes, for the service that the tree is on its source. unit is systemd's name of it, "" for none.
-func (h *Host) awaitService(ctx context.Context, r *record, unit string, protected bool) error {
+// awaitService prepares r, the record of a tree that comes, for the service that the tree is on its source.
+func (h *Host) awaitService(ctx context.Context, r *record, inv workerapi.Inventory) error {
+	if r.Spec.IsContainer() {
+		return h.awaitContainer(ctx, r, inv)
+	}
 	if r.Spec.Kind != workload.Adopt {
 		return nil
 	}
 	s := r.Service
 	if s.Name == "" {
-		s.Service = supervisor.Systemd(unit)
+		s.Service = supervisor.Systemd(inv.Unit)
 	}
 	offer, err := s.Offer(ctx)
 	switch {
@@ -36,7 +40,7 @@ func (h *Host) awaitService(ctx context.Context, r *record, unit string, protect
 		return nil // what r has stays
 	}
 	r.Place.Cgroup = filepath.Join(h.mount, offer.Cgroup)
-	r.Service = service{Service: s.Service, Disarmed: true, Arrives: true, New: !s.Disarmed, Pinned: protected}
+	r.Service = service{Service: s.Service, Disarmed: true, Arrives: true, New: !s.Disarmed, Pinned: inv.Protected}
 	return nil
 }
 

@@ -45,6 +45,9 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 	if err := h.cfg.Fit(); err != nil {
 		return report, errs.New(errs.KindOf(err), "checkpoint workload %s: %w", name, err)
 	}
+	if err := r.Spec.OnlyMoves("checkpointed"); err != nil {
+		return workerapi.CheckpointReport{}, err
+	}
 	if r, err = h.mayDump(ctx, e); err != nil {
 		return report, err
 	}

@@ -13,7 +13,12 @@ func (l *lent) Shut() tree.Gate { return l.h.shut(l.rec, l.rec.Spec.Address == "
 // gate, which most trees do not need.
 func (h *Host) shut(r record, stays bool) *inflight.Gate {
 	pids, _ := cgroup.Group(r.Place.Cgroup).Pids() // the dump says what is wrong with the tree
-	g, err := inflight.Shut(inflight.Tree{Name: r.Spec.Name, NetNS: h.netns(r.Spec), Pids: pids, Stays: stays})
+	netns := h.netns(r.Spec)
+	if c := r.Place.Container; c != nil {
+		netns = c.NetNS()
+		stays = stays && netns == ""
+	}
+	g, err := inflight.Shut(inflight.Tree{Name: r.Spec.Name, NetNS: netns, Pids: pids, Stays: stays})
 	if err != nil {
 		h.log.Warn("connections that open or close at the freeze may break", "workload", r.Spec.Name, "error", err)
 	}

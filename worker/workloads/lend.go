@@ -72,6 +72,9 @@ func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id 
 		}
 		r.KeepStopped = stoppedIn(pids)
 	}
+	if err := r.inspectContainer(ctx); err != nil {
+		return nil, err
+	}
 	r.Before, r.State, r.Migration, r.Role, r.Epoch = r.State, workload.Migrating, id, migration.Source, epoch
 	l, err := h.lentOf(ctx, e, r)
 	if err != nil {
@@ -117,12 +120,21 @@ func volumeKey(i int) string { return "drover-volume-" + strconv.Itoa(i) }
 // dumpOptions are what a look at the tree asks for, and what drover knows because it built the tree's surroundings.
 func (h *Host) dumpOptions(ctx context.Context, r record) (engine.Options, error) {
 	opts := safeOptions
+	if err := r.Spec.OnlyMoves("checkpointed"); err != nil && r.Role != migration.Source {
+		return opts, err
+	}
 	if h.cfg.Look != nil && !gonePid(r.Pid) {
 		looked, _, err := h.cfg.Look(ctx, r.Spec, r.tree())
 		if err != nil {
 			return opts, errs.New(errs.KindOf(err), "look at workload %s: %w", r.Spec.Name, err)
 		}
 		opts = withSafe(looked)
+	}
+	if c := r.Place.Container; c != nil {
+		external, err := c.External()
+		if opts.External = merge(opts.External, external); !gonePid(r.Pid) {
+			return opts, err
+		}
 	}
 	if r.Spec.Kind != workload.Run {
 		return opts, nil
@@ -176,9 +188,15 @@ func netInode(pid int) (uint64, error) {
 	return inode, nil
 }
 
-func (l *lent) Tree() engine.Tree     { return l.rec.tree() }
-func (l *lent) Engine() engine.Engine { return dumper{l.client} }
-func (l *lent) Hold() engine.Hold     { return l.hold }
+func (l *lent) Tree() engine.Tree { return l.rec.tree() }
+func (l *lent) Hold() engine.Hold { return l.hold }
+
+func (l *lent) Engine() engine.Engine {
+	if l.rec.Place.Container != nil {
+		return containerDumper{dumper{l.client}, l.rec}
+	}
+	return dumper{l.client}
+}
 
 func (l *lent) Options() engine.Options {
 	l.h.mu.Lock()

@@ -33,6 +33,10 @@ func (l *lent) Mirror(ctx context.Context, look mirror.Look, out io.Writer) (fou
 		pids, _ := l.group().Pids() // a tree without a cgroup has ended
 		return pids
 	})
+	if c := l.rec.Place.Container; c != nil {
+		pids, _ := l.group().Pids()
+		look.Writers.InLayer(c.Layer, pids)
+	}
 	all, err := l.mirrored()
 	if err == nil {
 		var own []mirror.Volume
@@ -66,6 +70,10 @@ func (l *lent) mirrored() (all []mirror.Volume, err error) {
 	}
 	if all, err = l.h.carriedFiles(l.rec); err != nil {
 		return all, err
+	}
+	if c := l.rec.Place.Container; c != nil {
+		more, err := containerFiles(c)
+		return append(all, more...), err
 	}
 	return l.withSupplied(all)
 }
@@ -141,7 +149,9 @@ func (l *lent) inside(f mirror.File, memory *inMemory) string {
 	switch {
 	case f.Path == "":
 		return ""
-	case f.Volume == rootVolume:
+	case f.Volume == logVolume:
+		return l.rec.Place.Container.Log
+	case f.Volume == rootVolume || f.Volume == layerVolume:
 		return filepath.Join("/", f.Path)
 	case f.Volume == outputVolume:
 		return filepath.Join(keeper.OutputInside, f.Path)
@@ -232,6 +242,9 @@ func (s *shell) Update(ctx context.Context, in io.Reader) error {
 		}
 		if i == rootVolume && s.rec.Place.awaitsRoot() {
 			return s.h.filesOf(s.rec, i)
+		}
+		if c := s.rec.Place.Container; c != nil && (i == layerVolume || i == logVolume) {
+			return stagedFiles(c, i)
 		}
 		if i == outputVolume && s.rec.Spec.Kind == workload.Run {
 			dir, err := os.Open(s.h.store.output(s.e.name))

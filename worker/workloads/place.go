@@ -11,7 +11,9 @@ import (
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
+	"drover/worker/container"
 	"drover/worker/keeper"
+	"drover/worker/tmpfs"
 	"drover/worker/volumes"
 )
 
@@ -34,6 +36,8 @@ type place struct {
 	// directories that drover made for that, outermost first.
 	Covered []string `json:"covered,omitempty"`
 	Stubs   []string `json:"stubs,omitempty"`
+	// Container is nil unless the tree is one.
+	Container *container.Container `json:"container,omitempty"`
 	// Lock is the nftables table that a dump has left around the connections of a tree that stands still, "" if there is none.
 	Lock string `json:"lock,omitempty"`
 }
@@ -94,7 +98,11 @@ func (h *Host) make(ctx context.Context, s workload.Spec, p *place, fenced bool)
 	if err := h.connect(ctx, s, fenced); err != nil {
 		return nil, err
 	}
-	if err := cgroup.Group(p.Cgroup).Make(); err != nil {
+	prepare := cgroup.Group(p.Cgroup).Make
+	if p.Container != nil { // its runtime makes the cgroup
+		prepare = p.Container.MakeStaging
+	}
+	if err := prepare(); err != nil {
 		return nil, err
 	}
 	return h.spawn(ctx, s, *p)
@@ -191,12 +199,18 @@ func (h *Host) tearDown(ctx context.Context, s workload.Spec, p place, files fat
 	if p.Cgroup != "" {
 		all = errors.Join(all, keeper.KillTree(ctx, group, h.images(s.Name), dumped))
 	}
+	if p.Container != nil { // its keeper has no mount namespace that would take them along
+		all = errors.Join(all, tmpfs.Place{Pid: os.Getpid(), Dir: h.tmpfsDir(s.Name)}.Leave())
+	}
 	all = errors.Join(all, h.endKeeper(ctx, s.Name))
 	if p.Cgroup != "" && !p.Foreign {
 		all = errors.Join(all, group.Remove(ctx))
 	}
 	all = errors.Join(all, keeper.EndStrays(h.images(s.Name), dumped))
 	keeper.SweepTemp(h.images(s.Name), h.log)
+	if p.Container != nil { // before the fence goes: its dead sockets still send
+		all = errors.Join(all, h.tearDownContainer(ctx, s, p, files))
+	}
 	all = errors.Join(all, h.disconnect(ctx, s), h.unlock(s, p.Lock), h.unlock(s, lock), h.removeImages(s.Name))
 	h.removeStubs(s, p)
 	if files == moveAway {

@@ -48,6 +48,11 @@ func (s *shell) Receive(ctx context.Context, f tree.CarriedFile, data io.Reader)
 
 // Sync implements tree.Shell.
 func (s *shell) Sync(ctx context.Context) error {
+	if s.rec.Place.Container != nil {
+		if err := s.syncContainer(ctx); err != nil {
+			return err
+		}
+	}
 	var all []volumes.Volume
 	if s.rec.Spec.Kind == workload.Run { // an adopted tree writes where it did
 		all = append(all, volumes.Volume{Volume: workload.Volume{Host: s.h.store.output(s.e.name)}})

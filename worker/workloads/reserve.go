@@ -32,6 +32,7 @@ type shell struct {
 	// inMemory is how many bytes of files have come that stay in memory.
 	inMemory atomic.Int64
 	keeper   atomic.Int64 // its process, once it was asked
+	importer *importer    // nil unless it is for a container
 }
 
 // Reserve makes the place a tree will be restored into. What is remembered of an ended workload of that name goes.
@@ -86,7 +87,7 @@ func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.
 		Spec: inv.Spec, Epoch: epoch, State: reserved, Boot: h.boot, Place: p,
 		Migration: id, Role: migration.Target, KeepStopped: inv.StoppedPids, Options: inv.Options, Service: old.Service,
 	}
-	if err := h.awaitService(ctx, &r, inv.Unit, inv.Protected); err != nil {
+	if err := h.awaitService(ctx, &r, inv); err != nil {
 		return nil, err
 	}
 	if err := r.Place.mayUse(); err != nil {
@@ -142,6 +143,9 @@ func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.
 
 func (h *Host) shellOf(ctx context.Context, e *entry, r record) (*shell, error) {
 	s := &shell{h: h, e: e, id: r.Migration, rec: r, client: h.client(e.name), opts: h.restoreOptions(r)}
+	if r.Place.Container != nil {
+		s.importer = newImporter()
+	}
 	if _, err := h.spawn(ctx, r.Spec, r.Place); err != nil {
 		return nil, err
 	}
@@ -171,10 +175,16 @@ func (h *Host) restoreOptions(r record) engine.Options {
 }
 
 func (s *shell) Cgroup() string          { return s.rec.Place.Cgroup }
-func (s *shell) Engine() engine.Engine   { return s.h.restorer(s.h.rebuilder(s.client, s.rec), s.rec) }
 func (s *shell) Options() engine.Options { return s.opts }
 func (s *shell) Hold() engine.Hold       { return s.hold }
 func (s *shell) Images() string          { return s.h.images(s.e.name) }
+
+func (s *shell) Engine() engine.Engine {
+	if s.importer != nil {
+		return s.h.restorer(containerRebuilder{s.client, s}, s.rec)
+	}
+	return s.h.restorer(s.h.rebuilder(s.client, s.rec), s.rec)
+}
 
 func (s *shell) Inherit() map[string]string {
 	if path := s.h.netns(s.rec.Spec); path != "" {

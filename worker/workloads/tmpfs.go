@@ -44,12 +44,12 @@ type carriedTmpfs struct {
 
 // Tmpfs implements tree.Mirrored.
 func (l *lent) Tmpfs() (changed bool, err error) {
-	if l.rec.Spec.Kind != workload.Run {
+	if l.rec.Spec.Kind != workload.Run && !l.rec.Spec.IsContainer() {
 		return false, nil // an adopted tree's mounts are the host's
 	}
 	l.mirror()                  // what is found belongs to it
 	pids, _ := l.group().Pids() // a tree without a cgroup has ended
-	here, err := tmpfs.Own(l.rec.Pid, pids)
+	here, err := l.ownTmpfs(pids)
 	if err != nil {
 		return false, errs.New(errs.KindOf(err), "look at what workload %s has mounted: %w", l.e.name, err)
 	}
@@ -196,7 +196,7 @@ type coming struct {
 
 // openTmpfs opens one that comes, and makes it first if nothing of it has come.
 func (s *shell) openTmpfs(ctx context.Context, c mirror.Copy) (t coming, err error) {
-	if err := json.Unmarshal([]byte(c.About), &t.about); err != nil || s.rec.Spec.Kind != workload.Run {
+	if err := json.Unmarshal([]byte(c.About), &t.about); err != nil || s.rec.Spec.Kind != workload.Run && !s.rec.Spec.IsContainer() {
 		return t, errs.New(errs.Invalid, "workload %s has no volume %d that is carried", s.e.name, c.Number)
 	}
 	if t.place, err = s.tmpfsPlace(ctx); err != nil {

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	zooNames  = flag.String("zoo", "", `programs that TestZoo moves, by hand and as units: "nginx,redis", or "all"; "" is three of them, by hand, once`)
+	zooNames  = flag.String("zoo", "", `programs that TestZoo moves, by hand, as units and in containers: "nginx,redis", or "all"; "" is three of them, by hand, once`)
 	zooRounds = flag.Int("zoo-rounds", 3, "how often the programs of -zoo move there and back")
 )
 
@@ -30,15 +30,20 @@ func TestZoo(t *testing.T) {
 		moveZoo(t, chosen, false, 1)
 		return
 	}
-	var byHand, asUnits []string
+	var byHand, asUnits, inContainers []string
 	t.Cleanup(func() {
 		const head = "| program | %s | what moves along | answers | stood still, ms | longest wait, ms |\n|---|---|---|---|---|---|\n%s\n\n"
 		fmt.Printf(head, "started by `drover run … --`", strings.Join(byHand, "\n"))
 		fmt.Printf(head, "its unit, and what the doctor has it set", strings.Join(asUnits, "\n"))
+		fmt.Printf(head, "started by `podman run`", strings.Join(inContainers, "\n"))
 	})
 	// Side by side: most of a move's time is its probation.
 	t.Run("run", func(t *testing.T) { t.Parallel(); byHand = moveZoo(t, chosen, false, rounds) })
 	t.Run("unit", func(t *testing.T) { t.Parallel(); asUnits = moveZoo(t, chosen, true, rounds) })
+	t.Run("container", func(t *testing.T) { t.Parallel(); inContainers = moveZooInContainers(t, chosen, rounds) })
+	if *zooNames == "all" {
+		t.Run("kinds", func(t *testing.T) { t.Parallel(); moveContainerKinds(t) })
+	}
 }
 
 // moveZoo moves the programs one after the other in a cluster of their own, and returns a row of figures for each.

@@ -1,0 +1,209 @@
+package criu
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// A restored tree ends up as a child of the nearest subreaper above its CRIU. For a container that must be its monitor.
+// So a launcher, a process below the monitor, starts CRIU for the engine (engine.Launcher). The engine drives that CRIU
+// as any other. This file has both ends of their socket.
+
+// launchOrder asks a launcher to start CRIU. It comes with descriptors: the network namespace, standard error, and
+// CRIU's own from 3 up.
+type launchOrder struct {
+	Args, Env []string
+	Cgroup    string
+}
+
+// launchNote is any other message. The launcher names CRIU's pid, and later says how it ended. The engine names the
+// tree's pid once the tree was released.
+type launchNote struct {
+	Pid   int    `json:",omitempty"`
+	Ended string `json:",omitempty"`
+}
+
+const (
+	// mostLaunchFiles is the kernel's SCM_MAX_FD.
+	mostLaunchFiles = 253
+	// launchTime is how long a launcher may take to start CRIU.
+	launchTime = 20 * time.Second
+)
+
+// launcher is the engine's end.
+type launcher struct {
+	conn   *net.UnixConn
+	cgroup string
+	pidfd  int // of CRIU
+}
+
+func newLauncher(socket *os.File, cgroup string) (*launcher, error) {
+	conn, err := net.FileConn(socket)
+	if err != nil {
+		return nil, fmt.Errorf("reach the launcher: %w", err)
+	}
+	c, ok := conn.(*net.UnixConn)
+	if !ok {
+		return nil, errors.Join(errors.New("the launcher has no unix socket"), conn.Close())
+	}
+	return &launcher{conn: c, cgroup: cgroup}, nil
+}
+
+// start has cmd started in the calling thread's network namespace, and sets cmd.Process.
+func (l *launcher) start(cmd *exec.Cmd, stderr *os.File) error {
+	network, err := os.Open("/proc/thread-self/ns/net")
+	if err != nil {
+		return err
+	}
+	defer network.Close()
+	order := launchOrder{Args: append([]string{cmd.Path}, cmd.Args[1:]...), Env: cmd.Env, Cgroup: l.cgroup}
+	var started launchNote
+	err = errors.Join(cmd.Err, l.conn.SetReadDeadline(time.Now().Add(launchTime)))
+	if err == nil {
+		err = sendLaunch(l.conn, order, append([]*os.File{network, stderr}, cmd.ExtraFiles...)...)
+	}
+	if err == nil {
+		_, err = receiveLaunch(l.conn, &started)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("the container's runtime does not wait for it any more: %w", err)
+	case started.Pid <= 0:
+		return errors.New(started.Ended)
+	}
+	if l.pidfd, err = unix.PidfdOpen(started.Pid, 0); err != nil {
+		return err
+	}
+	cmd.Process, _ = os.FindProcess(started.Pid) // which never fails on Linux
+	return l.conn.SetReadDeadline(time.Time{})
+}
+
+// wait returns how CRIU has ended. It kills a CRIU whose launcher has died: nobody would take the tree over.
+func (l *launcher) wait() string {
+	defer unix.Close(l.pidfd)
+	said := make(chan string, 1)
+	go func() {
+		note := launchNote{Ended: "the process that started it has died"}
+		_, _ = receiveLaunch(l.conn, &note) // the note says it
+		said <- note.Ended
+	}()
+	watched := []unix.PollFd{{Fd: int32(l.pidfd), Events: unix.POLLIN}, {Fd: -1, Events: unix.POLLRDHUP}}
+	if raw, err := l.conn.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { watched[1].Fd = int32(fd) }) // it is closed only after CRIU's end
+	}
+	for watched[0].Revents == 0 {
+		if _, err := unix.Poll(watched, -1); err == nil && watched[1].Revents != 0 {
+			_ = unix.PidfdSendSignal(l.pidfd, unix.SIGKILL, nil, 0) // it may have ended
+			watched[1].Fd = -1
+		}
+	}
+	select {
+	case how := <-said:
+		return how
+	case <-time.After(100 * time.Millisecond):
+		return "it has ended"
+	}
+}
+
+// released tells the launcher that the tree runs. A nil launcher needs no telling.
+func (l *launcher) released(pid int) error {
+	if l == nil {
+		return nil
+	}
+	return sendLaunch(l.conn, launchNote{Pid: pid})
+}
+
+// Launch is the launcher's end: it starts the CRIU that the engine at conn asks for. It returns the pid of the tree
+// when that was released and CRIU has ended. If the engine hangs up or ctx ends before, it kills CRIU and the tree.
+// The tree gets a cgroup namespace that begins at its cgroup.
+func Launch(ctx context.Context, conn *net.UnixConn) (pid int, err error) {
+	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })()
+	var order launchOrder
+	files, err := receiveLaunch(conn, &order)
+	if err != nil {
+		return 0, fmt.Errorf("no restore was asked for: %w", err)
+	}
+	cmd, err := order.start(files)
+	for _, f := range files {
+		f.Close()
+	}
+	if err != nil {
+		return 0, errors.Join(err, sendLaunch(conn, launchNote{Ended: err.Error()}))
+	}
+	_ = sendLaunch(conn, launchNote{Pid: cmd.Process.Pid}) // if that fails, so does the next read
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = cmd.Wait() // ProcessState says it
+		how := cmd.ProcessState.String()
+		if ctx.Err() != nil {
+			how = context.Cause(ctx).Error()
+		}
+		_ = sendLaunch(conn, launchNote{Ended: how}) // the engine may have hung up
+	}()
+	var runs launchNote
+	if _, err = receiveLaunch(conn, &runs); err != nil {
+		_ = cmd.Process.Kill() // it may have ended
+		err = errors.Join(errors.New("the restore was called off"), os.WriteFile(filepath.Join(order.Cgroup, "cgroup.kill"), []byte("1"), 0))
+	}
+	<-ended
+	return runs.Pid, err
+}
+
+func (o launchOrder) start(files []*os.File) (*exec.Cmd, error) {
+	if len(files) < 3 || len(o.Args) == 0 {
+		return nil, errors.New("the order to start CRIU is not complete")
+	}
+	group, err := os.Open(o.Cgroup)
+	if err != nil {
+		return nil, err
+	}
+	defer group.Close()
+	if err := keepDescriptors(); err != nil {
+		return nil, err
+	}
+	cmd := exec.Command(o.Args[0], o.Args[1:]...)
+	cmd.Env, cmd.Dir, cmd.Stderr, cmd.ExtraFiles = o.Env, "/", files[1], files[2:]
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, UseCgroupFD: true, CgroupFD: int(group.Fd())}
+	cmd.SysProcAttr.Unshareflags = unix.CLONE_NEWCGROUP
+	return cmd, onDoomedThread([]func() error{enter(files[0]), cmd.Start})
+}
+
+func sendLaunch(c *net.UnixConn, v any, files ...*os.File) error {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	var fds []int
+	for _, f := range files {
+		fds = append(fds, int(f.Fd()))
+	}
+	_, _, err = c.WriteMsgUnix(b, unix.UnixRights(fds...), nil)
+	return err
+}
+
+func receiveLaunch(c *net.UnixConn, v any) (files []*os.File, err error) {
+	b, rights := make([]byte, maxMessage), make([]byte, unix.CmsgSpace(4*mostLaunchFiles))
+	n, more, _, _, err := c.ReadMsgUnix(b, rights)
+	if err != nil {
+		return nil, err
+	}
+	messages, err := unix.ParseSocketControlMessage(rights[:more])
+	for _, m := range messages {
+		fds, _ := unix.ParseUnixRights(&m) // nothing else is sent
+		for _, fd := range fds {
+			files = append(files, os.NewFile(uintptr(fd), "for criu"))
+		}
+	}
+	return files, errors.Join(err, json.Unmarshal(b[:n], v))
+}

@@ -1,0 +1,59 @@
+package workload
+
+import (
+	"path"
+	"regexp"
+	"strings"
+
+	"drover/internal/errs"
+)
+
+// Podman is the container manager that drover knows.
+const Podman = "podman"
+
+var (
+	containerName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,252}$`)
+	namedVolume   = regexp.MustCompile(`^/.*/[a-zA-Z0-9][a-zA-Z0-9_.-]*/_data$`)
+)
+
+// IsContainer says whether the tree was adopted from a container manager.
+func (s Spec) IsContainer() bool { return s.Find.Container != "" }
+
+// Container returns the manager of the tree's container, and the name or id by which it was adopted.
+func (s Spec) Container() (manager, name string) {
+	manager, name, _ = strings.Cut(s.Find.Container, ":")
+	return manager, name
+}
+
+func (s Spec) checkContainer() error {
+	switch manager, name := s.Container(); {
+	case !s.IsContainer():
+	case !containerName.MatchString(name):
+		return errs.New(errs.Invalid, "workload %s: %q names no container", s.Name, s.Find.Container).
+			WithNext("write podman:NAME or podman:ID")
+	case manager != Podman:
+		return errs.New(errs.Invalid, "workload %s: drover cannot move containers of %q", s.Name, manager).
+			WithNext("run it with podman, and write podman:NAME")
+	case !s.FindVolumes:
+		return errs.New(errs.Invalid, "workload %s: a container's named volumes always move with it", s.Name).
+			WithNext("leave out --no-find-volumes")
+	}
+	return nil
+}
+
+// mayBeFound says whether a search can find that directory. For a container it finds the named volumes.
+func (s Spec) mayBeFound(dir string) bool {
+	if s.IsContainer() {
+		return path.Clean(dir) == dir && namedVolume.MatchString(dir)
+	}
+	return ProgramDir(dir) != ""
+}
+
+// OnlyMoves refuses what a container cannot be: "checkpointed", "left stopped". It returns nil for any other tree.
+func (s Spec) OnlyMoves(what string) error {
+	if !s.IsContainer() {
+		return nil
+	}
+	return errs.New(errs.Refused, "workload %s is a container, which can be moved but not %s", s.Name, what).
+		WithNext("start its image with `drover run --rootfs`, if you need that")
+}

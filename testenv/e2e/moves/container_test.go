@@ -1,0 +1,162 @@
+package moves
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/migration"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+	"drover/worker/session/rules"
+)
+
+// containerPoint is a process that is killed in the move of a container, before an op of one of the two hosts.
+type containerPoint struct {
+	on     migration.Role
+	victim string
+	halts  migration.Role
+	before rules.Op
+}
+
+func (p containerPoint) String() string {
+	return fmt.Sprintf("container, %s's %s before %s: %s", p.on, p.victim, p.halts, p.before)
+}
+
+// containerVictims are what pgrep finds them by. Each host has one container at most.
+var containerVictims = map[string]string{
+	"podman": "-f '^podman container restore'", "conmon": "-x conmon", "runtime": "-f '^/usr/bin/crun .*restore'",
+	"stand-in": "-f '^criu swrk'", "CRIU": "--parent $(pgrep -of '^criu swrk')", "keeper": "-f '^drover keeper run'",
+}
+
+func containerPoints() (all []containerPoint) {
+	const source, target = migration.Source, migration.Target
+	add := func(on migration.Role, victims string, halts migration.Role, ops ...rules.Op) {
+		for victim := range strings.FieldsSeq(victims) {
+			for _, op := range ops {
+				all = append(all, containerPoint{on, victim, halts, op})
+			}
+		}
+	}
+	const waiting = "podman conmon runtime stand-in CRIU keeper worker"
+	add(target, waiting, source, rules.WriteFreeze)
+	add(target, waiting, target, rules.WriteHeld, rules.LetRun)
+	add(target, "keeper worker", source, rules.Copy)
+	add(target, "keeper worker", target, rules.Accept, rules.TellReleased, rules.DropImages)
+	add(source, "keeper worker", source, rules.Copy, rules.WriteFreeze, rules.SendRest, rules.EndTree, rules.Leave)
+	add(source, "conmon", source, rules.SendRest, rules.EndTree)
+	add(target, "host", target, rules.WriteHeld, rules.Accept)
+	add(source, "host", source, rules.EndTree)
+	return all
+}
+
+// TestKillPointsOfAContainer goes through two of them; with -rounds, as in `make chaos`, through all.
+func TestKillPointsOfAContainer(t *testing.T) {
+	only := *chaosOnly
+	if only == "" && *chaosRounds == 0 {
+		only = "target's (runtime|worker) before target: answer yes"
+	}
+	all := slices.DeleteFunc(containerPoints(), func(p containerPoint) bool { return !regexp.MustCompile(only).MatchString(p.String()) })
+	var c *struckContainer
+	for _, p := range slices.Repeat(all, max(1, *chaosRounds)) {
+		if c == nil {
+			c = newStruckContainer(t)
+		}
+		if !t.Run(p.String(), func(t *testing.T) { c.strike(t, p) }) {
+			return
+		}
+	}
+}
+
+// struckContainer is a redis in a container that podman would start again, and one connection to it.
+type struckContainer struct {
+	*ground
+	home  *cluster.Member
+	count func(t *testing.T) // fails unless the same redis answers over the same connection
+}
+
+func newStruckContainer(t *testing.T) *struckContainer {
+	g := newGroundOf(t, cluster.Options{
+		Drover: program("drover-halts"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"podman"},
+	})
+	c := &struckContainer{ground: g, home: g.Workers[0]}
+	hosttest.Image(t, c.home.Host, "small", "/usr/bin/redis-server")
+	hosttest.Run(t, c.home.Host, strings.Fields("podman run -d --name db --restart always -p 6379:6379 -v data:/data small redis-server --protected-mode no")...)
+	g.drover(t, "adopt", "db", "--container", "podman:db", "--host", c.home.Name, "--address", "10.77.0.60/24")
+	hosttest.Eventually(t, "redis listens", func() bool {
+		conn, err := g.client.Dial(t.Context(), "tcp", "10.77.0.60:6379")
+		if err != nil {
+			return false
+		}
+		t.Cleanup(func() { conn.Close() })
+		in, n := bufio.NewReader(conn), 0
+		c.count = func(t *testing.T) {
+			n++
+			_ = conn.SetDeadline(time.Now().Add(hosttest.Patience)) // the read says what is wrong
+			_, _ = io.WriteString(conn, "INCR n\r\n")
+			if answer, err := in.ReadString('\n'); answer != fmt.Sprintf(":%d\r\n", n) {
+				t.Fatalf("answer %d is %q, %v", n, answer, err)
+			}
+		}
+		return true
+	})
+	c.count(t)
+	return c
+}
+
+func (c *struckContainer) strike(t *testing.T, p containerPoint) {
+	hosts := map[migration.Role]*cluster.Member{migration.Source: c.home, migration.Target: c.other(t, c.home.Name)}
+	halt := c.halt(t, hosts[p.halts], p.halts, p.before)
+	var m api.Migration
+	if err := c.JSON(t.Context(), &m, append([]string{"migrate", "db", "--to", hosts[migration.Target].Name, "--detach"}, quick...)...); err != nil {
+		t.Fatal(err)
+	}
+	if !halt.reached(nil) {
+		t.Fatalf("the move has not come so far: %s", c.outcome(t, m.ID).Reason)
+	}
+	var err error
+	switch on := hosts[p.on]; p.victim {
+	case "worker":
+		err = on.Daemon.Kill(t.Context())
+	case "host":
+		err = errors.Join(on.Kill(t.Context()), on.Boot(t.Context()))
+	default:
+		hosttest.Run(t, on.Host, "sh", "-c", "kill -9 $(pgrep --oldest "+containerVictims[p.victim]+")")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	halt.letGo()
+	c.mend(t)
+	if m = c.outcome(t, m.ID); m.Phase == migration.Done {
+		c.home = hosts[migration.Target]
+	}
+	t.Log(m.Phase, m.Reason)
+	c.proved(t, m.ID)
+	c.count(t)
+	c.has(t, c.home, "running always 0", "podman inspect db -f '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}} {{.RestartCount}}'")
+	c.has(t, c.other(t, c.home.Name), "", `podman ps --all --external --quiet; pgrep -l 'redis|conmon|crun|criu'
+		grep -e overlay-containers -e /merged -e /keepers/ -e /netns/ /proc/mounts; nft list ruleset | grep 6379
+		ls -d /var/lib/containers/storage/drover-* /run/drover/stand-in-* /run/crun/* /sys/fs/cgroup/*/libpod-* 2>/dev/null`)
+}
+
+// has returns when a script prints what is wanted.
+func (*struckContainer) has(t *testing.T, m *cluster.Member, want, script string) {
+	t.Helper()
+	last := want
+	hosttest.Eventually(t, fmt.Sprintf("%s has %q", m.Name, want), func() bool {
+		got := hosttest.Run(t, m.Host, "sh", "-c", script+"\ntrue")
+		if got != last && got != want {
+			t.Logf("%s has %s", m.Name, got)
+		}
+		last = got
+		return got == want
+	})
+}

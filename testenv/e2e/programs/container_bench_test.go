@@ -1,0 +1,70 @@
+package programs
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+// BenchmarkContainer moves a redis of 1 GiB as a plain workload, in containers, and by podman's own export and import.
+func BenchmarkContainer(b *testing.B) {
+	const (
+		redis = " redis-server --protected-mode no --enable-debug-command yes --save 86400 1"
+		moves = 5
+	)
+	c, err := cluster.New(b.Context(), hosttest.Bed(b), cluster.Options{
+		Drover: filepath.Join(built, "drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"podman"},
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	ceres, alpha, beta := c.Coordinators[0], c.Workers[0], c.Workers[1]
+	sh := func(m *cluster.Member, script string) string { return hosttest.Run(b, m.Host, "sh", "-ec", script) }
+	fill := func(address string) {
+		hosttest.Eventually(b, "redis answers", func() bool { return sh(ceres, "redis-cli -h "+address+" ping || true") == "PONG" })
+		sh(ceres, "redis-cli -h "+address+" debug populate 1000000 key 1000")
+	}
+	measure := func(what string) {
+		fill(containerAddress)
+		var pauses []int64
+		for i := range moves {
+			m, err := c.Migrate(b.Context(), nil, "db", c.Workers[(i+1)%2].Name, "--probation", "100ms")
+			if err != nil {
+				b.Fatal(err)
+			}
+			pauses = append(pauses, m.Blackout.Milliseconds())
+		}
+		slices.Sort(pauses)
+		fmt.Printf("| %s | %d (%d to %d) |\n", what, pauses[moves/2], pauses[0], pauses[moves-1])
+		sh(ceres, "drover rm --force db")
+		sh(beta, "podman rm --force --ignore db")
+	}
+	hosttest.Image(b, alpha.Host, "small", "/usr/bin/redis-server")
+	fmt.Println("| moved | stood still, ms |\n|---|---|")
+	where := " db --host alpha --address " + containerAddress + "/24"
+	sh(ceres, "drover run"+where+" --"+redis)
+	measure("by drover, as a plain workload")
+	for _, run := range []string{"podman run", "podman run --security-opt seccomp=unconfined"} {
+		sh(alpha, run+" -d --name db -p 6379:6379 small"+redis)
+		sh(ceres, "drover adopt"+where+" --container podman:db")
+		measure("by drover, after `" + run + "`")
+	}
+	for _, compression := range []string{"zstd", "none"} {
+		sh(alpha, "podman run -d --replace --name db -p 6379:6379 small"+redis)
+		fill(strings.Split(alpha.Options.Address, "/")[0])
+		receiver := hosttest.Start(b, beta.Host, "receiver", "sh", "-c", "nc -dl 9000 > /var/tmp/db.tar")
+		begun := time.Now()
+		sh(alpha, "podman container checkpoint --compress "+compression+" --export /var/tmp/db.tar db\n"+
+			"nc -N "+strings.Split(beta.Options.Address, "/")[0]+" 9000 < /var/tmp/db.tar")
+		<-receiver.Ended()
+		sh(beta, "podman container restore --import /var/tmp/db.tar")
+		fmt.Printf("| by `podman container checkpoint --export --compress %s`, `nc`, `restore --import` | %d |\n", compression, time.Since(begun).Milliseconds())
+		sh(beta, "podman rm --force --time 0 db")
+	}
+}

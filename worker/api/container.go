@@ -1,0 +1,20 @@
+package api
+
+// Container is what a target must know of a container before it comes.
+type Container struct {
+	ID     string `json:"id"`
+	Name   string `json:"name"`
+	Image  string `json:"image"`  // its id
+	Cgroup string `json:"cgroup"` // below the mount point; the same on every host
+	// Bytes that the image and the writable layer take on a disk.
+	ImageBytes int64 `json:"image_bytes"`
+	LayerBytes int64 `json:"layer_bytes"`
+	// Setup is how its manager is set up, by what people call each setting. The target's must be the same.
+	Setup    map[string]string   `json:"setup"`
+	Runtime  string              `json:"runtime"`
+	Networks map[string][]string `json:"networks,omitempty"` // its addresses in each, as 10.88.0.2/16
+	Ports    []Listener          `json:"ports,omitempty"`    // of the host, that are published
+	Paths    []string            `json:"paths,omitempty"`    // of the host, that it has mounted and that do not move
+	Masks    map[string]bool     `json:"masks,omitempty"`    // paths hidden from it, and whether its host has them
+	AppArmor string              `json:"apparmor,omitempty"`
+}

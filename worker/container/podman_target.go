@@ -1,0 +1,247 @@
+package container
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+)
+
+// podmanInfo is what drover reads of `podman info`.
+type podmanInfo struct {
+	Host  struct{ CgroupManager, CgroupVersion string }
+	Store struct {
+		GraphDriverName, GraphRoot, RunRoot, VolumePath string
+		GraphStatus                                     map[string]string
+	}
+	Version struct{ Version string }
+}
+
+func (p podman) info(ctx context.Context) (info podmanInfo, err error) {
+	err = p.ask(ctx, &info, "system", "info", "--format=json")
+	return info, err
+}
+
+// setup returns the settings that a container's records and its writable layer depend on.
+func (i podmanInfo) setup() map[string]string {
+	major, _, _ := strings.Cut(i.Version.Version, ".")
+	return map[string]string{
+		"major version": major, "cgroup manager": i.Host.CgroupManager, "cgroup version": i.Host.CgroupVersion,
+		"storage driver": i.Store.GraphDriverName, "graphroot": i.Store.GraphRoot, "runroot": i.Store.RunRoot,
+		"use of metacopy": i.Store.GraphStatus["Using metacopy"],
+	}
+}
+
+// unfit says why this podman can move no container of that runtime.
+func (i podmanInfo) unfit(ctx context.Context, runtime string) (found remarks) {
+	var major, minor int
+	if _, _ = fmt.Sscanf(i.Version.Version, "%d.%d", &major, &minor); major < 5 || major == 5 && minor < 4 {
+		found.refuse("install podman 5.4 or later", "podman %s is too old", i.Version.Version)
+	}
+	if _, err := exec.LookPath(runtime); err != nil {
+		found.refuse("install it", "the runtime %s is not here", runtime)
+	} else if filepath.Base(runtime) == "crun" {
+		if known, err := exec.CommandContext(ctx, "ldconfig", "-p").Output(); err == nil && !bytes.Contains(known, []byte("libcriu.so")) {
+			found.refuse("install it: libcriu2 on Debian, criu-libs on Fedora", "crun needs libcriu, which is not here")
+		}
+	}
+	return found
+}
+
+// list returns the names of this host's containers that pass the filters, but for the one with that id.
+func (p podman) list(ctx context.Context, but string, filters ...string) (names []string, err error) {
+	var all []struct {
+		ID    string
+		Names [1]string
+	}
+	err = p.ask(ctx, &all, append([]string{"container", "list", "--all", "--format=json"}, filters...)...)
+	for _, c := range all {
+		if c.ID != but {
+			names = append(names, c.Names[0])
+		}
+	}
+	return names, err
+}
+
+// podmanNetwork is what drover reads of `podman network inspect`.
+type podmanNetwork struct {
+	Name, Driver string
+	Bridge       string `json:"network_interface"`
+	Subnets      []struct{ Subnet netip.Prefix }
+	Options      struct{ Mode string }
+	Containers   map[string]struct {
+		Name       string
+		Interfaces map[string]struct{ Subnets []struct{ IPNet string } }
+	}
+}
+
+const mendNetwork = "start it in a bridge network with published ports, or with --network host; adopt it with --address"
+
+func (n podmanNetwork) addresses(id string) (all []string) {
+	for _, link := range n.Containers[id].Interfaces {
+		for _, s := range link.Subnets {
+			all = append(all, s.IPNet)
+		}
+	}
+	return all
+}
+
+// remarks refuses a network that reaches beyond its host. podman sets the target's side up before the freeze.
+func (n podmanNetwork) remarks() (found remarks) {
+	open := n.Driver != "bridge" || n.Options.Mode == "unmanaged"
+	if bridge, err := netlink.LinkByName(n.Bridge); err == nil {
+		links, _ := netlink.LinkList() // a list that has changed meanwhile will do
+		open = open || slices.ContainsFunc(links, func(l netlink.Link) bool {
+			return l.Attrs().MasterIndex == bridge.Attrs().Index && l.Type() != "veth"
+		})
+	}
+	if open {
+		found.refuse(mendNetwork, "network %s (%s) reaches beyond this host: two hosts would answer for the container's address", n.Name, n.Driver)
+	}
+	return found
+}
+
+// Judge implements Manager.
+func (p podman) Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, error) {
+	var found remarks
+	var info podmanInfo
+	c := inv.Container
+	err := check(c)
+	if err == nil {
+		info, err = p.info(ctx)
+	}
+	if err != nil && errs.NextOf(err) != "" {
+		found.refuse(errs.NextOf(err), "%s", err)
+		return found, nil
+	} else if err != nil {
+		return nil, err
+	}
+	found = append(info.unfit(ctx, c.Runtime), judgeHost(c)...)
+	here := info.setup()
+	for _, what := range slices.Sorted(maps.Keys(here)) {
+		if here[what] != c.Setup[what] {
+			found.refuse("set podman up alike on both hosts", "podman's %s is %s here, and %s on %s", what, here[what], c.Setup[what], inv.Host)
+		}
+	}
+	for _, judge := range []func(context.Context, workerapi.Inventory, podmanInfo) (remarks, error){p.judgeNames, p.judgeNetworks, p.judgeImage} {
+		more, err := judge(ctx, inv, info)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, more...)
+	}
+	return found, nil
+}
+
+// judgeHost looks for what the container takes from whatever host it is on.
+func judgeHost(c *workerapi.Container) (found remarks) {
+	for _, path := range c.Paths {
+		if _, err := os.Stat(path); err != nil {
+			found.refuse("put it here, or adopt the container with that directory as a --volume", "the container has %s mounted, which is not here", path)
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(c.Masks)) {
+		if _, err := os.Stat(path); (err == nil) != c.Masks[path] {
+			found.refuse("choose a target with the same kernel, or start it with --security-opt unmask="+path,
+				"%s is hidden from the container, and only one of the two hosts has it", path)
+		}
+	}
+	if c.AppArmor != "" && c.AppArmor != "unconfined" {
+		loaded, _ := os.ReadFile("/sys/kernel/security/apparmor/profiles") // without AppArmor there are none
+		if !strings.Contains("\n"+string(loaded), "\n"+c.AppArmor+" (") {
+			found.refuse("load it; podman loads its own when it starts any container", "the AppArmor profile %s is not loaded here", c.AppArmor)
+		}
+	}
+	return found
+}
+
+// judgeNames refuses a container whose id, name or named volumes are another one's here.
+func (p podman) judgeNames(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (found remarks, err error) {
+	c := inv.Container
+	for _, name := range []string{c.ID, c.Name} {
+		other, err := inspect[podmanContainer](ctx, "container", name)
+		if err != nil && !isMissing(err) {
+			return nil, err
+		}
+		if other.ID == c.ID || other.Name == c.Name {
+			found.refuse("remove it, or choose another target", "podman has a container %s here already", other.Name)
+			break
+		}
+	}
+	for _, dir := range inv.Spec.Found() {
+		name := volumeName(dir)
+		v, err := inspect[podmanVolume](ctx, "volume", name)
+		var users []string
+		if err == nil {
+			users, err = p.list(ctx, "", "--filter=volume="+name)
+		}
+		switch {
+		case dir != filepath.Join(info.Store.VolumePath, name, "_data"):
+			found.refuse("set podman up alike on both hosts", "podman keeps no volume at %s here", dir)
+		case isMissing(err):
+		case err != nil:
+			return nil, err
+		case len(users) > 0:
+			found.refuse("remove that, or choose another target", "volume %s belongs to container %s here", name, users[0])
+		case v.Driver != "local" || len(v.Options) > 0:
+			found.refuse("remove it, or choose another target", "volume %s has a driver or options here", name)
+		}
+	}
+	return found, nil
+}
+
+// judgeNetworks asks for the container's networks, with its addresses free in them.
+func (podman) judgeNetworks(ctx context.Context, inv workerapi.Inventory, _ podmanInfo) (found remarks, err error) {
+	for _, name := range slices.Sorted(maps.Keys(inv.Container.Networks)) {
+		n, err := inspect[podmanNetwork](ctx, "network", name)
+		if err == nil {
+			found = append(found, n.remarks()...)
+		} else if !isMissing(err) {
+			return nil, err
+		}
+		for _, address := range inv.Container.Networks[name] {
+			prefix, _ := netip.ParsePrefix(address)
+			if subnet := prefix.Masked(); !slices.Contains(n.Subnets, struct{ Subnet netip.Prefix }{subnet}) {
+				found.refuse(fmt.Sprintf("podman network create --subnet %s %s", subnet, name), "podman has no network %s with %s here", name, subnet)
+			}
+			for id, other := range n.Containers {
+				if slices.Contains(n.addresses(id), address) {
+					found.refuse("start containers that move with an --ip that no other has on any host",
+						"container %s has the address %s here", other.Name, prefix.Addr())
+				}
+			}
+		}
+	}
+	return found, nil
+}
+
+// judgeImage says whether the image comes along, and asks for room for it and the writable layer.
+func (p podman) judgeImage(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (found remarks, err error) {
+	c := inv.Container
+	has, err := p.HasImage(ctx, c.Image)
+	if err != nil {
+		return nil, err
+	}
+	need, image := c.LayerBytes, "is here"
+	if !has { // podman makes two temporary copies, mostly on the same disk
+		need, image = need+3*c.ImageBytes, fmt.Sprintf("comes along (%d MiB)", c.ImageBytes>>20)
+	}
+	found.note("", "image %.12s %s; the writable layer has %d MiB", c.Image, image, c.LayerBytes>>20)
+	var disk unix.Statfs_t
+	if unix.Statfs(info.Store.GraphRoot, &disk) == nil && int64(disk.Bavail)*disk.Bsize < need {
+		found.refuse("free some, or choose another target", "%s lacks room for %d MiB", info.Store.GraphRoot, need>>20)
+	}
+	return found, nil
+}

@@ -1,0 +1,97 @@
+package standin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"drover/internal/errs"
+)
+
+// Dir is a directory, 0700, that has the stand-in and its socket. It goes first in the PATH of a container's manager.
+type Dir string
+
+// Request is what a stand-in says of the restore that it was asked for.
+type Request struct {
+	Root    string // where the runtime has mounted the container's root
+	Runtime int    // its pid; it has the container's standard streams
+}
+
+// Terms are the worker's answer. After them the socket is an engine.Launcher.
+type Terms struct {
+	Manager int // pid of the command that waits for the runtime; its death calls the restore off
+}
+
+func (d Dir) real() string { return filepath.Join(string(d), "real-criu") }
+
+// Make makes the directory anew. criu is the real one, "" looks in PATH.
+func (d Dir) Make(criu string) error {
+	own, err := os.Executable()
+	if err == nil {
+		_, err = exec.LookPath(own) // a runtime would pass over a link that leads nowhere
+	}
+	if err == nil {
+		criu, err = exec.LookPath(cmp.Or(criu, "criu"))
+	}
+	if err == nil {
+		err = errors.Join(os.RemoveAll(string(d)), os.MkdirAll(string(d), 0o700),
+			os.Symlink(own, filepath.Join(string(d), Name)), os.Symlink(criu, d.real()))
+	}
+	if err != nil {
+		return errs.New(errs.Failed, "set up the stand-in for criu: %w", err)
+	}
+	return nil
+}
+
+// atSocket calls f with the socket's address. That leads through a descriptor: it may have 107 bytes at most.
+func (d Dir) atSocket(f func(*net.UnixAddr) error) error {
+	dir, err := os.Open(string(d))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return f(&net.UnixAddr{Net: "unixpacket", Name: fmt.Sprintf("/proc/self/fd/%d/socket", dir.Fd())})
+}
+
+// Await calls start, which has a runtime restore a container, and returns when its stand-in waits. Closing the
+// connection makes that restore fail.
+func (d Dir) Await(ctx context.Context, start func() error) (conn *net.UnixConn, req Request, err error) {
+	err = d.atSocket(func(a *net.UnixAddr) error {
+		l, err := net.ListenUnix(a.Net, a)
+		if err != nil {
+			return err
+		}
+		defer l.Close()
+		defer context.AfterFunc(ctx, func() { l.Close() })()
+		if err = start(); err == nil {
+			conn, err = l.AcceptUnix()
+		}
+		return err
+	})
+	if err != nil {
+		return nil, req, cmp.Or(context.Cause(ctx), err)
+	}
+	accepted := conn
+	defer context.AfterFunc(ctx, func() { accepted.Close() })()
+	if err := receive(conn, &req); err != nil {
+		conn.Close()
+		return nil, req, cmp.Or(context.Cause(ctx), err)
+	}
+	return conn, req, nil
+}
+
+// receive reads one packet.
+func receive(conn net.Conn, v any) error {
+	b := make([]byte, 32<<10)
+	n, err := conn.Read(b)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b[:n], v)
+}

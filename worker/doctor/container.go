@@ -1,0 +1,121 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"drover/engine"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/container"
+	"drover/worker/mounts"
+	"drover/worker/network"
+)
+
+const checkContainer = "container"
+
+// lookAtContainer looks at a container as it would move: with its named volumes.
+func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.HostFacts) (*look, error) {
+	manager, _ := w.Spec.Container()
+	report, err := container.For(manager).Examine(ctx, container.IDIn(w.Cgroup), w.Spec)
+	if err != nil {
+		return nil, err
+	}
+	l := newLook(w.Spec.WithFound(report.Volumes))
+	l.container = &report
+	if err := l.survey(ctx, engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}, w.Epoch, facts); err != nil {
+		return nil, err
+	}
+	l.inv.Container, l.inv.Listeners = &report.Needs, append(l.inv.Listeners, report.Needs.Ports...)
+	for _, dir := range report.Volumes {
+		l.inv.Found = append(l.inv.Found, workerapi.FoundVolume{Dir: dir})
+	}
+	f := &findings{host: l.inv.Host}
+	f.remarks(report.Remarks)
+	if len(l.seen.strays) > 0 {
+		f.no(checkContainer, "try again when it has ended", "an exec session or a health check would stay behind: %s", who(l.seen.strays))
+	}
+	var flows []network.Flow
+	if address, ok := prefixOf(w.Spec); ok && l.inv.OwnNetNS {
+		if flows, err = network.Flows(address.Addr()); err != nil {
+			return nil, err
+		}
+	}
+	if l.inv.OwnNetNS {
+		judgeForwarded(f, l.seen.connections, flows)
+	}
+	l.seen.strays = nil
+	l.seen.pipes = slices.DeleteFunc(l.seen.pipes, func(o owner) bool {
+		return strings.HasPrefix(o.what, fmt.Sprintf("process %d ", report.Monitor))
+	})
+	for i, u := range l.seen.unlinked {
+		l.seen.unlinked[i].carried = l.hostPath(u.path) == ""
+	}
+	l.inv.Options, l.inv.Findings = judgeSource(l.inv, l.seen)
+	l.inv.Findings = append(f.list, l.inv.Findings...)
+	return l, nil
+}
+
+// judgeForwarded refuses the connections of a container behind NAT that depend on its host's own address.
+func judgeForwarded(f *findings, all []connection, flows []network.Flow) {
+	moves := map[connection]bool{}
+	for _, flow := range flows {
+		moves[connection{local: flow.Inner, remote: flow.Client}] = true
+	}
+	bound := slices.DeleteFunc(slices.Clone(all), func(c connection) bool {
+		return moves[connection{local: c.local, remote: c.remote}] || c.remote.Addr().IsLoopback() || c.remote.Addr() == c.local.Addr()
+	})
+	if len(bound) > 0 {
+		f.no("tcp", "close them; only those move that other machines have made to a published port at the workload's --address",
+			"%d connections end when it leaves this host, the first of process %s: %s to %s", len(bound), bound[0].owner, bound[0].local, bound[0].remote)
+	}
+}
+
+// hostPath returns where the host has a file of the container that does not move with it; "" for one that does.
+func (l *look) hostPath(path string) string {
+	in := container.Bind{Carried: true}
+	for _, b := range l.container.Binds {
+		if len(b.Inside) > len(in.Inside) && mounts.Below(b.Inside, path) {
+			in = b
+		}
+	}
+	if in.Carried {
+		return ""
+	}
+	return in.Host + strings.TrimPrefix(path, in.Inside)
+}
+
+// asOnHost names the container's files as a target looks for them. Its users are its image's.
+func (l *look) asOnHost() {
+	for i, f := range l.inv.Files {
+		l.inv.Files[i].Path = l.hostPath(f.Path)
+	}
+	l.inv.Accounts = workerapi.Accounts{}
+}
+
+// judgeContainer says whether this host's manager can take the container.
+func judgeContainer(ctx context.Context, inv workerapi.Inventory, host string) ([]workerapi.Finding, error) {
+	if !inv.Spec.IsContainer() {
+		return nil, nil
+	}
+	manager, _ := inv.Spec.Container()
+	all, err := container.For(manager).Judge(ctx, inv)
+	f := &findings{host: host}
+	f.remarks(all)
+	return f.list, err
+}
+
+func (f *findings) remarks(all []container.Remark) {
+	for _, r := range all {
+		switch {
+		case r.Refuses:
+			f.no(checkContainer, r.Mend, "%s", r.Detail)
+		case r.Mend != "":
+			f.warn(checkContainer, r.Mend, "%s", r.Detail)
+		default:
+			f.ok(checkContainer, "%s", r.Detail)
+		}
+	}
+}

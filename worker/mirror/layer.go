@@ -1,0 +1,82 @@
+package mirror
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"drover/worker/mappings"
+)
+
+// Layer is the Volume.About of the upper directory of an overlay, on both sides. Its copy is for an overlay with the
+// same lower layers.
+const Layer = "layer"
+
+// layerMarks are the attributes that say how a name relates to the lower layers. Overlay's others name inodes of one
+// host.
+var layerMarks = []string{"trusted.overlay.opaque", "trusted.overlay.redirect", "trusted.overlay.metacopy"}
+
+// addMarks adds them to a record that dresses something.
+func (v *volume) addMarks(r record) error {
+	s, err := inParent(v.dir, r.Path, 0)
+	if err != nil {
+		return vanished(err)
+	}
+	defer s.close()
+	for _, name := range layerMarks {
+		value, err := sized(func(b []byte) (int, error) { return unix.Lgetxattr(s.path(), name, b) })
+		if errors.Is(err, unix.ENODATA) {
+			continue
+		}
+		if err != nil {
+			return vanished(err)
+		}
+		if r.Attributes.Extended == nil {
+			r.Attributes.Extended = map[string][]byte{}
+		}
+		r.Attributes.Extended[name] = value
+	}
+	return nil
+}
+
+// dropMarks removes them, before something is dressed anew.
+func dropMarks(s spot) error {
+	for _, name := range layerMarks {
+		if err := unix.Lremovexattr(s.path(), name); err != nil && !errors.Is(err, unix.ENODATA) {
+			return &fs.PathError{Op: "remove attribute " + name + " of", Path: s.name, Err: err}
+		}
+	}
+	return nil
+}
+
+// InLayer adds the inodes that the written files have in the upper directory of the processes' root. To the processes,
+// a file that was copied up still shows the inode of the lower layer.
+func (w *Writers) InLayer(upper string, pids []int) {
+	if len(w.files) == 0 {
+		return
+	}
+	add := func(shown uint64, path string) {
+		var st unix.Stat_t
+		if w.files[shown] && unix.Lstat(upper+path, &st) == nil {
+			w.files[st.Ino] = true
+			if w.late[shown] {
+				w.late[st.Ino] = true
+			}
+		}
+	}
+	for _, pid := range pids {
+		_ = mappings.Each(pid, func(m mappings.Mapping) { add(m.Inode, m.Path) }) // one that has ended writes nothing
+		dir := "/proc/" + strconv.Itoa(pid) + "/fd/"
+		fds, _ := os.ReadDir(dir)
+		for _, fd := range fds {
+			var st unix.Stat_t
+			if unix.Stat(dir+fd.Name(), &st) == nil && w.files[st.Ino] {
+				path, _ := os.Readlink(dir + fd.Name())
+				add(st.Ino, path)
+			}
+		}
+	}
+}

@@ -1,0 +1,219 @@
+package network
+
+import (
+	"encoding/binary"
+	"errors"
+	"net/netip"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/mdlayher/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+)
+
+// Flow is a connection from another machine that this host forwards by destination NAT, as to a published port.
+type Flow struct {
+	Proto  uint8          `json:"proto"`
+	Client netip.AddrPort `json:"client"`
+	Public netip.AddrPort `json:"public"` // what the client has connected to
+	Inner  netip.AddrPort `json:"inner"`  // where that leads
+	State  uint8          `json:"state"`  // of TCP, as the connection tracker numbers them
+	Life   uint32         `json:"life"`   // seconds until it is forgotten
+}
+
+// From linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_tcp.h.
+const (
+	ctaNATDst         = 13
+	ctaNATv4, ctaNAT6 = 1, 4
+	ctaNATProto       = 3
+	ctaNATPort        = 1
+	ctaFilter         = 25
+	ctaFilterOrig     = 1
+	filterByDst       = 1 << 1
+	tcpBeLiberal      = 8
+	tcpTimeWait       = 7 // and above: the connection is over
+)
+
+// Over says whether the connection was closed.
+func (f Flow) Over() bool { return f.State >= tcpTimeWait }
+
+// Flows lists the forwarded connections to an address of this host, and those that were closed of late.
+func Flows(public netip.Addr) (all []Flow, err error) {
+	c, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	if err != nil {
+		return nil, errs.New(errs.Failed, "open the connection tracker: %w", err)
+	}
+	defer func() { go c.Close() }() // which may wait for a grace period of the kernel's
+	messages, err := track(c, nl.IPCTNL_MSG_CT_GET, netlink.Dump, public, func(e *netlink.AttributeEncoder) {
+		if public.Is4() { // some kernels compare IPv6 addresses the wrong way round
+			nest(e, nl.CTA_TUPLE_ORIG, func(e *netlink.AttributeEncoder) {
+				nest(e, nl.CTA_TUPLE_IP, func(e *netlink.AttributeEncoder) { e.Bytes(nl.CTA_IP_V4_DST, public.AsSlice()) })
+			})
+			nest(e, ctaFilter, func(e *netlink.AttributeEncoder) {
+				e.Bytes(ctaFilterOrig, binary.NativeEndian.AppendUint32(nil, filterByDst))
+			})
+		}
+	})
+	if err != nil {
+		return nil, errs.New(errs.Failed, "list the forwarded connections to %s: %w", public, err)
+	}
+	for _, m := range messages {
+		entry := m.Data[min(nl.SizeofNfgenmsg, len(m.Data)):]
+		f := Flow{
+			Proto: uint8(number(entry, nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM)),
+			State: uint8(number(entry, nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)),
+			Life:  number(entry, nl.CTA_TIMEOUT),
+		}
+		var answered netip.AddrPort
+		f.Client, f.Public = ends(attribute(entry, nl.CTA_TUPLE_ORIG), public)
+		f.Inner, answered = ends(attribute(entry, nl.CTA_TUPLE_REPLY), public)
+		forwarded := f.Public.Addr() == public && f.Inner != f.Public && answered == f.Client && f.Client.Addr() != public
+		if forwarded && (f.Proto == unix.IPPROTO_TCP || f.Proto == unix.IPPROTO_UDP) {
+			all = append(all, f)
+		}
+	}
+	return all, nil
+}
+
+// AddFlows has this host forward connections that another one has forwarded so far. They replace what it remembers.
+func AddFlows(all []Flow) error {
+	if len(all) == 0 {
+		return nil
+	}
+	c, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	if err != nil {
+		return errs.New(errs.Failed, "open the connection tracker: %w", err)
+	}
+	defer func() { go c.Close() }()
+	for _, f := range all {
+		_, err := track(c, nl.IPCTNL_MSG_CT_DELETE, netlink.Acknowledge, f.Public.Addr(), func(e *netlink.AttributeEncoder) {
+			f.tuple(e, nl.CTA_TUPLE_ORIG, f.Client, f.Public)
+		})
+		if err == nil || errors.Is(err, unix.ENOENT) {
+			_, err = track(c, nl.IPCTNL_MSG_CT_NEW, netlink.Acknowledge|netlink.Create, f.Public.Addr(), f.entry)
+		}
+		if err != nil {
+			return errs.New(errs.Failed, "forward the connection from %s to %s: %w", f.Client, f.Public, err)
+		}
+	}
+	return nil
+}
+
+// FenceFlows extends the host's fence around an address to the packets that NAT gives this address on their way out.
+// Open and Unfence lift that with the rest.
+func FenceFlows(public netip.Addr) error {
+	c, err := nftables.New()
+	if err != nil {
+		return errs.New(errs.Failed, "open nftables: %w", err)
+	}
+	t := fenceTables(public)[0]
+	chain := c.AddChain(&nftables.Chain{
+		Table: t, Name: "forwarded", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPostrouting,
+		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1),
+	})
+	c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: ofCRIU()})
+	for _, match := range packets(public) {
+		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: append(match, &expr.Verdict{Kind: expr.VerdictDrop})})
+	}
+	if err := c.Flush(); err != nil {
+		return errs.New(errs.Failed, "fence the forwarded connections of %s: %w", public, err)
+	}
+	return nil
+}
+
+// entry describes a flow to the kernel. That has not seen the handshake, so it is told not to check TCP's windows.
+func (f Flow) entry(e *netlink.AttributeEncoder) {
+	f.tuple(e, nl.CTA_TUPLE_ORIG, f.Client, f.Public)
+	f.tuple(e, nl.CTA_TUPLE_REPLY, f.Public, f.Client)
+	e.Uint32(nl.CTA_TIMEOUT, max(f.Life, 1))
+	nest(e, ctaNATDst, func(e *netlink.AttributeEncoder) {
+		e.Bytes(byFamily[uint16](f.Inner.Addr(), ctaNATv4, ctaNAT6), f.Inner.Addr().AsSlice())
+		nest(e, ctaNATProto, func(e *netlink.AttributeEncoder) { e.Uint16(ctaNATPort, f.Inner.Port()) })
+	})
+	if f.Proto != unix.IPPROTO_TCP {
+		return
+	}
+	nest(e, nl.CTA_PROTOINFO, func(e *netlink.AttributeEncoder) {
+		nest(e, nl.CTA_PROTOINFO_TCP, func(e *netlink.AttributeEncoder) {
+			e.Uint8(nl.CTA_PROTOINFO_TCP_STATE, f.State)
+			e.Bytes(nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, []byte{tcpBeLiberal, tcpBeLiberal})
+			e.Bytes(nl.CTA_PROTOINFO_TCP_FLAGS_REPLY, []byte{tcpBeLiberal, tcpBeLiberal})
+		})
+	})
+}
+
+func (f Flow) tuple(e *netlink.AttributeEncoder, kind uint16, from, to netip.AddrPort) {
+	nest(e, kind, func(e *netlink.AttributeEncoder) {
+		nest(e, nl.CTA_TUPLE_IP, func(e *netlink.AttributeEncoder) {
+			e.Bytes(byFamily[uint16](from.Addr(), nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC), from.Addr().AsSlice())
+			e.Bytes(byFamily[uint16](to.Addr(), nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST), to.Addr().AsSlice())
+		})
+		nest(e, nl.CTA_TUPLE_PROTO, func(e *netlink.AttributeEncoder) {
+			e.Uint8(nl.CTA_PROTO_NUM, f.Proto)
+			e.Uint16(nl.CTA_PROTO_SRC_PORT, from.Port())
+			e.Uint16(nl.CTA_PROTO_DST_PORT, to.Port())
+		})
+	})
+}
+
+// ends reads a tuple whose addresses are of the family of like.
+func ends(tuple []byte, like netip.Addr) (from, to netip.AddrPort) {
+	end := func(v4, v6, port uint16) netip.AddrPort {
+		addr, _ := netip.AddrFromSlice(attribute(tuple, nl.CTA_TUPLE_IP, byFamily(like, v4, v6)))
+		return netip.AddrPortFrom(addr, uint16(number(tuple, nl.CTA_TUPLE_PROTO, port)))
+	}
+	return end(nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC, nl.CTA_PROTO_SRC_PORT), end(nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST, nl.CTA_PROTO_DST_PORT)
+}
+
+// track sends one request to the connection tracker, for the family of like.
+func track(c *netlink.Conn, op netlink.HeaderType, flags netlink.HeaderFlags, like netip.Addr, fill func(*netlink.AttributeEncoder)) ([]netlink.Message, error) {
+	e := netlink.NewAttributeEncoder()
+	e.ByteOrder = binary.BigEndian
+	fill(e)
+	b, err := e.Encode()
+	if err != nil {
+		return nil, err
+	}
+	return c.Execute(netlink.Message{
+		Header: netlink.Header{Type: unix.NFNL_SUBSYS_CTNETLINK<<8 | op, Flags: netlink.Request | flags},
+		Data:   append([]byte{byFamily[byte](like, unix.AF_INET, unix.AF_INET6), 0, 0, 0}, b...),
+	})
+}
+
+func byFamily[T any](addr netip.Addr, v4, v6 T) T {
+	if addr.Is4() {
+		return v4
+	}
+	return v6
+}
+
+func nest(e *netlink.AttributeEncoder, kind uint16, fill func(*netlink.AttributeEncoder)) {
+	e.Nested(kind, func(e *netlink.AttributeEncoder) error {
+		fill(e)
+		return nil
+	})
+}
+
+// attribute returns the nested attribute at the end of path, nil if there is none.
+func attribute(b []byte, path ...uint16) []byte {
+	if len(path) == 0 {
+		return b
+	}
+	for d, err := netlink.NewAttributeDecoder(b); err == nil && d.Next(); {
+		if d.Type() == path[0] {
+			return attribute(d.Bytes(), path[1:]...)
+		}
+	}
+	return nil
+}
+
+// number reads such an attribute as a number in network byte order.
+func number(b []byte, path ...uint16) (n uint32) {
+	for _, digit := range attribute(b, path...) {
+		n = n<<8 | uint32(digit)
+	}
+	return n
+}
