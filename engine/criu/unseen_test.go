@@ -29,7 +29,7 @@ func TestPrivateMemoryOfAProcessIsFoundInItsMaps(t *testing.T) {
 	has := func(all []image.Range, at uint64) bool {
 		return slices.ContainsFunc(all, func(r image.Range) bool { return r.Start <= at && at < r.End })
 	}
-	if !has(s.may, private) || has(s.shown, private) || has(s.may, shared) || !has(s.shown, shared) {
+	if !has(s.may, private) || has(s.shown, private) || has(s.may, shared) || has(s.shown, shared) {
 		t.Errorf("private %#x, shared %#x: not shown %x, shown %x", private, shared, s.may, s.shown)
 	}
 	maps, err := os.ReadFile("/proc/self/maps")
