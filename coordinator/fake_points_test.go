@@ -123,6 +123,8 @@ func (h *fakeWorker) Points(_ context.Context, name string) ([]workerapi.Point, 
 	return call(h, "Points", func() ([]workerapi.Point, error) { return slices.Clone(h.points.kept[name]), nil })
 }
 
+func (*fakeWorker) Cede(context.Context, string) error { return nil }
+
 func (h *fakeWorker) Holder(context.Context, string, workerapi.Address) (string, error) {
 	return call(h, "Holder", func() (string, error) { return "", nil })
 }

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/rpc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -50,6 +52,9 @@ func (c *Coordinator) Recover(ctx context.Context, name string, o api.RecoverOpt
 		return out, err
 	}
 	defer free()
+	if err := c.cede(ctx, l, w, point.Host); err != nil {
+		return out, err
+	}
 	change := record.WorkloadRecover{Name: name, Epoch: w.Epoch, To: point.Host, Point: point.Time,
 		PointEpoch: point.Epoch, Asked: !o.Point.IsZero()}
 	if vouched {
@@ -89,6 +94,23 @@ func (c *Coordinator) mayRecover(
 	gone := w
 	gone.Life, gone.Recovery = record.Lost, nil // whose word that rests on has been looked at
 	return point, vouched, c.noOther(ctx, l, gone, point.Host)
+}
+
+// cede has the owner of an adopted workload that has ended keep its service manager from starting it, before it is
+// restored on another host.
+func (c *Coordinator) cede(ctx context.Context, l *lead, w record.Workload, to string) error {
+	if w.Spec.Kind != workload.Adopt || w.Owner == to {
+		return nil
+	}
+	if owner, silent := c.awake(l, w.Owner); silent == nil {
+		ctx, cancel := context.WithTimeout(ctx, tellWithin)
+		defer cancel()
+		err := owner.Cede(ctx, w.Name)
+		if err != nil && errs.KindOf(err) != errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) { // of an earlier release
+			return errs.New(errs.KindOf(err), "take %s from host %s: %w", w.Name, w.Owner, err).WithNext("%s", errs.NextOf(err))
+		}
+	}
+	return nil
 }
 
 // addressSilent refuses if a host still hears a workload's address. The restore looks too, but by then the workload has

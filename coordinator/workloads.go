@@ -173,6 +173,9 @@ func (c *Coordinator) Restore(ctx context.Context, name, host, dir string, final
 		if err := c.noOther(ctx, l, w, host); err != nil {
 			return api.Workload{}, err
 		}
+		if err := c.cede(ctx, l, w, host); err != nil {
+			return api.Workload{}, err
+		}
 		change = record.WorkloadRaise{Name: name, Epoch: w.Epoch, Owner: host}
 		free, err := c.claimAddress(l, w.Spec)
 		if err != nil {

@@ -47,9 +47,13 @@ func missed(w record.Workload, st workload.Status, now time.Time) record.Change 
 
 // Outlived says whether a tree that lives on a host must not: it is of an older epoch than that at which the record has given the workload to another host,
 // or at which it takes it for ended. Epochs only rise: whatever this record does not know yet, that tree must not run. m is the migration under way, if there
-// is one: it decides about the trees of its hosts. Of a tree that went down with its host, the host's service manager may have started another.
+// is one: it decides about the trees of its hosts. Of a tree that went down with its host, or has ended
+// and was recovered, the host's service manager may have started another.
 func Outlived(w record.Workload, m record.Migration, host string, st workload.Status) bool {
 	lives := st.State == workload.Running || st.State == workload.Stopped || st.State == workload.Lost && w.Owner != host
+	if r := w.Recovery; r != nil && r.From == host && r.Epoch > st.Epoch && w.Owner != host {
+		lives = lives || st.State == workload.Exited && st.Spec.Kind == workload.Adopt
+	}
 	takesPart := host == m.Source || host == m.Target
 	return !takesPart && lives && (w.Owner != host || w.Ended()) && w.Epoch > st.Epoch
 }

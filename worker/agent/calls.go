@@ -23,6 +23,7 @@ type workloadCalls interface {
 	Logs(ctx context.Context, name string, opts workerapi.LogOptions, w io.Writer) error
 	Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error)
 	Restore(ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret) (workload.Status, error)
+	Cede(ctx context.Context, name string) error
 	Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
 	Probe(ctx context.Context, name string, req workerapi.ProbeRequest) (workerapi.ProbeReport, error)
 }

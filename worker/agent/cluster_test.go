@@ -182,6 +182,8 @@ func (m model) Workloads(context.Context) ([]workload.Status, error) {
 func (m model) SetAside() ([]workerapi.SetAside, error) { return nil, nil }
 func (model) Unprotected(context.Context, string) error { return nil }
 
+func (model) Cede(context.Context, string) error { return nil }
+
 func (model) Mute(string, []string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
 func (m model) Outlived(_ context.Context, name string, epoch migration.Epoch) error {

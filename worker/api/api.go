@@ -61,6 +61,8 @@ type Worker interface {
 	DropPoints(ctx context.Context, name string) error
 	// MovePoints sends them all to another host, which keeps them from then on, and returns when it has them. Repeated, it goes on where it was cut short.
 	MovePoints(ctx context.Context, name string, m PointsMove) error
+	// Cede keeps the host's service manager from starting a workload that has ended. It refuses if that runs it again.
+	Cede(ctx context.Context, name string) error
 	// Holder names the machine that answers at once at a workload's address, "" if none does.
 	Holder(ctx context.Context, name string, at Address) (string, error)
 	// Drill restores a workload from a point that this host keeps, in a network of its own and with copies of its files, and removes it again.

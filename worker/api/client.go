@@ -88,6 +88,10 @@ func (c client) Holder(ctx context.Context, name string, at Address) (holder str
 	return holder, err
 }
 
+func (c client) Cede(ctx context.Context, name string) error {
+	return c.call(ctx, "POST", ofWorkload(name, "cede"), nil, nil)
+}
+
 func (c client) DropPoints(ctx context.Context, name string) error {
 	return c.call(ctx, "DELETE", ofWorkload(name, "points"), nil, nil)
 }

@@ -72,6 +72,9 @@ func workloadCalls(mux *http.ServeMux, w Worker) {
 	named(mux, "DELETE /v1/workloads/{name}/points", func(r *http.Request, name string, _ rpc.None) (rpc.None, error) {
 		return rpc.None{}, w.DropPoints(r.Context(), name)
 	})
+	named(mux, "POST /v1/workloads/{name}/cede", func(r *http.Request, name string, _ rpc.None) (rpc.None, error) {
+		return rpc.None{}, w.Cede(r.Context(), name)
+	})
 	named(mux, "POST /v1/workloads/{name}/holder", func(r *http.Request, name string, in Address) (string, error) {
 		return w.Holder(r.Context(), name, in)
 	})

@@ -74,6 +74,7 @@ func (r *recorder) Drill(_ context.Context, name string, req api.DrillRequest) (
 	return api.DrillReport{Workload: name}, r.saw("Drill", name, req.Dir, req.Probes[0].String(), string(req.Key))
 }
 func (r *recorder) DropPoints(_ context.Context, name string) error { return r.saw("DropPoints", name) }
+func (r *recorder) Cede(_ context.Context, name string) error       { return r.saw("Cede", name) }
 func (r *recorder) Holder(_ context.Context, name string, at api.Address) (string, error) {
 	return "", r.saw("Holder", name, at.Address)
 }
@@ -164,6 +165,7 @@ var calls = []struct {
 		return err
 	}, []any{"redis-7", "/p/a", "tcp 6379", "its key"}},
 	{"DropPoints", func(ctx context.Context, w api.Worker) error { return w.DropPoints(ctx, "redis-7") }, []any{"redis-7"}},
+	{"Cede", func(ctx context.Context, w api.Worker) error { return w.Cede(ctx, "redis-7") }, []any{"redis-7"}},
 	{"Holder", func(ctx context.Context, w api.Worker) error {
 		_, err := w.Holder(ctx, "redis-7", api.Address{Address: "10.0.0.5/24"})
 		return err

@@ -3,13 +3,14 @@ package workloads
 import (
 	"context"
 
+	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/worker/cgroup"
 )
 
 // Outlived fences a tree whose workload the record has given to another host, at epoch: this host was taken for dead. Its processes stand still and its
-// address is hidden, as of a tree that a migration has left stopped here. If it went down with the host, its service is stopped and disarmed. A tree at epoch or later is left alone, and so is one that is being moved.
+// address is hidden, as of a tree that a migration has left stopped here. If it has ended, its service is stopped and disarmed. A tree at epoch or later is left alone, and so is one that is being moved.
 func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch) error {
 	e, err := h.known(name)
 	if err != nil {
@@ -21,7 +22,7 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	}
 	defer done()
 	r := h.record(e)
-	if r.Epoch < epoch && r.State == workload.Lost {
+	if r.Epoch < epoch && (r.State == workload.Lost || r.State == workload.Exited) {
 		return h.endSuccessor(ctx, e, r)
 	}
 	if r.Epoch >= epoch || r.State != workload.Running && r.State != workload.Stopped {
@@ -50,8 +51,34 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	return h.disarm(ctx, e, &r, false) // else a watchdog would end the tree, and start another
 }
 
-// endSuccessor stops the service that a tree was which went down with this host, and keeps it from being started: the workload lives on another host, and
-// the boot of this one may have started a second copy.
+// Cede keeps the service manager from starting a workload that has ended here and is about to be restored on another
+// host. It refuses if the manager runs it again already.
+func (h *Host) Cede(ctx context.Context, name string) error {
+	e, err := h.known(name)
+	if err != nil {
+		return err
+	}
+	done, err := e.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r := h.record(e)
+	if r.Service.Name == "" || r.State != workload.Exited && r.State != workload.Lost {
+		return nil
+	}
+	switch runs, err := r.Service.Runs(ctx); {
+	case err != nil:
+		return err
+	case runs:
+		return errs.New(errs.Conflict, "%s runs there again: a restored copy would be a second one", r.Service).
+			WithNext("keep it, and adopt it again; or stop it with `systemctl stop %s`, and repeat the command", r.Service.Name)
+	}
+	return h.endSuccessor(ctx, e, r)
+}
+
+// endSuccessor stops the service of a tree that has ended, and keeps it from being started: the workload lives on another
+// host, and the service manager or a boot may have started a second copy.
 func (h *Host) endSuccessor(ctx context.Context, e *entry, r record) error {
 	if r.Service.Name == "" || r.Service.Disarmed && r.Service.Ends {
 		return nil

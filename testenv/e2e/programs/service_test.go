@@ -142,6 +142,32 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 	}
 }
 
+func TestAServiceThatSystemdHasStartedAgainIsNotRecoveredBesideIt(t *testing.T) {
+	s := unitStage(t)
+	hasService(t, s.alpha)
+	hasService(t, s.beta)
+	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks")
+	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
+	s.do(t, "protect", "talks", "--every", "1h", "--to", "beta")
+	hosttest.Run(t, s.alpha.Host, "systemctl", "restart", "talks")
+	hosttest.Eventually(t, "the recovery is refused for the new process", func() bool { // at first, for the old one
+		_, err := s.Drover(t.Context(), "recover", "talks")
+		if err == nil {
+			t.Fatal("it runs twice")
+		}
+		return strings.Contains(err.Error(), "runs there again")
+	})
+	hosttest.Run(t, s.alpha.Host, "systemctl", "stop", "talks")
+	s.do(t, "recover", "talks")
+	if said, err := s.alpha.Run(t.Context(), "systemctl", "start", "talks"); err == nil {
+		t.Errorf("it can be started beside the recovered one: %s", said)
+	}
+	s.do(t, "rm", "talks", "--force")
+	hosttest.Eventually(t, "the unit is alpha's again", func() bool {
+		return hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-P", "DropInPaths") == ""
+	})
+}
+
 func TestAServiceThatWasRecoveredElsewhereIsNotStartedWhenItsHostBoots(t *testing.T) {
 	s := unitStage(t)
 	hasService(t, s.alpha)
