@@ -88,6 +88,9 @@ func (s *shell) Keep(ctx context.Context) error {
 	if err := s.h.put(s.e, r); err != nil {
 		return err
 	}
+	soon, cancel := context.WithTimeout(ctx, endTime)
+	defer cancel()
+	_ = s.h.giveBackLocked(soon, s.e) // so that the manager has it when the migration is over; giveBack reports a failure
 	s.h.giveBack(s.e)
 	return nil
 }

@@ -95,7 +95,9 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 
 	runsOn := func(here, there *cluster.Member) {
 		t.Helper()
-		hosttest.Eventually(t, "systemd has taken the service over", func() bool { return show(here, "MainPID") == first && show(here, "DropInPaths") == "" })
+		if show(here, "MainPID") != first || show(here, "DropInPaths") != "" {
+			t.Fatal("the migration is over, and systemd has not taken the service over")
+		}
 		if show(here, "ActiveState") != "active" || show(here, "TasksMax") != "7" || show(here, "TasksCurrent") == "0" {
 			t.Errorf("it is %s, with %s of %s tasks", show(here, "ActiveState"), show(here, "TasksCurrent"), show(here, "TasksMax"))
 		}
