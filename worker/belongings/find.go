@@ -79,6 +79,11 @@ func Find(ctx context.Context, t Tree, h Host) (Result, error) {
 		s.Splits = s.Splits || len(s.Taken) > 0 || slices.ContainsFunc(s.Doubts, s.hasData)
 		s.Taken = nil
 	}
+	for _, cwd := range s.Cwds {
+		if !isGeneral(cwd) && s.isOpen(cwd) && !s.holdsCluster(cwd) && !within(s.Left, cwd) && len(s.entries(cwd)) > 0 && len(s.Doubts) == 0 {
+			s.Left = append(s.Left, Dir{cwd, "it works there, but has no file there open for writing"})
+		}
+	}
 	s.Left = slices.DeleteFunc(s.Left, func(d Dir) bool { return within(s.Taken, d.Path) })
 	slices.SortFunc(s.Taken, func(a, b Dir) int { return strings.Compare(a.Path, b.Path) })
 	return s.Result, nil

@@ -70,6 +70,7 @@ var findCases = []findCase{
 	{name: "pages that others serve stay", files: web, program: "nginx", writes: "/var/log/nginx/log", busy: pages, taken: "/var/lib/nginx /var/log/nginx", left: pages},
 	{name: "its sessions", files: sessions + "/s@70 /var/lib/php/modules/", program: "php8.4", taken: sessions},
 	{name: "others' sessions", files: sessions + "/s@33", program: "php8.4"},
+	{name: "a working directory that stays is named", files: "/srv/site/index", cwd: "/srv/site", left: "/srv/site"},
 	{name: "what it only reads stays", files: "/var/log/a/log /opt/jdk/", writes: "/var/log/a/log", args: "/opt/jdk", taken: "/var/log/a", left: "/opt/jdk"},
 	{name: "what other hosts see stays", files: "/srv/q/db", writes: "/srv/q/db", remote: "/srv"},
 	{name: "what is set aside does not count", files: "/srv/q/db /srv/q/.drover-set-aside/x@33", writes: "/srv/q/db", taken: "/srv/q"},

@@ -89,6 +89,8 @@ func compare(inv workerapi.Inventory, want, have workerapi.File, here bool) comp
 		return comparison{differs: "is another kind of file here"}
 	case kind(want.Mode) != unix.S_IFREG:
 		return comparison{}
+	case have.Mode == unix.S_IFREG && have.Size == 0 && want.Size > 0:
+		return comparison{differs: "is an empty file here, as drover makes one for a program that has come with another workload"}
 	case want.Mode != have.Mode:
 		return comparison{differs: fmt.Sprintf("has mode %04o here, %04o on the source", have.Mode&0o7777, want.Mode&0o7777)}
 	case want.BuildID != have.BuildID && want.BuildID != "":
@@ -129,6 +131,8 @@ func mendFile(inv workerapi.Inventory, p place, want workerapi.File) string {
 		return fmt.Sprintf("it is open for writing: put its directory on a volume, which moves with the tree: `drover rm %s`, and adopt it again with --volume %s", inv.Workload, path.Dir(want.Path))
 	case want.Append:
 		return "it is open for writing: put its directory on a volume, which moves with the tree"
+	case want.Mode&unix.S_IFMT == unix.S_IFDIR && pkg == "":
+		return "copy it from " + inv.Host + "; or, for it to move along, " + inv.Spec.AgainWith([]string{want.Path})
 	case pkg != "":
 		return "install the same version of package " + pkg + " on both hosts"
 	}

@@ -29,7 +29,8 @@ func judgeFound(f *findings, inv workerapi.Inventory, r belongings.Result) {
 		f.ok("volumes", "%s moves along (%d MiB): %s", d.Path, inv.Weights[d.Path]/mebibyte, d.Why)
 	}
 	for _, d := range r.Left {
-		f.warn("volumes", "see that the target has what the workload needs of it", "%s stays here: %s", d.Path, d.Why)
+		f.warn("volumes", "see that the target has what the workload needs of it, or "+inv.Spec.AgainWith([]string{d.Path}),
+			"%s stays here: %s", d.Path, d.Why)
 	}
 	say := f.warn
 	if r.Splits {

@@ -155,6 +155,8 @@ func lookUp(name, path string) (string, error) {
 			continue
 		case err != nil:
 			why = errors.Unwrap(err)
+		case info.Mode() == 0 && info.Size() == 0: // a mount point for a program that has come with another workload
+			continue
 		case info.IsDir():
 			why = unix.EISDIR
 		case unix.Access(c, unix.X_OK) != nil:
