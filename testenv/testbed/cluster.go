@@ -166,6 +166,7 @@ func howTo(c *cluster.Cluster, name string) string {
   %[1]s %[2]s drover hosts
   %[1]s %[2]s drover run redis --host %[3]s --address 10.77.0.50/24 -- redis-server --protected-mode no
   %[1]s %[3]s bash
+  %[1]s %[3]s ip link set eth0 down     # cuts it off; "up" brings it back
 It stays open until ctrl-C.
 `, exec, first, worker)
 	return b.String()

@@ -51,6 +51,9 @@ func dispatch(ctx context.Context, args []string) error {
 	for _, v := range verbs {
 		fmt.Fprintf(os.Stderr, "  %-28s %s\n", v.usage, v.does)
 	}
+	if len(args) == 1 && (args[0] == "--help" || args[0] == "-h") {
+		return nil
+	}
 	return errs.New(errs.Invalid, "no such verb: %q", args)
 }
 
