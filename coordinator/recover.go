@@ -62,10 +62,11 @@ func (c *Coordinator) Recover(ctx context.Context, name string, o api.RecoverOpt
 		c.log.Warn("a workload's host is taken for dead on an operator's word", "workload", name, "host", o.Off, "by",
 			by(ctx), "reason", o.Reason)
 	}
+	last := w.Recovery.Stands()
 	if w, err = c.give(ctx, name, change); err != nil {
 		return out, err
 	}
-	out.Recovery, out.Without = *w.Recovery, c.notBackAt(point)
+	out.Recovery, out.Without = *w.Recovery, c.notBackAt(point, last)
 	out.Workload, err = c.order(ctx, l, w, "recover", func(host workerapi.Worker) (workload.Status, error) {
 		return host.Restore(ctx, name, point.Dir, o.Final, w.Epoch, w.PointsKey)
 	})
@@ -166,7 +167,11 @@ func (c *Coordinator) isGone(
 	case proof == protect.Ended:
 		return false, nil
 	case proof == protect.Lives:
-		return false, c.livesOn(ctx, w)
+		err := c.livesOn(ctx, l, w, o)
+		if errs.KindOf(err) == errs.Conflict || o.Off == "" || !l.fallsSilent(ctx, w.Owner) {
+			return false, err
+		}
+		now = time.Now()
 	}
 	if err := c.isOff(ctx, l, w.Owner); err != nil {
 		return true, err
@@ -174,14 +179,30 @@ func (c *Coordinator) isGone(
 	return true, protect.SendsPoints(w, l.presence.newestPoint(w), l.presence.silentFor(w.Owner, now), now)
 }
 
+// fallsSilent waits until a host counts as silent, or is heard of once more: it may have died just now.
+func (l *lead) fallsSilent(ctx context.Context, host string) bool {
+	for last := l.presence.of(host).At; l.presence.of(host).At.Equal(last); {
+		if l.presence.silent(host, time.Now()) {
+			return true
+		}
+		select {
+		case <-time.After(knockEvery):
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return false
+}
+
 // livesOn says why a workload whose owner is heard of cannot be recovered.
-func (c *Coordinator) livesOn(ctx context.Context, w record.Workload) error {
+func (c *Coordinator) livesOn(ctx context.Context, l *lead, w record.Workload, o api.RecoverOptions) error {
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
 	state, err := c.stateOn(ctx, w.Owner, w.Name)
 	switch {
 	case err != nil && errs.KindOf(err) != errs.NotFound:
-		return err
+		return errs.New(errs.KindOf(err), "host %s was heard of a moment ago: %w", w.Owner, err).
+			WithNext("see that it is off, and try again in %s with --off %s", silence, w.Owner)
 	case err != nil && w.Life == record.Started:
 		why := missing(w)
 		return errs.New(errs.Conflict, "%s", why.Text).
@@ -190,8 +211,12 @@ func (c *Coordinator) livesOn(ctx context.Context, w record.Workload) error {
 		return errs.New(errs.Unavailable, "host %s has only just said what became of %s", w.Owner, w.Name).
 			WithNext("try again in %s", silence)
 	}
-	return errs.New(errs.Conflict, "%s is %s on %s: there is nothing to recover", w.Name, state, w.Owner).
-		WithNext("to go back to a restore point nevertheless: drover stop %s, then drover recover %s", w.Name, w.Name)
+	lives := errs.New(errs.Conflict, "%s is %s on %s: there is nothing to recover", w.Name, state, w.Owner)
+	if _, err := c.choosePoint(ctx, l, w, o); err != nil { // nobody must be told to stop what cannot come back
+		return lives.WithNext("nor could it go back: %s", err)
+	}
+	return lives.WithNext("drover drill %s rehearses a recovery; to go back to the restore point: drover stop %[1]s, "+
+		"then repeat this command", w.Name)
 }
 
 // choosePoint returns the restore point that o asks for, on the host that is best for it.

@@ -232,6 +232,29 @@ func TestAHostIsNotOffWhileItsWorkloadsAddressAnswers(t *testing.T) {
 	})
 }
 
+func TestARecoveryWaitsForTheSilenceOfAHostThatHasJustDied(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, beta := c.protected()
+		c.dies(alpha)
+		must(c.recover(off))(t)
+		c.stands(workload.Running, beta.name, beta.name)
+	})
+}
+
+func TestNobodyIsToldToStopAWorkloadThatHasNoPoint(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		c.addHost("beta")
+		c.run("redis", "alpha")
+		for _, has := range []bool{false, true} {
+			if _, err := c.recover(api.RecoverOptions{}); err == nil || strings.Contains(errs.NextOf(err), "drover stop") != has {
+				t.Errorf("with a point, %t: %v → %s", has, err, errs.NextOf(err))
+			}
+			c.protect(everyMinute())
+		}
+	})
+}
+
 func TestAHostThatHasLongBeenSilentIsNotWaitedForLong(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, _ := c.protected()

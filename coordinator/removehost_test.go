@@ -18,14 +18,7 @@ import (
 // burns takes a host and its trees away for good.
 func (c *cluster) burns(h *fakeWorker) {
 	c.t.Helper()
-	h.stop()
-	c.net.Kill(h.name)
-	c.world.mu.Lock()
-	h.dead = true
-	for name := range h.trees {
-		c.world.halt(name, h.name)
-	}
-	c.world.mu.Unlock()
+	c.dies(h)
 	c.waitFor(h.name+" is silent", func() bool {
 		hosts := must(c.any().Hosts(c.t.Context()))(c.t)
 		i := slices.IndexFunc(hosts, func(x api.Host) bool { return x.Name == h.name })
@@ -169,4 +162,16 @@ func TestAHostThatWasTakenForDeadStopsWhatLivesElsewhereAndKeepsTheRest(t *testi
 		})
 		c.has("beta", 2, "beta")
 	})
+}
+
+// dies ends a host with its trees. Nobody has missed it yet.
+func (c *cluster) dies(h *fakeWorker) {
+	h.stop()
+	c.net.Kill(h.name)
+	c.world.mu.Lock()
+	h.dead = true
+	for name := range h.trees {
+		c.world.halt(name, h.name)
+	}
+	c.world.mu.Unlock()
 }

@@ -71,7 +71,7 @@ func TestWhatMakesNoSenseInASite(t *testing.T) {
 		"not within 48h":                {{Name: "data", Workloads: one.Workloads, Within: 48 * time.Hour}},
 		"cannot name a workload":        {group("data", "", nil, "D B")},
 		"cannot name a group":           {group("", "", nil, "db")},
-		"db: \"redis\" is neither a po": {group("data", "", []workerapi.Probe{port("redis")}, "db")},
+		"db: \"redis\" has neither a po": {group("data", "", []workerapi.Probe{port("redis")}, "db")},
 	} {
 		err := api.DrillRequest{Groups: groups}.Check()
 		if errs.KindOf(err) != errs.Invalid || !strings.Contains(fmt.Sprint(err), says) {

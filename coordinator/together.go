@@ -58,8 +58,12 @@ func (c *Coordinator) ofOneInstant(ctx context.Context, l *lead, points []api.Po
 	return protect.OneInstant(points, theirs.Points, c.node.View().Workloads) // one that is recovered meanwhile says to what
 }
 
-// notBackAt returns the workloads that have a restore point of the same instant, and have not gone back to it.
-func (c *Coordinator) notBackAt(p api.Point) (names []string) {
+// notBackAt returns the workloads that have a restore point of the same instant, and have not gone back to it. last is
+// the recovery before this one: if it was to the same instant, those that went back then have run on since.
+func (c *Coordinator) notBackAt(p api.Point, last *api.Recovery) (names []string) {
+	if last != nil && last.Point.Equal(p.Time) {
+		return p.With
+	}
 	for _, name := range p.With {
 		w, err := c.workloadRecord(name)
 		if r := w.Recovery.Stands(); err == nil && (r == nil || !r.Point.Equal(p.Time)) {

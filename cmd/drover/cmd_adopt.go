@@ -44,6 +44,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 		spec.Volumes, spec.FindVolumes = nil, !noFind
 		for _, text := range dirs {
 			dir, shared := strings.CutSuffix(text, ":shared")
+			dir = withoutSlash(dir)
 			spec.Volumes = append(spec.Volumes, workload.Volume{Host: dir, Inside: dir, Shared: shared})
 		}
 		if err := spec.Validate(); err != nil {

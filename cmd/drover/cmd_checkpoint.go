@@ -32,6 +32,7 @@ func (a *app) cmdCheckpoint() *cobra.Command {
 	var final finalState
 	cmd := a.command(pageCheckpoint, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		dir = withoutSlash(dir)
 		if err := imageDir(cmd, dir); err != nil {
 			return err
 		}

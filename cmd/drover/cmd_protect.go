@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"drover/configs"
 	"drover/coordinator/api"
@@ -26,7 +28,9 @@ The newest point is always kept. --keep says which others are: "1h" all of the l
 
 --with has other workloads of the host protected in the same way, with restore points of the same instants: recovered, they are as they were together, and none knows of another what that has not done. Each stands still for as long as the slowest of them. If one of them moves to another host or is unprotected, the others go on.
 
-The cluster chooses the hosts that keep the points among those that could restore the workload, as drover doctor sees it, and others if one is gone for a minute, is cordoned, or gets the workload. The protection follows the workload when it moves, and ends with drover unprotect or drover rm. Protecting it again changes the protection to what is asked for then.
+The cluster chooses the hosts that keep the points among those that could restore the workload, as drover doctor sees it, and others if one is gone for a minute, is cordoned, or gets the workload. The protection follows the workload when it moves, and ends with drover unprotect or drover rm.
+
+Protecting it again changes only what the flags name; new probes replace all old ones. With --reset the rest goes back to its defaults. Points that a new --keep does not keep are removed.
 
 It waits until there is a first point. ctrl-C ends only the waiting, and --detach does without.`,
 		example: `drover protect web
@@ -54,9 +58,15 @@ drover unprotect cache`,
 func (a *app) cmdProtect() *cobra.Command {
 	var p api.Protection
 	var keep string
-	var detach bool
+	var detach, reset bool
+	var flags *pflag.FlagSet
 	var probes probeFlags
 	cmd := a.command(pageProtect, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		if !reset {
+			if err := keepUnnamed(ctx, c, name, &p, flags.Changed); err != nil {
+				return err
+			}
+		}
 		w, err := c.Protect(ctx, name, p)
 		if err != nil {
 			return err
@@ -68,20 +78,57 @@ func (a *app) cmdProtect() *cobra.Command {
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if p.Keep, err = retention.Parse(keep); err != nil {
-			return badUse(cmd, "--keep: %s", err)
+			return badUse(cmd, "--keep: %s; try 1h, or 24x1h,7x1d", err)
+		}
+		if slices.Equal(p.To, []string{"anywhere"}) {
+			p.To = nil
 		}
 		p.Probing = probes.probing()
 		return p.Check()
 	}
-	flags := cmd.Flags()
+	flags = cmd.Flags()
 	configs.DurationVar(flags, &p.Every, "every", time.Minute, "from one point to the next, 1s to 24h")
 	flags.StringVar(&keep, "keep", "", "which points are kept besides the newest, as 1h,24x1h,7x1d")
-	flags.StringArrayVar(&p.To, "to", nil, "host that may keep the points, else any; may be repeated")
+	flags.StringArrayVar(&p.To, "to", nil, `host that may keep the points, may be repeated; or "anywhere", the default`)
 	flags.IntVar(&p.Copies, "copies", 1, "on how many hosts each point is kept, 1 to 3")
 	probes.add(flags)
 	flags.StringSliceVar(&p.With, "with", nil, "workload of the same host that gets the same protection, with points of the same instants; may be repeated, or a list")
 	flags.BoolVar(&detach, "detach", false, "do not wait for the first point")
+	flags.BoolVar(&reset, "reset", false, "keep nothing of the protection that it has")
 	return cmd
+}
+
+// keepUnnamed takes the settings that no flag names from the protection that a workload has. If that keeps no older
+// points, it takes the rule of a workload that is to share it.
+func keepUnnamed(ctx context.Context, c *cluster, name string, p *api.Protection, named func(flag string) bool) error {
+	for _, each := range append([]string{name}, p.With...) {
+		w, err := c.Workload(ctx, each)
+		if err != nil {
+			return err
+		}
+		old := w.Protection
+		if old != nil && !named("keep") && len(p.Keep) == 0 {
+			p.Keep = old.Keep
+		}
+		if old == nil || each != name {
+			continue
+		}
+		for flag, keep := range map[string]func(){
+			"every":  func() { p.Every = old.Every },
+			"to":     func() { p.To = old.To },
+			"copies": func() { p.Copies = old.Copies },
+			"with":   func() { p.With = old.With },
+			"within": func() { p.Within = old.Within },
+		} {
+			if !named(flag) {
+				keep()
+			}
+		}
+		if len(p.Probes) == 0 {
+			p.Probes = old.Probes
+		}
+	}
+	return nil
 }
 
 func (a *app) cmdUnprotect() *cobra.Command {
@@ -89,6 +136,9 @@ func (a *app) cmdUnprotect() *cobra.Command {
 		w, err := c.Unprotect(ctx, name)
 		if err != nil {
 			return err
+		}
+		if w.Newest != nil {
+			a.say("no more restore points are taken of %s; those that it has go in a moment, unless it is lost or its host silent", name)
 		}
 		return a.show(workloadView(w))
 	}))

@@ -33,6 +33,7 @@ func (a *app) cmdRestore() *cobra.Command {
 	var final finalState
 	cmd := a.command(pageRestore, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		dir = withoutSlash(dir)
 		if err := imageDir(cmd, dir); err != nil {
 			return err
 		}

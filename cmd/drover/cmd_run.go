@@ -20,7 +20,7 @@ var pageRun = page{
 	short: "start a workload on a host",
 	long: `Starts COMMAND as a workload called NAME: a process tree in pid, mount, ipc and uts namespaces and a cgroup of its own, which drover can move. With --address it has a network namespace too, and the address moves with it, open connections included.
 
-The tree's first process is a small init of drover's, and COMMAND is its child. The init reaps orphans, passes signals on to COMMAND, and ends when COMMAND ends. With --no-init COMMAND is the first process itself: a signal such as SIGTERM reaches it only if it has a handler, and it must reap what its children leave behind. An init of COMMAND's own, such as systemd, needs --no-init.
+The tree's first process is a small init of drover's, and COMMAND is its child. The init reaps orphans, passes signals on to COMMAND, and ends the tree when COMMAND ends: a daemon must be told to stay in the foreground. With --no-init COMMAND is the first process itself: a signal such as SIGTERM reaches it only if it has a handler, and it must reap what its children leave behind. An init of COMMAND's own, such as systemd, needs --no-init.
 
 The tree is told that the kernel has no io_uring (ENOSYS), because a process that uses it cannot be moved. Programs use other system calls then. With --io-uring it is left on.
 
@@ -61,6 +61,9 @@ func (a *app) cmdRun() *cobra.Command {
 		}
 		if protect.Every > 0 && (w.Protection == nil || w.Protection.Every != protect.Every) {
 			notes := w.Status.Notes
+			if err := keepUnnamed(ctx, c, spec.Name, &protect, func(flag string) bool { return flag == "every" }); err != nil {
+				return err
+			}
 			if w, err = c.Protect(ctx, spec.Name, protect); err != nil {
 				return errs.New(errs.KindOf(err), "%s runs, and is not protected: %w", spec.Name, err)
 			}
@@ -85,12 +88,13 @@ func (a *app) cmdRun() *cobra.Command {
 			return badUse(cmd, "%q is one argument too many: the command stands after --", args[1])
 		}
 		spec.Name, spec.Command, spec.Init = args[0], args[1:], !noInit
+		spec.Dir = withoutSlash(spec.Dir)
 		spec.NoIOUring, spec.FindVolumes = !ring, !noFind
 		if spec.Tmp == "" || spec.Run == "" {
 			return badUse(cmd, "--tmp and --run need a value: host or own")
 		}
 		if spec.Rootfs != "" { // what is there is its /tmp and /run, unless somebody asks
-			spec.Rootfs = cmp.Or(strings.TrimRight(spec.Rootfs, "/"), "/") // as a shell completes it
+			spec.Rootfs = withoutSlash(spec.Rootfs)
 			for flag, whose := range map[string]*workload.Whose{"tmp": &spec.Tmp, "run": &spec.Run} {
 				if !cmd.Flags().Changed(flag) {
 					*whose = ""
@@ -166,7 +170,10 @@ func parseVolumes(texts []string) ([]workload.Volume, error) {
 		if len(parts) != 2 && !shared {
 			return nil, errs.New(errs.Invalid, "run: volume %q is not of the form HOST:INSIDE or HOST:INSIDE:shared", text)
 		}
-		volumes = append(volumes, workload.Volume{Host: parts[0], Inside: parts[1], Shared: shared})
+		volumes = append(volumes, workload.Volume{Host: withoutSlash(parts[0]), Inside: withoutSlash(parts[1]), Shared: shared})
 	}
 	return volumes, nil
 }
+
+// withoutSlash drops the slash with which a shell completes the name of a directory.
+func withoutSlash(dir string) string { return cmp.Or(strings.TrimRight(dir, "/"), dir) }

@@ -18,6 +18,7 @@ var drillPage = template.Must(template.New("drills").Funcs(template.FuncMap{
 	"span":    func(d time.Duration) string { return orDash(positive(d)) },
 	"probe":   probeText,
 	"outcome": func(d api.Drill) string { return drillView(d).outcome() },
+	"late":    lateText,
 	"whole":   func(d api.Drill) string { return drillView(d).whole() },
 }).Parse(drillPageText))
 

@@ -117,10 +117,21 @@ func (v drillView) text(w io.Writer) {
 		if r.Error != "" {
 			fmt.Fprintf(w, "\n%s: %s\n", r.Workload, oneLine(r.Error))
 		}
+		if late := lateText(api.Drill(v), r); late != "" {
+			fmt.Fprintf(w, "\n%s: %s\n", r.Workload, late)
+		}
 		if r.Next != "" {
 			fmt.Fprintf(w, "  → %s\n", oneLine(r.Next))
 		}
 	}
+}
+
+// lateText says that the newest point was older than twice the protection's interval; "" if it was not.
+func lateText(d api.Drill, r api.DrillResult) string {
+	if !d.Asked.IsZero() || r.Promised == 0 || r.Age <= 2*r.Promised {
+		return ""
+	}
+	return fmt.Sprintf("its newest point was late: %s old, and one is promised every %s", span(r.Age), span(r.Promised))
 }
 
 // drillText says what a drill is of.
@@ -185,7 +196,8 @@ func drillLine(r api.DrillResult) string {
 	case r.Error != "":
 		line += ": " + oneLine(r.Error)
 	case r.State == api.DrillPassed:
-		line += fmt.Sprintf("  from a point %s old, answers after %s", span(r.Age), span(r.Answered))
+		does := map[bool]string{true: "answers", false: "runs"}[len(r.Probes) > 0]
+		line += fmt.Sprintf("  from a point %s old, %s after %s", span(r.Age), does, span(r.Answered))
 	case r.Host != "":
 		line += " on " + r.Host
 	}

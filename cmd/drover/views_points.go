@@ -107,8 +107,8 @@ func (v recoveredView) text(w io.Writer) {
 		fmt.Fprintf(w, "%s has been recovered already\n", v.Workload.Name)
 	}
 	if len(v.Without) > 0 {
-		fmt.Fprintf(w, "%s had restore points of the same instants, and did not go back to this one; drover recover does that\n",
-			strings.Join(v.Without, ", "))
+		fmt.Fprintf(w, "not back at this instant, though protected together with it: %s; for each: drover recover NAME --point %s\n",
+			strings.Join(v.Without, ", "), v.Recovery.Point.UTC().Format(time.RFC3339Nano))
 	}
 	workloadView(v.Workload).text(w)
 }

@@ -72,7 +72,7 @@ func TestWhoSharesTheInstantOfAPointIsNamed(t *testing.T) {
 	}
 	var out strings.Builder
 	recoveredView{Workload: api.Workload{Name: "web"}, Without: []string{"db"}}.text(&out)
-	if !strings.HasPrefix(out.String(), "db had restore points of the same instants") {
+	if !strings.HasPrefix(out.String(), "not back at this instant, though protected together with it: db;") {
 		t.Errorf("recovered without db, it says %s", out.String())
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"drover/coordinator/api"
 	"drover/internal/workload"
@@ -49,6 +50,9 @@ func (v workloadView) text(w io.Writer) {
 	fact(w, "host", l.Owner)
 	fact(w, "state", stateOf(l))
 	because(w, l.Reasons)
+	if spec.Init && s.ExitCode != nil && *s.ExitCode == 0 && s.Exited.Sub(s.Started) < 2*time.Second {
+		fact(w, "note", "its command ended at once, and the tree with it: a daemon must be told to stay in the foreground")
+	}
 	for _, left := range l.Copies {
 		fact(w, "copy", fmt.Sprintf("on %s, %s since epoch %d", left.Host, left.State, left.Epoch))
 	}

@@ -19,6 +19,9 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 	mend := ""
 	for _, name := range slices.Sorted(maps.Keys(v.Hosts)) {
 		h := v.Hosts[name]
+		if name == w.Owner && slices.Equal(w.Protection.To, []string{name}) {
+			not = append(not, name+" is its own host")
+		}
 		if name == w.Owner || len(w.Protection.To) > 0 && !slices.Contains(w.Protection.To, name) {
 			continue
 		}

@@ -58,8 +58,8 @@ func (p Probe) Check() error {
 	}
 	at, _, _ := strings.Cut(p.TCP+p.HTTP, "/")
 	if len(p.Command) == 0 && !connectable(at) {
-		return errs.New(errs.Invalid, "%q is neither a port nor an IP address with a port", at).
-			WithNext("8080 or 127.0.0.1:8080")
+		return errs.New(errs.Invalid, "%q has neither a port nor an IP address with a port", p.TCP+p.HTTP).
+			WithNext("8080 or 127.0.0.1:8080; with a path, 8080/health")
 	}
 	return nil
 }

@@ -153,6 +153,9 @@ func unseal(ctx context.Context, path string, secret atrest.Secret) (*checkpoint
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, manifest{}, errs.New(errs.NotFound, "there is no checkpoint in %s: it is not a directory on this host", path).WithNext("give the directory that `drover checkpoint` wrote, and --host where it is")
+	case err != nil && !isThere(filepath.Join(path, manifestFile)):
+		return nil, manifest{}, errs.New(errs.Refused, "%s is not a checkpoint of drover's: %w", path, err).
+			WithNext("give the directory that `drover checkpoint` wrote")
 	case err != nil:
 		return nil, manifest{}, notOurs(path, err)
 	}
