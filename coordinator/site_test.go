@@ -64,13 +64,13 @@ func TestTheGroupsOfASiteAreDrilledInOrder(t *testing.T) {
 func TestWhatMakesNoSenseInASite(t *testing.T) {
 	one := group("data", "", nil, "db")
 	for says, groups := range map[string][]api.Group{
-		"no workloads":                  {{Name: "data"}},
-		"two groups are called data":    {one, group("data", "", nil, "web")},
-		"db is in group data already":   {one, group("web", "", nil, "db")},
-		"on_failure is \"back\"":        {group("data", "back", nil, "db")},
-		"not within 48h":                {{Name: "data", Workloads: one.Workloads, Within: 48 * time.Hour}},
-		"cannot name a workload":        {group("data", "", nil, "D B")},
-		"cannot name a group":           {group("", "", nil, "db")},
+		"no workloads":                   {{Name: "data"}},
+		"two groups are called data":     {one, group("data", "", nil, "web")},
+		"db is in group data already":    {one, group("web", "", nil, "db")},
+		"on_failure is \"back\"":         {group("data", "back", nil, "db")},
+		"not within 48h":                 {{Name: "data", Workloads: one.Workloads, Within: 48 * time.Hour}},
+		"cannot name a workload":         {group("data", "", nil, "D B")},
+		"cannot name a group":            {group("", "", nil, "db")},
 		"db: \"redis\" has neither a po": {group("data", "", []workerapi.Probe{port("redis")}, "db")},
 	} {
 		err := api.DrillRequest{Groups: groups}.Check()

@@ -83,7 +83,9 @@ func processorShare(b *testing.B, m *cluster.Member) func() float64 {
 		return ticks
 	}
 	begun, before := time.Now(), used()
-	return func() float64 { return float64(used()-before) / time.Since(begun).Seconds() / float64(runtime.NumCPU()) }
+	return func() float64 {
+		return float64(used()-before) / time.Since(begun).Seconds() / float64(runtime.NumCPU())
+	}
 }
 
 // transactions returns how many transactions a second a server commits. also is called each second.

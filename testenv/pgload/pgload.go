@@ -250,7 +250,7 @@ const balance = `select count(*), sum(delta) = (select sum(abalance) from pgbenc
 // returns how many transactions they were told of by then, and fails if the server has fewer or a part of one.
 func (w *Work) WentBack(ctx context.Context, to time.Time) (told int, err error) {
 	select {
-	case <-w.ended: // with an error: its connections have broken
+	case <-w.ended: //nolint:errcheck // its connections have broken
 	case <-ctx.Done():
 		return 0, fmt.Errorf("pgbench still waits for its old connections: %w", ctx.Err())
 	}
