@@ -55,8 +55,11 @@ func BenchmarkContainer(b *testing.B) {
 		sh(ceres, "drover adopt"+where+" --container podman:db")
 		measure("by drover, after `" + run + "`")
 	}
+	for _, m := range c.Workers { // a test host's cgroups of version 1 are the machine's
+		sh(m, "mkdir -p /etc/criu; echo manage-cgroups=ignore > /etc/criu/runc.conf")
+	}
 	for _, compression := range []string{"zstd", "none"} {
-		sh(alpha, "podman run -d --replace --name db -p 6379:6379 small"+redis)
+		sh(alpha, "podman run -d --runtime runc --replace --name db -p 6379:6379 small"+redis)
 		fill(strings.Split(alpha.Options.Address, "/")[0])
 		receiver := hosttest.Start(b, beta.Host, "receiver", "sh", "-c", "nc -dl 9000 > /var/tmp/db.tar")
 		begun := time.Now()

@@ -28,12 +28,13 @@ var zooContainers = map[string]string{
 // zooImage makes an image of what these programs need of a host's Debian packages.
 const zooImage = `cd /; mkdir -p /tmp/empty/run/lock /tmp/empty/tmp; chmod 1777 /tmp/empty/tmp
 	programs=$(which redis-server nginx apache2 apache2ctl memcached node php python3 perl pg_ctlcluster runuser sh locale getent
-		dpkg -L coreutils | grep /usr/bin/; echo /usr/lib/postgresql/*/bin/postgres /usr/lib/postgresql/*/bin/pg_c*)
+		dpkg -L coreutils | grep /usr/bin/; echo /usr/bin/php* /usr/lib/postgresql/*/bin/postgres /usr/lib/postgresql/*/bin/pg_c*)
 	modules=$(find usr/lib/php usr/lib/python3.*/lib-dynload usr/lib/*/security -name '*.so')
 	files="$programs $(ldd $programs $modules 2>/dev/null | grep -o ' /[^ :]* ' | sed 's|^ /lib/|/usr/lib/|' | sort -u)"
 	find $files $(realpath $files) bin sbin lib lib64 etc srv var/run var/lock var/www var/lib/php usr/lib64 usr/lib/*/ld-linux* \
 		var/l[io][bg]/redis var/l[io][bg]/nginx var/l[io][bg]/postgresql var/l[io][bg]/apache2 usr/share/postgresql* usr/*/apache2 usr/*/php \
-		usr/lib/python3.* usr/lib/locale usr/lib/*/security usr/lib/*/perl* usr/share/perl* usr/share/nodejs usr/share/zoneinfo |
+		usr/lib/python3.* usr/lib/locale usr/lib/*/security usr/lib/*/perl* usr/share/perl* usr/share/nodejs usr/share/zoneinfo \
+		usr/lib/nginx usr/share/nginx usr/lib/postgresql/*/lib |
 		sed 's|^/||' | grep -v '^lib64/' | sort -u | tar -c --no-recursion -T - -C /tmp/empty run run/lock tmp | podman import --quiet - zoo`
 
 // moveZooInContainers is moveZoo for containers of podman. Only the first host has their image.
@@ -114,5 +115,12 @@ func movesContainer(t *testing.T, s *stage, options string) {
 			t.Fatal(err)
 		}
 		hasNoContainer(t, from)
+		if strings.Contains(options, "--health-cmd") && to.Options.Systemd {
+			hosttest.Eventually(t, "its health check has run by its timer", func() bool {
+				return on(t, to, `ls /var/lib/containers/storage/overlay-containers/*/userdata | grep drover-health || true
+					systemctl list-units --state running --no-legend '*.service' | grep healthcheck || true
+					podman inspect db -f '{{.State.Health.Status}} {{.Config.Healthcheck.Interval}}'`) == "healthy 1h0m0s"
+			})
+		}
 	}
 }
