@@ -118,7 +118,7 @@ type podmanContainer struct {
 		Timeout                    int
 		Labels                     map[string]string
 		Secrets                    []struct{}
-		Healthcheck                struct{ Test []string }
+		StartupHealthCheck         *struct{}
 		HealthcheckOnFailureAction string
 	}
 	HostConfig struct {
@@ -159,16 +159,19 @@ func (podman) Inspect(ctx context.Context, name string) (Container, error) {
 	return i.container(), err
 }
 
-// policyFile has the restart policy of a disarmed container. It goes when the container is removed.
-func policyFile(bundle string) string { return filepath.Join(bundle, "drover-restart-policy") }
+// Files in a container's bundle that say what Rearm has to do. They go when the container is removed.
+const (
+	policyNote = "drover-restart-policy"  // of a disarmed container
+	healthNote = "drover-health-interval" // of a health check that has no timer yet
+)
 
-// notePolicy returns when the policy is on the disk.
-func notePolicy(bundle, policy string) error {
-	f, err := os.OpenFile(policyFile(bundle), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_SYNC, 0o600)
+// writeNote returns when one of them is on the disk.
+func writeNote(bundle, name, text string) error {
+	f, err := os.OpenFile(filepath.Join(bundle, name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_SYNC, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(policy)
+	_, err = f.WriteString(text)
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
@@ -179,18 +182,18 @@ func notePolicy(bundle, policy string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// notedPolicy returns it, "" if there is none.
-func notedPolicy(bundle string) (string, error) {
-	b, err := os.ReadFile(policyFile(bundle))
+// readNote returns its text, "" if there is none.
+func readNote(bundle, name string) (string, error) {
+	b, err := os.ReadFile(filepath.Join(bundle, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
 	return string(b), err
 }
 
-// setPolicy changes the restart policy. The command is not cut short, and none is begun while one of a worker that has
+// update changes an option of a container. The command is not cut short, and none is begun while one of a worker that has
 // died goes on: that one could take effect last.
-func (p podman) setPolicy(ctx context.Context, i podmanContainer, policy string) error {
+func (p podman) update(ctx context.Context, i podmanContainer, option string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), podmanTime)
 	defer cancel()
 	lock, err := lockDir(ctx, i.StaticDir)
@@ -198,7 +201,7 @@ func (p podman) setPolicy(ctx context.Context, i podmanContainer, policy string)
 		return err
 	}
 	defer lock.Close()
-	cmd := p.command(ctx, "", "container", "update", "--restart="+policy, i.ID)
+	cmd := p.command(ctx, "", "container", "update", option, i.ID)
 	cmd.Stdin = lock
 	return finish(cmd)
 }
@@ -233,10 +236,10 @@ func (p podman) Disarm(ctx context.Context, id string) error {
 	if policy.MaximumRetryCount > 0 {
 		policy.Name += ":" + strconv.Itoa(policy.MaximumRetryCount)
 	}
-	if err := notePolicy(i.StaticDir, policy.Name); err != nil {
+	if err := writeNote(i.StaticDir, policyNote, policy.Name); err != nil {
 		return err
 	}
-	return p.setPolicy(ctx, i, "no")
+	return p.update(ctx, i, "--restart=no")
 }
 
 // Rearm implements Manager.
@@ -247,11 +250,31 @@ func (p podman) Rearm(ctx context.Context, id string) (string, error) {
 	} else if err != nil {
 		return "", err
 	}
-	policy, err := notedPolicy(i.StaticDir)
+	restart, err := p.restorePolicy(ctx, i)
+	return restart, errors.Join(err, p.startHealthTimer(ctx, i))
+}
+
+// startHealthTimer starts the timer that a restore leaves out. podman makes one when the interval changes.
+func (p podman) startHealthTimer(ctx context.Context, i podmanContainer) error {
+	interval, err := readNote(i.StaticDir, healthNote)
+	if err != nil || interval == "" {
+		return err
+	}
+	for _, text := range []string{interval + "1s", interval} {
+		if err := p.update(ctx, i, "--health-interval="+text); err != nil {
+			return err
+		}
+	}
+	return os.Remove(filepath.Join(i.StaticDir, healthNote))
+}
+
+// restorePolicy sets the noted restart policy, and returns what Rearm does.
+func (p podman) restorePolicy(ctx context.Context, i podmanContainer) (string, error) {
+	policy, err := readNote(i.StaticDir, policyNote)
 	if err != nil || policy == "" {
 		return "no", err
 	}
-	if err := p.setPolicy(ctx, i, policy); err != nil {
+	if err := p.update(ctx, i, "--restart="+policy); err != nil {
 		return "", err
 	}
 	switch policy, _, _ = strings.Cut(policy, ":"); {
@@ -260,7 +283,7 @@ func (p podman) Rearm(ctx context.Context, id string) (string, error) {
 	case policy == "unless-stopped":
 		policy = "always"
 	}
-	return policy, os.Remove(policyFile(i.StaticDir))
+	return policy, os.Remove(filepath.Join(i.StaticDir, policyNote))
 }
 
 // Start implements Manager.

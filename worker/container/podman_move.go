@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -23,9 +24,9 @@ import (
 )
 
 // recordFiles are the files of podman's checkpoint archive that describe the container.
-var recordFiles = []string{configFile, "spec.dump", "network.status", "checkpoint/descriptors.json"}
+var recordFiles = []string{configFile, specFile, "network.status", "checkpoint/descriptors.json"}
 
-const configFile = "config.dump"
+const configFile, specFile = "config.dump", "spec.dump"
 
 // Plan implements Manager.
 func (p podman) Plan(ctx context.Context, inv workerapi.Inventory) (c Container, err error) {
@@ -68,6 +69,13 @@ func (p podman) Export(ctx context.Context, c Container, dir standin.Dir) (r Rec
 	if r.Files, err = readRecords(archive); err != nil {
 		return r, errs.New(errs.Failed, "read what podman has exported: %w", err)
 	}
+	cfg, err := c.config()
+	if err != nil {
+		return r, err
+	}
+	// The target's podman would look for this host's network namespace whenever the container is stopped.
+	netns, _ := cfg.namespace("network")
+	r.Files[specFile] = bytes.ReplaceAll(r.Files[specFile], []byte(`"`+netns+`"`), []byte(`""`))
 	var config struct {
 		Restart      string `json:"restart_policy"`
 		NamedVolumes []struct{ VolumeName string }
@@ -87,7 +95,7 @@ func (p podman) Export(ctx context.Context, c Container, dir standin.Dir) (r Rec
 		r.Labels[v.VolumeName] = volume.Labels
 	}
 	if r.Streams, err = c.streams(); err == nil {
-		r.Restart, err = notedPolicy(c.Bundle)
+		r.Restart, err = readNote(c.Bundle, policyNote)
 	}
 	return r, err
 }
@@ -191,14 +199,32 @@ func (p podman) Import(ctx context.Context, c Container, r Records, dir standin.
 	}
 	defer conn.Close()
 	cfg, err := c.config()
-	if err == nil && r.Restart != "" {
-		err = notePolicy(c.Bundle, r.Restart)
+	if err == nil {
+		err = noteForRearm(c, r)
 	}
 	if err != nil {
 		return nil, err
 	}
 	c.Layer = filepath.Join(filepath.Dir(cfg.Root.Path), "diff")
 	return arrive(c, cfg, conn, req, cmd.Process.Pid, r.Streams)
+}
+
+// noteForRearm notes what the container gets once its move is over.
+func noteForRearm(c Container, r Records) error {
+	var config struct {
+		Healthcheck struct {
+			Test     [1]string
+			Interval time.Duration
+		}
+	}
+	err := json.Unmarshal(r.Files[configFile], &config)
+	if h := config.Healthcheck; err == nil && h.Interval > 0 && h.Test[0] != "" && !strings.EqualFold(h.Test[0], "none") {
+		err = writeNote(c.Bundle, healthNote, h.Interval.String())
+	}
+	if err == nil && r.Restart != "" {
+		err = writeNote(c.Bundle, policyNote, r.Restart)
+	}
+	return err
 }
 
 // startIn starts a command that holds the lock of dir, and calls ended with the reason of its end.

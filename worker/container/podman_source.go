@@ -85,15 +85,12 @@ func (i podmanContainer) remarks() (found remarks) {
 		{strings.HasPrefix(log.Type, "passthrough"), "writes to the streams of who started it", "start it with another --log-driver"},
 		{action != "" && action != "none", "would fail its health check while it is held, and podman would " + action + " it",
 			"start it without --health-on-failure"},
+		{i.Config.StartupHealthCheck != nil, "has a startup health check, which would begin anew", "use --health-start-period instead"},
 		{!slices.Contains([]string{"bridge", "host", "none"}, i.HostConfig.NetworkMode), "has the network " + i.HostConfig.NetworkMode, mendNetwork},
 	} {
 		if rule.applies {
 			found.refuse(rule.mend, "container %s %s", i.Name, rule.what)
 		}
-	}
-	if test := i.Config.Healthcheck.Test; len(test) > 0 && test[0] != "NONE" {
-		found.note("after the move: podman pause "+i.Name+" && podman unpause "+i.Name,
-			"podman starts no timer for the health check of a container that it has restored")
 	}
 	if i.container().Log == "" && log.Type != "none" {
 		found.note("", "its output so far stays in this host's %s", cmp.Or(log.Path, "journal"))

@@ -3,8 +3,11 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/workload"
@@ -37,6 +40,9 @@ func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.Hos
 	if len(l.seen.strays) > 0 {
 		f.no(checkContainer, "try again when it has ended", "an exec session or a health check would stay behind: %s", who(l.seen.strays))
 	}
+	if watchers := l.watchersOfRoot(); len(watchers) > 0 {
+		f.no(checkContainer, "put what it watches on a volume", "CRIU cannot dump an inotify watch in the container's root: %s", who(watchers))
+	}
 	var flows []network.Flow
 	if address, ok := prefixOf(w.Spec); ok && l.inv.OwnNetNS {
 		if flows, err = network.Flows(address.Addr()); err != nil {
@@ -56,6 +62,22 @@ func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.Hos
 	l.inv.Options, l.inv.Findings = judgeSource(l.inv, l.seen)
 	l.inv.Findings = append(f.list, l.inv.Findings...)
 	return l, nil
+}
+
+// watchersOfRoot lists who watches a file of the container's overlay, which has no file handles that CRIU could open.
+func (l *look) watchersOfRoot() (all []owner) {
+	var root unix.Stat_t
+	if unix.Stat(proc(l.procs[0].pid, "root"), &root) != nil {
+		return nil // it has ended
+	}
+	device := fmt.Sprintf(" sdev:%x mask:", unix.Major(root.Dev)<<20|unix.Minor(root.Dev))
+	for _, p := range l.procs {
+		fds, _ := os.ReadDir(proc(p.pid, "fd")) // one that has ended has none
+		if slices.ContainsFunc(fds, func(fd os.DirEntry) bool { return strings.Contains(fdinfo(p.pid, fd.Name()), device) }) {
+			all = append(all, p.has(""))
+		}
+	}
+	return all
 }
 
 // judgeForwarded refuses the connections of a container behind NAT that depend on its host's own address.

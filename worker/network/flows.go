@@ -102,8 +102,9 @@ func AddFlows(all []Flow) error {
 	return nil
 }
 
-// FenceFlows extends the host's fence around an address to the packets that NAT gives this address on their way out.
-// Open and Unfence lift that with the rest.
+// FenceFlows extends the host's fence around an address to the FINs and resets that NAT gives this address on their
+// way out: a copy that is killed behind the fence must not end the source's connections. Other segments pass. Only a
+// released tree sends any, and would wait a second before it sent them again. Open and Unfence lift this with the rest.
 func FenceFlows(public netip.Addr) error {
 	c, err := nftables.New()
 	if err != nil {
@@ -114,9 +115,14 @@ func FenceFlows(public netip.Addr) error {
 		Table: t, Name: "forwarded", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPostrouting,
 		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1),
 	})
+	const flagsAt, finOrReset = 13, 0x05
+	closing := append(meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsAt, Len: 1},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{finOrReset}, Xor: []byte{0}},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{0}}, &expr.Verdict{Kind: expr.VerdictDrop})
 	c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: ofCRIU()})
 	for _, match := range packets(public) {
-		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: append(match, &expr.Verdict{Kind: expr.VerdictDrop})})
+		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: append(match, closing...)})
 	}
 	if err := c.Flush(); err != nil {
 		return errs.New(errs.Failed, "fence the forwarded connections of %s: %w", public, err)
