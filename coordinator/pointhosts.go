@@ -178,7 +178,7 @@ func (c *Coordinator) examinePointHost(
 	ctx context.Context, l *lead, w record.Workload, host string,
 ) (none protect.Refusal, err error) {
 	if why := w.Spec.OnlyMoves("protected"); why != nil {
-		return protect.Refusal{Why: why.Error(), Mend: errs.NextOf(why)}, nil //nolint:nilerr // it is the finding
+		return protect.Refusal{Why: why.Error(), Mend: errs.NextOf(why)}, nil
 	}
 	for begun := time.Now(); ; {
 		inv, err := c.inspect(ctx, l, w)

@@ -78,7 +78,8 @@ func TestAContainerMovesAndPodmanKnowsIt(t *testing.T) {
 		hasNoContainer(t, from)
 		awaitPolicy(t, to, "{on-failure 7}")
 		on(t, to, "podman exec db sh -c 'echo "+to.Name+" >> /new; echo out > /proc/1/fd/1; echo err > /proc/1/fd/2; redis-cli publish news "+to.Name+"'")
-		for line, err := "", error(nil); line != to.Name+"\r\n"; {
+		for line := ""; line != to.Name+"\r\n"; {
+			var err error
 			if line, err = subscriber.in.ReadString('\n'); err != nil {
 				t.Fatal(err)
 			}
