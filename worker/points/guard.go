@@ -28,9 +28,6 @@ type Taker interface {
 // ErrOver is why no points are taken any more of a workload that does not run on this host.
 var ErrOver = errors.New("it does not run here any more")
 
-// ErrAgain says that a point has failed and that a new Taker will succeed: it does not wait for the next period.
-var ErrAgain = errors.New("the point is taken again")
-
 // Taken says how a point was taken.
 type Taken struct {
 	Time  time.Time     // its instant
@@ -74,16 +71,20 @@ type guarded struct {
 	// atOnce says that the order names a host that the last point was not sent to.
 	atOnce bool
 
-	hands sync.Mutex // is held while a point is taken; guards what follows
-	taker Taker      // nil before the first point, and after one that failed
-	base  time.Time  // the instant of the last point
-	slow  bool       // it went over a slow link
+	hands sync.Mutex    // is held while a point is taken; guards what follows
+	taker Taker         // nil before the first point, and after one that failed
+	base  time.Time     // the instant of the last point
+	slow  bool          // it went over a slow link
+	retry time.Duration // from the last point to the next if that one failed, else 0
 	// resting are hosts that get no points until then.
 	resting map[string]time.Time
 }
 
 // restAfterPause is how long after Pause no point is begun: by then the workload says that it is being moved.
 const restAfterPause = 5 * time.Second
+
+// firstRetry is how soon a point that failed is taken again. It doubles each time, up to the protection's interval.
+const firstRetry = 2 * time.Second
 
 // NewGuard makes a guard that protects nothing yet.
 func NewGuard(cfg GuardConfig) *Guard {
@@ -230,17 +231,15 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		if !errors.Is(err, errNotBegun) {
 			w.letGo()
 		}
-		if errors.Is(err, ErrAgain) {
-			next = begun
-		}
-		next = later(next, time.Now().Add(time.Second))
+		w.retry = min(max(2*w.retry, firstRetry), order.Every)
+		next = later(begun.Add(w.retry), time.Now().Add(time.Second))
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w.cut()
 	w.cut = nil
 	if err == nil || apart || alone {
-		w.said.Pause, w.said.Sent = taken.Pause, sent
+		w.said.Pause, w.said.Sent, w.retry = taken.Pause, sent, 0
 	}
 	if err == nil || apart && !alone {
 		w.said.Newest = taken.Time

@@ -84,6 +84,13 @@ func TestAHostThatHasLostItsPointsGetsAll(t *testing.T) {
 	b.read(b.store("beta").Points("db")[0])
 }
 
+func TestAPointThatFailsIsTakenAgainSoon(t *testing.T) {
+	b := newBed(t, "beta")
+	b.fail = errCramp
+	b.protect(time.Hour, nil, "beta")
+	b.until("beta has a point", func() bool { return len(b.store("beta").Points("db")) > 0 })
+}
+
 func TestANewHostGetsAPointAtOnce(t *testing.T) {
 	b := newBed(t, "beta", "gamma")
 	for _, host := range []string{"beta", "gamma"} {

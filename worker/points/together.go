@@ -48,16 +48,15 @@ func (g *Guard) round(w *guarded) (next time.Time) {
 	}
 	b := NewBarrier(len(all))
 	var points sync.WaitGroup
-	for _, one := range all {
+	again := make([]time.Time, len(all))
+	for i, one := range all {
 		points.Go(func() {
 			defer one.hands.Unlock()
-			if again := g.once(one, b.Party(one.name)); one == w {
-				next = again
-			}
+			again[i] = g.once(one, b.Party(one.name))
 		})
 	}
 	points.Wait()
-	return next
+	return slices.MinFunc(again, time.Time.Compare) // one that has failed is tried again sooner
 }
 
 // together returns those whose points are taken with w's, by name, w among them. missing are those that its order names and that have no such order

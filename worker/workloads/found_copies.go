@@ -13,7 +13,6 @@ import (
 	"drover/internal/workload"
 	"drover/worker/keeper"
 	"drover/worker/mounts"
-	"drover/worker/points"
 )
 
 // Checkpoints and restore points hold the directories that are found for a tree. Their manifests list them as volumes.
@@ -56,7 +55,7 @@ func (t *taker) hasAllFound(ctx context.Context) error {
 	}
 	t.nextSearch = begun.Add(min(searchShare*time.Since(begun), searchWithin))
 	if more := now.Spec.Found()[len(had.Spec.Found()):]; len(more) > 0 {
-		return errs.New(errs.Conflict, "it has begun to use %s: %w", strings.Join(more, ", "), points.ErrAgain)
+		return errs.New(errs.Conflict, "it has begun to use %s: the point is taken again", strings.Join(more, ", "))
 	}
 	return nil
 }
