@@ -11,10 +11,10 @@ import (
 	"drover/worker/tree"
 )
 
-// First bytes on a channel for files, beside askWanted. The question of a tree.Asker begins with a greater length.
+// First bytes on a channel for files, beside askWanted. The question of a tree.Asker begins with its blocksum.Kind.
 const (
-	askImage   = 0
-	askRecords = 1
+	askImage   = 0xfe
+	askRecords = 0xfd
 )
 
 type readWriter struct {
