@@ -308,7 +308,7 @@ func (l *lead) hostNow(h record.Host, now time.Time) api.Host {
 	}
 	return api.Host{
 		Name: h.Name, Address: h.Address, Cordoned: h.Cordoned, Bandwidth: h.Bandwidth, Joined: h.Joined, State: state, LastSeen: w.At, Facts: w.Facts,
-		Reasons: l.hostReasons(h, now),
+		Labels: h.Labels, Reasons: l.hostReasons(h, now),
 	}
 }
 
@@ -317,7 +317,7 @@ func (l *lead) workloadNow(w record.Workload, now time.Time) api.Workload {
 	st, why := l.statusNow(w, now)
 	st.Name, st.Spec, st.Epoch, st.Migration = w.Name, w.Spec, w.Epoch, w.Migration
 	out := api.Workload{Name: w.Name, Spec: w.Spec, Owner: w.Owner, Epoch: w.Epoch, Migration: w.Migration, Created: w.Created, Status: st, Reasons: why,
-		Protection: w.Protection, Recovery: w.Recovery}
+		Labels: w.Labels, Protection: w.Protection, Recovery: w.Recovery}
 	if w.Migration == "" {
 		out.Copies = l.presence.copies(w.Name, w.Owner)
 	} else {

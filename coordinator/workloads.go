@@ -50,7 +50,7 @@ func (c *Coordinator) run(ctx context.Context, req api.RunRequest) (api.Workload
 		return api.Workload{}, err
 	}
 	defer free()
-	w, err := c.give(ctx, req.Spec.Name, record.WorkloadAdd{Spec: req.Spec, Owner: req.Host})
+	w, err := c.give(ctx, req.Spec.Name, record.WorkloadAdd{Spec: req.Spec, Owner: req.Host, Labels: req.Labels})
 	if err != nil {
 		return api.Workload{}, err
 	}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"drover/internal/labels"
 	"drover/internal/migration"
 	"drover/internal/reason"
 	"drover/internal/workload"
@@ -57,6 +58,8 @@ type Coordinator interface {
 	// Continue lets a stopped workload run. On a host that does not own it this needs Force, and is refused (errs.Refused)
 	// unless the owner's tree is known to have ended: ownership moves first, so that there are never two.
 	Continue(ctx context.Context, name string, o ContinueOptions) (Workload, error)
+	// Label sets and removes labels: of all hosts and workloads that req names, or of none.
+	Label(ctx context.Context, req LabelRequest) error
 	// Checkpoint and Restore write and read an image in dir on the workload's host, and on host; see workerapi.Worker.
 	Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error)
 	Restore(ctx context.Context, name, host, dir string, final migration.FinalState) (Workload, error)
@@ -137,6 +140,7 @@ type Host struct {
 	State     string              `json:"state"` // "up", "silent" (no heartbeat for 5 s)
 	LastSeen  time.Time           `json:"last_seen,omitzero"`
 	Facts     workerapi.HostFacts `json:"facts"`
+	Labels    labels.Set          `json:"labels,omitempty" since:"3"`
 	// Reasons say why the host is silent or takes nothing new.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 }
@@ -160,6 +164,7 @@ type Workload struct {
 	Migration migration.ID    `json:"migration,omitempty"` // the one under way
 	Created   time.Time       `json:"created"`
 	Status    workload.Status `json:"status"`
+	Labels    labels.Set      `json:"labels,omitempty" since:"3"`
 	// Copies are what other hosts said of late that they have of it; none while it is being migrated.
 	Copies []Copy `json:"copies,omitempty"`
 	// Protection is nil if no restore points are taken, Newest if no host keeps any, Recovery if it was never brought back from one.
@@ -208,6 +213,8 @@ type ContinueOptions struct {
 type RunRequest struct {
 	Spec workload.Spec `json:"spec"`
 	Host string        `json:"host"` // "" lets the coordinator place it (kind run only)
+	// Labels are those of the workload.
+	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
 }
 
 // MigrateRequest asks for one migration.

@@ -152,6 +152,9 @@ var Routes = []Route{
 	{"POST /v1/workloads/{name}/logs", NeedMember, serveLogs},
 
 	route("POST /v1/workloads", NeedOperator, func(r *http.Request, c Coordinator, in RunRequest) (Workload, error) { return c.Run(r.Context(), in) }),
+	route("POST /v1/labels", NeedOperator, func(r *http.Request, c Coordinator, in LabelRequest) (rpc.None, error) {
+		return rpc.None{}, c.Label(r.Context(), in)
+	}),
 	named("POST /v1/workloads/{name}/stop", NeedOperator, func(ctx context.Context, c Coordinator, name string, in stopCall) (Workload, error) {
 		return c.Stop(ctx, name, in.Signal, in.Grace)
 	}),

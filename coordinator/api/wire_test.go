@@ -56,6 +56,7 @@ func (echo) Logs(_ context.Context, w string, o workerapi.LogOptions, out io.Wri
 	io.WriteString(out, o.Stream)
 	return errs.New(errs.Failed, "the file is gone")
 }
+func (echo) Label(_ context.Context, r LabelRequest) error { return errs.New(errs.NotFound, "%v", r) }
 func (echo) Run(_ context.Context, r RunRequest) (Workload, error) {
 	return Workload{Spec: r.Spec, Owner: r.Host}, nil
 }
@@ -200,6 +201,7 @@ func calls(c Coordinator, ctx context.Context) map[string]func() (any, error) {
 		"Run": func() (any, error) {
 			return one(c.Run(ctx, RunRequest{Spec: workload.Spec{Name: "redis"}, Host: "alpha"}))
 		},
+		"Label":  func() (any, error) { return nil, c.Label(ctx, LabelRequest{Hosts: []string{"beta"}}) },
 		"Stop":   func() (any, error) { return one(c.Stop(ctx, "redis", 9, 5)) },
 		"Remove": func() (any, error) { return one(c.Remove(ctx, "redis", RemoveOptions{Host: "beta", Force: true})) },
 		"Continue": func() (any, error) {

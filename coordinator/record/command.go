@@ -48,6 +48,7 @@ const (
 	TypeWorkloadRecover Type = "workload-recover"
 	TypeDrillPut        Type = "drill-put"
 	TypePointsKey       Type = "points-key"
+	TypeLabel           Type = "label"
 )
 
 // since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when it meets a type
@@ -58,6 +59,7 @@ var since = map[Type]int{
 	TypeWorkloadRecover: 2,
 	TypeDrillPut:        2,
 	TypePointsKey:       2,
+	TypeLabel:           3,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -127,6 +129,7 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeWorkloadRecover: decode[WorkloadRecover],
 	TypeDrillPut:        decode[DrillPut],
 	TypePointsKey:       decode[PointsKey],
+	TypeLabel:           decode[Label],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {

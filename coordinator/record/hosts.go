@@ -114,7 +114,8 @@ func (j HostJoin) apply(s *State, c meta) error {
 		return conflict("a host called %s is a member already, at %s", h.Name, h.Address).WithNext("choose another name, or drover host rm %s", h.Name)
 	}
 	s.Tokens[used.Hash] = used
-	s.Hosts[j.Name] = Host{Name: j.Name, Address: j.Address, Cordoned: h.Cordoned, CordonAt: h.CordonAt, Bandwidth: h.Bandwidth, Joined: c.time, Key: j.Key}
+	h.Name, h.Address, h.Joined, h.Key = j.Name, j.Address, c.time, j.Key
+	s.Hosts[j.Name] = h
 	return nil
 }
 

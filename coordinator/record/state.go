@@ -7,6 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/atrest"
+	"drover/internal/labels"
 	"drover/internal/migration"
 	"drover/internal/reason"
 	"drover/internal/workload"
@@ -61,6 +62,8 @@ type Host struct {
 	Bandwidth int64     `json:"bandwidth,omitempty"`          // what its sources may send together, bytes a second; 0 is no limit
 	Joined    time.Time `json:"joined"`
 	Key       string    `json:"key,omitempty"` // that it joined with, authorized_keys form; no other is certified for it again
+
+	Labels labels.Set `json:"labels,omitempty" since:"3"`
 }
 
 // Life is how far a workload's life has come in the record's eyes.
@@ -94,6 +97,7 @@ type Workload struct {
 	Recovery   *api.Recovery   `json:"recovery,omitempty" since:"2"`   // the last one, nil if there was none
 	// PointsKey is what its restore points are encrypted by, nil before the first was ordered. No API answer has it.
 	PointsKey atrest.Secret `json:"points_key,omitempty" since:"2"`
+	Labels    labels.Set    `json:"labels,omitempty" since:"3"`
 }
 
 // Ended says whether no tree of the workload lives, as far as the record knows.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/labels"
 	"drover/internal/migration"
 	"drover/internal/workload"
 )
@@ -13,6 +14,8 @@ import (
 type WorkloadAdd struct {
 	Spec  workload.Spec `json:"spec"`
 	Owner string        `json:"owner"`
+	// Labels are added to those of a lost workload whose place it takes.
+	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
 }
 
 func (WorkloadAdd) kind() Type        { return TypeWorkloadAdd }
@@ -30,6 +33,10 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 		return unknown("host", a.Owner)
 	}
 	w := Workload{Name: a.Spec.Name, Spec: a.Spec, Owner: a.Owner, Epoch: s.Retired + 1, Life: Starting, Created: c.time, Since: c.time}
+	w.Labels = was.Labels.With(a.Labels)
+	if err := w.Labels.Check(); err != nil {
+		return err
+	}
 	if s.returns() {
 		w.Before, w.First = &Tenure{}, w.Epoch
 	}

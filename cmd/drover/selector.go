@@ -1,0 +1,94 @@
+package main
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/labels"
+)
+
+// selectorFlag is -l. If it is given more than once, all must hold.
+type selectorFlag struct{ labels.Selector }
+
+// addSelector gives a verb -l, which chooses among what: "hosts" or "workloads".
+func addSelector(cmd *cobra.Command, s *selectorFlag, what string) {
+	cmd.Flags().VarP(s, "selector", "l", "the "+what+" with these labels, as a=b, a!=b, 'a in (b,c)', a or '!a'")
+}
+
+func (*selectorFlag) Type() string { return "selector" }
+
+func (s *selectorFlag) Set(text string) (err error) {
+	if !s.Empty() {
+		text = s.String() + "," + text
+	}
+	s.Selector, err = labels.Parse(text)
+	return err
+}
+
+// orNames refuses a call that has both names and -l, or neither. what is the argument as the usage has it.
+func (s *selectorFlag) orNames(cmd *cobra.Command, names []string, what string) error {
+	switch {
+	case s.Empty() && len(names) == 0:
+		return badUse(cmd, "%s is missing", what)
+	case !s.Empty() && len(names) > 0:
+		return badUse(cmd, "%s and --selector exclude each other", what)
+	}
+	return nil
+}
+
+// hosts returns the hosts that match; all without -l.
+func (s *selectorFlag) hosts(ctx context.Context, c api.Coordinator) ([]api.Host, error) {
+	all, err := c.Hosts(ctx)
+	return slices.DeleteFunc(all, func(h api.Host) bool { return !s.Matches(h.Labels) }), err
+}
+
+// workloads returns the workloads that match; all without -l.
+func (s *selectorFlag) workloads(ctx context.Context, c api.Coordinator) ([]api.Workload, error) {
+	all, err := c.Workloads(ctx)
+	return slices.DeleteFunc(all, func(w api.Workload) bool { return !s.Matches(w.Labels) }), err
+}
+
+// hostNames returns the names of the hosts that match, errs.NotFound if none does. Without -l it returns those that
+// were typed, as the cluster spells them.
+func (s *selectorFlag) hostNames(ctx context.Context, c *cluster, typed []string) (names []string, err error) {
+	if s.Empty() {
+		for _, text := range typed {
+			if name := (hostNames{c.Coordinator}).host(ctx, text); !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+		return names, nil
+	}
+	hosts, err := s.hosts(ctx, c)
+	for _, h := range hosts {
+		names = append(names, h.Name)
+	}
+	if err == nil && len(names) == 0 {
+		err = s.matchesNo("host")
+	}
+	return names, err
+}
+
+// workloadNames returns the names of the workloads that match, errs.NotFound if none does. Without -l it returns those
+// that were typed.
+func (s *selectorFlag) workloadNames(ctx context.Context, c *cluster, typed []string) (names []string, err error) {
+	if s.Empty() {
+		return typed, nil
+	}
+	workloads, err := s.workloads(ctx, c)
+	for _, w := range workloads {
+		names = append(names, w.Name)
+	}
+	if err == nil && len(names) == 0 {
+		err = s.matchesNo("workload")
+	}
+	return names, err
+}
+
+func (s *selectorFlag) matchesNo(kind string) error {
+	return errs.New(errs.NotFound, "no %s matches %s", kind, s).WithNext("drover %ss shows their labels", kind)
+}

@@ -1,0 +1,41 @@
+package api
+
+import (
+	"context"
+
+	"drover/internal/errs"
+	"drover/internal/labels"
+	"drover/internal/rpc"
+)
+
+// LabelRequest changes labels of hosts and workloads. Labels that it does not name stay.
+type LabelRequest struct {
+	Hosts     []string   `json:"hosts,omitempty"`
+	Workloads []string   `json:"workloads,omitempty"`
+	Set       labels.Set `json:"set,omitempty"`
+	Remove    []string   `json:"remove,omitempty"` // keys
+}
+
+// Check refuses a request that makes no sense.
+func (r LabelRequest) Check() error {
+	switch {
+	case len(r.Hosts)+len(r.Workloads) == 0:
+		return errs.New(errs.Invalid, "no host or workload is named")
+	case len(r.Set)+len(r.Remove) == 0:
+		return errs.New(errs.Invalid, "no label is set or removed")
+	}
+	for _, key := range r.Remove {
+		if err := labels.CheckKey(key); err != nil {
+			return err
+		}
+		if _, both := r.Set[key]; both {
+			return errs.New(errs.Invalid, "label %s is both set and removed", key)
+		}
+	}
+	return r.Set.Check()
+}
+
+func (c client) Label(ctx context.Context, req LabelRequest) error {
+	_, err := post[rpc.None](ctx, c, "/v1/labels", req)
+	return err
+}
