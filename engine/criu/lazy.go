@@ -47,7 +47,7 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 	if err := mayLazy(fmt.Sprintf("dump pid %d", d.tree.Pid)); err != nil {
 		return nil, err
 	}
-	if d.left = newUnseen(d.tree, req.LazyShared, req.Options.NoRing); d.left != nil {
+	if d.left = d.engine.newUnseen(req); d.left != nil {
 		prepare = append(prepare, d.left.prepare)
 		if d.left.ownFilter {
 			prepare = append(prepare, hideFilters)

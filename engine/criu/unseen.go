@@ -31,6 +31,8 @@ type unseen struct {
 
 	// ownFilter says that threads of the tree have drover's seccomp filter, which CRIU is not shown either.
 	ownFilter bool
+	// late is nil unless they have other filters.
+	late *lateStandIn
 
 	mu     sync.Mutex
 	spaces map[int]*unseenSpace // by pid on this host
@@ -68,23 +70,52 @@ const (
 	regionsPerLook = 1 << 12
 )
 
-// newUnseen is nil where CRIU must be shown all: the kernel cannot, or the tree has seccomp filters that CRIU must suspend and read. noRing is
-// engine.Options.NoRing.
-func newUnseen(t engine.Tree, sharedToo, noRing bool) *unseen {
+// newUnseen returns nil where CRIU must be shown all: the kernel has no stand-ins, or the tree has seccomp filters and
+// there can be no lateStandIn. The caller closes it.
+func (e *Engine) newUnseen(req engine.DumpRequest) *unseen {
 	if mayStandIn() != nil {
 		return nil
 	}
-	filters := mostFilters(t)
-	if filters > 1 || filters == 1 && !noRing {
-		return nil
+	filters := mostFilters(req.Tree)
+	u := &unseen{tree: req.Tree, ownFilter: filters == 1 && req.Options.NoRing, spaces: map[int]*unseenSpace{}}
+	if filters > 0 && !u.ownFilter {
+		var err error
+		if u.late, err = e.newLateStandIn(inDir(req.Images, ".")); err != nil {
+			e.log.Info("CRIU is shown all memory of a tree with a seccomp filter", "pid", req.Tree.Pid, "reason", err)
+			return nil
+		}
 	}
-	u := &unseen{tree: t, ownFilter: filters == 1, spaces: map[int]*unseenSpace{}}
 	u.answer = u.scanned
-	if sharedToo {
-		u.shared = &unseenShared{tree: t}
+	if req.LazyShared {
+		u.shared = &unseenShared{tree: req.Tree}
 		u.empty = u.shared.hide
 	}
 	return u
+}
+
+// prepare readies the thread that starts CRIU.
+func (u *unseen) prepare() error {
+	if u.late != nil {
+		return nil
+	}
+	return u.standIn.prepare()
+}
+
+// serve answers the CRIU that the prepared thread has started.
+func (u *unseen) serve(pid int) {
+	if u.late != nil {
+		u.late.serve(&u.standIn, pid)
+		return
+	}
+	u.standIn.serve(pid)
+}
+
+// Close lets no call of CRIU's wait any longer. It may be called again.
+func (u *unseen) Close() error {
+	if u.late != nil {
+		u.late.close()
+	}
+	return u.standIn.Close()
 }
 
 // scanned answers a scan as the kernel would, without the pages that are not shown, and goes on to the end of the process's memory: CRIU

@@ -204,7 +204,7 @@ func question(start, end uint64) scanArg {
 		anyOf: pageIsPresent | pageIsSwapped, returned: pageIsPresent | pageIsSwapped}
 }
 
-func TestATreeWithAFilterIsShownWhole(t *testing.T) {
+func TestWithoutAnInjectorATreeWithAFilterIsShownWhole(t *testing.T) {
 	begin, end := make(chan error), make(chan struct{})
 	go func() {
 		begin <- onDoomedThread([]func() error{func() error {
@@ -221,10 +221,10 @@ func TestATreeWithAFilterIsShownWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	self := engine.Tree{Pid: os.Getpid()}
-	if n := mostFilters(self); n != 1 || newUnseen(self, false, false) != nil {
+	if n := mostFilters(self); n != 1 || New(Config{}).newUnseen(engine.DumpRequest{Tree: self}) != nil {
 		t.Errorf("a thread has a filter, and %d were seen", n)
 	}
-	if u := newUnseen(self, false, true); u == nil || !u.ownFilter {
+	if u := New(Config{}).newUnseen(engine.DumpRequest{Tree: self, Options: engine.Options{NoRing: true}}); u == nil || !u.ownFilter {
 		t.Error("a tree that has drover's own filter is shown whole")
 	}
 	close(end)

@@ -5,10 +5,12 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"drover/engine/criu"
 )
 
-// A tree with a seccomp filter of its own is shown to CRIU with all of its address space, used or not. CRIU then asks
-// for 16 bytes for each page of that at once (create_page_pipe in criu/page-pipe.c).
+// On some hosts, a tree with a seccomp filter of its own is shown to CRIU with all of its address space, used or not.
+// CRIU then asks for 16 bytes for each page of that at once (create_page_pipe in criu/page-pipe.c).
 
 // reservation is a process's address space, and how many seccomp filters it has besides drover's.
 type reservation struct {
@@ -19,6 +21,9 @@ type reservation struct {
 
 // reservations refuses a tree whose address space CRIU could not list.
 func (l *look) reservations() {
+	if criu.SparesFiltered() {
+		return
+	}
 	var info unix.Sysinfo_t
 	policy, _ := os.ReadFile("/proc/sys/vm/overcommit_memory")
 	if unix.Sysinfo(&info) != nil || strings.TrimSpace(string(policy)) == "1" { // the kernel grants any amount

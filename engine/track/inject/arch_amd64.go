@@ -29,6 +29,9 @@ func (r *registers) native() bool { return r.Cs == longMode }
 // at is the address of the next instruction.
 func (r *registers) at() uint64 { return r.Rip }
 
+// freeStack returns the address below which the stack is unused: past the red zone of 128 bytes.
+func (r *registers) freeStack() uint64 { return (r.Rsp - 128) &^ 15 }
+
 // enter makes the next instruction a system call. That the thread is in none already keeps the kernel from restarting that one.
 func (r *registers) enter(entry, nr uint64, args []uint64) {
 	r.Rip, r.Rax, r.Orig_rax = entry, nr, ^uint64(0)

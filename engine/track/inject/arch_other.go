@@ -15,6 +15,7 @@ func (*registers) read(int) error                 { return ErrMachine }
 func (*registers) write(int) error                { return ErrMachine }
 func (*registers) native() bool                   { return false }
 func (*registers) at() uint64                     { return 0 }
+func (*registers) freeStack() uint64              { return 0 }
 func (*registers) enter(uint64, uint64, []uint64) {}
 func (*registers) skip()                          {}
 func (*registers) result() int64                  { return 0 }

@@ -71,12 +71,15 @@ func (r request) serve(ctx context.Context, pidfd int) (a answer, fd int) {
 	switch {
 	case !Supported:
 		err = ErrMachine
+	case r.Nothing:
 	case pidfd < 0:
 		err = fmt.Errorf("no descriptor of pid %d came along", r.Pid)
 	case r.Close != nil:
 		err = closeIn(ctx, r.Pid, pidfd, *r.Close, &a)
 	case r.Foothold != 0:
 		err = foothold(ctx, r.Pid, pidfd, r.Foothold, &a)
+	case r.Filter != nil:
+		fd, err = listen(ctx, r.Pid, pidfd, r.Filter, &a)
 	default:
 		fd, err = userfaultfd(ctx, r.Pid, pidfd, &a)
 	}

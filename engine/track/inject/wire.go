@@ -18,8 +18,12 @@ type (
 	request struct {
 		Pid   int  `json:"pid"`
 		Close *int `json:"close,omitempty"` // this descriptor of the process
-		// Foothold is where a page of code is to be mapped. With neither, a userfaultfd is to be made.
+		// Foothold is where a page of code is to be mapped.
 		Foothold uint64 `json:"foothold,omitempty"`
+		// Filter is a seccomp filter for the process. Nothing asks only for an answer. With none of these, a userfaultfd
+		// is to be made.
+		Filter  []byte `json:"filter,omitempty"`
+		Nothing bool   `json:"nothing,omitempty"`
 	}
 	answer struct {
 		Number  int           `json:"number"`
