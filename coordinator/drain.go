@@ -1,97 +1,129 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
-	"sync"
+	"slices"
+	"time"
 
 	"drover/coordinator/api"
 	"drover/coordinator/plan"
+	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/reason"
 )
 
-// rehearsals is how many workloads the doctor looks at together in a dry run of a drain.
-const rehearsals = 8
-
-// Drain makes a plan that empties a host, or says what that plan would do.
-func (c *Coordinator) Drain(ctx context.Context, req api.DrainRequest) (api.DrainReport, error) {
-	l, err := c.leading()
+// Drain makes a plan that empties hosts, or says what that plan would do.
+func (c *Coordinator) Drain(ctx context.Context, req api.DrainRequest) (report api.DrainReport, err error) {
+	hosts, spec := req.Hosts(), plan.Drain(req)
+	l, err := c.leadingHosts(hosts)
 	if err != nil {
-		return api.DrainReport{}, err
+		return report, err
 	}
-	if _, err := c.hostRecord(req.Host); err != nil {
-		return api.DrainReport{}, err
+	if err := cmp.Or(req.Options.Check(), plan.Validate(spec)); err != nil {
+		return report, err
 	}
-	if err := req.Options.Check(); err != nil {
-		return api.DrainReport{}, err
+	s := c.planState(l, scope{hosts: hosts, past: true})
+	workloads := 0
+	for _, host := range hosts {
+		workloads += s.Owned[host]
 	}
-	var report api.DrainReport
-	if req.DryRun {
-		report, err = c.rehearse(ctx, l, req)
-	} else {
-		report = plan.DrainReport(req, c.planState(l))
-		var p api.Plan
-		p, err = c.Apply(ctx, plan.Drain(req))
-		report.Plan = p.Spec.Name
+	if workloads > record.MaxPlanItems {
+		return report, errs.New(errs.Invalid, "these hosts have %d workloads, and a plan moves %d at most", workloads, record.MaxPlanItems).
+			WithNext("drain fewer hosts at a time")
 	}
-	if why := c.drainedUnheard(l, req.Host); why.Code != "" {
-		report.Reasons = append(report.Reasons, why)
+	report, err = c.beginOrRehearse(ctx, l, spec, s, req.DryRun)
+	report.Host, report.Also = spec.Drain, spec.DrainAlso
+	for _, host := range hosts {
+		if why := c.drainedUnheard(l, host); why.Code != "" {
+			report.Reasons = append(report.Reasons, why)
+		}
 	}
 	return report, err
 }
 
-// rehearse reports what a drain would do, with the doctor's word on each move. While the doctor refuses moves, their workloads are placed
-// anew: a drain does the same.
-func (c *Coordinator) rehearse(ctx context.Context, l *lead, req api.DrainRequest) (api.DrainReport, error) {
-	s := c.planState(l)
-	s.Refused = map[plan.Move]string{}
-	looked := map[plan.Move]error{}
-	for {
-		report := plan.DrainReport(req, s)
-		var ask []plan.Move
-		for i, item := range report.Items {
-			move := plan.Move{Workload: item.Workload, Host: item.To}
-			if item.From == "" { // it does not move
-				continue
-			}
-			err, known := looked[move]
-			if !known {
-				ask = append(ask, move)
-			} else if err != nil { // not refused: the drain would try again
-				why := reason.Reason{Code: reason.WaitsToRetry, Text: err.Error(), Command: errs.NextOf(err)}
-				report.Items[i].Reason, report.Items[i].Reasons = why.Text, []reason.Reason{why}
-			}
-		}
-		if len(ask) == 0 {
-			return report, ctx.Err()
-		}
-		for i, err := range c.examineAll(ctx, l, ask) {
-			looked[ask[i]] = err
-			if plan.Refusal(err) {
-				s.Refused[ask[i]] = err.Error()
-			}
-		}
+// leadingHosts is leading for a call that names hosts, all of which must exist.
+func (c *Coordinator) leadingHosts(hosts []string) (*lead, error) {
+	l, err := c.leading()
+	if err == nil && len(hosts) == 0 {
+		err = errs.New(errs.Invalid, "no host is named")
 	}
+	for i := 0; err == nil && i < len(hosts); i++ {
+		_, err = c.hostRecord(hosts[i])
+	}
+	return l, err
 }
 
-// examineAll has the doctor look at moves, and returns its error for each.
-func (c *Coordinator) examineAll(ctx context.Context, l *lead, moves []plan.Move) []error {
-	out := make([]error, len(moves))
-	turns := make(chan struct{}, rehearsals)
-	var all sync.WaitGroup
-	for i, move := range moves {
-		turns <- struct{}{}
-		all.Go(func() {
-			defer func() { <-turns }()
-			once, cancel := context.WithTimeout(ctx, startLimit)
-			defer cancel()
-			w, err := c.movable(move.Workload, move.Host)
-			if err == nil {
-				_, err = c.examine(once, l, w, move.Host)
-			}
-			out[i] = err
-		})
+func (c *Coordinator) beginOrRehearse(ctx context.Context, l *lead, spec api.PlanSpec, s plan.State, dry bool) (api.DrainReport, error) {
+	if dry {
+		return c.rehearse(ctx, l, spec, s)
 	}
-	all.Wait()
-	return out
+	report := plan.Rehearse(spec, s, nil)
+	p, err := c.Apply(ctx, spec)
+	report.Plan = p.Spec.Name
+	return report, err
+}
+
+// Return uncordons hosts and makes a plan that brings back what drains took from them, or says what that would do.
+func (c *Coordinator) Return(ctx context.Context, req api.ReturnRequest) (report api.DrainReport, err error) {
+	l, err := c.leadingHosts(req.Hosts)
+	if err != nil {
+		return report, err
+	}
+	if err := cmp.Or(req.Options.Check(), c.mayReturn(l, req.Hosts)); err != nil {
+		return report, err
+	}
+	s := c.planState(l, scope{workloads: c.drainedFrom(req.Hosts), past: true})
+	spec, stay := plan.Return(req, s)
+	if err := plan.Validate(spec); err != nil && len(spec.Migrations) > 0 {
+		return report, err
+	}
+	for _, host := range req.Hosts {
+		if h, _ := c.hostRecord(host); h.Cordoned && !req.DryRun {
+			if _, err := c.Cordon(ctx, host, false); err != nil {
+				return report, err
+			}
+		}
+	}
+	if len(spec.Migrations) > 0 {
+		report, err = c.beginOrRehearse(ctx, l, spec, s, req.DryRun)
+	}
+	report.Host, report.Also = req.Hosts[0], req.Hosts[1:]
+	report.Items = append(append([]api.PlanResult{}, report.Items...), stay...)
+	return report, err
+}
+
+// mayReturn refuses to bring workloads to hosts that are silent, or from which a plan would move them away again.
+func (c *Coordinator) mayReturn(l *lead, hosts []string) (err error) {
+	if c.format() < 3 {
+		return errs.New(errs.Unavailable, "this cluster does not note yet what drains take: some coordinators run an older release").
+			WithNext("upgrade all coordinators; drover status shows which are older")
+	}
+	for _, host := range hosts {
+		if _, err := c.awake(l, host); err != nil {
+			return err
+		}
+	}
+	c.node.Read(func(s *record.State) {
+		for _, p := range sorted(s.Plans) {
+			for _, host := range p.Spec.Drained() {
+				if plan.Active(p) && !p.NextRun.After(time.Now()) && slices.Contains(hosts, host) {
+					err = errs.New(errs.Conflict, "plan %s is still draining %s", p.Spec.Name, host).
+						WithNext("wait for it, or drover plan cancel %s", p.Spec.Name)
+				}
+			}
+		}
+	})
+	return err
+}
+
+// drainedFrom returns the living workloads that drains took from hosts.
+func (c *Coordinator) drainedFrom(hosts []string) (names []string) {
+	c.node.Read(func(s *record.State) {
+		for name, w := range s.Workloads {
+			if !w.Ended() && slices.ContainsFunc(w.Drained, func(host string) bool { return slices.Contains(hosts, host) }) {
+				names = append(names, name)
+			}
+		}
+	})
+	return names
 }

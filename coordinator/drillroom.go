@@ -26,8 +26,8 @@ func (r *drillRooms) enter(h api.Host, workload string, need int64) (leave func(
 	if r.count[h.Name] >= drillsAtOnce {
 		return nil, "others are drilled on " + h.Name, true
 	}
-	asked := placement.Question{Workload: workload, Memory: need, Reserved: map[string]int64{h.Name: r.memory[h.Name]}}
-	if not, ok := placement.Fit(h, asked); !ok {
+	asked := placement.Host{Host: &h, Reserved: r.memory[h.Name]}
+	if not, ok := asked.Fit(placement.Question{Workload: workload, Memory: need}); !ok {
 		return nil, not.String(), others
 	}
 	if r.count == nil {

@@ -24,7 +24,8 @@ type lead struct {
 	// planWaits holds why the items of each plan wait, a map[int]reason.Reason by the plan's name, as its last decision says.
 	planWaits   sync.Map
 	protections protections
-	drills      claims // the IDs of those under way
+	placements  chan struct{} // see placing
+	drills      claims        // the IDs of those under way
 	drillRooms  drillRooms
 	knocks      knocks
 }
@@ -73,7 +74,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
-	l := &lead{ctx: ctx, presence: newPresence(time.Now())}
+	l := &lead{ctx: ctx, placements: make(chan struct{}, 1), presence: newPresence(time.Now())}
 	l.drivers = drive.NewSet(c.node, hosts{c, l.presence}, pki.Coordinator(c.cfg.Name).String(), c.log)
 	c.lead.Store(l)
 	c.log.Info("leading", "term", c.node.Term())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -92,9 +93,9 @@ func (c *Coordinator) examine(ctx context.Context, l *lead, w record.Workload, t
 		}
 		return seen, err
 	}
-	exclude := map[string]string{}
+	refused := map[plan.Move]string{}
 	for {
-		target, err := c.chooseTarget(l, w, inv, exclude)
+		target, err := c.chooseTarget(l, w, refused)
 		if err != nil {
 			return examination{}, err
 		}
@@ -105,7 +106,7 @@ func (c *Coordinator) examine(ctx context.Context, l *lead, w record.Workload, t
 		if err == nil || ctx.Err() != nil || seen.unfinished() {
 			return seen, err
 		}
-		exclude[target] = err.Error()
+		refused[plan.Move{Workload: w.Name, Host: target}] = err.Error()
 	}
 }
 
@@ -193,7 +194,11 @@ func (e examination) refusal(workload string) error {
 	case e.unfinished():
 		return errs.New(errs.Timeout, "%s cannot move to %s yet: %s", workload, e.target, no).WithNext("%s", next)
 	}
-	return errs.New(errs.Refused, "%s cannot move to %s: %s", workload, e.target, no).WithNext("%s", next)
+	err := errs.New(errs.Refused, "%s cannot move to %s: %s", workload, e.target, no).WithNext("%s", next)
+	if slices.ContainsFunc(e.inventory.Findings, func(f workerapi.Finding) bool { return f.Verdict == workerapi.NoGo && f.Grade != workerapi.Unfinished }) {
+		return unmovableError{err}
+	}
+	return err
 }
 
 // objections returns what the doctor's NO-GOs say, "" if there is none, and how to mend the first.

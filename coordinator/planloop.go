@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,19 +20,23 @@ const (
 	planTick     = time.Second // clocks, silent hosts and freed memory do not change the record
 	forgetAfter  = time.Minute // a doctor's refusal is asked for again after that
 	startLimit   = time.Minute // for the doctor's look before one move
+	marksAtOnce  = 100         // in one entry of the log
 	planProposer = "plan:"     // before a plan's name, in the audit trail
 )
 
 // planner turns what plans call for into changes of the record and admissions, while this coordinator leads.
 type planner struct {
-	c    *Coordinator
-	lead *lead
+	c          *Coordinator
+	lead       *lead
+	waker      waker
+	admissions sync.WaitGroup
+	stirred    chan struct{} // has a value when an admission has ended
 
 	mu       sync.Mutex
 	refused  map[string]map[plan.Move]refusal    // by plan
 	delayed  map[string]map[plan.Move]plan.Delay // by plan
 	starting map[plan.Move]string                // moves that are being admitted, with their plan
-	settled  chan struct{}                       // closed and replaced when an admission has ended
+	settled  []string                            // plans of which an admission has ended since the last look
 	drills   claims                              // plans that drill now
 }
 
@@ -43,98 +48,149 @@ type refusal struct {
 
 // runPlans begins the migrations that the plans call for, until ctx is done.
 func (c *Coordinator) runPlans(ctx context.Context, l *lead) {
-	p := &planner{c: c, lead: l, refused: map[string]map[plan.Move]refusal{}, delayed: map[string]map[plan.Move]plan.Delay{}, starting: map[plan.Move]string{}, settled: make(chan struct{})}
-	tick := time.NewTicker(planTick)
-	defer tick.Stop()
-	var admissions sync.WaitGroup
-	defer admissions.Wait()
-	for {
-		changed, settled := c.node.Changed(), p.ended()
-		var plans []api.Plan
-		c.node.Read(func(s *record.State) { plans = sorted(s.Plans) })
-		seen := new(planView)
-		for _, pl := range plans {
-			if plan.Active(pl) && ctx.Err() == nil {
-				p.advance(ctx, pl, seen, &admissions)
-			}
+	p := newPlanner(c, l)
+	defer p.admissions.Wait()
+	ticker := time.NewTicker(planTick)
+	defer ticker.Stop()
+	for tick := true; ; {
+		changed := c.node.Changed()
+		// Deciding takes half a processor at most, however fast the record changes.
+		select {
+		case <-time.After(min(p.turn(ctx, tick), planTick)):
+		case <-ctx.Done():
 		}
+		tick = false
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-settled:
-		case <-tick.C:
+		case <-p.stirred:
+		case <-ticker.C:
+			tick = true
 		}
 	}
 }
 
-func (p *planner) ended() <-chan struct{} {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.settled
+func newPlanner(c *Coordinator, l *lead) *planner {
+	return &planner{
+		c: c, lead: l, waker: waker{plans: map[string]*watchedPlan{}}, stirred: make(chan struct{}, 1),
+		refused: map[string]map[plan.Move]refusal{}, delayed: map[string]map[plan.Move]plan.Delay{}, starting: map[plan.Move]string{},
+	}
 }
 
-// planView is what all plans of one turn need to know: looked at when the first asks, and again only after a change of the record.
-type planView struct {
-	state   plan.State
-	changed <-chan struct{} // closed when the record has changed since; nil before the first look
-}
-
-// view returns what plans need to know now.
-func (p *planner) view(seen *planView) plan.State {
-	if seen.changed != nil {
-		select {
-		case <-seen.changed:
-		default:
-			return seen.state
+// turn lets the plans decide that are due, all from one look at the record, and does what they call for. It returns how
+// long the deciding took.
+func (p *planner) turn(ctx context.Context, tick bool) (took time.Duration) {
+	begun := time.Now()
+	due, state := p.look(tick)
+	took = time.Since(begun)
+	for _, pl := range due {
+		name, begun := pl.Spec.Name, time.Now()
+		state.Refused, state.Delayed = p.known(pl), p.delays(name)
+		actions := plan.Next(pl, state)
+		p.lead.planWaits.Store(name, plan.Waits(actions))
+		took += time.Since(begun)
+		if err := p.advance(ctx, pl, actions, state.Starting); ctx.Err() != nil {
+			break
+		} else if err != nil {
+			p.c.log.Info("a plan's action was not done", "plan", name, "error", err)
 		}
 	}
-	seen.changed = p.c.node.Changed()
-	seen.state = p.c.planState(p.lead)
-	return seen.state
+	return took
 }
 
-// advance does what one plan calls for now. A change that the record refuses ends the turn: the next one sees why. Admissions
-// take the doctor's time and go on side by side.
-func (p *planner) advance(ctx context.Context, pl api.Plan, seen *planView, admissions *sync.WaitGroup) {
-	name := pl.Spec.Name
+// look returns the plans that are due, and what they need to know.
+func (p *planner) look(tick bool) (due []api.Plan, state plan.State) {
 	// Before the record is looked at: what is admitted meanwhile stands in both then, and not in neither.
-	starting := p.admitted()
-	state := p.view(seen)
-	state.Refused, state.Delayed, state.Starting = p.known(name), p.delays(name), starting
-	actions := plan.Next(pl, state)
-	p.lead.planWaits.Store(name, plan.Waits(actions))
-	for _, a := range actions {
-		if start, ok := a.(plan.Start); ok {
-			p.begin(name, start)
-			admissions.Go(func() { p.start(ctx, pl, start) })
-			continue
-		}
-		if _, ok := a.(plan.Drill); ok {
-			admissions.Go(func() { p.drill(ctx, name) })
-			continue
-		}
-		if err := p.do(ctx, pl, a); err != nil {
-			if ctx.Err() == nil {
-				p.c.log.Info("a plan's action was not done", "plan", name, "error", err)
-			}
+	p.mu.Lock()
+	starting, settled := maps.Clone(p.starting), p.settled
+	p.settled = nil
+	p.mu.Unlock()
+	for _, name := range settled {
+		p.waker.wake(name)
+	}
+	var over []string
+	var e excerpt
+	p.c.node.Read(func(s *record.State) {
+		if due, over = p.waker.due(s, tick, time.Now()); len(due) == 0 {
 			return
 		}
+		var sc scope
+		for _, pl := range due {
+			sc.add(pl)
+		}
+		for move := range starting {
+			sc.workloads = append(sc.workloads, move.Workload)
+		}
+		e = p.lead.excerpt(s, sc)
+	})
+	for _, name := range over {
+		p.forget(name)
 	}
+	state = p.lead.join(e)
+	state.Starting = starting
+	return due, state
+}
+
+// advance does what one plan calls for, and adds the moves that it begins to starting. A change that the record refuses
+// ends it: the next decision sees why. Admissions take the doctor's time and go on side by side.
+func (p *planner) advance(ctx context.Context, pl api.Plan, actions []plan.Action, starting map[plan.Move]string) error {
+	name := pl.Spec.Name
+	if err := p.mark(ctx, name, actions); err != nil || p.steered(pl) {
+		return err
+	}
+	for _, a := range actions {
+		switch a := a.(type) {
+		case plan.Mark, plan.Wait:
+		case plan.Await:
+			p.waker.plans[name].await = a
+		case plan.Start:
+			move := plan.Move{Workload: a.Item.Workload, Host: a.To}
+			starting[move] = name
+			p.begin(name, move)
+			p.admissions.Go(func() { p.start(ctx, pl, a) })
+		case plan.Drill:
+			p.admissions.Go(func() { p.drill(ctx, name) })
+		default:
+			if err := p.do(ctx, pl, a); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// mark records all marks among the actions, in few entries of the log.
+func (p *planner) mark(ctx context.Context, name string, actions []plan.Action) error {
+	var marks []record.PlanItem
+	for _, a := range actions {
+		if m, ok := a.(plan.Mark); ok {
+			marks = append(marks, record.PlanItem{Index: m.Index, From: m.Was, Item: m.Item})
+		}
+	}
+	for some := range slices.Chunk(marks, marksAtOnce) {
+		if err := p.propose(ctx, name, record.PlanItems{Name: name, Items: some}); err != nil {
+			return err
+		}
+		p.waker.wake(name) // an item that has failed may stop the others
+	}
+	return nil
+}
+
+// steered says whether somebody has paused, cancelled or replaced a plan since it was looked at.
+func (p *planner) steered(pl api.Plan) (steered bool) {
+	p.c.node.Read(func(s *record.State) {
+		now := s.Plans[pl.Spec.Name]
+		steered = now.State != pl.State || !now.Created.Equal(pl.Created)
+	})
+	return steered
 }
 
 // begin notes that a plan's move is being admitted: all plans count it, and none starts it again.
-func (p *planner) begin(name string, a plan.Start) {
+func (p *planner) begin(name string, m plan.Move) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.starting[plan.Move{Workload: a.Item.Workload, Host: a.To}] = name
-}
-
-// admitted returns the moves that are being admitted.
-func (p *planner) admitted() map[plan.Move]string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return maps.Clone(p.starting)
+	p.starting[m] = name
 }
 
 // settle ends an admission. What the doctor refuses is remembered, so that the plan can try elsewhere or give the item up; what may pass
@@ -151,7 +207,9 @@ func (p *planner) settle(name string, m plan.Move, err error) {
 		if p.refused[name] == nil {
 			p.refused[name] = map[plan.Move]refusal{}
 		}
-		p.refused[name][m] = refusal{err.Error(), time.Now()}
+		for _, m := range refusedMoves(m, err) {
+			p.refused[name][m] = refusal{err.Error(), time.Now()}
+		}
 	default:
 		if p.delayed[name] == nil {
 			p.delayed[name] = map[plan.Move]plan.Delay{}
@@ -162,19 +220,18 @@ func (p *planner) settle(name string, m plan.Move, err error) {
 		}
 		p.delayed[name][m] = plan.Delay{Why: why, Until: time.Now().Add(planTick)}
 	}
-	close(p.settled)
-	p.settled = make(chan struct{})
+	p.settled = append(p.settled, name)
+	select {
+	case p.stirred <- struct{}{}:
+	default:
+	}
 }
 
 func (p *planner) do(ctx context.Context, pl api.Plan, a plan.Action) error {
 	name := pl.Spec.Name
 	switch a := a.(type) {
-	case plan.Wait:
-		return nil
-	case plan.Mark:
-		return p.propose(ctx, name, record.PlanItems{Name: name, Items: []record.PlanItem{{Index: a.Index, From: a.Was, Item: a.Item}}})
 	case plan.SetState:
-		if record.PlanEnded(a.To) {
+		if record.PlanEnded(a.To) || a.To == api.PlanScheduled {
 			p.forget(name)
 		}
 		return p.propose(ctx, name, record.PlanState{Name: name, From: a.From, To: a.To, NextRun: a.NextRun, Items: a.Items})
@@ -214,16 +271,21 @@ func caller(pl api.Plan) pki.Principal {
 	return p
 }
 
-// known are the refusals of a plan that are not yet forgotten.
-func (p *planner) known(name string) map[plan.Move]string {
+// known returns the refusals of a plan that are not yet forgotten. Those of a workload go together, so that its search
+// through many hosts comes to an end; only a plan with a deadline repeats a long one.
+func (p *planner) known(pl api.Plan) map[plan.Move]string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out := map[plan.Move]string{}
-	for m, r := range p.refused[name] {
-		if time.Since(r.at) > forgetAfter {
-			delete(p.refused[name], m)
-			continue
+	refused, count, kept := p.refused[pl.Spec.Name], map[string]int{}, map[string]bool{}
+	for m, r := range refused {
+		count[m.Workload]++
+		if time.Since(r.at) <= forgetAfter || pl.Spec.Deadline == 0 && count[m.Workload] > manyRefusals {
+			kept[m.Workload] = true
 		}
+	}
+	maps.DeleteFunc(refused, func(m plan.Move, _ refusal) bool { return !kept[m.Workload] })
+	out := map[plan.Move]string{}
+	for m, r := range refused {
 		out[m] = r.why
 	}
 	return out

@@ -44,14 +44,16 @@ func (c *Coordinator) planNow(l *lead, p api.Plan) api.Plan {
 	waits, _ := l.planWaits.Load(p.Spec.Name)
 	now, _ := waits.(map[int]reason.Reason)
 	p = plan.Explain(p, now)
-	if p.State == api.PlanRunning || p.State == api.PlanFailed {
-		if why := c.drainedUnheard(l, p.Spec.Drain); why.Code != "" && (p.Ended.IsZero() || why.Since.Before(p.Ended)) {
-			p.Reasons = append(p.Reasons, why)
+	for _, host := range p.Spec.Drained() {
+		if p.State == api.PlanRunning || p.State == api.PlanFailed {
+			if why := c.drainedUnheard(l, host); why.Code != "" && (p.Ended.IsZero() || why.Since.Before(p.Ended)) {
+				p.Reasons = append(p.Reasons, why)
+			}
 		}
-	}
-	if h, err := c.hostRecord(p.Spec.Drain); err == nil && p.State == api.PlanRunning {
-		if why := reason.Find(l.hostReasons(h, time.Now()), reason.WaitsForPoints); why.Code != "" {
-			p.Reasons = append(p.Reasons, why)
+		if h, err := c.hostRecord(host); err == nil && p.State == api.PlanRunning {
+			if why := reason.Find(l.hostReasons(h, time.Now()), reason.WaitsForPoints); why.Code != "" {
+				p.Reasons = append(p.Reasons, why)
+			}
 		}
 	}
 	return p
@@ -105,6 +107,12 @@ func (c *Coordinator) apply(ctx context.Context, spec api.PlanSpec) (api.Plan, e
 // knows says whether the workloads and hosts that a plan names exist.
 func (c *Coordinator) knows(p api.Plan) (err error) {
 	c.node.Read(func(s *record.State) {
+		for _, host := range p.Spec.DrainAlso {
+			if _, ok := s.Hosts[host]; !ok {
+				err = errs.New(errs.NotFound, "plan %s: no host is called %q", p.Spec.Name, host).WithNext("drover hosts")
+				return
+			}
+		}
 		for i, item := range p.Spec.Migrations {
 			if _, ok := s.Workloads[item.Workload]; !ok {
 				err = errs.New(errs.NotFound, "plan %s, move %d: no workload is called %q", p.Spec.Name, i+1, item.Workload).WithNext("drover workloads")
@@ -136,22 +144,4 @@ func (c *Coordinator) SteerPlan(ctx context.Context, name string, to api.PlanSta
 		}
 	}
 	return c.Plan(ctx, name)
-}
-
-// planState returns what deciding about plans needs to know of the record and the hosts.
-func (c *Coordinator) planState(l *lead) plan.State {
-	view, now := c.node.View(), time.Now().UTC()
-	s := plan.State{Now: now}
-	for _, h := range sorted(view.Hosts) {
-		s.Hosts = append(s.Hosts, l.hostNow(h, now))
-	}
-	for _, w := range sorted(view.Workloads) {
-		s.Workloads = append(s.Workloads, l.workloadNow(w, now))
-	}
-	for _, m := range sorted(view.Migrations) {
-		if !m.Phase.Final() || m.Plan != "" {
-			s.Migrations = append(s.Migrations, l.migrationNow(m))
-		}
-	}
-	return s
 }

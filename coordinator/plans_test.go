@@ -76,7 +76,9 @@ func TestPlansThatBeginAtOnceKeepToEachHostsLimit(t *testing.T) {
 		}
 		var begun sync.WaitGroup
 		for i := range drains {
-			begun.Go(func() { must(c.any().Drain(t.Context(), api.DrainRequest{Host: fmt.Sprintf("old-%d", i)}))(t) })
+			begun.Go(func() {
+				must(c.any().Drain(t.Context(), api.DrainRequest{Host: fmt.Sprintf("old-%d", i), MaxParallel: 2}))(t)
+			})
 		}
 		begun.Wait()
 		for i := range drains {

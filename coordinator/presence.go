@@ -317,7 +317,7 @@ func (l *lead) workloadNow(w record.Workload, now time.Time) api.Workload {
 	st, why := l.statusNow(w, now)
 	st.Name, st.Spec, st.Epoch, st.Migration = w.Name, w.Spec, w.Epoch, w.Migration
 	out := api.Workload{Name: w.Name, Spec: w.Spec, Owner: w.Owner, Epoch: w.Epoch, Migration: w.Migration, Created: w.Created, Status: st, Reasons: why,
-		Labels: w.Labels, Protection: w.Protection, Recovery: w.Recovery}
+		Labels: w.Labels, Protection: w.Protection, Recovery: w.Recovery, Group: w.Group, Drained: w.Drained}
 	if w.Migration == "" {
 		out.Copies = l.presence.copies(w.Name, w.Owner)
 	} else {

@@ -23,7 +23,7 @@ import (
 func (c *Coordinator) Cluster(ctx context.Context) (api.ClusterStatus, error) {
 	leader := c.node.Leader().Name
 	out := api.ClusterStatus{Leader: leader, Term: c.node.Term(), Index: c.node.Applied()}
-	c.node.Read(func(s *record.State) { out.Name, out.Format = s.Cluster, s.FormatNow() })
+	c.node.Read(func(s *record.State) { out.Name, out.Format, out.PlanLimit = s.Cluster, s.FormatNow(), s.PlanLimit })
 	out.Coordinators = c.members(ctx)
 	for i, m := range out.Coordinators {
 		out.Coordinators[i].Leader = m.Name == leader
@@ -251,7 +251,7 @@ func (l *lead) migrationNow(m record.Migration) api.Migration {
 		ID: m.ID, Workload: m.Workload, Source: m.Source, Target: m.Target, Epoch: m.Epoch, Phase: m.Phase, Verdict: m.Verdict(),
 		Reason: reason, Next: next, Options: m.Options, Plan: m.Plan, By: m.By, Blackout: m.Blackout,
 		Downtime: api.NewDowntime(m.Options.Downtime, m.Predicted, m.Blackout), Transitions: m.Transitions, Progress: live.Source.Progress, Filling: live.Target.Filling, Findings: m.Findings,
-		Reasons: migrationReasons(m, live.Waits),
+		Reasons: migrationReasons(m, live.Waits), Copied: m.Copied,
 	}
 }
 

@@ -21,11 +21,13 @@ func (c *Coordinator) run(ctx context.Context, req api.RunRequest) (api.Workload
 	if err := req.Spec.Validate(); err != nil {
 		return api.Workload{}, err
 	}
+	placed := l.placing(req)
+	defer placed()
 	if req.Host == "" {
 		if req.Spec.Kind == workload.Adopt {
 			return api.Workload{}, errs.New(errs.Invalid, "workload %s is adopted: say on which host it is", req.Spec.Name).WithNext("--host HOST")
 		}
-		if req.Host, err = c.place(l, req.Spec.Name); err != nil {
+		if req.Host, err = c.place(l, req); err != nil {
 			return api.Workload{}, err
 		}
 	}
@@ -50,7 +52,8 @@ func (c *Coordinator) run(ctx context.Context, req api.RunRequest) (api.Workload
 		return api.Workload{}, err
 	}
 	defer free()
-	w, err := c.give(ctx, req.Spec.Name, record.WorkloadAdd{Spec: req.Spec, Owner: req.Host, Labels: req.Labels})
+	w, err := c.give(ctx, req.Spec.Name, record.WorkloadAdd{Spec: req.Spec, Owner: req.Host, Labels: req.Labels, Group: req.Group})
+	placed()
 	if err != nil {
 		return api.Workload{}, err
 	}

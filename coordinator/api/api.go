@@ -42,6 +42,9 @@ type Coordinator interface {
 	Plan(ctx context.Context, name string) (Plan, error)
 	// WatchPlan is WatchMigration for a plan.
 	WatchPlan(ctx context.Context, name string, f func(Plan) error) error
+	Groups(ctx context.Context) ([]WorkloadGroup, error)
+	// CheckStop says whether hosts can be switched off now. It changes nothing.
+	CheckStop(ctx context.Context, req StopCheck) (StopReport, error)
 	// Doctor has both hosts look whether a workload can move to target. It changes nothing.
 	Doctor(ctx context.Context, workload, target string) (DoctorReport, error)
 	// Logs copies a workload's output to w; see workerapi.Worker.
@@ -97,7 +100,12 @@ type Coordinator interface {
 	SteerPlan(ctx context.Context, name string, to PlanState) (Plan, error)
 	// Cordon keeps new workloads and moves off a host (on), or lets them there again. What is there stays.
 	Cordon(ctx context.Context, host string, on bool) (Host, error)
-	// Drain records a plan that cordons a host and moves all that is there away; a dry run only says where to.
+	// Return uncordons hosts, and records a plan that brings back what drains took from them, if there is anything.
+	Return(ctx context.Context, req ReturnRequest) (DrainReport, error)
+	// SetGroup changes the rules and members of a group, and LimitPlans the fleet's limit. Moves under way go on.
+	SetGroup(ctx context.Context, change GroupChange) (WorkloadGroup, error)
+	LimitPlans(ctx context.Context, limit PlanLimit) (PlanLimit, error)
+	// Drain records a plan that cordons hosts and moves all that is there away; a dry run only says where to.
 	Drain(ctx context.Context, req DrainRequest) (DrainReport, error)
 
 	// --- admins ---
@@ -143,6 +151,8 @@ type Host struct {
 	Labels    labels.Set          `json:"labels,omitempty" since:"3"`
 	// Reasons say why the host is silent or takes nothing new.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
+	// DrainsNext says that a maintenance will drain it: 1 in its next wave, 2 in the one after, and so on.
+	DrainsNext int `json:"drains_next,omitempty" since:"3"`
 }
 
 // RemoveHostOptions say how a host is removed.
@@ -173,6 +183,9 @@ type Workload struct {
 	Recovery   *Recovery    `json:"recovery,omitempty" since:"2"`
 	// Reasons say what the workload waits for, or what is wrong with it.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
+	Group   string          `json:"group,omitempty" since:"3"`
+	// Drained are the hosts that drains took it from since anything else moved it, the oldest first.
+	Drained []string `json:"drained,omitempty" since:"3"`
 }
 
 // Copy is what a host that does not own a workload has of it: usually a tree that a migration left fenced.
@@ -215,6 +228,7 @@ type RunRequest struct {
 	Host string        `json:"host"` // "" lets the coordinator place it (kind run only)
 	// Labels are those of the workload.
 	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
+	Group  string     `json:"group,omitempty" since:"3,needed"`
 }
 
 // MigrateRequest asks for one migration.
@@ -247,6 +261,7 @@ type Migration struct {
 	Findings    []workerapi.Finding   `json:"findings,omitempty"` // the doctor's, all but plain GO
 	// Reasons say what it waits for and, after them, why its verdict is Abort or Reclaim.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
+	Copied  Copied          `json:"copied,omitzero" since:"3"` // until the freeze
 }
 
 // DryRun is how a dry run stands. It has ended once Forecast is there.

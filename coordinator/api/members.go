@@ -23,6 +23,8 @@ type ClusterStatus struct {
 	UnderWay []UnderWay `json:"under_way,omitempty"`
 	// Reasons say what keeps the coordinators from deciding, from using what is new, or from changing the cluster's key.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
+	// PlanLimit is how many moves may copy or cut over before plans wait; 0 is no limit.
+	PlanLimit int `json:"plan_limit,omitempty" since:"3"`
 }
 
 // Steps of a change of the cluster's key.

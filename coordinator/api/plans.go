@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"time"
 
 	"drover/internal/migration"
@@ -25,6 +26,18 @@ type PlanSpec struct {
 	DrainOptions workerapi.MoveOptions `json:"drain_options,omitzero"`
 	// Drill is set on plans that move nothing, and drill at each tick of Cron. Their items are the last drill's results.
 	Drill *DrillRequest `json:"drill,omitempty" since:"2,needed"`
+	// DrainAlso are further hosts that a drain empties.
+	DrainAlso []string `json:"drain_also,omitempty" since:"3,needed"`
+	// ByLinks moves as many at once as keeps the links busy, in place of Parallel, PerSource and PerTarget.
+	ByLinks bool `json:"by_links,omitempty" since:"3"`
+}
+
+// Drained returns the hosts that the plan empties.
+func (s PlanSpec) Drained() []string {
+	if s.Drain == "" {
+		return nil
+	}
+	return append([]string{s.Drain}, s.DrainAlso...)
 }
 
 // PlanItem is one wanted move.
@@ -73,7 +86,7 @@ type PlanResult struct {
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 }
 
-// DrainRequest empties a host.
+// DrainRequest empties hosts.
 type DrainRequest struct {
 	Host        string                `json:"host"`
 	Deadline    time.Duration         `json:"deadline_ns,omitempty"`
@@ -82,13 +95,21 @@ type DrainRequest struct {
 	At          time.Time             `json:"at,omitzero"`
 	Cron        string                `json:"cron,omitempty"`
 	Options     workerapi.MoveOptions `json:"options"`
+	Also        []string              `json:"also,omitempty" since:"3,needed"` // further hosts
 }
 
-// DrainReport is what a drain will do; Plan is "" for a dry run.
+// Hosts returns the hosts that are to be emptied, by name.
+func (r DrainRequest) Hosts() []string {
+	return slices.Compact(slices.Sorted(slices.Values(append([]string{r.Host}, r.Also...))))
+}
+
+// DrainReport is what a drain or a return will do; Plan is "" for a dry run.
 type DrainReport struct {
 	Host  string       `json:"host"`
 	Plan  string       `json:"plan,omitempty"`
 	Items []PlanResult `json:"items"` // state "waiting" with a target in To, or "skipped" with the reason it cannot move
 	// Reasons say why it is not known what runs on the host.
-	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
+	Reasons  []reason.Reason `json:"reasons,omitempty" since:"2"`
+	Also     []string        `json:"also,omitempty" since:"3"`     // further hosts
+	Forecast *PlanForecast   `json:"forecast,omitempty" since:"3"` // nil if nothing would move
 }

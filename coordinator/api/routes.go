@@ -213,6 +213,19 @@ var Routes = []Route{
 	named("POST /v1/hosts/{name}/cordon", NeedMover, func(ctx context.Context, c Coordinator, name string, in cordonCall) (Host, error) {
 		return c.Cordon(ctx, name, in.On)
 	}),
+	plain("GET /v1/groups", NeedMember, func(ctx context.Context, c Coordinator) ([]WorkloadGroup, error) { return c.Groups(ctx) }),
+	route("POST /v1/returns", NeedMover, func(r *http.Request, c Coordinator, in ReturnRequest) (DrainReport, error) {
+		return c.Return(r.Context(), in)
+	}),
+	route("POST /v1/groups", NeedOperator, func(r *http.Request, c Coordinator, in GroupChange) (WorkloadGroup, error) {
+		return c.SetGroup(r.Context(), in)
+	}),
+	route("POST /v1/cluster/limit", NeedMover, func(r *http.Request, c Coordinator, in PlanLimit) (PlanLimit, error) {
+		return c.LimitPlans(r.Context(), in)
+	}),
+	route("POST /v1/stops/check", NeedMember, func(r *http.Request, c Coordinator, in StopCheck) (StopReport, error) {
+		return c.CheckStop(r.Context(), in)
+	}),
 	route("POST /v1/drains", NeedMover, func(r *http.Request, c Coordinator, in DrainRequest) (DrainReport, error) {
 		return c.Drain(r.Context(), in)
 	}),

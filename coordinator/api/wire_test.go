@@ -51,6 +51,21 @@ func (echo) WatchPlan(_ context.Context, n string, f func(Plan) error) error { r
 func (echo) Doctor(_ context.Context, w, to string) (DoctorReport, error) {
 	return DoctorReport{Workload: w, Target: to}, nil
 }
+func (echo) Groups(context.Context) ([]WorkloadGroup, error) {
+	return []WorkloadGroup{{Name: "web"}}, nil
+}
+func (echo) Return(_ context.Context, in ReturnRequest) (DrainReport, error) {
+	return DrainReport{Also: in.Hosts}, nil
+}
+func (echo) SetGroup(_ context.Context, in GroupChange) (WorkloadGroup, error) {
+	return WorkloadGroup{Name: in.Name}, nil
+}
+func (echo) LimitPlans(_ context.Context, in PlanLimit) (PlanLimit, error) {
+	return in, nil
+}
+func (echo) CheckStop(_ context.Context, in StopCheck) (StopReport, error) {
+	return StopReport{Hosts: in.Hosts}, nil
+}
 func (echo) Logs(_ context.Context, w string, o workerapi.LogOptions, out io.Writer) error {
 	io.WriteString(out, w+" ")
 	io.WriteString(out, o.Stream)
@@ -243,6 +258,11 @@ func calls(c Coordinator, ctx context.Context) map[string]func() (any, error) {
 		"Apply":             func() (any, error) { return one(c.Apply(ctx, PlanSpec{Name: "p", Parallel: 2})) },
 		"SteerPlan":         func() (any, error) { return one(c.SteerPlan(ctx, "p", PlanPaused)) },
 		"Cordon":            func() (any, error) { return one(c.Cordon(ctx, "beta", true)) },
+		"Groups":            func() (any, error) { return one(c.Groups(ctx)) },
+		"Return":            func() (any, error) { return one(c.Return(ctx, ReturnRequest{Hosts: []string{"beta"}})) },
+		"SetGroup":          func() (any, error) { return one(c.SetGroup(ctx, GroupChange{Name: "web"})) },
+		"LimitPlans":        func() (any, error) { return one(c.LimitPlans(ctx, PlanLimit{Moves: 7})) },
+		"CheckStop":         func() (any, error) { return one(c.CheckStop(ctx, StopCheck{Hosts: []string{"beta"}})) },
 		"Drain":             func() (any, error) { return one(c.Drain(ctx, DrainRequest{Host: "beta", Options: opts})) },
 		"NewToken":          func() (any, error) { return one(c.NewToken(ctx, "worker", time.Hour)) },
 		"Operators":         func() (any, error) { return one(c.Operators(ctx)) },
@@ -288,7 +308,7 @@ func TestNoCallGoesPastAuthorization(t *testing.T) {
 }
 
 func TestOnlyReadingIsForEveryMember(t *testing.T) {
-	reads := "Points Drills Cluster Hosts Workloads Workload Migrations Migration Evidence Situation WatchMigration Plans Plan WatchPlan Doctor Logs"
+	reads := "Groups CheckStop Points Drills Cluster Hosts Workloads Workload Migrations Migration Evidence Situation WatchMigration Plans Plan WatchPlan Doctor Logs"
 	members := func(_ context.Context, need Need) error {
 		if need != NeedMember {
 			return errs.New(errs.Forbidden, "no")

@@ -43,6 +43,7 @@ type driver struct {
 	hosts    Hosts
 	by       string // in whose name it proposes
 	slog     *slog.Logger
+	turns    *Turns
 	progress func(workerapi.SessionState) // tells who watches; called from run's goroutine
 	waiting  func([]reason.Reason)        // the same, of what the migration waits for
 
@@ -81,11 +82,16 @@ func (d *driver) run(ctx context.Context) error {
 		if !d.refresh() || d.view.Migration.Phase.Final() {
 			return nil
 		}
+		var turnOver <-chan struct{}
+		if d.view.Ahead != nil {
+			turnOver = d.view.Ahead.Over
+		}
 		timer.Reset(time.Until(d.act(ctx)))
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-changed:
+		case <-turnOver:
 		case <-timer.C:
 		case f := <-d.happened:
 			f()
@@ -99,6 +105,9 @@ func (d *driver) refresh() (known bool) {
 		known = d.view.Refresh(s, d.id, d.hosts.Boot, time.Now())
 		d.workload = s.Workloads[d.view.Migration.Workload]
 	})
+	if v := &d.view; known {
+		v.Ahead = d.turns.Ask(v.Migration, v.Source.step() == workerapi.StepReady, v.Source.Session.Progress.BlackoutGuess, v.Now)
+	}
 	return known
 }
 

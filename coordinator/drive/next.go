@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/migration"
 	"drover/internal/reason"
@@ -89,8 +90,7 @@ func (v *View) forward() []Action {
 	source := rank[v.Source.step()]
 	if m.Phase == migration.Copying {
 		if source == rank[workerapi.StepReady] {
-			p := v.Source.Session.Progress
-			return []Action{v.step(record.Step{Events: []migration.Event{migration.EvFreeze}, Note: v.grantNote(), Predicted: p.BlackoutGuess, Expected: p.Expected})}
+			return []Action{v.grant()}
 		}
 		return append(v.limit(), v.waitForQuiet()...)
 	}
@@ -104,6 +104,24 @@ func (v *View) forward() []Action {
 		return nil
 	}
 	return []Action{v.step(record.Step{Events: toCommit[m.Phase], Note: v.digestNote()})}
+}
+
+// grant lets a source freeze that has asked to, once it is its turn.
+func (v *View) grant() Action {
+	if v.Ahead != nil {
+		why := reason.New(reason.WaitsForTurn, "migration %s cuts over first: one tree at a time stands still on a host", v.Ahead.Migration)
+		why.Until = v.Ahead.Until
+		return Action{Do: Wake, At: why.Until, Why: why}
+	}
+	p := v.Source.Session.Progress
+	step := record.Step{Events: []migration.Event{migration.EvFreeze}, Note: v.grantNote(), Predicted: p.BlackoutGuess, Expected: p.Expected}
+	for _, r := range p.Rounds {
+		if p.Limit == 0 { // else it says nothing of the link
+			step.Copied.Bytes += int64(r.PagesSent) * api.PageSize
+			step.Copied.Took += r.Took
+		}
+	}
+	return v.step(step)
 }
 
 // limit tells a source that copies of a limit that was changed meanwhile.

@@ -17,6 +17,7 @@ type Set struct {
 	hosts Hosts
 	by    string
 	slog  *slog.Logger
+	turns Turns
 
 	mu          sync.Mutex
 	live        map[migration.ID]Live
@@ -84,7 +85,7 @@ func (s *Set) underWay() (ids []migration.ID) {
 
 func (s *Set) drive(ctx context.Context, id migration.ID) {
 	d := &driver{
-		id: id, log: s.log, hosts: s.hosts, by: s.by, slog: s.slog,
+		id: id, log: s.log, hosts: s.hosts, by: s.by, slog: s.slog, turns: &s.turns,
 		inventory: s.inventory(id),
 		progress:  func(st workerapi.SessionState) { s.note(id, st) },
 		waiting:   func(waits []reason.Reason) { s.noteWaits(id, waits) },

@@ -17,6 +17,7 @@ type View struct {
 	Source    Side
 	Target    Side
 	Now       time.Time
+	Ahead     *Turn // that the migration waits for before it freezes, nil if none
 }
 
 // Side is what is known of one host's part.

@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
 	"drover/internal/migration"
+	"drover/internal/workload"
 )
 
 // decision is the work of one Next: the plan as it will be once the actions so far are done, and what is counted.
@@ -17,40 +18,81 @@ type decision struct {
 	s       State
 	actions []Action
 
-	hosts      map[string]api.Host
-	workloads  map[string]api.Workload
-	migrations map[migration.ID]api.Migration
-	latest     map[string]api.Migration   // of this run of the plan, by workload
-	failures   map[string][]api.Migration // of this run of the plan, by workload: those rolled back
-
-	starting map[string]bool // workloads whose move is being admitted
-
-	inAll    int            // moves of this plan under way
-	bySource map[string]int // moves of anyone under way: a link and a disk do not care whose they are
-	byTarget map[string]int
-	reserved map[string]int64
-	owned    map[string]int
+	*index
+	traffic
+	fleet    *placement.Fleet
+	drained  map[string]bool              // the hosts that the plan empties
+	latest   map[string]*api.Migration    // of this run of the plan, by workload
+	failures map[string][]*api.Migration  // of this run of the plan, by workload: those rolled back
+	refused  map[string]map[string]string // by workload and host
+	starting map[string]bool              // workloads whose move is being admitted
+	held     bool                         // an item waits for its turn, whatever its state
+	finished bool                         // the run ends with these actions
+	awaited  map[Concern]bool
 }
 
+// index finds the things of a State.
+type index struct {
+	hosts      *placement.Fleet
+	workloads  map[string]*api.Workload
+	byOwner    map[string][]*api.Workload
+	members    map[string][]*api.Workload // by group, of those that are kept apart
+	migrations map[migration.ID]*api.Migration
+}
+
+// Indexed returns the state with indexes, for several plans to share. Its hosts, workloads and migrations must not
+// change afterwards.
+func (s State) Indexed() State {
+	if s.index != nil {
+		return s
+	}
+	x := &index{
+		hosts: placement.NewFleet(s.Hosts), workloads: make(map[string]*api.Workload, len(s.Workloads)),
+		byOwner: map[string][]*api.Workload{}, members: map[string][]*api.Workload{},
+		migrations: make(map[migration.ID]*api.Migration, len(s.Migrations)),
+	}
+	for i := range s.Workloads {
+		w := &s.Workloads[i]
+		x.workloads[w.Name], x.byOwner[w.Owner] = w, append(x.byOwner[w.Owner], w)
+		if s.Groups[w.Group].Apart != "" {
+			x.members[w.Group] = append(x.members[w.Group], w)
+		}
+	}
+	x.hosts.CountWorkloads(func(host string) int { return max(s.Owned[host], len(x.byOwner[host])) })
+	for i := range s.Migrations {
+		x.migrations[s.Migrations[i].ID] = &s.Migrations[i]
+	}
+	s.index, s.links = x, measureLinks(s.Migrations, s.Now)
+	return s
+}
+
+// noWorkload stands for one that does not exist. Nobody changes it.
+var noWorkload api.Workload
+
+// workload returns the workload of that name; it has no name if there is none.
+func (x *index) workload(name string) *api.Workload { return cmp.Or(x.workloads[name], &noWorkload) }
+
 func newDecision(p api.Plan, s State) *decision {
-	p.Items = slices.Clone(p.Items)
+	p.Items, s = slices.Clone(p.Items), s.Indexed()
 	d := &decision{
-		plan: p, s: s,
-		hosts: map[string]api.Host{}, workloads: map[string]api.Workload{},
-		migrations: map[migration.ID]api.Migration{}, latest: map[string]api.Migration{}, failures: map[string][]api.Migration{},
-		starting: map[string]bool{},
-		bySource: map[string]int{}, byTarget: map[string]int{}, reserved: map[string]int64{}, owned: map[string]int{},
+		plan: p, s: s, index: s.index, fleet: s.index.hosts.Clone(),
+		traffic: traffic{out: map[string]link{}, in: map[string]link{}, byGroup: map[string][]flight{}, bound: map[string]string{}},
+		drained: map[string]bool{}, latest: map[string]*api.Migration{}, failures: map[string][]*api.Migration{},
+		refused: map[string]map[string]string{}, starting: map[string]bool{}, awaited: map[Concern]bool{},
 	}
-	for _, h := range s.Hosts {
-		d.hosts[h.Name] = h
+	for _, host := range p.Spec.Drained() {
+		d.drained[host] = true
 	}
-	for _, w := range s.Workloads {
-		d.workloads[w.Name] = w
-		d.owned[w.Owner]++
+	for move, why := range s.Refused {
+		if d.refused[move.Workload] == nil {
+			d.refused[move.Workload] = map[string]string{}
+		}
+		d.refused[move.Workload][move.Host] = why
 	}
-	for _, m := range s.Migrations {
-		d.migrations[m.ID] = m
-		if m.Plan == p.Spec.Name && !began(m).Before(p.Started) {
+	for i := range s.Migrations {
+		m := &s.Migrations[i]
+		ours := m.Plan != "" && m.Plan == p.Spec.Name
+		if ours && !began(m).Before(p.Started) {
 			if !began(m).Before(began(d.latest[m.Workload])) {
 				d.latest[m.Workload] = m
 			}
@@ -59,40 +101,31 @@ func newDecision(p api.Plan, s State) *decision {
 			}
 		}
 		if !m.Phase.Final() {
-			d.count(m.Source, m.Target, m.Plan == p.Spec.Name)
-		}
-		if m.Phase == migration.Admitted { // later the target's own figures know of it
-			d.reserved[m.Target] += placement.Need(d.workloads[m.Workload])
+			d.count(flight{d.workload(m.Workload), m.Source, m.Target, ours, m})
+		} else if end := ended(m); s.Now.Sub(end) < settlesWithin {
+			if h := d.fleet.Host(m.Target); h.LastSeen.Before(end) { // its figures still count the store
+				h.Returning += workload.StoreNeed(d.workload(m.Workload).Status.Memory())
+			}
 		}
 	}
 	for move, by := range s.Starting {
-		w := d.workloads[move.Workload]
-		d.starting[w.Name] = true
-		if w.Migration == "" { // else it has been admitted, and counted above
-			d.count(w.Owner, move.Host, by == p.Spec.Name)
-			d.reserved[move.Host] += placement.Need(w)
+		d.starting[move.Workload] = true
+		if w := d.workload(move.Workload); w.Migration == "" { // else it has been admitted, and counted above
+			d.count(flight{w, w.Owner, move.Host, by == p.Spec.Name, nil})
 		}
 	}
 	return d
 }
 
-func (d *decision) count(source, target string, ours bool) {
-	d.bySource[source]++
-	d.byTarget[target]++
-	if ours {
-		d.inAll++
-	}
-}
-
-func began(m api.Migration) time.Time {
-	if len(m.Transitions) == 0 {
+func began(m *api.Migration) time.Time {
+	if m == nil || len(m.Transitions) == 0 {
 		return time.Time{}
 	}
 	return m.Transitions[0].Time
 }
 
-func ended(m api.Migration) time.Time {
-	if len(m.Transitions) == 0 {
+func ended(m *api.Migration) time.Time {
+	if m == nil || len(m.Transitions) == 0 {
 		return time.Time{}
 	}
 	return m.Transitions[len(m.Transitions)-1].Time
@@ -113,7 +146,7 @@ func (d *decision) mark(i int, item api.PlanResult) {
 }
 
 // start begins a move and counts it, unless the last try has just failed.
-func (d *decision) start(i int, item api.PlanResult, w api.Workload, to string) {
+func (d *decision) start(i int, item api.PlanResult, w *api.Workload, to string) {
 	if delay, ok := d.s.Delayed[Move{w.Name, to}]; ok {
 		d.wait(i, delay.Why)
 		if d.s.Now.Before(delay.Until) {
@@ -124,13 +157,12 @@ func (d *decision) start(i int, item api.PlanResult, w api.Workload, to string) 
 	was := item.State
 	item.State, item.Reason, item.Reasons = moving, "", nil
 	d.plan.Items[i] = item
-	d.count(w.Owner, to, true)
-	d.reserved[to] += placement.Need(w)
+	d.count(flight{w, w.Owner, to, true, nil})
 	d.do(Start{Index: i, Was: was, To: to, Item: item})
 }
 
 // orphan is a migration of this run that moves the item and that the item does not know of.
-func (d *decision) orphan(item api.PlanResult) (api.Migration, bool) {
+func (d *decision) orphan(item api.PlanResult) (*api.Migration, bool) {
 	m, ok := d.latest[item.Workload]
 	known, has := d.migrations[item.Migration]
 	return m, ok && m.ID != item.Migration && (!has || began(m).After(began(known)))
@@ -163,21 +195,22 @@ func (d *decision) cannot() string {
 	return failed
 }
 
-// onHost lists the workloads that a host owns, the largest first: what is hard to place is placed while there is room.
-func (d *decision) onHost(host string) []api.Workload {
-	var on []api.Workload
-	for _, w := range d.s.Workloads {
-		if w.Owner == host {
-			on = append(on, w)
-		}
+// onHosts lists the workloads of the hosts that are drained, the largest first: what is hard to place is placed while
+// there is room, and what takes longest does not begin last.
+func (d *decision) onHosts() (on []*api.Workload) {
+	for host := range d.drained {
+		on = append(on, d.byOwner[host]...)
 	}
-	slices.SortFunc(on, func(a, b api.Workload) int {
-		return cmp.Or(cmp.Compare(b.Status.RSS, a.Status.RSS), strings.Compare(a.Name, b.Name))
-	})
+	slices.SortFunc(on, largestFirst)
 	return on
+}
+
+func largestFirst(a, b *api.Workload) int {
+	return cmp.Or(cmp.Compare(b.Status.RSS, a.Status.RSS), strings.Compare(a.Name, b.Name))
 }
 
 // empty says whether a host has been heard of and has no workload left that lives.
 func (d *decision) empty(host string) bool {
-	return d.hosts[host].State != "silent" && !slices.ContainsFunc(d.onHost(host), func(w api.Workload) bool { return gone(w).Code == "" })
+	return d.fleet.Host(host).State != "silent" &&
+		!slices.ContainsFunc(d.byOwner[host], func(w *api.Workload) bool { return gone(w).Code == "" })
 }

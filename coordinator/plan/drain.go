@@ -1,12 +1,13 @@
 package plan
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"strings"
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/placement"
-	"drover/internal/reason"
+	workerapi "drover/worker/api"
 )
 
 // A drain tries a workload again whose move was rolled back: what failed may have been the target.
@@ -20,45 +21,49 @@ const (
 // Without a deadline the drain ends when it has tried all it can; with one it looks again at what could not be moved until
 // then.
 func Drain(req api.DrainRequest) api.PlanSpec {
-	return api.PlanSpec{
-		Name: DrainName(req.Host), Drain: req.Host, DrainOptions: req.Options, Deadline: req.Deadline,
+	hosts := req.Hosts()
+	spec := api.PlanSpec{
+		Name: nameFor("drain", hosts), Drain: hosts[0], DrainOptions: req.Options, Deadline: req.Deadline,
 		Parallel: req.MaxParallel, PerSource: req.MaxParallel, StartAt: req.At, Cron: req.Cron,
+		ByLinks: byLinks(req.MaxParallel, req.Options),
 	}
+	if len(hosts) > 1 {
+		spec.DrainAlso = hosts[1:]
+	}
+	return spec
+}
+
+// byLinks says whether the links set a plan's pace. Who limits what each move sends counts on their number too.
+func byLinks(maxParallel int, options workerapi.MoveOptions) bool {
+	return maxParallel == 0 && options.Resolved().Bandwidth <= 0
 }
 
 // DrainName is the name of the plan that drains a host: there is one at a time.
-func DrainName(host string) string {
-	const longest = 63 - len("drain-")
-	return "drain-" + strings.TrimRight(host[:min(len(host), longest)], "-")
-}
+func DrainName(host string) string { return nameFor("drain", []string{host}) }
 
-// DrainReport says what a drain would do now, all at once: where each workload would go, and what cannot move and why.
-func DrainReport(req api.DrainRequest, s State) api.DrainReport {
-	spec := withDefaults(Drain(req))
-	d := newDecision(api.Plan{Spec: spec, Started: s.Now}, s)
-	report := api.DrainReport{Host: req.Host}
-	for _, w := range d.onHost(req.Host) {
-		item := d.drainItem(w)
-		to, why := "", gone(w)
-		if why.Code == "" {
-			var not []placement.Rejection
-			if to, not = placement.Choose(s.Hosts, d.question(w)); to == "" {
-				why = noHost(not)
-			}
-		}
-		if why.Code != "" {
-			item.State, item.Reason, item.Reasons = skipped, why.Text, []reason.Reason{why}
-		} else {
-			item.From, item.To = req.Host, to
-			d.reserved[to] += placement.Need(w)
-			d.owned[to]++
-		}
-		report.Items = append(report.Items, item)
+// nameFor names the plan that does something to hosts, which are sorted.
+func nameFor(verb string, hosts []string) string {
+	if len(hosts) == 0 {
+		return verb
 	}
-	return report
+	name, others := verb+"-"+hosts[0], ""
+	if len(hosts) > 1 {
+		sum := sha256.Sum256([]byte(strings.Join(hosts, " ")))
+		others = fmt.Sprintf("-and-%d-more-%x", len(hosts)-1, sum[:2])
+	}
+	return strings.TrimRight(name[:min(len(name), 63-len(others))], "-") + others
 }
 
-func (d *decision) drainItem(w api.Workload) api.PlanResult {
+// firstItems returns the items with which a run begins.
+func (d *decision) firstItems() []api.PlanResult {
+	items := waitingItems(d.plan.Spec)
+	for _, w := range d.onHosts() {
+		items = append(items, d.drainItem(w))
+	}
+	return items
+}
+
+func (d *decision) drainItem(w *api.Workload) api.PlanResult {
 	return api.PlanResult{PlanItem: api.PlanItem{Workload: w.Name, To: Anywhere, Options: d.plan.Spec.DrainOptions}, State: waiting}
 }
 
@@ -71,7 +76,7 @@ func (d *decision) find() {
 	for _, item := range d.plan.Items {
 		has[item.Workload] = true
 	}
-	for _, w := range d.onHost(d.plan.Spec.Drain) {
+	for _, w := range d.onHosts() {
 		if !has[w.Name] && len(d.plan.Items) < maxItems {
 			d.mark(len(d.plan.Items), d.drainItem(w))
 		}
@@ -85,7 +90,7 @@ func (d *decision) mayBegin(item api.PlanResult) bool {
 		return item.State == waiting
 	}
 	w, known := d.workloads[item.Workload]
-	if !known || w.Owner != d.plan.Spec.Drain {
+	if !known || !d.drained[w.Owner] {
 		return item.State == waiting // gone or elsewhere by another's hand: beginItem says so
 	}
 	return item.State != moving && (item.State != failed || d.mayRetry(item) && !d.s.Now.Before(d.retryAt(item)))
@@ -94,7 +99,7 @@ func (d *decision) mayBegin(item api.PlanResult) bool {
 // mayRetry says whether a failed item of a drain has another attempt.
 func (d *decision) mayRetry(item api.PlanResult) bool {
 	w, known := d.workloads[item.Workload]
-	return item.State == failed && known && w.Owner == d.plan.Spec.Drain && gone(w).Code == "" && !d.late() &&
+	return item.State == failed && known && d.drained[w.Owner] && gone(w).Code == "" && !d.late() &&
 		len(d.failures[item.Workload]) < maxAttempts
 }
 
@@ -104,13 +109,4 @@ func (d *decision) retryAt(item api.PlanResult) time.Time {
 		return time.Time{}
 	}
 	return ended(d.latest[item.Workload]).Add(retryAfter << (len(past) - 1))
-}
-
-// triedAndFailed are the hosts where a move of this run was rolled back; another one is better if there is one.
-func (d *decision) triedAndFailed(name string) map[string]string {
-	hosts := map[string]string{}
-	for _, m := range d.failures[name] {
-		hosts[m.Target] = "a move to it was rolled back"
-	}
-	return hosts
 }

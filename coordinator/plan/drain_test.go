@@ -86,7 +86,7 @@ func TestADryRunSaysWhereEverythingWouldGo(t *testing.T) {
 		workload("c", func(w *api.Workload) { w.Status.RSS = 3 << 30 }).
 		workload("d", func(w *api.Workload) { w.Status.RSS = 3 << 30 }).
 		workload("e", func(w *api.Workload) { w.Status.State = workload.Exited })
-	got := DrainReport(api.DrainRequest{Host: "alpha"}, w.State)
+	got := Rehearse(Drain(api.DrainRequest{Host: "alpha"}), w.State, nil)
 	want := []string{"a delta waiting", "b gamma waiting", "c beta waiting", "d anywhere skipped", "e anywhere skipped"}
 	if len(got.Items) != len(want) || got.Plan != "" {
 		t.Fatalf("got %+v", got)
@@ -96,7 +96,7 @@ func TestADryRunSaysWhereEverythingWouldGo(t *testing.T) {
 			t.Errorf("item %d: got %q (%s), want %q", i, text, item.Reason, want[i])
 		}
 	}
-	if why := got.Items[3].Reason; !strings.Contains(why, "6208 MiB of it is promised") {
+	if why := got.Items[3].Reason; !strings.Contains(why, "3072 MiB of it is promised") {
 		t.Errorf("d cannot move, but the reason is %q", why)
 	}
 }

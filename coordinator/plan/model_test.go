@@ -137,6 +137,7 @@ func drawCluster(t *rapid.T) *cluster {
 }
 
 func drawLimits(t *rapid.T, s *api.PlanSpec) {
+	s.ByLinks = false
 	s.Parallel = rapid.IntRange(1, 5).Draw(t, "parallel")
 	s.PerSource = rapid.IntRange(1, 3).Draw(t, "per source")
 	s.PerTarget = rapid.IntRange(1, 3).Draw(t, "per target")

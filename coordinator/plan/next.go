@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -11,17 +13,24 @@ import (
 
 // State is what deciding needs to know besides the plan.
 type State struct {
-	Now        time.Time
-	Hosts      []api.Host
+	Now   time.Time
+	Hosts []api.Host
+	// Workloads are at least those of the plan's items and hosts, the other members of their groups, and all that move.
 	Workloads  []api.Workload
-	Migrations []api.Migration // all that are not final, and all of this plan; ended ones of other plans do not matter
-	// Refused are moves that the doctor refuses, with its word.
+	Owned      map[string]int  // by host: how many workloads it has, if not all are in Workloads
+	Migrations []api.Migration // all that are not final, and all of this plan; others say how fast the links are
+	Groups     map[string]api.GroupRules
+	Limit      int // of the fleet; see api.PlanLimit
+	// Refused are moves that the doctor refuses, with its word. To Anywhere: the objection is to the workload itself.
 	Refused map[Move]string
 	// Starting are moves whose admission is under way and not yet in the record, with the plan they are for: they count for
 	// the limits, and are not started again.
 	Starting map[Move]string
 	// Delayed are moves that could not begin for a reason that may pass.
 	Delayed map[Move]Delay
+
+	index *index
+	links links
 }
 
 // Delay says why a move could not begin, and when it is tried again.
@@ -63,25 +72,24 @@ func Next(p api.Plan, s State) []Action {
 		d.settle()
 		d.cancel()
 	}
+	if len(d.awaited) > 0 && !d.finished {
+		d.do(Await{d.awaited})
+	}
 	return d.actions
 }
 
-// launch starts a plan whose time has come. A drain cordons its host first, and its items are found now.
+// launch starts a plan whose time has come. A drain cordons its hosts first, and its items are found now.
 func (d *decision) launch() {
-	if d.plan.NextRun.After(d.s.Now) {
+	if Asleep(d.plan, d.s.Now) {
 		return
 	}
-	items := waitingItems(d.plan.Spec)
-	if host := d.plan.Spec.Drain; host != "" {
-		if h, ok := d.hosts[host]; ok && !h.Cordoned {
+	for _, host := range d.plan.Spec.Drained() {
+		if h := d.fleet.Host(host); h.Name != "" && !h.Cordoned {
 			d.do(Cordon{host})
 		}
-		items = nil
-		for _, w := range d.onHost(host) {
-			items = append(items, d.drainItem(w))
-		}
 	}
-	d.do(SetState{From: d.plan.State, To: api.PlanRunning, Items: items})
+	items := d.firstItems()
+	d.do(SetState{From: d.plan.State, To: api.PlanRunning, Items: items[:min(len(items), maxItems)]})
 }
 
 // settle looks at what became of the items' migrations. Adopting those that no item knows of comes first: a leader may have
@@ -102,7 +110,7 @@ func (d *decision) settle() {
 		m, known := d.migrations[item.Migration]
 		back := known && m.Target == item.From
 		switch {
-		case !known && d.workloads[item.Workload].Owner == item.To:
+		case !known && d.workload(item.Workload).Owner == item.To:
 			item.State = moved // its record has been forgotten since
 		case !known:
 			item.State = waiting
@@ -144,31 +152,36 @@ func (d *decision) begin() {
 	if d.late() {
 		return
 	}
-	full := d.turn("the plan moves %d at once", d.plan.Spec.Parallel)
-	for i, item := range d.plan.Items {
-		switch {
+	var full reason.Reason
+	for _, i := range d.order() {
+		if full.Code == "" {
+			full = d.planFull()
+		}
+		switch item := d.plan.Items[i]; {
 		case d.starting[item.Workload]:
 			d.wait(i, reason.New(reason.WaitsForDoctor, "the doctor is looking whether it can move"))
 		case !d.mayBegin(item):
 			d.waitToRetry(i, item)
-		case d.inAll < d.plan.Spec.Parallel:
+		case full.Code == "":
 			d.beginItem(i, item)
 		case item.State == waiting:
 			d.wait(i, full)
+		case gone(d.workload(item.Workload)).Code == "": // a drain has yet to look at it again
+			d.held = true
 		}
 	}
 }
 
 // beginItem starts one item, or says why it waits, cannot be moved or need not be.
 func (d *decision) beginItem(i int, item api.PlanResult) {
-	w, known := d.workloads[item.Workload]
-	why := gone(w)
+	w := d.workload(item.Workload)
+	known, why := w.Name != "", gone(w)
 	switch {
 	case !known && d.isDrain():
 		d.setItem(i, item, skipped, reason.New(reason.NoSuchWorkload, "it has been removed"))
 	case !known:
 		d.setItem(i, item, failed, reason.New(reason.NoSuchWorkload, "there is no workload of that name"))
-	case d.isDrain() && w.Owner != d.plan.Spec.Drain:
+	case d.isDrain() && !d.drained[w.Owner]:
 		item.To = w.Owner
 		d.setItem(i, item, moved, reason.Reason{Text: "it left by another's hand"})
 	case w.Owner == item.To && !d.isDrain():
@@ -177,9 +190,11 @@ func (d *decision) beginItem(i int, item api.PlanResult) {
 		d.setItem(i, item, d.cannot(), why)
 	case w.Migration != "":
 		d.setItem(i, item, waiting, d.moves(w))
-	case d.bySource[w.Owner] >= d.plan.Spec.PerSource:
-		d.wait(i, d.turn("the plan moves %d at once away from %s", d.plan.Spec.PerSource, w.Owner))
 	default:
+		if why := d.heldBack(w); why.Code != "" {
+			d.hold(i, why)
+			return
+		}
 		d.place(i, item, w)
 	}
 }
@@ -189,16 +204,18 @@ func (d *decision) end() {
 	to := api.PlanDone
 	for _, item := range d.plan.Items {
 		switch {
-		case item.State == moving, item.State == waiting, d.starting[item.Workload], d.isDrain() && d.mayRetry(item):
+		case d.held, item.State == moving, item.State == waiting, d.starting[item.Workload], d.isDrain() && d.mayRetry(item):
 			return
 		case (item.State == failed || item.State == skipped) && !d.isDrain():
 			to = api.PlanFailed
 		}
 	}
-	if d.isDrain() && reason.Find(d.hosts[d.plan.Spec.Drain].Reasons, reason.WaitsForPoints).Code != "" && !d.late() {
-		return
+	for host := range d.drained {
+		if reason.Find(d.fleet.Host(host).Reasons, reason.WaitsForPoints).Code != "" && !d.late() {
+			return
+		}
 	}
-	if d.isDrain() && !d.empty(d.plan.Spec.Drain) {
+	if slices.ContainsFunc(d.plan.Spec.Drained(), func(host string) bool { return !d.empty(host) }) {
 		if d.plan.Spec.Deadline > 0 && !d.late() {
 			return // something may yet change: memory, a mended host, a person's hand
 		}
@@ -218,6 +235,7 @@ func (d *decision) finish(to api.PlanState) {
 			set.To, set.NextRun = api.PlanScheduled, next
 		}
 	}
+	d.finished = true
 	d.do(set)
 }
 
@@ -253,10 +271,12 @@ func (d *decision) returnItem(i int, item api.PlanResult) {
 		d.setItem(i, item, failed, notBack(gone(w)))
 	case w.Migration != "":
 		d.setItem(i, item, moved, notYetBack(d.moves(w)))
-	case d.inAll < d.plan.Spec.Parallel && d.bySource[w.Owner] < d.plan.Spec.PerSource:
-		d.placeBack(i, item, w)
 	default:
-		d.wait(i, notYetBack(d.turn("the plan moves %d at once, %d of them away from a host", d.plan.Spec.Parallel, d.plan.Spec.PerSource)))
+		if why := cmp.Or(d.planFull(), d.heldBack(w)); why.Code != "" {
+			d.wait(i, notYetBack(why))
+			return
+		}
+		d.placeBack(i, item, w)
 	}
 }
 

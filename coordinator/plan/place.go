@@ -1,22 +1,21 @@
 package plan
 
 import (
-	"slices"
-
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
 	"drover/internal/reason"
+	"drover/internal/workload"
 )
 
 // place starts an item on the host it names or on the best there is, or says why it cannot be yet or at all.
-func (d *decision) place(i int, item api.PlanResult, w api.Workload) {
+func (d *decision) place(i int, item api.PlanResult, w *api.Workload) {
 	to, why, passing := d.target(item, w)
 	switch {
 	case to != "":
 		item.From, item.To = w.Owner, to
 		d.start(i, item, w, to)
 	case why.Code == reason.WaitsForTurn:
-		d.wait(i, why)
+		d.hold(i, why)
 	case passing:
 		d.setItem(i, item, waiting, why)
 	default:
@@ -25,50 +24,69 @@ func (d *decision) place(i int, item api.PlanResult, w api.Workload) {
 }
 
 // target returns the host for an item, or "" with the reason and whether it may pass by itself.
-func (d *decision) target(item api.PlanResult, w api.Workload) (to string, why reason.Reason, passing bool) {
+func (d *decision) target(item api.PlanResult, w *api.Workload) (to string, why reason.Reason, passing bool) {
+	q := d.question(item, w)
 	if item.To != Anywhere && !d.isDrain() {
-		return d.named(item.To, w)
+		return d.named(item.To, q)
 	}
-	hosts := slices.DeleteFunc(slices.Clone(d.s.Hosts), func(h api.Host) bool { return d.byTarget[h.Name] >= d.plan.Spec.PerTarget })
-	q := d.question(w)
-	if tried := d.triedAndFailed(w.Name); len(tried) > 0 {
-		fresh := q
-		fresh.Exclude = tried
-		for host, why := range q.Exclude {
-			fresh.Exclude[host] = why
+	if why := refusedEverywhere(q); why.Code != "" {
+		return "", why, false
+	}
+	switch c := d.fleet.Choose(q); {
+	case c.Now != "" && (c.Soon == "" || d.hangs(c.Soon)):
+		return c.Now, why, false
+	case c.Now != "":
+		d.awaited[AnyMove] = true
+		return "", d.turn("%s is busy, and suits it better than the hosts that are not", c.Soon), true
+	case c.Soon != "":
+		d.awaited[AnyMove] = true
+		if d.fleet.Host(c.Soon).Full && !d.plan.Spec.ByLinks {
+			return "", d.turn("the plan moves %d at once to a host, and each that could take it has as many", d.plan.Spec.PerTarget), true
 		}
-		if to, _ := placement.Choose(hosts, fresh); to != "" {
-			return to, why, false
-		}
+		return "", d.turn("each host that could take it is busy"), true
 	}
-	if to, _ := placement.Choose(hosts, q); to != "" {
-		return to, why, false
+	text, passing := d.fleet.WhyNot(q)
+	return "", noHost(text), passing
+}
+
+// hangs says whether a host is full of moves that have had their verdict long ago. It is not worth waiting for.
+func (d *decision) hangs(host string) bool {
+	h := d.fleet.Host(host)
+	return h.Full && h.Returning == 0
+}
+
+// refusedEverywhere says that the doctor's objection is to the workload itself; it has no code if there is none.
+func refusedEverywhere(q placement.Question) reason.Reason {
+	if why := q.Exclude[Anywhere]; why != "" {
+		return reason.New(reason.NoHostFits, "no host can take it: %s", why).
+			WithCommand("drover doctor %s --to anywhere says how to mend it", q.Workload)
 	}
-	if to, not := placement.Choose(d.s.Hosts, q); to == "" {
-		passing = slices.ContainsFunc(not, func(r placement.Rejection) bool { return r.Passing })
-		return "", noHost(not), passing
-	}
-	return "", d.turn("the plan moves %d at once to a host, and each that could take it has as many", d.plan.Spec.PerTarget), true
+	return reason.Reason{}
 }
 
 // named says whether the one host that is asked for can take the workload now.
-func (d *decision) named(host string, w api.Workload) (to string, why reason.Reason, passing bool) {
-	h, known := d.hosts[host]
-	if !known {
+func (d *decision) named(host string, q placement.Question) (to string, why reason.Reason, passing bool) {
+	h := d.fleet.Host(host)
+	if h.Name == "" {
 		return "", reason.New(reason.NoSuchHost, "there is no host %s", host), false
 	}
-	if r, ok := placement.Fit(h, d.question(w)); !ok {
+	r, ok := h.Fit(q)
+	if ok && !h.Full {
+		return host, why, false
+	}
+	d.awaited[Concern{Target: host}] = true
+	switch {
+	case !ok:
 		why, why.Text = r.Reason, r.String()
 		return "", why, r.Passing
+	case d.plan.Spec.ByLinks:
+		return "", d.turn("the link of %s is busy with other moves", host), true
 	}
-	if d.byTarget[host] >= d.plan.Spec.PerTarget {
-		return "", d.turn("the plan moves %d at once to %s", d.plan.Spec.PerTarget, host), true
-	}
-	return host, why, false
+	return "", d.turn("the plan moves %d at once to %s", d.plan.Spec.PerTarget, host), true
 }
 
-func (d *decision) placeBack(i int, item api.PlanResult, w api.Workload) {
-	to, why, passing := d.named(item.From, w)
+func (d *decision) placeBack(i int, item api.PlanResult, w *api.Workload) {
+	to, why, passing := d.named(item.From, d.question(item, w))
 	switch {
 	case to != "":
 		d.start(i, item, w, to)
@@ -81,15 +99,45 @@ func (d *decision) placeBack(i int, item api.PlanResult, w api.Workload) {
 	}
 }
 
-func (d *decision) question(w api.Workload) placement.Question {
+func (d *decision) question(item api.PlanResult, w *api.Workload) placement.Question {
+	source := &d.fleet.Host(w.Owner).Facts
 	q := placement.Question{
-		Workload: w.Name, Memory: placement.Need(w), Store: placement.NeedOfStore(w), Source: w.Owner, Version: d.hosts[w.Owner].Facts.Engine.Version,
-		Reserved: d.reserved, Incoming: d.byTarget, Workloads: d.owned, Exclude: map[string]string{},
+		Workload: w.Name, Source: w.Owner, Version: source.Engine.Version, Exclude: d.refused[w.Name], Rules: d.s.Groups[w.Group],
 	}
-	for move, why := range d.s.Refused {
-		if move.Workload == w.Name {
-			q.Exclude[move.Host] = why
+	for _, m := range d.failures[w.Name] {
+		q.Tried = append(q.Tried, m.Target)
+	}
+	for _, mate := range d.members[w.Group] {
+		if state := mate.Status.State; mate.Name == w.Name || state == workload.Exited || state == workload.Lost {
+			continue
 		}
+		host, moves := d.bound[mate.Name]
+		if !moves {
+			host = mate.Owner
+		}
+		q.Mates = append(q.Mates, host)
 	}
-	return q
+	return q.Needing(w.Status.Memory(), item.Options.MayBeLean(source.Engine))
+}
+
+// Suggest returns the best host for a workload that no plan moves, or "" and why there is none. w has no owner if it is
+// yet to be started.
+func Suggest(w api.Workload, s State) (host, whyNot string) {
+	d := newDecision(api.Plan{}, s)
+	d.liftLimits()
+	q := d.question(api.PlanResult{}, &w)
+	if w.Owner == "" {
+		q.Memory, q.Store, q.Lean = 0, 0, 0
+	}
+	if host = d.fleet.Choose(q).Now; host == "" {
+		whyNot, _ = d.fleet.WhyNot(q)
+	}
+	return host, whyNot
+}
+
+// liftLimits lets placement choose hosts whose links are busy.
+func (d *decision) liftLimits() {
+	for host := range d.in {
+		d.fleet.Host(host).Full = false
+	}
 }

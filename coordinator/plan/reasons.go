@@ -2,20 +2,36 @@ package plan
 
 import (
 	"slices"
+	"strings"
+	"unicode"
 
 	"drover/coordinator/api"
-	"drover/coordinator/placement"
 	"drover/internal/reason"
 	"drover/internal/workload"
 )
 
 // setItem marks an item with a state and the reason for it, unless it stands so already: then it only says the reason again.
 func (d *decision) setItem(i int, item api.PlanResult, state string, why reason.Reason) {
-	if item.State == state && item.Reason == why.Text {
+	if item.State == state && sameCause(item.Reason, why) {
 		d.wait(i, why)
 		return
 	}
 	d.mark(i, d.as(item, state, why))
+}
+
+// sameCause says whether a recorded reason still holds. Free memory changes with every heartbeat, and is not worth an
+// entry of the log each time.
+func sameCause(recorded string, why reason.Reason) bool {
+	if why.Code != reason.NoHostFits && why.Code != reason.MemoryShort {
+		return recorded == why.Text
+	}
+	return slices.Equal(strings.FieldsFunc(recorded, unicode.IsDigit), strings.FieldsFunc(why.Text, unicode.IsDigit))
+}
+
+// hold says which limit an item waits for. The plan does not end meanwhile.
+func (d *decision) hold(i int, why reason.Reason) {
+	d.held = true
+	d.wait(i, why)
 }
 
 // as returns the item in a state, with the reason for it as the record keeps it.
@@ -69,14 +85,15 @@ func (d *decision) turn(format string, args ...any) reason.Reason {
 }
 
 // moves says that another migration moves a workload.
-func (d *decision) moves(w api.Workload) reason.Reason {
+func (d *decision) moves(w *api.Workload) reason.Reason {
 	why := reason.New(reason.WaitsForMigration, "migration %s moves it now", w.Migration).WithCommand("drover show %s", w.Migration)
+	d.awaited[Concern{Workload: w.Name}] = true
 	why.Since = began(d.migrations[w.Migration])
 	return why
 }
 
 // because returns why with the time and the next step that the workload itself gives.
-func because(w api.Workload, why reason.Reason) reason.Reason {
+func because(w *api.Workload, why reason.Reason) reason.Reason {
 	if len(w.Reasons) > 0 {
 		why.Since, why.Command = w.Reasons[0].Since, w.Reasons[0].Command
 	}
@@ -84,7 +101,7 @@ func because(w api.Workload, why reason.Reason) reason.Reason {
 }
 
 // gone says why there is no tree to move, as far as anybody knows; it has no code if there is one.
-func gone(w api.Workload) reason.Reason {
+func gone(w *api.Workload) reason.Reason {
 	switch w.Status.State {
 	case workload.Exited:
 		return reason.New(reason.WorkloadExited, "it has exited: there is nothing to move")
@@ -99,12 +116,12 @@ func gone(w api.Workload) reason.Reason {
 }
 
 // noHost says why none of the hosts can take a workload.
-func noHost(not []placement.Rejection) reason.Reason {
-	return reason.New(reason.NoHostFits, "no host can take it: %s", placement.Explain(not)).WithCommand("mend one of them, or let another host join")
+func noHost(whyNot string) reason.Reason {
+	return reason.New(reason.NoHostFits, "no host can take it: %s", whyNot).WithCommand("mend one of them, or let another host join")
 }
 
 // undone says why a migration was rolled back.
-func undone(m api.Migration) reason.Reason {
+func undone(m *api.Migration) reason.Reason {
 	why := reason.Reason{Code: reason.Uncoded}
 	if n := len(m.Reasons); n > 0 {
 		why = m.Reasons[n-1]

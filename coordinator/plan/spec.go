@@ -87,6 +87,9 @@ func Validate(s api.PlanSpec) error {
 	case n > maxItems:
 		bad("it has %d migrations, more than %d", n, maxItems)
 	}
+	if s.Drain == "" && len(s.DrainAlso) > 0 {
+		bad("drain_also names further hosts, and drain names none")
+	}
 	seen := map[string]bool{}
 	for i, m := range s.Migrations {
 		if err := workload.ValidName("workload", m.Workload); err != nil {

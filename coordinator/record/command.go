@@ -48,6 +48,8 @@ const (
 	TypeWorkloadRecover Type = "workload-recover"
 	TypeDrillPut        Type = "drill-put"
 	TypePointsKey       Type = "points-key"
+	TypeGroupSet        Type = "group-set"
+	TypePlanLimit       Type = "plan-limit"
 	TypeLabel           Type = "label"
 )
 
@@ -59,6 +61,8 @@ var since = map[Type]int{
 	TypeWorkloadRecover: 2,
 	TypeDrillPut:        2,
 	TypePointsKey:       2,
+	TypeGroupSet:        3,
+	TypePlanLimit:       3,
 	TypeLabel:           3,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
@@ -129,6 +133,8 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeWorkloadRecover: decode[WorkloadRecover],
 	TypeDrillPut:        decode[DrillPut],
 	TypePointsKey:       decode[PointsKey],
+	TypeGroupSet:        decode[GroupSet],
+	TypePlanLimit:       decode[PlanLimit],
 	TypeLabel:           decode[Label],
 }
 

@@ -58,6 +58,9 @@ func (a Admit) apply(s *State, c meta) error {
 	case target.Cordoned:
 		return conflict("host %s is cordoned", a.Target).WithNext("drover uncordon %s", a.Target)
 	}
+	if err := s.GroupAllows(w); err != nil {
+		return err
+	}
 	s.Migrations[a.Migration] = Migration{
 		ID: a.Migration, Workload: a.Workload, Source: a.Source, Target: a.Target, SourceBoot: a.SourceBoot, TargetBoot: a.TargetBoot,
 		Epoch: a.Epoch, Phase: migration.Admitted, Options: a.Options, Plan: a.Plan, By: c.by, Deadline: a.Deadline, Findings: a.Findings,
@@ -83,6 +86,8 @@ type Step struct {
 	Expected  workerapi.Expected `json:"expected,omitzero"`        // freeze: its parts
 	Blackout  time.Duration      `json:"blackout_ns,omitempty"`    // released: as it was measured
 	Answers   []api.Answer       `json:"answers,omitempty"`        // what the proposer had heard of the hosts
+
+	Copied api.Copied `json:"copied,omitzero" since:"3"` // freeze: by the rounds so far
 }
 
 func (Step) kind() Type        { return TypeStep }
@@ -122,6 +127,9 @@ func (t Step) apply(s *State, c meta) error {
 	}
 	m.waitsNoMore()
 	w.Since = c.time
+	if m.Phase == migration.Done {
+		w.Drained = s.drainedAfter(m, w)
+	}
 	s.Migrations[m.ID], s.Workloads[w.Name] = m, w
 	if m.Phase.Final() {
 		s.forgetOldMigrations()
@@ -149,7 +157,7 @@ func (t Step) effect(ev migration.Event, m Migration, w Workload) (Migration, Wo
 	case migration.EvAbort:
 		m.Reason, m.Next, m.Code = t.Reason, t.Next, t.Code
 	case migration.EvFreeze:
-		m.Predicted, m.Expected = t.Predicted, t.Expected
+		m.Predicted, m.Expected, m.Copied = t.Predicted, t.Expected, t.Copied
 	case migration.EvReleased:
 		m.Blackout = t.Blackout
 	case migration.EvConfirm, migration.EvUndone:

@@ -32,6 +32,9 @@ type State struct {
 	// Retired is the highest epoch of any workload that was removed. New ones begin above it: hosts remember a removed workload's
 	// epoch, and would take another of its name for an order that is out of date.
 	Retired migration.Epoch `json:"retired,omitempty"`
+	// Groups are those that have rules. The map is replaced, not changed.
+	Groups    map[string]api.GroupRules `json:"groups,omitempty" since:"3"`
+	PlanLimit int                       `json:"plan_limit,omitempty" since:"3"` // see api.PlanLimit
 	// Format is that of the record; 0 stands for the first. Nothing that a coordinator of this format does not know is in the record.
 	Format int `json:"format,omitempty" since:"2"`
 	// Drills are those that keptDrills keeps, oldest first.
@@ -98,6 +101,9 @@ type Workload struct {
 	// PointsKey is what its restore points are encrypted by, nil before the first was ordered. No API answer has it.
 	PointsKey atrest.Secret `json:"points_key,omitempty" since:"2"`
 	Labels    labels.Set    `json:"labels,omitempty" since:"3"`
+	Group     string        `json:"group,omitempty" since:"3"`
+	// Drained are the hosts that drains took it from since anything else moved it, the oldest first.
+	Drained []string `json:"drained,omitempty" since:"3"`
 }
 
 // Ended says whether no tree of the workload lives, as far as the record knows.
@@ -142,6 +148,8 @@ type Migration struct {
 	Blackout      time.Duration         `json:"blackout_ns,omitempty"`
 	Transitions   []api.Transition      `json:"transitions"`
 	Findings      []workerapi.Finding   `json:"findings,omitempty"`
+
+	Copied api.Copied `json:"copied,omitzero" since:"3"` // until the freeze
 }
 
 // Host is the host of that role.

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"time"
 
 	"drover/internal/errs"
@@ -16,6 +17,7 @@ type WorkloadAdd struct {
 	Owner string        `json:"owner"`
 	// Labels are added to those of a lost workload whose place it takes.
 	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
+	Group  string     `json:"group,omitempty" since:"3,needed"`
 }
 
 func (WorkloadAdd) kind() Type        { return TypeWorkloadAdd }
@@ -33,6 +35,11 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 		return unknown("host", a.Owner)
 	}
 	w := Workload{Name: a.Spec.Name, Spec: a.Spec, Owner: a.Owner, Epoch: s.Retired + 1, Life: Starting, Created: c.time, Since: c.time}
+	if w.Group = cmp.Or(a.Group, was.Group); w.Group != "" {
+		if err := workload.ValidName("group", w.Group); err != nil {
+			return err
+		}
+	}
 	w.Labels = was.Labels.With(a.Labels)
 	if err := w.Labels.Check(); err != nil {
 		return err

@@ -13,6 +13,8 @@ const (
 	PointsLate      = "points-late"
 	PointsRefused   = "points-refused"
 	NoHostForPoints = "no-host-for-points"
+	GroupNotApart   = "group-not-apart"
+	HostInUse       = "host-in-use"
 	PointsApart     = "points-apart"
 
 	// What is wrong with the coordinators.
@@ -61,6 +63,7 @@ const (
 	WaitsForProbation = "waits-for-probation"
 	WaitsForQuiet     = "waits-for-quiet"
 	WaitsForTurn      = "waits-for-turn"
+	WaitsForGroup     = "waits-for-group"
 	WaitsForDoctor    = "waits-for-doctor"
 	WaitsForMigration = "waits-for-migration"
 	WaitsForPoints    = "waits-for-points"
@@ -80,6 +83,8 @@ var Codes = []struct{ Code, Meaning string }{
 	{PointsLate, "The newest restore point of a protected workload is older than it should be."},
 	{PointsRefused, "The host of a protected workload cannot take restore points of it."},
 	{NoHostForPoints, "Fewer hosts can keep restore points of a protected workload than should."},
+	{GroupNotApart, "Members of a group share, or would share, a host or a label's value that should keep them apart."},
+	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
 	{PointsApart, "Workloads that should have restore points of the same instants have them of different ones."},
 
 	{CoordinatorSilent, "A coordinator does not answer."},
@@ -123,7 +128,8 @@ var Codes = []struct{ Code, Meaning string }{
 	{WaitsForFiles, "The workload runs on the target, and its files are still being written to the disks there."},
 	{WaitsForProbation, "The workload runs on the target, and the source keeps its copy held until that has proved to last."},
 	{WaitsForQuiet, "The workload writes so much that it would stand still for longer than its move may take."},
-	{WaitsForTurn, "A plan moves only so many workloads at once."},
+	{WaitsForTurn, "A plan, a link or the fleet moves only so many workloads at once, and a host cuts over one at a time."},
+	{WaitsForGroup, "As many of the workload's group are moving as may at once."},
 	{WaitsForDoctor, "The doctor is looking whether the workload can move."},
 	{WaitsForMigration, "Another migration is moving the workload."},
 	{WaitsForPoints, "Restore points that a cordoned host keeps are yet to go to other hosts."},

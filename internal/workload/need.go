@@ -15,12 +15,22 @@ type Memory struct {
 	Apart int64
 }
 
-// MemoryNeed is how much free memory, in bytes, a host must have to take a tree with that memory: while it is rebuilt its
+// MemoryNeed is how much free memory, in bytes, a host should have to take a tree with that memory: while it is rebuilt its
 // pages exist twice, in the store and in the tree, and CRIU and the session need some for themselves.
 func MemoryNeed(m Memory) int64 { return TreeNeed(m) + StoreNeed(m) }
 
 // TreeNeed is the part of MemoryNeed that nothing but memory will do for.
-func TreeNeed(m Memory) int64 { return max(cmp.Or(m.Apart, m.Distinct), 0) + besides }
+func TreeNeed(m Memory) int64 { return Rebuilt(m) + besides }
+
+// Rebuilt returns the most that the tree takes of its new host's memory once its move is over.
+func Rebuilt(m Memory) int64 { return max(cmp.Or(m.Apart, m.Distinct), 0) }
+
+// LeanNeed returns the free memory that will do if the target gives the store back while it fills in the running tree.
+func LeanNeed(m Memory) int64 { return min(MemoryNeed(m), TreeNeed(m)+LeanMargin(m)) }
+
+// LeanMargin returns the part of LeanNeed that is for pages that exist twice all the same: those on their way from the
+// store to the tree, and those that go through CRIU's images.
+func LeanMargin(m Memory) int64 { return 128<<20 + StoreNeed(m)/16 }
 
 // StoreNeed is the part of MemoryNeed that is the store: it may have a limit of its own, or stand on a disk.
 func StoreNeed(m Memory) int64 { return max(m.Distinct, 0) }

@@ -121,6 +121,8 @@ type HostFacts struct {
 	// Trusts and SignedBy are fingerprints: the authorities that the worker trusts, and the one that signed its certificates.
 	Trusts   []string `json:"trusts,omitempty"`
 	SignedBy string   `json:"signed_by,omitempty"`
+	// Lean says that it takes a tree with workload.LeanNeed free, if it has no more.
+	Lean bool `json:"lean,omitempty" since:"3"`
 }
 
 // Stores are what a host has free for stores, where that is not simply what memory is free.

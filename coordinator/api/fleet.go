@@ -1,0 +1,145 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/labels"
+	"drover/internal/reason"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// ApartByHost keeps the members of a group on different hosts. Any other value of GroupRules.Apart is a label's key.
+const ApartByHost = "host"
+
+// MaxMoving bounds every limit of moves at once.
+const MaxMoving = 1000
+
+// GroupRules say where the workloads of a group are placed, and how many of them move at once.
+type GroupRules struct {
+	Apart  string `json:"apart,omitempty"`  // ApartByHost, or the key of a label of hosts; "" is no rule
+	Moving int    `json:"moving,omitempty"` // 0 is no limit
+}
+
+// Domain returns what hosts have in common that the rules take for one place. Hosts without the label are one place.
+func (r GroupRules) Domain(host string, has labels.Set) string {
+	if r.Apart == ApartByHost {
+		return host
+	}
+	return has[r.Apart]
+}
+
+// WorkloadGroup is a set of workloads that stand in for each other. It exists while it has rules or members.
+type WorkloadGroup struct {
+	Name string `json:"name"`
+	GroupRules
+	Members []Grouped `json:"members"`
+	// Reasons say which members are not apart.
+	Reasons []reason.Reason `json:"reasons,omitempty"`
+}
+
+// Grouped is a workload of a group.
+type Grouped struct {
+	Workload string `json:"workload"`
+	Host     string `json:"host"`
+	Moves    bool   `json:"moves,omitempty"`
+}
+
+// GroupChange changes a group. Rules that are nil stay as they are.
+type GroupChange struct {
+	Name     string   `json:"name"`
+	Apart    *string  `json:"apart,omitempty"`
+	Moving   *int     `json:"moving,omitempty"`
+	Add      []string `json:"add,omitempty"` // workloads
+	Remove   []string `json:"remove,omitempty"`
+	Dissolve bool     `json:"dissolve,omitempty"` // forget its rules, and who its members are
+}
+
+// Check refuses a change that makes no sense.
+func (g GroupChange) Check() error {
+	if err := workload.ValidName("group", g.Name); err != nil {
+		return err
+	}
+	switch {
+	case g.Dissolve && (g.Apart != nil || g.Moving != nil || len(g.Add)+len(g.Remove) > 0):
+		return errs.New(errs.Invalid, "group %s cannot be both removed and changed", g.Name)
+	case g.Moving != nil && (*g.Moving < 0 || *g.Moving > MaxMoving):
+		return errs.New(errs.Invalid, "group %s: moving is %d, not 1 to %d", g.Name, *g.Moving, MaxMoving)
+	case g.Apart != nil && *g.Apart != "":
+		return labels.CheckKey(*g.Apart)
+	}
+	return nil
+}
+
+// PlanLimit is the fleet's limit: no plan begins a move while so many copy or cut over.
+type PlanLimit struct {
+	Moves int `json:"moves"` // 0 is none
+}
+
+// ReturnRequest brings back to hosts what drains took from them.
+type ReturnRequest struct {
+	Hosts       []string              `json:"hosts"`
+	Deadline    time.Duration         `json:"deadline_ns,omitempty"`
+	MaxParallel int                   `json:"max_parallel,omitempty"`
+	DryRun      bool                  `json:"dry_run,omitempty"`
+	Options     workerapi.MoveOptions `json:"options"`
+}
+
+// PageSize is the size of the pages that a migration's progress counts, in bytes.
+const PageSize = 4096
+
+// Copied is how much of a tree's memory the rounds of a migration sent, before compression, and how long they took.
+type Copied struct {
+	Bytes int64         `json:"bytes"`
+	Took  time.Duration `json:"took_ns"`
+}
+
+// PlanForecast is what the moves of a plan are expected to take.
+type PlanForecast struct {
+	Moves int           `json:"moves"`
+	Bytes int64         `json:"bytes"`    // memory, and the files that the doctor has seen
+	Takes time.Duration `json:"takes_ns"` // until the last probation is over
+	Bound string        `json:"bound"`    // what it is that takes so long, for people
+	// Assumed is the speed of links in bytes a second if no move has measured any, else 0.
+	Assumed int64 `json:"assumed_speed,omitempty"`
+	// Pause is the longest one, that of workload PauseOf: as at its last move if PauseMeasured, else its budget.
+	Pause         time.Duration `json:"pause_ns"`
+	PauseOf       string        `json:"pause_of"`
+	PauseMeasured bool          `json:"pause_measured"`
+}
+
+// StopCheck asks whether hosts can be switched off together, now.
+type StopCheck struct {
+	Hosts []string `json:"hosts"`
+}
+
+// StopReport answers a StopCheck.
+type StopReport struct {
+	Hosts   []string        `json:"hosts"`
+	OK      bool            `json:"ok"`
+	Reasons []reason.Reason `json:"reasons,omitempty"` // why not
+	// Uncordoned are the hosts that may be given workloads at any moment.
+	Uncordoned []string `json:"uncordoned,omitempty"`
+}
+
+func (c client) Groups(ctx context.Context) ([]WorkloadGroup, error) {
+	return get[[]WorkloadGroup](ctx, c, "/v1/groups")
+}
+
+func (c client) SetGroup(ctx context.Context, change GroupChange) (WorkloadGroup, error) {
+	return post[WorkloadGroup](ctx, c, "/v1/groups", change)
+}
+
+func (c client) LimitPlans(ctx context.Context, limit PlanLimit) (PlanLimit, error) {
+	return post[PlanLimit](ctx, c, "/v1/cluster/limit", limit)
+}
+
+func (c client) Return(ctx context.Context, req ReturnRequest) (DrainReport, error) {
+	return post[DrainReport](ctx, c, "/v1/returns", req)
+}
+
+func (c client) CheckStop(ctx context.Context, req StopCheck) (StopReport, error) {
+	return post[StopReport](ctx, c, "/v1/stops/check", req)
+}

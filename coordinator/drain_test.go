@@ -1,0 +1,186 @@
+package coordinator
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+	"drover/internal/compat"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/reason"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// withHosts adds hosts, and returns when the leader has heard them and the record has the newest format.
+func (c *cluster) withHosts(names ...string) {
+	for _, name := range names {
+		c.addHost(name)
+	}
+	c.waitFor("the cluster is ready", func() bool {
+		return must(c.any().Cluster(c.t.Context()))(c.t).Format == compat.Format &&
+			!slices.ContainsFunc(must(c.any().Hosts(c.t.Context()))(c.t), func(h api.Host) bool { return h.LastSeen.IsZero() })
+	})
+}
+
+func (c *cluster) succeeds(r api.DrainReport, err error) {
+	c.t.Helper()
+	if p := c.ends(must(r, err)(c.t).Plan); p.State != api.PlanDone {
+		c.t.Fatalf("%s ended %s: %+v", r.Plan, p.State, p.Items)
+	}
+}
+
+// overlap says whether two migrations were between two phases at the same time, by the entries of the log.
+func overlap(all []api.Migration, from, to migration.Phase) bool {
+	at := func(m api.Migration, p migration.Phase) uint64 {
+		return m.Transitions[slices.IndexFunc(m.Transitions, func(t api.Transition) bool { return t.Phase == p })].Index
+	}
+	return slices.ContainsFunc(all, func(a api.Migration) bool {
+		return slices.ContainsFunc(all, func(b api.Migration) bool { return at(a, from) < at(b, from) && at(b, from) < at(a, to) })
+	})
+}
+
+func TestHostsAreDrainedTogetherAndGetTheirWorkloadsBack(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		ctx, hosts := t.Context(), []string{"alpha", "beta"}
+		c.withHosts("alpha", "beta", "gamma")
+		for i := range 6 {
+			c.run(fmt.Sprint("w", i), hosts[i%2])
+		}
+		stop := func() api.StopReport { return must(c.any().CheckStop(ctx, api.StopCheck{Hosts: hosts}))(t) }
+		if r := stop(); r.OK || r.Reasons[0].Code != reason.HostInUse {
+			t.Errorf("before the drain: %+v", r)
+		}
+		req := api.DrainRequest{Host: "beta", Also: hosts, DryRun: true}
+		dry := must(c.any().Drain(ctx, req))(t)
+		if dry.Forecast.Moves != 6 || slices.ContainsFunc(dry.Items, func(i api.PlanResult) bool { return i.To != "gamma" }) {
+			t.Errorf("a dry run says %+v", dry)
+		}
+		req.DryRun = false
+		drain := must(c.any().Drain(ctx, req))(t)
+		c.waitFor("moves keep the hosts from stopping", func() bool { return reason.Find(stop().Reasons, reason.WaitsForMigration).Code != "" })
+		_, err := c.any().Return(ctx, api.ReturnRequest{Hosts: hosts})
+		wantKind(t, "a return during the drain", err, errs.Conflict)
+		c.succeeds(drain, nil)
+		all := must(c.any().Migrations(ctx, ""))(t)
+		if len(all) != 6 || !overlap(all, migration.Copying, migration.Frozen) || overlap(all, migration.Frozen, migration.Committed) {
+			t.Errorf("six moves should copy together and cut over one by one: %+v", all)
+		}
+		if r := stop(); !r.OK || len(r.Uncordoned) > 0 {
+			t.Errorf("after the drain: %+v", r)
+		}
+
+		c.withHosts("delta", "epsilon")
+		c.finish(c.migrate("w5", "delta", workerapi.MoveOptions{}).ID) // somebody wants it there
+		c.succeeds(c.any().Drain(ctx, api.DrainRequest{Host: "gamma"}))
+		dry = must(c.any().Return(ctx, api.ReturnRequest{Hosts: hosts, DryRun: true}))(t)
+		if f := dry.Forecast; f.Moves != 5 || dry.Items[0].Reason != "" || len(stop().Uncordoned) > 0 {
+			t.Errorf("a dry run says %+v, %+v", dry, f)
+		}
+		c.succeeds(c.any().Return(ctx, api.ReturnRequest{Hosts: hosts}))
+		for i, want := range []string{"alpha", "beta", "alpha", "beta", "alpha", "delta"} {
+			if on := c.world.runsOn(fmt.Sprint("w", i)); on != want {
+				t.Errorf("w%d runs on %s, not on %s", i, on, want)
+			}
+		}
+		if r := must(c.any().Return(ctx, api.ReturnRequest{Hosts: []string{"alpha", "gamma"}}))(t); r.Plan != "" {
+			t.Errorf("what is at home is returned again: %+v", r)
+		}
+	})
+}
+
+func TestAGroupsRulesHoldOverAllPlans(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		ctx, apart, one := t.Context(), api.ApartByHost, 1
+		c.withHosts("alpha", "beta")
+		must(c.any().SetGroup(ctx, api.GroupChange{Name: "web", Apart: &apart, Moving: &one}))(t)
+		var runs sync.WaitGroup
+		for _, name := range []string{"a", "b"} {
+			spec := workload.Spec{Name: name, Kind: workload.Run, Command: []string{"nginx"}}
+			runs.Go(func() { must(c.any().Run(ctx, api.RunRequest{Spec: spec, Group: "web"}))(t) })
+		}
+		runs.Wait()
+		web := func() api.WorkloadGroup { return must(c.any().Groups(ctx))(t)[0] }
+		if g := web(); len(g.Members) != 2 || len(g.Reasons) > 0 {
+			t.Fatalf("started together: %+v", g)
+		}
+		c.withHosts("gamma", "delta")
+		first := must(c.any().Drain(ctx, api.DrainRequest{Host: "alpha"}))(t)
+		c.succeeds(c.any().Drain(ctx, api.DrainRequest{Host: "beta"}))
+		c.succeeds(first, nil)
+		if all := must(c.any().Migrations(ctx, ""))(t); overlap(all, migration.Admitted, migration.Done) || len(web().Reasons) > 0 {
+			t.Errorf("after two drains: %+v, %+v", web(), all)
+		}
+		m := c.migrate("a", c.world.runsOn("b"), workerapi.MoveOptions{})
+		_, err := c.any().Migrate(ctx, api.MigrateRequest{Workload: "b", To: m.Source})
+		wantKind(t, "a second move by hand", err, errs.Conflict)
+		c.finish(m.ID)
+		if g := web(); reason.Find(g.Reasons, reason.GroupNotApart).Code == "" {
+			t.Errorf("on one host: %+v", g)
+		}
+		_, err = c.any().SetGroup(ctx, api.GroupChange{Name: "db", Add: []string{"a"}})
+		wantKind(t, "a second group", err, errs.Conflict)
+		must(c.any().SetGroup(ctx, api.GroupChange{Name: "web", Dissolve: true}))(t)
+		if all := must(c.any().Groups(ctx))(t); len(all) > 0 {
+			t.Errorf("left: %+v", all)
+		}
+	})
+}
+
+func TestTheFleetsLimitHoldsOverAllPlans(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha", "beta", "gamma", "delta")
+		c.run("a", "alpha")
+		c.run("b", "beta")
+		must(c.any().LimitPlans(t.Context(), api.PlanLimit{Moves: 1}))(t)
+		first := must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha"}))(t)
+		c.succeeds(c.any().Drain(t.Context(), api.DrainRequest{Host: "beta"}))
+		c.succeeds(first, nil)
+		all := must(c.any().Migrations(t.Context(), ""))(t)
+		if overlap(all, migration.Admitted, migration.Committed) || !overlap(all, migration.Admitted, migration.Done) {
+			t.Errorf("the second move should begin in the probation of the first: %+v", all)
+		}
+	})
+}
+
+func TestTheOnlyRestorePointsKeepAHostFromStopping(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha", "beta")
+		c.run("redis", "alpha")
+		c.protect(everyMinute("beta"))
+		c.waitFor("beta is in use", func() bool {
+			r := must(c.any().CheckStop(t.Context(), api.StopCheck{Hosts: []string{"beta"}}))(t)
+			return !r.OK && r.Reasons[0].Code == reason.HostInUse
+		})
+	})
+}
+
+func TestPlansAreWokenByWhatConcernsThem(t *testing.T) {
+	s, k, now := record.New(), waker{plans: map[string]*watchedPlan{}}, time.Now()
+	for name, state := range map[string]api.PlanState{
+		"moves": api.PlanRunning, "waits": api.PlanRunning, "other": api.PlanRunning, "later": api.PlanScheduled, "over": api.PlanDone,
+	} {
+		s.Plans[name] = api.Plan{Spec: api.PlanSpec{Name: name}, State: state, NextRun: now.Add(time.Hour)}
+	}
+	wakes := func(phase migration.Phase, tick bool, want ...string) {
+		t.Helper()
+		s.Migrations["m"] = record.Migration{Plan: "moves", Workload: "w", Source: "alpha", Target: "beta", Phase: phase}
+		due, _ := k.due(s, tick, now)
+		if !slices.EqualFunc(due, want, func(p api.Plan, name string) bool { return p.Spec.Name == name }) {
+			t.Errorf("%s wakes %+v, want %v", phase, due, want)
+		}
+	}
+	wakes(migration.Admitted, false, "moves", "other", "waits")
+	k.plans["waits"].await = plan.Await{Concerns: map[plan.Concern]bool{{Source: "alpha"}: true}}
+	wakes(migration.Frozen, false)
+	wakes(migration.Committed, false, "moves", "waits")
+	wakes(migration.Released, false)
+	wakes(migration.Done, false, "moves")
+	wakes(migration.Done, true, "moves", "other", "waits")
+}

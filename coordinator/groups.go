@@ -1,0 +1,85 @@
+package coordinator
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+)
+
+// Groups returns the groups by name.
+func (c *Coordinator) Groups(context.Context) (all []api.WorkloadGroup, err error) {
+	if _, err := c.leading(); err != nil {
+		return nil, err
+	}
+	c.node.Read(func(s *record.State) {
+		members := map[string][]api.Grouped{}
+		for name := range s.Groups {
+			members[name] = []api.Grouped{}
+		}
+		for _, w := range s.Workloads {
+			if w.Group != "" {
+				members[w.Group] = append(members[w.Group], api.Grouped{Workload: w.Name, Host: w.Owner, Moves: w.Migration != ""})
+			}
+		}
+		all = make([]api.WorkloadGroup, 0, len(members))
+		for _, name := range slices.Sorted(maps.Keys(members)) {
+			g := api.WorkloadGroup{Name: name, GroupRules: s.Groups[name], Members: members[name]}
+			slices.SortFunc(g.Members, func(a, b api.Grouped) int { return strings.Compare(a.Workload, b.Workload) })
+			g.Reasons = notApart(s, g)
+			all = append(all, g)
+		}
+	})
+	return all, nil
+}
+
+// notApart says which living members of a group share a place that its rule would have them not share.
+func notApart(s *record.State, g api.WorkloadGroup) (all []reason.Reason) {
+	places := map[string][]string{}
+	for _, m := range g.Members {
+		if g.Apart != "" && !s.Workloads[m.Workload].Ended() {
+			place := g.Domain(m.Host, s.Hosts[m.Host].Labels)
+			places[place] = append(places[place], m.Workload)
+		}
+	}
+	for _, place := range slices.Sorted(maps.Keys(places)) {
+		switch names := places[place]; {
+		case len(names) < 2:
+		case place == "":
+			all = append(all, reason.New(reason.GroupNotApart, "%s of group %s are on hosts without the label %s", listed(names), g.Name, g.Apart).
+				WithCommand("drover label gives hosts their labels"))
+		default:
+			all = append(all, reason.New(reason.GroupNotApart, "%s of group %s share %s %s", listed(names), g.Name, g.Apart, place).
+				WithCommand("drover migrate %s --to anywhere", names[1]))
+		}
+	}
+	return all
+}
+
+// SetGroup changes a group. It moves nothing.
+func (c *Coordinator) SetGroup(ctx context.Context, change api.GroupChange) (api.WorkloadGroup, error) {
+	if _, err := c.leading(); err != nil {
+		return api.WorkloadGroup{}, err
+	}
+	if _, err := c.node.Propose(ctx, by(ctx), record.GroupSet{GroupChange: change}); err != nil {
+		return api.WorkloadGroup{}, err
+	}
+	all, err := c.Groups(ctx)
+	if i := slices.IndexFunc(all, func(g api.WorkloadGroup) bool { return g.Name == change.Name }); i >= 0 {
+		return all[i], nil
+	}
+	return api.WorkloadGroup{Name: change.Name, Members: []api.Grouped{}}, err
+}
+
+// LimitPlans sets the fleet's limit.
+func (c *Coordinator) LimitPlans(ctx context.Context, limit api.PlanLimit) (api.PlanLimit, error) {
+	if _, err := c.leading(); err != nil {
+		return limit, err
+	}
+	_, err := c.node.Propose(ctx, by(ctx), record.PlanLimit{PlanLimit: limit})
+	return limit, err
+}

@@ -1,0 +1,151 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/migration"
+	"drover/internal/reason"
+	"drover/internal/workload"
+)
+
+// admission is about what the doctor's look and the opening of both sessions take.
+const admission = 500 * time.Millisecond
+
+// Seen is what the doctor has seen of a workload.
+type Seen struct {
+	Target string // that did not refuse it
+	Files  int64  // bytes of volumes that would be carried
+}
+
+// Rehearse says what a plan would do if it began now: where each workload would go, what cannot move and why, and how
+// long it would take. seen is by workload.
+func Rehearse(spec api.PlanSpec, s State, seen map[string]Seen) api.DrainReport {
+	d := newDecision(api.Plan{Spec: withDefaults(spec), Started: s.Now}, s)
+	d.liftLimits()
+	for _, host := range spec.Drained() {
+		h := d.fleet.Host(host)
+		cordoned := *h.Host
+		cordoned.Cordoned, h.Host = true, &cordoned
+	}
+	items := d.firstItems()
+	for i, item := range items {
+		w := d.workload(item.Workload)
+		to, why := "", gone(w)
+		switch {
+		case why.Code != "":
+		case w.Migration != "":
+			why = d.moves(w)
+		default:
+			to, why = d.eventualTarget(item, w, seen[w.Name])
+		}
+		if to == "" {
+			if items[i].Reason, items[i].Reasons = why.Text, []reason.Reason{why}; why.Code != reason.WaitsForMigration {
+				items[i].State = skipped
+			}
+			continue
+		}
+		items[i].From, items[i].To, d.bound[w.Name] = w.Owner, to, to
+		h := d.fleet.Host(to)
+		h.Reserved += workload.Rebuilt(w.Status.Memory()) // the next move can wait until the store is gone
+		h.Workloads++
+	}
+	return api.DrainReport{Items: items, Forecast: d.forecast(items, seen)}
+}
+
+// eventualTarget returns where an item would go after the moves under way, or why it could not.
+func (d *decision) eventualTarget(item api.PlanResult, w *api.Workload, seen Seen) (string, reason.Reason) {
+	q := d.question(item, w)
+	if item.To != Anywhere {
+		to, why, _ := d.named(item.To, q)
+		return to, why
+	}
+	if why := refusedEverywhere(q); why.Code != "" {
+		return "", why
+	}
+	if seen.Target != "" && len(q.Mates) == 0 { // one refusal must not have all others placed and looked at anew
+		if _, ok := d.fleet.Host(seen.Target).Fit(q); ok {
+			return seen.Target, reason.Reason{}
+		}
+	}
+	if c := d.fleet.Choose(q); c.Soon != "" || c.Now != "" {
+		return cmp.Or(c.Soon, c.Now), reason.Reason{}
+	}
+	text, _ := d.fleet.WhyNot(q)
+	return "", noHost(text)
+}
+
+// forecast adds up the work of every link, group and limit. The plan takes as long as the busiest of them.
+func (d *decision) forecast(items []api.PlanResult, seen map[string]Seen) *api.PlanForecast {
+	f, spec, last := &api.PlanForecast{}, &d.plan.Spec, d.lastMoves()
+	work, rest := map[string]time.Duration{}, map[string]time.Duration{}
+	for _, item := range items {
+		if item.From == "" {
+			continue
+		}
+		w, options, source := d.workload(item.Workload), item.Options.Resolved(), d.fleet.Host(item.From)
+		bytes, pause := w.Status.RSS+seen[w.Name].Files, cmp.Or(options.Downtime, migration.DefaultDowntime)
+		if m := last[w.Name]; m != nil {
+			pause = m.Blackout
+		}
+		if f.Moves, f.Bytes = f.Moves+1, f.Bytes+bytes; pause > f.Pause {
+			f.Pause, f.PauseOf, f.PauseMeasured = pause, w.Name, last[w.Name] != nil
+		}
+		out, in := sending(bytes, d.s.links.from(source.Host)), sending(bytes, d.s.links.into(item.To))
+		copying := max(out, in)
+		if options.Bandwidth > 0 {
+			copying = max(copying, sending(bytes, float64(options.Bandwidth)))
+		}
+		probation := cmp.Or(options.Probation, migration.DefaultProbation)
+		whole := admission + copying + pause + probation
+		// add notes that the move holds one of so many places for a time, and takes further time without it.
+		add := func(what string, places int, holds, further time.Duration) {
+			if places > 0 {
+				work[what] += holds / time.Duration(places)
+				rest[what] = max(rest[what], further)
+			}
+		}
+		add("the move of "+w.Name, 1, whole, 0)
+		add("the link from "+item.From, 1, out, whole-copying)
+		add("the link to "+item.To, 1, in, whole-copying)
+		add("the cut-overs on "+item.From, 1, pause, admission+probation)
+		add("the cut-overs on "+item.To, 1, pause, admission+probation)
+		add("the limit of group "+w.Group, d.s.Groups[w.Group].Moving, whole, 0)
+		add("the fleet's limit", d.s.Limit, whole-probation, probation)
+		if spec.ByLinks {
+			add("the processors of "+item.From, mostCopies(source), whole-probation, probation)
+			continue
+		}
+		add(fmt.Sprintf("the limit of %d at once", spec.Parallel), spec.Parallel, whole, 0)
+		add(fmt.Sprintf("the limit of %d at once from %s", spec.PerSource, item.From), spec.PerSource, whole, 0)
+		add(fmt.Sprintf("the limit of %d at once to %s", spec.PerTarget, item.To), spec.PerTarget, whole, 0)
+	}
+	if f.Moves == 0 {
+		return nil
+	}
+	for _, what := range slices.Sorted(maps.Keys(work)) {
+		if takes := work[what] + rest[what]; takes > f.Takes {
+			f.Takes, f.Bound = takes, what
+		}
+	}
+	if d.s.links.usual == 0 {
+		f.Assumed = assumedSpeed
+	}
+	return f
+}
+
+// lastMoves returns the newest migration of each workload whose pause was measured.
+func (d *decision) lastMoves() map[string]*api.Migration {
+	last := map[string]*api.Migration{}
+	for i := range d.s.Migrations {
+		m := &d.s.Migrations[i]
+		if m.Blackout > 0 && began(m).After(began(last[m.Workload])) && !began(m).Before(d.workload(m.Workload).Created) {
+			last[m.Workload] = m
+		}
+	}
+	return last
+}

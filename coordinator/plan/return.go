@@ -1,0 +1,49 @@
+package plan
+
+import (
+	"slices"
+
+	"drover/coordinator/api"
+	"drover/internal/reason"
+	"drover/internal/workload"
+)
+
+// Return makes the spec of the plan that brings back to hosts what drains took from them; it has no migrations if there
+// is nothing. stay are the workloads that are left where they are for the sake of their group.
+func Return(req api.ReturnRequest, s State) (spec api.PlanSpec, stay []api.PlanResult) {
+	hosts := slices.Compact(slices.Sorted(slices.Values(req.Hosts)))
+	spec = api.PlanSpec{
+		Name: nameFor("return", hosts), Deadline: req.Deadline, ByLinks: byLinks(req.MaxParallel, req.Options),
+		Parallel: req.MaxParallel, PerSource: req.MaxParallel, PerTarget: req.MaxParallel,
+	}
+	d := newDecision(api.Plan{Spec: spec}, s)
+	var away []*api.Workload
+	homes := map[string]string{}
+	for i := range s.Workloads {
+		w := &s.Workloads[i]
+		first := slices.IndexFunc(w.Drained, func(host string) bool { return slices.Contains(hosts, host) })
+		if first >= 0 && w.Drained[first] != w.Owner && w.Status.State != workload.Exited && w.Status.State != workload.Lost {
+			away, homes[w.Name] = append(away, w), w.Drained[first]
+		}
+	}
+	slices.SortFunc(away, largestFirst)
+	for progress := true; progress; { // one that returns may leave a host to another of its group
+		before := len(away)
+		away = slices.DeleteFunc(away, func(w *api.Workload) bool {
+			item := api.PlanItem{Workload: w.Name, To: homes[w.Name], Options: req.Options}
+			if d.fleet.Crowds(item.To, d.question(api.PlanResult{PlanItem: item}, w)) {
+				return false
+			}
+			spec.Migrations, d.bound[w.Name] = append(spec.Migrations, item), item.To
+			return true
+		})
+		progress = len(away) < before
+	}
+	for _, w := range away {
+		why := reason.New(reason.GroupNotApart, "%s stays on %s: on %s it would be less apart from group %s",
+			w.Name, w.Owner, homes[w.Name], w.Group).WithCommand("drover migrate %s --to %s moves it all the same", w.Name, homes[w.Name])
+		item := api.PlanItem{Workload: w.Name, To: homes[w.Name]}
+		stay = append(stay, api.PlanResult{PlanItem: item, State: skipped, Reason: why.Text, Reasons: []reason.Reason{why}})
+	}
+	return spec, stay
+}

@@ -1,0 +1,74 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+)
+
+// CheckStop says what would be lost if hosts were switched off now.
+func (c *Coordinator) CheckStop(ctx context.Context, req api.StopCheck) (api.StopReport, error) {
+	report := api.StopReport{Hosts: slices.Compact(slices.Sorted(slices.Values(req.Hosts)))}
+	l, err := c.leadingHosts(report.Hosts)
+	if err == nil {
+		err = c.node.Fresh(ctx)
+	}
+	if err != nil {
+		return report, err
+	}
+	for _, host := range report.Hosts {
+		if why := c.drainedUnheard(l, host); why.Code != "" {
+			report.Reasons = append(report.Reasons, why)
+		} else if l.presence.of(host).At.IsZero() {
+			report.Reasons = append(report.Reasons, reason.New(reason.WaitsForHost, "host %s has not said yet what it has", host).
+				WithCommand("ask again in a few seconds"))
+		}
+	}
+	c.node.Read(func(s *record.State) {
+		for _, host := range report.Hosts {
+			report.Reasons = append(report.Reasons, l.inUse(s, host, report.Hosts)...)
+			if !s.Hosts[host].Cordoned {
+				report.Uncordoned = append(report.Uncordoned, host)
+			}
+		}
+		for _, m := range sorted(s.Migrations) {
+			if !m.Phase.Final() && (slices.Contains(report.Hosts, m.Source) || slices.Contains(report.Hosts, m.Target)) {
+				report.Reasons = append(report.Reasons, reason.New(reason.WaitsForMigration, "%s is moving from %s to %s", m.Workload, m.Source, m.Target).
+					WithCommand("drover watch %s", m.ID))
+			}
+		}
+	})
+	report.OK = len(report.Reasons) == 0
+	return report, nil
+}
+
+// inUse says which workloads live on a host, and whose newest restore point it keeps with no host but those that stop.
+func (l *lead) inUse(s *record.State, host string, stopping []string) (all []reason.Reason) {
+	var living, points []string
+	for _, name := range l.owners.of(s, host) {
+		if !s.Workloads[name].Ended() {
+			living = append(living, name)
+		}
+	}
+	stays := func(other string) bool {
+		return !slices.Contains(stopping, other) && !l.presence.silent(other, time.Now())
+	}
+	for _, kept := range l.presence.of(host).Facts.Points {
+		w, known := s.Workloads[kept.Workload]
+		if newest := l.presence.newestPoint(w); known && newest != nil && !slices.ContainsFunc(newest.Hosts, stays) {
+			points = append(points, w.Name)
+		}
+	}
+	if slices.Sort(living); len(living) > 0 {
+		all = append(all, reason.New(reason.HostInUse, "%s would end with %s", listed(living), host).WithCommand("drover drain %s", host))
+	}
+	if len(points) > 0 {
+		all = append(all, reason.New(reason.HostInUse, "%s keeps restore points of %s, and no host that stays has the newest", host, listed(points)).
+			WithCommand("drover drain %s moves them, if another host can keep them", host))
+	}
+	return all
+}
