@@ -17,4 +17,14 @@ type Container struct {
 	Paths    []string            `json:"paths,omitempty"`    // of the host, that it has mounted and that do not move
 	Masks    map[string]bool     `json:"masks,omitempty"`    // paths hidden from it, and whether its host has them
 	AppArmor string              `json:"apparmor,omitempty"`
+
+	Unit      ContainerUnit `json:"unit,omitzero"`
+	UnitFiles []string      `json:"unit_files,omitempty"` // that can come along; the last one makes the unit
+	UnitPaths []string      `json:"unit_paths,omitempty"` // that it needs, and that do not move
+}
+
+// ContainerUnit is the unit of systemd whose main process is a container's monitor.
+type ContainerUnit struct {
+	Name   string `json:"name"`
+	Cgroup string `json:"cgroup"` // below the mount point
 }

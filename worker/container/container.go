@@ -36,7 +36,9 @@ type Manager interface {
 
 	// Disarm returns when neither the container's end nor a boot starts it.
 	Disarm(ctx context.Context, id string) error
-	// Rearm undoes Disarm, also that of the host which the container has come from. It returns after which ends the
+	// Bar returns when no person can start it either. Import bars the container that it makes.
+	Bar(c Container) error
+	// Rearm undoes both, also the Disarm of the host which the container has come from. It returns after which ends the
 	// container is to be started again: "always", "on-failure" or "no". A container that is gone is no error.
 	Rearm(ctx context.Context, id string) (restart string, err error)
 	// Start starts a container that has ended.
@@ -70,9 +72,13 @@ type Container struct {
 	Log     string `json:"log,omitempty"`   // its output, if that is a file which goes when the container is removed
 	Shm     string `json:"shm,omitempty"`   // where the manager has mounted its /dev/shm
 
+	Monitor int    `json:"-"` // the parent of its first process
+	IDFile  string `json:"-"` // where its unit reads which container to stop
+
 	// Of one that comes or has come with a move:
-	Store string   `json:"store,omitempty"` // the manager's directory on a disk
-	Made  []string `json:"made,omitempty"`  // named volumes that this host did not have
+	Store string                  `json:"store,omitempty"` // the manager's directory on a disk
+	Made  []string                `json:"made,omitempty"`  // named volumes that this host did not have
+	Unit  workerapi.ContainerUnit `json:"unit,omitzero"`
 }
 
 // Records are what a target's manager makes the container of.
@@ -81,6 +87,7 @@ type Records struct {
 	Restart string                       `json:"restart,omitempty"`
 	Labels  map[string]map[string]string `json:"labels,omitempty"` // of its named volumes
 	Streams Streams                      `json:"streams"`
+	Unit    []UnitFile                   `json:"unit,omitempty"`
 }
 
 // Report is what Examine has found.
@@ -141,7 +148,8 @@ func IDIn(cgroup string) string {
 // check refuses a source's words that must not get into a path or a command line here.
 func check(c *workerapi.Container) error {
 	if c == nil || c.ID == "" || IDIn(c.Cgroup) != c.ID || filepath.Clean("/"+c.Cgroup) != c.Cgroup ||
-		c.Image == "" || IDIn(c.Image) != c.Image || !runtime.MatchString(c.Runtime) || strings.HasPrefix(c.Name, "-") {
+		c.Image == "" || IDIn(c.Image) != c.Image || !runtime.MatchString(c.Runtime) || strings.HasPrefix(c.Name, "-") ||
+		unitOf(c.Unit.Cgroup) != c.Unit {
 		return errs.New(errs.Invalid, "the source's description of the container is not valid").
 			WithNext("run the same release of drover on both hosts")
 	}

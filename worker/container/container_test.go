@@ -17,11 +17,11 @@ func TestOptionsThatCannotMoveAreRefusedByName(t *testing.T) {
 
 		`{"Pod":"2e"}`:           "part of a pod",
 		`{"OCIRuntime":"runsc"}`: "is run by runsc",
-		`{"ProcessLabel":"system_u:system_r:container_t:s0"}`:        "SELinux",
-		`{"Config":{"Labels":{"PODMAN_SYSTEMD_UNIT":"db.service"}}}`: "systemd's db.service",
-		`{"Config":{"HealthcheckOnFailureAction":"restart"}}`:        "podman would restart it",
-		`{"Config":{"Secrets":[{"Name":"key"}]}}`:                    "secrets",
-		`{"HostConfig":{"NetworkMode":"pasta"}}`:                     "network pasta",
+		`{"ProcessLabel":"system_u:system_r:container_t:s0"}`:           "SELinux",
+		`{"Config":{"sdNotifyMode":"container","sdNotifySocket":"/n"}}`: "socket to this host's systemd",
+		`{"Config":{"HealthcheckOnFailureAction":"restart"}}`:           "podman would restart it",
+		`{"Config":{"Secrets":[{"Name":"key"}]}}`:                       "secrets",
+		`{"HostConfig":{"NetworkMode":"pasta"}}`:                        "network pasta",
 	} {
 		var c podmanContainer
 		for _, text := range []string{plain, change} {
@@ -48,6 +48,10 @@ func TestASourceNamesNoOtherCgroupOrProgram(t *testing.T) {
 		func(c *workerapi.Container) { c.ID = "../" + id },
 		func(c *workerapi.Container) { c.Image = "--all" },
 		func(c *workerapi.Container) { c.Runtime = "sh" },
+		func(c *workerapi.Container) { c.Unit.Name = "../db.service" },
+		func(c *workerapi.Container) {
+			c.Unit = workerapi.ContainerUnit{Name: "db.service", Cgroup: "/system.slice"}
+		},
 	} {
 		bad := good
 		if spoil(&bad); check(&bad) == nil {

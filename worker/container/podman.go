@@ -114,15 +114,17 @@ type podmanContainer struct {
 	GraphDriver struct{ Data struct{ UpperDir string } }
 	Mounts      []struct{ Type, Name, Source string }
 	Config      struct {
-		Tty, SystemdMode           bool
-		Timeout                    int
-		Labels                     map[string]string
-		Secrets                    []struct{}
-		StartupHealthCheck         *struct{}
-		HealthcheckOnFailureAction string
+		Tty, SystemdMode             bool
+		Timeout                      int
+		Labels                       map[string]string
+		Secrets                      []struct{}
+		StartupHealthCheck           *struct{}
+		SdNotifyMode, SdNotifySocket string
+		HealthcheckOnFailureAction   string
 	}
 	HostConfig struct {
 		NetworkMode, CgroupManager string
+		ContainerIDFile            string
 		Privileged                 bool
 		LogConfig                  struct{ Type, Path string }
 		RestartPolicy              struct {
@@ -139,10 +141,10 @@ type podmanContainer struct {
 func (i podmanContainer) container() Container {
 	c := Container{
 		ID: i.ID, Image: i.Image, Runtime: i.OCIRuntime, Bundle: i.StaticDir, Layer: i.GraphDriver.Data.UpperDir,
-		Shm: filepath.Join(i.StaticDir, "shm"),
+		Shm: filepath.Join(i.StaticDir, "shm"), IDFile: i.HostConfig.ContainerIDFile,
 	}
 	if i.State.Running || i.State.Paused {
-		c.Pid = i.State.Pid
+		c.Pid, c.Monitor = i.State.Pid, i.State.ConmonPid
 	}
 	if log := i.HostConfig.LogConfig.Path; filepath.Dir(log) == i.StaticDir {
 		c.Log = log
@@ -175,7 +177,11 @@ func writeNote(bundle, name, text string) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	dir, err := os.Open(bundle)
+	return syncDir(bundle)
+}
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
 	if err != nil {
 		return err
 	}
@@ -248,6 +254,9 @@ func (p podman) Rearm(ctx context.Context, id string) (string, error) {
 	if isMissing(err) {
 		return "no", nil
 	} else if err != nil {
+		return "", err
+	}
+	if err := p.unbar(ctx, i.container()); err != nil {
 		return "", err
 	}
 	restart, err := p.restorePolicy(ctx, i)

@@ -42,7 +42,7 @@ func (p podman) Plan(ctx context.Context, inv workerapi.Inventory) (c Container,
 	if err := cmp.Or(err, Refusal(found)); err != nil {
 		return c, err
 	}
-	c = Container{ID: in.ID, Image: in.Image, Runtime: in.Runtime, Store: info.Store.GraphRoot}
+	c = Container{ID: in.ID, Image: in.Image, Runtime: in.Runtime, Store: info.Store.GraphRoot, Unit: in.Unit}
 	c.Bundle = filepath.Join(c.Store, "overlay-containers", c.ID, "userdata")
 	c.Log, c.Shm = filepath.Join(c.Bundle, "ctr.log"), filepath.Join(c.Bundle, "shm")
 	for _, dir := range inv.Spec.Found() {
@@ -189,6 +189,11 @@ func (p podman) Import(ctx context.Context, c Container, r Records, dir standin.
 	}
 	// It outlives this worker, as the hold does. It ends when the stand-in does.
 	cmd := p.command(context.WithoutCancel(ctx), dir, "container", "restore", "--ignore-rootfs", "--ignore-volumes", "--import="+archive)
+	group, err := inUnit(cmd, c.Unit)
+	if err != nil {
+		return nil, err
+	}
+	defer group.Close()
 	ctx, cancel := context.WithTimeoutCause(ctx, podmanTime, errs.New(errs.Timeout, "podman has not begun its restore in %s", podmanTime))
 	defer cancel()
 	ctx, ended := context.WithCancelCause(ctx)
@@ -200,7 +205,7 @@ func (p podman) Import(ctx context.Context, c Container, r Records, dir standin.
 	defer conn.Close()
 	cfg, err := c.config()
 	if err == nil {
-		err = noteForRearm(c, r)
+		err = errors.Join(p.Bar(c), noteForRearm(c, r))
 	}
 	if err != nil {
 		return nil, err
@@ -263,7 +268,7 @@ func (p podman) Remove(ctx context.Context, c Container, dir standin.Dir) error 
 		_ = unix.Unmount(filepath.Join(state, "criu-root"), unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 	}
 	if err := p.ask(ctx, nil, "container", "rm", "--force", "--ignore", "--time=0", c.ID); err != nil {
-		if _, still := p.Inspect(ctx, c.ID); !isMissing(still) { // it complains of a dead monitor, and removes it
+		if _, still := p.Inspect(ctx, c.ID); !isMissing(still) { // it complains of the bar or a dead monitor, and removes it
 			return err
 		}
 	}

@@ -60,7 +60,8 @@ func (p podman) Examine(ctx context.Context, id string, spec workload.Spec) (_ R
 	return e.report, nil
 }
 
-const mendUnit = "start it with `podman run --detach --restart always` instead"
+// MendUnit is the next step for a container whose unit cannot move with it.
+const MendUnit = "start it by Quadlet, or with `podman run --detach --restart always`"
 
 // remarks judges the options that the container was made with.
 func (i podmanContainer) remarks() (found remarks) {
@@ -70,8 +71,8 @@ func (i podmanContainer) remarks() (found remarks) {
 		what, mend string
 	}{
 		{i.Pod != "", "is part of a pod, whose containers could only move together", "start it outside the pod"},
-		{i.Config.Labels["PODMAN_SYSTEMD_UNIT"] != "" && i.Config.Labels["io.podman.compose.project"] == "",
-			"belongs to systemd's " + i.Config.Labels["PODMAN_SYSTEMD_UNIT"] + ", which would start a second one here", mendUnit},
+		{i.Config.SdNotifyMode == "container" && i.Config.SdNotifySocket != "", "has a socket to this host's systemd",
+			"start it with --sdnotify=conmon; in Quadlet, with Notify=healthy or without Notify="},
 		{len(i.Dependencies) > 0, "depends on another container", "start it without --requires, and with namespaces of its own"},
 		{i.State.Paused, "is paused", "podman unpause " + i.Name},
 		{i.Image == "", "has no image", "start it from an image, or use `drover run --rootfs`"},
@@ -107,21 +108,29 @@ func (e *examination) process(context.Context) error {
 	if first.Parent != e.report.Monitor {
 		e.refuse("podman restart "+e.is.Name, "the conmon of container %s has died", e.is.Name)
 	}
-	around, _ := cgroup.Of(strconv.Itoa(e.report.Monitor)) // one that has died has none
-	for unit := range strings.SplitSeq(around, "/") {
-		if strings.HasSuffix(unit, ".service") && unit != "podman.service" && unit != "podman-restart.service" {
-			e.refuse(mendUnit, "container %s was started by systemd's %s, which may start a second one here", e.is.Name, unit)
-		}
-	}
 	if e.report.Needs.Cgroup, err = cgroup.Of(strconv.Itoa(e.c.Pid)); err != nil {
 		return err
 	}
 	if IDIn(e.report.Needs.Cgroup) != e.c.ID {
 		e.refuse("start it without --cgroups, on a host with cgroup v2 alone", "container %s has no cgroup v2 of its own", e.is.Name)
 	}
+	e.unit()
 	found, err := e.c.examineBundle(e.cfg, &e.report)
 	e.remarks = append(e.remarks, found...)
 	return err
+}
+
+// unit finds the unit of systemd that the container belongs to, by the cgroup of its monitor.
+func (e *examination) unit() {
+	around, _ := cgroup.Of(strconv.Itoa(e.report.Monitor)) // one that has died has none
+	e.report.Needs.Unit = unitOf(around)
+	switch labels := e.is.Config.Labels; {
+	case e.report.Needs.Unit.Name != "":
+	case labels["PODMAN_SYSTEMD_UNIT"] != "" && labels["io.podman.compose.project"] == "":
+		e.refuse(MendUnit, "container %s runs outside systemd's %s, which would start a second one here", e.is.Name, labels["PODMAN_SYSTEMD_UNIT"])
+	case filepath.Base(around) == "runtime" || strings.Contains(around, ".service/"):
+		e.refuse(MendUnit+", without --cgroups", "the conmon of container %s is in the cgroup of who started it, %s", e.is.Name, around)
+	}
 }
 
 // setup looks at podman itself, and weighs the image and the writable layer.

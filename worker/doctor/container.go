@@ -15,14 +15,14 @@ import (
 	"drover/worker/container"
 	"drover/worker/mounts"
 	"drover/worker/network"
+	"drover/worker/supervisor"
 )
 
 const checkContainer = "container"
 
 // lookAtContainer looks at a container as it would move: with its named volumes.
 func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.HostFacts) (*look, error) {
-	manager, _ := w.Spec.Container()
-	report, err := container.For(manager).Examine(ctx, container.IDIn(w.Cgroup), w.Spec)
+	report, err := supervisor.ExamineContainer(ctx, container.IDIn(w.Cgroup), w.Spec)
 	if err != nil {
 		return nil, err
 	}
@@ -126,6 +126,10 @@ func judgeContainer(ctx context.Context, inv workerapi.Inventory, host string) (
 	all, err := container.For(manager).Judge(ctx, inv)
 	f := &findings{host: host}
 	f.remarks(all)
+	if err == nil && inv.Container != nil {
+		all, err = supervisor.JudgeContainer(ctx, inv.Container)
+		f.remarks(all)
+	}
 	return f.list, err
 }
 

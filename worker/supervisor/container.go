@@ -1,20 +1,141 @@
 package supervisor
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
 
 	"drover/internal/errs"
+	"drover/worker/cgroup"
 	"drover/worker/container"
+	"drover/worker/stat"
 )
 
 // containers is a container manager as far as it starts containers again. A service's name is its container's id.
-type containers struct{ container.Manager }
+// Where the container has a unit, that is disarmed and given back with it.
+type containers struct {
+	container.Manager
+	unit string
+}
 
-// Rearm implements Manager.
+// What the drop-ins of a container's unit have besides. A monitor exits with 137 when its container is killed. A cgroup
+// that hands controllers to the container's cannot have a process itself.
+const (
+	monitorDisarmed  = "SuccessExitStatus=137\n"
+	monitorTakesOver = "DelegateSubgroup=runtime\n"
+)
+
+func (s systemd) ifMonitor(text string) string {
+	if s.monitor {
+		return text
+	}
+	return ""
+}
+
+// Disarm implements Manager.
+func (c containers) Disarm(ctx context.Context, id string) error {
+	if err := c.Manager.Disarm(ctx, id); err != nil || c.unit == "" {
+		return err
+	}
+	return systemd{monitor: true}.Disarm(ctx, c.unit)
+}
+
+// Rearm implements Manager. The unit first takes over a container that has come.
 func (c containers) Rearm(ctx context.Context, id string) (State, error) {
 	restart, err := c.Manager.Rearm(ctx, id)
-	return State{Restart: restart, Wanted: restart == "always"}, err
+	if err != nil || c.unit == "" {
+		return State{Restart: restart, Wanted: restart == "always"}, err
+	}
+	found, err := c.Inspect(ctx, id)
+	switch {
+	case err != nil && errs.KindOf(err) != errs.NotFound:
+	case found.Pid == 0:
+		err = c.awaitMonitor(ctx, id)
+	default:
+		err = c.handOver(ctx, found)
+	}
+	if err != nil {
+		return State{}, err
+	}
+	return systemd{}.Rearm(ctx, c.unit)
+}
+
+// awaitMonitor returns when systemd has seen the end of a container that has ended. Its monitor cleans up first, and an
+// armed unit would take that late end for a failure.
+func (c containers) awaitMonitor(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
+	defer cancel()
+	for {
+		main, _, err := systemd{}.Runs(ctx, c.unit)
+		if err != nil || main == 0 {
+			return err
+		}
+		if args, _ := stat.Head(main, "cmdline"); len(args) > 0 && !bytes.Contains(args, []byte(id)) { // it was started again
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+// handOver makes the monitor of a running container the main process of its unit, unless it is that.
+func (c containers) handOver(ctx context.Context, found container.Container) error {
+	s := systemd{monitor: true}
+	if main, _, err := s.Runs(ctx, c.unit); err != nil || main == found.Monitor {
+		return err
+	}
+	offer, err := s.Offer(ctx, c.unit)
+	if err != nil {
+		return err
+	}
+	if offer.Cgroup == "" {
+		return errs.New(errs.NotFound, "systemd has no unit %s", c.unit).WithNext("see `/usr/libexec/podman/quadlet -dryrun`")
+	}
+	if found.IDFile != "" {
+		if err := writeWhole(found.IDFile, found.ID, 0o644); err != nil {
+			return err
+		}
+	}
+	release, err := holdControllers(offer.Cgroup)
+	if err != nil {
+		return err
+	}
+	defer release()
+	return s.TakeOver(ctx, c.unit, found.Monitor)
+}
+
+// holdControllers keeps systemd from switching off the controllers below a unit's cgroup when it starts the unit: the
+// container would lose its limits. The kernel refuses that while a child hands them on.
+func holdControllers(group string) (release func(), err error) {
+	mount, err := cgroup.Mount()
+	if err != nil {
+		return nil, err
+	}
+	const file = "cgroup.subtree_control"
+	child := filepath.Join(mount, group, "drover-controllers")
+	on, err := os.ReadFile(filepath.Join(mount, group, file))
+	if err == nil {
+		err = cgroup.Group(child).Make()
+	}
+	for name := range strings.FieldsSeq(string(on)) {
+		err = errors.Join(err, os.WriteFile(filepath.Join(child, file), []byte("+"+name), 0))
+	}
+	return func() { _ = os.Remove(child) }, err // else it goes with the unit's
+}
+
+// Start implements Manager.
+func (c containers) Start(ctx context.Context, id string) error {
+	if c.unit != "" {
+		return systemd{}.Start(ctx, c.unit)
+	}
+	return c.Manager.Start(ctx, id)
 }
 
 // Runs implements Manager.

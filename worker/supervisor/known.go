@@ -64,6 +64,9 @@ func Of(ctx context.Context, root int) (Watch, error) {
 	if err != nil {
 		return Watch{}, err
 	}
+	if p, err := stat.Read(root); err == nil && p.Comm == "conmon" { // the main process of a container's unit
+		return Watch{}, foreign(root, workload.Podman, "")
+	}
 	for _, p := range line {
 		for _, o := range others {
 			if slices.Contains(names(p), o.process) {

@@ -21,6 +21,8 @@ import (
 type Service struct {
 	Manager string `json:"manager"` // "systemd" or "podman"
 	Name    string `json:"name"`    // as the manager calls it: "redis-server.service"
+	// Unit is the unit of systemd that a container belongs to, if any.
+	Unit string `json:"unit,omitempty"`
 }
 
 // Systemd returns the service of systemd that goes by that name, with or without its ".service"; none for "".
@@ -104,7 +106,7 @@ func (s Service) manager() (Manager, error) {
 		return systemd{}, nil
 	}
 	if s.Manager == workload.Podman {
-		return containers{container.For(s.Manager)}, nil
+		return containers{container.For(s.Manager), s.Unit}, nil
 	}
 	return nil, errs.New(errs.Failed, "this release does not know the service manager %q", s.Manager).WithNext("upgrade drover on this host")
 }

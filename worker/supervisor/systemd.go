@@ -26,7 +26,10 @@ const systemdName = "systemd"
 const units = "/etc/systemd/system"
 
 // systemd is the host's first process. It is asked over D-Bus, not by systemctl: the connection needs no bus daemon, and properties need no parsing.
-type systemd struct{}
+type systemd struct {
+	// monitor says that the main process of the unit is the monitor of a container.
+	monitor bool
+}
 
 // connect opens systemd's own socket.
 func connect(ctx context.Context) (*dbus.Conn, error) {
@@ -71,7 +74,7 @@ ExecStopPost=
 const watchdogLine = "# watchdog: %d\n"
 
 // Disarm implements Manager.
-func (systemd) Disarm(ctx context.Context, unit string) error {
+func (s systemd) Disarm(ctx context.Context, unit string) error {
 	c, err := connect(ctx)
 	if err != nil {
 		return err
@@ -83,7 +86,7 @@ func (systemd) Disarm(ctx context.Context, unit string) error {
 	}
 	path := dropIn(unit)
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-		if err := writeDropIn(path, fmt.Sprintf(disarmed, path)+fmt.Sprintf(watchdogLine, u.watchdog)); err != nil {
+		if err := writeDropIn(path, fmt.Sprintf(disarmed, path)+s.ifMonitor(monitorDisarmed)+fmt.Sprintf(watchdogLine, u.watchdog)); err != nil {
 			return errs.New(errs.Failed, "write %s: %w", path, err).WithNext("let the worker write below %s", units)
 		}
 	} else if err != nil {
@@ -227,6 +230,10 @@ type unit struct {
 	dirs     []string // dirsOf
 	command  string   // commandLineOf
 	env      []string // variablesOf
+	envFiles []string // envFilesOf
+	source   string   // the file that a generator has made it of
+	requires []string
+	bound    []string // units with which it ends
 	pidFile  string
 	slice    string
 	off      bool // no boot starts it
@@ -249,6 +256,10 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	u.dropIns, _ = general["DropInPaths"].([]string)
 	u.started, _ = general["OnSuccess"].([]string)
 	u.triggers, _ = general["TriggeredBy"].([]string)
+	u.source, _ = general["SourcePath"].(string)
+	u.requires, _ = general["Requires"].([]string)
+	u.bound, _ = general["BindsTo"].([]string)
+	u.envFiles = envFilesOf(service)
 	u.off = general["UnitFileState"] == "disabled"
 	asked, _ := general["AssertTimestampMonotonic"].(uint64)
 	passed, _ := general["AssertResult"].(bool)
@@ -313,8 +324,10 @@ func setWatchdog(ctx context.Context, c *dbus.Conn, unit string, main int, micro
 	return errs.New(errs.Refused, "systemd does not change the watchdog of %s", unit).WithNext("restart it without WatchdogSec=")
 }
 
-// writeDropIn writes a file that is whole or not there, also after a power cut.
-func writeDropIn(path, content string) error {
+func writeDropIn(path, content string) error { return writeWhole(path, content, 0o644) }
+
+// writeWhole writes a file that is whole or not there, also after a power cut.
+func writeWhole(path, content string, mode fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
@@ -324,13 +337,13 @@ func writeDropIn(path, content string) error {
 	}
 	defer os.Remove(f.Name())
 	_, err = f.WriteString(content)
-	if err := errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	for _, dir := range []string{filepath.Dir(path), units} {
+	for _, dir := range []string{filepath.Dir(path), filepath.Dir(filepath.Dir(path))} {
 		d, err := os.Open(dir)
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ const nobody = 65534
 const takeOverTime = 30 * time.Second
 
 // TakeOver implements Manager.
-func (systemd) TakeOver(ctx context.Context, name string, root int) error {
+func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 	c, err := connect(ctx)
 	if err != nil {
 		return err
@@ -76,7 +77,7 @@ func (systemd) TakeOver(ctx context.Context, name string, root int) error {
 	if err := os.Chown(file, nobody, nobody); err != nil {
 		return err
 	}
-	if err := writeDropIn(dropIn(name), fmt.Sprintf(takesOver, file)); err != nil {
+	if err := writeDropIn(dropIn(name), fmt.Sprintf(takesOver, file)+s.ifMonitor(monitorTakesOver)); err != nil {
 		return err
 	}
 	if err := c.ReloadContext(ctx); err != nil {
@@ -85,7 +86,8 @@ func (systemd) TakeOver(ctx context.Context, name string, root int) error {
 	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
 	defer cancel()
 	ended := make(chan string, 1)
-	if _, err := c.StartUnitContext(ctx, name, "replace", ended); err != nil {
+	mode := cmp.Or(s.ifMonitor("ignore-dependencies"), "replace") // a container has its image, networks and volumes
+	if _, err := c.StartUnitContext(ctx, name, mode, ended); err != nil {
 		return err
 	}
 	var how string

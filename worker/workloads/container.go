@@ -16,6 +16,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
 	"drover/worker/container"
 	"drover/worker/container/standin"
@@ -46,9 +47,9 @@ func managerOf(s workload.Spec) container.Manager {
 	return container.For(name)
 }
 
-func containerService(s workload.Spec, c container.Container) supervisor.Service {
+func containerService(s workload.Spec, c *workerapi.Container) supervisor.Service {
 	manager, _ := s.Container()
-	return supervisor.Service{Manager: manager, Name: c.ID}
+	return supervisor.Service{Manager: manager, Name: c.ID, Unit: c.Unit.Name}
 }
 
 func (h *Host) standIn(name string) standin.Dir {
@@ -62,7 +63,7 @@ func (h *Host) adoptContainer(ctx context.Context, r *record, u *undo) error {
 	if err != nil {
 		return err
 	}
-	report, err := managerOf(r.Spec).Examine(ctx, c.ID, r.Spec)
+	report, err := supervisor.ExamineContainer(ctx, c.ID, r.Spec)
 	if err != nil {
 		return err
 	}
@@ -80,7 +81,7 @@ func (h *Host) adoptContainer(ctx context.Context, r *record, u *undo) error {
 	if err != nil {
 		return err
 	}
-	r.Service = service{Service: containerService(r.Spec, c)}
+	r.Service = service{Service: containerService(r.Spec, &report.Needs)}
 	r.Place = place{Cgroup: filepath.Join(h.mount, report.Needs.Cgroup), Foreign: true, Volumes: dirs, Container: &c}
 	return h.watchAdopted(ctx, r, u, c.Pid)
 }
@@ -99,8 +100,19 @@ func (r *record) inspectContainer(ctx context.Context) error {
 	if c.Pid != r.Pid {
 		return errs.New(errs.Conflict, "%s does not know process %d as container %.12s", r.Service.Manager, r.Pid, c.ID)
 	}
-	c.Store, c.Made = was.Store, was.Made
+	c.Store, c.Made, c.Unit = was.Store, was.Made, was.Unit
 	r.Place.Container = &c
+	return nil
+}
+
+// barContainer keeps people from starting r's container, if it is one, until its service is given back.
+func (r record) barContainer() error {
+	if r.Place.Container == nil {
+		return nil
+	}
+	if err := managerOf(r.Spec).Bar(*r.Place.Container); err != nil {
+		return errs.New(errs.Failed, "keep container %.12s from being started: %w", r.Place.Container.ID, err)
+	}
 	return nil
 }
 
@@ -204,6 +216,9 @@ func (l *lent) SendRecords(ctx context.Context, conn io.ReadWriter) error {
 		return err
 	}
 	records, err := managerOf(l.rec.Spec).Export(ctx, *l.rec.Place.Container, dir)
+	if err == nil {
+		records.Unit, err = l.rec.Service.UnitFiles(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -257,6 +272,16 @@ func (h *Host) tearDownContainer(ctx context.Context, s workload.Spec, p place, 
 			if err := cgroup.Group(p.Cgroup).Remove(ctx); err != nil {
 				return err
 			}
+		}
+		if unit := p.Container.Unit.Cgroup; unit != "" { // systemd removes only one that it has taken over
+			soon, cancel := context.WithTimeout(ctx, endTime/4)
+			defer cancel()
+			_ = cgroup.Group(h.mount + unit).Remove(soon) // what stays in it is not the container's
+		}
+	}
+	if files != keepFiles {
+		if err := os.RemoveAll(h.unitNote(s.Name)); err != nil {
+			return err
 		}
 	}
 	return errors.Join(p.Container.RemoveStaging(), os.RemoveAll(string(h.standIn(s.Name))))

@@ -21,6 +21,7 @@ import (
 	"drover/worker/container"
 	"drover/worker/mirror"
 	"drover/worker/network"
+	"drover/worker/supervisor"
 	"drover/worker/tmpfs"
 	"drover/worker/tree"
 	"drover/worker/volumes"
@@ -37,8 +38,13 @@ func (h *Host) awaitContainer(ctx context.Context, r *record, inv workerapi.Inve
 	if err != nil {
 		return err
 	}
+	found, err := supervisor.JudgeContainer(ctx, inv.Container)
+	if err := cmp.Or(err, container.Refusal(found)); err != nil {
+		return err
+	}
+	wasHere := r.Service.Disarmed && c.Unit.Name != "" && r.Service.Unit == c.Unit.Name
 	r.Place.Container, r.Place.Cgroup, r.Place.Foreign = &c, filepath.Join(h.mount, inv.Container.Cgroup), true
-	r.Service = service{Service: containerService(r.Spec, c), Disarmed: true, Arrives: true, New: true}
+	r.Service = service{Service: containerService(r.Spec, inv.Container), Disarmed: true, Arrives: true, New: !wasHere}
 	return nil
 }
 
@@ -87,6 +93,12 @@ func (s *shell) importContainer(ctx context.Context, records container.Records) 
 	defer s.files.Unlock()
 	if r := s.h.record(s.e); r.Migration != s.id || r.State != reserved {
 		return nil, errs.New(errs.Conflict, "migration %s has no place for workload %s here any more", s.id, s.e.name)
+	}
+	if err := records.Check(*s.rec.Place.Container); err != nil {
+		return nil, err
+	}
+	if err := s.h.noteUnit(s.e.name, records.Unit); err != nil {
+		return nil, err
 	}
 	dir := s.h.standIn(s.e.name)
 	if err := dir.Make(s.h.cfg.CRIU); err != nil {

@@ -304,6 +304,7 @@ func (l *lent) Leave(ctx context.Context, final migration.FinalState) error {
 		if err := l.h.tearDown(ctx, r.Spec, r.Place, moveAway); err != nil {
 			return err
 		}
+		l.h.retireUnit(ctx, *r)
 		*r = r.gone(r.Epoch + 1)
 		return nil
 	}, "leave")

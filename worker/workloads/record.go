@@ -74,7 +74,7 @@ func (r record) alive() bool {
 // gone returns what is remembered of r's workload when nothing of it is left here. A service that was disarmed stays so.
 func (r record) gone(epoch migration.Epoch) record {
 	left := record{Spec: workload.Spec{Name: r.Spec.Name}, Epoch: epoch, State: gone}
-	if (r.Service.Disarmed || r.Service.Pinned) && (r.Place.Container == nil || r.Service.Returns) { // else it was removed
+	if (r.Service.Disarmed || r.Service.Pinned) && (r.Place.Container == nil || r.Service.Unit != "" || r.Service.Returns) { // else it was removed
 		left.Service = r.Service
 	}
 	return left

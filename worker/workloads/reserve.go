@@ -307,6 +307,7 @@ func (h *Host) Vacate(ctx context.Context, id migration.ID) error {
 	if r.Migration != id || r.Boot == h.boot {
 		return nil
 	}
+	h.retireUnit(ctx, r)
 	return h.forget(ctx, e, r, moveAway)
 }
 

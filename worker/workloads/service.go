@@ -101,6 +101,9 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 			return err
 		}
 	}
+	if err := h.installUnit(ctx, r); err != nil {
+		return err
+	}
 	state, err := s.Rearm(ctx)
 	if err != nil {
 		return err
@@ -198,7 +201,10 @@ func (l *lent) Disarm(ctx context.Context) error {
 	if r.Migration != l.id || r.Role != migration.Source {
 		return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", l.id, l.e.name)
 	}
-	return l.h.disarm(ctx, l.e, &r, false)
+	if err := l.h.disarm(ctx, l.e, &r, false); err != nil {
+		return err
+	}
+	return r.barContainer()
 }
 
 // Resign implements tree.Host.

@@ -20,14 +20,19 @@ import (
 
 // containerPoint is a process that is killed in the move of a container, before an op of one of the two hosts.
 type containerPoint struct {
-	on     migration.Role
-	victim string
-	halts  migration.Role
-	before rules.Op
+	on      migration.Role
+	victim  string
+	halts   migration.Role
+	before  rules.Op
+	quadlet bool
 }
 
 func (p containerPoint) String() string {
-	return fmt.Sprintf("container, %s's %s before %s: %s", p.on, p.victim, p.halts, p.before)
+	kind := "container"
+	if p.quadlet {
+		kind = "Quadlet's container"
+	}
+	return fmt.Sprintf("%s, %s's %s before %s: %s", kind, p.on, p.victim, p.halts, p.before)
 }
 
 // containerVictims are what pgrep finds them by. Each host has one container at most.
@@ -36,12 +41,12 @@ var containerVictims = map[string]string{
 	"stand-in": "-f '^criu swrk'", "CRIU": "--parent $(pgrep -of '^criu swrk')", "keeper": "-f '^drover keeper run'",
 }
 
-func containerPoints() (all []containerPoint) {
+func containerPoints(quadlet bool) (all []containerPoint) {
 	const source, target = migration.Source, migration.Target
 	add := func(on migration.Role, victims string, halts migration.Role, ops ...rules.Op) {
 		for victim := range strings.FieldsSeq(victims) {
 			for _, op := range ops {
-				all = append(all, containerPoint{on, victim, halts, op})
+				all = append(all, containerPoint{on, victim, halts, op, quadlet})
 			}
 		}
 	}
@@ -54,24 +59,30 @@ func containerPoints() (all []containerPoint) {
 	add(source, "conmon", source, rules.SendRest, rules.EndTree)
 	add(target, "host", target, rules.WriteHeld, rules.Accept)
 	add(source, "host", source, rules.EndTree)
+	add(source, "restart", source, rules.EndTree, rules.Leave)
+	add(target, "restart", target, rules.TellReleased)
 	return all
 }
 
-// TestKillPointsOfAContainer goes through two of them; with -rounds, as in `make chaos`, through all.
+// TestKillPointsOfAContainer goes through three of them; with -rounds, as in `make chaos`, through all.
 func TestKillPointsOfAContainer(t *testing.T) {
 	only := *chaosOnly
 	if only == "" && *chaosRounds == 0 {
-		only = "target's (runtime|worker) before target: answer yes"
+		only = "^container.*(target's (runtime|worker) before target: answer yes|source's restart before source: answer yes)"
 	}
-	all := slices.DeleteFunc(containerPoints(), func(p containerPoint) bool { return !regexp.MustCompile(only).MatchString(p.String()) })
-	var c *struckContainer
-	for _, p := range slices.Repeat(all, max(1, *chaosRounds)) {
-		if c == nil {
-			c = newStruckContainer(t)
+	for _, quadlet := range []bool{false, true} {
+		points := slices.DeleteFunc(containerPoints(quadlet), func(p containerPoint) bool { return !regexp.MustCompile(only).MatchString(p.String()) })
+		if len(points) == 0 {
+			continue
 		}
-		if !t.Run(p.String(), func(t *testing.T) { c.strike(t, p) }) {
-			return
-		}
+		t.Run(fmt.Sprint("quadlet=", quadlet), func(t *testing.T) {
+			c := newStruckContainer(t, quadlet)
+			for _, p := range slices.Repeat(points, max(1, *chaosRounds)) {
+				if !t.Run(p.String(), func(t *testing.T) { c.strike(t, p) }) {
+					return
+				}
+			}
+		})
 	}
 }
 
@@ -82,13 +93,20 @@ type struckContainer struct {
 	count func(t *testing.T) // fails unless the same redis answers over the same connection
 }
 
-func newStruckContainer(t *testing.T) *struckContainer {
+func newStruckContainer(t *testing.T, quadlet bool) *struckContainer {
 	g := newGroundOf(t, cluster.Options{
 		Drover: program("drover-halts"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"podman"},
+		Systemd: quadlet,
 	})
 	c := &struckContainer{ground: g, home: g.Workers[0]}
 	hosttest.Image(t, c.home.Host, "small", "/usr/bin/redis-server")
-	hosttest.Run(t, c.home.Host, strings.Fields("podman run -d --name db --restart always -p 6379:6379 -v data:/data small redis-server --protected-mode no")...)
+	start := "podman run -d --name db --restart always -p 6379:6379 -v data:/data small redis-server --protected-mode no"
+	if quadlet {
+		start = `mkdir -p /etc/containers/systemd; printf '%s\n' [Container] ContainerName=db Image=localhost/small PublishPort=6379:6379 \
+			Volume=data:/data 'Exec=redis-server --protected-mode no' [Service] Restart=always [Install] WantedBy=multi-user.target \
+			> /etc/containers/systemd/db.container; systemctl daemon-reload; systemctl start db`
+	}
+	hosttest.Run(t, c.home.Host, "sh", "-efc", start)
 	g.drover(t, "adopt", "db", "--container", "podman:db", "--host", c.home.Name, "--address", "10.77.0.60/24")
 	hosttest.Eventually(t, "redis listens", func() bool {
 		conn, err := g.client.Dial(t.Context(), "tcp", "10.77.0.60:6379")
@@ -127,6 +145,8 @@ func (c *struckContainer) strike(t *testing.T, p containerPoint) {
 		err = on.Daemon.Kill(t.Context())
 	case "host":
 		err = errors.Join(on.Kill(t.Context()), on.Boot(t.Context()))
+	case "restart": // by hand, which kills the tree
+		hosttest.Run(t, on.Host, "sh", "-c", "! podman restart --time 0 db && ! podman start db && ! systemctl start db && ! pgrep -r R,S,D redis")
 	default:
 		hosttest.Run(t, on.Host, "sh", "-c", "kill -9 $(pgrep --oldest "+containerVictims[p.victim]+")")
 	}
@@ -141,10 +161,16 @@ func (c *struckContainer) strike(t *testing.T, p containerPoint) {
 	t.Log(m.Phase, m.Reason)
 	c.proved(t, m.ID)
 	c.count(t)
-	c.has(t, c.home, "running always 0", "podman inspect db -f '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}} {{.RestartCount}}'")
+	if p.quadlet {
+		c.has(t, c.home, "active\nalways\n0", "for p in ActiveState Restart NRestarts DropInPaths; do systemctl show -P $p db; done")
+	} else {
+		c.has(t, c.home, "running always 0", "podman inspect db -f '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}} {{.RestartCount}}'")
+	}
+	c.has(t, c.home, "", "ls -d /var/lib/containers/storage/overlay-containers/*/userdata/winsz/ 2>/dev/null")
 	c.has(t, c.other(t, c.home.Name), "", `podman ps --all --external --quiet; pgrep -l 'redis|conmon|crun|criu'
 		grep -e overlay-containers -e /merged -e /keepers/ -e /netns/ /proc/mounts; nft list ruleset | grep 6379
-		ls -d /var/lib/containers/storage/drover-* /run/drover/stand-in-* /run/crun/* /sys/fs/cgroup/*/libpod-* 2>/dev/null`)
+		ls -d /var/lib/containers/storage/drover-* /run/drover/stand-in-* /run/crun/* /sys/fs/cgroup/*/libpod-* \
+			/sys/fs/cgroup/*/db.service /etc/containers/systemd/db.container 2>/dev/null`)
 }
 
 // has returns when a script prints what is wanted.

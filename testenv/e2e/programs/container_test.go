@@ -49,6 +49,22 @@ func awaitPolicy(t *testing.T, m *cluster.Member, want string) {
 	})
 }
 
+// rollsBack moves db, and kills it on its target during probation.
+func (s *stage) rollsBack(t *testing.T, to *cluster.Member) {
+	t.Helper()
+	killed := false
+	back, err := s.Migrate(t.Context(), func(m api.Migration) {
+		if m.Phase == migration.Released && !killed {
+			killed = true
+			on(t, to, "pid=$(podman inspect db -f '{{.State.Pid}}'); [ $pid -gt 1 ]; kill -9 $pid")
+		}
+	}, "db", to.Name, "--probation", "1m")
+	if !killed || back.Phase != migration.RolledBack {
+		t.Fatalf("the migration ended as %s, %v", back.Phase, err)
+	}
+	hasNoContainer(t, to)
+}
+
 func TestAContainerMovesAndPodmanKnowsIt(t *testing.T) {
 	s := containerStage(t, true)
 	on(t, s.alpha, `mkdir /srv/own; podman volume create --label team=shop data
@@ -120,17 +136,7 @@ func TestAContainerThatCannotMoveStaysAsItIs(t *testing.T) {
 	s.refuses(t, errs.Refused, []string{"not protected"}, "protect", "db", "--every", "10s")
 	s.refuses(t, errs.Refused, []string{"not left stopped"}, "migrate", "db", "--to", "beta", "--source-final-state", "stopped")
 
-	killed := false
-	back, err := s.Migrate(t.Context(), func(m api.Migration) {
-		if m.Phase == migration.Released && !killed {
-			killed = true
-			on(t, s.beta, "kill -9 $(podman inspect db -f '{{.State.Pid}}')")
-		}
-	}, "db", "beta", "--probation", "30s")
-	if !killed || back.Phase != migration.RolledBack {
-		t.Fatalf("the migration ended as %s, %v", back.Phase, err)
-	}
-	hasNoContainer(t, s.beta)
+	s.rollsBack(t, s.beta)
 	awaitPolicy(t, s.alpha, "{always 0}")
 
 	on(t, s.beta, "podman run -d --name db "+publish+" small sleep inf")

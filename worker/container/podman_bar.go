@@ -1,0 +1,49 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// podman has no option that refuses a start. But each start begins by removing the files of the last conmon, and fails
+// if one cannot be removed (removeConmonFiles in libpod/container_internal.go). So a directory that is not empty takes
+// the place of one that nobody opens by its name. It lasts over a reboot, and goes with the container.
+const (
+	barName = "winsz"
+	barText = "drover moves this container, and keeps podman from starting a second copy until the move is over.\n" +
+		"If drover is gone, and the container runs nowhere else, remove this directory.\n"
+)
+
+// Bar implements Manager.
+func (podman) Bar(c Container) error {
+	dir := filepath.Join(c.Bundle, barName)
+	if !barred(c.Bundle) {
+		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			return err
+		}
+	}
+	return errors.Join(writeNote(dir, "README", barText), syncDir(c.Bundle))
+}
+
+func barred(bundle string) bool {
+	info, err := os.Lstat(filepath.Join(bundle, barName))
+	return err == nil && info.IsDir()
+}
+
+// unbar undoes Bar. podman could not clean up after a container that has ended meanwhile, and does that now.
+func (p podman) unbar(ctx context.Context, c Container) error {
+	if !barred(c.Bundle) {
+		return nil
+	}
+	err := os.RemoveAll(filepath.Join(c.Bundle, barName))
+	if err == nil && c.Pid == 0 {
+		_ = p.ask(ctx, nil, "container", "cleanup", c.ID) // its next start or its removal does that too
+	}
+	return err
+}
