@@ -27,6 +27,7 @@ type Worker struct {
 	PointsLimit  Size          `yaml:"points_limit" help:"how much of the disk of state_dir restore points of other hosts may take; 0: all but a twentieth of the disk"`
 	CopyCPU      int           `yaml:"copy_cpu" help:"how much of this host's processors copying may use while the tree runs, in percent of all of them; 0: no limit"`
 	CopyNice     int           `yaml:"copy_nice" help:"nice value, 0 to 19, that the worker has while a tree is copied that runs; the cut-over has the usual one"`
+	Commands     string        `yaml:"maintenance_commands" words:"run,refuse" help:"whether this host runs the command of drover maintain, as root"`
 	Log          Log           `yaml:"log"`
 }
 
@@ -45,6 +46,7 @@ func DefaultWorker() Worker {
 		Coordinators: []string{},
 		KeepStore:    10 * time.Minute,
 		OutputLimit:  1 << 30,
+		Commands:     "run",
 		Log:          defaultLog,
 	}
 }

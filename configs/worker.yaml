@@ -58,6 +58,9 @@ copy_cpu: 0
 # a tree stands still in its cut-over it is as usual too. It needs CAP_SYS_NICE, and counts among the processes of one cgroup.
 copy_nice: 0
 
+# Whether this host runs the command of `drover maintain`, as root: run or refuse.
+maintenance_commands: run
+
 log:
   # debug, info, warn or error. An error is something lost or given up, not a retry.
   level: info

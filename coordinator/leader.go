@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"drover/coordinator/drive"
@@ -28,6 +29,9 @@ type lead struct {
 	drills      claims        // the IDs of those under way
 	drillRooms  drillRooms
 	knocks      knocks
+
+	maintenanceWaits sync.Map     // a waitsAt by the maintenance's name
+	drainsNext       atomic.Value // see foresee
 }
 
 // leading is this time's lead, errs.Unavailable if this coordinator does not lead.
@@ -76,11 +80,13 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	}
 	l := &lead{ctx: ctx, placements: make(chan struct{}, 1), presence: newPresence(time.Now())}
 	l.drivers = drive.NewSet(c.node, hosts{c, l.presence}, pki.Coordinator(c.cfg.Name).String(), c.log)
+	l.foresee(c.maintenanceRecords())
 	c.lead.Store(l)
 	c.log.Info("leading", "term", c.node.Term())
 	var loops sync.WaitGroup
 	for _, loop := range []func(context.Context, *lead){
 		c.driveMigrations, c.admitMembers, c.raiseFormat, c.runPlans, c.protectWorkloads, c.knockAtSilent,
+		c.runMaintenances,
 	} {
 		loops.Go(func() { loop(ctx, l) })
 	}

@@ -308,7 +308,7 @@ func (l *lead) hostNow(h record.Host, now time.Time) api.Host {
 	}
 	return api.Host{
 		Name: h.Name, Address: h.Address, Cordoned: h.Cordoned, Bandwidth: h.Bandwidth, Joined: h.Joined, State: state, LastSeen: w.At, Facts: w.Facts,
-		Labels: h.Labels, Reasons: l.hostReasons(h, now),
+		Labels: h.Labels, DrainsNext: l.waveOf(h.Name), Reasons: l.hostReasons(h, now),
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/labels"
 	"drover/internal/workload"
 )
 
@@ -38,6 +39,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 	var host string
 	var dirs []string
 	var noFind bool
+	var labelled labels.Set
 	cmd := a.command(pageAdopt, nil)
 	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
 		spec.Name = args[0]
@@ -56,7 +58,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 		return err
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, _ string) error {
-		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host})
+		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Labels: labelled})
 		if err != nil {
 			return err
 		}
@@ -65,6 +67,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 		}
 		return a.show(workloadView(w))
 	})
+	addLabels(cmd, &labelled)
 	flags := cmd.Flags()
 	flags.StringVar(&host, "host", "", "host that the tree runs on; else this machine, by its worker's name")
 	flags.IntVar(&spec.Find.Pid, "pid", 0, "the tree's root, as its host sees it")

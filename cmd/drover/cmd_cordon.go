@@ -10,16 +10,17 @@ import (
 
 var (
 	pageCordon = page{
-		use: "cordon HOST", short: "place nothing new on a host",
-		long:    `Keeps new workloads and migrations off a host. What runs there stays; what is on its way there goes on.`,
-		example: `drover cordon alpha`,
-		exits:   exits{errs.NotFound: "there is no such host"},
+		use: "cordon [HOST...]", short: "place nothing new on a host",
+		long: `Keeps new workloads and migrations off a host. What runs there stays; what is on its way there goes on.`,
+		example: `drover cordon alpha
+drover cordon -l rack=a1`,
+		exits: exits{errs.NotFound: "there is no such host, or none matches"},
 	}
 	pageUncordon = page{
-		use: "uncordon HOST", also: []string{"undrain"}, short: "let things be placed on a host again",
+		use: "uncordon [HOST...]", also: []string{"undrain"}, short: "let things be placed on a host again",
 		long:    `Takes a cordon back.`,
 		example: `drover uncordon alpha`,
-		exits:   exits{errs.NotFound: "there is no such host"},
+		exits:   exits{errs.NotFound: "there is no such host, or none matches"},
 	}
 )
 
@@ -27,11 +28,25 @@ func (a *app) cmdCordon() *cobra.Command   { return a.cordoning(pageCordon, true
 func (a *app) cmdUncordon() *cobra.Command { return a.cordoning(pageUncordon, false) }
 
 func (a *app) cordoning(p page, on bool) *cobra.Command {
-	return a.command(p, a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		h, err := c.Cordon(ctx, name, on)
+	var sel selectorFlag
+	cmd := a.command(p, a.ask(func(ctx context.Context, c *cluster, args []string) error {
+		names, err := sel.hostNames(ctx, c, args)
 		if err != nil {
 			return err
 		}
-		return a.show(hostsView{h})
+		var done hostsView
+		for _, name := range names {
+			h, err := c.Cordon(ctx, name, on)
+			if err != nil && len(done) > 0 {
+				return errs.New(errs.KindOf(err), "%w; done for the %s before it", err, plural(len(done), "host"))
+			} else if err != nil {
+				return err
+			}
+			done = append(done, h)
+		}
+		return a.show(done)
 	}))
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error { return sel.orNames(cmd, args, "HOST") }
+	addSelector(cmd, &sel, "hosts")
+	return cmd
 }

@@ -48,7 +48,11 @@ func (a *app) cmdDrill() *cobra.Command {
 	var req api.DrillRequest
 	var point, cron, name string
 	var probes probeFlags
-	cmd := a.command(pageDrill, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+	var sel selectorFlag
+	cmd := a.command(pageDrill, a.ask(func(ctx context.Context, c *cluster, _ []string) (err error) {
+		if req.Workloads, err = sel.workloadNames(ctx, c, req.Workloads); err != nil {
+			return err
+		}
 		if cron == "" {
 			return a.drill(ctx, c, req)
 		}
@@ -60,7 +64,9 @@ func (a *app) cmdDrill() *cobra.Command {
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		switch {
-		case len(args) == 0 && req.Host == "":
+		case !sel.Empty() && (len(args) > 0 || req.Host != ""):
+			return badUse(cmd, "--selector goes with neither WORKLOAD, a plan nor --host")
+		case len(args) == 0 && req.Host == "" && sel.Empty():
 			return badUse(cmd, "WORKLOAD is missing, or --host for all of a host, or a plan")
 		case len(args) > 0 && req.Host != "":
 			return badUse(cmd, "%s and --host %s are two things to drill", args[0], req.Host)
@@ -84,8 +90,12 @@ func (a *app) cmdDrill() *cobra.Command {
 				return err
 			}
 		}
+		if !sel.Empty() {
+			return nil // the cluster checks the request once it has workloads
+		}
 		return req.Check()
 	}
+	addSelector(cmd, &sel, "workloads")
 	flags := cmd.Flags()
 	flags.StringVar(&req.Host, "host", "", "drill all protected workloads of this host")
 	probes.add(flags)

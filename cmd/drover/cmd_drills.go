@@ -27,12 +27,20 @@ drover drills web --html > web.html`,
 
 func (a *app) cmdDrills() *cobra.Command {
 	var page bool
+	var sel selectorFlag
 	cmd := a.command(pageDrills, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		name := ""
 		if len(args) > 0 {
 			name = args[0]
 		}
+		chosen, err := sel.workloadFilter(ctx, c)
+		if err != nil {
+			return err
+		}
 		drills, one, err := findDrills(ctx, c, name)
+		if !sel.Empty() {
+			drills, one = drillsOf(drills, chosen), false
+		}
 		switch {
 		case err != nil:
 			return err
@@ -57,7 +65,20 @@ func (a *app) cmdDrills() *cobra.Command {
 		return nil
 	}
 	cmd.Flags().BoolVar(&page, "html", false, "write a page for an auditor")
+	addSelector(cmd, &sel, "workloads")
 	return cmd
+}
+
+// drillsOf returns the drills of some workloads, with their results alone.
+func drillsOf(all []api.Drill, chosen func(workload string) bool) []api.Drill {
+	drills := []api.Drill{}
+	for _, d := range all {
+		d.Results = slices.DeleteFunc(d.Results, func(r api.DrillResult) bool { return !chosen(r.Workload) })
+		if len(d.Results) > 0 {
+			drills = append(drills, d)
+		}
+	}
+	return drills
 }
 
 // findDrills returns the drill of that ID, or those of a workload; one says which it is.
@@ -69,13 +90,7 @@ func findDrills(ctx context.Context, c api.Coordinator, name string) (drills []a
 	if i := slices.IndexFunc(all, func(d api.Drill) bool { return d.ID == name }); i >= 0 {
 		return all[i : i+1], true, nil
 	}
-	drills = []api.Drill{}
-	for _, d := range all {
-		d.Results = slices.DeleteFunc(d.Results, func(r api.DrillResult) bool { return r.Workload != name })
-		if len(d.Results) > 0 {
-			drills = append(drills, d)
-		}
-	}
+	drills = drillsOf(all, func(workload string) bool { return workload == name })
 	if len(drills) == 0 {
 		if _, err := c.Workload(ctx, name); errs.KindOf(err) == errs.NotFound && err != nil {
 			return nil, false, errs.New(errs.NotFound, "no workload or drill is called %q", name).

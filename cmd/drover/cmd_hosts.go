@@ -12,8 +12,9 @@ import (
 var (
 	pageHosts = page{
 		use: "hosts", short: "list the hosts and what they offer",
-		long:    `Lists the hosts that have joined: whether their worker is heard of, whether they are cordoned, whether its certificates run out within six hours, free memory, load, CRIU's version and the kernel. Silent means that nothing was heard for five seconds.`,
-		example: `drover hosts`,
+		long: `Lists the hosts that have joined: whether their worker is heard of, whether they are cordoned, whether its certificates run out within six hours, free memory, load, CRIU's version and the kernel. Silent means that nothing was heard for five seconds.`,
+		example: `drover hosts
+drover hosts -l rack=a1`,
 	}
 	pageHostRemove = page{
 		use: "rm HOST", short: "forget a host",
@@ -33,13 +34,19 @@ drover host rm gamma --off`,
 )
 
 func (a *app) cmdHosts() *cobra.Command {
-	return a.command(pageHosts, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
-		all, err := c.Hosts(ctx)
+	var sel selectorFlag
+	cmd := a.command(pageHosts, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+		all, err := sel.hosts(ctx, c)
 		if err != nil {
 			return err
 		}
+		if len(all) == 0 && !sel.Empty() {
+			return a.show(unmatchedView("hosts match " + sel.String()))
+		}
 		return a.show(hostsView(all))
 	}))
+	addSelector(cmd, &sel, "hosts")
+	return cmd
 }
 
 func (a *app) cmdHost() *cobra.Command {

@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/workload"
 )
@@ -19,6 +21,7 @@ drover migrations web --json`,
 }
 
 func (a *app) cmdMigrations() *cobra.Command {
+	var sel selectorFlag
 	cmd := a.command(pageMigrations, nil)
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		name := ""
@@ -37,7 +40,13 @@ func (a *app) cmdMigrations() *cobra.Command {
 				return err
 			}
 		}
+		chosen, err := sel.workloadFilter(ctx, c)
+		if err != nil {
+			return err
+		}
+		all = slices.DeleteFunc(all, func(m api.Migration) bool { return !chosen(m.Workload) })
 		return a.show(migrationsView(all))
 	})
+	addSelector(cmd, &sel, "workloads")
 	return cmd
 }

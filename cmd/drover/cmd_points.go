@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"drover/coordinator/api"
 	"drover/internal/errs"
 )
 
@@ -18,7 +20,8 @@ drover points web --json | jq -r '.points[0].time'`,
 }
 
 func (a *app) cmdPoints() *cobra.Command {
-	return a.command(pagePoints, a.ask(func(ctx context.Context, c *cluster, args []string) error {
+	var sel selectorFlag
+	cmd := a.command(pagePoints, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		name := ""
 		if len(args) > 0 {
 			name = args[0]
@@ -27,6 +30,13 @@ func (a *app) cmdPoints() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		chosen, err := sel.workloadFilter(ctx, c)
+		if err != nil {
+			return err
+		}
+		points.Points = slices.DeleteFunc(points.Points, func(p api.Point) bool { return !chosen(p.Workload) })
 		return a.show(pointsView(points))
 	}))
+	addSelector(cmd, &sel, "workloads")
+	return cmd
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -63,15 +64,16 @@ func (a *app) cmdRecover() *cobra.Command {
 	var dry bool
 	var site []api.Group
 	var final finalState
+	var sel selectorFlag
 	cmd := a.command(pageRecover, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		off.know(ctx, c)
 		switch {
 		case dry:
-			return a.checkRecover(ctx, c, args, host, site, off, o)
+			return a.checkRecover(ctx, c, args, recovering{host, sel}, site, off, o)
 		case site != nil:
 			return a.recoverSite(ctx, c, site, off, o)
-		case host != "":
-			return a.recoverHost(ctx, c, host, off.only(o))
+		case len(args) == 0:
+			return a.recoverSeveral(ctx, c, recovering{host, sel}, off.only(o))
 		}
 		r, err := c.Recover(ctx, args[0], off.only(o))
 		if err != nil {
@@ -85,7 +87,9 @@ func (a *app) cmdRecover() *cobra.Command {
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		plan := len(args) > 0 && isPlan(args[0])
 		switch {
-		case len(args) == 0 && host == "":
+		case len(args) > 0 && !sel.Empty():
+			return badUse(cmd, "%s and --selector are two things to recover", args[0])
+		case len(args) == 0 && host == "" && sel.Empty():
 			return badUse(cmd, "WORKLOAD is missing, or --host for all of a host, or a plan")
 		case len(args) > 0 && host != "":
 			return badUse(cmd, "%s and --host %s are two things to recover", args[0], host)
@@ -111,6 +115,7 @@ func (a *app) cmdRecover() *cobra.Command {
 		}
 		return off.only(o).Check()
 	}
+	addSelector(cmd, &sel, "workloads")
 	flags := cmd.Flags()
 	flags.StringVar(&host, "host", "", "recover all protected workloads of this host")
 	flags.StringVar(&point, "point", "",
@@ -135,9 +140,15 @@ func pointTime(text string, now time.Time) (time.Time, error) {
 	return t, err
 }
 
-// recoverHost recovers all protected workloads of a host, and those again that have been.
-func (a *app) recoverHost(ctx context.Context, c *cluster, host string, o api.RecoverOptions) error {
-	host, names, without, err := c.protectedOn(ctx, host)
+// recovering chooses workloads by their host, by their labels, or by both.
+type recovering struct {
+	host string
+	sel  selectorFlag
+}
+
+// recoverSeveral recovers all protected workloads that are chosen, and those again that have been.
+func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, o api.RecoverOptions) error {
+	host, names, without, err := c.protectedOn(ctx, which)
 	if err != nil {
 		return err
 	}
@@ -164,27 +175,31 @@ func (a *app) recoverHost(ctx context.Context, c *cluster, host string, o api.Re
 	}
 	if failed := results.failed(); failed > 0 {
 		return errs.New(errs.Failed,
-			"%d of %s of %s could not be recovered", failed, plural(len(results), "workload"), host).
+			"%d of %s of %s could not be recovered", failed, plural(len(results), "workload"), cmp.Or(host, which.sel.String())).
 			WithNext("drover show says more of each")
 	}
 	return nil
 }
 
 // protectedOn returns the name of a host, its workloads that can be recovered or were, and those that are not protected.
-func (c *cluster) protectedOn(ctx context.Context, text string) (host string, names, without []string, err error) {
-	all, err := c.Workloads(ctx)
-	if err != nil {
-		return text, nil, nil, err
+func (c *cluster) protectedOn(ctx context.Context, which recovering) (host string, names, without []string, err error) {
+	all, err := which.sel.workloads(ctx, c)
+	if err == nil && len(all) == 0 && !which.sel.Empty() {
+		err = which.sel.matchesNo("workload")
 	}
-	host = hostNames{c.Coordinator}.host(ctx, text)
+	if err != nil {
+		return which.host, nil, nil, err
+	}
+	host = hostNames{c.Coordinator}.host(ctx, which.host)
 	known := false
 	for _, w := range all {
 		recovered := w.Recovery != nil && w.Recovery.From == host && w.Recovery.Epoch == w.Epoch
-		known = known || w.Owner == host
+		there := host == "" || w.Owner == host
+		known = known || there
 		switch {
-		case recovered || w.Owner == host && (w.Protection != nil || w.Newest != nil):
+		case recovered || there && (w.Protection != nil || w.Newest != nil):
 			names = append(names, w.Name)
-		case w.Owner == host:
+		case there:
 			without = append(without, w.Name)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/labels"
 	"drover/internal/workload"
 )
 
@@ -53,9 +54,10 @@ func (a *app) cmdRun() *cobra.Command {
 	var envFile string
 	var noInit, ring, noFind bool
 	protect := api.Protection{Copies: 1}
+	var labelled labels.Set
 	cmd := a.command(pageRun, nil)
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
-		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host})
+		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Labels: labelled})
 		if err != nil {
 			return err
 		}
@@ -114,6 +116,7 @@ func (a *app) cmdRun() *cobra.Command {
 		}
 		return spec.Validate()
 	}
+	addLabels(cmd, &labelled)
 	flags := cmd.Flags()
 	flags.StringVar(&host, "host", "", "host to start it on; else the coordinator chooses one")
 	flags.StringVar(&spec.Rootfs, "rootfs", "", "directory, or OCI image as PATH[:TAG], on the host that starts the tree, that becomes its /; else the host's own /")
@@ -143,6 +146,10 @@ func start(ctx context.Context, c api.Coordinator, req api.RunRequest) (api.Work
 	}
 	there, lookErr := c.Workload(ctx, req.Spec.Name)
 	if lookErr == nil && (req.Host == "" || req.Host == there.Owner) && same(req.Spec, there.Spec) && there.Status.State != workload.Exited && there.Status.State != workload.Lost {
+		if len(req.Labels) > 0 {
+			there.Labels = there.Labels.With(req.Labels)
+			return there, c.Label(ctx, api.LabelRequest{Workloads: []string{there.Name}, Set: req.Labels})
+		}
 		return there, nil
 	}
 	return w, err

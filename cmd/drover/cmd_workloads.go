@@ -23,8 +23,9 @@ drover workloads --json | jq -r '.[] | select(.status.state == "lost") | .name'`
 
 func (a *app) cmdWorkloads() *cobra.Command {
 	var host string
+	var sel selectorFlag
 	cmd := a.command(pageWorkloads, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
-		all, err := c.Workloads(ctx)
+		all, err := sel.workloads(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -35,8 +36,12 @@ func (a *app) cmdWorkloads() *cobra.Command {
 			}
 			all = slices.DeleteFunc(all, func(w api.Workload) bool { return w.Owner != name })
 		}
+		if len(all) == 0 && !sel.Empty() {
+			return a.show(unmatchedView("workloads match " + sel.String()))
+		}
 		return a.show(workloadsView(all))
 	}))
+	addSelector(cmd, &sel, "workloads")
 	cmd.Flags().StringVar(&host, "host", "", "only those of this host")
 	return cmd
 }

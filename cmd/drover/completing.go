@@ -19,9 +19,10 @@ type names func(ctx context.Context, c api.Coordinator) ([]string, error)
 
 // named are the words of usage lines that stand for something the cluster can list.
 var named = map[string]names{
-	"WORKLOAD": listed(api.Coordinator.Workloads, func(w api.Workload) string { return w.Name }),
-	"HOST":     listed(api.Coordinator.Hosts, func(h api.Host) string { return h.Name }),
-	"PLAN":     listed(api.Coordinator.Plans, func(p api.Plan) string { return p.Spec.Name }),
+	"WORKLOAD":    listed(api.Coordinator.Workloads, func(w api.Workload) string { return w.Name }),
+	"HOST":        listed(api.Coordinator.Hosts, func(h api.Host) string { return h.Name }),
+	"PLAN":        listed(api.Coordinator.Plans, func(p api.Plan) string { return p.Spec.Name }),
+	"MAINTENANCE": listed(api.Coordinator.Maintenances, func(m api.Maintenance) string { return m.Spec.Name }),
 	"MIGRATION": func(ctx context.Context, c api.Coordinator) ([]string, error) {
 		all, err := c.Migrations(ctx, "")
 		var open []string

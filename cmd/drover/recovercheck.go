@@ -13,7 +13,7 @@ import (
 
 // checkRecover says what recovering a workload, a host or a site would come to.
 func (a *app) checkRecover(
-	ctx context.Context, c *cluster, args []string, host string, site []api.Group, off offHosts, o api.RecoverOptions,
+	ctx context.Context, c *cluster, args []string, which recovering, site []api.Group, off offHosts, o api.RecoverOptions,
 ) error {
 	names, runsOn := args, map[string]string{}
 	var without []string
@@ -21,8 +21,8 @@ func (a *app) checkRecover(
 	switch {
 	case site != nil:
 		names, runsOn, err = c.toRecover(ctx, site, off, o)
-	case host != "":
-		_, names, without, err = c.protectedOn(ctx, host)
+	case len(args) == 0:
+		_, names, without, err = c.protectedOn(ctx, which)
 	}
 	if err != nil {
 		return err

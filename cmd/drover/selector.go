@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -89,6 +90,22 @@ func (s *selectorFlag) workloadNames(ctx context.Context, c *cluster, typed []st
 	return names, err
 }
 
+// unmatchedView is a list that -l has left empty.
+type unmatchedView string
+
+func (v unmatchedView) text(w io.Writer)           { none(w, string(v), "drover label sets labels") }
+func (unmatchedView) MarshalJSON() ([]byte, error) { return []byte("[]"), nil }
+
 func (s *selectorFlag) matchesNo(kind string) error {
 	return errs.New(errs.NotFound, "no %s matches %s", kind, s).WithNext("drover %ss shows their labels", kind)
+}
+
+// workloadFilter returns a test of a workload's name. Without -l every name passes, also one that was removed.
+func (s *selectorFlag) workloadFilter(ctx context.Context, c *cluster) (func(name string) bool, error) {
+	names, err := s.workloadNames(ctx, c, nil)
+	slices.Sort(names)
+	return func(name string) bool {
+		_, found := slices.BinarySearch(names, name)
+		return found || s.Empty()
+	}, err
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"drover/coordinator/api"
+	"drover/internal/labels"
 	workerapi "drover/worker/api"
 )
 
@@ -39,7 +40,8 @@ func (v hostsView) text(w io.Writer) {
 			fmt.Sprintf("%.2f", f.Load1), orDash(f.Engine.Version), orDash(f.Engine.Kernel),
 		})
 	}
-	table(w, "NAME STATE ADDRESS FREE CPUS LOAD CRIU KERNEL", rows)
+	labelledTable(w, "NAME STATE ADDRESS FREE CPUS LOAD CRIU KERNEL", rows,
+		func(i int) labels.Set { return v[i].Labels })
 }
 
 func hostState(h api.Host) string {
@@ -64,6 +66,7 @@ func (v hostView) text(w io.Writer) {
 	because(w, h.Reasons)
 	fact(w, "last seen", since(h.LastSeen))
 	fact(w, "address", h.Address)
+	fact(w, "labels", h.Labels.String())
 	if h.Bandwidth > 0 {
 		fact(w, "may send", rateOf(float64(h.Bandwidth)))
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/labels"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -27,7 +28,8 @@ func (v workloadsView) text(w io.Writer) {
 		s := l.Status
 		rows = append(rows, []string{l.Name, l.Owner, stateOf(l), orDash(l.Spec.Address), fmt.Sprint(s.Processes), fmt.Sprint(s.Threads), bytesOf(s.RSS), orDash(since(s.Started)), newestAge(l)})
 	}
-	table(w, "NAME HOST STATE ADDRESS PROCESSES THREADS MEMORY STARTED POINT", rows)
+	labelledTable(w, "NAME HOST STATE ADDRESS PROCESSES THREADS MEMORY STARTED POINT", rows,
+		func(i int) labels.Set { return v[i].Labels })
 }
 
 // stateOf is a workload's state, with what makes it more than a word.
@@ -56,6 +58,7 @@ func (v workloadView) text(w io.Writer) {
 	for _, left := range l.Copies {
 		fact(w, "copy", fmt.Sprintf("on %s, %s since epoch %d", left.Host, left.State, left.Epoch))
 	}
+	fact(w, "labels", l.Labels.String())
 	protectionFacts(w, l)
 	fact(w, "migration", string(l.Migration))
 	fact(w, "epoch", l.Epoch.String())

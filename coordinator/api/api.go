@@ -19,6 +19,8 @@ import (
 // leader. Errors are errs.Error values on both sides; without a leader they are errs.Unavailable. Mutating calls return once
 // their effect is in the replicated record.
 type Coordinator interface {
+	Maintainer
+
 	// --- anyone with a valid certificate or listed key ---
 	// Cluster is who coordinates, and leads. It is the only call that is answered while nobody leads.
 	Cluster(ctx context.Context) (ClusterStatus, error)

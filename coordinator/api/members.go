@@ -70,6 +70,8 @@ type CoordinatorState struct {
 	SignedBy string   `json:"signed_by,omitempty"`
 	// Reads is the newest format of the record that it reads; 0 is that of the first release.
 	Reads int `json:"reads,omitempty"`
+	// Boot is the boot id of its machine: a host with the same one takes it down when it reboots.
+	Boot string `json:"boot,omitempty" since:"3"`
 }
 
 // Token lets one machine join once.

@@ -146,6 +146,12 @@ var Routes = []Route{
 	stream("GET /v1/plans/{name}/events", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None, send func(Plan) error) error {
 		return c.WatchPlan(r.Context(), r.PathValue("name"), send)
 	}),
+	plain("GET /v1/maintenances", NeedMember, func(ctx context.Context, c Coordinator) ([]Maintenance, error) {
+		return c.Maintenances(ctx)
+	}),
+	stream("GET /v1/maintenances/{name}/events", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None, send func(Maintenance) error) error {
+		return c.WatchMaintenance(r.Context(), r.PathValue("name"), send)
+	}),
 	named("POST /v1/workloads/{name}/doctor", NeedMember, func(ctx context.Context, c Coordinator, name string, in targetCall) (DoctorReport, error) {
 		return c.Doctor(ctx, name, in.Target)
 	}),
@@ -230,6 +236,12 @@ var Routes = []Route{
 		return c.Drain(r.Context(), in)
 	}),
 
+	route("POST /v1/maintenances", NeedAdmin, func(r *http.Request, c Coordinator, in maintainCall) (Maintenance, error) {
+		return c.Maintain(r.Context(), in.Spec, in.DryRun)
+	}),
+	named("POST /v1/maintenances/{name}/steer", NeedAdmin, func(ctx context.Context, c Coordinator, name string, in steeringCall) (Maintenance, error) {
+		return c.SteerMaintenance(ctx, name, in.How)
+	}),
 	route("POST /v1/tokens", NeedAdmin, func(r *http.Request, c Coordinator, in tokenCall) (Token, error) {
 		return c.NewToken(r.Context(), in.Role, in.TTL)
 	}),

@@ -72,6 +72,18 @@ func (echo) Logs(_ context.Context, w string, o workerapi.LogOptions, out io.Wri
 	return errs.New(errs.Failed, "the file is gone")
 }
 func (echo) Label(_ context.Context, r LabelRequest) error { return errs.New(errs.NotFound, "%v", r) }
+func (echo) Maintain(_ context.Context, s MaintenanceSpec, dry bool) (Maintenance, error) {
+	return Maintenance{Spec: s, By: fmt.Sprint(dry)}, nil
+}
+func (echo) SteerMaintenance(_ context.Context, n string, how Steering) (Maintenance, error) {
+	return Maintenance{By: n, Plan: string(how)}, nil
+}
+func (echo) Maintenances(context.Context) ([]Maintenance, error) {
+	return []Maintenance{{By: "ada"}}, nil
+}
+func (echo) WatchMaintenance(_ context.Context, n string, f func(Maintenance) error) error {
+	return f(Maintenance{By: n})
+}
 func (echo) Run(_ context.Context, r RunRequest) (Workload, error) {
 	return Workload{Spec: r.Spec, Owner: r.Host}, nil
 }
@@ -207,6 +219,14 @@ func calls(c Coordinator, ctx context.Context) map[string]func() (any, error) {
 		"WatchPlan": func() (any, error) {
 			return watched(func(f func(any)) error { return c.WatchPlan(ctx, "p", func(p Plan) error { f(p); return nil }) })
 		},
+		"Maintain":         func() (any, error) { return one(c.Maintain(ctx, MaintenanceSpec{Command: "true"}, true)) },
+		"SteerMaintenance": func() (any, error) { return one(c.SteerMaintenance(ctx, "m", SteerSkip)) },
+		"Maintenances":     func() (any, error) { return one(c.Maintenances(ctx)) },
+		"WatchMaintenance": func() (any, error) {
+			return watched(func(f func(any)) error {
+				return c.WatchMaintenance(ctx, "m", func(m Maintenance) error { f(m); return nil })
+			})
+		},
 		"Doctor": func() (any, error) { return one(c.Doctor(ctx, "redis", "beta")) },
 		"Logs": func() (any, error) {
 			var b bytes.Buffer
@@ -308,7 +328,7 @@ func TestNoCallGoesPastAuthorization(t *testing.T) {
 }
 
 func TestOnlyReadingIsForEveryMember(t *testing.T) {
-	reads := "Groups CheckStop Points Drills Cluster Hosts Workloads Workload Migrations Migration Evidence Situation WatchMigration Plans Plan WatchPlan Doctor Logs"
+	reads := "Maintenances WatchMaintenance Groups CheckStop Points Drills Cluster Hosts Workloads Workload Migrations Migration Evidence Situation WatchMigration Plans Plan WatchPlan Doctor Logs"
 	members := func(_ context.Context, need Need) error {
 		if need != NeedMember {
 			return errs.New(errs.Forbidden, "no")

@@ -51,6 +51,8 @@ const (
 	TypeGroupSet        Type = "group-set"
 	TypePlanLimit       Type = "plan-limit"
 	TypeLabel           Type = "label"
+	TypeMaintenancePut  Type = "maintenance-put"
+	TypeMaintenanceStep Type = "maintenance-step"
 )
 
 // since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when it meets a type
@@ -64,6 +66,8 @@ var since = map[Type]int{
 	TypeGroupSet:        3,
 	TypePlanLimit:       3,
 	TypeLabel:           3,
+	TypeMaintenancePut:  3,
+	TypeMaintenanceStep: 3,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -136,6 +140,8 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeGroupSet:        decode[GroupSet],
 	TypePlanLimit:       decode[PlanLimit],
 	TypeLabel:           decode[Label],
+	TypeMaintenancePut:  decode[MaintenancePut],
+	TypeMaintenanceStep: decode[MaintenanceStep],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {
@@ -176,6 +182,9 @@ func (s *State) Apply(index uint64, c Command) error {
 	}
 	change, err := dec(c.Data)
 	if err != nil {
+		return err
+	}
+	if err := s.sparesHostsOut(change); err != nil {
 		return err
 	}
 	if err := change.apply(s, meta{index: index, term: c.Term, time: c.Time, by: c.By}); err != nil {

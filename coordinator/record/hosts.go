@@ -161,7 +161,7 @@ func (h HostCordon) apply(s *State, c meta) error {
 			host.CordonAt = c.time
 		}
 	}
-	host.Cordoned = h.On
+	host.Cordoned, host.CordonFor = h.On, ForNothing
 	s.Hosts[h.Name] = host
 	return nil
 }

@@ -39,6 +39,8 @@ type State struct {
 	Format int `json:"format,omitempty" since:"2"`
 	// Drills are those that keptDrills keeps, oldest first.
 	Drills []api.Drill `json:"drills,omitempty" since:"2"`
+	// Maintenances are the newest maxMaintenances, oldest first.
+	Maintenances []api.Maintenance `json:"maintenances,omitempty" since:"3"`
 }
 
 // Bounds of what is kept for looking back.
@@ -67,6 +69,8 @@ type Host struct {
 	Key       string    `json:"key,omitempty"` // that it joined with, authorized_keys form; no other is certified for it again
 
 	Labels labels.Set `json:"labels,omitempty" since:"3"`
+	// CordonFor is set while the cordon is a maintenance's.
+	CordonFor CordonFor `json:"cordon_for,omitempty" since:"3"`
 }
 
 // Life is how far a workload's life has come in the record's eyes.

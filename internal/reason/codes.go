@@ -17,6 +17,15 @@ const (
 	HostInUse       = "host-in-use"
 	PointsApart     = "points-apart"
 
+	// Why a maintenance has stopped at a host, has left it out, or waits.
+	DrainFailed      = "drain-failed"
+	CommandFailed    = "command-failed"
+	HostNotBack      = "host-not-back"
+	ReturnFailed     = "return-failed"
+	HostSkipped      = "host-skipped"
+	WaitsForPlan     = "waits-for-plan"
+	WaitsForMajority = "waits-for-majority"
+
 	// What is wrong with the coordinators.
 	CoordinatorSilent = "coordinator-silent"
 	NoMajority        = "no-majority"
@@ -119,7 +128,13 @@ var Codes = []struct{ Code, Meaning string }{
 	{WorkloadElsewhere, "Somebody has moved the workload to another host meanwhile."},
 	{PlanStopped, "The plan stops, or undoes what it did, because one of its moves failed."},
 	{PlanCancelled, "Somebody has cancelled the plan."},
-	{PlanPaused, "Somebody has paused the plan."},
+	{PlanPaused, "Somebody has paused the plan or the maintenance."},
+
+	{DrainFailed, "A maintenance could not empty the host."},
+	{CommandFailed, "The command of a maintenance has failed on the host, or the host has refused it."},
+	{HostNotBack, "The host did not end the command, reboot and show a healthy worker in time."},
+	{ReturnFailed, "The host is maintained, and not all of its workloads could be brought back."},
+	{HostSkipped, "A maintenance waits no longer for the host."},
 
 	{WaitsForHost, "A host does not answer, or cannot do its part yet."},
 	{WaitsForProof, "It is not known whether the workload runs on the target, so the source keeps its copy held."},
@@ -136,5 +151,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{WaitsToRetry, "A move could not begin, or was undone, and is tried again."},
 	{WaitsForLeader, "A majority of the coordinators answers, and none of them leads yet."},
 	{WaitsForMembers, "A change of the cluster's key would cut some members off if it went on now."},
-	{WaitsToStart, "The plan begins at its time."},
+	{WaitsToStart, "The plan begins at its time, or the maintenance with its window."},
+	{WaitsForPlan, "A maintenance waits for the plan that drains its hosts or brings their workloads back."},
+	{WaitsForMajority, "The coordinators would have no majority if the host went down now."},
 }

@@ -17,6 +17,22 @@ import (
 
 // elsewhere are the examples that testdata/examples.txt does not have, and where what they do is tried.
 var elsewhere = map[string]string{
+	"drover cordon -l rack=a1":                                     "cmd/drover, labels.txtar",
+	"drover hosts -l rack=a1":                                      "cmd/drover, labels.txtar",
+	"drover label host alpha beta rack=a1":                         "cmd/drover, labels.txtar",
+	"drover label host -l rack=a1 room=2 spare-":                   "cmd/drover, labels.txtar",
+	"drover label workload web tier=front":                         "cmd/drover, labels.txtar",
+	"drover maintain alpha beta --do 'systemctl reboot' --dry-run": "cmd/drover, maintain.txtar",
+	"drover maintain -l rack=a1 --by 3 --do 'apt-get -y upgrade && systemctl reboot' --window 'Sat 02:00-06:00 Europe/Paris'": "cmd/drover, maintain.txtar",
+	"drover maintain alpha --do 'fstrim --all' --no-reboot --return":                                                          "cmd/drover, maintain.txtar",
+	"drover maintenance cancel maint-1":        "cmd/drover, maintain.txtar",
+	"drover maintenance list":                  "cmd/drover, maintain.txtar",
+	"drover maintenance pause maint-1":         "cmd/drover, maintain.txtar",
+	"drover maintenance resume maint-1":        "cmd/drover, maintain.txtar",
+	"drover maintenance resume maint-1 --skip": "cmd/drover, maintain.txtar",
+	"drover maintenance show maint-1":          "cmd/drover, maintain.txtar",
+	"drover maintenance watch maint-1":         "cmd/drover, maintain.txtar",
+
 	"drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages": "testenv/e2e/programs, unit_test.go",
 	"drover continue web --host alpha --force --off beta":                              "testenv/e2e/programs, copies_test.go",
 	"drover host rm gamma --off":                                                       "testenv/e2e/programs, copies_test.go",

@@ -30,6 +30,7 @@ import (
 	"drover/worker/session"
 	"drover/worker/session/hostmem"
 	"drover/worker/tree"
+	"drover/worker/upkeep"
 	"drover/worker/workloads"
 )
 
@@ -63,6 +64,9 @@ type Config struct {
 	CopyNice int
 	CRIU     string // path of criu, "" looks in PATH
 	Log      *slog.Logger
+
+	// RefuseCommands has the host run no command of a maintenance.
+	RefuseCommands bool
 
 	// SaveIdentity keeps the identity with renewed certificates over a restart; nil keeps it nowhere.
 	SaveIdentity func(*pki.Identity) error
@@ -127,6 +131,7 @@ type Agent struct {
 	started      time.Time
 	asked        asked
 	warden       *quarantine.Warden
+	upkeep       *upkeep.Runner
 	strangers    map[string]bool
 }
 
@@ -143,6 +148,9 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log.With("host", cfg.Name), started: time.Now(), asked: newAsked(), strangers: map[string]bool{}}
 	a.warden = quarantine.New(warded{a}, a.log)
+	a.upkeep = &upkeep.Runner{
+		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: bootID(), Objection: a.objectToCommand, Log: a.log,
+	}
 	if err := a.prepare(); err != nil {
 		return nil, errors.Join(errs.New(errs.KindOf(err), "start the worker of %s: %w", cfg.Name, err).WithNext("%s", errs.NextOf(err)), a.giveBack())
 	}

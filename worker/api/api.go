@@ -23,6 +23,8 @@ type Worker interface {
 	// Host is what this host says of itself, Workloads of the trees that are here. Both are told with each heartbeat, too.
 	Host(ctx context.Context) (HostFacts, error)
 	Workloads(ctx context.Context) ([]workload.Status, error)
+	// Command begins a maintenance's command, at most once for the order's ID, and says how it stands.
+	Command(ctx context.Context, order CommandOrder) (CommandState, error)
 
 	// Start starts or adopts spec's tree and returns when it runs.
 	Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error)

@@ -24,6 +24,9 @@ func hostCalls(mux *http.ServeMux, w Worker) {
 	rpc.Handle(mux, "GET /v1/host", func(r *http.Request, _ rpc.None) (HostFacts, error) {
 		return w.Host(r.Context())
 	})
+	rpc.Handle(mux, "POST /v1/commands", func(r *http.Request, order CommandOrder) (CommandState, error) {
+		return w.Command(r.Context(), order)
+	})
 	rpc.Handle(mux, "POST /v1/judge", func(r *http.Request, inv Inventory) ([]Finding, error) {
 		return w.Judge(r.Context(), inv)
 	})

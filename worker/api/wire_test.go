@@ -75,6 +75,9 @@ func (r *recorder) Drill(_ context.Context, name string, req api.DrillRequest) (
 }
 func (r *recorder) DropPoints(_ context.Context, name string) error { return r.saw("DropPoints", name) }
 func (r *recorder) Cede(_ context.Context, name string) error       { return r.saw("Cede", name) }
+func (r *recorder) Command(_ context.Context, o api.CommandOrder) (api.CommandState, error) {
+	return api.CommandState{}, r.saw("Command", o.ID, o.Withdraw)
+}
 func (r *recorder) Holder(_ context.Context, name string, at api.Address) (string, error) {
 	return "", r.saw("Holder", name, at.Address)
 }
@@ -166,6 +169,10 @@ var calls = []struct {
 	}, []any{"redis-7", "/p/a", "tcp 6379", "its key"}},
 	{"DropPoints", func(ctx context.Context, w api.Worker) error { return w.DropPoints(ctx, "redis-7") }, []any{"redis-7"}},
 	{"Cede", func(ctx context.Context, w api.Worker) error { return w.Cede(ctx, "redis-7") }, []any{"redis-7"}},
+	{"Command", func(ctx context.Context, w api.Worker) error {
+		_, err := w.Command(ctx, api.CommandOrder{ID: "m-1", Withdraw: true})
+		return err
+	}, []any{"m-1", true}},
 	{"Holder", func(ctx context.Context, w api.Worker) error {
 		_, err := w.Holder(ctx, "redis-7", api.Address{Address: "10.0.0.5/24"})
 		return err

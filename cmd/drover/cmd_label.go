@@ -1,0 +1,116 @@
+package main
+
+import (
+	"context"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/labels"
+)
+
+const labelRules = `KEY=VALUE sets a label, KEY- removes one, and the others stay. All that are named are changed, or none. Keys and values are as in Kubernetes: up to 63 letters, digits, '-', '_' and '.'; a key may begin with a DNS name and a slash. docs/fleets.md says how -l chooses by them.`
+
+var (
+	pageLabelHost = page{
+		use: "host [HOST...] KEY=VALUE|KEY-...", also: []string{"hosts"}, short: "set or remove labels of hosts",
+		long: "Changes labels of the hosts that are named, or of those that -l chooses. " + labelRules,
+		example: `drover label host alpha beta rack=a1
+drover label host -l rack=a1 room=2 spare-`,
+		exits: exits{errs.NotFound: "there is no such host, or none matches"},
+	}
+	pageLabelWorkload = page{
+		use: "workload [WORKLOAD...] KEY=VALUE|KEY-...", also: []string{"workloads"}, short: "set or remove labels of workloads",
+		long:    "Changes labels of the workloads that are named, or of those that -l chooses. " + labelRules,
+		example: `drover label workload web tier=front`,
+		exits:   exits{errs.NotFound: "there is no such workload, or none matches"},
+	}
+)
+
+func (a *app) cmdLabel() *cobra.Command {
+	family := &cobra.Command{Use: "label", Short: "label hosts and workloads, so that -l can choose them"}
+	family.AddCommand(a.labelling(pageLabelHost, "host"), a.labelling(pageLabelWorkload, "workload"))
+	return family
+}
+
+func (a *app) labelling(p page, kind string) *cobra.Command {
+	var sel selectorFlag
+	var req api.LabelRequest
+	var typed []string
+	cmd := a.command(p, a.ask(func(ctx context.Context, c *cluster, _ []string) (err error) {
+		if kind == "host" {
+			req.Hosts, err = sel.hostNames(ctx, c, typed)
+		} else {
+			req.Workloads, err = sel.workloadNames(ctx, c, typed)
+		}
+		if err != nil {
+			return err
+		}
+		if err := c.Label(ctx, req); err != nil {
+			return err
+		}
+		return a.show(labelledView(req))
+	}))
+	cmd.Args = cobra.ArbitraryArgs
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		for _, arg := range args {
+			switch key, remove := strings.CutSuffix(arg, "-"); {
+			case strings.Contains(arg, "="):
+				if err := (*labelsFlag)(&req.Set).Set(arg); err != nil {
+					return err
+				}
+			case remove:
+				req.Remove = append(req.Remove, key)
+			default:
+				typed = append(typed, arg)
+			}
+		}
+		if len(req.Set)+len(req.Remove) == 0 {
+			return badUse(cmd, "KEY=VALUE or KEY- is missing")
+		}
+		return sel.orNames(cmd, typed, strings.ToUpper(kind))
+	}
+	addSelector(cmd, &sel, kind+"s")
+	return cmd
+}
+
+// labelledView says whose labels were changed.
+type labelledView api.LabelRequest
+
+func (v labelledView) text(w io.Writer) {
+	for _, name := range slices.Concat(v.Hosts, v.Workloads) {
+		doneView{"labelled", name}.text(w)
+	}
+}
+
+// labelsFlag is --label.
+type labelsFlag labels.Set
+
+func addLabels(cmd *cobra.Command, to *labels.Set) {
+	cmd.Flags().Var((*labelsFlag)(to), "label", "KEY=VALUE, a label by which -l can choose the workload; may be repeated")
+}
+
+func (*labelsFlag) Type() string     { return "labels" }
+func (f *labelsFlag) String() string { return labels.Set(*f).String() }
+
+func (f *labelsFlag) Set(text string) error {
+	more, err := labels.ParseSet(text)
+	*f = labelsFlag(labels.Set(*f).With(more))
+	return err
+}
+
+// labelledTable writes a table, with a last column for labels if any row has some.
+func labelledTable(w io.Writer, head string, rows [][]string, of func(row int) labels.Set) {
+	with, some := make([][]string, len(rows)), false
+	for i, row := range rows {
+		with[i], some = slices.Concat(row, []string{orDash(of(i).String())}), some || len(of(i)) > 0
+	}
+	if some {
+		head, rows = head+" LABELS", with
+	}
+	table(w, head, rows)
+}

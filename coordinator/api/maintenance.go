@@ -1,0 +1,179 @@
+package api
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/reason"
+	"drover/internal/rpc"
+	"drover/internal/window"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// Maintainer is the part of Coordinator that takes hosts through rolling maintenances. Members may read; the command
+// and its output are shown to operators and admins only. Only admins begin and steer.
+type Maintainer interface {
+	// Maintain records a maintenance, which begins at once or with its window. A dry run makes the same checks, numbers
+	// the waves as they would be now, and records nothing.
+	Maintain(ctx context.Context, spec MaintenanceSpec, dryRun bool) (Maintenance, error)
+	SteerMaintenance(ctx context.Context, name string, how Steering) (Maintenance, error)
+	// Maintenances lists those that the record remembers, oldest first.
+	Maintenances(ctx context.Context) ([]Maintenance, error)
+	// WatchMaintenance is WatchMigration for a maintenance.
+	WatchMaintenance(ctx context.Context, name string, f func(Maintenance) error) error
+}
+
+// Bounds of a maintenance.
+const (
+	MaxMaintained      = 10_000
+	maxWave            = 100
+	maxCommand         = 4 << 10
+	maxMaintenanceName = 40 // the names of its plans and orders begin with it
+)
+
+// MaintenanceSpec asks for a rolling maintenance.
+type MaintenanceSpec struct {
+	Name     string        `json:"name"`  // "" lets the coordinator choose one
+	Hosts    []string      `json:"hosts"` // in the order in which they are taken
+	AtOnce   int           `json:"at_once"`
+	Command  string        `json:"command"`             // for /bin/sh -c, as root
+	NoReboot bool          `json:"no_reboot,omitempty"` // no new boot id is waited for
+	Timeout  time.Duration `json:"timeout_ns"`          // for one host, from its command until it is back
+	Window   string        `json:"window,omitempty"`    // see window.Parse
+	Return   bool          `json:"return,omitempty"`    // workloads go back to a host that is done
+	// MaxParallel and Options are those of its drains.
+	MaxParallel int                   `json:"max_parallel,omitempty"`
+	Options     workerapi.MoveOptions `json:"options"`
+}
+
+// Check refuses a spec that makes no sense. The record checks the hosts.
+func (s MaintenanceSpec) Check() error {
+	switch {
+	case strings.TrimSpace(s.Command) == "":
+		return errs.New(errs.Invalid, "the command is missing").WithNext("say what each host is to run: --do 'systemctl reboot'")
+	case len(s.Command) > maxCommand || strings.ContainsRune(s.Command, 0):
+		return errs.New(errs.Invalid, "the command has more than %d bytes, or a NUL", maxCommand).
+			WithNext("put it into a script on the hosts")
+	case s.AtOnce < 1 || s.AtOnce > maxWave:
+		return errs.New(errs.Invalid, "%d hosts at once (--by) is not between 1 and %d", s.AtOnce, maxWave)
+	case s.Timeout < 10*time.Second || s.Timeout > 24*time.Hour:
+		return errs.New(errs.Invalid, "a timeout of %s is not between 10s and 24h", s.Timeout)
+	case s.MaxParallel < 0:
+		return errs.New(errs.Invalid, "%d moves at once are not possible", s.MaxParallel)
+	case len(s.Name) > maxMaintenanceName:
+		return errs.New(errs.Invalid, "the name of a maintenance has at most %d characters", maxMaintenanceName)
+	}
+	if s.Name != "" {
+		if err := workload.ValidName("maintenance", s.Name); err != nil {
+			return err
+		}
+	}
+	if s.Window != "" {
+		if _, err := window.Parse(s.Window); err != nil {
+			return err
+		}
+	}
+	return s.Options.Check()
+}
+
+// Maintenance is a rolling maintenance as the record has it.
+type Maintenance struct {
+	Spec MaintenanceSpec `json:"spec"`
+	// State is running, paused, cancelled, failed or done. In each, hosts whose command has begun are seen through.
+	State   PlanState        `json:"state"`
+	By      string           `json:"by,omitempty"`
+	Created time.Time        `json:"created"`
+	Ended   time.Time        `json:"ended,omitzero"` // zero while it has anything left to do or to wait for
+	Version uint64           `json:"version"`        // the log index of its last change
+	Plan    string           `json:"plan,omitempty"` // the last one that it began
+	Hosts   []MaintainedHost `json:"hosts"`
+	// Reasons say what it waits for. They are not recorded.
+	Reasons []reason.Reason `json:"reasons,omitempty"`
+}
+
+// FindMaintenance returns the one of that name, errs.NotFound if there is none.
+func FindMaintenance(all []Maintenance, name string) (Maintenance, error) {
+	for _, m := range all {
+		if m.Spec.Name == name {
+			return m, nil
+		}
+	}
+	return Maintenance{}, errs.New(errs.NotFound, "no maintenance is called %.100q", name).WithNext("drover maintenance list")
+}
+
+// HostStep is how far a host has come in a maintenance.
+type HostStep string
+
+const (
+	StepWaiting   HostStep = "waiting"
+	StepDraining  HostStep = "draining"
+	StepRunning   HostStep = "running"   // it has the order to run the command
+	StepRebooting HostStep = "rebooting" // the command has ended; a new boot id is awaited
+	StepChecking  HostStep = "checking"  // a healthy worker is awaited
+	StepBack      HostStep = "back"      // uncordoned; its workloads are yet to return
+	StepReturning HostStep = "returning"
+	StepDone      HostStep = "done"
+	StepFailed    HostStep = "failed"
+	StepSkipped   HostStep = "skipped"
+)
+
+// Out says whether a host at this step may go down at any moment, or is not known to be back.
+func (s HostStep) Out() bool { return s == StepRunning || s == StepRebooting || s == StepChecking }
+
+// MaintainedHost is how one host of a maintenance stands.
+type MaintainedHost struct {
+	Name  string    `json:"name"`
+	Step  HostStep  `json:"step"`
+	Since time.Time `json:"since,omitzero"`
+	Wave  int       `json:"wave,omitempty"`
+	// Moved are the workloads that its drain took away, while they are yet to return.
+	Moved []string `json:"moved,omitempty"`
+	// Order is the ID of the order to run the command, "" while it surely has not run. Boot is the host's boot id then.
+	Order   string                 `json:"order,omitempty"`
+	Boot    string                 `json:"boot,omitempty"`
+	Ordered time.Time              `json:"ordered,omitzero"`
+	Due     time.Time              `json:"due,omitzero"` // it fails unless it is back by then
+	Command workerapi.CommandState `json:"command,omitzero"`
+	Took    time.Duration          `json:"took_ns,omitempty"` // from the order until it was back
+	Why     reason.Reason          `json:"why,omitzero"`      // it failed or was skipped
+}
+
+// Steering is what a person wants of a maintenance.
+type Steering string
+
+const (
+	SteerPause  Steering = "pause"
+	SteerCancel Steering = "cancel"
+	SteerResume Steering = "resume" // hosts that failed go on where they were; no command runs a second time
+	SteerAgain  Steering = "again"  // resume, and hosts that failed begin anew
+	SteerSkip   Steering = "skip"   // resume without the hosts that failed
+)
+
+type (
+	maintainCall struct {
+		Spec   MaintenanceSpec `json:"spec"`
+		DryRun bool            `json:"dry_run,omitempty"`
+	}
+	steeringCall struct {
+		How Steering `json:"how"`
+	}
+)
+
+func (c client) Maintain(ctx context.Context, spec MaintenanceSpec, dryRun bool) (Maintenance, error) {
+	return post[Maintenance](ctx, c, "/v1/maintenances", maintainCall{spec, dryRun})
+}
+
+func (c client) SteerMaintenance(ctx context.Context, name string, how Steering) (Maintenance, error) {
+	return post[Maintenance](ctx, c, at("maintenances", name, "steer"), steeringCall{how})
+}
+
+func (c client) Maintenances(ctx context.Context) ([]Maintenance, error) {
+	return get[[]Maintenance](ctx, c, "/v1/maintenances")
+}
+
+func (c client) WatchMaintenance(ctx context.Context, name string, f func(Maintenance) error) error {
+	return rpc.Stream(ctx, c.http, "GET", at("maintenances", name, "events"), nil, f)
+}

@@ -1,0 +1,62 @@
+package maintain
+
+import (
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/reason"
+)
+
+var steersTo = map[api.Steering]api.PlanState{
+	api.SteerPause: api.PlanPaused, api.SteerCancel: api.PlanCancelled,
+	api.SteerResume: api.PlanRunning, api.SteerAgain: api.PlanRunning, api.SteerSkip: api.PlanRunning,
+}
+
+// Steer returns the change that a person's wish makes; nil if the maintenance is so already.
+func Steer(m api.Maintenance, how api.Steering, now time.Time) (*record.MaintenanceStep, error) {
+	to, known := steersTo[how]
+	switch {
+	case !known:
+		return nil, errs.New(errs.Invalid, "a maintenance cannot be told to %.20q", how).WithNext("pause, resume or cancel it")
+	case to == m.State:
+		return nil, nil
+	case m.State == api.PlanDone, m.State == api.PlanCancelled, m.State == api.PlanFailed && to == api.PlanPaused:
+		return nil, errs.New(errs.Conflict, "maintenance %s is %s", m.Spec.Name, m.State).
+			WithNext("drover maintenance show %s", m.Spec.Name)
+	}
+	d := newDecider(m, Facts{Now: now})
+	if d.setState(to); to == api.PlanRunning {
+		for _, i := range d.at(api.StepFailed) {
+			if err := d.resume(i, how); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return d.Step, nil
+}
+
+// resume decides where a host that has failed goes on.
+func (d *decider) resume(i int, how api.Steering) error {
+	h := &d.m.Hosts[i]
+	why := h.Why
+	h.Why = reason.Reason{}
+	switch failure := commandFailure(d.m.Spec, *h); {
+	case how == api.SteerSkip:
+		if why.Command = ""; why.Code == reason.CommandFailed || why.Code == reason.HostNotBack {
+			why.Command = "once it is mended: drover uncordon " + h.Name
+		}
+		d.leave(i, api.StepSkipped, why)
+	case why.Code == reason.ReturnFailed:
+		d.move(i, api.StepBack)
+	case how == api.SteerAgain || h.Order == "":
+		d.reset(i)
+	case failure != "":
+		return errs.New(errs.Conflict, "%s, and it is not run twice unasked", failure).WithNext("%s", againOrSkip(d.m.Spec.Name))
+	default:
+		h.Due = d.Now.Add(d.m.Spec.Timeout)
+		d.move(i, api.StepRunning) // with the same order
+	}
+	return nil
+}

@@ -1,0 +1,261 @@
+package maintain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+)
+
+const (
+	// settleWithin is how long after its drain a host may still be in use, or not be heard of.
+	settleWithin = time.Minute
+	// keepOpen is how many hosts a cordon ahead leaves open: one for a workload, and one for its restore points.
+	keepOpen = 2
+)
+
+// choose returns the waiting hosts that can go down together now, and why the first of the others cannot.
+func (d *decider) choose(q Quorum) (wave []int, why reason.Reason) {
+	for i := 0; i < len(d.m.Hosts) && len(wave) < d.m.Spec.AtOnce; i++ {
+		if d.m.Hosts[i].Step != api.StepWaiting {
+			continue
+		}
+		name := d.m.Hosts[i].Name
+		if d.Hosts[name].Boot == "" {
+			why = cmp.Or(why, reason.New(reason.WaitsForHost, "%s is next, once its worker is heard of steadily", name))
+		} else if costs := q.Without(append(d.names(wave), name)...); costs != "" {
+			why = cmp.Or(why, forMajority(costs))
+		} else {
+			wave = append(wave, i)
+		}
+	}
+	return wave, why
+}
+
+func forMajority(costs string) reason.Reason {
+	return reason.New(reason.WaitsForMajority, "%s", costs).WithCommand("drover status says which coordinators answer")
+}
+
+// Forecast returns a new maintenance with the wave that each host has if all hosts and coordinators are up in time.
+func Forecast(m api.Maintenance, q Quorum) api.Maintenance {
+	d := newDecider(m, Facts{Hosts: map[string]Host{}})
+	for _, h := range m.Hosts {
+		d.Hosts[h.Name] = Host{Boot: "up"}
+	}
+	m.Hosts = slices.Clone(m.Hosts)
+	for n := 1; ; n++ {
+		wave, _ := d.choose(q.AllUp())
+		if len(wave) == 0 {
+			return m
+		}
+		for _, i := range wave {
+			m.Hosts[i].Wave, d.m.Hosts[i].Step = n, api.StepDone
+		}
+	}
+}
+
+func (d *decider) beginWave() {
+	if !d.mayBegin(d.closing) {
+		return
+	}
+	wave, why := d.choose(d.Quorum)
+	if len(wave) == 0 {
+		d.wait(why)
+		return
+	}
+	last := slices.MaxFunc(d.m.Hosts, func(a, b api.MaintainedHost) int { return a.Wave - b.Wave }).Wave
+	for _, i := range wave {
+		d.m.Hosts[i].Wave = last + 1
+		d.move(i, api.StepDraining)
+		d.cordon(i, record.ForDrain)
+	}
+	hosts := d.names(wave)
+	spec := plan.Drain(api.DrainRequest{
+		Host: hosts[0], Also: hosts[1:], MaxParallel: d.m.Spec.MaxParallel, Options: d.m.Spec.Options,
+	})
+	spec.Name, d.Begin = d.newName("drain"), &spec
+}
+
+// DrainsNext returns in which wave from now each waiting host will be drained, so that placement can avoid it.
+func DrainsNext(all []api.Maintenance) map[string]int {
+	next := map[string]int{}
+	for _, m := range all {
+		if record.PlanEnded(m.State) {
+			continue
+		}
+		ahead := 0
+		for _, h := range m.Hosts {
+			if h.Step == api.StepWaiting {
+				next[h.Name] = 1 + ahead/max(1, m.Spec.AtOnce)
+				ahead++
+			}
+		}
+	}
+	return next
+}
+
+// cordonAhead cordons the next wave while this one runs its command, and lifts the cordons that are not needed any
+// more. During a drain the next wave stays open, as the last resort for what fits nowhere else.
+func (d *decider) cordonAhead() {
+	var ahead []int
+	if d.m.State == api.PlanRunning && !d.closing && len(d.at(api.StepDraining)) == 0 {
+		if !d.anyOut() && (d.Step != nil || len(d.at(api.StepReturning)) > 0) {
+			return // between two waves
+		}
+		if ahead, _ = d.choose(d.Quorum.AllUp()); !d.anyOut() || d.openBesides(d.names(ahead)) < keepOpen {
+			ahead = nil
+		}
+	}
+	for i, h := range d.m.Hosts {
+		idle := h.Step == api.StepWaiting || h.Step == api.StepSkipped ||
+			h.Step == api.StepFailed && d.m.State == api.PlanCancelled
+		switch next := slices.Contains(ahead, i); {
+		case next && !d.Hosts[h.Name].Cordoned:
+			d.cordon(i, record.ForDrain)
+		case !next && idle && d.Hosts[h.Name].CordonFor == record.ForDrain:
+			d.cordon(i, record.ForNothing)
+		}
+	}
+}
+
+func (d *decider) openBesides(names []string) (n int) {
+	for name, h := range d.Hosts {
+		if !h.Cordoned && h.Boot != "" && !slices.Contains(names, name) {
+			n++
+		}
+	}
+	return n
+}
+
+// planGoesOn says whether the wave's plan still moves anything, and cancels it if it is to stop.
+func (d *decider) planGoesOn(stop bool) bool {
+	if d.Plan.State == "" || !plan.Active(d.Plan) {
+		return false
+	}
+	d.CancelPlan = stop && !record.PlanEnded(d.Plan.State)
+	moved := 0
+	for _, item := range d.Plan.Items {
+		if item.State == "moved" {
+			moved++
+		}
+	}
+	d.wait(reason.New(reason.WaitsForPlan, "plan %s is %s: %d of %d moved", d.m.Plan, d.Plan.State, moved, len(d.Plan.Items)).
+		WithCommand("drover plan show %s", d.m.Plan))
+	return true
+}
+
+// planTrouble says why the wave's plan did not move everything.
+func (d *decider) planTrouble() string {
+	for _, item := range d.Plan.Items {
+		dead := reason.Find(item.Reasons, reason.WorkloadExited).Code != ""
+		if d.Plan.State == api.PlanFailed && item.State != "moved" && !dead {
+			return fmt.Sprintf("%s did not move: %s (plan %s)", item.Workload, item.Reason, d.m.Plan)
+		}
+	}
+	return fmt.Sprintf("plan %s is %s", d.m.Plan, cmp.Or(d.Plan.State, "gone"))
+}
+
+func (d *decider) followDrain() {
+	stop := d.closing || record.PlanEnded(d.m.State)
+	if d.planGoesOn(stop) {
+		return
+	}
+	wave := d.at(api.StepDraining)
+	if d.m.Spec.Return {
+		d.noteMoved(wave)
+	}
+	busy := slices.DeleteFunc(slices.Clone(wave), func(i int) bool { return d.notDrained(i) == "" })
+	switch {
+	case stop:
+		for _, i := range wave {
+			d.reset(i)
+		}
+	case d.Plan.State != api.PlanDone:
+		if len(busy) == 0 {
+			busy = wave
+		}
+		for _, i := range busy { // the others wait again
+			d.fail(i, reason.DrainFailed, "%s was not drained: %s", d.m.Hosts[i].Name, d.planTrouble())
+		}
+	case !d.mayBegin(false):
+	case len(busy) > 0:
+		d.awaitSettling(busy[0])
+	default:
+		d.order(wave)
+	}
+}
+
+// notDrained says why a host cannot be given its order; "" if it can.
+func (d *decider) notDrained(i int) string {
+	h := d.Hosts[d.m.Hosts[i].Name]
+	if h.InUse == "" && h.Boot == "" {
+		return "its worker is not heard of steadily"
+	}
+	return h.InUse
+}
+
+func (d *decider) awaitSettling(i int) {
+	name := d.m.Hosts[i].Name
+	if d.Now.Sub(d.Plan.Ended) > settleWithin {
+		d.fail(i, reason.DrainFailed, "%s was drained, but %s", name, d.notDrained(i))
+		return
+	}
+	d.wait(reason.New(reason.WaitsForHost, "%s was drained, but %s", name, d.notDrained(i)))
+}
+
+func (d *decider) beginReturn() {
+	if !d.mayBegin(d.closed) {
+		return
+	}
+	spec := api.PlanSpec{Name: d.newName("return"), ByLinks: true, Parallel: d.m.Spec.MaxParallel}
+	for _, i := range d.at(api.StepBack) {
+		h, to := d.m.Hosts[i], api.StepDone
+		for _, name := range h.Moved {
+			if owner := d.Owners[name]; owner != "" && owner != h.Name {
+				spec.Migrations = append(spec.Migrations, api.PlanItem{Workload: name, To: h.Name, Options: d.m.Spec.Options})
+				to, d.Begin = api.StepReturning, &spec
+			}
+		}
+		d.move(i, to)
+	}
+}
+
+// noteMoved remembers what the wave's drain has taken from its hosts. A workload has one home: the first that it left.
+func (d *decider) noteMoved(wave []int) {
+	known := map[string]bool{}
+	for _, h := range d.m.Hosts {
+		for _, name := range h.Moved {
+			known[name] = true
+		}
+	}
+	for _, i := range wave {
+		h := &d.m.Hosts[i]
+		for _, item := range d.Plan.Items {
+			if item.State == "moved" && item.From == h.Name && !known[item.Workload] {
+				h.Moved = append(slices.Clip(h.Moved), item.Workload)
+			}
+		}
+	}
+}
+
+func (d *decider) followReturn() {
+	stop := d.closed || record.PlanEnded(d.m.State)
+	if d.planGoesOn(stop) {
+		return
+	}
+	for _, i := range d.at(api.StepReturning) {
+		switch h := d.m.Hosts[i]; {
+		case d.Plan.State == api.PlanDone:
+			d.move(i, api.StepDone)
+		case stop:
+			d.move(i, api.StepBack)
+		default:
+			d.fail(i, reason.ReturnFailed, "%s is back, but not all workloads are: %s", h.Name, d.planTrouble())
+		}
+	}
+}

@@ -1,0 +1,171 @@
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/labels"
+	"drover/internal/workload"
+	"drover/transfer/link"
+	workerapi "drover/worker/api"
+)
+
+// Command reboots the host at once.
+func (h *fakeWorker) Command(_ context.Context, o workerapi.CommandOrder) (workerapi.CommandState, error) {
+	return call(h, "Command", func() (workerapi.CommandState, error) {
+		switch ran, withdrawn := "ran "+o.ID, "withdrew "+o.ID; {
+		case o.Check, slices.Contains(h.calls, ran):
+		case o.Withdraw || slices.Contains(h.calls, withdrawn):
+			h.calls = append(h.calls, withdrawn)
+			return workerapi.CommandState{Phase: workerapi.CommandWithdrawn}, nil
+		default:
+			for name, on := range h.world.running {
+				if on == h.name {
+					h.world.t.Errorf("%s reboots under %s", h.name, name)
+				}
+			}
+			h.calls, h.boot = append(h.calls, ran), h.boot+"+"
+		}
+		return workerapi.CommandState{Phase: workerapi.CommandExited, Output: "secret"}, nil
+	})
+}
+
+func reboots(hosts ...string) api.MaintenanceSpec {
+	return api.MaintenanceSpec{Name: "m", Hosts: hosts, AtOnce: 1, Command: "reboot", Timeout: time.Minute}
+}
+
+// maintained waits until the maintenance is as ok wants it, over whatever changes of leader.
+func (c *cluster) maintained(ok func(api.Maintenance) bool) (m api.Maintenance) {
+	c.t.Helper()
+	c.waitFor("the maintenance gets on", func() bool {
+		if leader := c.leader(); leader != nil {
+			m = leader.maintenanceRecords()[0]
+			return ok(m) || !m.Ended.IsZero()
+		}
+		return false
+	})
+	if !ok(m) {
+		c.t.Fatalf("it has ended: %+v", m)
+	}
+	return m
+}
+
+func isDone(m api.Maintenance) bool { return m.State == api.PlanDone }
+
+func TestAMaintenanceSurvivesItsLeader(t *testing.T) {
+	for _, step := range []api.HostStep{api.StepDraining, api.StepRunning, api.StepRebooting, api.StepReturning} {
+		inBubble(t, 3, func(t *testing.T, c *cluster) {
+			spec := reboots("alpha", "beta")
+			for _, host := range spec.Hosts {
+				c.addHost(host)
+				c.run("of-"+host, host)
+			}
+			spec.Return = true
+			must(c.any().Maintain(t.Context(), spec, false))(t)
+			c.world.fail(fault{host: "alpha", call: "Command", after: true})
+			c.maintained(func(m api.Maintenance) bool { return m.Hosts[0].Step == step })
+			c.kill(c.leader())
+			c.maintained(isDone)
+			for _, h := range must(c.leader().Hosts(t.Context()))(t) {
+				if on := c.world.runsOn("of-" + h.Name); h.Cordoned || strings.Count(h.Facts.Boot, "+") != 1 || on != h.Name {
+					t.Errorf("%s: its workload is on %q: %+v", step, on, h)
+				}
+			}
+		})
+	}
+}
+
+func TestWorkloadsGoToHostsThatAreDone(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		spec := reboots("h1", "h2", "h3", "h4", "h5")
+		for _, host := range spec.Hosts {
+			c.addHost(host)
+			c.run("of-"+host, host)
+		}
+		must(c.any().Maintain(t.Context(), spec, false))(t)
+		c.maintained(isDone)
+		if moves := must(c.any().Migrations(t.Context(), ""))(t); len(moves) != 6 { // only the first has no such host
+			t.Errorf("5 workloads made %d moves", len(moves))
+		}
+		audited := func(e record.Entry) bool { return strings.Contains(e.By, "ada") && strings.HasSuffix(e.On, ": reboot") }
+		if !slices.ContainsFunc(c.leader().node.View().Audit, audited) {
+			t.Error("the audit trail does not say who asked for which command")
+		}
+		seen := fmt.Sprint(must(c.leader().Maintenances(link.WithPeer(t.Context(), callers["mover"])))(t))
+		if strings.Contains(seen, "secret") || strings.Contains(seen, "reboot") {
+			t.Errorf("a mover sees %s", seen)
+		}
+	})
+}
+
+func TestPausingAMaintenancePausesItsDrain(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		c.addHost("beta")
+		c.run("db", "alpha")
+		must(c.any().Maintain(t.Context(), reboots("alpha"), false))(t)
+		m := c.maintained(func(m api.Maintenance) bool { return m.Plan != "" })
+		must(c.any().SteerMaintenance(t.Context(), "m", api.SteerPause))(t)
+		if p := must(c.any().Plan(t.Context(), m.Plan))(t); p.State != api.PlanPaused {
+			t.Errorf("the drain is %s", p.State)
+		}
+		must(c.any().SteerMaintenance(t.Context(), "m", api.SteerResume))(t)
+		c.maintained(isDone)
+	})
+}
+
+func TestAMaintenanceThatCannotWorkIsRefused(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("c1") // on the coordinator's machine
+		c.addHost("alpha")
+		c.world.fail(fault{host: "alpha", call: "Command", err: errs.New(errs.Refused, "it takes none")})
+		for hosts, want := range map[string]errs.Kind{
+			"c1": errs.Refused, "alpha": errs.Refused, "mars": errs.NotFound, "alpha alpha": errs.Invalid, "": errs.Invalid,
+		} {
+			_, err := c.any().Maintain(t.Context(), reboots(strings.Fields(hosts)...), false)
+			wantKind(t, hosts, err, want)
+		}
+		must(c.any().Maintain(t.Context(), reboots("alpha"), true))(t)
+		if all := must(c.any().Maintenances(t.Context()))(t); len(all) != 0 {
+			t.Errorf("recorded: %+v", all)
+		}
+	})
+}
+
+func TestLabelsAndMaintenancesWaitForAllCoordinatorsToKnowThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClusterOf(t, 1, 2)
+		defer c.close()
+		c.addHost("alpha")
+		_, err := c.any().Maintain(t.Context(), reboots("alpha"), false)
+		wantKind(t, "maintain", err, errs.Unavailable)
+		err = c.any().Label(t.Context(), api.LabelRequest{Hosts: []string{"alpha"}, Set: labels.Set{"a": "b"}})
+		wantKind(t, "label", err, errs.Unavailable)
+	})
+}
+
+func TestLabelsChangeTogetherAndStayWithAWorkload(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		c.addHost("beta")
+		spec := workload.Spec{Name: "db", Kind: workload.Run, Command: []string{"db"}}
+		must(c.any().Run(t.Context(), api.RunRequest{Spec: spec, Host: "alpha", Labels: labels.Set{"a": "1", "b": "2"}}))(t)
+		req := api.LabelRequest{Hosts: []string{"alpha"}, Workloads: []string{"db"}, Set: labels.Set{"c": "3"}, Remove: []string{"a"}}
+		must(0, c.any().Label(t.Context(), req))(t)
+		req.Workloads, req.Set = []string{"db", "nobody"}, labels.Set{"d": "4"}
+		wantKind(t, "an unknown workload", c.any().Label(t.Context(), req), errs.NotFound)
+		c.finish(c.migrate("db", "beta", workerapi.MoveOptions{}).ID)
+		h, w := must(c.any().Hosts(t.Context()))(t)[0], must(c.any().Workload(t.Context(), "db"))(t)
+		if h.Labels.String() != "c=3" || w.Labels.String() != "b=2,c=3" {
+			t.Errorf("the host has %s, the workload %s", h.Labels, w.Labels)
+		}
+	})
+}

@@ -1,0 +1,39 @@
+package agent
+
+import (
+	"context"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// Command is workerapi.Worker's.
+func (a *Agent) Command(_ context.Context, order workerapi.CommandOrder) (workerapi.CommandState, error) {
+	if order.Check {
+		return workerapi.CommandState{}, a.takesCommands()
+	}
+	return a.upkeep.Order(order)
+}
+
+func (a *Agent) takesCommands() error {
+	if a.cfg.RefuseCommands {
+		return errs.New(errs.Refused, "its worker has maintenance_commands: refuse").
+			WithNext("leave %s out, or change its worker.yaml and restart its worker", a.cfg.Name)
+	}
+	return nil
+}
+
+// objectToCommand returns why no command may begin. Whatever the record says, a host with a living tree is not empty.
+func (a *Agent) objectToCommand() error {
+	here, err := a.Workloads(context.Background())
+	if err != nil {
+		return err
+	}
+	for _, w := range here {
+		if w.State != workload.Exited && w.State != workload.Lost && w.State != workload.Fenced {
+			return errs.New(errs.Conflict, "workload %s is %s there", w.Name, w.State)
+		}
+	}
+	return a.takesCommands()
+}

@@ -1,0 +1,42 @@
+package api
+
+import "context"
+
+// MaxCommandOutput is how many bytes of a command's output its state has: the last ones.
+const MaxCommandOutput = 1 << 10
+
+// CommandOrder tells a host to run a maintenance's command as root. The first order of an ID decides for good whether
+// the command runs. Later ones only ask how it stands.
+type CommandOrder struct {
+	ID      string `json:"id"`
+	Command string `json:"command"` // for /bin/sh -c
+	Boot    string `json:"boot"`    // the command begins only while the host has this boot id
+	By      string `json:"by"`      // who asked, for the host's log
+	// Withdraw says that the command must not begin any more. One that has begun goes on.
+	Withdraw bool `json:"withdraw,omitempty"`
+	// Check only asks whether the host takes such orders, and decides nothing.
+	Check bool `json:"check,omitempty"`
+}
+
+// CommandPhase is how far a command has come.
+type CommandPhase string
+
+const (
+	CommandWithdrawn CommandPhase = "withdrawn" // it never runs
+	CommandRefused   CommandPhase = "refused"   // it never runs; Output says why
+	CommandRunning   CommandPhase = "running"
+	CommandExited    CommandPhase = "exited"
+	CommandKilled    CommandPhase = "killed" // by a signal, or with its host
+)
+
+// CommandState is how an order's command stands.
+type CommandState struct {
+	Phase  CommandPhase `json:"phase"`
+	Exit   int          `json:"exit,omitempty"`
+	Output string       `json:"output,omitempty"`
+	Log    string       `json:"log,omitempty"` // the host's file with all of the output
+}
+
+func (c client) Command(ctx context.Context, order CommandOrder) (out CommandState, err error) {
+	return out, c.call(ctx, "POST", "/v1/commands", order, &out)
+}
