@@ -21,6 +21,7 @@ const mostWalked = 4 << 30
 // enough, and mostly all have what their C library makes. A tree that is too large to be looked through may have all.
 func (l *look) needs(ctx context.Context) error {
 	l.reservations()
+	l.tails()
 	procs := slices.SortedFunc(slices.Values(l.procs), func(a, b process) int { return cmp.Compare(a.rss, b.rss) })
 	for _, kind := range []struct {
 		name  string

@@ -2,6 +2,7 @@ package network
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"net/netip"
 
@@ -73,6 +74,22 @@ func Flows(public netip.Addr) (all []Flow, err error) {
 		forwarded := f.Public.Addr() == public && f.Inner != f.Public && answered == f.Client && f.Client.Addr() != public
 		if forwarded && (f.Proto == unix.IPPROTO_TCP || f.Proto == unix.IPPROTO_UDP) {
 			all = append(all, f)
+		}
+	}
+	return all, nil
+}
+
+// ParseFlows reads the flows that another host has listed for an address, in JSON.
+func ParseFlows(b []byte, public netip.Addr) (all []Flow, err error) {
+	if err := json.Unmarshal(b, &all); err != nil {
+		return nil, err
+	}
+	fits := func(a netip.AddrPort) bool {
+		return a.IsValid() && a.Addr().BitLen() == public.BitLen() && a.Addr().Zone() == ""
+	}
+	for _, f := range all {
+		if f.Public.Addr() != public || !fits(f.Client) || !fits(f.Inner) || f.Proto != unix.IPPROTO_TCP && f.Proto != unix.IPPROTO_UDP {
+			return nil, errs.New(errs.Invalid, "%s to %s is no forwarded connection to %s", f.Client, f.Public, public)
 		}
 	}
 	return all, nil

@@ -10,7 +10,6 @@ import (
 	"net/http/httputil"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 
 	"drover/engine"
@@ -211,12 +210,12 @@ func addFlows(s workload.Spec, images *os.File) error {
 	var flows []network.Flow
 	b, err := os.ReadFile(filepath.Join(through(images), flowsImage))
 	if err == nil {
-		err = json.Unmarshal(b, &flows)
+		flows, err = network.ParseFlows(b, prefix(s).Addr())
 	}
 	if err != nil {
 		return errs.New(errs.Invalid, "read %s: %w", flowsImage, err)
 	}
-	return network.AddFlows(slices.DeleteFunc(flows, func(f network.Flow) bool { return f.Public.Addr() != prefix(s).Addr() }))
+	return network.AddFlows(flows)
 }
 
 // syncContainer returns when the manager has recorded the released tree as its container, and that is on the disk. The

@@ -23,7 +23,7 @@ func containerStage(t *testing.T, systemd bool) *stage {
 	t.Helper()
 	s := newStageOf(t, cluster.Options{With: []string{"podman"}, Systemd: systemd})
 	hosttest.Image(t, s.alpha.Host, "small", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/bin/sh", "/bin/cat", "/bin/rm",
-		"/bin/mkdir", "/bin/sleep", "/etc/skel", "/etc/issue", "/etc/debian_version")
+		"/bin/mkdir", "/bin/sleep", "/bin/tail", "/etc/skel", "/etc/issue", "/etc/debian_version")
 	return s
 }
 

@@ -85,6 +85,10 @@ func moveContainerKinds(t *testing.T) {
 		"-p 6379:6379 --read-only --rm -i", "-p " + containerAddress + ":6379:6379 --user 999 --cap-drop all --security-opt no-new-privileges",
 		"-p 6379:6379 --security-opt seccomp=unconfined --health-cmd 'redis-cli ping' --health-interval 1h",
 	}
+	t.Run("flows", moveContainerFlows)
+	t.Run("units", moveContainerUnits)
+	t.Run("tail", moveTail)
+	t.Run("older", refuseOlderTargets)
 	for _, manager := range []string{"cgroupfs", "systemd"} {
 		t.Run(manager, func(t *testing.T) {
 			s := containerStage(t, manager == "systemd")

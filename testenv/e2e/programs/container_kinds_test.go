@@ -1,0 +1,129 @@
+package programs
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/internal/errs"
+	"drover/testenv/host/hosttest"
+	"drover/testenv/release"
+)
+
+// talker answers each client's first word, and from then on speaks only when it gets SIGUSR1.
+const talker = `use Socket qw(:all); $any = pack_sockaddr_in6(7, IN6ADDR_ANY);
+socket(U, AF_INET6, SOCK_DGRAM, 0); bind(U, $any); socket(L, AF_INET6, SOCK_STREAM, 0); bind(L, $any); listen(L, 1);
+accept(T, L); $peer = recv(U, $word, 9, 0);
+$SIG{USR1} = sub { $n++; send(U, "$n\n", 0, $peer); syswrite(T, "$n\n") }; kill USR1 => $$; sleep 1 while 1`
+
+// moveContainerFlows has a container speak first after each move. That reaches a client only by the host's NAT entry.
+func moveContainerFlows(t *testing.T) {
+	s := containerStage(t, false)
+	hosttest.Image(t, s.alpha.Host, "perl", "/usr/bin/perl", on(t, s.alpha, "echo /usr/lib/*/perl-base"))
+	hosttest.Run(t, s.client, "ip", "address", "add", "fd77::1/64", "dev", "eth0", "nodad")
+	for i, m := range s.Workers {
+		on(t, m, fmt.Sprintf("ip address add fd77::%d/64 dev eth0 nodad; podman network create --subnet 10.89.0.0/24 --subnet fd89::/64 both", i+2))
+	}
+	for _, prefix := range []string{containerAddress + "/24", "fd77::60/64"} {
+		hosttest.Run(t, s.alpha.Host, append(strings.Fields("podman run -d --replace --name db --network both -p 77:7 -p 77:7/udp perl perl -e"), talker)...)
+		s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", prefix)
+		address := net.JoinHostPort(strings.Split(prefix, "/")[0], "77")
+		tcp := s.dial(t, address)
+		udp, err := s.client.Dial(t.Context(), "udp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { udp.Close() })
+		fmt.Fprint(udp, "hello")
+		for n := 1; n <= 3; n++ {
+			if to := s.Workers[(n+1)%2]; n > 1 {
+				s.move(t, "db", to.Name)
+				on(t, to, "podman kill --signal USR1 db")
+			}
+			for _, conn := range []net.Conn{tcp, udp} {
+				_ = conn.SetDeadline(time.Now().Add(hosttest.Patience)) // the read says what is wrong
+				word, err := bufio.NewReader(conn).ReadString('\n')
+				if err := wants(n, strings.TrimSpace(word), err); err != nil {
+					t.Fatalf("word %d by %s from %s: %v", n, conn.LocalAddr().Network(), address, err)
+				}
+			}
+		}
+		s.do(t, "rm", "--force", "db")
+	}
+}
+
+// moveContainerUnits moves the container of a unit that does not come along, and rolls one of Quadlet's back.
+func moveContainerUnits(t *testing.T) {
+	s := containerStage(t, true)
+	adopt := []string{"adopt", "db", "--container", "podman:db", "--host", "alpha"}
+	unit := on(t, s.alpha, "podman create --name db --runtime runc small sleep inf >&2; podman generate systemd --new --name --restart-policy always db")
+	install := "cat > /etc/systemd/system/db.service <<'END'\n" + unit + "\nEND\nsystemctl daemon-reload"
+	on(t, s.alpha, install+"; systemctl start db")
+	s.do(t, adopt...)
+	s.refuses(t, errs.Refused, []string{"systemd has no db.service here"}, "migrate", "db", "--to", "beta")
+	on(t, s.beta, install)
+	s.move(t, "db", "beta")
+	awaitUnit(t, s.beta)
+	s.rollsBack(t, s.alpha)
+	awaitUnit(t, s.beta)
+	on(t, s.alpha, "! systemctl start db")
+	s.do(t, "rm", "--force", "db")
+	for _, m := range s.Workers {
+		hosttest.Eventually(t, "the unit is given back", func() bool { return on(t, m, "systemctl show -P DropInPaths db") == "" })
+		hasNoContainer(t, m)
+		on(t, m, "rm /etc/systemd/system/db.service; systemctl daemon-reload")
+	}
+
+	on(t, s.alpha, startQuadlet)
+	s.do(t, adopt...)
+	s.rollsBack(t, s.beta)
+	awaitUnit(t, s.alpha)
+	hosttest.Eventually(t, "beta has nothing of the unit", func() bool {
+		return on(t, s.beta, "ls -d /etc/containers/systemd/d* /etc/systemd/system/db.* /sys/fs/cgroup/*/db.service 2>/dev/null || true") == ""
+	})
+	s.move(t, "db", "beta")
+	awaitUnit(t, s.beta)
+	if end := on(t, s.beta, "systemctl stop db; systemctl show -P Result db; podman ps --all --quiet; systemctl start db"); end != "success" {
+		t.Errorf("systemctl stop has ended as %s", end)
+	}
+}
+
+// refuseOlderTargets asks for a container's move to hosts of releases that know no containers.
+func refuseOlderTargets(t *testing.T) {
+	s := containerStage(t, false)
+	on(t, s.alpha, "podman run -d --name db --restart always small sleep inf")
+	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
+	old, err := release.Build(t.Context(), release.Commits[0], release.Drover)
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := on(t, s.beta, "command -v drover")
+	if err := errors.Join(s.beta.Daemon.Kill(t.Context()), s.beta.Install(old, path), s.beta.Restart(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	hosttest.Eventually(t, "the older worker answers", func() bool {
+		_, err := s.Drover(t.Context(), "run", "probe", "--host", "beta", "--", "true")
+		return err == nil
+	})
+	_, err = s.Drover(t.Context(), "migrate", "db", "--to", "beta")
+	if t.Log(err); err == nil || !strings.Contains(err.Error(), "older release") {
+		t.Error("the move is not refused for the target's release")
+	}
+	hasNoContainer(t, s.beta)
+	awaitPolicy(t, s.alpha, "{always 0}")
+}
+
+// moveTail follows the doctor's advice on a program that would not survive a dump.
+func moveTail(t *testing.T) {
+	s := containerStage(t, false)
+	for name, option := range map[string]string{"watches": "", "polls": "---disable-inotify"} {
+		on(t, s.alpha, "podman run -d --name "+name+" -v /v small sh -c 'echo > /v/f; exec tail -F /v/f "+option+"'")
+		s.do(t, "adopt", name, "--container", "podman:"+name, "--host", "alpha")
+	}
+	s.move(t, "polls", "beta")
+	s.refuses(t, errs.Refused, []string{"interrupts its wait for inotify"}, "migrate", "watches", "--to", "beta")
+}

@@ -1,0 +1,31 @@
+package doctor
+
+import (
+	"os"
+	"slices"
+)
+
+// tails names each `tail --follow` that waits for inotify. After a dump its poll(2) returns EINTR, on the source too, and
+// GNU tail exits. Where tail is the root, or keeps a container's start script alive, the tree would be lost.
+func (l *look) tails() {
+	f := &findings{host: l.inv.Host, list: l.inv.Findings}
+	for i, p := range l.procs {
+		if p.comm != "tail" {
+			continue
+		}
+		fds, _ := os.ReadDir(proc(p.pid, "fd")) // one that has ended has none
+		if !slices.ContainsFunc(fds, func(fd os.DirEntry) bool {
+			kind, _ := os.Readlink(proc(p.pid, "fd/"+fd.Name()))
+			return kind == "anon_inode:inotify"
+		}) {
+			continue
+		}
+		say := f.warn
+		if i == 0 || l.spec.IsContainer() {
+			say = f.no
+		}
+		say("processes", "start it as `tail ---disable-inotify`, with three dashes",
+			"process %s exits when a dump interrupts its wait for inotify, also if the move is rolled back", p.has(""))
+	}
+	l.inv.Findings = f.list
+}

@@ -1,0 +1,33 @@
+package network
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"testing"
+
+	"github.com/mdlayher/netlink"
+	"github.com/vishvananda/netlink/nl"
+)
+
+// FuzzFlows holds that the kernel is told of a source's flows as they were listed, and only of those to the address.
+func FuzzFlows(f *testing.F) {
+	f.Add([]byte(`[{"proto":6,"client":"10.0.0.1:4","public":"10.0.0.2:80","inner":"10.88.0.2:80","state":3}]`))
+	f.Add([]byte(`[{"proto":17,"client":"[fd00::1]:4","public":"[fd00::2]:53","inner":"[fd01::2]:53"}]`))
+	f.Add([]byte(`[{"proto":6,"client":"[fd00::1]:4","public":"10.0.0.2:80"}]`))
+	f.Add([]byte(`[{"proto":6}]`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		for _, public := range []netip.Addr{{}, netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("fd00::2")} {
+			all, _ := ParseFlows(b, public)
+			for _, flow := range all {
+				e := netlink.NewAttributeEncoder()
+				e.ByteOrder = binary.BigEndian
+				flow.entry(e)
+				entry, err := e.Encode()
+				from, to := ends(attribute(entry, nl.CTA_TUPLE_ORIG), public)
+				if err != nil || from != flow.Client || to != flow.Public || to.Addr() != public || !from.IsValid() {
+					t.Errorf("%+v has become %s to %s: %v", flow, from, to, err)
+				}
+			}
+		}
+	})
+}
