@@ -40,8 +40,7 @@ func BenchmarkContainer(b *testing.B) {
 			}
 			pauses = append(pauses, m.Blackout.Milliseconds())
 		}
-		slices.Sort(pauses)
-		fmt.Printf("| %s | %d (%d to %d) |\n", what, pauses[moves/2], pauses[0], pauses[moves-1])
+		printPauses(what, pauses)
 		sh(ceres, "drover rm --force db")
 		sh(beta, "podman rm --force --ignore db")
 	}
@@ -59,15 +58,27 @@ func BenchmarkContainer(b *testing.B) {
 		sh(m, "mkdir -p /etc/criu; echo manage-cgroups=ignore > /etc/criu/runc.conf")
 	}
 	for _, compression := range []string{"zstd", "none"} {
-		sh(alpha, "podman run -d --runtime runc --replace --name db -p 6379:6379 small"+redis)
-		fill(strings.Split(alpha.Options.Address, "/")[0])
-		receiver := hosttest.Start(b, beta.Host, "receiver", "sh", "-c", "nc -dl 9000 > /var/tmp/db.tar")
-		begun := time.Now()
-		sh(alpha, "podman container checkpoint --compress "+compression+" --export /var/tmp/db.tar db\n"+
-			"nc -N "+strings.Split(beta.Options.Address, "/")[0]+" 9000 < /var/tmp/db.tar")
-		<-receiver.Ended()
-		sh(beta, "podman container restore --import /var/tmp/db.tar")
-		fmt.Printf("| by `podman container checkpoint --export --compress %s`, `nc`, `restore --import` | %d |\n", compression, time.Since(begun).Milliseconds())
-		sh(beta, "podman rm --force --time 0 db")
+		var pauses []int64
+		for range 3 {
+			sh(alpha, "podman run -d --runtime runc --replace --name db -p 6379:6379 small"+redis)
+			fill(strings.Split(alpha.Options.Address, "/")[0])
+			receiver := hosttest.Start(b, beta.Host, "receiver", "sh", "-c", "nc -dl 9000 > /var/tmp/db.tar")
+			begun := time.Now()
+			sh(alpha, "podman container checkpoint --compress "+compression+" --export /var/tmp/db.tar db\n"+
+				"nc -N "+strings.Split(beta.Options.Address, "/")[0]+" 9000 < /var/tmp/db.tar")
+			<-receiver.Ended()
+			sh(beta, "podman container restore --import /var/tmp/db.tar")
+			pauses = append(pauses, time.Since(begun).Milliseconds())
+			sh(ceres, "[ $(redis-cli -h "+strings.Split(beta.Options.Address, "/")[0]+" dbsize) = 1000000 ]")
+			sh(beta, "podman rm --force --time 0 db; rm /var/tmp/db.tar")
+			sh(alpha, "podman rm db; rm /var/tmp/db.tar")
+		}
+		printPauses("by `podman container checkpoint --export --compress "+compression+"`, `nc`, `restore --import`", pauses)
 	}
+}
+
+// printPauses prints a row with the median and the range.
+func printPauses(what string, pauses []int64) {
+	slices.Sort(pauses)
+	fmt.Printf("| %s | %d (%d to %d) |\n", what, pauses[len(pauses)/2], pauses[0], slices.Max(pauses))
 }
