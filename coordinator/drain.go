@@ -98,7 +98,11 @@ func (c *Coordinator) mayReturn(l *lead, hosts []string) (err error) {
 		return errs.New(errs.Unavailable, "this cluster does not note yet what drains take: some coordinators run an older release").
 			WithNext("upgrade all coordinators; drover status shows which are older")
 	}
+	out := c.hostsOut()
 	for _, host := range hosts {
+		if by := out[host]; by != "" {
+			return errs.New(errs.Conflict, "maintenance %s is at work on %s", by, host).WithNext("drover maintenance show %s", by)
+		}
 		if _, err := c.awake(l, host); err != nil {
 			return err
 		}

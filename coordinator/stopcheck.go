@@ -29,8 +29,12 @@ func (c *Coordinator) CheckStop(ctx context.Context, req api.StopCheck) (api.Sto
 		}
 	}
 	c.node.Read(func(s *record.State) {
+		out := s.HostsOut()
 		for _, host := range report.Hosts {
 			report.Reasons = append(report.Reasons, l.inUse(s, host, report.Hosts)...)
+			if by := out[host]; by != "" {
+				report.Reasons = append(report.Reasons, reason.New(reason.HostInUse, "maintenance %s is at work on %s", by, host))
+			}
 			if !s.Hosts[host].Cordoned {
 				report.Uncordoned = append(report.Uncordoned, host)
 			}
@@ -42,6 +46,10 @@ func (c *Coordinator) CheckStop(ctx context.Context, req api.StopCheck) (api.Sto
 			}
 		}
 	})
+	if why := c.quorum(ctx, l).Without(report.Hosts...); why != "" {
+		report.Reasons = append(report.Reasons, reason.New(reason.NoMajority, "%s", why).
+			WithCommand("stop fewer hosts at once; drover status shows the coordinators"))
+	}
 	report.OK = len(report.Reasons) == 0
 	return report, nil
 }

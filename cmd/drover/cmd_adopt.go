@@ -36,7 +36,7 @@ drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages
 
 func (a *app) cmdAdopt() *cobra.Command {
 	spec := workload.Spec{Kind: workload.Adopt}
-	var host string
+	var host, group string
 	var dirs []string
 	var noFind bool
 	var labelled labels.Set
@@ -58,7 +58,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 		return err
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, _ string) error {
-		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Labels: labelled})
+		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Group: group, Labels: labelled})
 		if err != nil {
 			return err
 		}
@@ -69,6 +69,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 	})
 	addLabels(cmd, &labelled)
 	flags := cmd.Flags()
+	flags.StringVar(&group, "group", "", groupUsage)
 	flags.StringVar(&host, "host", "", "host that the tree runs on; else this machine, by its worker's name")
 	flags.IntVar(&spec.Find.Pid, "pid", 0, "the tree's root, as its host sees it")
 	flags.StringVar(&spec.Find.Cgroup, "cgroup", "", "cgroup v2 path below the mount point; its topmost process is the root")

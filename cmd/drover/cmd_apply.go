@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,6 +28,7 @@ The file is YAML. Unknown keys, values of the wrong type and impossible ones are
     parallel: 4               # at once in all
     per_source: 2             # and from one host
     per_target: 2             # and to one host
+    by_links: false           # true, without those three: as many as keep the links busy
     on_failure: continue      # or stop, or move-back: what has been done
     start_at: 2030-01-02 03:04 # UTC, unless it names a zone: 2030-01-02T03:04:05+01:00
     cron: "0 3 * * 6"         # or: begins again at each tick, UTC
@@ -116,7 +118,7 @@ func planOutcome(p api.Plan) error {
 		return nil
 	}
 	if why := reason.Find(p.Reasons, reason.HostSilent); why.Code != "" {
-		return errs.New(errs.Unavailable, "%s is not known to be empty: %s", p.Spec.Drain, why.Text).WithNext("%s", why.Command)
+		return errs.New(errs.Unavailable, "%s is not known to be empty: %s", strings.Join(p.Spec.Drained(), ", "), why.Text).WithNext("%s", why.Command)
 	}
 	return errs.New(errs.Failed, "plan %s has ended and %s of %d did not happen", p.Spec.Name, plural(left, "move"), len(p.Items)).
 		WithNext("drover plan show %s says why", p.Spec.Name)

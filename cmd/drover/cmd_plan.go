@@ -52,6 +52,7 @@ func (a *app) cmdPlan() *cobra.Command {
 			}
 			return a.show(planView(p))
 		})),
+		a.cmdPlanLimit(),
 		a.steering(pagePlanPause, api.PlanPaused),
 		a.steering(pagePlanResume, api.PlanRunning),
 		a.steering(pagePlanCancel, api.PlanCancelled),

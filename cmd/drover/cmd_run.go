@@ -49,7 +49,7 @@ drover run job --env SEED=7 --dir /srv/job -- ./work --quiet`,
 
 func (a *app) cmdRun() *cobra.Command {
 	spec := workload.Spec{Kind: workload.Run}
-	var host string
+	var host, group string
 	var volumes, vars []string
 	var envFile string
 	var noInit, ring, noFind bool
@@ -57,7 +57,7 @@ func (a *app) cmdRun() *cobra.Command {
 	var labelled labels.Set
 	cmd := a.command(pageRun, nil)
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
-		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Labels: labelled})
+		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Group: group, Labels: labelled})
 		if err != nil {
 			return err
 		}
@@ -118,6 +118,7 @@ func (a *app) cmdRun() *cobra.Command {
 	}
 	addLabels(cmd, &labelled)
 	flags := cmd.Flags()
+	flags.StringVar(&group, "group", "", groupUsage)
 	flags.StringVar(&host, "host", "", "host to start it on; else the coordinator chooses one")
 	flags.StringVar(&spec.Rootfs, "rootfs", "", "directory, or OCI image as PATH[:TAG], on the host that starts the tree, that becomes its /; else the host's own /")
 	flags.StringVar((*string)(&spec.Tmp), "tmp", string(workload.Own), "whose /tmp the tree has: own, in memory, which moves along; or host")
@@ -146,6 +147,12 @@ func start(ctx context.Context, c api.Coordinator, req api.RunRequest) (api.Work
 	}
 	there, lookErr := c.Workload(ctx, req.Spec.Name)
 	if lookErr == nil && (req.Host == "" || req.Host == there.Owner) && same(req.Spec, there.Spec) && there.Status.State != workload.Exited && there.Status.State != workload.Lost {
+		if req.Group != "" && req.Group != there.Group {
+			if _, err := c.SetGroup(ctx, api.GroupChange{Name: req.Group, Add: []string{there.Name}}); err != nil {
+				return there, err
+			}
+			there.Group = req.Group
+		}
 		if len(req.Labels) > 0 {
 			there.Labels = there.Labels.With(req.Labels)
 			return there, c.Label(ctx, api.LabelRequest{Workloads: []string{there.Name}, Set: req.Labels})

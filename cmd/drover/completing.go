@@ -21,6 +21,7 @@ type names func(ctx context.Context, c api.Coordinator) ([]string, error)
 var named = map[string]names{
 	"WORKLOAD":    listed(api.Coordinator.Workloads, func(w api.Workload) string { return w.Name }),
 	"HOST":        listed(api.Coordinator.Hosts, func(h api.Host) string { return h.Name }),
+	"GROUP":       listed(api.Coordinator.Groups, func(g api.WorkloadGroup) string { return g.Name }),
 	"PLAN":        listed(api.Coordinator.Plans, func(p api.Plan) string { return p.Spec.Name }),
 	"MAINTENANCE": listed(api.Coordinator.Maintenances, func(m api.Maintenance) string { return m.Spec.Name }),
 	"MIGRATION": func(ctx context.Context, c api.Coordinator) ([]string, error) {

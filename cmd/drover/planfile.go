@@ -30,6 +30,7 @@ type planFile struct {
 	Parallel   planCount  `yaml:"parallel"`
 	PerSource  planCount  `yaml:"per_source"`
 	PerTarget  planCount  `yaml:"per_target"`
+	ByLinks    bool       `yaml:"by_links"`
 	OnFailure  string     `yaml:"on_failure"`
 	StartAt    planTime   `yaml:"start_at"`
 	Cron       string     `yaml:"cron"`
@@ -191,7 +192,10 @@ func badPlan(file, verb string, content []byte, err error) error {
 func (p planFile) spec(file string) (api.PlanSpec, error) {
 	s := api.PlanSpec{
 		Name: p.Name, Parallel: int(p.Parallel), PerSource: int(p.PerSource), PerTarget: int(p.PerTarget), OnFailure: word(p.OnFailure),
-		StartAt: time.Time(p.StartAt), Cron: p.Cron, Deadline: time.Duration(p.Deadline),
+		StartAt: time.Time(p.StartAt), Cron: p.Cron, Deadline: time.Duration(p.Deadline), ByLinks: p.ByLinks,
+	}
+	if p.ByLinks && (p.Parallel != 0 || p.PerSource != 0 || p.PerTarget != 0) {
+		return s, errs.New(errs.Invalid, "plan %s: by_links excludes parallel, per_source and per_target", file)
 	}
 	if len(p.Migrations) == 0 {
 		return s, errs.New(errs.Invalid, "plan %s has no migrations", file).WithNext("drover apply --help shows what one looks like")

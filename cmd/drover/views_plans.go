@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"drover/coordinator/api"
 )
@@ -31,13 +32,13 @@ func (v planView) text(w io.Writer) {
 	fact(w, "plan", s.Name)
 	fact(w, "state", string(v.State))
 	because(w, v.Reasons)
-	fact(w, "drains", s.Drain)
+	fact(w, "drains", strings.Join(s.Drained(), ", "))
 	fact(w, "asked by", v.By)
 	if s.Drill != nil {
 		fact(w, "drills", drillText(*s.Drill))
 		fact(w, "asks", probesText(s.Drill.Probes))
 	} else {
-		fact(w, "limits", fmt.Sprintf("%d at once, %d from a host, %d to a host", s.Parallel, s.PerSource, s.PerTarget))
+		fact(w, "limits", planLimits(s))
 		fact(w, "on failure", s.OnFailure)
 	}
 	fact(w, "cron", s.Cron)
@@ -79,9 +80,35 @@ func (v drainView) text(w io.Writer) {
 	case len(v.Items) > 0:
 		moves(w, v.Items)
 	case len(v.Reasons) == 0:
-		fmt.Fprintf(w, "nothing runs on %s\n", v.Host)
+		fmt.Fprintf(w, "nothing runs on %s\n", v.hosts())
+	}
+	if v.Forecast != nil {
+		planForecast(w, *v.Forecast)
 	}
 	if v.Plan != "" {
 		fmt.Fprintf(w, "\nplan %s\ndrover watch %s\n", v.Plan, v.Plan)
+	}
+}
+
+func (v drainView) hosts() string { return strings.Join(append([]string{v.Host}, v.Also...), ", ") }
+
+func planLimits(s api.PlanSpec) string {
+	if s.ByLinks {
+		return "as many at once as keep the links busy"
+	}
+	return fmt.Sprintf("%d at once, %d from a host, %d to a host", s.Parallel, s.PerSource, s.PerTarget)
+}
+
+func planForecast(w io.Writer, f api.PlanForecast) {
+	fmt.Fprintln(w)
+	fact(w, "moves", plural(f.Moves, "workload")+", "+bytesOf(f.Bytes))
+	fact(w, "takes", fmt.Sprintf("about %s, set by %s", roughly(f.Takes), f.Bound))
+	from := "as at its last move"
+	if !f.PauseMeasured {
+		from = fmt.Sprintf("its budget; drover migrate %s --to anywhere --dry-run measures it", f.PauseOf)
+	}
+	fact(w, "pause", fmt.Sprintf("the longest is %s, of %s: %s", span(f.Pause), f.PauseOf, from))
+	if f.Assumed > 0 {
+		fact(w, "note", "no move has measured a link yet: "+rateOf(float64(f.Assumed))+" is assumed")
 	}
 }

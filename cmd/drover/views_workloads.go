@@ -60,6 +60,8 @@ func (v workloadView) text(w io.Writer) {
 	}
 	fact(w, "labels", l.Labels.String())
 	protectionFacts(w, l)
+	fact(w, "group", l.Group)
+	fact(w, "drained from", strings.Join(l.Drained, ", "))
 	fact(w, "migration", string(l.Migration))
 	fact(w, "epoch", l.Epoch.String())
 	if spec.Kind == workload.Adopt {

@@ -5,7 +5,6 @@ package placement
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"strings"
 
@@ -49,8 +48,14 @@ type Host struct {
 
 // Fleet is the hosts to choose from.
 type Fleet struct {
-	hosts []Host // by name
-	best  []*Host
+	hosts []Host      // by name
+	best  []candidate // Choose's, kept for its next call
+}
+
+// candidate is a host that can take a workload now.
+type candidate struct {
+	*Host
+	use, crowd float64 // crowd is workloads a processor
 }
 
 // NewFleet makes a fleet of hosts, which it refers to and does not change.
@@ -105,15 +110,15 @@ func (f *Fleet) Choose(q Question) (c Choice) {
 				soon, c.Soon = r, h.Name
 			}
 		case r < now:
-			now, best = r, append(best[:0], h)
+			now, best = r, append(best[:0], h.candidate(&q))
 		case r == now:
-			best = append(best, h)
+			best = append(best, h.candidate(&q))
 		}
 	}
 	if soon >= now {
 		c.Soon = ""
 	}
-	f.best, c.Now = best, leastUsed(best, &q)
+	f.best, c.Now = best, leastUsed(best)
 	return c
 }
 
@@ -126,35 +131,40 @@ const (
 	closeEnough = 0.1
 )
 
-// use returns how used the host would be with the workload, in parts of its size.
-func (h *Host) use(q *Question) float64 {
-	free := h.Facts.MemoryFree - h.Reserved
-	use := 1 - float64(free-q.Memory+q.Store)/float64(h.Facts.MemoryTotal)
+// candidate says how used the host would be with the workload, in parts of its size.
+func (h *Host) candidate(q *Question) candidate {
+	free, processors := h.Facts.MemoryFree-h.Reserved, float64(max(1, h.Facts.CPUs))
+	use := 1 - float64(free-q.Memory+q.Store)/float64(h.Facts.MemoryTotal) + copyWeight*float64(h.Copies)
 	if free < q.Memory {
 		use += leanWeight
 	}
-	return use + loadWeight*max(0, min(1, h.Facts.Load1/h.processors())) + copyWeight*float64(h.Copies)
+	if load := h.Facts.Load1; load > 0 {
+		use += loadWeight * min(1, load/processors)
+	}
+	return candidate{h, use, float64(h.Workloads) / processors}
 }
 
-func (h *Host) processors() float64 { return float64(max(1, h.Facts.CPUs)) }
+// leastUsed returns, of the hosts that are about the least used, one with an idle link and few workloads.
+func leastUsed(all []candidate) string {
+	if len(all) == 0 {
+		return ""
+	}
+	best := slices.MinFunc(all, func(a, b candidate) int { return cmp.Compare(a.use, b.use) })
+	limit := best.use + closeEnough
+	for _, c := range all {
+		if c.use <= limit && c.before(best) {
+			best = c
+		}
+	}
+	return best.Name
+}
 
-// leastUsed returns, of the hosts that are about the least used, the one with the fewest workloads a processor.
-func leastUsed(hosts []*Host, q *Question) (name string) {
-	least := math.Inf(1)
-	for _, h := range hosts {
-		least = min(least, h.use(q))
+func (c candidate) before(other candidate) bool {
+	switch {
+	case c.Copies != other.Copies:
+		return c.Copies < other.Copies
+	case c.crowd != other.crowd:
+		return c.crowd < other.crowd
 	}
-	var copies int
-	var crowd, used float64
-	for _, h := range hosts {
-		use := h.use(q)
-		if use > least+closeEnough {
-			continue
-		}
-		c := float64(h.Workloads) / h.processors()
-		if name == "" || cmp.Or(cmp.Compare(h.Copies, copies), cmp.Compare(c, crowd), cmp.Compare(use, used)) < 0 {
-			name, copies, crowd, used = h.Name, h.Copies, c, use
-		}
-	}
-	return name
+	return c.use < other.use
 }

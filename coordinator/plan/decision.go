@@ -9,7 +9,6 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
 	"drover/internal/migration"
-	"drover/internal/workload"
 )
 
 // decision is the work of one Next: the plan as it will be once the actions so far are done, and what is counted.
@@ -76,7 +75,7 @@ func newDecision(p api.Plan, s State) *decision {
 	p.Items, s = slices.Clone(p.Items), s.Indexed()
 	d := &decision{
 		plan: p, s: s, index: s.index, fleet: s.index.hosts.Clone(),
-		traffic: traffic{out: map[string]link{}, in: map[string]link{}, byGroup: map[string][]flight{}, bound: map[string]string{}},
+		traffic: newTraffic(),
 		drained: map[string]bool{}, latest: map[string]*api.Migration{}, failures: map[string][]*api.Migration{},
 		refused: map[string]map[string]string{}, starting: map[string]bool{}, awaited: map[Concern]bool{},
 	}
@@ -102,10 +101,8 @@ func newDecision(p api.Plan, s State) *decision {
 		}
 		if !m.Phase.Final() {
 			d.count(flight{d.workload(m.Workload), m.Source, m.Target, ours, m})
-		} else if end := ended(m); s.Now.Sub(end) < settlesWithin {
-			if h := d.fleet.Host(m.Target); h.LastSeen.Before(end) { // its figures still count the store
-				h.Returning += workload.StoreNeed(d.workload(m.Workload).Status.Memory())
-			}
+		} else {
+			d.countEnded(m)
 		}
 	}
 	for move, by := range s.Starting {

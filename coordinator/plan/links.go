@@ -16,7 +16,7 @@ const (
 	// leastSample is how much must have gone over a link for its speed to be known, in bytes.
 	leastSample = 64 << 20
 	// mostSamples is how many of the last moves over a link count.
-	mostSamples = 32
+	mostSamples = 256
 )
 
 // links are the speeds of hosts' links, in bytes of trees' memory a second. Compression and the processors are in them.

@@ -59,7 +59,23 @@ type traffic struct {
 	own, all link
 	out, in  map[string]link
 	byGroup  map[string][]flight
-	bound    map[string]string // by workload: the target of its move that has no verdict yet
+	shorts   map[string]int     // by source: short moves that have no verdict yet
+	speeds   map[string]float64 // by source, once asked for
+	bound    map[string]string  // by workload: the target of its move that has no verdict yet
+}
+
+func newTraffic() traffic {
+	return traffic{
+		out: map[string]link{}, in: map[string]link{}, byGroup: map[string][]flight{},
+		shorts: map[string]int{}, speeds: map[string]float64{}, bound: map[string]string{},
+	}
+}
+
+func (d *decision) speedFrom(host string) float64 {
+	if d.speeds[host] == 0 {
+		d.speeds[host] = d.s.links.from(d.fleet.Host(host).Host)
+	}
+	return d.speeds[host]
 }
 
 func (l link) with(f flight) link {
@@ -83,6 +99,9 @@ func (d *decision) count(f flight) {
 	if f.copying() {
 		d.bound[f.w.Name] = f.target
 		h.Workloads++
+		if d.short(f.w) {
+			d.shorts[f.source]++
+		}
 	}
 	if f.m == nil || f.m.Phase == migration.Admitted || f.copying() && h.LastSeen.Before(entered(f.m, migration.Copying)) {
 		h.Reserved += workload.MemoryNeed(memory) // later the target's own figures know of it
@@ -91,6 +110,19 @@ func (d *decision) count(f flight) {
 		h.Returning += workload.MemoryNeed(memory) - workload.Rebuilt(memory)
 	}
 	h.Copies, h.Full = d.in[f.target].copies, d.full(h, d.in[f.target], d.plan.Spec.PerTarget, d.s.links.into(f.target))
+}
+
+// countEnded notes the memory that a move has given back since its target's last heartbeat.
+func (d *decision) countEnded(m *api.Migration) {
+	if d.s.Now.Sub(ended(m)) >= settlesWithin {
+		return
+	}
+	if h := d.fleet.Host(m.Target); h.LastSeen.Before(ended(m)) {
+		memory := d.workload(m.Workload).Status.Memory()
+		if h.Returning += workload.MemoryNeed(memory); m.Phase == migration.Done {
+			h.Returning -= workload.Rebuilt(memory)
+		}
+	}
 }
 
 // full says whether a link takes no further move of this plan now.
@@ -125,7 +157,8 @@ func (d *decision) heldBack(w *api.Workload) reason.Reason {
 		return d.groupFull(w.Group, limit, others)
 	}
 	h := d.fleet.Host(w.Owner)
-	if !d.full(h, d.out[w.Owner], d.plan.Spec.PerSource, d.s.links.from(h.Host)) {
+	beside := d.short(w) && d.shorts[w.Owner] < shortAtOnce && d.out[w.Owner].copies < mostCopies(h)
+	if beside || !d.full(h, d.out[w.Owner], d.plan.Spec.PerSource, d.speedFrom(w.Owner)) {
 		return reason.Reason{}
 	}
 	d.awaited[Concern{Source: w.Owner}] = true
@@ -160,7 +193,7 @@ func (d *decision) expectedEnd(f flight) time.Time {
 	if !f.copying() {
 		return ended(f.m).Add(probation)
 	}
-	speed := d.s.links.from(d.fleet.Host(f.source).Host) / float64(d.out[f.source].copies)
+	speed := d.speedFrom(f.source) / float64(d.out[f.source].copies)
 	if f.m != nil && f.m.Options.Bandwidth > 0 {
 		speed = min(speed, float64(f.m.Options.Bandwidth))
 	}

@@ -61,6 +61,7 @@ func TestLinksSetThePace(t *testing.T) {
 	next := paced(draining("a anywhere"))
 	behindTwo := func(phase migration.Phase, bytes int64, limit int) *world {
 		w := newWorld().on("alpha", "a").on("x", "b", "c").host("alpha", func(h *api.Host) { h.Facts.CPUs = 8 }).
+			workload("a", func(w *api.Workload) { w.Status.RSS = gib }).
 			workload("b", func(w *api.Workload) { w.Status.RSS = bytes }).
 			move("", "b", "alpha", "gamma", phase).move("", "c", "alpha", "gamma", phase)
 		w.Limit = limit
@@ -72,6 +73,7 @@ func TestLinksSetThePace(t *testing.T) {
 	check(t, []rule{
 		{"small ones leave room", next, behindTwo(migration.Copying, mib, 0), starts},
 		{"a large one does not", next, behindTwo(migration.Copying, 1<<30, 0), ""},
+		{"but for a short one", next, behindTwo(migration.Copying, 1<<30, 0).workload("a", func(w *api.Workload) { w.Status.RSS = mib }), starts},
 		{"unless the link is fast", next, fast, starts},
 		{"the fleet's limit", next, behindTwo(migration.Copying, mib, 2), ""},
 		{"probation holds no place", next, behindTwo(migration.Released, 1<<30, 2), starts},

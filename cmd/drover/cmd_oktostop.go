@@ -1,0 +1,56 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+)
+
+var pageOKToStop = page{
+	use:   "ok-to-stop [HOST...]",
+	short: "say whether hosts can be switched off now",
+	long: `Says whether hosts can be switched off together, now. They cannot while a workload lives on one, a migration has a part there, they alone keep a workload's newest restore point, or the coordinators would lose their majority. A host that is silent is not known to be safe.
+
+It changes nothing. The answer lasts only for hosts that are cordoned. Whether a drain would empty them, drover drain --dry-run says.`,
+	example: `drover ok-to-stop alpha`,
+	exits:   exits{errs.Refused: "they cannot be switched off now", errs.NotFound: "there is no such host"},
+}
+
+func (a *app) cmdOKToStop() *cobra.Command {
+	var sel selectorFlag
+	cmd := a.command(pageOKToStop, a.ask(func(ctx context.Context, c *cluster, args []string) error {
+		hosts, err := sel.hostNames(ctx, c, args)
+		if err != nil {
+			return err
+		}
+		report, err := c.CheckStop(ctx, api.StopCheck{Hosts: hosts})
+		if err != nil {
+			return err
+		}
+		if err := a.show(stopView(report)); err != nil || report.OK {
+			return err
+		}
+		return errs.New(errs.Refused, "%s cannot be switched off now", strings.Join(report.Hosts, ", "))
+	}))
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error { return sel.orNames(cmd, args, "HOST") }
+	addSelector(cmd, &sel, "hosts")
+	return cmd
+}
+
+type stopView api.StopReport
+
+func (v stopView) text(w io.Writer) {
+	if because(w, v.Reasons); !v.OK {
+		return
+	}
+	fmt.Fprintf(w, "%s can be switched off\n", strings.Join(v.Hosts, ", "))
+	for _, host := range v.Uncordoned {
+		fmt.Fprintf(w, "%s may get workloads at any moment: drover cordon %s\n", host, host)
+	}
+}
