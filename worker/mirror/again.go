@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -11,7 +12,19 @@ import (
 // list notes how a directory was when its names were read.
 func (v *volume) list(e *entry) {
 	if n := v.names[e.path]; n != nil && !e.after {
-		n.listed = listed{e.id(), e.seen(), e.at.UnixNano()-e.stat.Ctim.Nano() <= int64(coarsest)}
+		if n.listed.id != e.id() {
+			v.unlist(n)
+			v.dirs[e.id()] = append(v.dirs[e.id()], n)
+		}
+		*n.listed = listed{e.id(), e.seen(), e.at.UnixNano()-e.stat.Ctim.Nano() <= int64(coarsest), e.watch, n.listed.paths}
+	}
+}
+
+// unlist notes that a directory of the copy no longer stands for the inode that was listed.
+func (v *volume) unlist(n *node) {
+	id := n.listed.id
+	if v.dirs[id] = slices.DeleteFunc(v.dirs[id], func(other *node) bool { return other == n }); len(v.dirs[id]) == 0 {
+		delete(v.dirs, id)
 	}
 }
 

@@ -45,6 +45,9 @@ func attributesOf(s spot, st *unix.Stat_t) (*Attributes, error) {
 	case unix.S_IFLNK:
 		buf := make([]byte, unix.PathMax)
 		n, e := unix.Readlinkat(s.dir, s.name, buf)
+		if errors.Is(e, unix.EINVAL) { // something else has its name by now
+			e = unix.ENOENT
+		}
 		a.Link, err = string(buf[:max(n, 0)]), e
 	}
 	if err == nil {

@@ -2,8 +2,13 @@ package mirror
 
 import (
 	"crypto/rand"
+	"errors"
+	"flag"
+	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
+	"time"
 )
 
 // BenchmarkFreeze is what a pass costs over a tree that stands still, in whose one large file a page has changed.
@@ -29,5 +34,60 @@ func BenchmarkFreeze(b *testing.B) {
 			b.Fatal(err)
 		}
 		p.pass(Still)
+	}
+}
+
+var (
+	files  = flag.Int("files", 100_000, "how many files BenchmarkManyFiles has")
+	perDir = flag.Int("per-directory", 1000, "how many of them are in one directory")
+)
+
+// BenchmarkManyFiles is what both passes of a freeze cost, source and copy together, when five files were written and
+// five replaced.
+func BenchmarkManyFiles(b *testing.B) {
+	p := dirPair(b)
+	name := func(i int) string { return fmt.Sprintf("%s/%d/%d", p.from, i / *perDir, i) }
+	for i := range *files {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name(i)), 0o755), os.WriteFile(name(i), nil, 0o644)); err != nil {
+			b.Fatal(err)
+		}
+	}
+	p.ahead, p.mustFollow = time.Hour, true
+	p.pass(Running)
+	next := 0
+	freezes := func(b *testing.B) {
+		for b.Loop() {
+			b.StopTimer()
+			if p.source.volume(3).following() {
+				p.rest()
+			}
+			for i := range 10 {
+				next = (next + 99991) % *files
+				if i%2 == 0 {
+					os.Remove(name(next))
+				}
+				if err := os.WriteFile(name(next), []byte(rand.Text()), 0o644); err != nil {
+					b.Fatal(err)
+				}
+			}
+			b.StartTimer()
+			p.look(Look{When: Still})
+			p.pass(Again)
+		}
+	}
+	b.Run("events", freezes)
+	p.source.volume(3).scanned = true
+	b.Run("scans", freezes)
+}
+
+// BenchmarkOneFile is what both passes of a freeze cost at least.
+func BenchmarkOneFile(b *testing.B) {
+	p := dirPair(b)
+	p.pids = []int{os.Getpid()}
+	p.sh("echo up > log")
+	p.ahead = -time.Hour // it is read each time
+	for b.Loop() {
+		p.look(Look{When: Still})
+		p.pass(Again)
 	}
 }

@@ -1,12 +1,14 @@
 package mirror
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"io"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +33,8 @@ type comparer struct {
 	again   bool // the file will be looked at again
 	waiting int  // buffers that have a piece
 
+	names     int // that were looked at
+	scanned   error
 	noEvents  error
 	listening time.Duration
 }
@@ -46,8 +50,13 @@ type piece struct {
 	err    error
 }
 
-func newComparer(d *blocksum.Summer, out writer) *comparer {
-	return &comparer{digests: d, out: out, buffers: make([]piece, min(runtime.GOMAXPROCS(0), 4))}
+// newComparer returns one for a pass. It has the buffers of the pass before.
+func (s *Source) newComparer(out io.Writer) *comparer {
+	if s.out == nil {
+		s.out, s.buffers = bufio.NewWriterSize(nil, 64<<10), make([]piece, min(runtime.GOMAXPROCS(0), 4))
+	}
+	s.out.Reset(out)
+	return &comparer{digests: s.digests, out: writer{s.out}, buffers: s.buffers}
 }
 
 // worthMapping is the size from which on a file stays mapped once it has changed: the next pass need not copy it to see what is new.
@@ -219,10 +228,7 @@ func (p *piece) equal(d *blocksum.Summer, m *mapped.File, sums []digest) (same b
 
 // read reads a piece and computes its digests.
 func (p *piece) read(f *atrest.File, d *blocksum.Summer) {
-	if p.data == nil {
-		p.data = make([]byte, chunk)
-	}
-	p.data = p.data[:p.to-p.from]
+	p.data = slices.Grow(p.data[:0], p.to-p.from)[:p.to-p.from]
 	n, err := f.ReadAt(p.data, p.number*chunk+int64(p.from))
 	if errors.Is(err, io.EOF) { // it was cut short meanwhile, and is looked at again
 		err = nil

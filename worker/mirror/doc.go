@@ -5,7 +5,8 @@
 // write it through memory, or its file system says nothing of such writes (tmpfs). Then it is read and compared with what the copy has, by a keyed
 // digest for each block of 4 KiB, and the blocks that differ are sent. So a pass over a tree that stands still misses no change, however it was made.
 //
-// Of large files only those parts are read that the page cache has reported, where it can (events.go).
+// Of large files only those parts are read that the page cache has reported, where it can (events.go). Of many names
+// only those are looked at that the kernel has reported (follow.go).
 //
 // The copy keeps content by inode, and names are links to it: a file that was renamed, or has several names, is not sent again. Holes stay
 // holes. Owners, modes, times, extended attributes (ACLs, capabilities and labels among them), fifos and device nodes are carried; sockets are not.

@@ -26,7 +26,7 @@ func (v *volume) entry(ctx context.Context, e *entry) error {
 	defer v.list(e)
 	n := v.names[e.path]
 	if n == nil || n.kind != unix.S_IFDIR {
-		v.name(&node{kind: unix.S_IFDIR}, e.path)
+		v.name(newDirectory(), e.path)
 		return v.say(record{Do: doDir, Path: e.path})
 	}
 	if n.seen != e.seen() {
@@ -54,7 +54,8 @@ func (v *volume) say(r record) error {
 func (v *volume) top(e *entry) error {
 	n := v.names["."]
 	if n == nil {
-		n = &node{kind: unix.S_IFDIR, names: []string{"."}}
+		n = newDirectory()
+		n.names = []string{"."}
 		v.names["."], v.open = n, true
 	}
 	switch {
@@ -74,17 +75,30 @@ func (v *volume) directory(e *entry) error {
 	if n.seen == now && !v.stirred[e.path] && (v.look.When == Again || !n.young) {
 		return nil
 	}
-	s, err := inParent(v.dir, e.path, 0)
-	if err != nil {
-		return vanished(err)
-	}
-	defer s.close()
-	a, err := attributesOf(s, &e.stat)
+	n.seen = seen{} // if it is away just now, the next pass dresses it
+	a, err := v.attributes(e)
 	if err != nil {
 		return vanished(err)
 	}
 	n.seen, n.young = now, v.young(e)
 	return v.say(record{Do: doDress, Path: e.path, Attributes: a})
+}
+
+// attributes reads those of an entry. It fails with ENOENT if the running tree has given its name to another.
+func (v *volume) attributes(e *entry) (*Attributes, error) {
+	s, err := inParent(v.dir, e.path, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer s.close()
+	a, err := attributesOf(s, &e.stat)
+	if err == nil && v.look.When == Running {
+		var now entry
+		if unix.Fstatat(s.dir, s.name, &now.stat, unix.AT_SYMLINK_NOFOLLOW) != nil || now.id() != e.id() {
+			return nil, unix.ENOENT
+		}
+	}
+	return a, err
 }
 
 // leaf makes the copy have something that is no directory, under this name.
@@ -93,15 +107,21 @@ func (v *volume) leaf(ctx context.Context, e *entry) error {
 	if n != nil && n.kind != e.kind() { // the number is another one's by now
 		n = nil
 	}
+	kept := v.places[e.path]
+	if kept.node != nil && kept.node != n { // the scan has met the number twice
+		if err := v.dropSpare(kept.number); err != nil {
+			return err
+		}
+	}
 	if n == nil {
 		return v.fresh(ctx, e)
 	}
 	if err := v.dropOne(e.path); err != nil {
 		return err
 	}
-	number, kept := v.places[e.path]
+	number := kept.number
 	switch {
-	case kept:
+	case kept.node == n:
 	case v.names[e.path] == n:
 		number = 0
 	default: // it has come under another name just now
@@ -141,7 +161,7 @@ func (v *volume) mayHaveChanged(e *entry, n *node) bool {
 	}
 	switch writers := v.look.Writers; {
 	case n.kind != unix.S_IFREG:
-		return false
+		return n.young && v.look.When != Again
 	case v.look.When == Again:
 		return writers.late[e.stat.Ino]
 	default:
@@ -154,15 +174,14 @@ func (v *volume) changed(ctx context.Context, e *entry, n *node, fresh bool) err
 	if n.kind == unix.S_IFREG {
 		return v.file(ctx, e, n, fresh)
 	}
-	s, err := inParent(v.dir, e.path, 0)
+	a, err := v.attributes(e)
 	if err != nil {
 		return vanished(err)
 	}
-	defer s.close()
-	a, err := attributesOf(s, &e.stat)
-	if err != nil {
-		return vanished(err)
+	if !fresh && !n.madeAs(a) {
+		return nil // it was replaced just now, which the next pass finds
 	}
+	n.link = a.Link
 	v.met(e, n, fresh)
 	return v.say(record{Do: doDress, Path: e.path, New: fresh, Attributes: a})
 }
@@ -183,6 +202,11 @@ func (v *volume) file(ctx context.Context, e *entry, n *node, fresh bool) error 
 		return err // another file has the name by now, which the next pass finds
 	}
 	defer f.Close()
+	if v.following() {
+		if err := statAfterWrites(f, &e.stat); err != nil {
+			return err
+		}
+	}
 	in := atrest.Open(f, v.key)
 	if !in.Plain() {
 		e.stat.Size = atrest.SizeOf(e.stat.Size)

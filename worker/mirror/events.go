@@ -10,14 +10,17 @@ import (
 	"drover/worker/mirror/cachewatch"
 )
 
-// thresholds say from how many bytes on the page cache's events pay.
+// thresholds say from how many bytes or names on events pay.
 type thresholds struct {
 	file   int64 // a smaller file is read whole
 	volume int64 // of such files together
 	dirty  int64 // less is read again in each pass, and not flushed
+
+	entries   int // a volume with no more is scanned
+	directory int // one with fewer names is listed when it changes
 }
 
-var usualThresholds = thresholds{file: 2 << 20, volume: 64 << 20, dirty: 16 << 20}
+var usualThresholds = thresholds{file: 2 << 20, volume: 64 << 20, dirty: 16 << 20, entries: 512, directory: 128}
 
 // flushFor bounds how long a pass hands dirty pages to a slow disk.
 const flushFor = time.Second

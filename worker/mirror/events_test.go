@@ -80,6 +80,22 @@ func (x *table) writeDirectly(at int64) error {
 	return err
 }
 
+// pinned returns a function that calls do while a pipe holds the folio of a page.
+func (x *table) pinned(page int64, do func() error) func() error {
+	return func() error {
+		r, w, err := os.Pipe()
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		defer w.Close()
+		if _, err := unix.Splice(x.fd, new(page*block), int(w.Fd()), nil, block, 0); err != nil {
+			return err
+		}
+		return do()
+	}
+}
+
 func TestOnlyWhatWasWrittenIsRead(t *testing.T) {
 	x := newTable(t, block)
 	var found Found
@@ -121,16 +137,12 @@ func TestEventsTellEachKindOfChange(t *testing.T) {
 		}{
 			{"writes", twice(func() error { return x.scribble(300*block, 100) })},
 			{"stores", twice(func() error { memory[200*block]++; return nil })},
-			{"zeros in a folio that cannot be split", func() error {
-				r, w, err := os.Pipe()
-				if err != nil {
-					return err
-				}
-				defer r.Close()
-				defer w.Close()
-				_, err = unix.Splice(x.fd, new(int64(600*block)), int(w.Fd()), nil, block, 0) // the pipe holds it
-				return errors.Join(err, allocate(unix.FALLOC_FL_ZERO_RANGE, 650)())
-			}},
+			{"zeros in a folio that cannot be split", x.pinned(648, allocate(unix.FALLOC_FL_ZERO_RANGE, 650))},
+			{"a hole in such a folio", x.pinned(136, allocate(unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 138))},
+			{"a cut in such a folio", x.pinned(1020, func() error { return errors.Join(x.Truncate(1022*block), x.Truncate(tableSize)) })},
+			{"a clone into such a folio", x.pinned(72, func() error {
+				return unix.IoctlFileCloneRange(x.fd, &unix.FileCloneRange{Src_fd: int64(x.fd), Src_length: block, Dest_offset: 74 * block})
+			})},
 			{"direct writes", twice(func() error { return x.writeDirectly(400 * block) })},
 			{"a hole", allocate(unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 800)},
 			{"a direct write into the hole", func() error { return x.writeDirectly(801 * block) }},
@@ -141,7 +153,7 @@ func TestEventsTellEachKindOfChange(t *testing.T) {
 			{"an append", func() error { return x.scribble(tableSize-9, 5) }},
 		} {
 			x.settle()
-			if err := step.do(); err != nil {
+			if err := step.do(); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
 				t.Fatalf("%s: %v", step.what, err)
 			}
 			x.pass(Still)

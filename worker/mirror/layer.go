@@ -63,7 +63,7 @@ func (w *Writers) InLayer(upper string, pids []int) {
 		if w.files[shown] && unix.Lstat(upper+path, &st) == nil {
 			w.files[st.Ino] = true
 			if w.late[shown] {
-				w.late[st.Ino] = true
+				w.late[st.Ino], w.aio = true, append(w.aio, st.Ino)
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -27,6 +28,9 @@ type pair struct {
 	wire     int64 // bytes of the last pass
 	watch    *Watch
 	keys     map[string]*atrest.Key // by directory: those that are encrypted
+
+	ahead      time.Duration // by so much, files count as older than they are
+	mustFollow bool          // a pass fails if it has no events for names
 }
 
 func newPair(t testing.TB, from, to string) *pair {
@@ -80,6 +84,7 @@ func (p *pair) look(l Look) Found {
 	}
 	defer v.Dir.Close()
 	l.Writers = FindWriters(l.When, p.watch, func() []int { return p.pids })
+	l.Writers.at = l.Writers.at.Add(p.ahead)
 	r, w := io.Pipe()
 	var found Found
 	ended := make(chan error, 1)
@@ -95,8 +100,11 @@ func (p *pair) look(l Look) Found {
 	if err := errors.Join(err, <-ended); err != nil {
 		p.Fatalf("pass: %v", err)
 	}
-	if found.NoEvents != nil && p.source.least != usualThresholds {
+	if found.NoEvents != nil && p.source.least.volume == 0 {
 		p.Fatalf("no events: %v", found.NoEvents)
+	}
+	if found.Scanned != nil && p.mustFollow {
+		p.Fatalf("all is scanned: %v", found.Scanned)
 	}
 	p.wire = count.n
 	return found

@@ -26,7 +26,11 @@ func shell(dir, script string) (string, error) {
 
 // TestACopyFollowsWhateverIsDoneToFiles does one thing after the other and compares all after each.
 func TestACopyFollowsWhateverIsDoneToFiles(t *testing.T) {
-	p := dirPair(t)
+	t.Run("by scans", func(t *testing.T) { doAllToFiles(t, dirPair(t)) })
+	eachFollower(t, doAllToFiles)
+}
+
+func doAllToFiles(t *testing.T, p *pair) {
 	for _, step := range []struct {
 		what, script string
 		most         int64 // bytes that may be sent
@@ -52,6 +56,8 @@ func TestACopyFollowsWhateverIsDoneToFiles(t *testing.T) {
 		{"a link is parted", "cp one three; mv three two", 1 << 20},
 		{"owners and modes", "chown 1:2 one; chmod 640 two; chmod 2770 c; touch -h -d 2003-03-03 c/link", 0},
 		{"a replaced link", "ln -sfn /etc c/link", 0},
+		{"inode numbers used again", "rm c/link node; ln -s /usr c/link; mknod node c 1 5", 0},
+		{"and once more", "rm c/link; ln -s /var c/link; ln c/link twin; rm node; mknod node c 1 7", 0},
 		{"a directory and files whose names begin as its does", "mkdir -p d/sub; echo 1 > d/sub/file; echo 2 > d.log; echo 3 > d-old", 3 * 4096},
 		{"and all of them removed", "rm -r d d.log d-old", 0},
 		{"a hole", "truncate -s 50M sparse; printf x | dd of=sparse bs=1 seek=30000000 conv=notrunc status=none", 4096},

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"math"
 	"os"
 	"path"
 	"slices"
@@ -18,6 +19,7 @@ type entry struct {
 	stat  unix.Stat_t
 	at    time.Time // just before it was looked at
 	after bool
+	watch int32 // of a dirWatch, which has seen all since the directory was listed; 0 if none has
 }
 
 func (e *entry) id() inode    { return inode{e.stat.Dev, e.stat.Ino} }
@@ -29,7 +31,14 @@ type inode struct{ device, number uint64 }
 // scan lists all that is in a directory, and the directory itself as ".". What goes away meanwhile is left out, as are sockets and what
 // skip names.
 func scan(ctx context.Context, top *os.File, skip func(path string) bool) ([]entry, error) {
-	s := scanner{ctx: ctx, skip: skip}
+	return scanUpTo(ctx, top, skip, math.MaxInt)
+}
+
+var errMany = errors.New("too many names")
+
+// scanUpTo scans, but gives up with errMany when it finds more than so many entries.
+func scanUpTo(ctx context.Context, top *os.File, skip func(path string) bool, most int) ([]entry, error) {
+	s := scanner{ctx: ctx, skip: skip, most: most}
 	fd, err := unix.Openat(int(top.Fd()), ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC|unix.O_NOATIME, 0)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: top.Name(), Err: err}
@@ -46,6 +55,7 @@ func scan(ctx context.Context, top *os.File, skip func(path string) bool) ([]ent
 type scanner struct {
 	ctx  context.Context
 	skip func(path string) bool
+	most int
 	all  []entry
 }
 
@@ -57,6 +67,9 @@ func (s *scanner) directory(fd int, e entry) error {
 	names, err := d.Readdirnames(-1)
 	if err != nil {
 		return vanished(err)
+	}
+	if len(s.all)+len(names) > s.most {
+		return errMany
 	}
 	slices.Sort(names)
 	for _, name := range names {
@@ -97,8 +110,11 @@ func (s *scanner) directory(fd int, e entry) error {
 
 // vanished takes what went away while it was looked at as what is not there.
 func vanished(err error) error {
-	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) || errors.Is(err, unix.ESTALE) {
-		return nil
+	// EXDEV: a directory left the volume while a path was followed through it.
+	for _, gone := range []error{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ESTALE, unix.EXDEV} {
+		if errors.Is(err, gone) {
+			return nil
+		}
 	}
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -36,9 +35,12 @@ const (
 type Found struct {
 	Looked  int64 // read and compared
 	Sent    int64
+	Names   int // that were looked at; a directory counts twice
 	Longest File
 	// NoEvents says why the large files of a volume are read whole when they change. Only one pass says so.
 	NoEvents error
+	// Scanned says why every pass looks at all of a volume's many names. Only one pass says so.
+	Scanned error
 	// Listening is how much of the pass's time went into preparing events, which no pass over a frozen tree does.
 	Listening time.Duration
 }
@@ -59,6 +61,11 @@ type Source struct {
 	most    int // digests that it may keep
 	first   int // number by which content is kept: no file has such a name by chance
 	least   thresholds
+
+	// Of the pass before:
+	writers *Writers
+	out     *bufio.Writer
+	buffers []piece
 }
 
 // NewSource makes a source whose copies are empty.
@@ -74,6 +81,8 @@ func NewSource() *Source {
 func (s *Source) Close() {
 	for _, v := range s.volumes {
 		v.events.close()
+		v.follower.close()
+		v.follower = nil
 		for _, n := range v.names {
 			n.content.forget()
 		}
@@ -107,9 +116,19 @@ type Look struct {
 // Pass writes to out what makes the copies equal to the directories. After an error the copies are in no known state, and Found says how far it
 // has come.
 func (s *Source) Pass(ctx context.Context, all []Volume, l Look, out io.Writer) (Found, error) {
-	c := newComparer(s.digests, writer{bufio.NewWriterSize(out, 64<<10)})
+	if l.When == Again && s.writers != nil {
+		l.Writers.inherit(s.writers)
+	}
+	s.writers = l.Writers
+	c := s.newComparer(out)
 	err := s.pass(ctx, all, l, c)
-	return Found{Looked: c.looked, Sent: c.sent, Longest: c.longest, NoEvents: c.noEvents, Listening: c.listening}, err
+	if l.Last { // the next restore point may be far off
+		clear(s.buffers)
+	}
+	return Found{
+		Looked: c.looked, Sent: c.sent, Names: c.names, Longest: c.longest,
+		NoEvents: c.noEvents, Scanned: c.scanned, Listening: c.listening,
+	}, err
 }
 
 func (s *Source) pass(ctx context.Context, all []Volume, l Look, c *comparer) error {
@@ -134,7 +153,10 @@ func (s *Source) number() int {
 func (s *Source) volume(number int) *volume {
 	v := s.volumes[number]
 	if v == nil {
-		v = &volume{source: s, names: map[string]*node{}, nodes: map[inode]*node{}, earlier: map[string]*earlier{}}
+		v = &volume{
+			source: s, names: map[string]*node{}, nodes: map[inode]*node{}, dirs: map[inode][]*node{},
+			earlier: map[string]*earlier{},
+		}
 		s.volumes[number] = v
 	}
 	return v
@@ -144,13 +166,17 @@ func (s *Source) volume(number int) *volume {
 type volume struct {
 	source *Source
 	names  map[string]*node
-	nodes  map[inode]*node // but directories
+	nodes  map[inode]*node   // but directories
+	dirs   map[inode][]*node // several if it was renamed during a pass
 	passes int
 	open   bool // to whom the directory is
 	// earlier are the files that the first pass may begin with.
 	earlier map[string]*earlier
 	spare   []int // numbers of what the copy may have besides
 	events  events
+	// follower is nil until it pays. scanned says that none can be had or trusted.
+	follower *follower
+	scanned  bool
 
 	// Of the pass under way:
 	number  int
@@ -158,11 +184,17 @@ type volume struct {
 	key     *atrest.Key
 	out     *comparer
 	look    Look
-	layer   bool            // it is a Layer
-	always  bool            // times say nothing here
-	places  map[string]int  // names for content that is kept under a number
-	stirred map[string]bool // directories of the copy in which something was made or removed
-	bare    []*node         // that have lost a name
+	layer   bool             // it is a Layer
+	always  bool             // times say nothing here
+	places  map[string]place // names for content that is kept under a number
+	stirred map[string]bool  // directories of the copy in which something was made or removed
+	bare    []*node          // that have lost a name
+}
+
+// place is a node that the copy keeps under a number.
+type place struct {
+	node   *node
+	number int
 }
 
 // node is a file, directory, link or whatever has names in the copy.
@@ -177,7 +209,12 @@ type node struct {
 	content content
 	watch   *cachewatch.File // that has seen all since the content was read; nil if none has
 	pass    int              // in which it was looked at last
-	listed  listed
+	link    string           // where a symbolic link leads
+	listed  *listed          // nil but for a directory
+}
+
+func newDirectory() *node {
+	return &node{kind: unix.S_IFDIR, listed: &listed{paths: map[string]struct{}{}}}
 }
 
 // listed is how a directory was when its names were read.
@@ -186,6 +223,8 @@ type listed struct {
 	seen seen
 	// fresh says that it had been changed so shortly before that a later change could bear the same time.
 	fresh bool
+	watch int32               // as entry.watch
+	paths map[string]struct{} // that the copy has in it
 }
 
 // seen tells whether something may have changed since it was looked at.
@@ -218,7 +257,7 @@ func (v *volume) young(e *entry) bool {
 // rest.
 func (v *volume) pass(ctx context.Context, what Volume, l Look, out *comparer) (err error) {
 	v.key, v.layer = what.Key, what.About == Layer
-	v.number, v.dir, v.out, v.look, v.places, v.stirred, v.bare = what.Number, what.Dir, out, l, map[string]int{}, map[string]bool{}, nil
+	v.number, v.dir, v.out, v.look, v.places, v.stirred, v.bare = what.Number, what.Dir, out, l, map[string]place{}, map[string]bool{}, nil
 	v.passes++
 	if v.always, err = onTmpfs(what.Dir); err != nil {
 		return err
@@ -231,10 +270,10 @@ func (v *volume) pass(ctx context.Context, what Volume, l Look, out *comparer) (
 	if err := v.say(record{Do: doVolume, Volume: what.Number, About: what.About, New: v.passes == 1}); err != nil {
 		return err
 	}
-	if v.look.When == Again && v.sameNames() {
+	if v.look.When == Again && !v.following() && v.sameNames() {
 		return v.again(ctx)
 	}
-	all, err := scan(ctx, what.Dir, what.Skip)
+	all, gone, err := v.survey(ctx, what)
 	if err != nil {
 		return err
 	}
@@ -243,11 +282,13 @@ func (v *volume) pass(ctx context.Context, what Volume, l Look, out *comparer) (
 		v.listen(ctx, all)
 		out.listening += time.Since(begun)
 	}
+	out.names += len(all)
 	v.borrow(all)
+	v.disown(all)
 	if err := v.keep(all); err != nil {
 		return err
 	}
-	if err := errors.Join(v.drop(all), v.dropEarlier(all)); err != nil {
+	if err := errors.Join(v.drop(gone), v.dropEarlier(all)); err != nil {
 		return err
 	}
 	for i := range all {
@@ -255,6 +296,15 @@ func (v *volume) pass(ctx context.Context, what Volume, l Look, out *comparer) (
 			return &os.PathError{Op: "carry", Path: all[i].path, Err: err}
 		}
 	}
+	v.sweep()
+	if v.following() {
+		v.followUp(all)
+	}
+	return nil
+}
+
+// sweep forgets the nodes that have lost their last name.
+func (v *volume) sweep() {
 	for _, n := range v.bare {
 		if len(n.names) == 0 {
 			v.source.kept -= n.content.size()
@@ -264,7 +314,6 @@ func (v *volume) pass(ctx context.Context, what Volume, l Look, out *comparer) (
 			}
 		}
 	}
-	return nil
 }
 
 // growth is how many digests are borrowed for what programs write while the files are read: those of a GiB.
@@ -304,6 +353,27 @@ func (v *volume) known(e *entry) *node {
 	return nil
 }
 
+// disown finds symbolic links and device nodes that have got the inode number of a removed one. The copy cannot change
+// those in place, so they count as new.
+func (v *volume) disown(all []entry) {
+	for i := range all {
+		e := &all[i]
+		if e.kind() == unix.S_IFREG || e.kind() == unix.S_IFDIR {
+			continue
+		}
+		n := v.known(e)
+		if n == nil || n.seen == e.seen() && !n.young {
+			continue
+		}
+		if a, err := v.attributes(e); err == nil && !n.madeAs(a) {
+			delete(v.nodes, n.id)
+		}
+	}
+}
+
+// madeAs says whether the copy's link or device node leads where these attributes say.
+func (n *node) madeAs(a *Attributes) bool { return n.link == a.Link && n.seen.device == a.Device }
+
 // keep has the copy keep what has got a name that it does not have there.
 func (v *volume) keep(all []entry) error {
 	for i := range all {
@@ -322,21 +392,15 @@ func (v *volume) keep(all []entry) error {
 // keepOne has the copy keep a node that is to have a further name.
 func (v *volume) keepOne(n *node, name string) (number int, err error) {
 	number = v.source.number()
-	v.places[name], v.stirred["."] = number, true
+	v.places[name], v.stirred["."] = place{n, number}, true
 	return number, v.say(record{Do: doKeep, Path: n.names[0], Number: number})
 }
 
 // drop removes the names that are gone.
-func (v *volume) drop(all []entry) error {
-	there := make(map[string]bool, len(all))
-	for i := range all {
-		there[all[i].path] = true
-	}
+func (v *volume) drop(names []string) error {
+	slices.Sort(names) // a directory comes before what is in it
 	gone := map[string]bool{}
-	for _, name := range slices.Sorted(maps.Keys(v.names)) { // a directory comes before what is in it
-		if there[name] {
-			continue
-		}
+	for _, name := range names {
 		v.forget(name)
 		if gone[name] = true; gone[path.Dir(name)] {
 			continue // it went with the directory
@@ -357,7 +421,12 @@ func (v *volume) forget(name string) {
 	}
 	delete(v.names, name)
 	n.names = slices.DeleteFunc(n.names, func(other string) bool { return other == name })
-	if n.kind != unix.S_IFDIR {
+	if dir := v.names[path.Dir(name)]; dir != nil && dir.kind == unix.S_IFDIR {
+		delete(dir.listed.paths, name)
+	}
+	if n.kind == unix.S_IFDIR {
+		v.unlist(n)
+	} else {
 		v.bare = append(v.bare, n)
 	}
 }
@@ -366,6 +435,7 @@ func (v *volume) forget(name string) {
 func (v *volume) name(n *node, name string) {
 	v.forget(name)
 	v.names[name] = n
+	v.names[path.Dir(name)].listed.paths[name] = struct{}{}
 	n.names = append(n.names, name)
 	v.stirred[path.Dir(name)] = true
 }

@@ -85,7 +85,7 @@ func TestNoChangeIsMissed(t *testing.T) {
 				p.watched()
 			}
 			if strings.HasSuffix(name, byEvents) {
-				p.source.least = thresholds{}
+				p.source.least, p.mustFollow = thresholds{directory: 4}, true
 			}
 			w := startTorture(t, dir, *seed)
 			for stop := range *stops {

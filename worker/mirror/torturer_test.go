@@ -64,13 +64,26 @@ func torture(how string) error {
 	return w.run()
 }
 
-func (w *torturer) run() (err error) {
+// prepare gets what long, direct and asynchronous writes need.
+func (w *torturer) prepare() (err error) {
 	if w.direct, err = unix.Mmap(-1, 0, 64<<10, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE); err != nil {
 		return err
 	}
 	w.long = w.fill(make([]byte, 16<<20))
 	if _, _, e := unix.Syscall(unix.SYS_IO_SETUP, 8, uintptr(unsafe.Pointer(&w.aio)), 0); e != 0 {
 		return e
+	}
+	return nil
+}
+
+func (w *torturer) release() {
+	_, _, _ = unix.Syscall(unix.SYS_IO_DESTROY, w.aio, 0, 0)
+	_ = unix.Munmap(w.direct)
+}
+
+func (w *torturer) run() error {
+	if err := w.prepare(); err != nil {
+		return err
 	}
 	over := make(chan os.Signal, 1)
 	signal.Notify(over, unix.SIGTERM)
@@ -118,6 +131,10 @@ var kinds = []struct {
 	{name: "asynchronous", do: (*torturer).submit, optional: true},
 	{name: "store", do: func(w *torturer) error { w.store(); return nil }},
 	{name: "another's store", rare: true, do: (*torturer).fork},
+	{name: "map, store and unmap", do: func(w *torturer) error {
+		return withMapping(fileName(w.IntN(kept)), func(memory []byte) { memory[w.IntN(block)]++ })
+	}},
+	{name: "attribute", do: func(w *torturer) error { return unix.Setxattr(w.any(), "trusted.torture", w.fill(make([]byte, 8)), 0) }},
 	{name: "truncate", do: func(w *torturer) error { return unix.Truncate(w.cut(), int64(w.IntN(pages*block))) }},
 	{name: "cut and grow", do: func(w *torturer) error {
 		name := w.cut()
@@ -297,4 +314,51 @@ func (w *torturer) between(f func(from, to int) error) error {
 	}
 	defer unix.Close(to)
 	return f(from, to)
+}
+
+// withMapping calls f while the start of a file is mapped.
+func withMapping(name string, f func(memory []byte)) error {
+	fd, err := unix.Open(name, unix.O_RDWR|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	memory, err := unix.Mmap(fd, 0, block, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	if err := errors.Join(err, unix.Close(fd)); err != nil {
+		return err
+	}
+	f(memory)
+	return unix.Munmap(memory)
+}
+
+// shuffle does something to one or two of the names below these directories.
+func (w *torturer) shuffle(tops ...string) error {
+	pick := func() string {
+		name := tops[w.IntN(len(tops))]
+		for {
+			name += "/" + strconv.Itoa(w.IntN(4))
+			if info, err := os.Lstat(name); err != nil || !info.IsDir() || w.IntN(5) == 0 {
+				return name
+			}
+		}
+	}
+	name, text := pick(), strconv.Itoa(w.Int())
+	switch w.IntN(12) {
+	case 0:
+		return unix.Rename(name, pick())
+	case 1:
+		return unix.Renameat2(unix.AT_FDCWD, name, unix.AT_FDCWD, pick(), unix.RENAME_EXCHANGE)
+	case 2:
+		return os.Link(name, pick())
+	case 3:
+		return errors.Join(os.Remove(name), os.Symlink("nowhere/"+text, name))
+	case 4:
+		return os.RemoveAll(name)
+	case 5:
+		return os.Lchown(name, w.IntN(100), 0)
+	case 6:
+		return unix.Lsetxattr(name, "trusted.torture", []byte(text), 0)
+	case 7, 8, 9:
+		return errors.Join(os.Remove(name), os.Mkdir(name, 0o755))
+	}
+	return os.WriteFile(name, []byte(text), 0o644)
 }

@@ -73,7 +73,7 @@ func inodeOf(kind int32, handle []byte) (inode uint64, ok bool) {
 // closed adds the files that were closed since it was called last. It returns false if they are not all known.
 func (w *Watch) closed(files map[uint64]bool) (known bool) {
 	known = true
-	for buf := make([]byte, 64<<10); ; {
+	for buf := make([]byte, 4<<10); ; {
 		n, err := unix.Read(int(w.events.Fd()), buf)
 		if errors.Is(err, unix.EINTR) {
 			continue

@@ -18,6 +18,7 @@ type Writers struct {
 	at    time.Time
 	files map[uint64]bool
 	late  map[uint64]bool // those that may have been written since the pass before, although all processes stood still
+	aio   []uint64        // those of them that asynchronous writes may still reach
 	watch *Watch          // of file systems where writes through memory leave no time; nil if none is watched
 	lost  bool            // what was written there is not known
 }
@@ -25,10 +26,15 @@ type Writers struct {
 // FindWriters looks for such files at the processes that list returns. After the first write through a mapping the kernel does not touch the file's
 // times again until the page has been written back, and a direct write may end long after the time that it has left. A process that has ended writes
 // nothing, and what it has written on a tmpfs watch has noted; that may be nil.
+//
+// For a pass of the kind Again the processes are as they were, and the Source adds what the pass before knew of them.
 func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 	w := &Writers{at: time.Now(), files: map[uint64]bool{}, late: map[uint64]bool{}, watch: watch}
 	if watch != nil {
 		w.lost = !watch.closed(w.late) // the kernel may say it a moment after the process has been stopped
+	}
+	if when == Again {
+		return w
 	}
 	for _, pid := range list() {
 		asynchronous := false
@@ -42,11 +48,19 @@ func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 		if asynchronous || when == Running { // in a tree that stands still no other direct write goes on
 			w.direct(pid, asynchronous)
 		}
-		if watch != nil && when != Again {
+		if watch != nil {
 			w.mappable(pid)
 		}
 	}
 	return w
+}
+
+// inherit takes over what was found at processes that have stood still since.
+func (w *Writers) inherit(before *Writers) {
+	w.at, w.files, w.aio = before.at, before.files, before.aio
+	for _, inode := range w.aio {
+		w.late[inode] = true
+	}
 }
 
 func (w *Writers) watches(device uint64) bool { return w.watch != nil && w.watch.devices[device] }
@@ -62,7 +76,7 @@ func (w *Writers) direct(pid int, asynchronous bool) {
 		if writes && unix.Stat(proc+"/fd/"+fd.Name(), &st) == nil {
 			w.files[st.Ino] = true
 			if asynchronous {
-				w.late[st.Ino] = true
+				w.late[st.Ino], w.aio = true, append(w.aio, st.Ino)
 			}
 		}
 	}

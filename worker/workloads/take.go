@@ -226,6 +226,9 @@ func (t *taker) carry(ctx context.Context, look mirror.Look, out io.Writer) erro
 		return err
 	}
 	found, err := t.files.Pass(ctx, all, look, out)
+	if found.Scanned != nil {
+		t.h.log.Info("every pass looks at all files of a volume", "workload", t.tree.e.name, "why", found.Scanned)
+	}
 	if found.NoEvents != nil {
 		t.noEvents = true
 		t.h.log.Info("large files are read whole when they change", "workload", t.tree.e.name, "why", found.NoEvents)

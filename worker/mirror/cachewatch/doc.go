@@ -12,5 +12,7 @@
 // BPF programs on tracepoints report these, whichever process caused them. If an event is lost, all files count as
 // changed. It needs Linux 6.6 with BTF, and ext4 or XFS; Open tries each kind of event before it is trusted.
 //
+// Stamps tells, by the same means, which inodes of a file system have changed at all. That needs Linux 6.13.
+//
 // Start at file.go. listener.go takes the events in, programs.go makes them.
 package cachewatch

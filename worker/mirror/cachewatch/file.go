@@ -59,9 +59,8 @@ func (v *Volume) Watch(f *os.File) (*File, error) {
 	if st.Dev != v.device {
 		return nil, errors.New("it is on another file system")
 	}
-	const minorBits = 20 // of a device number within the kernel
 	l := v.listener
-	w := &File{listener: l, key: key{st.Ino, uint64(unix.Major(st.Dev))<<minorBits | uint64(unix.Minor(st.Dev))}}
+	w := &File{listener: l, key: keyOf(st.Dev, st.Ino)}
 	w.dirty.add(everything)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -24,8 +24,8 @@ const (
 	drainEvery = 100 * time.Millisecond
 )
 
-// listener hands the kernel's events to the files that they are about. A process has one, while any Volume is open:
-// each program costs every writer of the host a little.
+// listener hands the kernel's events to the files that they are about. A process has one, while any Volume or Stamps
+// is open: each program costs every writer of the host a little.
 type listener struct {
 	watched, ring, overflows *ebpf.Map
 	events                   *ringbuf.Reader
@@ -33,10 +33,12 @@ type listener struct {
 	drainer                  sync.WaitGroup
 	owned                    []io.Closer // guarded by shared
 
-	mu       sync.Mutex               // guards what follows, and the ranges of all files
-	programs map[string]*ebpf.Program // by tracepoint; changed with shared held, too
+	mu       sync.Mutex                   // guards what follows, and the ranges of all files
+	programs map[tracepoint]*ebpf.Program // changed with shared held, too
 	files    map[key][]*File
+	stamps   map[key][]*Stamps
 	lost     uint64 // events, as last counted
+	unread   uint64 // how often the ring could not be read
 }
 
 var shared struct {
@@ -50,7 +52,10 @@ func acquire(on []tracepoint) (_ *listener, err error) {
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.users++; shared.users == 1 {
-		shared.listener = &listener{stop: make(chan struct{}), programs: map[string]*ebpf.Program{}, files: map[key][]*File{}}
+		shared.listener = &listener{
+			stop: make(chan struct{}), programs: map[tracepoint]*ebpf.Program{},
+			files: map[key][]*File{}, stamps: map[key][]*Stamps{},
+		}
 		err = shared.listener.start()
 	}
 	if err == nil {
@@ -116,7 +121,7 @@ func (l *listener) start() (err error) {
 func (l *listener) attach(on []tracepoint) error {
 	a := assembler{types: btf.NewCache()}
 	for _, t := range on {
-		if l.programs[t.name] != nil {
+		if l.programs[t] != nil {
 			continue
 		}
 		code := a.program(t, l.watched, l.ring, l.overflows)
@@ -136,7 +141,7 @@ func (l *listener) attach(on []tracepoint) error {
 		}
 		l.owned = append(l.owned, p, attached)
 		l.mu.Lock()
-		l.programs[t.name] = p
+		l.programs[t] = p
 		l.mu.Unlock()
 	}
 	return nil
@@ -149,8 +154,14 @@ func (l *listener) drainLocked() {
 	page := int64(os.Getpagesize())
 	for range l.events.AvailableBytes() / (unix.BPF_RINGBUF_HDR_SZ + eventSize) {
 		if err := l.events.ReadInto(&r); err != nil {
-			l.distrustLocked()
+			l.unread++
 			return
+		}
+		if number(atKind) == stamped {
+			for _, s := range l.stamps[key{Device: number(atDevice)}] {
+				s.addLocked(number(atInode))
+			}
+			continue
 		}
 		start := int64(number(atPage)) * page
 		folio := Range{start, start + page<<number(atOrder)}
@@ -170,25 +181,29 @@ func (l *listener) drainLocked() {
 // catchUpLocked brings all files up to date, also if events were lost.
 func (l *listener) catchUpLocked() {
 	l.drainLocked()
-	if lost, err := l.countLostLocked(); err != nil || lost != l.lost {
+	if lost, err := l.countLostLocked(false); err != nil || lost != l.lost {
 		l.lost = lost
 		l.distrustLocked()
 	}
 }
 
-// countLostLocked counts the events for which the ring had no room, or the kernel did not run the program.
-func (l *listener) countLostLocked() (lost uint64, err error) {
+// countLostLocked counts the events for which the ring had no room, or the kernel did not run the program: one of
+// those for stamps, or one of the others.
+func (l *listener) countLostLocked(stamps bool) (lost uint64, err error) {
 	if err := l.overflows.Lookup(uint32(0), &lost); err != nil {
 		return 0, err
 	}
-	for _, p := range l.programs {
+	for t, p := range l.programs {
+		if (t.kind == stamped) != stamps {
+			continue
+		}
 		stats, err := p.Stats()
 		if err != nil {
 			return 0, err
 		}
 		lost += stats.RecursionMisses
 	}
-	return lost, nil
+	return lost + l.unread, nil
 }
 
 // distrustLocked assumes that anything has happened to every file.

@@ -14,11 +14,18 @@ import (
 // key names a file as the kernel does.
 type key struct{ Inode, Device uint64 }
 
+// keyOf returns the key of a file, or of its whole file system for inode 0.
+func keyOf(device, inode uint64) key {
+	const minorBits = 20 // of a device number within the kernel
+	return key{inode, uint64(unix.Major(device))<<minorBits | uint64(unix.Minor(device))}
+}
+
 // Kinds of events.
 const (
 	dirtied = iota
 	evicted
 	reshaped // cut, punched, zeroed or shifted
+	stamped  // given a ctime
 )
 
 // An event is five numbers of 8 bytes. The programs put it together on their stack, at these offsets from its start.
@@ -83,10 +90,16 @@ func (a *assembler) program(t tracepoint, files, ring, lost *ebpf.Map) asm.Instr
 		offset, _ := a.field("xfs_inode", "i_vnode")
 		findInode = append(findInode, asm.Add.Imm(asm.R0, offset))
 	}
+	number := append(a.read(inode, "inode", "i_ino"), put(atInode))
+	if t.kind == stamped { // the whole file system is watched
+		// An inode without a dentry is being read from the disk or made, not changed.
+		named := append(a.read(inode, "inode", "i_dentry"), asm.JEq.Imm(asm.R0, 0, "out"))
+		number, describe = asm.Instructions{asm.Mov.Imm(asm.R0, 0), put(atInode)}, slices.Concat(named, describe, number)
+	}
 	return slices.Concat(
 		asm.Instructions{asm.LoadMem(argument, asm.R1, 8*t.argument, asm.DWord)},
 		findInode, asm.Instructions{asm.Mov.Reg(inode, asm.R0)},
-		a.read(inode, "inode", "i_ino"), asm.Instructions{put(atInode)},
+		number,
 		a.read(inode, "inode", "i_sb"), a.read(asm.R0, "super_block", "s_dev"), asm.Instructions{put(atDevice)},
 		mapAnd(files, onStack), asm.Instructions{
 			asm.FnMapLookupElem.Call(),
