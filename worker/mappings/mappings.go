@@ -3,11 +3,13 @@ package mappings
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"io"
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -34,16 +36,37 @@ const longest = 64 << 10
 
 // Each calls f with each mapping of a process.
 func Each(pid int, f func(Mapping)) error {
+	return read(pid, func(maps io.Reader) error { return each(maps, f) })
+}
+
+// EachShared calls f with each shared mapping of a process. It does not parse the others.
+func EachShared(pid int, f func(Mapping)) error {
+	shared := func(line []byte) bool {
+		_, perms, _ := bytes.Cut(line, []byte(" "))
+		return len(perms) > 3 && perms[3] == 's'
+	}
+	return read(pid, func(maps io.Reader) error { return eachWanted(maps, shared, f) })
+}
+
+func read(pid int, f func(maps io.Reader) error) error {
 	maps, err := os.Open("/proc/" + strconv.Itoa(pid) + "/maps")
 	if err != nil {
 		return err
 	}
 	defer maps.Close()
-	return each(maps, f)
+	return f(maps)
 }
 
 func each(maps io.Reader, f func(Mapping)) error {
-	lines := bufio.NewReaderSize(maps, longest)
+	return eachWanted(maps, func([]byte) bool { return true }, f)
+}
+
+var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, longest) }}
+
+func eachWanted(maps io.Reader, wanted func(line []byte) bool, f func(Mapping)) error {
+	lines, _ := readers.Get().(*bufio.Reader)
+	defer readers.Put(lines)
+	lines.Reset(maps)
 	for {
 		line, more, err := lines.ReadLine()
 		if errors.Is(err, io.EOF) {
@@ -52,8 +75,10 @@ func each(maps io.Reader, f func(Mapping)) error {
 		if err != nil {
 			return err
 		}
-		if m, ok := parse(string(line)); ok {
-			f(m)
+		if wanted(line) {
+			if m, ok := parse(string(line)); ok {
+				f(m)
+			}
 		}
 		for more && err == nil {
 			_, more, err = lines.ReadLine()

@@ -42,13 +42,12 @@ func newFollower(what Volume) (*follower, error) {
 	}
 	f := &follower{top: os.NewFile(uintptr(fd), what.Dir.Name()), recent: map[uint64]time.Time{}, large: map[uint64]bool{}}
 	var e entry
-	var device uint64
 	if f.mount, err = statAt(fd, "", &e); err == nil {
 		f.id = e.id()
-		device, err = f.check(what)
+		err = f.check(what)
 	}
 	if err == nil {
-		f.stamps, err = cachewatch.OpenStamps(what.Dir, device)
+		f.stamps, err = cachewatch.OpenStamps(what.Dir)
 	}
 	if err != nil {
 		f.top.Close()
@@ -66,25 +65,25 @@ func (f *follower) close() {
 	}
 }
 
-// check fails if mounts have changed what the volume shows, which no event tells. It returns the file system's device.
-func (f *follower) check(what Volume) (device uint64, err error) {
+// check fails if mounts have changed what the volume shows, which no event tells.
+func (f *follower) check(what Volume) error {
 	var e entry
 	mount, err1 := statAt(int(what.Dir.Fd()), "", &e)
 	dir, err2 := os.Readlink(pathOf(int(what.Dir.Fd())))
 	table, err3 := mounts.Own()
 	if err := errors.Join(err1, err2, err3); err != nil {
-		return 0, err
+		return err
 	}
 	at, ok := table.At(dir)
 	if !ok || uint64(at.ID) != mount || mount != f.mount || e.id() != f.id {
-		return 0, errors.New("the directory was replaced, or is not among the worker's mounts")
+		return errors.New("the directory was replaced, or is not among the worker's mounts")
 	}
 	for _, m := range table.Under(dir) {
 		if name, _ := filepath.Rel(dir, m.Mountpoint); name != "." && !skipped(what, name) {
-			return 0, fmt.Errorf("%s: %w", name, errMounted)
+			return fmt.Errorf("%s: %w", name, errMounted)
 		}
 	}
-	return unix.Mkdev(uint32(at.Major), uint32(at.Minor)), nil
+	return nil
 }
 
 // skipped says whether a name, or a directory that it is in, is not carried.

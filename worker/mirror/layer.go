@@ -68,7 +68,7 @@ func (w *Writers) InLayer(upper string, pids []int) {
 		}
 	}
 	for _, pid := range pids {
-		_ = mappings.Each(pid, func(m mappings.Mapping) { add(m.Inode, m.Path) }) // one that has ended writes nothing
+		_ = mappings.EachShared(pid, func(m mappings.Mapping) { add(m.Inode, m.Path) }) // one that has ended writes nothing
 		dir := "/proc/" + strconv.Itoa(pid) + "/fd/"
 		fds, _ := os.ReadDir(dir)
 		for _, fd := range fds {

@@ -30,6 +30,7 @@ type pair struct {
 	keys     map[string]*atrest.Key // by directory: those that are encrypted
 
 	ahead      time.Duration // by so much, files count as older than they are
+	upper      string        // for Writers.InLayer, if the directory is written through an overlay
 	mustFollow bool          // a pass fails if it has no events for names
 }
 
@@ -84,6 +85,9 @@ func (p *pair) look(l Look) Found {
 	}
 	defer v.Dir.Close()
 	l.Writers = FindWriters(l.When, p.watch, func() []int { return p.pids })
+	if p.upper != "" {
+		l.Writers.InLayer(p.upper, p.pids)
+	}
 	l.Writers.at = l.Writers.at.Add(p.ahead)
 	r, w := io.Pipe()
 	var found Found

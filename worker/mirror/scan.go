@@ -124,6 +124,9 @@ func reopen(top *os.File, e *entry) (*os.File, error) {
 	fd, err := unix.Openat2(int(top.Fd()), e.path, &unix.OpenHow{
 		Flags: unix.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_CLOEXEC | unix.O_NOATIME, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
 	})
+	if errors.Is(err, unix.ENXIO) { // a socket, or an overlay's whiteout
+		err = unix.ENOENT
+	}
 	if err != nil {
 		return nil, vanished(err)
 	}

@@ -60,6 +60,9 @@ func TestNoChangeIsMissed(t *testing.T) {
 		}
 	}
 	mount(t, "-t", "overlay", "-o", "lowerdir="+lower+",upperdir="+upper+",workdir="+work, "drover-test", on["overlay"])
+	const layer = "layer" + byEvents
+	newPair(t, disk, "").sh("mkdir layer layer.work")
+	on[layer] = overlayOn(t, disk, "layer")
 	for dir := range strings.SplitSeq(*places, ",") {
 		if dir != "" {
 			own, err := os.MkdirTemp(dir, "torture-")
@@ -81,6 +84,10 @@ func TestNoChangeIsMissed(t *testing.T) {
 			}
 			defer os.RemoveAll(to)
 			p := newPair(t, dir, to)
+			if name == layer { // a container's paths begin at its overlay, the writer's do not
+				p.from, p.upper = disk+"/layer", t.TempDir()
+				p.sh("mkdir -p " + p.upper + filepath.Dir(dir) + "; ln -s $PWD " + p.upper + dir)
+			}
 			if name == watched {
 				p.watched()
 			}

@@ -25,7 +25,7 @@ type walker struct {
 
 // walk surveys a volume by its follower. If events are missing, it looks at everything.
 func (v *volume) walk(ctx context.Context, what Volume) (all []entry, gone []string, err error) {
-	if _, err := v.follower.check(what); err != nil {
+	if err := v.follower.check(what); err != nil {
 		return nil, nil, err
 	}
 	suspects, complete := v.suspects()

@@ -38,10 +38,10 @@ func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 	}
 	for _, pid := range list() {
 		asynchronous := false
-		_ = mappings.Each(pid, func(m mappings.Mapping) {
+		_ = mappings.EachShared(pid, func(m mappings.Mapping) {
 			asynchronous = asynchronous || strings.HasPrefix(m.Path, "/[aio]")
 			// On a watched file system one that is only read may have been written before.
-			if m.Inode != 0 && (m.WritesFile() || m.Shared() && w.watches(m.Device)) {
+			if m.Inode != 0 && (m.WritesFile() || w.watches(m.Device)) {
 				w.files[m.Inode] = true
 			}
 		})

@@ -7,10 +7,10 @@
 //     it clean;
 //   - its folio has left the cache. Direct writes, clones and the removal of a file all evict what they replace;
 //   - the file was cut, punched or zeroed. The kernel may then clear a part of a large folio in silence, so the whole
-//     file counts as changed.
+//     file counts as changed; on btrfs, the rest of that folio.
 //
 // BPF programs on tracepoints report these, whichever process caused them. If an event is lost, all files count as
-// changed. It needs Linux 6.6 with BTF, and ext4 or XFS; Open tries each kind of event before it is trusted.
+// changed. It needs Linux 6.6 with BTF, and ext4, XFS or btrfs; Open tries each kind of event before it is trusted.
 //
 // Stamps tells, by the same means, which inodes of a file system have changed at all. That needs Linux 6.13.
 //

@@ -7,12 +7,16 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"drover/worker/mounts"
 )
 
 // Volume watches files of one file system. It and its files are used by one goroutine at a time.
 type Volume struct {
 	listener *listener
-	device   uint64
+	device   uint64 // as stat(2) shows it
+	super    uint64 // as the events do
+	btrfs    bool
 }
 
 // Open prepares to watch files on the file system of a directory. It fails where events cannot be had or trusted.
@@ -24,18 +28,42 @@ func Open(dir *os.File) (*Volume, error) {
 	}
 	own, ok := ofFileSystem[fs.Type]
 	if !ok {
-		return nil, errors.New("the file system is neither ext4 nor XFS")
+		return nil, errors.New("the file system is not ext4, XFS or btrfs")
 	}
-	l, err := acquire(slices.Concat(ofPageCache, own))
-	if err != nil {
+	v := &Volume{device: st.Dev, super: st.Dev, btrfs: fs.Type == unix.BTRFS_SUPER_MAGIC}
+	var err error
+	if v.btrfs {
+		if int(fs.Bsize) != os.Getpagesize() {
+			return nil, errors.New("the blocks of this btrfs do not have the size of a page")
+		}
+		if v.super, err = superOf(dir); err != nil {
+			return nil, err
+		}
+	}
+	if v.listener, err = acquire(slices.Concat(ofPageCache, own)); err != nil {
 		return nil, fmt.Errorf("listen to the page cache: %w", err)
 	}
-	v := &Volume{l, st.Dev}
 	if err := v.probe(dir); err != nil {
 		v.Close()
 		return nil, fmt.Errorf("try the page cache's events: %w", err)
 	}
 	return v, nil
+}
+
+// superOf returns the device of a directory's file system. On btrfs, stat(2) shows one for each subvolume. Inodes of other
+// subvolumes that have the same number then give needless events.
+func superOf(dir *os.File) (uint64, error) {
+	var st unix.Statx_t
+	table, err := mounts.Own()
+	if err := errors.Join(err, unix.Statx(int(dir.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &st)); err != nil {
+		return 0, err
+	}
+	for _, m := range table {
+		if uint64(m.ID) == st.Mnt_id {
+			return unix.Mkdev(uint32(m.Major), uint32(m.Minor)), nil
+		}
+	}
+	return 0, errors.New("the directory is not among the worker's mounts")
 }
 
 // Close ends the watching. Close the files first.
@@ -48,6 +76,21 @@ type File struct {
 	changed  ranges // since the last Take
 	dirty    ranges // may change without an event
 	reshaped bool
+	btrfs    bool
+}
+
+// evictLocked notes that a folio has left the cache.
+//
+// On btrfs that is the only sign of a hole or a cut. The kernel clears the part of a clean folio that goes, and evicts
+// either the folio or, after a split, at least the first cleared page (truncate_inode_partial_folio). So all counts as
+// changed from there up to where the largest folio would end.
+func (w *File) evictLocked(folio Range) {
+	if w.btrfs {
+		page := int64(os.Getpagesize())
+		largest := page / 8 * page // what a page table maps
+		folio.End = (folio.End + largest - 1) / largest * largest
+	}
+	w.changed.add(folio)
 }
 
 // Watch begins to watch a file, of which all counts as changed. f need not stay open.
@@ -60,7 +103,7 @@ func (v *Volume) Watch(f *os.File) (*File, error) {
 		return nil, errors.New("it is on another file system")
 	}
 	l := v.listener
-	w := &File{listener: l, key: keyOf(st.Dev, st.Ino)}
+	w := &File{listener: l, key: keyOf(v.super, st.Ino), btrfs: v.btrfs}
 	w.dirty.add(everything)
 	l.mu.Lock()
 	defer l.mu.Unlock()

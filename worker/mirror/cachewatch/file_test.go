@@ -34,7 +34,7 @@ func disks(t *testing.T) (memory, disk *os.File) {
 
 func TestAFileSystemWithoutEventsIsRefused(t *testing.T) {
 	memory, _ := disks(t)
-	if _, err := Open(memory); err == nil || !strings.Contains(err.Error(), "neither") {
+	if _, err := Open(memory); err == nil || !strings.Contains(err.Error(), "is not ext4") {
 		t.Errorf("a tmpfs: %v", err)
 	}
 }

@@ -170,7 +170,7 @@ func (l *listener) drainLocked() {
 			case dirtied:
 				f.dirty.add(folio)
 			case evicted:
-				f.changed.add(folio)
+				f.evictLocked(folio)
 			default:
 				f.reshaped = true
 			}

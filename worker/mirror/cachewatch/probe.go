@@ -39,8 +39,13 @@ func (v *Volume) probe(dir *os.File) error {
 	has := func(s *ranges) bool {
 		return slices.ContainsFunc(s.list(), func(r Range) bool { return r.Start <= probeAt && probeAt < r.End })
 	}
+	page := int64(os.Getpagesize())
+	cleared := func() bool { return w.reshaped || v.btrfs && has(&w.changed) }
 	allocate := func(mode uint32) func() error {
-		return func() error { return unix.Fallocate(fd, mode|unix.FALLOC_FL_KEEP_SIZE, Block, Block) }
+		return func() error {
+			_, err := f.ReadAt(make([]byte, 1), page)
+			return errors.Join(err, unix.Fallocate(fd, mode|unix.FALLOC_FL_KEEP_SIZE, page, page))
+		}
 	}
 	cut := func() error {
 		_, err := f.ReadAt(make([]byte, 1), probeAt) // the steps before may have evicted it
@@ -52,9 +57,9 @@ func (v *Volume) probe(dir *os.File) error {
 		seen func() bool
 	}{
 		{"a write", func() error { _, err := f.WriteAt([]byte{1}, probeAt); return err }, func() bool { return has(&w.dirty) }},
-		{"zeroing", allocate(unix.FALLOC_FL_ZERO_RANGE), func() bool { return w.reshaped }},
-		{"a hole", allocate(unix.FALLOC_FL_PUNCH_HOLE), func() bool { return w.reshaped }},
-		{"a cut", cut, func() bool { return w.reshaped && has(&w.changed) }},
+		{"zeroing", allocate(unix.FALLOC_FL_ZERO_RANGE), cleared},
+		{"a hole", allocate(unix.FALLOC_FL_PUNCH_HOLE), cleared},
+		{"a cut", cut, func() bool { return cleared() && has(&w.changed) }},
 	} {
 		v.listener.mu.Lock()
 		v.listener.drainLocked()

@@ -63,6 +63,7 @@ var ofFileSystem = map[int64][]tracepoint{
 		{"ext4_collapse_range", reshaped, 0, "inode"},
 		{"ext4_insert_range", reshaped, 0, "inode"},
 	},
+	unix.BTRFS_SUPER_MAGIC: nil, // it has no such tracepoints: see File.evictLocked
 	unix.XFS_SUPER_MAGIC: {
 		{"xfs_setattr", reshaped, 0, "xfs_inode"},
 		{"xfs_free_file_space", reshaped, 0, "xfs_inode"},

@@ -28,15 +28,18 @@ type Stamps struct {
 	lost     uint64          // events, as last counted
 }
 
-// OpenStamps begins to collect on the file system of a directory. device is the one in mountinfo: on btrfs, stat(2)
-// shows another. It fails where events cannot be had or trusted.
-func OpenStamps(dir *os.File, device uint64) (*Stamps, error) {
+// OpenStamps begins to collect on the file system of a directory. It fails where events cannot be had or trusted.
+func OpenStamps(dir *os.File) (*Stamps, error) {
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(int(dir.Fd()), &fs); err != nil {
 		return nil, err
 	}
-	if !slices.Contains([]int64{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC}, fs.Type) {
+	if _, ok := ofFileSystem[fs.Type]; !ok {
 		return nil, errors.New("the file system is not ext4, XFS or btrfs")
+	}
+	device, err := superOf(dir)
+	if err != nil {
+		return nil, err
 	}
 	l, err := acquire(ofStamps)
 	if err != nil {

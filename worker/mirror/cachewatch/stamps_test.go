@@ -4,21 +4,15 @@ import (
 	"os"
 	"strings"
 	"testing"
-
-	"golang.org/x/sys/unix"
 )
-
-func statOf(t *testing.T, f *os.File) (st unix.Stat_t) {
-	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
-		t.Fatal(err)
-	}
-	return st
-}
 
 func TestStampsThatDoNotComeAreNotTrusted(t *testing.T) {
 	memory, disk := disks(t)
+	all := ofStamps
+	defer func() { ofStamps = all }()
+	ofStamps = nil
 	for dir, want := range map[*os.File]string{memory: "is not ext4", disk: "was not reported"} {
-		if _, err := OpenStamps(dir, statOf(t, disk).Dev+1<<40); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := OpenStamps(dir); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 		if shared.listener != nil {
@@ -29,7 +23,7 @@ func TestStampsThatDoNotComeAreNotTrusted(t *testing.T) {
 
 func TestStampsSayWhenSomeAreMissing(t *testing.T) {
 	_, disk := disks(t)
-	s, err := OpenStamps(disk, statOf(t, disk).Dev)
+	s, err := OpenStamps(disk)
 	if err != nil {
 		t.Fatal(err)
 	}
