@@ -36,5 +36,5 @@ func TestTwoHostsAreDrainedByLabelAndGetTheirWorkloadsBack(t *testing.T) {
 		s.end(t)
 	}
 	g.drover(t, "group", "rm", "pair")
-	g.nothingLeft(t, 0)
+	g.nothingLeft(t, spare) // the coordinator had no connection to beta before
 }
