@@ -3,6 +3,7 @@ package coordinator
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -183,4 +184,35 @@ func TestPlansAreWokenByWhatConcernsThem(t *testing.T) {
 	wakes(migration.Released, false)
 	wakes(migration.Done, false, "moves")
 	wakes(migration.Done, true, "moves", "other", "waits")
+}
+
+func TestWorkloadsWithLargeVolumesDoNotAllShareALink(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha").carries = 100 << 30
+		c.withHosts("beta", "gamma", "delta")
+		for i := range 6 {
+			c.run(fmt.Sprint("w", i), "alpha")
+		}
+		c.succeeds(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha"}))
+		all := must(c.any().Migrations(t.Context(), ""))(t)
+		for i, m := range all { // as if all went to one host, and ended with their copy
+			all[i].Target, all[i].Transitions = "any", m.Transitions[:3]
+		}
+		if n := mostAtOnce(all, "any"); n > 2 {
+			t.Errorf("%d copied at once", n)
+		}
+	})
+}
+
+func TestWhatTheSourceObjectsToIsSaidOnceForAllHosts(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha").objects = []workerapi.Finding{{Check: "io_uring", Verdict: workerapi.NoGo, Detail: "a ring"}}
+		c.withHosts("beta", "gamma")
+		c.run("redis", "alpha")
+		dry := must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha", DryRun: true}))(t)
+		p := c.ends(must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha"}))(t).Plan)
+		if why := p.Items[0].Reason; p.State != api.PlanFailed || strings.Count(why, "a ring") != 1 || dry.Items[0].Reason != why {
+			t.Errorf("the drain ended %s: %s; its dry run said %+v", p.State, why, dry.Items)
+		}
+	})
 }

@@ -142,6 +142,8 @@ type fakeWorker struct {
 	trees      map[string]*fakeTree
 	findings   []workerapi.Finding     // of Judge
 	found      []workerapi.FoundVolume // for every tree
+	carries    int64                   // bytes of volumes, of each tree
+	objects    []workerapi.Finding     // of its look at each tree
 	judgeFor   time.Duration
 	copyFor    time.Duration
 	restoreFor time.Duration
@@ -364,7 +366,7 @@ func (h *fakeWorker) Inspect(_ context.Context, name string) (workerapi.Inventor
 		if err != nil {
 			return workerapi.Inventory{}, err
 		}
-		return workerapi.Inventory{Workload: name, Host: h.name, Spec: t.spec, Epoch: t.epoch, Engine: h.facts().Engine, Found: h.found}, nil
+		return workerapi.Inventory{Workload: name, Host: h.name, Spec: t.spec, Epoch: t.epoch, Engine: h.facts().Engine, Found: h.found, Dirty: h.carries, Findings: h.objects}, nil
 	})
 }
 

@@ -23,6 +23,11 @@ const anywhere = "anywhere"
 // Migrate looks at everything before anything is touched: the record, the options, the tree on its source, the target's word
 // on it. Only then is the migration in the record, and its driver takes over.
 func (c *Coordinator) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migration, error) {
+	return c.migrateIf(ctx, req, func(workerapi.Inventory) error { return nil })
+}
+
+// migrateIf is Migrate for a caller who has the last word, once the doctor has seen the tree.
+func (c *Coordinator) migrateIf(ctx context.Context, req api.MigrateRequest, agrees func(workerapi.Inventory) error) (api.Migration, error) {
 	l, err := c.leading()
 	if err != nil {
 		return api.Migration{}, err
@@ -38,6 +43,9 @@ func (c *Coordinator) Migrate(ctx context.Context, req api.MigrateRequest) (api.
 		return api.Migration{}, err
 	}
 	seen, err := c.examine(ctx, l, w, req.To)
+	if err == nil {
+		err = agrees(seen.inventory)
+	}
 	if err != nil {
 		return api.Migration{}, err
 	}

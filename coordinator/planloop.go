@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -14,12 +15,14 @@ import (
 	"drover/internal/pki"
 	"drover/internal/reason"
 	"drover/transfer/link"
+	workerapi "drover/worker/api"
 )
 
 const (
 	planTick     = time.Second // clocks, silent hosts and freed memory do not change the record
 	forgetAfter  = time.Minute // a doctor's refusal is asked for again after that
 	startLimit   = time.Minute // for the doctor's look before one move
+	heavyFiles   = 128 << 20   // bytes of volumes that count for the pace
 	marksAtOnce  = 100         // in one entry of the log
 	planProposer = "plan:"     // before a plan's name, in the audit trail
 )
@@ -37,6 +40,7 @@ type planner struct {
 	delayed  map[string]map[plan.Move]plan.Delay // by plan
 	starting map[plan.Move]string                // moves that are being admitted, with their plan
 	settled  []string                            // plans of which an admission has ended since the last look
+	files    map[string]int64                    // by workload: see weigh
 	drills   claims                              // plans that drill now
 }
 
@@ -74,6 +78,7 @@ func (c *Coordinator) runPlans(ctx context.Context, l *lead) {
 func newPlanner(c *Coordinator, l *lead) *planner {
 	return &planner{
 		c: c, lead: l, waker: waker{plans: map[string]*watchedPlan{}}, stirred: make(chan struct{}, 1),
+		files:   map[string]int64{},
 		refused: map[string]map[plan.Move]refusal{}, delayed: map[string]map[plan.Move]plan.Delay{}, starting: map[plan.Move]string{},
 	}
 }
@@ -103,7 +108,10 @@ func (p *planner) turn(ctx context.Context, tick bool) (took time.Duration) {
 func (p *planner) look(tick bool) (due []api.Plan, state plan.State) {
 	// Before the record is looked at: what is admitted meanwhile stands in both then, and not in neither.
 	p.mu.Lock()
-	starting, settled := maps.Clone(p.starting), p.settled
+	if len(p.waker.plans) == 0 {
+		clear(p.files)
+	}
+	starting, files, settled := maps.Clone(p.starting), maps.Clone(p.files), p.settled
 	p.settled = nil
 	p.mu.Unlock()
 	for _, name := range settled {
@@ -128,7 +136,7 @@ func (p *planner) look(tick bool) (due []api.Plan, state plan.State) {
 		p.forget(name)
 	}
 	state = p.lead.join(e)
-	state.Starting = starting
+	state.Starting, state.Files = starting, files
 	return due, state
 }
 
@@ -252,7 +260,12 @@ func (p *planner) start(ctx context.Context, pl api.Plan, a plan.Start) {
 	name, move := pl.Spec.Name, plan.Move{Workload: a.Item.Workload, Host: a.To}
 	asked, cancel := context.WithTimeout(link.WithPeer(ctx, caller(pl)), startLimit)
 	defer cancel()
-	m, err := p.c.Migrate(asked, api.MigrateRequest{Workload: a.Item.Workload, To: a.To, Options: a.Item.Options, Plan: name})
+	req := api.MigrateRequest{Workload: a.Item.Workload, To: a.To, Options: a.Item.Options, Plan: name}
+	m, err := p.c.migrateIf(asked, req, func(inv workerapi.Inventory) error { return p.weigh(pl, move.Workload, inv.Dirty) })
+	if errors.Is(err, errHeavier) {
+		p.settle(name, move, nil)
+		return
+	}
 	if err != nil {
 		p.c.log.Info("a plan's move could not begin", "plan", name, "workload", move.Workload, "host", move.Host, "error", err)
 		p.settle(name, move, err)
@@ -263,6 +276,25 @@ func (p *planner) start(ctx context.Context, pl api.Plan, a plan.Start) {
 		p.c.log.Info("a plan's move was not marked: the plan will find it", "plan", name, "migration", m.ID, "error", err)
 	}
 	p.settle(name, move, nil)
+}
+
+// errHeavier sends a move back to its plan, which began it without knowing of its volumes.
+var errHeavier = errors.New("its volumes are large")
+
+// weigh notes how many bytes of volumes a workload carries: only the doctor finds that out. Many such copies on one link
+// might all miss their deadline, so a plan that goes by the links decides again, once.
+func (p *planner) weigh(pl api.Plan, workload string, bytes int64) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if bytes < heavyFiles {
+		delete(p.files, workload)
+		return nil
+	}
+	_, known := p.files[workload]
+	if p.files[workload] = bytes; !known && pl.Spec.ByLinks {
+		return errHeavier
+	}
+	return nil
 }
 
 // caller is who asked for the plan.

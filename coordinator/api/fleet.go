@@ -90,7 +90,10 @@ type ReturnRequest struct {
 // PageSize is the size of the pages that a migration's progress counts, in bytes.
 const PageSize = 4096
 
-// Copied is how much of a tree's memory the rounds of a migration sent, before compression, and how long they took.
+// Sent returns the bytes that a copy has carried at least: its pages before compression, or pages and files after it.
+func Sent(pages, wireBytes uint64) int64 { return int64(max(pages*PageSize, wireBytes)) }
+
+// Copied is how much the rounds of a migration sent, as Sent counts it, and how long they took.
 type Copied struct {
 	Bytes int64         `json:"bytes"`
 	Took  time.Duration `json:"took_ns"`

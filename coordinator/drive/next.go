@@ -117,7 +117,7 @@ func (v *View) grant() Action {
 	step := record.Step{Events: []migration.Event{migration.EvFreeze}, Note: v.grantNote(), Predicted: p.BlackoutGuess, Expected: p.Expected}
 	for _, r := range p.Rounds {
 		if p.Limit == 0 { // else it says nothing of the link
-			step.Copied.Bytes += int64(r.PagesSent) * api.PageSize
+			step.Copied.Bytes += api.Sent(r.PagesSent, r.WireBytes)
 			step.Copied.Took += r.Took
 		}
 	}

@@ -38,7 +38,7 @@ func measureLinks(migrations []api.Migration, now time.Time) links {
 		m := &migrations[i]
 		s := sample{from: entered(m, migration.Copying), bytes: m.Copied.Bytes}
 		if s.to = s.from.Add(m.Copied.Took); m.Phase == migration.Copying {
-			s.to, s.bytes = now, int64(m.Progress.PagesSent)*api.PageSize
+			s.to, s.bytes = now, api.Sent(m.Progress.PagesSent, m.Progress.WireBytes)
 		}
 		if s.bytes > 0 && m.Options.Bandwidth <= 0 && m.Progress.Limit == 0 && !s.from.IsZero() {
 			out[m.Source], in[m.Target] = append(out[m.Source], s), append(in[m.Target], s)

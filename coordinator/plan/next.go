@@ -20,7 +20,8 @@ type State struct {
 	Owned      map[string]int  // by host: how many workloads it has, if not all are in Workloads
 	Migrations []api.Migration // all that are not final, and all of this plan; others say how fast the links are
 	Groups     map[string]api.GroupRules
-	Limit      int // of the fleet; see api.PlanLimit
+	Limit      int              // of the fleet; see api.PlanLimit
+	Files      map[string]int64 // by workload: bytes of volumes that it carries, as far as they are known
 	// Refused are moves that the doctor refuses, with its word. To Anywhere: the objection is to the workload itself.
 	Refused map[Move]string
 	// Starting are moves whose admission is under way and not yet in the record, with the plan they are for: they count for

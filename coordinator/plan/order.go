@@ -17,7 +17,7 @@ const (
 // short says whether a workload's copy is hardly longer than its cut-over. Cut-overs are made one at a time, so a drain
 // that left all short moves for its end would leave the link idle then.
 func (d *decision) short(w *api.Workload) bool {
-	return d.plan.Spec.ByLinks && sending(w.Status.RSS, d.speedFrom(w.Owner)) < shortCopy
+	return d.plan.Spec.ByLinks && sending(w.Status.RSS+d.s.Files[w.Name], d.speedFrom(w.Owner)) < shortCopy
 }
 
 // order returns the indexes of the items in the order in which they are looked at. A drain has the longest first, and

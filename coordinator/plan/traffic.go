@@ -40,10 +40,11 @@ type flight struct {
 func (f flight) copying() bool { return f.m == nil || !f.m.Phase.Decided() }
 
 // left estimates how many bytes the move has yet to send.
-func (f flight) left() int64 {
+func (d *decision) left(f flight) int64 {
+	all := f.w.Status.RSS + d.s.Files[f.w.Name]
 	switch {
 	case f.m == nil || f.m.Phase == migration.Admitted:
-		return f.w.Status.RSS
+		return all
 	case f.m.Phase != migration.Copying:
 		return 0
 	}
@@ -51,7 +52,7 @@ func (f flight) left() int64 {
 	if len(p.Rounds) > 0 {
 		return int64(p.PagesLeft) * api.PageSize
 	}
-	return max(int64(p.PagesLeft)*api.PageSize, f.w.Status.RSS-int64(p.PagesSent)*api.PageSize)
+	return max(int64(p.PagesLeft)*api.PageSize, all-api.Sent(p.PagesSent, p.WireBytes))
 }
 
 // traffic is what all plans and people have under way.
@@ -78,19 +79,20 @@ func (d *decision) speedFrom(host string) float64 {
 	return d.speeds[host]
 }
 
-func (l link) with(f flight) link {
+func (l link) with(f flight, left int64) link {
 	if l.moves++; f.copying() {
 		l.copies++
-		l.left += f.left()
+		l.left += left
 	}
 	return l
 }
 
 // count adds a move to the traffic, and to what placement knows of its target.
 func (d *decision) count(f flight) {
-	d.all, d.out[f.source], d.in[f.target] = d.all.with(f), d.out[f.source].with(f), d.in[f.target].with(f)
+	left := d.left(f)
+	d.all, d.out[f.source], d.in[f.target] = d.all.with(f, left), d.out[f.source].with(f, left), d.in[f.target].with(f, left)
 	if f.ours {
-		d.own = d.own.with(f)
+		d.own = d.own.with(f, left)
 	}
 	if f.w.Group != "" {
 		d.byGroup[f.w.Group] = append(d.byGroup[f.w.Group], f)
@@ -197,7 +199,7 @@ func (d *decision) expectedEnd(f flight) time.Time {
 	if f.m != nil && f.m.Options.Bandwidth > 0 {
 		speed = min(speed, float64(f.m.Options.Bandwidth))
 	}
-	return d.s.Now.Add(sending(f.left(), speed) + probation + time.Second).Truncate(time.Second)
+	return d.s.Now.Add(sending(d.left(f), speed) + probation + time.Second).Truncate(time.Second)
 }
 
 // sending returns how long so many bytes take, a year at most.
