@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime/pprof"
 	"slices"
 	"strings"
 	"sync"
@@ -117,6 +118,8 @@ func (c *cluster) start(cfg Config) *member {
 		cfg.DataDir = c.t.TempDir()
 	}
 	cfg.Listener = must(c.net.Listen(cfg.Advertise))(c.t)
+	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("machine", cfg.Name))) // see measureRest
+	defer pprof.SetGoroutineLabels(context.Background())
 	co := must(New(cfg))(c.t)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

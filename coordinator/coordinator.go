@@ -21,6 +21,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
+// maxWorkerConns lets one coordinator take all of 10,000 hosts, also while each renews its certificates.
+const maxWorkerConns = 32 << 10
+
 // Config is what a coordinator needs.
 type Config struct {
 	Name      string         // a DNS label, unique among the coordinators
@@ -63,6 +66,8 @@ type Coordinator struct {
 	api   net.Listener
 	lead  atomic.Pointer[lead] // nil unless it leads and is ready to
 	close sync.Once
+	// relays takes the pulses that are to go to the leader.
+	relays chan relayed
 	// membership is held while the cluster's coordinators change, so that one that is being removed is not given a vote.
 	membership sync.Mutex
 }
@@ -94,11 +99,13 @@ func New(cfg Config) (*Coordinator, error) {
 		cfg.Reads = compat.Format
 	}
 	c := &Coordinator{
-		cfg: cfg, log: cfg.Log.With("coordinator", cfg.Name),
+		cfg: cfg, log: cfg.Log.With("coordinator", cfg.Name), relays: make(chan relayed),
 		keys: keyring{save: cfg.SaveAuthorities, now: cfg.Authority, next: cfg.NextAuthority},
 	}
 	c.pool = link.NewPool(cfg.Identity, link.WithDial(cfg.Dial))
-	c.links = link.NewServer(cfg.Identity, link.Options{Keys: c.holderOf, Token: c.joinerOf, Removed: c.removed, Log: c.log})
+	c.links = link.NewServer(cfg.Identity, link.Options{
+		Keys: c.holderOf, Token: c.joinerOf, Removed: c.removed, Log: c.log, MaxWorkers: maxWorkerConns,
+	})
 	c.certs = &link.Renewal{Own: cfg.Identity, Ask: c.renewOwn, Save: cfg.SaveIdentity, Pool: c.pool, Server: c.links, Log: c.log}
 	c.api = c.links.Listener(link.ChannelAPI, func(pki.Principal) bool { return true })
 	peers := c.links.Listener(link.ChannelRaft, func(p pki.Principal) bool { return p.Role == pki.RoleCoordinator })
@@ -159,6 +166,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 	}
 	background("serve links", func(ctx context.Context) error { return c.links.Serve(ctx, l) })
 	background("serve the API", c.serveAPI)
+	background("pass pulses on", c.relayPulses)
 	background("lead", c.leadWhenElected)
 	background("read the log", c.awaitOutdated)
 	background("renew certificates", func(ctx context.Context) error { c.certs.Run(ctx); return nil })

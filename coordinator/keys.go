@@ -245,8 +245,9 @@ func (c *Coordinator) transfersOver(since time.Time, force bool) error {
 // keyStates are the keys of the record, and for whom the one that does not sign must wait: until all trust a new one, and all coordinators
 // hold it, or nobody is certified by an old one.
 func (c *Coordinator) keyStates(l *lead, members []api.CoordinatorState) (out []api.ClusterKey) {
-	s := c.node.View()
-	for i, k := range s.Keys {
+	var keys []record.ClusterKey
+	c.node.Read(func(s *record.State) { keys = slices.Clone(s.Keys) })
+	for i, k := range keys {
 		key, err := pki.ParsePublicKey(k.Key)
 		if err != nil {
 			continue
@@ -265,7 +266,7 @@ func (c *Coordinator) keyStates(l *lead, members []api.CoordinatorState) (out []
 					state.Waiting = append(state.Waiting, "coordinator "+m.Name)
 				}
 			}
-			for _, h := range sorted(s.Hosts) {
+			for _, h := range c.hostRecords() {
 				if facts := l.presence.of(h.Name).Facts; waits(facts.Trusts, facts.SignedBy) {
 					state.Waiting = append(state.Waiting, "host "+h.Name)
 				}

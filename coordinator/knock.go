@@ -74,7 +74,7 @@ func (c *Coordinator) fallenSilent(l *lead, now time.Time) (all []record.Host) {
 			if silent < longSilent-knockHolds || silent > knockFor {
 				continue
 			}
-			for _, has := range l.owners.of(s, name) {
+			for _, has := range s.Owned(name) {
 				if s.Workloads[has].Protection != nil {
 					all = append(all, h)
 					break

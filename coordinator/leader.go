@@ -17,7 +17,7 @@ import (
 type lead struct {
 	ctx      context.Context
 	presence *presence
-	owners   owners
+	learning claims // hosts whose news is being recorded
 	drivers  *drive.Set
 	dryRuns  claims // workloads of which a dry run is under way
 	dryIDs   claims // the migration IDs of those dry runs
@@ -86,7 +86,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	var loops sync.WaitGroup
 	for _, loop := range []func(context.Context, *lead){
 		c.driveMigrations, c.admitMembers, c.raiseFormat, c.runPlans, c.protectWorkloads, c.knockAtSilent,
-		c.runMaintenances,
+		c.runMaintenances, c.removeOldPlans,
 	} {
 		loops.Go(func() { loop(ctx, l) })
 	}

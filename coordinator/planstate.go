@@ -40,11 +40,11 @@ func (l *lead) excerpt(s *record.State, sc scope) excerpt {
 	e := excerpt{hosts: sorted(s.Hosts), workloads: map[string]record.Workload{}}
 	e.state = plan.State{Groups: s.Groups, Limit: s.PlanLimit, Owned: make(map[string]int, len(s.Hosts))}
 	for name := range s.Hosts {
-		e.state.Owned[name] = len(l.owners.of(s, name))
+		e.state.Owned[name] = len(s.Owned(name))
 	}
 	names := slices.Clone(sc.workloads)
 	for _, host := range sc.hosts {
-		names = append(names, l.owners.of(s, host)...)
+		names = append(names, s.Owned(host)...)
 	}
 	for _, m := range s.Migrations {
 		if !m.Phase.Final() {

@@ -21,17 +21,17 @@ import (
 func (p *presence) anyPoints() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.points) > 0 {
-		return true
+	return len(p.points)+len(p.taking) > 0
+}
+
+// takingPoints returns the workloads of which any host has said that it takes points, or pins their services.
+func (p *presence) takingPoints() (names []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, some := range p.taking {
+		names = append(names, some...)
 	}
-	for _, hosts := range p.trees {
-		for _, st := range hosts {
-			if st.Points != nil {
-				return true
-			}
-		}
-	}
-	return false
+	return names
 }
 
 // newestPoint returns the newest restore point of a workload that is any use if its host dies, nil if no host has said

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"sync"
@@ -11,11 +10,8 @@ import (
 	"drover/coordinator/life"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/pki"
 	"drover/internal/reason"
 	"drover/internal/workload"
-	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
 
@@ -32,6 +28,8 @@ type presence struct {
 	// points are what hosts have said of the restore points that they keep, likewise.
 	points   map[string]map[string]workerapi.KeptPoints
 	speakers map[string]*speakers // by host
+	// taking are the workloads of which a host has said that it takes points, or pins their services; by host.
+	taking map[string][]string
 	// strays are the sessions that are just being ended; see endStrays.
 	strays map[stray]bool
 }
@@ -41,16 +39,20 @@ type word struct {
 	Facts workerapi.HostFacts
 	At    time.Time // of its last heartbeat
 	names []string  // of the workloads of which it has said something
+	// trees are those of its last heartbeat, and pulse is its ID if it came as a pulse. The next pulse builds on them.
+	trees []workload.Status
+	pulse uint64
 }
 
 func newPresence(now time.Time) *presence {
 	return &presence{since: now, said: map[string]word{}, trees: map[string]map[string]*workload.Status{},
-		points: map[string]map[string]workerapi.KeptPoints{}, speakers: map[string]*speakers{}, strays: map[stray]bool{}}
+		points: map[string]map[string]workerapi.KeptPoints{}, speakers: map[string]*speakers{}, strays: map[stray]bool{},
+		taking: map[string][]string{}}
 }
 
 // hear takes in a heartbeat, in place of all that the host has said before. It refuses it if two machines speak for the host. settled says whether
 // the host's word may end a tree.
-func (p *presence) hear(hb api.Heartbeat, at time.Time) (settled bool, err error) {
+func (p *presence) hear(hb api.Heartbeat, pulse uint64, at time.Time) (settled bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	host := hb.Facts.Name
@@ -62,12 +64,17 @@ func (p *presence) hear(hb api.Heartbeat, at time.Time) (settled bool, err error
 		why := twoMachines(host)
 		return false, errs.New(errs.Conflict, "%s", why.Text).WithNext("%s", why.Command)
 	}
-	p.forgetLocked(host)
-	w := word{Facts: hb.Facts, At: at}
+	w := word{Facts: hb.Facts, At: at, names: make([]string, len(hb.Workloads)), trees: hb.Workloads, pulse: pulse}
 	for i := range hb.Workloads {
-		st := &hb.Workloads[i]
-		w.names = append(w.names, st.Name)
-		p.noteLocked(host, st)
+		w.names[i] = hb.Workloads[i].Name
+	}
+	if slices.Equal(w.names, p.said[host].names) { // as nearly always: each is overwritten
+		p.forgetPointsLocked(host)
+	} else {
+		p.forgetLocked(host)
+	}
+	for i := range hb.Workloads {
+		p.noteLocked(host, &hb.Workloads[i])
 	}
 	for _, kept := range hb.Facts.Points {
 		if p.points[kept.Workload] == nil {
@@ -112,6 +119,9 @@ func (p *presence) noteLocked(host string, st *workload.Status) {
 		p.trees[st.Name] = map[string]*workload.Status{}
 	}
 	p.trees[st.Name][host] = st
+	if st.Points != nil || st.Pinned {
+		p.taking[host] = append(p.taking[host], st.Name)
+	}
 }
 
 func (p *presence) of(host string) word {
@@ -131,12 +141,17 @@ func (p *presence) forgetLocked(host string) {
 	for _, name := range p.said[host].names {
 		p.dropLocked(host, name)
 	}
+	p.forgetPointsLocked(host)
+	delete(p.said, host)
+}
+
+func (p *presence) forgetPointsLocked(host string) {
+	delete(p.taking, host)
 	for _, kept := range p.said[host].Facts.Points {
 		if delete(p.points[kept.Workload], host); len(p.points[kept.Workload]) == 0 {
 			delete(p.points, kept.Workload)
 		}
 	}
-	delete(p.said, host)
 }
 
 // silent says whether the host should have been heard of and was not, or cannot be believed.
@@ -190,112 +205,6 @@ func (p *presence) drop(host, name string) {
 func (p *presence) dropLocked(host, name string) {
 	if delete(p.trees[name], host); len(p.trees[name]) == 0 {
 		delete(p.trees, name)
-	}
-}
-
-// Heartbeat takes in what a worker says of itself, and tells it what the record expects of it.
-func (c *Coordinator) Heartbeat(ctx context.Context, hb api.Heartbeat) (api.HeartbeatReply, error) {
-	l, err := c.leading()
-	if err != nil {
-		return api.HeartbeatReply{}, err
-	}
-	name := hb.Facts.Name
-	if p, _ := link.PeerFrom(ctx); p != pki.Worker(name) {
-		return api.HeartbeatReply{}, errs.New(errs.Forbidden, "%s cannot speak for host %s", p, name)
-	}
-	c.node.Read(func(s *record.State) {
-		hb, err = bounded(hb, func(name string) bool { _, ok := s.Workloads[name]; return ok })
-	})
-	if err != nil {
-		return api.HeartbeatReply{}, err
-	}
-	reply := api.HeartbeatReply{Epochs: map[string]migration.Epoch{}}
-	var owned []record.Workload
-	var host record.Host
-	var known bool
-	c.node.Read(func(s *record.State) {
-		host, known = s.Hosts[name]
-		if trust, signing := trusted(s); signing != nil {
-			reply.Authorities, reply.Signing = trust.Lines(), pki.Format(signing)
-		}
-		for _, has := range l.owners.of(s, name) {
-			w := s.Workloads[has]
-			owned = append(owned, w)
-			reply.Epochs[w.Name] = w.Epoch
-		}
-		for _, k := range hb.Facts.Kept {
-			if w, ok := s.Workloads[k.Workload]; !ok || w.Epoch < k.Epoch || w.Owner == name {
-				reply.Forget = append(reply.Forget, k.Workload)
-			}
-		}
-		reply.Outdated = outdated(s, hb)
-	})
-	if !known {
-		return reply, errs.New(errs.NotFound, "host %s is not a member of this cluster", name).WithNext("join it again, with a new token")
-	}
-	reply.Bandwidth = host.Bandwidth
-	settled, err := l.presence.hear(hb, time.Now())
-	if err != nil {
-		return reply, err
-	}
-	c.learn(ctx, host, hb, owned, settled)
-	c.settleStarts(l, owned)
-	c.endStrays(l, host, hb.Sessions)
-	return reply, nil
-}
-
-// outdated returns the workloads of a heartbeat whose trees must not run on that host, with their epochs.
-func outdated(s *record.State, hb api.Heartbeat) map[string]migration.Epoch {
-	found := map[string]migration.Epoch{}
-	for _, st := range hb.Workloads {
-		if w, ok := s.Workloads[st.Name]; ok && life.Outlived(w, s.Migrations[w.Migration], hb.Facts.Name, st) {
-			found[w.Name] = w.Epoch
-		}
-	}
-	return found
-}
-
-// owners knows which workloads each host owns. It looks through the record once after each change, not at each heartbeat.
-type owners struct {
-	mu    sync.Mutex
-	index uint64 // of the record that it has looked through
-	names map[string][]string
-}
-
-// of returns the names of a host's workloads.
-func (o *owners) of(s *record.State, host string) []string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.names == nil || o.index != s.Index {
-		o.names, o.index = map[string][]string{}, s.Index
-		for _, w := range s.Workloads {
-			o.names[w.Owner] = append(o.names[w.Owner], w.Name)
-		}
-	}
-	return o.names[host]
-}
-
-// learn records what of a heartbeat must outlive the leader: the end of a tree and a new address only if the host's word is settled. A refusal means that the record has moved on: the next heartbeat
-// tells again what is still so.
-func (c *Coordinator) learn(ctx context.Context, host record.Host, hb api.Heartbeat, owned []record.Workload, settled bool) {
-	said := map[string]workload.Status{}
-	for _, st := range hb.Workloads {
-		said[st.Name] = st
-	}
-	var news []record.Change
-	if a := hb.Facts.Address; a != "" && a != host.Address && settled {
-		news = append(news, record.HostAddress{Name: host.Name, Address: a})
-	}
-	for _, w := range owned {
-		change := life.News(w, said[w.Name], time.Now())
-		if _, end := change.(record.WorkloadExited); change != nil && (settled || !end) {
-			news = append(news, change)
-		}
-	}
-	for _, change := range news {
-		if _, err := c.node.Propose(ctx, pki.Worker(host.Name).String(), change); err != nil {
-			c.log.Info("a heartbeat's news was not recorded", "host", host.Name, "error", err)
-		}
 	}
 }
 

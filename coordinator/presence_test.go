@@ -6,12 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"drover/coordinator/api"
-	"drover/coordinator/record"
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -53,7 +51,7 @@ func TestPresenceAnswersAsIfItLookedThroughAllThatHostsHaveSaid(t *testing.T) {
 					all = append(all, status(fmt.Sprintf("tree-%d", i)))
 				}
 			}
-			p.hear(api.Heartbeat{Facts: workerapi.HostFacts{Name: host}, Workloads: all}, noon)
+			p.hear(api.Heartbeat{Facts: workerapi.HostFacts{Name: host}, Workloads: all}, 0, noon)
 			model[host] = slices.Clone(all)
 		case 2:
 			st := status(tree)
@@ -82,63 +80,5 @@ func TestPresenceAnswersAsIfItLookedThroughAllThatHostsHaveSaid(t *testing.T) {
 	}
 	if len(p.trees) > 0 {
 		t.Errorf("of hosts that were forgotten it still has %v", p.trees)
-	}
-}
-
-func TestOwnersFollowTheRecord(t *testing.T) {
-	s, o := record.New(), &owners{}
-	for index, owner := range []string{"alpha", "beta", "alpha", ""} {
-		s.Index = uint64(index)
-		if s.Workloads["web"] = (record.Workload{Name: "web", Owner: owner}); owner == "" {
-			delete(s.Workloads, "web")
-		}
-		for _, host := range []string{"alpha", "beta"} {
-			for range 2 {
-				if has := o.of(s, host); slices.Contains(has, "web") != (owner == host) {
-					t.Errorf("web is %q's, and %s has %v", owner, host, has)
-				}
-			}
-		}
-	}
-}
-
-// fleet is a record and a lead with as many hosts, each with ten workloads, as they look a second after all have said so.
-func fleet(hosts int) (*lead, *record.State, []api.Heartbeat) {
-	l, s := &lead{presence: newPresence(noon)}, record.New()
-	var beats []api.Heartbeat
-	for i := range hosts {
-		hb := api.Heartbeat{Facts: workerapi.HostFacts{Name: fmt.Sprintf("host-%d", i)}}
-		for j := range 10 {
-			name := fmt.Sprintf("tree-%d-%d", i, j)
-			s.Workloads[name] = record.Workload{Name: name, Owner: hb.Facts.Name, Epoch: 1, Life: record.Started, Since: noon}
-			hb.Workloads = append(hb.Workloads, workload.Status{Name: name, Epoch: 1, State: workload.Running})
-		}
-		l.presence.hear(hb, noon)
-		beats = append(beats, hb)
-	}
-	return l, s, beats
-}
-
-// BenchmarkFleet shows that an answer about all workloads, and a heartbeat, cost as much a host however many hosts there are.
-func BenchmarkFleet(b *testing.B) {
-	for _, hosts := range []int{10, 100, 1000} {
-		l, s, beats := fleet(hosts)
-		b.Run(fmt.Sprintf("workloads of %d hosts", hosts), func(b *testing.B) {
-			for b.Loop() {
-				for _, w := range s.Workloads {
-					l.workloadNow(w, noon.Add(time.Second))
-				}
-			}
-			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*hosts), "ns/host")
-		})
-		b.Run(fmt.Sprintf("heartbeats of %d hosts", hosts), func(b *testing.B) {
-			for b.Loop() {
-				for _, hb := range beats {
-					l.presence.hear(hb, noon)
-					l.owners.of(s, hb.Facts.Name)
-				}
-			}
-			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*hosts), "ns/host")
-		})
 	}
 }

@@ -205,8 +205,9 @@ func (c *Coordinator) protectWorkloads(ctx context.Context, l *lead) {
 // anyPoints says whether any workload is protected, or anybody has restore points.
 func (c *Coordinator) anyPoints(l *lead) (some bool) {
 	c.node.Read(func(s *record.State) {
-		for _, w := range s.Workloads {
-			some = some || w.Protection != nil
+		for range s.Protected() {
+			some = true
+			break
 		}
 	})
 	return some || l.presence.anyPoints()
@@ -255,37 +256,41 @@ func sinceWhen(before, all map[string]reason.Reason, now time.Time) map[string]r
 	return all
 }
 
-// protectView is what deciding about restore points rests on.
+// protectView returns what deciding about restore points rests on. It has only the workloads that are protected, or of
+// whose points a host has spoken or was told.
 func (c *Coordinator) protectView(l *lead, now time.Time) protect.View {
-	s := c.node.View()
-	v := protect.View{Now: now, Workloads: s.Workloads, Hosts: map[string]protect.Host{},
-		Status: map[string]workload.Status{}, Told: map[string]protect.Order{}}
+	v := protect.View{Now: now, Workloads: map[string]record.Workload{}, Status: map[string]workload.Status{}}
 	if ca, err := c.authority(); err == nil {
 		v.Signer = ca.Fingerprint()
 	}
-	for name, h := range s.Hosts {
-		said := l.presence.of(name)
-		v.Hosts[name] = protect.Host{
-			Name: name, Address: h.Address, Cordoned: h.Cordoned, Heard: said.At,
-			Silent: l.presence.silentFor(name, now), Older: !said.At.IsZero() && said.Facts.Format < 2,
-			DiskFree: said.Facts.DiskFree, Points: said.Facts.Points, Full: said.Facts.PointsFull,
+	c.node.Read(func(s *record.State) {
+		names := slices.AppendSeq(l.presence.takingPoints(), s.Protected())
+		v.Hosts = make(map[string]protect.Host, len(s.Hosts))
+		for name, h := range s.Hosts {
+			said := l.presence.of(name)
+			v.Hosts[name] = protect.Host{
+				Name: name, Address: h.Address, Cordoned: h.Cordoned, Heard: said.At,
+				Silent: l.presence.silentFor(name, now), Older: !said.At.IsZero() && said.Facts.Format < 2,
+				DiskFree: said.Facts.DiskFree, Points: said.Facts.Points, Full: said.Facts.PointsFull,
+			}
+			for _, kept := range said.Facts.Points { // points of a workload that the view lacks are dropped
+				names = append(names, kept.Workload)
+			}
 		}
-	}
-	for name, w := range s.Workloads {
-		if st, ok := l.presence.status(w.Owner, name); ok && st.Epoch == w.Epoch {
-			v.Status[name] = st
+		p := &l.protections
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		maps.DeleteFunc(p.told, func(name string, _ protect.Order) bool { _, ok := s.Workloads[name]; return !ok })
+		v.Told, v.Refused = maps.Collect(maps.All(p.told)), p.refusedLocked(s.Workloads, now)
+		for _, name := range slices.AppendSeq(names, maps.Keys(v.Told)) {
+			if w, ok := s.Workloads[name]; ok {
+				v.Workloads[name] = w
+				if st, ok := l.presence.status(w.Owner, name); ok && st.Epoch == w.Epoch {
+					v.Status[name] = st
+				}
+			}
 		}
-	}
-	l.protections.mu.Lock()
-	defer l.protections.mu.Unlock()
-	v.Refused = l.protections.refusedLocked(s.Workloads, now)
-	for name, order := range l.protections.told {
-		if _, ok := s.Workloads[name]; ok {
-			v.Told[name] = order
-		} else {
-			delete(l.protections.told, name)
-		}
-	}
+	})
 	return v
 }
 

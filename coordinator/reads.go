@@ -85,8 +85,9 @@ func (c *Coordinator) Hosts(context.Context) ([]api.Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, now := []api.Host{}, time.Now()
-	for _, h := range sorted(c.node.View().Hosts) {
+	all := c.hostRecords()
+	out, now := make([]api.Host, 0, len(all)), time.Now()
+	for _, h := range all {
 		out = append(out, l.hostNow(h, now))
 	}
 	return out, nil
@@ -98,8 +99,10 @@ func (c *Coordinator) Workloads(ctx context.Context) ([]api.Workload, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, now := []api.Workload{}, time.Now()
-	for _, w := range sorted(c.node.View().Workloads) {
+	var all []record.Workload
+	c.node.Read(func(s *record.State) { all = sorted(s.Workloads) })
+	out, now := make([]api.Workload, 0, len(all)), time.Now()
+	for _, w := range all {
 		out = append(out, seenBy(ctx, l.workloadNow(w, now)))
 	}
 	return out, nil
@@ -133,7 +136,9 @@ func (c *Coordinator) Migrations(_ context.Context, workload string) ([]api.Migr
 		return nil, err
 	}
 	out := []api.Migration{}
-	for _, m := range c.node.View().Migrations {
+	var all []record.Migration
+	c.node.Read(func(s *record.State) { all = sorted(s.Migrations) })
+	for _, m := range all {
 		if workload == "" || m.Workload == workload {
 			out = append(out, l.migrationNow(m))
 		}
@@ -253,6 +258,11 @@ func (l *lead) migrationNow(m record.Migration) api.Migration {
 		Downtime: api.NewDowntime(m.Options.Downtime, m.Predicted, m.Blackout), Transitions: m.Transitions, Progress: live.Source.Progress, Filling: live.Target.Filling, Findings: m.Findings,
 		Reasons: migrationReasons(m, live.Waits), Copied: m.Copied,
 	}
+}
+
+func (c *Coordinator) hostRecords() (all []record.Host) {
+	c.node.Read(func(s *record.State) { all = sorted(s.Hosts) })
+	return all
 }
 
 func (c *Coordinator) hostRecord(name string) (h record.Host, err error) {

@@ -2,6 +2,8 @@ package coordinator
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -134,30 +136,26 @@ func clusterReasons(s api.ClusterStatus) (all []reason.Reason) {
 // fleetReasons says which hosts are not heard of, and which workloads are lost.
 func (c *Coordinator) fleetReasons(l *lead, now time.Time) (all []reason.Reason) {
 	c.node.Read(func(s *record.State) {
-		var gone []string
-		there, pointed := map[string]int{}, map[string]bool{}
-		for _, w := range sorted(s.Workloads) {
-			if w.Life == record.Lost {
-				gone = append(gone, w.Name)
-			} else if !w.Ended() {
-				there[w.Owner]++
-				pointed[w.Owner] = pointed[w.Owner] || l.presence.newestPoint(w) != nil
-			}
-		}
-		for _, h := range sorted(s.Hosts) {
-			if !l.presence.silent(h.Name, now) {
+		for _, name := range slices.Sorted(maps.Keys(s.Hosts)) {
+			if !l.presence.silent(name, now) {
 				continue
 			}
-			why := l.presence.whySilent(h.Name)
-			if n := there[h.Name]; n > 0 {
-				why.Text += fmt.Sprintf(", which has %d of the workloads", n)
+			h, there, pointed := s.Hosts[name], 0, false
+			for _, has := range s.Owned(name) {
+				if w := s.Workloads[has]; !w.Ended() {
+					there, pointed = there+1, pointed || l.presence.newestPoint(w) != nil
+				}
 			}
-			if pointed[h.Name] && why.Code == reason.HostSilent {
+			why := l.presence.whySilent(h.Name)
+			if there > 0 {
+				why.Text += fmt.Sprintf(", which has %d of the workloads", there)
+			}
+			if pointed && why.Code == reason.HostSilent {
 				why = why.WithCommand("%s; if the machine is off for good: drover recover --host %s --off %s --reason TEXT", seeWorker, h.Name, h.Name)
 			}
 			all = append(all, why)
 		}
-		if len(gone) > 0 {
+		if gone := s.Lost(); len(gone) > 0 {
 			all = append(all, reason.New(reason.WorkloadLost, "%d of the workloads went down with their hosts, %s among them", len(gone), gone[0]).
 				WithCommand("drover show %s says what can be done", gone[0]))
 		}

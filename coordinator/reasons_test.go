@@ -19,7 +19,7 @@ var noon = time.Date(2026, 3, 7, 12, 0, 0, 0, time.UTC)
 // leadSince returns a lead that began at noon, to which alpha has said at that time what workloads it has.
 func leadSince(said ...workload.Status) *lead {
 	l := &lead{presence: newPresence(noon)}
-	l.presence.hear(api.Heartbeat{Facts: workerapi.HostFacts{Name: "alpha"}, Workloads: said}, noon.Add(10*time.Second))
+	l.presence.hear(api.Heartbeat{Facts: workerapi.HostFacts{Name: "alpha"}, Workloads: said}, 0, noon.Add(10*time.Second))
 	return l
 }
 

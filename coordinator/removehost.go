@@ -57,7 +57,7 @@ func (c *Coordinator) mayBeOff(ctx context.Context, l *lead, name string) error 
 	}
 	var busy string
 	c.node.Read(func(s *record.State) {
-		for _, has := range l.owners.of(s, name) {
+		for _, has := range s.Owned(name) {
 			if l.starts.taken(has) {
 				busy = has
 			}

@@ -62,7 +62,9 @@ func (c *Coordinator) Handler() http.Handler {
 			c.serveSelf(w, caller)
 		case r.URL.Path == keyPath:
 			c.serveKey(w, r, caller)
-		case c.lead.Load() != nil,
+		case r.URL.Path == relayPath:
+			c.serveRelay(w, r, caller)
+		case c.lead.Load() != nil, r.URL.Path == api.PulsePath,
 			leader.Name == "" && r.URL.Path == "/v1/cluster": // who asks why nothing works must be told
 			own.ServeHTTP(w, r.WithContext(link.WithPeer(r.Context(), caller)))
 		case leader.Name == "" || leader.Name == c.cfg.Name || forwarded:

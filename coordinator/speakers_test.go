@@ -115,7 +115,7 @@ func TestAHostThatHasJustBootedIsNotTakenForItsFormerSelf(t *testing.T) {
 	say := func(boot string, after time.Duration) string {
 		t.Helper()
 		facts := workerapi.HostFacts{Name: "alpha", Boot: boot, Started: now.Add(time.Duration(len(boot)))}
-		if _, err := p.hear(api.Heartbeat{Facts: facts}, now.Add(after)); err != nil {
+		if _, err := p.hear(api.Heartbeat{Facts: facts}, 0, now.Add(after)); err != nil {
 			t.Fatal(err)
 		}
 		return p.boot("alpha")

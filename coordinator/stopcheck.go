@@ -57,7 +57,7 @@ func (c *Coordinator) CheckStop(ctx context.Context, req api.StopCheck) (api.Sto
 // inUse says which workloads live on a host, and whose newest restore point it keeps with no host but those that stop.
 func (l *lead) inUse(s *record.State, host string, stopping []string) (all []reason.Reason) {
 	var living, points []string
-	for _, name := range l.owners.of(s, host) {
+	for _, name := range s.Owned(host) {
 		if !s.Workloads[name].Ended() {
 			living = append(living, name)
 		}

@@ -49,10 +49,12 @@ func (c client) Cluster(ctx context.Context) (ClusterStatus, error) {
 	return get[ClusterStatus](ctx, c, "/v1/cluster")
 }
 
-func (c client) Hosts(ctx context.Context) ([]Host, error) { return get[[]Host](ctx, c, "/v1/hosts") }
+func (c client) Hosts(ctx context.Context) ([]Host, error) {
+	return rpc.List[Host](ctx, c.http, "/v1/hosts")
+}
 
 func (c client) Workloads(ctx context.Context) ([]Workload, error) {
-	return get[[]Workload](ctx, c, "/v1/workloads")
+	return rpc.List[Workload](ctx, c.http, "/v1/workloads")
 }
 
 func (c client) Workload(ctx context.Context, name string) (Workload, error) {
@@ -83,7 +85,9 @@ func (c client) WatchMigration(ctx context.Context, id migration.ID, f func(Migr
 	return rpc.Stream(ctx, c.http, "GET", at("migrations", string(id), "events"), nil, f)
 }
 
-func (c client) Plans(ctx context.Context) ([]Plan, error) { return get[[]Plan](ctx, c, "/v1/plans") }
+func (c client) Plans(ctx context.Context) ([]Plan, error) {
+	return rpc.List[Plan](ctx, c.http, "/v1/plans")
+}
 
 func (c client) Plan(ctx context.Context, name string) (Plan, error) {
 	return get[Plan](ctx, c, at("plans", name, ""))

@@ -171,7 +171,7 @@ func (c client) SteerMaintenance(ctx context.Context, name string, how Steering)
 }
 
 func (c client) Maintenances(ctx context.Context) ([]Maintenance, error) {
-	return get[[]Maintenance](ctx, c, "/v1/maintenances")
+	return rpc.List[Maintenance](ctx, c.http, "/v1/maintenances")
 }
 
 func (c client) WatchMaintenance(ctx context.Context, name string, f func(Maintenance) error) error {

@@ -109,8 +109,8 @@ type (
 // Routes is the whole API: every call, and who may make it. A path that is not here does not exist.
 var Routes = []Route{
 	plain("GET /v1/cluster", NeedMember, func(ctx context.Context, c Coordinator) (ClusterStatus, error) { return c.Cluster(ctx) }),
-	plain("GET /v1/hosts", NeedMember, func(ctx context.Context, c Coordinator) ([]Host, error) { return c.Hosts(ctx) }),
-	plain("GET /v1/workloads", NeedMember, func(ctx context.Context, c Coordinator) ([]Workload, error) { return c.Workloads(ctx) }),
+	list("GET /v1/hosts", NeedMember, func(ctx context.Context, c Coordinator) ([]Host, error) { return c.Hosts(ctx) }),
+	list("GET /v1/workloads", NeedMember, func(ctx context.Context, c Coordinator) ([]Workload, error) { return c.Workloads(ctx) }),
 	named("GET /v1/workloads/{name}", NeedMember, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Workload, error) {
 		return c.Workload(ctx, name)
 	}),
@@ -139,14 +139,14 @@ var Routes = []Route{
 		}
 		return c.WatchMigration(r.Context(), id, send)
 	}),
-	plain("GET /v1/plans", NeedMember, func(ctx context.Context, c Coordinator) ([]Plan, error) { return c.Plans(ctx) }),
+	list("GET /v1/plans", NeedMember, func(ctx context.Context, c Coordinator) ([]Plan, error) { return c.Plans(ctx) }),
 	named("GET /v1/plans/{name}", NeedMember, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Plan, error) {
 		return c.Plan(ctx, name)
 	}),
 	stream("GET /v1/plans/{name}/events", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None, send func(Plan) error) error {
 		return c.WatchPlan(r.Context(), r.PathValue("name"), send)
 	}),
-	plain("GET /v1/maintenances", NeedMember, func(ctx context.Context, c Coordinator) ([]Maintenance, error) {
+	list("GET /v1/maintenances", NeedMember, func(ctx context.Context, c Coordinator) ([]Maintenance, error) {
 		return c.Maintenances(ctx)
 	}),
 	stream("GET /v1/maintenances/{name}/events", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None, send func(Maintenance) error) error {
@@ -265,6 +265,9 @@ var Routes = []Route{
 	route("POST /v1/heartbeat", NeedWorker, func(r *http.Request, c Coordinator, in Heartbeat) (HeartbeatReply, error) {
 		return c.Heartbeat(r.Context(), in)
 	}),
+	route("POST "+PulsePath, NeedWorker, func(r *http.Request, c Coordinator, in Pulse) (PulseReply, error) {
+		return c.Pulse(r.Context(), in)
+	}),
 	moved("GET /v1/migrations/{id}/verdict", NeedWorker, func(ctx context.Context, c Coordinator, id migration.ID, _ rpc.None) (VerdictReply, error) {
 		return c.Verdict(ctx, id)
 	}),
@@ -285,6 +288,13 @@ func route[In, Out any](pattern string, need Need, f func(r *http.Request, c Coo
 
 func plain[Out any](pattern string, need Need, f func(ctx context.Context, c Coordinator) (Out, error)) Route {
 	return route(pattern, need, func(r *http.Request, c Coordinator, _ rpc.None) (Out, error) { return f(r.Context(), c) })
+}
+
+// list is a route whose answer grows with the fleet.
+func list[T any](pattern string, need Need, f func(ctx context.Context, c Coordinator) ([]T, error)) Route {
+	return Route{pattern, need, func(mux *http.ServeMux, pattern string, c Coordinator) {
+		rpc.HandleList(mux, pattern, func(r *http.Request) ([]T, error) { return f(r.Context(), c) })
+	}}
 }
 
 // named is a route about something that has a name; the name is checked before it is used.

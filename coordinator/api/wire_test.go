@@ -84,6 +84,9 @@ func (echo) Maintenances(context.Context) ([]Maintenance, error) {
 func (echo) WatchMaintenance(_ context.Context, n string, f func(Maintenance) error) error {
 	return f(Maintenance{By: n})
 }
+func (echo) Pulse(_ context.Context, p Pulse) (PulseReply, error) {
+	return PulseReply{Again: p.Base == 1<<64-1}, nil
+}
 func (echo) Run(_ context.Context, r RunRequest) (Workload, error) {
 	return Workload{Spec: r.Spec, Owner: r.Host}, nil
 }
@@ -291,6 +294,7 @@ func calls(c Coordinator, ctx context.Context) map[string]func() (any, error) {
 		"RotateKeys":        func() (any, error) { return one(c.RotateKeys(ctx, KeySwitch, true)) },
 		"RemoveCoordinator": func() (any, error) { return one(c.RemoveCoordinator(ctx, "c2")) },
 		"Heartbeat":         func() (any, error) { return one(c.Heartbeat(ctx, Heartbeat{Facts: workerapi.HostFacts{Name: "beta"}})) },
+		"Pulse":             func() (any, error) { return one(c.Pulse(ctx, Pulse{Base: 1<<64 - 1})) },
 		"Verdict":           func() (any, error) { return one(c.Verdict(ctx, "m-1")) },
 		"Renew":             func() (any, error) { return one(c.Renew(ctx, "ssh-ed25519 AAAA")) },
 		"Join":              func() (any, error) { return one(c.Join(ctx, JoinRequest{Name: "beta"})) },

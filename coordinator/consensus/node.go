@@ -350,6 +350,9 @@ func leaderSeen(state raft.RaftState, address raft.ServerAddress) Peer {
 // true means that leadership was lost in between.
 func (n *Node) Leadership() <-chan bool { return n.raft.LeaderCh() }
 
+// LastContact returns when this node last heard from a leader, voted for a candidate, or gave up the lead.
+func (n *Node) LastContact() time.Time { return n.raft.LastContact() }
+
 // Term is the current term.
 func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 

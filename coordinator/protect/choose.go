@@ -14,6 +14,9 @@ import (
 // PointHosts chooses the hosts that keep the points of a protected workload, by name, with as few changes as possible;
 // and says why if those are too few. A host that has newer points than another, or that has more free disk, is better.
 func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
+	if all := v.keepers(w); len(all) == w.Protection.Copies { // as nearly always: no other host need be looked at
+		return all, reason.Reason{}
+	}
 	var stay, fresh, doubtful []Host
 	var not []string
 	mend := ""
@@ -31,7 +34,7 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 			why, mend = "could not restore it: "+refused.Why, cmp.Or(mend, refused.Mend)
 		}
 		switch keeps := v.Told[w.Name].keeps(name); {
-		case keeps && !no && !h.Cordoned && !h.Older && h.Silent < replaceAfter:
+		case keeps && v.mayStay(w, h):
 			stay = append(stay, h)
 		case why == "":
 			fresh = append(fresh, h)
@@ -54,6 +57,23 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 		return chosen, tooFew(w, good, not, mend)
 	}
 	return chosen, reason.Reason{}
+}
+
+// keepers returns the hosts that were told to keep the points of a workload and may go on, by name.
+func (v View) keepers(w record.Workload) (all []Host) {
+	for _, to := range v.Told[w.Name].To {
+		if h, ok := v.Hosts[to.Host]; ok && v.mayStay(w, h) {
+			all = append(all, h)
+		}
+	}
+	slices.SortFunc(all, func(a, b Host) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+func (v View) mayStay(w record.Workload, h Host) bool {
+	_, refused := v.Refused[w.Name][h.Name]
+	allowed := h.Name != w.Owner && (len(w.Protection.To) == 0 || slices.Contains(w.Protection.To, h.Name))
+	return allowed && !refused && !h.Cordoned && !h.Older && h.Silent < replaceAfter
 }
 
 // heir returns the host that is to get the points which a cordoned host keeps of a workload; ok is false if they stay for now.

@@ -199,7 +199,7 @@ func (s *State) Apply(index uint64, c Command) error {
 // ring appends v and drops the oldest beyond limit, without changing what earlier views of list see.
 func ring[T any](list []T, v T, limit int) []T {
 	if len(list) >= limit {
-		list = slices.Clone(list[len(list)-limit+1:])
+		list = list[len(list)-limit+1:]
 	}
 	return append(list, v)
 }

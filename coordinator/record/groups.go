@@ -68,7 +68,7 @@ func (s *State) setGroup(workloads []string, group string) {
 	for _, name := range workloads {
 		w := s.Workloads[name]
 		w.Group = group
-		s.Workloads[name] = w
+		s.put(w)
 	}
 }
 

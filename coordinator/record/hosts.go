@@ -241,9 +241,9 @@ func (r HostRemove) applyOff(s *State, c meta) error {
 				WithNext("drover resolve %s, then try again", m.ID)
 		}
 	}
-	for name, w := range s.Workloads {
+	for _, w := range s.Workloads {
 		if w.Owner == r.Name && !w.Ended() {
-			s.Workloads[name] = w.lost(c.time)
+			s.put(w.lost(c.time))
 		}
 	}
 	delete(s.Hosts, r.Name)

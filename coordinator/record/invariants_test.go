@@ -1,6 +1,7 @@
 package record
 
 import (
+	"reflect"
 	"testing"
 	"time"
 
@@ -103,6 +104,9 @@ func draw(r *rapid.T, b *book) Change {
 
 // promises are what must hold after every command.
 func promises(r *rapid.T, b *book, past map[string]Workload, verdicts map[migration.ID]migration.Verdict) {
+	if want := newIndex(b.Workloads); !reflect.DeepEqual(b.State.index, want) {
+		r.Fatalf("the index is %v, want %v", b.State.index, want)
+	}
 	underWay := map[string]migration.ID{}
 	for id, m := range b.Migrations {
 		if !m.Phase.Final() {

@@ -58,7 +58,7 @@ func (l Label) apply(s *State, _ meta) error {
 	}
 	maps.Copy(s.Hosts, hosts)
 	for _, w := range workloads {
-		s.Workloads[w.Name] = w
+		s.put(w)
 	}
 	return nil
 }

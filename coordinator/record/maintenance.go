@@ -163,8 +163,8 @@ func (s *State) InUse(host string) string {
 		return "somebody has uncordoned it"
 	}
 	var why []string
-	for name, w := range s.Workloads {
-		if w.Owner == host && !w.Ended() {
+	for _, name := range s.Owned(host) {
+		if !s.Workloads[name].Ended() {
 			why = append(why, "workload "+name+" is there")
 		}
 	}

@@ -68,7 +68,7 @@ func (a Admit) apply(s *State, c meta) error {
 	}
 	w.Migration = a.Migration
 	w.Spec = w.Spec.WithFound(a.Found)
-	s.Workloads[w.Name] = w
+	s.put(w)
 	return nil
 }
 
@@ -130,7 +130,8 @@ func (t Step) apply(s *State, c meta) error {
 	if m.Phase == migration.Done {
 		w.Drained = s.drainedAfter(m, w)
 	}
-	s.Migrations[m.ID], s.Workloads[w.Name] = m, w
+	s.Migrations[m.ID] = m
+	s.put(w)
 	if m.Phase.Final() {
 		s.forgetOldMigrations()
 	}

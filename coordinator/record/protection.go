@@ -26,7 +26,7 @@ func (p WorkloadProtect) apply(s *State, c meta) error {
 	if p.Protection == nil {
 		s.unshare(w.Name)
 		w.Protection = nil
-		s.Workloads[w.Name] = w
+		s.put(w)
 		return nil
 	}
 	set := *p.Protection
@@ -46,7 +46,7 @@ func (p WorkloadProtect) apply(s *State, c meta) error {
 	}
 	s.unshare(w.Name)
 	w.Protection = &set
-	s.Workloads[w.Name] = w
+	s.put(w)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (k PointsKey) apply(s *State, _ meta) error {
 		return conflict("the restore points of %s have a key already", k.Name)
 	}
 	w.PointsKey = k.Key
-	s.Workloads[w.Name] = w
+	s.put(w)
 	return nil
 }
 
@@ -108,9 +108,9 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 	if r.Off != "" && !was.Ended() {
 		gone = was.lost(c.time)
 	}
-	s.Workloads[was.Name] = gone
+	s.put(gone)
 	if err := (WorkloadRaise{Name: r.Name, Epoch: r.Epoch, Owner: r.To}).apply(s, c); err != nil {
-		s.Workloads[was.Name] = was
+		s.put(was)
 		return err
 	}
 	w := s.Workloads[was.Name]
@@ -121,7 +121,7 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 	if w.Before != nil {
 		w.Before.Recovery = was.Recovery.Stands()
 	}
-	s.Workloads[w.Name] = w
+	s.put(w)
 	return nil
 }
 

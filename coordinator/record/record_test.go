@@ -454,13 +454,13 @@ func TestASnapshotIsTheRecord(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(b.State, got); d != "" {
+	if d := cmp.Diff(b.State, got, cmp.AllowUnexported(State{}, index{})); d != "" {
 		t.Error(d)
 	}
 	for i := range whole {
 		torn := bytes.Clone(whole)
 		torn[i] ^= 0x20
-		if s, err := Load(bytes.NewReader(torn)); err == nil && cmp.Diff(b.State, s) != "" {
+		if s, err := Load(bytes.NewReader(torn)); err == nil && cmp.Diff(b.State, s, cmp.AllowUnexported(State{}, index{})) != "" {
 			t.Fatalf("a snapshot with byte %d changed was taken for another record", i)
 		}
 		if _, err := Load(bytes.NewReader(whole[:i])); err == nil {

@@ -41,6 +41,8 @@ type State struct {
 	Drills []api.Drill `json:"drills,omitempty" since:"2"`
 	// Maintenances are the newest maxMaintenances, oldest first.
 	Maintenances []api.Maintenance `json:"maintenances,omitempty" since:"3"`
+
+	index index
 }
 
 // Bounds of what is kept for looking back.
@@ -248,8 +250,9 @@ func New() *State {
 	return s
 }
 
-// fill makes the maps that decoding left nil.
+// fill makes the maps that decoding left nil, and the index.
 func (s *State) fill() {
+	s.index = newIndex(s.Workloads)
 	if s.Members == nil {
 		s.Members = map[string]Member{}
 	}
@@ -284,5 +287,6 @@ func (s *State) Clone() *State {
 	c.Tokens = maps.Clone(s.Tokens)
 	c.Operators = maps.Clone(s.Operators)
 	c.Keys = slices.Clone(s.Keys)
+	c.index, c.Audit, c.Applied = s.index.clone(), slices.Clip(s.Audit), slices.Clip(s.Applied)
 	return &c
 }

@@ -36,7 +36,7 @@ func (s *State) share(name string, set api.Protection, c meta) error {
 			}
 		}
 		w.Protection = &own
-		s.Workloads[one] = w
+		s.put(w)
 	}
 	return nil
 }
@@ -53,6 +53,6 @@ func (s *State) unshare(name string) {
 			set.With = nil
 		}
 		w.Protection = &set
-		s.Workloads[w.Name] = w
+		s.put(w)
 	}
 }

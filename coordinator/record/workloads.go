@@ -51,7 +51,7 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 		w.Epoch, w.Created, w.Before = max(was.Epoch, s.Retired)+1, was.Created, &Tenure{Owner: was.Owner, Life: was.Life, Spec: &was.Spec}
 		w.First, w.Protection, w.Recovery, w.PointsKey = was.First, was.Protection, was.Recovery, was.PointsKey
 	}
-	s.Workloads[w.Name] = w
+	s.put(w)
 	return nil
 }
 
@@ -84,7 +84,7 @@ func (r WorkloadRaise) apply(s *State, c meta) error {
 		w.Before = &Tenure{Owner: w.Owner, Life: w.Life}
 	}
 	w.Owner, w.Epoch, w.Life, w.Since = r.Owner, w.Epoch+1, Starting, c.time
-	s.Workloads[w.Name] = w
+	s.put(w)
 	return nil
 }
 
@@ -112,7 +112,7 @@ func (r WorkloadReturn) apply(s *State, c meta) error {
 		w.Recovery = failed(*w.Recovery, w.Before)
 	}
 	w.Owner, w.Life, w.Epoch, w.Since, w.Before = w.Before.Owner, w.Before.Life, w.Epoch+1, c.time, nil
-	s.Workloads[w.Name] = w
+	s.put(w)
 	return nil
 }
 
@@ -141,7 +141,7 @@ func (r WorkloadStarted) apply(s *State, c meta) error {
 		w.Spec = *r.Spec
 	}
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Started, c.time, nil, 0, time.Time{}, nil
-	s.Workloads[w.Name] = w
+	s.put(w)
 	return nil
 }
 
@@ -167,7 +167,7 @@ func (r WorkloadExited) apply(s *State, c meta) error {
 	if r.Lost {
 		w.Life = Lost
 	}
-	s.Workloads[w.Name] = w
+	s.put(w)
 	return nil
 }
 
@@ -186,7 +186,7 @@ func (r WorkloadRemove) apply(s *State, _ meta) error {
 		return err
 	}
 	s.Retired = max(s.Retired, w.Epoch)
-	delete(s.Workloads, w.Name)
+	s.drop(w.Name)
 	s.unshare(w.Name)
 	return nil
 }

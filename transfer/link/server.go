@@ -30,7 +30,8 @@ type Options struct {
 	HandshakeTimeout time.Duration // 0 is 10 s
 	KeepAlive        time.Duration // 0 is DefaultKeepAlive
 	MaxHandshakes    int           // connections not yet authenticated, at once; 0 is 256, a quarter of them from one address
-	MaxConns         int           // authenticated connections at once; 0 is 1024. A person or a host has at most a sixteenth of them
+	MaxConns         int           // authenticated connections of each role at once; 0 is 1024. A person or a host has at most a sixteenth of that
+	MaxWorkers       int           // takes its place for all workers together; 0 is MaxConns
 	MaxChannels      int           // at once, of all connections of a person or a host, and of each of a coordinator or a source; 0 is 128
 }
 
@@ -65,6 +66,7 @@ type Server struct {
 	listeners map[string]*listener
 	sessions  map[*session]struct{}
 	shares    map[pki.Principal]*share
+	byRole    map[string]int // how many of the sessions
 }
 
 // NewServer makes a server that proves itself with the identity's host certificate. Nothing is served before Serve.
@@ -78,6 +80,7 @@ func NewServer(identity *pki.Identity, options Options) *Server {
 		listeners: map[string]*listener{},
 		sessions:  map[*session]struct{}{},
 		shares:    map[pki.Principal]*share{},
+		byRole:    map[string]int{},
 	}
 }
 

@@ -52,7 +52,7 @@ func (s *session) take(request ssh.NewChannel) (ssh.RejectionReason, string) {
 		return ssh.Prohibited, s.who.peer.String() + " may not open " + l.kind
 	case len(request.ExtraData()) > 0:
 		return ssh.ConnectionFailed, "no channel type here takes extra data"
-	case s.share.channels.Add(1) > int64(s.server.options.MaxChannels):
+	case s.share.channels.Add(1) > s.server.channelLimit(l.kind):
 		s.share.channels.Add(-1)
 		return ssh.ResourceShortage, s.who.peer.String() + " has too many channels open"
 	case !l.reserve():

@@ -23,12 +23,28 @@ func sharing(p pki.Principal) (_ pki.Principal, ok bool) {
 	return p, p.Role != pki.RoleCoordinator && p.Role != pki.RoleTransfer
 }
 
+// raftReserve is how many channels beyond its share a peer may have for Raft: calls that a coordinator passes on must
+// not keep it from an election.
+const raftReserve = 16
+
+// channelLimit returns how many channels a peer may have once it has opened one of that type.
+func (s *Server) channelLimit(kind string) int64 {
+	if kind == ChannelRaft {
+		return int64(s.options.MaxChannels) + raftReserve
+	}
+	return int64(s.options.MaxChannels)
+}
+
 // enlist counts a session, or says why there is no room for it.
 func (s *Server) enlist(ses *session) (crowded string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.sessions) >= s.options.MaxConns {
-		return fmt.Sprintf("there are %d connections already", len(s.sessions))
+	role, most := ses.who.peer.Role, s.options.MaxConns
+	if role == pki.RoleWorker && s.options.MaxWorkers > 0 {
+		most = s.options.MaxWorkers
+	}
+	if s.byRole[role] >= most {
+		return fmt.Sprintf("there are %d connections already of the role %s", most, role)
 	}
 	ses.share = &share{}
 	if who, counted := sharing(ses.who.peer); counted {
@@ -41,6 +57,7 @@ func (s *Server) enlist(ses *session) (crowded string) {
 		}
 	}
 	ses.share.conns++
+	s.byRole[role]++
 	s.sessions[ses] = struct{}{}
 	return ""
 }
@@ -51,6 +68,7 @@ func (s *Server) discharge(ses *session) {
 	defer s.mu.Unlock()
 	delete(s.sessions, ses)
 	ses.share.conns--
+	s.byRole[ses.who.peer.Role]--
 	if who, counted := sharing(ses.who.peer); counted && ses.share.conns == 0 {
 		delete(s.shares, who)
 	}

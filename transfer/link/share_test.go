@@ -57,3 +57,24 @@ func TestOnePeerCannotTakeWhatTheOthersNeed(t *testing.T) {
 		stop()
 	})
 }
+
+func TestWorkersLeaveRoomForCoordinatorsAndCallsForRaft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		s, stop := c.serve(pki.Coordinator("c1"), link.Options{MaxConns: 1, MaxWorkers: 2, MaxChannels: 1})
+		defer stop()
+		go echo(s.Listener(link.ChannelAPI, all))
+		go echo(s.Listener(link.ChannelRaft, all))
+		for i, name := range []string{"a", "b", "c"} {
+			if _, err := c.as(pki.Worker(name)).Open(t.Context(), "c1:1", "coordinator", link.ChannelAPI); (err == nil) != (i < 2) {
+				t.Errorf("worker %d: %v", i+1, err)
+			}
+		}
+		peer := c.as(pki.Coordinator("c2"))
+		for i, kind := range []string{link.ChannelAPI, link.ChannelAPI, link.ChannelRaft} {
+			if _, err := peer.Open(t.Context(), "c1:1", "coordinator", kind); (err == nil) != (i != 1) {
+				t.Errorf("channel %d of a coordinator: %v", i+1, err)
+			}
+		}
+	})
+}

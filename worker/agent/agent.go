@@ -31,6 +31,7 @@ import (
 	"drover/worker/session/hostmem"
 	"drover/worker/tree"
 	"drover/worker/upkeep"
+	"drover/worker/uplink"
 	"drover/worker/workloads"
 )
 
@@ -121,7 +122,7 @@ type Agent struct {
 	pool         *link.Pool
 	certs        *link.Renewal
 	tracker      func(ctx context.Context, name string, lent tree.Lent, dir string) (track.Tracker, error)
-	coordinators *coordinators
+	coordinators *uplink.Coordinators
 	journal      *journal.Journal
 	past         []journal.Record
 	guard        *points.Guard // has restore points taken of the trees here
@@ -256,8 +257,8 @@ func (a *Agent) dialing() []link.Option {
 }
 
 // reach is the coordinators as a pool reaches them.
-func (a *Agent) reach(pool *link.Pool) *coordinators {
-	return newCoordinators(a.cfg.Coordinators, func(address string) coordinatorapi.Coordinator {
+func (a *Agent) reach(pool *link.Pool) *uplink.Coordinators {
+	return uplink.New(a.cfg.Name, a.cfg.Coordinators, func(address string) coordinatorapi.Coordinator {
 		return coordinatorapi.NewClient(pool.HTTP(address, pki.RoleCoordinator))
 	})
 }

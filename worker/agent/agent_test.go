@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	coordinatorapi "drover/coordinator/api"
 	"drover/engine"
 	"drover/engine/criu"
 	"drover/internal/errs"
@@ -172,34 +171,6 @@ func TestAWorkerThatCannotRunSaysWhy(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("want %q, got %v", what, err)
 		}
-	}
-}
-
-func TestCoordinatorsAreTriedUntilOneAnswers(t *testing.T) {
-	down := map[string]bool{"a": true, "b": true}
-	var tried []string
-	cs := newCoordinators([]string{"a", "b", "c"}, func(address string) coordinatorapi.Coordinator {
-		tried = append(tried, address)
-		return nil
-	})
-	call := func(answer error) error {
-		tried = nil
-		return cs.call(t.Context(), func(coordinatorapi.Coordinator) error {
-			if down[tried[len(tried)-1]] {
-				return errs.New(errs.Unavailable, "down")
-			}
-			return answer
-		})
-	}
-	if err := call(nil); err != nil || !slices.Equal(tried, []string{"a", "b", "c"}) {
-		t.Errorf("tried %v: %v", tried, err)
-	}
-	if err := call(errs.New(errs.NotFound, "no such migration")); errs.KindOf(err) != errs.NotFound || !slices.Equal(tried, []string{"c"}) {
-		t.Errorf("the one that answered last was not asked first, or its answer was not taken: %v, %v", tried, err)
-	}
-	down["c"] = true
-	if err := call(nil); errs.KindOf(err) != errs.Unavailable || errs.NextOf(err) == "" || len(tried) != 3 {
-		t.Errorf("none answers: %v, %v", tried, err)
 	}
 }
 

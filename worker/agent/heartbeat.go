@@ -3,32 +3,24 @@ package agent
 import (
 	"context"
 	"strings"
-	"time"
 
 	coordinatorapi "drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/workload"
-)
-
-const (
-	beatEvery   = time.Second
-	beatTimeout = 3 * time.Second
+	"drover/worker/uplink"
 )
 
 // beat tells the coordinators every second how the host is, until ctx is done. One that is not heard costs nothing but a line
 // in the log, and only the first of a row.
 func (a *Agent) beat(ctx context.Context) {
-	tick := time.NewTicker(beatEvery)
-	defer tick.Stop()
-	unheard, removed := false, false
-	for {
-		err := a.beatOnce(ctx)
+	heart, unheard, removed := &uplink.Heart{To: a.coordinators}, false, false
+	uplink.Pace(ctx, func() error {
+		err := a.beatOnce(ctx, heart)
 		refused := noMember(err)
 		switch {
 		case ctx.Err() != nil:
-			return
 		case refused && !removed:
 			a.log.Error("the cluster does not take this host for a member: it was removed, or another machine has its name. What runs here may run elsewhere too",
 				"error", err, "next", "switch this machine off, or end its trees, then let it join again")
@@ -38,12 +30,8 @@ func (a *Agent) beat(ctx context.Context) {
 			a.log.Info("heartbeat is heard again")
 		}
 		unheard, removed = err != nil, refused
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-	}
+		return err
+	})
 }
 
 // noMember says whether the cluster has answered that this host is none of its.
@@ -51,7 +39,7 @@ func noMember(err error) bool {
 	return err != nil && (errs.KindOf(err) == errs.Forbidden || errs.KindOf(err) == errs.NotFound)
 }
 
-func (a *Agent) beatOnce(ctx context.Context) error {
+func (a *Agent) beatOnce(ctx context.Context, heart *uplink.Heart) error {
 	facts, err := a.Host(ctx)
 	if err != nil {
 		return err
@@ -61,15 +49,7 @@ func (a *Agent) beatOnce(ctx context.Context) error {
 		return err
 	}
 	hb := coordinatorapi.Heartbeat{Facts: facts, Workloads: here, Sessions: a.States()}
-	var reply coordinatorapi.HeartbeatReply
-	var asked time.Time
-	err = a.coordinators.call(ctx, func(c coordinatorapi.Coordinator) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, beatTimeout)
-		defer cancel()
-		asked = time.Now()
-		reply, err = c.Heartbeat(ctx, hb)
-		return err
-	})
+	reply, asked, err := heart.Beat(ctx, hb)
 	if err == nil || noMember(err) {
 		a.warden.Answered(asked, notOwned(here, reply))
 	}
@@ -106,7 +86,7 @@ func (a *Agent) followKeys(ctx context.Context, reply coordinatorapi.HeartbeatRe
 
 // outlived fences a tree that lives here although the record has given its workload to another host at that epoch: this one was taken for dead.
 func (a *Agent) outlived(ctx context.Context, name string, epoch migration.Epoch) {
-	ctx, cancel := context.WithTimeout(ctx, beatTimeout)
+	ctx, cancel := context.WithTimeout(ctx, uplink.BeatTimeout)
 	defer cancel()
 	if err := a.workloads.Outlived(ctx, name, epoch); err != nil {
 		a.log.Error("a tree lives here and on another host, and could not be fenced yet", "workload", name, "error", err)

@@ -23,7 +23,7 @@ func (a *Agent) renew(ctx context.Context, id *pki.Identity) (*pki.Identity, err
 		ask = a.reach(pool)
 	}
 	var got coordinatorapi.RenewReply
-	err := ask.call(ctx, func(c coordinatorapi.Coordinator) (err error) {
+	err := ask.Call(ctx, func(c coordinatorapi.Coordinator) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 		defer cancel()
 		got, err = c.Renew(ctx, pki.Format(id.Signer.PublicKey()))

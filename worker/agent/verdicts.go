@@ -53,7 +53,7 @@ func (a *Agent) askVerdict(ctx context.Context, s workerapi.SessionState) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var said coordinatorapi.VerdictReply
-	err := a.coordinators.call(ctx, func(c coordinatorapi.Coordinator) (err error) {
+	err := a.coordinators.Call(ctx, func(c coordinatorapi.Coordinator) (err error) {
 		said, err = c.Verdict(ctx, s.Migration)
 		return err
 	})

@@ -1,0 +1,122 @@
+package api
+
+import (
+	"context"
+	"reflect"
+	"slices"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// PulsePath is where pulses go. A follower answers it itself, and passes many on in one call.
+const PulsePath = "/v1/pulse"
+
+// Pulse is a heartbeat that says only what has changed since an earlier one.
+type Pulse struct {
+	ID   uint64 `json:"id"`             // random, not 0
+	Base uint64 `json:"base,omitempty"` // the ID of the earlier one; 0 if this one says everything
+
+	Facts      *workerapi.HostFacts `json:"facts,omitempty"` // nil if at most the next three have changed
+	MemoryFree int64                `json:"memory_free"`
+	DiskFree   int64                `json:"disk_free"`
+	Load1      float64              `json:"load1"`
+
+	// Workloads is nil if they differ at most in what Usage and Points say. Both go by the index in the earlier list.
+	Workloads *[]workload.Status       `json:"workloads,omitempty"`
+	Usage     [][5]int64               `json:"usage,omitempty"` // index, RSS, Apart, Processes, Threads
+	Points    map[int]*workload.Points `json:"points,omitempty"`
+
+	Sessions []workerapi.SessionState `json:"sessions,omitempty"`
+}
+
+// PulseReply answers a pulse. It is always whole: a worker decides by it which trees are its own.
+type PulseReply struct {
+	HeartbeatReply
+	// Again says that the leader does not know the pulse's base, and has taken nothing of it. All else is empty.
+	Again bool `json:"again,omitempty"`
+}
+
+// NewPulse returns the pulse that turns before, whose ID was base, into now. With a base of 0 it says everything.
+func NewPulse(id, base uint64, before, now Heartbeat) Pulse {
+	p := Pulse{
+		ID: id, Base: base, Sessions: now.Sessions,
+		MemoryFree: now.Facts.MemoryFree, DiskFree: now.Facts.DiskFree, Load1: now.Facts.Load1,
+	}
+	if p.setGauges(&before.Facts); base == 0 || !reflect.DeepEqual(&before.Facts, &now.Facts) {
+		p.Facts = &now.Facts
+	}
+	if base == 0 || !p.noteChanges(before.Workloads, now.Workloads) {
+		all := append([]workload.Status{}, now.Workloads...) // not null in JSON
+		p.Workloads, p.Usage, p.Points = &all, nil, nil
+	}
+	return p
+}
+
+// noteChanges fills in Usage and Points, and says whether those are all that differs.
+func (p *Pulse) noteChanges(before, now []workload.Status) bool {
+	if len(before) != len(now) {
+		return false
+	}
+	for i, st := range before {
+		if u := usageOf(i, &now[i]); u != usageOf(i, &st) {
+			p.Usage = append(p.Usage, u)
+			setUsage(&st, u)
+		}
+		if !reflect.DeepEqual(st.Points, now[i].Points) {
+			if p.Points == nil {
+				p.Points = map[int]*workload.Points{}
+			}
+			p.Points[i], st.Points = now[i].Points, now[i].Points
+		}
+		if !reflect.DeepEqual(&st, &now[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+// After returns the heartbeat that the pulse stands for, given that of its base, which it leaves as it is.
+func (p Pulse) After(before Heartbeat) (Heartbeat, error) {
+	if p.ID == 0 || p.Base == 0 && (p.Facts == nil || p.Workloads == nil) {
+		return Heartbeat{}, errs.New(errs.Invalid, "the pulse has no ID, or is neither whole nor has a base")
+	}
+	if p.Facts != nil {
+		before.Facts = *p.Facts
+	}
+	if p.Workloads != nil {
+		before.Workloads = *p.Workloads
+	}
+	hb := Heartbeat{Facts: before.Facts, Workloads: slices.Clone(before.Workloads), Sessions: p.Sessions}
+	p.setGauges(&hb.Facts)
+	for _, u := range p.Usage {
+		if u[0] < 0 || u[0] >= int64(len(hb.Workloads)) {
+			return Heartbeat{}, errs.New(errs.Invalid, "the pulse's base has no workload %d", u[0])
+		}
+		setUsage(&hb.Workloads[u[0]], u)
+	}
+	for i, points := range p.Points {
+		if i < 0 || i >= len(hb.Workloads) {
+			return Heartbeat{}, errs.New(errs.Invalid, "the pulse's base has no workload %d", i)
+		}
+		hb.Workloads[i].Points = points
+	}
+	return hb, nil
+}
+
+func (p Pulse) setGauges(f *workerapi.HostFacts) {
+	f.MemoryFree, f.DiskFree, f.Load1 = p.MemoryFree, p.DiskFree, p.Load1
+}
+
+func usageOf(i int, st *workload.Status) [5]int64 {
+	return [5]int64{int64(i), st.RSS, st.Apart, int64(st.Processes), int64(st.Threads)}
+}
+
+func setUsage(st *workload.Status, u [5]int64) {
+	st.RSS, st.Apart, st.Processes, st.Threads = u[1], u[2], int(u[3]), int(u[4])
+}
+
+func (c client) Pulse(ctx context.Context, p Pulse) (PulseReply, error) {
+	return post[PulseReply](ctx, c, PulsePath, p)
+}

@@ -1,0 +1,52 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+	"drover/internal/pki"
+)
+
+// A plan that has ended is kept for plansAtLeast. After that it goes when it is older than plansAtMost, or when the
+// newer ones are too many or too large.
+const (
+	plansAtLeast   = time.Hour
+	plansAtMost    = 30 * 24 * time.Hour
+	maxEndedPlans  = 200
+	maxEndedItems  = 50_000
+	lookAtOldPlans = time.Minute
+)
+
+// removeOldPlans removes ended plans by that rule, until ctx is done.
+func (c *Coordinator) removeOldPlans(ctx context.Context, _ *lead) {
+	for ; ctx.Err() == nil; pause(ctx, lookAtOldPlans) {
+		var old []string
+		c.node.Read(func(s *record.State) { old = oldPlans(s, time.Now()) })
+		for _, name := range old {
+			if _, err := c.node.Propose(ctx, pki.Coordinator(c.cfg.Name).String(), record.PlanRemove{Name: name}); err != nil {
+				c.log.Info("an old plan was not removed", "plan", name, "error", err)
+				break
+			}
+		}
+	}
+}
+
+// oldPlans returns the plans that are to go. One that a maintenance has yet to look at stays.
+func oldPlans(s *record.State, now time.Time) (names []string) {
+	ended := slices.DeleteFunc(sorted(s.Plans), plan.Active)
+	slices.SortStableFunc(ended, func(a, b api.Plan) int { return b.Ended.Compare(a.Ended) })
+	items := 0
+	for newer, p := range ended {
+		age, crowded := now.Sub(p.Ended), newer >= maxEndedPlans || items >= maxEndedItems
+		needs := func(m api.Maintenance) bool { return m.Plan == p.Spec.Name && m.Ended.IsZero() }
+		if (age > plansAtMost || age > plansAtLeast && crowded) && !slices.ContainsFunc(s.Maintenances, needs) {
+			names = append(names, p.Spec.Name)
+		}
+		items += len(p.Items)
+	}
+	return names
+}

@@ -1,0 +1,196 @@
+package coordinator
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/pki"
+	"drover/internal/rpc"
+	"drover/transfer/link"
+)
+
+// A follower passes its hosts' pulses on in batches, one at a time: however many hosts it has, the leader has one call
+// of it to answer. While a leader is elected it holds the pulses, so that no host has cause to look for another
+// coordinator.
+const (
+	relayPath  = "/v1/self/pulses"
+	relayEvery = 50 * time.Millisecond
+	batchBytes = 1 << 20 // a batch is full beyond that, and a larger pulse goes alone
+	// holdFor is how long a pulse is held, and how long after the last word of a leader. A host whose coordinator is cut
+	// off must reach another before it counts as silent.
+	holdFor = 2500 * time.Millisecond
+)
+
+// relayed is one host's pulse in a batch.
+type relayed struct {
+	Host  string          `json:"host"`
+	Pulse json.RawMessage `json:"pulse"`
+
+	ctx    context.Context
+	answer chan relayAnswer
+}
+
+// relayAnswer is the leader's reply to one pulse, or its error.
+type relayAnswer struct {
+	Reply api.PulseReply `json:"reply"`
+	Kind  errs.Kind      `json:"kind,omitempty"`
+	Error string         `json:"error,omitempty"`
+	Next  string         `json:"next,omitempty"`
+}
+
+func answerOf(reply api.PulseReply, err error) relayAnswer {
+	if err != nil {
+		return relayAnswer{Kind: errs.KindOf(err), Error: err.Error(), Next: errs.NextOf(err)}
+	}
+	return relayAnswer{Reply: reply}
+}
+
+// Pulse takes in a worker's pulse as leader, or has the leader do so.
+func (c *Coordinator) Pulse(ctx context.Context, p api.Pulse) (api.PulseReply, error) {
+	from, _ := link.PeerFrom(ctx)
+	if l := c.lead.Load(); l != nil {
+		return c.hearPulse(l, from.Name, p)
+	}
+	text, err := json.Marshal(p)
+	if err != nil {
+		return api.PulseReply{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, holdFor)
+	defer cancel()
+	for ctx.Err() == nil {
+		switch l, leader := c.lead.Load(), c.node.Leader().Name; {
+		case l != nil:
+			return c.hearPulse(l, from.Name, p)
+		case leader == "" && time.Since(c.node.LastContact()) > holdFor:
+			return api.PulseReply{}, c.noLeader()
+		case leader != "" && leader != c.cfg.Name:
+			a := c.relay(relayed{Host: from.Name, Pulse: text, ctx: ctx, answer: make(chan relayAnswer, 1)})
+			if a.Kind == 0 {
+				return a.Reply, nil
+			}
+			if err := (&errs.Error{Kind: a.Kind, Msg: a.Error, Next: a.Next}); !unsure(err) {
+				return api.PulseReply{}, err
+			}
+		}
+		pause(ctx, 2*relayEvery)
+	}
+	return api.PulseReply{}, c.noLeader()
+}
+
+// pause waits for d, or until ctx is done.
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+// relay puts a pulse into the next batch, and waits for its answer.
+func (c *Coordinator) relay(r relayed) relayAnswer {
+	queue := c.relays
+	if len(r.Pulse) > batchBytes {
+		c.sendBatch(r.ctx, []relayed{r})
+		queue = nil
+	}
+	for {
+		select {
+		case queue <- r:
+			queue = nil
+		case a := <-r.answer:
+			return a
+		case <-r.ctx.Done():
+			return relayAnswer{Kind: errs.Unavailable}
+		}
+	}
+}
+
+// relayPulses sends batches until ctx is done.
+func (c *Coordinator) relayPulses(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case first := <-c.relays:
+			began := time.Now()
+			batch, full := c.gather(first)
+			if c.sendBatch(ctx, batch); !full {
+				pause(ctx, relayEvery-time.Since(began))
+			}
+		}
+	}
+}
+
+// gather returns first and the pulses that wait behind it.
+func (c *Coordinator) gather(first relayed) (batch []relayed, full bool) {
+	batch = []relayed{first}
+	for size := len(first.Pulse); size < batchBytes; {
+		select {
+		case r := <-c.relays:
+			batch, size = append(batch, r), size+len(r.Pulse)
+		default:
+			return batch, false
+		}
+	}
+	return batch, true
+}
+
+// sendBatch gives every pulse of a batch an answer. It waits for a leader only as long as that one leads.
+func (c *Coordinator) sendBatch(ctx context.Context, batch []relayed) {
+	ctx, cancel := context.WithTimeout(ctx, holdFor)
+	defer cancel()
+	var answers []relayAnswer
+	var err error
+	if leader := c.node.Leader(); leader.Name != "" {
+		go func() {
+			for ctx.Err() == nil && c.node.Leader() == leader {
+				pause(ctx, relayEvery)
+			}
+			cancel()
+		}()
+		err = rpc.Call(ctx, c.pool.HTTP(leader.Address, pki.Coordinator(leader.Name).String()), "POST", relayPath, batch, &answers)
+	}
+	if err == nil && len(answers) != len(batch) || err != nil && errs.KindOf(err) != errs.NotFound {
+		err = c.noLeader() // errs.NotFound goes to the hosts: an older release leads
+	}
+	for i, r := range batch {
+		if err != nil {
+			r.answer <- answerOf(api.PulseReply{}, err)
+		} else {
+			r.answer <- answers[i]
+		}
+	}
+}
+
+// serveRelay answers another coordinator's batch.
+func (c *Coordinator) serveRelay(w http.ResponseWriter, r *http.Request, caller pki.Principal) {
+	if caller.Role != pki.RoleCoordinator {
+		rpc.WriteError(w, errs.New(errs.Forbidden, "%s may not ask for %s: it takes a caller of the role coordinator", caller, relayPath))
+		return
+	}
+	var batch []relayed
+	l, err := c.leading()
+	if err == nil {
+		err = json.NewDecoder(http.MaxBytesReader(w, r.Body, rpc.MaxBody)).Decode(&batch)
+	}
+	if err != nil {
+		rpc.WriteError(w, err)
+		return
+	}
+	answers := make([]relayAnswer, len(batch))
+	for i, one := range batch {
+		var p api.Pulse
+		dec := json.NewDecoder(bytes.NewReader(one.Pulse))
+		dec.DisallowUnknownFields()
+		if err := dec.Decode(&p); err != nil {
+			answers[i] = answerOf(api.PulseReply{}, errs.New(errs.Invalid, "pulse of %s: %w", one.Host, err))
+		} else {
+			answers[i] = answerOf(c.hearPulse(l, one.Host, p))
+		}
+	}
+	_ = json.NewEncoder(w).Encode(answers) // a coordinator that hung up asks again
+}

@@ -1,0 +1,91 @@
+package uplink
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+)
+
+const (
+	beatEvery = time.Second
+	// BeatTimeout is how long one coordinator has to answer a heartbeat.
+	BeatTimeout = 3 * time.Second
+	// maxBackOff is the longest that is added between two heartbeats that fail. A new leader takes a host for silent
+	// after five seconds.
+	maxBackOff = time.Second
+	// A host that has left its first coordinator tries it again at one beat in homeEvery, for at most homeWithin.
+	homeEvery  = 300
+	homeWithin = 500 * time.Millisecond
+)
+
+// Heart says one host's heartbeats. It is used by one goroutine.
+type Heart struct {
+	To *Coordinators
+
+	pulses bool          // the leader takes them
+	base   uint64        // the ID of the last pulse that it has taken, 0 if there is none
+	said   api.Heartbeat // by that pulse
+}
+
+// Beat says a heartbeat, which the caller must not change afterwards. asked is a time before the reply was made.
+func (h *Heart) Beat(ctx context.Context, hb api.Heartbeat) (reply api.HeartbeatReply, asked time.Time, err error) {
+	try := func(c api.Coordinator, within time.Duration) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, within)
+		defer cancel()
+		asked = time.Now()
+		reply, err = h.say(ctx, c, hb)
+		return err
+	}
+	if h.To.last.Load() != 0 && rand.N(homeEvery) == 0 && try(h.To.client(h.To.addresses[0]), homeWithin) == nil {
+		h.To.last.Store(0)
+		return reply, asked, nil
+	}
+	err = h.To.Call(ctx, func(c api.Coordinator) error { return try(c, BeatTimeout) })
+	return reply, asked, err
+}
+
+// say tells one coordinator as little as the leader needs.
+func (h *Heart) say(ctx context.Context, c api.Coordinator, hb api.Heartbeat) (api.HeartbeatReply, error) {
+	for h.pulses {
+		p := api.NewPulse(rand.Uint64()|1, h.base, h.said, hb)
+		switch reply, err := c.Pulse(ctx, p); {
+		case err == nil && !reply.Again:
+			h.base, h.said = p.ID, hb
+			return reply.HeartbeatReply, nil
+		case err == nil && h.base != 0:
+			h.base = 0
+		case silent(err) || err != nil && errs.KindOf(err) == errs.Conflict:
+			return api.HeartbeatReply{}, err
+		default: // an older release may lead now
+			h.pulses, h.base = false, 0
+		}
+	}
+	reply, err := c.Heartbeat(ctx, hb)
+	h.pulses = reply.Pulses
+	return reply, err
+}
+
+// Pace calls beat at once and then every second, until ctx is done. After failures it waits longer, by a random time
+// that grows. Hosts that were answered late, all at one moment, each go on at their own part of the second.
+func Pace(ctx context.Context, beat func() error) {
+	var backOff time.Duration
+	for ctx.Err() == nil {
+		began := time.Now()
+		err := beat()
+		took := time.Since(began)
+		wait := beatEvery - took%beatEvery
+		if err == nil {
+			backOff = 0
+		} else {
+			backOff = min(max(2*backOff, maxBackOff/4), maxBackOff)
+			wait = beatEvery + rand.N(backOff) - took
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+		}
+	}
+}
