@@ -44,6 +44,7 @@ func TestFleetFigures(t *testing.T) {
 		}
 		if !*fleetReal {
 			f.measureCommands()
+			f.measurePlanning()
 		}
 		if len(f.hosts) <= 1000 { // cutting links takes quadratic time
 			f.measureFailover()

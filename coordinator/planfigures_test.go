@@ -1,0 +1,33 @@
+package coordinator
+
+import (
+	"fmt"
+	"runtime"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/plan"
+)
+
+// measurePlanning prints what the drain of 100 hosts costs the leader, or of half the fleet if that is less.
+func (f *fleet) measurePlanning() {
+	t, leader, hosts := f.t, f.leader(), min(100, len(f.hosts)/2)
+	req := api.DrainRequest{Host: "h-00000", DryRun: true}
+	for i := 1; i < hosts; i++ {
+		req.Also = append(req.Also, fmt.Sprintf("h-%05d", i))
+	}
+	var report api.DrainReport
+	runtime.GC()
+	dry := processorSeconds(func() { report = must(f.api(leader.cfg.Name).Drain(t.Context(), req))(t) })
+	if report.Forecast == nil || report.Forecast.Moves != 10*hosts {
+		t.Errorf("a dry run of %d hosts says %+v", hosts, report.Forecast)
+	}
+	p := must(plan.New(plan.Drain(req), time.Now()))(t)
+	p.State, p.Items = api.PlanRunning, report.Items
+	first := processorSeconds(func() {
+		var sc scope
+		sc.add(p)
+		plan.Next(p, leader.planState(leader.lead.Load(), sc))
+	})
+	t.Logf("planning a drain of %d hosts: its dry run %.3f, its first decision %.3f", hosts, dry, first)
+}
