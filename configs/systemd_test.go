@@ -90,7 +90,7 @@ func TestSystemdReadsTheUnits(t *testing.T) {
 		return
 	}
 	dir := t.TempDir()
-	for _, name := range []string{"drover-worker.service", "drover-coordinator.service"} {
+	for _, name := range []string{"drover-worker.service", "drover-coordinator.service", "drover-drain.service"} {
 		text, err := os.ReadFile(filepath.Join("systemd", name))
 		if err != nil {
 			t.Fatal(err)

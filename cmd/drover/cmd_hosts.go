@@ -50,8 +50,8 @@ func (a *app) cmdHosts() *cobra.Command {
 }
 
 func (a *app) cmdHost() *cobra.Command {
-	family := &cobra.Command{Use: "host", Short: "limit what a host sends, or forget it"}
-	family.AddCommand(a.cmdHostLimit(), a.cmdHostRemove())
+	family := &cobra.Command{Use: "host", Short: "limit what a host sends, forget it, or drain it at its shutdown"}
+	family.AddCommand(a.cmdHostLimit(), a.cmdHostRemove(), a.cmdHostStopping(), a.cmdHostStarted())
 	return family
 }
 

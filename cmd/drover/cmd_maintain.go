@@ -197,7 +197,9 @@ func (a *app) followMaintenance(ctx context.Context, c *cluster, name string, un
 				a.say("%s", e.note)
 				continue
 			}
-			last = e.value
+			if last = e.value; !a.json && last.Ended.IsZero() && len(last.Reasons) == 0 {
+				continue // the leader is between two steps
+			}
 			if err := a.update(maintenanceView(last)); err != nil {
 				return err
 			}

@@ -7,3 +7,8 @@ import _ "embed"
 //
 //go:embed drover-worker.service
 var WorkerUnit []byte
+
+// DrainUnit is the text of drover-drain.service.
+//
+//go:embed drover-drain.service
+var DrainUnit []byte

@@ -132,6 +132,8 @@ type Coordinator interface {
 	Heartbeat(ctx context.Context, hb Heartbeat) (HeartbeatReply, error)
 	// Pulse is a heartbeat that says what has changed. A worker may send them once a HeartbeatReply has said so.
 	Pulse(ctx context.Context, p Pulse) (PulseReply, error)
+	// Shutdown has the host that calls drained, or ends that. It is errs.Refused unless the host has ShutdownLabel.
+	Shutdown(ctx context.Context, step ShutdownStep) (plan string, err error)
 	// Verdict is what the record says of a migration, read linearizably: a worker that holds a tree may act on it. A migration
 	// the record does not know is errs.NotFound, which is no verdict.
 	Verdict(ctx context.Context, id migration.ID) (VerdictReply, error)

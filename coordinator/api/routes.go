@@ -268,6 +268,9 @@ var Routes = []Route{
 	route("POST "+PulsePath, NeedWorker, func(r *http.Request, c Coordinator, in Pulse) (PulseReply, error) {
 		return c.Pulse(r.Context(), in)
 	}),
+	route("POST /v1/shutdown", NeedWorker, func(r *http.Request, c Coordinator, in shutdownCall) (string, error) {
+		return c.Shutdown(r.Context(), in.Step)
+	}),
 	moved("GET /v1/migrations/{id}/verdict", NeedWorker, func(ctx context.Context, c Coordinator, id migration.ID, _ rpc.None) (VerdictReply, error) {
 		return c.Verdict(ctx, id)
 	}),

@@ -87,6 +87,7 @@ func (echo) WatchMaintenance(_ context.Context, n string, f func(Maintenance) er
 func (echo) Pulse(_ context.Context, p Pulse) (PulseReply, error) {
 	return PulseReply{Again: p.Base == 1<<64-1}, nil
 }
+func (echo) Shutdown(_ context.Context, s ShutdownStep) (string, error) { return string(s), nil }
 func (echo) Run(_ context.Context, r RunRequest) (Workload, error) {
 	return Workload{Spec: r.Spec, Owner: r.Host}, nil
 }
@@ -295,6 +296,7 @@ func calls(c Coordinator, ctx context.Context) map[string]func() (any, error) {
 		"RemoveCoordinator": func() (any, error) { return one(c.RemoveCoordinator(ctx, "c2")) },
 		"Heartbeat":         func() (any, error) { return one(c.Heartbeat(ctx, Heartbeat{Facts: workerapi.HostFacts{Name: "beta"}})) },
 		"Pulse":             func() (any, error) { return one(c.Pulse(ctx, Pulse{Base: 1<<64 - 1})) },
+		"Shutdown":          func() (any, error) { return one(c.Shutdown(ctx, ShutdownLate)) },
 		"Verdict":           func() (any, error) { return one(c.Verdict(ctx, "m-1")) },
 		"Renew":             func() (any, error) { return one(c.Renew(ctx, "ssh-ed25519 AAAA")) },
 		"Join":              func() (any, error) { return one(c.Join(ctx, JoinRequest{Name: "beta"})) },

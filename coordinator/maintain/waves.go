@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// settleWithin is how long after its drain a host may still be in use, or not be heard of.
+	// settleWithin is how long after its drain a host may still be in use.
 	settleWithin = time.Minute
 	// keepOpen is how many hosts a cordon ahead leaves open: one for a workload, and one for its restore points.
 	keepOpen = 2
@@ -201,7 +201,7 @@ func (d *decider) notDrained(i int) string {
 
 func (d *decider) awaitSettling(i int) {
 	name := d.m.Hosts[i].Name
-	if d.Now.Sub(d.Plan.Ended) > settleWithin {
+	if d.Hosts[name].InUse != "" && d.Now.Sub(d.Plan.Ended) > settleWithin {
 		d.fail(i, reason.DrainFailed, "%s was drained, but %s", name, d.notDrained(i))
 		return
 	}

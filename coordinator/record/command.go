@@ -51,6 +51,7 @@ const (
 	TypeGroupSet        Type = "group-set"
 	TypePlanLimit       Type = "plan-limit"
 	TypeLabel           Type = "label"
+	TypeHostShutdown    Type = "host-shutdown"
 	TypeMaintenancePut  Type = "maintenance-put"
 	TypeMaintenanceStep Type = "maintenance-step"
 )
@@ -68,6 +69,7 @@ var since = map[Type]int{
 	TypeLabel:           3,
 	TypeMaintenancePut:  3,
 	TypeMaintenanceStep: 3,
+	TypeHostShutdown:    3,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -140,6 +142,7 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeGroupSet:        decode[GroupSet],
 	TypePlanLimit:       decode[PlanLimit],
 	TypeLabel:           decode[Label],
+	TypeHostShutdown:    decode[HostShutdown],
 	TypeMaintenancePut:  decode[MaintenancePut],
 	TypeMaintenanceStep: decode[MaintenanceStep],
 }

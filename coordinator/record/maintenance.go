@@ -14,13 +14,14 @@ import (
 // maxMaintenances is how many the record keeps. The oldest that has ended makes room.
 const maxMaintenances = 50
 
-// CordonFor says what a maintenance has cordoned a host for. A maintenance lifts no cordon that somebody else has set.
+// CordonFor says what drover itself has cordoned a host for. It lifts no cordon that a person has set.
 type CordonFor string
 
 const (
-	ForNothing CordonFor = ""
-	ForDrain   CordonFor = "drain"   // the host is drained now or next, and is as it was
-	ForCommand CordonFor = "command" // a command may have changed it
+	ForNothing  CordonFor = ""
+	ForDrain    CordonFor = "drain"   // the host is drained now or next, and is as it was
+	ForCommand  CordonFor = "command" // a command may have changed it
+	ForShutdown CordonFor = "shutdown"
 )
 
 // MaintenancePut adds a maintenance. It cancels those that have failed and share a host with it.

@@ -71,7 +71,7 @@ type Host struct {
 	Key       string    `json:"key,omitempty"` // that it joined with, authorized_keys form; no other is certified for it again
 
 	Labels labels.Set `json:"labels,omitempty" since:"3"`
-	// CordonFor is set while the cordon is a maintenance's.
+	// CordonFor is set while the cordon is a maintenance's or a shutdown's.
 	CordonFor CordonFor `json:"cordon_for,omitempty" since:"3"`
 }
 

@@ -17,6 +17,9 @@ import (
 
 // elsewhere are the examples that testdata/examples.txt does not have, and where what they do is tried.
 var elsewhere = map[string]string{
+	"drover host stopping --within 5m": "testenv/e2e/programs, shutdown_test.go",
+	"drover host started":              "testenv/e2e/programs, shutdown_test.go",
+
 	"drover cordon -l rack=a1":                                     "cmd/drover, labels.txtar",
 	"drover hosts -l rack=a1":                                      "cmd/drover, labels.txtar",
 	"drover label host alpha beta rack=a1":                         "cmd/drover, labels.txtar",

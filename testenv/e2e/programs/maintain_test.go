@@ -2,6 +2,7 @@ package programs
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -75,11 +76,14 @@ func (s *stage) countedRedis(t *testing.T, host string, n int) (unbroken func())
 	}
 }
 
-func TestThreeHostsAreRebootedInTurnUnderClients(t *testing.T) {
-	s := rebootingStage(t, "alpha", "beta", "gamma")
-	s.do(t, "label", "host", "alpha", "beta", "gamma", "rack=a1")
+var maintained = flag.Int("maintained", 1, "how many hosts TestHostsAreRebootedInTurnUnderClients reboots, up to 3")
+
+func TestHostsAreRebootedInTurnUnderClients(t *testing.T) {
+	s := rebootingStage(t, []string{"alpha", "beta", "gamma"}[:max(2, *maintained)]...)
+	rack := s.Workers[:*maintained]
 	var clients []func()
-	for i, m := range s.Workers {
+	for i, m := range rack {
+		s.do(t, "label", "host", m.Name, "rack=a1")
 		clients = append(clients, s.countedRedis(t, m.Name, i))
 	}
 	// It restarts the worker on its way, as an upgrade of drover's package does.
@@ -92,7 +96,7 @@ func TestThreeHostsAreRebootedInTurnUnderClients(t *testing.T) {
 	if err := s.JSON(t.Context(), &hosts, "hosts"); err != nil {
 		t.Fatal(err)
 	}
-	for i, m := range s.Workers {
+	for i, m := range rack {
 		ran := strings.Fields(hosttest.Run(t, m.Host, "cat", "/srv/patched"))
 		if len(ran) != 1 || ran[0] == hosts[i].Facts.Boot || hosts[i].Cordoned {
 			t.Errorf("%s has run the command in the boots %v, and is now %+v", m.Name, ran, hosts[i])

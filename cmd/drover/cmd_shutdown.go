@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"drover/configs"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/pki"
+	"drover/transfer/link"
+)
+
+var (
+	pageHostStopping = page{
+		use: "stopping", short: "drain this host, which is about to shut down", local: true,
+		long: `Has the cluster cordon and drain the host that it runs on, and returns when that has ended. drover-drain.service runs it before a shutdown (docs/fleets.md). It speaks with the worker's key, so it needs root, and the host needs the label drover/drain-at-shutdown=yes.
+
+After --within the drain is cancelled, and moves that are decided get one more minute.`,
+		example: `drover host stopping --within 5m`,
+		exits: exits{
+			errs.Failed: "something could not be moved", errs.Timeout: "the time was not enough",
+			errs.Refused: "the host lacks the label", errs.Unavailable: "no coordinator that knows a leader answers",
+		},
+	}
+	pageHostStarted = page{
+		use: "started", short: "lift the cordon of this host's last shutdown", local: true,
+		long:    `Lifts the cordon that drover host stopping has set on the host that it runs on; any other cordon stays. drover-drain.service runs it at each boot. Workloads stay where they are until drover return.`,
+		example: `drover host started`,
+		exits:   exits{errs.Refused: pageHostStopping.exits[errs.Refused], errs.Unavailable: pageHostStopping.exits[errs.Unavailable]},
+	}
+)
+
+const (
+	// leaderWithin is how long a shutdown waits for a leader: the whole site may be shutting down.
+	leaderWithin = 15 * time.Second
+	// decidedWithin is how long it waits for the moves of a cancelled drain to end.
+	decidedWithin = time.Minute
+)
+
+func (a *app) cmdHostStopping() *cobra.Command {
+	var limit time.Duration
+	cmd := a.command(pageHostStopping, a.asWorker(func(ctx context.Context, c *cluster, host string) error {
+		name, err := sayShutdown(ctx, c, api.ShutdownBegins)
+		if err != nil {
+			return err
+		}
+		inTime, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		if err := a.followPlan(inTime, c, name); err == nil || inTime.Err() == nil || ctx.Err() != nil {
+			return err
+		}
+		ctx, cancel = context.WithTimeout(ctx, decidedWithin)
+		defer cancel()
+		if _, err := sayShutdown(ctx, c, api.ShutdownLate); err != nil {
+			return err
+		}
+		_ = a.followPlan(ctx, c, name) // however that ends, the time was not enough
+		return errs.New(errs.Timeout, "%s was not drained within %s", host, limit).WithNext("drover plan show %s", name)
+	}))
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if limit <= 0 {
+			return badUse(cmd, "--within %s is no time", limit)
+		}
+		return nil
+	}
+	configs.DurationVar(cmd.Flags(), &limit, "within", 10*time.Minute, "the time that the drain has")
+	return cmd
+}
+
+func (a *app) cmdHostStarted() *cobra.Command {
+	return a.command(pageHostStarted, a.asWorker(func(ctx context.Context, c *cluster, host string) error {
+		if _, err := sayShutdown(ctx, c, api.ShutdownOver); err != nil {
+			return err
+		}
+		return a.show(doneView{"started", host})
+	}))
+}
+
+// asWorker runs f with the cluster as this machine's worker reaches it. No coordinator is chosen yet.
+func (a *app) asWorker(f func(ctx context.Context, c *cluster, host string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		cfg, err := configs.LoadWorker(a.daemonFile(workerFile), cmd.Flags())
+		if err != nil {
+			return err
+		}
+		id, err := pki.LoadGenuine(cfg.IdentityDir())
+		if err != nil {
+			return notAMember(err, "run it as root, on a host that has joined")
+		}
+		ctx, stop := interruptible(cmd.Context())
+		defer stop()
+		pool := link.NewPool(id)
+		defer pool.Close()
+		reach := func(address string) api.Coordinator { return api.NewClient(pool.HTTP(address, pki.RoleCoordinator)) }
+		return f(ctx, &cluster{addresses: cfg.Coordinators, reach: reach}, id.Name)
+	}
+}
+
+// sayShutdown finds a coordinator that knows a leader, and tells it of a step.
+func sayShutdown(ctx context.Context, c *cluster, step api.ShutdownStep) (plan string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderWithin)
+	defer cancel()
+	for {
+		if c.Coordinator, err = c.again(ctx); err == nil {
+			plan, err = c.Shutdown(ctx, step)
+		}
+		if err == nil || errs.KindOf(err) != errs.Unavailable {
+			return plan, err
+		}
+		select {
+		case <-ctx.Done():
+			return "", err
+		case <-time.After(time.Second):
+		}
+	}
+}

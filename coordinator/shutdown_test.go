@@ -1,0 +1,59 @@
+package coordinator
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/labels"
+	"drover/internal/pki"
+	"drover/internal/workload"
+	"drover/transfer/link"
+)
+
+func TestAHostHasItselfDrainedOnlyIfItIsAllowedTo(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha := c.addHost("alpha")
+		c.addHost("beta")
+		c.run("db", "alpha")
+		says := func(step api.ShutdownStep) (string, error) {
+			return c.leader().Shutdown(link.WithPeer(t.Context(), pki.Worker("alpha")), step)
+		}
+		stands := func(when, on string, cordoned bool) {
+			t.Helper()
+			must(0, c.any().WatchPlan(t.Context(), "shutdown-alpha", func(api.Plan) error { return nil }))(t)
+			if h := must(c.leader().hostRecord("alpha"))(t); h.Cordoned != cordoned || c.world.runsOn("db") != on {
+				t.Errorf("%s: db is on %q, and alpha is %+v", when, c.world.runsOn("db"), h)
+			}
+		}
+		copies := func(d time.Duration) {
+			c.world.mu.Lock()
+			defer c.world.mu.Unlock()
+			alpha.copyFor = d
+		}
+		for _, step := range []api.ShutdownStep{api.ShutdownBegins, api.ShutdownOver} {
+			_, err := says(step)
+			wantKind(t, "without the label", err, errs.Refused)
+		}
+		must(0, c.any().Label(t.Context(), api.LabelRequest{Hosts: []string{"alpha"}, Set: labels.Set{api.ShutdownLabel: "yes"}}))(t)
+
+		copies(5 * time.Second)
+		must(says(api.ShutdownBegins))(t)
+		must(says(api.ShutdownBegins))(t)
+		c.waitFor("it moves", func() bool { return must(c.leader().workloadRecord("db"))(t).Migration != "" })
+		pause(t.Context(), time.Second)
+		must(says(api.ShutdownLate))(t)
+		stands("out of time", "alpha", true)
+		must(says(api.ShutdownOver))(t)
+		stands("started again", "alpha", false)
+
+		must(c.any().Cordon(t.Context(), "alpha", true))(t)
+		must(says(api.ShutdownBegins))(t)
+		stands("drained", "beta", true)
+		must(says(api.ShutdownOver))(t)
+		stands("with an operator's cordon", "beta", true)
+	})
+	must(0, workload.ValidName("plan", shutdownPlan(strings.Repeat("a", 63))))(t)
+}
