@@ -128,10 +128,7 @@ func (f *fleet) run(drains ...api.DrainRequest) time.Duration {
 	begun := f.Now
 	f.plans = nil
 	for _, req := range drains {
-		p, err := New(Drain(req), f.Now)
-		if err != nil {
-			panic(err)
-		}
+		p := api.Plan{Spec: withDefaults(Drain(req)), State: api.PlanScheduled}
 		f.plans = append(f.plans, &simPlan{Plan: p, due: true})
 	}
 	for f.decide() && f.Now.Sub(begun) < time.Hour {
