@@ -22,10 +22,11 @@ type containers struct {
 	unit string
 }
 
-// What the drop-ins of a container's unit have besides. A monitor exits with 137 when its container is killed. A cgroup
-// that hands controllers to the container's cannot have a process itself.
+// What the drop-ins of a container's unit have besides. A monitor exits with 137 when its container is killed. The tree
+// outlives a monitor that dies, and gets a new one on the target. A cgroup that
+// hands controllers to the container's cannot have a process itself.
 const (
-	monitorDisarmed  = "SuccessExitStatus=137\n"
+	monitorDisarmed  = "SuccessExitStatus=137\nKillMode=process\n"
 	monitorTakesOver = "DelegateSubgroup=runtime\n"
 )
 

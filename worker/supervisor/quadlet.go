@@ -236,6 +236,7 @@ func (s Service) InstallUnit(ctx context.Context, files []container.UnitFile) er
 // RetireUnit renames the files of a unit whose container has left, so that Quadlet makes it no more.
 func (s Service) RetireUnit(ctx context.Context) error {
 	return withQuadlet(ctx, s.Unit, func(c *dbus.Conn, q quadlet) error {
+		_ = containers{unit: s.Unit}.awaitMonitor(ctx, s.Name) // until then the doctor refuses a move back
 		if len(q.own) == 0 {
 			return nil
 		}

@@ -81,6 +81,7 @@ func (h *Host) adoptContainer(ctx context.Context, r *record, u *undo) error {
 	if err != nil {
 		return err
 	}
+	c.Unit = report.Needs.Unit
 	r.Service = service{Service: containerService(r.Spec, &report.Needs)}
 	r.Place = place{Cgroup: filepath.Join(h.mount, report.Needs.Cgroup), Foreign: true, Volumes: dirs, Container: &c}
 	return h.watchAdopted(ctx, r, u, c.Pid)

@@ -68,7 +68,7 @@ func containerPoints(quadlet bool) (all []containerPoint) {
 func TestKillPointsOfAContainer(t *testing.T) {
 	only := *chaosOnly
 	if only == "" && *chaosRounds == 0 {
-		only = "^container.*(target's (runtime|worker) before target: answer yes|source's restart before source: answer yes)"
+		only = "^container.*(target's (runtime|worker) before target: answer yes|source's restart before source: leave)"
 	}
 	for _, quadlet := range []bool{false, true} {
 		points := slices.DeleteFunc(containerPoints(quadlet), func(p containerPoint) bool { return !regexp.MustCompile(only).MatchString(p.String()) })
@@ -142,16 +142,24 @@ func (c *struckContainer) strike(t *testing.T, p containerPoint) {
 	var err error
 	switch on := hosts[p.on]; p.victim {
 	case "worker":
+		if p.quadlet {
+			hosttest.Run(t, on.Host, "sh", "-c", "systemctl reset-failed drover-worker; systemctl kill --kill-whom main -s KILL drover-worker")
+			break
+		}
 		err = on.Daemon.Kill(t.Context())
 	case "host":
 		err = errors.Join(on.Kill(t.Context()), on.Boot(t.Context()))
 	case "restart": // by hand, which kills the tree
-		hosttest.Run(t, on.Host, "sh", "-c", "! podman restart --time 0 db && ! podman start db && ! systemctl start db && ! pgrep -r R,S,D redis")
+		hosttest.Run(t, on.Host, "sh", "-c", "podman restart --time 0 db; podman start db; systemctl start db; true")
+		c.has(t, on, "", "pgrep --runstates R,S,D redis")
 	default:
 		hosttest.Run(t, on.Host, "sh", "-c", "kill -9 $(pgrep --oldest "+containerVictims[p.victim]+")")
 	}
 	if err != nil {
 		t.Fatal(err)
+	}
+	if p.victim == "runtime" && *chaosRounds == 0 { // a copy that is killed after its release takes the connection along
+		c.has(t, hosts[p.on], "", "pgrep "+containerVictims["stand-in"])
 	}
 	halt.letGo()
 	c.mend(t)

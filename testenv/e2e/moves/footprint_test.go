@@ -53,6 +53,9 @@ func (g *ground) footprint(t *testing.T) footprint {
 // daemon is the member whose daemon a line of a snapshot is about, and what it says of it.
 func (g *ground) daemon(line string) (*cluster.Member, string) {
 	for _, m := range g.members() {
+		if m.Daemon == nil { // it is a unit
+			continue
+		}
 		if rest, ok := strings.CutPrefix(line, fmt.Sprintf("%s: process %d ", m.Name, m.Daemon.Pid)); ok {
 			return m, rest
 		}

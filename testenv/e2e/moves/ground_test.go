@@ -152,6 +152,9 @@ func (g *ground) drover(t *testing.T, args ...string) string {
 func (g *ground) mend(t *testing.T) {
 	t.Helper()
 	for _, m := range g.members() {
+		if m.Daemon == nil { // systemd starts it again
+			continue
+		}
 		select {
 		case <-m.Daemon.Ended():
 			if err := m.Restart(t.Context()); err != nil {

@@ -15,7 +15,7 @@ import (
 
 const (
 	containerAddress = "10.77.0.60"
-	redisInImage     = " small redis-server --protected-mode no --save '' --dir /data --appendonly yes"
+	redisInImage     = " small redis-server --protected-mode no --save '' --dir /data --appendonly yes --appendfsync no" // a slow one would be in its log
 )
 
 // containerStage has podman on its workers, and the image "small" on alpha.
