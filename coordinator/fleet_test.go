@@ -214,9 +214,8 @@ func TestHostsStayWithTheirCoordinatorsWhenTheLeadChanges(t *testing.T) {
 		for name := range f.coordinators {
 			f.net.Heal(name, was.cfg.Name)
 		}
-		f.waitFor("somebody leads", func() bool { return f.leader() != nil })
-		inTime := time.Since(began) < holdFor-time.Second/2 // an election may need several rounds
-		f.waitFor("the leader hears all", f.allHeard)
+		f.waitFor("a leader hears all", f.allHeard)
+		inTime := time.Since(began) < holdFor-time.Second/4 // an election may need several rounds
 		if more := f.dials.Load() - dials; inTime && more > 0 {
 			t.Errorf("hosts made %d new connections", more)
 		}

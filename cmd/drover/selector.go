@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"slices"
 
@@ -94,7 +95,7 @@ func (s *selectorFlag) workloadNames(ctx context.Context, c *cluster, typed []st
 type unmatchedView string
 
 func (v unmatchedView) text(w io.Writer)           { none(w, string(v), "drover label sets labels") }
-func (unmatchedView) MarshalJSON() ([]byte, error) { return []byte("[]"), nil }
+func (unmatchedView) MarshalJSON() ([]byte, error) { return json.Marshal([]string{}) }
 
 func (s *selectorFlag) matchesNo(kind string) error {
 	return errs.New(errs.NotFound, "no %s matches %s", kind, s).WithNext("drover %ss shows their labels", kind)

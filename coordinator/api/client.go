@@ -53,10 +53,6 @@ func (c client) Hosts(ctx context.Context) ([]Host, error) {
 	return rpc.List[Host](ctx, c.http, "/v1/hosts")
 }
 
-func (c client) Workloads(ctx context.Context) ([]Workload, error) {
-	return rpc.List[Workload](ctx, c.http, "/v1/workloads")
-}
-
 func (c client) Workload(ctx context.Context, name string) (Workload, error) {
 	return get[Workload](ctx, c, at("workloads", name, ""))
 }

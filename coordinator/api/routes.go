@@ -110,7 +110,7 @@ type (
 var Routes = []Route{
 	plain("GET /v1/cluster", NeedMember, func(ctx context.Context, c Coordinator) (ClusterStatus, error) { return c.Cluster(ctx) }),
 	list("GET /v1/hosts", NeedMember, func(ctx context.Context, c Coordinator) ([]Host, error) { return c.Hosts(ctx) }),
-	list("GET /v1/workloads", NeedMember, func(ctx context.Context, c Coordinator) ([]Workload, error) { return c.Workloads(ctx) }),
+	{"GET /v1/workloads", NeedMember, serveWorkloads},
 	named("GET /v1/workloads/{name}", NeedMember, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Workload, error) {
 		return c.Workload(ctx, name)
 	}),

@@ -31,7 +31,8 @@ func (d *decider) order(wave []int) {
 
 // followCommand takes a host that has its order one step on, or says what it waits for.
 func (d *decider) followCommand(i int) {
-	h, awaited := d.m.Hosts[i], ""
+	var awaited string
+	h := d.m.Hosts[i]
 	switch h.Step {
 	case api.StepRunning:
 		awaited = d.awaitCommand(i)
