@@ -60,7 +60,7 @@ func containerPoints(quadlet bool) (all []containerPoint) {
 	add(target, "host", target, rules.WriteHeld, rules.Accept)
 	add(source, "host", source, rules.EndTree)
 	add(source, "restart", source, rules.EndTree, rules.Leave)
-	add(target, "restart", target, rules.TellReleased)
+	add(target, "restart", target, rules.Accept) // later, its client would see it end
 	return all
 }
 
