@@ -2,7 +2,7 @@ package api
 
 import "context"
 
-// ShutdownLabel, with the value "yes", lets a host have itself drained. A source decides what its trees are on their
+// ShutdownLabel lets a host have itself drained if its value is "yes". A source decides what its trees are on their
 // targets, so a host's own word is not enough.
 const ShutdownLabel = "drover/drain-at-shutdown"
 

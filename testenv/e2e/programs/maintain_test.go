@@ -103,4 +103,12 @@ func TestHostsAreRebootedInTurnUnderClients(t *testing.T) {
 		}
 		clients[i]()
 	}
+
+	const failsOnce = "test -e /srv/tried || { touch /srv/tried; echo disk $((50+50))% full; exit 3; }"
+	out, err = s.Drover(t.Context(), "maintain", rack[len(rack)-1].Name, "--name", "mend", "--do", failsOnce, "--no-reboot")
+	if err == nil || !strings.Contains(err.Error(), "exited with 3") || !strings.Contains(out, "disk 100% full") {
+		t.Fatalf("a command that fails: %v\n%s", err, out)
+	}
+	s.do(t, "maintenance", "resume", "mend", "--again")
+	s.do(t, "maintenance", "watch", "mend")
 }
