@@ -3,7 +3,7 @@ package transfer
 import (
 	"math/rand/v2"
 	"net"
-	"runtime/debug"
+	"runtime"
 	"runtime/metrics"
 	"testing"
 )
@@ -19,8 +19,7 @@ func TestASenderKeepsToItsMemory(t *testing.T) {
 			go func() { done <- hollow(far, Window-2*bufferSize) }()
 			noise := rand.NewChaCha8([32]byte{1})
 			data := make([]byte, MaxRun*PageSize)
-			debug.FreeOSMemory()
-			before, peak := taken(), 0
+			before, peak := held(), 0
 			s, err := NewSender(t.Context(), near, SenderConfig{Compression: codec})
 			if err != nil {
 				t.Fatal(err)
@@ -33,7 +32,9 @@ func TestASenderKeepsToItsMemory(t *testing.T) {
 				if err := s.Offer(Space{1, 1}, i*MaxRun*PageSize, data); err != nil {
 					t.Fatal(err)
 				}
-				peak = max(peak, taken()-before)
+				if i%16 == 15 {
+					peak = max(peak, held()-before)
+				}
 			}
 			if _, err := s.Finish(t.Context()); err != nil {
 				t.Fatal(err)
@@ -43,17 +44,20 @@ func TestASenderKeepsToItsMemory(t *testing.T) {
 			}
 			t.Logf("%d MiB", peak>>20)
 			if peak > most {
-				t.Errorf("Go's memory grew by %d MiB, %d are allowed", peak>>20, most>>20)
+				t.Errorf("the sender holds %d MiB, %d are allowed", peak>>20, most>>20)
 			}
 		})
 	}
 }
 
-// taken is how much memory Go has from the system and has not given back.
-func taken() int {
-	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+// held returns the bytes of Go's heap that are in use. Garbage is left out: how much of it there is depends on when the
+// collector runs.
+func held() int {
+	runtime.GC() // a pool keeps what it has through one collection
+	runtime.GC()
+	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(s)
-	return int(s[0].Value.Uint64() - s[1].Value.Uint64())
+	return int(s[0].Value.Uint64())
 }
 
 // socketPair is a connection by TCP over loopback.

@@ -27,7 +27,7 @@
 // numbers, files' kinds and metadata are opaque. It decides nothing about when a round ends or a tree freezes.
 //
 // Memory. A sender holds at most some 36 MiB in buffers: Window bytes of frames not yet acknowledged, and runs being hashed
-// and batches being compressed. With what the garbage collector lets lie, Go's memory grows by at most 80 MiB (a test holds
+// and batches being compressed. With its encoders it keeps less than 80 MiB of Go's heap in use (a test holds
 // it to that), whatever the link and the tree. Beside that, outside Go's heap, its table takes some 84 bytes a slot in use,
 // 2.0 % of the tree. A sender that has ended keeps its figures only. A receiver uses at most about 12 MiB of buffers, a
 // window's bytes of frames that wait for one of another lane, 17 bytes a slot in use, and the store: PageSize bytes a slot in
