@@ -109,9 +109,6 @@ type outFrame struct {
 
 // pack seals the frame. A buffer that is sent as it is stays with the frame; one that was packed is free again.
 func (f *outFrame) pack(p *packer, choice *chooser) {
-	if f.buf == nil {
-		return
-	}
 	way, raw, began := choice.now(), len(f.buf)-headSize, time.Now()
 	var inPlace bool
 	buf := f.buf

@@ -138,8 +138,9 @@ func (p *packCost) learn(seen packCost) {
 	p.ratio += weight * (seen.ratio - p.ratio)
 }
 
-// answered notes how long the target took to answer a greeting. What is acknowledged with it tells nothing of the rate.
-func (c *chooser) answered(after time.Duration) {
+// answered notes how long the target took to answer, and returns the shortest such time. What is acknowledged
+// with the answer tells nothing of the rate.
+func (c *chooser) answered(after time.Duration) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if after = max(after, time.Microsecond); c.link.trip == 0 || after < c.link.trip {
@@ -147,6 +148,7 @@ func (c *chooser) answered(after time.Duration) {
 	}
 	c.link.from = time.Time{}
 	c.choose()
+	return c.link.trip
 }
 
 // lanes notes that there are n connections more.

@@ -26,7 +26,7 @@ func (s *Sender) File(kind string, meta []byte, size int64, r io.Reader) error {
 		return errs.New(errs.Invalid, "file of kind %q with %d bytes of metadata: at most %d and %d bytes: %w", kind, len(meta), kindMax, metaMax, ErrMisuse)
 	}
 	head := append(append([]byte{byte(len(kind))}, kind...), meta...)
-	if err := s.frame(&outFrame{kind: fFile, sealed: plainFrame(fFile, head)}, nil); err != nil {
+	if err := s.add(item{op: opFrame, frame: &outFrame{kind: fFile, sealed: plainFrame(fFile, head)}}, nil); err != nil {
 		return err
 	}
 	f := &fileSum{kind: kind, meta: append([]byte(nil), meta...)}
@@ -50,9 +50,9 @@ func (s *Sender) content(f *fileSum, r io.Reader) error {
 			sum.Write(buf[headSize:])
 			f.size += uint64(n)
 			s.count.file(n)
-			if err := s.frame(&outFrame{kind: fData, buf: buf}, nil); err != nil {
-				return err
-			}
+		}
+		if err := s.data(buf); err != nil {
+			return err
 		}
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			sum.Sum(f.sum[:0])
@@ -64,17 +64,29 @@ func (s *Sender) content(f *fileSum, r io.Reader) error {
 	}
 }
 
-// frame sends a frame after everything that was called before. Each has a block to itself, so that only the pipeline's
-// depth is ever under way.
+// worthPacking is the least of a file that is compressed, in bytes.
+const worthPacking = 2 << 10
+
+// data sends a part of a file, whose buffer it takes over. Most images of a dump are tiny: they share a block with their
+// FILE and CLOSE.
+func (s *Sender) data(buf []byte) error {
+	if len(buf)-headSize >= worthPacking {
+		return s.frame(&outFrame{kind: fData, buf: buf}, nil)
+	}
+	defer giveBack(buf)
+	if len(buf) == headSize {
+		return nil
+	}
+	return s.add(item{op: opFrame, frame: &outFrame{kind: fData, sealed: plainFrame(fData, buf[headSize:])}}, nil)
+}
+
+// frame sends a frame after everything that was called before. It ends a block, so that only the pipeline's depth is
+// ever under way.
 func (s *Sender) frame(f *outFrame, ends *fileSum) error {
-	line, err := s.ready()
-	if err != nil {
+	if err := s.add(item{op: opFrame, frame: f, file: ends}, nil); err != nil {
 		return err
 	}
-	if line.flush(s.ctx) != nil || line.hashing.put(s.ctx, &block{items: []item{{op: opFrame, frame: f, file: ends}}}) != nil {
-		return s.broken()
-	}
-	return nil
+	return s.flush()
 }
 
 // fatal ends the stream.

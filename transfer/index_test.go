@@ -18,24 +18,24 @@ func TestTheIndexFindsWhatWasAddedAndNotRemoved(t *testing.T) {
 		defer func() { freeSlab(x.cells) }()
 		spread := rapid.Uint64Range(1, 300).Draw(t, "spread")
 		slots := rapid.IntRange(1, 100).Draw(t, "slots")
-		rows, in := make([]slotRow, slots+1), map[uint32]bool{}
+		sums, in := make([]Digest, slots+1), map[uint32]bool{}
 		homes := rapid.SliceOfN(rapid.Uint64Range(0, spread-1), slots, slots).Draw(t, "homes")
 		for i, home := range homes {
-			binary.LittleEndian.PutUint64(rows[i+1].sum[:], indexLeast-spread/2+home)
-			binary.LittleEndian.PutUint32(rows[i+1].sum[8:], uint32(i))
+			binary.LittleEndian.PutUint64(sums[i+1][:], indexLeast-spread/2+home)
+			binary.LittleEndian.PutUint32(sums[i+1][8:], uint32(i))
 		}
 		for _, n := range rapid.SliceOfN(rapid.IntRange(1, slots), 1, 300).Draw(t, "toggled") {
 			slot := uint32(n)
 			if in[slot] {
-				x.remove(rows, slot)
+				x.remove(sums, slot)
 				delete(in, slot)
-			} else if err := x.add(rows, slot); err != nil {
+			} else if err := x.add(sums, slot); err != nil {
 				t.Fatal(err)
 			} else {
 				in[slot] = true
 			}
 			for slot := uint32(1); int(slot) <= slots; slot++ {
-				if got, ok := x.find(rows, rows[slot].sum); ok != in[slot] || ok && got != slot {
+				if got, ok := x.find(sums, sums[slot]); ok != in[slot] || ok && got != slot {
 					t.Fatalf("slot %d is found: %t, as %d", slot, ok, got)
 				}
 			}
@@ -43,27 +43,27 @@ func TestTheIndexFindsWhatWasAddedAndNotRemoved(t *testing.T) {
 	})
 }
 
-func TestTheIndexGrows(t *testing.T) {
+func TestTheIndexGsums(t *testing.T) {
 	x, err := newSlotIndex()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { freeSlab(x.cells) }()
-	rows, r := make([]slotRow, 10*indexLeast), rand.New(rand.NewPCG(1, 2))
-	for slot := range rows {
-		binary.LittleEndian.PutUint64(rows[slot].sum[:], r.Uint64())
+	sums, r := make([]Digest, 10*indexLeast), rand.New(rand.NewPCG(1, 2))
+	for slot := range sums {
+		binary.LittleEndian.PutUint64(sums[slot][:], r.Uint64())
 	}
-	for slot := 1; slot < len(rows); slot++ {
-		if err := x.add(rows, uint32(slot)); err != nil {
+	for slot := 1; slot < len(sums); slot++ {
+		if err := x.add(sums, uint32(slot)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for slot := 1; slot < len(rows); slot++ {
-		if got, ok := x.find(rows, rows[slot].sum); !ok || got != uint32(slot) {
+	for slot := 1; slot < len(sums); slot++ {
+		if got, ok := x.find(sums, sums[slot]); !ok || got != uint32(slot) {
 			t.Fatalf("slot %d is found: %t, as %d", slot, ok, got)
 		}
 	}
 	if len(x.cells) > 16*indexLeast {
-		t.Errorf("%d cells for %d slots", len(x.cells), len(rows))
+		t.Errorf("%d cells for %d slots", len(x.cells), len(sums))
 	}
 }

@@ -63,7 +63,7 @@ func (s *Store) Stock(ctx context.Context, kept *Kept) (pages int, err error) {
 		if _, err := kept.file.ReadAt(b, from); err != nil {
 			return s.stock, errs.New(errs.Failed, "read pages that were kept: %w", err)
 		}
-		if err := s.begin((s.stock+1)*PageSize, b); err != nil {
+		if err := s.toMemory((s.stock+1)*PageSize, b); err != nil {
 			return s.stock, err
 		}
 		// So they do not take their memory twice; where it cannot be given back now it is in the end.

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -159,13 +160,19 @@ func (o *outbox) serve(ctx context.Context, lane int, rw io.ReadWriteCloser) err
 	return context.Cause(ctx)
 }
 
-// write writes frames as they come, until it fails.
+// write writes frames as they come, until it fails. Small ones that wait together are written together.
 func (o *outbox) write(ctx context.Context, lane int, rw io.Writer) error {
-	w := Limit(ctx, Metered(rw, o.meter), o.config.Limiter)
+	w := bufio.NewWriterSize(Limit(ctx, Metered(rw, o.meter), o.config.Limiter), smallFrame)
 	for {
-		frame, n, err := o.take(ctx, lane)
+		frame, n, err := o.take(ctx, lane, w.Buffered() == 0)
 		if err != nil {
 			return err
+		}
+		if frame == nil {
+			if err := w.Flush(); err != nil {
+				return lost(err)
+			}
+			continue
 		}
 		o.codec.writes(1)
 		_, err = w.Write(frame)

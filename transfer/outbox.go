@@ -103,14 +103,14 @@ func (o *outbox) queue(n int) {
 	o.codec.waiting(o.queued)
 }
 
-// take waits for a frame for a lane, the first that has none.
-func (o *outbox) take(ctx context.Context, lane int) (frame []byte, n uint64, err error) {
+// take gives a lane the first frame that has none. If there is no such frame it waits, or returns nil.
+func (o *outbox) take(ctx context.Context, lane int, wait bool) (frame []byte, n uint64, err error) {
 	err = o.wait(ctx, nil, func() bool {
 		for o.first < len(o.frames) && o.frames[o.first].lane != nobody {
 			o.first++
 		}
 		if o.first == len(o.frames) {
-			return false
+			return !wait
 		}
 		f := &o.frames[o.first]
 		f.lane, f.idle = lane, false

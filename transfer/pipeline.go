@@ -6,7 +6,7 @@ const (
 	// blocks is how many blocks of MaxRun pages a sender fills, hashes and plans at once.
 	blocks = 6
 	// blockItems bounds the calls that one block holds.
-	blockItems = 1024
+	blockItems = MaxRun
 )
 
 // pipeline is what calls pass through on their way to the outbox: blocks are hashed by several goroutines, planned by one
@@ -26,7 +26,12 @@ func newPipeline(ctx context.Context, slots uint32, digest *digester, count *cou
 		l.free <- newBlock()
 	}
 	var err error
-	l.plan, err = newPlanner(slots, digest, count, func(f *outFrame) error { return l.packing.put(ctx, f) })
+	l.plan, err = newPlanner(slots, digest, count, func(f *outFrame) error {
+		if f.buf == nil {
+			return l.packing.pass(ctx, f)
+		}
+		return l.packing.put(ctx, f)
+	})
 	return l, err
 }
 
@@ -56,15 +61,16 @@ func (l *pipeline) flush(ctx context.Context) error {
 		return nil
 	}
 	l.open = nil
+	if len(b.data) == 0 {
+		return l.hashing.pass(ctx, b)
+	}
 	return l.hashing.put(ctx, b)
 }
 
 // planned plans a block that has been hashed.
 func (l *pipeline) planned(b *block) error {
 	err := l.plan.block(b)
-	if b.data != nil {
-		b.reset()
-		l.free <- b // there are no more blocks than free has room for
-	}
+	b.reset()
+	l.free <- b // there are no more blocks than free has room for
 	return err
 }

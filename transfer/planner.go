@@ -10,6 +10,9 @@ import (
 	"drover/internal/errs"
 )
 
+// mapPages is how many pages a MAP frame names before it is sent, so that the target works on it while the next is planned.
+const mapPages = 1 << 15
+
 // planner turns what the caller said into frames: it knows what the target holds. It is used by one goroutine.
 type planner struct {
 	limit   uint32
@@ -23,6 +26,7 @@ type planner struct {
 	puts    putWriter // PUT being filled
 	maps    []byte    // MAP being filled, nil if none
 	last    uint32    // for appendEntry, within maps
+	named   int       // pages in maps
 	places  []byte    // PLACE being filled, nil if none
 	placed  uint32    // for appendEntry, within places
 	placing Space     // that of places
@@ -160,15 +164,11 @@ func (p *planner) send(h holding, sum Digest, page []byte) (left int, err error)
 
 // hole plans pages as they were last offered.
 func (p *planner) hole(i item) error {
-	for n := range i.n {
-		slot, ok := p.table.slotAt(i.space, i.addr+n*PageSize)
-		if !ok {
-			return errs.New(errs.Failed, "page %#x of space %s: %w", i.addr+n*PageSize, i.space, ErrNeverOffered)
-		}
-		p.slots[n] = slot
-		if p.sums[n] = zeroDigest; slot != 0 {
-			p.sums[n] = p.table.rows[slot].sum
-		}
+	if n := p.table.slotsAt(i.space, i.addr, p.slots[:i.n]); n < i.n {
+		return errs.New(errs.Failed, "page %#x of space %s: %w", i.addr+n*PageSize, i.space, ErrNeverOffered)
+	}
+	for n, slot := range p.slots[:i.n] {
+		p.sums[n] = p.table.sums[slot] // that of slot 0 is zeroDigest
 	}
 	return p.enter(entry{i.addr, i.flags, int(i.n), p.slots[:i.n]}, i.space, p.sums[:i.n])
 }
@@ -186,10 +186,10 @@ func (p *planner) enter(e entry, s Space, sums []Digest) error {
 	p.above = e.addr + uint64(e.pages)*PageSize
 	p.sum.run(s, e.addr, e.flags, e.pages, sums)
 	if p.maps == nil {
-		p.maps, p.last = newBuffer(), 0
+		p.maps, p.last, p.named = roomFor(headSize + mapMax)[:headSize], 0, 0
 	}
 	p.maps = appendEntry(p.maps, e, &p.last)
-	if len(p.maps)-headSize > mapMax-entryMax {
+	if p.named += e.pages; len(p.maps)-headSize > mapMax-entryMax || p.named >= mapPages {
 		return p.flush()
 	}
 	return nil

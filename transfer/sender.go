@@ -72,6 +72,7 @@ type RoundReport struct {
 	FileBytes    uint64
 	WireBytes    uint64
 	Took         time.Duration // since the last round's end
+	Trip         time.Duration // the shortest time in which the target has answered a greeting or the end of a round
 }
 
 // Progress is how far a stream is.
@@ -194,7 +195,7 @@ func (s *Sender) EndRound(ctx context.Context) (RoundReport, error) {
 		return RoundReport{}, errs.New(errs.Conflict, "end a round: the final pass has begun: %w", ErrMisuse)
 	}
 	s.rounds++
-	round := s.rounds
+	round, asked := s.rounds, time.Now()
 	if err := s.add(item{op: opRound, n: uint64(round)}, nil); err != nil {
 		return RoundReport{}, err
 	}
@@ -204,7 +205,9 @@ func (s *Sender) EndRound(ctx context.Context) (RoundReport, error) {
 	if err := s.await(ctx, func(st state) bool { return st.rounds >= round }); err != nil {
 		return RoundReport{}, err
 	}
-	return s.count.report(int(round), s.meter.Total()), nil
+	report := s.count.report(int(round), s.meter.Total())
+	report.Trip = s.codec.answered(time.Since(asked))
+	return report, nil
 }
 
 // begin begins the final pass, in which nothing is tried out.

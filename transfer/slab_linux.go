@@ -62,6 +62,12 @@ func keepSecret(b []byte) error {
 	return errors.Join(err, unix.Madvise(b, unix.MADV_DONTDUMP))
 }
 
+// hasSwap reports whether the host has swap, or may have.
+func hasSwap() bool {
+	var info unix.Sysinfo_t
+	return unix.Sysinfo(&info) != nil || info.Totalswap > 0
+}
+
 func mlockOnFault(b []byte) error {
 	_, _, errno := unix.Syscall(unix.SYS_MLOCK2, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), unix.MLOCK_ONFAULT)
 	if errno != 0 {

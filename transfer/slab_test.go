@@ -48,3 +48,19 @@ func TestAStoresMemoryIsNotSwapped(t *testing.T) {
 		t.Errorf("%d KiB are locked of %d that were written", locked, 2*written>>10)
 	}
 }
+
+func TestPagesThatArePutIntoAStoreAreNotSwapped(t *testing.T) {
+	s, err := NewStore(MaxRun, Room{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	s.swaps = true
+	before := lockedKiB(t)
+	if err := s.put(1, make([]Digest, MaxRun), make([]byte, MaxRun*PageSize)); err != nil {
+		t.Fatal(err)
+	}
+	if locked := lockedKiB(t) - before; locked < MaxRun*PageSize>>11 {
+		t.Errorf("%d KiB are locked of %d that were put", locked, MaxRun*PageSize>>10)
+	}
+}

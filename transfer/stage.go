@@ -31,6 +31,18 @@ func (s *stage[T]) put(ctx context.Context, item T) error {
 	return nil
 }
 
+// pass hands on an item that needs no work.
+func (s *stage[T]) pass(ctx context.Context, item T) error {
+	t := &ticket[T]{item, make(chan struct{})}
+	close(t.done)
+	select {
+	case s.queue <- t:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
 // work does f for items until ctx is done.
 func (s *stage[T]) work(ctx context.Context, f func(T)) {
 	for {

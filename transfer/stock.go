@@ -21,13 +21,13 @@ func (t *pageTable) keepsStock(sum Digest) error {
 	}
 	slot := t.next
 	t.next, t.stock.last = slot+1, slot
-	if _, twice := t.index.find(t.rows, sum); twice || sum == zeroDigest {
+	if _, twice := t.index.find(t.sums, sum); twice || sum == zeroDigest {
 		t.listed[slot] = true
 		t.free = append(t.free, slot)
 		return nil
 	}
-	t.rows[slot].sum, t.rows[slot].left = sum, untouched
-	return t.index.add(t.rows, slot)
+	t.sums[slot], t.rows[slot].left = sum, untouched
+	return t.index.add(t.sums, slot)
 }
 
 // writeOver finds a slot of the stock that no address has held. Pages come about in the order in which they came the last time, so

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"os"
 
+	"golang.org/x/sys/unix"
+
 	"drover/internal/errs"
 	"drover/internal/sealed"
 )
@@ -14,6 +16,7 @@ import (
 type Store struct {
 	slots uint32
 	room  Room
+	swaps bool // the host has swap
 	file  *os.File
 	pages []byte        // slot n at n*PageSize, to edge; slot 0 stays empty
 	edge  uint32        // the highest slot that may ever stand in memory
@@ -56,7 +59,7 @@ func NewStore(slots uint32, room Room) (*Store, error) {
 	if room.More == nil {
 		room.Memory, room.Spill = slots, ""
 	}
-	s := &Store{slots: slots, room: room, edge: slots}
+	s := &Store{slots: slots, room: room, edge: slots, swaps: hasSwap()}
 	var err error
 	if s.file, s.pages, err = sharedSlab("drover-store", (int(slots)+1)*PageSize); err != nil {
 		return nil, errs.New(errs.Failed, "reserve a store of %d pages: %w", slots, err)
@@ -79,22 +82,15 @@ func (s *Store) Spilled() int { return max(0, s.Used()-int(s.edge)) }
 
 // put writes pages, whose digests the caller has computed, to the slots from first.
 func (s *Store) put(first uint32, sums []Digest, pages []byte) error {
-	fresh := len(pages)
 	for i, sum := range sums {
 		slot := first + uint32(i)
-		if !s.holds(slot) {
-			fresh = min(fresh, i*PageSize)
-		}
 		if err := s.ready(slot); err != nil {
 			return err
 		}
 		s.sums[slot], s.is[slot] = sum, written
 	}
 	here := s.here(first, len(sums)) * PageSize
-	fresh = min(fresh, here)
-	at := int(first) * PageSize
-	copy(s.pages[at:], pages[:fresh])
-	if err := s.begin(at+fresh, pages[fresh:here]); err != nil {
+	if err := s.toMemory(int(first)*PageSize, pages[:here]); err != nil {
 		return err
 	}
 	return s.toDisk(first+uint32(here/PageSize), pages[here:])
@@ -115,15 +111,18 @@ func (s *Store) here(first uint32, n int) int {
 	return min(n, int(s.edge)+1-min(int(first), int(s.edge)+1))
 }
 
-// begin writes slots that were never written. It writes to the file: the kernel then copies into pages that it need not clear
+// toMemory writes slots that stand in memory. It writes to the file: the kernel then copies into pages that it need not clear
 // first, and there is no fault for each, which is a quarter of a first round's system time (BenchmarkRound/s2).
-func (s *Store) begin(at int, pages []byte) error {
+func (s *Store) toMemory(at int, pages []byte) error {
 	if len(pages) == 0 {
 		return nil
 	}
 	if _, err := s.file.WriteAt(pages, int64(at)); err != nil {
 		return errs.New(errs.Failed, "keep %d pages in the store: %w", len(pages)/PageSize, err).
 			WithNext("free memory on this host: the store takes as much as the tree")
+	}
+	if s.swaps { // only pages that are mapped are locked
+		_ = unix.Madvise(s.pages[at:at+len(pages)], unix.MADV_POPULATE_READ)
 	}
 	return nil
 }
@@ -137,34 +136,29 @@ func (s *Store) patch(slot, base uint32, mask uint8, pieces []byte, d *digester)
 	if slot == base || !s.holds(base) {
 		return sum, protocol("slot %d is patched from slot %d, which is itself or was never written", slot, base)
 	}
-	from, err := s.run(base, 1)
+	page, err := s.copyOf(base)
 	if err != nil {
 		return sum, err
 	}
-	to := s.scratch(slot)
-	for at := 0; at < PageSize; at += pieceSize {
-		if mask&1 == 0 {
-			copy(to[at:], from[at:at+pieceSize])
-		} else {
-			copy(to[at:], pieces[:pieceSize])
-			pieces = pieces[pieceSize:]
+	for at := 0; at < PageSize; at, mask = at+pieceSize, mask>>1 {
+		if mask&1 != 0 {
+			pieces = pieces[copy(page[at:], pieces[:pieceSize]):]
 		}
-		mask >>= 1
 	}
-	sum = d.of(to)
-	s.sums[slot], s.is[slot] = sum, written
-	if slot > s.edge {
-		err = s.toDisk(slot, to)
-	}
-	return sum, err
+	sum = d.of(page)
+	return sum, s.put(slot, []Digest{sum}, page)
 }
 
-// scratch is where a slot's new content may be put together.
-func (s *Store) scratch(slot uint32) []byte {
-	if slot <= s.edge {
-		return s.page(slot)
+// copyOf copies a slot into the buffer.
+func (s *Store) copyOf(slot uint32) ([]byte, error) {
+	if slot > s.edge {
+		return s.run(slot, 1)
 	}
-	return s.buffer()[PageSize : 2*PageSize] // the first page may be what it is made of
+	page := s.buffer()[:PageSize]
+	if _, err := s.file.ReadAt(page, int64(slot)*PageSize); err != nil {
+		return nil, errs.New(errs.Failed, "read a page of the store: %w", err)
+	}
+	return page, nil
 }
 
 func (s *Store) buffer() []byte {

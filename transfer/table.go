@@ -22,7 +22,8 @@ type pageTable struct {
 	limit  uint32 // highest slot
 	next   uint32 // lowest slot never used
 	spaces map[Space]map[uint64]*region
-	rows   []slotRow // by slot, to limit; outside Go's heap, as are listed and index
+	rows   []slotRow // by slot, to limit; outside Go's heap, as are sums, listed and index
+	sums   []Digest  // by slot; apart from rows, because the index and the final pass read nothing else
 	listed []bool    // by slot: stands in free or dying
 	index  *slotIndex
 	free   []uint32 // emptied before this round; a slot here may be in use again, or have been
@@ -33,7 +34,6 @@ type pageTable struct {
 
 // slotRow is what is known of one slot.
 type slotRow struct {
-	sum    Digest
 	pieces pieceSums
 	uses   uint32 // how many addresses hold it
 	left   uint32 // the round in which the last of them left it, 0 if none has; or untouched
@@ -42,11 +42,12 @@ type slotRow struct {
 // newPageTable makes a table, to be closed.
 func newPageTable(limit uint32) (*pageTable, error) {
 	t := &pageTable{limit: limit, next: 1, round: 1, spaces: map[Space]map[uint64]*region{}, stock: stock{room: limit}}
-	var rowsErr, listErr, indexErr error
+	var rowsErr, sumsErr, listErr, indexErr error
 	t.rows, rowsErr = slab[slotRow](int(limit) + 1)
+	t.sums, sumsErr = slab[Digest](int(limit) + 1)
 	t.listed, listErr = slab[bool](int(limit) + 1)
 	t.index, indexErr = newSlotIndex()
-	if err := errors.Join(rowsErr, listErr, indexErr); err != nil {
+	if err := errors.Join(rowsErr, sumsErr, listErr, indexErr); err != nil {
 		return nil, errs.New(errs.Failed, "reserve a table of %d pages: %w", limit, errors.Join(err, t.close()))
 	}
 	return t, nil
@@ -54,20 +55,17 @@ func newPageTable(limit uint32) (*pageTable, error) {
 
 // close gives the table's memory back, once.
 func (t *pageTable) close() error {
-	return errors.Join(freeSlab(t.rows), freeSlab(t.listed), freeSlab(t.index.cells))
+	return errors.Join(freeSlab(t.rows), freeSlab(t.sums), freeSlab(t.listed), freeSlab(t.index.cells))
 }
 
 // unknown is what a region holds for an address that was never offered; a slot is stored as its number plus one.
 const unknown = 0
 
-func (t *pageTable) cell(s Space, addr uint64, create bool) *uint32 {
+func (t *pageTable) cell(s Space, addr uint64) *uint32 {
 	page := addr / PageSize
 	regions := t.spaces[s]
 	r := regions[page/regionPages]
 	if r == nil {
-		if !create {
-			return nil
-		}
 		if regions == nil {
 			regions = map[uint64]*region{}
 			t.spaces[s] = regions
@@ -78,13 +76,20 @@ func (t *pageTable) cell(s Space, addr uint64, create bool) *uint32 {
 	return &r[page%regionPages]
 }
 
-// slotAt is the slot whose content the address held when last offered.
-func (t *pageTable) slotAt(s Space, addr uint64) (slot uint32, ok bool) {
-	c := t.cell(s, addr, false)
-	if c == nil || *c == unknown {
-		return 0, false
+// slotsAt finds the slots that pages from addr on held when last offered. It stops at a page that was never offered,
+// and returns how many it has found.
+func (t *pageTable) slotsAt(s Space, addr uint64, slots []uint32) (n uint64) {
+	var r *region
+	for page := addr / PageSize; n < uint64(len(slots)); n, page = n+1, page+1 {
+		if n == 0 || page%regionPages == 0 {
+			r = t.spaces[s][page/regionPages]
+		}
+		if r == nil || r[page%regionPages] == unknown {
+			break
+		}
+		slots[n] = r[page%regionPages] - 1
 	}
-	return *c - 1, true
+	return n
 }
 
 // holding is where the page at an address stands.
@@ -100,12 +105,12 @@ type holding struct {
 func (t *pageTable) hold(s Space, addr uint64, sum Digest) (h holding, err error) {
 	if sum != zeroDigest {
 		var ok bool
-		if h.slot, ok = t.index.find(t.rows, sum); !ok {
+		if h.slot, ok = t.index.find(t.sums, sum); !ok {
 			if h.slot, err = t.take(); err != nil {
 				return h, err
 			}
-			t.rows[h.slot].sum, h.put = sum, true
-			if err := t.index.add(t.rows, h.slot); err != nil {
+			t.sums[h.slot], h.put = sum, true
+			if err := t.index.add(t.sums, h.slot); err != nil {
 				return h, errs.New(errs.Failed, "make room for an index of %d pages: %w", 2*t.next, err)
 			}
 		}
@@ -114,7 +119,7 @@ func (t *pageTable) hold(s Space, addr uint64, sum Digest) (h holding, err error
 			row.left, h.met = 0, true
 		}
 	}
-	c := t.cell(s, addr, true)
+	c := t.cell(s, addr)
 	if *c != unknown {
 		h.base, h.had = *c-1, true
 		t.leave(h.base)
@@ -153,9 +158,9 @@ func (t *pageTable) take() (uint32, error) {
 
 // forget takes out what is known of a slot that no address holds.
 func (t *pageTable) forget(slot uint32) {
-	if row := &t.rows[slot]; row.sum != zeroDigest {
-		t.index.remove(t.rows, slot)
-		row.sum = zeroDigest
+	if t.sums[slot] != zeroDigest {
+		t.index.remove(t.sums, slot)
+		t.sums[slot] = zeroDigest
 	}
 }
 

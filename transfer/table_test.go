@@ -73,10 +73,16 @@ func TestNoSlotIsOverwrittenWhileItIsNeeded(t *testing.T) {
 		}
 		for s, pages := range held {
 			for page, slot := range pages {
-				if now, _ := table.slotAt(s, page*PageSize); now != slot {
+				if now, _ := slotAt(table, s, page*PageSize); now != slot {
 					t.Fatalf("page %d of %s stands in slot %d, not in %d", page, s, now, slot)
 				}
 			}
 		}
 	})
+}
+
+func slotAt(t *pageTable, s Space, addr uint64) (slot uint32, ok bool) {
+	var one [1]uint32
+	n := t.slotsAt(s, addr, one[:])
+	return one[0], n == 1
 }

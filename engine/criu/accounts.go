@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
-	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -23,22 +22,8 @@ type accounts struct {
 	files map[int]*os.File // by pid
 }
 
-// flags reads the flags of mappings, once it is loaded. That takes 10 ms and more, and nobody waits for it.
-var flags struct {
-	load   sync.Once
-	reader atomic.Pointer[vmflags.Reader]
-	failed atomic.Bool // the kernel has no such thing
-}
-
-func loadFlags() {
-	flags.load.Do(func() {
-		go func() {
-			r, err := vmflags.New()
-			flags.failed.Store(err != nil)
-			flags.reader.Store(r)
-		}()
-	})
-}
+// flags returns the reader of mappings' flags. The first call takes 10 ms and more, and is made while the tree runs.
+var flags = sync.OnceValues(vmflags.New)
 
 // muchMemory is from where on it pays, in bytes.
 const muchMemory = 16 << 20
@@ -59,7 +44,7 @@ func newAccounts(t engine.Tree) *accounts {
 	if len(a.files) == 0 {
 		return nil
 	}
-	if loadFlags(); flags.failed.Load() {
+	if _, err := flags(); err != nil {
 		return nil
 	}
 	return a
@@ -118,9 +103,9 @@ func (a *accounts) write() error {
 	return nil
 }
 
-// accountOf is the kernel's account where there is no other: of a flag that is not known, or in the first dump.
+// accountOf is the kernel's account where there is no other: of a flag that is not known.
 func accountOf(pid int) ([]byte, error) {
-	if r := flags.reader.Load(); r != nil {
+	if r, err := flags(); err == nil {
 		if account, err := r.Account(pid); err == nil {
 			return account, nil
 		}

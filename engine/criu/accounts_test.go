@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"runtime"
 	"syscall"
 	"testing"
 
@@ -38,11 +37,9 @@ func TestCRIUGetsTheAccountOfMappingsWithoutThatOfPages(t *testing.T) {
 		t.Fatal("CRIU would read the kernel's")
 	}
 	defer a.Close()
-	for flags.reader.Load() == nil {
-		if flags.failed.Load() {
-			t.Fatal("this kernel's flags cannot be read")
-		}
-		runtime.Gosched()
+	reader, err := flags()
+	if err != nil {
+		t.Fatal(err)
 	}
 	var given []byte
 	smaps := fmt.Sprintf("/proc/%d/smaps", pid)
@@ -52,7 +49,7 @@ func TestCRIUGetsTheAccountOfMappingsWithoutThatOfPages(t *testing.T) {
 	}}); err != nil {
 		t.Fatal(err)
 	}
-	if want, err := flags.reader.Load().Account(pid); err != nil || !bytes.Equal(given, want) {
+	if want, err := reader.Account(pid); err != nil || !bytes.Equal(given, want) {
 		t.Errorf("CRIU would read\n%s\nnot (%v)\n%s", given, err, want)
 	}
 	if kernels, err := os.ReadFile(smaps); err != nil || !bytes.Contains(kernels, []byte("Rss:")) {

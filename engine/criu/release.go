@@ -16,6 +16,7 @@ import (
 	"drover/engine"
 	"drover/engine/internal/proc"
 	"drover/internal/errs"
+	"drover/internal/nft"
 )
 
 // release lets a tree run that CRIU let go of without undoing its work, as when it was killed: sockets leave repair mode, the
@@ -121,18 +122,16 @@ const (
 
 // openTables opens the nft tables of a network namespace, "" for the caller's own.
 func openTables(netns string) (c *nftables.Conn, done func(), err error) {
-	done = func() {}
 	var opts []nftables.ConnOption
 	if netns != "" {
 		ns, err := os.Open(netns)
 		if err != nil {
 			return nil, nil, fmt.Errorf("open network namespace: %w", err)
 		}
-		done = func() { ns.Close() }
+		defer ns.Close()
 		opts = append(opts, nftables.WithNetNSFd(int(ns.Fd())))
 	}
-	if c, err = nftables.New(opts...); err != nil {
-		done()
+	if c, done, err = nft.Open(opts...); err != nil {
 		return nil, nil, fmt.Errorf("speak to nftables: %w", err)
 	}
 	return c, done, nil

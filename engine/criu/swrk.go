@@ -33,6 +33,8 @@ type swrk struct {
 	gone chan struct{} // closed when the process has been reaped; how it ended is then in how
 	how  string
 
+	message [maxMessage]byte // receive's
+
 	images     *os.File    // a descriptor of our own for the images directory, nil without one
 	stderr     *os.File    // what it says before it has opened its log
 	beside     []io.Closer // what must stay open as long as the process lives
@@ -252,7 +254,7 @@ func (s *swrk) answer(ok bool) error {
 
 // receive waits for the next message until ctx is done. It fails with engine.ErrLost when CRIU has ended.
 func (s *swrk) receive(ctx context.Context) (*rpc.CriuResp, error) {
-	b := make([]byte, maxMessage)
+	b := s.message[:]
 	n, err := s.read(ctx, b)
 	switch {
 	case ctx.Err() != nil:

@@ -46,7 +46,7 @@ func eachRecordOf(dir, name string, magic, most uint32, f func(record []byte) er
 		return fmt.Errorf("read image: %w", err)
 	}
 	defer file.Close()
-	return decode(bufio.NewReaderSize(file, 64<<10), name, magic, most, f)
+	return decode(bufio.NewReader(file), name, magic, most, f)
 }
 
 // decode is eachRecordOf on an open image.

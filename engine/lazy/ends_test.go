@@ -18,7 +18,7 @@ func TestAChildOfATreeThatIsKilledSeesNoZeros(t *testing.T) {
 		t.Fatal(e)
 	}
 	child := os.NewFile(fd, "userfaultfd")
-	must(t, f.adopt(newSpace(1, wants{{0x1000, 0x2000, 0x1000}}), child))
+	must(t, f.adopt(newSpace(1, wants{{{0x1000, 0x2000, 0x1000}}}), child))
 	if _, err := child.Stat(); errors.Is(err, os.ErrClosed) {
 		t.Error("the child's userfaultfd is closed while the tree is not yet killed")
 	}

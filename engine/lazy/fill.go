@@ -4,24 +4,18 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"runtime"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
 	"drover/internal/errs"
 )
 
-const (
-	// fillers are the goroutines that put pages in place while the tree is held. More do not help: they share a process's page tables
-	// and the memory's bandwidth. When it runs there is one.
-	fillers = 2
-	// politeness is the nice value (sched(7)) of the one.
-	politeness = 10
-)
+// fillers are the goroutines that put pages in place while the tree is held. More do not help: they share a process's
+// page tables and the memory's bandwidth. When it runs there is one.
+const fillers = 2
 
 // Stats are what a Fill has done.
 type Stats struct {
@@ -82,7 +76,7 @@ func (f *Filler) Fill(ctx context.Context, progress func(done, all uint64)) (Sta
 func (f *Filler) lacksNone() error {
 	for _, s := range f.list() {
 		s.mu.Lock()
-		all := append(wants(nil), s.wants...)
+		all := s.wants.all()
 		s.mu.Unlock()
 		for _, w := range all {
 			if err := each(f.memory, s.pid, w.from, w.from+w.end-w.addr, func(Run) error { return nil }); err != nil {
@@ -198,10 +192,6 @@ func (p *pass) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		defer close(done)
-		if !p.f.config.Eager {
-			runtime.LockOSThread() // for good: the thread ends with this goroutine, since it stays as it is made here
-			_ = unix.Setpriority(unix.PRIO_PROCESS, 0, politeness)
-		}
 		return p.each(ctx, all)
 	})
 	for range fillers - 1 {
@@ -219,7 +209,13 @@ func (p *pass) run(ctx context.Context) error {
 // each puts in place what is wanted of processes, one after the other.
 func (p *pass) each(ctx context.Context, all []*space) error {
 	for _, s := range all {
-		if err := p.within(ctx, s, 0, math.MaxUint64); err != nil {
+		var err error
+		if p.f.config.Eager {
+			err = p.within(ctx, s, 0, math.MaxUint64)
+		} else {
+			err = p.attend(ctx, s)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -268,14 +264,14 @@ func (p *pass) giveBack(done <-chan struct{}) {
 // within puts in place what is wanted in [start, end).
 func (p *pass) within(ctx context.Context, s *space, start, end uint64) error {
 	for {
-		if more, err := p.chunk(ctx, s, start, end); err != nil || !more {
+		if more, err := p.chunk(ctx, s, start, end, pause); err != nil || !more {
 			return err
 		}
 	}
 }
 
-// chunk puts one chunk in place, and says whether there was one.
-func (p *pass) chunk(ctx context.Context, s *space, start, end uint64) (more bool, err error) {
+// chunk puts one chunk in place, and says whether there was one. busy is as for space.put.
+func (p *pass) chunk(ctx context.Context, s *space, start, end uint64, busy func(context.Context) error) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
@@ -287,7 +283,7 @@ func (p *pass) chunk(ctx context.Context, s *space, start, end uint64) (more boo
 	if err != nil {
 		return false, err
 	}
-	n, zeros, err := s.put(ctx, p.f.memory, start, end)
+	n, zeros, err := s.put(ctx, p.f.memory, start, end, busy)
 	if err != nil {
 		return false, fmt.Errorf("process %d: %w", s.pid, err)
 	}

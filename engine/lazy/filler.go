@@ -23,7 +23,7 @@ type Config struct {
 	// for cannot be put in place, again and again until it succeeds.
 	Kill func() error
 	// Eager fills from the hold on, with all that the machine gives. Else nothing but what is asked for is put in place before the tree has
-	// been released, so that the release is not held up, and then the tree's own work goes first.
+	// been released, so that the release is not held up, and then what the tree asks for goes first.
 	Eager bool
 	// Scarce says, when so many bytes are still to be put in place, whether the machine needs what Sparing memory can give back meanwhile. A
 	// program that asks for pages waits longer then. nil is always.
@@ -201,9 +201,9 @@ func readSpaces(dir string) (spaces []*space, err error) {
 		if err != nil {
 			return nil, err
 		}
-		w := make(wants, 0, len(entries))
+		var w wants
 		for _, e := range entries {
-			w = append(w, want{e.Addr, e.End(), e.Addr})
+			w.put(want{e.Addr, e.End(), e.Addr})
 		}
 		spaces = append(spaces, newSpace(in.ID, w))
 	}

@@ -55,6 +55,9 @@ func (x Index) Add(pid uint64, e Extent) {
 			return
 		}
 	}
+	if len(all) == cap(all) { // append would copy a long list five times over
+		all = slices.Grow(all, len(all))
+	}
 	x[pid] = append(all, e)
 }
 
@@ -90,7 +93,7 @@ const (
 
 // WriteIndex writes an index to f from where that stands.
 func WriteIndex(f io.Writer, x Index) error {
-	w := bufio.NewWriterSize(f, 256<<10)
+	w := bufio.NewWriterSize(f, 32<<10)
 	var b []byte
 	put := func(words ...uint64) {
 		b = b[:0]
@@ -149,7 +152,7 @@ type FileMemory struct {
 	spilled *sealed.Pages // nil if there are none
 	uses    uses
 
-	mu    sync.Mutex // guards spare
+	mu    sync.Mutex // guards spare, and the counts in uses
 	spare []stretch  // what nobody wants and has not been given back
 }
 
@@ -166,7 +169,7 @@ func OpenMemory(f Files) (*FileMemory, error) {
 }
 
 func (m *FileMemory) open(f Files) error {
-	index := bufio.NewReaderSize(io.NewSectionReader(f.Index, 0, math.MaxInt64), 256<<10)
+	index := bufio.NewReaderSize(io.NewSectionReader(f.Index, 0, math.MaxInt64), 32<<10)
 	key, err := readKey(index)
 	if err != nil {
 		return fmt.Errorf("read the key of the memory's file: %w", err)
@@ -212,8 +215,8 @@ func (e *encrypted) Read(first uint32, buf []byte) error {
 }
 
 func readIndex(br *bufio.Reader, size uint64) (Index, error) {
+	var b [8]byte
 	word := func() (uint64, error) {
-		var b [8]byte
 		_, err := io.ReadFull(br, b[:])
 		return binary.NativeEndian.Uint64(b[:]), err
 	}
@@ -230,14 +233,15 @@ func readIndex(br *bufio.Reader, size uint64) (Index, error) {
 		if err = errors.Join(err, err2); err != nil || n > mostExtent || x[pid] != nil {
 			return nil, errors.Join(fmt.Errorf("%d extents of process %d", n, pid), err)
 		}
-		all, above := []Extent{}, uint64(0)
+		all, above := make([]Extent, 0, min(n, size/pageSize)), uint64(0)
 		for range n {
-			var e Extent
-			for _, to := range []*uint64{&e.Addr, &e.Pages, &e.Offset} {
-				if *to, err = word(); err != nil {
-					return nil, errors.New("it is torn")
-				}
+			b, err := br.Peek(3 * 8)
+			if err != nil {
+				return nil, errors.New("it is torn")
 			}
+			order := binary.NativeEndian
+			e := Extent{order.Uint64(b), order.Uint64(b[8:]), order.Uint64(b[16:])}
+			_, _ = br.Discard(len(b)) // it is in the buffer
 			bytes := e.Pages * pageSize
 			inFile := e.Offset == Zeros || e.Offset%pageSize == 0 && e.Offset <= size && bytes <= size-e.Offset
 			if e.Pages == 0 || e.Pages > math.MaxUint64/pageSize || e.Addr%pageSize != 0 || e.Addr < above || e.Addr+bytes < e.Addr || !inFile {

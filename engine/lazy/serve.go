@@ -16,6 +16,8 @@ func (f *Filler) serve(s *space, uffd *os.File) {
 	raw, err := uffd.SyscallConn()
 	buf := make([]byte, 64*msgSize)
 	for err == nil {
+		s.attended.Lock()
+		s.attended.Unlock() //nolint:staticcheck // it only waits
 		err = raw.Read(func(fd uintptr) bool { return f.listenTo(s, int(fd), buf) })
 	}
 }

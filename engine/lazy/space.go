@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
@@ -27,6 +26,8 @@ type space struct {
 	// gate is held shared while pages are put in place, and alone while it is read what the process says. A process that drops or
 	// moves memory, or forks, stands until that has been read: nobody puts a page where it no longer belongs.
 	gate sync.RWMutex
+	// attended is held while the goroutine that fills the space reads what the process says, too.
+	attended sync.Mutex
 
 	mu    sync.Mutex // guards what follows
 	wants wants
@@ -68,8 +69,9 @@ var errBusy = errors.New("the process changes its memory")
 // errEnded says that the process has ended, or runs another program: nothing of this memory is wanted any more.
 var errEnded = errors.New("the process has ended")
 
-// put puts the next chunk of [addr, end) in place; done is 0 when nothing of it is wanted.
-func (s *space) put(ctx context.Context, m Memory, addr, end uint64) (done, zeros uint64, err error) {
+// put puts the next chunk of [addr, end) in place; done is 0 when nothing of it is wanted. busy is called before
+// another try when the process has something to say first.
+func (s *space) put(ctx context.Context, m Memory, addr, end uint64, busy func(context.Context) error) (done, zeros uint64, err error) {
 	for {
 		done, zeros, err = s.tryPut(m, addr, end)
 		if errors.Is(err, errEnded) {
@@ -82,7 +84,7 @@ func (s *space) put(ctx context.Context, m Memory, addr, end uint64) (done, zero
 		if done > 0 {
 			return done, zeros, nil
 		}
-		if err := pause(ctx); err != nil {
+		if err := busy(ctx); err != nil {
 			return 0, 0, err
 		}
 	}
@@ -164,9 +166,9 @@ func (s *space) insist(fd int, r Run, addr uint64) (done uint64, err error) {
 func (s *space) fork(uffd *os.File, m Memory) *space {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	child := newSpace(s.pid, slices.Clone(s.wants))
+	child := newSpace(s.pid, s.wants.clone())
 	if spares, ok := m.(Sparing); ok {
-		for _, w := range child.wants {
+		for _, w := range child.wants.all() {
 			spares.Again(s.pid, w.from, w.from+w.end-w.addr)
 		}
 	}

@@ -1,9 +1,6 @@
 package lazy
 
 import (
-	"math"
-	"sync/atomic"
-
 	"golang.org/x/sys/unix"
 )
 
@@ -21,7 +18,7 @@ type Sparing interface {
 }
 
 // uses counts, by page of a file of pages, how often it is still wanted. A page may stand for many of a tree.
-type uses []atomic.Uint32
+type uses []uint32
 
 // bytes is the size of the file.
 func (u uses) bytes() uint64 { return uint64(len(u)) * pageSize }
@@ -30,7 +27,7 @@ func (u uses) bytes() uint64 { return uint64(len(u)) * pageSize }
 func (u uses) add(e Extent) {
 	e, _ = e.at(u.bytes())
 	for n := range e.Pages {
-		u[e.Offset/pageSize+n].Add(1)
+		u[e.Offset/pageSize+n]++
 	}
 }
 
@@ -38,7 +35,7 @@ func (u uses) add(e Extent) {
 func (u uses) over(first, n uint64, f func(first, n uint64)) {
 	run := uint64(0)
 	for i := first; i < first+n; i++ {
-		if u[i].Add(math.MaxUint32) == 0 {
+		if u[i]--; u[i] == 0 {
 			run++
 			continue
 		}
@@ -54,11 +51,11 @@ func (u uses) over(first, n uint64, f func(first, n uint64)) {
 
 // Done implements Sparing.
 func (m *FileMemory) Done(pid, from, to uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for e := range m.index.within(pid, from, to) {
 		e, _ = e.at(m.uses.bytes())
 		m.uses.over(e.Offset/pageSize, e.Pages, func(first, n uint64) {
-			m.mu.Lock()
-			defer m.mu.Unlock()
 			if last := len(m.spare) - 1; last >= 0 && m.spare[last].end() == first {
 				m.spare[last].n += n
 				return
@@ -70,6 +67,8 @@ func (m *FileMemory) Done(pid, from, to uint64) {
 
 // Again implements Sparing.
 func (m *FileMemory) Again(pid, from, to uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for e := range m.index.within(pid, from, to) {
 		m.uses.add(e)
 	}

@@ -14,64 +14,90 @@ func (w want) part(addr, end uint64) want {
 	return want{addr, min(end, w.end), w.from + addr - w.addr}
 }
 
-// wants are all of a process, by rising address and without overlaps.
-type wants []want
+// wants are all of a process, by rising address and without overlaps. Each fault splits one, so they are kept in short
+// lists, none of them empty.
+type wants [][]want
 
-// first is the index of the first want that ends beyond addr.
-func (w wants) first(addr uint64) int {
-	return sort.Search(len(w), func(i int) bool { return w[i].end > addr })
+// mostListed is the length at which a list is split.
+const mostListed = 128
+
+// first finds the first want that ends beyond addr. list is len(w) if there is none.
+func (w wants) first(addr uint64) (list, i int) {
+	list = sort.Search(len(w), func(n int) bool { return w[n][len(w[n])-1].end > addr })
+	if list == len(w) {
+		return list, 0
+	}
+	return list, sort.Search(len(w[list]), func(i int) bool { return w[list][i].end > addr })
 }
 
-// page is the want of the page at addr.
+// page returns the want of the page at addr.
 func (w wants) page(addr uint64) (one want, ok bool) {
-	if i := w.first(addr); i < len(w) && w[i].addr <= addr {
-		return w[i].part(addr, addr+pageSize), true
+	if list, i := w.first(addr); list < len(w) && w[list][i].addr <= addr {
+		return w[list][i].part(addr, addr+pageSize), true
 	}
 	return want{}, false
 }
 
 // take removes and returns the first bytes that are wanted in [addr, end), at most so many.
 func (w *wants) take(addr, end, most uint64) (one want, ok bool) {
-	i := w.first(addr)
-	if i == len(*w) || (*w)[i].addr >= end {
+	list, i := w.first(addr)
+	if addr >= end || list == len(*w) || (*w)[list][i].addr >= end {
 		return want{}, false
 	}
-	all := *w
-	one = all[i].part(addr, end)
-	one = one.part(one.addr, one.addr+most)
-	if i == 0 && one == all[0] { // as it mostly is: nothing need be moved up
-		*w = all[1:]
-		return one, true
+	whole := (*w)[list][i]
+	one = whole.part(addr, end)
+	one.end = one.addr + min(one.end-one.addr, most)
+	left := make([]want, 0, 2)
+	if whole.addr < one.addr {
+		left = append(left, whole.part(whole.addr, one.addr))
 	}
-	w.cut(one.addr, one.end)
+	if one.end < whole.end {
+		left = append(left, whole.part(one.end, whole.end))
+	}
+	w.set(list, slices.Replace((*w)[list], i, i+1, left...))
 	return one, true
 }
 
 // put adds a want where there is none.
 func (w *wants) put(one want) {
-	if one.addr < one.end {
-		*w = slices.Insert(*w, w.first(one.addr), one)
+	switch list, i := w.first(one.addr); {
+	case one.addr >= one.end:
+	case len(*w) == 0:
+		*w = wants{{one}}
+	case list == len(*w):
+		w.set(list-1, append((*w)[list-1], one))
+	default:
+		w.set(list, slices.Insert((*w)[list], i, one))
+	}
+}
+
+// set replaces a list.
+func (w *wants) set(list int, to []want) {
+	switch n := len(to); {
+	case n == 0:
+		*w = slices.Delete(*w, list, list+1)
+	case n >= mostListed:
+		*w = slices.Replace(*w, list, list+1, to[:n/2], slices.Clone(to[n/2:]))
+	default:
+		(*w)[list] = to
 	}
 }
 
 // cut removes and returns what is wanted in [addr, end).
-func (w *wants) cut(addr, end uint64) (out wants) {
-	i := w.first(addr)
-	j := i
-	var left wants // of the wants that are cut
-	for ; j < len(*w) && (*w)[j].addr < end; j++ {
-		one := (*w)[j]
-		out = append(out, one.part(addr, end))
-		if one.addr < addr {
-			left = append(left, one.part(one.addr, addr))
+func (w *wants) cut(addr, end uint64) (out []want) {
+	for {
+		one, ok := w.take(addr, end, end-addr)
+		if !ok {
+			return out
 		}
-		if end < one.end {
-			left = append(left, one.part(end, one.end))
-		}
+		out = append(out, one)
 	}
-	*w = slices.Replace(*w, i, j, left...)
-	return out
 }
+
+// all returns a copy in one list.
+func (w wants) all() []want { return slices.Concat(w...) }
+
+func (w wants) clone() wants { return slices.Collect(slices.Chunk(w.all(), mostListed/2)) }
 
 // move has the process's memory of [addr, addr+n) at to from now on. What was wanted there has been unmapped.
 func (w *wants) move(addr, to, n uint64) {
@@ -84,7 +110,7 @@ func (w *wants) move(addr, to, n uint64) {
 
 // bytes is how much is wanted.
 func (w wants) bytes() (n uint64) {
-	for _, one := range w {
+	for _, one := range w.all() {
 		n += one.end - one.addr
 	}
 	return n

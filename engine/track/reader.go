@@ -8,8 +8,8 @@ import (
 
 // How much is read at once: many small ranges cost one call.
 const (
-	readPages  = 1024
-	readRanges = 512 // below the kernel's IOV_MAX of 1024
+	readPages  = maxRun // what is read is still in the cache when it is handed over
+	readRanges = 512    // below the kernel's IOV_MAX of 1024
 )
 
 // reader reads scattered ranges of a process's memory and emits them, many a call. Its buffer may serve several, one after

@@ -90,6 +90,9 @@ func (g *ground) moves(b *testing.B, m mover, s study, methods []string, use fun
 		g.loop = bareLoop(b, by.on.Host, by.pid)
 	}
 	g.shape(b, g.cable)
+	if linkNamed(c.Link).busy {
+		defer g.crowd(b)()
+	}
 	for _, method := range methods {
 		use(method)
 		for range s.times(method == methods[0] && !ok) {
@@ -114,6 +117,20 @@ func (g *ground) moves(b *testing.B, m mover, s study, methods []string, use fun
 		b.Errorf("after %s of %+v: %v", strings.Join(methods, ", "), c, err)
 	}
 	return all
+}
+
+// crowd starts two programs for each processor that compute without pause.
+func (g *ground) crowd(b *testing.B) (end func()) {
+	b.Helper()
+	var all []*host.Daemon
+	for i := range 2 * runtime.NumCPU() {
+		all = append(all, hosttest.Start(b, g.client, fmt.Sprint("spin", i), "sh", "-c", "while :; do :; done"))
+	}
+	return func() {
+		for _, d := range all {
+			hosttest.Run(b, g.client, "sh", "-c", fmt.Sprint("kill ", d.Pid))
+		}
+	}
 }
 
 // once is one move, with what the load saw.

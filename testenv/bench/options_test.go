@@ -19,7 +19,7 @@ var (
 	programs  = flag.String("programs", "", "compare: programs, of redis, dirtier, python, busy (a redis that is asked without pause), repeated (pages)")
 	sizes     = flag.String("sizes", "", "compare: memory of the program, as 64M,1G")
 	loads     = flag.String("loads", "", "compare: redis: writes a second; dirtier: per cent of its memory a second")
-	linkNames = flag.String("links", "", "compare: links, of unlimited, 10g, 1g, 200m, 1g-cut")
+	linkNames = flag.String("links", "", "compare: links, of unlimited, 10g, 10g-busy, 1g, 200m, 1g-cut")
 	trackers  = flag.String("trackers", "", "compare: drover's trackers, the one to judge by first; else all that work here")
 	repeat    = flag.Int("repeat", 0, "compare: moves of each case by each method; 0: 3, and 20 of the headline by the method to judge by")
 	headline  = flag.Bool("headline", false, "compare: only the 1 GiB redis with 10,000 writes a second over 10 Gbit/s, only by the method to judge by")
@@ -31,11 +31,13 @@ type link struct {
 	flag, name string
 	shape      host.Shape // of the way; each of its two cables adds half of the delay
 	cut        time.Duration
+	busy       bool // other programs want all processors twice over
 }
 
 var allLinks = []link{
 	{flag: "unlimited", name: report.Unlimited},
 	{flag: "10g", name: report.TenGigabit, shape: host.Shape{Rate: 10 * host.Gbit}},
+	{flag: "10g-busy", name: report.TenGigabitBusy, shape: host.Shape{Rate: 10 * host.Gbit}, busy: true},
 	{flag: "1g", name: report.Gigabit, shape: host.Shape{Rate: host.Gbit, Delay: time.Millisecond}},
 	{flag: "200m", name: "200 Mbit/s, 30 ms", shape: host.Shape{Rate: 200 * host.Mbit, Delay: 30 * time.Millisecond}},
 	{flag: "1g-cut", name: report.GigabitCut, shape: host.Shape{Rate: host.Gbit, Delay: time.Millisecond}, cut: 5 * time.Second},
@@ -81,7 +83,7 @@ func product(programs []string, sizes []int64, loads map[string][]float64, links
 			for _, load := range loads[p] {
 				for _, s := range sizes {
 					c := report.Case{Program: p, Size: s, Load: load, Link: linkNamed(l).name}
-					all = append(all, study{Case: c, bestOnly: linkNamed(l).cut > 0 || p == report.Busy || p == report.Repeated})
+					all = append(all, study{Case: c, bestOnly: linkNamed(l).cut > 0 || linkNamed(l).busy || p == report.Busy || p == report.Repeated})
 				}
 			}
 		}
@@ -108,8 +110,10 @@ func standing() []study {
 		some("python", "10g", 0, 64*mib, 1024*mib),
 		some(report.Repeated, "10g", 0, 512*mib),
 		some(report.Busy, "10g", 0, 256*mib),
+		some("redis", "10g-busy", 5_000, 64*mib),
 		some("redis", "unlimited", 5_000, 256*mib),
 		some("redis", "1g", 5_000, 64*mib),
+		[]study{{Case: report.Case{Program: "redis", Size: 1024 * mib, Link: report.Gigabit}, bestOnly: true}},
 		some("redis", "1g-cut", 5_000, 64*mib),
 		product([]string{"dirtier"}, []int64{64 * mib}, allLoads, []string{"1g"}),
 		some("redis", "200m", 5_000, 64*mib),

@@ -52,7 +52,7 @@ func (r *roads) take(b *testing.B, name string) {
 	}
 	r.shape(b, shape)
 	r.now, r.cable = l, shape
-	if l.cut > 0 || slices.ContainsFunc(r.known, func(known report.Link) bool { return known.Name == l.name }) {
+	if l.cut > 0 || l.busy || slices.ContainsFunc(r.known, func(known report.Link) bool { return known.Name == l.name }) {
 		return
 	}
 	seen := r.plain

@@ -207,7 +207,7 @@ func beginFilling(dir Dir, c lazy.Config, images string) (*lazy.Filler, *filling
 const noteAgain = 100 * time.Millisecond
 
 // noteEvery is how often it is noted how far the filling is.
-const noteEvery = 20 * time.Millisecond
+const noteEvery = 50 * time.Millisecond
 
 // fillingNote is what stands in the keeper's directory.
 type fillingNote struct {

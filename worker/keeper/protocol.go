@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -176,9 +177,14 @@ func send(c *net.UnixConn, v any, files ...*os.File) error {
 	return err
 }
 
+// packets are buffers for receive. New ones would make the collector run while a tree stands still.
+var packets = sync.Pool{New: func() any { return new([maxPacket]byte) }}
+
 // receive reads one message. The descriptors are the caller's to close, also when it fails.
 func receive(c *net.UnixConn, v any) ([]*os.File, error) {
-	b := make([]byte, maxPacket)
+	room := packets.Get().(*[maxPacket]byte)
+	defer packets.Put(room)
+	b := room[:]
 	oob := make([]byte, unix.CmsgSpace(4*maxFiles))
 	n, oobn, flags, _, err := c.ReadMsgUnix(b, oob)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/nft"
 )
 
 // Fence hides one address from the network in a namespace, "" for the host's own: nothing from it or to it passes, no
@@ -61,10 +62,11 @@ func raiseBest(nsPath string, addr netip.Addr) (err error) {
 
 // raise puts a fence up in the calling thread's network, which nsPath names.
 func raise(nsPath string, addr netip.Addr, k kind) error {
-	c, err := nftables.New()
+	c, done, err := nft.Open()
 	if err != nil {
 		return errs.New(errs.Failed, "open nftables: %w", err)
 	}
+	defer done()
 	var limit icmpLimit
 	if limit, err = limitBefore(c, nsPath, addr); err != nil {
 		return err
@@ -110,10 +112,11 @@ func Unfence(ctx context.Context, nsPath string, addr netip.Addr) error {
 		return err
 	}
 	return within(nsPath, func() error {
-		c, err := nftables.New()
+		c, done, err := nft.Open()
 		if err != nil {
 			return errs.New(errs.Failed, "open nftables: %w", err)
 		}
+		defer done()
 		limit, err := limitBefore(c, nsPath, addr)
 		if err != nil {
 			return err
@@ -138,10 +141,11 @@ func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 		return err
 	}
 	return within(nsPath, func() error {
-		c, err := nftables.New()
+		c, done, err := nft.Open()
 		if err != nil {
 			return errs.New(errs.Failed, "open nftables: %w", err)
 		}
+		defer done()
 		standing, err := standing(c, addr)
 		if err != nil {
 			return errs.New(errs.Failed, "look at the fence around %s in %s: %w", addr, where(nsPath), err)
@@ -195,10 +199,11 @@ func Fenced(ctx context.Context, nsPath string, addr netip.Addr) (bool, error) {
 	}
 	whole := false
 	err := within(nsPath, func() error {
-		c, err := nftables.New()
+		c, done, err := nft.Open()
 		if err != nil {
 			return errs.New(errs.Failed, "open nftables: %w", err)
 		}
+		defer done()
 		stands, err := standing(c, addr)
 		if err != nil {
 			return errs.New(errs.Failed, "list nftables in %s: %w", where(nsPath), err)

@@ -49,18 +49,16 @@ func (c *CPU) Wait(ctx context.Context) (waited time.Duration, err error) {
 	if c == nil {
 		return 0, nil
 	}
-	begun, _ := c.now()
+	begun := time.Now()
 	for {
 		over := c.owes()
 		if over <= 0 {
-			at, _ := c.now()
-			return at - begun, ctx.Err()
+			return time.Since(begun), ctx.Err()
 		}
 		select {
 		case <-time.After(time.Duration(float64(over) / c.cores)):
 		case <-ctx.Done():
-			at, _ := c.now()
-			return at - begun, ctx.Err()
+			return time.Since(begun), ctx.Err()
 		}
 	}
 }

@@ -1,5 +1,6 @@
-// Package pace keeps what copying takes of a host's processors to what its owner allows: a share of them, and a lower priority.
+// Package pace lets a host's programs come first while trees are copied.
 //
-// Both count only while trees are copied that run. In a cut-over a tree stands still: nobody waits then, and this process has the priority
-// again that it was started with. Without limits it does nothing. CPU is the share, Nice the priority.
+// Nice lowers the worker's priority, by the Stance of its work. CPU holds it to a share of the processors: the one that
+// its owner allows (NewCPU), or a small one of what programs are waiting for (Yield). In a cut-over a tree stands
+// still: nobody waits then, and the worker has the priority that it was started with.
 package pace

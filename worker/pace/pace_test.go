@@ -121,9 +121,9 @@ func TestCopyingHasALowerPriorityButNotWhileATreeStandsStill(t *testing.T) {
 	}
 	runtime.GC() // so that there are several
 	want(started, "at first")
-	first, second := n.Copy(), n.Copy()
+	first, second := n.Take(Yielding), n.Take(Yielding)
 	want(low, "two are copied")
-	hurry := n.Hurry()
+	hurry := n.Take(Hurrying)
 	want(started, "one stands still")
 	first()
 	hurry()
@@ -143,14 +143,35 @@ func TestCopyingHasALowerPriorityButNotWhileATreeStandsStill(t *testing.T) {
 	want(started, "at the end")
 }
 
-func TestWithoutANiceValueNothingIsChanged(t *testing.T) {
+func TestWithoutANiceValueTheMostUrgentStanceCounts(t *testing.T) {
 	n, err := NewNice(0)
-	if n != nil || err != nil {
-		t.Fatalf("%v, %v", n, err)
+	if err != nil {
+		t.Fatal(err)
 	}
-	defer n.Copy()()
-	defer n.Hurry()()
-	if got := nices(t); len(got) != 1 || !got[started] {
-		t.Errorf("the threads have the nice values %v", got)
+	for s, want := range []int{min(started+yieldingNice, MostNice), started, started, started} {
+		t.Cleanup(n.Take(Stance(s)))
+		if got := niceOf(0); got != want {
+			t.Errorf("stance %d: the nice value is %d, want %d", s, got, want)
+		}
+	}
+}
+
+func TestOnlyWhatOthersWaitForCountsAsTaken(t *testing.T) {
+	for _, c := range []struct {
+		why        string
+		tree, host demand
+		used, want time.Duration
+	}{
+		{"nobody waits", demand{150, 0}, demand{150, 0}, 50, 0},
+		{"the tree waits, and wants little", demand{40, 20}, demand{40, 20}, 150, 0},
+		{"it wants all", demand{150, 20}, demand{150, 20}, 50, 40},
+		{"its neighbours do", demand{}, demand{150, 100}, 50, 50},
+		{"they wait for each other", demand{200, 100}, demand{200, 100}, 0, 0},
+	} {
+		k := taken{cores: 2}
+		k.look(0, 1000, make([]demand, 2))
+		if k.look(100, 1000+c.used, []demand{c.tree, c.host}); k.sum != c.want {
+			t.Errorf("%s: %d taken, want %d", c.why, k.sum, c.want)
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/transfer"
+	"drover/worker/pace"
 	"drover/worker/session/sharedmem"
 	"drover/worker/tree"
 )
@@ -27,11 +28,11 @@ type incoming struct {
 	room      transfer.Room
 	fill      *memory // takes what need not be in the images; nil puts all into them
 	shared    *sharedmem.Memory
-	begun     chan struct{} // closed once shared has begun
-	spaces    uint32        // opened so far
-	since     time.Time     // when the first was: the final pass had begun, the tree did not run
-	hurry     func()        // is called then
-	last      rest
+	begun     chan struct{}     // closed once shared has begun
+	spaces    uint32            // opened so far
+	take      func(pace.Stance) // changes the target's
+	told      time.Time         // when the source has told of its stance last
+	since     time.Time         // when the tree was frozen, at the latest
 }
 
 var (
@@ -85,8 +86,8 @@ func (in *incoming) inMemory() int64 {
 // Open makes the images of a space.
 func (in *incoming) Open(s transfer.Space) (transfer.PageWriter, error) {
 	if in.spaces++; in.spaces == 1 {
-		in.since = time.Now()
-		in.hurry()
+		in.frozenSince(time.Now())
+		in.take(pace.Hurrying)
 	}
 	sp := image.Space{Kind: image.SpaceKind(s.Kind), ID: s.ID}
 	if sp.Kind != image.Process && sp.Kind != image.Shmem {
@@ -164,12 +165,34 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 		}
 		return discard{}, in.beginShared(pieces)
 	case kindRest:
-		if err := json.Unmarshal(meta, &in.last); err != nil {
+		var r rest
+		if err := json.Unmarshal(meta, &r); err != nil {
 			return nil, errs.New(errs.Invalid, "the source's last word does not parse: %w", err)
 		}
+		in.hear(r)
 		return discard{}, nil
 	}
 	return nil, errs.New(errs.Invalid, "a file of unknown kind %q came", kind).WithNext("run the same release of drover on both hosts")
+}
+
+// hear takes note of how the source stands.
+func (in *incoming) hear(r rest) {
+	if s := r.Stance; s != nil {
+		in.told = time.Now()
+		in.take(min(max(*s, pace.Yielding), pace.Hurrying))
+		return
+	}
+	if r.RanFor > 0 && !in.told.IsZero() {
+		in.frozenSince(in.told.Add(r.RanFor))
+	}
+	in.frozenSince(time.Now().Add(-r.FrozenFor))
+}
+
+// frozenSince keeps the earliest of the times by which the tree stood still: the last word may have waited behind pages.
+func (in *incoming) frozenSince(at time.Time) {
+	if in.since.IsZero() || at.Before(in.since) {
+		in.since = at
+	}
 }
 
 // imageFile makes an image. Its name has no directory, and is none of those that are written here.

@@ -17,6 +17,7 @@ import (
 	"drover/internal/errs"
 	"drover/transfer"
 	"drover/transfer/link"
+	"drover/worker/pace"
 	"drover/worker/session/sharedmem"
 	"drover/worker/tree"
 )
@@ -27,7 +28,7 @@ const (
 	kindCarried = "carried" // a file of the tree; the metadata is a tree.CarriedFile
 	kindChanges = "changes" // what has changed in the tree's files: tree.Mirrored
 	kindShared  = "shared"  // what memory the tree's processes share; the metadata is a []sharedmem.Piece
-	kindRest    = "rest"    // the source's last word; the metadata is a rest
+	kindRest    = "rest"    // how the source stands, and its last word; the metadata is a rest
 )
 
 // Features by which source and target know what both can do.
@@ -40,9 +41,12 @@ const (
 	wantsFiles   = 32 // programs or the root must come along to it, and it says which (link.ChannelFiles)
 )
 
-// rest is what a source says last.
+// rest is what a source says when it changes its stance, and last. A target of an earlier
+// release heeds only the last.
 type rest struct {
-	FrozenFor time.Duration `json:"frozen_for_ns"` // how long the tree had not run when it said so
+	FrozenFor time.Duration `json:"frozen_for_ns"`        // how long the tree had not run when it said so
+	RanFor    time.Duration `json:"ran_for_ns,omitempty"` // from the last word about the stance to the freeze
+	Stance    *pace.Stance  `json:"stance,omitempty"`
 }
 
 // outgoing turns what an engine and a tracker give into a page stream.
@@ -163,13 +167,18 @@ func (o *outgoing) imageFile(f *os.File) error {
 	return o.File(kindImage, []byte(filepath.Base(f.Name())), -1, f)
 }
 
+// tell says how the source stands.
+func (o *outgoing) tell(r rest) error {
+	meta, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return o.File(kindRest, meta, 0, eof{})
+}
+
 // finish returns the digest when the target has all and has said that its own is equal.
 func (o *outgoing) finish(ctx context.Context, r rest) (string, error) {
-	last, err := json.Marshal(r)
-	if err != nil {
-		return "", err
-	}
-	if err := o.File(kindRest, last, 0, eof{}); err != nil {
+	if err := o.tell(r); err != nil {
 		return "", err
 	}
 	root, err := o.Finish(ctx)

@@ -17,6 +17,7 @@ import (
 	"drover/transfer"
 	workerapi "drover/worker/api"
 	"drover/worker/mirror"
+	"drover/worker/pace"
 	"drover/worker/session/cutover"
 	"drover/worker/session/rules"
 	"drover/worker/tree"
@@ -30,6 +31,9 @@ type source struct {
 	lent   tree.Lent
 	dir    string // of this migration, in memory
 
+	pacer     pacer
+	stance    pace.Stance
+	told      time.Time // when the target was told of the stance
 	tracker   track.Tracker
 	rounds    []cutover.Round // the newest of those that are finished
 	lookedAt  time.Time       // when the last round began,
@@ -108,8 +112,11 @@ func (s *source) connect(ctx context.Context) error {
 // work copies while the tree runs, freezes it when it may and sends the rest.
 func (s *source) work(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.out.cut)()
-	copied := s.host.cfg.Nice.Copy()
-	defer copied()
+	defer s.pacer.end()
+	defer context.AfterFunc(ctx, s.pacer.end)()
+	if err := s.takeStance(s.yielding()); err != nil {
+		return err
+	}
 	if err := s.supply(ctx); err != nil {
 		return err
 	}
@@ -122,9 +129,27 @@ func (s *source) work(ctx context.Context) error {
 	if _, err := s.run(ctx, rules.Copying); err != nil {
 		return err
 	}
-	copied()
-	defer s.host.cfg.Nice.Hurry()()
+	if err := s.takeStance(pace.Hurrying); err != nil {
+		return err
+	}
 	return s.cutOver(ctx)
+}
+
+// yielding returns the stance of the rounds in which the hosts' programs come first.
+func (s *source) yielding() pace.Stance {
+	if s.req.Options.Policy == migration.MustMove {
+		return pace.Pressing
+	}
+	return pace.Yielding
+}
+
+// takeStance takes a stance, and has the target take it too.
+func (s *source) takeStance(to pace.Stance) error {
+	if s.stance = to; !s.pacer.take(s.host.cfg.Nice, to, s.lent.Tree().Cgroup) {
+		return nil
+	}
+	s.told = time.Now()
+	return s.out.tell(rest{Stance: &to})
 }
 
 // do does an op of rules' programs.
@@ -302,7 +327,7 @@ func (s *source) finish(ctx context.Context) error {
 	at := s.facts().FrozenAt
 	s.finalRound(at)
 	s.finishing.Store(true)
-	digest, err := s.out.finish(ctx, rest{FrozenFor: time.Since(at)})
+	digest, err := s.out.finish(ctx, rest{FrozenFor: time.Since(at), RanFor: at.Sub(s.told)})
 	if err != nil {
 		return errs.New(errs.KindOf(err), "stage %s on %s: %w", s.req.Spec.Name, s.req.Target.Host, err)
 	}

@@ -40,7 +40,7 @@ func (s *source) fillCache() {
 	s.host.background.Go(func() {
 		defer close(c.over)
 		defer stop()
-		defer s.host.cfg.Nice.Copy()()
+		defer s.host.cfg.Nice.Take(pace.Yielding)()
 		begun := time.Now()
 		pages, err := c.read(ctx, filepath.Join(s.dir, "dump"), s.lent)
 		s.log.Info("the tree's pages have been read into the cache", "pages", pages.Pages(), "took", time.Since(begun), "error", err)

@@ -80,12 +80,15 @@ func (s *source) carry(ctx context.Context, look mirror.Look) (cutover.Files, er
 	var found mirror.Found
 	var waited time.Duration
 	err := s.out.changes(func(w io.Writer) (err error) {
-		found, err = m.Mirror(ctx, look, &waiter{w, &waited})
+		found, err = m.Mirror(ctx, look, &waiter{w, &waited, &s.pacer})
 		return err
 	})
 	took := time.Since(begun)
 	if found.NoEvents != nil {
 		s.log.Info("large files are read whole when they change", "why", found.NoEvents)
+	}
+	if found.Scanned != nil {
+		s.log.Info("every pass looks at all files of a volume", "why", found.Scanned)
 	}
 	if look.When != mirror.Running {
 		s.spent("the file "+found.Longest.Path, found.Longest.Took)
@@ -120,14 +123,16 @@ func (s *source) sameTmpfs() error {
 	return err
 }
 
-// waiter adds up how long writes take.
+// waiter paces writes, and adds up how long they take.
 type waiter struct {
 	io.Writer
-	took *time.Duration
+	took  *time.Duration
+	pacer *pacer
 }
 
 func (w *waiter) Write(b []byte) (int, error) {
 	begun := time.Now()
+	w.pacer.wait()
 	n, err := w.Writer.Write(b)
 	*w.took += time.Since(begun)
 	return n, err

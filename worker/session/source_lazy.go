@@ -13,7 +13,6 @@ import (
 	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
-	"drover/transfer"
 	"drover/worker/session/cutover"
 )
 
@@ -60,8 +59,9 @@ func (s *source) sendMemory(ctx context.Context) error {
 	defer memory.Close()
 	begun := time.Now()
 	defer func() { s.spent("a last look at all of its memory", time.Since(begun)) }()
+	buf := make([]byte, passagePages*image.PageSize)
 	for _, sp := range spaces {
-		p := passage{out: s.out, space: sp, changes: s.changed, read: func(addr uint64, buf []byte) error { return memory.Read(sp, addr, buf) }}
+		p := passage{buf: buf, out: s.out, space: sp, changes: s.changed, read: func(addr uint64, buf []byte) error { return memory.Read(sp, addr, buf) }}
 		if err := p.send(ctx, path); err != nil {
 			return errs.New(errs.KindOf(err), "send the memory of %s: %w", sp, err)
 		}
@@ -107,13 +107,16 @@ func (s *source) changes(ctx context.Context) *track.Changes {
 	return c
 }
 
+// passagePages is how many pages are read at once. A larger buffer costs the freeze more to clear than it saves.
+const passagePages = 32
+
 // passage is one space of a frozen tree on its way into the stream.
 type passage struct {
 	out     *outgoing
 	space   image.Space
 	changes *track.Changes
 	read    func(addr uint64, buf []byte) error // of the process's memory
-	buf     [transfer.MaxRun * image.PageSize]byte
+	buf     []byte
 }
 
 // send maps what the pagemap in dir lists: pages that CRIU has written from its file, those that it has left out from the tree.

@@ -17,6 +17,7 @@ import (
 	"drover/transfer"
 	workerapi "drover/worker/api"
 	"drover/worker/mirror"
+	"drover/worker/pace"
 	"drover/worker/session/cutover"
 )
 
@@ -38,7 +39,7 @@ func (s *source) round(ctx context.Context) error {
 	paced := time.Duration(0)
 	keepToShare := func() error {
 		waited, err := s.host.cfg.CPU.Wait(ctx)
-		paced += waited
+		paced += waited + s.pacer.wait()
 		return err
 	}
 	stats, err := s.tracker.Round(ctx, func(sp image.Space, addr uint64, data []byte) error {
@@ -68,9 +69,11 @@ func (s *source) round(ctx context.Context) error {
 	if was := s.progress().Tracker; stats.Fallback != "" && (was != s.tracker.Name() || n == 1) {
 		s.change(stats.Fallback, func(st *workerapi.SessionState) { st.Progress.Tracker = s.tracker.Name() })
 	}
-	s.rounds = append(s.rounds, cutover.Round{Since: since, Throttle: throttle, Limit: s.progress().Limit, Paced: paced, Files: files, Round: workerapi.Round{
+	s.rounds = append(s.rounds, cutover.Round{Since: since, Throttle: throttle, Limit: s.progress().Limit, Paced: paced, Closing: s.stance == pace.Closing, Files: files, Round: workerapi.Round{
 		N: n, Track: stats, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
 	}})
+	last := &s.rounds[len(s.rounds)-1]
+	last.Load, last.Trip = pace.Load(s.lent.Tree().Cgroup), cost.Trip
 	if len(s.rounds) > keptRounds { // rounds go on for as long as the source waits
 		s.rounds = append([]cutover.Round(nil), s.rounds[1:]...)
 	}

@@ -8,6 +8,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/reason"
 	workerapi "drover/worker/api"
+	"drover/worker/pace"
 	"drover/worker/session/cutover"
 	"drover/worker/session/rules"
 )
@@ -26,6 +27,13 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 	s.ask(ctx)
 	asked, recordsDue := false, s.req.Spec.IsContainer()
 	for state := (cutover.State{}); ; {
+		stance := s.yielding()
+		if !asked && state.Closes(s.limits, s.rounds) {
+			stance = pace.Closing
+		}
+		if err := s.takeStance(stance); err != nil {
+			return err
+		}
 		if err := s.round(ctx); err != nil {
 			return err
 		}

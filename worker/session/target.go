@@ -17,6 +17,7 @@ import (
 	"drover/internal/migration"
 	"drover/transfer"
 	workerapi "drover/worker/api"
+	"drover/worker/pace"
 	"drover/worker/session/rules"
 	"drover/worker/session/sharedmem"
 	"drover/worker/tree"
@@ -35,16 +36,14 @@ type target struct {
 	apart    bool               // memory does not come with the images
 	fills    bool               // and is being filled in
 	hold     engine.Hold
-	pid      int           // of the root, from the hold on
-	frozen   time.Duration // how long the source's tree had not run when
-	frozeAt  time.Time     // the last byte of it came
-	begun    time.Time     // when the first page of the final pass came
+	pid      int       // of the root, from the hold on
+	frozeAt  time.Time // since when the source's tree has not run
 
 	once    sync.Once
 	copied  chan struct{} // closed when the copy is complete or given up
 	settled chan struct{} // closed when a verdict has been acted on
 	refusal error         // why the engine could not remove the copy; whoever acts has it
-	calm    func()        // ends the hurry; guarded by the session's lock, nil if there is none
+	pacer   pacer         // until there is a verdict
 
 	// guarded by the session's lock
 	left     chan *transfer.Kept // pages of the store, once the work is over; nil if they are not to be cached
@@ -99,23 +98,13 @@ type channel struct {
 	ended chan error // how serving it ended
 }
 
-// hurry says that the tree stands still, until there is a verdict.
-func (t *target) hurry() {
-	end := t.host.cfg.Nice.Hurry()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.calm = end
-}
+// takeStance takes the stance that the source asks for.
+func (t *target) takeStance(s pace.Stance) { t.pacer.take(t.host.cfg.Nice, s, t.shell.Cgroup()) }
 
 // decided says that a verdict has been acted on.
 func (t *target) decided() {
 	t.once.Do(func() { close(t.settled) })
-	t.mu.Lock()
-	calm := t.calm
-	t.mu.Unlock()
-	if calm != nil {
-		calm()
-	}
+	t.pacer.end()
 }
 
 // take hands a page channel of the source to the session and returns when it has been used up. There may be several, at once
@@ -161,7 +150,7 @@ func (t *target) tellFiles(ctx context.Context, conn net.Conn) error {
 // work receives the copy, rebuilds the tree from it and holds it.
 func (t *target) work(ctx context.Context) error {
 	defer close(t.copied)
-	in := &incoming{ctx: ctx, shell: t.shell, migration: t.req.Migration, epoch: t.req.Epoch, tree: t.req.Inventory.Memory(), room: t.host.memory.StoreRoom(t.req.Migration), hurry: t.hurry}
+	in := &incoming{ctx: ctx, shell: t.shell, migration: t.req.Migration, epoch: t.req.Epoch, tree: t.req.Inventory.Memory(), room: t.host.memory.StoreRoom(t.req.Migration), take: t.takeStance}
 	in.shared, in.begun = sharedmem.New(t.req.Inventory.Memory().Distinct), make(chan struct{})
 	defer in.shared.Close()
 	stream := transfer.NewReceiver(in)
@@ -194,6 +183,7 @@ func (t *target) work(ctx context.Context) error {
 		t.stream, t.in, t.ahead = nil, nil, nil
 	}()
 	if _, err := t.run(ctx, rules.Receiving); err != nil {
+		t.pacer.end()
 		return err
 	}
 	_, err = t.run(ctx, rules.Rebuilding)
@@ -214,7 +204,7 @@ func (t *target) receive(ctx context.Context, stream *transfer.Receiver, in *inc
 		select {
 		case ch := <-t.channels:
 			go func() {
-				got, err := stream.Serve(ctx, ch)
+				got, err := stream.Serve(ctx, pacedConn{ch, &t.pacer})
 				ch.ended <- err
 				select {
 				case served <- outcome{got, err}:
@@ -236,7 +226,7 @@ func (t *target) receive(ctx context.Context, stream *transfer.Receiver, in *inc
 		if n := int64(end.got.Spilled); n > 0 {
 			t.log.Info("part of the store is on a disk", "bytes", n*transfer.PageSize, "of", int64(end.got.Slots)*transfer.PageSize)
 		}
-		t.frozen, t.frozeAt, t.begun = in.last.FrozenFor, time.Now(), in.since
+		t.frozeAt = in.since
 		t.mark(func(*rules.Session) { t.digest = hex.EncodeToString(end.got.Root[:]) })
 		return nil
 	}

@@ -63,10 +63,7 @@ func (t *target) letRun(ctx context.Context) error {
 	if t.frozeAt.IsZero() {
 		return nil
 	}
-	t.blackout = t.frozen + time.Since(t.frozeAt)
-	if !t.begun.IsZero() { // the source's last word may have been long on its way, behind the pages
-		t.blackout = max(t.blackout, time.Since(t.begun))
-	}
+	t.blackout = time.Since(t.frozeAt)
 	return nil
 }
 

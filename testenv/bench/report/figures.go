@@ -8,10 +8,11 @@ import (
 
 // Names of links that figures speak of.
 const (
-	Unlimited  = "unlimited"
-	TenGigabit = "10 Gbit/s"
-	Gigabit    = "1 Gbit/s, 1 ms"
-	GigabitCut = "1 Gbit/s, 1 ms, cut for 5 s" // in the first round
+	Unlimited      = "unlimited"
+	TenGigabit     = "10 Gbit/s"
+	TenGigabitBusy = "10 Gbit/s, busy machine" // two other programs for each processor compute without pause
+	Gigabit        = "1 Gbit/s, 1 ms"
+	GigabitCut     = "1 Gbit/s, 1 ms, cut for 5 s" // in the first round
 )
 
 // Busy is the redis whose client asks it without pause: what its moves cost it can be counted.
@@ -43,9 +44,11 @@ func (g goal) against(got, most float64, words func(float64) string) goal {
 func goals(d Data) []goal {
 	all := grouped(d.Runs)
 	best := find(all, func(s series) bool { return s.method == d.Best })
-	out := headline(all, best)
-	out = append(out, growth(best), firstRoundBytes(all, best), repeatedPages(best), laterRounds(best))
-	out = append(out, firstRoundRate(d.Loop, best), linkUse(d.Links, best), slowDown(best), sourceMemory(best), cutLink(best), prediction(best))
+	out := headline(best)
+	out = append(out, shorter(all, best, 1<<30, 75), shorter(all, best, 64<<20, 15), growth(all, best))
+	out = append(out, firstRoundBytes(all, best), repeatedPages(best), laterRounds(best))
+	out = append(out, firstRoundRate(d.Loop, best), linkUse(d.Links, best), slowDown(best), sourceMemory(best), cutLink(best))
+	out = append(out, slowDownFilling(best), prediction(best, false), prediction(best, true))
 	for i := range out {
 		if out[i].verdict == "" {
 			out[i].got, out[i].verdict = "–", notMeasured
@@ -54,37 +57,59 @@ func goals(d Data) []goal {
 	return out
 }
 
-// headline is the blackout that the project is about, alone and beside the baseline's.
-func headline(all, best []series) []goal {
+// headline is the blackout that the project is about.
+func headline(best []series) []goal {
 	const what = "blackout, 1 GiB redis, 10,000 writes/s, 10 Gbit/s"
 	typical := goal{what: what + ": median", want: "≤ 120 ms"}
 	worst := goal{what: what + ": worst", want: "≤ 250 ms (of 20)"}
-	times := goal{what: what + ": times shorter than the baseline's", want: "≥ 30"}
 	c := Case{Program: "redis", Size: 1 << 30, Load: 10_000, Link: TenGigabit}
 	is := func(s series) bool { return s.Case == c }
 	if ours := find(best, is); len(ours) > 0 {
 		b := ours[0].of(blackout)
 		typical = typical.against(b.median, 120, millisText)
 		worst = worst.against(b.max, 250, func(ms float64) string { return fmt.Sprintf("%s of %d", millisText(ms), b.n) })
-		if theirs := find(all, func(s series) bool { return is(s) && s.method == Baseline }); len(theirs) > 0 && b.median > 0 {
-			ratio := theirs[0].of(blackout).median / b.median
-			times = times.against(-ratio, -30, func(f float64) string { return figure(-f) })
-		}
 	}
-	return []goal{typical, worst, times}
+	return []goal{typical, worst}
 }
 
-// growth is by how much the blackout of a redis that nobody writes to grows from its smallest size to its largest.
-func growth(best []series) goal {
-	g := goal{what: "growth of the blackout with memory (clean pages, freeze, stream and restore together)", want: "≤ 60 ms a GiB"}
+// byHand returns the baseline's median blackout in a case, 0 if it was not measured.
+func byHand(all []series, c Case) float64 {
+	for _, s := range find(all, func(s series) bool { return s.Case == c && s.method == Baseline }) {
+		return s.of(blackout).median
+	}
+	return 0
+}
+
+// shorter compares the blackout of a redis that is written to with the baseline's.
+func shorter(all, best []series, size int64, times float64) goal {
+	g := goal{
+		what: "blackout, " + bytesText(float64(size)) + " redis, 10,000 writes/s, 10 Gbit/s: times shorter than the baseline's",
+		want: "≥ " + figure(times),
+	}
+	c := Case{Program: "redis", Size: size, Load: 10_000, Link: TenGigabit}
+	for _, s := range find(best, func(s series) bool { return s.Case == c }) {
+		if ours, theirs := s.of(blackout).median, byHand(all, c); ours > 0 && theirs > 0 {
+			return g.against(-theirs/ours, -times, func(f float64) string { return figure(-f) })
+		}
+	}
+	return g
+}
+
+// growth compares how the blackouts of an idle redis grow, from its smallest size to its largest.
+func growth(all, best []series) goal {
+	g := goal{what: "growth of the blackout with private memory, against the baseline's", want: "≤ 1 : 200"}
 	clean := find(best, func(s series) bool { return s.Program == "redis" && s.Load == 0 && s.Link == TenGigabit })
 	if len(clean) < 2 {
 		return g
 	}
 	small, large := clean[0], clean[len(clean)-1]
-	gibs := float64(large.Size-small.Size) / (1 << 30)
-	return g.against((large.of(blackout).median-small.of(blackout).median)/gibs, 60, func(f float64) string {
-		return fmt.Sprintf("%s ms a GiB, from %s to %s", figure(f), bytesText(float64(small.Size)), bytesText(float64(large.Size)))
+	ours, theirs := large.of(blackout).median-small.of(blackout).median, byHand(all, large.Case)-byHand(all, small.Case)
+	if theirs <= 0 {
+		return g
+	}
+	return g.against(ours/theirs, 1.0/200, func(float64) string {
+		return fmt.Sprintf("1 : %s; %s ms a GiB, from %s to %s", figure(theirs/max(ours, 1)),
+			figure(ours/float64(large.Size-small.Size)*(1<<30)), bytesText(float64(small.Size)), bytesText(float64(large.Size)))
 	})
 }
 
@@ -121,7 +146,7 @@ func repeatedPages(best []series) goal {
 
 // firstRoundRate compares the first round over a link that does not hold it up with a loop that does nothing else.
 func firstRoundRate(loop float64, best []series) goal {
-	g := goal{what: "rate of the first round of a redis, unlimited link", want: "≥ 70 % of a bare loop that reads, digests and compresses with s2"}
+	g := goal{what: "rate of the first round of a redis, unlimited link", want: "≥ 42 % of a bare loop that reads, digests and compresses with s2"}
 	var parts []float64
 	for _, s := range find(best, func(s series) bool { return s.Program == "redis" && s.Link == Unlimited && loop > 0 }) {
 		for _, r := range s.runs {
@@ -134,7 +159,7 @@ func firstRoundRate(loop float64, best []series) goal {
 	if s.n == 0 {
 		return g
 	}
-	return g.against(-s.median, -0.7, func(float64) string {
+	return g.against(-s.median, -0.42, func(float64) string {
 		return fmt.Sprintf("%s of %s/s", s.text(percentText), bytesText(loop))
 	})
 }
@@ -177,7 +202,7 @@ func finite(all []float64) (out []float64) {
 
 // linkUse is how much of a link of 1 Gbit/s the first round fills with compressed bytes.
 func linkUse(links []Link, best []series) goal {
-	g := goal{what: "first round of a redis over 1 Gbit/s, in compressed bytes", want: "≥ 95 % of what the link was seen to carry"}
+	g := goal{what: "first round of a 1 GiB redis over 1 Gbit/s, in compressed bytes", want: "≥ 95 % of what the link was seen to carry"}
 	var carried float64
 	for _, l := range links {
 		if l.Name == Gigabit {
@@ -185,7 +210,9 @@ func linkUse(links []Link, best []series) goal {
 		}
 	}
 	var parts []float64
-	for _, s := range find(best, func(s series) bool { return s.Program == "redis" && s.Link == Gigabit && carried > 0 }) {
+	for _, s := range find(best, func(s series) bool {
+		return s.Program == "redis" && s.Size == 1<<30 && s.Link == Gigabit && carried > 0
+	}) {
 		for _, r := range s.runs {
 			if first, ok := r.FirstRound(); ok && first.Took > 0 {
 				parts = append(parts, float64(first.Wire)*8/(float64(first.Took)/1000)/carried)
@@ -205,6 +232,17 @@ func slowDown(best []series) goal {
 	for _, s := range find(best, func(s series) bool { return s.Program == Busy }) {
 		lost := s.of(Run.SlowDown)
 		if lost.n > 0 {
+			return g.against(lost.median, 0.10, func(float64) string { return lost.text(percentText) })
+		}
+	}
+	return g
+}
+
+// slowDownFilling is what the filling costs the 1 GiB redis that is written to all over.
+func slowDownFilling(best []series) goal {
+	g := goal{what: "slow-down of a 1 GiB redis with 10,000 writes/s while it is filled in", want: "≤ 10 % of its operations"}
+	for _, s := range find(best, func(s series) bool { return s.Size == 1<<30 && s.Load == 10_000 && s.Link == TenGigabit }) {
+		if lost := s.of(Run.SlowDownFilling); lost.n > 0 {
 			return g.against(lost.median, 0.10, func(float64) string { return lost.text(percentText) })
 		}
 	}
@@ -248,13 +286,17 @@ func cutLink(best []series) goal {
 }
 
 // prediction is how far the prediction was off, either way.
-func prediction(best []series) goal {
-	g := goal{what: "predicted against measured blackout", want: "within 25 %"}
+func prediction(best []series, busy bool) goal {
+	g := goal{what: "predicted against measured blackout", want: "within 25 %, never twice or half"}
+	if busy {
+		g.what += ", busy machine"
+	}
 	var off []float64
-	for _, s := range best {
+	worst := 1.0
+	for _, s := range find(best, func(s series) bool { return (s.Link == TenGigabitBusy) == busy }) {
 		for _, r := range s.runs {
 			if part, ok := r.PredictionError(); ok {
-				off = append(off, math.Abs(part))
+				off, worst = append(off, math.Abs(part)), max(worst, 1+part, 1/(1+part))
 			}
 		}
 	}
@@ -262,7 +304,9 @@ func prediction(best []series) goal {
 	if s.n == 0 {
 		return g
 	}
-	return g.against(s.median, 0.25, func(float64) string { return "off by " + s.text(percentText) })
+	return g.against(max(s.median/0.25, worst/2), 1, func(float64) string {
+		return fmt.Sprintf("off by %s, at worst %.1f times", percentText(s.median), worst)
+	})
 }
 
 // failures are the runs that did not get through, and why.

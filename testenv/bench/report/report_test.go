@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -69,17 +70,17 @@ func TestGoalsAreJudgedByTheirBounds(t *testing.T) {
 		"median within":       {moves(big, ours, 100, 120, 300), headline + ": median", "reached: 120 ms"},
 		"median above":        {moves(big, ours, 100, 121, 130), headline + ": median", "missed: 121 ms"},
 		"worst above":         {moves(big, ours, 100, 110, 251), headline + ": worst", "missed: 251 ms of 3"},
-		"thirty times":        {append(moves(big, ours, 100), moves(big, Baseline, 3000)...), headline + ": times shorter than the baseline's", "reached: 30"},
-		"not thirty times":    {append(moves(big, ours, 100), moves(big, Baseline, 2900)...), headline + ": times shorter than the baseline's", "missed: 29"},
-		"flat":                {append(moves(redis(64<<20, 0, TenGigabit), ours, 50), moves(redis(64<<20+gib, 0, TenGigabit), ours, 110)...), "growth of the blackout with memory (clean pages, freeze, stream and restore together)", "reached: 60 ms a GiB, from 64 MiB to 1.06 GiB"},
-		"prediction":          {[]Run{{Case: big, Method: ours, Blackout: 150, Predicted: 100}}, "predicted against measured blackout", "missed: off by 50 %"},
+		"75 times":            {append(moves(big, ours, 100), moves(big, Baseline, 7500)...), headline + ": times shorter than the baseline's", "reached: 75"},
+		"not 75 times":        {append(moves(big, ours, 100), moves(big, Baseline, 2900)...), headline + ": times shorter than the baseline's", "missed: 29"},
+		"flat":                {slices.Concat(moves(redis(64<<20, 0, TenGigabit), ours, 50), moves(redis(64<<20+gib, 0, TenGigabit), ours, 110), moves(redis(64<<20, 0, TenGigabit), Baseline, 500), moves(redis(64<<20+gib, 0, TenGigabit), Baseline, 6500)), "growth of the blackout with private memory, against the baseline's", "missed: 1 : 100; 60 ms a GiB, from 64 MiB to 1.06 GiB"},
+		"prediction":          {[]Run{{Case: big, Method: ours, Blackout: 150, Predicted: 100}}, "predicted against measured blackout", "missed: off by 50 %, at worst 1.5 times"},
 		"first round dearer":  {append([]Run{withRounds(redis(gib, 0, TenGigabit), Round{Pages: 10, Wire: 300})}, Run{Case: redis(gib, 0, TenGigabit), Method: Baseline, Wire: 200}), "bytes on the wire, first round of a redis or a Python heap at rest", "missed: 150 % of them"},
 		"later rounds":        {[]Run{withRounds(big, Round{Pages: 100, Wire: 1000}, Round{Pages: 10, Wire: 40}, Round{Final: true, Pages: 10, Wire: 60})}, "bytes of a page in later rounds, redis that is written to", "reached: 50 %"},
 		"no later pages":      {[]Run{withRounds(big, Round{Pages: 100, Wire: 1000}, Round{Final: true})}, "bytes of a page in later rounds, redis that is written to", ""},
 		"only the final pass": {[]Run{withRounds(big, Round{Final: true, Pages: 100, Wire: 1000})}, "bytes of a page in later rounds, redis that is written to", ""},
-		"link half used":      {[]Run{withRounds(gigabit, Round{Pages: 100, Wire: 62_500_000, Took: 1000})}, "first round of a redis over 1 Gbit/s, in compressed bytes", "missed: 50 %"},
+		"link half used":      {[]Run{withRounds(redis(gib, 0, Gigabit), Round{Pages: 100, Wire: 62_500_000, Took: 1000})}, "first round of a 1 GiB redis over 1 Gbit/s, in compressed bytes", "missed: 50 %"},
 		"repeated pages":      {[]Run{withRounds(Case{Program: Repeated, Size: gib, Link: TenGigabit}, Round{Pages: 1 << 18, Wire: gib / 128})}, "bytes on the wire of zero and repeated pages", "reached: 0.78 %, the interpreter that holds them included"},
-		"first round's rate":  {[]Run{withRounds(redis(gib, 5_000, Unlimited), Round{Pages: 1 << 18, Took: 2000})}, "rate of the first round of a redis, unlimited link", "missed: 50 % of 1 GiB/s"},
+		"first round's rate":  {[]Run{withRounds(redis(gib, 5_000, Unlimited), Round{Pages: 1 << 18, Took: 2000})}, "rate of the first round of a redis, unlimited link", "reached: 50 % of 1 GiB/s"},
 		"slow-down":           {[]Run{{Case: Case{Program: Busy, Size: gib, Link: TenGigabit}, Method: ours, OpsBefore: 100, OpsDuring: 75}}, "slow-down of the program while it is copied", "missed: 25 %"},
 		"memory":              {[]Run{{Case: big, Method: ours, Memory: 200 << 20}}, "memory of the source's worker, above the tree's", "missed: 200 MiB, for a tree of 1 GiB"},
 		"cut link": {

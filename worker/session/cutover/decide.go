@@ -19,6 +19,10 @@ const (
 	// extraTries is how many rounds a source adds, when it has to exceed its budget, to find one as good as the best so
 	// far.
 	extraTries = 4
+	// negligible is the part of a blackout that is not worth another round.
+	negligible = 3 * time.Millisecond
+	// mostClosing is how many pages the round before a closing round may have found: 1 GiB.
+	mostClosing = 1 << 18
 )
 
 // Limits are what the user allows a source.
@@ -77,6 +81,9 @@ type State struct {
 func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 	last := rounds[len(rounds)-1]
 	if p.Blackout <= l.Downtime {
+		if !s.settled && worthARound(l, rounds, p) {
+			return s, Again
+		}
 		return s, Freeze
 	}
 	if !s.settled {
@@ -105,6 +112,22 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 	return s, Again
 }
 
+// worthARound reports whether one more round is likely to shorten a blackout that is within the budget already.
+func worthARound(l Limits, rounds []Round, p Prediction) bool {
+	n := rounds[len(rounds)-1].N
+	return n < l.Rounds && p.Changes > negligible && !stalled(rounds) && (n == 1 || !l.Gentle)
+}
+
+// Closes reports whether the round after these is a closing round, which does not yield the processors: the quicker it
+// is, the less is left for the freeze. The first two rounds read all memory, and are none.
+func (s State) Closes(l Limits, rounds []Round) bool {
+	n := len(rounds)
+	if s.Throttle > 0 { // the tree is slowed down so that copying catches up
+		return true
+	}
+	return n >= 2 && !s.settled && !l.Gentle && rounds[n-1].Track.Emitted <= mostClosing
+}
+
 // Waits returns the reason of a source that copies on because it waits for a moment in which its tree writes less, and
 // the zero Reason for any other.
 func (s State) Waits(l Limits, now time.Time) reason.Reason {
@@ -127,6 +150,9 @@ func (s State) throttleJudged(l Limits, rounds []Round) bool {
 // one before it found, in memory and in files.
 func stalled(rounds []Round) bool {
 	n := len(rounds)
+	if n >= 3 && rounds[n-1].Closing && !rounds[n-2].Closing { // it has found what was written during a slow round
+		return false
+	}
 	return n >= 3 && rounds[n-1].Track.Emitted*10 >= rounds[n-2].Track.Emitted*9 && rounds[n-1].Files.Sent*10 >= rounds[n-2].Files.Sent*9
 }
 

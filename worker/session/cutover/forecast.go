@@ -36,8 +36,8 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 		files := measured.Files
 		files.Sent = int64(float64(files.Sent) * since.Seconds() / max(measured.Since, time.Millisecond).Seconds())
 		wire := dirty*now.pageWire + float64(files.Sent)
-		last = Round{Since: since, Throttle: throttle, Files: files, Round: workerapi.Round{
-			N: last.N + 1, Track: track.RoundStats{Scanned: pages, Emitted: uint64(dirty), Mappings: measured.Track.Mappings},
+		last = Round{Since: since, Throttle: throttle, Files: files, Load: measured.Load, Trip: measured.Trip, Round: workerapi.Round{
+			N: last.N + 1, Track: track.RoundStats{Scanned: pages, Emitted: uint64(dirty), Mappings: measured.Track.Mappings, Processes: measured.Track.Processes},
 			PagesSent: uint64(dirty), WireBytes: uint64(wire), Took: idle + seconds(wire/now.Rate),
 		}}
 		throttle = s.Throttle
@@ -49,7 +49,7 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 	then := Predict(rounds, pages, c)
 	out.Rounds, out.Throttle, out.Blackout = last.N, s.Throttle, then.Blackout
 	out.File = then.Culprit(l.Downtime)
-	out.WireBytes += uint64(then.Link.Seconds() * then.Rate)
+	out.WireBytes += uint64(then.wire)
 	switch {
 	case then.Blackout <= l.Downtime:
 		out.Ends = workerapi.EndsWithin

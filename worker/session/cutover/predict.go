@@ -1,6 +1,7 @@
 package cutover
 
 import (
+	"slices"
 	"time"
 
 	workerapi "drover/worker/api"
@@ -30,7 +31,7 @@ func perGiB(d time.Duration) time.Duration { return d / (1 << 18) }
 // them to hosts that are slower or faster.
 var (
 	// Watched: the tracker looks at every page, and every page is named. Changed pages are read meanwhile.
-	Watched = Costs{Way: wayWatched, fixed: 100 * time.Millisecond, page: perGiB(60 * time.Millisecond), dirty: perGiB(500 * time.Millisecond)}
+	Watched = Costs{Way: wayWatched, fixed: 35 * time.Millisecond, page: perGiB(30 * time.Millisecond), dirty: perGiB(1000 * time.Millisecond)}
 	// Compared: all pages are read and compared by digest besides.
 	Compared = Costs{Way: wayCompared, fixed: Watched.fixed, page: Watched.page + perGiB(250*time.Millisecond), dirty: Watched.dirty}
 	// Imaged: CRIU hands all pages over, which are compared, and rebuilds the tree from images.
@@ -41,6 +42,12 @@ const (
 	// eachMapping is what it takes the kernel and CRIU to describe, write, read and make a mapping
 	// (docs/adr/0027-many-mappings.md).
 	eachMapping = 25 * time.Microsecond
+	// eachProcess is CRIU's work on a process, in the dump and in the restore.
+	eachProcess = 6 * time.Millisecond
+	// trips is how many round trips a freeze has, if the coordinators are as far away as the target: the verdict's two.
+	trips = 2
+	// mostCrowded bounds by how much other programs are expected to slow a cut-over down.
+	mostCrowded = 3
 	// defaultPageWire is what a page takes on the wire until it has been measured, in bytes.
 	defaultPageWire = 4096 + 64
 	// defaultRate is the link's rate until it has been measured, in bytes a second: a gigabit.
@@ -75,6 +82,9 @@ type Round struct {
 	Throttle int           // the share of its time that was taken from the tree in that time, in percent
 	Limit    int64         // of bandwidth, in bytes a second; 0 is none
 	Files    Files
+	Load     float64       // other programs' threads for each processor, when it had ended
+	Trip     time.Duration // the shortest time in which the target has answered so far
+	Closing  bool          // it did not yield the processors
 	Paced    time.Duration // part of Took in which it left the processors to others; in the freeze nobody does
 }
 
@@ -82,8 +92,10 @@ type Round struct {
 type Prediction struct {
 	Blackout  time.Duration
 	Own, Link time.Duration // its parts: what Costs say, not corrected, and the time on the link
+	Changes   time.Duration // the part of Blackout that is for what the tree changes
 	DirtyRate float64       // pages a second
 	Rate      float64       // of the link, bytes a second
+	wire      float64       // bytes that are sent in the freeze
 	pageWire  float64       // bytes that a dirty page takes on the wire
 
 	File     string        // of the tree's files, the one that costs most
@@ -135,6 +147,13 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	}
 	p.Own = c.fixed + time.Duration(pages)*c.page + time.Duration(read)*c.dirty + time.Duration(mappings)*eachMapping + look
 	p.Link = seconds((dirty*p.pageWire + files) / p.Rate)
+	p.Changes = time.Duration(read)*c.dirty + p.Link
+	p.wire = dirty*p.pageWire + files
+	if n := len(rounds); n >= 1 {
+		p.Own += time.Duration(rounds[n-1].Track.Processes) * eachProcess
+		p.Own = time.Duration(float64(p.Own-look)*crowded(rounds)) + look
+		p.Link += trips * rounds[n-1].Trip
+	}
 	slower := correction(c.Past, c.Way, p.Own)
 	p.Blackout = time.Duration(float64(p.Own)*slower) + p.Link
 	if n := len(rounds); n >= 1 {
@@ -143,4 +162,19 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 		p.FileCost = time.Duration((float64(look)*slower + float64(seconds(files/p.Rate))) * float64(last.LongestTook) / float64(max(last.Took, 1)))
 	}
 	return p
+}
+
+// crowded returns the factor by which other programs slow a cut-over down, by the lower quartile of the last rounds'
+// loads: the tree's clients and the copy itself add to single readings.
+func crowded(rounds []Round) float64 {
+	const last = 8
+	var loads []float64
+	for _, r := range rounds[max(0, len(rounds)-last):] {
+		loads = append(loads, r.Load)
+	}
+	slices.Sort(loads)
+	if load := loads[len(loads)/4]; load > 1 {
+		return min(1+load, mostCrowded)
+	}
+	return 1
 }

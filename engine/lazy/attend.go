@@ -1,0 +1,55 @@
+package lazy
+
+import (
+	"context"
+	"math"
+)
+
+// watchful is how many pages are put in place one by one after a fault.
+const watchful = 64
+
+// attend fills a process that runs, and answers its faults between the chunks. A second goroutine for the faults would
+// have to be woken and wait for the gate at each, which takes several times as long as to put the page in place.
+func (p *pass) attend(ctx context.Context, s *space) error {
+	s.attended.Lock()
+	defer s.attended.Unlock()
+	buf := make([]byte, 64*msgSize)
+	hear := func() (heard bool) {
+		if uffd := s.descriptor(); uffd != nil {
+			_ = control(uffd, func(fd int) error { // if it is closed, the next chunk says so
+				heard = p.f.listenTo(s, fd, buf)
+				return nil
+			})
+		}
+		return heard
+	}
+	busy := func(ctx context.Context) error {
+		if hear() {
+			return nil
+		}
+		return pause(ctx)
+	}
+	for singly := 0; ; singly-- {
+		if hear() {
+			singly = watchful
+		}
+		start, end := uint64(0), uint64(math.MaxUint64)
+		if singly > 0 { // one fault is seldom alone: the next is not to wait for a whole chunk
+			start = s.lowest()
+			end = start + pageSize
+		}
+		if more, err := p.chunk(ctx, s, start, end, busy); err != nil || !more && s.idle() {
+			return err
+		}
+	}
+}
+
+// lowest returns the lowest address that is wanted, 0 if none is.
+func (s *space) lowest() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.wants) == 0 {
+		return 0
+	}
+	return s.wants[0][0].addr
+}

@@ -1,0 +1,71 @@
+package session
+
+import (
+	"context"
+	"io"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"drover/worker/pace"
+)
+
+// pacer holds one side of a move to its stance. It may be used by several goroutines.
+type pacer struct {
+	mu     sync.Mutex
+	stance pace.Stance
+	yield  *pace.CPU
+	lasts  context.Context // until the stance changes
+	leave  func()          // nil without a stance
+	ended  bool
+}
+
+// take changes the stance, and reports whether it is a new one. group is the tree's cgroup; its neighbours count too.
+func (p *pacer) take(nice *pace.Nice, s pace.Stance, group string) (changed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended || p.leave != nil && p.stance == s {
+		return false
+	}
+	if p.leave != nil {
+		defer p.leave()
+	}
+	lasts, cancel := context.WithCancel(context.Background())
+	end := nice.Take(s)
+	p.stance, p.yield, p.lasts = s, pace.Yield(s, group, filepath.Dir(group)), lasts
+	p.leave = func() { cancel(); end() }
+	return true
+}
+
+// end gives the stance up for good. It may be called again.
+func (p *pacer) end() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended = true; p.leave != nil {
+		p.leave()
+	}
+}
+
+// wait returns when more may be copied, and says how long that took.
+func (p *pacer) wait() time.Duration {
+	p.mu.Lock()
+	yield, lasts := p.yield, p.lasts
+	p.mu.Unlock()
+	waited, _ := yield.Wait(lasts) // a new stance ends the wait
+	return waited
+}
+
+// pacedConn is a page channel that the target reads no faster than its pacer allows.
+type pacedConn struct {
+	io.ReadWriteCloser
+	pacer *pacer
+}
+
+// Read never holds up a small frame, which may say that the tree stands still.
+func (c pacedConn) Read(b []byte) (int, error) {
+	const small = 4 << 10
+	if len(b) > small {
+		c.pacer.wait()
+	}
+	return c.ReadWriteCloser.Read(b)
+}
