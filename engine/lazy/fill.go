@@ -161,6 +161,7 @@ type pass struct {
 	all      uint64
 	done     atomic.Uint64
 	zeros    atomic.Uint64
+	given    giving
 	tells    bool
 	progress func(done, all uint64)
 }
@@ -251,9 +252,7 @@ func (p *pass) giveBack(done <-chan struct{}) {
 	for t := time.NewTicker(giveBackEvery); ; {
 		select {
 		case <-t.C:
-			if scarce := p.f.config.Scarce; scarce == nil || scarce(p.all-min(p.done.Load(), p.all)) {
-				spares.GiveBack()
-			}
+			p.spare(spares)
 		case <-done:
 			t.Stop()
 			return
@@ -283,6 +282,7 @@ func (p *pass) chunk(ctx context.Context, s *space, start, end uint64, busy func
 	if err != nil {
 		return false, err
 	}
+	p.keepUp()
 	n, zeros, err := s.put(ctx, p.f.memory, start, end, busy)
 	if err != nil {
 		return false, fmt.Errorf("process %d: %w", s.pid, err)

@@ -50,3 +50,6 @@ func (r Room) Split(m Memory) (memory, disk int64, ok bool) {
 	disk = StoreNeed(m) - memory
 	return memory, disk, left >= 0 && (disk == 0 || disk <= r.Spill)
 }
+
+// FitsLean says whether a tree with that memory fits if its store, all of it in memory, is given back as it is filled in.
+func (r Room) FitsLean(m Memory) bool { return r.Memory >= LeanNeed(m) && r.Store >= StoreNeed(m) }

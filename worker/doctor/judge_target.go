@@ -120,7 +120,15 @@ func judgeCPU(f *findings, inv workerapi.Inventory, p place) {
 // judgeRoom asks for memory for the tree.
 func judgeRoom(f *findings, inv workerapi.Inventory, p place) {
 	need := workload.MemoryNeed(inv.Memory())
-	switch _, disk, ok := p.facts.Room().Split(inv.Memory()); {
+	_, disk, ok := p.facts.Room().Split(inv.Memory())
+	lean := !ok && p.facts.Lean && inv.Engine.LazyPages
+	if lean {
+		need = workload.LeanNeed(inv.Memory())
+	}
+	switch {
+	case lean && p.facts.Room().FitsLean(inv.Memory()):
+		f.ok("memory", "%d MiB free, %d MiB needed: the store is given back while the tree is filled in, which rules out --fill held and the tracker softdirty",
+			p.facts.MemoryFree/mebibyte, need/mebibyte)
 	case !ok && p.facts.Stores != nil:
 		f.no("memory", "free some, raise the target's store_memory, allow or free room for store_spill, or choose another target",
 			"%d MiB free, %d MiB of it for stores and %d MiB of a disk; %d MiB needed, %d MiB of it for the store", p.facts.MemoryFree/mebibyte,

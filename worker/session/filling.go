@@ -41,7 +41,7 @@ func (t *target) beginFill(ctx context.Context, store *transfer.Store) (*memory,
 	}
 	m := &memory{index: lazy.Index{}, file: os.NewFile(uintptr(fd), "drover-index")}
 	soon := time.Duration(float64(t.req.Inventory.RSS)/t.host.fillRate()*float64(time.Second)) <= fillSoon
-	m.eager = t.req.Options.Fill == workerapi.FillHeld || t.req.Options.Fill == "" && soon
+	m.eager = t.req.Options.Fill == workerapi.FillHeld || t.req.Options.Fill == "" && soon && t.lean == nil
 	files := lazy.Files{Index: m.file}
 	pages, spilled := store.Files()
 	if files.Pages = pages; spilled != nil {

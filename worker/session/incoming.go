@@ -26,6 +26,7 @@ type incoming struct {
 	epoch     migration.Epoch
 	tree      workload.Memory
 	room      transfer.Room
+	lean      *leanRoom
 	fill      *memory // takes what need not be in the images; nil puts all into them
 	shared    *sharedmem.Memory
 	begun     chan struct{}     // closed once shared has begun
@@ -102,7 +103,7 @@ func (in *incoming) Open(s transfer.Space) (transfer.PageWriter, error) {
 	if err != nil {
 		return nil, errs.New(errs.Failed, "write the image of %s: %w", sp, err)
 	}
-	return pageWriter{w, sp, in.fill}, nil
+	return pageWriter{w, sp, in.fill, in.lean}, nil
 }
 
 // Place prepares memory that processes share.
@@ -118,6 +119,7 @@ type pageWriter struct {
 	*image.PagemapWriter
 	space image.Space
 	fill  *memory
+	lean  *leanRoom
 }
 
 // Entry takes pages that may be filled in after the restore out of the images, if that is how this tree is restored.
@@ -133,6 +135,9 @@ func (w pageWriter) Entry(addr uint64, flags uint32, content []transfer.Content)
 	for _, c := range content {
 		data, err := c.Bytes()
 		if err != nil {
+			return err
+		}
+		if err := w.lean.imaged(len(data)); err != nil {
 			return err
 		}
 		if err := w.Run(addr, flags&^image.PELazy, data); err != nil {

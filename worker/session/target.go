@@ -47,6 +47,7 @@ type target struct {
 
 	// guarded by the session's lock
 	left     chan *transfer.Kept // pages of the store, once the work is over; nil if they are not to be cached
+	lean     *leanRoom           // nil if the tree and its store both have room; set before the work begins
 	filling  tree.Filling
 	unsynced bool      // the tree runs, and its files are not all on the disk
 	freed    time.Time // when the tree was let go
@@ -59,7 +60,7 @@ func newTarget(s *session) *target {
 
 // reserve reserves what the tree will need.
 func (t *target) reserve(ctx context.Context) (err error) {
-	if err := t.host.memory.Reserve(t.req.Migration, t.req.Spec.Name, t.req.Inventory.Memory()); err != nil {
+	if err := t.reserveMemory(); err != nil {
 		return err
 	}
 	if t.shell, err = t.host.cfg.Trees.Reserve(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration); err != nil {
@@ -152,6 +153,7 @@ func (t *target) work(ctx context.Context) error {
 	defer close(t.copied)
 	in := &incoming{ctx: ctx, shell: t.shell, migration: t.req.Migration, epoch: t.req.Epoch, tree: t.req.Inventory.Memory(), room: t.host.memory.StoreRoom(t.req.Migration), take: t.takeStance}
 	in.shared, in.begun = sharedmem.New(t.req.Inventory.Memory().Distinct), make(chan struct{})
+	in.lean = t.lean
 	defer in.shared.Close()
 	stream := transfer.NewReceiver(in)
 	keep := !t.req.DryRun // which leaves nothing but what it has found
