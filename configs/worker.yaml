@@ -54,7 +54,7 @@ points_limit: 0
 # processor time that counts, for all trees that leave this host together. A cut-over is not held back.
 copy_cpu: 0
 
-# The nice value that the worker has while a tree is copied that runs: 1 to 19 leave the processors to others that want them. 0: as usual. While
+# The nice value that the worker has while a tree is copied that runs: 1 to 19 leave the processors to others that want them. 0: 5 in long rounds. While
 # a tree stands still in its cut-over it is as usual too. It needs CAP_SYS_NICE, and counts among the processes of one cgroup.
 copy_nice: 0
 

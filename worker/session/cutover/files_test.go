@@ -27,7 +27,7 @@ func TestFilesCountInTheDecisionToFreeze(t *testing.T) {
 		file   string
 	}{
 		{"after the first round all may have changed", first, Again, "/data/heap"},
-		{"a file that is written little", filing(first, 1e6, 20*time.Millisecond), Freeze, ""},
+		{"a file that is written little", filing(first, 5e5, 20*time.Millisecond), Freeze, ""},
 		{"each round finds less", filing(filing(first, 90e6, 400*time.Millisecond), 40e6, 400*time.Millisecond), Again, "/data/heap"},
 		{"a file that takes long to look at", filing(filing(first, 1e6, 500*time.Millisecond), 1e6, 500*time.Millisecond), GiveUp, "/data/heap"},
 		{"a file that is written as fast as the link", filing(filing(first, 90e6, 0), 90e6, 0), GiveUp, "/data/heap"},

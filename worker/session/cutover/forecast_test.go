@@ -46,9 +46,9 @@ func TestAForecastComesToWhatTheMoveComesTo(t *testing.T) {
 	}
 }
 
-func TestAForecastOfATreeThatFitsAtOnceHasOneRound(t *testing.T) {
+func TestAForecastOfATreeThatIsIdleHasTwoRounds(t *testing.T) {
 	f := Forecast(LimitsOf(workerapi.MoveOptions{}), rehearsal(500, 10), 500, Watched)
-	if f.Rounds != 1 || f.Ends != workerapi.EndsWithin || f.Throttle != 0 {
+	if f.Rounds != 2 || f.Ends != workerapi.EndsWithin || f.Throttle != 0 {
 		t.Errorf("%+v", f)
 	}
 }

@@ -54,6 +54,8 @@ const (
 	defaultRate = 110e6
 	// granting is how long the tree goes on writing after its last round: the leader is asked, and CRIU started.
 	granting = 40 * time.Millisecond
+	// shortRound is how long a round must have sent to show that the link has become slower.
+	shortRound = 100 * time.Millisecond
 	// minSample is how much a round must have sent for its rate to say something about the link, in bytes.
 	minSample = 1 << 20
 )
@@ -115,11 +117,14 @@ func (p Prediction) Culprit(allowed time.Duration) string {
 // in the freeze (track.Exact), but cost little on the wire.
 func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	p := Prediction{Rate: defaultRate, pageWire: defaultPageWire}
-	sent, wire := uint64(0), 0.0
+	sent, wire, measured := uint64(0), 0.0, false
 	for _, r := range rounds {
 		sent, wire = sent+r.PagesSent, wire+r.pageWire()
 		if sending := r.Took - r.Paced - r.Files.Look - r.Files.Listening; r.WireBytes >= minSample && sending > 0 {
-			p.Rate = float64(r.WireBytes) / sending.Seconds()
+			// Much of a short round is not the link's time: it can only show that the link is faster.
+			if rate := float64(r.WireBytes) / sending.Seconds(); !measured || sending >= shortRound || rate > p.Rate {
+				p.Rate, measured = rate, true
+			}
 			if r.Limit > 0 && p.Rate > 0.8*float64(r.Limit) { // the limit was measured, not the link, and there is none in the freeze
 				p.Rate = max(p.Rate, defaultRate)
 			}
@@ -146,9 +151,9 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 		look = last.Files.Look
 	}
 	p.Own = c.fixed + time.Duration(pages)*c.page + time.Duration(read)*c.dirty + time.Duration(mappings)*eachMapping + look
-	p.Link = seconds((dirty*p.pageWire + files) / p.Rate)
-	p.Changes = time.Duration(read)*c.dirty + p.Link
 	p.wire = dirty*p.pageWire + files
+	p.Link = seconds(p.wire / p.Rate)
+	p.Changes = time.Duration(read)*c.dirty + p.Link
 	if n := len(rounds); n >= 1 {
 		p.Own += time.Duration(rounds[n-1].Track.Processes) * eachProcess
 		p.Own = time.Duration(float64(p.Own-look)*crowded(rounds)) + look

@@ -1,0 +1,45 @@
+package cutover
+
+import (
+	"testing"
+	"time"
+)
+
+func TestRoundsGoOnWithinTheBudgetWhileTheyHelp(t *testing.T) {
+	fast, gentle := Limits{Rounds: 4, Downtime: time.Minute}, Limits{Rounds: 4, Downtime: time.Minute, Gentle: true}
+	closed := rounds(50_000, 20_000, 19_000)
+	closed[2].Closing = true
+	for _, c := range []struct {
+		why    string
+		limits Limits
+		rounds []Round
+		want   Choice
+		closes bool
+	}{
+		{"the second round reads all memory again", fast, rounds(50_000), Again, false},
+		{"they shrink", fast, rounds(50_000, 20_000), Again, true},
+		{"little is left", fast, rounds(50_000, 10), Freeze, true},
+		{"they do not shrink", fast, rounds(50_000, 20_000, 19_000), Freeze, true},
+		{"the first closing round has yet to show", fast, closed, Again, true},
+		{"none are left", fast, rounds(50_000, 20_000, 9_000, 4_000), Freeze, true},
+		{"a gentle source rests too long to gain", gentle, rounds(50_000, 20_000), Freeze, false},
+	} {
+		s, got := State{}.Next(c.limits, c.rounds, Predict(c.rounds, 50_000, Watched))
+		if closes := s.Closes(c.limits, c.rounds); got != c.want || closes != c.closes {
+			t.Errorf("%s: choice %d, closing %t; want %d, %t", c.why, got, closes, c.want, c.closes)
+		}
+	}
+}
+
+func TestAPredictionCountsLastingLoadAndDistance(t *testing.T) {
+	made := rounds(1000, 10)
+	idle := Predict(made, 1000, Watched)
+	made[1].Load, made[1].Trip = 2, 60*time.Millisecond
+	if p := Predict(made, 1000, Watched); p.Own != idle.Own || p.Link != idle.Link+120*time.Millisecond {
+		t.Errorf("far, and busy once: %+v; idle and near: %+v", p, idle)
+	}
+	made[0].Load = 2
+	if p := Predict(made, 1000, Watched); p.Own != 3*idle.Own {
+		t.Errorf("busy: %s, idle: %s", p.Own, idle.Own)
+	}
+}
