@@ -3,10 +3,10 @@ package session
 import (
 	"context"
 	"io"
-	"path/filepath"
 	"sync"
 	"time"
 
+	"drover/worker/cgroup"
 	"drover/worker/pace"
 )
 
@@ -20,7 +20,14 @@ type pacer struct {
 	ended  bool
 }
 
-// take changes the stance, and reports whether it is a new one. group is the tree's cgroup; its neighbours count too.
+// workloadsGroup returns the cgroup of all trees that drover has started or restored. The parent of an adopted tree's
+// cgroup will not do: the worker itself may be in it.
+var workloadsGroup = sync.OnceValue(func() string {
+	mount, _ := cgroup.Mount() // without one there are no such trees
+	return string(cgroup.For(mount, ""))
+})
+
+// take changes the stance, and reports whether it is a new one. group is the tree's cgroup.
 func (p *pacer) take(nice *pace.Nice, s pace.Stance, group string) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -32,7 +39,7 @@ func (p *pacer) take(nice *pace.Nice, s pace.Stance, group string) (changed bool
 	}
 	lasts, cancel := context.WithCancel(context.Background())
 	end := nice.Take(s)
-	p.stance, p.yield, p.lasts = s, pace.Yield(s, group, filepath.Dir(group)), lasts
+	p.stance, p.yield, p.lasts = s, pace.Yield(s, group, workloadsGroup()), lasts
 	p.leave = func() { cancel(); end() }
 	return true
 }

@@ -23,6 +23,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	"drover/worker/api"
+	"drover/worker/pace"
 )
 
 // The files in an order's directory.
@@ -147,7 +148,7 @@ func begin(dir, command string) error {
 	cmd := exec.Command("/bin/sh", "-c", supervise, "drover-maintain", command, filepath.Join(dir, exitFile))
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = "/", environment, output, output, []*os.File{lock}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := cmd.Start(); err != nil {
+	if err := pace.Normally(cmd.Start); err != nil {
 		return err
 	}
 	go func() { _ = cmd.Wait() }() // the exit file says how it ended
