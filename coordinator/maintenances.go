@@ -40,8 +40,12 @@ func (c *Coordinator) Maintain(ctx context.Context, spec api.MaintenanceSpec, dr
 	if err := c.maintainable(ctx, l, spec, q); err != nil {
 		return api.Maintenance{}, err
 	}
+	forecast := maintain.Forecast(all[len(all)-1], q)
+	if c.node.Read(func(s *record.State) { err = drainable(s, forecast) }); err != nil {
+		return api.Maintenance{}, err
+	}
 	if dryRun {
-		return maintain.Forecast(all[len(all)-1], q), nil
+		return forecast, nil
 	}
 	if _, err := c.node.Propose(ctx, by(ctx), put); err != nil {
 		return api.Maintenance{}, err
@@ -85,6 +89,30 @@ func (c *Coordinator) maintainable(ctx context.Context, l *lead, spec api.Mainte
 	return asking.Wait()
 }
 
+// drainable refuses a maintenance whose drains are known to leave something behind.
+func drainable(s *record.State, forecast api.Maintenance) error {
+	oneWave, living := len(forecast.Hosts) == len(s.Hosts), false
+	for _, h := range forecast.Hosts {
+		if again := mayRunAgain(s, h.Name); len(again) > 0 {
+			return errs.New(errs.Refused, "%s cannot be maintained: %s", h.Name, again[0].Text).WithNext("%s", again[0].Command)
+		}
+		oneWave = oneWave && h.Wave == forecast.Hosts[0].Wave
+		living = living || slices.ContainsFunc(s.Owned(h.Name), func(name string) bool { return !s.Workloads[name].Ended() })
+	}
+	if oneWave && living {
+		return errs.New(errs.Refused, "all hosts would be in one wave, and their workloads have nowhere to go").
+			WithNext("give a smaller --by, or add a host")
+	}
+	return nil
+}
+
+// awaitEnd gives the leader's loop a moment to end a cancelled maintenance, so that the next can have its hosts.
+func (c *Coordinator) awaitEnd(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, 3*maintenanceTick)
+	defer cancel()
+	_ = c.WatchMaintenance(ctx, name, func(api.Maintenance) error { return nil }) // a command that runs takes longer
+}
+
 // SteerMaintenance pauses, resumes or cancels a maintenance, and the plan that it has under way.
 func (c *Coordinator) SteerMaintenance(ctx context.Context, name string, how api.Steering) (api.Maintenance, error) {
 	for {
@@ -106,6 +134,9 @@ func (c *Coordinator) SteerMaintenance(ctx context.Context, name string, how api
 		}
 		if _, err := c.SteerPlan(ctx, m.Plan, m.State); err != nil && unsure(err) { // else it has no plan to steer
 			return m, err
+		}
+		if how == api.SteerCancel {
+			c.awaitEnd(ctx, name)
 		}
 		return c.maintenance(ctx, name)
 	}

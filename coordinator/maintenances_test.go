@@ -169,3 +169,39 @@ func TestLabelsChangeTogetherAndStayWithAWorkload(t *testing.T) {
 		}
 	})
 }
+
+func TestAMaintenanceThatWouldLeaveSomethingBehindIsRefused(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha", "beta")
+		c.run("redis", "alpha")
+		both := reboots("alpha", "beta")
+		both.AtOnce = 2
+		_, err := c.any().Maintain(t.Context(), both, true)
+		wantKind(t, "all in one wave", err, errs.Refused)
+
+		spec := workload.Spec{Name: "db", Kind: workload.Adopt}
+		spec.Find.Unit = "db.service"
+		for _, change := range []record.Change{
+			record.WorkloadAdd{Spec: spec, Owner: "beta"}, record.WorkloadStarted{Name: "db", Epoch: 1}, record.WorkloadExited{Name: "db", Epoch: 1},
+		} {
+			must(c.leader().node.Propose(t.Context(), "ada", change))(t)
+		}
+		_, err = c.any().Maintain(t.Context(), reboots("beta"), true)
+		wantKind(t, "a service that may run again", err, errs.Refused)
+		if r := must(c.any().CheckStop(t.Context(), api.StopCheck{Hosts: []string{"beta"}}))(t); r.OK {
+			t.Errorf("its host may be switched off: %+v", r)
+		}
+	})
+}
+
+func TestACancelledMaintenanceLeavesItsHostsToTheNext(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha", "beta")
+		later := reboots("alpha")
+		later.Name = "later"
+		later.Window = time.Now().UTC().Add(48*time.Hour).Format("Mon") + " 02:00-06:00 UTC"
+		m := must(c.any().Maintain(t.Context(), later, false))(t)
+		must(c.any().SteerMaintenance(t.Context(), m.Spec.Name, api.SteerCancel))(t)
+		must(c.any().Maintain(t.Context(), reboots("alpha"), true))(t)
+	})
+}

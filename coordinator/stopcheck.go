@@ -54,6 +54,17 @@ func (c *Coordinator) CheckStop(ctx context.Context, req api.StopCheck) (api.Sto
 	return report, nil
 }
 
+// mayRunAgain names the services and containers of a host whose trees have ended: no drain moves what has been restarted.
+func mayRunAgain(s *record.State, host string) (all []reason.Reason) {
+	for _, name := range slices.Sorted(slices.Values(s.Owned(host))) {
+		if w := s.Workloads[name]; w.Ended() && w.Spec.Supervised() {
+			all = append(all, reason.New(reason.HostInUse, "%s has ended on %s, and systemd or podman may have started it again", name, host).
+				WithCommand("%s", w.Spec.AdoptAgain()))
+		}
+	}
+	return all
+}
+
 // inUse says which workloads live on a host, and whose newest restore point it keeps with no host but those that stop.
 func (l *lead) inUse(s *record.State, host string, stopping []string) (all []reason.Reason) {
 	var living, points []string
@@ -62,6 +73,7 @@ func (l *lead) inUse(s *record.State, host string, stopping []string) (all []rea
 			living = append(living, name)
 		}
 	}
+	all = mayRunAgain(s, host)
 	stays := func(other string) bool {
 		return !slices.Contains(stopping, other) && !l.presence.silent(other, time.Now())
 	}

@@ -19,7 +19,7 @@ var pageDrain = page{
 
 As many move at once as keeps the links busy, and one at a time stands still on a host. --max-parallel sets a number instead; with --bandwidth it is 2 a host and 4 in all.
 
---dry-run says what would go where, how long it would take, the longest pause, and what cannot move; it touches nothing. --at and --cron begin it later.
+--dry-run says what would go where, how long it would take, the longest pause, and what cannot move; it touches nothing, and ends with 0 whatever it finds. --at and --cron begin it later.
 
 ctrl-C stops watching; the drain goes on. The hosts stay cordoned until drover uncordon, or drover return, which also brings the workloads back.`,
 	example: `drover drain alpha --dry-run

@@ -104,6 +104,10 @@ func because(w *api.Workload, why reason.Reason) reason.Reason {
 func gone(w *api.Workload) reason.Reason {
 	switch w.Status.State {
 	case workload.Exited:
+		if w.Spec.Supervised() {
+			return reason.New(reason.WorkloadExited, "it has exited; if systemd or podman has started it again, that stays").
+				WithCommand("%s", w.Spec.AdoptAgain())
+		}
 		return reason.New(reason.WorkloadExited, "it has exited: there is nothing to move")
 	case workload.Lost:
 		return because(w, reason.New(reason.WorkloadLost, "it is lost: there is nothing to move"))

@@ -25,6 +25,13 @@ func (s Spec) Container() (manager, name string) {
 	return manager, name
 }
 
+// Supervised says whether a service or container manager may start the program again once its tree has ended. drover does
+// not follow the new tree.
+func (s Spec) Supervised() bool { return s.IsContainer() || s.Find.Unit != "" }
+
+// AdoptAgain says what to do about a supervised workload whose tree has ended.
+func (s Spec) AdoptAgain() string { return "drover rm " + s.Name + "; then adopt it again if it runs" }
+
 func (s Spec) checkContainer() error {
 	switch manager, name := s.Container(); {
 	case !s.IsContainer():

@@ -31,7 +31,7 @@ func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions,
 	dir := h.store.output(name)
 	changes, err := watchDir(dir)
 	if err != nil {
-		return errs.New(errs.NotFound, "workload %s has no output here: %w", name, err).WithNext("an adopted tree writes where it did before")
+		return errs.New(errs.NotFound, "workload %s has no output here: %w", name, err).WithNext("an adopted tree writes where it did before: try journalctl -u or podman logs on its host")
 	}
 	defer changes.Close()
 	root, err := os.OpenRoot(dir)
