@@ -55,10 +55,10 @@ type taken struct {
 // look takes new readings. Programs that want less than three quarters of the processors wait only to be woken, with
 // or without a copy.
 func (t *taken) look(at, used time.Duration, now []demand) {
-	most, cores := time.Duration(0), time.Duration(t.cores)
+	most := time.Duration(0)
 	for i, before := range t.groups {
-		waited := (now[i].waited - before.waited) * cores
-		if now[i].ran-before.ran+waited >= (at-t.at)*cores*3/4 {
+		waited := (now[i].waited - before.waited) * time.Duration(t.cores)
+		if now[i].ran-before.ran+waited >= (at-t.at)*time.Duration(t.cores)*3/4 {
 			most = max(most, waited)
 		}
 	}
