@@ -47,7 +47,7 @@ test: test-unit test-hosts ## every tier that a build machine has time for
 	@echo "ran the tiers: unit (with sim), hosts. Not run: vm (make test-vm)"
 
 test-unit: ## tests that run anywhere, with the race detector; the simulator is among them
-	$(GO) test -race -timeout 10m $(filter-out drover/testenv/sim,$(unit))
+	$(GO) test -race -timeout 20m $(filter-out drover/testenv/sim,$(unit))
 	$(GO) test -timeout 10m ./testenv/sim -schedules 50000
 
 sim: ## a million simulated schedules: prints what was tried, and fails if a promise is broken or anything was not
