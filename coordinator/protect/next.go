@@ -120,7 +120,7 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 	for _, name := range slices.Sorted(maps.Keys(v.Workloads)) {
 		w := v.Workloads[name]
 		switch {
-		case w.Protection == nil && (v.takesPoints(name) || v.Status[name].Pinned):
+		case w.Protection == nil && (v.takesPoints(name) || v.Status[name].Pinned && !v.recoverable(name)):
 			actions = append(actions, Action{Call: Call{End, w.Owner, name}})
 		case w.Protection != nil && w.Life == record.Started && w.Migration == "":
 			hosts, why := v.PointHosts(w)
@@ -145,6 +145,17 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 		}
 	}
 	return actions, short
+}
+
+// recoverable says whether a host that answers keeps points of a workload. So long its service stays pinned: a boot must
+// not start it beside a recovered copy.
+func (v View) recoverable(name string) bool {
+	for _, h := range v.Hosts {
+		if h.Silent == 0 && slices.ContainsFunc(h.Points, func(k workerapi.KeptPoints) bool { return k.Workload == name }) {
+			return true
+		}
+	}
+	return false
 }
 
 // takesPoints says whether the owner of a workload has said that it takes points, or has been told to.

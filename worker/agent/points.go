@@ -46,7 +46,8 @@ func (a *Agent) Protect(_ context.Context, name string, p workerapi.Protection) 
 
 // Unprotect is workerapi.Worker's.
 func (a *Agent) Unprotect(ctx context.Context, name string) error {
-	if err := a.guard.Unprotect(ctx, name); err != nil {
+	took := a.guard.Status(name) != nil
+	if err := a.guard.Unprotect(ctx, name); err != nil || took { // its points are still kept, and can be recovered
 		return err
 	}
 	return a.workloads.Unprotected(ctx, name)

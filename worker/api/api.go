@@ -55,7 +55,7 @@ type Worker interface {
 	// Protect has this host take restore points of a workload that runs here, until it does not or Unprotect is called; a later order takes the
 	// place of an earlier one. Status.Points says how far it is.
 	Protect(ctx context.Context, name string, p Protection) error
-	// Unprotect has it take no more.
+	// Unprotect has it take no more. If it took none, boots may start the workload's service again.
 	Unprotect(ctx context.Context, name string) error
 	// Points lists the restore points that this host keeps of a workload, the newest first.
 	Points(ctx context.Context, name string) ([]Point, error)
