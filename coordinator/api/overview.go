@@ -1,0 +1,158 @@
+package api
+
+import (
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/reason"
+	"drover/internal/workload"
+)
+
+// Bounds of an overview's lists.
+const (
+	DefaultRows = 200
+	AllRows     = -1
+)
+
+// OverviewQuery chooses the rows of an overview. Its totals and the counts of its health are always the whole fleet's.
+type OverviewQuery struct {
+	// Rows bounds each list, and the problems of each check. 0 is DefaultRows. AllRows costs too much for every second.
+	Rows int `json:"rows,omitempty"`
+	// Offset is how many of the hosts and of the workloads that match are skipped.
+	Offset int `json:"offset,omitempty"`
+	// Match keeps the rows in which the name of a host, a workload or a plan contains it.
+	Match     string `json:"match,omitempty"`
+	Host      string `json:"host,omitempty"`      // keeps that host, its workloads, and moves from and to it
+	Protected bool   `json:"protected,omitempty"` // keeps only the protected ones of the workloads
+	Audit     bool   `json:"audit,omitempty"`     // asks for Overview.Audit
+}
+
+// Check refuses a query that makes no sense.
+func (q OverviewQuery) Check() error {
+	if q.Rows < AllRows || q.Offset < 0 {
+		return errs.New(errs.Invalid, "an overview cannot have %d rows from row %d on", q.Rows, q.Offset)
+	}
+	return nil
+}
+
+// Overview is the fleet at one instant, in short rows.
+type Overview struct {
+	Time    time.Time     `json:"time"` // by the leader's clock
+	Cluster ClusterStatus `json:"cluster"`
+	Health  Health        `json:"health"`
+	Totals  Totals        `json:"totals"`
+	// Hosts and Workloads have those with a reason first, and are otherwise by name.
+	Hosts     []HostRow     `json:"hosts"`
+	Workloads []WorkloadRow `json:"workloads"`
+	// Moves and Plans have those that have not ended first, and otherwise the newest.
+	Moves []MoveRow    `json:"moves"`
+	Plans []PlanRow    `json:"plans"`
+	Audit []AuditEntry `json:"audit,omitempty"` // newest first
+	// Matched counts the rows that match the query, of which the lists may have only some.
+	Matched RowCounts `json:"matched"`
+}
+
+// RowCounts has a number for each list of an overview.
+type RowCounts struct {
+	Hosts     int `json:"hosts"`
+	Workloads int `json:"workloads"`
+	Moves     int `json:"moves"`
+	Plans     int `json:"plans"`
+}
+
+// Totals count the whole fleet. Moves and plans that have ended count as long as the record remembers them.
+type Totals struct {
+	Hosts     map[string]int          `json:"hosts"` // by Host.State
+	Cordoned  int                     `json:"cordoned"`
+	Workloads map[workload.State]int  `json:"workloads"`
+	Protected int                     `json:"protected"`
+	Moves     map[migration.Phase]int `json:"moves"`
+	Plans     map[PlanState]int       `json:"plans"`
+	// PauseMedian and PauseWorst are of the moves that are done.
+	PauseMedian time.Duration `json:"pause_median_ns"`
+	PauseWorst  time.Duration `json:"pause_worst_ns"`
+}
+
+// HostRow is a Host in short.
+type HostRow struct {
+	Name        string          `json:"name"`
+	State       string          `json:"state"`
+	Cordoned    bool            `json:"cordoned,omitempty"`
+	LastSeen    time.Time       `json:"last_seen,omitzero"`
+	Version     string          `json:"version,omitempty"`
+	CPUs        int             `json:"cpus"`
+	Load1       float64         `json:"load1"`
+	MemoryTotal int64           `json:"memory_total"`
+	MemoryFree  int64           `json:"memory_free"`
+	DiskFree    int64           `json:"disk_free"`
+	Workloads   int             `json:"workloads"`     // that have not ended
+	In          int             `json:"in,omitempty"`  // moves under way to it
+	Out         int             `json:"out,omitempty"` // and from it
+	Reasons     []reason.Reason `json:"reasons,omitempty"`
+}
+
+// WorkloadRow is a Workload in short.
+type WorkloadRow struct {
+	Name      string         `json:"name"`
+	Host      string         `json:"host"`
+	State     workload.State `json:"state"`
+	Memory    int64          `json:"memory,omitempty"`
+	Migration migration.ID   `json:"migration,omitempty"` // the one under way
+	// Every is 0 unless it is protected. Point is the instant of its newest restore point, PointPause what that cost.
+	Every      time.Duration   `json:"every_ns,omitempty"`
+	Point      time.Time       `json:"point,omitzero"`
+	PointPause time.Duration   `json:"point_pause_ns,omitempty"`
+	Recovered  time.Time       `json:"recovered,omitzero"` // when it was last brought back from a point
+	Reasons    []reason.Reason `json:"reasons,omitempty"`
+}
+
+// MoveRow is a Migration in short.
+type MoveRow struct {
+	ID       migration.ID    `json:"id"`
+	Workload string          `json:"workload"`
+	Source   string          `json:"source"`
+	Target   string          `json:"target"`
+	Phase    migration.Phase `json:"phase"`
+	Plan     string          `json:"plan,omitempty"`
+	By       string          `json:"by,omitempty"`
+	Began    time.Time       `json:"began"`
+	Ended    time.Time       `json:"ended,omitzero"`
+	Downtime Downtime        `json:"downtime"`       // before the freeze, Predicted is for a cut-over now
+	Sent     int64           `json:"sent,omitempty"` // bytes, as Sent counts them
+	// Round, Rate and TimeLeft are those of its Progress while it copies.
+	Round    int             `json:"round,omitempty"`
+	Rate     float64         `json:"rate,omitempty"`
+	TimeLeft time.Duration   `json:"time_left_ns,omitempty"`
+	Reasons  []reason.Reason `json:"reasons,omitempty"`
+}
+
+// PlanRow is a Plan or a Maintenance in short. The items of a maintenance are its hosts.
+type PlanRow struct {
+	Name    string    `json:"name"`
+	Kind    Kind      `json:"kind"` // KindPlan or KindMaintenance
+	Drains  []string  `json:"drains,omitempty"`
+	Drills  bool      `json:"drills,omitempty"`
+	State   PlanState `json:"state"`
+	By      string    `json:"by,omitempty"`
+	Created time.Time `json:"created"`
+	Started time.Time `json:"started,omitzero"`
+	Ended   time.Time `json:"ended,omitzero"`
+	NextRun time.Time `json:"next_run,omitzero"`
+	Ends    time.Time `json:"ends,omitzero"` // an estimate while it runs; zero if there is none
+	Items   int       `json:"items"`
+	Done    int       `json:"done"`
+	Moving  int       `json:"moving"`
+	Failed  int       `json:"failed"` // or skipped, or moved back
+	// Reasons are its own, and then the first of each code among its items'.
+	Reasons []reason.Reason `json:"reasons,omitempty"`
+}
+
+// AuditEntry says who changed what in the record.
+type AuditEntry struct {
+	Index uint64    `json:"index"`
+	Time  time.Time `json:"time"`
+	By    string    `json:"by,omitempty"`
+	What  string    `json:"what"`
+	On    string    `json:"on,omitempty"`
+}
