@@ -97,7 +97,9 @@ func probeWatching(uffd int) error {
 	return nil
 }
 
-// move moves a page of this process's.
+// move moves a page of this process. The old address stays mapped: another thread could map memory into a hole, and
+// would lose it when the probe unmaps its pages.
 func move(from, to uint64) {
-	_, _, _ = unix.Syscall6(unix.SYS_MREMAP, uintptr(from), image.PageSize, image.PageSize, unix.MREMAP_MAYMOVE|unix.MREMAP_FIXED, uintptr(to), 0)
+	const how = unix.MREMAP_MAYMOVE | unix.MREMAP_FIXED | unix.MREMAP_DONTUNMAP
+	_, _, _ = unix.Syscall6(unix.SYS_MREMAP, uintptr(from), image.PageSize, image.PageSize, how, uintptr(to), 0)
 }
