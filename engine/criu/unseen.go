@@ -167,9 +167,11 @@ func (s *unseenSpace) scan(pagemap *os.File, asked scanArg) (found []scanRegion,
 
 // scan asks the kernel.
 func scan(pagemap *os.File, arg *scanArg, into []scanRegion) ([]scanRegion, error) {
+	var pins runtime.Pinner // on a stack, the regions could move before the kernel writes them
+	defer pins.Unpin()
+	pins.Pin(&into[0])
 	arg.vec, arg.vecLen = uint64(uintptr(unsafe.Pointer(&into[0]))), uint64(len(into))
 	n, _, e := unix.Syscall(unix.SYS_IOCTL, pagemap.Fd(), pagemapScan, uintptr(unsafe.Pointer(arg)))
-	runtime.KeepAlive(into)
 	if e != 0 {
 		return nil, e
 	}

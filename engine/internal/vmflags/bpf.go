@@ -117,31 +117,35 @@ func load() (*os.File, error) {
 			return nil, fmt.Errorf("this kernel's mappings have no %s", member)
 		}
 	}
+	var pins runtime.Pinner
+	defer pins.Unpin()
 	code, license, said := program(at[0], at[1], at[2]), []byte("Dual MIT/GPL\x00"), make([]byte, 16<<10)
 	attr := loadAttr{
-		kind: progTracing, count: uint32(len(code)), instructions: address(&code[0]), license: address(&license[0]),
+		kind: progTracing, count: uint32(len(code)), instructions: address(&pins, &code[0]), license: address(&pins, &license[0]),
 		attach: attachIter, attachTo: iterator,
 	}
 	prog, err := bpf(progLoad, &attr)
 	if err != nil { // again, to hear why
-		attr.logLevel, attr.logSize, attr.log = 1, uint32(len(said)), address(&said[0])
+		attr.logLevel, attr.logSize, attr.log = 1, uint32(len(said)), address(&pins, &said[0])
 		if prog, err = bpf(progLoad, &attr); err != nil {
 			err = fmt.Errorf("%w: %s", err, strings.TrimSpace(unix.ByteSliceToString(said)))
 		}
 	}
-	runtime.KeepAlive(code)
-	runtime.KeepAlive(license)
-	runtime.KeepAlive(said)
 	return prog, err
 }
 
-func address[T any](v *T) uint64 { return uint64(uintptr(unsafe.Pointer(v))) }
+// address pins a value and returns its address for the kernel. On a stack, the value could move before the call.
+func address[T any](pins *runtime.Pinner, v *T) uint64 {
+	pins.Pin(v)
+	return uint64(uintptr(unsafe.Pointer(v)))
+}
 
 // iterate runs the program over the mappings of a process, which rise.
 func iterate(prog *os.File, pid int) (all []mapping, err error) {
+	var pins runtime.Pinner
+	defer pins.Unpin()
 	about := taskAbout{process: uint32(pid)} // by thread, the kernel repeats the last part for ever
-	link, err := bpf(linkCreate, &linkAttr{prog: uint32(prog.Fd()), attach: attachIter, about: address(&about), aboutSize: uint32(unsafe.Sizeof(about))})
-	runtime.KeepAlive(&about)
+	link, err := bpf(linkCreate, &linkAttr{prog: uint32(prog.Fd()), attach: attachIter, about: address(&pins, &about), aboutSize: uint32(unsafe.Sizeof(about))})
 	if err != nil {
 		return nil, err
 	}

@@ -340,6 +340,9 @@ func (t *thread) dispatches() bool {
 	return ptrace(ptraceGetUserDispatch, t.tid, unsafe.Sizeof(conf), uintptr(unsafe.Pointer(&conf))) == nil && conf.Mode != 0
 }
 
+// ptrace makes the system call. The directive keeps what addr and data point to off the stack, which may move.
+//
+//go:uintptrescapes
 func ptrace(request, tid int, addr, data uintptr) error {
 	if _, _, e := unix.Syscall6(unix.SYS_PTRACE, uintptr(request), uintptr(tid), addr, data, 0, 0); e != 0 {
 		return e
