@@ -176,8 +176,18 @@ func (b *broodTree) wantNothing() {
 
 func (b *broodTree) kill() error { return b.e.Kill(context.Background(), b.tree) }
 
-// slowly paces a Fill from its progress, so that a second's work is done meanwhile, but for what is asked for.
-func slowly(uint64, uint64) { time.Sleep(5 * time.Millisecond) }
+// slowly paces a Fill from its progress. Until begin is closed, the filler only answers faults. Then it takes some
+// seconds. The pace counts bytes, not calls: after a fault the filler reports each page.
+func slowly(begin <-chan struct{}) func(done, all uint64) {
+	const step = 256 << 10
+	var steps atomic.Uint64
+	return func(done, _ uint64) {
+		<-begin
+		if steps.Swap(done/step) != done/step {
+			time.Sleep(5 * time.Millisecond)
+		}
+	}
+}
 
 func TestATreeRunsWhileItsMemoryIsFilledIn(t *testing.T) {
 	if os.Getenv(fillEnv) != "" {
@@ -198,15 +208,15 @@ func TestATreeRunsWhileItsMemoryIsFilledIn(t *testing.T) {
 				err   error
 			}
 			filled := make(chan end, 1)
+			held, begin := context.WithCancel(t.Context())
+			defer begin()
 			go func() {
-				stats, err := f.Fill(context.Background(), slowly)
+				stats, err := f.Fill(context.Background(), slowly(held.Done()))
 				filled <- end{stats, err}
 			}()
 			b.release()
 			b.wantTurns(9) // each thing at least once
-			if len(filled) > 0 {
-				t.Error("it was filled before it could do anything")
-			}
+			begin()
 			e := <-filled
 			must(t, e.err)
 			t.Logf("%+v", e.stats)
@@ -332,7 +342,7 @@ func fillApart(t *testing.T) {
 	f, err := lazy.Listen(dir, lazy.Config{Memory: lazy.Known(openMemory(t, dir)), Kill: func() error { return nil }})
 	must(t, err)
 	fmt.Print("listens")
-	_, err = f.Fill(context.Background(), slowly)
+	_, err = f.Fill(context.Background(), slowly(nil))
 	must(t, err)
 	select {} // until it is killed
 }
