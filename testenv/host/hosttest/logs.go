@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -34,7 +35,7 @@ func TellIfFailed(t testing.TB, bed *host.Bed) {
 
 // logs is the end of every log on the hosts that are up.
 func logs(bed *host.Bed) string {
-	var b strings.Builder
+	var crashes, b strings.Builder
 	for _, h := range bed.Hosts() {
 		if !h.Up() {
 			fmt.Fprintf(&b, "--- %s is down\n", h.Name)
@@ -46,11 +47,22 @@ func logs(bed *host.Bed) string {
 		for _, f := range told {
 			for _, file := range logsBelow(h.Path(f.top)) {
 				inside := filepath.Join(f.top, strings.TrimPrefix(file, h.Path(f.top)))
+				if crash := crashIn(endOf(file, crashTail)); crash != "" {
+					fmt.Fprintf(&crashes, "--- %s:%s has a crash\n%s\n", h.Name, inside, crash)
+				}
 				fmt.Fprintf(&b, "--- %s:%s\n%s\n", h.Name, inside, endOf(file, f.tail))
 			}
 		}
 	}
-	return b.String()
+	return crashes.String() + b.String()
+}
+
+// crashTail is how many bytes at the end of a log are searched for a crash.
+const crashTail = 4 << 20
+
+// crashIn returns the first lines of a Go program's crash report, or "". The stacks after them fill a log's whole tail.
+func crashIn(log string) string {
+	return regexp.MustCompile(`(?m)^(panic: |fatal error: |unexpected fault address|SIG[A-Z]+: )(.*\n){1,40}`).FindString(log)
 }
 
 // logsBelow are the files of a directory and those below it that are logs by their names and not empty.
