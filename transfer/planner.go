@@ -144,11 +144,12 @@ func (p *planner) hold(i item, data []byte, sums []Digest) error {
 	return nil
 }
 
-// send plans a page, as a patch if enough of it stands in another slot, and says how many bytes were left out.
+// send plans a page, as a patch if enough of it stands in its base, and says how many bytes were left out.
 func (p *planner) send(h holding, sum Digest, page []byte) (left int, err error) {
 	rows := p.table.rows
-	rows[h.slot].pieces = sumPieces(p.seed, page)
-	e := put{slot: h.slot, mask: rows[h.slot].pieces.differ(&rows[h.base].pieces)}
+	pieces := sumPieces(p.seed, page)
+	e := put{slot: h.slot, mask: pieces.differ(&rows[h.base].pieces)}
+	rows[h.slot].pieces = pieces // the base may be this slot
 	// A page that differs in no piece has one whose hash is as before, although its content is not.
 	if n := bits.OnesCount8(e.mask); h.had && n > 0 && n <= patchMost {
 		e.base, left = h.base, PageSize-n*pieceSize

@@ -93,7 +93,7 @@ func TestAPatchIsTakenOnlyIfItMakesTheSourcesPage(t *testing.T) {
 		"another digest":              {spoilt(func(b []byte) []byte { b[len(b)-1]++; return b }), ErrCorrupt},
 		"a base never written":        {with(func(p *put) { p.base = 3 }), ErrProtocol},
 		"a base beyond the store":     {with(func(p *put) { p.base = 1 << 31 }), ErrProtocol},
-		"its own base":                {with(func(p *put) { p.slot = 1 }), ErrProtocol},
+		"its own base":                {with(func(p *put) { p.slot = 1 }), ErrLost},
 		"onto the zero page":          {with(func(p *put) { p.slot = 0 }), ErrProtocol},
 		"a gap":                       {with(func(p *put) { p.slot = 4 }), ErrProtocol},
 		"no piece":                    {with(func(p *put) { p.mask = 0 }), ErrProtocol},

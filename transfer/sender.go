@@ -131,6 +131,7 @@ func NewSender(ctx context.Context, rw io.ReadWriteCloser, config SenderConfig) 
 		s.fail(err)
 		return nil, err
 	}
+	line.plan.table.inPlace = s.Features()&InPlace != 0
 	s.release = sync.OnceValue(line.plan.table.close)
 	if err := s.takeStock(rw, line.plan.table); err != nil {
 		rw.Close()

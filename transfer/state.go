@@ -9,6 +9,11 @@ import (
 
 const version = 5
 
+// InPlace is the one feature bit that the stream itself reads. If both ends have it, a changed page overwrites the slot
+// that only its address holds. The store then stays as small as the tree and in the order of its addresses, which keeps
+// the map short that the freeze waits for.
+const InPlace = 64
+
 // hello opens a connection.
 type hello struct {
 	Version   int    `json:"version"`

@@ -133,8 +133,8 @@ func (s *Store) patch(slot, base uint32, mask uint8, pieces []byte, d *digester)
 	if err := s.ready(slot); err != nil {
 		return sum, err
 	}
-	if slot == base || !s.holds(base) {
-		return sum, protocol("slot %d is patched from slot %d, which is itself or was never written", slot, base)
+	if !s.holds(base) {
+		return sum, protocol("slot %d is patched from slot %d, which was never written", slot, base)
 	}
 	page, err := s.copyOf(base)
 	if err != nil {

@@ -15,7 +15,7 @@ type region [regionPages]uint32
 // and which slot each address held. Slot 0 is the zero page. It is used by one goroutine.
 //
 // A slot that no address holds any more keeps its content, and is found again should the content return, until a later
-// round needs the place. A slot that any address has held in the round under way is not reused in it. In the final pass,
+// round needs the place. A slot that any address has held in the round under way goes to no other address in it. In the final pass,
 // which ends no round, each address is mapped once and holds its slot from then on: no slot that has been mapped is ever
 // overwritten (the target's Store refuses it too).
 type pageTable struct {
@@ -30,6 +30,8 @@ type pageTable struct {
 	dying  []uint32 // emptied in this round; likewise
 	round  uint32   // under way, from 1
 	stock  stock
+
+	inPlace bool // an address may overwrite a slot that it alone holds: see InPlace
 }
 
 // slotRow is what is known of one slot.
@@ -96,17 +98,18 @@ func (t *pageTable) slotsAt(s Space, addr uint64, slots []uint32) (n uint64) {
 type holding struct {
 	slot uint32
 	put  bool   // it must be written there first
-	base uint32 // the slot that the address held before, whose content stays as it is until the round ends
+	base uint32 // the slot that the address held before; no other address writes it in this round
 	had  bool   // there is a base
 	met  bool   // it stands there from an earlier visit, and no address has held it yet
 }
 
 // hold notes that the address now holds the page with that digest.
 func (t *pageTable) hold(s Space, addr uint64, sum Digest) (h holding, err error) {
+	c := t.cell(s, addr)
 	if sum != zeroDigest {
 		var ok bool
 		if h.slot, ok = t.index.find(t.sums, sum); !ok {
-			if h.slot, err = t.take(); err != nil {
+			if h.slot, err = t.slotFor(*c); err != nil {
 				return h, err
 			}
 			t.sums[h.slot], h.put = sum, true
@@ -119,13 +122,21 @@ func (t *pageTable) hold(s Space, addr uint64, sum Digest) (h holding, err error
 			row.left, h.met = 0, true
 		}
 	}
-	c := t.cell(s, addr)
 	if *c != unknown {
 		h.base, h.had = *c-1, true
 		t.leave(h.base)
 	}
 	*c = h.slot + 1
 	return h, nil
+}
+
+// slotFor finds a slot for the new content of the address whose cell is given.
+func (t *pageTable) slotFor(cell uint32) (uint32, error) {
+	if own := cell - 1; t.inPlace && cell != unknown && own != 0 && t.rows[own].uses == 1 {
+		t.forget(own)
+		return own, nil
+	}
+	return t.take()
 }
 
 // take finds a slot for new content.

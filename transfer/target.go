@@ -53,7 +53,7 @@ type Limits struct {
 	Files     int             // 65,536
 	FileBytes uint64          // over all files; 2^40
 	Room      Room            // for the slots; the zero value is memory for all
-	Features  uint8           // up to 7 bits, which mean something to the caller only: see Sender.Features; none
+	Features  uint8           // up to 7 bits, all but InPlace the caller's own: see Sender.Features; none
 }
 
 func (l Limits) filled() Limits {

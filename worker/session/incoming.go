@@ -44,7 +44,7 @@ var (
 // Limits bound what the source may send by what its tree had when the doctor looked, and room to grow.
 func (in *incoming) Limits() transfer.Limits {
 	pages, apart := uint64(max(in.tree.Distinct, 0))/image.PageSize, uint64(max(in.tree.Apart, 0))/image.PageSize
-	features := uint8(takesShared | namesShared)
+	features := uint8(takesShared | namesShared | transfer.InPlace)
 	if _, ok := in.shell.(tree.Copy); ok {
 		features |= takesChanges | takesTmpfs | tellsFiles
 	}

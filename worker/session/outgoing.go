@@ -31,7 +31,7 @@ const (
 	kindRest    = "rest"    // how the source stands, and its last word; the metadata is a rest
 )
 
-// Features by which source and target know what both can do.
+// Features by which source and target know what both can do. The last bit, 64, is transfer.InPlace.
 const (
 	takesChanges = 1  // the target takes kindChanges
 	takesShared  = 2  // it prepares memory that processes share while the tree runs (transfer.Placer)
@@ -76,7 +76,7 @@ func (s *source) newOutgoing(ctx, life context.Context) (*outgoing, error) {
 	defer context.AfterFunc(ctx, o.cut)()
 	o.Sender, err = transfer.NewSender(life, conn, transfer.SenderConfig{
 		Migration: s.req.Migration, Epoch: s.req.Epoch, Compression: s.req.Options.Compression, Limiter: o.limiter, Redial: dial,
-		Features: takesChanges | takesShared | namesShared | takesTmpfs | tellsFiles | wantsFiles,
+		Features: takesChanges | takesShared | namesShared | takesTmpfs | tellsFiles | wantsFiles | transfer.InPlace,
 	})
 	if err != nil {
 		o.cut()
