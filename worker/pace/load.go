@@ -7,13 +7,26 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"time"
 )
 
 // mostAsked is how many threads of a cgroup Load looks at.
 const mostAsked = 64
 
-// Load returns how many threads want each processor at this instant, besides the caller and those of a cgroup.
+// Load returns how many threads keep wanting each processor, besides the caller and those of a cgroup. Single readings
+// count bursts too, so it returns the lowest of several. That takes some 20 ms on a crowded host.
 func Load(group string) float64 {
+	const readings, apart = 8, 3 * time.Millisecond
+	load := loadNow(group)
+	for i := 1; i < readings && load > 1; i++ {
+		<-time.After(apart)
+		load = min(load, loadNow(group))
+	}
+	return load
+}
+
+// loadNow takes one reading for Load.
+func loadNow(group string) float64 {
 	var average float64
 	running := 0
 	b, _ := os.ReadFile("/proc/loadavg")

@@ -32,6 +32,7 @@ const progressEvery = 250 * time.Millisecond
 
 // round makes one round: what changed since the last goes to the target, files included, with the tree running.
 func (s *source) round(ctx context.Context) error {
+	load := s.load()
 	n, begun := s.progress().Round+1, time.Now()
 	since, throttle := begun.Sub(s.lookedAt), s.looked
 	s.lookedAt, s.looked = begun, s.progress().Throttle
@@ -73,7 +74,7 @@ func (s *source) round(ctx context.Context) error {
 		N: n, Track: stats, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
 	}})
 	last := &s.rounds[len(s.rounds)-1]
-	last.Load, last.Trip = pace.Load(s.lent.Tree().Cgroup), cost.Trip
+	last.Load, last.Trip = load, cost.Trip
 	if len(s.rounds) > keptRounds { // rounds go on for as long as the source waits
 		s.rounds = append([]cutover.Round(nil), s.rounds[1:]...)
 	}
@@ -92,6 +93,15 @@ func (s *source) round(ctx context.Context) error {
 	})
 	s.log.Debug("round", "round", n, "scanned", stats.Scanned, "emitted", stats.Emitted, "sent", cost.PagesSent, "wire_bytes", cost.WireBytes)
 	return nil
+}
+
+// load measures other programs' load before a round. A closing round has no time for that, and takes the lower of the
+// two readings before it.
+func (s *source) load() float64 {
+	if n := len(s.rounds); n >= 2 && s.stance == pace.Closing {
+		return min(s.rounds[n-1].Load, s.rounds[n-2].Load)
+	}
+	return pace.Load(s.lent.Tree().Cgroup)
 }
 
 // finalRound reports the pass in the freeze.

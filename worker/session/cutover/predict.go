@@ -84,7 +84,7 @@ type Round struct {
 	Throttle int           // the share of its time that was taken from the tree in that time, in percent
 	Limit    int64         // of bandwidth, in bytes a second; 0 is none
 	Files    Files
-	Load     float64       // other programs' threads for each processor, when it had ended
+	Load     float64       // other programs' threads for each processor, when it began
 	Trip     time.Duration // the shortest time in which the target has answered so far
 	Closing  bool          // it did not yield the processors
 	Paced    time.Duration // part of Took in which it left the processors to others; in the freeze nobody does
