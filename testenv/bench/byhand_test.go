@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -64,13 +65,11 @@ func (m *byHand) log(context.Context) (string, error) {
 }
 
 func (m *byHand) end(ctx context.Context) error {
-	if _, err := m.on.Run(ctx, "kill", "-9", strconv.Itoa(m.pid)); err != nil {
-		return err
+	_, err := m.on.Run(ctx, "kill", "-9", strconv.Itoa(m.pid))
+	for _, w := range []*cluster.Member{m.on, m.off} { // a failed move may leave the address on either
+		_, failed := w.Run(ctx, "ip", "address", "flush", "dev", "eth0", "to", byHandAddress+"/32")
+		err = errors.Join(err, failed)
 	}
-	if !m.hasRedis {
-		return nil
-	}
-	_, err := m.on.Run(ctx, "ip", "address", "del", byHandAddress+"/24", "dev", "eth0")
 	return err
 }
 

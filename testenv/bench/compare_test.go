@@ -93,6 +93,7 @@ func (g *ground) moves(b *testing.B, m mover, s study, methods []string, use fun
 	if linkNamed(c.Link).busy {
 		defer g.crowd(b)()
 	}
+methods:
 	for _, method := range methods {
 		use(method)
 		for range s.times(method == methods[0] && !ok) {
@@ -104,7 +105,7 @@ func (g *ground) moves(b *testing.B, m mover, s study, methods []string, use fun
 				progress("    %s: %v", method, err)
 				all = append(all, r)
 				if ok {
-					return all // nobody undoes what was done by hand: the program may be gone
+					break methods // nobody undoes what was done by hand: the program may be gone
 				}
 				continue
 			}

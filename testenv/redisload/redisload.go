@@ -18,8 +18,9 @@ import (
 	"time"
 )
 
-// answerWithin is how long a request may go unanswered before the connection counts as dead; a blackout is far below it.
-const answerWithin = 30 * time.Second
+// answerWithin is how long a request may go unanswered before the connection counts as dead. A move of 4 GiB by hand
+// takes a minute, and TCP's back-off may double that.
+const answerWithin = 3 * time.Minute
 
 // Seen is what a Counter has seen.
 type Seen struct {
