@@ -14,22 +14,22 @@ import (
 // Client configures the operator's verbs.
 type Client struct {
 	Coordinators []string `yaml:"coordinators" port:"7201" help:"host:port of the coordinators, tried in this order"`
-	Authority    string   `yaml:"authority" help:"the cluster's authority: one line, ssh-ed25519 and the key, as drover cluster init prints it"`
-	Identity     string   `yaml:"identity" help:"file of your private SSH key, shown first; after it, or if empty, the keys in your SSH agent and in ~/.ssh"`
+	Authority    string   `yaml:"authority" help:"public key of the cluster's certificate authority, as printed by drover cluster init"`
+	Identity     string   `yaml:"identity" help:"private SSH key file, tried before the keys in your SSH agent and in ~/.ssh"`
 	Migrate      Migrate  `yaml:"migrate"`
 }
 
 // Migrate is what `drover migrate` and `drover drain` ask for where no flag says otherwise.
 type Migrate struct {
-	Policy      string        `yaml:"policy" words:"gentle,fast,must-move" help:"gentle, fast or must-move: what is done where neither a flag nor a key below says otherwise"`
-	Downtime    time.Duration `yaml:"downtime" help:"cut over once the predicted blackout is within it"`
-	MaxRounds   int           `yaml:"max_rounds" help:"rounds of copying while the tree runs, at most; 0: what the policy says"`
-	Probation   time.Duration `yaml:"probation" help:"how long the source is held after the release, so that it can take the tree back"`
-	Deadline    time.Duration `yaml:"deadline" help:"for a whole migration, up to the verdict"`
-	Bandwidth   Size          `yaml:"bandwidth" help:"bytes a second on the wire; 0: what the policy says"`
-	Fill        string        `yaml:"fill" words:",held,running" help:"held: memory is in place before the tree runs; running: it is filled in while it runs; empty: by its size"`
-	Compression string        `yaml:"compression" words:",none,s2,zstd" help:"none, s2 or zstd; empty: chosen by what the link and the processors can do"`
-	Tracker     string        `yaml:"tracker" words:",wp,softdirty,hash" help:"wp, softdirty or hash; empty: the best that the source's kernel offers"`
+	Policy      string        `yaml:"policy" words:"gentle,fast,must-move" help:"gentle, fast or must-move; sets the defaults of other keys"`
+	Downtime    time.Duration `yaml:"downtime" help:"blackout budget; the tree is frozen once the prediction fits it"`
+	MaxRounds   int           `yaml:"max_rounds" help:"maximum number of rounds (default: set by the policy)"`
+	Probation   time.Duration `yaml:"probation" help:"how long the source is held after the release"`
+	Deadline    time.Duration `yaml:"deadline" help:"roll back if no verdict comes within this time"`
+	Bandwidth   Size          `yaml:"bandwidth" help:"bytes per second on the wire (default: set by the policy)"`
+	Fill        string        `yaml:"fill" words:",held,running" help:"fill in memory before the tree runs (held) or while it runs (running) (default: chosen by size)"`
+	Compression string        `yaml:"compression" words:",none,s2,zstd" help:"none, s2 or zstd (default: adapt to the link and the CPUs)"`
+	Tracker     string        `yaml:"tracker" words:",wp,softdirty,hash" help:"wp, softdirty or hash (default: the best available)"`
 }
 
 // DefaultClient is what an operator's verbs do that were told nothing.

@@ -1,35 +1,37 @@
-# Configuration of the operator's verbs: ~/.config/drover/client.yaml, or the file named by --config or DROVER_CONFIG.
+# Client configuration: ~/.config/drover/client.yaml, or the file named by --config or DROVER_CONFIG. `drover cluster
+# init` writes it for the first administrator.
 #
-# Each key can be overruled by the environment: coordinators by DROVER_COORDINATORS=a:7201,b:7201.
-# The values below are the defaults. `drover cluster init` writes this file for the cluster's first administrator.
+# Environment variables override this file, for example DROVER_COORDINATORS=a:7201,b:7201.
+# The values below are the defaults.
 
-# The coordinators, host:port each, tried in this order until one answers. One that does not lead passes the call on.
+# The host:port of each coordinator, tried in this order. Followers forward requests to the leader.
 coordinators: []
 
-# The cluster's authority, one line as in an authorized_keys file. A host that it did not certify is not talked to.
+# Public key of the cluster's certificate authority, in authorized_keys format. The client connects only to coordinators
+# that it has certified.
 authority: ""
 
-# File of your private SSH key, shown first. After it, or if this is empty: the keys in your SSH agent, then those in ~/.ssh.
+# Private SSH key file. It is tried first, then the keys in your SSH agent, then those in ~/.ssh.
 identity: ""
 
-# What `drover migrate` and `drover drain` ask for where no flag says otherwise.
+# Defaults for `drover migrate` and `drover drain`.
 migrate:
-  # gentle, fast or must-move: what is done where neither a flag nor a key below says otherwise (drover migrate --help).
+  # gentle, fast or must-move. Sets the defaults of other keys; see `drover migrate --help`.
   policy: fast
-  # Freeze the tree once the predicted blackout is within this.
+  # Blackout budget. The tree is frozen once the prediction fits it.
   downtime: 300ms
-  # Rounds of copying while the tree runs, 1 to 64; the pass in the freeze is not one. 0: what the policy says.
+  # Maximum number of rounds before the freeze, 1 to 64. 0: set by the policy.
   max_rounds: 0
-  # How long the source is held after the target was released, so that it can take the tree back if the target dies at once.
+  # How long the source is held after the release. It resumes if the target's tree dies within this time.
   probation: 2s
-  # For a whole migration, up to the verdict; then it is rolled back.
+  # Roll a migration back if it has no verdict within this time.
   deadline: 30m0s
-  # What a migration may take of the link, in bytes a second: 100MB, 1GiB. 0: what the policy says.
+  # Bandwidth limit of a migration in bytes per second, such as 100MB. 0: set by the policy.
   bandwidth: 0
-  # held: the target's memory is in place before the tree runs. running: it is filled in while the tree runs, so that the blackout does not
-  # grow with memory. Empty: by its size.
+  # When to fill in the target's memory: held (before the tree runs) or running (while it runs, for a shorter blackout).
+  # Empty: chosen by size.
   fill: ""
-  # none, s2 or zstd. Empty: chosen while it runs, by what the link and the processors can do.
+  # none, s2 or zstd. Empty: adapt to the link and the CPUs.
   compression: ""
-  # wp, softdirty or hash: how changed pages are found. Empty: the best that the source's kernel offers.
+  # How to find changed pages: wp, softdirty or hash. Empty: the best that the source's kernel supports.
   tracker: ""

@@ -4,10 +4,10 @@ import "path/filepath"
 
 // Coordinator configures one of the cluster's coordinators.
 type Coordinator struct {
-	Name      string `yaml:"name" help:"this coordinator's name in the cluster; empty: the machine's host name"`
-	Listen    string `yaml:"listen" help:"address to serve operators, workers and the other coordinators on"`
-	Advertise string `yaml:"advertise" port:"7201" help:"host:port at which the others reach this coordinator; empty: host name and the port of listen"`
-	StateDir  string `yaml:"state_dir" help:"the replicated record, the cluster's authority and this coordinator's identity"`
+	Name      string `yaml:"name" help:"name in the cluster (default: the host name)"`
+	Listen    string `yaml:"listen" help:"address to listen on"`
+	Advertise string `yaml:"advertise" port:"7201" help:"host:port where other members reach this coordinator (default: the host name and the listen port)"`
+	StateDir  string `yaml:"state_dir" help:"directory for the record, the certificate authority and this coordinator's identity"`
 	Log       Log    `yaml:"log"`
 }
 

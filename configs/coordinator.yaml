@@ -1,24 +1,24 @@
-# Configuration of `drover coordinator`: one, three or five of them in a cluster.
+# Configuration of `drover coordinator`. `drover cluster init` and `drover join` write this file.
 #
-# Each key can be overruled by the environment (log.level by DROVER_LOG_LEVEL) and that by a flag (--log-level).
-# The values below are the defaults. `drover cluster init` and `drover join` write this file.
+# An environment variable (DROVER_LOG_LEVEL for log.level) overrides this file, and a flag (--log-level) overrides both.
+# The values below are the defaults.
 
-# This coordinator's name in the cluster: 1 to 63 of a-z, 0-9 and -. Empty: the machine's host name up to the first dot.
-# It is in its certificate and in the record: to change it, join again.
+# Name in the cluster: 1 to 63 characters from a-z, 0-9 and -. Empty: the host name up to the first dot. The name is
+# part of the certificate, so changing it requires joining again.
 name: ""
 
-# Where it serves operators, workers and the other coordinators: one SSH port for everything.
+# Address to listen on. This one SSH port carries all traffic.
 listen: ":7201"
 
-# Where the others reach it, host:port. Empty: the machine's host name with the port of listen.
+# The host:port where other members reach it. Empty: the host name and the listen port.
 advertise: ""
 
-# The replicated record, the cluster's authority, this coordinator's key and certificates. Mode 0700, on a local disk that
-# honours fsync. Whoever can read it is the cluster: keep its backups as secret as a root password.
+# The record, the certificate authority, and this coordinator's key and certificates. Mode 0700. Use a local disk that
+# honours fsync. Anyone who can read it controls the cluster, so protect backups like a root password.
 state_dir: /var/lib/drover-coordinator
 
 log:
-  # debug, info, warn or error. An error is something lost or given up, not a retry.
+  # debug, info, warn or error. Errors report something lost or abandoned, never a retry.
   level: info
-  # text or json, one line an event, on standard error.
+  # text or json. Each event is one line on standard error.
   format: text

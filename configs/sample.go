@@ -50,7 +50,7 @@ func Write(file, by string, cfg validated) error {
 func render(by string, cfg validated) string {
 	kind, defaults := defaultsOf(cfg)
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Written by %s. What is not here is the default: `drover config sample %s` shows all keys.\n", by, kind)
+	fmt.Fprintf(&b, "# Written by %s. Omitted keys have their defaults; `drover config sample %s` shows all keys.\n", by, kind)
 	section := ""
 	for i, f := range fields(cfg) {
 		if reflect.DeepEqual(f.value.Interface(), defaults[i].value.Interface()) {

@@ -12,22 +12,22 @@ import (
 
 // Worker configures a host's worker.
 type Worker struct {
-	Name         string        `yaml:"name" help:"this host's name in the cluster; empty: the machine's host name"`
-	Listen       string        `yaml:"listen" help:"address to serve coordinators and other workers on"`
-	Advertise    string        `yaml:"advertise" port:"7202" help:"host:port at which the others reach this worker; empty: host name and the port of listen"`
-	StateDir     string        `yaml:"state_dir" help:"journal, workload records, output and this worker's identity; survives a reboot"`
-	RunDir       string        `yaml:"run_dir" help:"sockets and images in memory; goes with a reboot"`
-	Coordinators []string      `yaml:"coordinators" port:"7201" help:"host:port of the coordinators, any of which answers"`
-	CRIU         string        `yaml:"criu" help:"path of criu; empty: looked up in PATH"`
-	MemoryLimit  Size          `yaml:"memory_limit" help:"memory that trees moving here may take, in all; 0: what the host has free"`
-	StoreMemory  Size          `yaml:"store_memory" help:"memory that the pages of trees moving here may take before the trees are rebuilt, in all; 0: what is free"`
-	KeepStore    time.Duration `yaml:"keep_store" help:"how long pages of a tree that has left, or did not come after all, are kept in memory for when it comes again; 0: not at all"`
-	StoreSpill   string        `yaml:"store_spill" help:"directory on a disk for those pages that have no room in memory, encrypted; empty: such a tree is refused"`
-	OutputLimit  Size          `yaml:"output_limit" help:"how much of each workload's output is kept, of stdout and of stderr; the oldest goes first; 0: all"`
-	PointsLimit  Size          `yaml:"points_limit" help:"how much of the disk of state_dir restore points of other hosts may take; 0: all but a twentieth of the disk"`
-	CopyCPU      int           `yaml:"copy_cpu" help:"how much of this host's processors copying may use while the tree runs, in percent of all of them; 0: no limit"`
-	CopyNice     int           `yaml:"copy_nice" help:"nice value, 0 to 19, that the worker has while a tree is copied that runs; the cut-over has the usual one"`
-	Commands     string        `yaml:"maintenance_commands" words:"run,refuse" help:"whether this host runs the command of drover maintain, as root"`
+	Name         string        `yaml:"name" help:"name in the cluster (default: the host name)"`
+	Listen       string        `yaml:"listen" help:"address to listen on"`
+	Advertise    string        `yaml:"advertise" port:"7202" help:"host:port where other members reach this worker (default: the host name and the listen port)"`
+	StateDir     string        `yaml:"state_dir" help:"persistent directory for the journal, workload records, output and identity"`
+	RunDir       string        `yaml:"run_dir" help:"directory for sockets and in-memory images; cleared at reboot"`
+	Coordinators []string      `yaml:"coordinators" port:"7201" help:"host:port of each coordinator"`
+	CRIU         string        `yaml:"criu" help:"path of criu (default: search PATH)"`
+	MemoryLimit  Size          `yaml:"memory_limit" help:"total memory for incoming trees (default: all free memory)"`
+	StoreMemory  Size          `yaml:"store_memory" help:"total memory for the received pages of incoming trees (default: all free memory)"`
+	KeepStore    time.Duration `yaml:"keep_store" help:"how long to cache the memory of a workload that moved away or failed to move here; 0 disables the cache"`
+	StoreSpill   string        `yaml:"store_spill" help:"disk directory for received pages that do not fit in memory, encrypted (default: refuse the move)"`
+	OutputLimit  Size          `yaml:"output_limit" help:"output to keep per workload and stream; 0 keeps everything"`
+	PointsLimit  Size          `yaml:"points_limit" help:"disk space in state_dir for other hosts' restore points (default: leave 5 % of the disk free)"`
+	CopyCPU      int           `yaml:"copy_cpu" help:"CPU limit for copying running trees, in percent of all CPUs (default: no limit)"`
+	CopyNice     int           `yaml:"copy_nice" help:"nice value of the worker while it copies running trees, 0 to 19; not applied to cut-overs"`
+	Commands     string        `yaml:"maintenance_commands" words:"run,refuse" help:"run or refuse the root commands of drover maintain"`
 	Log          Log           `yaml:"log"`
 }
 

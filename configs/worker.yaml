@@ -1,68 +1,70 @@
-# Configuration of `drover worker`: one on every host, as root.
+# Configuration of `drover worker`, which runs as root on every host. `drover join` writes this file.
 #
-# Each key can be overruled by the environment (log.level by DROVER_LOG_LEVEL) and that by a flag (--log-level).
-# The values below are the defaults. `drover join` writes this file with what the cluster knows.
+# An environment variable (DROVER_LOG_LEVEL for log.level) overrides this file, and a flag (--log-level) overrides both.
+# The values below are the defaults.
 
-# This host's name in the cluster: 1 to 63 of a-z, 0-9 and -. Empty: the machine's host name up to the first dot.
-# It is in the host's certificate: to change it, join again.
+# Name in the cluster: 1 to 63 characters from a-z, 0-9 and -. Empty: the host name up to the first dot. The name is
+# part of the certificate, so changing it requires joining again.
 name: ""
 
-# Where this worker serves coordinators and other workers: one SSH port for everything.
+# Address to listen on. This one SSH port carries all traffic.
 listen: ":7202"
 
-# Where the others reach it, host:port. Empty: the machine's host name with the port of listen.
+# The host:port where other members reach it. Empty: the host name and the listen port.
 advertise: ""
 
-# What must survive a reboot: the journal, the workloads' records and their output, this worker's key and certificates.
-# Mode 0700. Keep it on a local disk that honours fsync.
+# Persistent state: the journal, workload records and output, and this worker's key and certificates. Mode 0700. Use a
+# local disk that honours fsync.
 state_dir: /var/lib/drover
 
-# What must not survive a reboot: sockets, and images in memory while a tree moves (a tmpfs is mounted below it).
+# Runtime state, which must not survive a reboot: sockets, and a tmpfs for the images of moving trees.
 run_dir: /run/drover
 
-# The coordinators, host:port each. Any of them answers; list all.
+# The host:port of each coordinator. List all of them.
 coordinators: []
 
-# Path of criu, version 4.2 or later. Empty: looked up in PATH.
+# Path of criu, version 4.2 or later. Empty: search PATH.
 criu: ""
 
-# How much memory the trees that are moving here may take, in all: 8GiB, 512MiB. 0: as much as the host has free.
-# A migration that does not fit is refused before anything is touched.
+# Total memory for incoming trees, such as 8GiB. A migration that does not fit is refused before it starts. 0: all free
+# memory.
 memory_limit: 0
 
-# While a tree moves here its pages are kept apart, in its store, until it is rebuilt. How much memory all stores may take together: 4GiB,
-# 512MiB. 0: as much as the host has free. A tree whose store does not fit is refused before anything is touched.
+# Total memory for stores, such as 4GiB. A store holds the pages of an incoming tree until it is rebuilt. A migration
+# whose store does not fit is refused before it starts. 0: all free memory.
 store_memory: 0
 
-# How long pages of a tree that has left this host, or whose move here was undone, are kept for when it comes again: what the tree still has of
-# them is not sent then. They are in memory only, within store_memory, and go first when anything else needs memory, or when the workload
-# is removed. 0: nothing is kept.
+# How long to cache the memory of a workload that moved away or whose move here failed, so that the next move here sends
+# only what changed. The cache counts towards store_memory. It is dropped when memory is needed or the workload is
+# removed. 0: no cache.
 keep_store: 10m
 
-# A directory on a disk for what of a store has no room in memory, such as /var/lib/drover/stores. Empty: nothing goes to a disk. The
-# files are encrypted with keys that are only in memory, have no names, and are gone when the move has ended or this host has failed.
+# Disk directory for the part of a store that does not fit in memory, such as /var/lib/drover/stores. The files are
+# unnamed, encrypted with keys held only in memory, and vanish when the move ends or the host fails. Empty: never use
+# the disk.
 store_spill: ""
 
-# How much of a workload's output this host keeps, of stdout and of stderr each: 1GiB, 100MiB. The oldest lines go first. 0: all of it.
+# Output to keep per workload, for stdout and stderr each. The oldest lines are dropped first. 0: keep everything.
 output_limit: 1GiB
 
-# How much of the disk of state_dir restore points of other hosts may take: 200GiB. Each workload's newest point takes its size twice. If they take
-# more, older points go first, and no further workload's are taken; the newest of a workload always stays. 0: all but a twentieth of the disk.
+# Disk space in state_dir for other hosts' restore points, such as 200GiB. A workload's newest point takes twice its
+# size and is always kept. At the limit, older points are deleted and no new workload is accepted. 0: leave 5 % of the
+# disk free.
 points_limit: 0
 
-# How much of this host's processors copying may use while the tree runs, in percent of all of them: 25. 0: no limit. It is the worker's own
-# processor time that counts, for all trees that leave this host together. A cut-over is not held back.
+# CPU limit for copying running trees, in percent of all CPUs. It counts the worker's CPU time for all outgoing moves
+# together. Cut-overs are never limited. 0: no limit.
 copy_cpu: 0
 
-# The nice value that the worker has while a tree is copied that runs: 1 to 19 leave the processors to others that want them. 0: 5 in long rounds. While
-# a tree stands still in its cut-over it is as usual too. It needs CAP_SYS_NICE, and counts among the processes of one cgroup.
+# Nice value of the worker while it copies running trees, 1 to 19. Cut-overs run at normal priority. This needs
+# CAP_SYS_NICE and has effect only within one cgroup. 0: use 5 during long rounds.
 copy_nice: 0
 
-# Whether this host runs the command of `drover maintain`, as root: run or refuse.
+# Whether to run the commands of `drover maintain` as root: run or refuse.
 maintenance_commands: run
 
 log:
-  # debug, info, warn or error. An error is something lost or given up, not a retry.
+  # debug, info, warn or error. Errors report something lost or abandoned, never a retry.
   level: info
-  # text or json, one line an event, on standard error.
+  # text or json. Each event is one line on standard error.
   format: text

@@ -14,14 +14,14 @@ import (
 var pageAbort = page{
 	use:   "abort MIGRATION",
 	short: "roll a migration back",
-	long: `Asks for a verdict of abort: the target drops what it has, and the workload goes on at its source as if nothing had happened. Until the commit is recorded an abort wins; afterwards it is too late, and the workload is moved back by another migration. A workload's name stands for the migration it is in, or for its last one.
+	long: `Aborts a migration. The target discards its copy and the workload continues on the source. This is possible until the commit is recorded; after that, move the workload back with another migration. A workload name selects its current or most recent migration.
 
-It returns when the migration is rolled back, unless --detach. Aborting what has been rolled back already changes nothing.`,
+The command waits for the rollback unless --detach is given. Aborting a migration that is already rolled back changes nothing.`,
 	example: `drover abort web
 drover abort web-667m5d3m --reason "wrong host"`,
 	exits: exits{
-		errs.NotFound: "there is no such migration, or the workload has never been in one",
-		errs.Conflict: "it has been decided otherwise",
+		errs.NotFound: "there is no such migration, or the workload has never moved",
+		errs.Conflict: "the migration is already committed",
 	},
 }
 
@@ -47,7 +47,7 @@ func (a *app) cmdAbort() *cobra.Command {
 		}
 		return nil // rolled back is what was asked for
 	})
-	cmd.Flags().StringVar(&reason, "reason", "asked for by the operator", "why, for the record")
+	cmd.Flags().StringVar(&reason, "reason", "asked for by the operator", "reason to record")
 	cmd.Flags().BoolVar(&detach, "detach", false, "return once the verdict is recorded")
 	return cmd
 }

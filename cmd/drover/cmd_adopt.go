@@ -15,22 +15,22 @@ import (
 
 var pageAdopt = page{
 	use:   "adopt NAME",
-	short: "take a tree that runs already as a workload",
-	long: `Takes a process tree that runs on a host already as a workload called NAME. It stays as it is, in the host's namespaces, and is put into a cgroup of its own so that it can be frozen as a whole.
+	short: "manage a running process tree as a workload",
+	long: `Registers a running process tree as the workload NAME. The tree stays in its namespaces and is placed in its own cgroup, so that it can be frozen as a whole.
 
-Exactly one of --pid, --cgroup, --unit and --container says which tree. drover's own processes, kernel threads and the host's first process are refused.
+Select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by docker, supervisord, runit or s6, which would start a second copy after a move.
 
-A unit of systemd goes on under systemd, and moves with it: the target's systemd takes it over as the unit of that name, which is to be there. On the source nothing starts it then, neither Restart=, a boot nor a timer, until the workload is back or was removed. docs/services.md says what moves how. Trees of other service managers (docker, supervisord, runit, s6) are refused: they would start a second copy.
+A systemd unit stays under systemd. After a move the target's systemd manages it under the same name, so install the unit there. On the source the unit cannot be started until the workload returns or is removed. See docs/services.md.
 
-A container of root's podman moves with its image, its writable layer and its named volumes. The target's podman then has it under the same id and name, and the source's has it no more. docs/containers.md says what moves how, and which containers are refused.
+A rootful podman container moves with its image, writable layer and named volumes, and keeps its ID and name. See docs/containers.md.
 
-A tree in the host's namespaces can only move where its pids, ports and files are free and the same; drover doctor says so beforehand. Directories that are its own, as /var/lib/NAME, move along, and the doctor names them. What it writes elsewhere stays behind, unless the directory is a --volume. With --address, an address of the host that belongs to the tree moves along.`,
+A tree in the host's namespaces needs a target where its pids and ports are free and its files are identical; drover doctor checks this. Its own directories, such as /var/lib/NAME, move with it. Name any other directory that it writes to with --volume.`,
 	example: `drover adopt db --pid 4711 --host alpha
 drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages`,
 	exits: exits{
 		errs.NotFound: "there is no such host, process, cgroup, unit or container",
-		errs.Conflict: "there is another workload of that name, or the tree is one already",
-		errs.Refused:  "that tree cannot be adopted: a kernel thread, one of drover's own, another service manager's, or a container that could not move",
+		errs.Conflict: "the name is taken, or the tree is already a workload",
+		errs.Refused:  "the tree is a kernel thread, part of drover, under another service manager, or an unsupported container",
 	},
 }
 
@@ -70,15 +70,15 @@ func (a *app) cmdAdopt() *cobra.Command {
 	addLabels(cmd, &labelled)
 	flags := cmd.Flags()
 	flags.StringVar(&group, "group", "", groupUsage)
-	flags.StringVar(&host, "host", "", "host that the tree runs on; else this machine, by its worker's name")
-	flags.IntVar(&spec.Find.Pid, "pid", 0, "the tree's root, as its host sees it")
+	flags.StringVar(&host, "host", "", "host that runs the tree (default: this machine)")
+	flags.IntVar(&spec.Find.Pid, "pid", 0, "pid of the tree's root process, as seen on the host")
 	flags.StringVar(&spec.Find.Cgroup, "cgroup", "", "cgroup v2 path below the mount point; its topmost process is the root")
-	flags.StringVar(&spec.Find.Unit, "unit", "", "systemd unit, as postgresql@17-main.service; its main process is the root")
+	flags.StringVar(&spec.Find.Unit, "unit", "", "systemd unit, such as postgresql@17-main.service; its main process is the root")
 	flags.StringVar(&spec.Find.Container, "container", "", "running container, as podman:NAME or podman:ID")
-	flags.StringArrayVar(&dirs, "volume", nil, "DIRECTORY[:shared], a directory of the host that the tree writes to; carried with it unless shared; may be repeated")
-	flags.BoolVar(&noFind, "no-find-volumes", false, "carry only what --volume names; do not look for directories that belong to the tree")
-	flags.StringVar(&spec.Address, "address", "", "address of the host that belongs to the tree, as 10.0.0.51/24")
-	flags.StringVar(&spec.Link, "link", "", "the host's interface that --address lives on; else the one that has it")
+	flags.StringArrayVar(&dirs, "volume", nil, "host directory that the tree writes to, as DIRECTORY[:shared]; moves with the tree unless shared (repeatable)")
+	flags.BoolVar(&noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
+	flags.StringVar(&spec.Address, "address", "", "host address that moves with the tree, such as 10.0.0.51/24")
+	flags.StringVar(&spec.Link, "link", "", "host interface for --address (default: the one that has the address)")
 	return cmd
 }
 

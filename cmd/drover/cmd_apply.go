@@ -14,35 +14,35 @@ import (
 
 var pageApply = page{
 	use:   "apply PLAN.yaml",
-	short: "put a plan of migrations into the record and watch it",
-	long: `Reads a plan: a list of migrations with limits, an order, and what a failure does. The plan is in the cluster's record from then on: it survives a change of leader, and drover plan pauses, resumes and cancels it. "-" reads standard input.
+	short: "run a plan of migrations from a file",
+	long: `Submits a plan: an ordered list of migrations, with limits and a rule for failures. The plan survives a change of leader. Use drover plan to pause, resume or cancel it. "-" reads the plan from standard input.
 
-The file is YAML. Unknown keys, values of the wrong type and impossible ones are refused, with their line, before anything is asked. Durations are written as 300ms or 5m, sizes as 100MB.
+The file is YAML. Unknown keys and invalid values are reported with their line before anything is submitted. Write durations as 300ms or 5m, and sizes as 100MB.
 
-    name: friday              # how the plan is called
-    migrations:               # done in this order, as the limits allow
+    name: friday
+    migrations:               # started in this order, within the limits
       - workload: web
         to: beta              # a host, or anywhere
         options: {downtime: 200ms, bandwidth: 100MB}
       - {workload: cache, to: anywhere}
-    parallel: 4               # at once in all
-    per_source: 2             # and from one host
-    per_target: 2             # and to one host
-    by_links: false           # true, without those three: as many as keep the links busy
-    on_failure: continue      # or stop, or move-back: what has been done
+    parallel: 4               # concurrent moves in total
+    per_source: 2             # concurrent moves from one host
+    per_target: 2             # concurrent moves to one host
+    by_links: false           # true, in place of those three: enough to keep the links busy
+    on_failure: continue      # or stop, or move-back to reverse the finished moves
     start_at: 2030-01-02 03:04 # UTC, unless it names a zone: 2030-01-02T03:04:05+01:00
-    cron: "0 3 * * 6"         # or: begins again at each tick, UTC
-    deadline: 30m             # nothing new begins after it
+    cron: "0 3 * * 6"         # or repeat on this schedule, in UTC
+    deadline: 30m             # start no move after this time
 
-A move's options: policy, downtime, strict, patience, throttle, max_rounds, tracker, compression, bandwidth, probation, deadline, freeze_deadline, final_state, source_final_state.
+Options of a move: policy, downtime, strict, patience, throttle, max_rounds, tracker, compression, bandwidth, probation, deadline, freeze_deadline, final_state, source_final_state.
 
-A plan that begins now is watched to its end. One that begins later, by start_at or cron, is only put into the record. ctrl-C stops watching; the plan goes on.`,
+The command follows the plan to its end, unless start_at or cron schedules it for later. ctrl-C stops watching; the plan continues.`,
 	example: `drover apply friday.yaml
 drover apply - --detach < friday.yaml`,
 	exits: exits{
-		errs.Failed:   "the plan ended and something did not move, or watching was interrupted",
+		errs.Failed:   "a workload did not move, or watching was interrupted",
 		errs.NotFound: "there is no such file, workload or host",
-		errs.Conflict: "there is another plan of that name under way",
+		errs.Conflict: "another plan with that name is in progress",
 	},
 }
 
@@ -71,8 +71,8 @@ func (a *app) cmdApply() *cobra.Command {
 		}
 		return a.followPlan(ctx, c, p.Spec.Name)
 	})
-	cmd.Flags().BoolVar(&late, "late", false, "begin now if start_at has passed")
-	cmd.Flags().BoolVar(&detach, "detach", false, "return once it is in the record; drover watch shows the rest")
+	cmd.Flags().BoolVar(&late, "late", false, "start now if start_at has passed")
+	cmd.Flags().BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")
 	return cmd
 }
 

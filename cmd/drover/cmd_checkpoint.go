@@ -12,18 +12,20 @@ import (
 
 var pageCheckpoint = page{
 	use:   "checkpoint WORKLOAD",
-	short: "write a workload's memory and files into a directory on its host",
-	long: `Writes the tree, with its memory and its files, into a directory on the host where it runs, so that drover restore can bring it back to this instant later. The directory is made, mode 0700; one that exists must be empty, belong to root and be writable by nobody else, and no link. It may not lie in a volume of the workload. It holds all that the tree had in memory, secrets too.
+	short: "save a workload's memory and files to a directory on its host",
+	long: `Saves the tree's memory and files to a directory on its host, for use with drover restore. The checkpoint contains every secret that the tree has in memory.
 
-The files are those of its volumes and its output. They are copied while the tree runs; what has changed meanwhile is copied while it stands still. The directory's disk must have room for all of them. Not copied are volumes marked :shared and files of an adopted tree that are in no volume: what is written there after the checkpoint may not agree with a tree that is restored later.
+The directory is created with mode 0700. An existing one must be empty, owned by root and writable only by root. It must not be a symbolic link or lie in one of the workload's volumes.
 
---final-state says what the tree is left as: running (the default), stopped, or dead. Connections that a running tree closes later, or on which it goes on, are lost to a tree that is restored.`,
+Volumes and output are copied while the tree runs, and their last changes while it is paused. The disk needs room for all of them. :shared volumes and files outside volumes are not copied, so later writes to them may be inconsistent with a restored tree.
+
+--final-state leaves the tree running, stopped or dead. If it keeps running, any connection that it uses or closes afterwards is lost to a restored tree.`,
 	example: `drover checkpoint web --dir /var/tmp/web-1
 drover checkpoint web --dir /var/tmp/web-2 --final-state dead`,
 	exits: exits{
 		errs.NotFound: "there is no such workload",
-		errs.Conflict: "it has exited, or is being migrated",
-		errs.Refused:  "it cannot be dumped, or the directory holds something, is not root's alone, has no room or lies in a volume",
+		errs.Conflict: "the workload has exited or is moving",
+		errs.Refused:  "the tree cannot be dumped, or the directory is not empty, is writable by others, lacks room or is in a volume",
 	},
 }
 

@@ -21,23 +21,23 @@ const (
 
 var pageClusterInit = page{
 	use:   "init CLUSTER",
-	short: "make a new cluster on this machine",
-	long: `Makes what a new cluster begins with, on the machine of its first coordinator: the cluster's certificate authority and this coordinator's identity in --state-dir, its configuration (/etc/drover/coordinator.yaml or --config), and a client configuration for the first administrator in --client-dir, with a new key unless --key names one.
+	short: "create a cluster on this machine",
+	long: `Creates a cluster with this machine as its first coordinator. The command writes the certificate authority and the coordinator's identity to --state-dir, its configuration to /etc/drover/coordinator.yaml or --config, and the first administrator's client configuration to --client-dir. It generates the administrator's key unless --key is given.
 
-Nothing runs yet: start the coordinator next, as it says at its end. What exists is never overwritten. Where drover-coordinator.service is installed, its user gets what is written, and can read it.
+It starts no daemon and overwrites no file. If drover-coordinator.service is installed, the coordinator's files are given to that unit's user.
 
-Whoever can read --state-dir is the cluster. The authority's public key, which is printed, is what clients and hosts trust.`,
+Anyone who can read --state-dir controls the cluster. Clients and hosts trust the authority's public key, which the command prints.`,
 	example: `drover cluster init home --advertise alpha.example:7201
 drover cluster init home --name c1 --advertise 10.0.0.1:7201 --operator alice --key ~/.ssh/id_ed25519.pub`,
 	exits: exits{
-		errs.NotFound: "the file of --key does not exist",
-		errs.Conflict: "one of the files is there already",
+		errs.NotFound: "the --key file does not exist",
+		errs.Conflict: "one of the files already exists",
 	},
 	local: true,
 }
 
 func (a *app) cmdCluster() *cobra.Command {
-	family := &cobra.Command{Use: "cluster", Short: "make a new cluster, take a coordinator out of one, change its key"}
+	family := &cobra.Command{Use: "cluster", Short: "create a cluster, remove a coordinator or rotate the key"}
 	family.AddCommand(a.cmdClusterInit(), a.cmdClusterRemove(), a.cmdClusterKeys())
 	return family
 }
@@ -74,10 +74,10 @@ func (a *app) cmdClusterInit() *cobra.Command {
 	}
 	defaults := configs.DefaultCoordinator()
 	configs.Flags(cmd.Flags(), &defaults)
-	cmd.Flags().StringVar(&n.clientDir, "client-dir", "", "directory for the administrator's client.yaml and key; else ~/.config/drover")
+	cmd.Flags().StringVar(&n.clientDir, "client-dir", "", "directory for the administrator's client.yaml and key (default: ~/.config/drover)")
 	cmd.Flags().StringVar(&n.operator, "operator", userName(), "name of the first administrator")
 	cmd.Flag("operator").DefValue = "your user name"
-	cmd.Flags().StringVar(&n.key, "key", "", "their public SSH key, or its file; else a new key pair is made in --client-dir")
+	cmd.Flags().StringVar(&n.key, "key", "", "the administrator's public SSH key, or its file (default: generate a key pair in --client-dir)")
 	return cmd
 }
 

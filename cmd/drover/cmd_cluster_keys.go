@@ -11,21 +11,21 @@ import (
 
 var pageClusterKeys = page{
 	use:   "rotate-keys",
-	short: "change the key of the cluster's authority",
-	long: `Changes the key that everything in the cluster is certified by, without stopping anything: because a coordinator was taken out, which still has it, because it has leaked, or because it is old. It takes three steps, and drover status shows how far it is and whom the next one waits for.
+	short: "replace the key of the cluster's certificate authority",
+	long: `Replaces the key of the certificate authority without downtime. Do this after removing a coordinator, after a leak, or when the key is old. drover status shows the progress of the three steps:
 
-  drover cluster rotate-keys           makes a new key; all coordinators hold it, and everybody trusts both
-  drover cluster rotate-keys --switch  the new one signs; every member renews its certificates at once; both are trusted
-  drover cluster rotate-keys --retire  the old one is trusted no more; what was certified by it is cut off
+  drover cluster rotate-keys           create a new key; both keys are trusted
+  drover cluster rotate-keys --switch  sign with the new key; members renew their certificates
+  drover cluster rotate-keys --retire  stop trusting the old key and its certificates
 
-Before --switch put the new authority's line, which the first step prints, into every client.yaml, below the old one: afterwards the coordinators show certificates of the new key. Tokens that were made before --switch are of no use after it. --cancel gives a change up before --switch.
+The first step prints the new authority line. Add it below the old one in every client.yaml before --switch. Tokens created before --switch stop working. Until --switch, --cancel abandons the rotation.
 
-A step is refused while it would cut a member off that is not ready, because it is switched off, say, or while a migration copies that began before --switch. --force does it nevertheless: such a member joins again with a token, such a migration fails and its workload stays where it is.`,
+A step is refused if it would lock out a member that is not ready, or break a migration that began before --switch and is still copying. With --force, such a member must join again with a token, and such a migration is rolled back.`,
 	example: `drover cluster rotate-keys
 drover cluster rotate-keys --switch
 drover status
 drover cluster rotate-keys --retire`,
-	exits: exits{errs.Conflict: "a member is not ready, or the change is not at that step"},
+	exits: exits{errs.Conflict: "a member is not ready, or the rotation is at another step"},
 }
 
 func (a *app) cmdClusterKeys() *cobra.Command {
@@ -51,9 +51,9 @@ func (a *app) cmdClusterKeys() *cobra.Command {
 		}
 		return a.show(clusterView(status))
 	})
-	cmd.Flags().BoolVar(steps[api.KeySwitch], api.KeySwitch, false, "have the new key sign")
-	cmd.Flags().BoolVar(steps[api.KeyRetire], api.KeyRetire, false, "trust the old key no more")
-	cmd.Flags().BoolVar(steps[api.KeyCancel], api.KeyCancel, false, "give the change up, before --switch")
-	cmd.Flags().BoolVar(&force, "force", false, "leave members behind that are not ready")
+	cmd.Flags().BoolVar(steps[api.KeySwitch], api.KeySwitch, false, "sign with the new key")
+	cmd.Flags().BoolVar(steps[api.KeyRetire], api.KeyRetire, false, "stop trusting the old key")
+	cmd.Flags().BoolVar(steps[api.KeyCancel], api.KeyCancel, false, "abandon the rotation; possible until --switch")
+	cmd.Flags().BoolVar(&force, "force", false, "proceed even if that locks out members that are not ready")
 	return cmd
 }

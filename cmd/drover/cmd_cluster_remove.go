@@ -14,15 +14,15 @@ import (
 
 var pageClusterRemove = page{
 	use:   "remove COORDINATOR",
-	short: "take a coordinator out of the cluster",
-	long: `Takes a coordinator out of the cluster for good, one that is dead above all: while it is a member it counts towards the majority that every decision needs. The one that leads hands the lead over first. It is refused if a majority of those that remain does not answer, and for the last one.
+	short: "remove a coordinator from the cluster",
+	long: `Removes a coordinator permanently. A dead coordinator counts towards the required majority until it is removed. A leader hands over first. The command refuses to remove the last coordinator, and refuses if a majority of the remaining ones does not answer.
 
-It asks before it does so, unless --yes. Afterwards stop its daemon, if it still runs, and destroy its state directory: that holds the key of the cluster's authority. Another machine takes its place with drover token new --role coordinator and drover join; the same name may be used again. Workers and clients that name its address in their configuration go on with the others.`,
+Afterwards stop the daemon and destroy its state directory, which holds the key of the certificate authority. Add a replacement with drover token new --role coordinator and drover join; it may reuse the name. Workers and clients continue with the other coordinators in their configuration.`,
 	example: `drover cluster remove c2
 drover cluster remove c2 --yes && drover token new --role coordinator`,
 	exits: exits{
-		errs.NotFound: "no coordinator is called that",
-		errs.Conflict: "it is the last one, or too few of the others answer",
+		errs.NotFound: "there is no such coordinator",
+		errs.Conflict: "it is the last coordinator, or too few of the others answer",
 	},
 }
 
@@ -48,7 +48,7 @@ func (a *app) cmdClusterRemove() *cobra.Command {
 		a.say("removed %s; %s", name, tolerates(len(status.Coordinators)))
 		return a.show(clusterView(status))
 	})
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }
 

@@ -9,7 +9,7 @@ import (
 var pageCompletion = page{
 	use:   "completion SHELL",
 	short: "print a shell's completion script",
-	long:  `Prints the script that makes bash, zsh or fish complete drover's verbs and flags.`,
+	long:  `Prints a script that completes drover's commands, flags and names in bash, zsh or fish.`,
 	example: `drover completion bash > /etc/bash_completion.d/drover
 drover completion fish > ~/.config/fish/completions/drover.fish`,
 	local: true,

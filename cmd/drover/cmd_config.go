@@ -21,10 +21,10 @@ drover config sample client`,
 
 var pageConfigCheck = page{
 	use:   "check FILE",
-	short: "say what is wrong with a configuration file",
-	long: `Reads a configuration as the daemon or the verbs would, and lists all that is wrong with it, by line. What environment variables and flags would overrule counts, too.
+	short: "check a configuration file",
+	long: `Loads a configuration file and lists every problem with its line, including values that an environment variable or a flag would override.
 
-Whose configuration it is follows from --kind, or from the file's name: worker.yaml, coordinator.yaml, client.yaml.`,
+The kind of configuration comes from --kind or from the file name: worker.yaml, coordinator.yaml or client.yaml.`,
 	example: `drover config check /etc/drover/worker.yaml
 drover config check new.yaml --kind coordinator`,
 	exits: exits{errs.NotFound: "there is no such file"},
@@ -54,12 +54,12 @@ func (a *app) cmdConfigCheck() *cobra.Command {
 		}
 		return a.show(doneView{"nothing is wrong with", args[0]})
 	}
-	cmd.Flags().StringVar(&kind, "kind", "", "worker, coordinator or client; else by the file's name")
+	cmd.Flags().StringVar(&kind, "kind", "", "worker, coordinator or client (default: from the file name)")
 	return cmd
 }
 
 func (a *app) cmdConfig() *cobra.Command {
-	family := &cobra.Command{Use: "config", Short: "print sample configurations, and check your own"}
+	family := &cobra.Command{Use: "config", Short: "print or check configuration files"}
 	cmd := a.command(pageConfigSample, func(_ *cobra.Command, args []string) error {
 		text, err := configs.Sample(args[0])
 		if err != nil {

@@ -11,17 +11,17 @@ import (
 
 var pageContinue = page{
 	use:   "continue WORKLOAD",
-	short: "let a stopped tree go on",
-	long: `Lets a tree that a checkpoint, a restore or a migration left stopped go on: its sockets are released from repair mode, its network is unlocked, and every process of it continues, but for those that were stopped before the dump. Continuing a running tree changes nothing.
+	short: "resume a stopped tree",
+	long: `Resumes a tree that a checkpoint, restore or migration left stopped. Its sockets leave repair mode, its network is unlocked and its processes continue, except those that were stopped before the dump. A running tree is left unchanged.
 
-A tree left stopped at the source of a migration is fenced: the workload lives on the target, and there must never be two. --host with --force goes back to it nevertheless: the workload is given to that host, as it was when it left there, and what has happened to it since is lost. This is refused unless the tree on the present owner has ended (drover stop). An owner that does not answer must be switched off or cut off for good first; --off, with its name, says that you have seen to it. If that is not true there will be two.`,
+A copy left stopped on the source of a migration is fenced. --host with --force returns the workload to that copy, and loses everything that it did since the move. The tree on the current owner must have ended (drover stop). If the owner does not answer, power it off or isolate it permanently, then confirm that with --off. If it is in fact still running, two copies run.`,
 	example: `drover continue web
 drover stop web && drover continue web --host alpha --force
 drover continue web --host alpha --force --off beta`,
 	exits: exits{
-		errs.NotFound: "there is no such workload or host, or nothing of it there",
-		errs.Conflict: "it has exited, or is being migrated",
-		errs.Refused:  "it is a fenced copy (--force), or the workload may still run on its owner",
+		errs.NotFound: "there is no such workload or host, or the host has no copy",
+		errs.Conflict: "the workload has exited or is moving",
+		errs.Refused:  "the copy is fenced (use --force), or the workload may still run on its owner",
 	},
 }
 
@@ -44,8 +44,8 @@ func (a *app) cmdContinue() *cobra.Command {
 		return nil
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.Host, "host", "", "host whose tree is to run; else the one that owns the workload")
-	flags.BoolVar(&o.Force, "force", false, "give the workload to --host, although it moved away from there")
-	flags.StringVar(&o.Off, "off", "", "the owner's name, if it does not answer: your word that it is switched off for good")
+	flags.StringVar(&o.Host, "host", "", "host whose copy to resume (default: the workload's owner)")
+	flags.BoolVar(&o.Force, "force", false, "return the workload to the fenced copy on --host")
+	flags.StringVar(&o.Off, "off", "", "name of the silent owner, to confirm that it is permanently off")
 	return cmd
 }

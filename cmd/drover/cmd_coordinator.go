@@ -19,16 +19,16 @@ import (
 
 var pageCoordinator = page{
 	use:   "coordinator",
-	short: "run a coordinator (a daemon)",
-	long: `Runs one of the cluster's coordinators, which decide and record migrations, until SIGTERM or ctrl-C. It needs no privileges: one port and one directory. A cluster has one, three or five of them; with three, one may fail.
+	short: "run the coordinator daemon",
+	long: `Runs a coordinator until SIGTERM or ctrl-C. Coordinators decide and record migrations. A cluster has one, three or five; three tolerate one failure. A coordinator needs one port, one directory and no privileges. Set it up first with drover cluster init or drover join.
 
-The configuration is /etc/drover/coordinator.yaml if it is there, or --config; each of its keys is a flag below and an environment variable (log.level is DROVER_LOG_LEVEL). drover config sample coordinator explains them. The machine must have been made a coordinator by drover cluster init or drover join.
+The configuration is /etc/drover/coordinator.yaml or --config. Every key is also a flag and an environment variable (log.level is DROVER_LOG_LEVEL). drover config sample coordinator describes the keys.
 
-It tells systemd when it serves (Type=notify). While it stops, migrations that it drives are taken over by the next leader.`,
+The daemon reports readiness to systemd (Type=notify). When a leader stops, the next one takes over its migrations.`,
 	example: `drover coordinator
 drover coordinator --config ./c1.yaml --log-level debug`,
 	exits: exits{
-		errs.NotFound:    "the configuration does not exist, or this machine is no coordinator yet",
+		errs.NotFound:    "the configuration does not exist, or this machine is not a coordinator",
 		errs.Unavailable: "the port is taken",
 	},
 	local: true,

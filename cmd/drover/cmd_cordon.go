@@ -10,15 +10,15 @@ import (
 
 var (
 	pageCordon = page{
-		use: "cordon [HOST...]", short: "place nothing new on a host",
-		long: `Keeps new workloads and migrations off a host. What runs there stays; what is on its way there goes on.`,
+		use: "cordon [HOST...]", short: "keep new workloads off hosts",
+		long: `Keeps new workloads and migrations off a host. Running workloads and migrations in progress are not affected.`,
 		example: `drover cordon alpha
 drover cordon -l rack=a1`,
 		exits: exits{errs.NotFound: "there is no such host, or none matches"},
 	}
 	pageUncordon = page{
-		use: "uncordon [HOST...]", also: []string{"undrain"}, short: "let things be placed on a host again",
-		long:    `Takes a cordon back.`,
+		use: "uncordon [HOST...]", also: []string{"undrain"}, short: "allow new workloads on hosts again",
+		long:    `Removes the cordon from a host.`,
 		example: `drover uncordon alpha`,
 		exits:   exits{errs.NotFound: "there is no such host, or none matches"},
 	}

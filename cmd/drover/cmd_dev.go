@@ -22,16 +22,16 @@ import (
 var pageDev = page{
 	use:   "dev",
 	short: "run a coordinator and a worker in one process, to try drover out",
-	long: `Makes a throwaway cluster below --dir, unless there is one already, and runs its one coordinator and this machine's worker in this process until ctrl-C. It prints how to use it. It must be root, as a worker must.
+	long: `Runs a throwaway cluster, with one coordinator and this machine's worker, until ctrl-C. The cluster is created in --dir if needed. The command needs root, listens only on loopback and prints how to connect.
 
-Whoever can write below --dir is root here: the directory must belong to the user that runs dev, with all that it trusts in it, and nobody else may write it. Else dev refuses before it reads anything.
+Write access to --dir amounts to root access. The directory and the cluster's files in it must therefore belong to you and be writable by nobody else.
 
-Both serve on the loopback only. Workloads go on when it ends, and it meets them again when it starts; to be rid of all, stop the workloads, end it, and remove the directory.`,
+Workloads keep running when the command exits, and are found again at its next start. To clean up, stop the workloads, end the command and remove the directory.`,
 	example: `drover dev &
 export DROVER_CONFIG=/var/tmp/drover-dev/client.yaml
 drover run web --address 10.0.0.50/24 -- nginx -g 'daemon off;'`,
 	exits: exits{
-		errs.Refused:     "you are not root; or others have made, or may write, what is in --dir",
+		errs.Refused:     "you are not root, or another user owns or can write to --dir or its contents",
 		errs.Unavailable: "a port is taken, or CRIU is missing or too old",
 	},
 	local: true,
@@ -54,9 +54,9 @@ func (a *app) cmdDev() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&d.dir, "dir", "/var/tmp/drover-dev", "directory that holds the whole cluster")
 	cmd.Flags().StringVar(&d.name, "name", "dev", "name of the host, and of the coordinator")
-	cmd.Flags().StringVar(&d.coordinator, "coordinator-listen", "127.0.0.1:7201", "where the coordinator serves")
-	cmd.Flags().StringVar(&d.worker, "worker-listen", "127.0.0.1:7202", "where the worker serves")
-	cmd.Flags().StringVar(&d.criu, "criu", "", "path of criu; empty: looked up in PATH")
+	cmd.Flags().StringVar(&d.coordinator, "coordinator-listen", "127.0.0.1:7201", "listen address of the coordinator")
+	cmd.Flags().StringVar(&d.worker, "worker-listen", "127.0.0.1:7202", "listen address of the worker")
+	cmd.Flags().StringVar(&d.criu, "criu", "", "path of criu (default: search PATH)")
 	cmd.Flags().StringVar(&d.level, "log-level", "warn", "debug, info, warn or error")
 	return cmd
 }

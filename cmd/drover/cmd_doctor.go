@@ -12,14 +12,17 @@ import (
 
 var pageDoctor = page{
 	use:   "doctor WORKLOAD",
-	short: "say whether a workload can move to a host; touches nothing",
-	long: `Looks at the workload on its host and at the target, and says for each thing that decides about a move: GO; GO-WITH-FLAG, for what drover takes care of itself; WARNING, for what does not keep it from moving but should be known before; or NO-GO, and how to mend it.
+	short: "check whether a workload can move to a host",
+	long: `Checks a workload and a target without changing anything. drover migrate runs the same checks first. Each finding has a grade:
 
-It looks at CRIU and the kernel on both sides, processor features that the target lacks, free pids, ports and addresses, memory and disk, and at what CRIU cannot dump: io_uring, userfaultfd, MPTCP and more.
+  GO            no obstacle
+  GO-WITH-FLAG  needs special handling, which drover applies
+  WARNING       does not prevent the move, but read it first
+  NO-GO         prevents the move; the finding says how to fix it
 
-Files that the workload has open or mapped outside its volumes must be on the target, with the same content. One that it writes must be on a volume. Volumes must not be used by other workloads or hold other mounts, and what the target has in their directories is counted. To compare large files takes time: what is left to be read is said every half a minute, and ctrl-C ends it. The hosts remember what they have read.
+The checks cover CRIU, both kernels, CPU features, pids, ports, addresses, memory and disk space, and resources that CRIU cannot dump, such as io_uring, userfaultfd and MPTCP.
 
-drover migrate does the same first.`,
+Data files that are open or mapped outside volumes must be identical on the target. Files that the workload writes must be in a volume. A volume must not be used by another workload or contain mounts. Comparing large files takes time: progress is printed every 30 seconds, and the hosts cache the results.`,
 	example: `drover doctor web --to beta
 drover doctor web --to beta --json | jq '.findings[] | select(.verdict == "NO-GO")'`,
 	exits: exits{
@@ -48,7 +51,7 @@ func (a *app) cmdDoctor() *cobra.Command {
 		return errs.New(errs.Refused, "%s cannot move from %s to %s", report.Workload, report.Source, report.Target).
 			WithNext("mend what is NO-GO above and ask again")
 	})
-	cmd.Flags().StringVar(&to, "to", "", "the target; required")
+	cmd.Flags().StringVar(&to, "to", "", "target host; required")
 	return cmd
 }
 

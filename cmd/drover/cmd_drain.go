@@ -14,24 +14,24 @@ import (
 
 var pageDrain = page{
 	use:   "drain [HOST...]",
-	short: "move everything off hosts",
-	long: `Cordons hosts and moves everything that can be moved to other hosts, placed by the rules of groups, by how used the hosts are, and by the doctor's word. What cannot move is named, with the reason. It is a plan like others: drover plan pauses, resumes and cancels it, and it survives a change of leader.
+	short: "move all workloads off hosts",
+	long: `Cordons hosts and moves their workloads away. Targets are chosen by group rules, utilization and the doctor's checks. Workloads that cannot move are listed with the reason. A drain is a plan: it survives a change of leader, and drover plan pauses, resumes or cancels it.
 
-As many move at once as keeps the links busy, and one at a time stands still on a host. --max-parallel sets a number instead; with --bandwidth it is 2 a host and 4 in all.
+By default, enough moves run at once to keep the links busy, and each host cuts over one at a time. --max-parallel sets a fixed number. With --bandwidth the default is 2 per host and 4 in total.
 
---dry-run says what would go where, how long it would take, the longest pause, and what cannot move; it touches nothing, and ends with 0 whatever it finds. --at and --cron begin it later.
+--dry-run prints the targets, the expected duration, the longest pause and the workloads that cannot move. It exits with 0 whatever it finds.
 
-ctrl-C stops watching; the drain goes on. The hosts stay cordoned until drover uncordon, or drover return, which also brings the workloads back.`,
+ctrl-C stops watching; the drain continues. The hosts stay cordoned until drover uncordon, or drover return, which also moves the workloads back.`,
 	example: `drover drain alpha --dry-run
 drover drain alpha beta --dry-run
 drover drain alpha --max-parallel 2 --deadline 30m
 drover drain alpha --at 03:00
 drover drain alpha --cron "0 3 * * 6"`,
 	exits: exits{
-		errs.Failed:      "something could not be moved, or watching was interrupted",
+		errs.Failed:      "a workload could not be moved, or watching was interrupted",
 		errs.NotFound:    "there is no such host",
-		errs.Conflict:    "it is being drained already",
-		errs.Unavailable: "its worker does not answer: what runs there is not known; or no coordinator does",
+		errs.Conflict:    "the host is already being drained",
+		errs.Unavailable: "the host's worker or the coordinators do not answer",
 	},
 }
 
@@ -73,12 +73,12 @@ func (a *app) cmdDrain() *cobra.Command {
 		return a.followPlan(ctx, c, report.Plan)
 	})
 	flags := cmd.Flags()
-	configs.DurationVar(flags, &req.Deadline, "deadline", 0, "nothing new begins after it; 0 is none")
-	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "moves at once; 0 is as many as keep the links busy")
-	flags.BoolVar(&req.DryRun, "dry-run", false, "say what would be done and do nothing")
-	flags.StringVar(&at, "at", "", "when to begin, in this machine's time zone: 15:04, tomorrow 3am, 2030-01-02 15:04, or +90m")
-	flags.StringVar(&req.Cron, "cron", "", "begin at each tick: minute hour day month weekday, UTC")
-	flags.BoolVar(&detach, "detach", false, "return once it is in the record; drover watch shows the rest")
+	configs.DurationVar(flags, &req.Deadline, "deadline", 0, "start no move after this time (default: no deadline)")
+	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "number of concurrent moves (default: enough to keep the links busy)")
+	flags.BoolVar(&req.DryRun, "dry-run", false, "print what would happen without doing it")
+	flags.StringVar(&at, "at", "", "start time in the local time zone: 15:04, tomorrow 3am, 2030-01-02 15:04 or +90m")
+	flags.StringVar(&req.Cron, "cron", "", "repeat on a schedule: minute hour day month weekday, in UTC")
+	flags.BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")
 	addSelector(cmd, &sel, "hosts")
 	move.common(flags)
 	return cmd

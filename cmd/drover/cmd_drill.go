@@ -16,20 +16,18 @@ import (
 
 var pageDrill = page{
 	use:   "drill [WORKLOAD|PLAN.yaml...]",
-	short: "try whether workloads could be recovered, without touching them",
-	long: `Restores each workload from its newest restore point on a host that keeps it, as drover recover would, asks whether it works, and removes it again. The workload itself runs on: the copy has a network of its own, which reaches nobody, and copies of the files.
+	short: "test the recovery of workloads while they keep running",
+	long: `Restores a copy of each workload from its newest restore point, probes it and removes it. The workload itself keeps running: the copy has an isolated network and its own files. Adopted workloads and those with shared volumes cannot be drilled, because the copy would write to files in use.
 
-A workload works if all of --tcp, --http and --command pass; without any, those are asked that drover protect has remembered; without those, it is enough that it runs.
+A copy passes if all of --tcp, --http and --command succeed. The default probes are those saved by drover protect. Without any probe, the copy only has to run.
 
-A plan, as for drover recover, is drilled group by group, with its probes and limits. The report then also says what would have been lost of the whole site at most, and when all of it would have answered. Workloads that cannot be drilled are skipped.
+The report gives the age of the point, which is the work that would be lost, and the time until the copy ran and answered. drover drills lists earlier reports.
 
-Workloads are drilled side by side, a few on a host. One for which a host has no memory waits until others are done. ctrl-C ends the drill, and the hosts remove what it has made.
+A site plan (see drover recover) is drilled group by group, with its probes and time limits. The report adds the worst loss and the total recovery time. Workloads that cannot be drilled are skipped.
 
-The report says how old the point was, which is what would have been lost, and how long it took until the workload ran and answered. drover drills lists earlier ones.
+Each host drills a few workloads at once, as memory allows. ctrl-C ends the drill and removes the copies.
 
---cron repeats it: a plan called --name drills at each tick. drover plan pauses, resumes and cancels it, and drover plans shows how its last drill went.
-
-Adopted workloads and those with shared volumes cannot be drilled: the copy would write to files that are in use.`,
+--cron creates a plan called --name that repeats the drill. Manage it with drover plan; drover plans shows the last result.`,
 	example: `drover drill web --http 8080/health
 drover drill redis cache --tcp 6379 --command 'redis-cli ping' --within 1m
 drover drill --host alpha
@@ -37,9 +35,9 @@ drover drill site.yaml
 drover drill --host alpha --cron '0 3 * * 0' --name weekly
 drover drill web --point 14:00 --to beta`,
 	exits: exits{
-		errs.Failed:   "a workload could not have been recovered, or the drill was interrupted",
+		errs.Failed:   "a workload failed the drill, or the drill was interrupted",
 		errs.NotFound: "there is no such workload or host, or no workload of --host is protected",
-		errs.Conflict: "there is a plan called --name that has not ended",
+		errs.Conflict: "a plan called --name is still active",
 		errs.Refused:  "a workload has no restore points, was adopted, or has a shared volume",
 	},
 }
@@ -100,11 +98,11 @@ func (a *app) cmdDrill() *cobra.Command {
 	flags.StringVar(&req.Host, "host", "", "drill all protected workloads of this host")
 	probes.add(flags)
 	flags.StringVar(&point, "point", "",
-		"take the newest point that is not younger: 14:00, 10m (ago) or 2026-01-02 15:04:05; else the newest of all")
+		"use the newest point at or before this time: 14:00, 10m (ago) or 2026-01-02 15:04:05 (default: the newest)")
 	flags.StringVar(&req.To, "to", "",
-		"host to do it on, which must keep the points; else the one with most free memory that does")
-	flags.StringVar(&cron, "cron", "", "drill at each tick: minute hour day month weekday, UTC")
-	flags.StringVar(&name, "name", "", "name of the plan that --cron makes")
+		"host to drill on, among those that store the points (default: the one with most free memory)")
+	flags.StringVar(&cron, "cron", "", "repeat on a schedule: minute hour day month weekday, in UTC")
+	flags.StringVar(&name, "name", "", "name of the plan that --cron creates")
 	return cmd
 }
 

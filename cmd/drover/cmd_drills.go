@@ -14,11 +14,9 @@ import (
 var pageDrills = page{
 	use:   "drills [WORKLOAD|DRILL]",
 	short: "list drills, or show the report of one",
-	long: `Lists the drills that the cluster remembers, newest first: for each workload whether it could have been recovered, how much would have been lost, how often a point was promised, and how long it took until it ran and until the last probe had passed. With a workload's name, those that it was in; with a drill's ID, its report with each probe's answer.
+	long: `Lists drills, newest first. For each workload it shows the result, the age of the restore point, the configured interval, and the time until the copy ran and passed its probes. A workload name selects that workload's drills. A drill ID prints the full report, with each probe's answer.
 
---html writes the same as one page for an auditor, which needs nothing else and can be printed.
-
-The last 10 drills of each workload are remembered, and one for each month of two years; of all together, the newest 2000 results.`,
+The cluster keeps each workload's last 10 drills and one per month for two years, up to 2000 results in total.`,
 	example: `drover drills
 drover drills web --json | jq '.[].results[] | [.began, .answered_ns]'
 drover drills web --html > web.html`,
@@ -64,7 +62,7 @@ func (a *app) cmdDrills() *cobra.Command {
 		}
 		return nil
 	}
-	cmd.Flags().BoolVar(&page, "html", false, "write a page for an auditor")
+	cmd.Flags().BoolVar(&page, "html", false, "print a self-contained HTML page, for audits")
 	addSelector(cmd, &sel, "workloads")
 	return cmd
 }

@@ -16,29 +16,29 @@ import (
 var (
 	pageGroups = page{
 		use: "groups", short: "list groups of workloads, with their rules",
-		long:    `Lists the groups, their rules and where their members are, and names members that are not apart.`,
+		long:    `Lists the groups with their rules and their members' hosts. Members that violate --apart are marked.`,
 		example: `drover groups`,
 	}
 	pageGroupSet = page{
 		use: "set GROUP", short: "set the rules and members of a group",
-		long: `A group is workloads that stand in for each other. They join it by --add, or by --group of drover run and drover adopt. A workload is in one group at most. A new group has no rules; what you do not name stays as it is.
+		long: `Creates or changes a group of workloads that are replicas of each other. Add members with --add, or with --group of drover run and drover adopt. A workload belongs to at most one group. A new group has no rules, and settings that you omit stay unchanged.
 
---apart counts wherever drover chooses a host: it takes one without a member, or with a label, one whose value of that label no member has. If there is no such host with room, members share one. A host that you name is taken as it is. Setting the rule moves nothing.
+--apart applies when drover chooses a host. It prefers a host without a member, and with a label key, a host whose label value no member has. If no such host has room, members share. The rule does not apply to a host that you name, and setting it moves nothing.
 
---moving counts the moves of all plans and people, each to the end of its probation. A plan waits; drover migrate is refused.`,
+--moving limits concurrent moves of members, each counted until its probation ends. At the limit, plans wait and drover migrate is refused.`,
 		example: `drover group set front --apart host --moving 1
 drover group set front --add web`,
 		exits: exits{errs.NotFound: "there is no such workload", errs.Conflict: "a workload is in another group"},
 	}
 	pageGroupRemove = page{
-		use: "rm GROUP", short: "forget a group",
-		long:    `Forgets a group's rules, and who its members are. The workloads go on.`,
+		use: "rm GROUP", short: "remove a group",
+		long:    `Removes a group's rules and membership. The workloads keep running.`,
 		example: `drover group rm front`,
 		exits:   exits{errs.NotFound: "there is no such group"},
 	}
 )
 
-const groupUsage = "group of workloads that it belongs to; see drover group set"
+const groupUsage = "group to add the workload to; see drover group set"
 
 func (a *app) cmdGroups() *cobra.Command {
 	return a.command(pageGroups, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
@@ -51,7 +51,7 @@ func (a *app) cmdGroups() *cobra.Command {
 }
 
 func (a *app) cmdGroup() *cobra.Command {
-	family := &cobra.Command{Use: "group", Short: "keep workloads apart, and move few of them at once"}
+	family := &cobra.Command{Use: "group", Short: "keep workloads apart and limit their concurrent moves"}
 	family.AddCommand(a.cmdGroupSet(), a.command(pageGroupRemove, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		if _, err := c.SetGroup(ctx, api.GroupChange{Name: name, Dissolve: true}); err != nil {
 			return err
@@ -95,10 +95,10 @@ func (a *app) cmdGroupSet() *cobra.Command {
 		}
 		return change.Check()
 	}
-	flags.StringVar(&apart, "apart", "", "what members should not share: host, the key of a label of hosts, or none")
-	flags.StringVar(&moving, "moving", "", "how many members may move at once; none lifts the limit")
-	flags.StringSliceVar(&change.Add, "add", nil, "workloads that join it, with commas")
-	flags.StringSliceVar(&change.Remove, "remove", nil, "workloads that leave it, with commas")
+	flags.StringVar(&apart, "apart", "", "what members should not share: host, a host label key, or none")
+	flags.StringVar(&moving, "moving", "", "maximum number of members moving at once, or none")
+	flags.StringSliceVar(&change.Add, "add", nil, "workloads to add, separated by commas")
+	flags.StringSliceVar(&change.Remove, "remove", nil, "workloads to remove, separated by commas")
 	addSelector(cmd, &sel, "workloads to add: those")
 	return cmd
 }

@@ -11,24 +11,24 @@ import (
 
 var (
 	pageHosts = page{
-		use: "hosts", short: "list the hosts and what they offer",
-		long: `Lists the hosts that have joined: whether their worker is heard of, whether they are cordoned, whether its certificates run out within six hours, free memory, load, CRIU's version and the kernel. Silent means that nothing was heard for five seconds.`,
+		use: "hosts", short: "list the hosts",
+		long: `Lists the hosts with their state, cordon, free memory, load, CRIU version and kernel. A host is silent after five seconds without a heartbeat. Certificates that expire within six hours are marked.`,
 		example: `drover hosts
 drover hosts -l rack=a1`,
 	}
 	pageHostRemove = page{
-		use: "rm HOST", short: "forget a host",
-		long: `Forgets a host that has no workload any more: its worker's certificate opens nothing from then on. Drain it first. To come back it joins again, with a new token.
+		use: "rm HOST", short: "remove a host from the cluster",
+		long: `Removes an empty host and revokes its certificates. Drain it first. It, or another machine, can join under the same name with a new token.
 
---off removes a host that has died, with the workloads that it had. It is your word that the machine is switched off, or cut off for good: its trees must not run any more. The workloads stay listed as lost, with their host, command and volumes. drover restore brings one back from a checkpoint, drover run starts its program anew, and drover rm forgets it. If the machine still runs, so do its trees, and one that you bring back exists twice until the machine is switched off, or has joined again. A host that answers is refused, and so is one that has a part in a migration that may yet save the tree: what it says to do decides that first.
+--off removes a dead host that still has workloads. With it you confirm that the machine is powered off or permanently isolated. Its workloads stay listed as lost. Use drover restore to restore one from a checkpoint, drover run to start it again, or drover rm to remove it.
 
-Another machine may join under the same name afterwards.`,
+If the machine is in fact still running, a workload that you bring back runs twice until the machine is powered off or joins again. The command is refused if the host answers, or takes part in a migration that could still save the tree; the error names the next step.`,
 		example: `drover host rm gamma
 drover host rm gamma --off`,
 		exits: exits{
 			errs.NotFound: "there is no such host",
-			errs.Conflict: "it still has workloads, or a part in a migration that is not decided",
-			errs.Refused:  "--off, and it answers",
+			errs.Conflict: "the host still has workloads or takes part in an undecided migration",
+			errs.Refused:  "--off was given, but the host answers",
 		},
 	}
 )
@@ -50,7 +50,7 @@ func (a *app) cmdHosts() *cobra.Command {
 }
 
 func (a *app) cmdHost() *cobra.Command {
-	family := &cobra.Command{Use: "host", Short: "limit what a host sends, forget it, or drain it at its shutdown"}
+	family := &cobra.Command{Use: "host", Short: "limit a host's bandwidth, remove it, or drain it at shutdown"}
 	family.AddCommand(a.cmdHostLimit(), a.cmdHostRemove(), a.cmdHostStopping(), a.cmdHostStarted())
 	return family
 }
@@ -64,6 +64,6 @@ func (a *app) cmdHostRemove() *cobra.Command {
 		}
 		return a.show(hostRemovedView{doneView{"removed", name}, removed})
 	}))
-	cmd.Flags().BoolVar(&o.Off, "off", false, "it does not answer: your word that the machine is switched off for good, and its workloads are lost")
+	cmd.Flags().BoolVar(&o.Off, "off", false, "confirm that the silent host is permanently off and its workloads are lost")
 	return cmd
 }

@@ -15,19 +15,19 @@ import (
 
 var pageJoin = page{
 	use:   "join [TOKEN]",
-	short: "make this machine a host or a coordinator of a cluster",
-	long: `Asks the cluster that a token is of to take this machine in, as a worker (a host) or as a coordinator. It makes a key here, has the cluster certify it, and writes the identity into --state-dir and the configuration to /etc/drover/worker.yaml or /etc/drover/coordinator.yaml, or --config. The token (drover token new) says which cluster and where to ask; it works once. "--token -" reads it from standard input, where no list of processes shows it.
+	short: "join this machine to a cluster",
+	long: `Joins this machine to a cluster as a worker or coordinator. The command generates a key, has it certified, and writes the identity to --state-dir. It writes the configuration to /etc/drover/worker.yaml, /etc/drover/coordinator.yaml or --config, and starts no daemon.
 
---advertise says at which address the others reach this machine; it must be right before joining, because the cluster records it.
+The token, from drover token new, identifies the cluster and works once. Use "--token -" to keep it out of the process list. Check --advertise before joining, because the cluster records that address.
 
-Nothing runs yet: start the worker or the coordinator next, as it says at its end. A join whose answer was lost is repeated with the same token. A machine that has joined already is left as it is, unless its certificates have expired: then it joins again by the same key, with a new token, and a worker keeps its workloads.`,
+If the reply is lost, repeat the command with the same token. A machine that has already joined is left unchanged, unless its certificates have expired. It then joins again with its old key and a new token, and keeps its workloads.`,
 	example: `drover join --role worker --token drover1.… --name beta --advertise beta.example:7202
 drover token new --role coordinator | ssh c2 drover join --role coordinator --token - --name c2`,
 	exits: exits{
 		errs.Conflict:    "this machine has another identity, or the name is taken",
 		errs.Unavailable: "no coordinator can be reached",
 		errs.Timeout:     "a deadline passed",
-		errs.Forbidden:   "the token is not of this cluster, was used, or has expired",
+		errs.Forbidden:   "the token is for another cluster, was used, or has expired",
 	},
 	local: true,
 }

@@ -13,26 +13,26 @@ import (
 	"drover/internal/labels"
 )
 
-const labelRules = `KEY=VALUE sets a label, KEY- removes one, and the others stay. All that are named are changed, or none. Keys and values are as in Kubernetes: up to 63 letters, digits, '-', '_' and '.'; a key may begin with a DNS name and a slash. docs/fleets.md says how -l chooses by them.`
+const labelRules = `KEY=VALUE sets a label and KEY- removes one. The change applies to all or none. Keys and values follow Kubernetes: up to 63 letters, digits, '-', '_' and '.'; a key may begin with a DNS name and a slash. See docs/fleets.md for selectors.`
 
 var (
 	pageLabelHost = page{
 		use: "host [HOST...] KEY=VALUE|KEY-...", also: []string{"hosts"}, short: "set or remove labels of hosts",
-		long: "Changes labels of the hosts that are named, or of those that -l chooses. " + labelRules,
+		long: "Changes the labels of hosts selected by name or by -l. " + labelRules,
 		example: `drover label host alpha beta rack=a1
 drover label host -l rack=a1 room=2 spare-`,
 		exits: exits{errs.NotFound: "there is no such host, or none matches"},
 	}
 	pageLabelWorkload = page{
 		use: "workload [WORKLOAD...] KEY=VALUE|KEY-...", also: []string{"workloads"}, short: "set or remove labels of workloads",
-		long:    "Changes labels of the workloads that are named, or of those that -l chooses. " + labelRules,
+		long:    "Changes the labels of workloads selected by name or by -l. " + labelRules,
 		example: `drover label workload web tier=front`,
 		exits:   exits{errs.NotFound: "there is no such workload, or none matches"},
 	}
 )
 
 func (a *app) cmdLabel() *cobra.Command {
-	family := &cobra.Command{Use: "label", Short: "label hosts and workloads, so that -l can choose them"}
+	family := &cobra.Command{Use: "label", Short: "label hosts and workloads for selection with -l"}
 	family.AddCommand(a.labelling(pageLabelHost, "host"), a.labelling(pageLabelWorkload, "workload"))
 	return family
 }
@@ -91,7 +91,7 @@ func (v labelledView) text(w io.Writer) {
 type labelsFlag labels.Set
 
 func addLabels(cmd *cobra.Command, to *labels.Set) {
-	cmd.Flags().Var((*labelsFlag)(to), "label", "KEY=VALUE, a label by which -l can choose the workload; may be repeated")
+	cmd.Flags().Var((*labelsFlag)(to), "label", "label of the workload, as KEY=VALUE (repeatable)")
 }
 
 func (*labelsFlag) Type() string     { return "labels" }

@@ -12,20 +12,20 @@ import (
 
 var (
 	pageLimit = page{
-		use: "limit MIGRATION RATE", short: "change what a migration may send",
-		long: `Changes what a migration may send a second while it copies, at once, in bytes on the wire: 100MB, 1GiB, or none. The cut-over is not limited. The record keeps it over a change of leader. A workload's name stands for the migration it is in.
+		use: "limit MIGRATION RATE", short: "change the bandwidth limit of a migration",
+		long: `Changes the bandwidth limit of a migration in progress, in bytes per second on the wire: 100MB, 1GiB or none. The limit applies at once and survives a change of leader. The cut-over is never limited. A workload name selects its current migration.
 
-The host's limit counts as well: drover host limit.`,
+A limit set by drover host limit also applies.`,
 		example: `drover limit web 20MB
 drover limit web none`,
 		exits: exits{
 			errs.NotFound: "there is no such migration, or the workload is not being migrated",
-			errs.Conflict: "it is frozen already, or has ended",
+			errs.Conflict: "the migration has reached the freeze or has ended",
 		},
 	}
 	pageHostLimit = page{
-		use: "limit HOST RATE", short: "change what a host may send for all its migrations",
-		long: `Limits what all migrations away from a host send together a second while they copy, in bytes on the wire: 100MB, 1GiB, or none. It counts within a second for those under way, from the first byte on for those that begin, and stays until it is changed. They share it in equal parts; what one may not use because of its own limit the others get. Cut-overs are not limited.`,
+		use: "limit HOST RATE", short: "limit the total bandwidth of a host's outgoing migrations",
+		long: `Limits the total bandwidth of migrations from a host, in bytes per second on the wire: 100MB, 1GiB or none. The limit stays until changed, and reaches running migrations within a second. They share it equally; a migration with a lower limit leaves the rest to the others. Cut-overs are never limited.`,
 		example: `drover host limit alpha 100MB
 drover host limit alpha none`,
 		exits: exits{errs.NotFound: "there is no such host"},

@@ -16,9 +16,9 @@ import (
 var pageLogs = page{
 	use:   "logs WORKLOAD",
 	short: "print a workload's output",
-	long: `Prints what a workload has written to its standard output and error, as its host has it. What it wrote before it moved comes along.
+	long: `Prints a workload's standard output and standard error, including what it wrote on earlier hosts.
 
-With --follow it goes on with what comes, until the workload ends or ctrl-C. When the workload moves, it goes on with the output on the next host, without a gap. If the workload is recovered from a restore point, it says so and goes on from that point.`,
+--follow prints new output until the workload ends or you press ctrl-C, and continues across moves without a gap. After a recovery it prints a notice and continues from the restore point.`,
 	example: `drover logs web -n 20
 drover logs web --since 10m
 drover logs web -f --stream stderr`,
@@ -62,9 +62,9 @@ func (a *app) cmdLogs() *cobra.Command {
 		return err
 	})
 	flags := cmd.Flags()
-	flags.BoolVarP(&opts.Follow, "follow", "f", false, "go on with what comes")
-	flags.IntVarP(&opts.Tail, "tail", "n", 0, "the last so many lines only; 0 is all")
-	flags.StringVar(&since, "since", "", "only what was written since: 10m, 15:04 or 2026-01-02 15:04")
+	flags.BoolVarP(&opts.Follow, "follow", "f", false, "keep printing new output")
+	flags.IntVarP(&opts.Tail, "tail", "n", 0, "number of lines to print from the end (default: all)")
+	flags.StringVar(&since, "since", "", "print only output since this time: 10m, 15:04 or 2026-01-02 15:04")
 	flags.StringVar(&opts.Stream, "stream", "", "stdout or stderr only")
 	return cmd
 }

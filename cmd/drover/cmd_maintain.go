@@ -16,61 +16,61 @@ import (
 var pageMaintain = page{
 	use:   "maintain [HOST...]",
 	short: "drain hosts, patch and reboot them, a few at a time",
-	long: `Takes the hosts that are named, or that -l chooses now, through a rolling maintenance, --by at a time: it drains them, has each one's worker run the command of --do as root, waits for a new boot id and a healthy worker, uncordons them, and goes on with the next. Workloads go to hosts that are done where they can, so that most move once; --return brings them back instead. Only admins may do this.
+	long: `Runs a rolling maintenance of the selected hosts, --by at a time. Each host is drained, runs the --do command as root, and is uncordoned once it has a new boot ID and a healthy worker. Workloads prefer finished hosts, so most move only once; --return moves them back. This needs the admin role.
 
-The command is given to /bin/sh -c, runs at most once on a host, and only while no workload lives there. It is expected to reboot the host; for one that does not, say --no-reboot.
+The command runs under /bin/sh -c, at most once per host, and only on an empty host. It must reboot the host unless --no-reboot is given.
 
-A host that cannot be drained, a command that fails and a host that is not back within --timeout stop the maintenance. That host stays cordoned, and drover maintenance resume goes on. Hosts on which coordinators run go down only while a majority of the coordinators stays.
+The maintenance stops if a drain or the command fails, or a host is not back within --timeout. That host stays cordoned; continue with drover maintenance resume. A host that runs a coordinator goes down only if a majority of coordinators remains.
 
-With --window nothing begins outside the window, and what is left goes on when it next opens.
+With --window, work starts only inside the window, and the rest waits for the next one.
 
-ctrl-C stops watching; the maintenance goes on, also under another leader. drover maintenance shows, pauses, resumes and cancels it. docs/fleets.md has the details.`,
+ctrl-C stops watching. The maintenance continues, and survives a change of leader. Manage it with drover maintenance. See docs/fleets.md.`,
 	example: `drover maintain alpha beta --do 'systemctl reboot' --dry-run
 drover maintain -l rack=a1 --by 3 --do 'apt-get -y upgrade && systemctl reboot' --window 'Sat 02:00-06:00 Europe/Paris'
 drover maintain alpha --do 'fstrim --all' --no-reboot --return`,
 	exits: exits{
-		errs.Failed:   "it has stopped at a host or was cancelled, or watching was interrupted",
+		errs.Failed:   "the maintenance failed or was cancelled, or watching was interrupted",
 		errs.NotFound: "there is no such host, or none matches",
 		errs.Conflict: "a host is in another maintenance, or --name is taken",
-		errs.Refused:  "a host takes no commands, or the coordinators have no majority without it",
+		errs.Refused:  "a host refuses commands, or the coordinators have no majority without it",
 	},
 }
 
 var (
-	maintenanceExits    = exits{errs.NotFound: "there is no such maintenance", errs.Conflict: "its state forbids it"}
+	maintenanceExits    = exits{errs.NotFound: "there is no such maintenance", errs.Conflict: "the current state does not allow this"}
 	pageMaintenanceList = page{
 		use: "list", also: []string{"ls"}, short: "list the maintenances",
-		long:    `Lists the last 50 maintenances, oldest first: who asked for which command, and how far each has come.`,
+		long:    `Lists the last 50 maintenances, oldest first, with their requester, command and progress.`,
 		example: `drover maintenance list`,
 	}
 	pageMaintenanceShow = page{
-		use: "show MAINTENANCE", short: "say how each host of a maintenance stands",
-		long:    `Says what a maintenance waits for, how each host stands, and when it ran the command. Of a command that has failed it shows the end of the output; --json has that of every host.`,
+		use: "show MAINTENANCE", short: "show the state of each host in a maintenance",
+		long:    `Shows what a maintenance is waiting for, each host's state, and when it ran the command. For a failed command it prints the end of the output; --json includes that for every host.`,
 		example: `drover maintenance show maint-1`,
 		exits:   exits{errs.NotFound: maintenanceExits[errs.NotFound]},
 	}
 	pageMaintenanceWatch = page{
 		use: "watch MAINTENANCE", short: "follow a maintenance to its end",
-		long:    `Shows a maintenance until it has ended or stopped. ctrl-C stops watching; the maintenance goes on.`,
+		long:    `Follows a maintenance until it ends or fails. ctrl-C stops watching; the maintenance continues.`,
 		example: `drover maintenance watch maint-1`,
 		exits:   exits{errs.Failed: pageMaintain.exits[errs.Failed], errs.NotFound: maintenanceExits[errs.NotFound]},
 	}
 	pageMaintenancePause = page{
-		use: "pause MAINTENANCE", short: "begin no further move or command", exits: maintenanceExits,
-		long:    `Begins no further move or command. Moves under way go on to their end. A host whose command has begun is seen through, and uncordoned when it is back.`,
+		use: "pause MAINTENANCE", short: "pause a maintenance", exits: maintenanceExits,
+		long:    `Starts no further move or command. Moves in progress finish. A host whose command has started is uncordoned when it is back.`,
 		example: `drover maintenance pause maint-1`,
 	}
 	pageMaintenanceResume = page{
-		use: "resume MAINTENANCE", short: "go on with a maintenance that is paused or has failed", exits: maintenanceExits,
-		long: `Goes on with a maintenance. A host at which it has failed goes on where it was: it is drained again, or waited for again. A command that has run is not run a second time, unless you say --again.
+		use: "resume MAINTENANCE", short: "resume a paused or failed maintenance", exits: maintenanceExits,
+		long: `Resumes a maintenance. A failed host is drained again or waited for again. Its command runs a second time only with --again.
 
-To go on with another command, begin a new maintenance of the hosts that are left. It takes the place of the one that has failed.`,
+To use a different command, start a new maintenance of the remaining hosts. It replaces the failed one.`,
 		example: `drover maintenance resume maint-1
 drover maintenance resume maint-1 --skip`,
 	}
 	pageMaintenanceCancel = page{
-		use: "cancel MAINTENANCE", short: "end a maintenance", exits: maintenanceExits,
-		long:    `Ends a maintenance for good. Its drain is cancelled, and hosts that have not run the command are uncordoned. A command that has begun is not killed: its host is seen through, and uncordoned when it is back.`,
+		use: "cancel MAINTENANCE", short: "cancel a maintenance", exits: maintenanceExits,
+		long:    `Cancels a maintenance and its drain, and uncordons the hosts that have not run the command. A running command is not killed, and its host is uncordoned when it is back.`,
 		example: `drover maintenance cancel maint-1`,
 	}
 )
@@ -111,21 +111,21 @@ func (a *app) cmdMaintain() *cobra.Command {
 	addSelector(cmd, &sel, "hosts")
 	flags := cmd.Flags()
 	flags.StringVar(&spec.Command, "do", "", "the command that each host runs as root once it is drained")
-	flags.IntVar(&spec.AtOnce, "by", 1, "hosts at a time")
-	flags.BoolVar(&spec.NoReboot, "no-reboot", false, "the command does not reboot the host: go on when it has exited with 0")
+	flags.IntVar(&spec.AtOnce, "by", 1, "number of hosts at a time")
+	flags.BoolVar(&spec.NoReboot, "no-reboot", false, "expect no reboot; continue when the command exits with 0")
 	flags.BoolVar(&spec.Return, "return", false, "bring a host's workloads back when it is done")
-	flags.StringVar(&spec.Window, "window", "", "when it may work, as 'Sat 02:00-06:00 Europe/Paris' or 'Mon-Fri 22:00-04:00 UTC'")
-	configs.DurationVar(flags, &spec.Timeout, "timeout", 30*time.Minute, "how long a host may take from its command until it is back")
+	flags.StringVar(&spec.Window, "window", "", "maintenance window, such as 'Sat 02:00-06:00 Europe/Paris' or 'Mon-Fri 22:00-04:00 UTC'")
+	configs.DurationVar(flags, &spec.Timeout, "timeout", 30*time.Minute, "time allowed from the start of the command until the host is back")
 	flags.StringVar(&spec.Name, "name", "", "name of the maintenance (default: maint-1, maint-2, …)")
-	flags.IntVar(&spec.MaxParallel, "max-parallel", 0, "moves at once in a drain; 0 is the cluster's default")
-	flags.BoolVar(&dry, "dry-run", false, "check the hosts, say which would go together, and do nothing")
-	flags.BoolVar(&detach, "detach", false, "return once it is in the record")
+	flags.IntVar(&spec.MaxParallel, "max-parallel", 0, "number of concurrent moves in a drain (default: chosen by the cluster)")
+	flags.BoolVar(&dry, "dry-run", false, "check the hosts and print the waves without changing anything")
+	flags.BoolVar(&detach, "detach", false, "return once the maintenance is recorded")
 	move.common(flags)
 	return cmd
 }
 
 func (a *app) cmdMaintenance() *cobra.Command {
-	family := &cobra.Command{Use: "maintenance", Short: "look at maintenances, pause, resume, cancel or watch one"}
+	family := &cobra.Command{Use: "maintenance", Short: "list, show, watch, pause, resume or cancel maintenances"}
 	family.AddCommand(
 		a.command(pageMaintenanceList, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
 			all, err := c.Maintenances(ctx)
@@ -166,8 +166,8 @@ func (a *app) steeringMaintenance(p page, how api.Steering) *cobra.Command {
 	if how != api.SteerResume {
 		return cmd
 	}
-	again := cmd.Flags().Bool("again", false, "run the command once more on the hosts that have failed")
-	skip := cmd.Flags().Bool("skip", false, "go on without the hosts that have failed; one that has run the command stays cordoned")
+	again := cmd.Flags().Bool("again", false, "run the command again on the failed hosts")
+	skip := cmd.Flags().Bool("skip", false, "skip the failed hosts; those that ran the command stay cordoned")
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		switch {
 		case *again && *skip:

@@ -14,35 +14,37 @@ import (
 
 var pageMigrate = page{
 	use:   "migrate WORKLOAD",
-	short: "move a workload to another host, live",
-	long: `Moves a workload to another host while it runs. The doctor looks first, and what it refuses touches nothing. Then the tree's memory is copied in rounds while the tree goes on; once what is left can be sent within --downtime the tree is frozen, the rest is sent, and it is rebuilt on the target, complete but not yet running. Only then do the coordinators record the verdict, once and for all: from there the target runs, or the source goes on as if nothing had happened.
+	short: "move a running workload to another host",
+	long: `Moves a running workload to another host. The doctor checks the move first. Memory and files are then copied in rounds while the tree runs. When the predicted blackout fits --downtime, the tree is frozen, the rest is sent, and the target rebuilds the tree without starting it. The coordinators then record one verdict: the target starts, or the source resumes.
 
-Progress is shown until the end: phase, round, pages, bytes on the wire and their rate, the blackout if it were cut over now, the time left; then a table of the rounds and the blackout as it was measured. On a terminal it is drawn in place, otherwise printed in lines.
+The command shows progress, followed by a table of rounds and the measured blackout.
 
-ctrl-C asks whether to abort (without a terminal it aborts): the move is rolled back and the outcome waited for. A second ctrl-C leaves it to the cluster, which does not need this command, and says how to watch it.
+ctrl-C offers to abort and waits for the rollback; without a terminal it aborts at once. A second ctrl-C exits, and the cluster finishes on its own.
 
---policy says what matters most. It only stands for other options, which win where they are given:
+--policy sets defaults for other flags:
 
-    gentle     the tree must not notice: 32 MB/s, rests between rounds, waits up to 30s for a quiet moment, never goes over --downtime but gives up
-    fast       rounds as fast as the link takes them, then the freeze, over --downtime if they cannot make it less
-    must-move  16 rounds, waits 5s, then takes 20, 40, 60, 80 % of its time from the tree, and goes over --downtime if even that does not help
+    gentle     send 32 MB/s, rest between rounds, wait up to 30s for a quiet moment,
+               and give up if --downtime cannot be met
+    fast       send at full speed, and exceed --downtime if more rounds do not help
+    must-move  allow 16 rounds, wait 5s, throttle the tree by 20, 40, 60 and 80 %,
+               and exceed --downtime if that is not enough
 
-What is taken from the tree is given back before it is frozen, or when the move is given up.
+Throttling ends before the freeze or when the move is abandoned.
 
---dry-run opens everything and sends two real rounds, says how long the move would take and the tree stand still, and what the policy would do, and leaves nothing behind on either host or in the record. It takes as long as the first round does. ctrl-C ends it.
+--dry-run sends two real rounds and predicts the duration, the blackout and the policy's decision. It takes about as long as the first round, and leaves nothing on the hosts or in the record.
 
-Defaults come from the client's configuration, section migrate.`,
+Defaults come from the migrate section of the client configuration.`,
 	example: `drover migrate web --to beta
 drover migrate cache --to anywhere --downtime 100ms --strict
 drover migrate cache --to beta --policy must-move --dry-run
 drover migrate job --to beta --final-state stopped --source-final-state stopped`,
 	exits: exits{
-		errs.Failed:   "it was tried and did not work, or was left to the cluster by ctrl-C",
+		errs.Failed:   "the operation failed, or ctrl-C left it to the cluster",
 		errs.NotFound: "there is no such workload or host",
-		errs.Conflict: "it is being migrated already, has exited, or the host is cordoned",
-		errs.Refused:  "the doctor says NO-GO, or the target has not enough memory",
-		errs.Timeout:  "a deadline passed, or the doctor has not read all files yet: ask again",
-		errs.Aborted:  "it was rolled back: the workload runs on its source as before",
+		errs.Conflict: "the workload is already moving or has exited, or the target is cordoned",
+		errs.Refused:  "the doctor found a NO-GO, or the target lacks memory",
+		errs.Timeout:  "a deadline passed, or the doctor is still reading files; try again",
+		errs.Aborted:  "the migration was rolled back; the workload runs on the source",
 	},
 }
 
@@ -84,9 +86,9 @@ func (a *app) cmdMigrate() *cobra.Command {
 		return a.follow(ctx, c, m)
 	})
 	flags := cmd.Flags()
-	flags.StringVar(&to, "to", "", `the target, or "anywhere" to let the cluster choose; required`)
-	flags.BoolVar(&detach, "detach", false, "return once it is admitted; drover watch shows the rest")
-	flags.BoolVar(&dry, "dry-run", false, "make two rounds, say what the move would come to, and undo them: the tree is never stopped")
+	flags.StringVar(&to, "to", "", `target host, or "anywhere" to let the cluster choose; required`)
+	flags.BoolVar(&detach, "detach", false, "return once the migration is admitted; follow it with drover watch")
+	flags.BoolVar(&dry, "dry-run", false, "send two rounds and predict the result, without freezing the tree")
 	move.single(flags)
 	move.common(flags)
 	return cmd

@@ -14,7 +14,7 @@ import (
 var pageMigrations = page{
 	use:   "migrations [WORKLOAD]",
 	short: "list migrations, newest first",
-	long:  `Lists the migrations that the cluster remembers, newest first: those under way with their phase, those that have ended with their outcome and blackout. With a workload's name, its own only.`,
+	long:  `Lists migrations, newest first: running ones with their phase, finished ones with their outcome and blackout. A workload name limits the list to that workload.`,
 	example: `drover migrations
 drover migrations web --json`,
 	exits: exits{errs.NotFound: "there is no such workload"},

@@ -14,12 +14,12 @@ import (
 
 var pageOKToStop = page{
 	use:   "ok-to-stop [HOST...]",
-	short: "say whether hosts can be switched off now",
-	long: `Says whether hosts can be switched off together, now. They cannot while a workload lives on one, a migration has a part there, they alone keep a workload's newest restore point, or the coordinators would lose their majority. A host that is silent is not known to be safe.
+	short: "check whether hosts can be powered off now",
+	long: `Checks whether the hosts can be powered off together now. The check fails if one of them has a live workload, takes part in a migration or is silent. It also fails if only they store a workload's newest restore point, or if the coordinators would lose their majority.
 
-It changes nothing. The answer lasts only for hosts that are cordoned. Whether a drain would empty them, drover drain --dry-run says.`,
+The command changes nothing, so the answer stays valid only for cordoned hosts. To see whether a drain would empty them, use drover drain --dry-run.`,
 	example: `drover ok-to-stop alpha`,
-	exits:   exits{errs.Refused: "they cannot be switched off now", errs.NotFound: "there is no such host"},
+	exits:   exits{errs.Refused: "the hosts cannot be powered off now", errs.NotFound: "there is no such host"},
 }
 
 func (a *app) cmdOKToStop() *cobra.Command {

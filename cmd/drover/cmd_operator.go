@@ -17,37 +17,37 @@ var (
 		example: `drover operator list`,
 	}
 	pageOperatorSet = page{
-		use: "set NAME", short: "let somebody use the cluster, or change what they may do",
-		long: `Lists a person by their public SSH key, with a role:
+		use: "set NAME", short: "grant a person access, or change their role or key",
+		long: `Registers a person's public SSH key with a role:
 
-  viewer    may look at everything, a workload's output too
-  mover     may also move workloads, drain and cordon hosts, and continue what was left stopped
-  operator  may also start, stop, checkpoint, restore and remove workloads
-  admin     may also make tokens, list operators and forget hosts
+  viewer    can view the cluster, including workload output
+  mover     can also move workloads, drain and cordon hosts, and resume stopped trees
+  operator  can also start, stop, checkpoint, restore and remove workloads
+  admin     can also create tokens, manage operators and remove hosts
 
-An operator is root on every host: a workload runs as root there unless its --user says otherwise, and may have any directory as a volume. If a host that runs workloads also has a coordinator, an operator can get the cluster's key there, and with it all that an admin may. Who only moves workloads needs no more than mover.
+An operator is root on every host: workloads run as root by default and can mount any directory. If such a host also runs a coordinator, an operator can read the cluster's key and act as an admin. Use mover for people who only move workloads.
 
-They use the key by a file or by their SSH agent. A change holds at once: their open connections are closed. Give them the cluster's authority and the coordinators' addresses for their client.yaml.`,
+A change applies at once and closes the person's open connections. Their client.yaml needs the cluster's authority line and the coordinators' addresses. Their key can be in a file or an SSH agent.`,
 		example: `drover operator set alice --role operator --key ~/alice.pub
 drover operator set alice --role viewer --key "ssh-ed25519 AAAA… alice"`,
 		exits: exits{
-			errs.NotFound: "the key's file does not exist",
-			errs.Conflict: "the key is somebody else's, or the last admin would cease to be one",
+			errs.NotFound: "the key file does not exist",
+			errs.Conflict: "the key belongs to someone else, or no admin would remain",
 		},
 	}
 	pageOperatorRemove = page{
-		use: "remove NAME", short: "let somebody use the cluster no more",
-		long:    `Takes a person off the list and closes their connections. The last admin stays.`,
+		use: "remove NAME", short: "revoke a person's access",
+		long:    `Revokes a person's access and closes their connections. The last admin cannot be removed.`,
 		example: `drover operator remove alice`,
 		exits: exits{
-			errs.NotFound: "nobody is called that",
-			errs.Conflict: "it is the last admin",
+			errs.NotFound: "there is no such operator",
+			errs.Conflict: "this is the last admin",
 		},
 	}
 )
 
 func (a *app) cmdOperator() *cobra.Command {
-	family := &cobra.Command{Use: "operator", Short: "say who may use the cluster"}
+	family := &cobra.Command{Use: "operator", Short: "manage access to the cluster"}
 	family.AddCommand(
 		a.command(pageOperatorList, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
 			all, err := c.Operators(ctx)

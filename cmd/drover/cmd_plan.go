@@ -11,39 +11,39 @@ import (
 
 var planExits = exits{
 	errs.NotFound: "there is no such plan",
-	errs.Conflict: "its state forbids it",
+	errs.Conflict: "the current state does not allow this",
 }
 
 var (
 	pagePlanShow = page{
-		use: "show PLAN", short: "say how each move of a plan stands", exits: planExits,
-		long:    `Says a plan's limits and state, and of each move where it goes, how it stands, by which migration, and why if it did not happen.`,
+		use: "show PLAN", short: "show the state of each move in a plan", exits: planExits,
+		long:    `Shows a plan's limits and state. For each move it shows the target, state, migration ID and any reason for failure.`,
 		example: `drover plan show drain-alpha`,
 	}
 	pagePlanPause = page{
-		use: "pause PLAN", short: "begin no further move of a plan", exits: planExits,
-		long:    `Begins no further move. Those under way go on to their end.`,
+		use: "pause PLAN", short: "pause a plan", exits: planExits,
+		long:    `Starts no further move. Moves in progress finish.`,
 		example: `drover plan pause friday`,
 	}
 	pagePlanResume = page{
-		use: "resume PLAN", short: "go on with a paused plan", exits: planExits,
-		long:    `Goes on with a plan that was paused.`,
+		use: "resume PLAN", short: "resume a paused plan", exits: planExits,
+		long:    `Resumes a paused plan.`,
 		example: `drover plan resume friday`,
 	}
 	pagePlanCancel = page{
-		use: "cancel PLAN", short: "end a plan", exits: planExits,
-		long:    `Ends a plan: moves that have not begun never do, those under way are aborted and rolled back as far as they are not decided. What has moved stays where it is. A scheduled plan does not begin again.`,
+		use: "cancel PLAN", short: "cancel a plan", exits: planExits,
+		long:    `Cancels a plan and its schedule. Pending moves are dropped, and moves without a verdict are rolled back. Workloads that have moved stay on their new hosts.`,
 		example: `drover plan cancel friday`,
 	}
 	pagePlanWatch = page{
 		use: "watch PLAN", short: "follow a plan to its end",
-		exits: exits{errs.Failed: "the plan ended and something did not move, or watching was interrupted", errs.NotFound: "there is no such plan"},
-		long:  `Shows a plan's moves until it has ended. ctrl-C stops watching; the plan goes on.`, example: `drover plan watch friday`,
+		exits: exits{errs.Failed: "a workload did not move, or watching was interrupted", errs.NotFound: "there is no such plan"},
+		long:  `Follows a plan until it ends. ctrl-C stops watching; the plan continues.`, example: `drover plan watch friday`,
 	}
 )
 
 func (a *app) cmdPlan() *cobra.Command {
-	family := &cobra.Command{Use: "plan", Short: "look at a plan, pause, resume, cancel or watch it"}
+	family := &cobra.Command{Use: "plan", Short: "show, watch, pause, resume, cancel or limit plans"}
 	family.AddCommand(
 		a.command(pagePlanShow, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 			p, err := c.Plan(ctx, name)

@@ -11,8 +11,8 @@ import (
 )
 
 var pagePlanLimit = page{
-	use: "limit [MOVES]", short: "limit how many moves all plans together have under way",
-	long: `Sets the fleet's limit: no plan begins a move while so many copy or cut over, whoever asked for them. Moves in probation do not count. Those under way go on, and drover migrate does not wait. none lifts the limit; without MOVES it is shown.`,
+	use: "limit [MOVES]", short: "limit the concurrent moves of all plans",
+	long: `Sets the fleet limit: no plan starts a move while MOVES migrations are copying or cutting over. Manual migrations count towards the limit but never wait for it. Moves in probation do not count, and running moves continue. "none" removes the limit. Without an argument, the command prints it.`,
 	example: `drover plan limit 20
 drover plan limit none`,
 }

@@ -8,8 +8,8 @@ import (
 
 var pagePlans = page{
 	use:     "plans",
-	short:   "list the plans, drains among them",
-	long:    `Lists the plans in the record: their state, how many of their moves are done, and when one begins next.`,
+	short:   "list plans, including drains",
+	long:    `Lists the plans with their state, number of finished moves and next start time.`,
 	example: `drover plans`,
 }
 

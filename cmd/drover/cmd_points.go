@@ -12,8 +12,8 @@ import (
 
 var pagePoints = page{
 	use:   "points [WORKLOAD]",
-	short: "list the restore points of a workload, or of all",
-	long:  `Lists the restore points that hosts keep: the instant, how long ago that was, the size on the disk, the host that keeps it, and the one that the workload ran on. What stands under TIME is what drover recover --point takes. A host that does not answer is named.`,
+	short: "list restore points",
+	long:  `Lists restore points with their time, age, size on disk, the host that stores them and the host that took them. Pass a TIME value to drover recover --point. Hosts that do not answer are reported.`,
 	example: `drover points
 drover points web --json | jq -r '.points[0].time'`,
 	exits: exits{errs.NotFound: "there is no such workload"},

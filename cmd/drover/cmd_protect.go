@@ -20,35 +20,35 @@ var (
 	pageProtect = page{
 		use:   "protect WORKLOAD",
 		short: "keep restore points of a workload on other hosts",
-		long: `Has the workload's host take a restore point every --every, and send it to another host, which keeps it. A restore point is the workload's memory, processes and files of one instant. If its host dies, drover recover starts it again from the newest one: what it did after that instant is lost.
+		long: `Takes a restore point at each --every interval and stores it on another host. A point holds the workload's memory, processes and files at one instant. If the host dies, drover recover restarts the workload from the newest point, and later work is lost.
 
-The newest point is always kept. --keep says which others are: "1h" all of the last hour, "24x1h" one for each of 24 hours, "1h,24x1h,7x1d" all that either of these keeps.
+The newest point is always kept. --keep retains more: "1h" keeps all from the last hour, "24x1h" one per hour for 24 hours, and "1h,24x1h,7x1d" any point that one of the rules keeps.
 
---tcp, --http and --command are remembered for drover drill, which finds out by them whether the workload would work again. Who may look at the cluster can read them.
+--tcp, --http and --command are saved as probes for drover drill. Every viewer can read them.
 
---with has other workloads of the host protected in the same way, with restore points of the same instants: recovered, they are as they were together, and none knows of another what that has not done. Each stands still for as long as the slowest of them. If one of them moves to another host or is unprotected, the others go on.
+--with protects other workloads on the same host with points of the same instant, so that they are consistent after a recovery. Each pauses as long as the slowest. If one moves away or is unprotected, the others continue without it.
 
-The cluster chooses the hosts that keep the points among those that could restore the workload, as drover doctor sees it, and others if one is gone for a minute, is cordoned, or gets the workload. The protection follows the workload when it moves, and ends with drover unprotect or drover rm.
+Points are stored on hosts that pass the doctor's checks. Such a host is replaced if it is silent for a minute, is cordoned or receives the workload. Protection follows the workload across moves until drover unprotect or drover rm.
 
-Protecting it again changes only what the flags name; new probes replace all old ones. With --reset the rest goes back to its defaults. Points that a new --keep does not keep are removed.
+Running the command again changes only the settings given; --reset restores the defaults of the others. New probes replace all old ones, and a new --keep deletes the points that it does not cover.
 
-It waits until there is a first point. ctrl-C ends only the waiting, and --detach does without.`,
+The command waits for the first point unless --detach is given. ctrl-C ends only the wait.`,
 		example: `drover protect web
 drover protect cache --every 10s --copies 2
 drover protect shop --every 5s --with db --with cache
 drover protect redis --tcp 6379 --command 'redis-cli ping'
 drover protect job --every 15m --keep 1h,24x1h,7x1d --to beta --to gamma`,
 		exits: exits{
-			errs.Failed:   "the host cannot take points, or the waiting was interrupted",
+			errs.Failed:   "the host cannot take points, or the wait was interrupted",
 			errs.NotFound: "there is no such workload or host",
-			errs.Conflict: "it has exited, or is lost",
-			errs.Refused:  "no host can keep its points, or restore it from them, or those of --with run on other hosts",
+			errs.Conflict: "the workload has exited or is lost",
+			errs.Refused:  "no host can store or restore the points, or a --with workload runs on another host",
 		},
 	}
 	pageUnprotect = page{
 		use:   "unprotect WORKLOAD",
-		short: "keep no restore points of a workload any more",
-		long:  `Ends what drover protect began. The points that there are go, too, unless the workload is lost or its host is not heard of: then they stay until it runs again, or is removed.`,
+		short: "stop taking restore points of a workload",
+		long:  `Ends a workload's protection and deletes its restore points. If the workload is lost or its host is silent, the points remain until it runs again or is removed.`,
 		example: `drover unprotect web
 drover unprotect cache`,
 		exits: exits{errs.NotFound: "there is no such workload"},
@@ -87,14 +87,14 @@ func (a *app) cmdProtect() *cobra.Command {
 		return p.Check()
 	}
 	flags = cmd.Flags()
-	configs.DurationVar(flags, &p.Every, "every", time.Minute, "from one point to the next, 1s to 24h")
-	flags.StringVar(&keep, "keep", "", "which points are kept besides the newest, as 1h,24x1h,7x1d")
-	flags.StringArrayVar(&p.To, "to", nil, `host that may keep the points, may be repeated; or "anywhere", the default`)
-	flags.IntVar(&p.Copies, "copies", 1, "on how many hosts each point is kept, 1 to 3")
+	configs.DurationVar(flags, &p.Every, "every", time.Minute, "interval between points, 1s to 24h")
+	flags.StringVar(&keep, "keep", "", "older points to keep, such as 1h,24x1h,7x1d")
+	flags.StringArrayVar(&p.To, "to", nil, `host allowed to store the points (repeatable; default: anywhere)`)
+	flags.IntVar(&p.Copies, "copies", 1, "number of hosts that store each point, 1 to 3")
 	probes.add(flags)
-	flags.StringSliceVar(&p.With, "with", nil, "workload of the same host that gets the same protection, with points of the same instants; may be repeated, or a list")
+	flags.StringSliceVar(&p.With, "with", nil, "workload on the same host to protect at the same instants (repeatable, or a list)")
 	flags.BoolVar(&detach, "detach", false, "do not wait for the first point")
-	flags.BoolVar(&reset, "reset", false, "keep nothing of the protection that it has")
+	flags.BoolVar(&reset, "reset", false, "reset all other protection settings to their defaults")
 	return cmd
 }
 

@@ -10,18 +10,18 @@ import (
 
 var pageProve = page{
 	use:   "prove MIGRATION",
-	short: "print the evidence that a migration never made two copies and lost none",
-	long: `Prints what the replicated record holds on a migration, entry by entry: its index and term in the log, the epoch and the owner that it left the workload with, who proposed it, and what both hosts had said when it was proposed, with their boot ids, digests and clocks. Below that stand the coordinators that have the verdict's entry, what is shown by all of it, and what is not known. A workload's name stands for the migration it is in, or for its last one.
+	short: "print the evidence that a migration kept exactly one copy",
+	long: `Prints the log entries of a migration. Each has its index, term, epoch, owner and proposer, and both hosts' last reports with boot IDs, digests and clocks. A summary lists the coordinators that store the verdict, what the evidence shows and what is unknown. A workload name selects its current or most recent migration.
 
-The record is read linearizably: the coordinator that answers has proved that it leads. Times are UTC; whose clock they are of is said. Nothing here compares two hosts' clocks: the order is that of the log.
+The read is linearizable. Times are in UTC and name their clock. Events are ordered by the log; clocks of different hosts are never compared.
 
-It works for migrations that are under way, too. The cluster keeps the evidence on the last 1000 migrations that have ended.`,
+Evidence is available for running migrations and for the last 1000 finished ones.`,
 	example: `drover prove web
 drover prove web-667m5d3m --json | jq '.holds[], .unknown[]'`,
 	exits: exits{
-		errs.Failed:   "evidence is missing, or contradicts itself: what is missing is the last that is printed",
-		errs.NotFound: "there is no such migration, or it is forgotten, or the workload has never been in one",
-		errs.Conflict: "the migration is not over: what was printed is the evidence so far",
+		errs.Failed:   "evidence is missing or contradictory; see the end of the output",
+		errs.NotFound: "the migration is unknown or has expired, or the workload has never moved",
+		errs.Conflict: "the migration is still running, so the evidence is partial",
 	},
 }
 

@@ -16,30 +16,26 @@ import (
 
 var pageRecover = page{
 	use:   "recover [WORKLOAD|PLAN.yaml]",
-	short: "start workloads again whose host has died",
-	long: `Starts a workload that is lost again from a restore point (drover protect), on a host that keeps it. What the workload did after that instant is lost, and its connections are closed.
+	short: "restart the workloads of a dead host from restore points",
+	long: `Restarts a lost workload from a restore point (see drover protect), on a host that stores the point. Work done after the point is lost, and connections are closed.
 
-It must be known that the workload does not run any more. A host that has booted again says so itself. Silence proves nothing: the host may only be cut off. So if it does not answer, switch it off first, or cut it off for good; --off with its name is your word for that, and --reason says how you know. Both stay in the record, with your name. If the word is false, the workload runs twice until the host is heard of again, which then stops its tree. A host that answers is refused.
+The old tree must be known to have ended. A rebooted host reports that itself, but a silent host may still be running. Power it off or isolate it permanently, then confirm that with --off and --reason. Both are recorded with your name. If the host is in fact running, two copies run until it reconnects and stops its tree. --off is refused for a host that answers.
 
---host recovers all protected workloads of a host, side by side, and says what came of each.
+--host recovers all protected workloads of a host in parallel and reports each result.
 
-A plan brings a site up in order. The next group begins when all workloads of the one before run and have passed their probes. What runs already is only asked.
+A site plan recovers groups in order. A group starts when all workloads of the previous one run and pass their probes. Workloads that already run are only probed.
 
     groups:
       - name: data
         workloads:
-          - db                                      # is asked what drover protect was told
+          - db                                      # uses the probes saved by drover protect
           - {workload: redis, command: redis-cli ping}
-        within: 10m                                 # for all of the group to work, else 5m
+        within: 10m                                 # time limit of the group (default 5m)
       - name: front
         workloads: [{workload: web, http: 8080/health}, {workload: mail, tcp: 25}]
-        on_failure: continue                        # else stop: later groups are not begun
+        on_failure: continue                        # the default, stop, skips later groups
 
-A recovery that is under way when the time of its group is up goes on. ctrl-C ends the command: what has been recovered stays. The same command again goes on where it stopped.
-
---dry-run says what would be recovered, where and from which point, and what would fail. It changes nothing.
-
-Recovering what has been recovered changes nothing, and says so.`,
+A recovery in progress continues past its group's time limit. ctrl-C ends the command and leaves recovered workloads running. Repeat the command to continue; nothing is recovered twice.`,
 	example: `drover recover web
 drover recover web --off alpha --reason "board burnt, power cut at 14:02"
 drover recover web --point 14:00 --to beta --final-state stopped
@@ -47,10 +43,10 @@ drover recover --host alpha --off alpha --reason "ticket 812"
 drover recover site.yaml --off alpha --off beta --dry-run
 drover recover site.yaml --off alpha --off beta --reason "fire in room 2"`,
 	exits: exits{
-		errs.Failed:   "it was tried and did not work, or not for all workloads of --host or the plan; --dry-run: it would not",
-		errs.NotFound: "there is no such workload, host or plan, or no such point",
-		errs.Conflict: "it runs, is being migrated, or is just being recovered",
-		errs.Refused:  "it may still run (--off), the host that is said to be off answers, or --to keeps no point of it",
+		errs.Failed:   "at least one recovery failed, or with --dry-run would fail",
+		errs.NotFound: "there is no such workload, host, plan or point",
+		errs.Conflict: "the workload is running, moving or being recovered",
+		errs.Refused:  "the workload may still run (see --off), the --off host answers, or --to stores no point",
 	},
 }
 
@@ -119,14 +115,14 @@ func (a *app) cmdRecover() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&host, "host", "", "recover all protected workloads of this host")
 	flags.StringVar(&point, "point", "",
-		"go back to the newest point that is not younger: 14:00, 10m (ago) or 2026-01-02 15:04:05; else to the newest of all")
+		"use the newest point at or before this time: 14:00, 10m (ago) or 2026-01-02 15:04:05 (default: the newest)")
 	flags.StringVar(&o.To, "to", "",
-		"host to start it on, which must keep the point; else the one with most free memory that does")
+		"host to recover on, among those that store the point (default: the one with most free memory)")
 	flags.Var(&final, "final-state", "running or stopped (default running)")
 	flags.StringArrayVar(&off.names, "off", nil,
-		"the name of the host that has died, if it does not answer: your word that it is switched off for good; for a plan it may be repeated")
-	flags.StringVar(&off.reason, "reason", "", "how you know that --off is true, for the record: at most 500 bytes")
-	flags.BoolVar(&dry, "dry-run", false, "only say what would be recovered, where and from which point, and what would fail")
+		"name of the silent host, to confirm that it is permanently off (repeatable with a plan)")
+	flags.StringVar(&off.reason, "reason", "", "how you know that the host is off; recorded, at most 500 bytes")
+	flags.BoolVar(&dry, "dry-run", false, "print each workload's host and point, and what would fail, without changing anything")
 	return cmd
 }
 

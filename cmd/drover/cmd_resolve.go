@@ -13,24 +13,24 @@ import (
 
 var pageResolve = page{
 	use:   "resolve MIGRATION",
-	short: "decide for a host that is gone, where a migration waits for it",
-	long: `A migration that has its verdict waits for both hosts, as long as it takes: silence proves nothing, and a tree that is held costs memory, not correctness. If a host will never come back, somebody who can look must say so.
+	short: "finish a migration that is waiting for a dead host",
+	long: `After the verdict, a migration waits indefinitely for both hosts, because a silent host may still be running. Use this command if one of them will never return. If the host can boot, start its worker instead: the new boot ID is sufficient proof. Before the verdict, use drover abort.
 
-Without a decision it asks both hosts, and says what is known, what may be decided, what must be done before that, and what follows. A host that has booted again needs nobody's word: start its worker, and its new boot id is the proof. A migration that has no verdict yet gets one by itself, and drover abort gets it one now.
+Without a decision flag, the command queries both hosts and prints the possible decisions with their preconditions and consequences.
 
-With a decision it asks the person at the terminal to type the name of the host that they vouch for, or takes --vouch. The decision goes through the replicated log like any other, and only if the migration still stands where it was looked at; who decided (by the key of the connection), when, why, and what both hosts had said stays in the record: drover prove prints it. It is refused if the migration does not wait, or if the host answers. It takes an admin.
+A decision needs the admin role. Confirm it by typing the host's name or with --vouch. It is refused if the host answers, or if the migration is not waiting or has advanced. Your name, the time, the reason and both hosts' reports are recorded; drover prove prints them.
 
-If a target is said to be dead after COMMIT and is not, two copies run: power it off first. If a target is said to be alive and is not, the tree is lost.
+If you declare a running target dead after COMMIT, two copies run, so power it off first. If you declare a dead target alive, the tree is lost.
 
-A tree with a :shared volume that has run on the target, and has ended there within probation, is not given back by itself: its copy at the source remembers the shared files as they were before the move. --target-is-dead lets that copy go on, once you have seen that the files fit it. --source-is-dead ends it: the workload has exited, and its program, run anew, recovers from the files as they are.
+A tree with a :shared volume that ends on the target during probation also needs a decision, because the source's memory is older than the shared files. --target-is-dead resumes the source; first make sure that the files match it. --source-is-dead discards the source, so that you can restart the program on the current files.
 
-Whole hosts are removed with drover host rm, coordinators with drover cluster remove.`,
+To remove a host or a coordinator, use drover host rm or drover cluster remove.`,
 	example: `drover resolve web
 drover resolve web --target-is-dead --vouch beta --reason "board burnt, power cut at 14:02, ticket 812"`,
 	exits: exits{
-		errs.NotFound: "there is no such migration, or the workload has never been in one",
-		errs.Conflict: "nothing is to be decided: it has ended, or has no verdict yet, or has gone on meanwhile",
-		errs.Refused:  "the evidence speaks against it: a host that would be taken for dead answers, say",
+		errs.NotFound: "there is no such migration, or the workload has never moved",
+		errs.Conflict: "the migration has ended, has no verdict yet, or has advanced",
+		errs.Refused:  "the evidence contradicts the decision; for example, the host answers",
 	},
 }
 
@@ -82,14 +82,14 @@ func (a *app) cmdResolve() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	for d, text := range map[api.Decision]string{
-		api.TargetIsDead:  "nothing of the tree runs on the target or ever will: you have powered it off; after COMMIT the source goes on",
-		api.TargetIsAlive: "the tree runs on the target: you have looked; the source ends its own",
-		api.SourceIsDead:  "the source will not come back, or its copy must not go on: the migration ends without it",
+		api.TargetIsDead:  "confirm that you have powered the target off; after COMMIT the source resumes",
+		api.TargetIsAlive: "confirm that you have seen the tree run on the target; the source discards its copy",
+		api.SourceIsDead:  "finish without the source, because it is gone or its copy must not resume",
 	} {
 		chosen[d] = flags.Bool(string(d), false, text)
 	}
-	flags.StringVar(&req.Vouch, "vouch", "", "the name of the host that the decision is about: your word for it; asked for if there is a terminal")
-	flags.StringVar(&req.Reason, "reason", "", "why, for the record: at most 500 bytes")
+	flags.StringVar(&req.Vouch, "vouch", "", "name of the host, to confirm the decision (default: prompt on a terminal)")
+	flags.StringVar(&req.Reason, "reason", "", "reason to record, at most 500 bytes")
 	return cmd
 }
 

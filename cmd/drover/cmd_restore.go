@@ -11,20 +11,22 @@ import (
 
 var pageRestore = page{
 	use:   "restore NAME",
-	short: "bring a workload back to a checkpoint",
-	long: `Brings a workload back from a directory that drover checkpoint wrote, on the host that holds it. A workload of that name must not be alive anywhere. The image is checked against its digests first: a torn or foreign one is refused, and so is one that another user than root has written, or may write. If the restore is refused, the workload belongs to the host that it belonged to before.
+	short: "restore a workload from a checkpoint directory",
+	long: `Restores a workload from a directory written by drover checkpoint. No workload of that name may be alive. The checkpoint is refused if it fails its digests, is foreign, or is owned or writable by a user other than root. A refused restore leaves the workload's owner unchanged.
 
-The files of its volumes, and its output, are again what they were at the checkpoint. Nothing that was written later is lost: what is in their directories now is set aside first, and the command says where; drover show host/NAME lists it. It is yours to look at and to remove. What was set aside of the output goes with drover rm. If the restore fails, all is put back. A volume that another workload uses too is refused. Volumes marked :shared stay as they are, and so do the files of an adopted tree that are in no volume, and all files if the checkpoint is of a release that copied none.
+Volumes and output return to their state at the checkpoint. Their current contents are set aside first, and put back if the restore fails. drover show host/NAME lists the set-aside directories; remove them when you no longer need them. drover rm removes set-aside output.
 
-The directory stays, and can be restored from again, also on another host: copy it there with all attributes, as rsync -aHAX --numeric-ids does.
+A volume that another workload uses is refused. :shared volumes and files outside volumes are not restored, and a checkpoint of format 1 contains no files.
 
---final-state says what the tree is left as: running (the default) or stopped, so that somebody can look at it before drover continue.`,
+The checkpoint can be used again. To restore it on another host, copy it with rsync -aHAX --numeric-ids.
+
+--final-state stopped lets you inspect the tree before drover continue.`,
 	example: `drover restore web --host alpha --dir /var/tmp/web-1
 drover restore web --host alpha --dir /var/tmp/web-1 --final-state stopped`,
 	exits: exits{
 		errs.NotFound: "there is no such host or directory",
 		errs.Conflict: "a workload of that name is alive, or another one uses its volume",
-		errs.Refused:  "the image is torn or foreign, or not root's alone to write, or the host cannot take it",
+		errs.Refused:  "the checkpoint is damaged, foreign or writable by others, or the host cannot run it",
 	},
 }
 

@@ -16,14 +16,14 @@ import (
 
 var pageReturn = page{
 	use:   "return [HOST...]",
-	short: "bring back to hosts what drains took from them",
-	long: `Uncordons hosts and moves back the workloads that drains took from them, also those that another drain has moved on since. A workload that you have moved yourself since stays where it is. So does one that would be less apart from its group; it is named.
+	short: "move drained workloads back to their hosts",
+	long: `Uncordons hosts and moves back the workloads that were drained from them, even if later drains moved them again. A workload stays if you have moved it yourself since, or if returning would bring it closer to another member of its group.
 
-It is a plan like a drain. ctrl-C stops watching; the plan goes on. --dry-run says what would move and how long it would take, and touches nothing.`,
+Like a drain, this is a plan. ctrl-C stops watching; the plan continues. --dry-run prints the moves and the expected duration.`,
 	example: `drover return alpha --dry-run
 drover return alpha`,
 	exits: exits{
-		errs.Failed:   "something could not be moved, or watching was interrupted",
+		errs.Failed:   "a workload could not be moved, or watching was interrupted",
 		errs.NotFound: "there is no such host",
 		errs.Conflict: "a host is still being drained or maintained",
 	},
@@ -59,10 +59,10 @@ func (a *app) cmdReturn() *cobra.Command {
 	})
 	flags := cmd.Flags()
 	addSelector(cmd, &sel, "hosts")
-	configs.DurationVar(flags, &req.Deadline, "deadline", 0, "nothing new begins after it; 0 is none")
-	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "moves at once; 0 is as many as keep the links busy")
-	flags.BoolVar(&req.DryRun, "dry-run", false, "say what would be done and do nothing")
-	flags.BoolVar(&detach, "detach", false, "return once it is in the record; drover watch shows the rest")
+	configs.DurationVar(flags, &req.Deadline, "deadline", 0, "start no move after this time (default: no deadline)")
+	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "number of concurrent moves (default: enough to keep the links busy)")
+	flags.BoolVar(&req.DryRun, "dry-run", false, "print what would happen without doing it")
+	flags.BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")
 	move.common(flags)
 	return cmd
 }

@@ -11,19 +11,17 @@ import (
 
 var pageRemove = page{
 	use:   "rm WORKLOAD",
-	short: "forget a workload that has exited, or a copy of it",
-	long: `Forgets a workload that has exited, with its record and its output. With --force one that still runs is stopped first, and fenced copies that migrations have left on other hosts go too.
+	short: "remove an exited workload, or a leftover copy",
+	long: `Removes an exited workload with its output and restore points. For a lost workload, those points may be the only remaining copy. --force stops a running workload first, and also removes its fenced copies.
 
-Its restore points go, too: of a workload that is lost they may be all that is left.
+Volume files remain on every host where the tree ended, unless newer ones are known elsewhere. The command lists those directories, and any host that did not answer.
 
-The files in its volumes stay on every host where a tree of it has ended, and where no newer ones are known elsewhere. The command names those directories: they are yours. A host that does not answer keeps what it has, and is named too.
-
---host removes only what is left of it on a host that does not own it: the fenced tree of a migration with --source-final-state stopped, with its files, or the remains of one that ended. The workload itself goes on where it is. --force is needed if the copy may be the last that there is; with --host and --force the files go as well, unless they were on the host before drover came.`,
+--host removes only the leftovers on a host that does not own the workload: a fenced copy with its files, or the remains of an ended tree. --force is required if that copy may be the last. --host with --force also deletes the files, unless they were on the host before the workload.`,
 	example: `drover rm web
 drover rm web --host alpha`,
 	exits: exits{
-		errs.NotFound: "there is no such workload or host, or nothing of it there",
-		errs.Conflict: "it still runs, or there is a fenced copy (--force); or it is being migrated",
+		errs.NotFound: "there is no such workload or host, or the host has no copy",
+		errs.Conflict: "the workload is moving, or it runs or has a fenced copy (use --force)",
 	},
 }
 
@@ -40,7 +38,7 @@ func (a *app) cmdRemove() *cobra.Command {
 		}
 		return a.show(removedView{doneView{"removed", of}, stays, name})
 	}))
-	cmd.Flags().StringVar(&o.Host, "host", "", "host to remove it from, if it is not the owner's; else the whole workload goes")
-	cmd.Flags().BoolVar(&o.Force, "force", false, "end it first, fenced copies too")
+	cmd.Flags().StringVar(&o.Host, "host", "", "remove only the copy on this host, which must not be the owner")
+	cmd.Flags().BoolVar(&o.Force, "force", false, "stop the workload and its fenced copies first")
 	return cmd
 }

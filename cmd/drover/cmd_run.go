@@ -19,31 +19,29 @@ import (
 var pageRun = page{
 	use:   "run NAME -- COMMAND",
 	short: "start a workload on a host",
-	long: `Starts COMMAND as a workload called NAME: a process tree in pid, mount, ipc and uts namespaces and a cgroup of its own, which drover can move. With --address it has a network namespace too, and the address moves with it, open connections included.
+	long: `Starts COMMAND as the workload NAME, with its own cgroup and its own pid, mount, IPC and UTS namespaces. With --address it also gets a network namespace, and the address and open connections move with it. Repeating the command with the same arguments changes nothing.
 
-The tree's first process is a small init of drover's, and COMMAND is its child. The init reaps orphans, passes signals on to COMMAND, and ends the tree when COMMAND ends: a daemon must be told to stay in the foreground. With --no-init COMMAND is the first process itself: a signal such as SIGTERM reaches it only if it has a handler, and it must reap what its children leave behind. An init of COMMAND's own, such as systemd, needs --no-init.
+COMMAND runs under a small init that reaps orphans and forwards signals. The tree ends when COMMAND exits, so run daemons in the foreground. With --no-init, COMMAND is process 1: it must reap orphans, and receives only the signals that it handles. Use --no-init for an init such as systemd.
 
-The tree is told that the kernel has no io_uring (ENOSYS), because a process that uses it cannot be moved. Programs use other system calls then. With --io-uring it is left on.
+io_uring is disabled (ENOSYS), because a process that uses it cannot move. Programs fall back to other system calls.
 
-The tree's standard output and error go to files on its host (see drover logs). It outlives the worker that started it; when it ends, how it ended is recorded.
+Output goes to files on the host; see drover logs. The tree survives a restart of the worker, and its exit status is recorded.
 
-The tree sees its host's file systems, each where the host has it: /home, data disks, /run. Its /tmp is its own: empty at the start, in memory, and it moves along. --tmp host gives it the host's, and --run own gives it such a /run. After a move it sees the new host's file systems (docs/volumes.md). With --rootfs it sees that directory alone.
+The tree sees the file systems of its current host, or only --rootfs if given. Its /tmp is private, in memory, and moves with it. Data that it writes belongs in volumes; mark a volume :shared if all hosts already see the same files. See docs/volumes.md.
 
-The programs and libraries that the tree uses come along to a host that has other ones, and so does a --rootfs (docs/files.md). An OCI image as --rootfs gives the command, user, environment and working directory that you leave out. What the tree writes belongs into volumes, which are carried along, or are --volume …:shared where every host sees the same files already.
+Programs, libraries and --rootfs are copied to a target where they differ. An OCI image as --rootfs supplies defaults for the command, user, environment and working directory. See docs/files.md.
 
-A secret in --env KEY=value stands in the list of processes while drover runs: give it with --env-file, or as --env KEY. Operators see a workload's environment, viewers do not.
+--env KEY=value is visible in the process list, so pass secrets with --env-file or --env KEY. Operators can read a workload's environment; viewers cannot.
 
-Without --user the command is root, and not only in its namespaces: it can get at all that is on its host, as root there can. So can whoever breaks into it.
-
-Running it again with the same arguments changes nothing; a workload of that name that is another one is a conflict.`,
+Without --user, COMMAND has full root access to its host. The namespaces are not a security boundary.`,
 	example: `drover run web --address 10.0.0.50/24 -- nginx -g 'daemon off;'
 drover run cache --host alpha --volume /srv/cache:/data --user 999:999 -- redis-server --dir /data
 drover run db --protect 1m --volume /srv/db:/data -- postgres -D /data
 drover run job --env SEED=7 --dir /srv/job -- ./work --quiet`,
 	exits: exits{
 		errs.NotFound: "there is no such host",
-		errs.Conflict: "there is another workload of that name",
-		errs.Refused:  "no host can take it",
+		errs.Conflict: "a different workload has that name",
+		errs.Refused:  "no host can run the workload",
 	},
 }
 
@@ -119,22 +117,22 @@ func (a *app) cmdRun() *cobra.Command {
 	addLabels(cmd, &labelled)
 	flags := cmd.Flags()
 	flags.StringVar(&group, "group", "", groupUsage)
-	flags.StringVar(&host, "host", "", "host to start it on; else the coordinator chooses one")
-	flags.StringVar(&spec.Rootfs, "rootfs", "", "directory, or OCI image as PATH[:TAG], on the host that starts the tree, that becomes its /; else the host's own /")
-	flags.StringVar((*string)(&spec.Tmp), "tmp", string(workload.Own), "whose /tmp the tree has: own, in memory, which moves along; or host")
-	flags.StringVar((*string)(&spec.Run), "run", string(workload.Hosts), "whose /run the tree has: host; or own, in memory, which moves along")
-	flags.StringVar(&spec.Address, "address", "", "address that moves with the tree, as 10.0.0.50/24; it gets a network namespace of its own")
+	flags.StringVar(&host, "host", "", "host to start on (default: chosen by the cluster)")
+	flags.StringVar(&spec.Rootfs, "rootfs", "", "root directory, or OCI image as PATH[:TAG], on the starting host (default: the host's /)")
+	flags.StringVar((*string)(&spec.Tmp), "tmp", string(workload.Own), "which /tmp to use: own (in memory, moves with the tree) or host")
+	flags.StringVar((*string)(&spec.Run), "run", string(workload.Hosts), "which /run to use: host or own (in memory, moves with the tree)")
+	flags.StringVar(&spec.Address, "address", "", "address that moves with the tree, such as 10.0.0.50/24; creates a network namespace")
 	flags.StringVar(&spec.Gateway, "gateway", "", "default route, with --address")
-	flags.StringVar(&spec.Link, "link", "", "the host's interface that --address lives on; else the one in the same subnet")
-	flags.StringArrayVar(&volumes, "volume", nil, "HOST:INSIDE[:shared], a host's directory that the tree sees, made if it is not there; carried with it unless shared; may be repeated")
-	flags.BoolVar(&noFind, "no-find-volumes", false, "carry only what --volume names; do not look for directories that belong to the tree")
-	flags.StringArrayVar(&vars, "env", nil, "KEY=value for the tree's environment, or KEY to take it from drover's own; may be repeated")
-	flags.StringVar(&envFile, "env-file", "", "file with a KEY=value a line, - for standard input; --env goes before it")
-	flags.StringVar(&spec.User, "user", "", "uid[:gid], numbers (default: the image's user, else 0:0)")
-	configs.DurationVar(flags, &protect.Every, "protect", 0, "keep restore points of it on another host, one every 1s to 24h; see drover protect")
-	flags.Var((*limitsFlag)(&spec.Limits), "limit", "what the tree may use, on every host: any of memory=2GiB,cpu=1.5,pids=500,cpu-weight=200")
-	flags.BoolVar(&noInit, "no-init", false, "make COMMAND itself the tree's first process, without drover's init")
-	flags.BoolVar(&ring, "io-uring", false, "let the tree use io_uring; it cannot move while it does")
+	flags.StringVar(&spec.Link, "link", "", "host interface for --address (default: the one in the same subnet)")
+	flags.StringArrayVar(&volumes, "volume", nil, "host directory to mount, as HOST:INSIDE[:shared]; created if missing; moves with the tree unless shared (repeatable)")
+	flags.BoolVar(&noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
+	flags.StringArrayVar(&vars, "env", nil, "environment variable as KEY=value, or KEY to copy it from your environment (repeatable)")
+	flags.StringVar(&envFile, "env-file", "", "file of KEY=value lines, or - for standard input; --env takes precedence")
+	flags.StringVar(&spec.User, "user", "", "numeric uid[:gid] (default: the image's user, or 0:0)")
+	configs.DurationVar(flags, &protect.Every, "protect", 0, "take restore points at this interval, 1s to 24h; see drover protect")
+	flags.Var((*limitsFlag)(&spec.Limits), "limit", "resource limits: any of memory=2GiB,cpu=1.5,pids=500,cpu-weight=200")
+	flags.BoolVar(&noInit, "no-init", false, "run COMMAND as process 1, without drover's init")
+	flags.BoolVar(&ring, "io-uring", false, "allow io_uring; the tree cannot move while it uses it")
 	flags.StringVar(&spec.Dir, "dir", "", "working directory inside the root (default /)")
 	return cmd
 }

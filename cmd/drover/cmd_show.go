@@ -14,18 +14,23 @@ import (
 
 var pageShow = page{
 	use:   "show WORKLOAD|HOST|MIGRATION|PLAN",
-	short: "say everything about one workload, host, migration or plan",
-	long: `Looks for a workload, a host and a migration of that name, and for a plan if there is none, and says everything that the cluster knows about it: a workload's command, address, state and processes; a host's kernel, engine, memory and what it is missing; a migration's phases with their times, its rounds, its blackout and what the doctor said; how each move of a plan stands.
+	short: "show the details of a workload, host, migration or plan",
+	long: `Shows the details of the named object:
 
-What waits, was refused or is not as it should be has reasons: since when, why, and what helps (docs/reasons.md).
+  workload   command, address, state and processes
+  host       kernel, engine, memory and missing requirements
+  migration  phases, rounds, blackout and the doctor's findings
+  plan       the state of each move
 
-If a name is that of several things, say which: workload/NAME, host/NAME, migration/ID or plan/NAME.`,
+Anything that is waiting, refused or unhealthy comes with a reason and a next step. See docs/reasons.md.
+
+Plans are searched last. If a name is ambiguous, write workload/NAME, host/NAME, migration/ID or plan/NAME.`,
 	example: `drover show web
 drover show host/alpha
 drover show web-667m5d3m --json | jq .blackout_ns`,
 	exits: exits{
-		errs.NotFound: "nothing is called that",
-		errs.Conflict: "several things are",
+		errs.NotFound: "nothing has that name",
+		errs.Conflict: "the name is ambiguous",
 	},
 }
 

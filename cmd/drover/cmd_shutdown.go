@@ -15,19 +15,19 @@ import (
 
 var (
 	pageHostStopping = page{
-		use: "stopping", short: "drain this host, which is about to shut down", local: true,
-		long: `Has the cluster cordon and drain the host that it runs on, and returns when that has ended. drover-drain.service runs it before a shutdown (docs/fleets.md). It speaks with the worker's key, so it needs root, and the host needs the label drover/drain-at-shutdown=yes.
+		use: "stopping", short: "drain this host before it shuts down", local: true,
+		long: `Cordons and drains the local host, and waits for the result. drover-drain.service runs this before a shutdown; see docs/fleets.md. The command uses the worker's key, so it needs root. The host must have the label drover/drain-at-shutdown=yes.
 
-After --within the drain is cancelled, and moves that are decided get one more minute.`,
+After --within the drain is cancelled, and moves with a verdict get one more minute.`,
 		example: `drover host stopping --within 5m`,
 		exits: exits{
-			errs.Failed: "something could not be moved", errs.Timeout: "the time was not enough",
-			errs.Refused: "the host lacks the label", errs.Unavailable: "no coordinator that knows a leader answers",
+			errs.Failed: "a workload could not be moved", errs.Timeout: "the drain did not finish in time",
+			errs.Refused: "the host lacks the label", errs.Unavailable: "no leader can be reached",
 		},
 	}
 	pageHostStarted = page{
 		use: "started", short: "lift the cordon of this host's last shutdown", local: true,
-		long:    `Lifts the cordon that drover host stopping has set on the host that it runs on; any other cordon stays. drover-drain.service runs it at each boot. Workloads stay where they are until drover return.`,
+		long:    `Removes the cordon that drover host stopping set on the local host. Any other cordon stays. drover-drain.service runs this at boot. Use drover return to move the workloads back.`,
 		example: `drover host started`,
 		exits:   exits{errs.Refused: pageHostStopping.exits[errs.Refused], errs.Unavailable: pageHostStopping.exits[errs.Unavailable]},
 	}
@@ -66,7 +66,7 @@ func (a *app) cmdHostStopping() *cobra.Command {
 		}
 		return nil
 	}
-	configs.DurationVar(cmd.Flags(), &limit, "within", 10*time.Minute, "the time that the drain has")
+	configs.DurationVar(cmd.Flags(), &limit, "within", 10*time.Minute, "time limit of the drain")
 	return cmd
 }
 

@@ -12,10 +12,10 @@ import (
 )
 
 var pageStatus = page{
-	use: "status", short: "say who coordinates the cluster",
-	long: `Says which coordinator leads and whether the others answer. While no majority answers nothing new is decided; what runs goes on, and trees that are held stay held. It then says what one that answers knows by itself: who else does, and which migrations wait; and ends with exit code 6.
+	use: "status", short: "show the state of the cluster",
+	long: `Shows which coordinator leads and whether the others answer. Without a majority nothing can be decided: running trees keep running and held trees stay held. The command then lists the reachable coordinators and the waiting migrations, and exits with 6.
 
-Coordinators and workers renew their certificates by themselves when a third of their life is left. From six hours before the end of one on, its member is marked here or in drover hosts: it could not renew it.`,
+Members renew their certificates when a third of the lifetime is left. A member that fails to renew is marked, here or in drover hosts, six hours before expiry.`,
 	example: `drover status`,
 }
 

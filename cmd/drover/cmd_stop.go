@@ -15,17 +15,17 @@ import (
 
 var pageStop = page{
 	use:   "stop WORKLOAD",
-	short: "end a workload's tree",
-	long: `Sends the workload's command a signal, SIGTERM unless --signal says otherwise, and SIGKILL to every process of it that is still there after --grace. The workload stays listed as exited, with its output, until drover rm.
+	short: "terminate a workload",
+	long: `Sends --signal to the workload's command, then SIGKILL to every process that remains after --grace. The workload stays listed as exited, with its output, until drover rm.
 
-A command that is its tree's first process, by drover run --no-init or because a release without an init has started it, gets the signal only if it has a handler for it. Else it is killed after --grace.
+A command that runs as process 1, as with --no-init, receives the signal only if it has a handler for it.
 
-This ends the tree. To let it stand still, use drover checkpoint --final-state stopped.`,
+To pause a tree instead, use drover checkpoint --final-state stopped.`,
 	example: `drover stop web
 drover stop cache --signal INT --grace 1m`,
 	exits: exits{
 		errs.NotFound: "there is no such workload",
-		errs.Conflict: "it is being migrated",
+		errs.Conflict: "the workload is moving",
 	},
 }
 
@@ -51,7 +51,7 @@ func (a *app) cmdStop() *cobra.Command {
 		return a.show(workloadView(w))
 	})
 	cmd.Flags().StringVar(&name, "signal", "TERM", "signal to send first, by name or number")
-	configs.DurationVar(cmd.Flags(), &grace, "grace", 10*time.Second, "how long the tree may take to end")
+	configs.DurationVar(cmd.Flags(), &grace, "grace", 10*time.Second, "time to wait before SIGKILL")
 	return cmd
 }
 

@@ -12,14 +12,14 @@ import (
 
 var pageTokenNew = page{
 	use:   "new",
-	short: "make a token that lets one machine join once",
-	long:  `Makes a token and prints it, alone on the first line. It holds where the coordinators are, the fingerprint of the cluster's authority, so that the machine knows whom to trust, and a secret. The cluster keeps only the secret's hash: a lost token is replaced by a new one.`,
+	short: "create a single-use join token",
+	long:  `Creates a join token and prints it alone on the first line. It contains the coordinators' addresses, the fingerprint of the certificate authority and a secret. The cluster stores only a hash of the secret, so a lost token must be replaced.`,
 	example: `drover token new --role worker
 drover token new --role coordinator --ttl 10m --json | jq -r .token`,
 }
 
 func (a *app) cmdToken() *cobra.Command {
-	family := &cobra.Command{Use: "token", Short: "let machines join"}
+	family := &cobra.Command{Use: "token", Short: "create join tokens"}
 	var role string
 	var ttl time.Duration
 	cmd := a.command(pageTokenNew, nil)
@@ -39,8 +39,8 @@ func (a *app) cmdToken() *cobra.Command {
 		}
 		return a.show(tokenView(t))
 	})
-	cmd.Flags().StringVar(&role, "role", pki.RoleWorker, "what the machine becomes: worker or coordinator")
-	configs.DurationVar(cmd.Flags(), &ttl, "ttl", time.Hour, "how long it is good")
+	cmd.Flags().StringVar(&role, "role", pki.RoleWorker, "role of the joining machine: worker or coordinator")
+	configs.DurationVar(cmd.Flags(), &ttl, "ttl", time.Hour, "lifetime of the token")
 	family.AddCommand(cmd)
 	return family
 }

@@ -12,7 +12,7 @@ import (
 
 var pageVersion = page{
 	use: "version", short: "print the version", local: true,
-	long:    `Prints drover's version, that of Go it was built with, and the platform.`,
+	long:    `Prints the drover version, the Go version and the platform.`,
 	example: `drover version --json`,
 }
 

@@ -13,12 +13,12 @@ import (
 var pageWatch = page{
 	use:   "watch MIGRATION|PLAN",
 	short: "follow a migration or a plan to its end",
-	long:  `Shows how a migration or a plan goes on, until it has ended, as drover migrate does, and ends with the same exit code. A workload's name stands for the migration it is in. ctrl-C stops watching; what is watched goes on.`,
+	long:  `Follows a migration or plan until it ends, with the same output and exit code as the command that started it. A workload name selects its current migration. ctrl-C stops only the watching.`,
 	example: `drover watch web
 drover watch drain-alpha`,
 	exits: exits{
-		errs.Failed:   "a plan ended and something did not move, or watching was interrupted",
-		errs.NotFound: "nothing under way is called that",
+		errs.Failed:   "a workload in the plan did not move, or watching was interrupted",
+		errs.NotFound: "nothing in progress has that name",
 		errs.Aborted:  "the migration was rolled back",
 	},
 }

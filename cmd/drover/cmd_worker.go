@@ -14,14 +14,14 @@ import (
 
 var pageWorker = page{
 	use:   "worker",
-	short: "run a host's worker (a daemon)",
-	long: `Runs the worker of this host, which starts, dumps, sends, takes and restores process trees as the coordinators decide, until SIGTERM or ctrl-C. It must be root and needs CRIU 4.2 or later and cgroup v2.
+	short: "run the worker daemon",
+	long: `Runs this host's worker until SIGTERM or ctrl-C. The worker starts, dumps, transfers and restores process trees for the coordinators. It needs root, cgroup v2 and CRIU 4.2 or later. Set it up first with drover join.
 
-Trees do not end with it: each has a keeper, a small process of its own, which the next worker meets again. It can be restarted or upgraded at any time, also in the middle of a migration.
+Each tree has a keeper process that outlives the worker. You can restart or upgrade the worker at any time, even during a migration.
 
-The configuration is /etc/drover/worker.yaml if it is there, or --config; each of its keys is a flag below and an environment variable (log.level is DROVER_LOG_LEVEL). drover config sample worker explains them. The machine must have joined (drover join).
+The configuration is /etc/drover/worker.yaml or --config. Every key is also a flag and an environment variable (log.level is DROVER_LOG_LEVEL). drover config sample worker describes the keys.
 
-It tells systemd when it serves (Type=notify).`,
+The daemon reports readiness to systemd (Type=notify).`,
 	example: `drover worker
 drover worker --config ./alpha.yaml --log-level debug`,
 	exits: exits{

@@ -12,10 +12,18 @@ import (
 var pageWorkloads = page{
 	use:   "workloads",
 	also:  []string{"ps", "ls", "list"},
-	short: "list the workloads: where they run, and how",
-	long: `Lists every workload of the cluster: its host, its state there, its address, how many processes and how much memory it has.
+	short: "list the workloads",
+	long: `Lists the workloads with their host, state, address, number of processes and memory. The states are:
 
-States: starting, running, stopped (every process stopped, see drover continue), migrating (running, and being copied), held (frozen by a migration), fenced (left stopped at the source of a migration: the tree lives elsewhere), exited, silent (its host is not heard of: it may live on there), lost (it went down with its host, or its host does not have it: drover show says what can be done).`,
+  starting   being started
+  running    running normally
+  stopped    all processes are stopped; see drover continue
+  migrating  running while it is copied
+  held       frozen by a migration
+  fenced     a stopped copy left on the source of a migration
+  exited     the tree has ended
+  silent     its host does not answer; it may still be running
+  lost       gone with its host, or missing there; drover show gives the next step`,
 	example: `drover workloads
 drover workloads --host alpha
 drover workloads --json | jq -r '.[] | select(.status.state == "lost") | .name'`,
@@ -42,6 +50,6 @@ func (a *app) cmdWorkloads() *cobra.Command {
 		return a.show(workloadsView(all))
 	}))
 	addSelector(cmd, &sel, "workloads")
-	cmd.Flags().StringVar(&host, "host", "", "only those of this host")
+	cmd.Flags().StringVar(&host, "host", "", "list only this host's workloads")
 	return cmd
 }

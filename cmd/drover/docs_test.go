@@ -111,22 +111,16 @@ func verbDoc(b *bytes.Buffer, cmd *cobra.Command) {
 		return
 	}
 	fmt.Fprintf(b, "### %s\n\n%s\n\n    %s\n\n", cmd.CommandPath(), sentence(cmd.Short), usage(cmd))
-	fmt.Fprintf(b, "%s\n\n", paragraphs(cmd.Long))
+	fmt.Fprintf(b, "%s\n\n", paragraphs(wrapped(cmd.Long, "", 120)))
 	own, _ := flagsOf(cmd)
 	if len(own) > 0 {
-		fmt.Fprint(b, "| flag | |\n|---|---|\n")
+		fmt.Fprint(b, "| flag | meaning |\n|---|---|\n")
 		for _, f := range own {
 			flagDoc(b, f)
 		}
 		fmt.Fprintln(b)
 	}
 	fmt.Fprintf(b, "```sh\n%s\n```\n\n", cmd.Example)
-	fmt.Fprint(b, "| exit code | |\n|---|---|\n")
-	for line := range strings.SplitSeq(cmd.Annotations[exitsKey], "\n") {
-		code, text, _ := strings.Cut(line, "  ")
-		fmt.Fprintf(b, "| %s | %s |\n", code, escaped(text))
-	}
-	fmt.Fprintln(b)
 }
 
 func flagDoc(b *bytes.Buffer, f *pflag.Flag) {
@@ -157,10 +151,10 @@ func paragraphs(text string) string {
 
 func exitsDoc() string {
 	var b strings.Builder
-	b.WriteString("| code | kind | |\n|---|---|---|\n| 0 | | done; for what was done already, too |\n")
+	b.WriteString("| code | kind | meaning |\n|---|---|---|\n| 0 | | " + successExit + " |\n")
 	meaning := map[errs.Kind]string{
-		errs.NotFound: "a named workload, host, migration, plan or file does not exist", errs.Conflict: "the state forbids it now",
-		errs.Refused: "a check said no: the doctor, memory, policy", errs.Aborted: "a migration was tried and rolled back; the workload is where it was",
+		errs.NotFound: "a named workload, host, migration, plan or file does not exist", errs.Conflict: "the current state does not allow this",
+		errs.Refused: "a check refused the request: the doctor, memory or policy", errs.Aborted: "the migration was rolled back; the workload runs on the source",
 	}
 	for k := errs.Failed; k <= errs.Forbidden; k++ {
 		text := meaning[k]
@@ -236,7 +230,7 @@ func routesDoc() string {
 
 func finalStatesDoc() string {
 	var b strings.Builder
-	b.WriteString("| operation | default | may be asked too |\n|---|---|---|\n")
+	b.WriteString("| operation | default | alternatives |\n|---|---|---|\n")
 	for _, op := range []migration.Operation{migration.OpPreDump, migration.OpMigrationDump, migration.OpSnapshotDump, migration.OpRestore} {
 		states := migration.FinalStates(op)
 		var more []string
@@ -244,7 +238,7 @@ func finalStatesDoc() string {
 			more = append(more, string(s))
 		}
 		if len(more) == 0 {
-			more = []string{"nothing else"}
+			more = []string{"none"}
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", op, states[0], strings.Join(more, ", "))
 	}

@@ -29,15 +29,17 @@ type page struct {
 // exits say when a command ends with a kind's code.
 type exits map[errs.Kind]string
 
+const successExit = "success, also if there was nothing left to do"
+
 var (
 	everyExit = exits{
-		errs.Failed:  "it was tried and did not work, or was interrupted",
-		errs.Invalid: "an argument, a flag or the configuration makes no sense; nothing was tried",
+		errs.Failed:  "the operation failed or was interrupted",
+		errs.Invalid: "an argument, flag or configuration is invalid; nothing was changed",
 	}
 	clusterExit = exits{
-		errs.Unavailable: "no coordinator that knows a leader can be reached, or a host cannot be",
+		errs.Unavailable: "the leader or a required host cannot be reached",
 		errs.Timeout:     "a deadline passed",
-		errs.Forbidden:   "your key is not known to the cluster, or your role may not do this",
+		errs.Forbidden:   "your key is unknown, or your role does not allow this",
 	}
 )
 
@@ -72,7 +74,7 @@ func exitLines(p page) string {
 		maps.Copy(all, clusterExit)
 	}
 	maps.Copy(all, p.exits)
-	lines := []string{"0  done; for what was done already, too"}
+	lines := []string{"0  " + successExit}
 	for _, kind := range slices.Sorted(maps.Keys(all)) {
 		lines = append(lines, fmt.Sprintf("%d  %s", kind.ExitCode(), all[kind]))
 	}
@@ -126,11 +128,11 @@ func badFlag(err error) string {
 	return fmt.Sprintf("--%s: %s", name, errors.Unwrap(bad))
 }
 
-// writeHelp is `drover help VERB`.
+// writeHelp is `drover help COMMAND`.
 func writeHelp(w io.Writer, cmd *cobra.Command) {
 	fmt.Fprintf(w, "%s - %s\n\nUSAGE\n  %s\n", cmd.CommandPath(), cmd.Short, usage(cmd))
 	if len(cmd.Aliases) > 0 {
-		fmt.Fprintf(w, "\nALSO\n  %s\n", strings.Join(cmd.Aliases, ", "))
+		fmt.Fprintf(w, "\nALIASES\n  %s\n", strings.Join(cmd.Aliases, ", "))
 	}
 	if cmd.Long != "" {
 		fmt.Fprintf(w, "\nDESCRIPTION\n%s\n", wrapped(cmd.Long, "  ", 98))
@@ -144,7 +146,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 		}
 	}
 	if len(cmd.Groups()) == 0 && cmd.HasAvailableSubCommands() {
-		fmt.Fprint(w, "\nVERBS\n")
+		fmt.Fprint(w, "\nCOMMANDS\n")
 		for _, c := range cmd.Commands() {
 			if c.IsAvailableCommand() {
 				fmt.Fprintf(w, "  %-13s %s\n", c.Name(), c.Short)
@@ -165,7 +167,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 func usage(cmd *cobra.Command) string {
 	line := cmd.CommandPath()
 	if cmd.HasAvailableSubCommands() {
-		return line + " VERB"
+		return line + " COMMAND"
 	}
 	if _, args, ok := strings.Cut(cmd.Use, " "); ok {
 		name, rest, dashed := strings.Cut(args, "-- ")

@@ -84,7 +84,7 @@ func manVerbs(b *bytes.Buffer, cmd *cobra.Command) {
 		list(g.Title, g.ID)
 	}
 	if len(cmd.Groups()) == 0 && cmd.HasAvailableSubCommands() {
-		list("Verbs", "")
+		list("Commands", "")
 	}
 }
 

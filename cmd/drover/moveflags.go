@@ -29,25 +29,25 @@ type moveFlags struct {
 func (m *moveFlags) common(flags *pflag.FlagSet) {
 	m.flags = flags
 	d := configs.DefaultClient().Migrate
-	configs.DurationVar(flags, &m.migrate.Downtime, "downtime", d.Downtime, "freeze the tree once the predicted blackout is within it")
-	flags.StringVar(&m.migrate.Policy, "policy", d.Policy, "gentle, fast or must-move: the defaults of what follows; see below")
-	flags.BoolVar(&m.strict, "strict", false, "fail instead of letting it stand still for longer than --downtime, or a quarter longer at most; else by policy")
-	configs.DurationVar(flags, &m.patience, "patience", 0, "how long to wait for a quiet moment when --downtime cannot be met; else by policy")
-	flags.IntVar(&m.throttle, "throttle", 0, "percent of its time, up to 80, that may be taken from a tree that writes too much; else by policy")
-	flags.IntVar(&m.migrate.MaxRounds, "max-rounds", d.MaxRounds, "rounds of copying while the tree runs, 1 to 64; else by policy")
-	configs.DurationVar(flags, &m.freeze, "freeze-deadline", 0, "from the freeze to the verdict; then it is rolled back; else by the blackout that is expected, at least 30s")
-	flags.StringVar(&m.migrate.Tracker, "tracker", d.Tracker, "how changed pages are found: wp, softdirty or hash; else the best there is")
-	flags.StringVar(&m.migrate.Compression, "compression", d.Compression, "none, s2 or zstd; else by link and processors")
-	flags.StringVar(&m.migrate.Fill, "fill", d.Fill, "held: the target's memory is in place before the tree runs; running: it is filled in while the tree runs; else by its size")
-	flags.Var(&m.migrate.Bandwidth, "bandwidth", "bytes a second on the wire while the tree runs, as 100MB; the cut-over is not limited; 0 is no limit; else by policy")
+	configs.DurationVar(flags, &m.migrate.Downtime, "downtime", d.Downtime, "blackout budget; the tree is frozen once the prediction fits it")
+	flags.StringVar(&m.migrate.Policy, "policy", d.Policy, "gentle, fast or must-move; sets the defaults of other flags")
+	flags.BoolVar(&m.strict, "strict", false, "give up if --downtime cannot be met; a freeze may overrun it by a quarter (default: set by --policy)")
+	configs.DurationVar(flags, &m.patience, "patience", 0, "time to wait for a quiet moment if --downtime cannot be met (default: set by --policy)")
+	flags.IntVar(&m.throttle, "throttle", 0, "maximum slowdown of a write-heavy tree in percent, up to 80 (default: set by --policy)")
+	flags.IntVar(&m.migrate.MaxRounds, "max-rounds", d.MaxRounds, "maximum number of rounds, 1 to 64 (default: set by --policy)")
+	configs.DurationVar(flags, &m.freeze, "freeze-deadline", 0, "roll back if no verdict comes this long after the freeze (default: 10 times the predicted blackout, at least 30s)")
+	flags.StringVar(&m.migrate.Tracker, "tracker", d.Tracker, "how to find changed pages: wp, softdirty or hash (default: the best available)")
+	flags.StringVar(&m.migrate.Compression, "compression", d.Compression, "none, s2 or zstd (default: adapt to the link and the CPUs)")
+	flags.StringVar(&m.migrate.Fill, "fill", d.Fill, "fill in memory before the tree runs (held) or while it runs (running) (default: chosen by size)")
+	flags.Var(&m.migrate.Bandwidth, "bandwidth", "bytes per second during rounds, such as 100MB, or 0 for no limit (default: set by --policy)")
 	configs.DurationVar(flags, &m.migrate.Probation, "probation", d.Probation, "how long the source is held after the release")
 }
 
 // single adds those of a verb that moves one workload.
 func (m *moveFlags) single(flags *pflag.FlagSet) {
-	flags.Var(&m.final, "final-state", "what the target's tree is left as: running or stopped (default running)")
-	flags.Var(&m.sourceFinal, "source-final-state", "what the source's tree is left as in the end: dead, or stopped and fenced (default dead)")
-	configs.DurationVar(flags, &m.migrate.Deadline, "deadline", configs.DefaultClient().Migrate.Deadline, "for all up to the verdict; then it is rolled back")
+	flags.Var(&m.final, "final-state", "final state on the target: running or stopped (default running)")
+	flags.Var(&m.sourceFinal, "source-final-state", "final state on the source: dead, or stopped and fenced (default dead)")
+	configs.DurationVar(flags, &m.migrate.Deadline, "deadline", configs.DefaultClient().Migrate.Deadline, "roll back if no verdict comes within this time")
 }
 
 // check refuses what makes no sense before anything is asked.

@@ -19,12 +19,12 @@ type probeFlags struct {
 
 func (p *probeFlags) add(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&p.tcp, "tcp", nil,
-		"port, or IP address and port, that must take connections; may be repeated")
+		"port, or IP address and port, that must accept connections (repeatable)")
 	flags.StringArrayVar(&p.http, "http", nil,
-		"port and path, as 8080/health, that must answer with a status below 400; may be repeated")
+		"port and path, such as 8080/health, that must return a status below 400 (repeatable)")
 	flags.StringArrayVar(&p.command, "command", nil,
-		"command that must exit with 0, run inside the workload; may be repeated")
-	configs.DurationVar(flags, &p.within, "within", 0, "time for all of these to pass, else 30s")
+		"command to run inside the workload; must exit with 0 (repeatable)")
+	configs.DurationVar(flags, &p.within, "within", 0, "time limit for all probes (default 30s)")
 }
 
 func (p *probeFlags) probing() api.Probing {

@@ -12,11 +12,11 @@ import (
 	"drover/internal/errs"
 )
 
-const rootLong = `drover moves running Linux process trees between hosts, live: a tree's memory is copied while it runs, it stands still for a fraction of a second, and it goes on over there, open connections included. It never runs two copies and never loses one: whatever fails before the verdict, the tree goes on where it was.
+const rootLong = `drover moves running Linux process trees between hosts. It copies a tree's memory while the tree runs, pauses it for a fraction of a second, and resumes it on the target with its connections open. A move never runs two copies. If it fails before the verdict, the tree continues on the source.
 
-A cluster is one, three or five coordinators, which decide and record, and one worker on each host, which acts. The verbs below ask a coordinator; any of them will do. Each verb can be repeated: what is done already is not done twice.
+A cluster has one, three or five coordinators, which decide and record, and one worker per host. Commands can use any coordinator, and are safe to repeat.
 
-Every verb prints text for people, or with --json one JSON value a line for programs. Errors go to standard error, as one line with the next step below it, or with --json as one object with error, kind, code and next.`
+Commands print text, or with --json one JSON value per line. Errors go to standard error with a suggested next step; with --json, as an object with error, kind, code and next.`
 
 const rootExample = `drover cluster init home --advertise alpha:7201            # a new cluster, with one coordinator
 drover run web --address 10.0.0.50/24 -- nginx -g 'daemon off;'
@@ -62,8 +62,8 @@ func newRoot(a *app) *cobra.Command {
 		}
 		return badUse(cmd, "%s", badFlag(err))
 	})
-	root.PersistentFlags().BoolVar(&a.json, "json", false, "print JSON, one value a line, errors too")
-	root.PersistentFlags().StringVar(&a.config, "config", "", "configuration file, else DROVER_CONFIG, ~/.config/drover/client.yaml or /etc/drover/client.yaml; daemons have their own in /etc/drover")
+	root.PersistentFlags().BoolVar(&a.json, "json", false, "print results and errors as JSON, one value per line")
+	root.PersistentFlags().StringVar(&a.config, "config", "", "configuration file (default: DROVER_CONFIG, ~/.config/drover/client.yaml or /etc/drover/client.yaml; for daemons, their file in /etc/drover)")
 	root.AddGroup(groups...)
 	for id, verbs := range map[string][]*cobra.Command{
 		"trees": {a.cmdRun(), a.cmdAdopt(), a.cmdWorkloads(), a.cmdShow(), a.cmdLogs(), a.cmdStop(), a.cmdContinue(), a.cmdRemove(),
@@ -104,7 +104,7 @@ func families(cmd *cobra.Command) {
 			writeHelp(cmd.OutOrStdout(), cmd)
 			return nil
 		}
-		err := errs.New(errs.Invalid, "%sthere is no verb %q", verbs(cmd), args[0])
+		err := errs.New(errs.Invalid, "%sthere is no command %q", verbs(cmd), args[0])
 		if cmd.SuggestionsMinimumDistance = 2; len(args[0]) < 5 { // else every short verb is near
 			cmd.SuggestionsMinimumDistance = 1
 		}
