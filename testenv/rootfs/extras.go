@@ -34,6 +34,7 @@ var extras = []struct {
 	{"jq", []string{"jq"}},
 	{"zoo", []string{"apache2", "ffmpeg", "memcached", "prometheus", "python3-pika", "rabbitmq-server"}}, // for TestZoo of testenv/e2e/programs
 	{"podman", []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
+	{"watching", []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}}, // for testenv/e2e/watching
 }
 
 // Extras lists what Layers can add.
