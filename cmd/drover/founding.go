@@ -9,6 +9,7 @@ import (
 
 	"drover/configs"
 	"drover/coordinator/api"
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/pki"
 	"drover/internal/workload"
@@ -192,12 +193,7 @@ func writeJSON(file string, v any) error {
 
 // writeNew writes a secret to a file that must not exist, and sees that it is on the disk.
 func writeNew(file string, data []byte) error {
-	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return errs.New(errs.Failed, "write %s: %w", file, err)
-	}
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := durable.Create(file, data); err != nil {
 		return errs.New(errs.Failed, "write %s: %w", file, err)
 	}
 	return nil

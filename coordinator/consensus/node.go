@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/coordinator/record"
+	"drover/internal/durable"
 	"drover/internal/errs"
 )
 
@@ -114,7 +115,7 @@ func openNode(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, errs.New(errs.Failed, "open the log %s: %w", file, err)
 	}
-	if err := writeSynced(begunMark(cfg.Dir), nil); err != nil {
+	if err := durable.Write(begunMark(cfg.Dir), nil); err != nil {
 		return nil, errors.Join(errs.New(errs.Failed, "note that a record was begun: %w", err), store.Close())
 	}
 	n := &Node{self: cfg.Self, store: store, fsm: newFSM()}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"drover/coordinator/record"
+	"drover/internal/durable"
 )
 
 // snapshots are Raft's own on files, each with a checksum over its description too: that says which entries it stands for and who the members
@@ -59,7 +60,7 @@ func (s *sealingSink) Close() error {
 	if err != nil {
 		return err
 	}
-	return writeSynced(filepath.Join(s.dir, sumFile), []byte(sum))
+	return durable.Write(filepath.Join(s.dir, sumFile), []byte(sum))
 }
 
 func sumOf(file string) (string, error) {
@@ -69,27 +70,6 @@ func sumOf(file string) (string, error) {
 	}
 	sum := sha256.Sum256(b)
 	return hex.EncodeToString(sum[:]) + "\n", nil
-}
-
-// writeSynced returns when the file and its name are on the disk.
-func writeSynced(file string, content []byte) error {
-	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(file))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // verify reads every snapshot and says up to which entry the newest stands. One that was not finished is removed; one that is damaged is an

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
+	"drover/internal/durable"
 	"drover/internal/errs"
 )
 
@@ -104,7 +105,7 @@ func renew(path string) error {
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(fresh))
 	}
-	return syncDir(filepath.Dir(path))
+	return durable.Sync(filepath.Dir(path))
 }
 
 func copyTo(path string, old *bbolt.DB) error {

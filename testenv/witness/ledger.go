@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"drover/internal/durable"
 )
 
 // Ledger is a directory in which a tree writes a record of each beat before it beats: whoever hears the beat knows that the record is on the disk. The
@@ -38,11 +40,7 @@ func (l Ledger) Write(n uint64) error {
 	if err != nil || !fresh {
 		return err
 	}
-	dir, err := os.Open(string(l))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return durable.Sync(string(l))
 }
 
 // Holds returns nil if all records up to the nth are there, but for those in whose place there is a later one.

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/worker/container/standin"
 	"drover/worker/pace"
@@ -169,23 +170,7 @@ const (
 
 // writeNote returns when one of them is on the disk.
 func writeNote(bundle, name, text string) error {
-	f, err := os.OpenFile(filepath.Join(bundle, name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_SYNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return syncDir(bundle)
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return durable.Write(filepath.Join(bundle, name), []byte(text))
 }
 
 // readNote returns its text, "" if there is none.

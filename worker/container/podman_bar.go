@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"drover/internal/durable"
 )
 
 // podman has no option that refuses a start. But each start begins by removing the files of the last conmon, and fails
@@ -28,7 +30,7 @@ func (podman) Bar(c Container) error {
 			return err
 		}
 	}
-	return errors.Join(writeNote(dir, "README", barText), syncDir(c.Bundle))
+	return errors.Join(writeNote(dir, "README", barText), durable.Sync(c.Bundle))
 }
 
 func barred(bundle string) bool {

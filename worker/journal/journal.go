@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/migration"
 )
@@ -71,7 +72,7 @@ func (j *Journal) load() (Contents, error) {
 		}
 	}
 	j.next = uint64(len(got.Records)) + 1
-	if err := errors.Join(j.file.Sync(), syncDir(j.path)); err != nil {
+	if err := errors.Join(j.file.Sync(), durable.Sync(filepath.Dir(j.path))); err != nil {
 		return Contents{}, errs.New(errs.Failed, "sync journal %s: %w", j.path, err)
 	}
 	return got, nil
@@ -134,7 +135,7 @@ func (j *Journal) Compact(keep func(Record) bool) error {
 	}
 	j.file.Close()
 	j.file, j.next = f, kept+1
-	if err := syncDir(j.path); err != nil { // which of the two a crash leaves under that name cannot be known
+	if err := durable.Sync(filepath.Dir(j.path)); err != nil { // which of the two a crash leaves under that name cannot be known
 		j.broken = err
 		return errs.New(errs.Failed, "rewrite journal %s: %w", j.path, err).WithNext("mend the disk, then restart the worker")
 	}
@@ -198,13 +199,4 @@ func replace(path string, content []byte) (*os.File, error) {
 		return nil, err
 	}
 	return f, nil
-}
-
-func syncDir(path string) error {
-	d, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }

@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/workload"
 	"drover/worker/api"
@@ -79,7 +80,7 @@ func (r *Runner) decide(o api.CommandOrder, dir string) error {
 	} else if err := r.mayBegin(o); err != nil {
 		files[notRunFile] = err.Error()
 	}
-	if err := publish(dir, files); err != nil {
+	if err := durable.CreateDir(dir, files); err != nil {
 		return err
 	}
 	if _, never := files[notRunFile]; never {
@@ -103,32 +104,6 @@ func (r *Runner) mayBegin(o api.CommandOrder) error {
 		}
 	}
 	return r.Objection()
-}
-
-// publish makes a directory with files in one step that survives a power cut.
-func publish(dir string, files map[string]string) error {
-	draft := dir + ".new"
-	if err := errors.Join(os.RemoveAll(draft), os.MkdirAll(draft, 0o700)); err != nil {
-		return err
-	}
-	for name, text := range files {
-		file := filepath.Join(draft, name)
-		if err := errors.Join(os.WriteFile(file, []byte(text), 0o600), flush(file), flush(draft)); err != nil {
-			return err
-		}
-	}
-	if err := os.Rename(draft, dir); err != nil {
-		return err
-	}
-	return errors.Join(flush(filepath.Dir(dir)), flush(filepath.Dir(filepath.Dir(dir))))
-}
-
-func flush(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 func begin(dir, command string) error {

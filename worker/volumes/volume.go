@@ -13,6 +13,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/owned"
 	"drover/internal/workload"
@@ -266,11 +267,4 @@ func (v *Volume) Sync() error {
 	return syncDir(filepath.Dir(v.Host)) // its name may stand on another file system
 }
 
-func syncDir(path string) error {
-	d, err := openDir(path)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
-}
+func syncDir(path string) error { return durable.SyncOpened(openDir(path)) }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"drover/internal/durable"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 	"drover/worker/volumes"
@@ -94,7 +95,7 @@ func (h *Host) changeAsides(f func([]workerapi.SetAside) []workerapi.SetAside) e
 	if err != nil {
 		return err
 	}
-	return replace(h.store.asides(), b)
+	return durable.Replace(h.store.asides(), b)
 }
 
 // earlierAside ends the name of a directory in which the first release set aside what a volume had taken the place of.

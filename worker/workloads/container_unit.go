@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/worker/container"
@@ -23,7 +24,7 @@ func (h *Host) noteUnit(name string, files []container.UnitFile) error {
 	if err != nil || len(files) == 0 {
 		return err
 	}
-	return replace(h.unitNote(name), b)
+	return durable.Replace(h.unitNote(name), b)
 }
 
 // installUnit installs the files that wait, if there are any.

@@ -17,6 +17,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/atrest"
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/owned"
@@ -137,10 +138,10 @@ func seal(ctx context.Context, dir *checkpointDir, m manifest) (digest string, s
 	}
 	sum := sha256.Sum256(b)
 	digest = hex.EncodeToString(sum[:])
-	if err := replaceIn(dir.root, manifestFile, b); err != nil {
+	if err := durable.ReplaceIn(dir.root, manifestFile, b); err != nil {
 		return "", 0, err
 	}
-	if err := replaceIn(dir.root, digestFile, []byte(digest+"\n")); err != nil {
+	if err := durable.ReplaceIn(dir.root, digestFile, []byte(digest+"\n")); err != nil {
 		return "", 0, err
 	}
 	return digest, size, dir.inPlace()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"drover/engine"
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
@@ -100,41 +101,10 @@ func (s store) save(r record) error {
 	if err := os.MkdirAll(s.home(r.Spec.Name), 0o700); err != nil {
 		return errs.New(errs.Failed, "make the directory of workload %s: %w", r.Spec.Name, err)
 	}
-	if err := replace(s.file(r.Spec.Name), b); err != nil {
+	if err := durable.Replace(s.file(r.Spec.Name), b); err != nil {
 		return errs.New(errs.Failed, "write the record of workload %s: %w", r.Spec.Name, err)
 	}
 	return nil
-}
-
-// replace writes a file under another name, and renames it when it is on the disk.
-func replace(path string, content []byte) error {
-	dir, err := os.OpenRoot(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return replaceIn(dir, filepath.Base(path), content)
-}
-
-// replaceIn is replace of a file in dir.
-func replaceIn(dir *os.Root, name string, content []byte) error {
-	tmp := name + ".new"
-	f, err := dir.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := dir.Rename(tmp, name); err != nil {
-		return err
-	}
-	d, err := dir.Open(".")
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // load reads all records. One that cannot be read is an error: a worker that forgot a tree could start a second one.
