@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/fdpass"
 )
 
 // A restored tree ends up as a child of the nearest subreaper above its CRIU. For a container that must be its monitor.
@@ -184,26 +186,13 @@ func sendLaunch(c *net.UnixConn, v any, files ...*os.File) error {
 	if err != nil {
 		return err
 	}
-	var fds []int
-	for _, f := range files {
-		fds = append(fds, int(f.Fd()))
-	}
-	_, _, err = c.WriteMsgUnix(b, unix.UnixRights(fds...), nil)
-	return err
+	return fdpass.SendFiles(c, b, files...)
 }
 
 func receiveLaunch(c *net.UnixConn, v any) (files []*os.File, err error) {
-	b, rights := make([]byte, maxMessage), make([]byte, unix.CmsgSpace(4*mostLaunchFiles))
-	n, more, _, _, err := c.ReadMsgUnix(b, rights)
+	p, err := fdpass.Receive(c, make([]byte, maxMessage), mostLaunchFiles)
 	if err != nil {
 		return nil, err
 	}
-	messages, err := unix.ParseSocketControlMessage(rights[:more])
-	for _, m := range messages {
-		fds, _ := unix.ParseUnixRights(&m) // nothing else is sent
-		for _, fd := range fds {
-			files = append(files, os.NewFile(uintptr(fd), "for criu"))
-		}
-	}
-	return files, errors.Join(err, json.Unmarshal(b[:n], v))
+	return p.Files(), json.Unmarshal(p.Data, v)
 }

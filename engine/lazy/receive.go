@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/fdpass"
 )
 
 // accept waits for the engine, and reads its conversation to the end.
@@ -106,7 +108,7 @@ func (f *Filler) handRest() error {
 	for len(f.unheld) > 0 && f.engine != nil {
 		uffd := f.unheld[0].descriptor()
 		if uffd != nil { // else the process has ended
-			if err := control(uffd, func(fd int) error { return f.sayWith(unix.UnixRights(fd), packetHeld) }); err != nil {
+			if err := control(uffd, func(fd int) error { return f.sayWith([]int{fd}, packetHeld) }); err != nil {
 				return err
 			}
 		}
@@ -141,18 +143,11 @@ const sayAgain = 2 * time.Millisecond
 // say sends the engine a packet, if it is there; unix.EAGAIN says that it is not reading. The caller holds mu.
 func (f *Filler) say(packet ...byte) error { return f.sayWith(nil, packet...) }
 
-func (f *Filler) sayWith(rights []byte, packet ...byte) error {
+func (f *Filler) sayWith(fds []int, packet ...byte) error {
 	if f.engine == nil {
 		return nil
 	}
-	raw, err := f.engine.SyscallConn()
-	if err != nil {
-		return fmt.Errorf("tell the engine: %w", err)
-	}
-	failed := raw.Control(func(fd uintptr) {
-		_, err = unix.SendmsgN(int(fd), packet, rights, nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
-	})
-	if failed == nil && errors.Is(err, unix.EAGAIN) {
+	if errors.Is(fdpass.TrySend(f.engine, packet, fds...), unix.EAGAIN) {
 		return unix.EAGAIN
 	}
 	return nil // or it has gone, which converse hears too
@@ -277,27 +272,14 @@ func receivePacket(c *net.UnixConn) (packet []byte, files []*os.File, err error)
 }
 
 func receiveInto(c *net.UnixConn, b []byte) (packet []byte, files []*os.File, err error) {
-	oob := make([]byte, unix.CmsgSpace(4))
-	n, oobn, _, _, err := c.ReadMsgUnix(b, oob)
-	if err == nil && n == 0 {
+	p, err := fdpass.Receive(c, b, 1)
+	if err == nil && len(p.Data) == 0 {
 		err = io.EOF
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	msgs, err := unix.ParseSocketControlMessage(oob[:oobn])
-	if err != nil || len(msgs) == 0 {
-		return b[:n], nil, err
-	}
-	fds, err := unix.ParseUnixRights(&msgs[0])
-	if err != nil {
-		return b[:n], nil, err
-	}
-	for _, fd := range fds {
-		unix.CloseOnExec(fd)
-		files = append(files, os.NewFile(uintptr(fd), "received"))
-	}
-	return b[:n], files, nil
+	return p.Data, p.Files(), nil
 }
 
 // isUserfaultfd says whether a descriptor is what CRIU sends: anything else is not to be read from.

@@ -14,6 +14,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/fdpass"
 )
 
 // The conversation has three parts. CRIU connects to criuSocket in its working directory and sends every process's pid and
@@ -223,7 +224,7 @@ func (r *Relay) pass(c *net.UnixConn) error {
 	}
 	defer f.Close()
 	fd := int(f.Fd()) // which makes it a blocking one, here as well
-	_, _, err = r.filler.WriteMsgUnix([]byte{packetCRIU}, unix.UnixRights(fd), nil)
+	err = fdpass.Send(r.filler, []byte{packetCRIU}, fd)
 	return errors.Join(err, unix.SetNonblock(fd, true))
 }
 

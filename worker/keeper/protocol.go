@@ -3,16 +3,14 @@ package keeper
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/fdpass"
 	"drover/internal/migration"
 )
 
@@ -165,16 +163,7 @@ func send(c *net.UnixConn, v any, files ...*os.File) error {
 	if len(b) > maxPacket {
 		return errs.New(errs.Invalid, "a message of %d bytes is more than a keeper takes (%d)", len(b), maxPacket)
 	}
-	var rights []byte
-	if len(files) > 0 {
-		fds := make([]int, len(files))
-		for i, f := range files {
-			fds[i] = int(f.Fd())
-		}
-		rights = unix.UnixRights(fds...)
-	}
-	_, _, err = c.WriteMsgUnix(b, rights, nil)
-	return err
+	return fdpass.SendFiles(c, b, files...)
 }
 
 // packets are buffers for receive. New ones would make the collector run while a tree stands still.
@@ -184,45 +173,19 @@ var packets = sync.Pool{New: func() any { return new([maxPacket]byte) }}
 func receive(c *net.UnixConn, v any) ([]*os.File, error) {
 	room := packets.Get().(*[maxPacket]byte)
 	defer packets.Put(room)
-	b := room[:]
-	oob := make([]byte, unix.CmsgSpace(4*maxFiles))
-	n, oobn, flags, _, err := c.ReadMsgUnix(b, oob)
+	p, err := fdpass.Receive(c, room[:], maxFiles)
 	if err != nil {
 		return nil, err
 	}
-	files, err := filesIn(oob[:oobn])
+	files := p.Files()
 	switch {
-	case err != nil:
-		return files, err
-	case n == 0:
+	case len(p.Data) == 0:
 		return files, net.ErrClosed // the other end is gone
-	case flags&(unix.MSG_TRUNC|unix.MSG_CTRUNC) != 0:
+	case p.Truncated:
 		return files, errs.New(errs.Invalid, "a message is too long")
 	}
-	if err := json.Unmarshal(b[:n], v); err != nil {
+	if err := json.Unmarshal(p.Data, v); err != nil {
 		return files, errs.New(errs.Invalid, "a message cannot be read: %w", err)
-	}
-	return files, nil
-}
-
-func filesIn(oob []byte) ([]*os.File, error) {
-	if len(oob) == 0 {
-		return nil, nil
-	}
-	msgs, err := unix.ParseSocketControlMessage(oob)
-	if err != nil {
-		return nil, fmt.Errorf("read descriptors: %w", err)
-	}
-	var files []*os.File
-	for _, m := range msgs {
-		fds, err := unix.ParseUnixRights(&m)
-		if err != nil {
-			continue // credentials: not asked for
-		}
-		for _, fd := range fds {
-			unix.CloseOnExec(fd)
-			files = append(files, os.NewFile(uintptr(fd), "received"))
-		}
 	}
 	return files, nil
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/fdpass"
 )
 
 // What crosses the socket (SOCK_SEQPACKET, JSON, one packet a message): a request with the process's pidfd beside it, then its answer;
@@ -79,58 +81,36 @@ func send(c *net.UnixConn, v any, fd int) error {
 	if err != nil {
 		return err
 	}
-	var rights []byte
-	if fd >= 0 {
-		rights = unix.UnixRights(fd)
+	if fd < 0 {
+		return fdpass.Send(c, b)
 	}
-	_, _, err = c.WriteMsgUnix(b, rights, nil)
-	return err
+	return fdpass.Send(c, b, fd)
 }
 
 // receive reads one message. The descriptor beside it, -1 if there is none, is the caller's; io.EOF means that nobody is there any more.
 func receive(c *net.UnixConn, v any) (fd int, err error) {
-	b, oob := make([]byte, maxMessage), make([]byte, unix.CmsgSpace(4))
-	n, oobn, flags, _, err := c.ReadMsgUnix(b, oob)
+	p, err := fdpass.Receive(c, make([]byte, maxMessage), 1)
 	if err != nil {
 		return -1, err
 	}
-	if fd, err = rightIn(oob[:oobn]); err != nil {
-		return -1, err
+	fd = -1
+	if len(p.FDs) > 0 {
+		fd = p.FDs[0]
+		for _, extra := range p.FDs[1:] {
+			unix.Close(extra)
+		}
 	}
 	switch {
-	case n == 0:
+	case len(p.Data) == 0:
 		err = io.EOF
-	case flags&(unix.MSG_TRUNC|unix.MSG_CTRUNC) != 0:
+	case p.Truncated:
 		err = fmt.Errorf("a message of more than %d bytes", maxMessage)
 	default:
-		err = json.Unmarshal(b[:n], v)
+		err = json.Unmarshal(p.Data, v)
 	}
 	if err != nil && fd >= 0 {
 		unix.Close(fd)
 		fd = -1
 	}
 	return fd, err
-}
-
-// rightIn is the descriptor beside a message, -1 if there is none.
-func rightIn(oob []byte) (fd int, err error) {
-	messages, err := unix.ParseSocketControlMessage(oob)
-	if err != nil {
-		return -1, err
-	}
-	fd = -1
-	for _, m := range messages {
-		fds, err := unix.ParseUnixRights(&m)
-		if err != nil {
-			continue // something else
-		}
-		for _, got := range fds {
-			if fd >= 0 {
-				unix.Close(got) // nobody sends two
-				continue
-			}
-			fd = got
-		}
-	}
-	return fd, nil
 }

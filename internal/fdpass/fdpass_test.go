@@ -1,0 +1,70 @@
+package fdpass
+
+import (
+	"errors"
+	"net"
+	"os"
+	"slices"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func pair(t *testing.T) (ends [2]*net.UnixConn) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	must(t, err)
+	for i, f := range (Packet{FDs: fds[:]}).Files() {
+		c, err := net.FileConn(f)
+		must(t, errors.Join(err, f.Close()))
+		t.Cleanup(func() { c.Close() })
+		ends[i] = c.(*net.UnixConn)
+	}
+	return ends
+}
+
+func TestAPacketArrivesWholeOrIsMarkedTruncated(t *testing.T) {
+	ends := pair(t)
+	dir, err := os.Open(t.TempDir())
+	must(t, err)
+	defer dir.Close()
+	sent, err := dir.Stat()
+	must(t, err)
+	for _, c := range []struct {
+		data      string
+		files     int
+		truncated bool
+	}{{"ab", 0, false}, {"ab", 2, false}, {"abc", 1, true}, {"ab", 3, true}} {
+		must(t, SendFiles(ends[0], []byte(c.data), slices.Repeat([]*os.File{dir}, c.files)...))
+		p, err := Receive(ends[1], make([]byte, 2), 2)
+		must(t, err)
+		if string(p.Data) != "ab" || len(p.FDs) != min(c.files, 2) || p.Truncated != c.truncated {
+			t.Errorf("sent %+v, got %+v", c, p)
+		}
+		for _, f := range p.Files() {
+			got, err := f.Stat()
+			must(t, err)
+			if flags, _ := unix.FcntlInt(f.Fd(), unix.F_GETFD, 0); flags != unix.FD_CLOEXEC || !os.SameFile(got, sent) {
+				t.Errorf("got %v with flags %#x", got, flags)
+			}
+			f.Close()
+		}
+	}
+}
+
+func TestTrySendDoesNotWaitForAReader(t *testing.T) {
+	ends := pair(t)
+	var err error
+	for err == nil {
+		err = TrySend(ends[0], make([]byte, 1024))
+	}
+	if !errors.Is(err, unix.EAGAIN) {
+		t.Errorf("got %v", err)
+	}
+}
