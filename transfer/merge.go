@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"drover/internal/errs"
+	"drover/internal/notify"
 )
 
 const (
@@ -21,17 +22,11 @@ type merge struct {
 	next    uint64            // number of the frame to be taken
 	frames  map[uint64]*frame // that wait, all of them from next on
 	bytes   int               // in frames
-	changed chan struct{}     // closed and replaced at each change
+	changed notify.Signal
 }
 
 func newMerge() *merge {
-	return &merge{next: 1, frames: map[uint64]*frame{}, changed: make(chan struct{})}
-}
-
-// wake is called with m.mu held.
-func (m *merge) wake() {
-	close(m.changed)
-	m.changed = make(chan struct{})
+	return &merge{next: 1, frames: map[uint64]*frame{}}
 }
 
 // begun says whether any frame has come.
@@ -68,13 +63,13 @@ func (m *merge) offer(f *frame) (changed <-chan struct{}, err error) {
 		return nil, nil
 	case f.number == m.next, m.bytes+f.wireSize() <= mergeAhead:
 	case there:
-		return m.changed, nil
+		return m.changed.Next(), nil
 	case m.bytes+f.wireSize() > mergeMost:
 		return nil, errs.New(errs.Failed, "frame %d is missing, and %d bytes of later ones are here: %w", m.next, m.bytes, ErrTooLarge)
 	}
 	m.frames[f.number] = f
 	m.bytes += f.wireSize()
-	m.wake()
+	m.changed.Broadcast()
 	return nil, nil
 }
 
@@ -82,12 +77,12 @@ func (m *merge) offer(f *frame) (changed <-chan struct{}, err error) {
 func (m *merge) take(ctx context.Context) (*frame, error) {
 	for {
 		m.mu.Lock()
-		f, changed := m.frames[m.next], m.changed
+		f, changed := m.frames[m.next], m.changed.Next()
 		if f != nil {
 			delete(m.frames, m.next)
 			m.next++
 			m.bytes -= f.wireSize()
-			m.wake()
+			m.changed.Broadcast()
 		}
 		m.mu.Unlock()
 		if f != nil {

@@ -3,6 +3,8 @@ package transfer
 import (
 	"context"
 	"sync"
+
+	"drover/internal/notify"
 )
 
 // nobody is the lane of a frame that waits to be written.
@@ -33,17 +35,11 @@ type outbox struct {
 	state      state
 	lanes      int // there are or are being made
 	reconnects int
-	changed    chan struct{} // closed and replaced at each change
+	changed    notify.Signal
 }
 
 func newOutbox(m *Meter, codec *chooser, config SenderConfig, key []byte) *outbox {
-	return &outbox{config: config, key: key, meter: m, codec: codec, lanes: 1, changed: make(chan struct{})}
-}
-
-// wake is called with o.mu held.
-func (o *outbox) wake() {
-	close(o.changed)
-	o.changed = make(chan struct{})
+	return &outbox{config: config, key: key, meter: m, codec: codec, lanes: 1}
 }
 
 // wait waits until ok, called with o.mu held, says so. What came before the end counts: a target that has said that all is
@@ -52,7 +48,7 @@ func (o *outbox) wait(ctx context.Context, over <-chan struct{}, ok func() bool)
 	var end error
 	for {
 		o.mu.Lock()
-		changed := o.changed
+		changed := o.changed.Next()
 		done := ok()
 		o.mu.Unlock()
 		if done {
@@ -92,7 +88,7 @@ func (o *outbox) add(ctx context.Context, frame []byte) error {
 		o.frames = append(o.frames, unacked{number(frame, o.acked+uint64(len(o.frames))+1), nobody, true})
 		o.bytes += len(frame)
 		o.queue(len(frame))
-		o.wake()
+		o.changed.Broadcast()
 		return true
 	})
 }
@@ -142,7 +138,7 @@ func (o *outbox) lost(lane int) {
 		}
 	}
 	o.first = 0
-	o.wake()
+	o.changed.Broadcast()
 }
 
 // note takes the target's word. A lane may be slower with it than another one was.
@@ -172,7 +168,7 @@ func (o *outbox) note(s state) error {
 	o.frames, o.acked, o.first, o.state = o.frames[n:], s.applied, max(0, o.first-n), s
 	o.queue(-waited)
 	o.codec.acked(acked, len(o.frames) > 0)
-	o.wake()
+	o.changed.Broadcast()
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"drover/internal/errs"
+	"drover/internal/notify"
 )
 
 // unpackers is how many goroutines unpack frames and compute pages' digests.
@@ -44,14 +45,14 @@ type Receiver struct {
 	untold  int               // bytes applied since the state
 	result  Result            // valid once over is closed, as is err
 	err     error
-	changed chan struct{} // closed and replaced at each change
+	changed notify.Signal
 }
 
 // NewReceiver makes a receiver that fills target.
 func NewReceiver(target Target) *Receiver {
 	r := &Receiver{
 		merge: newMerge(), applier: newApplier(target), over: make(chan struct{}),
-		lanes: map[int]io.Closer{}, changed: make(chan struct{}),
+		lanes: map[int]io.Closer{},
 	}
 	r.ctx, r.end = context.WithCancel(context.Background())
 	return r
@@ -186,7 +187,7 @@ func (r *Receiver) read(ctx context.Context, rw io.Reader) error {
 func (r *Receiver) settle(ctx context.Context) {
 	for {
 		r.mu.Lock()
-		applied, changed := r.applied, r.changed
+		applied, changed := r.applied, r.changed.Next()
 		r.mu.Unlock()
 		if r.merge.emptyAt(applied + 1) {
 			return
@@ -205,7 +206,7 @@ func (r *Receiver) settle(ctx context.Context) {
 func (r *Receiver) inform(ctx context.Context, rw io.Writer, told state) error {
 	for {
 		r.mu.Lock()
-		now, changed := r.state, r.changed
+		now, changed := r.state, r.changed.Next()
 		r.mu.Unlock()
 		if now != told {
 			if err := writeState(rw, now); err != nil {
@@ -285,8 +286,7 @@ func (r *Receiver) apply(f *received) error {
 	if r.untold += size; answer || r.untold >= AckEvery {
 		r.untold, r.state = 0, now
 	}
-	close(r.changed)
-	r.changed = make(chan struct{})
+	r.changed.Broadcast()
 	if now.staged { // at once with the state: a source that has been told hangs up, which must not look like a loss
 		r.finishNow(result, nil)
 	}

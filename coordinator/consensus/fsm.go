@@ -10,20 +10,21 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/notify"
 )
 
 // fsm adapts the record to Raft. Raft calls it from one goroutine; mu guards the record against readers.
 type fsm struct {
 	mu      sync.RWMutex
 	state   *record.State
-	changed chan struct{} // closed and replaced at every change
+	changed notify.Signal
 	// outdated is set by the first command that this release does not know. The state stays as it was before that command.
 	outdated error
 	stopped  chan struct{} // closed when outdated is set
 }
 
 func newFSM() *fsm {
-	return &fsm{state: record.New(), changed: make(chan struct{}), stopped: make(chan struct{})}
+	return &fsm{state: record.New(), stopped: make(chan struct{})}
 }
 
 // Apply returns nil or the error with which the record refused the command.
@@ -45,7 +46,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		}
 		return err
 	}
-	f.wake()
+	f.changed.Broadcast()
 	return nil
 }
 
@@ -67,14 +68,8 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state = state
-	f.wake()
+	f.changed.Broadcast()
 	return nil
-}
-
-// wake tells everyone who waits that the record has changed; the caller holds mu.
-func (f *fsm) wake() {
-	close(f.changed)
-	f.changed = make(chan struct{})
 }
 
 // snapshot is a view of the record that no later command changes.

@@ -326,7 +326,7 @@ func (n *Node) Stopped() <-chan struct{} { return n.fsm.stopped }
 func (n *Node) Changed() <-chan struct{} {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	return n.fsm.changed
+	return n.fsm.changed.Next()
 }
 
 // Leads says whether this node thinks that it leads.

@@ -7,6 +7,7 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/migration"
+	"drover/internal/notify"
 	"drover/internal/reason"
 	workerapi "drover/worker/api"
 )
@@ -23,7 +24,7 @@ type Set struct {
 	live        map[migration.ID]Live
 	ended       []migration.ID                        // those in live that have ended, oldest first
 	inventories map[migration.ID]*workerapi.Inventory // of migrations just admitted
-	changed     chan struct{}                         // closed and replaced when live changes
+	changed     notify.Signal                         // fires when live changes
 }
 
 // Live is what a driver knows of a migration beyond the record. It dies with the lead.
@@ -36,7 +37,7 @@ type Live struct {
 // NewSet makes a set without drivers. They propose in by's name.
 func NewSet(log Log, hosts Hosts, by string, l *slog.Logger) *Set {
 	return &Set{
-		log: log, hosts: hosts, by: by, slog: l, changed: make(chan struct{}),
+		log: log, hosts: hosts, by: by, slog: l,
 		live: map[migration.ID]Live{}, inventories: map[migration.ID]*workerapi.Inventory{},
 	}
 }
@@ -131,7 +132,7 @@ func (s *Set) note(id migration.ID, st workerapi.SessionState) {
 		l.Target = st
 	}
 	s.live[id] = l
-	s.wake()
+	s.changed.Broadcast()
 }
 
 func (s *Set) noteWaits(id migration.ID, waits []reason.Reason) {
@@ -140,7 +141,7 @@ func (s *Set) noteWaits(id migration.ID, waits []reason.Reason) {
 	l := s.live[id]
 	l.Waits = waits
 	s.live[id] = l
-	s.wake()
+	s.changed.Broadcast()
 }
 
 // keepEnded is of how many ended migrations the last progress is kept, for those who look when all is over.
@@ -156,11 +157,6 @@ func (s *Set) end(id migration.ID) {
 	}
 }
 
-func (s *Set) wake() {
-	close(s.changed)
-	s.changed = make(chan struct{})
-}
-
 // Live is what the driver of id knows, or knew at its end; zero if there is none.
 func (s *Set) Live(id migration.ID) Live {
 	s.mu.Lock()
@@ -172,5 +168,5 @@ func (s *Set) Live(id migration.ID) Live {
 func (s *Set) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.changed
+	return s.changed.Next()
 }

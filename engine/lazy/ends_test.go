@@ -12,7 +12,7 @@ import (
 
 // TestAChildOfATreeThatIsKilledSeesNoZeros: a child that is forked between the failure and the kill gets zeros: its userfaultfd is closed at once.
 func TestAChildOfATreeThatIsKilledSeesNoZeros(t *testing.T) {
-	f := &Filler{come: make(chan struct{}), err: errors.New("failed"), vouched: true} // fail is just killing
+	f := &Filler{err: errors.New("failed"), vouched: true} // fail is just killing
 	fd, _, e := unix.Syscall(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK, 0, 0)
 	if e != 0 {
 		t.Fatal(e)

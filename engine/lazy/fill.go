@@ -136,9 +136,9 @@ func (f *Filler) finish(ctx context.Context) error {
 	}
 	f.mu.Lock()
 	for f.engine != nil && f.err == nil {
-		come := f.come
+		changed := f.changed.Next()
 		f.mu.Unlock()
-		<-come
+		<-changed
 		f.mu.Lock()
 	}
 	defer f.mu.Unlock()
@@ -227,13 +227,13 @@ func (p *pass) each(ctx context.Context, all []*space) error {
 func (f *Filler) awaitRelease(ctx context.Context) error {
 	for {
 		f.mu.Lock()
-		come, err, over := f.come, f.err, f.config.Eager || f.released || f.engine == nil
+		changed, err, over := f.changed.Next(), f.err, f.config.Eager || f.released || f.engine == nil
 		f.mu.Unlock()
 		if err != nil || over {
 			return err
 		}
 		select {
-		case <-come:
+		case <-changed:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

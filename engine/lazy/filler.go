@@ -13,6 +13,7 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/notify"
 )
 
 // Config says what a Filler fills.
@@ -45,7 +46,7 @@ type Filler struct {
 	spaces   []*space      // the images' processes first; nil until the engine has come
 	unheld   []*space      // of which the engine has no copy yet
 	missing  int           // of them, userfaultfds that have not come
-	come     chan struct{} // closed, and replaced, whenever one of these changes
+	changed  notify.Signal // fires whenever one of these changes
 	err      error         // why the memory cannot be filled
 	rebuilt  bool          // the restore is held
 	vouched  bool          // the engine may release the tree: no userfaultfd may be let go of before its page is in place
@@ -68,7 +69,7 @@ func Listen(dir string, c Config) (*Filler, error) {
 		d.Close()
 		return nil, fmt.Errorf("listen for a restore in %s: %w", dir, err)
 	}
-	f := &Filler{dir: d, config: c, listener: l, come: make(chan struct{})}
+	f := &Filler{dir: d, config: c, listener: l}
 	f.serving.Go(f.accept)
 	return f, nil
 }
@@ -114,7 +115,7 @@ func (f *Filler) fail(err error) {
 	}
 	f.err = err
 	vouched := f.vouched
-	f.changed()
+	f.changed.Broadcast()
 	f.mu.Unlock()
 	for vouched && f.config.Kill() != nil {
 		<-time.After(killAgain) // whoever asks for a page waits: nothing else may be done
@@ -150,12 +151,6 @@ func (f *Filler) hangUp() {
 	}
 }
 
-// changed wakes who waits. The caller holds mu.
-func (f *Filler) changed() {
-	close(f.come)
-	f.come = make(chan struct{})
-}
-
 // arriveTime bounds how long a restore may take from when the engine has come to its hold.
 const arriveTime = 2 * time.Minute
 
@@ -165,7 +160,7 @@ func (f *Filler) await(ctx context.Context, so func() bool) error {
 	var late <-chan time.Time
 	for {
 		f.mu.Lock()
-		come, err := f.come, f.err
+		changed, err := f.changed.Next(), f.err
 		waits := !so()
 		if f.filled {
 			err = errs.New(errs.Conflict, "it has been filled")
@@ -178,7 +173,7 @@ func (f *Filler) await(ctx context.Context, so func() bool) error {
 			return err
 		}
 		select {
-		case <-come:
+		case <-changed:
 		case <-ctx.Done():
 			return fmt.Errorf("wait for the engine: %w", ctx.Err())
 		case <-late:

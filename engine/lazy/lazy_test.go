@@ -321,12 +321,12 @@ func (b *bed) failed() <-chan struct{} {
 		defer close(known)
 		for {
 			b.filler.mu.Lock()
-			err, come := b.filler.err, b.filler.come
+			err, changed := b.filler.err, b.filler.changed.Next()
 			b.filler.mu.Unlock()
 			if err != nil {
 				return
 			}
-			<-come
+			<-changed
 		}
 	}()
 	return known

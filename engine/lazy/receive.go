@@ -50,7 +50,7 @@ func (f *Filler) converse(c *net.UnixConn) error {
 		return err
 	}
 	f.engine, f.memory, f.spaces, f.missing = c, memory, spaces, len(spaces)
-	f.changed()
+	f.changed.Broadcast()
 	f.mu.Unlock()
 	for {
 		what, file, err := receiveFile(c)
@@ -60,7 +60,7 @@ func (f *Filler) converse(c *net.UnixConn) error {
 		if (what == packetRebuilt || what == packetRuns) && file == nil {
 			f.mu.Lock()
 			f.rebuilt, f.released = true, what == packetRuns
-			f.changed()
+			f.changed.Broadcast()
 			f.mu.Unlock()
 			continue
 		}
@@ -82,7 +82,7 @@ func (f *Filler) deserted() error {
 	}
 	f.engine.Close()
 	f.engine = nil
-	f.changed()
+	f.changed.Broadcast()
 	return nil
 }
 
@@ -204,7 +204,7 @@ func (f *Filler) listen(c *net.UnixConn) error {
 				f.mu.Lock()
 				defer f.mu.Unlock()
 				f.released = true
-				f.changed()
+				f.changed.Broadcast()
 			})
 			return nil
 		case n < 0: // a zombie, which has no memory
@@ -247,7 +247,7 @@ func (f *Filler) begin(pid uint64, uffd *os.File) error {
 	s.mu.Unlock()
 	f.missing--
 	f.serving.Go(func() { f.serve(s, uffd) })
-	f.changed()
+	f.changed.Broadcast()
 	return nil
 }
 

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"drover/internal/notify"
 )
 
 // Trace is what was seen of one tree, in the order in which it came: runs of beats, and notes of what was done to it meanwhile. It is
@@ -16,7 +18,7 @@ type Trace struct {
 	runs []run
 	last Beat
 	by   map[string]uint64 // the count of each host's last beat
-	came chan struct{}     // closed with the next beat; nil if nobody waits
+	beat notify.Signal     // fires at every beat
 }
 
 // run is beats of one host, one after the other, with rising counts; or a note.
@@ -36,10 +38,7 @@ func (t *Trace) See(b Beat) {
 		t.by = map[string]uint64{}
 	}
 	t.by[b.Host] = b.Count
-	if t.came != nil {
-		close(t.came)
-		t.came = nil
-	}
+	t.beat.Broadcast()
 	if n := len(t.runs); n > 0 && t.runs[n-1].note == "" {
 		if r := &t.runs[n-1]; r.last.Host == b.Host && b.Count > r.last.Count && b.Clock >= r.last.Clock {
 			r.quiet = max(r.quiet, b.Seen.Sub(r.last.Seen))
@@ -79,13 +78,10 @@ func (t *Trace) Alive(ctx context.Context, host string, since time.Time) error {
 			t.mu.Unlock()
 			return nil
 		}
-		if t.came == nil {
-			t.came = make(chan struct{})
-		}
-		came := t.came
+		beat := t.beat.Next()
 		t.mu.Unlock()
 		select {
-		case <-came:
+		case <-beat:
 		case <-ctx.Done():
 			t.mu.Lock()
 			defer t.mu.Unlock()

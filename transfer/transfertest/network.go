@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"drover/internal/notify"
 )
 
 // Network joins hosts by connections in memory. Addresses are "host:port" with names for hosts. A cut loses nothing, as TCP
@@ -17,7 +19,7 @@ type Network struct {
 	cut       map[pair]bool
 	delay     time.Duration
 	room      int           // bytes that each direction of a connection holds
-	changed   chan struct{} // closed and replaced when a link or a listener comes or goes
+	changed   notify.Signal // fires when a link or a listener comes or goes
 }
 
 // pair is a link, its hosts in order.
@@ -32,12 +34,7 @@ func link(a, b string) pair {
 
 // NewNetwork makes a network without delay.
 func NewNetwork() *Network {
-	return &Network{listeners: map[string]*listener{}, conns: map[*conn]struct{}{}, cut: map[pair]bool{}, room: buffered, changed: make(chan struct{})}
-}
-
-func (n *Network) wake() {
-	close(n.changed)
-	n.changed = make(chan struct{})
+	return &Network{listeners: map[string]*listener{}, conns: map[*conn]struct{}{}, cut: map[pair]bool{}, room: buffered}
 }
 
 // Delay sets how long a byte is under way, one way, for what is written from now on.
@@ -71,7 +68,7 @@ func (n *Network) setCut(a, b string, cut bool) {
 			c.out.set(func(s *stream) { s.cut = cut })
 		}
 	}
-	n.wake()
+	n.changed.Broadcast()
 }
 
 // Reset breaks every connection between two hosts, as when a router forgets them.
@@ -117,7 +114,7 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	}
 	l := &listener{network: n, address: addr(address), calls: make(chan *conn, 128), closed: make(chan struct{})}
 	n.listeners[address] = l
-	n.wake()
+	n.changed.Broadcast()
 	return l, nil
 }
 
@@ -127,7 +124,7 @@ func (n *Network) From(host string) func(ctx context.Context, address string) (n
 		at := link(host, hostOf(address))
 		for {
 			n.mu.Lock()
-			changed := n.changed
+			changed := n.changed.Next()
 			if !n.cut[at] {
 				c, err := n.connect(host, address)
 				n.mu.Unlock()

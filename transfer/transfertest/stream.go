@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"drover/internal/notify"
 )
 
 // buffered is how much one direction of a connection holds before a writer waits, unless the network says otherwise: about a
@@ -18,7 +20,7 @@ const buffered = 256 << 10
 // stream is one direction of a connection.
 type stream struct {
 	mu      sync.Mutex
-	changed chan struct{} // closed and replaced at each change
+	changed notify.Signal
 	network *Network
 	chunks  []chunk
 	size    int
@@ -35,24 +37,19 @@ type chunk struct {
 	due  time.Time
 }
 
-func newStream(n *Network) *stream { return &stream{network: n, changed: make(chan struct{})} }
+func newStream(n *Network) *stream { return &stream{network: n} }
 
 // set changes the stream and wakes whoever waits for it.
 func (s *stream) set(change func(*stream)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change(s)
-	s.wake()
-}
-
-func (s *stream) wake() {
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Broadcast()
 }
 
 // wait is called with s.mu held, and returns with it held after a change or at one of the times, zero ones excepted.
 func (s *stream) wait(until ...time.Time) {
-	changed := s.changed
+	changed := s.changed.Next()
 	var timer <-chan time.Time
 	var first time.Time
 	for _, t := range until {
@@ -94,7 +91,7 @@ func (s *stream) read(p []byte) (int, error) {
 				s.chunks = s.chunks[1:]
 			}
 			s.size -= n
-			s.wake()
+			s.changed.Broadcast()
 			return n, nil
 		case len(s.chunks) > 0:
 			due = s.chunks[0].due
@@ -123,7 +120,7 @@ func (s *stream) write(p []byte, delay time.Duration, room int) (n int, err erro
 			s.chunks = append(s.chunks, chunk{append([]byte(nil), p[:m]...), time.Now().Add(delay)})
 			s.size += m
 			n, p = n+m, p[m:]
-			s.wake()
+			s.changed.Broadcast()
 			continue
 		}
 		s.wait(s.writeBy)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"drover/internal/notify"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )
@@ -15,18 +16,18 @@ type diary struct {
 	state   rules.Session
 	events  []workerapi.Event
 	seq     uint64
-	changed chan struct{} // closed and replaced at every event
+	changed notify.Signal // fires at every event
 }
 
 func newDiary(host string, first rules.Session) diary {
-	return diary{host: host, state: first, changed: make(chan struct{})}
+	return diary{host: host, state: first}
 }
 
 // write puts the state as it is now down as an event.
 func (d *diary) write(note string) {
 	d.seq++
 	d.events = append(d.events, workerapi.Event{Seq: d.seq, Time: time.Now(), Host: d.host, State: d.state.SessionState, Note: note})
-	d.wake()
+	d.changed.Broadcast()
 }
 
 // writeProgress is write for an event that tells only progress: it takes the place of one before it.
@@ -35,11 +36,6 @@ func (d *diary) writeProgress() {
 		d.events = d.events[:n-1]
 	}
 	d.write("")
-}
-
-func (d *diary) wake() {
-	close(d.changed)
-	d.changed = make(chan struct{})
 }
 
 // progressOnly says whether event i differs from the one before it in nothing but progress.
@@ -62,7 +58,7 @@ func (d *diary) after(n uint64) []workerapi.Event {
 func (s *session) watch(ctx context.Context, n uint64, f func(workerapi.Event) error) error {
 	for {
 		s.mu.Lock()
-		events, changed, over := s.diary.after(n), s.diary.changed, s.diary.state.Ended()
+		events, changed, over := s.diary.after(n), s.diary.changed.Next(), s.diary.state.Ended()
 		s.mu.Unlock()
 		for _, e := range events {
 			if err := f(e); err != nil {
