@@ -81,7 +81,7 @@ var breakages = []breakage{
 	{"a restarted worker releases a held copy", []edit{{takeup,
 		"return s.takenUp(\"\", Program{TellHeld})", "return s.takenUp(\"\", join(releaseTree, Program{TellReleased}))"}}, ""},
 	{"a restarted worker says that a tree lives without a look", []edit{{takeup, "Program{SeeAlive, TellReleased}", "Program{TellReleased}"}}, "./worker/session"},
-	{"a worker that died while it removed a copy cannot prove it dead", []edit{{takeup, "Program{Mourn, TellFailed}", "Program{TellFailed}"}}, ""},
+	{"a worker that died while it removed a copy cannot prove it dead", []edit{{takeup, "Program{NoteDead, TellFailed}", "Program{TellFailed}"}}, ""},
 	{"a copy whose engine died at the release is left", []edit{{otherwise, "return join(makeDead, Program{TellFailed}), false", "return Program{TellFailed}, false"},
 		{programs, "case a == release && s.Broken && !s.Gone:", "case false:"}}, ""},
 	{"an abort in the middle of a dump forgets the hold", []edit{{programs,

@@ -35,7 +35,7 @@ func (h *host) do(t *task, op rules.Op) error {
 		return nil
 	case op.Writes():
 		return h.record(s, op)
-	case tells(op):
+	case op.Tells():
 		if op == rules.TellReleased {
 			s.settledBy = true
 			if h.mine(s) && h.disk.files && !h.disk.safe {
@@ -50,7 +50,7 @@ func (h *host) do(t *task, op rules.Op) error {
 			s.cancelled = true
 			return errAgain
 		}
-	case rules.AwaitWork, rules.DropImages, rules.Mourn, rules.StopCopying, rules.Connect, rules.SendRest:
+	case rules.AwaitWork, rules.DropImages, rules.NoteDead, rules.StopCopying, rules.Connect, rules.SendRest:
 	case rules.Deny:
 		return errs.New(errs.Failed, "it cannot be released: %w", engine.ErrLost)
 	default:

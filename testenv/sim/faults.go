@@ -68,7 +68,7 @@ func (w *world) within(t *task, op rules.Op) {
 
 // failing is an op's failure that is nobody's death: a full disk, a kernel that refuses.
 func (w *world) failing(op rules.Op) error {
-	if tells(op) || op == rules.Deny || op == rules.Mourn || op == rules.EndWork || op == rules.AwaitWork || !w.chance(w.faults/2) {
+	if op.Tells() || op == rules.Deny || op == rules.NoteDead || op == rules.EndWork || op == rules.AwaitWork || !w.chance(w.faults/2) {
 		return nil
 	}
 	w.cover.op(op, failed)

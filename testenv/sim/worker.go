@@ -227,7 +227,7 @@ func (t *task) step() {
 	}
 	h.w.say(h.name+" "+string(s.Role), "%s%s", op, said(err))
 	h.w.checkOp(s, op, err, before)
-	if tells(op) && err == nil {
+	if op.Tells() && err == nil {
 		h.w.tell(s)
 	}
 	t.advance(op, err)
@@ -345,8 +345,6 @@ func (t *task) blocked() bool {
 	}
 	return false
 }
-
-func tells(op rules.Op) bool { return op >= rules.TellOpen && op <= rules.TellFailed }
 
 func (h *host) forget(s *session) {
 	for i, o := range h.sessions {

@@ -288,7 +288,7 @@ func (g gone) do(ctx context.Context, op rules.Op) error {
 	switch op {
 	case rules.Deny:
 		return errs.New(errs.Failed, "nothing of it is left here: %w", engine.ErrLost)
-	case rules.Mourn: // the session takes note of it
+	case rules.NoteDead: // the session takes note of it
 		return nil
 	case rules.Discard, rules.Leave:
 		return g.host.cfg.Trees.Vacate(ctx, g.req.Migration)

@@ -43,7 +43,7 @@ func (t *target) settle(ctx context.Context, op rules.Op) error {
 		return errors.Join(t.shell.Keep(ctx), removeImages(t.shell.Images()))
 	case rules.Deny:
 		return t.deny()
-	case rules.Mourn: // the session takes note of it
+	case rules.NoteDead: // the session takes note of it
 	default:
 		return errs.New(errs.Failed, "a target cannot %s", op)
 	}

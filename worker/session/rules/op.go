@@ -1,5 +1,7 @@
 package rules
 
+import workerapi "drover/worker/api"
+
 // Op is one act on a host, or one record of its journal. Every act may be repeated: a program that was broken off is begun anew.
 type Op uint8
 
@@ -69,36 +71,93 @@ const (
 	SeeAlive // looks whether it has lived until now, before anybody is told that it does; kills what a crash has left of it
 	Refuse   // answers no to CRIU, which kills the copy
 	Discard  // kills and removes whatever is left of the copy
-	Mourn    // takes note that a tree that may have run is dead
+	NoteDead // takes note that a tree that may have run is dead
 )
 
-var names = [...]string{
-	WriteOpen: "journal: about to open", WriteOpened: "journal: open", WriteEnded: "journal: not opened",
-	WriteThrottle: "journal: about to throttle", WriteThrottled: "journal: not throttled", WriteFreeze: "journal: about to freeze", WriteThawed: "journal: runs again", WriteFrozen: "begin journal: frozen", AwaitFrozen: "await journal: frozen",
-	WriteHold: "journal: about to rebuild", WriteHeld: "journal: held", WriteVerdict: "journal: verdict", WriteRuled: "journal: verdict acted on",
-	WriteConfirm: "journal: about to end", WriteConfirmed: "journal: ended",
-	TellOpen: "say open", TellFrozen: "say frozen", TellStaged: "say staged", TellHeld: "say held", TellVerdict: "say verdict",
-	TellReleased: "say released", TellUndone: "say undone", TellDone: "say done", TellFailed: "say failed",
-	EndWork: "end the work", AwaitWork: "await the work", DropImages: "drop images", Deny: "deny",
-	Lend: "borrow the tree", Connect: "connect", Disarm: "disarm the service manager", Copy: "copy in rounds", Dump: "dump and hold", SendRest: "send the rest", Finish: "send the last word",
-	StopCopying: "stop copying", AnswerNo: "answer no to CRIU", Freeze: "freeze the cgroup", Thaw: "thaw the cgroup", Fence: "fence", Unfence: "unfence",
-	Return: "give the tree back", EndTree: "answer yes to CRIU: final state", Kill: "kill the cgroup", Leave: "leave",
-	Reserve: "make a place", Receive: "receive", Restore: "rebuild and hold", VouchFor: "memory vouched for", LetRun: "answer yes to CRIU: runs",
-	Accept: "announce the address", SeeAlive: "see whether it lives", Refuse: "answer no to CRIU", Discard: "kill and remove the copy", Mourn: "note that it is dead",
+// ops defines every op. A new op needs a constant, a row here, and an implementation in worker/session and testenv/sim.
+var ops = [...]struct {
+	name    string         // shown in logs, traces and the manual
+	journal string         // the journal step that the op writes, if any
+	done    bool           // the record marks the step as finished, not as about to begin
+	tells   bool           // the op reports to the coordinators
+	reaches workerapi.Step // the session's step after the op, if it changes
+}{
+	WriteOpen:      {name: "journal: about to open", journal: stepOpen},
+	WriteOpened:    {name: "journal: open", journal: stepOpen, done: true},
+	WriteEnded:     {name: "journal: not opened", journal: stepVerdict, done: true},
+	WriteThrottle:  {name: "journal: about to throttle", journal: stepThrottle},
+	WriteThrottled: {name: "journal: not throttled", journal: stepThrottle, done: true},
+	WriteFreeze:    {name: "journal: about to freeze", journal: stepFreeze},
+	WriteThawed:    {name: "journal: runs again", journal: stepThaw, done: true},
+	WriteFrozen:    {name: "begin journal: frozen", journal: stepFreeze, done: true},
+	AwaitFrozen:    {name: "await journal: frozen"},
+	WriteHold:      {name: "journal: about to rebuild", journal: stepHold},
+	WriteHeld:      {name: "journal: held", journal: stepHold, done: true},
+	WriteVerdict:   {name: "journal: verdict", journal: stepVerdict},
+	WriteRuled:     {name: "journal: verdict acted on", journal: stepVerdict, done: true},
+	WriteConfirm:   {name: "journal: about to end", journal: stepConfirm},
+	WriteConfirmed: {name: "journal: ended", journal: stepConfirm, done: true},
+
+	TellOpen:     {name: "say open", tells: true},
+	TellFrozen:   {name: "say frozen", tells: true, reaches: workerapi.StepFrozen},
+	TellStaged:   {name: "say staged", tells: true, reaches: workerapi.StepStaged},
+	TellHeld:     {name: "say held", tells: true, reaches: workerapi.StepHeld},
+	TellVerdict:  {name: "say verdict", tells: true},
+	TellReleased: {name: "say released", tells: true, reaches: workerapi.StepReleased},
+	TellUndone:   {name: "say undone", tells: true, reaches: workerapi.StepUndone},
+	TellDone:     {name: "say done", tells: true, reaches: workerapi.StepDone},
+	TellFailed:   {name: "say failed", tells: true, reaches: workerapi.StepFailed},
+
+	EndWork:    {name: "end the work"},
+	AwaitWork:  {name: "await the work"},
+	DropImages: {name: "drop images"},
+	Deny:       {name: "deny"},
+
+	Lend:        {name: "borrow the tree"},
+	Connect:     {name: "connect"},
+	Disarm:      {name: "disarm the service manager"},
+	Copy:        {name: "copy in rounds"},
+	Dump:        {name: "dump and hold"},
+	SendRest:    {name: "send the rest"},
+	Finish:      {name: "send the last word"},
+	StopCopying: {name: "stop copying"},
+	AnswerNo:    {name: "answer no to CRIU"},
+	Freeze:      {name: "freeze the cgroup"},
+	Thaw:        {name: "thaw the cgroup"},
+	Fence:       {name: "fence"},
+	Unfence:     {name: "unfence"},
+	Return:      {name: "give the tree back"},
+	EndTree:     {name: "answer yes to CRIU: final state"},
+	Kill:        {name: "kill the cgroup"},
+	Leave:       {name: "leave"},
+
+	Reserve:  {name: "make a place"},
+	Receive:  {name: "receive"},
+	Restore:  {name: "rebuild and hold"},
+	VouchFor: {name: "memory vouched for"},
+	LetRun:   {name: "answer yes to CRIU: runs"},
+	Accept:   {name: "announce the address"},
+	SeeAlive: {name: "see whether it lives"},
+	Refuse:   {name: "answer no to CRIU"},
+	Discard:  {name: "kill and remove the copy"},
+	NoteDead: {name: "note that it is dead"},
 }
 
 // Ops lists every op.
 func Ops() (all []Op) {
-	for op := WriteOpen; op <= Mourn; op++ {
+	for op := WriteOpen; int(op) < len(ops); op++ {
 		all = append(all, op)
 	}
 	return all
 }
 
-func (op Op) String() string { return names[op] }
+func (op Op) String() string { return ops[op].name }
 
 // Writes says whether op is a record of the journal. After one has failed nothing more may be done.
-func (op Op) Writes() bool { return op >= WriteOpen && op <= WriteConfirmed }
+func (op Op) Writes() bool { return ops[op].journal != "" || op == AwaitFrozen }
+
+// Tells reports whether op publishes the session's state to the coordinators.
+func (op Op) Tells() bool { return ops[op].tells }
 
 // NeedsAll says whether op is left out of a program that is tried to its end, once something of that program has failed: it says that nothing is left.
 func (op Op) NeedsAll() bool { return op == WriteEnded }

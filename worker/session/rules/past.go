@@ -60,22 +60,9 @@ func (u Unknown) Record() (journal.Record, error) {
 	return journal.Record{Migration: u.Req.Migration, Step: stepFound, Done: true, Data: raw}, nil
 }
 
-// records are what the journal's ops write. A record without done says that the step is about to be done.
-var records = map[Op]struct {
-	step string
-	done bool
-}{
-	WriteOpen: {stepOpen, false}, WriteOpened: {stepOpen, true}, WriteEnded: {stepVerdict, true},
-	WriteThrottle: {stepThrottle, false}, WriteThrottled: {stepThrottle, true},
-	WriteFreeze: {stepFreeze, false}, WriteThawed: {stepThaw, true}, WriteFrozen: {stepFreeze, true},
-	WriteHold: {stepHold, false}, WriteHeld: {stepHold, true},
-	WriteVerdict: {stepVerdict, false}, WriteRuled: {stepVerdict, true},
-	WriteConfirm: {stepConfirm, false}, WriteConfirmed: {stepConfirm, true},
-}
-
 // Record is what op writes; data is what doing or undoing the step again needs, nil if nothing.
 func (op Op) Record(id migration.ID, data any) (journal.Record, error) {
-	r := journal.Record{Migration: id, Step: records[op].step, Done: records[op].done}
+	r := journal.Record{Migration: id, Step: ops[op].journal, Done: ops[op].done}
 	if data == nil {
 		return r, nil
 	}

@@ -30,7 +30,7 @@ var (
 	// back would not know whether to kill a copy whose keeper has died.
 	releaseTree = Program{LetRun, Accept, SeeAlive, WriteRuled, TellReleased}
 	removeCopy  = Program{Refuse, Discard}
-	makeDead    = Program{Refuse, Discard, Mourn}
+	makeDead    = Program{Refuse, Discard, NoteDead}
 	endSource   = Program{StopCopying, EndTree, Leave, DropImages}
 	endTarget   = Program{DropImages}
 )

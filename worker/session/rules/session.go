@@ -32,12 +32,6 @@ func New(req workerapi.OpenRequest) Session {
 	}}
 }
 
-// tells are the steps that Tell ops reach.
-var tells = map[Op]workerapi.Step{
-	TellFrozen: workerapi.StepFrozen, TellStaged: workerapi.StepStaged, TellHeld: workerapi.StepHeld, TellReleased: workerapi.StepReleased,
-	TellUndone: workerapi.StepUndone, TellDone: workerapi.StepDone, TellFailed: workerapi.StepFailed,
-}
-
 // Begin is called before op is done.
 func (s *Session) Begin(op Op) {
 	if op == LetRun {
@@ -58,14 +52,14 @@ func (s *Session) Done(op Op, v migration.Verdict) {
 		s.Returned = true
 	case Discard:
 		s.Gone = true
-	case Mourn:
+	case NoteDead:
 		if s.Gone && s.Ran {
 			s.ExitSignal = int(unix.SIGKILL)
 		}
 	case TellReleased, TellUndone:
 		s.Error, s.Next, s.Kind = "", "", ""
 	}
-	if step, ok := tells[op]; ok {
+	if step := ops[op].reaches; step != "" {
 		s.Step = step
 	}
 	s.Look()

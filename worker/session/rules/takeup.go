@@ -53,7 +53,7 @@ func TakeUp(p *Past, f Found) TakenUp {
 	case !f.Tree:
 		// What may have run here is dead: a restart of the host has ended it, or this worker's predecessor, who did not live to say so.
 		s.Nothing, s.Gone = true, true
-		return s.takenUp(NothingLeft, Program{Mourn, TellFailed})
+		return s.takenUp(NothingLeft, Program{NoteDead, TellFailed})
 	case s.Role == migration.Source:
 		return s.takeUpSource(p)
 	}
