@@ -3,7 +3,6 @@ package fake
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -15,9 +14,6 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 )
-
-// treeFile holds what CRIU's images hold of a tree beyond memory.
-const treeFile = "model.json"
 
 // Magic numbers of the images that image.Check looks at (criu/include/magic.h).
 const (
@@ -107,16 +103,11 @@ func (f *files) Close() error {
 // writeRest writes everything but memory, the inventory last, as CRIU does.
 func (tr *tree) writeRest(images *os.File) error {
 	dir := dirOf(images)
-	model, err := json.Marshal(tr.procs)
-	if err != nil {
-		return err
-	}
 	var failed []error
-	failed = append(failed, os.WriteFile(filepath.Join(dir, treeFile), model, 0o600))
 	var pstree [][]byte
 	for _, p := range tr.procs {
 		entry := message(1, uint64(p.Pid), 2, uint64(p.Parent), 3, uint64(p.Pid), 4, 1)
-		for t := range p.Threads {
+		for t := range threads {
 			entry = append(entry, message(5, uint64(p.Pid+t*len(tr.procs)))...)
 		}
 		pstree = append(pstree, entry)

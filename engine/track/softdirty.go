@@ -15,15 +15,20 @@ import (
 	"drover/internal/errs"
 )
 
+// PreDumper is the part of engine.Engine that the soft-dirty tracker needs.
+type PreDumper interface {
+	PreDump(ctx context.Context, req engine.PreDumpRequest) (engine.Stats, error)
+}
+
 // NewSoftDirty makes the tracker that lets the engine do rounds its own way: CRIU's pre-dump finds written pages by the kernel's
 // soft-dirty bits and stops the tree only while it looks for them. It needs engine.Features.SoftDirty. dir is an empty directory
 // of the tracker's own for what one round leaves for the next; Close removes what is in it.
-func NewSoftDirty(e engine.Engine, t engine.Tree, o engine.Options, dir string) Tracker {
+func NewSoftDirty(e PreDumper, t engine.Tree, o engine.Options, dir string) Tracker {
 	return &softDirty{engine: e, tree: t, options: o, dir: dir}
 }
 
 type softDirty struct {
-	engine  engine.Engine
+	engine  PreDumper
 	tree    engine.Tree
 	options engine.Options
 	dir     string

@@ -46,15 +46,12 @@ func TestSoftDirtyHandsOverWhatWasWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer images.Close()
-	h, err := e.Dump(t.Context(), engine.DumpRequest{Tree: tree, Images: images, Parent: tr.Parent()})
+	got, err := e.Dump(t.Context(), engine.DumpRequest{Tree: tree, Images: images, Parent: tr.Parent()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := h.Stats(); got.PagesWritten != 2 || got.PagesParent != 98 {
+	if got.PagesWritten != 2 || got.PagesParent != 98 {
 		t.Errorf("the final dump on the last round: %+v", got)
-	}
-	if err := h.Abort(t.Context()); err != nil {
-		t.Error(err)
 	}
 	if err := tr.Close(); err != nil {
 		t.Error(err)
