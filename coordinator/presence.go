@@ -119,7 +119,7 @@ func (p *presence) noteLocked(host string, st *workload.Status) {
 		p.trees[st.Name] = map[string]*workload.Status{}
 	}
 	p.trees[st.Name][host] = st
-	if st.Points != nil || st.Pinned {
+	if st.Points != nil || st.Pinned || st.OutputHeld {
 		p.taking[host] = append(p.taking[host], st.Name)
 	}
 }

@@ -59,6 +59,9 @@ func (c *Coordinator) Protect(ctx context.Context, name string, p api.Protection
 			"host %s runs an older release, which takes no restore points", w.Owner).WithNext("upgrade it")
 	}
 	w.Protection = &p
+	if err := mayHoldOutput(w, view.Hosts[w.Owner]); err != nil {
+		return api.Workload{}, err
+	}
 	if err := c.findPointHosts(ctx, l, w); err != nil {
 		return api.Workload{}, err
 	}
@@ -272,6 +275,7 @@ func (c *Coordinator) protectView(l *lead, now time.Time) protect.View {
 				Name: name, Address: h.Address, Cordoned: h.Cordoned, Heard: said.At,
 				Silent: l.presence.silentFor(name, now), Older: !said.At.IsZero() && said.Facts.Format < 2,
 				DiskFree: said.Facts.DiskFree, Points: said.Facts.Points, Full: said.Facts.PointsFull,
+				NoHeldOutput: !said.At.IsZero() && said.Facts.Format < 3,
 			}
 			for _, kept := range said.Facts.Points { // points of a workload that the view lacks are dropped
 				names = append(names, kept.Workload)
@@ -354,6 +358,9 @@ func (c *Coordinator) carryOut(ctx context.Context, l *lead, a protect.Action) e
 		p, err := c.pointsOrder(h, a)
 		if err == nil {
 			p.Key, err = c.pointsKey(ctx, a.Workload)
+		}
+		if err == nil {
+			p.Hold, err = c.recordHold(ctx, a)
 		}
 		if err != nil {
 			return err

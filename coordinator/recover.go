@@ -62,6 +62,9 @@ func (c *Coordinator) Recover(ctx context.Context, name string, o api.RecoverOpt
 		c.log.Warn("a workload's host is taken for dead on an operator's word", "workload", name, "host", o.Off, "by",
 			by(ctx), "reason", o.Reason)
 	}
+	if change.Resumed = w.Output.Covers(point); change.Resumed {
+		point.Dir = point.Resume
+	}
 	last := w.Recovery.Stands()
 	if w, err = c.give(ctx, name, change); err != nil {
 		return out, err

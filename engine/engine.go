@@ -116,6 +116,9 @@ type Options struct {
 	// ClosedTCP leaves TCP connections alone in a dump: it locks no network and changes no socket, and clients notice nothing. Images made
 	// with it are restored with it: listening sockets listen again, and all connections are closed. TCPEstablished has no effect then.
 	ClosedTCP bool `json:"closed_tcp,omitempty" since:"2,needed"`
+	// QuietTCP says that the caller keeps packets from the tree's sockets during a dump, which then locks no network.
+	// Connections that the tree has not accepted yet are left out.
+	QuietTCP bool `json:"quiet_tcp,omitempty" since:"3,needed"`
 	// ShadowStack says that a thread of the tree has one (x86). CRIU fills those while it rebuilds the tree: a restore cannot be lazy.
 	ShadowStack bool `json:"shadow_stack,omitempty" since:"2"`
 	// Outlets are connections of the tree to services that every host has. Their other ends stay behind; a restore connects them anew.

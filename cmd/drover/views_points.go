@@ -66,6 +66,9 @@ func protectionFacts(w io.Writer, l api.Workload) {
 			text += ", of one instant with those of " + strings.Join(p.With, ", ")
 		}
 		fact(w, "protected", text)
+		if p.HoldOutput {
+			fact(w, "output", heldOutputText(l))
+		}
 		fact(w, "drills ask", probesText(p.Probes))
 	}
 	if n := l.Newest; n != nil {
@@ -82,6 +85,19 @@ func protectionFacts(w io.Writer, l api.Workload) {
 	}
 }
 
+// heldOutputText describes the output of a workload that is protected with --hold-output.
+func heldOutputText(l api.Workload) string {
+	switch p := l.Status.Points; {
+	case !l.Status.OutputHeld:
+		return "to be held, but its host does not report that now"
+	case p != nil && p.Covered:
+		return "held until a restore point covers it"
+	case p != nil && p.Late != "":
+		return "blocked: " + oneLine(p.Late) + "; drover unprotect " + l.Name + " lets it pass"
+	}
+	return "blocked until the next restore point; drover unprotect " + l.Name + " lets it pass"
+}
+
 // pointHostsText names the hosts that keep a workload's points, or says how many do.
 func pointHostsText(p api.Protection) string {
 	named := strings.Join(p.To, ", ")
@@ -96,6 +112,9 @@ func pointHostsText(p api.Protection) string {
 
 func recoveryText(r api.Recovery) string {
 	text := fmt.Sprintf("at %s on %s, from the point of %s", clock(r.Time), r.To, clock(r.Point))
+	if r.Resumed {
+		text += ", with its connections"
+	}
 	if r.Off {
 		text += fmt.Sprintf("; %s vouched that %s was off: %s", r.By, r.From, r.Reason)
 	}

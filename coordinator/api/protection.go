@@ -28,6 +28,8 @@ type Protection struct {
 	Copies int `json:"copies"`
 	// With are workloads of the same host that have restore points of the same instants, and the same protection.
 	With []string `json:"with,omitempty" since:"2"`
+	// HoldOutput has its packets wait until a point that covers them is on all hosts that keep its points.
+	HoldOutput bool `json:"hold_output,omitempty" since:"3,needed"`
 	// Since says when the workload was first protected. Whoever asks for a protection leaves it out.
 	Since   time.Time `json:"since,omitzero"`
 	Probing           // what drills ask the workload
@@ -55,6 +57,10 @@ func (p Protection) Check() error {
 			return errs.New(errs.Invalid, "host %s is named twice", host)
 		}
 	}
+	if p.HoldOutput && len(p.With) > 0 {
+		return errs.New(errs.Invalid, "--hold-output cannot be combined with --with").
+			WithNext("hold the output of each workload: then none hears from another what can be lost")
+	}
 	if len(p.With) > MaxWith {
 		return errs.New(errs.Invalid, "at most %d workloads can have restore points of one instant, not %d", MaxWith+1,
 			len(p.With)+1)
@@ -78,7 +84,7 @@ func (p Protection) Check() error {
 func (p Protection) Same(q Protection) bool {
 	return p.Every == q.Every && p.Copies == q.Copies && slices.Equal(p.Keep, q.Keep) && slices.Equal(p.To, q.To) &&
 		slices.Equal(slices.Sorted(slices.Values(p.With)), slices.Sorted(slices.Values(q.With))) &&
-		p.Probing.Same(q.Probing)
+		p.HoldOutput == q.HoldOutput && p.Probing.Same(q.Probing)
 }
 
 // NewestPoint is the newest restore point of a workload, by the last word of the hosts that keep points of it.
@@ -143,6 +149,8 @@ type Recovery struct {
 	Reason     string          `json:"reason,omitempty"` // how By knew
 	// Failed says that To did not restore the workload: it is From's again.
 	Failed bool `json:"failed,omitempty"`
+	// Resumed says that the point covered all that clients had seen, so their connections were restored.
+	Resumed bool `json:"resumed,omitempty" since:"3"`
 	// Before is the last recovery that had succeeded, if this one failed.
 	Before *Recovery `json:"before,omitempty"`
 }

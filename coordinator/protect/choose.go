@@ -29,6 +29,9 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 			continue
 		}
 		why := unfit(h)
+		if w.Protection.HoldOutput && h.NoHeldOutput {
+			why = "runs an older release"
+		}
 		refused, no := v.Refused[w.Name][name]
 		if why == "" && no {
 			why, mend = "could not restore it: "+refused.Why, cmp.Or(mend, refused.Mend)
@@ -44,6 +47,9 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 		default:
 			not = append(not, name+" "+why)
 		}
+	}
+	if w.Protection.HoldOutput && len(stay)+len(fresh) > 0 { // clients would wait for a silent host
+		doubtful = nil
 	}
 	var chosen []Host
 	for _, some := range [][]Host{stay, fresh, doubtful} {
@@ -73,6 +79,9 @@ func (v View) keepers(w record.Workload) (all []Host) {
 func (v View) mayStay(w record.Workload, h Host) bool {
 	_, refused := v.Refused[w.Name][h.Name]
 	allowed := h.Name != w.Owner && (len(w.Protection.To) == 0 || slices.Contains(w.Protection.To, h.Name))
+	if w.Protection.HoldOutput && (h.Silent > 0 || h.NoHeldOutput) {
+		return false
+	}
 	return allowed && !refused && !h.Cordoned && !h.Older && h.Silent < replaceAfter
 }
 

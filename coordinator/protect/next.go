@@ -49,6 +49,7 @@ type Host struct {
 	Heard         time.Time     // last; the zero time if this leader never has
 	Silent        time.Duration // for so long, 0 if it is not
 	Older         bool          // its release knows no restore points
+	NoHeldOutput  bool          // its release knows no held output
 	DiskFree      int64
 	Full          bool // it keeps points of no further workload
 	Points        []workerapi.KeptPoints
@@ -60,6 +61,7 @@ type Order struct {
 	Epoch  migration.Epoch
 	Every  time.Duration
 	Keep   retention.Rule
+	Hold   bool             // the output waits for the points
 	With   []string         // workloads whose points are of the same instants
 	To     []workerapi.Peer // the point hosts
 	Signer string           // of the permits
@@ -70,12 +72,20 @@ type Order struct {
 // same says whether two orders ask for the same.
 func (o Order) same(p Order) bool {
 	return o.Owner == p.Owner && o.Epoch == p.Epoch && o.Every == p.Every && o.Signer == p.Signer &&
-		slices.Equal(o.Keep, p.Keep) && slices.Equal(o.To, p.To) && slices.Equal(o.With, p.With)
+		slices.Equal(o.Keep, p.Keep) && slices.Equal(o.To, p.To) && slices.Equal(o.With, p.With) && o.Hold == p.Hold
 }
 
 // keeps says whether a host is one of the order's point hosts.
 func (o Order) keeps(host string) bool {
 	return slices.ContainsFunc(o.To, func(p workerapi.Peer) bool { return p.Host == host })
+}
+
+// Hosts returns the names of the point hosts.
+func (o Order) Hosts() (names []string) {
+	for _, to := range o.To {
+		names = append(names, to.Host)
+	}
+	return names
 }
 
 // Kind says what a host is told.
@@ -162,12 +172,13 @@ func (v View) recoverable(name string) bool {
 func (v View) takesPoints(name string) bool {
 	st, said := v.Status[name]
 	_, told := v.Told[name]
-	return said && (st.Points != nil || told)
+	return said && (st.Points != nil || st.OutputHeld || told)
 }
 
 func (v View) order(w record.Workload, hosts []Host) Order {
 	o := Order{Owner: w.Owner, Epoch: w.Epoch, Every: w.Protection.Every, Keep: w.Protection.Keep, Signer: v.Signer}
 	o.With, _ = v.together(w)
+	o.Hold = w.Protection.HoldOutput
 	for _, h := range hosts {
 		o.To = append(o.To, workerapi.Peer{Host: h.Name, Address: h.Address})
 	}
@@ -182,6 +193,9 @@ func (v View) due(w record.Workload, order Order) bool {
 		return false
 	}
 	told := v.Told[w.Name]
+	if order.Hold && !w.Output.Names(order.Hosts()) { // as after a migration that was rolled back
+		return true
+	}
 	forgotten := st.Points == nil && owner.Heard.Sub(told.At) > settled
 	return !order.same(told) || forgotten || told.Until.Sub(v.Now) < told.Until.Sub(told.At)/3
 }

@@ -93,6 +93,9 @@ func ChoosePoint(
 			w.Name, oldest.Time.UTC().Format(time.RFC3339)).
 			WithNext("drover points %s", w.Name)
 	}
+	if slices.ContainsFunc(fit, w.Output.Covers) { // no client has seen what a newer point has beyond these
+		fit = slices.DeleteFunc(fit, func(p api.Point) bool { return !w.Output.Covers(p) })
+	}
 	best := fit[0]
 	for _, p := range fit {
 		if p.Compare(best.Point) == 0 && room(p.Host) > room(best.Host) {

@@ -48,6 +48,7 @@ const (
 	TypeWorkloadRecover Type = "workload-recover"
 	TypeDrillPut        Type = "drill-put"
 	TypePointsKey       Type = "points-key"
+	TypeOutputHold      Type = "output-hold"
 	TypeGroupSet        Type = "group-set"
 	TypePlanLimit       Type = "plan-limit"
 	TypeLabel           Type = "label"
@@ -65,6 +66,7 @@ var since = map[Type]int{
 	TypeDrillPut:        2,
 	TypePointsKey:       2,
 	TypeGroupSet:        3,
+	TypeOutputHold:      3,
 	TypePlanLimit:       3,
 	TypeLabel:           3,
 	TypeMaintenancePut:  3,
@@ -139,6 +141,7 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeWorkloadRecover: decode[WorkloadRecover],
 	TypeDrillPut:        decode[DrillPut],
 	TypePointsKey:       decode[PointsKey],
+	TypeOutputHold:      decode[OutputHold],
 	TypeGroupSet:        decode[GroupSet],
 	TypePlanLimit:       decode[PlanLimit],
 	TypeLabel:           decode[Label],

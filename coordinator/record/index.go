@@ -27,6 +27,9 @@ func (s *State) put(w Workload) {
 	if was, ok := s.Workloads[w.Name]; ok && was.Owner != w.Owner {
 		s.drop(w.Name)
 	}
+	if w.Output != nil && !w.holdsOutputAt(w.Output.Epoch) {
+		w.Output = nil
+	}
 	s.Workloads[w.Name] = w
 	owned := s.index.owned[w.Owner]
 	if i, found := slices.BinarySearch(owned, w.Name); !found {

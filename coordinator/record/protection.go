@@ -83,8 +83,9 @@ type WorkloadRecover struct {
 	To         string          `json:"to"`
 	Point      time.Time       `json:"point"`
 	PointEpoch migration.Epoch `json:"point_epoch"`
-	Asked      bool            `json:"asked,omitempty"` // for that instant
-	Off        string          `json:"off,omitempty"`   // the workload's host
+	Asked      bool            `json:"asked,omitempty"`             // for that instant
+	Resumed    bool            `json:"resumed,omitempty" since:"3"` // api.Recovery.Resumed
+	Off        string          `json:"off,omitempty"`               // the workload's host
 	Reason     string          `json:"reason,omitempty"`
 }
 
@@ -101,6 +102,8 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 		return err
 	case r.Off != "" && r.Off != was.Owner:
 		return errs.New(errs.Invalid, "%s is said to be off, and %s belongs to %s", r.Off, was.Name, was.Owner)
+	case r.Resumed && (was.Output == nil || was.Output.Since[r.To] == 0):
+		return conflict("the output of %s no longer waits for restore points on %s", was.Name, r.To).WithNext("try again")
 	case r.Off == r.To && r.Off != "":
 		return errs.New(errs.Invalid, "%s cannot be recovered on %s, which is said to be off", was.Name, r.To)
 	}
@@ -118,6 +121,7 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 		From: was.Owner, To: r.To, Point: r.Point, PointEpoch: r.PointEpoch, Asked: r.Asked, Epoch: w.Epoch, Time: c.time, By: c.by,
 		Off: r.Off != "", Reason: r.Reason,
 	}
+	w.Recovery.Resumed = r.Resumed
 	if w.Before != nil {
 		w.Before.Recovery = was.Recovery.Stands()
 	}

@@ -110,6 +110,8 @@ type Workload struct {
 	Group     string        `json:"group,omitempty" since:"3"`
 	// Drained are the hosts that drains took it from since anything else moved it, the oldest first.
 	Drained []string `json:"drained,omitempty" since:"3"`
+	// Output says which restore points its packets wait for, nil if they may pass without one.
+	Output *HeldOutput `json:"output,omitempty" since:"3"`
 }
 
 // Ended says whether no tree of the workload lives, as far as the record knows.

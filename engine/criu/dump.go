@@ -41,6 +41,7 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 		return nil, err
 	}
 	d := &dump{engine: e, tree: req.Tree, final: final, pages: req.Pages, network: ownNetwork(req.Tree, req.Options), open: req.Options.ClosedTCP}
+	d.quiet = req.Options.QuietTCP
 	usePages, err := d.start(req)
 	if err != nil {
 		return nil, err
@@ -127,6 +128,7 @@ type dump struct {
 	// network is the path of the tree's network namespace if CRIU stands in it, else "". drover locks it then, unless open is set.
 	network string
 	open    bool   // neither CRIU nor drover locks connections (engine.Options.ClosedTCP)
+	quiet   bool   // the caller does (engine.Options.QuietTCP)
 	lock    string // CRIU's lock table, "" if its log does not name it
 }
 
@@ -149,7 +151,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, atFreeze 
 					return false, false
 				}
 			}
-			if d.network != "" && !d.open {
+			if d.network != "" && !d.open && !d.quiet {
 				if refused = lockNetwork(d.network); refused != nil {
 					return false, false
 				}
@@ -207,7 +209,7 @@ func (d *dump) untouched() bool { return d.open && d.final == migration.Running 
 
 // unlock takes drover's own lock off the tree's network, once CRIU has put its sockets right.
 func (d *dump) unlock() error {
-	if d.network == "" || d.open {
+	if d.network == "" || d.open || d.quiet {
 		return nil
 	}
 	return removeLocks(d.network, d.lock)

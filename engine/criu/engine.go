@@ -126,7 +126,9 @@ func options(o engine.Options, images *os.File, logFile string) *rpc.CriuOpts {
 		ExtUnixSk:         ptr(true),
 	}
 	if o.ClosedTCP {
-		opts.TcpClose = ptr(true)        // which wins over TcpEstablished (dump_one_tcp in criu/sk-tcp.c)
+		opts.TcpClose = ptr(true) // which wins over TcpEstablished (dump_one_tcp in criu/sk-tcp.c)
+	}
+	if o.ClosedTCP || o.QuietTCP {
 		opts.TcpSkipInFlight = ptr(true) // else the dump fails if a connection waits to be accepted
 		opts.NetworkLock = rpc.CriuNetworkLockMethod_SKIP.Enum()
 	}

@@ -133,6 +133,8 @@ type Status struct {
 	Points *Points `json:"points,omitempty" since:"2"`
 	// Pinned says that no boot of its host starts its service, because it is protected.
 	Pinned bool `json:"pinned,omitempty" since:"3"`
+	// OutputHeld says that its packets wait for restore points.
+	OutputHeld bool `json:"output_held,omitempty" since:"3"`
 	// Notes are what a host has to say about a workload that it has just started.
 	Notes []string `json:"notes,omitempty" since:"2"`
 }
@@ -146,6 +148,8 @@ type Points struct {
 	Sent   int64         `json:"sent,omitempty"`     // bytes, of changes
 	// Late says why there is no newer one, for people; "" if there need not be one yet.
 	Late string `json:"late,omitempty"`
+	// Covered says that the newest point has the connections, and all that their peers have seen.
+	Covered bool `json:"covered,omitempty" since:"3"`
 }
 
 // Memory is how much memory the tree has.

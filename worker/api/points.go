@@ -21,6 +21,9 @@ type Protection struct {
 	Key atrest.Secret `json:"key,omitempty" since:"2"`
 	// With are other workloads of this host. A point is of one instant with theirs, and only taken together with theirs.
 	With []string `json:"with,omitempty" since:"2,needed"`
+	// Hold, unless 0, has the workload's packets wait until all of To have a point that covers them. It numbers the
+	// order: a later one with other hosts has a higher number.
+	Hold uint64 `json:"hold,omitempty" since:"3,needed"`
 }
 
 // PointHost is a host that keeps points, with the source's permission to send them there.
@@ -46,6 +49,10 @@ type Point struct {
 	// With are the workloads that have a point of the same instant; with Apart, those that should have one, and perhaps do not.
 	With  []string `json:"with,omitempty" since:"2"`
 	Apart bool     `json:"apart,omitempty" since:"2"`
+	// Hold is the Protection.Hold that the point was taken under, 0 if it has no connections.
+	Hold uint64 `json:"hold,omitempty" since:"3"`
+	// Resume, given to Worker.Restore in place of Dir, restores the connections too. Only a host's newest point has it.
+	Resume string `json:"resume,omitempty" since:"3"`
 }
 
 // KeptPoints is what a host says of the points that it keeps of a workload.

@@ -1,0 +1,39 @@
+package protect
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"drover/coordinator/record"
+	"drover/internal/workload"
+)
+
+func TestHeldOutputNeverWaitsForAnOrder(t *testing.T) {
+	held := web(func(w *record.Workload) {
+		w.Protection.HoldOutput, w.Output = true, &record.HeldOutput{Epoch: 3, Order: 9, Since: map[string]uint64{"b": 9}}
+	})
+	for what, c := range map[string]struct {
+		change func(*View)
+		want   string
+	}{
+		"all is well":              {func(*View) {}, ""},
+		"the point host is silent": {host("b", silent(4*time.Second)), "protect[c]"},
+		"the point host is older":  {host("b", func(h *Host) { h.NoHeldOutput = true }), "protect[c]"},
+		"a move was rolled back":   {web(func(w *record.Workload) { w.Output = nil }), "protect[b]"},
+		"unprotected while worker and leader restarted": {func(v *View) {
+			newLeader(v)
+			web(func(w *record.Workload) { w.Protection = nil })(v)
+			v.Status["web"] = workload.Status{OutputHeld: true}
+		}, "unprotect[]"},
+	} {
+		actions, _ := Next(view(held, told(func(o *Order) { o.Hold = true }), c.change))
+		got := ""
+		for _, a := range actions {
+			got += fmt.Sprint(a.Do, a.Order.Hosts())
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", what, got, c.want)
+		}
+	}
+}
