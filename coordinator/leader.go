@@ -29,6 +29,7 @@ type lead struct {
 	drills      claims        // the IDs of those under way
 	drillRooms  drillRooms
 	knocks      knocks
+	watching    watching
 
 	maintenanceWaits sync.Map     // a waitsAt by the maintenance's name
 	drainsNext       atomic.Value // see foresee
@@ -86,7 +87,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	var loops sync.WaitGroup
 	for _, loop := range []func(context.Context, *lead){
 		c.driveMigrations, c.admitMembers, c.raiseFormat, c.runPlans, c.protectWorkloads, c.knockAtSilent,
-		c.runMaintenances, c.removeOldPlans,
+		c.runMaintenances, c.removeOldPlans, c.endMutes,
 	} {
 		loops.Go(func() { loop(ctx, l) })
 	}

@@ -72,7 +72,7 @@ func (c *Coordinator) movable(name, to string) (record.Workload, error) {
 	}
 	h, err := c.hostRecord(to)
 	if err == nil && h.Cordoned {
-		err = errs.New(errs.Conflict, "host %s is cordoned", to).WithNext("drover uncordon %s, or choose another host", to)
+		err = c.refuseCordoned(to)
 	}
 	return w, err
 }

@@ -103,7 +103,8 @@ func (l *lead) pointReasons(
 	if st.Points != nil && st.Points.Late != "" {
 		text += "; " + w.Owner + ": " + st.Points.Late
 	}
-	late := reason.New(reason.PointsLate, "%s", text)
+	late := reason.New(reason.PointsLate, "%s", text).
+		WithCommand("drover points %s shows who keeps them; if they take too long: drover protect %[1]s --every TIME", w.Name)
 	late.Since = since.Add(w.Protection.Every)
 	return append(apart, late)
 }

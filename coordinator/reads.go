@@ -26,7 +26,7 @@ func (c *Coordinator) Cluster(ctx context.Context) (api.ClusterStatus, error) {
 	c.node.Read(func(s *record.State) { out.Name, out.Format, out.PlanLimit = s.Cluster, s.FormatNow(), s.PlanLimit })
 	out.Coordinators = c.members(ctx)
 	for i, m := range out.Coordinators {
-		out.Coordinators[i].Leader = m.Name == leader
+		out.Coordinators[i].Leader, out.Coordinators[i].Reasons = m.Name == leader, coordinatorReasons(m)
 	}
 	if l := c.lead.Load(); l != nil {
 		out.Keys = c.keyStates(l, out.Coordinators)
@@ -88,7 +88,7 @@ func (c *Coordinator) Hosts(context.Context) ([]api.Host, error) {
 	all := c.hostRecords()
 	out, now := make([]api.Host, 0, len(all)), time.Now()
 	for _, h := range all {
-		out = append(out, l.hostNow(h, now))
+		out = append(out, c.hostShown(l, h, now))
 	}
 	return out, nil
 }
@@ -101,9 +101,9 @@ func (c *Coordinator) Workloads(ctx context.Context) ([]api.Workload, error) {
 	}
 	var all []record.Workload
 	c.node.Read(func(s *record.State) { all = sorted(s.Workloads) })
-	out, now := make([]api.Workload, 0, len(all)), time.Now()
+	out, drills, now := make([]api.Workload, 0, len(all)), c.failedDrills(), time.Now()
 	for _, w := range all {
-		out = append(out, seenBy(ctx, l.workloadNow(w, now)))
+		out = append(out, seenBy(ctx, l.workloadShown(w, drills, now)))
 	}
 	return out, nil
 }
@@ -126,7 +126,7 @@ func (c *Coordinator) Workload(ctx context.Context, name string) (api.Workload, 
 	if err != nil {
 		return api.Workload{}, err
 	}
-	return seenBy(ctx, l.workloadNow(w, time.Now())), nil
+	return seenBy(ctx, l.workloadShown(w, c.failedDrills(), time.Now())), nil
 }
 
 // Migrations are those of a workload, or all, newest first.
@@ -256,7 +256,7 @@ func (l *lead) migrationNow(m record.Migration) api.Migration {
 		ID: m.ID, Workload: m.Workload, Source: m.Source, Target: m.Target, Epoch: m.Epoch, Phase: m.Phase, Verdict: m.Verdict(),
 		Reason: reason, Next: next, Options: m.Options, Plan: m.Plan, By: m.By, Blackout: m.Blackout,
 		Downtime: api.NewDowntime(m.Options.Downtime, m.Predicted, m.Blackout), Transitions: m.Transitions, Progress: live.Source.Progress, Filling: live.Target.Filling, Findings: m.Findings,
-		Reasons: migrationReasons(m, live.Waits), Copied: m.Copied,
+		Reasons: append(migrationReasons(m, live.Waits), slowReasons(m, live.Source.Progress)...), Copied: m.Copied,
 	}
 }
 

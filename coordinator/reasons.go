@@ -65,7 +65,10 @@ func troubleOf(w record.Workload, st workload.Status) []reason.Reason {
 	if st.Trouble == "" {
 		return nil
 	}
-	return []reason.Reason{{Code: reason.WorkloadTrouble, Text: w.Owner + ": " + st.Trouble, Since: st.TroubleSince}}
+	return []reason.Reason{{
+		Code: reason.WorkloadTrouble, Text: w.Owner + ": " + st.Trouble, Since: st.TroubleSince,
+		Command: "the host tries again every second; its log has more: journalctl -u drover-worker",
+	}}
 }
 
 // unconfirmed says that a host was told to start a workload, and has not said whether it did.
@@ -101,6 +104,9 @@ func migrationReasons(m record.Migration, waits []reason.Reason) (all []reason.R
 		all = append(all, waits...)
 	}
 	if why := m.Why(); why.Code != "" {
+		if why.Command == "" {
+			why.Command = afterRollback(m)
+		}
 		all = append(all, why)
 	}
 	return all
@@ -112,9 +118,8 @@ func clusterReasons(s api.ClusterStatus) (all []reason.Reason) {
 	for _, c := range s.Coordinators {
 		if !c.Healthy {
 			silent = append(silent, c.Name)
-			all = append(all, reason.New(reason.CoordinatorSilent, "coordinator %s does not answer", c.Name).
-				WithCommand("see that it runs: systemctl status drover-coordinator"))
 		}
+		all = append(all, coordinatorReasons(c)...)
 	}
 	if s.Leader == "" {
 		all = append(all, leaderless(len(s.Coordinators), silent))
@@ -137,23 +142,9 @@ func clusterReasons(s api.ClusterStatus) (all []reason.Reason) {
 func (c *Coordinator) fleetReasons(l *lead, now time.Time) (all []reason.Reason) {
 	c.node.Read(func(s *record.State) {
 		for _, name := range slices.Sorted(maps.Keys(s.Hosts)) {
-			if !l.presence.silent(name, now) {
-				continue
+			if l.presence.silent(name, now) {
+				all = append(all, l.whyHostSilent(s, name))
 			}
-			h, there, pointed := s.Hosts[name], 0, false
-			for _, has := range s.Owned(name) {
-				if w := s.Workloads[has]; !w.Ended() {
-					there, pointed = there+1, pointed || l.presence.newestPoint(w) != nil
-				}
-			}
-			why := l.presence.whySilent(h.Name)
-			if there > 0 {
-				why.Text += fmt.Sprintf(", which has %d of the workloads", there)
-			}
-			if pointed && why.Code == reason.HostSilent {
-				why = why.WithCommand("%s; if the machine is off for good: drover recover --host %s --off %s --reason TEXT", seeWorker, h.Name, h.Name)
-			}
-			all = append(all, why)
 		}
 		if gone := s.Lost(); len(gone) > 0 {
 			all = append(all, reason.New(reason.WorkloadLost, "%d of the workloads went down with their hosts, %s among them", len(gone), gone[0]).

@@ -65,7 +65,7 @@ func (c *Coordinator) Handler() http.Handler {
 		case r.URL.Path == relayPath:
 			c.serveRelay(w, r, caller)
 		case c.lead.Load() != nil, r.URL.Path == api.PulsePath,
-			leader.Name == "" && r.URL.Path == "/v1/cluster": // who asks why nothing works must be told
+			leader.Name == "" && answeredWithoutLeader(r.URL.Path): // who asks why nothing works must be told
 			own.ServeHTTP(w, r.WithContext(link.WithPeer(r.Context(), caller)))
 		case leader.Name == "" || leader.Name == c.cfg.Name || forwarded:
 			rpc.WriteError(w, c.noLeader())

@@ -31,8 +31,8 @@ func (c *Coordinator) run(ctx context.Context, req api.RunRequest) (api.Workload
 			return api.Workload{}, err
 		}
 	}
-	if h, err := c.hostRecord(req.Host); err == nil && h.Cordoned {
-		return api.Workload{}, errs.New(errs.Conflict, "host %s is cordoned", req.Host).WithNext("drover uncordon %s, or choose another host", req.Host)
+	if err := c.refuseCordoned(req.Host); err != nil {
+		return api.Workload{}, err
 	}
 	if _, err := c.awake(l, req.Host); err != nil {
 		return api.Workload{}, err

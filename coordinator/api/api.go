@@ -20,9 +20,10 @@ import (
 // their effect is in the replicated record.
 type Coordinator interface {
 	Maintainer
+	Watcher
 
 	// --- anyone with a valid certificate or listed key ---
-	// Cluster is who coordinates, and leads. It is the only call that is answered while nobody leads.
+	// Cluster is who coordinates, and leads. It is answered while nobody leads, too.
 	Cluster(ctx context.Context) (ClusterStatus, error)
 	Hosts(ctx context.Context) ([]Host, error)
 	Workloads(ctx context.Context) ([]Workload, error)

@@ -2,8 +2,10 @@ package api
 
 import (
 	"context"
+	"net/url"
 	"time"
 
+	"drover/internal/errs"
 	"drover/internal/reason"
 )
 
@@ -16,6 +18,8 @@ type Watcher interface {
 	Health(ctx context.Context) (Health, error)
 	// Mute keeps the present problems of a code out of the status for a time, or ends that.
 	Mute(ctx context.Context, req MuteRequest) (Health, error)
+	// Explain says why the thing called NAME or KIND/NAME is as it is.
+	Explain(ctx context.Context, name string) (Explanation, error)
 }
 
 // Kind is a kind of thing that has reasons.
@@ -65,6 +69,8 @@ func (s Severity) Rank() int {
 type Health struct {
 	Status Severity `json:"status"` // the worst of the checks that are not muted
 	Checks []Check  `json:"checks"` // the worst first, muted ones last
+	// Partial says that problems may be missing: nobody leads, or a new leader has yet to hear from some hosts.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Check is all problems of one code.
@@ -97,6 +103,32 @@ const MaxMute = 30 * 24 * time.Hour
 type MuteRequest struct {
 	Code string        `json:"code"`
 	For  time.Duration `json:"for_ns"` // 0 ends the mute
+}
+
+// Check refuses a request that makes no sense.
+func (r MuteRequest) Check() error {
+	if r.For != 0 && (r.For < time.Second || r.For > MaxMute) {
+		return errs.New(errs.Invalid, "a code can be muted for 1s to 720h, not for %s", r.For)
+	}
+	return nil
+}
+
+// Explanation says how a thing stands, and why.
+type Explanation struct {
+	Subject
+	State  string  `json:"state"`          // for people
+	Causes []Cause `json:"causes"`         // its own reasons first, then those of what it waits for
+	More   int     `json:"more,omitempty"` // causes that are left out, because enough of their codes are listed
+}
+
+// Cause is a reason, and whose it is.
+type Cause struct {
+	Subject
+	reason.Reason
+}
+
+func (c client) Explain(ctx context.Context, name string) (Explanation, error) {
+	return get[Explanation](ctx, c, "/v1/explanation?name="+url.QueryEscape(name))
 }
 
 func (c client) Overview(ctx context.Context, q OverviewQuery) (Overview, error) {

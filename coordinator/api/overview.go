@@ -48,7 +48,7 @@ type Overview struct {
 	// Moves and Plans have those that have not ended first, and otherwise the newest.
 	Moves []MoveRow    `json:"moves"`
 	Plans []PlanRow    `json:"plans"`
-	Audit []AuditEntry `json:"audit,omitempty"` // newest first
+	Audit []AuditEntry `json:"audit,omitempty"` // what people did, newest first
 	// Matched counts the rows that match the query, of which the lists may have only some.
 	Matched RowCounts `json:"matched"`
 }

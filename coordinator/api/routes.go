@@ -109,6 +109,13 @@ type (
 // Routes is the whole API: every call, and who may make it. A path that is not here does not exist.
 var Routes = []Route{
 	plain("GET /v1/cluster", NeedMember, func(ctx context.Context, c Coordinator) (ClusterStatus, error) { return c.Cluster(ctx) }),
+	route("POST /v1/overview", NeedMember, func(r *http.Request, c Coordinator, in OverviewQuery) (Overview, error) {
+		return c.Overview(r.Context(), in)
+	}),
+	plain("GET /v1/health", NeedMember, func(ctx context.Context, c Coordinator) (Health, error) { return c.Health(ctx) }),
+	route("GET /v1/explanation", NeedMember, func(r *http.Request, c Coordinator, _ rpc.None) (Explanation, error) {
+		return c.Explain(r.Context(), r.URL.Query().Get("name"))
+	}),
 	list("GET /v1/hosts", NeedMember, func(ctx context.Context, c Coordinator) ([]Host, error) { return c.Hosts(ctx) }),
 	{"GET /v1/workloads", NeedMember, serveWorkloads},
 	named("GET /v1/workloads/{name}", NeedMember, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Workload, error) {
@@ -231,6 +238,9 @@ var Routes = []Route{
 	}),
 	route("POST /v1/stops/check", NeedMember, func(r *http.Request, c Coordinator, in StopCheck) (StopReport, error) {
 		return c.CheckStop(r.Context(), in)
+	}),
+	route("POST /v1/mutes", NeedMover, func(r *http.Request, c Coordinator, in MuteRequest) (Health, error) {
+		return c.Mute(r.Context(), in)
 	}),
 	route("POST /v1/drains", NeedMover, func(r *http.Request, c Coordinator, in DrainRequest) (DrainReport, error) {
 		return c.Drain(r.Context(), in)

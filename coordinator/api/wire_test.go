@@ -63,6 +63,16 @@ func (echo) SetGroup(_ context.Context, in GroupChange) (WorkloadGroup, error) {
 func (echo) LimitPlans(_ context.Context, in PlanLimit) (PlanLimit, error) {
 	return in, nil
 }
+func (echo) Overview(_ context.Context, q OverviewQuery) (Overview, error) {
+	return Overview{Hosts: []HostRow{{Name: q.Host}}}, nil
+}
+func (echo) Health(context.Context) (Health, error) { return Health{Status: HealthOK}, nil }
+func (echo) Mute(_ context.Context, in MuteRequest) (Health, error) {
+	return Health{Checks: []Check{{Code: in.Code}}}, nil
+}
+func (echo) Explain(_ context.Context, name string) (Explanation, error) {
+	return Explanation{State: name}, nil
+}
 func (echo) CheckStop(_ context.Context, in StopCheck) (StopReport, error) {
 	return StopReport{Hosts: in.Hosts}, nil
 }
@@ -286,6 +296,10 @@ func calls(c Coordinator, ctx context.Context) map[string]func() (any, error) {
 		"Return":            func() (any, error) { return one(c.Return(ctx, ReturnRequest{Hosts: []string{"beta"}})) },
 		"SetGroup":          func() (any, error) { return one(c.SetGroup(ctx, GroupChange{Name: "web"})) },
 		"LimitPlans":        func() (any, error) { return one(c.LimitPlans(ctx, PlanLimit{Moves: 7})) },
+		"Overview":          func() (any, error) { return one(c.Overview(ctx, OverviewQuery{Host: "beta"})) },
+		"Health":            func() (any, error) { return one(c.Health(ctx)) },
+		"Mute":              func() (any, error) { return one(c.Mute(ctx, MuteRequest{Code: "x"})) },
+		"Explain":           func() (any, error) { return one(c.Explain(ctx, "host/a&b")) },
 		"CheckStop":         func() (any, error) { return one(c.CheckStop(ctx, StopCheck{Hosts: []string{"beta"}})) },
 		"Drain":             func() (any, error) { return one(c.Drain(ctx, DrainRequest{Host: "beta", Options: opts})) },
 		"NewToken":          func() (any, error) { return one(c.NewToken(ctx, "worker", time.Hour)) },
@@ -334,7 +348,8 @@ func TestNoCallGoesPastAuthorization(t *testing.T) {
 }
 
 func TestOnlyReadingIsForEveryMember(t *testing.T) {
-	reads := "Maintenances WatchMaintenance Groups CheckStop Points Drills Cluster Hosts Workloads Workload Migrations Migration Evidence Situation WatchMigration Plans Plan WatchPlan Doctor Logs"
+	reads := "Overview Health Explain " +
+		"Maintenances WatchMaintenance Groups CheckStop Points Drills Cluster Hosts Workloads Workload Migrations Migration Evidence Situation WatchMigration Plans Plan WatchPlan Doctor Logs"
 	members := func(_ context.Context, need Need) error {
 		if need != NeedMember {
 			return errs.New(errs.Forbidden, "no")

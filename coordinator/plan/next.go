@@ -135,7 +135,7 @@ func (d *decision) giveUp() {
 	var why reason.Reason
 	switch first := d.firstFailed(); {
 	case d.late():
-		why = reason.New(reason.DeadlinePassed, "the deadline passed")
+		why = reason.New(reason.DeadlinePassed, "the deadline passed").WithCommand("run the plan again, with a longer deadline")
 	case first != nil && d.plan.Spec.OnFailure != onFailureContinue:
 		why = reason.New(reason.PlanStopped, "the plan stopped when %s failed", first.Workload)
 	default:

@@ -161,7 +161,8 @@ func Waits(actions []Action) map[int]reason.Reason {
 func Explain(p api.Plan, waits map[int]reason.Reason) api.Plan {
 	switch p.State {
 	case api.PlanScheduled:
-		why := reason.New(reason.WaitsToStart, "the plan begins at its time")
+		why := reason.New(reason.WaitsToStart, "the plan begins at its time").
+			WithCommand("to call it off: drover plan cancel %s", p.Spec.Name)
 		why.Until = p.NextRun
 		p.Reasons = []reason.Reason{why}
 	case api.PlanPaused:

@@ -51,6 +51,8 @@ const (
 	TypeOutputHold      Type = "output-hold"
 	TypeGroupSet        Type = "group-set"
 	TypePlanLimit       Type = "plan-limit"
+	TypeMuteSet         Type = "mute-set"
+	TypeMuteEnd         Type = "mute-end"
 	TypeLabel           Type = "label"
 	TypeHostShutdown    Type = "host-shutdown"
 	TypeMaintenancePut  Type = "maintenance-put"
@@ -68,6 +70,8 @@ var since = map[Type]int{
 	TypeGroupSet:        3,
 	TypeOutputHold:      3,
 	TypePlanLimit:       3,
+	TypeMuteSet:         3,
+	TypeMuteEnd:         3,
 	TypeLabel:           3,
 	TypeMaintenancePut:  3,
 	TypeMaintenanceStep: 3,
@@ -144,6 +148,8 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeOutputHold:      decode[OutputHold],
 	TypeGroupSet:        decode[GroupSet],
 	TypePlanLimit:       decode[PlanLimit],
+	TypeMuteSet:         decode[MuteSet],
+	TypeMuteEnd:         decode[MuteEnd],
 	TypeLabel:           decode[Label],
 	TypeHostShutdown:    decode[HostShutdown],
 	TypeMaintenancePut:  decode[MaintenancePut],

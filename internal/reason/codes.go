@@ -17,6 +17,17 @@ const (
 	HostInUse       = "host-in-use"
 	PointsApart     = "points-apart"
 
+	// What only people need to know: no decision reads these.
+	HostUnfit          = "host-unfit"
+	CertificateExpires = "certificate-expires"
+	WorkloadStopped    = "workload-stopped"
+	CopyLeft           = "copy-left"
+	DrillFailed        = "drill-failed"
+	MoveRefused        = "move-refused"
+	BandwidthLimited   = "bandwidth-limited"
+	WorkloadThrottled  = "workload-throttled"
+	BlackoutTooLong    = "blackout-too-long"
+
 	// Why a maintenance has stopped at a host, has left it out, or waits.
 	DrainFailed      = "drain-failed"
 	CommandFailed    = "command-failed"
@@ -96,6 +107,15 @@ var Codes = []struct{ Code, Meaning string }{
 	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
 	{PointsApart, "Workloads that should have restore points of the same instants have them of different ones."},
 
+	{HostUnfit, "The host has no CRIU that drover can use, so no workload can move from or to it."},
+	{CertificateExpires, "A worker or a coordinator could not renew its certificates, which expire within six hours."},
+	{WorkloadStopped, "All processes of the workload are stopped, and can be continued."},
+	{CopyLeft, "A host that does not own the workload still has a stopped, fenced copy of it."},
+	{DrillFailed, "The last drill of a protected workload has failed, so a recovery may fail too."},
+	{MoveRefused, "Somebody asked to move the workload within the last hour, and that was refused."},
+	{BandwidthLimited, "The migration, or its source host, has a bandwidth limit."},
+	{WorkloadThrottled, "The migration slows the workload down so that copying catches up."},
+	{BlackoutTooLong, "The workload has moved, and was paused for longer than its budget."},
 	{CoordinatorSilent, "A coordinator does not answer."},
 	{NoMajority, "Fewer than half of the coordinators answer, or just half, so nothing is decided."},
 	{OlderRelease, "A coordinator runs an older release, so what is new cannot be used yet."},

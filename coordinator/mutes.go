@@ -1,0 +1,113 @@
+package coordinator
+
+import (
+	"context"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/overview"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/pki"
+)
+
+const (
+	checkMutesEvery = 2 * time.Second
+	// fixedAfter is how long a muted problem must be gone before its return counts as a new one. A new leader has heard
+	// of every problem long before that.
+	fixedAfter = 5 * time.Minute
+)
+
+func (c *Coordinator) mutes() (all map[string]record.Mute) {
+	c.node.Read(func(s *record.State) { all = s.Mutes })
+	return all
+}
+
+// problems returns all problems, muted ones too.
+func (c *Coordinator) problems(l *lead) ([]api.Problem, error) {
+	cluster, fleet, err := c.survey(l)
+	if err != nil {
+		return nil, err
+	}
+	return append(overview.ClusterProblems(cluster, fleet.Time), fleet.Problems...), nil
+}
+
+// Mute mutes the problems that a code has now, or ends its mute.
+func (c *Coordinator) Mute(ctx context.Context, req api.MuteRequest) (api.Health, error) {
+	l, err := c.leading()
+	if err == nil {
+		err = req.Check()
+	}
+	if err != nil {
+		return api.Health{}, err
+	}
+	if req.For > 0 {
+		err = c.setMute(ctx, l, req)
+	} else if old, ok := c.mutes()[req.Code]; ok {
+		_, err = c.node.Propose(ctx, by(ctx), record.MuteEnd{Code: req.Code, Index: old.Index})
+	}
+	if err != nil {
+		return api.Health{}, err
+	}
+	return c.Health(ctx)
+}
+
+func (c *Coordinator) setMute(ctx context.Context, l *lead, req api.MuteRequest) error {
+	l.watching.forget()
+	all, err := c.problems(l)
+	if err != nil {
+		return err
+	}
+	extent := overview.Extent(all, req.Code)
+	if len(extent) == 0 {
+		return errs.New(errs.NotFound, "no problem has the code %.100q now, so there is nothing to mute", req.Code).
+			WithNext("drover health lists the problems")
+	}
+	_, err = c.node.Propose(ctx, by(ctx), record.MuteSet{Code: req.Code, For: req.For, Extent: extent})
+	return err
+}
+
+// endMutes removes the mutes that have run out or whose problems have got worse, and their subjects that are fixed.
+func (c *Coordinator) endMutes(ctx context.Context, l *lead) {
+	var seen map[uint64]map[string]time.Time // when each subject last had its problem, by the mute's index
+	for ; ctx.Err() == nil; pause(ctx, checkMutesEvery) {
+		mutes := c.mutes()
+		if len(mutes) == 0 {
+			continue
+		}
+		all, err := c.problems(l)
+		if err != nil {
+			return
+		}
+		before, now := seen, time.Now()
+		seen = map[uint64]map[string]time.Time{}
+		for code, m := range mutes {
+			end, extent := record.MuteEnd{Code: code, Index: m.Index}, overview.Extent(all, code)
+			if m.Holds(extent, now) {
+				if end.Subjects, seen[m.Index] = fixedSubjects(m, extent, before[m.Index], now); len(end.Subjects) == 0 {
+					continue
+				}
+			}
+			if _, err := c.node.Propose(ctx, pki.Coordinator(c.cfg.Name).String(), end); err != nil {
+				c.log.Info("a mute was not ended", "code", code, "error", err)
+			}
+		}
+	}
+}
+
+// fixedSubjects returns the subjects of a mute whose problem is gone for good, and when each subject last had it.
+func fixedSubjects(
+	m record.Mute, extent map[string]int, before map[string]time.Time, now time.Time,
+) (fixed []string, seen map[string]time.Time) {
+	seen = map[string]time.Time{}
+	for subject := range m.Extent {
+		last, known := before[subject]
+		if !known || extent[subject] > 0 {
+			last = now
+		}
+		if seen[subject] = last; now.Sub(last) >= fixedAfter {
+			fixed = append(fixed, subject)
+		}
+	}
+	return fixed, seen
+}

@@ -1,0 +1,242 @@
+package overview
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/migration"
+	"drover/internal/pki"
+	"drover/internal/reason"
+	"drover/internal/workload"
+)
+
+// Source is the record, and what joins each thing of it with what only the leader knows.
+type Source struct {
+	Now          time.Time
+	Record       *record.State
+	Host         func(record.Host) api.Host
+	Workload     func(record.Workload) api.Workload
+	Migration    func(record.Migration) api.Migration
+	Plan         func(api.Plan) api.Plan
+	Maintenances []api.Maintenance
+	Groups       []api.WorkloadGroup
+}
+
+// Fleet is one look at everything. Nobody changes it, so any number of queries can share it.
+type Fleet struct {
+	Time     time.Time
+	Partial  bool // see api.Health
+	Problems []api.Problem
+
+	totals    api.Totals
+	hosts     []api.HostRow
+	workloads []api.WorkloadRow
+	moves     []api.MoveRow
+	plans     []api.PlanRow
+	audit     []record.Entry
+}
+
+// New looks at everything once.
+func New(s Source) *Fleet {
+	f := &Fleet{Time: s.Now, audit: s.Record.Audit, totals: api.Totals{
+		Hosts: map[string]int{}, Workloads: map[workload.State]int{}, Moves: map[migration.Phase]int{},
+		Plans: map[api.PlanState]int{},
+	}}
+	f.addMoves(s)
+	f.addHosts(s)
+	f.addWorkloads(s)
+	f.addPlans(s)
+	for _, g := range s.Groups {
+		f.Problems = append(f.Problems, problems(api.KindGroup, g.Name, g.Reasons, s.Now)...)
+	}
+	slices.SortStableFunc(f.Problems, func(a, b api.Problem) int { return cmp.Compare(a.Name, b.Name) })
+	return f
+}
+
+func (f *Fleet) addMoves(s Source) {
+	var pauses []time.Duration
+	f.moves = make([]api.MoveRow, 0, len(s.Record.Migrations))
+	for _, recorded := range s.Record.Migrations {
+		m := s.Migration(recorded)
+		f.moves = append(f.moves, moveRow(m))
+		f.totals.Moves[m.Phase]++
+		if m.Phase == migration.Done && m.Blackout > 0 {
+			pauses = append(pauses, m.Blackout)
+		}
+		for _, p := range problems(api.KindMigration, string(m.ID), m.Reasons, s.Now) {
+			if p.Waits() { // the reason for a verdict is history
+				f.Problems = append(f.Problems, p)
+			}
+		}
+	}
+	if slices.Sort(pauses); len(pauses) > 0 {
+		f.totals.PauseMedian, f.totals.PauseWorst = pauses[len(pauses)/2], pauses[len(pauses)-1]
+	}
+	slices.SortFunc(f.moves, func(a, b api.MoveRow) int {
+		return cmp.Or(trueFirst(a.Ended.IsZero(), b.Ended.IsZero()), b.Began.Compare(a.Began), cmp.Compare(a.ID, b.ID))
+	})
+}
+
+func moveRow(m api.Migration) api.MoveRow {
+	p := m.Progress
+	row := api.MoveRow{
+		ID: m.ID, Workload: m.Workload, Source: m.Source, Target: m.Target, Phase: m.Phase, Plan: m.Plan, By: m.By,
+		Began: m.Transitions[0].Time, Downtime: m.Downtime, Reasons: m.Reasons,
+		Sent: max(m.Copied.Bytes, api.Sent(p.PagesSent, p.WireBytes)),
+	}
+	switch {
+	case m.Phase.Final():
+		row.Ended = m.Transitions[len(m.Transitions)-1].Time
+	case m.Phase == migration.Copying:
+		row.Round, row.Rate, row.TimeLeft, row.Downtime.Predicted = p.Round, p.Rate, p.TimeLeft, p.BlackoutGuess
+	}
+	return row
+}
+
+func (f *Fleet) addHosts(s Source) {
+	in, out, maintained := map[string]int{}, map[string]int{}, s.Record.HostsOut()
+	for _, m := range f.moves {
+		if m.Ended.IsZero() {
+			in[m.Target]++
+			out[m.Source]++
+		}
+	}
+	f.hosts = make([]api.HostRow, 0, len(s.Record.Hosts))
+	for _, name := range slices.Sorted(maps.Keys(s.Record.Hosts)) {
+		h := s.Host(s.Record.Hosts[name])
+		row := api.HostRow{
+			Name: name, State: h.State, Cordoned: h.Cordoned, LastSeen: h.LastSeen, Version: h.Facts.Version,
+			CPUs: h.Facts.CPUs, Load1: h.Facts.Load1, MemoryTotal: h.Facts.MemoryTotal, MemoryFree: h.Facts.MemoryFree,
+			DiskFree: h.Facts.DiskFree, In: in[name], Out: out[name], Reasons: h.Reasons,
+		}
+		for _, owned := range s.Record.Owned(name) {
+			if !s.Record.Workloads[owned].Ended() {
+				row.Workloads++
+			}
+		}
+		if f.totals.Hosts[h.State]++; h.Cordoned {
+			f.totals.Cordoned++
+		}
+		f.Partial = f.Partial || h.State == "up" && h.LastSeen.IsZero()
+		f.hosts = append(f.hosts, row)
+		f.Problems = append(f.Problems, hostProblems(row, maintained[name] != "", s.Now)...)
+	}
+	sortWorstFirst(f.hosts, s.Now, func(h *api.HostRow) []reason.Reason { return h.Reasons })
+}
+
+func (f *Fleet) addWorkloads(s Source) {
+	f.workloads = make([]api.WorkloadRow, 0, len(s.Record.Workloads))
+	for _, name := range slices.Sorted(maps.Keys(s.Record.Workloads)) {
+		w := s.Workload(s.Record.Workloads[name])
+		f.workloads = append(f.workloads, workloadRow(&w))
+		if f.totals.Workloads[w.Status.State]++; w.Protection != nil {
+			f.totals.Protected++
+		}
+		for _, p := range problems(api.KindWorkload, name, w.Reasons, s.Now) {
+			ofMigration := w.Migration != "" && p.Waits()
+			unknown := f.Partial && w.Newest == nil && (p.Code == reason.PointsLate || p.Code == reason.NoHostForPoints)
+			if !ofHost(p.Reason) && !ofMigration && !unknown {
+				f.Problems = append(f.Problems, p)
+			}
+		}
+	}
+	sortWorstFirst(f.workloads, s.Now, func(w *api.WorkloadRow) []reason.Reason { return w.Reasons })
+}
+
+func workloadRow(w *api.Workload) api.WorkloadRow {
+	row := api.WorkloadRow{
+		Name: w.Name, Host: w.Owner, State: w.Status.State, Memory: w.Status.RSS, Migration: w.Migration,
+		Reasons: w.Reasons,
+	}
+	if w.Protection != nil {
+		row.Every = w.Protection.Every
+	}
+	if w.Newest != nil {
+		row.Point = w.Newest.Time
+	}
+	if w.Status.Points != nil {
+		row.PointPause = w.Status.Points.Pause
+	}
+	if r := w.Recovery.Stands(); r != nil {
+		row.Recovered = r.Time
+	}
+	return row
+}
+
+// sortWorstFirst sorts rows by their worst reason, those without one last. Equal rows keep their order.
+func sortWorstFirst[T any](rows []T, now time.Time, reasons func(*T) []reason.Reason) {
+	var byRank [3][]T
+	fine := rows[:0]
+	for i := range rows {
+		worst := -1
+		for _, r := range reasons(&rows[i]) {
+			worst = max(worst, SeverityOf(r, now).Rank())
+		}
+		if worst < 0 {
+			fine = append(fine, rows[i])
+		} else {
+			byRank[worst] = append(byRank[worst], rows[i])
+		}
+	}
+	copy(rows[len(rows)-len(fine):], fine)
+	copy(rows, slices.Concat(byRank[2], byRank[1], byRank[0]))
+}
+
+// Health returns all that is wrong with the coordinators and the fleet.
+func (f *Fleet) Health(cluster api.ClusterStatus, mutes map[string]record.Mute) api.Health {
+	h := Health(append(ClusterProblems(cluster, f.Time), f.Problems...), mutes, f.Time)
+	h.Partial = f.Partial
+	return h
+}
+
+// Overview answers a query.
+func (f *Fleet) Overview(cluster api.ClusterStatus, mutes map[string]record.Mute, q api.OverviewQuery) api.Overview {
+	o := api.Overview{Time: f.Time, Cluster: cluster, Health: f.Health(cluster, mutes), Totals: f.totals}
+	most := uint(cmp.Or(q.Rows, api.DefaultRows)) // AllRows becomes the largest
+	for i, c := range o.Health.Checks {
+		o.Health.Checks[i].Problems = c.Problems[:min(uint(c.Count), most)]
+	}
+	named := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, q.Match) })
+	}
+	on := func(hosts ...string) bool { return q.Host == "" || slices.Contains(hosts, q.Host) }
+	o.Hosts, o.Matched.Hosts = page(f.hosts, q.Offset, most, func(h *api.HostRow) bool {
+		return named(h.Name) && on(h.Name)
+	})
+	o.Workloads, o.Matched.Workloads = page(f.workloads, q.Offset, most, func(w *api.WorkloadRow) bool {
+		return named(w.Name, w.Host) && on(w.Host) && (!q.Protected || w.Every > 0)
+	})
+	o.Moves, o.Matched.Moves = page(f.moves, 0, most, func(m *api.MoveRow) bool {
+		return named(m.Workload, m.Source, m.Target, m.Plan) && on(m.Source, m.Target)
+	})
+	o.Plans, o.Matched.Plans = page(f.plans, 0, most, func(p *api.PlanRow) bool {
+		return (named(p.Name) || named(p.Drains...)) && on(p.Drains...)
+	})
+	for i := len(f.audit) - 1; q.Audit && i >= 0 && uint(len(o.Audit)) < most; i-- {
+		e := f.audit[i]
+		if !strings.HasPrefix(e.By, pki.RoleOperator+":") || !named(e.By, e.On) {
+			continue
+		}
+		o.Audit = append(o.Audit, api.AuditEntry{Index: e.Index, Time: e.Time, By: e.By, What: string(e.What), On: e.On})
+	}
+	return o
+}
+
+// page returns some of the rows that match, and how many match.
+func page[T any](rows []T, skip int, most uint, matches func(*T) bool) (some []T, matched int) {
+	some = make([]T, 0, min(uint(len(rows)), most))
+	for i := range rows {
+		if !matches(&rows[i]) {
+			continue
+		}
+		if matched++; matched > skip && uint(len(some)) < most {
+			some = append(some, rows[i])
+		}
+	}
+	return some, matched
+}

@@ -1,0 +1,212 @@
+package overview
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/migration"
+	"drover/internal/reason"
+)
+
+// failureLasts is for how long a plan or a maintenance that has failed is a problem, at most.
+const failureLasts = 24 * time.Hour
+
+func (f *Fleet) addPlans(s Source) {
+	for _, p := range s.Record.Plans {
+		if p.State != api.PlanDone {
+			p = s.Plan(p)
+		}
+		row := PlanRow(p)
+		if p.State == api.PlanRunning && !row.Drills {
+			row.Ends = f.planEnds(s, p)
+		}
+		f.plans = append(f.plans, row)
+		f.totals.Plans[p.State]++
+		f.Problems = append(f.Problems, planProblems(s, p)...)
+	}
+	for _, m := range s.Maintenances {
+		row := MaintenanceRow(m, s.Now)
+		f.plans = append(f.plans, row)
+		if m.Ended.IsZero() || m.State == api.PlanFailed && s.Now.Sub(m.Ended) < failureLasts {
+			f.Problems = append(f.Problems, problems(api.KindMaintenance, row.Name, MaintenanceReasons(m), s.Now)...)
+		}
+	}
+	slices.SortFunc(f.plans, func(a, b api.PlanRow) int {
+		return cmp.Or(trueFirst(!record.PlanEnded(a.State), !record.PlanEnded(b.State)), b.Created.Compare(a.Created),
+			cmp.Compare(a.Name, b.Name))
+	})
+}
+
+// PlanRow returns a plan in short, without an estimate of its end.
+func PlanRow(p api.Plan) api.PlanRow {
+	row := api.PlanRow{
+		Name: p.Spec.Name, Kind: api.KindPlan, Drains: p.Spec.Drained(), Drills: p.Spec.Drill != nil, State: p.State,
+		By: p.By, Created: p.Created, Started: p.Started, Ended: p.Ended, NextRun: p.NextRun, Items: len(p.Items),
+		Reasons: slices.Clip(p.Reasons),
+	}
+	for i := range p.Items {
+		item := &p.Items[i]
+		switch item.State {
+		case "waiting":
+		case "moving", string(api.DrillRunning):
+			row.Moving++
+		case "moved", string(api.DrillPassed):
+			row.Done++
+		default:
+			row.Failed++
+		}
+		if len(item.Reasons) > 0 && reason.Find(row.Reasons, item.Reasons[0].Code).Code == "" {
+			row.Reasons = append(row.Reasons, itemReason(item))
+		}
+	}
+	return row
+}
+
+// itemReason returns the reason of an item that has one, with the workload's name before its text.
+func itemReason(item *api.PlanResult) reason.Reason {
+	why := item.Reasons[0]
+	why.Text = item.Workload + ": " + cmp.Or(why.Text, item.Reason)
+	return why
+}
+
+// Outstanding reports whether a plan still wants an item moved, or has lately failed to move it and nobody has dealt
+// with that: the workload has neither moved nor ended since, and its drained host is still cordoned.
+func Outstanding(s *record.State, p *api.Plan, item *api.PlanResult, now time.Time) bool {
+	w, ok := s.Workloads[item.Workload]
+	switch {
+	case !ok || w.Ended() || p.Spec.Drill != nil || p.State == api.PlanDone || p.State == api.PlanCancelled:
+		return false
+	case item.State == "moved" && p.State != api.PlanMovingBack, item.State == "moved-back":
+		return false
+	case p.State != api.PlanFailed && p.State != api.PlanScheduled || p.Ended.IsZero():
+		return true
+	}
+	return now.Sub(p.Ended) < failureLasts && !w.Since.After(p.Ended) && (p.Spec.Drain == "" || s.Hosts[w.Owner].Cordoned)
+}
+
+// planProblems returns a warning for each workload that a plan cannot move.
+func planProblems(s Source, p api.Plan) []api.Problem {
+	var reasons []reason.Reason
+	for i := range p.Items {
+		item := &p.Items[i]
+		if len(item.Reasons) > 0 && SeverityOf(item.Reasons[0], s.Now) != api.HealthOK &&
+			Outstanding(s.Record, &p, item, s.Now) {
+			reasons = append(reasons, itemReason(item))
+		}
+	}
+	all := problems(api.KindPlan, p.Spec.Name, slices.DeleteFunc(reasons, ofHost), s.Now)
+	for i := range all {
+		all[i].Severity = api.HealthWarning
+	}
+	return all
+}
+
+// moveOverhead is what any move costs, as bytes: without it, a plan of small workloads would seem to take no time.
+const moveOverhead = 256 << 20
+
+// planEnds estimates when a running plan ends: what is left goes at the pace of its moves so far. It returns zero
+// before the first move, and while an item is stuck.
+func (f *Fleet) planEnds(s Source, p api.Plan) time.Time {
+	weight := func(name string) float64 {
+		return float64(s.Workload(s.Record.Workloads[name]).Status.RSS + moveOverhead)
+	}
+	var left, done float64
+	for _, item := range p.Items {
+		if item.State != "waiting" {
+			continue
+		}
+		if len(item.Reasons) > 0 && SeverityOf(item.Reasons[0], s.Now) != api.HealthOK {
+			return time.Time{}
+		}
+		left += weight(item.Workload)
+	}
+	var spans []span
+	for _, m := range f.moves {
+		if m.Plan != p.Spec.Name || m.Began.Before(p.Started) || m.Phase == migration.RolledBack {
+			continue
+		}
+		if m.Ended.IsZero() {
+			if m.Ended = moveEnds(s, m); m.Ended.IsZero() {
+				return time.Time{}
+			}
+		}
+		spans, done = append(spans, span{m.Began, m.Ended}), done+weight(m.Workload)
+	}
+	if done == 0 {
+		return time.Time{}
+	}
+	busy, last := union(spans)
+	return later(last, s.Now).Add(time.Duration(float64(busy) * left / done))
+}
+
+// moveEnds estimates when a move ends that is under way. It returns zero for one that is stuck.
+func moveEnds(s Source, m api.MoveRow) time.Time {
+	for _, r := range m.Reasons {
+		if r.Waits() && SeverityOf(r, s.Now) != api.HealthOK {
+			return time.Time{}
+		}
+	}
+	recorded := s.Record.Migrations[m.ID]
+	released := cmp.Or(recorded.Entered(migration.Released), s.Now.Add(m.TimeLeft))
+	return later(released.Add(cmp.Or(recorded.Options.Probation, migration.DefaultProbation)), s.Now)
+}
+
+type span struct{ from, to time.Time }
+
+// union returns for how long any of the spans lasts, and when the last one ends.
+func union(spans []span) (total time.Duration, last time.Time) {
+	slices.SortFunc(spans, func(a, b span) int { return a.from.Compare(b.from) })
+	for _, s := range spans {
+		total += max(0, s.to.Sub(later(s.from, last)))
+		last = later(last, s.to)
+	}
+	return total, last
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// MaintenanceReasons returns why hosts of a maintenance have failed, and what it waits for.
+func MaintenanceReasons(m api.Maintenance) (all []reason.Reason) {
+	for _, h := range m.Hosts {
+		if h.Step == api.StepFailed {
+			all = append(all, h.Why)
+		}
+	}
+	return append(all, m.Reasons...)
+}
+
+// MaintenanceRow returns a maintenance in short. Without a window, its end is estimated from the hosts that are done.
+func MaintenanceRow(m api.Maintenance, now time.Time) api.PlanRow {
+	row := api.PlanRow{
+		Name: m.Spec.Name, Kind: api.KindMaintenance, State: m.State, By: m.By, Created: m.Created, Started: m.Created,
+		Ended: m.Ended, Items: len(m.Hosts), Reasons: MaintenanceReasons(m),
+		NextRun: reason.Find(m.Reasons, reason.WaitsToStart).Until,
+	}
+	var last time.Time
+	for _, h := range m.Hosts {
+		switch h.Step {
+		case api.StepWaiting:
+		case api.StepDone:
+			row.Done, last = row.Done+1, later(last, h.Since)
+		case api.StepFailed, api.StepSkipped:
+			row.Failed++
+		default:
+			row.Moving, row.Drains = row.Moving+1, append(row.Drains, h.Name)
+		}
+	}
+	if m.State == api.PlanRunning && m.Spec.Window == "" && row.Done > 0 {
+		each := last.Sub(m.Created) / time.Duration(row.Done)
+		if ends := last.Add(each * time.Duration(row.Items-row.Done-row.Failed)); ends.After(now) {
+			row.Ends = ends
+		}
+	}
+	return row
+}

@@ -1,0 +1,254 @@
+package coordinator
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/reason"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// awaitHealth waits until the cluster's health reads as want.
+func (c *cluster) awaitHealth(want string) {
+	c.t.Helper()
+	got := ""
+	defer func() { c.t.Log(got) }()
+	c.waitFor("the health is "+want, func() bool {
+		h, err := c.any().Health(c.t.Context())
+		got = string(h.Status)
+		for _, check := range h.Checks {
+			if got += "; " + check.Code; check.Muted != nil {
+				got += " muted"
+			}
+			for _, p := range check.Problems {
+				got += " " + p.String()
+			}
+		}
+		return err == nil && !h.Partial && got == want
+	})
+}
+
+// awaitCause waits until the explanation of a thing has a code.
+func (c *cluster) awaitCause(name, code string) api.Cause {
+	c.t.Helper()
+	var causes []api.Cause
+	c.waitFor(name+" is explained by "+code, func() bool {
+		e := must(c.any().Explain(c.t.Context(), name))(c.t)
+		causes = slices.DeleteFunc(e.Causes, func(o api.Cause) bool { return o.Code != code })
+		return len(causes) > 0
+	})
+	return causes[0]
+}
+
+func (c *cluster) setQuiet(h *fakeWorker, quiet bool) {
+	c.world.mu.Lock()
+	defer c.world.mu.Unlock()
+	h.quiet = quiet
+}
+
+func (c *cluster) muteSilence(d time.Duration) error {
+	_, err := c.any().Mute(c.t.Context(), api.MuteRequest{Code: reason.HostSilent, For: d})
+	return err
+}
+
+func TestEveryViewGivesTheSameReasonForADeadHost(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		ctx := t.Context()
+		alpha, _ := c.protected()
+		c.awaitHealth("ok")
+		c.burns(alpha)
+		want := c.awaitCause("alpha", reason.HostSilent).Reason
+		o := must(c.any().Overview(ctx, api.OverviewQuery{Audit: true}))(t)
+		for view, got := range map[string]reason.Reason{
+			"show": must(c.any().Hosts(ctx))(t)[0].Reasons[0], "status": o.Cluster.Reasons[0],
+			"row": o.Hosts[0].Reasons[0], "health": o.Health.Checks[0].Problems[0].Reason,
+		} {
+			if fmt.Sprint(got) != fmt.Sprint(want) {
+				t.Errorf("%s says %+v, explain %+v", view, got, want)
+			}
+		}
+		if o.Health.Status != api.HealthError || o.Health.Checks[0].Count != 1 || o.Audit[0].On != "redis" {
+			t.Errorf("%+v", o)
+		}
+		must(c.recover(off))(t)
+		if left := must(c.any().Workload(ctx, "redis"))(t).Copies; len(left) != 1 || left[0].State != workload.Silent {
+			t.Errorf("the copy on the dead host is shown as %+v", left)
+		}
+	})
+}
+
+func TestAMuteEndsWhenItGetsWorseRunsOutOrIsFixed(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		const loud, muted = "warning; host-silent host/alpha", "ok; host-silent muted host/alpha"
+		alpha, beta := c.addHost("alpha"), c.addHost("beta")
+		wantKind(t, "nothing to mute", c.muteSilence(time.Hour), errs.NotFound)
+		wantKind(t, "a negative time", c.muteSilence(-time.Hour), errs.Invalid)
+		gone := func() { c.waitFor("the mute is gone", func() bool { return len(c.leader().mutes()) == 0 }) }
+		c.setQuiet(alpha, true)
+		c.awaitHealth(loud)
+		for _, end := range []func(){
+			func() { must(0, c.muteSilence(0))(t) },
+			func() { must(0, c.muteSilence(10*time.Second))(t) },
+			func() {
+				c.setQuiet(beta, true)
+				c.awaitHealth(loud + " host/beta")
+				gone()
+				c.setQuiet(beta, false)
+			},
+			func() {
+				c.setQuiet(alpha, false)
+				c.awaitHealth("ok")
+				c.setQuiet(alpha, true)
+				c.awaitHealth(muted) // it only flaps
+				c.setQuiet(alpha, false)
+				pause(t.Context(), fixedAfter)
+				gone()
+				c.setQuiet(alpha, true)
+			},
+		} {
+			must(0, c.muteSilence(time.Hour))(t)
+			c.awaitHealth(muted)
+			end()
+			c.awaitHealth(loud)
+		}
+	})
+}
+
+func TestAMuteOutlivesItsLeaderAndHealthTheMajority(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, c *cluster) {
+		c.setQuiet(c.addHost("alpha"), true)
+		c.awaitHealth("warning; host-silent host/alpha")
+		must(0, c.muteSilence(time.Hour))(t)
+		first := c.leader()
+		c.kill(first)
+		c.awaitHealth("warning; coordinator-silent coordinator/" + first.cfg.Name + "; host-silent muted host/alpha")
+		c.awaitCause(first.cfg.Name, reason.CoordinatorSilent)
+		c.kill(c.leader())
+		c.waitFor("the last one says that it is alone", func() bool {
+			for name := range c.coordinators {
+				if h, err := c.api(name).Health(t.Context()); err == nil {
+					return h.Partial && h.Status == api.HealthError && h.Checks[0].Code == reason.NoMajority
+				}
+			}
+			return false
+		})
+	})
+}
+
+func TestExplainFollowsAMaintenanceToTheWorkloadThatCannotMove(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		c.addHost("beta").findings = []workerapi.Finding{{Check: "cpu", Verdict: workerapi.NoGo, Detail: "no avx512f"}}
+		c.run("redis", "alpha")
+		_, err := c.any().Migrate(t.Context(), api.MigrateRequest{Workload: "redis", To: "beta"})
+		wantKind(t, "the move", err, errs.Refused)
+		c.awaitCause("redis", reason.MoveRefused)
+		must(c.any().Maintain(t.Context(), reboots("alpha"), false))(t)
+		c.awaitCause("m", reason.DrainFailed)
+		for _, name := range []string{"m", "alpha", "workload/redis"} {
+			if why := c.awaitCause(name, reason.NoHostFits); !strings.Contains(why.Text, "avx512f") {
+				t.Errorf("%s: %+v", name, why)
+			}
+		}
+		c.run("beta", "beta")
+		for name, want := range map[string]errs.Kind{
+			"beta": errs.Conflict, "": errs.NotFound, "host/redis": errs.NotFound, "thing/redis": errs.Invalid,
+		} {
+			_, err := c.any().Explain(t.Context(), name)
+			wantKind(t, name, err, want)
+		}
+	})
+}
+
+func TestWhatOnlyPeopleNeedToKnowHasReasonsToo(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.leaveCopy()
+		c.awaitCause("redis", reason.CopyLeft)
+		must(c.any().Protect(t.Context(), "redis", everyMinute()))(t)
+		for _, state := range []api.DrillState{api.DrillFailed, api.DrillInterrupted, api.DrillPassed} {
+			result := api.DrillResult{DrillReport: workerapi.DrillReport{Workload: "redis"}, State: state}
+			drill := api.Drill{ID: string(state), Ended: time.Now(), Results: []api.DrillResult{result}}
+			must(c.leader().node.Propose(t.Context(), "ada", record.DrillPut{Drill: drill}))(t)
+			if why := c.why(reason.DrillFailed); (why.Code == "") != (state == api.DrillPassed) {
+				t.Errorf("after a drill that has %s: %+v", state, why)
+			}
+		}
+		must(c.any().Stop(t.Context(), "redis", 0, 0))(t)
+		c.awaitCause("redis", reason.WorkloadExited)
+	})
+	has := func(got []reason.Reason, want ...string) {
+		t.Helper()
+		if !slices.Equal(codes(got), want) || slices.ContainsFunc(got, func(r reason.Reason) bool { return r.Command == "" }) {
+			t.Errorf("%+v, want %s", got, want)
+		}
+	}
+	l := leadSince(workload.Status{Name: "web", State: workload.Stopped})
+	has(l.workloadShown(record.Workload{Name: "web", Owner: "alpha"}, nil, noon).Reasons, reason.WorkloadStopped)
+	facts := workerapi.HostFacts{Name: "beta", CertificateUntil: noon.Add(time.Hour)}
+	facts.Engine.Unfit = "no criu"
+	l.presence.hear(api.Heartbeat{Facts: facts}, 0, noon)
+	has(new(Coordinator).hostShown(l, record.Host{Name: "beta"}, noon).Reasons, reason.HostUnfit, reason.CertificateExpires)
+	slow := workerapi.Progress{Limit: 1e6, Throttle: 20}
+	has(slowReasons(record.Migration{Phase: migration.Copying}, slow), reason.BandwidthLimited, reason.WorkloadThrottled)
+	has(slowReasons(record.Migration{Phase: migration.Done, Blackout: time.Hour}, slow), reason.BlackoutTooLong)
+}
+
+func TestManyViewsShareOneLook(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r reused[int]
+		var views sync.WaitGroup
+		looks := 0
+		for range 20 {
+			views.Go(func() {
+				for end := time.Now().Add(10 * time.Second); time.Now().Before(end); pause(t.Context(), 10*time.Millisecond) {
+					r.get(func() int { pause(t.Context(), 20*time.Millisecond); looks++; return looks })
+				}
+			})
+		}
+		if views.Wait(); looks != 10 {
+			t.Errorf("%d looks of 20 ms in 10 simulated seconds", looks)
+		}
+	})
+}
+
+// TestWatchingFigures prints what watching costs; make bench-watching runs it with 10,000 workloads. The figures
+// count both ends of the connection. A look takes no simulated time, so it is shared only where the test arranges that.
+func TestWatchingFigures(t *testing.T) {
+	inFleet(t, *fleetHosts, func(t *testing.T, f *fleet) {
+		const calls = 20
+		c := f.api(f.leader().cfg.Name)
+		measure := func(what string, call func()) {
+			runtime.GC()
+			t.Logf("%s: %.1f ms of CPU", what, 1000*processorSeconds(func() {
+				for range calls {
+					call()
+				}
+			})/calls)
+		}
+		overview := func(rows int) {
+			if o := must(c.Overview(t.Context(), api.OverviewQuery{Rows: rows}))(t); o.Matched.Workloads != 10*len(f.hosts) {
+				t.Errorf("it has %+v", o.Matched)
+			}
+		}
+		t.Logf("%d hosts, %d workloads", len(f.hosts), 10*len(f.hosts))
+		measure("an overview with a new look", func() { overview(0) })
+		last := &f.leader().lead.Load().watching.fleet.last
+		kept := *last.Load()
+		kept.until = time.Now().Add(time.Hour)
+		last.Store(&kept)
+		measure("an overview from a shared look", func() { overview(0) })
+		measure("the same with all rows", func() { overview(api.AllRows) })
+		measure("explain", func() { must(c.Explain(t.Context(), "h-00000"))(t) })
+	})
+}

@@ -1,0 +1,248 @@
+package coordinator
+
+// This file has the reasons that only people need. Plans and placement decide without them.
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/pki"
+	"drover/internal/reason"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// hostShown returns a host as every view shows it.
+func (c *Coordinator) hostShown(l *lead, h record.Host, now time.Time) api.Host {
+	out := l.hostNow(h, now)
+	for i, why := range out.Reasons {
+		c.node.Read(func(s *record.State) {
+			switch why.Code {
+			case reason.HostSilent, reason.HostDoubled:
+				out.Reasons[i] = l.whyHostSilent(s, h.Name)
+			case reason.HostCordoned:
+				out.Reasons[i] = s.WhyCordoned(h)
+				out.Reasons[i].Text += ": it gets no new workloads"
+			}
+		})
+	}
+	if out.State != "up" {
+		return out
+	}
+	if err := out.Facts.Engine.Fit(); err != nil {
+		out.Reasons = append(out.Reasons, reason.Reason{
+			Code: reason.HostUnfit, Text: fmt.Sprintf("host %s can move no workload: %v", h.Name, err),
+			Since: out.Facts.Started, Command: errs.NextOf(err),
+		})
+	}
+	out.Reasons = append(out.Reasons, certificateReasons("worker", h.Name, out.Facts.CertificateUntil, now)...)
+	return out
+}
+
+// whyHostSilent says that a host is not heard of, what is at stake there, and what helps.
+func (l *lead) whyHostSilent(s *record.State, host string) reason.Reason {
+	there, pointed := 0, false
+	for _, has := range s.Owned(host) {
+		if w := s.Workloads[has]; !w.Ended() {
+			there, pointed = there+1, pointed || l.presence.newestPoint(w) != nil
+		}
+	}
+	why := l.presence.whySilent(host)
+	if there > 0 {
+		why.Text += fmt.Sprintf(", which has %d of the workloads", there)
+	}
+	switch {
+	case why.Code != reason.HostSilent:
+	case pointed:
+		return why.WithCommand("%s; if the machine is off for good: drover recover --host %s --off %[2]s --reason TEXT",
+			seeWorker, host)
+	case s.Hosts[host].Cordoned && s.HostsOut()[host] != "":
+		why.Command = s.WhyCordoned(s.Hosts[host]).Command
+	}
+	return why
+}
+
+// refuseCordoned returns the error for a workload that is to come to a host, nil unless the host is cordoned.
+func (c *Coordinator) refuseCordoned(host string) (err error) {
+	c.node.Read(func(s *record.State) { err = s.RefuseCordoned(host) })
+	return err
+}
+
+// certificateReasons says that a member has failed to renew its certificates. It tries from a third of their life on.
+func certificateReasons(role, name string, end, now time.Time) []reason.Reason {
+	const soon = pki.MemberLife / 4
+	if end.IsZero() || end.Sub(now) > soon {
+		return nil
+	}
+	why := reason.New(reason.CertificateExpires, "%s %s could not renew its certificates", role, name).
+		WithCommand("check its clock and its log: journalctl -u drover-%s", role)
+	why.Since, why.Until = end.Add(-soon), end
+	return []reason.Reason{why}
+}
+
+// coordinatorReasons says what is wrong with one coordinator.
+func coordinatorReasons(c api.CoordinatorState) []reason.Reason {
+	if c.Healthy {
+		return certificateReasons("coordinator", c.Name, c.CertificateUntil, time.Now())
+	}
+	return []reason.Reason{reason.New(reason.CoordinatorSilent, "coordinator %s does not answer", c.Name).
+		WithCommand("see that it runs: systemctl status drover-coordinator")}
+}
+
+// workloadShown returns a workload as every view shows it. drills are those of failedDrills.
+func (l *lead) workloadShown(w record.Workload, drills map[string]reason.Reason, now time.Time) api.Workload {
+	out := l.workloadNow(w, now)
+	switch {
+	case w.Migration != "":
+	case out.Status.State == workload.Exited:
+		out.Reasons = append(out.Reasons, whyExited(w, out.Status))
+	case out.Status.State == workload.Stopped:
+		out.Reasons = append(out.Reasons, reason.New(reason.WorkloadStopped, "%s is stopped on %s", w.Name, w.Owner).
+			WithCommand("drover continue %s", w.Name))
+	case !w.Ended():
+		out.Reasons = append(out.Reasons, l.watching.refusals.of(w.Name, w.Epoch, now)...)
+	}
+	if why, ok := drills[w.Name]; ok && w.Protection != nil && !w.Ended() && !why.Since.Before(w.Protection.Since) {
+		out.Reasons = append(out.Reasons, why)
+	}
+	for i, left := range out.Copies {
+		r := w.Recovery.Stands()
+		takenForDead := r != nil && r.From == left.Host && l.presence.of(left.Host).At.Before(r.Time)
+		switch {
+		case left.State == workload.Fenced:
+			out.Reasons = append(out.Reasons,
+				reason.New(reason.CopyLeft, "a stopped copy of %s still uses memory on %s", w.Name, left.Host).
+					WithCommand("once it is not needed: drover rm %s --host %s", w.Name, left.Host))
+		case !ended(left.State) && (takenForDead || l.presence.silent(left.Host, now)):
+			out.Copies[i].State = workload.Silent // what its host said last is out of date
+		}
+	}
+	return out
+}
+
+func whyExited(w record.Workload, st workload.Status) reason.Reason {
+	why := reason.New(reason.WorkloadExited, "%s has ended on %s", w.Name, w.Owner).
+		WithCommand("drover logs %s shows its output; drover rm %[1]s forgets it", w.Name)
+	if st.Signal != 0 {
+		why.Text += fmt.Sprintf(" by signal %d", st.Signal)
+	} else if st.ExitCode != nil {
+		why.Text += fmt.Sprintf(" with exit code %d", *st.ExitCode)
+	}
+	if why.Since = st.Exited; w.Spec.Supervised() {
+		why.Command = w.Spec.AdoptAgain()
+	}
+	return why
+}
+
+// failedDrills says, by workload, why its last drill has failed.
+func (c *Coordinator) failedDrills() map[string]reason.Reason {
+	var drills []api.Drill
+	c.node.Read(func(s *record.State) { drills = s.Drills })
+	failed := map[string]reason.Reason{}
+	for _, d := range drills {
+		for _, r := range d.Results {
+			if r.State == api.DrillPassed {
+				delete(failed, r.Workload)
+			} else if r.State == api.DrillFailed {
+				why := reason.New(reason.DrillFailed, "the last drill of %s has failed: %s", r.Workload, r.Error).
+					WithCommand("%s; then drover drill %s", cmp.Or(r.Next, "fix that"), r.Workload)
+				why.Since = d.Began
+				failed[r.Workload] = why
+			}
+		}
+	}
+	return failed
+}
+
+// slowReasons says what slows a migration or its workload down, and why its blackout was too long.
+func slowReasons(m record.Migration, p workerapi.Progress) (all []reason.Reason) {
+	if m.Phase == migration.Copying && p.Limit > 0 {
+		why := reason.New(reason.BandwidthLimited, "the migration may send only %.4g MB/s", float64(p.Limit)/1e6).
+			WithCommand("drover limit %s none", m.Workload)
+		if p.Limit != p.Bandwidth {
+			why.Text += ", by the limit of host " + m.Source
+			why.Command = "drover host limit " + m.Source + " none"
+		}
+		all = append(all, why)
+	}
+	if m.Phase == migration.Copying && p.Throttle > 0 {
+		all = append(all, reason.New(reason.WorkloadThrottled, "%s is slowed by %d%% so that copying catches up",
+			m.Workload, p.Throttle).WithCommand("if that hurts: drover abort %s", m.Workload))
+	}
+	if d := api.NewDowntime(m.Options.Downtime, m.Predicted, m.Blackout); d.Missed && m.Phase == migration.Done {
+		why := reason.New(reason.BlackoutTooLong, "%s was paused for %s, longer than the %s of --downtime", m.Workload,
+			d.Measured.Round(time.Millisecond), d.Budget).WithCommand("drover show %s has the time of each phase", m.ID)
+		why.Text, why.Since = strings.TrimSuffix(why.Text+": "+p.Note, ": "), m.Entered(migration.Frozen)
+		if d.Predicted > d.Budget {
+			why.Command = "that was predicted; drover migrate --strict refuses such a move"
+		}
+		all = append(all, why)
+	}
+	return all
+}
+
+// refusalLasts is for how long a leader remembers why it has refused a move.
+const refusalLasts = time.Hour
+
+// refusals are the moves that people have asked for in vain. The record has no trace of them.
+type refusals struct {
+	mu   sync.Mutex
+	last map[string]refusedMove // by workload
+}
+
+type refusedMove struct {
+	epoch migration.Epoch
+	why   reason.Reason
+}
+
+// Migrate admits a move that a person asks for, and remembers why if it is refused.
+func (s service) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migration, error) {
+	m, err := s.Coordinator.Migrate(ctx, req)
+	w, missing := s.workloadRecord(req.Workload)
+	if l := s.lead.Load(); l != nil && missing == nil {
+		l.watching.refusals.note(w, err, time.Now().UTC())
+	}
+	return m, err
+}
+
+func (r *refusals) note(w record.Workload, err error, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if delete(r.last, w.Name); err == nil || errs.KindOf(err) != errs.Refused {
+		return
+	}
+	if r.last == nil {
+		r.last = map[string]refusedMove{}
+	}
+	maps.DeleteFunc(r.last, func(_ string, m refusedMove) bool { return now.Sub(m.why.Since) > refusalLasts })
+	r.last[w.Name] = refusedMove{w.Epoch, reason.Reason{
+		Code: reason.MoveRefused, Text: "the last move was refused: " + err.Error(), Since: now, Command: errs.NextOf(err),
+	}}
+}
+
+func (r *refusals) of(name string, epoch migration.Epoch, now time.Time) []reason.Reason {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m, ok := r.last[name]; ok && m.epoch == epoch && now.Sub(m.why.Since) <= refusalLasts {
+		return []reason.Reason{m.why}
+	}
+	return nil
+}
+
+// afterRollback says what to do about a migration that was rolled back, if its verdict does not say so.
+func afterRollback(m record.Migration) string {
+	again := fmt.Sprintf("to try again: drover migrate %s --to %s", m.Workload, m.Target)
+	if m.Verdict() == migration.Reclaim {
+		return fmt.Sprintf("journalctl on %s may say why; %s", m.Target, again)
+	}
+	return again
+}
