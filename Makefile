@@ -16,7 +16,7 @@ bed   = drover/testenv/\(host\|rootfs\|cluster\|vm\)
 hosts = $(shell $(tests) | grep '$(bed)' | cut -d' ' -f1 | grep -v /testenv/vm)
 unit  = $(shell $(tests) | grep -v '$(bed)' | cut -d' ' -f1)
 
-.PHONY: help build install deb tarball criu-deb testbed test sim mutations test-unit test-hosts test-vm chaos soak powercut recoveries drills zoo fuzz bench bench-fleet bench-report bench-report-vm demo lab lint clean
+.PHONY: help build install deb tarball criu-deb testbed test sim mutations test-unit test-hosts test-vm chaos soak powercut recoveries drills zoo fuzz bench bench-fleet bench-watching situations bench-report bench-report-vm demo lab lint clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -94,6 +94,12 @@ bench-fleet: ## the figures of docs/fleets.md: 1,000 and 10,000 model hosts, and
 	$(GO) test -v -count 1 ./coordinator -run TestFleetFigures -fleet.hosts 1000 -fleet.rest 30s
 	$(GO) test -v -count 1 -timeout 30m ./coordinator -run TestFleetFigures -fleet.hosts 10000 -fleet.rest 10s
 	$(GO) test -v -count 1 -timeout 30m ./coordinator/plan -run TestFigure -figures -bench Planning -benchtime 5x
+
+bench-watching: ## what an overview and an explanation cost the leader of 10,000 workloads
+	$(GO) test -v -count 1 ./coordinator -run TestWatchingFigures -fleet.hosts 1000
+
+situations: testbed ## over 40 situations on test hosts: drover explain must give the cause and the next command of each
+	$(GO) test -v -count 1 -timeout 30m -parallel 4 ./testenv/e2e/reasons -args -all
 
 bench-report: testbed ## docs/benchmarks: moves by hand and by drover side by side; BENCH='-sizes 4G' chooses what (-args of the benchmark)
 	$(GO) test -timeout 180m -run '^$$' -bench Compare -benchtime 1x ./testenv/bench -args $(BENCH) -report $(CURDIR)/docs/benchmarks

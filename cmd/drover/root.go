@@ -29,6 +29,7 @@ var groups = []*cobra.Group{
 	{ID: "trees", Title: "Workloads"},
 	{ID: "move", Title: "Moving"},
 	{ID: "plan", Title: "Plans and hosts"},
+	{ID: "watch", Title: "Watching"},
 	{ID: "cluster", Title: "The cluster"},
 	{ID: "self", Title: "This program"},
 }
@@ -73,6 +74,7 @@ func newRoot(a *app) *cobra.Command {
 		"plan": {a.cmdApply(), a.cmdPlans(), a.cmdPlan(), a.cmdHosts(), a.cmdHost(), a.cmdLabel(), a.cmdMaintain(), a.cmdMaintenance(),
 			a.cmdCordon(), a.cmdUncordon(), a.cmdDrain(),
 			a.cmdReturn(), a.cmdOKToStop(), a.cmdGroups(), a.cmdGroup()},
+		"watch": {a.cmdTop(), a.cmdHealth(), a.cmdExplain(), a.cmdMute(), a.cmdUnmute()},
 		"cluster": {a.cmdCluster(), a.cmdStatus(), a.cmdToken(), a.cmdJoin(), a.cmdOperator(), a.cmdCoordinator(), a.cmdWorker(),
 			a.cmdDev()},
 		"self": {a.cmdConfig(), a.cmdVersion(), a.cmdCompletion(), a.cmdHelp()},

@@ -46,7 +46,11 @@ func reasonText(r reason.Reason) string {
 		if times != "" {
 			times += ", "
 		}
-		times += "until " + clock(r.Until)
+		end := clock(r.Until)
+		if r.Code == reason.WaitsToStart || time.Until(r.Until) > time.Hour {
+			end = dayAndZone(r.Until)
+		}
+		times += "until " + end
 	}
 	if times != "" {
 		times += ": "

@@ -114,7 +114,7 @@ func (v wavesView) text(w io.Writer) {
 	maintenanceSpecFacts(w, v.Spec)
 	if open, err := window.Parse(v.Spec.Window); err == nil {
 		opens, closes := open.Next(time.Now())
-		fact(w, "open", clock(opens)+" to "+clock(closes))
+		fact(w, "open", dayAndZone(opens)+" to "+dayAndZone(closes))
 	}
 	waves := map[int][]string{}
 	for _, h := range v.Hosts {

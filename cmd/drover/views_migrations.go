@@ -90,22 +90,16 @@ func (v migrationView) text(w io.Writer) {
 
 // reasons writes what the migration waits for, and why its verdict is what it is.
 func (v migrationView) reasons(w io.Writer) {
-	verdict := reason.Reason{Text: v.Reason, Command: v.Next}
-	var waits []reason.Reason
-	for _, r := range v.Reasons {
-		if r.Waits() {
-			waits = append(waits, r)
-		}
+	reasons := v.Reasons
+	if len(reasons) == 0 { // an older coordinator gives none
+		reasons = []reason.Reason{{Text: v.Reason, Command: v.Next}}
 	}
-	if len(waits) > 0 { // v.Reason repeats what it waits for
-		because(w, waits)
-		verdict = reason.Reason{}
-		if last := v.Reasons[len(v.Reasons)-1]; !last.Waits() {
-			verdict = last
+	for _, r := range reasons {
+		if !r.Waits() {
+			r.Since = time.Time{} // the table of phases has it
 		}
+		because(w, []reason.Reason{r})
 	}
-	fact(w, "reason", verdict.Text)
-	fact(w, "next", verdict.Command)
 }
 
 // blackoutText is how long the tree stood still, against what was asked for and what was expected.

@@ -56,6 +56,10 @@ func (v workloadView) text(w io.Writer) {
 		fact(w, "note", "its command ended at once, and the tree with it: a daemon must be told to stay in the foreground")
 	}
 	for _, left := range l.Copies {
+		if left.State == workload.Silent {
+			fact(w, "copy", fmt.Sprintf("on %s, of epoch %d; its state is unknown: the host is silent", left.Host, left.Epoch))
+			continue
+		}
 		fact(w, "copy", fmt.Sprintf("on %s, %s since epoch %d", left.Host, left.State, left.Epoch))
 	}
 	fact(w, "labels", l.Labels.String())

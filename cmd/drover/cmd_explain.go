@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/reason"
+)
+
+var pageExplain = page{
+	use:   "explain WORKLOAD|HOST|MIGRATION|PLAN|MAINTENANCE|GROUP|CODE",
+	short: "say why something waits, is slow or has failed, and what to do",
+	long: `Prints the state of one thing, each cause, and the next command. It follows causes: a maintenance to its plan,
+a plan to its migrations, a workload to the plan that has yet to move it. It asks no host, so a dead one does not
+delay it. A coordinator's name and "cluster" work too. If a name is ambiguous, write KIND/NAME.
+
+For a reason code it prints what the code means, without asking the cluster.
+
+While no coordinator leads, it explains that instead, and exits with code 6.`,
+	example: `drover explain web
+drover explain host/alpha
+drover explain host-silent`,
+	exits: exits{errs.NotFound: "nothing has that name", errs.Conflict: "several things have that name"},
+}
+
+func (a *app) cmdExplain() *cobra.Command {
+	asked := a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		e, err := c.Explain(ctx, name)
+		if lower := strings.ToLower(name); err != nil && errs.KindOf(err) == errs.NotFound && lower != name {
+			e, err = c.Explain(ctx, lower) // a host's name may be typed in any case
+		}
+		if err != nil {
+			return err
+		}
+		return a.show(explanationView(e))
+	})
+	return a.command(pageExplain, func(cmd *cobra.Command, args []string) error {
+		for _, c := range reason.Codes {
+			if c.Code == args[0] {
+				return a.show(codeView{c.Code, c.Meaning})
+			}
+		}
+		var alone leaderless
+		if err := asked(cmd, args); !errors.As(err, &alone) {
+			return err
+		}
+		if err := a.show(explainLeaderless(alone.status)); err != nil {
+			return err
+		}
+		return errs.New(errs.Unavailable, "no coordinator leads, so nothing more is known of %s", args[0])
+	})
+}
+
+func explainLeaderless(s api.ClusterStatus) explanationView {
+	v := explanationView{Subject: api.Subject{Kind: api.KindCluster, Name: s.Name}, State: "without a leader"}
+	for _, r := range slices.Backward(s.Reasons) { // those of single coordinators last
+		v.Causes = append(v.Causes, api.Cause{Subject: v.Subject, Reason: r})
+	}
+	return v
+}
+
+type explanationView api.Explanation
+
+func (v explanationView) text(w io.Writer) {
+	fmt.Fprintf(w, "%s %s: %s\n", v.Kind, v.Name, v.State)
+	if len(v.Causes) == 0 {
+		fmt.Fprintln(w, "nothing is wrong with it, and it waits for nothing")
+	}
+	for _, c := range v.Causes {
+		head := c.Code
+		if c.Subject != v.Subject {
+			head += " (" + c.String() + ")"
+		}
+		fmt.Fprintf(w, "\n%s\n", head)
+		indentedReason(w, "  ", c.Reason)
+	}
+	if v.More > 0 {
+		fmt.Fprintf(w, "\nand %d more with these codes\n", v.More)
+	}
+}
+
+func indentedReason(w io.Writer, indent string, r reason.Reason) {
+	fmt.Fprintf(w, "%s%s\n", indent, oneLine(reasonText(r)))
+	if r.Command != "" {
+		fmt.Fprintf(w, "%s→ %s\n", indent, oneLine(r.Command))
+	}
+}
+
+type codeView struct {
+	Code    string `json:"code"`
+	Meaning string `json:"meaning"`
+}
+
+func (v codeView) text(w io.Writer) {
+	fmt.Fprintf(w, "%s: %s\n  → drover health lists what is wrong now, each with its next command\n", v.Code, v.Meaning)
+}

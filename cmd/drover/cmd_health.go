@@ -1,0 +1,146 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"drover/coordinator/api"
+	"drover/coordinator/overview"
+	"drover/internal/errs"
+)
+
+var (
+	pageHealth = page{
+		use:   "health",
+		short: "list what is wrong now",
+		long: `Lists the cluster's problems by reason code, the worst first, each with its next command. An error means that
+a workload is down or may be, or that the cluster cannot decide. Any other problem is a warning. What somebody has
+chosen, such as a cordon, is no problem. It also answers while no coordinator leads.`,
+		example: `drover health
+drover health --all`,
+		exits: exits{errs.Failed: "there is a warning or an error that is not muted"},
+	}
+	pageMute = page{
+		use:   "mute CODE DURATION",
+		short: "keep known problems out of the cluster's health for a time",
+		long: `Mutes the problems that have this code now, for everybody, for at most 720h. drover health still lists them,
+but they count neither for its status nor for alerts.
+
+The mute ends early when things get worse: something else gets the same problem, or a warning becomes an error. A
+problem that has been gone for five minutes is a new one when it returns.`,
+		example: `drover mute host-silent 1h`,
+		exits:   exits{errs.NotFound: "no problem has that code now"},
+	}
+	pageUnmute = page{
+		use:     "unmute CODE",
+		short:   "end a mute",
+		long:    `Ends what drover mute began. The problems with this code count for the cluster's health again.`,
+		example: `drover unmute host-silent`,
+	}
+)
+
+func (a *app) cmdHealth() *cobra.Command {
+	var v healthView
+	asked := a.ask(func(ctx context.Context, c *cluster, _ []string) (err error) {
+		v.Health, err = c.Health(ctx)
+		return err
+	})
+	cmd := a.command(pageHealth, func(cmd *cobra.Command, args []string) error {
+		var alone leaderless
+		if err := asked(cmd, args); errors.As(err, &alone) {
+			v.Health = overview.Leaderless(alone.status, time.Now()).Health
+		} else if err != nil {
+			return err
+		}
+		if err := a.show(v); err != nil || v.Status == api.HealthOK {
+			return err
+		}
+		return errs.New(errs.Failed, "the cluster is not healthy")
+	})
+	cmd.Flags().BoolVar(&v.all, "all", false, "list every problem, not only the first five of each code")
+	return cmd
+}
+
+func (a *app) cmdMute() *cobra.Command {
+	var req api.MuteRequest
+	cmd := a.command(pageMute, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+		return a.mute(ctx, c, req)
+	}))
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		d, err := time.ParseDuration(args[1])
+		if err != nil || d == 0 {
+			return badUse(cmd, "%q is not a duration such as 30m or 48h", args[1])
+		}
+		req = api.MuteRequest{Code: args[0], For: d}
+		return req.Check()
+	}
+	return cmd
+}
+
+func (a *app) cmdUnmute() *cobra.Command {
+	return a.command(pageUnmute, a.askOne(func(ctx context.Context, c *cluster, code string) error {
+		return a.mute(ctx, c, api.MuteRequest{Code: code})
+	}))
+}
+
+func (a *app) mute(ctx context.Context, c *cluster, req api.MuteRequest) error {
+	h, err := c.Mute(ctx, req)
+	if err != nil {
+		return err
+	}
+	return a.show(healthView{Health: h})
+}
+
+type healthView struct {
+	api.Health
+	all bool
+}
+
+func (v healthView) text(w io.Writer) {
+	const most = 5
+	fmt.Fprintln(w, healthLine(v.Health))
+	for _, c := range v.Checks {
+		fmt.Fprintf(w, "\n%s: %s", c.Severity, c.Code)
+		if c.Muted != nil {
+			fmt.Fprintf(w, ", muted by %s until %s", c.Muted.By, dayAndZone(c.Muted.Until))
+		}
+		fmt.Fprintln(w)
+		for i, p := range c.Problems {
+			if i == most && !v.all {
+				fmt.Fprintf(w, "  and %d more: drover health --all\n", c.Count-most)
+				break
+			}
+			fmt.Fprintf(w, "  %s\n", p.Subject)
+			indentedReason(w, "    ", p.Reason)
+		}
+	}
+}
+
+// healthLine sums up the health: "health error: 2 problems, 1 muted".
+func healthLine(h api.Health) string {
+	all, muted := 0, 0
+	for _, c := range h.Checks {
+		if all += c.Count; c.Muted != nil {
+			muted += c.Count
+		}
+	}
+	line := "health " + string(h.Status)
+	if all > 0 {
+		line += ": " + plural(all, "problem")
+	}
+	if muted > 0 {
+		line += fmt.Sprintf(", %d muted", muted)
+	}
+	if h.Partial {
+		line += " (some hosts unknown)"
+	}
+	return line
+}
+
+// dayAndZone formats a time that people plan by, in their own zone.
+func dayAndZone(t time.Time) string { return t.Local().Format("Mon 2006-01-02 15:04:05 MST") }

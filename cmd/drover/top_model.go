@@ -1,0 +1,232 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/gdamore/tcell/v2"
+
+	"drover/coordinator/api"
+)
+
+// topTabs are the screens of drover top. The first shows the beginning of several lists.
+var topTabs = []struct {
+	name  string
+	table func(*api.Overview) topTable
+}{
+	{"all", nil}, {"problems", topProblems}, {"hosts", topHosts}, {"moves", topMoves}, {"plans", topPlans},
+	{"workloads", topWorkloads}, {"points", topPoints},
+}
+
+// topLine is one line of the screen.
+type topLine struct {
+	text           string
+	subject        api.Subject // zero unless the line can be chosen
+	severity       api.Severity
+	bold, selected bool
+}
+
+// topModel is the state of drover top. It does no input or output.
+type topModel struct {
+	overview api.Overview
+	stale    error // why the overview is out of date
+
+	tab    int
+	filter string
+	typing bool // keys go to the filter
+	rows   int  // how many to fetch; it grows when the cursor reaches the last one
+
+	choices []api.Subject // the rows that were rendered last
+	cursor  int
+	offset  int // the first row on the screen
+	height  int // of the lists
+
+	detail       api.Subject // zero while a list is shown
+	detailText   string
+	detailOffset int
+}
+
+func (m *topModel) request() topRequest {
+	return topRequest{api.OverviewQuery{Rows: m.rows, Match: m.filter, Protected: topTabs[m.tab].name == "points"}, m.detail}
+}
+
+// update takes in an answer, unless the user has asked for something else meanwhile.
+func (m *topModel) update(asked topRequest, a topAnswer) {
+	if m.stale = a.err; a.err == nil && asked == m.request() {
+		m.overview, m.detailText = a.overview, a.detail
+	}
+}
+
+// press acts on a key, and reports whether the user quits.
+func (m *topModel) press(e *tcell.EventKey) (quit bool) {
+	key, r := e.Key(), rune(0)
+	if key == tcell.KeyRune {
+		r = e.Rune()
+	}
+	switch {
+	case key == tcell.KeyCtrlC, r == 'q' && !m.typing:
+		return true
+	case m.typing:
+		m.editFilter(key, r)
+	case r >= '1' && int(r-'1') < len(topTabs):
+		m.openTab(int(r - '1'))
+	case key == tcell.KeyTab, key == tcell.KeyRight:
+		m.openTab(m.tab + 1)
+	case key == tcell.KeyBacktab, key == tcell.KeyLeft:
+		m.openTab(m.tab + len(topTabs) - 1)
+	case r == '/':
+		m.openTab(m.tab)
+		m.typing = true
+	case m.detail.Name != "" && (key == tcell.KeyEscape || key == tcell.KeyEnter):
+		m.detail = api.Subject{}
+	case key == tcell.KeyEscape:
+		m.filter = ""
+	case key == tcell.KeyEnter && m.cursor < len(m.choices):
+		m.detail, m.detailText, m.detailOffset = m.choices[m.cursor], "", 0
+	default:
+		m.scroll(map[rune]int{'k': -1, 'j': 1}[r] + map[tcell.Key]int{
+			tcell.KeyUp: -1, tcell.KeyDown: 1, tcell.KeyPgUp: 1 - m.height, tcell.KeyPgDn: m.height - 1,
+			tcell.KeyHome: math.MinInt32, tcell.KeyEnd: math.MaxInt32,
+		}[key])
+	}
+	return false
+}
+
+func (m *topModel) editFilter(key tcell.Key, r rune) {
+	switch {
+	case key == tcell.KeyEnter:
+		m.typing = false
+	case key == tcell.KeyEscape:
+		m.typing, m.filter = false, ""
+	case key == tcell.KeyBackspace, key == tcell.KeyBackspace2:
+		m.filter = m.filter[:max(0, len(m.filter)-1)]
+	case r > ' ' && r < unicode.MaxASCII && len(m.filter) < 64: // as names are
+		m.filter += string(unicode.ToLower(r))
+	}
+}
+
+func (m *topModel) openTab(tab int) {
+	m.tab, m.rows, m.choices, m.cursor, m.detail = tab%len(topTabs), 0, nil, 0, api.Subject{}
+}
+
+func (m *topModel) scroll(by int) {
+	if m.detail.Name != "" {
+		m.detailOffset += by
+		return
+	}
+	m.cursor = max(0, min(m.cursor+by, len(m.choices)-1))
+	if fetched := cmp.Or(m.rows, api.DefaultRows); m.cursor >= fetched-1 {
+		m.rows = fetched + api.DefaultRows
+	}
+}
+
+// render returns the lines of a screen of that size.
+func (m *topModel) render(width, height int) []topLine {
+	lines := append(topSummary(&m.overview), m.tabLine())
+	if m.stale != nil {
+		lines[1] = topLine{text: "OUT OF DATE: " + oneLine(m.stale.Error()), severity: api.HealthError, bold: true}
+	}
+	m.height = max(2, height-len(lines)-1)
+	body, keys := make([]topLine, m.height), "up/down choose  enter explain  / filter  q quit"
+	switch {
+	case m.detail.Name != "":
+		copy(body, m.detailLines(width))
+		keys = "up/down scroll  esc back  q quit"
+	case m.tab == 0:
+		copy(body, m.choose(m.allLines(width)))
+	default:
+		t := topTabs[m.tab].table(&m.overview)
+		all := m.choose(t.lines(width))
+		m.offset = max(0, min(m.offset, m.cursor, len(all)-m.height), m.cursor-m.height+2)
+		copy(body, slices.Concat(all[:1], all[1+m.offset:]))
+		keys += fmt.Sprintf("  row %d of %d", min(m.cursor+1, len(t.rows)), t.total)
+	}
+	if m.typing {
+		keys = "/" + m.filter + "_  enter keep  esc clear"
+	} else if m.filter != "" {
+		keys = "/" + m.filter + "  " + keys
+	}
+	lines = append(append(lines, body...), topLine{text: keys})
+	for i := range lines {
+		lines[i].text = padCell(cutEnd(plain(lines[i].text), width), width)
+	}
+	return lines[:min(len(lines), height)]
+}
+
+func (m *topModel) tabLine() (line topLine) {
+	for i, tab := range topTabs {
+		format := " %d %s "
+		if i == m.tab {
+			format = "[%d %s]"
+		}
+		line.text += fmt.Sprintf(format, i+1, tab.name)
+	}
+	return line
+}
+
+// allLines shares the screen among the lists: each gets one more row in turn.
+func (m *topModel) allLines(width int) (lines []topLine) {
+	tables := topTables(&m.overview)
+	shown, room := make([]int, len(tables)), m.height-2*len(tables)
+	for range m.height {
+		for i, t := range tables {
+			if shown[i] < len(t.rows) && (room > 0 || shown[i] == 0) {
+				shown[i], room = shown[i]+1, room-1
+			}
+		}
+	}
+	for i, t := range tables {
+		var below topLine
+		if t.rows = t.rows[:shown[i]]; t.total > shown[i] {
+			below.text = fmt.Sprintf("  and %d more", t.total-shown[i])
+		}
+		lines = append(append(lines, t.lines(width)...), below)
+	}
+	return lines[:min(len(lines), m.height)]
+}
+
+// choose marks the line of the cursor. Once the user has moved it, the cursor follows its thing when rows change places.
+func (m *topModel) choose(lines []topLine) []topLine {
+	var choices []api.Subject
+	var at []int
+	for i, line := range lines {
+		if line.subject.Name != "" {
+			choices, at = append(choices, line.subject), append(at, i)
+		}
+	}
+	if was := m.cursor; was > 0 {
+		nearest := math.MaxInt
+		for i, c := range choices {
+			if away := max(i-was, was-i); c == m.choices[was] && away < nearest {
+				m.cursor, nearest = i, away
+			}
+		}
+	}
+	if m.choices, m.cursor = choices, max(0, min(m.cursor, len(choices)-1)); len(at) > 0 {
+		lines[at[m.cursor]].selected = true
+	}
+	return lines
+}
+
+// detailLines wraps the details, so that no command is cut off.
+func (m *topModel) detailLines(width int) (lines []topLine) {
+	const indent = "    "
+	text := strings.ReplaceAll(plain(cmp.Or(m.detailText, "asking...")), "\t", " ")
+	for line := range strings.Lines(text) {
+		for line = strings.TrimRight(line, " \n"); ; {
+			head, rest := splitAtWidth(line, max(width, 4*len(indent)))
+			if space := strings.LastIndexByte(head, ' '); rest != "" && space > len(head)/2 {
+				head, rest = line[:space], line[space+1:]
+			}
+			if lines, line = append(lines, topLine{text: head}), indent+rest; rest == "" {
+				break
+			}
+		}
+	}
+	m.detailOffset = max(0, min(m.detailOffset, len(lines)-m.height))
+	return lines[m.detailOffset:]
+}

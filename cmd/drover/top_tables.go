@@ -1,0 +1,269 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rivo/uniseg"
+
+	"drover/coordinator/api"
+	"drover/coordinator/overview"
+	"drover/internal/migration"
+	"drover/internal/reason"
+)
+
+// topTable is one list of drover top.
+type topTable struct {
+	head  string
+	rows  []topRow
+	total int // rows that exist, fetched or not
+}
+
+type topRow struct {
+	subject  api.Subject
+	severity api.Severity
+	cells    []string
+}
+
+// add appends a row. Its last cell is the code of its worst reason, which also gives it its colour.
+func (t *topTable) add(o *api.Overview, kind api.Kind, name string, reasons []reason.Reason, cells ...string) {
+	row, code := topRow{subject: api.Subject{Kind: kind, Name: name}}, ""
+	for _, r := range reasons {
+		if is := overview.SeverityOf(r, o.Time); code == "" || is.Rank() > row.severity.Rank() {
+			row.severity, code = is, r.Code
+		}
+	}
+	row.cells = append(slices.Clip(cells), code)
+	t.rows = append(t.rows, row)
+}
+
+func topProblems(o *api.Overview) topTable {
+	t := topTable{head: "PROBLEM CODE OF FOR WHAT"}
+	for _, c := range o.Health.Checks {
+		t.total += c.Count
+		for _, p := range c.Problems {
+			row := topRow{p.Subject, p.Severity, []string{string(p.Severity), p.Code, p.Name, ageAt(o, p.Since), p.Text}}
+			if c.Muted != nil {
+				row.severity, row.cells[0] = api.HealthOK, "muted"
+			}
+			t.rows = append(t.rows, row)
+		}
+	}
+	return t
+}
+
+func topHosts(o *api.Overview) topTable {
+	t := topTable{head: "HOST STATE WORKLOADS FREE LOAD IN/OUT REASON", total: o.Matched.Hosts}
+	for _, h := range o.Hosts {
+		free, load := "-", "-"
+		if h.State == "up" && h.CPUs > 0 {
+			free, load = bytesOf(h.MemoryFree), fmt.Sprintf("%.1f/%d", h.Load1, h.CPUs)
+		}
+		t.add(o, api.KindHost, h.Name, h.Reasons,
+			h.Name, h.State, fmt.Sprint(h.Workloads), free, load, fmt.Sprintf("%d/%d", h.In, h.Out))
+	}
+	return t
+}
+
+func topWorkloads(o *api.Overview) topTable {
+	t := topTable{head: "WORKLOAD HOST STATE MEMORY POINT REASON", total: o.Matched.Workloads}
+	for _, w := range o.Workloads {
+		t.add(o, api.KindWorkload, w.Name, w.Reasons, w.Name, w.Host, string(w.State), bytesOf(w.Memory), ageAt(o, w.Point))
+	}
+	return t
+}
+
+func topPoints(o *api.Overview) topTable {
+	t := topTable{head: "PROTECTED HOST EVERY AGE PAUSE REASON", total: o.Matched.Workloads}
+	for _, w := range o.Workloads {
+		if w.Every == 0 {
+			t.total--
+			continue
+		}
+		t.add(o, api.KindWorkload, w.Name, w.Reasons,
+			w.Name, w.Host, span(w.Every), ageAt(o, w.Point), spanIfKnown(w.PointPause))
+	}
+	return t
+}
+
+func topMoves(o *api.Overview) topTable {
+	t := topTable{head: "MOVE ROUTE PHASE TIME PREDICTED PAUSED REASON", total: o.Matched.Moves}
+	for _, m := range o.Moves {
+		phase, when := strings.ToLower(string(m.Phase)), ageAt(o, m.Began)
+		switch {
+		case !m.Ended.IsZero():
+			when = ageAt(o, m.Ended) + " ago"
+		case m.Phase == migration.Copying && m.TimeLeft > 0:
+			phase, when = fmt.Sprint("round ", m.Round), roughly(m.TimeLeft)+" left"
+		}
+		t.add(o, api.KindMigration, string(m.ID), m.Reasons, m.Workload, m.Source+">"+m.Target, phase, when,
+			spanIfKnown(m.Downtime.Predicted), spanIfKnown(m.Downtime.Measured))
+	}
+	return t
+}
+
+func topPlans(o *api.Overview) topTable {
+	t := topTable{head: "PLAN STATE DONE FAILED END REASON", total: o.Matched.Plans}
+	for _, p := range o.Plans {
+		end := "-"
+		switch {
+		case !p.Ends.IsZero():
+			end = "in ~" + roughly(p.Ends.Sub(o.Time))
+		case p.NextRun.After(o.Time):
+			end = "starts in " + roughly(p.NextRun.Sub(o.Time))
+		case !p.Ended.IsZero():
+			end = ageAt(o, p.Ended) + " ago"
+		}
+		t.add(o, p.Kind, p.Name, p.Reasons,
+			p.Name, string(p.State), fmt.Sprintf("%d/%d", p.Done, p.Items), fmt.Sprint(p.Failed), end)
+	}
+	return t
+}
+
+// ageAt returns how long ago t was by the leader's clock, which may differ from the viewer's.
+func ageAt(o *api.Overview, t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return roughly(o.Time.Sub(t))
+}
+
+func spanIfKnown(d time.Duration) string {
+	if d == 0 {
+		return "-"
+	}
+	return span(d)
+}
+
+// lines lays out the head and the rows. If they are too wide, a long last column shrinks first, then the gaps, then
+// the widest columns.
+func (t topTable) lines(width int) []topLine {
+	const longestCode = 19
+	rows := append([]topRow{{cells: strings.Fields(t.head)}}, t.rows...)
+	widths := make([]int, len(rows[0].cells))
+	for _, row := range rows {
+		for i, cell := range row.cells {
+			row.cells[i] = plain(strings.Join(strings.Fields(cell), " "))
+			widths[i] = max(widths[i], uniseg.StringWidth(row.cells[i]))
+		}
+	}
+	last, gap := len(widths)-1, 2
+	over := gap*last - width
+	for _, w := range widths {
+		over += w
+	}
+	spare := max(0, min(over, widths[last]-longestCode))
+	if widths[last], over = widths[last]-spare, over-spare; over > 0 {
+		gap, over = 1, over-last
+	}
+	for ; over > 0 && slices.Max(widths) > 1; over-- {
+		widths[slices.Index(widths, slices.Max(widths))]--
+	}
+	lines := make([]topLine, len(rows))
+	for y, row := range rows {
+		var text strings.Builder
+		for i, cell := range row.cells[:last] {
+			text.WriteString(padCell(cutMiddle(cell, widths[i]), widths[i]+gap))
+		}
+		lines[y] = topLine{
+			text:    strings.TrimRight(text.String()+cutEnd(row.cells[last], widths[last]), " "),
+			subject: row.subject, severity: row.severity, bold: y == 0,
+		}
+	}
+	return lines
+}
+
+func padCell(s string, width int) string {
+	return s + strings.Repeat(" ", max(0, width-uniseg.StringWidth(s)))
+}
+
+// splitAtWidth returns the beginning of s that fills at most so many columns, and the rest.
+func splitAtWidth(s string, width int) (head, rest string) {
+	for rest = s; rest != ""; {
+		_, after, w, _ := uniseg.FirstGraphemeClusterInString(rest, -1)
+		if width -= w; width < 0 {
+			break
+		}
+		rest = after
+	}
+	return s[:len(s)-len(rest)], rest
+}
+
+func cutEnd(s string, width int) string {
+	if uniseg.StringWidth(s) <= width {
+		return s
+	}
+	head, _ := splitAtWidth(s, width-1)
+	return head + "~"
+}
+
+// cutMiddle shortens a name, and keeps its end: that is where the names of a fleet differ.
+func cutMiddle(s string, width int) string {
+	whole := uniseg.StringWidth(s)
+	if whole <= width {
+		return s
+	}
+	_, tail := splitAtWidth(s, whole-width/2)
+	return cutEnd(s, width-uniseg.StringWidth(tail)) + tail
+}
+
+// topSummary returns the two lines above every list.
+func topSummary(o *api.Overview) []topLine {
+	hosts, workloads, moving := 0, 0, 0
+	for _, n := range o.Totals.Hosts {
+		hosts += n
+	}
+	for _, n := range o.Totals.Workloads {
+		workloads += n
+	}
+	for phase, n := range o.Totals.Moves {
+		if !phase.Final() {
+			moving += n
+		}
+	}
+	totals := fmt.Sprintf("%d/%d hosts up, %s, %d moving", o.Totals.Hosts["up"], hosts, plural(workloads, "workload"), moving)
+	if o.Cluster.Leader == "" {
+		totals = "nothing is known of the fleet until a coordinator leads"
+	} else if t := o.Totals; t.PauseWorst > 0 {
+		totals += fmt.Sprintf("; pause median %s, worst %s", span(t.PauseMedian), span(t.PauseWorst))
+	}
+	head := fmt.Sprintf("%s  %s  %s  leader %s",
+		o.Time.Local().Format(time.TimeOnly), o.Cluster.Name, healthLine(o.Health), cmp.Or(o.Cluster.Leader, "none"))
+	return []topLine{{text: head, severity: o.Health.Status, bold: true}, {text: totals}}
+}
+
+// topTables returns the lists of the first screen that have rows.
+func topTables(o *api.Overview) []topTable {
+	return slices.DeleteFunc([]topTable{topProblems(o), topHosts(o), topMoves(o), topPlans(o), topWorkloads(o)},
+		func(t topTable) bool { return len(t.rows) == 0 })
+}
+
+type overviewView api.Overview
+
+func (v overviewView) text(w io.Writer) {
+	o := api.Overview(v)
+	summary := topSummary(&o)
+	fmt.Fprintf(w, "%s\n%s\n\n", summary[0].text, summary[1].text)
+	writeTopTables(w, topTables(&o)...)
+}
+
+func writeTopTables(w io.Writer, tables ...topTable) {
+	for i, t := range tables {
+		if len(t.rows) == 0 {
+			continue
+		}
+		if i > 0 {
+			fmt.Fprintln(w)
+		}
+		for _, line := range t.lines(80) {
+			fmt.Fprintln(w, line.text)
+		}
+		if more := t.total - len(t.rows); more > 0 {
+			fmt.Fprintf(w, "and %d more\n", more)
+		}
+	}
+}

@@ -1,0 +1,181 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/gdamore/tcell/v2"
+	"github.com/rivo/uniseg"
+	"github.com/rogpeppe/go-internal/testscript"
+	"golang.org/x/sys/unix"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+)
+
+// topTerminal is drover top on a pseudo-terminal of 80 by 24.
+type topTerminal struct {
+	ts          *testscript.TestScript
+	master, tty *os.File
+	cmd         *exec.Cmd
+	written     []byte
+}
+
+func startTop(ts *testscript.TestScript) *topTerminal {
+	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	ts.Check(err)
+	ts.Check(unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0))
+	ts.Check(unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 80}))
+	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
+	ts.Check(err)
+	p := &topTerminal{ts: ts, master: os.NewFile(uintptr(fd), "ptmx"), cmd: exec.Command("drover", "top")}
+	p.tty, err = os.OpenFile(fmt.Sprint("/dev/pts/", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	ts.Check(err)
+	p.cmd.Env = []string{"HOME=" + ts.Getenv("HOME"), "TERM=xterm", "LANG=C.UTF-8"}
+	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = p.tty, p.tty, p.tty
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	ts.Check(p.cmd.Start())
+	ts.Defer(func() {
+		p.cmd.Process.Kill()
+		p.cmd.Wait()
+		p.master.Close()
+		p.tty.Close()
+	})
+	return p
+}
+
+var terminalToken = regexp.MustCompile(`\x1b\[[ -?]*[@-~]|\x1b\][^\a\x1b]*(\a|\x1b\\)|\x1b\(?.|.`)
+
+// screen returns what the terminal shows. Of all control sequences, only those that place the cursor matter.
+func (p *topTerminal) screen() string {
+	cells, x, y := []rune(strings.Repeat(strings.Repeat(" ", 80)+"\n", 24)), 1, 1
+	for _, token := range terminalToken.FindAllString(string(p.written), -1) {
+		if token[0] == '\x1b' && strings.HasSuffix(token, "H") {
+			x, y = 1, 1
+			fmt.Sscanf(token, "\x1b[%d;%dH", &y, &x)
+		} else if token[0] >= ' ' && x <= 80 {
+			cells[(y-1)*81+x-1], x = []rune(token)[0], x+1
+		}
+	}
+	return string(cells)
+}
+
+// press types keys, and waits until the screen has matched each pattern.
+func (p *topTerminal) press(keys string, patterns ...string) {
+	_, err := p.master.WriteString(keys)
+	p.ts.Check(err)
+	p.ts.Check(p.master.SetReadDeadline(time.Now().Add(2 * time.Minute)))
+	buf := make([]byte, 1<<16)
+	for _, pattern := range patterns {
+		for want := regexp.MustCompile("(?m)" + pattern); !want.MatchString(p.screen()); {
+			n, err := p.master.Read(buf)
+			if p.written = append(p.written, buf[:n]...); err != nil {
+				p.ts.Fatalf("after %q the screen lacks %s: %v\n%s", keys, pattern, err, p.screen())
+			}
+		}
+	}
+	p.ts.Logf("after %q:\n%s", keys, p.screen())
+}
+
+// failingOverviews is a cluster whose overviews can be made to fail.
+type failingOverviews struct {
+	*fake
+	fail atomic.Bool
+}
+
+func (f *failingOverviews) Overview(ctx context.Context, q api.OverviewQuery) (api.Overview, error) {
+	if f.fail.Load() {
+		return api.Overview{}, errs.New(errs.Unavailable, "no coordinator leads")
+	}
+	return f.fake.Overview(ctx, q)
+}
+
+func TestTopOnATerminalOf80Columns(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/top.txtar", []byte("use-top\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f := &failingOverviews{fake: newFake(dir)}
+	use := func(ts *testscript.TestScript, _ bool, _ []string) {
+		p := startTop(ts)
+		p.press("", `health error: 1 problem`, `^error +host-silent +delta`, `^alpha +up +301 +6.0 GB`,
+			`^web +alpha>beta +released .* 80ms +72ms +waits-for-probation`, `^drain-alpha +running +4/9 +0 +in ~3 min`,
+			`^web +alpha +running .* 12 s`, `q quit`)
+		p.press("\r", `^host delta: silent`, `→ see that its worker runs`)
+		p.press("7", `^web +alpha +1m0s +12 s`)
+		p.press("6", `row 1 of 301`)
+		p.press("jj", `row 3 of 301`)
+		p.press("/299\r", `^job-0+~0+299 `, `row 1 of 1 `)
+		p.press("\x1b", `row 1 of 301`)
+		f.fail.Store(true)
+		p.press("", `^OUT OF DATE: `)
+		f.fail.Store(false)
+		p.press("\r", `hosts up`, `^workload web: running`, `^address +10.0.0.50`)
+		p.press("q")
+		go io.Copy(io.Discard, p.master) // it ends when the terminal is closed
+		ts.Check(p.cmd.Wait())
+		modes, err := unix.IoctlGetTermios(int(p.tty.Fd()), unix.TCGETS)
+		if ts.Check(err); modes.Lflag&unix.ECHO == 0 {
+			ts.Fatalf("the terminal was left raw")
+		}
+
+		p = startTop(ts)
+		p.press("", `q quit`)
+		p.master.Close() // as when SSH is cut off
+		p.cmd.Wait()     // it must end, by SIGHUP or by itself
+	}
+	testscript.Run(t, testscript.Params{
+		Dir: dir, Setup: func(env *testscript.Env) error { return serve(env, f) },
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){"use-top": use},
+	})
+}
+
+func TestTopFitsAnyTerminalWhateverIsTyped(t *testing.T) {
+	const awkward = "\x1b[2J日本語\tの\nテキスト "
+	var keys []*tcell.EventKey
+	for _, r := range "12467/jk9é" {
+		keys = append(keys, tcell.NewEventKey(tcell.KeyRune, r, 0))
+	}
+	for _, k := range []tcell.Key{
+		tcell.KeyEnter, tcell.KeyEscape, tcell.KeyEnd, tcell.KeyHome, tcell.KeyPgDn, tcell.KeyLeft, tcell.KeyBackspace,
+	} {
+		keys = append(keys, tcell.NewEventKey(k, 0, 0))
+	}
+	f, m, draw := newFake(t.TempDir()), &topModel{}, rand.New(rand.NewPCG(1, 1))
+	for range 1000 {
+		width, height := 1+draw.IntN(100), draw.IntN(30)
+		lines := m.render(width, height)
+		for _, line := range lines {
+			if uniseg.StringWidth(line.text) != width || len(lines) != height || strings.ContainsAny(line.text, "\x1b\t\n") {
+				t.Fatalf("at %d by %d, of %d lines: %q", width, height, len(lines), line.text)
+			}
+		}
+		m.press(keys[draw.IntN(len(keys))])
+		o, _ := f.Overview(t.Context(), m.request().query)
+		o.Workloads = o.Workloads[:min(len(o.Workloads), draw.IntN(20))]
+		o.Health.Checks[0].Problems[0].Text = strings.Repeat(awkward, 9)
+		m.update(m.request(), topAnswer{overview: o, detail: strings.Repeat(awkward, draw.IntN(40))})
+	}
+}
+
+func TestTopFetchesMoreRowsAtTheEndOfAList(t *testing.T) {
+	f, m := newFake(t.TempDir()), &topModel{tab: 5}
+	for _, want := range []string{"row 200 of 301", "row 301 of 301"} {
+		m.overview, _ = f.Overview(t.Context(), m.request().query)
+		m.render(80, 24)
+		m.press(tcell.NewEventKey(tcell.KeyEnd, 0, 0))
+		if lines := m.render(80, 24); !lines[22].selected || !strings.Contains(lines[23].text, want) {
+			t.Errorf("want %s: %+v", want, lines[22:])
+		}
+	}
+}
