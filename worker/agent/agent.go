@@ -99,6 +99,7 @@ type Workloads interface {
 	Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error)
 	Filled(name string)
 	Unprotected(ctx context.Context, name string) error
+	outputHolder
 	PointsOf(ctx context.Context, name string, tracking workloads.Tracking) (points.Taker, error)
 	Close()
 }

@@ -173,6 +173,7 @@ func (c *cluster) coordinate() (stop func()) {
 type model struct {
 	*sessiontest.Host
 	workloadCalls
+	outputHolder
 	outlived chan string
 }
 
@@ -183,6 +184,9 @@ func (m model) SetAside() ([]workerapi.SetAside, error) { return nil, nil }
 func (model) Unprotected(context.Context, string) error { return nil }
 
 func (model) Cede(context.Context, string) error { return nil }
+
+func (model) HoldOutput(context.Context, string, bool) error { return nil }
+func (model) HoldsOutput(string) bool                        { return false }
 
 func (model) Mute(string, []string) (io.Closer, error) { return io.NopCloser(nil), nil }
 

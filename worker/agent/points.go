@@ -40,12 +40,18 @@ func (a *Agent) dialPoints(ctx context.Context, to workerapi.PointHost, t pki.Tr
 }
 
 // Protect is workerapi.Worker's.
-func (a *Agent) Protect(_ context.Context, name string, p workerapi.Protection) error {
+func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection) error {
+	if err := a.workloads.HoldOutput(ctx, name, p.Hold != 0); err != nil {
+		return err
+	}
 	return a.guard.Protect(name, p)
 }
 
 // Unprotect is workerapi.Worker's.
 func (a *Agent) Unprotect(ctx context.Context, name string) error {
+	if err := a.workloads.HoldOutput(ctx, name, false); err != nil {
+		return err
+	}
 	took := a.guard.Status(name) != nil
 	if err := a.guard.Unprotect(ctx, name); err != nil || took { // its points are still kept, and can be recovered
 		return err
@@ -91,11 +97,15 @@ func (a *Agent) Workloads(ctx context.Context) ([]workload.Status, error) {
 func (a *Agent) Restore(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
 ) (workload.Status, error) {
-	dir, release, err := a.kept.Use(dir, key)
+	dir, resume, release, err := a.usePoint(name, dir, key)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	st, err := a.workloadCalls.Restore(ctx, name, dir, final, epoch, key)
+	restore := a.workloadCalls.Restore
+	if resume {
+		restore = a.workloads.Resume
+	}
+	st, err := restore(ctx, name, dir, final, epoch, key)
 	if err != nil {
 		release()
 		return st, err

@@ -178,6 +178,7 @@ func (s *Store) measure(k *kept, dir string) {
 // cut removes all changes but the first n: the next of them cannot be read.
 func (s *Store) cut(k *kept, n int) {
 	s.mu.Lock()
+	k.latest = *k.newest()
 	gone := k.log[n:]
 	k.log = k.log[:n:n]
 	s.mu.Unlock()

@@ -30,8 +30,9 @@ var ErrOver = errors.New("it does not run here any more")
 
 // Taken says how a point was taken.
 type Taken struct {
-	Time  time.Time     // its instant
-	Pause time.Duration // for which the tree stood still
+	Time   time.Time     // its instant
+	Pause  time.Duration // for which the tree stood still
+	Output *HeldOutput   // nil unless the point has the connections
 }
 
 // GuardConfig is what a Guard needs of others.
@@ -70,6 +71,8 @@ type guarded struct {
 	rests time.Time          // no point is begun before
 	// atOnce says that the order names a host that the last point was not sent to.
 	atOnce bool
+	// waiting is HeldOutput.Waiting of the last point, nil if that failed.
+	waiting <-chan struct{}
 
 	hands sync.Mutex    // is held while a point is taken; guards what follows
 	taker Taker         // nil before the first point, and after one that failed
@@ -115,6 +118,15 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 			defer close(w.ended)
 			g.run(w)
 		})
+	}
+	if order.Hold != 0 && order.Hold < w.order.Hold {
+		return errs.New(errs.Conflict, "protect %s: this host has a later order", name)
+	}
+	if dropsHost(w.order, order) && w.cut != nil { // the point under way may wait for a dead host
+		w.cut()
+	}
+	if order.Hold != w.order.Hold {
+		w.atOnce, w.said.Covered = true, false
 	}
 	w.atOnce = w.atOnce || slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool {
 		return !slices.ContainsFunc(w.order.To, func(had workerapi.PointHost) bool { return had.Host == to.Host })
@@ -203,6 +215,7 @@ func (g *Guard) run(w *guarded) {
 			}
 			g.mu.Unlock()
 			continue
+		case <-g.outputWaits(w):
 		case <-time.After(time.Until(next)):
 		}
 		next = g.round(w)
@@ -220,9 +233,13 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	}
 	ctx, cut := context.WithCancel(w.ctx)
 	w.cut, w.atOnce = cut, false
-	order := w.order
+	order, first := w.order, w.taker == nil
 	g.mu.Unlock()
 	taken, sent, err := g.point(ctx, w, order, with)
+	covered := err == nil && taken.hold(order) != 0
+	if covered {
+		taken.Output.Release()
+	}
 	apart, alone := errors.Is(err, errApart), errors.Is(err, errAlone)
 	if err != nil && !apart {
 		with.Fail(g.whyNone(w, begun, err))
@@ -238,6 +255,14 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	defer g.mu.Unlock()
 	w.cut()
 	w.cut = nil
+	switch w.waiting, w.said.Covered = nil, covered && order.Hold == w.order.Hold; {
+	case covered:
+		w.waiting = taken.Output.Waiting
+	case order.Hold != 0 && err == nil && first: // holding begins with the second point
+		next = begun
+	case order.Hold != 0: // clients may be waiting
+		next = time.Now().Add(time.Second)
+	}
 	if err == nil || apart || alone {
 		w.said.Pause, w.said.Sent, w.retry = taken.Pause, sent, 0
 	}
@@ -296,6 +321,7 @@ func (g *Guard) point(
 	for _, s := range all {
 		sent += s.frames.n
 		if s.err == nil {
+			s.hold = taken.hold(order)
 			ends.Go(func() { s.err = s.finish(taken.Time) })
 		}
 	}
@@ -349,7 +375,7 @@ func (g *Guard) offer(ctx context.Context, w *guarded, order workerapi.Protectio
 		Workload: w.name, Epoch: order.Epoch, Source: g.cfg.Host, Base: w.base, Keep: order.Keep, With: order.With, Key: order.Key,
 	}
 	for _, to := range order.To {
-		if len(order.To) > 1 && time.Now().Before(w.resting[to.Host]) {
+		if len(order.To) > 1 && order.Hold == 0 && time.Now().Before(w.resting[to.Host]) {
 			lacking = errors.Join(lacking, errs.New(errs.Unavailable, "%s could not take the last one; it is tried again within %s", to.Host, restHost))
 			continue
 		}

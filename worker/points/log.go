@@ -71,6 +71,9 @@ func (s *Store) loadLog(k *kept) {
 		}
 	}
 	slices.SortFunc(all, func(a, b changes) int { return cmp.Or(a.Compare(b.Point), cmp.Compare(a.Dir, b.Dir)) })
+	if len(all) > 0 {
+		k.latest = all[len(all)-1].Point
+	}
 	wanted := map[string]bool{}
 	for last := k.newest(); last != nil; last = k.newest() {
 		i := slices.IndexFunc(all, func(c changes) bool {
@@ -137,6 +140,7 @@ func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p 
 	}
 	s.mu.Lock()
 	c.Point = o.point(end.Time, k.bytes)
+	c.Hold = end.Hold
 	s.mu.Unlock()
 	c.Dir = filepath.Join(k.dir, logPrefix+"-"+strconv.FormatInt(end.Time.UnixNano(), 10))
 	if err := os.Rename(path, c.Dir); err != nil {

@@ -164,7 +164,7 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 		return p, err
 	}
 	p = o.point(end.Time, sized(to.dir))
-	p.Dir = to.dir
+	p.Dir, p.Hold = to.dir, end.Hold
 	if first {
 		if err := s.checkRoom(p.Bytes); err != nil {
 			return p, err

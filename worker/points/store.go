@@ -60,6 +60,7 @@ type kept struct {
 	older  []workerapi.Point
 	keep   retention.Rule  // which points stay besides the newest
 	asked  workerapi.Point // the last one for which keep was asked
+	latest workerapi.Point // the end of the log when it was loaded or cut: a newest point before it has lost changes
 	bytes  int64           // that a side takes
 	key    *atrest.Key     // of the sides and the log, once an offer has brought it
 	copier bool            // a task brings the second copy up to date
@@ -292,7 +293,7 @@ func (s *Store) Points(name string) []workerapi.Point {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if k := s.all[name]; k != nil {
-		return k.points()
+		return k.resumableLocked(k.points())
 	}
 	return nil
 }

@@ -40,8 +40,9 @@ type offer struct {
 
 // last ends a point.
 type last struct {
-	Time   time.Time `json:"time"`   // its instant
-	SHA256 string    `json:"sha256"` // of the frames' content
+	Time   time.Time `json:"time"`           // its instant
+	SHA256 string    `json:"sha256"`         // of the frames' content
+	Hold   uint64    `json:"hold,omitempty"` // workerapi.Point.Hold
 }
 
 // verdict says whether all workloads of an offer have a point of its instant.
@@ -184,6 +185,7 @@ type sending struct {
 	err    error         // why it gets no more
 	s2     bool          // the host reads S2
 	waited time.Duration // for the link
+	hold   uint64        // for last
 }
 
 // errAll says that a host does not have the point that changes are to.
@@ -243,7 +245,7 @@ func (s *sending) finish(at time.Time) error {
 	if _, err := s.conn.Write(make([]byte, 4)); err != nil { // a frame of length 0
 		return s.broken(err)
 	}
-	if err := say(s.conn, last{Time: at, SHA256: s.frames.digest()}); err != nil {
+	if err := say(s.conn, last{Time: at, SHA256: s.frames.digest(), Hold: s.hold}); err != nil {
 		return s.broken(err)
 	}
 	return s.heard()

@@ -93,6 +93,7 @@ type entry struct {
 	spawning sync.Mutex
 	// keeperYields says that the keeper was told to end, and give way to another one.
 	keeperYields atomic.Bool
+	output       heldOutput
 }
 
 // carryAnew forgets what a migration's target has of the files, and takes note of another one, "" for none. Host.mu is held.
@@ -162,6 +163,7 @@ func (h *Host) Close() {
 	h.near.leave(h)
 	h.cancel()
 	h.tasks.Wait()
+	h.closePlugs()
 }
 
 func (h *Host) keeperDir(name string) keeper.Dir {

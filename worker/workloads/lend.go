@@ -62,6 +62,9 @@ func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id 
 	if err := h.cfg.Fit(); err != nil {
 		return nil, errs.New(errs.KindOf(err), "move workload %s: %w", name, err)
 	}
+	if err := h.unplug(e); err != nil { // no points are taken during a migration
+		return nil, err
+	}
 	if r, err = h.mayDump(ctx, e); err != nil {
 		return nil, err
 	}

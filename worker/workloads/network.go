@@ -86,6 +86,7 @@ func (h *Host) disconnect(ctx context.Context, s workload.Spec) error {
 		return nil
 	}
 	if hasNetNS(s) {
+		h.closePlug(s.Name)
 		return network.Delete(ctx, h.netns(s))
 	}
 	addr := prefix(s).Addr()

@@ -50,6 +50,8 @@ type record struct {
 	Added int `json:"added,omitempty"`
 	// KeepStopped are those that were stopped before the tree was, in its own pid namespace: continuing it leaves them so.
 	KeepStopped []int `json:"keep_stopped,omitempty"`
+	// OutputHeld says that its network namespace may have the rules of worker/plug.
+	OutputHeld bool `json:"output_held,omitempty"`
 
 	ExitKnown bool      `json:"exit_known,omitempty"`
 	ExitCode  int       `json:"exit_code,omitempty"`

@@ -55,6 +55,7 @@ func (h *Host) status(e *entry) workload.Status {
 	}
 	s.Pid, s.Cgroup, s.Trouble, s.TroubleSince = r.Pid, r.Place.Cgroup, trouble, ailing
 	s.Pinned = r.Service.Pinned
+	s.OutputHeld = r.OutputHeld
 	resident := int64(0)
 	pids, _ := cgroup.Group(r.Place.Cgroup).Pids()
 	for _, pid := range pids {

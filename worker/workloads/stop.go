@@ -66,6 +66,7 @@ func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal) (r record,
 	if err := h.disarm(ctx, e, &r, true); err != nil {
 		return r, nil, err
 	}
+	e.output.setStopping(r.OutputHeld && r.State == workload.Running)
 	if fd, err := unix.PidfdOpen(r.Pid, 0); err == nil {
 		if sameProcess(r.Pid, r.Birth) {
 			err = unix.PidfdSendSignal(fd, sig, nil, 0)

@@ -43,6 +43,8 @@ type taker struct {
 	noEvents bool // large files are read whole when they change
 	// nextSearch is when the tree's directories are searched for again.
 	nextSearch time.Time
+	// connections says that the point under way has the TCP connections.
+	connections bool
 }
 
 // PointsOf begins to take the points of a workload.
@@ -257,7 +259,17 @@ func (t *taker) freeze(ctx context.Context, with *points.Party) (taken points.Ta
 		return taken, err
 	}
 	defer dir.Close()
-	hold, m, err := t.dump(ctx, r, dir, &taken.Time, with)
+	options, err := t.h.dumpOptions(ctx, r)
+	if err != nil {
+		with.Fail(err)
+		return taken, err
+	}
+	resume, err := t.pauseInput(&taken)
+	if err != nil {
+		return taken, err
+	}
+	defer func() { err = resume(err) }()
+	hold, m, err := t.dump(ctx, r, dir, options, &taken.Time, with)
 	if err == nil {
 		err = t.rest(ctx, taken.Time)
 	}
@@ -297,25 +309,23 @@ func (t *taker) same(ctx context.Context) (record, error) {
 }
 
 // dump writes the images and returns while the tree is held. What has changed in its memory and files since the last round is copied meanwhile.
-func (t *taker) dump(ctx context.Context, r record, dir *checkpointDir, frozen *time.Time, with *points.Party) (engine.Hold, manifest, error) {
+func (t *taker) dump(ctx context.Context, r record, dir *checkpointDir, options engine.Options, frozen *time.Time, with *points.Party) (engine.Hold, manifest, error) {
 	m := manifest{Format: 2, Point: true, Spec: r.Spec, Epoch: r.Epoch, Final: migration.Running, Made: time.Now().UTC(), KeepStopped: r.KeepStopped}
 	if hasFiles(r.Spec) {
 		m.Copies = t.h.copiesOf(r)
 	}
-	var err error
-	if m.Options, err = t.h.dumpOptions(ctx, r); err != nil {
-		return nil, m, err
-	}
-	m.Options.External = merge(m.Options.External, t.inMemory.external())
+	options.External = merge(options.External, t.inMemory.external())
+	m.Options = options
 	m.InMemory = t.inMemory.list()
-	m.Options.ClosedTCP = true // clients go on with the tree that runs, and what they have would fit no copy
+	m.Options.ClosedTCP = true                                          // clients go on with the tree that runs, and what they have would fit no copy
+	options.ClosedTCP, options.QuietTCP = !t.connections, t.connections // only Host.Resume restores connections
 	pids, err := t.tree.group().Pids()
 	if err != nil {
 		return nil, m, err
 	}
 	m.KeepStopped = stoppedIn(pids)
 	hold, err := t.engine.Dump(ctx, engine.DumpRequest{
-		Tree: r.tree(), Options: m.Options, FinalState: migration.Running, Images: dir.file, Lazy: true, LazyShared: true,
+		Tree: r.tree(), Options: options, FinalState: migration.Running, Images: dir.file, Lazy: true, LazyShared: true,
 		AtFreeze: func(context.Context) error { // if the dump fails, what is copied is copied to its end: see freezeSoon
 			*frozen = time.Now()
 			with.Still()

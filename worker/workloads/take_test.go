@@ -71,7 +71,7 @@ func (h *Host) dieInPoint(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	if _, _, err := t.dump(ctx, t.tree.rec, dir, new(time.Time), nil); err != nil {
+	if _, _, err := t.dump(ctx, t.tree.rec, dir, t.tree.opts, new(time.Time), nil); err != nil {
 		return err
 	}
 	return unix.Kill(os.Getpid(), unix.SIGKILL)

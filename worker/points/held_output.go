@@ -1,0 +1,74 @@
+package points
+
+import (
+	"path/filepath"
+	"slices"
+
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+)
+
+// HeldOutput is the output of a tree whose packets wait for its points (docs/held-output.md).
+type HeldOutput struct {
+	Release func()          // sends the packets that the point covers
+	Waiting <-chan struct{} // has a token when later packets wait
+}
+
+// hold returns the Point.Hold of a point that was taken under an order.
+func (t Taken) hold(order workerapi.Protection) uint64 {
+	if t.Output == nil {
+		return 0
+	}
+	return order.Hold
+}
+
+// dropsHost reports whether an order lacks a host that held output waits for under the order before.
+func dropsHost(before, order workerapi.Protection) bool {
+	return before.Hold != 0 && slices.ContainsFunc(before.To, func(had workerapi.PointHost) bool {
+		return !slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool { return to.Host == had.Host })
+	})
+}
+
+// outputWaits returns a channel that has a token when w's output waits for a point, nil if none is held.
+func (g *Guard) outputWaits(w *guarded) <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return w.waiting
+}
+
+// resumeName ends the path in Point.Resume. No file has that name.
+const resumeName = "resume"
+
+// resumableLocked sets Resume in the newest of a workload's points, if it has connections and no later point was lost.
+func (k *kept) resumableLocked(all []workerapi.Point) []workerapi.Point {
+	newest := k.newest()
+	if newest != nil && newest.Hold != 0 && compare(all[0], *newest) == 0 && compare(*newest, k.latest) >= 0 {
+		all[0].Resume = filepath.Join(k.dir, resumeName)
+	}
+	return all
+}
+
+// Resolve returns the directory for Use that a Point.Resume stands for now. It returns any other path as it is.
+func (s *Store) Resolve(name, path string) (dir string, resume bool, err error) {
+	if path != filepath.Join(s.dir, name, resumeName) {
+		return path, false, nil
+	}
+	all := s.Points(name)
+	if len(all) == 0 || all[0].Resume == "" {
+		return "", false, errs.New(errs.Conflict, "the newest restore point of %s has changed", name).WithNext("try again")
+	}
+	return all[0].Dir, true, nil
+}
+
+// HasNewest reports whether a directory that Use has returned has the newest point of a workload.
+func (s *Store) HasNewest(name, dir string) bool {
+	k := s.of(name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range k.sides {
+		if side := &k.sides[i]; side.dir == dir && side.point != nil {
+			return compare(*side.point, *k.newest()) == 0 && compare(*side.point, k.latest) >= 0
+		}
+	}
+	return false
+}

@@ -1,0 +1,175 @@
+package workloads
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"drover/internal/atrest"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	"drover/worker/plug"
+	"drover/worker/points"
+)
+
+// heldOutput is the state of a workload whose packets wait for restore points (docs/held-output.md).
+type heldOutput struct {
+	mu       sync.Mutex
+	wanted   bool       // by the last order
+	stopping bool       // an operator ends the tree: its last packets go out without a point
+	plug     *plug.Plug // nil before this worker's first point with connections
+}
+
+// close ends the holding by this process. With flush the packets that wait are sent, else discarded.
+func (o *heldOutput) close(flush bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.plug != nil {
+		if flush {
+			o.plug.Flush()
+		}
+		o.plug.Close()
+	}
+	o.plug = nil
+}
+
+func (o *heldOutput) want(wanted bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.wanted = wanted
+}
+
+func (o *heldOutput) isWanted() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.wanted
+}
+
+// setStopping sets whether an operator ends the tree, and returns the value before.
+func (o *heldOutput) setStopping(stopping bool) (was bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	was, o.stopping = o.stopping, stopping
+	return was
+}
+
+func (o *heldOutput) open(netns string) (_ *plug.Plug, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.plug == nil {
+		o.plug, err = plug.Open(netns)
+	}
+	return o.plug, err
+}
+
+// HoldOutput sets whether a workload's output waits for restore points. Holding begins with a later point, and ends at
+// once.
+func (h *Host) HoldOutput(ctx context.Context, name string, hold bool) error {
+	e, unknown := h.known(name)
+	if unknown != nil {
+		return nil //nolint:nilerr // it has no output here
+	}
+	if hold {
+		if err := h.record(e).Spec.MayHoldOutput(); err != nil {
+			return err
+		}
+		if err := plug.Probe(); err != nil {
+			return err
+		}
+		e.output.want(true)
+		return nil
+	}
+	if !h.HoldsOutput(name) {
+		return nil
+	}
+	done, err := e.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	e.output.want(false)
+	return h.unplug(e)
+}
+
+// HoldsOutput reports whether a workload's output is held, or is about to be.
+func (h *Host) HoldsOutput(name string) bool {
+	e, err := h.known(name)
+	return err == nil && (e.output.isWanted() || h.record(e).OutputHeld)
+}
+
+// unplug lets a workload's output pass. The caller has e's turn.
+func (h *Host) unplug(e *entry) error {
+	r := h.record(e)
+	if !r.OutputHeld {
+		return nil
+	}
+	if err := plug.Remove(h.netns(r.Spec)); err != nil {
+		return err
+	}
+	e.output.close(true)
+	r.OutputHeld = false
+	return h.put(e, r)
+}
+
+// closePlug frees the plug of a network namespace that is about to be deleted.
+func (h *Host) closePlug(name string) {
+	o := &h.entry(name).output
+	o.want(false)
+	o.close(o.setStopping(false))
+}
+
+// closePlugs discards all output that waits. The rules stay for the next worker.
+func (h *Host) closePlugs() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, e := range h.all {
+		e.output.close(false)
+	}
+}
+
+// pauseInput prepares a dump with connections, if the output is to be held, and notes in taken what that dump covers.
+// The caller has the turn, and passes the dump's result through resume.
+func (t *taker) pauseInput(taken *points.Taken) (resume func(error) error, err error) {
+	e := t.tree.e
+	r := t.h.record(e)
+	begins := !r.OutputHeld
+	// Clients need not wait while all of the memory is sent for the first time.
+	if t.connections = e.output.isWanted() && (!begins || t.images != nil); !t.connections {
+		return func(err error) error { return err }, nil
+	}
+	if r.OutputHeld = true; begins {
+		if err := t.h.put(e, r); err != nil {
+			return nil, err
+		}
+	}
+	undo := func(err error) error { // a tree whose connections cannot be dumped is not cut off for that
+		if err != nil && begins {
+			return errors.Join(err, t.h.unplug(e))
+		}
+		return err
+	}
+	p, err := e.output.open(t.h.netns(r.Spec))
+	if err != nil {
+		return nil, undo(err)
+	}
+	covered := p.Pause()
+	taken.Output = &points.HeldOutput{Release: func() { p.Release(covered) }, Waiting: p.Waiting()}
+	return func(err error) error {
+		p.Resume()
+		return undo(err)
+	}, nil
+}
+
+// Resume restores a workload with its TCP connections, from a point that covers all output that was released.
+func (h *Host) Resume(
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
+) (workload.Status, error) {
+	return h.restoreAs(ctx, name, dir, final, epoch, key, func(m *manifest) error {
+		if m.Spec.Name != name {
+			return errs.New(errs.Invalid, "restore point %s is of workload %s, not %s", dir, m.Spec.Name, name)
+		}
+		m.Options.ClosedTCP = false
+		return nil
+	})
+}
