@@ -154,7 +154,7 @@ func asMade(d *os.File) error {
 	if err := unix.Fstat(int(d.Fd()), &st); err != nil {
 		return err
 	}
-	if _, err := d.Readdirnames(1); errors.Is(err, io.EOF) && int(st.Uid) == os.Geteuid() && st.Mode&0o7777 == 0o700 {
+	if _, err := d.Readdirnames(1); errors.Is(err, io.EOF) && int(st.Uid) == os.Geteuid() && st.Mode&0o777 == 0o700 {
 		return nil
 	}
 	return errs.New(errs.Conflict, "somebody has put another directory in its place")

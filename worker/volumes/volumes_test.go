@@ -94,6 +94,7 @@ var before = map[string]func(g ground){
 	"nothing":             func(ground) {},
 	"an empty directory":  func(g ground) { g.write("x"); os.Remove(filepath.Join(g.host, "x")); os.Chmod(g.host, 0o710) },
 	"files":               func(g ground) { g.write("orders-2025", "deep/er/file"); os.Chmod(g.host, 0o710) },
+	"a setgid parent":     func(g ground) { g.write("mine"); unix.Chmod(g.dir, 0o2755) },
 	"files of that name":  func(g ground) { g.write("main.db", "old-segment") },
 	"what was left aside": func(g ground) { g.write("mine", asideName+"/earlier"); os.Mkdir(g.host+asideName, 0o700) },
 }
