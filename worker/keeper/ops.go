@@ -3,6 +3,7 @@ package keeper
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 
 	"drover/engine"
@@ -159,10 +160,11 @@ func (k *keeper) restore(cl *call, r request, files []*os.File) (any, error) {
 		sweepTemp(files[0], k.log)
 		return nil, err
 	}
-	if h, err = swept(h, files[0], k.log); err != nil {
-		return nil, err
+	sweeping, err := swept(h, files[0], k.log)
+	if err != nil {
+		return nil, errors.Join(err, h.Abort(cl.ctx))
 	}
-	return k.keep(cl, opRestore, h)
+	return k.keep(cl, opRestore, sweeping)
 }
 
 func imagesAndPages(files []*os.File, pages bool) (images, socket *os.File, err error) {

@@ -34,7 +34,7 @@ func newWatcher(dir Dir, log *slog.Logger) (*watcher, error) {
 	case s.Exited:
 		close(w.ended)
 	case s.Pid != 0: // an earlier keeper died
-		if err := w.watch(s.Pid, s.Birth); err != nil {
+		if err := w.watch(s.Pid, s.Birth); err != nil && !w.following {
 			w.end(false, 0, 0)
 		}
 	}
@@ -70,12 +70,8 @@ func (w *watcher) watch(pid int, birth uint64) error {
 	}
 	w.state, w.following = State{Pid: pid, Birth: born}, true
 	w.ended = make(chan struct{})
-	if err := writeJSON(w.dir.state(), w.state); err != nil {
-		unix.Close(fd)
-		return err
-	}
-	go w.follow(fd, pid, w.ended)
-	return nil
+	go w.follow(fd, pid, w.ended) // also if the state cannot be written: the root lives
+	return writeJSON(w.dir.state(), w.state)
 }
 
 func (w *watcher) follow(fd, pid int, ended chan struct{}) {
@@ -130,10 +126,11 @@ func howEnded(fd, pid int) (known bool, code, signal int) {
 		if !errors.Is(err, unix.ECHILD) {
 			continue
 		}
+		_, _, gone := Birth(pid) // first: the parent may reap it between the two questions
 		if ws, ok := pidfdExit(fd); ok {
 			return true, exitCode(ws), termSignal(ws)
 		}
-		if _, _, err := Birth(pid); err != nil {
+		if gone != nil {
 			return false, 0, 0
 		}
 	}
