@@ -82,6 +82,9 @@ func (h *Host) receiveVolume(workload string, p *place, v *volumes.Volume, save 
 		}
 		err = v.Receive()
 	}
+	if v.SetAside != "" { // another workload's forgetAsides may have dropped the entry before the rename
+		err = errors.Join(err, h.noteAside(workload, *v))
+	}
 	return err
 }
 
