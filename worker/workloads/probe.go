@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"drover/internal/errs"
@@ -114,7 +115,10 @@ func (h *Host) askOnce(ctx context.Context, st workload.Status, p workerapi.Prob
 	defer cancel()
 	if len(p.Command) > 0 {
 		args := append([]string{"--target", strconv.Itoa(st.Pid), "--mount", "--uts", "--ipc", "--net", "--pid", "--"}, p.Command...)
-		out, err := exec.CommandContext(ctx, "nsenter", args...).CombinedOutput()
+		cmd := exec.CommandContext(ctx, "nsenter", args...)
+		cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, askOnce
+		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // nsenter forks the command
+		out, err := cmd.CombinedOutput()
 		said = strings.TrimSpace(string(out[max(0, len(out)-mostSaid):]))
 		if err != nil && said == "" {
 			said = err.Error()
