@@ -74,7 +74,7 @@ func newRoot(a *app) *cobra.Command {
 		"plan": {a.cmdApply(), a.cmdPlans(), a.cmdPlan(), a.cmdHosts(), a.cmdHost(), a.cmdLabel(), a.cmdMaintain(), a.cmdMaintenance(),
 			a.cmdCordon(), a.cmdUncordon(), a.cmdDrain(),
 			a.cmdReturn(), a.cmdOKToStop(), a.cmdGroups(), a.cmdGroup()},
-		"watch": {a.cmdTop(), a.cmdHealth(), a.cmdExplain(), a.cmdMute(), a.cmdUnmute()},
+		"watch": {a.cmdTop(), a.cmdHealth(), a.cmdExplain(), a.cmdMute(), a.cmdUnmute(), a.cmdWeb(), a.cmdMetrics(), a.cmdNotify()},
 		"cluster": {a.cmdCluster(), a.cmdStatus(), a.cmdToken(), a.cmdJoin(), a.cmdOperator(), a.cmdCoordinator(), a.cmdWorker(),
 			a.cmdDev()},
 		"self": {a.cmdConfig(), a.cmdVersion(), a.cmdCompletion(), a.cmdHelp()},

@@ -31,6 +31,8 @@ var forbidden = []struct{ from, to, why string }{
 	{"coordinator", "drover/worker/workloads", "the coordinator reaches workers through worker/api only"},
 	{"worker", "drover/coordinator/record", "a worker knows the coordinator's api only"},
 	{"worker", "drover/coordinator/drive", "a worker knows the coordinator's api only"},
+	{"coordinator", "drover/views", "a view is a client of the cluster"},
+	{"worker", "drover/views", "a view is a client of the cluster"},
 	{"", "drover/cmd", "nothing imports a command"},
 }
 

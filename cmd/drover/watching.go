@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+
+	"github.com/spf13/cobra"
+
+	"drover/configs"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/pki"
+	"drover/transfer/link"
+	"drover/views"
+)
+
+// watchCluster runs f until ctrl-C, for a command that outlasts outages of the cluster. It fails at once for a wrong
+// key or configuration, and only warns if no coordinator answers.
+func (a *app) watchCluster(cmd *cobra.Command, f func(context.Context, *views.Cluster, configs.Client) error) error {
+	ctx, stop := interruptible(cmd.Context())
+	defer stop()
+	cfg, err := a.clientConfig(cmd)
+	if err != nil {
+		return err
+	}
+	trust, err := pki.ParseTrust(cfg.Authority)
+	if err != nil {
+		return errs.New(errs.Invalid, "configuration: authority: %w", err)
+	}
+	pool := link.NewPoolFor(link.AsOperator(trust, cfg.Identity))
+	defer pool.Close()
+	c := views.NewCluster(cfg.Coordinators, func(address string) api.Coordinator {
+		return api.NewClient(pool.HTTP(address, pki.RoleCoordinator))
+	})
+	switch _, err := c.Overview(ctx, api.OverviewQuery{Rows: 1}); {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil && !views.Transient(err):
+		return err
+	case err != nil:
+		a.say("the cluster does not answer yet: %v", err)
+	}
+	return f(ctx, c, cfg)
+}
+
+// watchLog returns the log of such a command.
+func (a *app) watchLog() *slog.Logger {
+	if a.json {
+		return slog.New(slog.NewJSONHandler(a.err, nil))
+	}
+	return slog.New(slog.NewTextHandler(a.err, nil))
+}
+
+// urlView says where a command serves.
+type urlView struct {
+	URL string `json:"url"`
+}
+
+func (v urlView) text(w io.Writer) { fmt.Fprintln(w, v.URL) }

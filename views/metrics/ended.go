@@ -1,0 +1,60 @@
+package metrics
+
+import (
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/migration"
+	"drover/views"
+)
+
+// endedMoves counts the migrations that end while the exporter runs. The record keeps the last 1,000 and no totals.
+type endedMoves struct {
+	seen views.Seen // nil before the first snapshot
+
+	done, rolledBack, overBudget, copied float64
+	pause, duration                      *histogram
+}
+
+func newEndedMoves() *endedMoves {
+	return &endedMoves{
+		pause:    newHistogram(.025, .05, .075, .1, .15, .2, .3, .5, .75, 1, 2, 5, 10, 30),
+		duration: newHistogram(1, 2.5, 5, 10, 30, 60, 120, 300, 600, 1800, 3600),
+	}
+}
+
+// count adds the moves that have ended since the last call. The first call counts none: Prometheus would take them for
+// a burst at every restart of the exporter.
+func (e *endedMoves) count(moves []api.MoveRow) {
+	first, now := e.seen == nil, time.Now()
+	if first {
+		e.seen = views.Seen{}
+	}
+	for _, m := range moves {
+		if !m.Phase.Final() || !e.seen.Add(string(m.ID), now) || first {
+			continue
+		}
+		e.copied += float64(m.Sent)
+		if m.Phase != migration.Done {
+			e.rolledBack++
+			continue
+		}
+		e.done++
+		e.overBudget += truth(m.Downtime.Missed)
+		e.duration.observe(max(0, m.Ended.Sub(m.Began)))
+		if m.Downtime.Measured > 0 {
+			e.pause.observe(m.Downtime.Measured)
+		}
+	}
+	e.seen.Prune(now)
+}
+
+func (e *endedMoves) write(w *writer) {
+	ended := w.counter("migrations_ended_total", "Migrations that ended, by result.")
+	ended(e.done, "result", "done")
+	ended(e.rolledBack, "result", "rolled_back")
+	w.counter("migrations_over_budget_total", "Migrations whose blackout was longer than their --downtime.")(e.overBudget)
+	w.counter("migration_copied_bytes_total", "What ended migrations copied, before compression.")(e.copied)
+	w.histogram("migration_blackout_seconds", "How long moved workloads were paused.", e.pause)
+	w.histogram("migration_duration_seconds", "How long moves took, from admission to their end.", e.duration)
+}

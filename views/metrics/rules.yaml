@@ -1,0 +1,63 @@
+# Alert rules for what `drover metrics --listen` exports. Name this file under rule_files in prometheus.yml.
+groups:
+  - name: drover
+    rules:
+      # The coordinators decide what is a problem and how bad it is. These two rules pass that on, and obey `drover mute`.
+      # keep_firing_for bridges an election, during which no problem of the fleet is known.
+      - alert: DroverError
+        expr: drover_problem{severity="error", muted="false"}
+        for: 1m
+        keep_firing_for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.kind }} {{ $labels.name }}: {{ $labels.code }}"
+          runbook: "drover explain {{ $labels.kind }}/{{ $labels.name }}"
+      - alert: DroverWarning
+        expr: drover_problem{severity="warning", muted="false"}
+        for: 5m
+        keep_firing_for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.kind }} {{ $labels.name }}: {{ $labels.code }}"
+          runbook: "drover explain {{ $labels.kind }}/{{ $labels.name }}"
+
+      - alert: DroverUnreachable
+        expr: drover_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No coordinator answers the exporter.
+          runbook: drover status, with the exporter's key on the exporter's machine
+      - alert: DroverExporterAbsent
+        expr: absent(drover_up)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus gets no metrics from drover.
+          runbook: check that drover metrics --listen runs, and that Prometheus reaches it
+
+      # Trends, which no single look at the cluster shows.
+      - alert: DroverLeaderUnstable
+        expr: changes(drover_cluster_term[15m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: The coordinators held more than 3 elections in 15 minutes.
+          runbook: drover status; check the coordinators' disks and the network between them
+      - alert: DroverMigrationsRolledBack
+        expr: increase(drover_migrations_ended_total{result="rolled_back"}[30m]) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: At least 3 migrations were rolled back in 30 minutes.
+          runbook: drover migrations, then drover explain MIGRATION
+      - alert: DroverBlackoutsOverBudget
+        expr: increase(drover_migrations_over_budget_total[30m]) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: At least 3 migrations paused for longer than their budget in 30 minutes.
+          runbook: drover migrations, then drover explain MIGRATION
+      - alert: DroverDrillOverdue
+        expr: time() - drover_drill_timestamp_seconds > 35 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The last drill of {{ $labels.workload }} is more than 35 days old."
+          runbook: "drover drill {{ $labels.workload }}"

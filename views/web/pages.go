@@ -1,0 +1,264 @@
+package web
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+)
+
+// route is one kind of page. Every page begins with an overview.
+type route struct {
+	path, template, section, title string
+
+	narrow func(*page)                                                // chooses the overview's rows
+	read   func(context.Context, api.Coordinator, *page) (any, error) // returns page.Detail
+}
+
+var routes = []route{
+	{"{$}", "overview", "./", "Overview", func(p *page) { p.Query = api.OverviewQuery{Rows: 48} }, nil},
+	{"health", "health", "health", "Health", func(p *page) { p.Query.Rows = 20 }, nil},
+	{"hosts", "hosts", "hosts", "Hosts", nil, nil},
+	{"host/{name}", "host", "hosts", "Host", func(p *page) { p.Query.Host = p.Name }, readHost},
+	{"workloads", "workloads", "workloads", "Workloads", nil, nil},
+	{"workload/{name}", "workload", "workloads", "Workload", oneRow, readWorkload},
+	{"migrations", "migrations", "migrations", "Migrations", upToPage, cutToPage},
+	{"migration/{name}", "migration", "migrations", "Migration", oneRow, readMigration},
+	{"plans", "plans", "plans", "Plans", upToPage, cutToPage},
+	{"plan/{name}", "plan", "plans", "Plan", byName, readPlan},
+	{"maintenance/{name}", "maintenance", "plans", "Maintenance", byName, readMaintenance},
+	{"points", "points", "points", "Restore points", func(p *page) { p.Query.Protected = true }, nil},
+	{"drills", "drills", "drills", "Drills", oneRow, readDrills},
+	{"activity", "activity", "activity", "Activity", withAudit, readActivity},
+}
+
+func oneRow(p *page) { p.Query.Rows = 1 }
+func byName(p *page) { p.Query.Match = p.Name }
+
+// upToPage and cutToPage page through moves and plans, which an overview lists only from their first row.
+func upToPage(p *page) { p.Query.Rows += p.Query.Offset }
+
+func cutToPage(_ context.Context, _ api.Coordinator, p *page) (any, error) {
+	p.Plans, p.Moves = window(p, p.Plans), window(p, p.Moves)
+	return nil, nil
+}
+
+// menuEntry is a section of the page.
+type menuEntry struct {
+	Path, Title string
+	Key         int
+}
+
+func menu() (all []menuEntry) {
+	for _, r := range routes {
+		if !strings.Contains(r.path, "{name}") {
+			all = append(all, menuEntry{r.section, r.title, len(all) + 1})
+		}
+	}
+	return all
+}
+
+// window returns the page's part of a list that the coordinator sends whole. It slows the refresh down for a long one.
+func window[T any](p *page, all []T) []T {
+	p.Every = min(1+len(all)/500, 10)
+	return first(pageRows, all[min(p.Query.Offset, len(all)):])
+}
+
+func first[T any](n int, all []T) []T { return all[:min(n, len(all))] }
+
+func readHost(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+	hosts := p.Hosts
+	if len(hosts) == 0 { // the offset or the filter that is meant for its workloads has hidden it
+		o, err := c.Overview(ctx, api.OverviewQuery{Rows: 1, Host: p.Name})
+		if err != nil {
+			return nil, err
+		}
+		hosts = o.Hosts
+	}
+	if len(hosts) == 0 {
+		return nil, errs.New(errs.NotFound, "no host is called %.100q", p.Name)
+	}
+	p.Moves = first(20, p.Moves)
+	return hosts[0], nil
+}
+
+type workloadDetail struct {
+	api.Workload
+	Drills []drillRow
+}
+
+func readWorkload(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+	w, err := c.Workload(ctx, p.Name)
+	if err != nil {
+		return nil, err
+	}
+	moves, err := c.Migrations(ctx, p.Name)
+	if err != nil {
+		return nil, err
+	}
+	p.Moves, p.Every = nil, 1+len(moves)/100
+	for _, m := range first(20, moves) {
+		p.Moves = append(p.Moves, moveRow(m))
+	}
+	drills, err := c.Drills(ctx, p.Name)
+	return workloadDetail{w, first(10, drillRows(drills, func(name string) bool { return name == p.Name }))}, err
+}
+
+// moveRow returns as much of a migration as the table of moves shows.
+func moveRow(m api.Migration) api.MoveRow {
+	row := api.MoveRow{
+		ID: m.ID, Workload: m.Workload, Source: m.Source, Target: m.Target, Phase: m.Phase, Plan: m.Plan, By: m.By,
+		Downtime: m.Downtime, Reasons: m.Reasons, Sent: max(m.Copied.Bytes, api.Sent(m.Progress.PagesSent, m.Progress.WireBytes)),
+	}
+	if m.Phase == migration.Copying {
+		row.Round, row.Rate, row.TimeLeft = m.Progress.Round, m.Progress.Rate, m.Progress.TimeLeft
+		row.Downtime.Predicted = m.Progress.BlackoutGuess
+	}
+	if n := len(m.Transitions); n > 0 {
+		if row.Began = m.Transitions[0].Time; m.Phase.Final() {
+			row.Ended = m.Transitions[n-1].Time
+		}
+	}
+	return row
+}
+
+type migrationDetail struct {
+	api.Migration
+	Row    api.MoveRow
+	Phases []phaseBar
+	Rounds []roundBar
+}
+
+func readMigration(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+	m, err := c.Migration(ctx, migration.ID(p.Name))
+	return migrationDetail{m, moveRow(m), phaseBars(m, p.Time), roundBars(m)}, err
+}
+
+type planDetail[Item any] struct {
+	api.PlanRow
+	Rows []Item
+}
+
+// planRow returns the overview's row of the plan that a page is about.
+func planRow(ctx context.Context, c api.Coordinator, p *page, kind api.Kind) (api.PlanRow, error) {
+	plans := p.Plans
+	if len(plans) < p.Matched.Plans {
+		o, err := c.Overview(ctx, api.OverviewQuery{Rows: p.Matched.Plans, Match: p.Name})
+		if err != nil {
+			return api.PlanRow{}, err
+		}
+		plans = o.Plans
+	}
+	for _, row := range plans {
+		if row.Kind == kind && row.Name == p.Name {
+			return row, nil
+		}
+	}
+	return api.PlanRow{}, errs.New(errs.NotFound, "no %s is called %.100q", kind, p.Name)
+}
+
+func readPlan(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+	plan, err := c.Plan(ctx, p.Name)
+	if err != nil {
+		return nil, err
+	}
+	row, err := planRow(ctx, c, p, api.KindPlan)
+	if errs.KindOf(err) == errs.NotFound { // it is newer than the overview
+		row, err = api.PlanRow{Name: p.Name, Kind: api.KindPlan, State: plan.State, By: plan.By, Items: len(plan.Items)}, nil
+	}
+	rank := func(r api.PlanResult) int {
+		return slices.Index([]string{"waiting", "skipped", "failed", "moving"}, r.State)
+	}
+	items := slices.SortedStableFunc(slices.Values(plan.Items), func(a, b api.PlanResult) int { return rank(b) - rank(a) })
+	return planDetail[api.PlanResult]{row, window(p, items)}, err
+}
+
+func readMaintenance(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+	all, err := c.Maintenances(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m, err := api.FindMaintenance(all, p.Name)
+	if err != nil {
+		return nil, err
+	}
+	row, err := planRow(ctx, c, p, api.KindMaintenance)
+	return planDetail[api.MaintainedHost]{row, window(p, m.Hosts)}, err
+}
+
+// drillRow is the drill of one workload.
+type drillRow struct {
+	api.DrillResult
+	Drill *api.Drill
+}
+
+func drillRows(drills []api.Drill, keep func(workload string) bool) (rows []drillRow) {
+	for i, d := range drills {
+		for _, r := range d.Results {
+			if keep(r.Workload) {
+				rows = append(rows, drillRow{r, &drills[i]})
+			}
+		}
+	}
+	return rows
+}
+
+func readDrills(ctx context.Context, c api.Coordinator, p *page) (any, error) {
+	drills, err := c.Drills(ctx, "")
+	all := drillRows(drills, func(name string) bool { return strings.Contains(name, p.Query.Match) })
+	return list[drillRow]{len(all), window(p, all)}, err
+}
+
+// list is one page of a list.
+type list[T any] struct {
+	Total int
+	Rows  []T
+}
+
+// withAudit asks for all of the audit trail that the record keeps.
+func withAudit(p *page) { p.Query.Audit, p.Query.Rows = true, 1000 }
+
+func readActivity(_ context.Context, _ api.Coordinator, p *page) (any, error) {
+	rows := window(p, p.Audit)
+	p.Every = 1 + (len(p.Hosts)+len(p.Workloads)+len(p.Moves))/1000 // the other lists come as long
+	return list[api.AuditEntry]{len(p.Audit), rows}, nil
+}
+
+// Moving returns how many migrations of the fleet are under way.
+func (p *page) Moving() (n int) {
+	for phase, count := range p.Totals.Moves {
+		if !phase.Final() {
+			n += count
+		}
+	}
+	return n
+}
+
+// Running returns how many workloads of the fleet run.
+func (p *page) Running() int {
+	return p.Totals.Workloads[workload.Running] + p.Totals.Workloads[workload.Migrating]
+}
+
+// Problems returns how many problems are not muted.
+func (p *page) Problems() (n int) {
+	for _, c := range p.Health.Checks {
+		if c.Muted == nil {
+			n += c.Count
+		}
+	}
+	return n
+}
+
+// OpenPlans returns the first few plans that have begun and not ended.
+func (p *page) OpenPlans() []api.PlanRow {
+	return first(6, slices.DeleteFunc(slices.Clone(p.Plans), func(r api.PlanRow) bool {
+		return !r.Ended.IsZero() || r.State == api.PlanScheduled
+	}))
+}
+
+// LatestMoves returns the first few moves.
+func (p *page) LatestMoves() []api.MoveRow { return first(6, p.Moves) }

@@ -1,0 +1,179 @@
+package web
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/migration"
+	"drover/internal/reason"
+	"drover/views/viewstest"
+	workerapi "drover/worker/api"
+)
+
+const origin = "http://127.0.0.1:7280"
+
+func newServer(t *testing.T, c api.Coordinator, control bool) *Server {
+	s, err := New(viewstest.Only(c), Options{Control: control, Moves: workerapi.MoveOptions{Policy: migration.Gentle}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// ask hands the server a request as the page itself would make it, with other headers in pairs. No socket is involved.
+func ask(s *Server, method, path string, headers ...string) (int, string) {
+	if !strings.HasPrefix(path, "/") {
+		path = s.Path() + path
+	}
+	r, w := httptest.NewRequest(method, origin+path, strings.NewReader("to=node-3")), httptest.NewRecorder()
+	r.Header = http.Header{"Host": {r.Host}, "Origin": {origin}, "Content-Type": {"application/x-www-form-urlencoded"}}
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	r.Host = r.Header.Get("Host")
+	s.ServeHTTP(w, r)
+	return w.Code, w.Body.String()
+}
+
+func TestOnlyTheOperatorsOwnRequestsAreAnswered(t *testing.T) {
+	s := newServer(t, viewstest.New(4, ""), true)
+	for want, requests := range map[int][][]string{
+		http.StatusOK: {
+			{"GET", "", "Origin", "", "Host", "localhost:9000"},
+			{"GET", "", "Origin", "", "Host", "[::1]:7280"},
+			{"GET", "", "Origin", "", "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Dest", "document"},
+			{"GET", "workloads?from=-1"}, {"GET", "migrations?from=99999999999999"}, {"GET", "host/node-1?from=100"},
+		},
+		http.StatusForbidden: {
+			{"GET", "/"}, {"GET", "/assets/page.js"}, {"GET", s.Path()[:20]}, {"GET", newServer(t, nil, true).Path()},
+			{"GET", "", "Origin", "", "Host", "localhost.example:7280"},
+			{"GET", "", "Origin", "http://127.0.0.1:7281"},
+			{"GET", "", "Origin", "", "Sec-Fetch-Site", "same-site", "Sec-Fetch-Dest", "iframe"},
+			{"POST", "do/cordon/node-1", "Origin", ""}, {"POST", "do/cordon/node-1", "Origin", "null"},
+		},
+		http.StatusNotFound: {
+			{"GET", "nothing"}, {"GET", "host/nobody"}, {"GET", "workload/nobody"}, {"GET", "assets/nothing"}, {"POST", "do/rm/web"},
+		},
+		http.StatusBadRequest: {{"POST", "do/cordon/a%2Fb"}},
+	} {
+		for _, r := range requests {
+			code, body := ask(s, r[0], r[1], r[2:]...)
+			if code != want || code == http.StatusForbidden && strings.Contains(body, s.secret) {
+				t.Errorf("%q: got %d, want %d: %.200s", r, code, want, body)
+			}
+		}
+	}
+}
+
+func TestNoPageHasMarkupOfUsersOrAnEnvironment(t *testing.T) {
+	const text = "\"><em>\u202e\x1b"
+	s := newServer(t, viewstest.New(4, text), true)
+	if len(viewstest.Pages()) != len(routes) {
+		t.Error("viewstest.Pages does not have one page of each kind")
+	}
+	for _, page := range append(viewstest.Pages(), "hosts?q="+url.QueryEscape(text), "host/"+url.PathEscape(text)) {
+		_, body := ask(s, "GET", page)
+		for _, bad := range []string{"<em>", "\u202e", "\x1b", "PASSWORD", "ZgotmplZ", "template:"} {
+			if strings.Contains(body, bad) {
+				t.Errorf("/%s has %q: %.200s", page, bad, body)
+			}
+		}
+	}
+}
+
+func TestEveryPageOfALargeFleetInTroubleWeighsLessThan150KB(t *testing.T) {
+	f, why := viewstest.New(1000, ""), []reason.Reason{{Text: strings.Repeat("long ", 200)}}
+	for i := range pageRows {
+		f.All.Hosts[i].Reasons, f.All.Workloads[i].Reasons, f.All.Moves[i].Reasons = why, why, why
+	}
+	s := newServer(t, f, true)
+	for _, page := range viewstest.Pages() {
+		weight := 0
+		for _, path := range []string{page, "assets/page.css", "assets/page.js", "assets/icon.svg"} {
+			code, body := ask(s, "GET", path)
+			if weight += len(body); code != http.StatusOK || weight > 150_000 {
+				t.Errorf("/%s: status %d, %d bytes so far", path, code, weight)
+			}
+		}
+	}
+}
+
+func TestWithoutALeaderNoListLooksEmpty(t *testing.T) {
+	s := newServer(t, &viewstest.Fleet{}, false)
+	if _, body := ask(s, "GET", "workloads"); !strings.Contains(body, "No coordinator leads") {
+		t.Error(body)
+	}
+}
+
+// wire notes the calls of an API client, and answers each with an empty object.
+type wire struct{ calls string }
+
+func (w *wire) RoundTrip(r *http.Request) (*http.Response, error) {
+	if body, _ := io.ReadAll(r.Body); !strings.Contains(string(body), `"dry_run":true`) {
+		w.calls += fmt.Sprintf("%s %s", r.URL.Path, body)
+	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("{}"))}, nil
+}
+
+type acting struct{ api.Coordinator }
+
+func (acting) Overview(ctx context.Context, q api.OverviewQuery) (api.Overview, error) {
+	return viewstest.New(4, "").Overview(ctx, q)
+}
+
+func TestActionsNeedControlAndAConfirmation(t *testing.T) {
+	calls := map[string]string{
+		"cordon": `/v1/hosts/x/cordon {"on":true}`, "uncordon": `/v1/hosts/x/cordon {"on":false}`,
+		"drain":   `/v1/drains {"host":"x","options":{"policy":"gentle"}}`,
+		"return":  `/v1/returns {"hosts":["x"],"options":{"policy":"gentle"}}`,
+		"migrate": `/v1/migrations {"workload":"x","to":"node-3","options":{"policy":"gentle"}}`,
+		"abort":   `/v1/migrations/x/abort {"reason":"aborted on the page"}`,
+		"pause":   `/v1/plans/x/steer {"to":"paused"}`, "resume": `/v1/plans/x/steer {"to":"running"}`,
+		"cancel": `/v1/plans/x/steer {"to":"cancelled"}`,
+		"mute":   `/v1/mutes {"code":"x","for_ns":3600000000000}`, "unmute": `/v1/mutes {"code":"x","for_ns":0}`,
+	}
+	var w wire
+	c := acting{api.NewClient(&http.Client{Transport: &w})}
+	reads, controls := newServer(t, c, false), newServer(t, c, true)
+	for _, a := range actions {
+		w.calls = ""
+		path := "do/" + a.Name + "/x"
+		refused, _ := ask(reads, "POST", path)
+		if asked, _ := ask(controls, "GET", path); refused != http.StatusForbidden || asked != http.StatusOK || w.calls != "" {
+			t.Errorf("%s: %d without control, %d for the question, and calls %q", a.Name, refused, asked, w.calls)
+		}
+		if code, _ := ask(controls, "POST", path); code != http.StatusSeeOther || strings.TrimSpace(w.calls) != calls[a.Name] {
+			t.Errorf("%s: %d after %s", a.Name, code, w.calls)
+		}
+	}
+	reads = newServer(t, viewstest.New(4, ""), false)
+	for _, page := range viewstest.Pages() {
+		if _, body := ask(reads, "GET", page); strings.Contains(body, `"do/`) {
+			t.Errorf("/%s offers an action without control", page)
+		}
+	}
+}
+
+func TestAMigrationUnderWayIsDrawnUpToNow(t *testing.T) {
+	begin := time.Now()
+	m := api.Migration{
+		Phase:       migration.Copying,
+		Transitions: []api.Transition{{Phase: migration.Admitted, Time: begin}, {Phase: migration.Copying, Time: begin.Add(time.Second)}},
+		Progress:    workerapi.Progress{Round: 2, PagesSent: 110, Rounds: []workerapi.Round{{N: 1, PagesSent: 100}}},
+	}
+	phases := phaseBars(m, begin.Add(4*time.Second))
+	if len(phases) != 8 || phases[1].X != "25.00%" || phases[1].Width != "75.00%" || phases[7].Phase != migration.Done {
+		t.Errorf("phases %+v", phases)
+	}
+	if rounds := roundBars(m); len(rounds) != 2 || rounds[1].Width != "10.00%" {
+		t.Errorf("rounds %+v", rounds)
+	}
+}

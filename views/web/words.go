@@ -1,0 +1,192 @@
+package web
+
+import (
+	"fmt"
+	"html/template"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/overview"
+	"drover/internal/errs"
+	"drover/internal/pki"
+	"drover/internal/reason"
+)
+
+// none stands for a value that is not known.
+const none = "–"
+
+func templateFuncs() template.FuncMap {
+	deeds := deeds()
+	return template.FuncMap{
+		"size": size, "count": count, "span": span, "between": between, "clock": clock, "word": word, "tone": tone,
+		"who": who, "brief": brief, "hostState": hostState, "pageOf": pageOf, "menu": menu, "join": strings.Join,
+		"next": errs.NextOf, "pauses": pauses, "planSegments": planSegments, "memorySegments": memorySegments,
+		"reasonTone": reasonTone,
+		"rate":       func(bytes float64) string { return size(int64(bytes)) + "/s" },
+		"deed": func(what string) deed {
+			if d, ok := deeds[what]; ok {
+				return d
+			}
+			return deed{Text: strings.ReplaceAll(what, "-", " ")}
+		},
+	}
+}
+
+// size writes bytes in decimal units, as the command line does.
+func size(bytes int64) string {
+	if bytes == 0 {
+		return none
+	}
+	v, units := float64(bytes), []string{"B", "kB", "MB", "GB", "TB", "PB", "EB"}
+	for v >= 999.5 {
+		v, units = v/1000, units[1:]
+	}
+	return fmt.Sprintf("%.3g %s", v, units[0])
+}
+
+func count(n int) string {
+	s := strconv.Itoa(n)
+	for i := len(s) - 3; i > 0; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
+}
+
+func span(d time.Duration) string {
+	switch {
+	case d <= 0:
+		return none
+	case d < time.Millisecond:
+		return "<1 ms"
+	case d < time.Second:
+		return fmt.Sprintf("%d ms", d.Round(time.Millisecond).Milliseconds())
+	case d < time.Minute:
+		return fmt.Sprintf("%.3g s", d.Seconds())
+	case d < time.Hour:
+		return strings.TrimSuffix(fmt.Sprintf("%d min %d s", d/time.Minute, d%time.Minute/time.Second), " 0 s")
+	case d < 48*time.Hour:
+		return strings.TrimSuffix(fmt.Sprintf("%d h %d min", d/time.Hour, d%time.Hour/time.Minute), " 0 min")
+	}
+	return fmt.Sprintf("%d days", d/(24*time.Hour))
+}
+
+// between writes the time from one instant to another, in whole seconds.
+func between(from, to time.Time) string {
+	switch {
+	case from.IsZero() || to.IsZero():
+		return none
+	case to.Sub(from) < time.Second:
+		return "<1 s"
+	}
+	return span(to.Sub(from).Round(time.Second))
+}
+
+// clock writes an instant in this machine's zone, with its date unless that is today's.
+func clock(t time.Time) string {
+	if t.IsZero() {
+		return none
+	}
+	return strings.TrimPrefix(t.Local().Format(time.DateTime), time.Now().Format(time.DateOnly)+" ")
+}
+
+// word writes a state or a phase in lower case.
+func word(state any) string { return strings.ReplaceAll(strings.ToLower(fmt.Sprint(state)), "_", " ") }
+
+// tone returns the class that colours a state. The state's word always stands beside the colour.
+func tone(state any) string {
+	if state == api.PlanRunning || state == api.DrillRunning || state == api.StepRunning {
+		return "busy"
+	}
+	switch word(state) {
+	case "ok", "up", "running", "done", "moved", "passed":
+		return "ok"
+	case "error", "silent", "lost", "failed", "rolled back", "aborted", "reclaimed":
+		return "bad"
+	case "warning", "cordoned", "paused", "skipped", "interrupted", "moved-back", "frozen", "staged", "held", "committed":
+		return "warn"
+	case "exited", "stopped", "fenced", "waiting", "scheduled", "cancelled", "muted":
+		return "idle"
+	}
+	return "busy"
+}
+
+// reasonTone colours a reason as drover health would judge it.
+func reasonTone(r reason.Reason) string {
+	if s := overview.SeverityOf(r, time.Now()); s != api.HealthOK {
+		return tone(s)
+	}
+	return "busy"
+}
+
+func hostState(h api.HostRow) string {
+	if h.State == "up" && h.Cordoned {
+		return "cordoned"
+	}
+	return h.State
+}
+
+// who writes a principal for people: an operator by name, anything else with its kind.
+func who(by string) string {
+	if p, err := pki.ParsePrincipal(by); err == nil && p.Role == pki.RoleOperator {
+		return p.Name
+	}
+	return strings.ReplaceAll(by, ":", " ")
+}
+
+// brief shortens a sentence for a row of a list. The row's own page has all of it.
+func brief(s string) string {
+	const most = 140
+	if r := []rune(s); len(r) > most {
+		return string(r[:most]) + "…"
+	}
+	return s
+}
+
+// pageOf returns the page about a subject, or "" if there is none.
+func pageOf(s api.Subject) string {
+	switch s.Kind {
+	case api.KindHost, api.KindWorkload, api.KindMigration, api.KindPlan, api.KindMaintenance:
+		return string(s.Kind) + "/" + url.PathEscape(s.Name)
+	}
+	return ""
+}
+
+// deed puts a type of audit entry into words. Kind is set if the entry's subject has a page.
+type deed struct {
+	Text string
+	Kind api.Kind
+}
+
+func deeds() map[string]deed {
+	return map[string]deed{
+		"admit":            {"began migration", api.KindMigration},
+		"step":             {"aborted migration", api.KindMigration}, // the only step that a person proposes
+		"bandwidth":        {"limited migration", api.KindMigration},
+		"resolve":          {"resolved migration", api.KindMigration},
+		"host-cordon":      {"changed the cordon of", api.KindHost},
+		"host-bandwidth":   {"limited host", api.KindHost},
+		"host-remove":      {"removed host", ""},
+		"member-remove":    {"removed coordinator", ""},
+		"workload-add":     {"added workload", api.KindWorkload},
+		"workload-started": {"started", api.KindWorkload},
+		"workload-exited":  {"ended", api.KindWorkload},
+		"workload-protect": {"changed the protection of", api.KindWorkload},
+		"workload-recover": {"recovered", api.KindWorkload},
+		"workload-remove":  {"removed workload", ""},
+		"plan-put":         {"made plan", api.KindPlan},
+		"plan-state":       {"steered plan", api.KindPlan},
+		"plan-limit":       {"limited the fleet's moves to", ""},
+		"maintenance-put":  {"began maintenance", ""},
+		"maintenance-step": {"steered maintenance", ""},
+		"drill-put":        {"recorded drill", ""},
+		"group-set":        {"changed group", ""},
+		"mute-end":         {"unmuted", ""},
+		"mute-set":         {"muted", ""},
+		"label":            {"labelled", ""},
+		"token-new":        {"made a token for a", ""},
+		"operator-set":     {"changed the access of", ""},
+	}
+}
