@@ -16,7 +16,7 @@ bed   = drover/testenv/\(host\|rootfs\|cluster\|vm\)
 hosts = $(shell $(tests) | grep '$(bed)' | cut -d' ' -f1 | grep -v /testenv/vm)
 unit  = $(shell $(tests) | grep -v '$(bed)' | cut -d' ' -f1)
 
-.PHONY: help build install deb tarball criu-deb testbed test sim mutations test-unit test-hosts test-vm chaos soak powercut recoveries drills zoo fuzz bench bench-fleet bench-watching situations bench-report bench-report-vm demo lab lint clean
+.PHONY: help build install deb tarball criu-deb testbed test sim mutations test-unit test-hosts test-vm chaos soak powercut recoveries drills zoo fuzz bench bench-fleet bench-watching bench-page situations bench-report bench-report-vm demo lab lint clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -24,7 +24,7 @@ help: ## list the targets
 build: ## bin/drover, static
 	$(STATIC) -o $(BIN)/drover ./cmd/drover
 
-$(BIN)/drover: $(shell find cmd configs coordinator engine internal transfer worker go.mod -type f ! -name '*_test.go' ! -path '*/testdata/*')
+$(BIN)/drover: $(shell find cmd configs coordinator engine internal transfer views worker go.mod -type f ! -name '*_test.go' ! -path '*/testdata/*')
 	$(MAKE) build
 
 install: $(BIN)/drover ## what is built, with units, man pages and completion: below prefix=/usr/local, in DESTDIR if it is given
@@ -98,6 +98,9 @@ bench-fleet: ## the figures of docs/fleets.md: 1,000 and 10,000 model hosts, and
 bench-watching: ## what an overview and an explanation cost the leader of 10,000 workloads
 	$(GO) test -v -count 1 ./coordinator -run TestWatchingFigures -fleet.hosts 1000
 
+bench-page: testbed ## first content and weight of drover web in Chromium
+	$(GO) test -run '^$$' -bench Page -benchtime 1x ./testenv/e2e/watching
+
 situations: testbed ## over 40 situations on test hosts: drover explain must give the cause and the next command of each
 	$(GO) test -v -count 1 -timeout 30m -parallel 4 ./testenv/e2e/reasons -args -all
 
@@ -107,8 +110,9 @@ bench-report: testbed ## docs/benchmarks: moves by hand and by drover side by si
 bench-report-vm: testbed ## its part about kernels with soft-dirty, CRIU's pre-dump and phaul beside drover; KEEP=1 adds to what is there
 	$(GO) test -timeout 180m -run '^$$' -bench CompareEmulated -benchtime 1x ./testenv/vm -args $(if $(BENCH),-bench '$(BENCH)') $(if $(KEEP),-keep) -report $(CURDIR)/docs/benchmarks
 
-demo: testbed ## a redis moves between three hosts while a client counts
-	$(GO) run ./testenv/demo
+demo: testbed ## a redis moves between three hosts while a client counts; DEMO=--keep keeps its page open
+	$(GO) build -o bin/demo ./testenv/demo
+	bin/demo $(DEMO)
 
 lab: ## a cluster on test hosts to try things on, until ctrl-C (needs root and Debian); LAB='--coordinators 1' chooses what
 	$(GO) build -o bin/testbed ./testenv/testbed

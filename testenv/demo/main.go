@@ -8,6 +8,7 @@ package main
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"net"
 	"os"
@@ -31,16 +32,18 @@ const (
 )
 
 func main() {
-	if err := run(); err != nil {
+	keep := flag.Bool("keep", false, "keep the cluster and its page until ctrl-C")
+	flag.Parse()
+	if err := run(*keep); err != nil {
 		fmt.Fprintf(os.Stderr, "\ndemo: %v\n", err)
 		os.Exit(1)
 	}
 }
 
-func run() (err error) {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+func run(keep bool) (err error) {
+	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, deadline)
+	ctx, cancel := context.WithTimeout(interrupted, deadline)
 	defer cancel()
 	drover, cleanup, err := cluster.Build(ctx)
 	if err != nil {
@@ -65,6 +68,11 @@ func run() (err error) {
 	if err := d.print(ctx, "status"); err != nil {
 		return err
 	}
+	serving, closePage := context.WithCancel(interrupted)
+	defer closePage()
+	if err := d.openPage(serving); err != nil {
+		return err
+	}
 	for _, part := range []func(context.Context) error{d.start, d.move, d.loseLeader, d.drain, d.rollBack, d.database} {
 		if err := part(ctx); err != nil {
 			return err
@@ -73,13 +81,18 @@ func run() (err error) {
 	if err := d.finish(); err != nil {
 		return err
 	}
-	return d.loseHost(ctx)
+	if err := d.loseHost(ctx); err != nil {
+		return err
+	}
+	d.linger(interrupted, keep)
+	return nil
 }
 
 // demo is the cluster, the client and what it counts.
 type demo struct {
 	cluster *cluster.Cluster
 	client  *host.Host
+	page    string // its address
 	counter *redisload.Counter
 	seen    int // requests, once it has stopped
 }
