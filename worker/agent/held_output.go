@@ -7,6 +7,8 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/workloads"
 )
 
 // outputHolder is the part of Workloads that holds output, and restores connections.
@@ -16,6 +18,18 @@ type outputHolder interface {
 	Resume(
 		ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
 	) (workload.Status, error)
+}
+
+// Inspect implements workerapi.Worker. It looks at the tree between two restore points.
+func (a *Agent) Inspect(ctx context.Context, name string) (workerapi.Inventory, error) {
+	if h, takesPoints := a.workloads.(*workloads.Host); takesPoints {
+		done, err := h.BetweenPoints(ctx, name)
+		if err != nil {
+			return workerapi.Inventory{}, err
+		}
+		defer done()
+	}
+	return a.doctorCalls.Inspect(ctx, name)
 }
 
 // usePoint is points.Store.Use for a path that may be a Point.Resume, and reports whether it is.

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -94,6 +96,7 @@ type entry struct {
 	// keeperYields says that the keeper was told to end, and give way to another one.
 	keeperYields atomic.Bool
 	output       heldOutput
+	readers      *semaphore.Weighted // see BetweenPoints
 }
 
 // carryAnew forgets what a migration's target has of the files, and takes note of another one, "" for none. Host.mu is held.

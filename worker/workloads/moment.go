@@ -19,6 +19,11 @@ const (
 // copies of the memory and of the files are taken to have it from then on. What the tree changes meanwhile is found again. Other trees do not wait for
 // another attempt: the point is not of their instant then.
 func (t *taker) freezeSoon(ctx context.Context, with *points.Party) (taken points.Taken, err error) {
+	done, err := t.h.lockTree(ctx, t.tree.e, allReaders)
+	if err != nil {
+		return taken, err
+	}
+	defer done()
 	for try := 1; ; try++ {
 		taken, err = t.freeze(ctx, with)
 		if !errors.Is(err, engine.ErrMoment) || t.torn || try == moments {

@@ -1,0 +1,34 @@
+package workloads
+
+import (
+	"context"
+	"math"
+
+	"golang.org/x/sync/semaphore"
+)
+
+// allReaders is the weight of a dump for a restore point, which excludes every inspection.
+const allReaders = math.MaxInt32
+
+// BetweenPoints waits until no restore point is being dumped of a workload, and delays the next until done is called.
+// During a dump the tree is traced and has CRIU's code in it, and the doctor would refuse to move it.
+func (h *Host) BetweenPoints(ctx context.Context, name string) (done func(), err error) {
+	e, unknown := h.known(name)
+	if unknown != nil {
+		return func() {}, nil //nolint:nilerr // the caller finds that out
+	}
+	return h.lockTree(ctx, e, 1)
+}
+
+func (h *Host) lockTree(ctx context.Context, e *entry, weight int64) (done func(), err error) {
+	h.mu.Lock()
+	if e.readers == nil {
+		e.readers = semaphore.NewWeighted(allReaders)
+	}
+	readers := e.readers
+	h.mu.Unlock()
+	if err := readers.Acquire(ctx, weight); err != nil {
+		return nil, err
+	}
+	return func() { readers.Release(weight) }, nil
+}
