@@ -58,7 +58,7 @@ func TestTheDropInForTheLeastChangesNothingElse(t *testing.T) {
 		t.Errorf("it sets %v", settings)
 	}
 	if _, set := unit(t, "drover-worker.service")["CapabilityBoundingSet"]; set {
-		t.Error("the worker is limited by default: what was started with more could not move to it (docs/adr/0026)")
+		t.Error("the worker is limited by default: what was started with more could not move to it (docs/security.md)")
 	}
 }
 

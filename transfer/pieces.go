@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// pieceSize is what a page is compared and patched by. Smaller ones save more and cost more to remember (docs/adr/0008).
+	// pieceSize is what a page is compared and patched by. Smaller ones save more and cost more to remember (docs/transfer.md).
 	pieceSize  = 512
 	pagePieces = PageSize / pieceSize
 	// patchMost is how many pieces of a page may differ for it to be patched; with more it is sent whole.

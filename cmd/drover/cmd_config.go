@@ -22,7 +22,7 @@ drover config sample client`,
 var pageConfigCheck = page{
 	use:   "check FILE",
 	short: "check a configuration file",
-	long: `Loads a configuration file and lists every problem with its line, including values that an environment variable or a flag would override.
+	long: `Loads a configuration file and lists every problem with its line. DROVER_ environment variables override the file as usual, and are checked too.
 
 The kind of configuration comes from --kind or from the file name: worker.yaml, coordinator.yaml or client.yaml.`,
 	example: `drover config check /etc/drover/worker.yaml

@@ -19,7 +19,7 @@ func TestTheManualLeadsFromThePackageToAMove(t *testing.T) {
 		}
 	}
 	shell(t, alpha, "ssh-keygen -q -t ed25519 -N '' -f alice")
-	for _, block := range manual(t, "A cluster from nothing, on three machines") {
+	for _, block := range manual(t, "Creating a cluster") {
 		shell(t, alpha, block)
 	}
 	run, rest, _ := strings.Cut(manual(t, "Moving")[0], "\n")

@@ -97,7 +97,7 @@ func links(b *strings.Builder, all []Link) {
 		if l.Delay > 0 {
 			delay = millisText(float64(l.Delay))
 		}
-		by := "a relay (docs/adr/0002)"
+		by := "a relay (docs/testing.md)"
 		if !l.Shaped {
 			by = "nothing: a plain veth"
 		}

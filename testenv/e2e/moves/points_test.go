@@ -165,8 +165,8 @@ type row struct {
 	ends ending
 }
 
-// matrix is who is struck by what, where, and what has to come of it. What a row says of the end is docs/protocol.md's "Who dies, what
-// happens"; either is said where a race or a deadline, not the protocol, decides.
+// matrix lists who is struck by what and where, and the outcome. Outcomes follow docs/protocol.md#failures.
+// A row says either where a race or a deadline, not the protocol, decides.
 var matrix = []row{
 	{theLeader, "", killed, join(copies[1:], freezing[:1], sourceHold[:1], staged[1:2], targetHold[2:], decidedDst, decidedSrc[:1], ran[1:], confirmSrc[:2], confirmDst[:1]), there},
 	{theLeader, "", killed, join(undoSrc[:1], undoSrc[5:6], undoDst[:1], undoDst[3:4]), here},

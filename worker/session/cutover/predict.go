@@ -40,7 +40,7 @@ var (
 
 const (
 	// eachMapping is what it takes the kernel and CRIU to describe, write, read and make a mapping
-	// (docs/adr/0027-many-mappings.md).
+	// (docs/memory.md).
 	eachMapping = 25 * time.Microsecond
 	// eachProcess is CRIU's work on a process, in the dump and in the restore.
 	eachProcess = 6 * time.Millisecond

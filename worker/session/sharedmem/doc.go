@@ -2,5 +2,5 @@
 // engine is given the files, and the restored processes map them: the content is written once, to where it stays, and
 // most of it before the tree is frozen. System V memory the engine makes itself, and copies the content of its file there.
 //
-// Memory that the engine cannot take from a file goes through images (docs/adr/0030).
+// Memory that the engine cannot take from a file goes through images (docs/memory.md).
 package sharedmem
