@@ -16,7 +16,7 @@ bed   = drover/testenv/\(host\|rootfs\|cluster\|vm\)
 hosts = $(shell $(tests) | grep '$(bed)' | cut -d' ' -f1 | grep -v /testenv/vm)
 unit  = $(shell $(tests) | grep -v '$(bed)' | cut -d' ' -f1)
 
-.PHONY: help build install deb tarball criu-deb testbed test sim mutations test-unit test-hosts test-vm chaos soak powercut recoveries drills zoo fuzz bench bench-fleet bench-watching bench-page situations bench-report bench-report-vm demo lab lint clean
+.PHONY: help build install deb tarball criu-deb testbed test sim mutations test-unit test-hosts test-vm chaos soak powercut recoveries held-output drills zoo fuzz bench bench-fleet bench-watching bench-page situations bench-report bench-report-vm demo lab lint clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -70,6 +70,9 @@ powercut: testbed ## 100 moves between hosts whose disks are looked at as power 
 
 recoveries: testbed ## 200 times the host of a protected workload dies or is cut off, and it is recovered; RECOVERIES='-seed 7' chooses
 	$(GO) test -timeout 24h -run TestAProtectedWorkload -v ./testenv/e2e/recovery -args -recoveries 200 $(RECOVERIES)
+
+held-output: testbed ## what --hold-output costs a redis, and 100 power cuts of its host; HELD='-powercuts 0' only measures
+	$(GO) test -timeout 24h -run TestHeldOutput -v ./testenv/e2e/recovery -args -held-long -powercuts 100 $(HELD)
 
 drills: testbed ## 30 workloads are drilled together on test hosts, and nothing of that is left or heard
 	$(GO) test -timeout 60m -run 'TestDrills$$' -v ./testenv/e2e/programs -args -drilled 30

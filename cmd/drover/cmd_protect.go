@@ -93,6 +93,8 @@ func (a *app) cmdProtect() *cobra.Command {
 	flags.IntVar(&p.Copies, "copies", 1, "number of hosts that store each point, 1 to 3")
 	probes.add(flags)
 	flags.StringSliceVar(&p.With, "with", nil, "workload on the same host to protect at the same instants (repeatable, or a list)")
+	flags.BoolVar(&p.HoldOutput, "hold-output", false,
+		"delay its packets until a point covers them: connections survive a recovery, and every answer waits for a point")
 	flags.BoolVar(&detach, "detach", false, "do not wait for the first point")
 	flags.BoolVar(&reset, "reset", false, "reset all other protection settings to their defaults")
 	return cmd
@@ -114,11 +116,12 @@ func keepUnnamed(ctx context.Context, c *cluster, name string, p *api.Protection
 			continue
 		}
 		for flag, keep := range map[string]func(){
-			"every":  func() { p.Every = old.Every },
-			"to":     func() { p.To = old.To },
-			"copies": func() { p.Copies = old.Copies },
-			"with":   func() { p.With = old.With },
-			"within": func() { p.Within = old.Within },
+			"every":       func() { p.Every = old.Every },
+			"to":          func() { p.To = old.To },
+			"copies":      func() { p.Copies = old.Copies },
+			"with":        func() { p.With = old.With },
+			"hold-output": func() { p.HoldOutput = old.HoldOutput },
+			"within":      func() { p.Within = old.Within },
 		} {
 			if !named(flag) {
 				keep()
@@ -148,7 +151,10 @@ func (a *app) cmdUnprotect() *cobra.Command {
 const lookForPoint = 500 * time.Millisecond
 
 // pointed says whether a workload's host has sent a whole restore point.
-func pointed(w api.Workload) bool { return w.Status.Points != nil && !w.Status.Points.Newest.IsZero() }
+func pointed(w api.Workload) bool {
+	p := w.Status.Points
+	return p != nil && !p.Newest.IsZero() && (p.Covered || w.Protection == nil || !w.Protection.HoldOutput)
+}
 
 // awaited says whether there is nothing to wait for any more: there is a point, or there will be none.
 func awaited(w api.Workload) bool { return pointed(w) || noPoint(w) != nil }
