@@ -81,7 +81,7 @@ type Parts struct {
 	Workloads Workloads
 	Doctor    Doctor
 	Engine    engine.Engine // only asked what it can do
-	Tracker   func(ctx context.Context, name string, lent tree.Lent, dir string) (track.Tracker, error)
+	Tracker   func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
 	Dial      link.DialFunc
 	Listener  func(address string) (net.Listener, error)
 	// Images says where images are kept in memory; nil mounts a tmpfs if there is none.
@@ -122,7 +122,7 @@ type Agent struct {
 	engine       *prober
 	pool         *link.Pool
 	certs        *link.Renewal
-	tracker      func(ctx context.Context, name string, lent tree.Lent, dir string) (track.Tracker, error)
+	tracker      func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
 	coordinators *uplink.Coordinators
 	journal      *journal.Journal
 	past         []journal.Record
@@ -154,7 +154,7 @@ func New(cfg Config) (*Agent, error) {
 		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: bootID(), Objection: a.objectToCommand, Log: a.log,
 	}
 	if err := a.prepare(); err != nil {
-		return nil, errors.Join(errs.New(errs.KindOf(err), "start the worker of %s: %w", cfg.Name, err).WithNext("%s", errs.NextOf(err)), a.giveBack())
+		return nil, errors.Join(errs.New(errs.KindOf(err), "start the worker of %s: %w", cfg.Name, err).WithNext("%s", errs.NextOf(err)), a.release())
 	}
 	return a, nil
 }
@@ -267,7 +267,7 @@ func (a *Agent) reach(pool *link.Pool) *uplink.Coordinators {
 // Run takes up what the journal says and serves until ctx is done. Trees, and what is held, live on without it. It returns nil
 // after an orderly end.
 func (a *Agent) Run(ctx context.Context) (err error) {
-	defer func() { err = errors.Join(err, a.giveBack()) }()
+	defer func() { err = errors.Join(err, a.release()) }()
 	if err := a.Recover(ctx, a.past); err != nil {
 		return err
 	}
@@ -291,7 +291,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 }
 
 // giveBack ends what New began. What is held stays held.
-func (a *Agent) giveBack() error {
+func (a *Agent) release() error {
 	var all []error
 	if a.Registry != nil {
 		a.Registry.Close()

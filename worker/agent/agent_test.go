@@ -166,7 +166,7 @@ func TestAWorkerThatCannotRunSaysWhy(t *testing.T) {
 		change(&cfg)
 		a, err := New(cfg)
 		if err == nil {
-			a.giveBack()
+			a.release()
 		}
 		if err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("want %q, got %v", what, err)

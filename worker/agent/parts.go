@@ -51,7 +51,7 @@ func (a *Agent) makeParts() error {
 func (a *Agent) fit() error { return a.engine.now().fit() }
 
 // chooseTracker makes the best tracker that works on this host, or the one asked for; should it fail, the next best goes on.
-func (a *Agent) chooseTracker(_ context.Context, name string, lent tree.Lent, dir string) (track.Tracker, error) {
+func (a *Agent) chooseTracker(_ context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error) {
 	can := a.engine.now()
 	if can.err != nil {
 		return nil, can.err

@@ -16,11 +16,11 @@ const (
 	askEvery   = 500 * time.Millisecond // how often the worker looks for such sessions
 	askTimeout = 5 * time.Second
 	// grumbleEvery is how often a session that nobody can decide is in the log.
-	grumbleEvery = time.Minute
+	warnEvery = time.Minute
 )
 
 // asked remembers when a session's verdict was last asked for and last complained about.
-type asked struct{ last, grumbled map[migration.ID]time.Time }
+type asked struct{ last, warned map[migration.ID]time.Time }
 
 func newAsked() asked {
 	return asked{map[migration.ID]time.Time{}, map[migration.ID]time.Time{}}
@@ -71,10 +71,10 @@ func (a *Agent) askVerdict(ctx context.Context, s workerapi.SessionState) {
 			return
 		}
 	}
-	if time.Since(a.asked.grumbled[s.Migration]) < grumbleEvery {
+	if time.Since(a.asked.warned[s.Migration]) < warnEvery {
 		return
 	}
-	a.asked.grumbled[s.Migration] = time.Now()
+	a.asked.warned[s.Migration] = time.Now()
 	log := a.log.With("migration", s.Migration, "workload", s.Workload, "role", s.Role, "step", s.Step, "error", err)
 	if errs.KindOf(err) == errs.NotFound {
 		log.Error("the record does not know a migration that is open here; what is held stays held", "next", "look at it with `drover show "+s.Workload+"`")
@@ -91,7 +91,7 @@ func (k asked) forgetAllBut(open []workerapi.SessionState) {
 	for id := range k.last {
 		if !still[id] {
 			delete(k.last, id)
-			delete(k.grumbled, id)
+			delete(k.warned, id)
 		}
 	}
 }

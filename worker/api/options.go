@@ -35,7 +35,7 @@ type MoveOptions struct {
 }
 
 // bearing is what a policy stands for.
-type bearing struct {
+type policyDefaults struct {
 	strict    bool
 	patience  time.Duration
 	throttle  int
@@ -43,7 +43,7 @@ type bearing struct {
 	bandwidth int64
 }
 
-var bearings = map[migration.Policy]bearing{
+var policies = map[migration.Policy]policyDefaults{
 	// A quarter of a gigabit is little on today's links, and a GiB still moves within a minute.
 	migration.Gentle:   {strict: true, patience: 30 * time.Second, rounds: 8, bandwidth: 32e6},
 	migration.Fast:     {rounds: 8, bandwidth: Unlimited},
@@ -56,7 +56,7 @@ func (o MoveOptions) Resolved() MoveOptions {
 	if o.Policy == "" {
 		o.Policy = migration.Fast
 	}
-	b := bearings[o.Policy]
+	b := policies[o.Policy]
 	if o.DowntimeStrict == nil {
 		o.DowntimeStrict = &b.strict
 	}
@@ -102,7 +102,7 @@ func (o MoveOptions) Check() error {
 	bad := func(what string, have any, want string) error {
 		return errs.New(errs.Invalid, "--%s %v makes no sense", what, have).WithNext("%s", want)
 	}
-	if _, known := bearings[o.Policy]; !known && o.Policy != "" {
+	if _, known := policies[o.Policy]; !known && o.Policy != "" {
 		return bad("policy", o.Policy, "choose gentle, fast or must-move")
 	}
 	r := o.Resolved()

@@ -53,7 +53,7 @@ func (all accounts) names(ids map[string]bool) map[int]string {
 
 // accounts notes the names of the users and groups that the tree's processes have. A tree with a root of its own finds
 // its names there.
-func (l *look) accounts() {
+func (l *inspection) accounts() {
 	if l.spec.Rootfs != "" {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // buildID is the build-id of a mapped file, "" if it is no ELF file or has none. Each file is read once.
-func (l *look) buildID(link string, st unix.Stat_t) string {
+func (l *inspection) buildID(link string, st unix.Stat_t) string {
 	id := inode{st.Dev, st.Ino}
 	known, ok := l.identified[id]
 	if !ok {

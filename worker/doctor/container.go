@@ -21,12 +21,12 @@ import (
 const checkContainer = "container"
 
 // lookAtContainer looks at a container as it would move: with its named volumes.
-func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.HostFacts) (*look, error) {
+func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.HostFacts) (*inspection, error) {
 	report, err := supervisor.ExamineContainer(ctx, container.IDIn(w.Cgroup), w.Spec)
 	if err != nil {
 		return nil, err
 	}
-	l := newLook(w.Spec.WithFound(report.Volumes))
+	l := newInspection(w.Spec.WithFound(report.Volumes))
 	l.container = &report
 	if err := l.survey(ctx, engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}, w.Epoch, facts); err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.Hos
 }
 
 // watchersOfRoot lists who watches a file of the container's overlay, which has no file handles that CRIU could open.
-func (l *look) watchersOfRoot() (all []owner) {
+func (l *inspection) watchersOfRoot() (all []owner) {
 	var root unix.Stat_t
 	if unix.Stat(proc(l.procs[0].pid, "root"), &root) != nil {
 		return nil // it has ended
@@ -96,7 +96,7 @@ func judgeForwarded(f *findings, all []connection, flows []network.Flow) {
 }
 
 // hostPath returns where the host has a file of the container that does not move with it; "" for one that does.
-func (l *look) hostPath(path string) string {
+func (l *inspection) hostPath(path string) string {
 	in := container.Bind{Carried: true}
 	for _, b := range l.container.Binds {
 		if len(b.Inside) > len(in.Inside) && mounts.Below(b.Inside, path) {
@@ -110,7 +110,7 @@ func (l *look) hostPath(path string) string {
 }
 
 // asOnHost names the container's files as a target looks for them. Its users are its image's.
-func (l *look) asOnHost() {
+func (l *inspection) asOnHost() {
 	for i, f := range l.inv.Files {
 		l.inv.Files[i].Path = l.hostPath(f.Path)
 	}

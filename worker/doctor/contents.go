@@ -43,7 +43,7 @@ type link struct {
 }
 
 // contents adds to the tree's files what tells whether another host has the same.
-func (l *look) contents(ctx context.Context, c *digest.Cache) error {
+func (l *inspection) contents(ctx context.Context, c *digest.Cache) error {
 	root, m, err := l.view()
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (l *look) contents(ctx context.Context, c *digest.Cache) error {
 }
 
 // view returns what leads to the root directory that the tree's paths begin at, and the mounts that are seen from there.
-func (l *look) view() (root string, m mounts.Table, err error) {
+func (l *inspection) view() (root string, m mounts.Table, err error) {
 	if !l.inv.OwnMountNS {
 		m, err = mounts.Own()
 		return "/", m, err
@@ -75,7 +75,7 @@ func (l *look) view() (root string, m mounts.Table, err error) {
 }
 
 // open opens a file that the tree has open or mapped, or had: the name may lead to another one by now.
-func (l *look) open(root, path string) (*os.File, error) {
+func (l *inspection) open(root, path string) (*os.File, error) {
 	at := l.links[path]
 	for _, name := range []string{at.name, filepath.Join(root, path)} {
 		held, err := os.OpenFile(name, unix.O_PATH, 0)

@@ -24,7 +24,7 @@ const (
 )
 
 // device notes a device that a process has open or mapped.
-func (l *look) device(p *process, path, info string, st unix.Stat_t) {
+func (l *inspection) device(p *process, path, info string, st unix.Stat_t) {
 	major, minor := unix.Major(st.Rdev), unix.Minor(st.Rdev)
 	switch {
 	case major == majorMemory && minor != minorMemoryMem && minor != minorMemoryPort:
@@ -45,7 +45,7 @@ func (l *look) device(p *process, path, info string, st unix.Stat_t) {
 }
 
 // lookAtTerminals finds those whose master side is not in the tree: the screen they show on does not move.
-func (l *look) lookAtTerminals() {
+func (l *inspection) lookAtTerminals() {
 	if !l.inv.OwnMountNS {
 		l.inv.Terminals = slices.Sorted(maps.Keys(l.masters))
 	}

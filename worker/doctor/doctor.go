@@ -70,7 +70,7 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 }
 
 // volumes looks at what else on this host has to do with the workload's volumes.
-func (l *look) volumes(ctx context.Context, w workload.Status, here []workload.Status) error {
+func (l *inspection) volumes(ctx context.Context, w workload.Status, here []workload.Status) error {
 	pids, _ := cgroup.Group(w.Cgroup).Pids()
 	for _, pid := range pids {
 		l.in[pid] = true

@@ -25,7 +25,7 @@ const deletedMark = " (deleted)"
 type inode struct{ dev, ino uint64 }
 
 // descriptors looks at what a process has open.
-func (l *look) descriptors(p *process) error {
+func (l *inspection) descriptors(p *process) error {
 	dir := proc(p.pid, "fd")
 	fds, err := os.ReadDir(dir)
 	if err != nil {
@@ -57,7 +57,7 @@ func locksIn(info string) bool {
 	return strings.HasPrefix(info, "lock:") || strings.Contains(info, "\nlock:")
 }
 
-func (l *look) descriptor(p *process, fd, link, path, info string) {
+func (l *inspection) descriptor(p *process, fd, link, path, info string) {
 	kind, _, _ := strings.Cut(path, ":")
 	switch {
 	case kind == "socket":
@@ -77,7 +77,7 @@ func (l *look) descriptor(p *process, fd, link, path, info string) {
 // dumpable are the anonymous inodes that CRIU dumps.
 var dumpable = []string{"eventfd", "eventpoll", "inotify", "signalfd", "timerfd", "fanotify", "pidfd", "bpf-map"}
 
-func (l *look) anonymous(p *process, path string) {
+func (l *inspection) anonymous(p *process, path string) {
 	name := strings.Trim(strings.TrimPrefix(path, "anon_inode:"), "[]")
 	if !slices.Contains(dumpable, name) {
 		l.seen.anon = append(l.seen.anon, p.has(name))
@@ -85,7 +85,7 @@ func (l *look) anonymous(p *process, path string) {
 }
 
 // opened looks at a descriptor of something that has or had a path.
-func (l *look) opened(p *process, link, path, info string) {
+func (l *inspection) opened(p *process, link, path, info string) {
 	var st unix.Stat_t
 	if unix.Stat(link, &st) != nil {
 		return // closed meanwhile
@@ -104,7 +104,7 @@ func (l *look) opened(p *process, link, path, info string) {
 
 // mappings looks at the files a process has mapped. What is seen of them goes through map_files, which leads to the very file
 // that is mapped, whatever has become of its path.
-func (l *look) mappings(p *process) error {
+func (l *inspection) mappings(p *process) error {
 	return mappings.Each(p.pid, func(m mappings.Mapping) {
 		path := m.Path
 		switch {
@@ -140,7 +140,7 @@ type opening struct {
 }
 
 // file notes a file that is open or mapped, at most once.
-func (l *look) file(p *process, name, path string, st unix.Stat_t, how opening) {
+func (l *inspection) file(p *process, name, path string, st unix.Stat_t, how opening) {
 	if unnamed(path) {
 		return
 	}
@@ -158,7 +158,7 @@ func (l *look) file(p *process, name, path string, st unix.Stat_t, how opening) 
 }
 
 // keep puts a file into the inventory.
-func (l *look) keep(name, path string, st unix.Stat_t, how opening) {
+func (l *inspection) keep(name, path string, st unix.Stat_t, how opening) {
 	f, known := l.files[path]
 	if !known && len(l.files) >= maxFiles {
 		l.inv.Truncated = true
@@ -179,7 +179,7 @@ func (l *look) keep(name, path string, st unix.Stat_t, how opening) {
 }
 
 // closed says whether the tree had a file open just to read it, and has not any more: the target need not have the same /etc/hostname.
-func (l *look) closed(f workerapi.File) bool {
+func (l *inspection) closed(f workerapi.File) bool {
 	at := l.links[f.Path]
 	if f.Mapped || f.Append || at.more {
 		return false
@@ -199,13 +199,13 @@ func unnamed(path string) bool {
 }
 
 // exists says whether the file really is called so: a name may end in " (deleted)".
-func (l *look) exists(p *process, path string, st unix.Stat_t) bool {
+func (l *inspection) exists(p *process, path string, st unix.Stat_t) bool {
 	var now unix.Stat_t
 	return unix.Stat(proc(p.pid, "root")+path, &now) == nil && now.Ino == st.Ino && now.Dev == st.Dev
 }
 
 // lost notes a file without its name.
-func (l *look) lost(p *process, path string, st unix.Stat_t) {
+func (l *inspection) lost(p *process, path string, st unix.Stat_t) {
 	id := inode{st.Dev, st.Ino}
 	if l.deletedIno[id] || st.Mode&unix.S_IFMT == unix.S_IFDIR {
 		return
@@ -222,7 +222,7 @@ func (l *look) lost(p *process, path string, st unix.Stat_t) {
 
 // comesAlong says whether the target need not have a file: it is on a volume that is carried, CRIU carries it with a mount
 // of the tree's own, or the kernel makes it.
-func (l *look) comesAlong(link, path string) bool {
+func (l *inspection) comesAlong(link, path string) bool {
 	if l.container != nil {
 		return l.hostPath(path) == ""
 	}
@@ -252,7 +252,7 @@ func onRoot(link string, root int) bool {
 	return unix.Stat(link, &a) == nil && unix.Stat(proc(root, "root"), &b) == nil && a.Dev == b.Dev
 }
 
-func (l *look) workingDirectory(p *process) {
+func (l *inspection) workingDirectory(p *process) {
 	link := proc(p.pid, "cwd")
 	path, err := os.Readlink(link)
 	var st unix.Stat_t

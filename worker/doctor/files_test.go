@@ -37,7 +37,7 @@ func TestAFileThatWasOnlyReadIsNotAskedOfTheTarget(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := newLook(workload.Spec{})
+	l := newInspection(workload.Spec{})
 	if err := l.descriptors(&process{pid: os.Getpid()}); err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ import (
 
 // lookAndFind looks at a workload's tree as it would move: with the volumes that are found for it. here are the
 // workloads of this host.
-func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*look, error) {
+func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*inspection, error) {
 	if w.Spec.IsContainer() {
 		return lookAtContainer(ctx, w, facts)
 	}
@@ -66,7 +66,7 @@ func searches(s workload.Spec) bool {
 }
 
 // findVolumes searches for the directories that belong to the tree. harmless picks the uses by others that do not count.
-func (l *look) findVolumes(
+func (l *inspection) findVolumes(
 	ctx context.Context, w workload.Status, here []workload.Status, harmless func(use) bool,
 ) (belongings.Result, error) {
 	host, err := mounts.Own()
@@ -93,7 +93,7 @@ func (l *look) findVolumes(
 }
 
 // holdings lists what the tree has outside its volumes.
-func (l *look) holdings() belongings.Tree {
+func (l *inspection) holdings() belongings.Tree {
 	t := belongings.Tree{Names: []string{l.spec.Name}, Kept: l.spec.Found(), Sockets: resolved(l.inv.Sockets)}
 	for _, v := range l.spec.Volumes {
 		t.Volumes = append(t.Volumes, v.Inside)

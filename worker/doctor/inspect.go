@@ -27,7 +27,7 @@ const (
 )
 
 // look is one look at a tree.
-type look struct {
+type inspection struct {
 	spec  workload.Spec
 	inv   workerapi.Inventory
 	seen  seen
@@ -50,8 +50,8 @@ type look struct {
 
 // lookAt looks at a tree on this host, and at nothing else. facts are this host's. Processes that end and files that close meanwhile are left out;
 // engine.ErrGone if the root ends.
-func lookAt(ctx context.Context, t engine.Tree, spec workload.Spec, epoch migration.Epoch, facts workerapi.HostFacts) (*look, error) {
-	l := newLook(spec)
+func lookAt(ctx context.Context, t engine.Tree, spec workload.Spec, epoch migration.Epoch, facts workerapi.HostFacts) (*inspection, error) {
+	l := newInspection(spec)
 	if err := l.survey(ctx, t, epoch, facts); err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func lookAt(ctx context.Context, t engine.Tree, spec workload.Spec, epoch migrat
 }
 
 // survey fills the inventory, and judges nothing.
-func (l *look) survey(ctx context.Context, t engine.Tree, epoch migration.Epoch, facts workerapi.HostFacts) error {
+func (l *inspection) survey(ctx context.Context, t engine.Tree, epoch migration.Epoch, facts workerapi.HostFacts) error {
 	spec := l.spec
 	l.inv = workerapi.Inventory{
 		Workload: spec.Name, Host: facts.Name, Spec: spec, Epoch: epoch, Engine: facts.Engine, CPU: readCPU(), Format: compat.Format,
@@ -72,15 +72,15 @@ func (l *look) survey(ctx context.Context, t engine.Tree, epoch migration.Epoch,
 	return nil
 }
 
-func newLook(spec workload.Spec) *look {
-	return &look{
+func newInspection(spec workload.Spec) *inspection {
+	return &inspection{
 		spec: spec, in: map[int]bool{}, files: map[string]workerapi.File{}, links: map[string]link{}, sockets: map[string]heldSocket{},
 		pipes: map[string]pipeEnds{}, peers: map[string]owner{}, masters: map[string]bool{}, ptys: map[string]owner{},
 		deletedIno: map[inode]bool{}, identified: map[inode]string{},
 	}
 }
 
-func (l *look) run(ctx context.Context, t engine.Tree) error {
+func (l *inspection) run(ctx context.Context, t engine.Tree) error {
 	var err error
 	if l.procs, err = treeOf(t.Pid); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (l *look) run(ctx context.Context, t engine.Tree) error {
 }
 
 // namespaces says which namespaces of the root are its own, not the worker's.
-func (l *look) namespaces(root int) {
+func (l *inspection) namespaces(root int) {
 	pid := strconv.Itoa(root)
 	// Not "self": that is the first thread, which somebody may have left in another namespace.
 	own := func(kind string) bool { return namespace(pid, kind) != namespace("thread-self", kind) }
@@ -149,7 +149,7 @@ func (l *look) namespaces(root int) {
 }
 
 // address notes which MAC answers for the workload's address here, so that the target can tell it from another's.
-func (l *look) address() {
+func (l *inspection) address() {
 	ns := ""
 	if l.inv.OwnNetNS && !l.spec.IsContainer() { // whose host holds the address
 		ns = proc(l.procs[0].pid, "ns/net")
@@ -160,7 +160,7 @@ func (l *look) address() {
 }
 
 // process looks at one process: itself, its descriptors, its mappings.
-func (l *look) process(p *process) error {
+func (l *inspection) process(p *process) error {
 	if p.kernel {
 		l.seen.kernelThread = true
 		return nil
@@ -209,7 +209,7 @@ func (l *look) process(p *process) error {
 func (p *process) has(what string) owner { return owner{p.inside, p.comm, what} }
 
 // strays are processes of the tree's cgroup that are no descendants of its root: they would stay behind, and be killed.
-func (l *look) strays(t engine.Tree) {
+func (l *inspection) strays(t engine.Tree) {
 	if t.Cgroup == "" {
 		return
 	}

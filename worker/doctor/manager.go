@@ -12,7 +12,7 @@ import (
 )
 
 // manager looks for who starts an adopted tree again when it ends here.
-func (l *look) manager(ctx context.Context, w workload.Status) error {
+func (l *inspection) manager(ctx context.Context, w workload.Status) error {
 	if w.Spec.Kind != workload.Adopt || w.Spec.IsContainer() {
 		return nil
 	}

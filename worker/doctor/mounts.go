@@ -17,7 +17,7 @@ import (
 )
 
 // readMounts reads what this host and the tree have mounted.
-func (l *look) readMounts(root int) (err error) {
+func (l *inspection) readMounts(root int) (err error) {
 	if !l.spec.SeesMounts() {
 		return nil
 	}
@@ -28,7 +28,7 @@ func (l *look) readMounts(root int) (err error) {
 }
 
 // onHost says whether an open file is in a file system that this host has mounted, too, and that does not go with the tree.
-func (l *look) onHost(link string) bool {
+func (l *inspection) onHost(link string) bool {
 	var st unix.Stat_t
 	if unix.Stat(link, &st) != nil {
 		return false
@@ -42,7 +42,7 @@ func (l *look) onHost(link string) bool {
 }
 
 // usedMounts lists the mounts of the host that the tree's files and volumes are in.
-func (l *look) usedMounts() (used []string) {
+func (l *inspection) usedMounts() (used []string) {
 	if l.tree == nil {
 		return nil
 	}

@@ -19,7 +19,7 @@ const mostWalked = 4 << 30
 
 // needs finds the kinds of memory that a tree has and that older kernels lack. The smallest processes are looked at first: one that has a kind is
 // enough, and mostly all have what their C library makes. A tree that is too large to be looked through may have all.
-func (l *look) needs(ctx context.Context) error {
+func (l *inspection) needs(ctx context.Context) error {
 	l.reservations()
 	l.tails()
 	procs := slices.SortedFunc(slices.Values(l.procs), func(a, b process) int { return cmp.Compare(a.rss, b.rss) })

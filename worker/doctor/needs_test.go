@@ -72,7 +72,7 @@ func TestATreeSaysWhatMemoryOlderKernelsLack(t *testing.T) {
 		if e != 0 {
 			t.Fatal(e)
 		}
-		l := &look{procs: []process{{pid: os.Getpid(), rss: 1 << 20}}}
+		l := &inspection{procs: []process{{pid: os.Getpid(), rss: 1 << 20}}}
 		l.inv.Engine.Kernel = release
 		if err := l.needs(t.Context()); err != nil || slices.Contains(l.inv.Needs, workerapi.Droppable) != (kind != "") {
 			t.Errorf("with %q: %v, %v", kind, l.inv.Needs, err)
@@ -81,7 +81,7 @@ func TestATreeSaysWhatMemoryOlderKernelsLack(t *testing.T) {
 			t.Fatal(e)
 		}
 	}
-	l := &look{procs: []process{{pid: os.Getpid(), rss: mostWalked + 1}}}
+	l := &inspection{procs: []process{{pid: os.Getpid(), rss: mostWalked + 1}}}
 	l.inv.Engine.Kernel = "6.18"
 	if err := l.needs(t.Context()); err != nil || len(l.inv.Needs) != 2 {
 		t.Errorf("a tree that is too large to be looked through needs %v, %v", l.inv.Needs, err)

@@ -19,7 +19,7 @@ var logPaths = []string{"/run/systemd/journal/dev-log", "/run/systemd/journal/so
 
 // outlet notes a socket of the tree, by its name "socket:[inode]", that is connected to the host's journal. Only trees in the host's own namespaces are sure
 // to find the same service at the same path on another host.
-func (l *look) outlet(ctx context.Context, name string, pid, fd int) {
+func (l *inspection) outlet(ctx context.Context, name string, pid, fd int) {
 	if l.spec.Kind != workload.Adopt {
 		return
 	}

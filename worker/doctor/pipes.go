@@ -17,7 +17,7 @@ type pipeEnds struct {
 	reads, writes bool
 }
 
-func (l *look) pipe(p *process, name, info string) {
+func (l *inspection) pipe(p *process, name, info string) {
 	ends, known := l.pipes[name]
 	if !known {
 		ends.owner = p.has(name)
@@ -31,7 +31,7 @@ func (l *look) pipe(p *process, name, info string) {
 // lookAtOtherEnds finds pipes and connected unix sockets of which the tree has one end and somebody else the other. CRIU
 // restores such a pipe with that end closed, so that the tree gets SIGPIPE or an end of file that it would not have got, and
 // refuses such a socket. An end that nobody has is no matter.
-func (l *look) lookAtOtherEnds() {
+func (l *inspection) lookAtOtherEnds() {
 	wanted := map[string]owner{}
 	for name, ends := range l.pipes {
 		if ends.reads != ends.writes {

@@ -16,7 +16,7 @@ import (
 )
 
 // programs marks the files that can come along, and notes those that have come along before or have lost their names.
-func (l *look) programs() error {
+func (l *inspection) programs() error {
 	if l.spec.Kind != workload.Run || !l.inv.OwnMountNS {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (l *look) programs() error {
 func isProgram(f workerapi.File) bool { return !f.Append && programs.Is(f.Path, f.Mode, f.Size) }
 
 // namelessPrograms notes which of the files that have lost their names are programs.
-func (l *look) namelessPrograms(t programs.Tree) {
+func (l *inspection) namelessPrograms(t programs.Tree) {
 	if len(l.seen.deleted)+len(l.seen.unlinked) == 0 {
 		return
 	}
@@ -73,7 +73,7 @@ func (l *look) namelessPrograms(t programs.Tree) {
 }
 
 // isCopy says whether an open file is a copy that has come along, and that covers no path.
-func (l *look) isCopy(path string, st unix.Stat_t) bool {
+func (l *inspection) isCopy(path string, st unix.Stat_t) bool {
 	return l.spec.Kind == workload.Run && st.Mode&unix.S_IFMT == unix.S_IFREG &&
 		(path == programs.Detached || mounts.Below(programs.Inside, path))
 }

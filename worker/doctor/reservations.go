@@ -20,7 +20,7 @@ type reservation struct {
 }
 
 // reservations refuses a tree whose address space CRIU could not list.
-func (l *look) reservations() {
+func (l *inspection) reservations() {
 	if criu.SparesFiltered() {
 		return
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // root weighs the tree's root if that can come along. The host's own cannot, nor one that hosts mount from a server.
-func (l *look) root(ctx context.Context, w workload.Status) error {
+func (l *inspection) root(ctx context.Context, w workload.Status) error {
 	if l.spec.Rootfs == "" {
 		return nil
 	}

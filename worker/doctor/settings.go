@@ -17,7 +17,7 @@ import (
 const checkSettings = "settings"
 
 // settings looks at the limits of the tree's cgroup and at what was set on its threads.
-func (l *look) settings(w workload.Status) error {
+func (l *inspection) settings(w workload.Status) error {
 	if w.Cgroup == "" {
 		return nil
 	}

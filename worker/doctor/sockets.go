@@ -38,7 +38,7 @@ var (
 
 // lookAtSockets looks at each socket of the tree once, through a duplicate of its descriptor: only the socket itself knows its
 // protocol, and one in another network namespace is no different.
-func (l *look) lookAtSockets(ctx context.Context) error {
+func (l *inspection) lookAtSockets(ctx context.Context) error {
 	names := make([]string, 0, len(l.sockets))
 	for name := range l.sockets {
 		names = append(names, name)
@@ -55,7 +55,7 @@ func (l *look) lookAtSockets(ctx context.Context) error {
 	return l.findPeers()
 }
 
-func (l *look) socket(ctx context.Context, name string, s heldSocket) error {
+func (l *inspection) socket(ctx context.Context, name string, s heldSocket) error {
 	fd, err := duplicate(s.host, s.fd)
 	if errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF) {
 		return nil // closed meanwhile
@@ -102,7 +102,7 @@ func duplicate(pid, fd int) (int, error) {
 }
 
 // internet notes a connection or a port.
-func (l *look) internet(o owner, fd, family, kind, protocol int, listens bool) {
+func (l *inspection) internet(o owner, fd, family, kind, protocol int, listens bool) {
 	local := addressOf(unix.Getsockname(fd))
 	if protocol == unix.IPPROTO_TCP && !listens {
 		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && isConnection(int(info.State)) {
@@ -143,7 +143,7 @@ func addressOf(sa unix.Sockaddr, err error) netip.AddrPort {
 }
 
 // boundUnix notes the directory of a unix socket that has a path: it is made anew on the target.
-func (l *look) boundUnix(fd int) {
+func (l *inspection) boundUnix(fd int) {
 	sa, err := unix.Getsockname(fd)
 	a, ok := sa.(*unix.SockaddrUnix)
 	if err != nil || !ok || !strings.HasPrefix(a.Name, "/") {
@@ -163,7 +163,7 @@ func (l *look) boundUnix(fd int) {
 }
 
 // findPeers finds the other ends of the tree's connected unix sockets.
-func (l *look) findPeers() error {
+func (l *inspection) findPeers() error {
 	ns := ""
 	if l.inv.OwnNetNS {
 		ns = proc(l.procs[0].pid, "ns/net")

@@ -7,7 +7,7 @@ import (
 
 // tails names each `tail --follow` that waits for inotify. After a dump its poll(2) returns EINTR, on the source too, and
 // GNU tail exits. Where tail is the root, or keeps a container's start script alive, the tree would be lost.
-func (l *look) tails() {
+func (l *inspection) tails() {
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	for i, p := range l.procs {
 		if p.comm != "tail" {

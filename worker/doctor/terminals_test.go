@@ -14,7 +14,7 @@ func TestATerminalThatIsTakenOnTheTargetKeepsTheTree(t *testing.T) {
 	defer master.Close()
 	defer slave.Close()
 	for name, taken := range map[string]bool{slave.Name(): true, "/dev/pts/1000000": false} {
-		l := newLook(adopted())
+		l := newInspection(adopted())
 		l.masters[name] = true
 		l.lookAtTerminals()
 		if _, refused := find(judge(t, l.inv), "terminal", workerapi.NoGo); refused != taken {

@@ -19,7 +19,7 @@ func (k *keeper) begin() (over func(), err error) {
 	if k.work != nil {
 		return nil, k.busy()
 	}
-	if err := k.unheld(); err != nil {
+	if err := k.mayHoldLocked(); err != nil {
 		return nil, err
 	}
 	work := make(chan struct{})
@@ -33,7 +33,7 @@ func (k *keeper) begin() (over func(), err error) {
 }
 
 // atRest returns when no dump or restore goes on, or when cl's worker does not want to know any more.
-func (k *keeper) atRest(cl *call) error {
+func (k *keeper) awaitIdle(cl *call) error {
 	for {
 		k.mu.Lock()
 		work := k.work
@@ -59,11 +59,11 @@ func (k *keeper) busy() error {
 func (k *keeper) mayHold() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.unheld()
+	return k.mayHoldLocked()
 }
 
 // unheld is mayHold for a caller that holds mu.
-func (k *keeper) unheld() error {
+func (k *keeper) mayHoldLocked() error {
 	if k.hold == nil {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (k *keeper) unheld() error {
 // keep takes a new hold for cl's worker. One that has given up or gone away has said to nobody that the tree is held, so that what was done is undone:
 // the tree of a dump runs on, the copy of a restore is removed. A hold that cannot be ended stays, for whoever asks. A restored tree is
 // watched from here on.
-func (k *keeper) keep(cl *call, kind string, h engine.Hold) (any, error) {
+func (k *keeper) registerHold(cl *call, kind string, h engine.Hold) (any, error) {
 	if cl.unwanted() {
 		err := h.Abort(context.WithoutCancel(cl.ctx))
 		k.log.Warn("nobody waits for the hold any more: what it held is let go", "by", kind, "pid", h.Pid(), "error", err)
@@ -96,13 +96,13 @@ func (k *keeper) keep(cl *call, kind string, h engine.Hold) (any, error) {
 		}
 	}
 	k.log.Info("held", "by", kind, "pid", h.Pid())
-	return k.describe(), nil
+	return k.describeLocked(), nil
 }
 
 // outlive lets the tree of a dump run on if the worker that asked for the dump ends before the hold does. It is for dumps
 // whose final state is running, as those of restore points: the tree can be nowhere else. Any other hold stays for the next
 // worker, because a verdict may have been given.
-func (k *keeper) outlive(cl *call, h engine.Hold) {
+func (k *keeper) abortOnWorkerExit(cl *call, h engine.Hold) {
 	k.mu.Lock()
 	ended := k.ended
 	k.mu.Unlock()
@@ -120,7 +120,7 @@ func (k *keeper) outlive(cl *call, h engine.Hold) {
 		for again := time.Duration(0); endsBefore(worker, ended); again = undoAgain {
 			<-time.After(again)
 			err := h.Abort(context.Background())
-			k.over(ended, err)
+			k.markEnded(ended, err)
 			k.log.Warn("the worker ended while it held the tree, which runs on", "pid", h.Pid(), "error", err)
 		}
 	}()
@@ -149,7 +149,7 @@ func endsBefore(pidfd int, ended <-chan struct{}) bool {
 }
 
 // describe is what is said of the hold. The caller holds mu.
-func (k *keeper) describe() holdAnswer {
+func (k *keeper) describeLocked() holdAnswer {
 	if k.hold == nil {
 		return holdAnswer{}
 	}
@@ -158,12 +158,12 @@ func (k *keeper) describe() holdAnswer {
 
 func (k *keeper) doHold(cl *call, r request) (any, error) {
 	if r.Op == opHold {
-		if err := k.atRest(cl); err != nil {
+		if err := k.awaitIdle(cl); err != nil {
 			return nil, err
 		}
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		return k.describe(), nil
+		return k.describeLocked(), nil
 	}
 	b, err := body[holdBody](r)
 	if err != nil {
@@ -180,12 +180,12 @@ func (k *keeper) doHold(cl *call, r request) (any, error) {
 	switch r.Op {
 	case opCommit:
 		stats, err := h.Commit(ctx)
-		k.over(ended, err)
+		k.markEnded(ended, err)
 		k.log.Info("hold ended: commit", "error", err)
 		return stats, err
 	case opAbort:
 		err := h.Abort(ctx)
-		k.over(ended, err)
+		k.markEnded(ended, err)
 		k.log.Info("hold ended: abort", "error", err)
 		return nil, err
 	case opAwaitLost:
@@ -214,7 +214,7 @@ func (k *keeper) doHold(cl *call, r request) (any, error) {
 
 // over marks a hold as ended, unless ending it failed: a lost one can still be aborted. One that cannot be because it has been ended
 // the other way is over too, however badly that went: CRIU may die between the verdict and its end, and kills the tree by that.
-func (k *keeper) over(ended chan struct{}, err error) {
+func (k *keeper) markEnded(ended chan struct{}, err error) {
 	if err != nil && !errors.Is(err, engine.ErrDecided) {
 		return
 	}

@@ -32,7 +32,7 @@ func StartInjector() (i *inject.Injector, err error) {
 }
 
 // injects is the process.
-func injects() int {
+func runInjector() int {
 	if err := inject.Serve(os.NewFile(inject.SocketFD, "asker")); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return errs.KindOf(err).ExitCode()

@@ -16,7 +16,7 @@ import (
 // launch starts a tree and returns its root's pid once the command has been executed. The root is the command or its init, born
 // into its cgroup and pid 1 of a pid namespace of its own. netns is nil for the host's network. On an error nothing of it is left.
 func launch(dir Dir, group string, l Launch, netns *os.File) (int, error) {
-	planRead, err := written(plan{Launch: l, Root: dir.Root(), NetNS: netns != nil})
+	planRead, err := jsonMemfd(plan{Launch: l, Root: dir.Root(), NetNS: netns != nil})
 	if err != nil {
 		return 0, err
 	}
@@ -71,7 +71,7 @@ func launch(dir Dir, group string, l Launch, netns *os.File) (int, error) {
 }
 
 // written is a file without a name that holds v as JSON, open at its beginning.
-func written(v any) (*os.File, error) {
+func jsonMemfd(v any) (*os.File, error) {
 	fd, err := unix.MemfdCreate("drover-plan", unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("make a memory file: %w", err)

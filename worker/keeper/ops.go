@@ -124,9 +124,9 @@ func (k *keeper) dump(cl *call, r request, files []*os.File) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	said, err := k.keep(cl, opDump, h)
+	said, err := k.registerHold(cl, opDump, h)
 	if err == nil && req.FinalState == migration.Running {
-		k.outlive(cl, h)
+		k.abortOnWorkerExit(cl, h)
 	}
 	return said, err
 }
@@ -164,7 +164,7 @@ func (k *keeper) restore(cl *call, r request, files []*os.File) (any, error) {
 	if err != nil {
 		return nil, errors.Join(err, h.Abort(cl.ctx))
 	}
-	return k.keep(cl, opRestore, sweeping)
+	return k.registerHold(cl, opRestore, sweeping)
 }
 
 func imagesAndPages(files []*os.File, pages bool) (images, socket *os.File, err error) {

@@ -65,7 +65,7 @@ func becomeCommand() error {
 		return err
 	}
 	unix.Umask(0)
-	if err := makeWorld(p); err != nil {
+	if err := buildMounts(p); err != nil {
 		return err
 	}
 	if err := nameHost(p.Spec); err != nil {

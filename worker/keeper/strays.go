@@ -71,8 +71,8 @@ func endHolders(pids []int, dir string) (failed error) {
 		if err != nil {
 			continue // it has ended
 		}
-		if holds(pid, want) {
-			failed = errors.Join(failed, end(fd, pid))
+		if hasOpen(pid, want) {
+			failed = errors.Join(failed, killAndWait(fd, pid))
 		}
 		unix.Close(fd)
 	}
@@ -95,7 +95,7 @@ func ofKeepers(pids []int) map[int]bool {
 }
 
 // holds says whether the process has the file open.
-func holds(pid int, want os.FileInfo) bool {
+func hasOpen(pid int, want os.FileInfo) bool {
 	dir := fmt.Sprintf("/proc/%d/fd", pid)
 	fds, err := os.ReadDir(dir)
 	if err != nil {
@@ -109,7 +109,7 @@ func holds(pid int, want os.FileInfo) bool {
 	return false
 }
 
-func end(fd, pid int) error {
+func killAndWait(fd, pid int) error {
 	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && err != unix.ESRCH {
 		return fmt.Errorf("kill process %d: %w", pid, err)
 	}

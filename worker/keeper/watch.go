@@ -35,7 +35,7 @@ func newWatcher(dir Dir, log *slog.Logger) (*watcher, error) {
 		close(w.ended)
 	case s.Pid != 0: // an earlier keeper died
 		if err := w.watch(s.Pid, s.Birth); err != nil && !w.following {
-			w.end(false, 0, 0)
+			w.recordExitLocked(false, 0, 0)
 		}
 	}
 	return w, nil
@@ -87,11 +87,11 @@ func (w *watcher) follow(fd, pid int, ended chan struct{}) {
 	if w.ended != ended {
 		return // another tree is followed by now
 	}
-	w.end(known, code, signal)
+	w.recordExitLocked(known, code, signal)
 }
 
 // end records how the tree ended. The caller holds mu, or nobody else knows w yet.
-func (w *watcher) end(known bool, code, signal int) {
+func (w *watcher) recordExitLocked(known bool, code, signal int) {
 	w.state.Exited, w.state.Known, w.state.Code, w.state.Signal, w.state.At = true, known, code, signal, time.Now().UTC()
 	if err := writeJSON(w.dir.state(), w.state); err != nil {
 		w.log.Error("the tree's end could not be recorded", "error", err)

@@ -13,7 +13,7 @@ import (
 
 // makeWorld turns the calling process's fresh mount namespace into the tree's: the root, and of what the host has mounted there only what the plan names,
 // with volumes and the tree's own /proc and /dev. There is no sysfs: CRIU would have to find the same devices on the target.
-func makeWorld(p plan) error {
+func buildMounts(p plan) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make the mounts private: %w", err)
 	}

@@ -13,7 +13,7 @@ import (
 
 // Session is workerapi.Worker's.
 func (r *Registry) Session(ctx context.Context, id migration.ID) (workerapi.SessionState, error) {
-	s, err := r.called(ctx, id)
+	s, err := r.findForCall(ctx, id)
 	if err != nil {
 		return workerapi.SessionState{}, err
 	}
@@ -22,7 +22,7 @@ func (r *Registry) Session(ctx context.Context, id migration.ID) (workerapi.Sess
 
 // Watch is workerapi.Worker's.
 func (r *Registry) Watch(ctx context.Context, id migration.ID, after uint64, f func(workerapi.Event) error) error {
-	s, err := r.called(ctx, id)
+	s, err := r.findForCall(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (r *Registry) Watch(ctx context.Context, id migration.ID, after uint64, f f
 
 // CutOver is workerapi.Worker's.
 func (r *Registry) CutOver(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
-	s, err := r.called(ctx, id)
+	s, err := r.findForCall(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (r *Registry) CutOver(ctx context.Context, id migration.ID, epoch migration
 
 // Decide is workerapi.Worker's.
 func (r *Registry) Decide(ctx context.Context, id migration.ID, v migration.Verdict, epoch migration.Epoch) (workerapi.SessionState, error) {
-	s, err := r.called(ctx, id)
+	s, err := r.findForCall(ctx, id)
 	if err != nil {
 		return workerapi.SessionState{}, err
 	}
@@ -55,13 +55,13 @@ func (r *Registry) rule(ctx context.Context, s *session, v migration.Verdict, ep
 	if err := s.decide(ctx, v, epoch); err != nil {
 		return workerapi.SessionState{}, err
 	}
-	r.seen(s.req.Spec.Name, epoch)
+	r.noteEpoch(s.req.Spec.Name, epoch)
 	return s.state(), nil
 }
 
 // Confirm is workerapi.Worker's.
 func (r *Registry) Confirm(ctx context.Context, id migration.ID, epoch migration.Epoch) (workerapi.SessionState, error) {
-	s, err := r.called(ctx, id)
+	s, err := r.findForCall(ctx, id)
 	if err != nil {
 		return workerapi.SessionState{}, err
 	}
@@ -73,7 +73,7 @@ func (r *Registry) Confirm(ctx context.Context, id migration.ID, epoch migration
 
 // SetBandwidth is workerapi.Worker's.
 func (r *Registry) SetBandwidth(ctx context.Context, id migration.ID, bytesPerSecond int64) error {
-	s, err := r.called(ctx, id)
+	s, err := r.findForCall(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (r *Registry) Unheard(silence time.Duration) []workerapi.SessionState {
 			continue
 		}
 		s.mu.Lock()
-		silent := time.Since(s.heard) >= silence && !s.diary.state.Ended()
+		silent := time.Since(s.lastContact) >= silence && !s.diary.state.Ended()
 		s.mu.Unlock()
 		if silent {
 			out = append(out, s.state())
@@ -134,7 +134,7 @@ func (r *Registry) Learn(ctx context.Context, id migration.ID, phase migration.P
 	if err := s.ready(ctx); err != nil {
 		return err
 	}
-	v, epoch, confirmed := s.facts().Learn(phase)
+	v, epoch, confirmed := s.snapshot().Learn(phase)
 	if v == migration.Undecided {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (r *Registry) TakePages(ctx context.Context, sent pki.Transfer, conn net.Co
 	if err != nil {
 		return err
 	}
-	return t.take(ctx, conn)
+	return t.servePages(ctx, conn)
 }
 
 // TakeFiles tells the source of an open migration by conn which files are here already. It returns when that has ended.

@@ -24,10 +24,10 @@ type readWriter struct {
 
 // sendImage sees that the target has the image of a container.
 func (s *source) sendImage(ctx context.Context) error {
-	return s.aboutContainer(ctx, askImage, func(c tree.LentContainer, conn io.ReadWriter) error {
+	return s.aboutContainer(ctx, askImage, func(c tree.SourceContainer, conn io.ReadWriter) error {
 		sent, err := c.SendImage(ctx, readWriter{conn, transfer.Limit(ctx, conn, s.out.limiter)})
 		if sent {
-			s.change("its image has come along", func(*workerapi.SessionState) {})
+			s.publish("its image has come along", func(*workerapi.SessionState) {})
 		}
 		return err
 	})
@@ -35,14 +35,14 @@ func (s *source) sendImage(ctx context.Context) error {
 
 // sendRecords has the target's manager set a container up and wait for its tree.
 func (s *source) sendRecords(ctx context.Context) error {
-	return s.aboutContainer(ctx, askRecords, func(c tree.LentContainer, conn io.ReadWriter) error {
+	return s.aboutContainer(ctx, askRecords, func(c tree.SourceContainer, conn io.ReadWriter) error {
 		return c.SendRecords(ctx, conn)
 	})
 }
 
 // aboutContainer opens a channel to the target for talk, if the tree is a container.
-func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.LentContainer, io.ReadWriter) error) error {
-	c, ok := s.lent.(tree.LentContainer)
+func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.SourceContainer, io.ReadWriter) error) error {
+	c, ok := s.lent.(tree.SourceContainer)
 	if !ok || !s.req.Spec.IsContainer() {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.
 
 // answerContainer is the other end of aboutContainer.
 func (t *target) answerContainer(ctx context.Context, about byte, conn io.ReadWriter) error {
-	c, ok := t.shell.(tree.ContainerShell)
+	c, ok := t.reservation.(tree.ContainerReservation)
 	switch {
 	case !ok || !t.req.Spec.IsContainer() || t.req.DryRun:
 		return errs.New(errs.Invalid, "migration %s moves no container", t.req.Migration)

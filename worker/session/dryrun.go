@@ -12,7 +12,7 @@ const dryRounds = 2
 
 // rehearse is work for a dry run: it makes real rounds and tells what they forecast. The tree is never frozen; the
 // session waits to be undone.
-func (s *source) rehearse(ctx context.Context) error {
+func (s *source) dryRun(ctx context.Context) error {
 	if err := s.mayThrottle(); err != nil {
 		return err
 	}
@@ -22,6 +22,6 @@ func (s *source) rehearse(ctx context.Context) error {
 		}
 	}
 	f := cutover.Forecast(s.limits, s.rounds, s.progress().PagesTotal, s.costs())
-	s.change("dry run", func(st *workerapi.SessionState) { st.Step, st.Progress.Forecast = workerapi.StepReady, &f })
+	s.publish("dry run", func(st *workerapi.SessionState) { st.Step, st.Progress.Forecast = workerapi.StepReady, &f })
 	return nil
 }

@@ -28,7 +28,7 @@ type memory struct {
 // beginFill starts what will fill in the memory, so that this need not be done in the freeze. nil says that memory goes through
 // images, which work everywhere.
 func (t *target) beginFill(ctx context.Context, store *transfer.Store) (*memory, error) {
-	switch err := t.shell.Fills(ctx); {
+	switch err := t.reservation.Fills(ctx); {
 	case errs.KindOf(err) == errs.Unavailable:
 		t.log.Info("memory goes through images", "reason", err)
 		return nil, nil
@@ -47,7 +47,7 @@ func (t *target) beginFill(ctx context.Context, store *transfer.Store) (*memory,
 	if files.Pages = pages; spilled != nil {
 		files.Spilled, files.Seals = spilled.Files()
 	}
-	if m.letGo, err = t.shell.Fill(ctx, files, m.eager); err != nil {
+	if m.letGo, err = t.reservation.Fill(ctx, files, m.eager); err != nil {
 		m.file.Close()
 		return nil, errs.New(errs.KindOf(err), "prepare to fill in the memory: %w", err)
 	}
@@ -107,7 +107,7 @@ func (r *Registry) fillRate() float64 {
 const fillSample = 16 << 20
 
 // filled notes how long it took to fill in so much.
-func (r *Registry) filled(bytes uint64, took time.Duration) {
+func (r *Registry) noteFillRate(bytes uint64, took time.Duration) {
 	if bytes < fillSample || took <= 0 {
 		return
 	}
@@ -129,11 +129,11 @@ func (t *target) awaitFill(ctx context.Context, m *memory) (filled bool, err err
 	for {
 		f, err := t.lookFilling()
 		switch {
-		case err != nil && lastingly(err):
+		case err != nil && fillerGone(err):
 			return false, errs.New(errs.KindOf(err), "fill the memory of %s on %s: %w", t.req.Spec.Name, t.host.cfg.Host, err)
 		case f.Over:
 			t.log.Info("memory filled in", "bytes", f.All, "waited", time.Since(begun))
-			t.host.filled(f.All, f.Took)
+			t.host.noteFillRate(f.All, f.Took)
 			return true, nil
 		case f.All > 0 && !m.eager:
 			return false, nil
@@ -148,7 +148,7 @@ func (t *target) awaitFill(ctx context.Context, m *memory) (filled bool, err err
 
 // lookFilling looks how far the filling is, and remembers it for State. What cannot be looked at stays as it was.
 func (t *target) lookFilling() (tree.Filling, error) {
-	f, err := t.shell.Filling()
+	f, err := t.reservation.Filling()
 	if err != nil {
 		return f, err
 	}
@@ -166,7 +166,7 @@ func (t *target) inPlace() int64 {
 }
 
 // lastingly says whether an error of Filling is for good: what fills is gone.
-func lastingly(err error) bool {
+func fillerGone(err error) bool {
 	return errs.KindOf(err) == errs.Failed || errs.KindOf(err) == errs.NotFound
 }
 
@@ -182,20 +182,20 @@ func (t *target) watchFilling(ctx context.Context) {
 			err = errs.New(errs.Failed, "what fills in the tree's memory stands still: not one page in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
 		}
 		switch {
-		case err != nil && lastingly(err):
-			if t.unfilled(ctx, err) {
+		case err != nil && fillerGone(err):
+			if t.killUnfilled(ctx, err) {
 				return
 			}
 		case err != nil:
 			t.log.Warn("it cannot be seen how far the tree's memory is in place", "error", err)
 		case f.Over:
-			t.host.filled(f.All, f.Took)
+			t.host.noteFillRate(f.All, f.Took)
 			t.host.memory.Release(t.req.Migration)
-			t.change("memory filled in", func(*workerapi.SessionState) {})
+			t.publish("memory filled in", func(*workerapi.SessionState) {})
 			return
 		default:
 			t.mu.Lock()
-			t.look(&t.diary.state.SessionState)
+			t.refreshLocked(&t.diary.state.SessionState)
 			t.diary.writeProgress()
 			t.mu.Unlock()
 		}
@@ -208,19 +208,19 @@ func (t *target) watchFilling(ctx context.Context) {
 }
 
 // unfilled is incomplete for a tree whose memory will not come.
-func (t *target) unfilled(ctx context.Context, why error) (over bool) {
-	return t.incomplete(ctx, errs.New(errs.Failed, "fill the memory of %s on %s: %w", t.req.Spec.Name, t.host.cfg.Host, why))
+func (t *target) killUnfilled(ctx context.Context, why error) (over bool) {
+	return t.killIncomplete(ctx, errs.New(errs.Failed, "fill the memory of %s on %s: %w", t.req.Spec.Name, t.host.cfg.Host, why))
 }
 
 // incomplete ends a tree that this host has not got whole, and says whether there is nothing more to do. Until it is dead the session says that it
 // is being filled in: nobody may end the source meanwhile.
-func (t *target) incomplete(ctx context.Context, why error) (over bool) {
-	ctx, free, err := t.act(ctx)
+func (t *target) killIncomplete(ctx context.Context, why error) (over bool) {
+	ctx, free, err := t.beginAction(ctx)
 	if err != nil {
 		return true
 	}
 	defer free()
-	program := t.giveUp(errs.New(errs.Failed, "%w", why).WithNext("migrate again, or to another host"), func(st *rules.Session) (p rules.Program) {
+	program := t.onFailure(errs.New(errs.Failed, "%w", why).WithNext("migrate again, or to another host"), func(st *rules.Session) (p rules.Program) {
 		p, over = st.Unfilled()
 		return p
 	})
@@ -228,7 +228,7 @@ func (t *target) incomplete(ctx context.Context, why error) (over bool) {
 		t.tryAll(ctx, program)
 		return over
 	}
-	if alive, _, _ := t.shell.Alive(); !alive { // which probation sees by itself; its keeper may have gone with it
+	if alive, _, _ := t.reservation.Alive(); !alive { // which probation sees by itself; its keeper may have gone with it
 		return true
 	}
 	t.log.Error("the tree is killed: it is not whole here", "error", why)
@@ -236,6 +236,6 @@ func (t *target) incomplete(ctx context.Context, why error) (over bool) {
 		t.log.Error("the tree is not killed", "error", err)
 		return false
 	}
-	t.passed(nil, int(unix.SIGKILL))
+	t.recordExit(nil, int(unix.SIGKILL))
 	return over
 }

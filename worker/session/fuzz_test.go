@@ -13,7 +13,7 @@ import (
 
 // place is a shell as far as files come into it.
 type place struct {
-	tree.Shell
+	tree.Reservation
 	images string
 }
 
@@ -67,7 +67,7 @@ func FuzzFile(f *testing.F) {
 		if err := os.WriteFile(mine, []byte("mine"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		in := &incoming{ctx: t.Context(), shell: place{images: images}, shared: sharedmem.New(0), begun: make(chan struct{})}
+		in := &incoming{ctx: t.Context(), reservation: place{images: images}, shared: sharedmem.New(0), begun: make(chan struct{})}
 		defer in.shared.Close()
 		if w, err := in.File(kind, meta); err == nil {
 			_, _ = w.Write(data)

@@ -20,20 +20,20 @@ import (
 
 // incoming puts a page stream's content together: CRIU's images in the shell's directory, the tree's files where they belong.
 type incoming struct {
-	ctx       context.Context
-	shell     tree.Shell
-	migration migration.ID
-	epoch     migration.Epoch
-	tree      workload.Memory
-	room      transfer.Room
-	lean      *leanRoom
-	fill      *memory // takes what need not be in the images; nil puts all into them
-	shared    *sharedmem.Memory
-	begun     chan struct{}     // closed once shared has begun
-	spaces    uint32            // opened so far
-	take      func(pace.Stance) // changes the target's
-	told      time.Time         // when the source has told of its stance last
-	since     time.Time         // when the tree was frozen, at the latest
+	ctx         context.Context
+	reservation tree.Reservation
+	migration   migration.ID
+	epoch       migration.Epoch
+	tree        workload.Memory
+	room        transfer.Room
+	lean        *leanRoom
+	fill        *memory // takes what need not be in the images; nil puts all into them
+	shared      *sharedmem.Memory
+	begun       chan struct{}     // closed once shared has begun
+	spaces      uint32            // opened so far
+	take        func(pace.Stance) // changes the target's
+	told        time.Time         // when the source has told of its stance last
+	since       time.Time         // when the tree was frozen, at the latest
 }
 
 var (
@@ -45,10 +45,10 @@ var (
 func (in *incoming) Limits() transfer.Limits {
 	pages, apart := uint64(max(in.tree.Distinct, 0))/image.PageSize, uint64(max(in.tree.Apart, 0))/image.PageSize
 	features := uint8(takesShared | namesShared | transfer.InPlace)
-	if _, ok := in.shell.(tree.Copy); ok {
+	if _, ok := in.reservation.(tree.Copy); ok {
 		features |= takesChanges | takesTmpfs | tellsFiles
 	}
-	if wantedBy(in.shell) != nil {
+	if wantedBy(in.reservation) != nil {
 		features |= wantsFiles
 	}
 	return transfer.Limits{
@@ -78,7 +78,7 @@ func (in *incoming) beginShared(pieces []sharedmem.Piece) error {
 
 // inMemory returns how much memory the tree's files take, in bytes.
 func (in *incoming) inMemory() int64 {
-	if files, ok := in.shell.(tree.Copy); ok {
+	if files, ok := in.reservation.(tree.Copy); ok {
 		return files.InMemory()
 	}
 	return 0
@@ -95,11 +95,11 @@ func (in *incoming) Open(s transfer.Space) (transfer.PageWriter, error) {
 		return nil, errs.New(errs.Invalid, "pages came for a space of unknown kind %d", s.Kind)
 	}
 	if sp.Kind == image.Shmem {
-		if w, err := in.shared.Open(in.shell.Images(), sp.ID); w != nil || err != nil {
+		if w, err := in.shared.Open(in.reservation.Images(), sp.ID); w != nil || err != nil {
 			return w, err
 		}
 	}
-	w, err := image.NewPagemapWriter(in.shell.Images(), sp, in.spaces)
+	w, err := image.NewPagemapWriter(in.reservation.Images(), sp, in.spaces)
 	if err != nil {
 		return nil, errs.New(errs.Failed, "write the image of %s: %w", sp, err)
 	}
@@ -158,9 +158,9 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 		if err := json.Unmarshal(meta, &f); err != nil {
 			return nil, errs.New(errs.Invalid, "a carried file's description does not parse: %w", err)
 		}
-		return receiving(func(r io.Reader) error { return in.shell.Receive(in.ctx, f, r) }), nil
+		return receiving(func(r io.Reader) error { return in.reservation.Receive(in.ctx, f, r) }), nil
 	case kindChanges:
-		if files, ok := in.shell.(tree.Copy); ok {
+		if files, ok := in.reservation.(tree.Copy); ok {
 			return receiving(func(r io.Reader) error { return files.Update(in.ctx, r) }), nil
 		}
 	case kindShared:
@@ -170,18 +170,18 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 		}
 		return discard{}, in.beginShared(pieces)
 	case kindRest:
-		var r rest
+		var r sourceStatus
 		if err := json.Unmarshal(meta, &r); err != nil {
 			return nil, errs.New(errs.Invalid, "the source's last word does not parse: %w", err)
 		}
-		in.hear(r)
+		in.noteStatus(r)
 		return discard{}, nil
 	}
 	return nil, errs.New(errs.Invalid, "a file of unknown kind %q came", kind).WithNext("run the same release of drover on both hosts")
 }
 
 // hear takes note of how the source stands.
-func (in *incoming) hear(r rest) {
+func (in *incoming) noteStatus(r sourceStatus) {
 	if s := r.Stance; s != nil {
 		in.told = time.Now()
 		in.take(min(max(*s, pace.Yielding), pace.Hurrying))
@@ -205,7 +205,7 @@ func (in *incoming) imageFile(name string) (io.WriteCloser, error) {
 	if name == "" || len(name) > 128 || filepath.Base(name) != name || filepath.Ext(name) != ".img" || name[0] == '.' {
 		return nil, errs.New(errs.Invalid, "an image of the name %q came", name)
 	}
-	f, err := os.OpenFile(filepath.Join(in.shell.Images(), name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := os.OpenFile(filepath.Join(in.reservation.Images(), name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, errs.New(errs.Failed, "write image: %w", err)
 	}

@@ -43,7 +43,7 @@ const (
 
 // rest is what a source says when it changes its stance, and last. A target of an earlier
 // release heeds only the last.
-type rest struct {
+type sourceStatus struct {
 	FrozenFor time.Duration `json:"frozen_for_ns"`        // how long the tree had not run when it said so
 	RanFor    time.Duration `json:"ran_for_ns,omitempty"` // from the last word about the stance to the freeze
 	Stance    *pace.Stance  `json:"stance,omitempty"`
@@ -121,7 +121,7 @@ func (o *outgoing) drop(gone []image.Space) error {
 }
 
 // name says what memory the tree's processes share.
-func (o *outgoing) name(shared []track.Piece) error {
+func (o *outgoing) announceShared(shared []track.Piece) error {
 	if o.Features()&namesShared == 0 {
 		return nil
 	}
@@ -168,7 +168,7 @@ func (o *outgoing) imageFile(f *os.File) error {
 }
 
 // tell says how the source stands.
-func (o *outgoing) tell(r rest) error {
+func (o *outgoing) tell(r sourceStatus) error {
 	meta, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func (o *outgoing) tell(r rest) error {
 }
 
 // finish returns the digest when the target has all and has said that its own is equal.
-func (o *outgoing) finish(ctx context.Context, r rest) (string, error) {
+func (o *outgoing) finish(ctx context.Context, r sourceStatus) (string, error) {
 	if err := o.tell(r); err != nil {
 		return "", err
 	}

@@ -50,20 +50,20 @@ func (r *Registry) Recover(ctx context.Context, records []journal.Record) error 
 // takeUpPast makes the session of a past, and begins to take it up; tried ends its attempt when the first one has been made.
 func (r *Registry) takeUpPast(p *rules.Past, tried *sync.WaitGroup) {
 	s := newSession(r, p.Req)
-	s.heard = time.Time{} // ask for its verdict at once
+	s.lastContact = time.Time{} // ask for its verdict at once
 	close(s.worked)
 	over := p.Over() != ""
 	if over {
 		s.takeUp(r.ctx, p, nil, nil)
 		close(s.opened)
 	} else {
-		s.notYet(errs.New(errs.Unavailable, "its worker has just been restarted"))
+		s.setUnavailable(errs.New(errs.Unavailable, "its worker has just been restarted"))
 	}
 	r.mu.Lock()
-	r.add(s)
+	r.addLocked(s)
 	r.mu.Unlock()
 	if p.Ruling.Verdict != migration.Undecided {
-		r.seen(p.Req.Spec.Name, p.Ruling.Epoch)
+		r.noteEpoch(p.Req.Spec.Name, p.Ruling.Epoch)
 	}
 	if !over {
 		tried.Add(1)
@@ -76,16 +76,16 @@ func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 	tried = sync.OnceFunc(tried)
 	defer tried()
 	said := ""
-	untilOver(r.ctx, 0, func() (over bool) {
+	retry(r.ctx, 0, func() (over bool) {
 		ctx, cancel := context.WithTimeout(r.ctx, actTimeout)
 		defer cancel()
-		lent, shell, err := r.cfg.Trees.Find(ctx, p.Req.Migration)
+		lent, reservation, err := r.cfg.Trees.Find(ctx, p.Req.Migration)
 		if err == nil || errs.KindOf(err) == errs.NotFound {
-			r.takeUpFound(s, p, lent, shell)
+			r.takeUpFound(s, p, lent, reservation)
 			return true
 		}
 		// Nothing is known of its tree: not even that it is held.
-		s.notYet(err)
+		s.setUnavailable(err)
 		if text := err.Error(); text != said && r.ctx.Err() == nil {
 			said = text
 			s.log.Error("a migration cannot be taken up yet: nothing is decided for it, and it is tried again", "error", err, "next", errs.NextOf(err))
@@ -96,43 +96,43 @@ func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 	if said == "" || r.ctx.Err() != nil {
 		return
 	}
-	s.log.Info("a migration has been taken up at last", "step", s.facts().Step)
+	s.log.Info("a migration has been taken up at last", "step", s.snapshot().Step)
 	if err := r.sweepImages(); err != nil { // Recover has looked before
 		s.log.Error("images not looked through", "error", err)
 	}
 }
 
 // takeUpFound takes a session up whose tree and place are those, nil if they are not here any more, and carries out the verdict that had come.
-func (r *Registry) takeUpFound(s *session, p *rules.Past, lent tree.Lent, shell tree.Shell) {
-	ctx, free, err := s.act(r.ctx)
+func (r *Registry) takeUpFound(s *session, p *rules.Past, lent tree.SourceTree, reservation tree.Reservation) {
+	ctx, free, err := s.beginAction(r.ctx)
 	if err != nil { // the worker ends
 		return
 	}
-	s.takeUp(ctx, p, lent, shell)
+	s.takeUp(ctx, p, lent, reservation)
 	free()
-	if p.Ruling.Verdict != migration.Undecided && !s.facts().Ruled {
+	if p.Ruling.Verdict != migration.Undecided && !s.snapshot().Ruled {
 		if _, err := r.rule(r.ctx, s, p.Ruling.Verdict, p.Ruling.Epoch); err != nil {
 			s.log.Error("verdict not carried out after the restart; a coordinator will deliver it again", "verdict", p.Ruling.Verdict, "error", err)
 		}
 	}
-	s.opens()
+	s.setAvailable()
 }
 
 // notYet says why a session cannot be taken up at the moment.
-func (s *session) notYet(err error) {
+func (s *session) setUnavailable(err error) {
 	why := errs.New(errs.Unavailable, "migration %s of %s cannot be taken up on %s yet: %w", s.req.Migration, s.req.Spec.Name, s.host.cfg.Host, err)
 	if why.Next == "" {
 		why = why.WithNext("see the worker's log on %s: it goes on by itself when this has been mended", s.host.cfg.Host)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waits = why
+	s.unavailable = why
 }
 
 // opens lets calls to a session that has been taken up through.
-func (s *session) opens() {
+func (s *session) setAvailable() {
 	s.mu.Lock()
-	s.waits = nil
+	s.unavailable = nil
 	s.mu.Unlock()
 	close(s.opened)
 }
@@ -147,16 +147,16 @@ func (r *Registry) compact() error {
 }
 
 // takeUp gives a session the side and the state that its past and what the keeper still holds add up to.
-func (s *session) takeUp(ctx context.Context, p *rules.Past, lent tree.Lent, shell tree.Shell) {
+func (s *session) takeUp(ctx context.Context, p *rules.Past, lent tree.SourceTree, reservation tree.Reservation) {
 	var found rules.Found
 	switch {
 	case p.Req.Role == migration.Source && lent != nil:
 		found = rules.Found{Tree: true, Hold: lent.Hold() != nil}
-	case p.Req.Role == migration.Target && shell != nil:
-		found = rules.Found{Tree: true, Hold: shell.Hold() != nil}
+	case p.Req.Role == migration.Target && reservation != nil:
+		found = rules.Found{Tree: true, Hold: reservation.Hold() != nil}
 	}
 	up := rules.TakeUp(p, found)
-	s.mark(func(st *rules.Session) {
+	s.update(func(st *rules.Session) {
 		if *st = up.Session; up.Why != "" {
 			s.failed = s.why(up.Why)
 		}
@@ -170,7 +170,7 @@ func (s *session) takeUp(ctx context.Context, p *rules.Past, lent tree.Lent, she
 		resumeSource(ctx, s, lent, p, up.Program)
 		return
 	default:
-		resumeTarget(ctx, s, shell, p, up.Program)
+		resumeTarget(ctx, s, reservation, p, up.Program)
 		return
 	}
 	s.tryAll(ctx, up.Program)
@@ -188,10 +188,10 @@ func (s *session) why(w rules.Why) *errs.Error {
 	return err
 }
 
-func resumeSource(ctx context.Context, s *session, lent tree.Lent, p *rules.Past, program rules.Program) {
+func resumeSource(ctx context.Context, s *session, lent tree.SourceTree, p *rules.Past, program rules.Program) {
 	src := newSource(s)
 	s.side, src.lent, src.hold = src, lent, lent.Hold()
-	if now := s.facts(); now.Holds && now.FrozenAt.IsZero() {
+	if now := s.snapshot(); now.Holds && now.FrozenAt.IsZero() {
 		src.setFrozen(time.Now())
 	}
 	err := src.resume(ctx, p, program)
@@ -200,7 +200,7 @@ func resumeSource(ctx context.Context, s *session, lent tree.Lent, p *rules.Past
 	}
 	// One tree keeps no worker from the others. Coordinators hear why, and so do people.
 	s.log.Error("a tree could not be taken up as it should; this is tried again", "error", err)
-	s.mark(func(*rules.Session) {
+	s.update(func(*rules.Session) {
 		why := cmp.Or(s.failed, err)
 		s.failed = errs.New(errs.KindOf(why), "%w; taking it up has failed and is tried again: %w", why, err).WithNext("see the worker's log on %s", s.host.cfg.Host)
 	})
@@ -226,18 +226,18 @@ func (s *source) resume(ctx context.Context, p *rules.Past, program rules.Progra
 
 // resumeAgain is resume from the second attempt on, until it has been done or a verdict asks for it.
 func (s *source) resumeAgain(ctx context.Context, p *rules.Past, program rules.Program) {
-	untilOver(ctx, againAfter, func() (over bool) {
-		own, free, err := s.act(ctx)
+	retry(ctx, againAfter, func() (over bool) {
+		own, free, err := s.beginAction(ctx)
 		if err != nil {
 			return true
 		}
 		defer free()
-		left := s.facts().Again(program)
+		left := s.snapshot().Again(program)
 		if err := s.resume(own, p, left); err != nil {
 			return false
 		}
 		if len(left) > 0 {
-			s.change("taken up as it should be, at last", func(*workerapi.SessionState) {})
+			s.publish("taken up as it should be, at last", func(*workerapi.SessionState) {})
 		}
 		return true
 	})
@@ -247,7 +247,7 @@ func (s *source) resumeAgain(ctx context.Context, p *rules.Past, program rules.P
 const againAfter = time.Second
 
 // untilOver calls f, the first time after that long, until it says that it is over or ctx is done.
-func untilOver(ctx context.Context, after time.Duration, f func() (over bool)) {
+func retry(ctx context.Context, after time.Duration, f func() (over bool)) {
 	for {
 		select { // nothing announces that it can be done
 		case <-ctx.Done():
@@ -261,20 +261,20 @@ func untilOver(ctx context.Context, after time.Duration, f func() (over bool)) {
 	}
 }
 
-func resumeTarget(ctx context.Context, s *session, shell tree.Shell, p *rules.Past, program rules.Program) {
+func resumeTarget(ctx context.Context, s *session, reservation tree.Reservation, p *rules.Past, program rules.Program) {
 	t := newTarget(s)
-	s.side, t.shell, t.hold = t, shell, shell.Hold()
+	s.side, t.reservation, t.hold = t, reservation, reservation.Hold()
 	if p.Held != nil {
 		t.pid = p.Held.Pid
-		t.mark(func(*rules.Session) { t.digest = p.Held.Digest })
+		t.update(func(*rules.Session) { t.digest = p.Held.Digest })
 	}
 	filling, err := t.lookFilling()
 	t.fills = !filling.Over && errs.KindOf(err) != errs.NotFound // else it is all there, or was in the images
 	if t.fills && err != nil {
-		t.mark(func(*rules.Session) { t.filling = tree.Filling{All: 1} }) // as far as can be said; watchFilling finds out
+		t.update(func(*rules.Session) { t.filling = tree.Filling{All: 1} }) // as far as can be said; watchFilling finds out
 	}
 	s.tryAll(ctx, program)
-	if t.fills && s.facts().Step == workerapi.StepReleased {
+	if t.fills && s.snapshot().Step == workerapi.StepReleased {
 		go t.watchFilling(s.host.ctx)
 	}
 }
@@ -298,4 +298,4 @@ func (g gone) do(ctx context.Context, op rules.Op) error {
 	return errs.New(errs.Failed, "nothing of migration %s is left here to %s", g.req.Migration, op)
 }
 
-func (gone) look(*workerapi.SessionState) {}
+func (gone) refreshLocked(*workerapi.SessionState) {}

@@ -36,7 +36,7 @@ type Config struct {
 	// is bound to t.
 	Dial func(ctx context.Context, channel string, to workerapi.Peer, t pki.Transfer, permit string) (net.Conn, error)
 	// Tracker makes the tracker of that name ("" chooses the best one) for a tree; dir is an empty directory in memory.
-	Tracker func(ctx context.Context, name string, lent tree.Lent, dir string) (track.Tracker, error)
+	Tracker func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
 	// Images is a directory in memory (tmpfs), 0700, for the images of sources.
 	Images string
 	// MemoryFree is the memory this host could still give to trees, in bytes, without what sessions have reserved.
@@ -130,7 +130,7 @@ func (r *Registry) Open(ctx context.Context, req workerapi.OpenRequest) (workera
 		if err != nil {
 			return workerapi.SessionState{}, errs.New(errs.Unavailable, "migration %s could not be opened on %s just now", req.Migration, r.cfg.Host)
 		}
-		s.hear()
+		s.noteContact()
 		return s.state(), nil
 	}
 	defer close(s.opened)
@@ -163,7 +163,7 @@ func (r *Registry) begin(ctx context.Context, s *session) error {
 }
 
 // remembered is a request without what only opening needs: an inventory may be megabytes.
-func remembered(req workerapi.OpenRequest) workerapi.OpenRequest {
+func forJournal(req workerapi.OpenRequest) workerapi.OpenRequest {
 	req.Inventory, req.Past, req.HostLimit = workerapi.Inventory{}, nil, nil
 	return req
 }
@@ -223,12 +223,12 @@ func (r *Registry) enter(req workerapi.OpenRequest) (s *session, isNew bool, err
 		return nil, false, errs.New(errs.KindOf(err), "%s: %w", r.cfg.Host, err)
 	}
 	s = newSession(r, req)
-	r.add(s)
+	r.addLocked(s)
 	return s, true, nil
 }
 
 // add puts a session in; the oldest of too many that have ended goes. Called with the lock held.
-func (r *Registry) add(s *session) {
+func (r *Registry) addLocked(s *session) {
 	r.sessions[s.req.Migration] = s
 	r.order = append(r.order, s.req.Migration)
 	r.epochs[s.req.Spec.Name] = max(r.epochs[s.req.Spec.Name], s.req.Epoch)
@@ -263,7 +263,7 @@ func (r *Registry) find(id migration.ID) (*session, error) {
 }
 
 // called is find for a coordinator's call: it waits until the session is ready, and remembers the call.
-func (r *Registry) called(ctx context.Context, id migration.ID) (*session, error) {
+func (r *Registry) findForCall(ctx context.Context, id migration.ID) (*session, error) {
 	s, err := r.find(id)
 	if err != nil {
 		return nil, err
@@ -272,7 +272,7 @@ func (r *Registry) called(ctx context.Context, id migration.ID) (*session, error
 		return nil, err
 	}
 	if s, err = r.find(id); err == nil {
-		s.hear()
+		s.noteContact()
 	}
 	return s, err
 }
@@ -294,13 +294,13 @@ func (s *session) over() bool {
 }
 
 // giveBack returns to the machine what the sessions needed, if none is left: Go would keep it from the trees for minutes.
-func (r *Registry) giveBack() {
+func (r *Registry) freeMemoryIfIdle() {
 	if !slices.ContainsFunc(r.all(), func(s *session) bool { return !s.over() }) {
 		go debug.FreeOSMemory()
 	}
 }
 
-func (r *Registry) seen(workload string, e migration.Epoch) {
+func (r *Registry) noteEpoch(workload string, e migration.Epoch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.epochs[workload] = max(r.epochs[workload], e)

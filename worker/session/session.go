@@ -23,7 +23,7 @@ type side interface {
 	// do does an op that is not the same on both sides.
 	do(ctx context.Context, op rules.Op) error
 	// look fills in what changes without an event. It is called with the session's lock held.
-	look(s *workerapi.SessionState)
+	refreshLocked(s *workerapi.SessionState)
 }
 
 // session is what both sides have in common: the state, the verdict and the carrying out of programs (steps.go).
@@ -39,13 +39,13 @@ type session struct {
 	acting  chan struct{}      // holds a token while a verdict or confirmation is acted on
 	takenUp string             // said of the steps that a restart takes the session up at
 
-	mu     sync.Mutex // guards what follows
-	diary  diary
-	ruling rules.Ruling // that was last acted on
-	digest string       // of what was sent or received, once it has been
-	failed error        // why the session is in StepFailed, for good if it is Broken
-	waits  error        // why it has not been taken up yet after a restart; nil if it has been, or is new
-	heard  time.Time    // when a coordinator last asked for or told this session anything
+	mu          sync.Mutex // guards what follows
+	diary       diary
+	ruling      rules.Ruling // that was last acted on
+	digest      string       // of what was sent or received, once it has been
+	failed      error        // why the session is in StepFailed, for good if it is Broken
+	unavailable error        // why it has not been taken up yet after a restart; nil if it has been, or is new
+	lastContact time.Time    // when a coordinator last asked for or told this session anything
 }
 
 func newSession(r *Registry, req workerapi.OpenRequest) *session {
@@ -53,9 +53,9 @@ func newSession(r *Registry, req workerapi.OpenRequest) *session {
 		host: r, req: req,
 		log:    r.cfg.Log.With("migration", req.Migration, "workload", req.Spec.Name, "role", req.Role),
 		opened: make(chan struct{}), worked: make(chan struct{}), acting: make(chan struct{}, 1),
-		stop:  func() {},
-		heard: time.Now(),
-		diary: newDiary(r.cfg.Host, rules.New(req)),
+		stop:        func() {},
+		lastContact: time.Now(),
+		diary:       newDiary(r.cfg.Host, rules.New(req)),
 	}
 }
 
@@ -66,13 +66,13 @@ func (s *session) start(ctx context.Context) {
 		defer close(s.worked)
 		if err := s.side.work(ctx); err != nil {
 			s.log.Info("work ended", "error", err)
-			s.tryAll(ctx, s.giveUp(err, (*rules.Session).WorkFailed))
+			s.tryAll(ctx, s.onFailure(err, (*rules.Session).WorkFailed))
 		}
 	}()
 }
 
 // facts is the session as it is at this moment.
-func (s *session) facts() *rules.Session {
+func (s *session) snapshot() *rules.Session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.diary.state
@@ -85,12 +85,12 @@ func (s *session) state() workerapi.SessionState {
 	defer s.mu.Unlock()
 	st := s.diary.state.SessionState
 	st.Progress.Rounds = append([]workerapi.Round(nil), st.Progress.Rounds...)
-	s.side.look(&st)
+	s.side.refreshLocked(&st)
 	return st
 }
 
 // change makes a change to the state that is an event.
-func (s *session) change(note string, f func(*workerapi.SessionState)) {
+func (s *session) publish(note string, f func(*workerapi.SessionState)) {
 	s.event(note, func(st *rules.Session) { f(&st.SessionState) })
 }
 
@@ -98,20 +98,20 @@ func (s *session) event(note string, f func(*rules.Session)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.diary.state)
-	s.side.look(&s.diary.state.SessionState)
+	s.side.refreshLocked(&s.diary.state.SessionState)
 	s.diary.write(note)
 	s.log.Info("session", "step", s.diary.state.Step, "verdict", s.diary.state.Verdict, "note", note)
 }
 
 // mark changes the state without an event.
-func (s *session) mark(f func(*rules.Session)) {
+func (s *session) update(f func(*rules.Session)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.diary.state)
 }
 
 // giveUp is what how says is to be done now that err has happened.
-func (s *session) giveUp(err error, how func(*rules.Session) rules.Program) rules.Program {
+func (s *session) onFailure(err error, how func(*rules.Session) rules.Program) rules.Program {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	broken := s.diary.state.Broken
@@ -123,7 +123,7 @@ func (s *session) giveUp(err error, how func(*rules.Session) rules.Program) rule
 }
 
 // act takes the right to act and gives a context of the act's own: one that the caller's going away does not end.
-func (s *session) act(ctx context.Context) (context.Context, func(), error) {
+func (s *session) beginAction(ctx context.Context) (context.Context, func(), error) {
 	select {
 	case s.acting <- struct{}{}:
 	case <-ctx.Done():
@@ -135,16 +135,16 @@ func (s *session) act(ctx context.Context) (context.Context, func(), error) {
 
 // decide takes a verdict and acts on it.
 func (s *session) decide(ctx context.Context, v migration.Verdict, epoch migration.Epoch) error {
-	ctx, free, err := s.act(ctx)
+	ctx, free, err := s.beginAction(ctx)
 	if err != nil {
 		return err
 	}
 	defer free()
-	program, err := s.facts().Decide(v, epoch)
+	program, err := s.snapshot().Decide(v, epoch)
 	if err != nil {
 		return err
 	}
-	s.mark(func(*rules.Session) { s.ruling = rules.Ruling{Verdict: v, Epoch: epoch} })
+	s.update(func(*rules.Session) { s.ruling = rules.Ruling{Verdict: v, Epoch: epoch} })
 	op, err := s.run(ctx, program)
 	if src, ok := s.side.(*source); ok && err == nil && v == migration.Commit && len(program) > 0 {
 		src.fillCache()
@@ -152,7 +152,7 @@ func (s *session) decide(ctx context.Context, v migration.Verdict, epoch migrati
 	if err == nil || op.Writes() {
 		return err
 	}
-	s.change("could not act on "+string(v)+": "+err.Error(), func(st *workerapi.SessionState) {
+	s.publish("could not act on "+string(v)+": "+err.Error(), func(st *workerapi.SessionState) {
 		st.Error, st.Next, st.Kind = err.Error(), errs.NextOf(err), errs.KindOf(err).String()
 	})
 	return errs.New(errs.KindOf(err), "act on the verdict %s on migration %s of %s: %w", v, s.req.Migration, s.req.Spec.Name, err)
@@ -160,12 +160,12 @@ func (s *session) decide(ctx context.Context, v migration.Verdict, epoch migrati
 
 // confirm ends a committed session.
 func (s *session) confirm(ctx context.Context, epoch migration.Epoch) error {
-	ctx, free, err := s.act(ctx)
+	ctx, free, err := s.beginAction(ctx)
 	if err != nil {
 		return err
 	}
 	defer free()
-	program, err := s.facts().Confirm(epoch)
+	program, err := s.snapshot().Confirm(epoch)
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (s *session) confirm(ctx context.Context, epoch migration.Epoch) error {
 }
 
 // workOver waits until the side's work is over.
-func (s *session) workOver(ctx context.Context) error {
+func (s *session) awaitWork(ctx context.Context) error {
 	select {
 	case <-s.worked:
 		return nil
@@ -190,7 +190,7 @@ func (s *session) workOver(ctx context.Context) error {
 // (errs.Unavailable): not now. Who asks or tells then does so again.
 func (s *session) ready(ctx context.Context) error {
 	s.mu.Lock()
-	not := s.waits
+	not := s.unavailable
 	s.mu.Unlock()
 	if not != nil {
 		return not
@@ -204,8 +204,8 @@ func (s *session) ready(ctx context.Context) error {
 }
 
 // hear remembers that a coordinator has spoken.
-func (s *session) hear() {
+func (s *session) noteContact() {
 	s.mu.Lock()
-	s.heard = time.Now()
+	s.lastContact = time.Now()
 	s.mu.Unlock()
 }

@@ -28,7 +28,7 @@ type source struct {
 	*session
 	limits cutover.Limits
 	final  migration.FinalState
-	lent   tree.Lent
+	lent   tree.SourceTree
 	dir    string // of this migration, in memory
 
 	pacer     pacer
@@ -60,14 +60,14 @@ type source struct {
 	mayFreeze chan struct{} // closed by CutOver
 	once      sync.Once
 
-	left     bool           // letGo was called
-	ending   sync.WaitGroup // what letGo ends
-	thawedAt time.Time      // when it ran again; guarded by the session's lock
+	copyStopped bool           // letGo was called
+	ending      sync.WaitGroup // what letGo ends
+	thawedAt    time.Time      // when it ran again; guarded by the session's lock
 }
 
 func newSource(s *session) *source {
 	return &source{
-		session: s, limits: cutover.LimitsOf(s.req.Options), final: s.facts().Final,
+		session: s, limits: cutover.LimitsOf(s.req.Options), final: s.snapshot().Final,
 		still: mirror.Still, mayFreeze: make(chan struct{}), noted: make(chan error, 1), dir: s.host.imagesOf(s.req.Migration),
 	}
 }
@@ -96,13 +96,13 @@ func (s *source) connect(ctx context.Context) error {
 	if s.out, err = s.newOutgoing(ctx, s.host.ctx); err != nil {
 		return err
 	}
-	if err := s.out.name(track.FindShared(s.lent.Tree()).Pieces()); err != nil {
+	if err := s.out.announceShared(track.FindShared(s.lent.Tree()).Pieces()); err != nil {
 		return errs.New(errs.KindOf(err), "say what memory the tree shares: %w", err)
 	}
 	own := max(0, s.req.Options.Resolved().Bandwidth)
 	s.host.bandwidth.join(s.req.Migration, own, s.setLimit)
 	kept := s.out.Progress().PagesKept
-	s.mark(func(st *rules.Session) {
+	s.update(func(st *rules.Session) {
 		p := &st.Progress
 		p.Bandwidth, p.PagesKept, p.Tracker, p.Compression = own, kept, s.tracker.Name(), s.req.Options.Compression
 	})
@@ -121,7 +121,7 @@ func (s *source) work(ctx context.Context) error {
 		return err
 	}
 	if s.req.DryRun {
-		return s.rehearse(ctx)
+		return s.dryRun(ctx)
 	}
 	if err := s.sendImage(ctx); err != nil {
 		return err
@@ -149,7 +149,7 @@ func (s *source) takeStance(to pace.Stance) error {
 		return nil
 	}
 	s.told = time.Now()
-	return s.out.tell(rest{Stance: &to})
+	return s.out.tell(sourceStatus{Stance: &to})
 }
 
 // do does an op of rules' programs.
@@ -166,7 +166,7 @@ func (s *source) do(ctx context.Context, op rules.Op) error {
 	case rules.Dump:
 		return s.dumpAndHold(ctx)
 	case rules.WriteFrozen: // while the rest is sent
-		at := s.facts().FrozenAt
+		at := s.snapshot().FrozenAt
 		go func() { s.noted <- s.write(op, rules.Frozen{At: at}) }()
 	case rules.AwaitFrozen:
 		return s.sendingRest(<-s.noted)
@@ -175,9 +175,9 @@ func (s *source) do(ctx context.Context, op rules.Op) error {
 	case rules.Finish:
 		return s.finish(ctx)
 	case rules.TellFrozen, rules.TellStaged:
-		s.say(op, s.takenUp)
+		s.publishStep(op, s.takenUp)
 	case rules.StopCopying:
-		s.letGo()
+		s.stopCopying()
 	default:
 		return s.settle(ctx, op)
 	}
@@ -195,12 +195,12 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 		err = s.lent.Unfence(ctx)
 	case rules.Thaw:
 		if err = s.lent.Thaw(ctx); err == nil {
-			s.mark(func(*rules.Session) { s.thawedAt = time.Now() })
+			s.update(func(*rules.Session) { s.thawedAt = time.Now() })
 		}
 	case rules.Return:
 		s.ending.Wait()
 		s.host.Forget(s.req.Spec.Name) // the tree goes on here
-		err = s.lent.Return(ctx, max(s.ruled().Epoch, s.req.Epoch))
+		err = s.lent.Return(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
 	case rules.EndTree:
 		err = engine.ErrLost // no hold: the keeper has lost it, the tree's cgroup still keeps it from running
 		if s.hold != nil {
@@ -251,8 +251,8 @@ func (s *source) allowFreeze(epoch migration.Epoch) error {
 // A tree that cannot be dumped at the moment, because a connection waits to be accepted, say, runs on for momentPause before it
 // is tried again, at most moments times.
 const (
-	moments     = 8
-	momentPause = 50 * time.Millisecond
+	freezeTries = 8
+	freezePause = 50 * time.Millisecond
 )
 
 // freeze dumps the tree and returns while it is held. A dump that did not come to its hold leaves the tree running, and so
@@ -264,15 +264,15 @@ func (s *source) freeze(ctx context.Context) error {
 			return err
 		}
 		_, err := s.run(ctx, rules.Freezing)
-		if !errors.Is(err, engine.ErrMoment) || !s.lazy() || try == moments { // else pages may have been mapped, which they are once
+		if !errors.Is(err, engine.ErrMoment) || !s.lazy() || try == freezeTries { // else pages may have been mapped, which they are once
 			return err
 		}
-		s.change(fmt.Sprintf("frozen %d times in vain: %s", try, err), func(*workerapi.SessionState) {})
+		s.publish(fmt.Sprintf("frozen %d times in vain: %s", try, err), func(*workerapi.SessionState) {})
 		if err := s.early.wait(ctx); err != nil { // the stream takes one thing after the other
 			return err
 		}
 		select {
-		case <-time.After(momentPause):
+		case <-time.After(freezePause):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -286,10 +286,10 @@ func (s *source) dumpAndHold(ctx context.Context) error {
 	s.setLimit(0)
 	hold, err := s.dump(ctx)
 	s.hold = hold
-	s.mark(func(st *rules.Session) { st.Holds = hold != nil })
+	s.update(func(st *rules.Session) { st.Holds = hold != nil })
 	if err != nil {
 		if hold == nil {
-			s.inTime()
+			s.stopDeadline()
 			s.setFrozen(time.Time{})
 		}
 		return errs.New(errs.KindOf(err), "dump %s: %w", s.req.Spec.Name, err)
@@ -301,7 +301,7 @@ func (s *source) dumpAndHold(ctx context.Context) error {
 }
 
 // setFrozen says since when the tree has not run; the zero time says that it runs.
-func (s *source) setFrozen(at time.Time) { s.mark(func(st *rules.Session) { st.Frozen(at) }) }
+func (s *source) setFrozen(at time.Time) { s.update(func(st *rules.Session) { st.Frozen(at) }) }
 
 // stage sends what is left while the tree is held.
 func (s *source) stage(ctx context.Context) error {
@@ -321,33 +321,33 @@ func (s *source) sendingRest(err error) error {
 
 // finish sends the last word, and returns when the target has said that it has all.
 func (s *source) finish(ctx context.Context) error {
-	if !s.inTime() {
+	if !s.stopDeadline() {
 		return errLate
 	}
-	at := s.facts().FrozenAt
+	at := s.snapshot().FrozenAt
 	s.finalRound(at)
 	s.finishing.Store(true)
-	digest, err := s.out.finish(ctx, rest{FrozenFor: time.Since(at), RanFor: at.Sub(s.told)})
+	digest, err := s.out.finish(ctx, sourceStatus{FrozenFor: time.Since(at), RanFor: at.Sub(s.told)})
 	if err != nil {
 		return errs.New(errs.KindOf(err), "stage %s on %s: %w", s.req.Spec.Name, s.req.Target.Host, err)
 	}
-	s.mark(func(*rules.Session) { s.digest = digest })
+	s.update(func(*rules.Session) { s.digest = digest })
 	return nil
 }
 
 // letGo ends the stream, the tracker and whatever else reads the tree's memory; the tree does not notice. What of that takes time with much memory,
 // or a link that is down, nobody waits for before the tree is given back: it may stand still.
-func (s *source) letGo() {
+func (s *source) stopCopying() {
 	s.host.bandwidth.leave(s.req.Migration)
 	s.caching.end()
 	if s.out != nil {
 		s.out.cut()
 	}
 	out, early, tracker, asked := s.out, s.early, s.tracker, s.asked
-	if s.left { // it is done, or under way
+	if s.copyStopped { // it is done, or under way
 		tracker = nil
 	}
-	s.left = true
+	s.copyStopped = true
 	s.ending.Go(func() {
 		early.end()
 		if asked != nil { // else what is known of the files could be given up beneath who asks
@@ -372,7 +372,7 @@ func (s *source) limit(bytesPerSecond int64) {
 	if bytesPerSecond > 0 {
 		note = fmt.Sprintf("its own limit is %d bytes a second", bytesPerSecond)
 	}
-	s.change(note, func(st *workerapi.SessionState) { st.Progress.Bandwidth = bytesPerSecond })
+	s.publish(note, func(st *workerapi.SessionState) { st.Progress.Bandwidth = bytesPerSecond })
 }
 
 // setLimit is what it may send, by its own limit and its host's.
@@ -383,7 +383,7 @@ func (s *source) setLimit(bytesPerSecond int64) {
 	s.diary.state.Progress.Limit = bytesPerSecond
 }
 
-func (s *source) look(st *workerapi.SessionState) {
+func (s *source) refreshLocked(st *workerapi.SessionState) {
 	switch {
 	case st.FrozenAt.IsZero():
 		st.FrozenFor = 0

@@ -59,7 +59,7 @@ func (c *caching) end() {
 
 // read returns all pages of the images in dir and those that the images leave out, until there is no room for more or
 // ctx is done. An error says why some are missing.
-func (c *caching) read(ctx context.Context, dir string, lent tree.Lent) (*transfer.Kept, error) {
+func (c *caching) read(ctx context.Context, dir string, lent tree.SourceTree) (*transfer.Kept, error) {
 	spaces, err := image.Spaces(dir)
 	if err != nil {
 		return nil, errs.New(errs.Failed, "read images: %w", err)

@@ -55,14 +55,14 @@ func (s *source) cutOver(ctx context.Context) error {
 }
 
 // mustEnd has the cut-over called off if the tree, which stands still from now on, does so for longer than its user allows.
-func (s *source) mustEnd() {
+func (s *source) startDeadline() {
 	if most := s.limits.Longest(); most > 0 {
 		s.late = time.AfterFunc(most, func() { s.callOff(errLate) })
 	}
 }
 
 // inTime lifts that limit, and says whether it has been kept.
-func (s *source) inTime() bool { return s.late == nil || s.late.Stop() }
+func (s *source) stopDeadline() bool { return s.late == nil || s.late.Stop() }
 
 // watchSending calls the cut-over off if the target has taken nothing for a long time of what there is for it.
 func (s *source) watchSending(ctx context.Context) {

@@ -30,7 +30,7 @@ func (s *source) drain(ctx context.Context) error {
 		return nil
 	}
 	s.drains++
-	s.mark(func(st *rules.Session) { st.Progress.Stranded = 0 })
+	s.update(func(st *rules.Session) { st.Progress.Stranded = 0 })
 	return s.gate.Drain(ctx)
 }
 
@@ -48,6 +48,6 @@ func (s *source) checkStranded() error {
 		return errs.New(errs.Failed, "connections are opening or closing (%d): %w", fresh, engine.ErrMoment)
 	}
 	s.log.Warn("connections have not finished opening or closing in time, and break", "connections", all)
-	s.tell(func(p *workerapi.Progress) { p.Stranded = all })
+	s.publishProgress(func(p *workerapi.Progress) { p.Stranded = all })
 	return nil
 }

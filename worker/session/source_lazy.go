@@ -59,9 +59,9 @@ func (s *source) sendMemory(ctx context.Context) error {
 	defer memory.Close()
 	begun := time.Now()
 	defer func() { s.spent("a last look at all of its memory", time.Since(begun)) }()
-	buf := make([]byte, passagePages*image.PageSize)
+	buf := make([]byte, readPages*image.PageSize)
 	for _, sp := range spaces {
-		p := passage{buf: buf, out: s.out, space: sp, changes: s.changed, read: func(addr uint64, buf []byte) error { return memory.Read(sp, addr, buf) }}
+		p := spaceSender{buf: buf, out: s.out, space: sp, changes: s.changed, read: func(addr uint64, buf []byte) error { return memory.Read(sp, addr, buf) }}
 		if err := p.send(ctx, path); err != nil {
 			return errs.New(errs.KindOf(err), "send the memory of %s: %w", sp, err)
 		}
@@ -108,10 +108,10 @@ func (s *source) changes(ctx context.Context) *track.Changes {
 }
 
 // passagePages is how many pages are read at once. A larger buffer costs the freeze more to clear than it saves.
-const passagePages = 32
+const readPages = 32
 
 // passage is one space of a frozen tree on its way into the stream.
-type passage struct {
+type spaceSender struct {
 	out     *outgoing
 	space   image.Space
 	changes *track.Changes
@@ -120,7 +120,7 @@ type passage struct {
 }
 
 // send maps what the pagemap in dir lists: pages that CRIU has written from its file, those that it has left out from the tree.
-func (p *passage) send(ctx context.Context, dir string) error {
+func (p *spaceSender) send(ctx context.Context, dir string) error {
 	id, entries, err := image.ReadPagemap(dir, p.space)
 	if err != nil {
 		return err
@@ -144,7 +144,7 @@ func (p *passage) send(ctx context.Context, dir string) error {
 	return nil
 }
 
-func (p *passage) entry(e image.Entry, written io.Reader) error {
+func (p *spaceSender) entry(e image.Entry, written io.Reader) error {
 	switch {
 	case e.Flags&image.PEPresent != 0:
 		return p.pages(e.Addr, e.End(), e.Flags, func(_ uint64, buf []byte) error {
@@ -167,7 +167,7 @@ func (p *passage) entry(e image.Entry, written io.Reader) error {
 }
 
 // pages maps pages by their content.
-func (p *passage) pages(addr, end uint64, flags uint32, read func(addr uint64, buf []byte) error) error {
+func (p *spaceSender) pages(addr, end uint64, flags uint32, read func(addr uint64, buf []byte) error) error {
 	for addr < end {
 		buf := p.buf[:min(end-addr, uint64(len(p.buf)))]
 		if err := read(addr, buf); err != nil {

@@ -68,7 +68,7 @@ func (s *source) round(ctx context.Context) error {
 		return errs.New(errs.KindOf(err), "round %d of %s: %w", n, s.req.Spec.Name, err)
 	}
 	if was := s.progress().Tracker; stats.Fallback != "" && (was != s.tracker.Name() || n == 1) {
-		s.change(stats.Fallback, func(st *workerapi.SessionState) { st.Progress.Tracker = s.tracker.Name() })
+		s.publish(stats.Fallback, func(st *workerapi.SessionState) { st.Progress.Tracker = s.tracker.Name() })
 	}
 	s.rounds = append(s.rounds, cutover.Round{Since: since, Throttle: throttle, Limit: s.progress().Limit, Paced: paced, Closing: s.stance == pace.Closing, Files: files, Round: workerapi.Round{
 		N: n, Track: stats, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
@@ -79,7 +79,7 @@ func (s *source) round(ctx context.Context) error {
 		s.rounds = append([]cutover.Round(nil), s.rounds[1:]...)
 	}
 	now := s.out.Progress()
-	s.tell(func(p *workerapi.Progress) {
+	s.publishProgress(func(p *workerapi.Progress) {
 		p.Round, p.PagesSent, p.PagesFound, p.WireBytes, p.PagesLeft, p.TimeLeft = n, now.PagesSent, now.PagesFound, now.WireBytes, 0, 0
 		p.PagesTotal = max(stats.Scanned, stats.Emitted)
 		p.Rounds = p.Rounds[:0:0]
@@ -107,7 +107,7 @@ func (s *source) load() float64 {
 // finalRound reports the pass in the freeze.
 func (s *source) finalRound(frozenAt time.Time) {
 	cost := s.out.FinalReport()
-	s.tell(func(p *workerapi.Progress) {
+	s.publishProgress(func(p *workerapi.Progress) {
 		p.Rounds = append(p.Rounds[:len(p.Rounds):len(p.Rounds)], workerapi.Round{
 			N: p.Round + 1, Final: true, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(frozenAt),
 		})
@@ -138,7 +138,7 @@ func (s *source) reporting(n int) (stop func()) {
 func (s *source) report(n int, before transfer.Progress) {
 	now := s.out.Progress()
 	looked := now.PagesOffered - before.PagesOffered
-	s.tell(func(p *workerapi.Progress) {
+	s.publishProgress(func(p *workerapi.Progress) {
 		if p.PagesTotal == 0 { // no round has counted them yet
 			p.PagesTotal = uint64(max(s.req.Inventory.RSS, 0)) / image.PageSize
 		}
@@ -151,7 +151,7 @@ func (s *source) report(n int, before transfer.Progress) {
 }
 
 // tell changes the progress and makes it an event.
-func (s *source) tell(f func(*workerapi.Progress)) {
+func (s *source) publishProgress(f func(*workerapi.Progress)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.diary.state.Progress)
@@ -225,7 +225,7 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 // dump fails: then it returns at once, because the tree runs, and its address stays hidden until it has returned. What is being sent goes on in ctx.
 func (s *source) atFreeze(ctx, frozen context.Context) error {
 	s.setFrozen(time.Now())
-	s.mustEnd()
+	s.startDeadline()
 	s.still = mirror.Still
 	if err := s.sameTmpfs(); err != nil {
 		return err
@@ -268,7 +268,7 @@ func (s *source) openImages() (*os.File, error) {
 // sendRest sends what has not gone while CRIU dumped: the last changes of the tree's files, CRIU's images, and the
 // tree's memory if CRIU has left it out.
 func (s *source) sendRest(ctx context.Context) error {
-	if _, err := s.carry(ctx, mirror.Look{When: s.still, Last: true, Since: s.facts().FrozenAt}); err != nil {
+	if _, err := s.carry(ctx, mirror.Look{When: s.still, Last: true, Since: s.snapshot().FrozenAt}); err != nil {
 		return errs.New(errs.KindOf(err), "carry files: %w", err)
 	}
 	path := filepath.Join(s.dir, "dump")

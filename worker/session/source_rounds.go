@@ -56,7 +56,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 		if state = next; do == cutover.Freeze && !asked {
 			asked = true
 			note := s.overBudget(state, expected)
-			s.change(note, func(st *workerapi.SessionState) { st.Step, st.Progress.Note = workerapi.StepReady, note })
+			s.publish(note, func(st *workerapi.SessionState) { st.Step, st.Progress.Note = workerapi.StepReady, note })
 		}
 		granted, wait := s.mayFreeze, state.Rest(s.limits, s.rounds[len(s.rounds)-1])
 		if !asked || s.limits.Strict && do != cutover.Freeze { // it was quiet when it asked, and is not any more
@@ -82,7 +82,7 @@ func (s *source) sayWait(do cutover.Choice, state cutover.State) {
 		why = state.Waits(s.limits, time.Now().UTC())
 	}
 	if why.Code != s.progress().Waits.Code {
-		s.tell(func(p *workerapi.Progress) { p.Waits = why })
+		s.publishProgress(func(p *workerapi.Progress) { p.Waits = why })
 	}
 }
 
@@ -130,7 +130,7 @@ func (s *source) mayThrottle() (err error) {
 	}
 	if s.tracker.Name() == "softdirty" { // its rounds are CRIU's, which refuses a tree that a pulse has frozen
 		s.limits.Throttle = 0
-		s.change("the tree cannot be slowed down: the softdirty tracker needs it unfrozen", func(*workerapi.SessionState) {})
+		s.publish("the tree cannot be slowed down: the softdirty tracker needs it unfrozen", func(*workerapi.SessionState) {})
 		return nil
 	}
 	if s.throttle, err = s.lent.Throttle(); err != nil {
@@ -153,7 +153,7 @@ func (s *source) setThrottle(percent int) error {
 	if err := s.throttle.Set(percent); err != nil {
 		return errs.New(errs.KindOf(err), "slow %s down: %w", s.req.Spec.Name, err)
 	}
-	s.change(fmt.Sprintf("taking %d %% of its time from the tree, by %s", percent, s.throttle.How()), func(st *workerapi.SessionState) { st.Progress.Throttle = percent })
+	s.publish(fmt.Sprintf("taking %d %% of its time from the tree, by %s", percent, s.throttle.How()), func(st *workerapi.SessionState) { st.Progress.Throttle = percent })
 	return nil
 }
 
@@ -168,6 +168,6 @@ func (s *source) unthrottle(ctx context.Context) error {
 		return errs.New(errs.KindOf(err), "let %s run as fast as before: %w", s.req.Spec.Name, err)
 	}
 	s.slowed = false
-	s.tell(func(p *workerapi.Progress) { p.Throttle = 0 })
+	s.publishProgress(func(p *workerapi.Progress) { p.Throttle = 0 })
 	return s.write(rules.WriteThrottled, nil)
 }

@@ -16,7 +16,7 @@ func (s *session) run(ctx context.Context, p rules.Program) (rules.Op, error) {
 			continue
 		}
 		var goesOn bool
-		instead := s.giveUp(err, func(st *rules.Session) (p rules.Program) {
+		instead := s.onFailure(err, func(st *rules.Session) (p rules.Program) {
 			p, goesOn = st.Else(op, err)
 			return p
 		})
@@ -50,11 +50,11 @@ func (s *session) tryAll(ctx context.Context, p rules.Program) {
 
 func (s *session) step(ctx context.Context, op rules.Op) error {
 	s.halt(op)
-	s.mark(func(st *rules.Session) { st.Begin(op) })
+	s.update(func(st *rules.Session) { st.Begin(op) })
 	if err := s.do(ctx, op); err != nil {
 		return err
 	}
-	s.mark(func(st *rules.Session) { st.Done(op, s.ruling.Verdict) })
+	s.update(func(st *rules.Session) { st.Done(op, s.ruling.Verdict) })
 	return nil
 }
 
@@ -63,26 +63,26 @@ func (s *session) do(ctx context.Context, op rules.Op) error {
 	switch op {
 	case rules.EndWork:
 		s.stop()
-		return s.workOver(ctx)
+		return s.awaitWork(ctx)
 	case rules.AwaitWork:
-		return s.workOver(ctx)
+		return s.awaitWork(ctx)
 	case rules.WriteOpen:
-		return s.write(op, remembered(s.req))
+		return s.write(op, forJournal(s.req))
 	case rules.WriteVerdict, rules.WriteRuled:
-		return s.write(op, s.ruled())
+		return s.write(op, s.currentRuling())
 	case rules.WriteEnded: // ended before it began
 		return s.write(op, rules.Ruling{Verdict: migration.Abort, Epoch: s.req.Epoch})
 	case rules.WriteOpened, rules.WriteFreeze, rules.WriteThawed, rules.WriteHold, rules.WriteConfirm, rules.WriteConfirmed:
 		return s.write(op, nil)
 	case rules.TellOpen:
-		s.say(op, "opened")
+		s.publishStep(op, "opened")
 	case rules.TellVerdict:
-		s.say(op, "verdict "+string(s.ruled().Verdict))
+		s.publishStep(op, "verdict "+string(s.currentRuling().Verdict))
 	case rules.TellUndone, rules.TellDone:
-		s.say(op, "")
-		s.host.giveBack()
+		s.publishStep(op, "")
+		s.host.freeMemoryIfIdle()
 	case rules.TellFailed:
-		s.sayFailed()
+		s.publishFailure()
 	default:
 		return s.side.do(ctx, op)
 	}
@@ -90,14 +90,14 @@ func (s *session) do(ctx context.Context, op rules.Op) error {
 }
 
 // ruled is the verdict that is being acted on.
-func (s *session) ruled() rules.Ruling {
+func (s *session) currentRuling() rules.Ruling {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ruling
 }
 
 // sayFailed tells coordinators why the session cannot go on.
-func (s *session) sayFailed() {
+func (s *session) publishFailure() {
 	s.mu.Lock()
 	err := s.failed
 	s.mu.Unlock()
@@ -109,7 +109,7 @@ func (s *session) sayFailed() {
 }
 
 // say tells coordinators that op's step has been reached.
-func (s *session) say(op rules.Op, note string) {
+func (s *session) publishStep(op rules.Op, note string) {
 	s.event(note, func(st *rules.Session) {
 		st.Done(op, s.ruling.Verdict)
 		if s.digest != "" {

@@ -26,18 +26,18 @@ import (
 // target is the side that gets the tree and lets it run only when a verdict says so.
 type target struct {
 	*session
-	final migration.FinalState
-	shell tree.Shell
+	final       migration.FinalState
+	reservation tree.Reservation
 
-	channels chan *channel
-	stream   *transfer.Receiver // of the work, as is
-	in       *incoming          // what comes in by it
-	ahead    *restoring         // what comes in is restored by it
-	apart    bool               // memory does not come with the images
-	fills    bool               // and is being filled in
-	hold     engine.Hold
-	pid      int       // of the root, from the hold on
-	frozeAt  time.Time // since when the source's tree has not run
+	channels   chan *channel
+	stream     *transfer.Receiver // of the work, as is
+	in         *incoming          // what comes in by it
+	ahead      *restoring         // what comes in is restored by it
+	lazyMemory bool               // memory does not come with the images
+	fills      bool               // and is being filled in
+	hold       engine.Hold
+	pid        int       // of the root, from the hold on
+	frozeAt    time.Time // since when the source's tree has not run
 
 	once    sync.Once
 	copied  chan struct{} // closed when the copy is complete or given up
@@ -55,7 +55,7 @@ type target struct {
 }
 
 func newTarget(s *session) *target {
-	return &target{session: s, final: s.facts().Final, channels: make(chan *channel), settled: make(chan struct{}), copied: make(chan struct{})}
+	return &target{session: s, final: s.snapshot().Final, channels: make(chan *channel), settled: make(chan struct{}), copied: make(chan struct{})}
 }
 
 // reserve reserves what the tree will need.
@@ -63,7 +63,7 @@ func (t *target) reserve(ctx context.Context) (err error) {
 	if err := t.reserveMemory(); err != nil {
 		return err
 	}
-	if t.shell, err = t.host.cfg.Trees.Reserve(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration); err != nil {
+	if t.reservation, err = t.host.cfg.Trees.Reserve(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration); err != nil {
 		t.host.memory.Release(t.req.Migration)
 		return errs.New(errs.KindOf(err), "make a place for the tree: %w", err)
 	}
@@ -82,11 +82,11 @@ func (t *target) do(ctx context.Context, op rules.Op) error {
 	case rules.VouchFor:
 		return t.vouchFor(ctx, t.in.fill)
 	case rules.WriteHeld:
-		return t.write(op, rules.Held{Pid: t.pid, Digest: t.facts().Digest})
+		return t.write(op, rules.Held{Pid: t.pid, Digest: t.snapshot().Digest})
 	case rules.TellStaged:
-		t.say(op, "")
+		t.publishStep(op, "")
 	case rules.TellHeld:
-		t.sayHeld()
+		t.publishHeld()
 	default:
 		return t.settle(ctx, op)
 	}
@@ -100,7 +100,7 @@ type channel struct {
 }
 
 // takeStance takes the stance that the source asks for.
-func (t *target) takeStance(s pace.Stance) { t.pacer.take(t.host.cfg.Nice, s, t.shell.Cgroup()) }
+func (t *target) takeStance(s pace.Stance) { t.pacer.take(t.host.cfg.Nice, s, t.reservation.Cgroup()) }
 
 // decided says that a verdict has been acted on.
 func (t *target) decided() {
@@ -110,7 +110,7 @@ func (t *target) decided() {
 
 // take hands a page channel of the source to the session and returns when it has been used up. There may be several, at once
 // and one after the other: they say in the stream which of them replaces which.
-func (t *target) take(ctx context.Context, conn net.Conn) error {
+func (t *target) servePages(ctx context.Context, conn net.Conn) error {
 	if st := t.state(); st.Step != workerapi.StepOpen {
 		return errs.New(errs.Conflict, "migration %s of %s takes pages while it is open; it is %s", st.Migration, st.Workload, st.Step)
 	}
@@ -131,7 +131,7 @@ func (t *target) take(ctx context.Context, conn net.Conn) error {
 
 // tellFiles tells the source which files are here already, until the copy is complete or given up.
 func (t *target) tellFiles(ctx context.Context, conn net.Conn) error {
-	teller, ok := t.shell.(tree.Teller)
+	teller, ok := t.reservation.(tree.Teller)
 	if !ok || t.state().Step != workerapi.StepOpen {
 		return errs.New(errs.Conflict, "migration %s takes no files", t.req.Migration)
 	}
@@ -151,7 +151,7 @@ func (t *target) tellFiles(ctx context.Context, conn net.Conn) error {
 // work receives the copy, rebuilds the tree from it and holds it.
 func (t *target) work(ctx context.Context) error {
 	defer close(t.copied)
-	in := &incoming{ctx: ctx, shell: t.shell, migration: t.req.Migration, epoch: t.req.Epoch, tree: t.req.Inventory.Memory(), room: t.host.memory.StoreRoom(t.req.Migration), take: t.takeStance}
+	in := &incoming{ctx: ctx, reservation: t.reservation, migration: t.req.Migration, epoch: t.req.Epoch, tree: t.req.Inventory.Memory(), room: t.host.memory.StoreRoom(t.req.Migration), take: t.takeStance}
 	in.shared, in.begun = sharedmem.New(t.req.Inventory.Memory().Distinct), make(chan struct{})
 	in.lean = t.lean
 	defer in.shared.Close()
@@ -173,7 +173,7 @@ func (t *target) work(ctx context.Context) error {
 	defer in.fill.close()
 	if cached := t.host.memory.Take(t.req.Spec.Name); cached != nil {
 		keep = true
-		t.stock(ctx, store, cached)
+		t.seedStore(ctx, store, cached)
 	}
 	t.stream, t.in = stream, in
 	t.ahead = t.restoreAhead(ctx)
@@ -219,7 +219,7 @@ func (t *target) receive(ctx context.Context, stream *transfer.Receiver, in *inc
 			return ctx.Err()
 		}
 		if errors.Is(end.err, transfer.ErrLost) && ctx.Err() == nil {
-			t.change("lost a connection to the source: "+end.err.Error(), func(*workerapi.SessionState) {})
+			t.publish("lost a connection to the source: "+end.err.Error(), func(*workerapi.SessionState) {})
 			continue
 		}
 		if end.err != nil {
@@ -229,7 +229,7 @@ func (t *target) receive(ctx context.Context, stream *transfer.Receiver, in *inc
 			t.log.Info("part of the store is on a disk", "bytes", n*transfer.PageSize, "of", int64(end.got.Slots)*transfer.PageSize)
 		}
 		t.frozeAt = in.since
-		t.mark(func(*rules.Session) { t.digest = hex.EncodeToString(end.got.Root[:]) })
+		t.update(func(*rules.Session) { t.digest = hex.EncodeToString(end.got.Root[:]) })
 		return nil
 	}
 }
@@ -277,12 +277,12 @@ func (t *target) restore(ctx context.Context) error {
 
 // rebuild rebuilds the tree once its images are complete.
 func (t *target) rebuild(ctx context.Context, complete <-chan struct{}) error {
-	dir, err := os.Open(t.shell.Images())
+	dir, err := os.Open(t.reservation.Images())
 	if err != nil {
 		return errs.New(errs.Failed, "open images: %w", err)
 	}
 	defer dir.Close()
-	inherit, closeAll, err := openInherited(t.shell.Inherit())
+	inherit, closeAll, err := openInherited(t.reservation.Inherit())
 	if err != nil {
 		return err
 	}
@@ -294,18 +294,18 @@ func (t *target) rebuild(ctx context.Context, complete <-chan struct{}) error {
 	}
 	given := t.in.shared.Inherit()
 	maps.Copy(given, inherit)
-	t.hold, err = t.shell.Engine().Restore(ctx, engine.RestoreRequest{
-		Images: dir, Options: t.shell.Options(), FinalState: t.final, Cgroup: t.shell.Cgroup(), Inherit: given,
+	t.hold, err = t.reservation.Engine().Restore(ctx, engine.RestoreRequest{
+		Images: dir, Options: t.reservation.Options(), FinalState: t.final, Cgroup: t.reservation.Cgroup(), Inherit: given,
 		AtReady: func(ctx context.Context) (lazy bool, err error) {
 			select {
 			case <-complete:
 			case <-ctx.Done():
 				return false, ctx.Err()
 			}
-			if t.apart = t.in.fill != nil && t.in.fill.pages > 0; t.apart {
+			if t.lazyMemory = t.in.fill != nil && t.in.fill.pages > 0; t.lazyMemory {
 				err = t.in.fill.seal()
 			}
-			return t.apart, errors.Join(err, t.in.shared.Finish(t.shell.Images()), image.MapReservations(t.shell.Images()))
+			return t.lazyMemory, errors.Join(err, t.in.shared.Finish(t.reservation.Images()), image.MapReservations(t.reservation.Images()))
 		},
 	})
 	if err != nil {
@@ -316,7 +316,7 @@ func (t *target) rebuild(ctx context.Context, complete <-chan struct{}) error {
 
 // vouchFor returns when the held tree may be released as far as its memory goes.
 func (t *target) vouchFor(ctx context.Context, memory *memory) error {
-	if !t.apart {
+	if !t.lazyMemory {
 		return nil
 	}
 	filled, err := t.awaitFill(ctx, memory)
@@ -325,8 +325,8 @@ func (t *target) vouchFor(ctx context.Context, memory *memory) error {
 }
 
 // sayHeld tells that the tree is held, and looks out for what may become of it.
-func (t *target) sayHeld() {
-	t.say(rules.TellHeld, t.takenUp)
+func (t *target) publishHeld() {
+	t.publishStep(rules.TellHeld, t.takenUp)
 	go t.watchHold(t.host.ctx)
 	if t.fills {
 		go t.watchFilling(t.host.ctx)
@@ -344,12 +344,12 @@ func (t *target) watchHold(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	ctx, free, err := t.act(ctx)
+	ctx, free, err := t.beginAction(ctx)
 	if err != nil {
 		return
 	}
 	defer free()
-	t.tryAll(ctx, t.giveUp(errs.New(errs.Failed, "the engine that held %s on %s has died: %w", t.req.Spec.Name, t.host.cfg.Host, engine.ErrLost).
+	t.tryAll(ctx, t.onFailure(errs.New(errs.Failed, "the engine that held %s on %s has died: %w", t.req.Spec.Name, t.host.cfg.Host, engine.ErrLost).
 		WithNext("nothing of it has run here; migrate again"), (*rules.Session).HoldLost))
 }
 

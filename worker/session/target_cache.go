@@ -8,12 +8,12 @@ import (
 )
 
 // stockFor bounds how long a store is filled with pages that were kept: its source waits.
-const stockFor = 5 * time.Second
+const seedTimeout = 5 * time.Second
 
 // stock fills the store of a stream with cached pages of the tree. A move works as well without them.
-func (t *target) stock(ctx context.Context, store *transfer.Store, cached *transfer.Kept) {
+func (t *target) seedStore(ctx context.Context, store *transfer.Store, cached *transfer.Kept) {
 	begun, had := time.Now(), cached.Pages()
-	limited, cancel := context.WithTimeout(ctx, stockFor)
+	limited, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
 	n, err := store.Stock(limited, cached)
 	t.log.Info("cached pages are in the store", "pages", n, "of", had, "took", time.Since(begun), "error", err)

@@ -22,15 +22,15 @@ func (t *target) settle(ctx context.Context, op rules.Op) error {
 	case rules.LetRun:
 		return t.letRun(ctx)
 	case rules.Accept:
-		if err := t.shell.Accept(ctx, t.pid, rules.Brings(migration.Commit, t.req.Epoch), t.final == migration.Stopped); err != nil {
+		if err := t.reservation.Accept(ctx, t.pid, rules.Brings(migration.Commit, t.req.Epoch), t.final == migration.Stopped); err != nil {
 			return errs.New(errs.KindOf(err), "accept the tree: %w", err)
 		}
 	case rules.SeeAlive:
 		_, err := t.seeAlive(ctx)
 		return err
 	case rules.TellReleased:
-		t.mark(func(*rules.Session) { t.unsynced = true })
-		t.say(op, t.takenUp)
+		t.update(func(*rules.Session) { t.unsynced = true })
+		t.publishStep(op, t.takenUp)
 		go t.probation(t.host.ctx)
 		go t.syncFiles(t.host.ctx)
 	case rules.Refuse:
@@ -38,9 +38,9 @@ func (t *target) settle(ctx context.Context, op rules.Op) error {
 	case rules.Discard:
 		return t.discard(ctx)
 	case rules.Kill:
-		return t.shell.Engine().Kill(ctx, engine.Tree{Pid: t.pid, Cgroup: t.shell.Cgroup()})
+		return t.reservation.Engine().Kill(ctx, engine.Tree{Pid: t.pid, Cgroup: t.reservation.Cgroup()})
 	case rules.DropImages: // the tree has outlived them
-		return errors.Join(t.shell.Keep(ctx), removeImages(t.shell.Images()))
+		return errors.Join(t.reservation.Keep(ctx), removeImages(t.reservation.Images()))
 	case rules.Deny:
 		return t.deny()
 	case rules.NoteDead: // the session takes note of it
@@ -90,11 +90,11 @@ func (t *target) refuse(ctx context.Context) {
 
 // discard kills what the engine could not, and removes its place.
 func (t *target) discard(ctx context.Context) error {
-	if err := t.shell.Discard(ctx); err != nil {
+	if err := t.reservation.Discard(ctx); err != nil {
 		return errs.New(errs.KindOf(err), "remove the copy: %w", errors.Join(err, t.refusal))
 	}
 	t.host.memory.Release(t.req.Migration)
-	t.cachePages(!t.facts().Ran)
+	t.cachePages(!t.snapshot().Ran)
 	return nil
 }
 
@@ -126,7 +126,7 @@ func (t *target) probation(ctx context.Context) {
 
 // seeAlive looks whether the released tree's root lives. Of one that has crashed, whatever is left is killed.
 func (t *target) seeAlive(ctx context.Context) (alive bool, err error) {
-	alive, code, signal := t.shell.Alive()
+	alive, code, signal := t.reservation.Alive()
 	switch {
 	case alive:
 		return true, nil
@@ -135,12 +135,12 @@ func (t *target) seeAlive(ctx context.Context) (alive bool, err error) {
 			return false, err
 		}
 	}
-	t.passed(code, signal)
+	t.recordExit(code, signal)
 	return false, nil
 }
 
 // passed notes that the released tree's root has ended.
-func (t *target) passed(code *int, signal int) {
+func (t *target) recordExit(code *int, signal int) {
 	t.mu.Lock()
 	t.filling = tree.Filling{Over: true} // nobody waits for its memory any more
 	t.mu.Unlock()
@@ -148,7 +148,7 @@ func (t *target) passed(code *int, signal int) {
 	t.event("the tree's root has ended", func(st *rules.Session) { st.Passed(code, signal) })
 }
 
-func (t *target) look(st *workerapi.SessionState) {
+func (t *target) refreshLocked(st *workerapi.SessionState) {
 	st.FrozenFor, st.ReleasedAt = t.blackout, t.freed
 	st.Filling = nil
 	if f := t.filling; f.All > 0 && !f.Over || t.unsynced {
@@ -160,17 +160,17 @@ func (t *target) look(st *workerapi.SessionState) {
 // source, and its files, are not ended before. A tree whose files the disks do not take is killed, and the source brought back.
 func (t *target) syncFiles(ctx context.Context) {
 	begun := time.Now()
-	err := t.shell.Sync(ctx)
+	err := t.reservation.Sync(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return // the next worker does it again
 	case err == nil:
-		t.mark(func(*rules.Session) { t.unsynced = false })
+		t.update(func(*rules.Session) { t.unsynced = false })
 		t.log.Info("the files are on the disk", "took", time.Since(begun))
-		t.change("the files are on the disk", func(*workerapi.SessionState) {})
+		t.publish("the files are on the disk", func(*workerapi.SessionState) {})
 		return
 	}
-	for !t.incomplete(ctx, errs.New(errs.KindOf(err), "write the files of %s to the disks of %s: %w", t.req.Spec.Name, t.host.cfg.Host, err)) {
+	for !t.killIncomplete(ctx, errs.New(errs.KindOf(err), "write the files of %s to the disks of %s: %w", t.req.Spec.Name, t.host.cfg.Host, err)) {
 		select {
 		case <-time.After(lookAlive):
 		case <-ctx.Done():

@@ -17,7 +17,7 @@ const findEvery = 2 * time.Second
 // knows: the journal was damaged and moved away, or an opening failed and could not be undone. Such a session asks for the migration's verdict. Until it
 // has one, a tree that is frozen stays so.
 func (r *Registry) findUnknown() {
-	untilOver(r.ctx, 0, func() (over bool) {
+	retry(r.ctx, 0, func() (over bool) {
 		for _, part := range r.cfg.Trees.Parts(r.ctx) {
 			if _, err := r.find(part.Migration); err == nil {
 				continue

@@ -23,8 +23,8 @@ const (
 )
 
 // wantedBy returns what a target wants of its source, nil if nothing.
-func wantedBy(shell tree.Shell) *workerapi.Wanted {
-	if w, ok := shell.(tree.Wanting); ok {
+func wantedBy(reservation tree.Reservation) *workerapi.Wanted {
+	if w, ok := reservation.(tree.Wanting); ok {
 		return w.Wanted()
 	}
 	return nil
@@ -49,9 +49,9 @@ func (s *source) supply(ctx context.Context) error {
 	case w.Root && s.req.Inventory.Root == nil:
 		return errs.New(errs.Forbidden, "%s asks for a root that does not move", s.req.Target.Host)
 	case w.Root:
-		s.change("its root file system comes along", func(*workerapi.SessionState) {})
+		s.publish("its root file system comes along", func(*workerapi.SessionState) {})
 	case len(w.Programs) > 0:
-		s.change(fmt.Sprintf("%d of its programs and libraries come along", len(w.Programs)), func(*workerapi.SessionState) {})
+		s.publish(fmt.Sprintf("%d of its programs and libraries come along", len(w.Programs)), func(*workerapi.SessionState) {})
 	}
 	return supplier.Supply(ctx, w)
 }
@@ -74,7 +74,7 @@ func (s *source) wanted(ctx context.Context) (w workerapi.Wanted, err error) {
 func (t *target) answerFiles(ctx context.Context, teller tree.Teller, conn io.ReadWriter) error {
 	in := bufio.NewReader(conn)
 	if first, err := in.Peek(1); err == nil && first[0] == askWanted {
-		return json.NewEncoder(conn).Encode(wantedBy(t.shell))
+		return json.NewEncoder(conn).Encode(wantedBy(t.reservation))
 	}
 	if first, err := in.Peek(1); err == nil && (first[0] == askImage || first[0] == askRecords) {
 		about, _ := in.ReadByte() // it is there

@@ -6,7 +6,7 @@ import (
 )
 
 // LentContainer is a Lent that is a container. A ContainerShell is at the other end of conn.
-type LentContainer interface {
+type SourceContainer interface {
 	// SendImage returns when the target has the container's image. It says whether that was sent.
 	SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error)
 	// SendRecords returns when the target's manager waits for the tree. That manager is locked from then until the
@@ -15,7 +15,7 @@ type LentContainer interface {
 }
 
 // ContainerShell is a Shell for a container. Its engine begins a restore only after TakeRecords.
-type ContainerShell interface {
+type ContainerReservation interface {
 	TakeImage(ctx context.Context, conn io.ReadWriter) error
 	TakeRecords(ctx context.Context, conn io.ReadWriter) error
 }

@@ -21,13 +21,13 @@ import (
 type Host interface {
 	// Lend gives the tree of a workload that runs here to a migration; until it is given back the workload's state is
 	// "migrating" and no other migration, stop or checkpoint may touch it (errs.Conflict).
-	Lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (Lent, error)
+	Lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (SourceTree, error)
 	// Reserve makes the place a tree will be restored into: keeper, cgroup, network namespace with the workload's address
 	// behind a fence, root and mounts, log files. Reserving twice for one migration returns the same shell.
-	Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (Shell, error)
+	Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (Reservation, error)
 	// Find returns what a migration was lent or reserved before this worker started, from what the keeper still holds.
 	// Either may be nil; errs.NotFound if both are.
-	Find(ctx context.Context, id migration.ID) (Lent, Shell, error)
+	Find(ctx context.Context, id migration.ID) (SourceTree, Reservation, error)
 	// Parts lists the trees that are lent to migrations, and the places that are reserved for them.
 	Parts(ctx context.Context) []Part
 	// Vacate removes the files that a migration's tree has left on this host, if the tree has died with an earlier boot of the host, and puts back what
@@ -49,7 +49,7 @@ type Part struct {
 }
 
 // Lent is a source's tree for the time of a migration.
-type Lent interface {
+type SourceTree interface {
 	Tree() engine.Tree
 	Engine() engine.Engine // drives CRIU in the workload's keeper: its holds outlive this process
 	Options() engine.Options
@@ -149,7 +149,7 @@ type CarriedFile struct {
 }
 
 // Shell is a target's place for a tree.
-type Shell interface {
+type Reservation interface {
 	Cgroup() string
 	Engine() engine.Engine
 	Options() engine.Options    // for the restore: external mounts and namespaces mapped to this host's

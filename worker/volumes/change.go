@@ -87,7 +87,7 @@ func MakeAll(path string, mode uint32, note func(path string)) error {
 		} else if err != nil {
 			return err
 		}
-		if err := (Dress{UID: os.Geteuid(), GID: os.Getegid(), Mode: mode}).putOn(d); err != nil {
+		if err := (Ownership{UID: os.Geteuid(), GID: os.Getegid(), Mode: mode}).putOn(d); err != nil {
 			return err
 		}
 		if note != nil {

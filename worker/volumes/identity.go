@@ -46,24 +46,24 @@ func identityOf(dir int, name string) (Identity, error) {
 }
 
 // Dress is a directory's owner and mode.
-type Dress struct {
+type Ownership struct {
 	UID  int    `json:"uid"`
 	GID  int    `json:"gid"`
 	Mode uint32 `json:"mode"` // with the set-id and sticky bits
 }
 
-func dressOf(path string) (Dress, error) {
+func ownershipOf(path string) (Ownership, error) {
 	var st unix.Stat_t
 	err := in("lstat", path, func(dir int, name string) error { return unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) })
 	if err != nil {
-		return Dress{}, err
+		return Ownership{}, err
 	}
-	return Dress{UID: int(st.Uid), GID: int(st.Gid), Mode: st.Mode & 0o7777}, nil
+	return Ownership{UID: int(st.Uid), GID: int(st.Gid), Mode: st.Mode & 0o7777}, nil
 }
 
 // putOn gives the directory this owner and mode; the zero Dress changes nothing.
-func (d Dress) putOn(path string) error {
-	if d == (Dress{}) {
+func (d Ownership) putOn(path string) error {
+	if d == (Ownership{}) {
 		return nil
 	}
 	dir, err := openDir(path)
@@ -77,5 +77,5 @@ func (d Dress) putOn(path string) error {
 // closeToOthers makes a directory this process's user's alone, until its own owner and mode arrive.
 func closeToOthers(path string) error {
 	changing()
-	return Dress{UID: os.Geteuid(), GID: os.Getegid(), Mode: 0o700}.putOn(path)
+	return Ownership{UID: os.Geteuid(), GID: os.Getegid(), Mode: 0o700}.putOn(path)
 }

@@ -123,7 +123,7 @@ func TestAVolumeThatComesIsNobodyElsesToRead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if is, err := dressOf(g.host); err != nil || is != (Dress{Mode: 0o700}) {
+		if is, err := ownershipOf(g.host); err != nil || is != (Ownership{Mode: 0o700}) {
 			t.Errorf("within %t: it is %+v, %v", within, is, err)
 		}
 		if err := v.PutBack(); err != nil {

@@ -28,8 +28,8 @@ type Volume struct {
 	// SetAside is where what stood in the directory is kept while the workload is here, "" if the directory was not there.
 	SetAside string `json:"set_aside,omitempty"`
 	// Within says that the directory cannot be renamed, as a mount point cannot: SetAside lies inside it, and Was is how the directory was.
-	Within bool  `json:"within,omitempty"`
-	Was    Dress `json:"was,omitzero"`
+	Within bool      `json:"within,omitempty"`
+	Was    Ownership `json:"was,omitzero"`
 	// Inner says that the directory lies in that of another volume of the workload: it comes and leaves with that.
 	Inner bool `json:"inner,omitempty"`
 	// Dir tells the directory that was made for the workload from any other that has its name later.
@@ -67,7 +67,7 @@ func Incoming(v workload.Volume, all []workload.Volume) (Volume, error) {
 // or EBUSY.
 func (v *Volume) StayWithin() (err error) {
 	v.Within, v.SetAside = true, free(filepath.Join(v.Host, asideName))
-	v.Was, err = dressOf(v.Host)
+	v.Was, err = ownershipOf(v.Host)
 	return err
 }
 

@@ -67,7 +67,7 @@ func (s *service) departs() {
 }
 
 // Keep implements tree.Shell.
-func (s *shell) Keep(ctx context.Context) error {
+func (s *reservation) Keep(ctx context.Context) error {
 	done, err := s.e.take(ctx)
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (s *shell) Keep(ctx context.Context) error {
 }
 
 // ownsAtLast says whether the service manager has r's tree as the service's, and first gives it one that was rebuilt in the service's cgroup.
-func (h *Host) ownsAtLast(ctx context.Context, e *entry, r *record) (bool, error) {
+func (h *Host) handToManager(ctx context.Context, e *entry, r *record) (bool, error) {
 	owns, err := r.Service.Owns(ctx, r.Pid)
 	if err != nil {
 		return false, err

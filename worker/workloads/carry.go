@@ -47,7 +47,7 @@ const settledAfter = 100 * time.Millisecond
 func (l *lent) Carry(ctx context.Context, f func(tree.CarriedFile, io.Reader) error) error {
 	l.h.mu.Lock()
 	if l.e.carried == nil || l.e.carrier != l.id {
-		l.e.carryAnew(l.id)
+		l.e.resetCarriedLocked(l.id)
 		l.e.carried = map[fileKey]signature{}
 	}
 	c := carrier{seen: l.e.carried, send: f, mapped: mappedFiles(l.group()), now: l.now}

@@ -21,7 +21,7 @@ import (
 )
 
 // pair is a source's tree and a target's shell with one private and one shared volume each, without processes.
-func pair(t *testing.T) (from, to string, l *lent, s *shell) {
+func pair(t *testing.T) (from, to string, l *lent, s *reservation) {
 	t.Helper()
 	dir := t.TempDir()
 	from, to = filepath.Join(dir, "from"), filepath.Join(dir, "to")
@@ -35,12 +35,12 @@ func pair(t *testing.T) (from, to string, l *lent, s *shell) {
 		}
 	}
 	l = &lent{h: h, e: &entry{name: "w"}, id: "m", now: time.Now, rec: record{Spec: spec, Place: place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: from}}, shared}}}}
-	s = &shell{h: g, e: &entry{name: "w"}, rec: record{Spec: spec, Place: place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: to}}, shared}}}}
+	s = &reservation{h: g, e: &entry{name: "w"}, rec: record{Spec: spec, Place: place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: to}}, shared}}}}
 	return from, to, l, s
 }
 
 // carried carries from one to the other and says what came.
-func carried(t *testing.T, l *lent, s *shell) string {
+func carried(t *testing.T, l *lent, s *reservation) string {
 	t.Helper()
 	var names []string
 	err := l.Carry(t.Context(), func(f tree.CarriedFile, r io.Reader) error {

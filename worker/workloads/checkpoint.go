@@ -51,7 +51,7 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 	if r, err = h.mayDump(ctx, e); err != nil {
 		return report, err
 	}
-	if err := h.apart(dir, r); err != nil {
+	if err := h.checkOutsideVolumes(dir, r); err != nil {
 		return report, err
 	}
 	d, err := takeCheckpointDir(dir)
@@ -94,7 +94,7 @@ func (h *Host) checkpoint(ctx context.Context, e *entry, r record, dir *checkpoi
 	}
 	if err != nil {
 		over := false
-		err = errors.Join(err, h.letGo(context.WithoutCancel(ctx), e, func(undone bool) {
+		err = errors.Join(err, h.resumeAfterCheckpoint(context.WithoutCancel(ctx), e, func(undone bool) {
 			over = true
 			if (!undone || mayDie) && final != migration.Running { // these images may be all that there is of the tree
 				dir.Close()
@@ -113,7 +113,7 @@ func (h *Host) checkpoint(ctx context.Context, e *entry, r record, dir *checkpoi
 		err = h.client(e.name).Forget(ctx)
 	}
 	if err != nil { // the final state stands: what is to be noted of it is tried again
-		err = h.letGo(context.WithoutCancel(ctx), e, func(bool) {})
+		err = h.resumeAfterCheckpoint(context.WithoutCancel(ctx), e, func(bool) {})
 	}
 	return report, errors.Join(err, closeToOthers(dir))
 }
@@ -126,7 +126,7 @@ func (h *Host) beginCheckpoint(ctx context.Context, r record, dir *checkpointDir
 	} else if err != nil {
 		return nil, manifest{}, err
 	}
-	if err := h.apart(dir.path(), r); err != nil {
+	if err := h.checkOutsideVolumes(dir.path(), r); err != nil {
 		return nil, manifest{}, err
 	}
 	m := manifest{Format: 1, Spec: r.Spec, Epoch: r.Epoch, Final: final, Made: time.Now().UTC(), KeepStopped: r.KeepStopped}
@@ -190,7 +190,7 @@ func commit(ctx context.Context, hold engine.Hold) (engine.Stats, error) {
 func (h *Host) afterCheckpoint(ctx context.Context, e *entry, r record, final migration.FinalState, stopped []int) error {
 	switch final {
 	case migration.Stopped:
-		if err := h.lockedAnew(&r); err != nil {
+		if err := h.recordNetworkLock(&r); err != nil {
 			return err
 		}
 		r.State, r.KeepStopped = workload.Stopped, stopped
@@ -294,7 +294,7 @@ func (h *Host) restore(ctx context.Context, r *record, u *undo, from *checkpoint
 	if err != nil {
 		return err
 	}
-	at := &shell{h: h, e: h.entry(r.Spec.Name), rec: *r, client: k}
+	at := &reservation{h: h, e: h.entry(r.Spec.Name), rec: *r, client: k}
 	if len(m.InMemory) > 0 {
 		if err := at.restoreTmpfs(ctx, from, m.InMemory); err != nil {
 			return err

@@ -204,7 +204,7 @@ func (d *checkpointDir) openCopy(volume int) (*os.File, error) {
 }
 
 // apart refuses a checkpoint's directory that lies in one of the workload's own: it would be copied into itself, and be set aside by its restore.
-func (h *Host) apart(dir string, r record) error {
+func (h *Host) checkOutsideVolumes(dir string, r record) error {
 	if !hasFiles(r.Spec) {
 		return nil
 	}

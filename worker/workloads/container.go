@@ -31,7 +31,7 @@ import (
 // A container is an adopted tree whose place has a container.Container. This file adopts it and lends it;
 // container_target.go receives it.
 
-var _ tree.LentContainer = (*lent)(nil)
+var _ tree.SourceContainer = (*lent)(nil)
 
 // Numbers of a container's writable layer and of its log among a tree's volumes.
 const (

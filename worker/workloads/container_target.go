@@ -26,7 +26,7 @@ import (
 	"drover/worker/volumes"
 )
 
-var _ tree.ContainerShell = (*shell)(nil)
+var _ tree.ContainerReservation = (*reservation)(nil)
 
 // mostRecords bounds a container's records, in bytes.
 const mostRecords = 16 << 20
@@ -58,7 +58,7 @@ func stagedFiles(c *container.Container, number int) (v mirror.Volume, err error
 }
 
 // TakeImage implements tree.ContainerShell.
-func (s *shell) TakeImage(ctx context.Context, conn io.ReadWriter) error {
+func (s *reservation) TakeImage(ctx context.Context, conn io.ReadWriter) error {
 	m, id := managerOf(s.rec.Spec), s.rec.Place.Container.Image
 	has, err := m.HasImage(ctx, id)
 	if err := answerSource(conn, !has, err); err != nil || has {
@@ -71,7 +71,7 @@ func (s *shell) TakeImage(ctx context.Context, conn io.ReadWriter) error {
 }
 
 // TakeRecords implements tree.ContainerShell.
-func (s *shell) TakeRecords(ctx context.Context, conn io.ReadWriter) error {
+func (s *reservation) TakeRecords(ctx context.Context, conn io.ReadWriter) error {
 	var records container.Records
 	if err := json.NewDecoder(io.LimitReader(conn, mostRecords)).Decode(&records); err != nil {
 		return answerSource(conn, false, errs.New(errs.Invalid, "the container's records do not parse: %w", err))
@@ -87,7 +87,7 @@ func (s *shell) TakeRecords(ctx context.Context, conn io.ReadWriter) error {
 }
 
 // importContainer has the manager make the container. Discard waits for it.
-func (s *shell) importContainer(ctx context.Context, records container.Records) (*container.Arrival, error) {
+func (s *reservation) importContainer(ctx context.Context, records container.Records) (*container.Arrival, error) {
 	s.files.Lock()
 	defer s.files.Unlock()
 	if r := s.h.record(s.e); r.Migration != s.id || r.State != reserved {
@@ -156,7 +156,7 @@ func (i *importer) handOver(ctx context.Context, a *container.Arrival) error {
 // containerRebuilder is the engine of a container's shell.
 type containerRebuilder struct {
 	engine.Engine
-	s *shell
+	s *reservation
 }
 
 // Restore implements engine.Engine.
@@ -191,7 +191,7 @@ func (r containerRebuilder) Restore(ctx context.Context, req engine.RestoreReque
 }
 
 // sameVolumes refuses directories that have taken the place of those which the files were received in.
-func (s *shell) sameVolumes() error {
+func (s *reservation) sameVolumes() error {
 	for _, v := range s.rec.Place.Volumes {
 		if v.Shared {
 			continue
@@ -220,7 +220,7 @@ func addFlows(s workload.Spec, images *os.File) error {
 
 // syncContainer returns when the manager has recorded the released tree as its container, and that is on the disk. The
 // source is not ended before.
-func (s *shell) syncContainer(ctx context.Context) error {
+func (s *reservation) syncContainer(ctx context.Context) error {
 	r := s.h.record(s.e)
 	c := s.rec.Place.Container
 	err := r.inspectContainer(ctx)

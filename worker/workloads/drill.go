@@ -55,7 +55,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		report.Point = m.Made
 		report.Age = report.Began.Sub(m.Made)
 		m.unmounted = m.Spec.Found()
-		return h.apartFromWorld(&m.Spec, id)
+		return h.isolateSpec(&m.Spec, id)
 	})
 	if failed == nil {
 		report.Restored = time.Since(report.Began)
@@ -73,7 +73,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 }
 
 // apartFromWorld makes of a workload's spec that of a drill: nothing that it writes or sends meets anything but its own.
-func (h *Host) apartFromWorld(s *workload.Spec, id string) error {
+func (h *Host) isolateSpec(s *workload.Spec, id string) error {
 	if s.Kind != workload.Run {
 		return errs.New(errs.Refused, "workload %s was adopted: its files are those of its host, and a drill would write to them", s.Name).
 			WithNext("only workloads that drover has started can be drilled")

@@ -30,7 +30,7 @@ func (h *Host) follow(e *entry) {
 		if err != nil {
 			return // Close was called
 		}
-		h.buried(e, pid, birth, state, ended)
+		h.recordExit(e, pid, birth, state, ended)
 	}()
 }
 
@@ -84,7 +84,7 @@ func (h *Host) replaceKeeper(ctx context.Context, e *entry, pid int, birth uint6
 
 // buried records the end of a tree and removes what stood for it; the output stays. It is not for a tree that was moved
 // away: its dying was the point.
-func (h *Host) buried(e *entry, pid int, birth uint64, s keeper.State, ended chan struct{}) {
+func (h *Host) recordExit(e *entry, pid int, birth uint64, s keeper.State, ended chan struct{}) {
 	defer close(ended)
 	done, err := e.take(h.ctx)
 	if err != nil {
@@ -147,7 +147,7 @@ func (h *Host) clearAfter(ctx context.Context, r record) error {
 }
 
 // meetAgain finds out, when a worker starts, what became of a workload meanwhile.
-func (h *Host) meetAgain(ctx context.Context, e *entry) error {
+func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	r := e.rec
 	defer h.giveBack(e)
 	switch {
@@ -171,12 +171,12 @@ func (h *Host) meetAgain(ctx context.Context, e *entry) error {
 		h.log.Error("a workload was lost when its host went down", "workload", e.name)
 		return h.put(e, r)
 	case r.State == workload.Starting:
-		return h.meetStarting(ctx, e, r)
+		return h.reconcileStarting(ctx, e, r)
 	case r.State == reserved: // who takes up its migration asks its keeper
 		return nil
 	}
 	if (r.State == workload.Running || r.State == workload.Stopped) && h.client(e.name).Dumped() {
-		_ = h.letGo(ctx, e, func(bool) {}) // who finds the images may look at them
+		_ = h.resumeAfterCheckpoint(ctx, e, func(bool) {}) // who finds the images may look at them
 	} else if r.State == workload.Running && r.Service.Disarmed && !r.Service.Arrives { // who was to end it died before
 		r.Service.returns()
 		if err := h.put(e, r); err != nil {
@@ -188,7 +188,7 @@ func (h *Host) meetAgain(ctx context.Context, e *entry) error {
 }
 
 // meetStarting settles a start that a crash interrupted: what has begun to run is kept, and so is a tree that was rebuilt.
-func (h *Host) meetStarting(ctx context.Context, e *entry, r record) error {
+func (h *Host) reconcileStarting(ctx context.Context, e *entry, r record) error {
 	s, err := h.client(e.name).State(ctx)
 	if err == nil && s.Pid != 0 && !s.Exited {
 		if err := h.letRun(ctx, r); !errors.Is(err, engine.ErrLost) {

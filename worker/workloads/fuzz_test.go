@@ -34,7 +34,7 @@ func FuzzReceive(f *testing.F) {
 		if err := os.WriteFile(secret, []byte("mine"), 0o640); err != nil {
 			t.Fatal(err)
 		}
-		s := &shell{e: &entry{name: "w"}, rec: record{Place: place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: inside}}}}}}
+		s := &reservation{e: &entry{name: "w"}, rec: record{Place: place{Volumes: []volumes.Volume{{Volume: workload.Volume{Host: inside}}}}}}
 		for _, file := range []tree.CarriedFile{
 			{Path: path1, Mode: mode1, Link: link, Deleted: deleted1, Size: int64(len(data))}, {Path: path2, Mode: mode2, Deleted: deleted2, Size: int64(len(data))},
 		} {

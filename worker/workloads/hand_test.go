@@ -173,7 +173,7 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 	case "commit", "abort":
 		err = h.decideSource(ctx, s)
 	case "recover":
-		var l tree.Lent
+		var l tree.SourceTree
 		if l, _, err = h.Find(ctx, s.Migration); err == nil && l.Hold() != nil {
 			err = errors.New("a keeper that never held has a hold")
 		}
@@ -185,7 +185,7 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 	case "accept":
 		o.Pid, err = h.acceptTarget(ctx, s)
 	case "discard", "alive":
-		var shell tree.Shell
+		var shell tree.Reservation
 		if _, shell, err = h.Find(ctx, s.Migration); err != nil {
 			break
 		}

@@ -81,16 +81,16 @@ type entry struct {
 	// exit is closed when the tree that lives now has ended and that has been recorded.
 	exit chan struct{}
 	// carried is what Carry has handed out for the migration of that id.
-	carried  map[fileKey]signature
-	carrier  migration.ID
-	mirror   *mirror.Source // what the target of that migration has, if it takes changes
-	inMemory *inMemory      // of that migration, if its target takes it
-	supplied supplied       // for that migration
-	trouble  string         // Status.Trouble
-	ailing   time.Time      // Status.TroubleSince
-	memory   memory.Gauge
-	noted    [2]int64 // noteOutput's last
-	full     bool     // its output cannot be kept within the limit; noteOutput's
+	carried      map[fileKey]signature
+	carrier      migration.ID
+	mirror       *mirror.Source // what the target of that migration has, if it takes changes
+	inMemory     *inMemory      // of that migration, if its target takes it
+	supplied     supplied       // for that migration
+	trouble      string         // Status.Trouble
+	troubleSince time.Time      // Status.TroubleSince
+	memory       memory.Gauge
+	noted        [2]int64 // noteOutput's last
+	full         bool     // its output cannot be kept within the limit; noteOutput's
 	// spawning: two keepers of one tree are not started at once. One that does not answer keeps no other tree waiting.
 	spawning sync.Mutex
 	// keeperYields says that the keeper was told to end, and give way to another one.
@@ -100,7 +100,7 @@ type entry struct {
 }
 
 // carryAnew forgets what a migration's target has of the files, and takes note of another one, "" for none. Host.mu is held.
-func (e *entry) carryAnew(id migration.ID) {
+func (e *entry) resetCarriedLocked(id migration.ID) {
 	if e.mirror != nil {
 		e.mirror.Close()
 	}
@@ -148,7 +148,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 			}
 		}
 		e.rec = r
-		if err := h.meetAgain(ctx, e); err != nil {
+		if err := h.reconcile(ctx, e); err != nil {
 			h.log.Error("a workload's state could not be found out", "workload", e.name, "error", err)
 		}
 	}

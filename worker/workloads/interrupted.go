@@ -19,7 +19,7 @@ const undoAgain = time.Second
 
 // letGo lets a tree go on whose checkpoint has not come to its end. then is called when nothing is left of it, now or later, and
 // hears whether the tree goes on as it was: a final state that has been applied stands. The caller may have e's turn.
-func (h *Host) letGo(ctx context.Context, e *entry, then func(undone bool)) error {
+func (h *Host) resumeAfterCheckpoint(ctx context.Context, e *entry, then func(undone bool)) error {
 	r := h.record(e)
 	if !h.client(e.name).Dumped() {
 		then(true)
@@ -31,18 +31,18 @@ func (h *Host) letGo(ctx context.Context, e *entry, then func(undone bool)) erro
 		return nil
 	}
 	err = errs.New(errs.KindOf(err), "the tree may stand still; this is tried again: %w", err)
-	h.ails(e, err.Error())
+	h.setTrouble(e, err.Error())
 	h.log.Error("a checkpoint could not be undone", "workload", e.name, "error", err)
 	h.tasks.Add(1)
 	go func() {
 		defer h.tasks.Done()
-		h.letGoLater(e, r, then)
+		h.retryResume(e, r, then)
 	}()
 	return err
 }
 
 // letGoLater is letGo's part from the second attempt on. It ends when the tree has.
-func (h *Host) letGoLater(e *entry, was record, then func(undone bool)) {
+func (h *Host) retryResume(e *entry, was record, then func(undone bool)) {
 	for {
 		select { // nothing announces that it can be done
 		case <-h.ctx.Done():
@@ -62,7 +62,7 @@ func (h *Host) letGoLater(e *entry, was record, then func(undone bool)) {
 			}
 		}
 		if over {
-			h.ails(e, "")
+			h.setTrouble(e, "")
 		}
 		done()
 		if over {
@@ -100,14 +100,14 @@ func (h *Host) abandonCheckpoint(ctx context.Context, e *entry) (undone bool, er
 }
 
 // ails says what is wrong with a tree and is tried again, "" for nothing.
-func (h *Host) ails(e *entry, what string) {
+func (h *Host) setTrouble(e *entry, what string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
 	case what == "":
-		e.ailing = time.Time{}
+		e.troubleSince = time.Time{}
 	case e.trouble == "":
-		e.ailing = time.Now().UTC()
+		e.troubleSince = time.Now().UTC()
 	}
 	e.trouble = what
 }

@@ -33,7 +33,7 @@ type lent struct {
 }
 
 // Lend gives a tree to a migration. Lending it again to the same one gives it as it is.
-func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.Lent, error) {
+func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
 	if err := id.Valid(); err != nil {
 		return nil, err
 	}
@@ -219,14 +219,14 @@ func (l *lent) Freeze(ctx context.Context) error {
 	if err := l.group().Freeze(ctx); err != nil {
 		return err
 	}
-	return l.say(ctx, workload.HeldState)
+	return l.showState(ctx, workload.HeldState)
 }
 
 func (l *lent) Thaw(ctx context.Context) error {
 	if err := l.client.Undo(ctx, l.Tree()); err != nil {
 		return err
 	}
-	return l.say(ctx, workload.Migrating)
+	return l.showState(ctx, workload.Migrating)
 }
 
 // Throttle implements tree.Lent.
@@ -237,7 +237,7 @@ func (l *lent) Unthrottle(before string) error { return l.group().Unthrottle(bef
 
 // say changes the state that is shown while the tree is lent. It is not worth an fsync in the blackout: a worker that comes
 // back asks the cgroup.
-func (l *lent) say(_ context.Context, s workload.State) error {
+func (l *lent) showState(_ context.Context, s workload.State) error {
 	l.h.mu.Lock()
 	defer l.h.mu.Unlock()
 	if l.e.rec.Migration == l.id && l.e.rec.Role == migration.Source && l.e.rec.alive() {
@@ -287,7 +287,7 @@ func (l *lent) Leave(ctx context.Context, final migration.FinalState) error {
 			if err := l.h.fence(ctx, r.Spec); err != nil {
 				return err
 			}
-			if err := l.h.lockedAnew(r); err != nil {
+			if err := l.h.recordNetworkLock(r); err != nil {
 				return err
 			}
 			if err := l.h.put(l.e, *r); err != nil { // nobody knows the lock once the dump is forgotten
@@ -315,7 +315,7 @@ func (l *lent) Leave(ctx context.Context, final migration.FinalState) error {
 
 // lockedAnew notes by which lock a dump has left its tree stopped. That of an earlier dump, which had left it so too, goes: the new one is in
 // force. A dump that is undone takes its own along, and leaves the earlier one's.
-func (h *Host) lockedAnew(r *record) error {
+func (h *Host) recordNetworkLock(r *record) error {
 	lock := h.client(r.Spec.Name).NetworkLock()
 	if lock == "" || lock == r.Place.Lock { // this was done before
 		return nil
@@ -360,27 +360,27 @@ func (l *lent) settle(ctx context.Context, f func(*record) error, what string) e
 	r.Migration, r.Role, r.Before = "", "", ""
 	r.Added = 0
 	l.h.mu.Lock()
-	l.e.carryAnew("")
+	l.e.resetCarriedLocked("")
 	l.h.mu.Unlock()
 	return l.h.put(l.e, r)
 }
 
 // Find returns what a migration has here, after a restart of this worker. While that cannot be said the workload's status says why.
-func (h *Host) Find(ctx context.Context, id migration.ID) (tree.Lent, tree.Shell, error) {
+func (h *Host) Find(ctx context.Context, id migration.ID) (tree.SourceTree, tree.Reservation, error) {
 	found := h.moved(id)
 	if found == nil || h.record(found).Boot != h.boot {
 		return nil, nil, errs.New(errs.NotFound, "migration %s has no tree on this host", id)
 	}
 	l, s, err := h.foundOf(ctx, found, h.record(found))
 	if err == nil {
-		h.ails(found, "")
+		h.setTrouble(found, "")
 		return l, s, nil
 	}
 	why := errs.New(errs.KindOf(err), "find out what the keeper of workload %s holds: %w", found.name, err)
 	if why.Next == "" {
 		why = why.WithNext("see whether its process, `drover keeper run %s`, is stopped (SIGCONT lets it run) or starved", h.keeperDir(found.name))
 	}
-	h.ails(found, fmt.Sprintf("migration %s waits, and this is tried again: %s: %s", id, why, why.Next))
+	h.setTrouble(found, fmt.Sprintf("migration %s waits, and this is tried again: %s: %s", id, why, why.Next))
 	return nil, nil, why
 }
 
@@ -419,12 +419,12 @@ func (h *Host) moved(id migration.ID) *entry {
 	return nil
 }
 
-func (h *Host) foundOf(ctx context.Context, e *entry, r record) (tree.Lent, tree.Shell, error) {
+func (h *Host) foundOf(ctx context.Context, e *entry, r record) (tree.SourceTree, tree.Reservation, error) {
 	if r.Role == migration.Source {
 		l, err := h.lentOf(ctx, e, r)
 		return l, nil, err
 	}
-	s, err := h.shellOf(ctx, e, r)
+	s, err := h.reservationOf(ctx, e, r)
 	return nil, s, err
 }
 

@@ -20,7 +20,7 @@ import (
 
 var (
 	_ tree.Mirrored = (*lent)(nil)
-	_ tree.Copy     = (*shell)(nil)
+	_ tree.Copy     = (*reservation)(nil)
 )
 
 // Mirror implements tree.Mirrored.
@@ -168,7 +168,7 @@ func (l *lent) mirror() *mirror.Source {
 	l.h.mu.Lock()
 	defer l.h.mu.Unlock()
 	if l.e.mirror == nil || l.e.carrier != l.id {
-		l.e.carryAnew(l.id)
+		l.e.resetCarriedLocked(l.id)
 		l.e.mirror = mirror.NewSource()
 	}
 	return l.e.mirror
@@ -190,7 +190,7 @@ func (l *lent) Ask(ctx context.Context, lend func(need int64) int64, conn io.Rea
 }
 
 // Tell implements tree.Teller. What was set aside for a volume may be its files as an earlier visit has left them, or as a package brings them.
-func (s *shell) Tell(ctx context.Context, conn io.ReadWriter) error {
+func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 	s.files.Lock()
 	defer s.files.Unlock()
 	begun := time.Now()
@@ -220,7 +220,7 @@ func (s *shell) Tell(ctx context.Context, conn io.ReadWriter) error {
 }
 
 // Update implements tree.Copy.
-func (s *shell) Update(ctx context.Context, in io.Reader) error {
+func (s *reservation) Update(ctx context.Context, in io.Reader) error {
 	s.files.Lock()
 	defer s.files.Unlock()
 	var inMemory []coming

@@ -17,7 +17,7 @@ import (
 )
 
 // mirrored has the target's copy follow the source.
-func mirrored(t *testing.T, l *lent, s *shell, look mirror.Look) mirror.Found {
+func mirrored(t *testing.T, l *lent, s *reservation, look mirror.Look) mirror.Found {
 	t.Helper()
 	r, w := io.Pipe()
 	ended := make(chan error, 1)
@@ -35,7 +35,7 @@ func mirrored(t *testing.T, l *lent, s *shell, look mirror.Look) mirror.Found {
 }
 
 // nested adds a volume that lies in the first one, on both sides.
-func nested(t *testing.T, from, to string, l *lent, s *shell) {
+func nested(t *testing.T, from, to string, l *lent, s *reservation) {
 	t.Helper()
 	for top, p := range map[string]*place{from: &l.rec.Place, to: &s.rec.Place} {
 		inner := filepath.Join(top, "deep/inner")

@@ -11,8 +11,8 @@ import (
 
 // A tree that cannot be dumped at the moment is tried again so often, after that time.
 const (
-	moments     = 8
-	momentPause = 50 * time.Millisecond
+	freezeTries = 8
+	freezePause = 50 * time.Millisecond
 )
 
 // freezeSoon is freeze for a tree that may have to be tried again. What was copied for an attempt in vain stays in held: the
@@ -26,11 +26,11 @@ func (t *taker) freezeSoon(ctx context.Context, with *points.Party) (taken point
 	defer done()
 	for try := 1; ; try++ {
 		taken, err = t.freeze(ctx, with)
-		if !errors.Is(err, engine.ErrMoment) || t.torn || try == moments {
+		if !errors.Is(err, engine.ErrMoment) || t.torn || try == freezeTries {
 			return taken, err
 		}
 		select {
-		case <-time.After(momentPause):
+		case <-time.After(freezePause):
 		case <-ctx.Done():
 			return taken, ctx.Err()
 		}

@@ -29,7 +29,7 @@ type pointImages struct {
 }
 
 // assemble puts the images of a point together. The caller closes them.
-func (s *shell) assemble(ctx context.Context, from *checkpointDir, m manifest) (p *pointImages, err error) {
+func (s *reservation) assemble(ctx context.Context, from *checkpointDir, m manifest) (p *pointImages, err error) {
 	p = &pointImages{h: s.h, name: s.e.name, letGo: func() {}}
 	defer func() {
 		if err != nil {
@@ -64,7 +64,7 @@ func (s *shell) assemble(ctx context.Context, from *checkpointDir, m manifest) (
 func through(dir *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", dir.Fd()) }
 
 // fillFrom starts what will put the memory of a point in place.
-func (s *shell) fillFrom(ctx context.Context, kept points.Kept, images string) (letGo func(), err error) {
+func (s *reservation) fillFrom(ctx context.Context, kept points.Kept, images string) (letGo func(), err error) {
 	none := func() {}
 	index, err := kept.Index(images)
 	if err != nil {
@@ -129,7 +129,7 @@ const (
 )
 
 // vouched returns when what fills has vouched for all of the tree's memory: the tree may run.
-func (s *shell) vouched(ctx context.Context) error {
+func (s *reservation) vouched(ctx context.Context) error {
 	return s.awaitFilling(ctx, lookHeld, func(f tree.Filling, still time.Duration) (enough bool, err error) {
 		if still >= tree.StillFor {
 			err = errs.New(errs.Failed, "%s", standsStill(f, still))
@@ -158,7 +158,7 @@ func commitVouched(ctx context.Context, hold engine.Hold) error {
 }
 
 // awaitFilling returns when look says that it is enough, or fails, or all memory is in place. look is told for how long no page has come.
-func (s *shell) awaitFilling(ctx context.Context, every time.Duration, look func(f tree.Filling, still time.Duration) (enough bool, err error)) error {
+func (s *reservation) awaitFilling(ctx context.Context, every time.Duration, look func(f tree.Filling, still time.Duration) (enough bool, err error)) error {
 	var still tree.Stillness
 	for {
 		f, err := s.Filling()
@@ -182,7 +182,7 @@ func (s *shell) awaitFilling(ctx context.Context, every time.Duration, look func
 }
 
 // filled returns when all memory of a tree is in place, or will not be.
-func (s *shell) filled(ctx context.Context) error {
+func (s *reservation) filled(ctx context.Context) error {
 	return s.awaitFilling(ctx, lookRunning, func(tree.Filling, time.Duration) (bool, error) { return false, nil })
 }
 
@@ -194,14 +194,14 @@ func standsStill(f tree.Filling, lasts time.Duration) string {
 // as one that has moved is: no source could have it back, and the filler goes on once the disk with the restore point does.
 func (h *Host) watchFilling(e *entry) {
 	ails := false
-	_ = (&shell{h: h, e: e}).awaitFilling(h.ctx, lookRunning, func(f tree.Filling, still time.Duration) (bool, error) {
+	_ = (&reservation{h: h, e: e}).awaitFilling(h.ctx, lookRunning, func(f tree.Filling, still time.Duration) (bool, error) {
 		switch stands := still >= tree.StillFor; {
 		case stands && !ails:
 			what := standsStill(f, still)
 			h.log.Error("a restored tree does not get its memory", "workload", e.name, "error", what)
-			h.ails(e, what+fmt.Sprintf("; see the disk that has its restore point, or begin again: `drover stop %s`, `drover recover %s`", e.name, e.name))
+			h.setTrouble(e, what+fmt.Sprintf("; see the disk that has its restore point, or begin again: `drover stop %s`, `drover recover %s`", e.name, e.name))
 		case !stands && ails:
-			h.ails(e, "")
+			h.setTrouble(e, "")
 		default:
 			return false, nil
 		}
@@ -209,11 +209,11 @@ func (h *Host) watchFilling(e *entry) {
 		return false, nil
 	})
 	if ails {
-		h.ails(e, "")
+		h.setTrouble(e, "")
 	}
 }
 
 // Filled returns when all memory of a workload that was restored from a point is in place, or will not be: until then the point must stay as it is.
 func (h *Host) Filled(name string) {
-	_ = (&shell{h: h, e: h.entry(name)}).filled(h.ctx) // a tree whose memory does not come is killed by its keeper
+	_ = (&reservation{h: h, e: h.entry(name)}).filled(h.ctx) // a tree whose memory does not come is killed by its keeper
 }

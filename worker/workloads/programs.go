@@ -20,7 +20,7 @@ import (
 
 var (
 	_ tree.Supplier = (*lent)(nil)
-	_ tree.Wanting  = (*shell)(nil)
+	_ tree.Wanting  = (*reservation)(nil)
 )
 
 // supplied is what a migration carries because its target wants it.
@@ -91,7 +91,7 @@ func (h *Host) sweepPrograms(ctx context.Context, r record) {
 }
 
 // Wanted implements tree.Wanting.
-func (s *shell) Wanted() *workerapi.Wanted { return s.rec.Place.Wanted }
+func (s *reservation) Wanted() *workerapi.Wanted { return s.rec.Place.Wanted }
 
 // planIncoming returns the place for a tree that comes with a migration. It changes nothing.
 func (h *Host) planIncoming(ctx context.Context, inv workerapi.Inventory) (p place, err error) {

@@ -24,7 +24,7 @@ import (
 const maxPath = 4095
 
 // Receive writes one carried file, whole or not at all. No path and no link leads out of its volume: os.Root sees to that.
-func (s *shell) Receive(ctx context.Context, f tree.CarriedFile, data io.Reader) error {
+func (s *reservation) Receive(ctx context.Context, f tree.CarriedFile, data io.Reader) error {
 	if !filepath.IsLocal(f.Path) || len(f.Path) > maxPath || filepath.Clean(f.Path) != f.Path {
 		return errs.New(errs.Invalid, "carried file %q is not a path below its volume", f.Path)
 	}
@@ -47,7 +47,7 @@ func (s *shell) Receive(ctx context.Context, f tree.CarriedFile, data io.Reader)
 }
 
 // Sync implements tree.Shell.
-func (s *shell) Sync(ctx context.Context) error {
+func (s *reservation) Sync(ctx context.Context) error {
 	if s.rec.Place.Container != nil {
 		if err := s.syncContainer(ctx); err != nil {
 			return err
@@ -74,7 +74,7 @@ func (s *shell) Sync(ctx context.Context) error {
 }
 
 // openVolume opens the directory in which a volume's files are received.
-func (s *shell) openVolume(i int) (root *os.Root, err error) {
+func (s *reservation) openVolume(i int) (root *os.Root, err error) {
 	switch {
 	case i == outputVolume && s.rec.Spec.Kind == workload.Run:
 		root, err = os.OpenRoot(s.h.store.output(s.e.name))
@@ -117,7 +117,7 @@ func receive(root *os.Root, f tree.CarriedFile, data io.Reader) error {
 	if err != nil {
 		return err
 	}
-	return dress(root, f.Path, f)
+	return setAttributes(root, f.Path, f)
 }
 
 func receiveDir(root *os.Root, f tree.CarriedFile) error {
@@ -155,7 +155,7 @@ func receiveFile(root *os.Root, f tree.CarriedFile, data io.Reader) error {
 	}
 	err = errors.Join(err, out.Close())
 	if err == nil {
-		err = dress(root, tmp, f)
+		err = setAttributes(root, tmp, f)
 	}
 	if err == nil {
 		if info, e := root.Lstat(f.Path); e == nil && info.IsDir() {
@@ -200,7 +200,7 @@ func copySparse(out io.WriteSeeker, r io.Reader) (n int64, err error) {
 var zeroBlock [4 << 10]byte
 
 // dress gives what stands at path the owner, mode and time of f. The owner comes first: changing it clears set-id bits.
-func dress(root *os.Root, path string, f tree.CarriedFile) error {
+func setAttributes(root *os.Root, path string, f tree.CarriedFile) error {
 	if err := root.Lchown(path, f.UID, f.GID); err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // shell is the place for a tree that comes with a migration, on the target.
-type shell struct {
+type reservation struct {
 	h      *Host
 	e      *entry
 	id     migration.ID
@@ -36,7 +36,7 @@ type shell struct {
 }
 
 // Reserve makes the place a tree will be restored into. What is remembered of an ended workload of that name goes.
-func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (tree.Shell, error) {
+func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (tree.Reservation, error) {
 	if err := errors.Join(inv.Spec.Validate(), id.Valid()); err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 	defer done()
 	old := h.record(e)
 	if old.Migration == id && old.Role == migration.Target {
-		return h.shellOf(ctx, e, old)
+		return h.reservationOf(ctx, e, old)
 	}
 	if err := old.notOlder(epoch); err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 	return s, nil
 }
 
-func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (*shell, error) {
+func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (*reservation, error) {
 	old.Service.Returns = false // the workload comes first
 	p, err := h.planIncoming(ctx, inv)
 	if err != nil {
@@ -133,7 +133,7 @@ func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.
 	if err := h.put(e, r); err != nil {
 		return nil, err
 	}
-	s, err := h.shellOf(ctx, e, r)
+	s, err := h.reservationOf(ctx, e, r)
 	if err != nil {
 		return nil, err
 	}
@@ -141,8 +141,8 @@ func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.
 	return s, nil
 }
 
-func (h *Host) shellOf(ctx context.Context, e *entry, r record) (*shell, error) {
-	s := &shell{h: h, e: e, id: r.Migration, rec: r, client: h.client(e.name), opts: h.restoreOptions(r)}
+func (h *Host) reservationOf(ctx context.Context, e *entry, r record) (*reservation, error) {
+	s := &reservation{h: h, e: e, id: r.Migration, rec: r, client: h.client(e.name), opts: h.restoreOptions(r)}
 	if r.Place.Container != nil {
 		s.importer = newImporter()
 	}
@@ -174,19 +174,19 @@ func (h *Host) restoreOptions(r record) engine.Options {
 	return opts
 }
 
-func (s *shell) Cgroup() string          { return s.rec.Place.Cgroup }
-func (s *shell) Options() engine.Options { return s.opts }
-func (s *shell) Hold() engine.Hold       { return s.hold }
-func (s *shell) Images() string          { return s.h.images(s.e.name) }
+func (s *reservation) Cgroup() string          { return s.rec.Place.Cgroup }
+func (s *reservation) Options() engine.Options { return s.opts }
+func (s *reservation) Hold() engine.Hold       { return s.hold }
+func (s *reservation) Images() string          { return s.h.images(s.e.name) }
 
-func (s *shell) Engine() engine.Engine {
+func (s *reservation) Engine() engine.Engine {
 	if s.importer != nil {
 		return s.h.restorer(containerRebuilder{s.client, s}, s.rec)
 	}
 	return s.h.restorer(s.h.rebuilder(s.client, s.rec), s.rec)
 }
 
-func (s *shell) Inherit() map[string]string {
+func (s *reservation) Inherit() map[string]string {
 	if path := s.h.netns(s.rec.Spec); path != "" {
 		return map[string]string{netKey: path}
 	}
@@ -194,7 +194,7 @@ func (s *shell) Inherit() map[string]string {
 }
 
 // Accept makes the tree this host's workload. The verdict that released it brought the epoch.
-func (s *shell) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
+func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
 	done, err := s.e.take(ctx)
 	if err != nil {
 		return err
@@ -246,7 +246,7 @@ func (s *shell) Accept(ctx context.Context, pid int, epoch migration.Epoch, stop
 }
 
 // Alive says whether the accepted tree's root still runs.
-func (s *shell) Alive() (alive bool, code *int, signal int) {
+func (s *reservation) Alive() (alive bool, code *int, signal int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	r := s.h.record(s.e)
@@ -272,7 +272,7 @@ func (s *shell) Alive() (alive bool, code *int, signal int) {
 }
 
 // Discard removes the place with whatever is in it, accepted or not. Repeating it is no error.
-func (s *shell) Discard(ctx context.Context) error {
+func (s *reservation) Discard(ctx context.Context) error {
 	s.files.Lock()
 	defer s.files.Unlock()
 	done, err := s.e.take(ctx)
@@ -312,7 +312,7 @@ func (h *Host) Vacate(ctx context.Context, id migration.ID) error {
 }
 
 // Fills implements tree.Shell.
-func (s *shell) Fills(ctx context.Context) error {
+func (s *reservation) Fills(ctx context.Context) error {
 	f, err := s.Engine().Probe(ctx)
 	if err == nil && !f.LazyPages {
 		err = errs.New(errs.Unavailable, "CRIU or the kernel of this host cannot restore a tree without its memory: %s", strings.Join(f.Missing, "; "))
@@ -321,12 +321,12 @@ func (s *shell) Fills(ctx context.Context) error {
 }
 
 // Fill implements tree.Shell.
-func (s *shell) Fill(ctx context.Context, memory lazy.Files, eager bool) (letGo func(), err error) {
+func (s *reservation) Fill(ctx context.Context, memory lazy.Files, eager bool) (letGo func(), err error) {
 	return keeper.StartFiller(ctx, s.h.keeperDir(s.e.name), s.Images(), s.Cgroup(), memory, eager, s.h.cfg.Binary)
 }
 
 // Filling implements tree.Shell.
-func (s *shell) Filling() (tree.Filling, error) {
+func (s *reservation) Filling() (tree.Filling, error) {
 	f, err := keeper.ReadFilling(s.h.keeperDir(s.e.name))
 	return tree.Filling{Done: f.Done, All: f.All, Over: f.Over, Took: f.Took, Beats: f.Beats}, err
 }

@@ -75,7 +75,7 @@ func (f replaced) after(was volumes.Volume) volumes.Volume {
 
 // planFiles lists the directories that are to get files of a checkpoint, outer ones first. It changes nothing.
 func (h *Host) planFiles(ctx context.Context, r record, from *checkpointDir, m manifest) (files []replaced, err error) {
-	if err := h.apart(from.path(), r); err != nil {
+	if err := h.checkOutsideVolumes(from.path(), r); err != nil {
 		return nil, err
 	}
 	nested := slices.ContainsFunc(r.Spec.Volumes, func(v workload.Volume) bool { return volumes.IsInner(v, r.Spec.Volumes) })

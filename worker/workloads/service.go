@@ -87,7 +87,7 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 		if h.client(e.name).Dumped() { // it may stand still, which a watchdog would not suffer
 			return errs.New(errs.Conflict, "something is left of the last checkpoint of workload %s", e.name)
 		}
-		owns, err := h.ownsAtLast(ctx, e, &r)
+		owns, err := h.handToManager(ctx, e, &r)
 		if err != nil {
 			return err
 		}

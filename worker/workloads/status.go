@@ -40,7 +40,7 @@ func (h *Host) Get(_ context.Context, name string) (workload.Status, error) {
 // status joins what is remembered with what /proc says now.
 func (h *Host) status(e *entry) workload.Status {
 	h.mu.Lock()
-	r, trouble, ailing := e.rec, e.trouble, e.ailing
+	r, trouble, ailing := e.rec, e.trouble, e.troubleSince
 	h.mu.Unlock()
 	s := workload.Status{
 		Name: e.name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Migration: r.Migration, Started: r.Started, Exited: r.Exited, Signal: r.Signal,

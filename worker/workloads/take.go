@@ -24,7 +24,7 @@ import (
 )
 
 // Tracking makes a tracker of a tree's memory, which may keep images in dir.
-type Tracking func(ctx context.Context, name string, lent tree.Lent, dir string) (track.Tracker, error)
+type Tracking func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
 
 // taker takes the restore points of one tree. Between two of them nobody waits for it: whoever wants to move the tree lets go of it first
 // (points.Guard.Pause).
@@ -68,7 +68,7 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 		return nil, err
 	}
 	// While the memory of a tree that was restored is still put in place, no tracker can watch it.
-	if err := (&shell{h: h, e: e}).filled(ctx); ctx.Err() != nil {
+	if err := (&reservation{h: h, e: e}).filled(ctx); ctx.Err() != nil {
 		return nil, err
 	}
 	if err := h.pin(ctx, e); err != nil {
@@ -285,7 +285,7 @@ func (t *taker) freeze(ctx context.Context, with *points.Party) (taken points.Ta
 	}
 	if err != nil {
 		with.Fail(err) // others may stand still for it
-		return taken, errors.Join(err, t.h.letGo(context.WithoutCancel(ctx), e, func(bool) {}))
+		return taken, errors.Join(err, t.h.resumeAfterCheckpoint(context.WithoutCancel(ctx), e, func(bool) {}))
 	}
 	taken.Pause = stats.Frozen
 	m.Memory = t.memory.Parts()

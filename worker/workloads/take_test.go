@@ -26,7 +26,7 @@ import (
 )
 
 // watching is a Tracking by the wp tracker.
-func watching(_ context.Context, _ string, lent tree.Lent, _ string) (track.Tracker, error) {
+func watching(_ context.Context, _ string, lent tree.SourceTree, _ string) (track.Tracker, error) {
 	return track.NewWP(lent.Tree(), keeper.StartInjector, slog.New(slog.NewTextHandler(os.Stderr, nil))), nil
 }
 

@@ -175,7 +175,7 @@ func duplicate(f *os.File) (*os.File, error) {
 func (h *Host) tmpfsDir(name string) string { return filepath.Join(string(h.keeperDir(name)), "tmpfs") }
 
 // tmpfsPlace asks the keeper once: another one would not have what has come.
-func (s *shell) tmpfsPlace(ctx context.Context) (tmpfs.Place, error) {
+func (s *reservation) tmpfsPlace(ctx context.Context) (tmpfs.Place, error) {
 	if s.keeper.Load() == 0 {
 		pid, err := s.client.Pid(ctx)
 		if err != nil {
@@ -195,7 +195,7 @@ type coming struct {
 }
 
 // openTmpfs opens one that comes, and makes it first if nothing of it has come.
-func (s *shell) openTmpfs(ctx context.Context, c mirror.Copy) (t coming, err error) {
+func (s *reservation) openTmpfs(ctx context.Context, c mirror.Copy) (t coming, err error) {
 	if err := json.Unmarshal([]byte(c.About), &t.about); err != nil || s.rec.Spec.Kind != workload.Run && !s.rec.Spec.IsContainer() {
 		return t, errs.New(errs.Invalid, "workload %s has no volume %d that is carried", s.e.name, c.Number)
 	}
@@ -208,7 +208,7 @@ func (s *shell) openTmpfs(ctx context.Context, c mirror.Copy) (t coming, err err
 }
 
 // tookTmpfs notes how much memory they take now, and gives those their size whose files are complete.
-func (s *shell) tookTmpfs(all []coming) error {
+func (s *reservation) tookTmpfs(all []coming) error {
 	sum := int64(0)
 	for _, t := range all {
 		sum += tmpfs.UsedIn(t.dir)
@@ -223,10 +223,10 @@ func (s *shell) tookTmpfs(all []coming) error {
 }
 
 // InMemory implements tree.Copy.
-func (s *shell) InMemory() int64 { return s.inMemory.Load() }
+func (s *reservation) InMemory() int64 { return s.inMemory.Load() }
 
 // leaveTmpfs has the tree alone keep its file systems in memory: what it unmounts is free.
-func (s *shell) leaveTmpfs(ctx context.Context) error {
+func (s *reservation) leaveTmpfs(ctx context.Context) error {
 	place, err := s.tmpfsPlace(ctx)
 	if err != nil {
 		return err
@@ -235,7 +235,7 @@ func (s *shell) leaveTmpfs(ctx context.Context) error {
 }
 
 // restoreTmpfs makes the file systems in memory that a restore point has, with their files, for the tree that is about to be rebuilt.
-func (s *shell) restoreTmpfs(ctx context.Context, from *checkpointDir, list []tmpfsCopy) error {
+func (s *reservation) restoreTmpfs(ctx context.Context, from *checkpointDir, list []tmpfsCopy) error {
 	var all []mirror.Volume
 	defer func() { closeAll(all) }()
 	for _, t := range list {

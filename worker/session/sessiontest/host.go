@@ -160,7 +160,7 @@ func (p *place) keep(h *hold) *hold {
 }
 
 // Lend is tree.Host's.
-func (h *Host) Lend(_ context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.Lent, error) {
+func (h *Host) Lend(_ context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
 	p := h.place(name)
 	if err := p.step("lend"); err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ func (h *Host) Lend(_ context.Context, name string, epoch migration.Epoch, id mi
 }
 
 // Reserve is tree.Host's.
-func (h *Host) Reserve(_ context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (tree.Shell, error) {
+func (h *Host) Reserve(_ context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (tree.Reservation, error) {
 	p := h.place(inv.Spec.Name)
 	if err := p.step("reserve"); err != nil {
 		return nil, err
@@ -189,11 +189,11 @@ func (h *Host) Reserve(_ context.Context, inv workerapi.Inventory, epoch migrati
 		return nil, errs.New(errs.Conflict, "%s has no place for %s", h.name, p.name)
 	}
 	p.migration, p.role, p.epoch, p.held, p.tree, p.accepted, p.filler = id, migration.Target, epoch, nil, nil, false, nil
-	return p.shell(), os.MkdirAll(shell{p}.Images(), 0o700)
+	return p.reservation(), os.MkdirAll(reservation{p}.Images(), 0o700)
 }
 
 // Find is tree.Host's. Its step is "find", a space and the workload.
-func (h *Host) Find(_ context.Context, id migration.ID) (tree.Lent, tree.Shell, error) {
+func (h *Host) Find(_ context.Context, id migration.ID) (tree.SourceTree, tree.Reservation, error) {
 	p, role := h.of(id)
 	if p == nil {
 		return nil, nil, errs.New(errs.NotFound, "%s has nothing of migration %s", h.name, id)
@@ -204,7 +204,7 @@ func (h *Host) Find(_ context.Context, id migration.ID) (tree.Lent, tree.Shell, 
 	if role == migration.Source {
 		return lent{p}, nil, nil
 	}
-	return nil, p.shell(), nil
+	return nil, p.reservation(), nil
 }
 
 // Parts is tree.Host's.
@@ -380,16 +380,16 @@ func (l lent) Leave(_ context.Context, final migration.FinalState) error {
 	return nil
 }
 
-type shell struct{ *place }
+type reservation struct{ *place }
 
 // copier is a shell that takes changes of files.
-type copier struct{ shell }
+type copier struct{ reservation }
 
-func (p *place) shell() tree.Shell {
+func (p *place) reservation() tree.Reservation {
 	if p.host.whole {
-		return shell{p}
+		return reservation{p}
 	}
-	return copier{shell{p}}
+	return copier{reservation{p}}
 }
 
 // Update is tree.Copy's.
@@ -407,14 +407,14 @@ func (c copier) Update(_ context.Context, in io.Reader) error {
 // InMemory is tree.Copy's.
 func (c copier) InMemory() int64 { return 0 }
 
-func (s shell) Cgroup() string             { return "/" + s.name }
-func (s shell) Engine() engine.Engine      { return model{s.place} }
-func (s shell) Options() engine.Options    { return engine.Options{} }
-func (s shell) Hold() engine.Hold          { return s.hold() }
-func (s shell) Inherit() map[string]string { return nil }
-func (s shell) Images() string             { return filepath.Join(s.host.dir, "images-"+s.name) }
+func (s reservation) Cgroup() string             { return "/" + s.name }
+func (s reservation) Engine() engine.Engine      { return model{s.place} }
+func (s reservation) Options() engine.Options    { return engine.Options{} }
+func (s reservation) Hold() engine.Hold          { return s.hold() }
+func (s reservation) Inherit() map[string]string { return nil }
+func (s reservation) Images() string             { return filepath.Join(s.host.dir, "images-"+s.name) }
 
-func (s shell) Receive(_ context.Context, f tree.CarriedFile, data io.Reader) error {
+func (s reservation) Receive(_ context.Context, f tree.CarriedFile, data io.Reader) error {
 	if err := s.step("receive"); err != nil {
 		return err
 	}
@@ -425,9 +425,9 @@ func (s shell) Receive(_ context.Context, f tree.CarriedFile, data io.Reader) er
 	return err
 }
 
-func (s shell) Sync(context.Context) error { return s.step("sync") }
+func (s reservation) Sync(context.Context) error { return s.step("sync") }
 
-func (s shell) Accept(_ context.Context, pid int, epoch migration.Epoch, _ bool) error {
+func (s reservation) Accept(_ context.Context, pid int, epoch migration.Epoch, _ bool) error {
 	if err := s.step("accept"); err != nil {
 		return err
 	}
@@ -442,7 +442,7 @@ func (s shell) Accept(_ context.Context, pid int, epoch migration.Epoch, _ bool)
 	return nil
 }
 
-func (s shell) Alive() (bool, *int, int) {
+func (s reservation) Alive() (bool, *int, int) {
 	c := s.copy()
 	if c == nil {
 		return false, nil, 0
@@ -452,9 +452,9 @@ func (s shell) Alive() (bool, *int, int) {
 	return c.state != Dead, new(int), c.killed
 }
 
-func (s shell) Keep(context.Context) error { return s.step("keep") }
+func (s reservation) Keep(context.Context) error { return s.step("keep") }
 
-func (s shell) Discard(context.Context) error {
+func (s reservation) Discard(context.Context) error {
 	if err := s.step("discard"); err != nil {
 		return err
 	}

@@ -73,10 +73,10 @@ func (s still) Read(sp image.Space, addr uint64, buf []byte) error {
 }
 
 // Fills is tree.Shell's.
-func (s shell) Fills(context.Context) error { return s.step("fills") }
+func (s reservation) Fills(context.Context) error { return s.step("fills") }
 
 // Fill is tree.Shell's: the restore fills.
-func (s shell) Fill(_ context.Context, memory lazy.Files, _ bool) (func(), error) {
+func (s reservation) Fill(_ context.Context, memory lazy.Files, _ bool) (func(), error) {
 	if err := s.step("fill"); err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (f *filler) end() {
 }
 
 // Filling is tree.Shell's.
-func (s shell) Filling() (tree.Filling, error) {
+func (s reservation) Filling() (tree.Filling, error) {
 	s.mu.Lock()
 	f := s.filler
 	s.mu.Unlock()

@@ -21,7 +21,7 @@ import (
 
 // Tracker is the tracker of a tree of this world, for session.Config: "model", or "softdirty", which fails in the middle of its first round and falls
 // back on the model.
-func Tracker(_ context.Context, name string, l tree.Lent, _ string) (track.Tracker, error) {
+func Tracker(_ context.Context, name string, l tree.SourceTree, _ string) (track.Tracker, error) {
 	mine, ok := l.(lent)
 	if !ok {
 		return nil, errors.New("not a tree of this world")
