@@ -54,7 +54,7 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 		f.Load1, _ = strconv.ParseFloat(first, 64)
 	}
 	if f.SetAside, err = a.workloads.SetAside(); err != nil {
-		a.log.Warn("it is not known what is set aside here", "error", err)
+		a.log.Warn("cannot list the directories that are set aside", "error", err)
 	}
 	f.Points, f.PointsFull = a.kept.Summary(), a.kept.Full()
 	if free, err := diskFree(a.cfg.StateDir); err == nil {

@@ -25,9 +25,9 @@ func (a *Agent) beat(ctx context.Context) {
 			a.log.Error("the cluster does not take this host for a member: it was removed, or another machine has its name. What runs here may run elsewhere too",
 				"error", err, "next", "switch this machine off, or end its trees, then let it join again")
 		case err != nil && !unheard:
-			a.log.Warn("heartbeat not heard; trying on", "error", err)
+			a.log.Warn("heartbeat failed; retrying", "error", err)
 		case err == nil && unheard:
-			a.log.Info("heartbeat is heard again")
+			a.log.Info("heartbeat succeeds again")
 		}
 		unheard, removed = err != nil, refused
 		return err

@@ -80,7 +80,7 @@ func (a *Agent) askVerdict(ctx context.Context, s workerapi.SessionState) {
 		log.Error("the record does not know a migration that is open here; what is held stays held", "next", "look at it with `drover show "+s.Workload+"`")
 		return
 	}
-	log.Warn("no verdict to be had; what is held stays held")
+	log.Warn("cannot get the verdict; a held tree stays held")
 }
 
 func (k asked) forgetAllBut(open []workerapi.SessionState) {

@@ -61,7 +61,7 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	}
 	if len(s.shadowStacks) > 0 {
 		o.ShadowStack = true
-		f.ok("memory", "all of it goes through images, which takes longer in the freeze: a shadow stack is had by %s", who(s.shadowStacks))
+		f.ok("memory", "all of it goes through images, which takes longer in the freeze: a shadow stack is used by %s", who(s.shadowStacks))
 	}
 	if len(f.list) == 0 {
 		f.ok("tree", "%d processes: nothing in the way of a dump", len(inv.Processes))
@@ -136,7 +136,7 @@ func judgeTerminals(f *findings, o *engine.Options, inv workerapi.Inventory, s s
 	case len(s.terminals) > 0:
 		f.no("terminal", "start it without one: setsid PROGRAM </dev/null >LOG 2>&1", "process %s uses terminal %s, which shows on this host", s.terminals[0], s.terminals[0].what)
 	case len(s.leadOutside) > 0:
-		f.no("session", "start it with `drover run` or setsid", "the session of %s was begun outside its pid namespace, and cannot be told there", who(s.leadOutside))
+		f.no("session", "start it with `drover run` or setsid", "the session of %s was begun outside its pid namespace, and has no id there", who(s.leadOutside))
 	case s.foreignLead && !inv.OwnPidNS:
 		o.ShellJob = true
 		f.flag("terminal", "--shell-job", "the leader of its session is not in the tree")

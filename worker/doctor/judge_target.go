@@ -74,7 +74,7 @@ func judgeVersions(f *findings, inv workerapi.Inventory, p place) {
 	case target.Version == "":
 		f.no("criu", "install CRIU "+source.Version, "there is no working CRIU here")
 	case source.Version != target.Version:
-		f.no("criu", "install CRIU "+source.Version+" here, or "+target.Version+" on "+inv.Host, "CRIU %s here, %s on %s: images of one version are not for another",
+		f.no("criu", "install CRIU "+source.Version+" here, or "+target.Version+" on "+inv.Host, "CRIU %s here, %s on %s: images are not compatible between versions",
 			target.Version, source.Version, inv.Host)
 	default:
 		f.ok("criu", "CRIU %s on both", target.Version)
@@ -90,7 +90,7 @@ func judgeVersions(f *findings, inv workerapi.Inventory, p place) {
 			return
 		}
 	}
-	f.ok("kernel", "Linux %s, older than the source's %s in nothing that is known to matter", target.Kernel, source.Kernel)
+	f.ok("kernel", "Linux %s, older than the source's %s, but lacks nothing that is known to matter", target.Kernel, source.Kernel)
 }
 
 // older compares the first two numbers of kernel versions such as "6.12.41+deb13-amd64".

@@ -73,7 +73,7 @@ func judgeOverlaps(f *findings, v volumeSight) {
 // judgeOwnMounts refuses a target where a volume of the workload is a mount point in another one: that cannot be set aside.
 func judgeOwnMounts(f *findings, v volumeSight) {
 	if len(v.own) > 0 {
-		f.no("volumes", "mount it elsewhere, beside the other volume", "volume %s cannot be set aside, for another one is mounted in it here: %s", v.dir, some(v.own))
+		f.no("volumes", "mount it elsewhere, beside the other volume", "volume %s cannot be set aside, because another one is mounted in it here: %s", v.dir, some(v.own))
 	}
 }
 

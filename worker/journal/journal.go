@@ -85,7 +85,7 @@ func (j *Journal) Append(r Record) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.broken != nil {
-		return errs.New(errs.Failed, "journal %s has failed before: %w", j.path, j.broken).WithNext("mend the disk and restart the worker")
+		return errs.New(errs.Failed, "journal %s has failed before: %w", j.path, j.broken).WithNext("fix the disk and restart the worker")
 	}
 	r.Seq, r.Time = j.next, time.Now()
 	line, err := Encode(r)
@@ -106,7 +106,7 @@ func (j *Journal) Append(r Record) error {
 	if err != nil {
 		j.broken = err
 		return errs.New(errs.Failed, "journal step %s of migration %s in %s: %w", r.Step, r.Migration, j.path, err).
-			WithNext("mend the disk, then restart the worker")
+			WithNext("fix the disk, then restart the worker")
 	}
 	j.next++
 	return nil
@@ -137,7 +137,7 @@ func (j *Journal) Compact(keep func(Record) bool) error {
 	j.file, j.next = f, kept+1
 	if err := durable.Sync(filepath.Dir(j.path)); err != nil { // which of the two a crash leaves under that name cannot be known
 		j.broken = err
-		return errs.New(errs.Failed, "rewrite journal %s: %w", j.path, err).WithNext("mend the disk, then restart the worker")
+		return errs.New(errs.Failed, "rewrite journal %s: %w", j.path, err).WithNext("fix the disk, then restart the worker")
 	}
 	return nil
 }

@@ -52,20 +52,20 @@ type Filling struct {
 func ReadFilling(dir Dir) (Filling, error) {
 	lock, err := os.Open(dir.fillLock())
 	if errors.Is(err, os.ErrNotExist) {
-		return Filling{}, errs.New(errs.NotFound, "nobody fills memory in for %s", dir)
+		return Filling{}, errs.New(errs.NotFound, "there is no filler for %s", dir)
 	}
 	if err != nil {
-		return Filling{}, errs.New(errs.Unavailable, "look for what fills in memory: %w", err)
+		return Filling{}, errs.New(errs.Unavailable, "look for the filler: %w", err)
 	}
 	defer lock.Close()
 	ended := unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil // before the file is read: its last word counts
 	var f Filling
 	if err := readJSON(dir.filling(), &f); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return f, errs.New(errs.Unavailable, "look how far the memory is filled in: %w", err)
+		return f, errs.New(errs.Unavailable, "read the filler's progress: %w", err)
 	}
 	f.Beats = readPulse(lock).beats
 	if ended && !f.Over {
-		return f, errs.New(errs.Failed, "what was to fill in the tree's memory has ended after %d of %d MiB", f.Done>>20, f.All>>20).WithNext("see %s", dir.Log())
+		return f, errs.New(errs.Failed, "the filler exited after %d of %d MiB", f.Done>>20, f.All>>20).WithNext("see %s", dir.Log())
 	}
 	return f, nil
 }
@@ -110,7 +110,7 @@ func StartFiller(ctx context.Context, dir Dir, images, group string, memory lazy
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, UseCgroupFD: true, CgroupFD: int(into.Fd())}
 	if err := pace.Normally(cmd.Start); err != nil {
 		leash.Close()
-		return nil, errs.New(errs.Failed, "start what fills in memory: %w", err)
+		return nil, errs.New(errs.Failed, "start the filler: %w", err)
 	}
 	go func() { _ = cmd.Wait() }() // how it ended stands in the directory
 	readyWrite.Close()
@@ -121,7 +121,7 @@ func StartFiller(ctx context.Context, dir Dir, images, group string, memory lazy
 	if err != nil {
 		leash.Close()
 		_ = cmd.Process.Kill()
-		return nil, errs.New(errs.KindOf(err), "start what fills in memory: %w", err).WithNext("see %s", dir.Log())
+		return nil, errs.New(errs.KindOf(err), "start the filler: %w", err).WithNext("see %s", dir.Log())
 	}
 	return func() { leash.Close() }, nil
 }
@@ -165,10 +165,10 @@ func fill(eager, spilled bool, dir Dir, images, group string) int {
 			break
 		}
 		if note.gone() {
-			log.Info("nobody wants to know any more that all is in place")
+			log.Info("the keeper's directory is gone; completion is not recorded")
 			break
 		}
-		log.Error("it cannot be noted that all is in place", "error", failed) // until it is, the source is held
+		log.Error("cannot record that filling is complete", "error", failed) // until it is, the source is held
 		<-time.After(noteAgain)
 	}
 	if err != nil {
@@ -185,7 +185,7 @@ func beginFilling(dir Dir, c lazy.Config, images string) (*lazy.Filler, *filling
 		return nil, nil, err
 	}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, nil, errs.New(errs.Conflict, "somebody fills in memory there already")
+		return nil, nil, errs.New(errs.Conflict, "a filler is already running there")
 	}
 	d, err := os.OpenFile(string(dir), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -272,6 +272,6 @@ func killTree(group string, log *slog.Logger) error {
 	ctx, cancel := context.WithTimeout(context.Background(), killTime)
 	defer cancel()
 	err := cgroup.Group(group).Kill(ctx)
-	log.Error("the tree is killed: its memory cannot be filled in", "cgroup", group, "error", err)
+	log.Error("killing the tree: its memory cannot be filled in", "cgroup", group, "error", err)
 	return err
 }

@@ -81,7 +81,7 @@ func (k *keeper) mayHoldLocked() error {
 func (k *keeper) registerHold(cl *call, kind string, h engine.Hold) (any, error) {
 	if cl.unwanted() {
 		err := h.Abort(context.WithoutCancel(cl.ctx))
-		k.log.Warn("nobody waits for the hold any more: what it held is let go", "by", kind, "pid", h.Pid(), "error", err)
+		k.log.Warn("the worker no longer waits for the hold; aborting it", "by", kind, "pid", h.Pid(), "error", err)
 		if err == nil {
 			return nil, errs.New(errs.Aborted, "the worker went away during its call")
 		}
@@ -112,7 +112,7 @@ func (k *keeper) abortOnWorkerExit(cl *call, h engine.Hold) {
 		worker, err = unix.PidfdOpen(int(cred.Pid), 0)
 	}
 	if err != nil && !errors.Is(err, unix.ESRCH) {
-		k.log.Warn("a tree that is held for a moment would stand still if the worker ended now", "error", err)
+		k.log.Warn("cannot watch the worker: if it exits now, the tree stays paused", "error", err)
 		return
 	}
 	go func() {

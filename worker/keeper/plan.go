@@ -46,7 +46,7 @@ func IDs(user string) (uid, gid int, err error) {
 	uid, err1 := strconv.Atoi(u)
 	gid, err2 := strconv.Atoi(g)
 	if err1 != nil || err2 != nil || uid < 0 || gid < 0 {
-		return 0, 0, errs.New(errs.Invalid, "user %q is not of the form uid[:gid]", user).WithNext("use numbers: names are looked up in no root file system")
+		return 0, 0, errs.New(errs.Invalid, "user %q is not of the form uid[:gid]", user).WithNext("use numbers: user names are not resolved")
 	}
 	if max(uid, gid) >= math.MaxUint32 { // the kernel would cut it, and 1<<32 would be root
 		return 0, 0, errs.New(errs.Invalid, "user %q is out of range", user).WithNext("use numbers below %d", math.MaxUint32)

@@ -62,7 +62,7 @@ func EndFiller(ctx context.Context, dir Dir) error {
 		return nil
 	}
 	if err != nil {
-		return errs.New(errs.Failed, "look for what fills in memory: %w", err)
+		return errs.New(errs.Failed, "look for the filler: %w", err)
 	}
 	defer lock.Close()
 	fd, err := unix.PidfdOpen(readPulse(lock).pid, 0)
@@ -75,7 +75,7 @@ func EndFiller(ctx context.Context, dir Dir) error {
 		return nil
 	}
 	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
-		return errs.New(errs.Failed, "end what fills in memory: %w", err)
+		return errs.New(errs.Failed, "kill the filler: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, fillerEnds)
 	defer cancel()

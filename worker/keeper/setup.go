@@ -179,7 +179,7 @@ func ownOOMScore(file string) error {
 		err = os.WriteFile(file, []byte("0"), 0) // it is there: proc(5)
 	}
 	if err != nil {
-		return fmt.Errorf("have the OOM killer treat the tree like any other: %w", err)
+		return fmt.Errorf("reset the tree's OOM score: %w", err)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ import (
 func EndStrays(images ...string) (failed error) {
 	pids, err := keepersPids()
 	if err != nil {
-		return errs.New(errs.Unavailable, "look for what still works on %s: %w", images, err)
+		return errs.New(errs.Unavailable, "look for stray processes that use %s: %w", images, err)
 	}
 	for _, dir := range images {
 		if dir != "" {

@@ -163,7 +163,7 @@ func openStreams() error {
 func mountRoot(dir Dir, rootfs string) error {
 	// What the host unmounts goes here too; nothing that is mounted here shows on the host.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return fmt.Errorf("part from the host's mounts: %w", err)
+		return fmt.Errorf("stop mount propagation to the host: %w", err)
 	}
 	if err := os.MkdirAll(dir.Root(), 0o700); err != nil {
 		return fmt.Errorf("make the root's mount point: %w", err)

@@ -111,7 +111,7 @@ func (a *applier) do(r record) (err error) {
 	case doDress:
 		return a.dress(s, r)
 	}
-	return errs.New(errs.Invalid, "a record that is not known came").WithNext("run the same release of drover on both hosts")
+	return errs.New(errs.Invalid, "received an unknown record").WithNext("run the same release of drover on both hosts")
 }
 
 // spot opens the directory that a path is in.
@@ -183,7 +183,7 @@ func (a *applier) begin(s spot, r record) error {
 // bounded refuses a piece that does not lie in the file.
 func (a *applier) bounded(r record) error {
 	if a.file == nil || r.At < 0 || r.Size < 0 || r.At > a.size || r.Size > a.size-r.At {
-		return errs.New(errs.Invalid, "%d bytes at %d came, which belong to no file", r.Size, r.At)
+		return errs.New(errs.Invalid, "received %d bytes at %d outside any file", r.Size, r.At)
 	}
 	return nil
 }
@@ -193,7 +193,7 @@ func (a *applier) data(r record) error {
 		return err
 	}
 	if r.Size > mostData {
-		return errs.New(errs.Invalid, "%d bytes came at once", r.Size)
+		return errs.New(errs.Invalid, "a data record of %d bytes is too large", r.Size)
 	}
 	b, err := a.in.bytes(r.Size)
 	if err == nil {
@@ -223,7 +223,7 @@ func (a *applier) hole(r record) error {
 // dress makes what is no directory or regular file, if it is new, and gives what stands there its attributes.
 func (a *applier) dress(s spot, r record) error {
 	if r.Attributes == nil {
-		return errs.New(errs.Invalid, "no attributes came")
+		return errs.New(errs.Invalid, "the record has no attributes")
 	}
 	if r.New {
 		if err := volumes.RemoveIn(s.dir, s.name); err != nil {
@@ -249,6 +249,6 @@ func (a *Attributes) make(s spot) error {
 	case unix.S_IFIFO, unix.S_IFCHR, unix.S_IFBLK:
 		return unix.Mknodat(s.dir, s.name, kind|0o600, int(a.Device))
 	default:
-		return errs.New(errs.Invalid, "it is of a type (%#o) that is not made so", kind)
+		return errs.New(errs.Invalid, "cannot create a file of type %#o this way", kind)
 	}
 }

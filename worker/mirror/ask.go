@@ -119,7 +119,7 @@ func (s *Source) Ask(ctx context.Context, all []Volume, lend func(need int64) in
 			at.content.set(r.At/chunk, sums)
 			bytes += r.Size * block
 		default:
-			return 0, errs.New(errs.Invalid, "the target tells of a file that it was not asked for")
+			return 0, errs.New(errs.Invalid, "the target reported a file that was not requested")
 		}
 	}
 }

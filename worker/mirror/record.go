@@ -126,7 +126,7 @@ type reader struct {
 func (r *reader) record() (out record, err error) {
 	n, err := binary.ReadUvarint(r)
 	if err == nil && n > mostRecord {
-		err = errs.New(errs.Invalid, "a record of %d bytes came", n)
+		err = errs.New(errs.Invalid, "a record of %d bytes is too large", n)
 	}
 	if err != nil {
 		return out, cutShort(err)

@@ -37,7 +37,7 @@ func Tell(ctx context.Context, conn io.ReadWriter, open func(number int) (Volume
 			break
 		}
 		if r.Do != doFile || r.Number <= 0 || r.Size <= 0 || len(r.Path) > maxPath || len(asked) == mostOfAll {
-			return 0, errs.New(errs.Invalid, "a question of an unknown kind came")
+			return 0, errs.New(errs.Invalid, "received an invalid file request")
 		}
 		asked = append(asked, record{Volume: r.Volume, Number: r.Number, Path: r.Path, Size: r.Size})
 	}

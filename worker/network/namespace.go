@@ -113,7 +113,7 @@ func Delete(ctx context.Context, nsPath string) error {
 		return err
 	}
 	if nsPath == "" {
-		return errs.New(errs.Invalid, "the host's own network is not for deleting")
+		return errs.New(errs.Invalid, "the host's own network cannot be deleted")
 	}
 	err := within(nsPath, removeLinks)
 	if err != nil && errs.KindOf(err) != errs.NotFound {

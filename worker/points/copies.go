@@ -188,7 +188,7 @@ func (s *Store) cut(k *kept, n int) {
 func (s *Store) removeChanges(all []changes) {
 	for _, c := range all {
 		if err := c.remove(); err != nil {
-			s.warn("the changes of a restore point stay", "file", c.Dir, "error", err)
+			s.warn("cannot remove a restore point's changes", "file", c.Dir, "error", err)
 		}
 	}
 }

@@ -142,7 +142,7 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 func checkOrder(name string, order workerapi.Protection) error {
 	switch {
 	case order.Every < time.Second/10:
-		return errs.New(errs.Invalid, "protect %s: a point each %s is too much", name, order.Every)
+		return errs.New(errs.Invalid, "protect %s: a point every %s is too frequent", name, order.Every)
 	case len(order.To) == 0:
 		return errs.New(errs.Invalid, "protect %s: no host is to keep its points", name)
 	}

@@ -244,7 +244,7 @@ func discard(dir string) error {
 // remove removes a directory, which is no whole point from the first moment on.
 func (s *Store) remove(dir string) {
 	if err := discard(dir); err != nil {
-		s.log.Warn("what is left of a restore point stays", "dir", dir, "error", err)
+		s.log.Warn("cannot remove the remains of a restore point", "dir", dir, "error", err)
 	}
 }
 

@@ -90,7 +90,7 @@ func hear(r io.Reader, v any) error {
 		return err
 	}
 	if err := json.Unmarshal(b, v); err != nil {
-		return errs.New(errs.Invalid, "what came does not parse: %w", err)
+		return errs.New(errs.Invalid, "cannot parse the message: %w", err)
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func frame(r io.Reader, most uint32, buf []byte) ([]byte, error) {
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	if n > most {
-		return nil, errs.New(errs.Invalid, "%d bytes came at once", n)
+		return nil, errs.New(errs.Invalid, "a data record of %d bytes is too large", n)
 	}
 	if uint32(cap(buf)) < n {
 		buf = make([]byte, n)

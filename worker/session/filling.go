@@ -179,7 +179,7 @@ func (t *target) watchFilling(ctx context.Context) {
 	for {
 		f, err := t.lookFilling()
 		if lasts := still.Look(f.Beats, time.Now()); err == nil && !f.Over && lasts >= t.host.stillFor(tree.StillFor) {
-			err = errs.New(errs.Failed, "what fills in the tree's memory stands still: not one page in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
+			err = errs.New(errs.Failed, "the filler stands still: not one page in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
 		}
 		switch {
 		case err != nil && fillerGone(err):
@@ -187,7 +187,7 @@ func (t *target) watchFilling(ctx context.Context) {
 				return
 			}
 		case err != nil:
-			t.log.Warn("it cannot be seen how far the tree's memory is in place", "error", err)
+			t.log.Warn("cannot read the filler's progress", "error", err)
 		case f.Over:
 			t.host.noteFillRate(f.All, f.Took)
 			t.host.memory.Release(t.req.Migration)
@@ -231,9 +231,9 @@ func (t *target) killIncomplete(ctx context.Context, why error) (over bool) {
 	if alive, _, _ := t.reservation.Alive(); !alive { // which probation sees by itself; its keeper may have gone with it
 		return true
 	}
-	t.log.Error("the tree is killed: it is not whole here", "error", why)
+	t.log.Error("killing the tree: its memory or files are incomplete", "error", why)
 	if _, err := t.run(ctx, program); err != nil {
-		t.log.Error("the tree is not killed", "error", err)
+		t.log.Error("cannot kill the tree", "error", err)
 		return false
 	}
 	t.recordExit(nil, int(unix.SIGKILL))

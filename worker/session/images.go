@@ -50,7 +50,7 @@ func (r *Registry) sweepImages() error {
 			continue
 		}
 		if err := removeImages(dir); err != nil {
-			r.cfg.Log.Error("images of a migration that has ended are left", "error", err, "next", errs.NextOf(err))
+			r.cfg.Log.Error("cannot remove the images of an ended migration", "error", err, "next", errs.NextOf(err))
 		}
 	}
 	return nil

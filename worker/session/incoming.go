@@ -166,18 +166,18 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 	case kindShared:
 		var pieces []sharedmem.Piece
 		if err := json.Unmarshal(meta, &pieces); err != nil {
-			return nil, errs.New(errs.Invalid, "what memory the source shares does not parse: %w", err)
+			return nil, errs.New(errs.Invalid, "parse the source's list of shared memory: %w", err)
 		}
 		return discard{}, in.beginShared(pieces)
 	case kindRest:
 		var r sourceStatus
 		if err := json.Unmarshal(meta, &r); err != nil {
-			return nil, errs.New(errs.Invalid, "the source's last word does not parse: %w", err)
+			return nil, errs.New(errs.Invalid, "parse the source's status: %w", err)
 		}
 		in.noteStatus(r)
 		return discard{}, nil
 	}
-	return nil, errs.New(errs.Invalid, "a file of unknown kind %q came", kind).WithNext("run the same release of drover on both hosts")
+	return nil, errs.New(errs.Invalid, "received a file of unknown kind %q", kind).WithNext("run the same release of drover on both hosts")
 }
 
 // hear takes note of how the source stands.
@@ -203,7 +203,7 @@ func (in *incoming) frozenSince(at time.Time) {
 // imageFile makes an image. Its name has no directory, and is none of those that are written here.
 func (in *incoming) imageFile(name string) (io.WriteCloser, error) {
 	if name == "" || len(name) > 128 || filepath.Base(name) != name || filepath.Ext(name) != ".img" || name[0] == '.' {
-		return nil, errs.New(errs.Invalid, "an image of the name %q came", name)
+		return nil, errs.New(errs.Invalid, "received an image with the invalid name %q", name)
 	}
 	f, err := os.OpenFile(filepath.Join(in.reservation.Images(), name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

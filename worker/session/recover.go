@@ -33,7 +33,7 @@ func (r *Registry) Recover(ctx context.Context, records []journal.Record) error 
 		r.takeUpPast(p, &first)
 	}
 	if err := r.compact(); err != nil { // a full disk keeps no worker from its trees
-		r.cfg.Log.Warn("journal not shortened", "error", err)
+		r.cfg.Log.Warn("cannot compact the journal", "error", err)
 	}
 	all := make(chan struct{})
 	go func() { first.Wait(); close(all) }()
@@ -96,9 +96,9 @@ func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 	if said == "" || r.ctx.Err() != nil {
 		return
 	}
-	s.log.Info("a migration has been taken up at last", "step", s.snapshot().Step)
+	s.log.Info("recovered a migration after retrying", "step", s.snapshot().Step)
 	if err := r.sweepImages(); err != nil { // Recover has looked before
-		s.log.Error("images not looked through", "error", err)
+		s.log.Error("cannot sweep old images", "error", err)
 	}
 }
 
@@ -122,7 +122,7 @@ func (r *Registry) takeUpFound(s *session, p *rules.Past, lent tree.SourceTree, 
 func (s *session) setUnavailable(err error) {
 	why := errs.New(errs.Unavailable, "migration %s of %s cannot be taken up on %s yet: %w", s.req.Migration, s.req.Spec.Name, s.host.cfg.Host, err)
 	if why.Next == "" {
-		why = why.WithNext("see the worker's log on %s: it goes on by itself when this has been mended", s.host.cfg.Host)
+		why = why.WithNext("see the worker's log on %s: the migration continues once this is fixed", s.host.cfg.Host)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,7 +199,7 @@ func resumeSource(ctx context.Context, s *session, lent tree.SourceTree, p *rule
 		return
 	}
 	// One tree keeps no worker from the others. Coordinators hear why, and so do people.
-	s.log.Error("a tree could not be taken up as it should; this is tried again", "error", err)
+	s.log.Error("cannot recover a tree; retrying", "error", err)
 	s.update(func(*rules.Session) {
 		why := cmp.Or(s.failed, err)
 		s.failed = errs.New(errs.KindOf(why), "%w; taking it up has failed and is tried again: %w", why, err).WithNext("see the worker's log on %s", s.host.cfg.Host)
@@ -212,7 +212,7 @@ func resumeSource(ctx context.Context, s *session, lent tree.SourceTree, p *rule
 func (s *source) resume(ctx context.Context, p *rules.Past, program rules.Program) error {
 	if p.Throttled != nil { // it was not frozen but for pulses, then: it is given back below
 		if err := s.lent.Unthrottle(p.Throttled.Before); err != nil {
-			return errs.New(errs.KindOf(err), "give the tree its time back: %w", err)
+			return errs.New(errs.KindOf(err), "remove the tree's throttle: %w", err)
 		}
 		p.Throttled = nil
 	}
@@ -237,7 +237,7 @@ func (s *source) resumeAgain(ctx context.Context, p *rules.Past, program rules.P
 			return false
 		}
 		if len(left) > 0 {
-			s.publish("taken up as it should be, at last", func(*workerapi.SessionState) {})
+			s.publish("recovered after retrying", func(*workerapi.SessionState) {})
 		}
 		return true
 	})

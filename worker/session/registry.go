@@ -136,7 +136,7 @@ func (r *Registry) Open(ctx context.Context, req workerapi.OpenRequest) (workera
 	defer close(s.opened)
 	if r.opened.Add(1)%endedKept == 0 {
 		if err := r.compact(); err != nil {
-			r.cfg.Log.Warn("journal not shortened", "error", err)
+			r.cfg.Log.Warn("cannot compact the journal", "error", err)
 		}
 	}
 	if err := r.begin(ctx, s); err != nil {

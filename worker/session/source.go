@@ -97,7 +97,7 @@ func (s *source) connect(ctx context.Context) error {
 		return err
 	}
 	if err := s.out.announceShared(track.FindShared(s.lent.Tree()).Pieces()); err != nil {
-		return errs.New(errs.KindOf(err), "say what memory the tree shares: %w", err)
+		return errs.New(errs.KindOf(err), "send the list of shared memory: %w", err)
 	}
 	own := max(0, s.req.Options.Resolved().Bandwidth)
 	s.host.bandwidth.join(s.req.Migration, own, s.setLimit)

@@ -36,7 +36,7 @@ func (s *source) ask(ctx context.Context) {
 		defer close(s.asked)
 		conn, err := s.host.cfg.Dial(ctx, link.ChannelFiles, s.req.Target, transferOf(s.req), s.req.Permit)
 		if err != nil {
-			s.log.Info("the target does not say which files it has", "reason", err)
+			s.log.Info("cannot ask the target which files it has", "reason", err)
 			return
 		}
 		defer conn.Close()

@@ -58,7 +58,7 @@ func (s *source) sendMemory(ctx context.Context) error {
 	}
 	defer memory.Close()
 	begun := time.Now()
-	defer func() { s.spent("a last look at all of its memory", time.Since(begun)) }()
+	defer func() { s.spent("the final scan of its memory", time.Since(begun)) }()
 	buf := make([]byte, readPages*image.PageSize)
 	for _, sp := range spaces {
 		p := spaceSender{buf: buf, out: s.out, space: sp, changes: s.changed, read: func(addr uint64, buf []byte) error { return memory.Read(sp, addr, buf) }}
@@ -77,7 +77,7 @@ func (s *source) sendChanges(ctx context.Context) error {
 	s.changed = s.changes(ctx)
 	looked := time.Since(begun)
 	defer func() {
-		what := "a look at which of its memory had changed"
+		what := "the scan for changed memory"
 		if m := s.changed.Most(); m.Pages > 0 {
 			what = fmt.Sprintf("%d MiB that process %d had changed in %s", m.Pages*image.PageSize>>20, m.Pid, cmp.Or(m.Name, "memory of its own"))
 		}

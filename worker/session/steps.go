@@ -24,7 +24,7 @@ func (s *session) run(ctx context.Context, p rules.Program) (rules.Op, error) {
 			s.tryAll(ctx, instead)
 			return op, err
 		}
-		s.log.Warn("done another way", "op", op.String(), "error", err)
+		s.log.Warn("op failed; using its fallback", "op", op.String(), "error", err)
 		if op, err := s.run(ctx, instead); err != nil {
 			return op, err
 		}
@@ -43,7 +43,7 @@ func (s *session) tryAll(ctx context.Context, p rules.Program) {
 		}
 		if err := s.step(ctx, op); err != nil {
 			failed = true
-			s.log.Error("not done", "op", op.String(), "error", err)
+			s.log.Error("clean-up op failed", "op", op.String(), "error", err)
 		}
 	}
 }

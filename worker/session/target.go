@@ -179,7 +179,7 @@ func (t *target) work(ctx context.Context) error {
 	t.ahead = t.restoreAhead(ctx)
 	defer func() {
 		if err := stream.Stop(); err != nil { // before what it fills is closed
-			t.log.Warn("the stream has left something open", "error", err)
+			t.log.Warn("cannot stop the stream cleanly", "error", err)
 		}
 		t.ahead.end()
 		t.stream, t.in, t.ahead = nil, nil, nil

@@ -33,7 +33,7 @@ func (t *target) endStream(stream *transfer.Receiver, keep bool) {
 	go func() {
 		pages, err := stream.CloseAndKeep()
 		if err != nil {
-			t.log.Warn("the store is not closed", "error", err)
+			t.log.Warn("cannot close the store", "error", err)
 		}
 		left <- pages
 	}()

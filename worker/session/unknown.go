@@ -54,9 +54,9 @@ func (r *Registry) takeUpUnknown(part tree.Part) {
 		err = r.cfg.Journal.Append(record)
 	}
 	if err != nil {
-		log.Error("a migration that the journal does not know cannot be taken up yet", "error", err)
+		log.Error("cannot yet recover a migration that is not in the journal", "error", err)
 		return
 	}
-	log.Warn("the journal does not know this migration: its verdict is asked for")
+	log.Warn("this migration is not in the journal; asking for its verdict")
 	r.takeUpPast(&rules.Past{Req: u.Req, Frozen: u.Frozen, Held: u.Held}, new(sync.WaitGroup))
 }

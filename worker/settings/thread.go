@@ -150,7 +150,7 @@ func dropInheritedScore(pids []int) error {
 			continue
 		}
 		if err := write(procDir(pid), oomFile, "0"); err != nil && !ended(err) {
-			return errs.New(errs.Failed, "have the OOM killer treat the tree like any other: %w", err)
+			return errs.New(errs.Failed, "reset the tree's OOM score: %w", err)
 		}
 	}
 	return nil

@@ -54,7 +54,7 @@ func (h *Host) avoidPids(wanted []int) {
 		err = here.Avoid(wanted)
 	}
 	if err != nil {
-		h.log.Warn("new processes may take the pids of a tree that comes", "error", err)
+		h.log.Warn("new processes may take an incoming tree's pids", "error", err)
 	}
 }
 

@@ -98,8 +98,8 @@ func (d *checkpointDir) inPlace() error {
 		return err
 	}
 	if named, err := os.Lstat(d.path()); err != nil || !os.SameFile(here, named) {
-		return errs.New(errs.Conflict, "checkpoint directory %s is another one than that which was written to: it was moved, or something was mounted there", d.path()).
-			WithNext("let it stand where it is while a checkpoint is written")
+		return errs.New(errs.Conflict, "checkpoint directory %s was replaced while it was written: it was moved, or something was mounted there", d.path()).
+			WithNext("leave it in place while a checkpoint is written")
 	}
 	return nil
 }

@@ -136,7 +136,7 @@ func (h *Host) sweepDrills(ctx context.Context) {
 			err = h.endDrill(ctx, own, d.Name())
 		}
 		if err != nil {
-			h.log.Error("what a drill has left could not be removed; the next worker tries again", "drill", d.Name(), "error", err)
+			h.log.Error("cannot remove a drill's leftovers; the next worker retries", "drill", d.Name(), "error", err)
 		}
 	}
 }

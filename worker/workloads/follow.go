@@ -129,7 +129,7 @@ func (h *Host) clear(ctx context.Context, e *entry, r record) {
 		err = h.put(e, r)
 	}
 	if err != nil {
-		h.log.Error("something is left of a workload that ended", "workload", e.name, "error", err)
+		h.log.Error("cannot clean up after an exited workload", "workload", e.name, "error", err)
 	}
 }
 

@@ -149,7 +149,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		}
 		e.rec = r
 		if err := h.reconcile(ctx, e); err != nil {
-			h.log.Error("a workload's state could not be found out", "workload", e.name, "error", err)
+			h.log.Error("cannot determine a workload's state", "workload", e.name, "error", err)
 		}
 	}
 	h.near.join(h)

@@ -95,7 +95,7 @@ func (h *Host) abandonCheckpoint(ctx context.Context, e *entry) (undone bool, er
 	if err != nil {
 		return false, errs.New(errs.KindOf(err), "let workload %s go on, whose last checkpoint has failed: %w", e.name, err)
 	}
-	h.log.Warn("a checkpoint did not come to its end", "workload", e.name, "goes on", !stands)
+	h.log.Warn("a checkpoint was interrupted", "workload", e.name, "goes on", !stands)
 	return !stands, k.Forget(ctx)
 }
 

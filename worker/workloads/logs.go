@@ -171,11 +171,11 @@ func openOutput(root *os.Root, stream string, flags int) (*os.File, error) {
 		return nil, errs.New(errs.NotFound, "open the output: %w", err)
 	}
 	if err != nil {
-		return nil, errs.New(errs.Refused, "what stands for the output %s in %s is not opened: %w", stream, root.Name(), err)
+		return nil, errs.New(errs.Refused, "cannot open the output file %s in %s: %w", stream, root.Name(), err)
 	}
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		f.Close()
-		return nil, errs.New(errs.Refused, "what stands for the output %s in %s is no regular file", stream, root.Name())
+		return nil, errs.New(errs.Refused, "the output %s in %s is not a regular file", stream, root.Name())
 	}
 	return f, nil
 }

@@ -97,7 +97,7 @@ func (p *pointImages) close() {
 		p.dir.Close()
 	}
 	if err := p.h.removeImages(p.name); err != nil {
-		p.h.log.Error("images of a restored workload stay", "workload", p.name, "error", err)
+		p.h.log.Error("cannot remove a restored workload's images", "workload", p.name, "error", err)
 	}
 }
 
@@ -111,12 +111,12 @@ func (h *Host) reach(ctx context.Context, r record) error {
 	log := h.log.With("workload", r.Spec.Name)
 	peers, err := image.Connections(h.images(r.Spec.Name))
 	if err != nil {
-		log.Warn("clients that only wait are not told that their connections have ended", "error", err)
+		log.Warn("idle clients are not told that their connections have ended", "error", err)
 		return nil
 	}
 	h.tasks.Go(func() {
 		if err := network.ResetPeers(h.ctx, h.netns(r.Spec), peers); err != nil && h.ctx.Err() == nil {
-			log.Warn("clients that only wait may not know that their connections have ended", "error", err)
+			log.Warn("idle clients may not know that their connections have ended", "error", err)
 		}
 	})
 	return nil
@@ -187,7 +187,7 @@ func (s *reservation) filled(ctx context.Context) error {
 }
 
 func standsStill(f tree.Filling, lasts time.Duration) string {
-	return fmt.Sprintf("what fills in its memory stands still: not one page in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
+	return fmt.Sprintf("its filler stands still: not one page in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
 }
 
 // watchFilling says so while what fills in the memory of a tree that runs stands still. It ends when all is in place. The tree is not killed for it,

@@ -239,7 +239,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 		s.h.log.Error("files of a moved workload stay in memory if it unmounts them", "workload", s.e.name, "error", err)
 	}
 	if err := s.h.removeImages(s.e.name); err != nil {
-		s.h.log.Error("images of a moved workload stay", "workload", s.e.name, "error", err)
+		s.h.log.Error("cannot remove a moved workload's images", "workload", s.e.name, "error", err)
 	}
 	s.rec = r
 	return nil

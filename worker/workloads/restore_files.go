@@ -203,7 +203,7 @@ func (h *Host) undoRestore(ctx context.Context, e *entry, r record) error {
 	if err := errors.Join(h.tearDown(ctx, s, r.Place, keepFiles), h.takeFilesBack(r)); err != nil {
 		return errs.New(errs.KindOf(err), "undo the restore of workload %s: %w", e.name, err)
 	}
-	h.log.Warn("a restore did not come to its end: the workload's files are as before", "workload", e.name)
+	h.log.Warn("a restore was interrupted: the workload's files are as before", "workload", e.name)
 	return h.put(e, r.Restoring.Before)
 }
 

@@ -56,7 +56,7 @@ func (h *Host) giveBack(e *entry) {
 			}
 			if text := err.Error(); text != said {
 				said = text
-				h.log.Error("a service is not its manager's again yet; this is tried again", "workload", e.name, "error", err, "next", errs.NextOf(err))
+				h.log.Error("cannot give a service back to its manager yet; retrying", "workload", e.name, "error", err, "next", errs.NextOf(err))
 			}
 			select { // nothing announces that it can be done
 			case <-h.ctx.Done():
@@ -185,7 +185,7 @@ func (h *Host) serviceOf(ctx context.Context, r *record) {
 	}
 	watch, err := supervisor.Of(ctx, r.Pid)
 	if err != nil {
-		h.log.Warn("it is not known who starts an adopted tree again", "workload", r.Spec.Name, "error", err)
+		h.log.Warn("cannot determine an adopted tree's service manager", "workload", r.Spec.Name, "error", err)
 	}
 	r.Service.Service = watch.Service
 }

@@ -42,7 +42,7 @@ func (h *Host) noteOutput() {
 		case now := <-tick.C:
 			for _, e := range h.writing() {
 				if err := e.noteOutput(h.store.output(e.name), now); err != nil {
-					h.log.Debug("no note of a workload's output", "workload", e.name, "error", err)
+					h.log.Debug("cannot record the size of a workload's output", "workload", e.name, "error", err)
 				}
 				if err := trimOutput(h.store.output(e.name), h.cfg.OutputLimit); err != nil && !e.full {
 					e.full = true

@@ -65,7 +65,7 @@ func (l *lent) Tmpfs() (changed bool, err error) {
 func (h *Host) newInMemory(name string) *inMemory {
 	watch, err := mirror.NewWatch()
 	if err != nil {
-		h.log.Warn("files in memory are all read while the tree stands still", "workload", name, "error", err)
+		h.log.Warn("all tmpfs files will be read during the freeze", "workload", name, "error", err)
 	}
 	return &inMemory{watch: watch}
 }

@@ -152,7 +152,7 @@ func (h *Host) sharedWith(s workload.Spec) (notes []string) {
 func (h *Host) user(name, path string) string {
 	seen, err := mounts.Own()
 	if err != nil {
-		h.log.Warn("which volumes are the same directory is told by their names alone", "error", err)
+		h.log.Warn("cannot read the mounts; comparing volumes by path only", "error", err)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

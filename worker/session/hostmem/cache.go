@@ -108,7 +108,7 @@ func (a *Account) put(e *Entry) {
 // mayCache reports whether the cache may have so many bytes of a workload, of which more do not have their memory yet.
 func (a *Account) mayCache(e *Entry, bytes, more int64) error {
 	if a.cfg.Stores.Keep <= 0 {
-		return errs.New(errs.Refused, "%s keeps no stores (keep_store)", a.cfg.Host)
+		return errs.New(errs.Refused, "the page cache of %s is off (keep_store)", a.cfg.Host)
 	}
 	free, err := a.cfg.Free()
 	if err != nil {
@@ -150,7 +150,7 @@ func (a *Account) Forget(workloads ...string) {
 	defer a.mu.Unlock()
 	for _, name := range workloads {
 		if e := a.cache[name]; e != nil {
-			a.dropLocked(e, "nothing of the workload can come here any more")
+			a.dropLocked(e, "the workload was removed or runs here")
 		}
 	}
 }
@@ -228,7 +228,7 @@ func (a *Account) makeRoomLocked(all workload.Room, coming string) {
 		if oldest == nil || total <= left.Memory-reserve && (a.cfg.Stores.Memory == 0 || total <= left.Store) {
 			return
 		}
-		a.dropLocked(oldest, "the memory is wanted for a tree that comes")
+		a.dropLocked(oldest, "the memory is needed")
 	}
 }
 
@@ -256,7 +256,7 @@ func (a *Account) tidy() (empty bool) {
 	now := time.Now()
 	for _, e := range a.cache {
 		if e.pages != nil && now.After(e.until) {
-			a.dropLocked(e, "it is old")
+			a.dropLocked(e, "expired")
 		}
 	}
 	if err == nil {

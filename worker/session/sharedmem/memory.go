@@ -257,7 +257,7 @@ func (m *Memory) Finish(dir string) error {
 		err = errors.Join(err, image.GiveSegments(dir, segments))
 	}
 	if err != nil {
-		return errs.New(errs.Failed, "have the images name the shared memory: %w", err)
+		return errs.New(errs.Failed, "add the shared memory to the images: %w", err)
 	}
 	return nil
 }

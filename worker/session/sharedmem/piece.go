@@ -96,7 +96,7 @@ func (w *writer) Entry(addr uint64, _ uint32, content []transfer.Content) error 
 		w.done += uint64(c.Pages()) * image.PageSize
 	}
 	if w.done > w.size {
-		return errs.New(errs.Invalid, "page %#x of shared memory %d is behind its end", addr, w.id)
+		return errs.New(errs.Invalid, "page %#x of shared memory %d is beyond its end", addr, w.id)
 	}
 	room := 1 << 30 // what was mapped must have it
 	return w.place(addr, content, &room)
@@ -105,7 +105,7 @@ func (w *writer) Entry(addr uint64, _ uint32, content []transfer.Content) error 
 // clearTo removes the pages up to addr that the tree had once and has no more.
 func (w *writer) clearTo(addr uint64) error {
 	if addr > w.size {
-		return errs.New(errs.Invalid, "page %#x of shared memory %d is behind its end", addr, w.id)
+		return errs.New(errs.Invalid, "page %#x of shared memory %d is beyond its end", addr, w.id)
 	}
 	if len(w.chunks) > 0 && w.done < addr {
 		err := unix.Fallocate(int(w.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(w.done), int64(addr-w.done))
