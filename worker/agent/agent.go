@@ -35,7 +35,7 @@ import (
 	"drover/worker/workloads"
 )
 
-// Version is what HostFacts say of the program; the binary sets it.
+// Version is reported in HostFacts. The main package sets it.
 var Version = "dev"
 
 // Config is what a worker is started with.
@@ -44,47 +44,47 @@ type Config struct {
 	Listen       string // "[address]:port" of the SSH port
 	Advertise    string // host:port at which the others reach it; "" is Listen
 	StateDir     string // journal, workload records, output; survives a reboot
-	RunDir       string // sockets, images in memory, namespaces; goes with one
+	RunDir       string // sockets, images and namespaces; lost in a reboot
 	Identity     *pki.Identity
 	Coordinators []string // host:port
 	// MemoryLimit is the most memory promised to incoming trees at once, in bytes; 0 is what the host has.
 	MemoryLimit int64
-	// StoreMemory is the most memory that the pages of incoming trees may take before the trees are rebuilt, all together, in bytes; 0
-	// is what is free. StoreSpill is a directory on a disk for those that have no room, "" refuses such trees.
+	// StoreMemory caps the total bytes of memory for incoming trees' page stores; 0 means all free memory. StoreSpill
+	// is a directory on disk for what does not fit; if it is "", such trees are refused.
 	StoreMemory int64
 	StoreSpill  string
-	// KeepStore is for how long pages of a tree that has left, or did not come after all, are kept for when it comes again; 0 keeps none.
+	// KeepStore is how long the page cache keeps a workload that moved away or whose move here failed; 0 disables it.
 	KeepStore time.Duration
 	// OutputLimit is how many bytes of each of a workload's two streams are kept; 0 is all.
 	OutputLimit int64
-	// PointsLimit is how many bytes of the disk restore points of other hosts may take; 0 is all but a part that stays free.
+	// PointsLimit caps the disk bytes for other hosts' restore points; 0 allows all but a reserve.
 	PointsLimit int64
-	// CopyCPU is how much of this host's processors copying may use while a tree runs, in percent of all of them, 0 for no limit. CopyNice is the
-	// nice value that the worker has meanwhile, 0 to 19.
+	// CopyCPU caps the CPU use of copying while a tree runs, in percent of all CPUs; 0 is no limit. CopyNice is the
+	// worker's nice value meanwhile, 0 to 19.
 	CopyCPU  int
 	CopyNice int
 	CRIU     string // path of criu, "" looks in PATH
 	Log      *slog.Logger
 
-	// RefuseCommands has the host run no command of a maintenance.
+	// RefuseCommands makes the host refuse maintenance commands.
 	RefuseCommands bool
 
-	// SaveIdentity keeps the identity with renewed certificates over a restart; nil keeps it nowhere.
+	// SaveIdentity stores the identity after its certificates are renewed. It may be nil.
 	SaveIdentity func(*pki.Identity) error
 
 	// Parts replace what New would make itself; tests use them.
 	Parts Parts
 }
 
-// Parts are what a worker is made of. Fields that are nil are made for real.
+// Parts are a worker's replaceable components. A nil field gets the real implementation.
 type Parts struct {
 	Workloads Workloads
 	Doctor    Doctor
-	Engine    engine.Engine // only asked what it can do
+	Engine    engine.Engine // only used for Probe
 	Tracker   func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
 	Dial      link.DialFunc
 	Listener  func(address string) (net.Listener, error)
-	// Images says where images are kept in memory; nil mounts a tmpfs if there is none.
+	// Images prepares the in-memory image directory; nil mounts a tmpfs if needed.
 	Images func(dir string, limit int64) (release func() error, err error)
 }
 
@@ -104,7 +104,7 @@ type Workloads interface {
 	Close()
 }
 
-// Doctor looks at trees and hosts.
+// Doctor checks whether trees can move and whether this host can take them.
 type Doctor interface {
 	Inspect(ctx context.Context, name string) (workerapi.Inventory, error)
 	Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi.Finding, error)
@@ -126,9 +126,9 @@ type Agent struct {
 	coordinators *uplink.Coordinators
 	journal      *journal.Journal
 	past         []journal.Record
-	guard        *points.Guard // has restore points taken of the trees here
-	kept         *points.Store // those that other hosts send
-	images       func() error  // gives the directory in memory back
+	guard        *points.Guard // takes restore points of local trees
+	kept         *points.Store // stores other hosts' restore points
+	images       func() error  // releases the image directory
 	nice         *pace.Nice    // of copying
 	started      time.Time
 	asked        asked
@@ -137,13 +137,13 @@ type Agent struct {
 	strangers    map[string]bool
 }
 
-// doctorCalls is Doctor under a name of its own: embedded, it answers the API.
+// doctorCalls is an alias under which Doctor is embedded to serve the API.
 type doctorCalls = Doctor
 
 var _ workerapi.Worker = (*Agent)(nil)
 
-// New prepares a worker: its directories, its journal and its workloads. It serves nobody yet. Whoever calls it calls Run,
-// which also gives back what New took.
+// New prepares a worker's directories, journal and workloads, but does not serve yet. The caller must call Run, which
+// also releases those resources.
 func New(cfg Config) (*Agent, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -257,15 +257,15 @@ func (a *Agent) dialing() []link.Option {
 	return []link.Option{link.WithDial(a.cfg.Parts.Dial)}
 }
 
-// reach is the coordinators as a pool reaches them.
+// reach returns the coordinators, connected through pool.
 func (a *Agent) reach(pool *link.Pool) *uplink.Coordinators {
 	return uplink.New(a.cfg.Name, a.cfg.Coordinators, func(address string) coordinatorapi.Coordinator {
 		return coordinatorapi.NewClient(pool.HTTP(address, pki.RoleCoordinator))
 	})
 }
 
-// Run takes up what the journal says and serves until ctx is done. Trees, and what is held, live on without it. It returns nil
-// after an orderly end.
+// Run recovers the journal's sessions and serves until ctx is done. Trees and holds outlive it. It returns nil after a
+// clean shutdown.
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.release()) }()
 	if err := a.Recover(ctx, a.past); err != nil {
@@ -290,7 +290,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return g.Wait()
 }
 
-// giveBack ends what New began. What is held stays held.
+// release closes what New opened. Held trees stay held.
 func (a *Agent) release() error {
 	var all []error
 	if a.Registry != nil {

@@ -12,7 +12,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// workloadCalls are the calls of workerapi.Worker that a host's workloads answer by themselves, with its contract.
+// workloadCalls is the part of workerapi.Worker that package workloads implements directly.
 type workloadCalls interface {
 	Workloads(ctx context.Context) ([]workload.Status, error)
 	Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error)
@@ -28,8 +28,8 @@ type workloadCalls interface {
 	Probe(ctx context.Context, name string, req workerapi.ProbeRequest) (workerapi.ProbeReport, error)
 }
 
-// Open is workerapi.Worker's. Like Checkpoint it needs to know what the engine can do, and waits for that here, where nobody else is kept waiting: in
-// the workloads' part it would be this workload's turn.
+// Open implements workerapi.Worker. Like Checkpoint it waits for the engine's first probe here, so that it does not do
+// so while holding the workload's turn.
 func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.SessionState, error) {
 	if err := a.engine.await(ctx); err != nil {
 		return workerapi.SessionState{}, errs.New(errs.KindOf(err), "open migration %s: %w", req.Migration, err)
@@ -45,7 +45,7 @@ func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.
 	return a.Registry.Open(ctx, req)
 }
 
-// Checkpoint is workerapi.Worker's.
+// Checkpoint implements workerapi.Worker.
 func (a *Agent) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
 	if err := a.engine.await(ctx); err != nil {
 		return workerapi.CheckpointReport{}, errs.New(errs.KindOf(err), "checkpoint workload %s: %w", name, err)

@@ -1,7 +1,7 @@
-// Package agent is the worker daemon: one on each host, as root. It joins what the other packages of worker do: it listens for
-// coordinators (worker/api) and for other workers' page channels, holds the sessions, tells the coordinators every second how
-// the host is, and asks them for the verdict when something is held and no leader speaks.
+// Package agent is the worker daemon, which runs as root on each host and connects the other worker packages. It serves
+// coordinators (worker/api) and other workers' channels, holds the sessions, sends a heartbeat every second, and asks
+// for the verdict of any session that no leader has contacted.
 //
-// It owns the daemon's life: the journal, the directory in memory for images, the server, the loops. It decides nothing about
-// a migration and touches no tree. Start with New and Run.
+// It owns the daemon's resources: the journal, the image directory, the server and the loops. It makes no migration
+// decisions and touches no tree itself. Start with New and Run.
 package agent

@@ -18,7 +18,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// knownHost is Host once the engine has first been heard of.
+// knownHost calls Host after waiting for the engine's first probe.
 func (a *Agent) knownHost(ctx context.Context) (workerapi.HostFacts, error) {
 	if err := a.engine.await(ctx); err != nil {
 		return workerapi.HostFacts{}, err
@@ -26,7 +26,8 @@ func (a *Agent) knownHost(ctx context.Context) (workerapi.HostFacts, error) {
 	return a.Host(ctx)
 }
 
-// Host is workerapi.Worker's. It does not wait long for the engine: a host that says nothing is called lost, with its trees.
+// Host implements workerapi.Worker. It waits only briefly for the engine, because a silent host is declared lost along
+// with its trees.
 func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	f := workerapi.HostFacts{Name: a.cfg.Name, Address: a.cfg.Advertise, Version: Version, Format: compat.Format, CPUs: runtime.NumCPU(), Started: a.started}
 	can := a.engine.soon(ctx)
@@ -63,13 +64,13 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	return f, nil
 }
 
-// bootID is the kernel's boot id, "" if it does not tell.
+// bootID returns the kernel's boot id, or "".
 func bootID() string {
 	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(boot))
 }
 
-// CheckSpill makes the directory that stores spill to (Config.StoreSpill), and says why they cannot.
+// CheckSpill creates the directory Config.StoreSpill and checks that stores can spill to it.
 func CheckSpill(dir string) error {
 	err := os.MkdirAll(dir, 0o700)
 	if err == nil {
@@ -81,7 +82,7 @@ func CheckSpill(dir string) error {
 	return nil
 }
 
-// diskFree is what the disk of a directory could take, in bytes.
+// diskFree returns the free bytes on dir's disk.
 func diskFree(dir string) (int64, error) {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {
@@ -90,7 +91,7 @@ func diskFree(dir string) (int64, error) {
 	return int64(disk.Bavail) * disk.Bsize, nil
 }
 
-// memoryFree is what this host could give to trees, without what it has promised.
+// memoryFree returns the memory available for trees. Reservations are not subtracted.
 func (a *Agent) memoryFree() (int64, error) {
 	_, free, err := memory()
 	return a.limited(free), err
@@ -103,7 +104,7 @@ func (a *Agent) limited(free int64) int64 {
 	return free
 }
 
-// memory reads the kernel's figures: all there is, and what could be had without swapping, in bytes.
+// memory returns MemTotal and MemAvailable in bytes.
 func memory() (total, available int64, err error) {
 	raw, err := os.ReadFile("/proc/meminfo")
 	if err != nil {

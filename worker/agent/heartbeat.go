@@ -12,8 +12,7 @@ import (
 	"drover/worker/uplink"
 )
 
-// beat tells the coordinators every second how the host is, until ctx is done. One that is not heard costs nothing but a line
-// in the log, and only the first of a row.
+// beat sends a heartbeat every second until ctx is done. It logs only the first of consecutive failures.
 func (a *Agent) beat(ctx context.Context) {
 	heart, unheard, removed := &uplink.Heart{To: a.coordinators}, false, false
 	uplink.Pace(ctx, func() error {
@@ -34,7 +33,7 @@ func (a *Agent) beat(ctx context.Context) {
 	})
 }
 
-// noMember says whether the cluster has answered that this host is none of its.
+// noMember reports whether err says that this host is not a cluster member.
 func noMember(err error) bool {
 	return err != nil && (errs.KindOf(err) == errs.Forbidden || errs.KindOf(err) == errs.NotFound)
 }
@@ -68,7 +67,7 @@ func (a *Agent) beatOnce(ctx context.Context, heart *uplink.Heart) error {
 	return nil
 }
 
-// followKeys has this worker trust what the cluster does, and be certified by what signs.
+// followKeys adopts the cluster's trusted certificate authorities, and gets certificates from the one that signs now.
 func (a *Agent) followKeys(ctx context.Context, reply coordinatorapi.HeartbeatReply) error {
 	if reply.Signing == "" {
 		return nil
@@ -84,7 +83,7 @@ func (a *Agent) followKeys(ctx context.Context, reply coordinatorapi.HeartbeatRe
 	return a.certs.Follow(ctx, trust, signing)
 }
 
-// outlived fences a tree that lives here although the record has given its workload to another host at that epoch: this one was taken for dead.
+// outlived fences a local tree whose workload was given to another host at epoch, while this host was presumed dead.
 func (a *Agent) outlived(ctx context.Context, name string, epoch migration.Epoch) {
 	ctx, cancel := context.WithTimeout(ctx, uplink.BeatTimeout)
 	defer cancel()
@@ -93,8 +92,8 @@ func (a *Agent) outlived(ctx context.Context, name string, epoch migration.Epoch
 	}
 }
 
-// compare warns of trees that run here although the record says that they are not this host's. Nothing is done about it: a
-// record may have been lost with its coordinators, and a tree is not killed on a suspicion.
+// compare logs local trees that the record does not assign to this host. It does not kill them, because the record may
+// have been lost with its coordinators.
 func (a *Agent) compare(here []workload.Status, owned map[string]migration.Epoch) {
 	for _, w := range here {
 		strange := false

@@ -13,7 +13,7 @@ import (
 	"drover/worker/workloads"
 )
 
-// makeParts makes for real what the configuration does not bring.
+// makeParts creates the components that Config.Parts leaves nil.
 func (a *Agent) makeParts() error {
 	p := a.cfg.Parts
 	if p.Engine == nil {
@@ -47,10 +47,12 @@ func (a *Agent) makeParts() error {
 	return nil
 }
 
-// fit is nil if this host's engine can dump and restore trees. It never waits: what needs the first answer has awaited it.
+// fit checks that the engine can dump and restore trees. It never blocks; callers that need the first probe have waited
+// for it.
 func (a *Agent) fit() error { return a.engine.now().fit() }
 
-// chooseTracker makes the best tracker that works on this host, or the one asked for; should it fail, the next best goes on.
+// chooseTracker creates the requested tracker, or the best that works here. If that fails later, the next best takes
+// over.
 func (a *Agent) chooseTracker(_ context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error) {
 	can := a.engine.now()
 	if can.err != nil {

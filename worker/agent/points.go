@@ -18,7 +18,7 @@ import (
 	"drover/worker/points"
 )
 
-// openPoints makes what takes restore points of the trees here, and what keeps those of other hosts.
+// openPoints creates the guard that takes restore points, and the store for those of other hosts.
 func (a *Agent) openPoints() (err error) {
 	if a.kept, err = points.OpenStore(filepath.Join(a.cfg.StateDir, "points"), a.log); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (a *Agent) dialPoints(ctx context.Context, to workerapi.PointHost, t pki.Tr
 	return a.dial(ctx, link.ChannelPoints, to.Peer, t, to.Permit)
 }
 
-// Protect is workerapi.Worker's.
+// Protect implements workerapi.Worker.
 func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection) error {
 	if err := a.workloads.HoldOutput(ctx, name, p.Hold != 0); err != nil {
 		return err
@@ -47,7 +47,7 @@ func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection
 	return a.guard.Protect(name, p)
 }
 
-// Unprotect is workerapi.Worker's.
+// Unprotect implements workerapi.Worker.
 func (a *Agent) Unprotect(ctx context.Context, name string) error {
 	if err := a.workloads.HoldOutput(ctx, name, false); err != nil {
 		return err
@@ -59,18 +59,18 @@ func (a *Agent) Unprotect(ctx context.Context, name string) error {
 	return a.workloads.Unprotected(ctx, name)
 }
 
-// Points is workerapi.Worker's.
+// Points implements workerapi.Worker.
 func (a *Agent) Points(_ context.Context, name string) ([]workerapi.Point, error) {
 	return a.kept.Points(name), nil
 }
 
-// DropPoints is workerapi.Worker's.
+// DropPoints implements workerapi.Worker.
 func (a *Agent) DropPoints(ctx context.Context, name string) error { return a.kept.Drop(ctx, name) }
 
-// atOnce is how long Holder waits. The restore waits longer, beside its other work.
+// atOnce is how long Holder waits for an answer. The restore checks for longer, in the background.
 const atOnce = 20 * time.Millisecond
 
-// Holder is workerapi.Worker's.
+// Holder implements workerapi.Worker.
 func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (string, error) {
 	address, err := netip.ParsePrefix(at.Address)
 	if err != nil {
@@ -79,12 +79,12 @@ func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (
 	return network.Holder(ctx, at.Link, address, atOnce)
 }
 
-// MovePoints is workerapi.Worker's.
+// MovePoints implements workerapi.Worker.
 func (a *Agent) MovePoints(ctx context.Context, name string, m workerapi.PointsMove) error {
 	return a.kept.Move(ctx, name, points.MoveConfig{Host: a.cfg.Name, Epoch: m.Epoch, To: m.To, Dial: a.dialPoints})
 }
 
-// Workloads is workerapi.Worker's.
+// Workloads implements workerapi.Worker.
 func (a *Agent) Workloads(ctx context.Context) ([]workload.Status, error) {
 	all, err := a.workloadCalls.Workloads(ctx)
 	for i := range all {
@@ -93,7 +93,7 @@ func (a *Agent) Workloads(ctx context.Context) ([]workload.Status, error) {
 	return all, err
 }
 
-// Restore is workerapi.Worker's. The point that it is from stays as it is meanwhile.
+// Restore implements workerapi.Worker. It keeps the restore point unchanged while it is in use.
 func (a *Agent) Restore(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
 ) (workload.Status, error) {
@@ -110,14 +110,14 @@ func (a *Agent) Restore(
 		release()
 		return st, err
 	}
-	go func() { // the tree's memory may still come from there
+	go func() { // the filler may still be reading the point
 		defer release()
 		a.workloads.Filled(name)
 	}()
 	return st, nil
 }
 
-// Drill is workerapi.Worker's.
+// Drill implements workerapi.Worker.
 func (a *Agent) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
 	dir, release, err := a.kept.Use(req.Dir, req.Key)
 	if err != nil {

@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// patience is how long an engine may take to say what it can do before it counts as one that hangs; CRIU's gives up after 10 s by itself.
+	// patience is how long a probe may take before the engine counts as hung. The CRIU engine times out after 10 s by
+	// itself.
 	patience = 15 * time.Second
-	// askAgain is how long something is taken to be missing before that is looked at again: CRIU may be installed meanwhile, or have been too
-	// busy to answer.
+	// askAgain is the interval for probing again while a feature is missing. CRIU may have been installed since, or
+	// have been too busy.
 	askAgain = time.Minute
 )
 
-// prober knows what this host's engine can do. It asks in goroutines of its own, one question at a time: a CRIU that hangs, even one that cannot be killed,
-// keeps nobody else waiting. Methods may be called by several at once.
+// prober caches the engine's features. It runs one probe at a time in the background, so even an unkillable CRIU blocks
+// nobody. It is safe for concurrent use.
 type prober struct {
 	engine engine.Engine
 	log    *slog.Logger
@@ -36,7 +37,7 @@ type prober struct {
 type answer struct {
 	engine.Features
 	err   error
-	until time.Time // zero: for good
+	until time.Time // when to probe again; zero means never
 }
 
 func (a answer) fit() error {
@@ -46,17 +47,17 @@ func (a answer) fit() error {
 	return a.Fit()
 }
 
-// lacks says whether an answer has not all that another has.
+// lacks reports whether a lacks something that b has.
 func (a answer) lacks(b answer) bool {
 	return b.fit() == nil && (a.fit() != nil || b.LazyPages && !a.LazyPages || b.WPAsync && !a.WPAsync)
 }
 
-// wanted is an answer that need not be asked for again.
+// wanted is the feature set that ends further probing.
 var wanted = answer{Features: engine.Features{LazyPages: true, WPAsync: true}}
 
 var errNotYet = errs.New(errs.Unavailable, "it is not known yet what CRIU can do on this host").WithNext("try again in a moment")
 
-// newProber begins to ask. Whoever calls it calls end.
+// newProber starts the first probe. The caller must call end.
 func newProber(e engine.Engine, log *slog.Logger) *prober {
 	p := &prober{engine: e, log: log, known: make(chan struct{}), last: answer{err: errNotYet, until: time.Now()}}
 	p.ctx, p.end = context.WithCancel(context.Background())
@@ -64,7 +65,7 @@ func newProber(e engine.Engine, log *slog.Logger) *prober {
 	return p
 }
 
-// now is the last answer. It never waits; if the answer has grown old the engine is asked anew.
+// now returns the latest answer without blocking, and starts a new probe if that has expired.
 func (p *prober) now() answer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,7 +76,7 @@ func (p *prober) now() answer {
 	return p.last
 }
 
-// soon is now, but for the first answer it waits as long as most take, so that what a host first says of itself is whole.
+// soon is like now, but waits up to a second for the first answer, so that the first heartbeat is usually complete.
 func (p *prober) soon(ctx context.Context) answer {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -93,7 +94,7 @@ func (p *prober) await(ctx context.Context) error {
 	}
 }
 
-// ask asks once. As long as the engine has not answered it is not asked again, late as it may be.
+// ask runs one probe. No other starts until it returns, however long that takes.
 func (p *prober) ask() {
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
 	defer cancel()
@@ -105,7 +106,7 @@ func (p *prober) ask() {
 	select {
 	case a := <-said:
 		p.keep(a, true)
-	case <-time.After(patience + time.Second): // an engine that keeps its word has noticed ctx by then
+	case <-time.After(patience + time.Second): // a working engine has noticed ctx by then
 		p.keep(answer{Features: engine.Features{Engine: "criu"}, err: errs.New(errs.Unavailable, "CRIU has not said within %s what it can do: it hangs", patience).
 			WithNext("see what `criu check` says on this host, and what state it is in")}, false)
 		select {
@@ -116,10 +117,10 @@ func (p *prober) ask() {
 	}
 }
 
-// keep makes an answer the last one, and says in the log whether trees can be moved if that has changed. A host's kernel and CRIU do not get worse under
-// a running worker: an answer that says so tells of one that was too busy, and changes nothing.
+// keep stores an answer and logs any change in whether trees can move. It ignores an answer that is worse than the
+// last: kernel and CRIU do not lose features under a running worker, so the host was just too busy.
 func (p *prober) keep(a answer, over bool) {
-	if p.ctx.Err() != nil { // then it tells of nothing but the worker's end
+	if p.ctx.Err() != nil { // the probe was cancelled by shutdown
 		return
 	}
 	p.mu.Lock()
@@ -137,7 +138,7 @@ func (p *prober) keep(a answer, over bool) {
 		close(p.known)
 	}
 	switch why := a.fit(); {
-	case why != nil && why.Error() != before.fit().Error(): // trees run here all the same, and what is held is not let down
+	case why != nil && why.Error() != before.fit().Error(): // running and held trees are not affected
 		p.log.Warn("this host can neither checkpoint nor move trees, and takes none", "error", why, "next", errs.NextOf(why))
 	case why == nil && before.fit() != nil && !first:
 		p.log.Info("this host can checkpoint and move trees now", "engine", a.Version)

@@ -11,10 +11,10 @@ import (
 	"drover/worker/network"
 )
 
-// listenFor is how long nothing must arrive on a link that counts as dead.
+// listenFor is how long a link must be silent to count as dead.
 const listenFor = time.Second
 
-// warded is this host as a quarantine.Host.
+// warded adapts the Agent to quarantine.Host.
 type warded struct{ a *Agent }
 
 func (w warded) Protected(ctx context.Context) map[string][]string {

@@ -13,8 +13,8 @@ import (
 // renewTimeout bounds asking one coordinator for certificates.
 const renewTimeout = 10 * time.Second
 
-// renew has the cluster certify this worker's key anew. Certificates that have expired, because the machine was off for a day, say, prove
-// nothing any more: then the key alone does, which the record knows.
+// renew gets new certificates for this worker's key. If the old ones have expired, for example because the machine was
+// off, it authenticates with the bare key, which the record knows.
 func (a *Agent) renew(ctx context.Context, id *pki.Identity) (*pki.Identity, error) {
 	ask := a.coordinators
 	if id.Expired() {

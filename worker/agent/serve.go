@@ -48,7 +48,7 @@ func (a *Agent) dial(ctx context.Context, channel string, to workerapi.Peer, t p
 	return a.pool.OpenApart(ctx, link.AsSource(a.certs.Identity(), cert), to.Address, pki.Worker(to.Host).String(), channel)
 }
 
-// takeChannels hands each channel of a source's to take, which finds the session that it is for.
+// takeChannels accepts channels from sources and passes each to take.
 func (a *Agent) takeChannels(ctx context.Context, l net.Listener, take func(context.Context, pki.Transfer, net.Conn) error) error {
 	context.AfterFunc(ctx, func() { l.Close() })
 	for {
@@ -70,7 +70,7 @@ func (a *Agent) takeChannels(ctx context.Context, l net.Listener, take func(cont
 	}
 }
 
-// unlessClosed is err, or nil if serving ended because it was to.
+// unlessClosed returns err, or nil if it was caused by shutdown.
 func unlessClosed(ctx context.Context, err error) error {
 	if ctx.Err() != nil || errors.Is(err, http.ErrServerClosed) || errors.Is(err, net.ErrClosed) {
 		return nil //nolint:nilerr // it ended because it was told to

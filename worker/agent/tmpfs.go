@@ -11,9 +11,9 @@ import (
 	"drover/internal/errs"
 )
 
-// mountImages makes sure that dir is in memory that goes to no swap device, and nobody else's: what is written there is a tree's memory.
-// It mounts a tmpfs there, no larger than limit if there is one, unless dir is one already; release unmounts it if it is empty. Where nothing can be
-// mounted, or something is in dir, a directory of another tmpfs has to do: that one may be swapped.
+// mountImages makes dir private and unswappable, because it will hold trees' memory. It mounts a tmpfs of at most limit
+// bytes there, unless one is mounted already; release unmounts it if it is empty. If dir lies on another tmpfs and is
+// not empty or cannot be mounted over, it is used as it is and may be swapped.
 func mountImages(dir string, limit int64) (release func() error, err error) {
 	if err := os.Chmod(dir, 0o700); err != nil {
 		return nil, errs.New(errs.Failed, "close the image directory to others: %w", err)
@@ -49,7 +49,7 @@ func mountImages(dir string, limit int64) (release func() error, err error) {
 	return func() error { return unmountImages(dir) }, nil
 }
 
-// isMountOrFull says whether a file system is mounted at dir, or something is in it.
+// isMountOrFull reports whether a file system is mounted at dir, or something is in it.
 func isMountOrFull(dir string) (bool, error) {
 	var own, parent unix.Stat_t
 	if err := errors.Join(unix.Stat(dir, &own), unix.Stat(filepath.Dir(dir), &parent)); err != nil {
@@ -67,7 +67,7 @@ func inMemory(dir string) (bool, error) {
 	return fs.Type == unix.TMPFS_MAGIC || fs.Type == unix.RAMFS_MAGIC, nil
 }
 
-// unmountImages leaves the mount if something is still in it: a migration that is held needs it.
+// unmountImages unmounts dir unless it has content, which a held migration needs.
 func unmountImages(dir string) error {
 	left, err := os.ReadDir(dir)
 	if err != nil || len(left) > 0 {

@@ -8,7 +8,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Command is workerapi.Worker's.
+// Command implements workerapi.Worker.
 func (a *Agent) Command(_ context.Context, order workerapi.CommandOrder) (workerapi.CommandState, error) {
 	if order.Check {
 		return workerapi.CommandState{}, a.takesCommands()

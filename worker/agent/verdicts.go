@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// silence is how long no leader may have spoken of a session before the worker asks for its verdict.
+	// silence is how long a session may go without contact from a leader before the worker asks for its verdict.
 	silence    = 2 * time.Second
 	askEvery   = 500 * time.Millisecond // how often the worker looks for such sessions
 	askTimeout = 5 * time.Second
-	// grumbleEvery is how often a session that nobody can decide is in the log.
+	// warnEvery is how often a session without a verdict is logged.
 	warnEvery = time.Minute
 )
 
@@ -26,8 +26,8 @@ func newAsked() asked {
 	return asked{map[migration.ID]time.Time{}, map[migration.ID]time.Time{}}
 }
 
-// pollVerdicts asks the coordinators for the verdict on every session of which no leader speaks, and acts on it. While none can
-// be reached what is held stays held: only the record ends that.
+// pollVerdicts fetches and applies the verdict of each session that no leader has contacted. While no coordinator is
+// reachable, held trees stay held.
 func (a *Agent) pollVerdicts(ctx context.Context) {
 	tick := time.NewTicker(askEvery)
 	defer tick.Stop()
@@ -66,7 +66,7 @@ func (a *Agent) askVerdict(ctx context.Context, s workerapi.SessionState) {
 			return
 		}
 	}
-	if s.DryRun && errs.KindOf(err) == errs.NotFound { // nobody waits for its forecast any more, and nothing is held
+	if s.DryRun && errs.KindOf(err) == errs.NotFound { // an abandoned dry run, which holds nothing
 		if err = a.Learn(ctx, s.Migration, migration.Aborted); err == nil {
 			return
 		}

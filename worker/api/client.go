@@ -14,11 +14,11 @@ import (
 	"drover/internal/workload"
 )
 
-// NewClient is a Worker reached through c, whose transport knows where it is (link.Pool.HTTP). Errors are those the worker
-// answered with; one that cannot be reached, or is lost in mid-call, is errs.Unavailable: the call may have had its effect.
+// NewClient returns a Worker that is called through c, whose transport knows the address (link.Pool.HTTP). It returns
+// the worker's own errors, or errs.Unavailable if the connection fails; the call may then have taken effect.
 func NewClient(c *http.Client) Worker {
 	straight := *c
-	// A path that the server would rather have otherwise (an empty name) is the caller's mistake, not a place to go on to.
+	// A redirect means a malformed path, such as an empty name. Do not follow it.
 	straight.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return client{&straight}
 }

@@ -1,6 +1,6 @@
 package api
 
-// Container is what a target must know of a container before it comes.
+// Container is what a target needs to know about an incoming container.
 type Container struct {
 	ID     string `json:"id"`
 	Name   string `json:"name"`
@@ -9,18 +9,18 @@ type Container struct {
 	// Bytes that the image and the writable layer take on a disk.
 	ImageBytes int64 `json:"image_bytes"`
 	LayerBytes int64 `json:"layer_bytes"`
-	// Setup is how its manager is set up, by what people call each setting. The target's must be the same.
+	// Setup holds the manager's settings by display name. The target's must match.
 	Setup    map[string]string   `json:"setup"`
 	Runtime  string              `json:"runtime"`
 	Networks map[string][]string `json:"networks,omitempty"` // its addresses in each, as 10.88.0.2/16
-	Ports    []Listener          `json:"ports,omitempty"`    // of the host, that are published
-	Paths    []string            `json:"paths,omitempty"`    // of the host, that it has mounted and that do not move
+	Ports    []Listener          `json:"ports,omitempty"`    // published host ports
+	Paths    []string            `json:"paths,omitempty"`    // mounted host paths that do not move
 	Masks    map[string]bool     `json:"masks,omitempty"`    // paths hidden from it, and whether its host has them
 	AppArmor string              `json:"apparmor,omitempty"`
 
 	Unit      ContainerUnit `json:"unit,omitzero"`
-	UnitFiles []string      `json:"unit_files,omitempty"` // that can come along; the last one makes the unit
-	UnitPaths []string      `json:"unit_paths,omitempty"` // that it needs, and that do not move
+	UnitFiles []string      `json:"unit_files,omitempty"` // files that can be copied; the last one defines the unit
+	UnitPaths []string      `json:"unit_paths,omitempty"` // paths that the unit needs and that do not move
 }
 
 // ContainerUnit is the unit of systemd whose main process is a container's monitor.

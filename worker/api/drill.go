@@ -10,12 +10,11 @@ import (
 	"drover/internal/errs"
 )
 
-// DrillRequest asks for a drill: a workload is restored from a point apart from the world, asked whether it works, and
-// removed again.
+// DrillRequest asks for a drill: restore a workload from a restore point in isolation, probe it, and remove it.
 type DrillRequest struct {
 	Dir    string  `json:"dir"` // Point.Dir
 	Probes []Probe `json:"probes,omitempty"`
-	// Within is how long the probes may be asked until each has passed; 0 is 30 s.
+	// Within is the time limit for all probes to pass; 0 is 30 s.
 	Within time.Duration `json:"within_ns,omitempty"`
 	Key    atrest.Secret `json:"key,omitempty" since:"2"` // of the point; see Protection
 }
@@ -30,21 +29,21 @@ type Probe struct {
 	HTTP string `json:"http,omitempty"`
 }
 
-// ProbeRequest asks probes of a workload where it runs.
+// ProbeRequest asks to probe a running workload.
 type ProbeRequest struct {
 	Probes []Probe `json:"probes"`
-	// Within is how long they may be asked until each has passed; 0 is 30 s.
+	// Within is the time limit for all probes to pass; 0 is 30 s.
 	Within time.Duration `json:"within_ns,omitempty"`
 }
 
-// ProbeReport says what they came to. One that has not passed is no failed call: Error says why.
+// ProbeReport holds the probes' results. A failed probe sets Error instead of failing the call.
 type ProbeReport struct {
 	Probes []ProbeResult `json:"probes,omitempty"`
 	Error  string        `json:"error,omitempty"`
-	Next   string        `json:"next,omitempty"` // how to mend it
+	Next   string        `json:"next,omitempty"` // how to fix it
 }
 
-// Check says what is wrong with a probe.
+// Check validates the probe.
 func (p Probe) Check() error {
 	set := 0
 	for _, is := range []bool{len(p.Command) > 0, p.TCP != "", p.HTTP != ""} {
@@ -64,8 +63,8 @@ func (p Probe) Check() error {
 	return nil
 }
 
-// connectable says whether a probe can connect to an address: a port, or an IP address with one. Names are looked up by
-// the host, outside the drill.
+// connectable reports whether at is a port, or an IP address with a port. Names are rejected, because the host would
+// resolve them outside the drill.
 func connectable(at string) bool {
 	if strings.Contains(at, ":") {
 		to, err := netip.ParseAddrPort(at)
@@ -85,24 +84,24 @@ func (p Probe) String() string {
 	return strings.Join(p.Command, " ")
 }
 
-// DrillReport says how a drill went. One that the tree did not survive has an Error, and is no failed call.
+// DrillReport is the result of a drill. A failed drill sets Error instead of failing the call.
 type DrillReport struct {
 	Workload string    `json:"workload"`
 	Host     string    `json:"host,omitempty"`
 	Began    time.Time `json:"began,omitzero"`
 	Point    time.Time `json:"point,omitzero"` // the instant that it was restored to
-	// Age is how old the point was: so much would have been lost.
+	// Age is the restore point's age, which is how much work a recovery would have lost.
 	Age time.Duration `json:"age_ns,omitempty"`
-	// Restored is how long it took until the tree ran, Answered until the last probe had passed; 0 if it came to
-	// neither.
+	// Restored is the time until the tree ran, and Answered the time until the last probe passed. Each is 0 if that
+	// never happened.
 	Restored time.Duration `json:"restored_ns,omitempty"`
 	Answered time.Duration `json:"answered_ns,omitempty"`
 	Probes   []ProbeResult `json:"probes,omitempty"`
 	Error    string        `json:"error,omitempty"` // what would have failed
-	Next     string        `json:"next,omitempty"`  // how to mend it
+	Next     string        `json:"next,omitempty"`  // how to fix it
 }
 
-// ProbeResult is what a probe came to.
+// ProbeResult is the result of one probe.
 type ProbeResult struct {
 	Probe  Probe         `json:"probe"`
 	Passed bool          `json:"passed"`

@@ -2,11 +2,11 @@ package api
 
 // Root is the root file system of a tree that was started with one.
 type Root struct {
-	Bytes int64 `json:"bytes"` // that it takes on a disk
+	Bytes int64 `json:"bytes"` // disk usage
 }
 
 // Wanted is what a target asks its source for, beyond volumes and output.
 type Wanted struct {
-	Programs []string `json:"programs,omitempty"` // paths of those that differ or lack there
+	Programs []string `json:"programs,omitempty"` // paths that differ or are missing there
 	Root     bool     `json:"root,omitempty"`
 }

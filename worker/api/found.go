@@ -3,7 +3,7 @@ package api
 // FoundVolume is a directory that belongs to a tree although its user has not named it.
 type FoundVolume struct {
 	Dir string `json:"dir"`
-	// New says that the directory is still the host's: it has not come here with the tree.
+	// New is true if the directory still belongs to the host, and did not arrive with the tree.
 	New bool `json:"new,omitempty"`
 }
 

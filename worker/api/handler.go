@@ -10,8 +10,8 @@ import (
 	"drover/internal/workload"
 )
 
-// NewHandler answers what NewClient asks, by w. It asks nobody who the caller is: the listener it is served on admits
-// coordinators and no one else. Names and ids are checked before w sees them, so that they can stand in paths.
+// NewHandler serves w to clients made by NewClient. It does no authentication, because its listener admits only
+// coordinators. It validates names and ids first, so w can use them in paths.
 func NewHandler(w Worker) http.Handler {
 	mux := http.NewServeMux()
 	hostCalls(mux, w)

@@ -5,9 +5,9 @@ import (
 	"drover/engine/track"
 )
 
-// MayBeLean says whether a move with these options, from a host with that engine, can do with workload.LeanNeed: the
-// memory must stay out of the images, and be filled in while the tree runs.
+// MayBeLean reports whether a move with these options and source engine can manage with workload.LeanNeed. That
+// requires a lazy dump, and filling while the tree runs.
 func (o MoveOptions) MayBeLean(source engine.Features) bool {
-	tracker, _ := track.Choose(source, o.Tracker) // a move with one that does not work fails anyway
+	tracker, _ := track.Choose(source, o.Tracker) // an unusable tracker fails the move anyway
 	return source.LazyPages && o.Fill != FillHeld && tracker != "softdirty"
 }

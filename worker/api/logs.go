@@ -11,8 +11,8 @@ import (
 	"drover/internal/workload"
 )
 
-// serveLogs answers with the output itself, flushed as it comes. An error before the first byte is an error reply; after it
-// only breaking the connection can tell the client that what it has is not all.
+// serveLogs streams the raw output. An error before the first byte becomes an error reply. After it, breaking the
+// connection is the only way to show that the output is incomplete.
 func serveLogs(rw http.ResponseWriter, r *http.Request, w Worker) {
 	name := r.PathValue("name")
 	if err := workload.ValidName("workload", name); err != nil {
@@ -36,7 +36,7 @@ func serveLogs(rw http.ResponseWriter, r *http.Request, w Worker) {
 	}
 }
 
-// flushed sends every write on its way at once: a follower waits for each line.
+// flushed flushes after every write, for clients that follow the output.
 type flushed struct {
 	w     http.ResponseWriter
 	begun bool

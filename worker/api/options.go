@@ -9,13 +9,14 @@ import (
 	"drover/internal/migration"
 )
 
-// Unlimited is MoveOptions.Bandwidth for who wants no limit whatever the policy says.
+// Unlimited as MoveOptions.Bandwidth means no limit, regardless of the policy.
 const Unlimited = -1
 
-// MaxThrottle is the most that may be taken of a tree's time, in percent: with less left a program may take itself for dead.
+// MaxThrottle is the highest throttle, in percent of CPU time. Beyond it a program may conclude that it has hung.
 const MaxThrottle = 80
 
-// MoveOptions are what the user may choose for a migration. Zero values and nil ask for the policy's default or drover's.
+// MoveOptions are what the user may choose for a migration. Zero values and nil ask for the policy's default or
+// drover's.
 type MoveOptions struct {
 	Policy           migration.Policy     `json:"policy,omitempty"`             // default migration.Fast
 	FinalState       migration.FinalState `json:"final_state,omitempty"`        // target: running (default) or stopped
@@ -23,18 +24,18 @@ type MoveOptions struct {
 	MaxRounds        int                  `json:"max_rounds,omitempty"`         // 1..64; the final dump is not a round
 	Downtime         time.Duration        `json:"downtime_ns,omitempty"`        // cut over when the predicted blackout is within it; default migration.DefaultDowntime
 	DowntimeStrict   *bool                `json:"downtime_strict,omitempty"`    // fail instead of cutting over when it cannot be met
-	Patience         *time.Duration       `json:"patience_ns,omitempty"`        // how long to wait for a quiet moment once rounds have done what they can
-	Throttle         *int                 `json:"throttle,omitempty"`           // percent, 0..MaxThrottle, of the tree's time that may be taken
+	Patience         *time.Duration       `json:"patience_ns,omitempty"`        // how long to wait for a quiet moment once rounds stop helping
+	Throttle         *int                 `json:"throttle,omitempty"`           // the highest throttle in percent, 0..MaxThrottle
 	Tracker          string               `json:"tracker,omitempty"`            // "", "wp", "softdirty", "hash"
 	Compression      string               `json:"compression,omitempty"`        // "", "none", "s2", "zstd"
-	Fill             string               `json:"fill,omitempty"`               // FillHeld, FillRunning; "" is what the memory's size suggests
+	Fill             string               `json:"fill,omitempty"`               // FillHeld, FillRunning; "" chooses by memory size
 	Bandwidth        int64                `json:"bandwidth,omitempty"`          // bytes a second on the wire; Unlimited
 	Probation        time.Duration        `json:"probation_ns,omitempty"`       // default migration.DefaultProbation
 	Deadline         time.Duration        `json:"deadline_ns,omitempty"`        // for the whole migration up to the verdict; default migration.DefaultDeadline
-	FreezeDeadline   time.Duration        `json:"freeze_deadline_ns,omitempty"` // from the freeze to the verdict; default by the blackout that is expected
+	FreezeDeadline   time.Duration        `json:"freeze_deadline_ns,omitempty"` // from the freeze to the verdict; the default depends on the predicted blackout
 }
 
-// bearing is what a policy stands for.
+// policyDefaults are the option values that a policy implies.
 type policyDefaults struct {
 	strict    bool
 	patience  time.Duration
@@ -50,8 +51,7 @@ var policies = map[migration.Policy]policyDefaults{
 	migration.MustMove: {patience: 5 * time.Second, throttle: MaxThrottle, rounds: 16, bandwidth: Unlimited},
 }
 
-// Resolved is o with all that it leaves to its policy filled in. It is what a migration's record keeps; resolving it again
-// changes nothing.
+// Resolved returns o with its policy's defaults filled in, as a migration's record stores it. Idempotent.
 func (o MoveOptions) Resolved() MoveOptions {
 	if o.Policy == "" {
 		o.Policy = migration.Fast
@@ -87,11 +87,11 @@ var (
 
 // When a target's memory is filled in.
 const (
-	FillHeld    = "held"    // before the verdict: the tree then waits for no page
-	FillRunning = "running" // also while the tree runs: it waits for the pages that it asks for, and the blackout does not grow with memory
+	FillHeld    = "held"    // before the verdict, so the tree never waits for a page
+	FillRunning = "running" // also while the tree runs, so the blackout does not grow with memory
 )
 
-// Check says what is impossible about o, by the flag's name.
+// Check validates o. Its errors name the command-line flag.
 func (o MoveOptions) Check() error {
 	if _, err := o.FinalState.Resolve(migration.OpRestore); err != nil {
 		return err

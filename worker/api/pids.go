@@ -1,6 +1,6 @@
 package api
 
-// HostPids returns the pids that the tree needs among those of its host: none if it has a pid namespace.
+// HostPids returns the host pids that the tree needs, or none if it has its own pid namespace.
 func (i Inventory) HostPids() (all []int) {
 	if i.OwnPidNS {
 		return nil

@@ -9,14 +9,13 @@ import (
 
 // Piece is a part of a workload's output, as LogOptions.Pieces asks for it.
 type Piece struct {
-	Stream string // "stdout" or "stderr"; "" is a note to whoever follows, and Data its text
-	// At is where Data begins in all that the stream has had. It is the same on every host that the workload comes to, and -1 if the host's
-	// release does not say it.
+	Stream string // "stdout" or "stderr"; "" marks a note to the reader
+	// At is the offset of Data in the stream, which stays valid when the workload moves. It is -1 from older hosts.
 	At   int64
 	Data []byte
 }
 
-// pieceStreams are the values of Piece.Stream by the byte that stands for them.
+// pieceStreams maps a header's first byte to Piece.Stream.
 var pieceStreams = []string{"", "stdout", "stderr"}
 
 const (
@@ -38,7 +37,7 @@ func WritePiece(w io.Writer, p Piece) error {
 	return err
 }
 
-// PieceReader is a writer that calls Got with each piece that was written to it whole. Data is Got's until it returns.
+// PieceReader is a writer that calls Got with each complete piece written to it. Data is valid only during that call.
 type PieceReader struct {
 	Got  func(Piece) error
 	rest []byte

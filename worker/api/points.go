@@ -9,17 +9,18 @@ import (
 	"drover/internal/retention"
 )
 
-// Protection has a host take restore points of a workload that runs there, and send them to other hosts.
+// Protection tells a host to take restore points of a local workload and send them to other hosts.
 type Protection struct {
 	Epoch migration.Epoch `json:"epoch"`
-	// Every is the time from the instant of one point to that of the next.
+	// Every is the interval between restore points.
 	Every time.Duration  `json:"every_ns"`
 	Keep  retention.Rule `json:"keep,omitempty"`
 	// To are the hosts that keep the points. Each gets every point.
 	To []PointHost `json:"to"`
 	// Key encrypts the points on the disks of the hosts that keep them; without one they are plain.
 	Key atrest.Secret `json:"key,omitempty" since:"2"`
-	// With are other workloads of this host. A point is of one instant with theirs, and only taken together with theirs.
+	// With lists other local workloads whose restore points are always taken together with this one's, at the same
+	// instant.
 	With []string `json:"with,omitempty" since:"2,needed"`
 	// Hold, unless 0, has the workload's packets wait until all of To have a point that covers them. It numbers the
 	// order: a later one with other hosts has a higher number.
@@ -45,8 +46,9 @@ type Point struct {
 	Source   string          `json:"source"` // the host that it ran on
 	Time     time.Time       `json:"time"`   // the instant, by the source's clock
 	Bytes    int64           `json:"bytes"`  // on the disk of the host that keeps it
-	Dir      string          `json:"dir"`    // Worker.Restore brings the workload back from there
-	// With are the workloads that have a point of the same instant; with Apart, those that should have one, and perhaps do not.
+	Dir      string          `json:"dir"`    // the directory to pass to Worker.Restore
+	// With lists the workloads that have a point of the same instant. If Apart is set, they should have one but may
+	// not.
 	With  []string `json:"with,omitempty" since:"2"`
 	Apart bool     `json:"apart,omitempty" since:"2"`
 	// Hold is the Protection.Hold that the point was taken under, 0 if it has no connections.
@@ -55,7 +57,7 @@ type Point struct {
 	Resume string `json:"resume,omitempty" since:"3"`
 }
 
-// KeptPoints is what a host says of the points that it keeps of a workload.
+// KeptPoints summarises a host's restore points of one workload.
 type KeptPoints struct {
 	Workload string          `json:"workload"`
 	Epoch    migration.Epoch `json:"epoch"`                     // of the newest
@@ -65,17 +67,17 @@ type KeptPoints struct {
 	Bytes    int64           `json:"bytes"`
 }
 
-// Compare orders points: a later owner's come after those of an earlier one, whose clock may be ahead.
+// Compare orders points by epoch and then by time, because an earlier owner's clock may be ahead.
 func (p Point) Compare(q Point) int {
 	return cmp.Or(cmp.Compare(p.Epoch, q.Epoch), p.Time.Compare(q.Time))
 }
 
-// Compare orders what hosts keep by the newest points, likewise.
+// Compare orders summaries by their newest points, like Point.Compare.
 func (k KeptPoints) Compare(l KeptPoints) int {
 	return cmp.Or(cmp.Compare(k.Epoch, l.Epoch), k.Newest.Compare(l.Newest))
 }
 
-// Address is where a workload is in its network, as its spec has it.
+// Address is a workload's address and link, as in its spec.
 type Address struct {
 	Address string `json:"address"`
 	Link    string `json:"link,omitempty"`

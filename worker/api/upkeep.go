@@ -2,17 +2,17 @@ package api
 
 import "context"
 
-// MaxCommandOutput is how many bytes of a command's output its state has: the last ones.
+// MaxCommandOutput is how many trailing bytes of output a CommandState holds.
 const MaxCommandOutput = 1 << 10
 
-// CommandOrder tells a host to run a maintenance's command as root. The first order of an ID decides for good whether
-// the command runs. Later ones only ask how it stands.
+// CommandOrder tells a host to run a maintenance command as root. The first order with an ID settles whether the
+// command runs. Later ones only query its state.
 type CommandOrder struct {
 	ID      string `json:"id"`
 	Command string `json:"command"` // for /bin/sh -c
 	Boot    string `json:"boot"`    // the command begins only while the host has this boot id
 	By      string `json:"by"`      // who asked, for the host's log
-	// Withdraw says that the command must not begin any more. One that has begun goes on.
+	// Withdraw prevents the command from starting. It does not stop a running one.
 	Withdraw bool `json:"withdraw,omitempty"`
 	// Check only asks whether the host takes such orders, and decides nothing.
 	Check bool `json:"check,omitempty"`
@@ -29,7 +29,7 @@ const (
 	CommandKilled    CommandPhase = "killed" // by a signal, or with its host
 )
 
-// CommandState is how an order's command stands.
+// CommandState is the state of an order's command.
 type CommandState struct {
 	Phase  CommandPhase `json:"phase"`
 	Exit   int          `json:"exit,omitempty"`

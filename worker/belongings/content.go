@@ -17,7 +17,7 @@ import (
 	"drover/worker/volumes"
 )
 
-// check doubts the directories that others use, that hold files of others, or whose files go on elsewhere.
+// check adds a doubt for each directory that others use, that holds others' files, or that links to files elsewhere.
 func (s *search) check(ctx context.Context) error {
 	taken := Paths(s.Taken)
 	if len(taken) > 0 {
@@ -39,7 +39,7 @@ func (s *search) check(ctx context.Context) error {
 	return nil
 }
 
-// checkContent looks at everything below a directory. A kept one moves whoever's files it has: they are nowhere else.
+// checkContent walks a directory. A kept one moves regardless of who owns its files, because they exist nowhere else.
 func (s *search) checkContent(ctx context.Context, dir string) error {
 	kept := slices.Contains(s.Kept, dir)
 	return filepath.WalkDir(s.Root+dir, func(at string, d fs.DirEntry, err error) error {
@@ -113,7 +113,7 @@ func (s *search) firstLine(file string) string {
 
 // entries lists what is in a directory, without what drover keeps there.
 func (s *search) entries(dir string) (files []string) {
-	all, _ := os.ReadDir(s.Root + dir) // one that cannot be read speaks for nothing
+	all, _ := os.ReadDir(s.Root + dir) // an unreadable directory counts as empty
 	for _, e := range all {
 		if !volumes.Own(e.Name()) {
 			files = append(files, path.Join(dir, e.Name()))
@@ -122,30 +122,31 @@ func (s *search) entries(dir string) (files []string) {
 	return files
 }
 
-// writesAll says whether a directory holds only what the tree writes, listens at or has on its command line.
+// writesAll reports whether a directory holds only what the tree writes, listens at or has on its command line.
 func (s *search) writesAll(dir string) bool {
 	all, own := s.entries(dir), slices.Concat(s.Writes, s.Sockets, s.Args)
 	return len(all) > 0 && !slices.ContainsFunc(all, func(file string) bool { return !slices.Contains(own, file) })
 }
 
-// hasFileOfTree says whether a user of the tree has a file in a directory.
+// hasFileOfTree reports whether a user of the tree has a file in a directory.
 func (s *search) hasFileOfTree(dir string) bool {
 	return slices.ContainsFunc(s.entries(dir), func(file string) bool { return slices.Contains(s.Users, s.ownerOf(file)) })
 }
 
-// isFileOfUser says whether a file belongs to a user of the tree other than root.
+// isFileOfUser reports whether a file belongs to a user of the tree other than root.
 func (s *search) isFileOfUser(file string) bool {
 	owner := s.ownerOf(file)
 	return owner > 0 && slices.Contains(s.Users, owner)
 }
 
-// mayWrite says whether a user of the tree may write in a directory, or has something in it. Every group counts as theirs.
+// mayWrite reports whether a user of the tree may write in a directory, or has something in it. Every group counts as
+// theirs.
 func (s *search) mayWrite(dir string) bool {
 	info, err := os.Lstat(s.Root + dir)
 	return err == nil && (info.Mode()&0o022 != 0 || slices.Contains(s.Users, 0) || s.isFileOfUser(dir) || s.hasFileOfTree(dir))
 }
 
-// ownerOf returns whose a file is, -1 if it is not there.
+// ownerOf returns a file's uid, or -1 if it is missing.
 func (s *search) ownerOf(file string) int {
 	if s.Owner != nil {
 		return s.Owner(file)

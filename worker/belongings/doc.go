@@ -1,7 +1,6 @@
-// Package belongings finds the directories of a host that belong to one process tree, so that they can move with it as
-// volumes. It reads directories and changes nothing. The doctor tells it what the tree has, and who else uses a
-// directory.
+// Package belongings discovers the host directories that belong to one tree, so that they can move with it as volumes.
+// It changes nothing. The doctor tells it what the tree uses, and who else uses a directory.
 //
-// It takes all of a tree's directories or none: one doubt, and nothing is taken. docs/volumes.md lists the rules.
-// Start at find.go; programs.go has what is known of single programs.
+// It takes all of a tree's directories or, if any is in doubt, none. docs/volumes.md lists the rules. Start at find.go;
+// programs.go has the knowledge of specific programs.
 package belongings

@@ -13,7 +13,7 @@ import (
 	"drover/worker/mounts"
 )
 
-// Tree is what a tree has outside its volumes. Paths are absolute and have no symbolic links.
+// Tree describes what a tree uses outside its volumes. Paths are absolute and have no symbolic links.
 type Tree struct {
 	Names    []string // of the workload and its unit
 	Programs []string
@@ -25,15 +25,15 @@ type Tree struct {
 	Args     []string // paths on its command lines
 	UnitDirs []string // StateDirectory= and the like
 	Volumes  []string // where it sees its volumes, Kept among them
-	Kept     []string // were found for an earlier move
+	Kept     []string // discovered for an earlier move
 }
 
 // Host is where a tree runs.
 type Host struct {
-	Root string // comes before every path; "" but in tests
-	// Owner returns whose a file is, -1 if it is not there; nil asks the kernel.
+	Root string // prefix of every path; "" except in tests
+	// Owner returns a file's uid, or -1 if it is missing. nil asks the kernel.
 	Owner func(file string) int
-	// Local says whether the tree sees the host's directory at that path, and no other host does.
+	// Local reports whether the tree sees the host's directory at that path, and no other host does.
 	Local func(dir string) bool
 	// Obstacles says for each directory what keeps it on the host, as "process 7 (cron) uses it too"; "" if nothing does.
 	Obstacles func(ctx context.Context, dirs []string) ([]string, error)
@@ -49,8 +49,8 @@ type Dir struct {
 type Result struct {
 	Taken  []Dir // empty if there are doubts
 	Doubts []Dir // may be the tree's, and cannot be taken
-	Left   []Dir // the tree may use them as other programs do: they stay, and keep nothing else from moving
-	// Splits says that a move would part the tree from files that it needs: it must be refused.
+	Left   []Dir // possibly shared; they stay without blocking the others
+	// Splits is true if a move would separate the tree from files that it needs, and so must be refused.
 	Splits bool
 }
 
@@ -89,7 +89,7 @@ func Find(ctx context.Context, t Tree, h Host) (Result, error) {
 	return s.Result, nil
 }
 
-// hasData says whether a directory is a cluster of PostgreSQL, or has a file with content that the tree writes.
+// hasData reports whether a directory is a cluster of PostgreSQL, or has a file with content that the tree writes.
 func (s *search) hasData(d Dir) bool {
 	return s.clusterOf(d.Path) != "" || slices.ContainsFunc(s.Filled, func(file string) bool { return mounts.Below(d.Path, file) })
 }
@@ -139,10 +139,10 @@ func (s *search) addVisited(ctx context.Context) error {
 	return nil
 }
 
-// conventional are the directories in which a program has directories of one and the same name.
+// conventional lists the parents in which a program's directories usually share one name.
 var conventional = []string{"/var/lib", "/var/log", "/var/cache", "/var/spool", "/run", "/run/lock"}
 
-// addSurroundings adds the other directories of a tree that takes files along: it may have closed what it keeps there.
+// addSurroundings adds the related directories of a tree that has state, since it may have closed its files there.
 func (s *search) addSurroundings() {
 	for _, socket := range s.Sockets {
 		if dir := workload.ProgramDir(path.Dir(socket)); dir != "" && s.isOwn(dir) {
@@ -222,14 +222,14 @@ func (s *search) outermost(dir string) string {
 	return dir
 }
 
-// isOwn says whether something speaks for all of a program's directory being this tree's.
+// isOwn reports whether there is evidence that a whole directory belongs to this tree.
 func (s *search) isOwn(dir string) bool {
 	owner := s.ownerOf(dir)
 	return isNamedAfter(dir, s.Programs) || isNamedAfter(dir, s.Names) || owner > 0 && slices.Contains(s.Users, owner) ||
 		slices.Contains(s.Cwds, dir) || slices.Contains(s.Args, dir) || s.writesAll(dir)
 }
 
-// add takes a directory, in the place of those that lie in it.
+// add takes a directory, replacing any taken ones inside it.
 func (s *search) add(dir, why string) {
 	switch {
 	case workload.ProgramDir(dir) == "":
@@ -253,7 +253,7 @@ func (s *search) doubt(dir, why string) {
 	}
 }
 
-// isOpen says whether a path is a directory of this host about which nothing is decided yet.
+// isOpen reports whether a path is a directory of this host about which nothing is decided yet.
 func (s *search) isOpen(dir string) bool {
 	return !within(s.Taken, dir) && !within(s.Doubts, dir) && !below(s.Volumes, dir) &&
 		s.isDir(dir) && s.Local(dir)
@@ -273,14 +273,16 @@ func (s *search) clusterOf(dir string) string {
 	return ""
 }
 
-// holdsCluster says whether a directory is where Debian keeps all of a host's clusters, or lies above one that is taken.
+// holdsCluster reports whether a directory is where Debian keeps all of a host's clusters, or lies above one that is
+// taken.
 func (s *search) holdsCluster(dir string) bool {
 	return dir == "/var/lib/postgresql" || slices.ContainsFunc(slices.Concat(Paths(s.Taken), s.Kept), func(d string) bool {
 		return d != dir && mounts.Below(dir, d) && s.clusterOf(d) == d
 	})
 }
 
-// isGeneral says whether a directory is everybody's, or the system's. What a tree has open there is compared on the target.
+// isGeneral reports whether dir is a shared or system directory. Files that a tree has open there are compared on the
+// target instead.
 func isGeneral(dir string) bool {
 	return slices.Contains(conventional, dir) || path.Dir(dir) == "/home" ||
 		slices.Contains([]string{"/", "/home", "/mnt", "/opt", "/root", "/srv", "/tmp", "/var", "/var/tmp", "/var/www"}, dir) ||

@@ -22,7 +22,7 @@ func stem(program string) string {
 	return name
 }
 
-// isNamedAfter says whether a directory has the name of one of the programs.
+// isNamedAfter reports whether a directory has the name of one of the programs.
 func isNamedAfter(dir string, programs []string) bool {
 	name := path.Base(dir)
 	return slices.ContainsFunc(programs, func(p string) bool {
@@ -42,13 +42,13 @@ var visitors = map[string][]string{
 	sessions: {"php", "apache"},
 }
 
-// Visits says whether a program may use a directory although it has nothing open there.
+// Visits reports whether a program may use a directory although it has nothing open there.
 func Visits(program, dir string) bool { return slices.Contains(visitors[dir], stem(program)) }
 
 // webLogs are written by the web servers that run with Debian's configuration, which serves pages.
 var webLogs = []string{"/var/log/nginx", "/var/log/apache2"}
 
-// JavaCounters begins the path of the directory in which all JVMs of a user keep their counters.
+// JavaCounters is the path prefix of the directory in which all JVMs of a user keep their counters.
 const JavaCounters = "/tmp/hsperfdata_"
 
 // clusterMark is in the data directory of every cluster of PostgreSQL. A host's clusters lie side by side.

@@ -1,6 +1,6 @@
-// Package cgroup makes, freezes, kills and removes the cgroup v2 directory a tree lives in.
+// Package cgroup creates, freezes, kills and removes a tree's cgroup v2 directory.
 //
-// It needs no controller: a group is used as a handle on exactly the processes of one tree, one that cannot be escaped by
-// forking, that freezes and kills all of them at once and that survives drover's own death. It sets no limit but for a Throttle,
-// whose use undoes it, and never looks at cgroup v1. Start with Group.
+// It needs no controller. A group is a handle on exactly one tree's processes: forking cannot escape it, it freezes or
+// kills all of them at once, and it survives drover. The package sets no limits except a temporary Throttle, and
+// ignores cgroup v1. Start with Group.
 package cgroup

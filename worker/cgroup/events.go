@@ -13,8 +13,7 @@ import (
 	"drover/internal/errs"
 )
 
-// settle bounds a wait whose context has no deadline of its own: a task in an uninterruptible sleep can keep a group from
-// freezing for as long as its disk or its NFS server likes.
+// settle bounds every wait. A task in uninterruptible sleep on a disk or an NFS server can delay a freeze indefinitely.
 const settle = 30 * time.Second
 
 // await returns once key has the value in cgroup.events. The kernel wakes pollers of that file at every change.
@@ -37,7 +36,7 @@ func (g Group) await(ctx context.Context, key, want string) error {
 		if err := ctx.Err(); err != nil {
 			return errs.New(errs.KindOf(err), "%s is not %s yet: %w", key, want, err)
 		}
-		// The slice bounds how late a cancelled context is noticed.
+		// The poll timeout bounds how late a cancellation is noticed.
 		fds := []unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLPRI}}
 		if _, err := unix.Poll(fds, 20); err != nil && err != unix.EINTR {
 			return err

@@ -18,10 +18,10 @@ import (
 // Group is the absolute path of a cgroup v2 directory.
 type Group string
 
-// For is the group of a workload on the hierarchy mounted at mount.
+// For returns a workload's group in the hierarchy at mount.
 func For(mount, name string) Group { return Group(filepath.Join(mount, "drover", name)) }
 
-// Make makes the group and those above it. One that is there already is no error.
+// Make creates the group and its parents, unless they exist.
 func (g Group) Make() error {
 	if err := os.MkdirAll(string(g), 0o755); err != nil {
 		return errs.New(errs.Failed, "make cgroup %s: %w", g, err)
@@ -29,20 +29,20 @@ func (g Group) Make() error {
 	return nil
 }
 
-// Exists says whether the group's directory is there.
+// Exists reports whether the group's directory is there.
 func (g Group) Exists() bool {
 	_, err := os.Stat(string(g))
 	return err == nil
 }
 
-// Populated says whether the group or one below it has a process.
+// Populated reports whether the group or one below it has a process.
 func (g Group) Populated() bool {
 	v, err := g.event("populated")
 	return err == nil && v == "1"
 }
 
-// Pids lists the processes of the group and of the groups below it, in no order. A group that is gone has none. A process
-// that the caller's pid namespace cannot see is listed as 0.
+// Pids lists the processes of the group and of the groups below it, in no order. A group that is gone has none. A
+// process that the caller's pid namespace cannot see is listed as 0.
 func (g Group) Pids() ([]int, error) {
 	var pids []int
 	err := filepath.WalkDir(string(g), func(p string, d fs.DirEntry, err error) error {
@@ -63,7 +63,7 @@ func (g Group) Pids() ([]int, error) {
 	return pids, nil
 }
 
-// gone turns the errors of a group that vanished while it was read into none.
+// gone ignores the errors caused by a group that has been removed.
 func gone(err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) {
 		return nil
@@ -90,7 +90,7 @@ func (g Group) Freeze(ctx context.Context) error {
 	return nil
 }
 
-// Thaw lets the group's processes run. It is idempotent; a group that is gone is no error.
+// Thaw lets the group's processes run. It is idempotent; a group that is gone is not an error.
 func (g Group) Thaw(ctx context.Context) error {
 	if err := g.write("cgroup.freeze", "0"); err != nil {
 		if gone(err) == nil {
@@ -104,14 +104,14 @@ func (g Group) Thaw(ctx context.Context) error {
 	return nil
 }
 
-// Frozen says whether every process of the group is frozen now.
+// Frozen reports whether every process of the group is frozen now.
 func (g Group) Frozen() bool {
 	v, err := g.event("frozen")
 	return err == nil && v == "1"
 }
 
-// Kill ends every process of the group with SIGKILL, frozen and stopped ones too, and returns when none is left but zombies
-// that their parent has not looked at. It is idempotent; a group that is gone is no error.
+// Kill sends SIGKILL to every process in the group, including frozen and stopped ones, and waits until only zombies
+// remain. It is idempotent, and a missing group is not an error.
 func (g Group) Kill(ctx context.Context) error {
 	err := g.write("cgroup.kill", "1")
 	switch {
@@ -145,8 +145,8 @@ func (g Group) killEach(ctx context.Context) error {
 	return g.Thaw(ctx)
 }
 
-// Remove removes the group and those below it. They must be empty: a process in one is an error once ctx is done. Zombies do
-// not count, but may hold the directory for a moment. A group that is gone is no error.
+// Remove removes the group and its subgroups, retrying until they are empty or ctx is done. Zombies may delay it
+// briefly. A missing group is not an error.
 func (g Group) Remove(ctx context.Context) error {
 	for {
 		err := g.removeNow()

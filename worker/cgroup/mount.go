@@ -34,7 +34,7 @@ func mountIn(info io.Reader) (string, error) {
 	return mounts[0].Mountpoint, nil
 }
 
-// Of is the cgroup v2 path of a process, below the mount point.
+// Of returns a process's cgroup v2 path, relative to the mount point.
 func Of(pid string) (string, error) {
 	b, err := os.ReadFile(filepath.Join("/proc", pid, "cgroup"))
 	if err != nil {

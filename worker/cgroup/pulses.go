@@ -8,12 +8,11 @@ import (
 	"time"
 )
 
-// pulsePeriod is the length of a pulse and the run after it: short enough that a client's request waits for one less than it
-// waits for most disks, long enough that freezing and thawing some hundred threads is a small part of it.
+// pulsePeriod is the length of one freeze-and-run cycle. It is short enough to delay a request no more than a slow disk
+// would, and long enough to make freezing a few hundred threads cheap in comparison.
 const pulsePeriod = 50 * time.Millisecond
 
-// pulses freezes a group for a part of each period, in a goroutine of its own: they end with this process, though perhaps
-// within a pulse.
+// pulses freezes a group for part of each period, from a goroutine. If this process dies, the group may be left frozen.
 type pulses struct {
 	group   Group
 	percent atomic.Int64
@@ -27,7 +26,7 @@ func startPulses(g Group) *pulses {
 	return p
 }
 
-// end returns when no pulse comes any more. The group is thawed, if that could be done.
+// end stops the pulses and waits for the goroutine, which tries to leave the group thawed.
 func (p *pulses) end() {
 	close(p.stop)
 	<-p.stopped
@@ -37,13 +36,13 @@ func (p *pulses) run() {
 	defer close(p.stopped)
 	for {
 		frozen := pulsePeriod * time.Duration(p.percent.Load()) / 100
-		// What somebody else has frozen stays so. A pulse does not wait until all is frozen: from the write on nothing of the group
-		// runs user code, but for tasks in the kernel, which are let be.
+		// Leave a group alone that somebody else froze. There is no need to wait for the freeze: after the write no
+		// task runs user code.
 		if frozen > 0 && !p.group.told() && p.group.write("cgroup.freeze", "1") == nil {
 			p.wait(frozen)
 			for p.group.write("cgroup.freeze", "0") != nil && p.group.told() {
 				if !p.wait(pulsePeriod) {
-					return // whoever ends this thaws the group, and says why it cannot
+					return // Throttle.End thaws it or reports the error
 				}
 			}
 		}
@@ -63,7 +62,7 @@ func (p *pulses) wait(d time.Duration) bool {
 	}
 }
 
-// told says whether the group has been told to freeze, by anybody.
+// told reports whether cgroup.freeze is set.
 func (g Group) told() bool {
 	b, err := os.ReadFile(filepath.Join(string(g), "cgroup.freeze"))
 	return err == nil && strings.TrimSpace(string(b)) == "1"

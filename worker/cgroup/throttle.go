@@ -14,12 +14,12 @@ import (
 	"drover/internal/errs"
 )
 
-// Throttle takes part of the time of a group's processes: by cpu.max where the group has that controller, else by pulses of
-// its freezer. Between NewThrottle and the return of End nobody else may freeze or thaw the group: a frozen group is also how a
-// tree is held, and a pulse ends in a thaw. Its methods are called from one goroutine.
+// Throttle reduces a group's CPU time, through cpu.max if the controller is available and otherwise by freezer pulses.
+// Nobody else may freeze or thaw the group until End returns, because each pulse ends in a thaw that would release a
+// held tree. It is not safe for concurrent use.
 type Throttle struct {
 	group  Group
-	before string // cpu.max as it was; "" where pulses serve
+	before string // the original cpu.max; "" if pulses are used
 	used   usage  // when the throttle was made
 	cores  float64
 	pulses *pulses
@@ -31,7 +31,7 @@ const (
 	leastQuota  = 1_000
 )
 
-// NewThrottle takes nothing yet. From now on it notes what the group uses, so that a share of that can be taken later.
+// NewThrottle returns an inactive throttle and starts measuring the group's CPU use, which Set takes as its base.
 func NewThrottle(g Group) (*Throttle, error) {
 	t := &Throttle{group: g}
 	g.offerCPU()
@@ -47,8 +47,8 @@ func NewThrottle(g Group) (*Throttle, error) {
 	return t, err
 }
 
-// offerCPU has the group above hand the cpu controller down, where it has that: it is drover's own, with trees in it and nothing
-// else. The trees share the processors as one each from then on. Where it cannot be there are pulses.
+// offerCPU enables the cpu controller in the parent group, normally drover's own, if it is available. From then on each
+// tree there gets an equal CPU weight. If it fails, pulses are used.
 func (g Group) offerCPU() {
 	above := Group(filepath.Dir(string(g)))
 	if b, err := os.ReadFile(filepath.Join(string(above), "cgroup.controllers")); err == nil && slices.Contains(strings.Fields(string(b)), "cpu") {
@@ -56,10 +56,10 @@ func (g Group) offerCPU() {
 	}
 }
 
-// Before is what Unthrottle needs if this process dies before End.
+// Before returns the value to pass to Unthrottle if this process dies before End.
 func (t *Throttle) Before() string { return t.before }
 
-// How is by what time is taken, for people.
+// How names the mechanism, for messages.
 func (t *Throttle) How() string {
 	if t.before != "" {
 		return "cpu.max"
@@ -67,7 +67,7 @@ func (t *Throttle) How() string {
 	return "freezer pulses"
 }
 
-// Set takes that many percent of the group's time from now on, 0 to 99.
+// Set reduces the group's CPU time by percent, 0 to 99.
 func (t *Throttle) Set(percent int) error {
 	if t.before == "" {
 		if t.pulses == nil {
@@ -76,7 +76,7 @@ func (t *Throttle) Set(percent int) error {
 		t.pulses.percent.Store(int64(percent))
 		return nil
 	}
-	if t.cores == 0 { // of what it used while nothing was taken: a quota in processors would not touch a tree that uses one of many
+	if t.cores == 0 { // base it on actual use: a share of all CPUs would not slow a tree that uses one
 		now, err := t.group.usage()
 		if err != nil {
 			return err
@@ -90,7 +90,7 @@ func (t *Throttle) Set(percent int) error {
 	return nil
 }
 
-// End gives the group all of its time back and returns when it runs. It is idempotent.
+// End removes the throttle and waits until the group runs. Idempotent.
 func (t *Throttle) End(ctx context.Context) error {
 	if t.pulses != nil {
 		t.pulses.end()
@@ -102,8 +102,8 @@ func (t *Throttle) End(ctx context.Context) error {
 	return t.group.Unthrottle(t.before)
 }
 
-// Unthrottle undoes, for a Throttle whose process has died, what is not undone by thawing: before is what it said. A group
-// that is gone is no error.
+// Unthrottle restores cpu.max from Throttle.Before, after the throttling process has died. It does not thaw. A missing
+// group is not an error.
 func (g Group) Unthrottle(before string) error {
 	if before == "" {
 		return nil
@@ -114,7 +114,7 @@ func (g Group) Unthrottle(before string) error {
 	return nil
 }
 
-// usage is how much of the processors a group has used up to a moment.
+// usage is a group's total CPU time at one moment.
 type usage struct {
 	at   time.Time
 	used time.Duration
@@ -132,7 +132,7 @@ func (g Group) usage() (usage, error) {
 	return usage{time.Now(), time.Duration(n) * time.Microsecond}, nil
 }
 
-// since is how many processors were in use between two moments.
+// since returns the average number of CPUs used since earlier.
 func (u usage) since(earlier usage) float64 {
 	return (u.used - earlier.used).Seconds() / max(u.at.Sub(earlier.at), time.Millisecond).Seconds()
 }

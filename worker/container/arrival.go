@@ -43,7 +43,7 @@ func (c Container) MakeStaging() error {
 	return err
 }
 
-// RemoveStaging removes it, if there is one.
+// RemoveStaging removes the staging directory, if it exists.
 func (c Container) RemoveStaging() error {
 	if c.Store == "" {
 		return nil
@@ -88,7 +88,7 @@ func arrive(c Container, cfg config, conn *net.UnixConn, req standin.Request, ma
 	return a, json.NewEncoder(conn).Encode(standin.Terms{Manager: manager})
 }
 
-// Close lets go of the runtime. Its restore fails unless an engine has taken it over.
+// Close disconnects from the runtime. Its restore fails unless an engine has taken it over.
 func (a *Arrival) Close() {
 	for _, f := range a.Inherit {
 		f.Close()
@@ -142,7 +142,7 @@ func (a *Arrival) inStore(path string) string {
 	return fmt.Sprintf("/proc/self/fd/%d%s", a.store.Fd(), strings.TrimPrefix(path, a.c.Store))
 }
 
-// Place gives the container the files that have come. It is called when they are complete, before the tree is rebuilt.
+// Place moves the received files into the container. Call it when they are complete, before the tree is restored.
 func (a *Arrival) Place() error {
 	if err := errors.Join(a.placeLayer(), a.placeLog()); err != nil {
 		return errs.New(errs.Failed, "put the container's files in place: %w", err)

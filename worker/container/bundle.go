@@ -52,7 +52,8 @@ func (c Container) config() (cfg config, err error) {
 	return cfg, nil
 }
 
-// namespace says whether the container has another namespace of that kind than its host, and which one it has joined.
+// namespace reports whether the container has another namespace of that kind than its host, and which one it has
+// joined.
 func (cfg config) namespace(kind string) (path string, has bool) {
 	for _, ns := range cfg.Linux.Namespaces {
 		if ns.Type == kind {

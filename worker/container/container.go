@@ -1,11 +1,11 @@
-// Package container deals with the managers of containers, so that they go on knowing a container that drover moves.
+// Package container drives container managers, so that they still know a container after drover has moved it.
 //
 // On the source the manager is only disarmed and asked for its records; drover dumps the tree itself. On the target the
-// manager imports the records and has its runtime restore the container. The runtime starts package standin in the place
-// of CRIU, and waits there until the verdict.
+// manager imports the records and makes its runtime restore the container. The runtime runs package standin instead of
+// CRIU, and waits there until the verdict.
 //
-// Manager is what differs between managers; podman*.go is the only one so far. bundle.go and arrival.go go by the OCI
-// bundle and by overlayfs, and hold for any.
+// Manager hides the differences between managers; podman*.go is the only implementation. bundle.go and arrival.go rely
+// only on the OCI bundle and overlayfs.
 package container
 
 import (
@@ -22,43 +22,43 @@ import (
 	"drover/worker/container/standin"
 )
 
-// Manager runs containers on this host. Every method but Import may be repeated, also by another process after a crash.
+// Manager runs containers on this host. Every method except Import is idempotent, also across a crash.
 type Manager interface {
 	// Inspect finds a container by its name or id; errs.NotFound if there is none. It waits for a restore to end.
 	Inspect(ctx context.Context, name string) (Container, error)
-	// Examine says what a running container needs of a target, and what stands in the way of any move.
+	// Examine returns what a running container needs from a target, and what prevents any move.
 	Examine(ctx context.Context, id string, spec workload.Spec) (Report, error)
-	// Judge says what stands in the way of a container that is to come here. It changes nothing.
+	// Judge returns what prevents an incoming container from running here. It changes nothing.
 	Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, error)
-	// Plan returns what is to be recorded of a container that comes, before anything is made for it. It refuses one
-	// that is here already.
+	// Plan returns the record for an incoming container, without creating anything. It refuses one that is already
+	// here.
 	Plan(ctx context.Context, inv workerapi.Inventory) (Container, error)
 
-	// Disarm returns when neither the container's end nor a boot starts it.
+	// Disarm stops the container from being restarted after an exit or a boot.
 	Disarm(ctx context.Context, id string) error
-	// Bar returns when no person can start it either. Import bars the container that it makes.
+	// Bar also prevents manual starts. Import bars the container that it creates.
 	Bar(c Container) error
-	// Rearm undoes both, also the Disarm of the host which the container has come from. It returns after which ends the
-	// container is to be started again: "always", "on-failure" or "no". A container that is gone is no error.
+	// Rearm undoes Disarm and Bar, including a Disarm on the container's previous host. It returns the restart policy:
+	// "always", "on-failure" or "no". A missing container is not an error.
 	Rearm(ctx context.Context, id string) (restart string, err error)
 	// Start starts a container that has ended.
 	Start(ctx context.Context, id string) error
 
-	// HasImage says whether the image of that id is here. SaveImage writes it for another host's LoadImage.
+	// HasImage reports whether the image of that id is here. SaveImage writes it for another host's LoadImage.
 	HasImage(ctx context.Context, id string) (bool, error)
 	SaveImage(ctx context.Context, id string, to io.Writer) error
 	LoadImage(ctx context.Context, id string, from io.Reader) error
 
 	// Export returns the records of a disarmed container. It does not touch the tree.
 	Export(ctx context.Context, c Container, dir standin.Dir) (Records, error)
-	// Import makes a disarmed container of them, and returns when its runtime waits for the tree. Remove undoes it, also
-	// after an error.
+	// Import creates a disarmed container from records, and returns once its runtime waits for the tree. Remove undoes
+	// it, even after an error.
 	Import(ctx context.Context, c Container, r Records, dir standin.Dir) (*Arrival, error)
 	// Remove removes a container whose tree is dead, and the named volumes that were made for it.
 	Remove(ctx context.Context, c Container, dir standin.Dir) error
 }
 
-// For returns the manager of that name, which a valid workload.Spec has given.
+// For returns the manager named by a valid workload.Spec.
 func For(string) Manager { return podman{} }
 
 // Container says where a container has its parts on this host. It is stored in the workload's record.
@@ -75,13 +75,13 @@ type Container struct {
 	Monitor int    `json:"-"` // the parent of its first process
 	IDFile  string `json:"-"` // where its unit reads which container to stop
 
-	// Of one that comes or has come with a move:
+	// Set for a container that moved or is moving here:
 	Store string                  `json:"store,omitempty"` // the manager's directory on a disk
 	Made  []string                `json:"made,omitempty"`  // named volumes that this host did not have
 	Unit  workerapi.ContainerUnit `json:"unit,omitzero"`
 }
 
-// Records are what a target's manager makes the container of.
+// Records are the data from which a target's manager creates the container.
 type Records struct {
 	Files   map[string][]byte            `json:"files"` // the manager's own
 	Restart string                       `json:"restart,omitempty"`
@@ -145,7 +145,7 @@ func IDIn(cgroup string) string {
 	return all[len(all)-1]
 }
 
-// check refuses a source's words that must not get into a path or a command line here.
+// check rejects values from a source that are unsafe in a path or on a command line.
 func check(c *workerapi.Container) error {
 	if c == nil || c.ID == "" || IDIn(c.Cgroup) != c.ID || filepath.Clean("/"+c.Cgroup) != c.Cgroup ||
 		c.Image == "" || IDIn(c.Image) != c.Image || !runtime.MatchString(c.Runtime) || strings.HasPrefix(c.Name, "-") ||

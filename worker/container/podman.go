@@ -43,8 +43,7 @@ func (podman) command(ctx context.Context, dir standin.Dir, args ...string) *exe
 	return cmd
 }
 
-// start starts a command without the worker's priority and its shelter from the OOM killer. A container that podman
-// starts again would inherit them.
+// start starts a command without the worker's priority and OOM protection, which a restarted container would inherit.
 func start(cmd *exec.Cmd) error {
 	if err := pace.Normally(cmd.Start); err != nil {
 		return err
@@ -182,8 +181,8 @@ func readNote(bundle, name string) (string, error) {
 	return string(b), err
 }
 
-// update changes an option of a container. The command is not cut short, and none is begun while one of a worker that has
-// died goes on: that one could take effect last.
+// update changes a container's option. It never interrupts the command, and does not start while a dead worker's
+// command still runs, which could otherwise take effect last.
 func (p podman) update(ctx context.Context, i podmanContainer, option string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), podmanTime)
 	defer cancel()

@@ -60,7 +60,7 @@ func (i podmanInfo) unfit(ctx context.Context, runtime string) (found remarks) {
 	return found
 }
 
-// list returns the names of this host's containers that pass the filters, but for the one with that id.
+// list returns the names of this host's containers that pass the filters, except for the one with that id.
 func (p podman) list(ctx context.Context, but string, filters ...string) (names []string, err error) {
 	var all []struct {
 		ID    string
@@ -202,7 +202,7 @@ func (p podman) judgeNames(ctx context.Context, inv workerapi.Inventory, info po
 	return found, nil
 }
 
-// judgeNetworks asks for the container's networks, with its addresses free in them.
+// judgeNetworks checks that the container's networks exist and its addresses are free.
 func (podman) judgeNetworks(ctx context.Context, inv workerapi.Inventory, _ podmanInfo) (found remarks, err error) {
 	for _, name := range slices.Sorted(maps.Keys(inv.Container.Networks)) {
 		n, err := inspect[podmanNetwork](ctx, "network", name)
@@ -227,7 +227,7 @@ func (podman) judgeNetworks(ctx context.Context, inv workerapi.Inventory, _ podm
 	return found, nil
 }
 
-// judgeImage says whether the image comes along, and asks for room for it and the writable layer.
+// judgeImage reports whether the image must be copied, and checks the room for it and the writable layer.
 func (p podman) judgeImage(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (found remarks, err error) {
 	c := inv.Container
 	has, err := p.HasImage(ctx, c.Image)

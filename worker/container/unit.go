@@ -16,7 +16,7 @@ import (
 // A container may belong to a unit of systemd, as Quadlet's do: its monitor is the unit's main process. This package
 // puts the monitor into the unit's cgroup on the target. Package supervisor deals with systemd.
 
-// QuadletDir has the files that Quadlet makes an administrator's units of.
+// QuadletDir holds the administrator's Quadlet files.
 const QuadletDir = "/etc/containers/systemd"
 
 // UnitFile is one of the files that a container's unit is made of.
@@ -26,7 +26,7 @@ type UnitFile struct {
 	Content []byte      `json:"content"`
 }
 
-// MayCarry says whether a file lies where those of that unit may be written on a target.
+// MayCarry reports whether a target may write path as one of that unit's files.
 func MayCarry(unit, path string) bool {
 	dropIn := filepath.Dir(path) == "/etc/systemd/system/"+unit+".d" && !strings.Contains(filepath.Base(path), "-drover")
 	return unit != "" && filepath.Clean(path) == path && (dropIn || strings.HasPrefix(path, QuadletDir+"/"))

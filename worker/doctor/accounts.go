@@ -51,8 +51,8 @@ func (all accounts) names(ids map[string]bool) map[int]string {
 	return names
 }
 
-// accounts notes the names of the users and groups that the tree's processes have. A tree with a root of its own finds
-// its names there.
+// accounts records the names of the tree's users and groups. It skips a tree with its own root, which has its own
+// names.
 func (l *inspection) accounts() {
 	if l.spec.Rootfs != "" {
 		return

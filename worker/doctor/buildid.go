@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// buildID is the build-id of a mapped file, "" if it is no ELF file or has none. Each file is read once.
+// buildID returns a mapped file's ELF build-id, or "". Each file is read once.
 func (l *inspection) buildID(link string, st unix.Stat_t) string {
 	id := inode{st.Dev, st.Ino}
 	known, ok := l.identified[id]
@@ -20,8 +20,8 @@ func (l *inspection) buildID(link string, st unix.Stat_t) string {
 	return known
 }
 
-// readBuildID finds the GNU build-id note by the program headers, as CRIU does. The file may be hostile: little of it is read
-// and it must be a regular one.
+// readBuildID finds the GNU build-id note by the program headers, as CRIU does. The file may be hostile: little of it
+// is read and it must be a regular one.
 func readBuildID(path string) string {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -52,8 +52,8 @@ func readBuildID(path string) string {
 	return ""
 }
 
-// buildIDIn finds the note with owner GNU and type 3 in a segment of notes: sizes of name and content, type, name, content,
-// each padded to 4 bytes.
+// buildIDIn finds the note with owner GNU and type 3 in a segment of notes: sizes of name and content, type, name,
+// content, each padded to 4 bytes.
 func buildIDIn(notes []byte, e *elf.File) string {
 	const gnuBuildID = 3
 	pad := func(n uint32) uint64 { return (uint64(n) + 3) &^ 3 }

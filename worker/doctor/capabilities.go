@@ -16,13 +16,13 @@ var capabilityNames = strings.Fields(`CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER 
 	SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF
 	CHECKPOINT_RESTORE`)
 
-// need is a capability that a worker cannot do without, and what for. docs/security.md says where, and the test that shows it.
+// need is a capability that a worker requires, with the reason. docs/security.md names the test for each.
 type need struct {
 	name string
 	why  string
 }
 
-// needs are the least that a worker and its CRIU move ordinary trees with; configs/systemd/drover-worker-least.conf is the same set.
+// needs is the minimal set for moving ordinary trees. configs/systemd/drover-worker-least.conf has the same set.
 var needs = []need{
 	{"CHOWN", "files that it carries keep their owners"},
 	{"DAC_OVERRIDE", "it opens the files of trees of other users"},
@@ -47,11 +47,11 @@ var needs = []need{
 	{"MKNOD", "a tree that is started gets its /dev"},
 }
 
-// spared are those without which root's own trees move all the same, and that a container's host may not have to give: whoever lacks them hears
-// of it when the worker starts and, if it comes to that, from CRIU (signature rlimit).
+// spared are capabilities that root's own trees can move without, and that a container may not grant. Lacking them
+// causes only a warning at start-up and, if it matters, a CRIU error (signature rlimit).
 var spared = setOf("SYS_RESOURCE")
 
-// setOf is the set of capabilities with those names.
+// setOf returns the bit set of the named capabilities.
 func setOf(names ...string) (set uint64) {
 	for bit, name := range capabilityNames {
 		if slices.Contains(names, name) {
@@ -61,7 +61,8 @@ func setOf(names ...string) (set uint64) {
 	return set
 }
 
-// Lacking says which capabilities that a worker needs this process could not hand on to CRIU, each with what for: "CAP_SYS_TIME (a tree's …)".
+// Lacking lists the required capabilities that this process cannot pass to CRIU, each with its reason: "CAP_SYS_TIME (a
+// tree's …)".
 func Lacking() []string { return lacking(ownCapabilities()) }
 
 func lacking(have uint64) (list []string) {
@@ -73,7 +74,8 @@ func lacking(have uint64) (list []string) {
 	return list
 }
 
-// judgeWorker: a worker that lacks what CRIU will need finds out when the tree stands still, or never, because CRIU's restorer hangs on some.
+// judgeWorker refuses a worker that lacks a capability which CRIU needs. Otherwise that would show only during the
+// freeze, or as a hang of CRIU's restorer.
 func judgeWorker(f *findings, have uint64) {
 	if lacks := lacking(have | spared); len(lacks) > 0 {
 		f.no("worker", mendUnit(f.host, setOf(neededNames()...)&^have), "the worker here lacks %s", strings.Join(lacks, ", "))
@@ -87,12 +89,13 @@ func neededNames() (names []string) {
 	return names
 }
 
-// mendUnit is how a worker gets more: in a drop-in, each CapabilityBoundingSet= adds to those before it.
+// mendUnit returns the advice for granting capabilities. In a drop-in, each CapabilityBoundingSet= adds to the earlier
+// ones.
 func mendUnit(host string, lacks uint64) string {
 	return fmt.Sprintf("add CapabilityBoundingSet=%s to drover-worker.service on %s and restart it", strings.Join(capabilities(lacks), " "), host)
 }
 
-// capabilities are the names of a set.
+// capabilities returns the names in a set.
 func capabilities(set uint64) (names []string) {
 	for bit := range 64 {
 		if set>>bit&1 == 0 {
@@ -107,7 +110,7 @@ func capabilities(set uint64) (names []string) {
 	return names
 }
 
-// capabilitySet is a set as a status file has it, in hexadecimal digits; empty if it is not there.
+// capabilitySet parses a hexadecimal set from a status file. A missing key gives the empty set.
 func capabilitySet(status, key string) uint64 {
 	words := field(status, key)
 	if len(words) == 0 {
@@ -117,17 +120,17 @@ func capabilitySet(status, key string) uint64 {
 	return set
 }
 
-// ownCapabilities are those that this process may hand on.
+// ownCapabilities returns this process's bounding set.
 func ownCapabilities() uint64 {
 	b, err := os.ReadFile("/proc/self/status")
 	if err != nil {
-		return ^uint64(0) // if they cannot be told, the restore will
+		return ^uint64(0) // unknown: let the restore find out
 	}
 	return capabilitySet(string(b), "CapBnd")
 }
 
-// judgeCapabilities: a process cannot be given back what the worker here has not. CRIU fails at what it holds, and keeps silent about what it
-// could still gain by executing a set-uid program.
+// judgeCapabilities refuses a tree with capabilities that this worker lacks. CRIU would fail on those that a process
+// holds, and silently drop those that it could gain through a set-uid program.
 func judgeCapabilities(f *findings, inv workerapi.Inventory, p place) {
 	for _, proc := range inv.Processes {
 		holds, gains := proc.Caps&^p.caps, proc.Bounds&^p.caps

@@ -20,7 +20,7 @@ import (
 
 const checkContainer = "container"
 
-// lookAtContainer looks at a container as it would move: with its named volumes.
+// lookAtContainer inspects a container together with its named volumes.
 func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.HostFacts) (*inspection, error) {
 	report, err := supervisor.ExamineContainer(ctx, container.IDIn(w.Cgroup), w.Spec)
 	if err != nil {
@@ -109,7 +109,8 @@ func (l *inspection) hostPath(path string) string {
 	return in.Host + strings.TrimPrefix(path, in.Inside)
 }
 
-// asOnHost names the container's files as a target looks for them. Its users are its image's.
+// asOnHost converts the container's file paths to host paths for the target to check. It drops the accounts, which come
+// from the image.
 func (l *inspection) asOnHost() {
 	for i, f := range l.inv.Files {
 		l.inv.Files[i].Path = l.hostPath(f.Path)
@@ -117,7 +118,7 @@ func (l *inspection) asOnHost() {
 	l.inv.Accounts = workerapi.Accounts{}
 }
 
-// judgeContainer says whether this host's manager can take the container.
+// judgeContainer reports whether this host's manager can take the container.
 func judgeContainer(ctx context.Context, inv workerapi.Inventory, host string) ([]workerapi.Finding, error) {
 	if !inv.Spec.IsContainer() {
 		return nil, nil

@@ -15,16 +15,16 @@ import (
 	"drover/worker/mounts"
 )
 
-// readFor bounds how long one look reads files to compare them. What is left is read when it looks again.
+// readFor bounds how long one check hashes files. The next check continues where it stopped.
 const readFor = 15 * time.Second
 
-// needsDigest says whether only its content tells a file from another one: programs and libraries have a build-id, and of a file that the tree
-// overwrites no copy will do.
+// needsDigest reports whether a file must be compared by content. Programs and libraries have a build-id instead, and
+// no copy can stand in for a file that the tree overwrites.
 func needsDigest(f workerapi.File) bool {
 	return f.Mode&unix.S_IFMT == unix.S_IFREG && f.Size > 0 && f.BuildID == "" && (!f.Append || f.Grows)
 }
 
-// digestFiles digests those of the files that which names, each opened by open.
+// digestFiles sets Digest and Unread for files, opening each with open.
 func digestFiles(ctx context.Context, c *digest.Cache, files []*workerapi.File, open func(workerapi.File) (*os.File, error)) {
 	wanted := make([]digest.File, len(files))
 	for i, f := range files {
@@ -35,14 +35,14 @@ func digestFiles(ctx context.Context, c *digest.Cache, files []*workerapi.File, 
 	}
 }
 
-// link is where a file of the tree can be opened, and what it must be.
+// link is the /proc path of one of the tree's files, and its expected inode.
 type link struct {
 	name string
 	id   inode
 	more bool // it is open elsewhere, too
 }
 
-// contents adds to the tree's files what tells whether another host has the same.
+// contents adds digests and origins to the tree's files, for comparison on the target.
 func (l *inspection) contents(ctx context.Context, c *digest.Cache) error {
 	root, m, err := l.view()
 	if err != nil {
@@ -63,7 +63,7 @@ func (l *inspection) contents(ctx context.Context, c *digest.Cache) error {
 	return ctx.Err()
 }
 
-// view returns what leads to the root directory that the tree's paths begin at, and the mounts that are seen from there.
+// view returns a path to the tree's root directory, and the mounts visible from there.
 func (l *inspection) view() (root string, m mounts.Table, err error) {
 	if !l.inv.OwnMountNS {
 		m, err = mounts.Own()
@@ -74,7 +74,7 @@ func (l *inspection) view() (root string, m mounts.Table, err error) {
 	return proc(pid, "root"), m, err
 }
 
-// open opens a file that the tree has open or mapped, or had: the name may lead to another one by now.
+// open opens a file that the tree has open or mapped, and verifies that it is still the same inode.
 func (l *inspection) open(root, path string) (*os.File, error) {
 	at := l.links[path]
 	for _, name := range []string{at.name, filepath.Join(root, path)} {
@@ -92,7 +92,8 @@ func (l *inspection) open(root, path string) (*os.File, error) {
 	return nil, errs.New(errs.NotFound, "%s cannot be opened any more", path)
 }
 
-// reopen opens a file for reading that is held by O_PATH, if it is a regular one: opening another kind may do something.
+// reopen opens an O_PATH descriptor for reading. It accepts only regular files, because opening others can have side
+// effects.
 func reopen(held *os.File) (*os.File, inode, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(held.Fd()), &st); err != nil {
@@ -105,7 +106,7 @@ func reopen(held *os.File) (*os.File, inode, error) {
 	return f, inode{st.Dev, st.Ino}, err
 }
 
-// digestFiles digests those of this host's files that only their content tells from the source's.
+// digestFiles hashes the local files that match the source's in everything but possibly content.
 func (p *place) digestFiles(ctx context.Context, inv workerapi.Inventory, r *roots, c *digest.Cache) {
 	var files []*workerapi.File
 	for _, want := range inv.Files {

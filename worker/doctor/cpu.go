@@ -8,7 +8,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// readCPU reads what this host's first processor offers; all of a host's processors offer the same.
+// readCPU reads what this host's first CPU offers; all of a host's CPUs offer the same.
 func readCPU() workerapi.CPU {
 	b, err := os.ReadFile("/proc/cpuinfo")
 	if err != nil {
@@ -35,8 +35,8 @@ func parseCPU(text string) (cpu workerapi.CPU) {
 	return cpu
 }
 
-// harmless are features that programs cannot use, or whose lack costs nothing but time: a program that chose its code by them
-// still runs. All others matter: what a program or its C library found at its start it goes on using.
+// harmless lists features that programs cannot use, or whose absence only costs speed. All others matter, because a
+// program keeps using what it or its C library detected at start-up.
 var harmless = []string{
 	"erms", "fsrm", "fzrm", "fsrs", "fsrc", // fast string instructions: the instructions exist everywhere
 	"constant_tsc", "nonstop_tsc", "tsc_known_freq", "tsc_reliable", "tsc_adjust", "tsc_deadline_timer", "art", "rep_good", "nopl",

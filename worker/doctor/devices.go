@@ -44,7 +44,7 @@ func (l *inspection) device(p *process, path, info string, st unix.Stat_t) {
 	}
 }
 
-// lookAtTerminals finds those whose master side is not in the tree: the screen they show on does not move.
+// lookAtTerminals finds terminals whose master side is outside the tree, and so cannot move.
 func (l *inspection) lookAtTerminals() {
 	if !l.inv.OwnMountNS {
 		l.inv.Terminals = slices.Sorted(maps.Keys(l.masters))
@@ -64,7 +64,7 @@ func (l *inspection) lookAtTerminals() {
 	}
 }
 
-// terminalName is the path of a controlling terminal, whose number stat gives in the old encoding.
+// terminalName returns the path of a controlling terminal from its number in /proc/PID/stat.
 func terminalName(tty int) string {
 	major, minor := tty>>8&0xfff, tty&0xff|tty>>12&0xfff00
 	if major >= majorPTYSlave && major <= majorPTYLast {

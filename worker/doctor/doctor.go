@@ -15,14 +15,15 @@ import (
 	"drover/worker/tmpfs"
 )
 
-// Doctor looks at the workloads of a worker's host and at the host. All fields must be set.
+// Doctor checks this host and its workloads. All fields must be set.
 type Doctor struct {
 	Workloads func(ctx context.Context) ([]workload.Status, error)
 	Facts     func(ctx context.Context) (workerapi.HostFacts, error)
 	Digests   *digest.Cache // of files that were compared
 }
 
-// Inspect looks at a workload of this host; errs.NotFound if there is none, errs.Conflict if it has no tree.
+// Inspect returns a local workload's inventory. It fails with errs.NotFound for an unknown workload, and with
+// errs.Conflict if it has no tree.
 func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, error) {
 	all, facts, err := d.host(ctx)
 	if err != nil {
@@ -69,7 +70,7 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	return l.inv, nil
 }
 
-// volumes looks at what else on this host has to do with the workload's volumes.
+// volumes checks what else on this host uses the workload's volumes.
 func (l *inspection) volumes(ctx context.Context, w workload.Status, here []workload.Status) error {
 	pids, _ := cgroup.Group(w.Cgroup).Pids()
 	for _, pid := range pids {
@@ -93,7 +94,7 @@ func (l *inspection) volumes(ctx context.Context, w workload.Status, here []work
 	return nil
 }
 
-// Judge says whether this host can take a tree with that inventory.
+// Judge checks whether this host can take a tree with that inventory.
 func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi.Finding, error) {
 	all, facts, err := d.host(ctx)
 	if err != nil {
@@ -120,13 +121,13 @@ func (d Doctor) host(ctx context.Context) ([]workload.Status, workerapi.HostFact
 	return all, facts, err
 }
 
-// alive says whether a workload in that state has a tree on its host.
+// alive reports whether a workload in that state has a tree on its host.
 func alive(s workload.State) bool {
 	return s != workload.Exited && s != workload.Lost
 }
 
-// Look looks at a tree for someone who is about to dump it. It returns the options, and the pids, as in the tree's own namespace, of processes that
-// a signal has stopped.
+// Look inspects a tree before a dump. It returns the dump options, and the pids (in the tree's namespace) of processes
+// stopped by a signal.
 func Look(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error) {
 	l, err := lookAt(ctx, t, spec, 0, workerapi.HostFacts{})
 	if err != nil {

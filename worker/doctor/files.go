@@ -52,7 +52,7 @@ func fdinfo(pid int, fd string) string {
 	return string(b)
 }
 
-// locksIn says whether a descriptor's fdinfo lists a lock.
+// locksIn reports whether a descriptor's fdinfo lists a lock.
 func locksIn(info string) bool {
 	return strings.HasPrefix(info, "lock:") || strings.Contains(info, "\nlock:")
 }
@@ -102,8 +102,8 @@ func (l *inspection) opened(p *process, link, path, info string) {
 	}
 }
 
-// mappings looks at the files a process has mapped. What is seen of them goes through map_files, which leads to the very file
-// that is mapped, whatever has become of its path.
+// mappings inspects a process's mapped files. It goes through map_files, which leads to the mapped inode even if the
+// path has changed.
 func (l *inspection) mappings(p *process) error {
 	return mappings.Each(p.pid, func(m mappings.Mapping) {
 		path := m.Path
@@ -132,7 +132,7 @@ func (l *inspection) mappings(p *process) error {
 	})
 }
 
-// opening is how a process has a file.
+// opening describes how a process has opened a file.
 type opening struct {
 	mapped  bool
 	writes  bool // or may write, through this descriptor or mapping
@@ -178,7 +178,8 @@ func (l *inspection) keep(name, path string, st unix.Stat_t, how opening) {
 	l.files[path], l.links[path] = f, link{name, inode{st.Dev, st.Ino}, known}
 }
 
-// closed says whether the tree had a file open just to read it, and has not any more: the target need not have the same /etc/hostname.
+// closed reports whether a file that the tree was only reading has been closed since. The target need not match such a
+// file, for example /etc/hostname.
 func (l *inspection) closed(f workerapi.File) bool {
 	at := l.links[f.Path]
 	if f.Mapped || f.Append || at.more {
@@ -188,7 +189,7 @@ func (l *inspection) closed(f workerapi.File) bool {
 	return unix.Stat(at.name, &st) != nil || inode{st.Dev, st.Ino} != at.id
 }
 
-// unnamed says whether a path is one of the kernel's for memory that never had a name.
+// unnamed reports whether a path is one of the kernel's for memory that never had a name.
 func unnamed(path string) bool {
 	for _, p := range []string{"/memfd:", "/dev/zero", "/anon_hugepage", "/[aio]", "/drm", "/i915"} {
 		if strings.HasPrefix(path, p) {
@@ -198,13 +199,13 @@ func unnamed(path string) bool {
 	return false
 }
 
-// exists says whether the file really is called so: a name may end in " (deleted)".
+// exists reports whether path really names the file, since a real name may end in " (deleted)".
 func (l *inspection) exists(p *process, path string, st unix.Stat_t) bool {
 	var now unix.Stat_t
 	return unix.Stat(proc(p.pid, "root")+path, &now) == nil && now.Ino == st.Ino && now.Dev == st.Dev
 }
 
-// lost notes a file without its name.
+// lost records an open file whose name was deleted.
 func (l *inspection) lost(p *process, path string, st unix.Stat_t) {
 	id := inode{st.Dev, st.Ino}
 	if l.deletedIno[id] || st.Mode&unix.S_IFMT == unix.S_IFDIR {
@@ -220,8 +221,8 @@ func (l *inspection) lost(p *process, path string, st unix.Stat_t) {
 	}
 }
 
-// comesAlong says whether the target need not have a file: it is on a volume that is carried, CRIU carries it with a mount
-// of the tree's own, or the kernel makes it.
+// comesAlong reports whether the target need not have a file: it is on a volume that is carried, CRIU carries it with a
+// mount of the tree's own, or the kernel makes it.
 func (l *inspection) comesAlong(link, path string) bool {
 	if l.container != nil {
 		return l.hostPath(path) == ""
@@ -246,7 +247,7 @@ func (l *inspection) comesAlong(link, path string) bool {
 
 const mqueueMagic = 0x19800202 // linux/magic.h has it only in ipc/mqueue.c
 
-// onRoot says whether a file is on the file system of the tree's root, which drover mounts and does not carry.
+// onRoot reports whether a file is on the file system of the tree's root, which drover mounts and does not carry.
 func onRoot(link string, root int) bool {
 	var a, b unix.Stat_t
 	return unix.Stat(link, &a) == nil && unix.Stat(proc(root, "root"), &b) == nil && a.Dev == b.Dev
@@ -261,7 +262,7 @@ func (l *inspection) workingDirectory(p *process) {
 	}
 }
 
-// volumeOf is the volume that a path of the tree is on, the innermost if there are several.
+// volumeOf returns the innermost volume that contains a path of the tree.
 func volumeOf(spec workload.Spec, path string) (v workload.Volume, ok bool) {
 	for _, each := range spec.Volumes {
 		if (path == each.Inside || strings.HasPrefix(path, each.Inside+"/")) && len(each.Inside) > len(v.Inside) {
@@ -271,7 +272,7 @@ func volumeOf(spec workload.Spec, path string) (v workload.Volume, ok bool) {
 	return v, ok
 }
 
-// weigh returns how much is carried in each volume, by its directory. Holes in files weigh nothing, and a file with several names counts once.
+// weigh returns the bytes to copy for each volume, by directory. Holes do not count, and hard links count once.
 func weigh(ctx context.Context, spec workload.Spec) (map[string]int64, error) {
 	weights := map[string]int64{}
 	for _, v := range spec.Volumes {

@@ -19,8 +19,7 @@ import (
 	"drover/worker/supervisor"
 )
 
-// lookAndFind looks at a workload's tree as it would move: with the volumes that are found for it. here are the
-// workloads of this host.
+// lookAndFind inspects a workload's tree together with its discovered volumes. here lists this host's workloads.
 func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*inspection, error) {
 	if w.Spec.IsContainer() {
 		return lookAtContainer(ctx, w, facts)
@@ -60,12 +59,13 @@ func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status,
 	return l, nil
 }
 
-// searches says whether volumes are found for a workload.
+// searches reports whether volume discovery applies to a workload.
 func searches(s workload.Spec) bool {
 	return s.FindVolumes && (s.Kind != workload.Run || s.SeesMounts())
 }
 
-// findVolumes searches for the directories that belong to the tree. harmless picks the uses by others that do not count.
+// findVolumes searches for the directories that belong to the tree. harmless picks the uses by others that do not
+// count.
 func (l *inspection) findVolumes(
 	ctx context.Context, w workload.Status, here []workload.Status, harmless func(use) bool,
 ) (belongings.Result, error) {
@@ -111,7 +111,7 @@ func (l *inspection) holdings() belongings.Tree {
 	}
 	words := slices.Clone(l.spec.Command) // a program may have overwritten its own
 	for _, p := range l.procs {
-		if p.tty != 0 || p.inside == 0 { // where a person at a terminal goes says nothing; or it has ended
+		if p.tty != 0 || p.inside == 0 { // an interactive process's directory means nothing; or it has exited
 			continue
 		}
 		t.Programs, t.Users = append(t.Programs, p.comm), append(t.Users, p.uid)

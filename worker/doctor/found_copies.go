@@ -11,9 +11,9 @@ import (
 	"drover/worker/belongings"
 )
 
-// FindToCopy returns the directories that a checkpoint or a restore point of a workload holds besides the volumes that
-// its user has named: those of its spec, then new ones. Others may read in them, because nothing leaves this host. It
-// refuses (errs.Refused) a tree that needs files which cannot be taken. here are the workloads of this host.
+// FindToCopy returns the discovered directories to include in a checkpoint or restore point: those in the spec, then
+// new ones. Other readers are no obstacle, because nothing leaves this host. It fails with errs.Refused if the tree
+// needs files that cannot be included. here lists this host's workloads.
 func FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error) {
 	if !searches(w.Spec) {
 		return w.Spec.Found(), nil
@@ -34,7 +34,7 @@ func FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) 
 	return slices.Concat(w.Spec.Found(), belongings.Paths(found.Taken)), nil
 }
 
-// Vacant refuses (errs.Conflict) a directory that a restore must not set aside for a volume that was found.
+// Vacant fails with errs.Conflict if a restore must not replace dir with a discovered volume.
 func Vacant(ctx context.Context, dir string) error {
 	var p place
 	if err := p.lookAtFound(ctx, workerapi.Inventory{Spec: workload.Spec{}.WithFound([]string{dir})}); err != nil {

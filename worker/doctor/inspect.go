@@ -26,7 +26,7 @@ const (
 	maxListeners = 10_000
 )
 
-// look is one look at a tree.
+// inspection is the state of one inspection of a tree.
 type inspection struct {
 	spec  workload.Spec
 	inv   workerapi.Inventory
@@ -48,8 +48,8 @@ type inspection struct {
 	container *container.Report // nil unless its manager was asked
 }
 
-// lookAt looks at a tree on this host, and at nothing else. facts are this host's. Processes that end and files that close meanwhile are left out;
-// engine.ErrGone if the root ends.
+// lookAt inspects and judges just the tree. facts are this host's. Processes and files that disappear meanwhile are
+// omitted; if the root does, the error is engine.ErrGone.
 func lookAt(ctx context.Context, t engine.Tree, spec workload.Spec, epoch migration.Epoch, facts workerapi.HostFacts) (*inspection, error) {
 	l := newInspection(spec)
 	if err := l.survey(ctx, t, epoch, facts); err != nil {
@@ -151,7 +151,7 @@ func (l *inspection) namespaces(root int) {
 // address notes which MAC answers for the workload's address here, so that the target can tell it from another's.
 func (l *inspection) address() {
 	ns := ""
-	if l.inv.OwnNetNS && !l.spec.IsContainer() { // whose host holds the address
+	if l.inv.OwnNetNS && !l.spec.IsContainer() { // a container's address is in the host's network
 		ns = proc(l.procs[0].pid, "ns/net")
 	}
 	if a, ok := prefixOf(l.spec); ok {
@@ -208,7 +208,8 @@ func (l *inspection) process(p *process) error {
 
 func (p *process) has(what string) owner { return owner{p.inside, p.comm, what} }
 
-// strays are processes of the tree's cgroup that are no descendants of its root: they would stay behind, and be killed.
+// strays finds processes in the tree's cgroup that do not descend from its root. A move would leave them behind and
+// kill them.
 func (l *inspection) strays(t engine.Tree) {
 	if t.Cgroup == "" {
 		return

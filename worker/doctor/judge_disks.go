@@ -32,7 +32,7 @@ func diskOf(path string) disk {
 // diskReserve is what must be left of a disk when all files are there.
 const diskReserve = 64 * mebibyte
 
-// judgeDisks asks for room for what is carried, on each file system that volumes will lie on.
+// judgeDisks checks for free space on each file system that will hold volumes.
 func judgeDisks(f *findings, inv workerapi.Inventory, all []volumeSight) {
 	needs, names, free := map[uint64]int64{}, map[uint64][]string{}, int64(0)
 	var disks []disk
@@ -46,7 +46,7 @@ func judgeDisks(f *findings, inv workerapi.Inventory, all []volumeSight) {
 	}
 	const mend = "free some, or make the volumes shared"
 	fits := true
-	if inv.Weights == nil { // of an older release, which says no more than the sum
+	if inv.Weights == nil { // an older source sends only the sum
 		if fits = inv.Dirty == 0 || free >= inv.Dirty+diskReserve; !fits {
 			f.no("disk", mend, "%d MiB free, %d MiB are carried in volumes", free/mebibyte, inv.Dirty/mebibyte)
 		}

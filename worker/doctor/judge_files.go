@@ -14,14 +14,14 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// judgeFiles compares the files that the tree has open or mapped and that do not move with it. Each that is wrong is a finding of its own, the
-// first few of them: who mends one wants to know about the next.
+// judgeFiles compares the open and mapped files that do not move with the tree. The first few mismatches each get a
+// finding, so that the user can fix them together.
 func judgeFiles(f *findings, inv workerapi.Inventory, p place) {
 	const most = 20
 	bad, told := 0, 0
 	coming := judgePrograms(f, inv, p)
 	unseen := map[string][]string{} // paths, by why they could not be compared
-	var unread []workerapi.File     // as here, and how much is unread there
+	var unread []workerapi.File     // not yet fully hashed on both hosts
 	for _, want := range inv.Files {
 		have, here := p.files[want.Path]
 		if m := mountOf(inv, want.Path); !here && m != "" && lacks(inv, p, m) {
@@ -69,7 +69,7 @@ func judgeUnread(f *findings, inv workerapi.Inventory, p place, unread []workera
 	f.list[len(f.list)-1].Grade = workerapi.Unfinished
 }
 
-// comparison is what came of comparing a file on two hosts. Its zero value says that the tree can go on with the target's.
+// comparison is the result of comparing a file on two hosts. The zero value means that the target's file is usable.
 type comparison struct {
 	differs string // how
 	unseen  string // why the content could not be compared

@@ -22,8 +22,8 @@ func judgeKept(f *findings, kept []string, users [][]use) {
 	}
 }
 
-// judgeFound says which directories are taken along, or why none is. A doubt refuses the move if it would part the tree from
-// its files. Otherwise the tree moves with its volumes alone, if the target has the files that it has open.
+// judgeFound reports which directories move along, or why none does. A doubt refuses the move if it would separate the
+// tree from its files. Otherwise only the named volumes move, provided that the target has the tree's open files.
 func judgeFound(f *findings, inv workerapi.Inventory, r belongings.Result) {
 	for _, d := range r.Taken {
 		f.ok("volumes", "%s moves along (%d MiB): %s", d.Path, inv.Weights[d.Path]/mebibyte, d.Why)

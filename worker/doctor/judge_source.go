@@ -13,11 +13,11 @@ import (
 const (
 	mebibyte      = 1 << 20
 	ghostDefault  = mebibyte // CRIU's own limit on the size of a deleted file
-	ghostMost     = 1 << 30  // what is still carried in the images, which live in memory
-	namesInDetail = 5        // how many of many are named
+	ghostMost     = 1 << 30  // the most that goes into the images, which are in memory
+	namesInDetail = 5        // how many names a finding lists
 )
 
-// findings collects what one host says.
+// findings collects one host's findings.
 type findings struct {
 	host string
 	list []workerapi.Finding
@@ -35,14 +35,14 @@ func (f *findings) no(check, mend, format string, args ...any) {
 	f.list = append(f.list, workerapi.Finding{Check: check, Host: f.host, Verdict: workerapi.NoGo, Mend: mend, Detail: fmt.Sprintf(format, args...)})
 }
 
-// warn notes what does not keep the tree from moving, but somebody should know.
+// warn adds a warning, which does not prevent the move.
 func (f *findings) warn(check, mend, format string, args ...any) {
 	f.list = append(f.list, workerapi.Finding{
 		Check: check, Host: f.host, Verdict: workerapi.Go, Grade: workerapi.Warning, Mend: mend, Detail: fmt.Sprintf(format, args...),
 	})
 }
 
-// judgeSource says what CRIU must be told to dump the tree, and what it could not dump at all.
+// judgeSource returns the options that CRIU needs for the tree, and findings for what it cannot dump.
 func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.Finding) {
 	f := &findings{host: inv.Host}
 	var o engine.Options
@@ -143,7 +143,7 @@ func judgeTerminals(f *findings, o *engine.Options, inv workerapi.Inventory, s s
 	}
 }
 
-// judgeConnections looks at established TCP: it survives if both ends' addresses are what they were after the move.
+// judgeConnections checks established TCP connections. One survives only if both ends keep their addresses.
 func judgeConnections(f *findings, o *engine.Options, inv workerapi.Inventory, s seen) {
 	if len(s.connections) == 0 {
 		return

@@ -12,7 +12,7 @@ import (
 	"drover/worker/pids"
 )
 
-// judgeTarget says whether a host that has this can take the tree.
+// judgeTarget checks whether the host described by p can take the tree.
 func judgeTarget(inv workerapi.Inventory, p place) []workerapi.Finding {
 	f := &findings{host: p.facts.Name}
 	judgeName(f, inv, p)
@@ -51,7 +51,7 @@ func judgeName(f *findings, inv workerapi.Inventory, p place) {
 	}
 }
 
-// neededSince are kernel features that a tree may carry over without knowing, with the version that brought them.
+// neededSince lists kernel features that a tree may use implicitly, with the version that added them.
 var neededSince = []struct {
 	major, minor int
 	what         string
@@ -117,7 +117,7 @@ func judgeCPU(f *findings, inv workerapi.Inventory, p place) {
 	}
 }
 
-// judgeRoom asks for memory for the tree.
+// judgeRoom checks that there is enough memory for the tree.
 func judgeRoom(f *findings, inv workerapi.Inventory, p place) {
 	need := workload.MemoryNeed(inv.Memory())
 	_, disk, ok := p.facts.Room().Split(inv.Memory())
@@ -191,7 +191,7 @@ func judgeNetwork(f *findings, inv workerapi.Inventory, p place) {
 	default:
 		f.ok("address", "%s can live on %s and nobody else has it", address.Addr(), p.link)
 	}
-	if inv.OwnNetNS && inv.Container == nil { // which publishes ports
+	if inv.OwnNetNS && inv.Container == nil { // a container publishes host ports
 		return
 	}
 	clear := true

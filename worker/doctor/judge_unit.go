@@ -11,11 +11,11 @@ import (
 	"drover/worker/supervisor"
 )
 
-// remedy is something that keeps a service from moving, and the lines of its unit with which it does without.
+// remedy is an obstacle to moving a service, with the unit lines that remove it.
 type remedy struct {
 	what   string
 	lines  []string
-	byHand string // what no line can do
+	byHand string // a manual step, if lines are not enough
 }
 
 // epmdPort is where a host's name server for Erlang listens.
@@ -31,7 +31,7 @@ func remedies(inv workerapi.Inventory, s seen, w supervisor.Watch) (all []remedy
 	has := func(list []owner, what string) bool {
 		return slices.ContainsFunc(list, func(o owner) bool { return o.what == what })
 	}
-	if inv.OwnMountNS && len(w.Sandbox) > 0 { // its mounts hang on the host's, and CRIU dumps no such
+	if inv.OwnMountNS && len(w.Sandbox) > 0 { // CRIU cannot dump mounts that propagate from the host's
 		all = append(all, remedy{what: "a file system of its own", lines: w.Sandbox})
 	}
 	if has(s.anon, "io_uring") && w.Service.Name == "mariadb.service" { // it reserves too much for a filter: see reservations.go
@@ -69,8 +69,8 @@ func byVariable(w supervisor.Watch, what, name, value string) remedy {
 	return remedy{what: what, lines: []string{"Environment=" + name + "=" + value}}
 }
 
-// judgeRemedies refuses a service whose unit has to be changed, with the one command that changes it. The finding comes
-// first: a refused move prints the first way to mend.
+// judgeRemedies refuses a service whose unit must change, and gives one command that changes it. The finding goes
+// first, because a refused move prints only the first fix.
 func judgeRemedies(f *findings, all []remedy, service supervisor.Service, name string) {
 	if len(all) == 0 || service.Name == "" {
 		return

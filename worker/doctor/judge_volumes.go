@@ -70,7 +70,8 @@ func judgeOverlaps(f *findings, v volumeSight) {
 	}
 }
 
-// judgeOwnMounts refuses a target where a volume of the workload is a mount point in another one: that cannot be set aside.
+// judgeOwnMounts refuses a target where a volume of the workload is a mount point in another one: that cannot be set
+// aside.
 func judgeOwnMounts(f *findings, v volumeSight) {
 	if len(v.own) > 0 {
 		f.no("volumes", "mount it elsewhere, beside the other volume", "volume %s cannot be set aside, because another one is mounted in it here: %s", v.dir, some(v.own))
@@ -84,7 +85,7 @@ func ownersOf(uses []use) (all []owner) {
 	return all
 }
 
-// String is "12 files and directories, 3 MiB", or "more than" that.
+// String returns text like "12 files and directories, 3 MiB", prefixed with "more than" if counting was cut short.
 func (e extent) String() string {
 	text := strconv.Itoa(e.entries) + " files and directories, "
 	if e.entries == 1 {

@@ -11,7 +11,7 @@ import (
 	"drover/worker/supervisor"
 )
 
-// manager looks for who starts an adopted tree again when it ends here.
+// manager checks what would restart an adopted tree when it ends here.
 func (l *inspection) manager(ctx context.Context, w workload.Status) error {
 	if w.Spec.Kind != workload.Adopt || w.Spec.IsContainer() {
 		return nil
@@ -28,7 +28,7 @@ func (l *inspection) manager(ctx context.Context, w workload.Status) error {
 	return nil
 }
 
-// judgeManager says what becomes of a tree's service manager; refused names one that cannot be asked to let go of it.
+// judgeManager reports on a tree's service manager. refused is set if the manager cannot be disarmed.
 func judgeManager(f *findings, w supervisor.Watch, refused error) {
 	const check = "service manager"
 	switch {
@@ -49,7 +49,7 @@ func judgeManager(f *findings, w supervisor.Watch, refused error) {
 	}
 }
 
-// judgeUnit says whether the target's systemd takes the tree over as the service that it is on its source.
+// judgeUnit reports whether the target's systemd takes the tree over as the service that it is on its source.
 func judgeUnit(f *findings, inv workerapi.Inventory, o supervisor.Offer) {
 	const check = "service manager"
 	switch {

@@ -27,7 +27,8 @@ func (l *inspection) readMounts(root int) (err error) {
 	return err
 }
 
-// onHost says whether an open file is in a file system that this host has mounted, too, and that does not go with the tree.
+// onHost reports whether an open file is in a file system that this host has mounted, too, and that does not go with
+// the tree.
 func (l *inspection) onHost(link string) bool {
 	var st unix.Stat_t
 	if unix.Stat(link, &st) != nil {
@@ -70,11 +71,11 @@ func (l *inspection) usedMounts() (used []string) {
 	return used
 }
 
-// layout says how a target has the path of a mount that the tree uses.
+// layout describes the target's side of a mount point that the tree uses.
 type layout struct {
 	here  bool // there is something at the path
 	apart bool // a file system is mounted there
-	fits  bool // the file system that would be around it has the path, too, beneath whatever else is mounted here
+	fits  bool // the enclosing file system has that path too, beneath any local mounts
 }
 
 func (p *place) lookAtMounts(inv workerapi.Inventory) error {
@@ -108,7 +109,7 @@ func (p *place) lookAtMounts(inv workerapi.Inventory) error {
 	return nil
 }
 
-// judgeMounts asks for the file systems that the tree uses. One that is an ordinary directory here will do if it has the tree's files.
+// judgeMounts checks for the file systems that the tree uses. An ordinary directory will do if it has the tree's files.
 func judgeMounts(f *findings, inv workerapi.Inventory, p place) {
 	for _, path := range inv.Mounts {
 		switch {
@@ -124,7 +125,7 @@ func judgeMounts(f *findings, inv workerapi.Inventory, p place) {
 	}
 }
 
-// lacks says whether a file system that the tree uses is missing here, and files of the tree with it.
+// lacks reports whether a file system that the tree uses is missing here, and files of the tree with it.
 func lacks(inv workerapi.Inventory, p place, mount string) bool {
 	at := p.mounts[mount]
 	return !at.here || !at.apart && slices.ContainsFunc(inv.Files, func(f workerapi.File) bool {
@@ -143,8 +144,8 @@ func mountOf(inv workerapi.Inventory, file string) (path string) {
 	return path
 }
 
-// lookAtUnixSockets finds the programs of this host whose sockets have the paths of the tree's: those would be taken from them. What a workload of
-// that name has left here is replaced.
+// lookAtUnixSockets finds local programs that listen at the tree's socket paths, which a restore would take from them.
+// It ignores leftovers of the same workload.
 func (p *place) lookAtUnixSockets(inv workerapi.Inventory) {
 	if len(inv.Sockets) == 0 || !inv.Spec.SeesMounts() {
 		return

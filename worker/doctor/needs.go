@@ -13,12 +13,13 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// mostWalked is how much resident memory of a tree is looked through for its kinds, in bytes. The kernel takes some 20 ms for each GiB, in which the
-// process can map nothing.
+// mostWalked is how many bytes of resident memory needs scans. The kernel takes about 20 ms per GiB, during which the
+// process cannot map anything.
 const mostWalked = 4 << 30
 
-// needs finds the kinds of memory that a tree has and that older kernels lack. The smallest processes are looked at first: one that has a kind is
-// enough, and mostly all have what their C library makes. A tree that is too large to be looked through may have all.
+// needs finds the kinds of memory that the tree uses and older kernels lack. It scans the smallest processes first,
+// since one match is enough and the C library gives most processes the same kinds. A tree too large to scan is assumed
+// to use all.
 func (l *inspection) needs(ctx context.Context) error {
 	l.reservations()
 	l.tails()
@@ -53,7 +54,7 @@ func (l *inspection) needs(ctx context.Context) error {
 	return nil
 }
 
-// hasDroppable says whether a process has a mapping with MAP_DROPPABLE.
+// hasDroppable reports whether a process has a mapping with MAP_DROPPABLE.
 func hasDroppable(pid int) (bool, error) {
 	f, err := os.Open(proc(pid, "smaps"))
 	if err != nil {
@@ -63,7 +64,7 @@ func hasDroppable(pid int) (bool, error) {
 	return flagged(f, "dp")
 }
 
-// flagged says whether a mapping in a file like /proc/PID/smaps has a flag.
+// flagged reports whether a mapping in a file like /proc/PID/smaps has a flag.
 func flagged(smaps io.Reader, flag string) (bool, error) {
 	lines := bufio.NewScanner(smaps)
 	for lines.Scan() {

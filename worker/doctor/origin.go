@@ -11,15 +11,15 @@ import (
 	"drover/worker/mounts"
 )
 
-// distributed are the types of file systems that several hosts can mount at once and that say the same inode numbers to each, without those of
-// which a type names only a protocol, as "fuse" does.
+// distributed lists the file system types that several hosts can mount with the same inode numbers. Generic types such
+// as plain "fuse" are excluded.
 var distributed = []string{
 	"nfs", "nfs4", "cifs", "smb3", "ceph", "9p", "virtiofs", "lustre", "gfs2", "ocfs2", "gpfs", "afs", "beegfs", "orangefs", "pvfs2",
 	"fuse.glusterfs", "fuse.ceph", "fuse.ceph-fuse", "fuse.juicefs", "fuse.mfs", "fuse.sshfs",
 }
 
-// originOf returns where a file comes from. root leads to the root directory that path begins at and m are the mounts that are seen from there;
-// path has no symbolic links.
+// originOf returns where a file comes from. root leads to the root directory that path begins at and m are the mounts
+// that are seen from there; path has no symbolic links.
 func originOf(root string, m mounts.Table, path string) (o workerapi.Origin, ok bool) {
 	at, ok := m.At(path)
 	var st unix.Stat_t
@@ -41,13 +41,13 @@ func originOf(root string, m mounts.Table, path string) (o workerapi.Origin, ok 
 
 func isDistributed(o *workerapi.Origin) bool { return o != nil && slices.Contains(distributed, o.Type) }
 
-// sameFile says whether two hosts see the very same file. vouched says that its user says so (a volume that is :shared).
+// sameFile reports whether two hosts see the very same file. vouched is true if the user says so, with a :shared
+// volume.
 //
-// The inode numbers must be equal, and so must a mark: nobody can set the time of an inode's last change, and it counts nanoseconds, so that two
-// file systems that were made apart have none in common. The mark need not be the file's own, which changes with every write; a directory above
-// it will do. A disk that was cloned with its file systems has the same marks for a while. So a file on a local disk is never taken for the
-// same, and one on a server only where both hosts call the server alike. What is left is a cloned server that another network has under the same
-// name.
+// The inode numbers and at least one mark must be equal. A ctime cannot be set and has nanoseconds, so independent file
+// systems share no mark. The file's own mark changes with every write, so that of a parent directory will do. A cloned
+// disk keeps the same marks for a while. Therefore a local file never matches, and a remote one only if both hosts use
+// the same server name. A cloned server with the same name in another network would still match.
 func sameFile(a, b *workerapi.Origin, vouched bool) bool {
 	if a == nil || b == nil || a.Inode != b.Inode {
 		return false

@@ -11,8 +11,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// packagesOf asks dpkg which packages bring these files. Where there is no dpkg or it does not know, the answer is empty: it
-// only makes the mending easier.
+// packagesOf asks dpkg which packages contain these files. The result only improves the advice, so failures are
+// ignored.
 func packagesOf(ctx context.Context, rootfs string, paths []string) map[string]string {
 	found := map[string]string{}
 	if len(paths) == 0 {
@@ -31,7 +31,7 @@ func packagesOf(ctx context.Context, rootfs string, paths []string) map[string]s
 	return found
 }
 
-// wrongFiles are the first few files that are not here as the tree needs them.
+// wrongFiles returns the first few files that are missing or differ here.
 func (p *place) wrongFiles(inv workerapi.Inventory) (paths []string) {
 	const most = 20
 	for _, want := range inv.Files {

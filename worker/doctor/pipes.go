@@ -28,9 +28,9 @@ func (l *inspection) pipe(p *process, name, info string) {
 	l.pipes[name] = ends
 }
 
-// lookAtOtherEnds finds pipes and connected unix sockets of which the tree has one end and somebody else the other. CRIU
-// restores such a pipe with that end closed, so that the tree gets SIGPIPE or an end of file that it would not have got, and
-// refuses such a socket. An end that nobody has is no matter.
+// lookAtOtherEnds finds pipes and unix sockets whose other end is held outside the tree. CRIU refuses such a socket,
+// and restores such a pipe with that end closed, which causes SIGPIPE or EOF. An end that is already closed does not
+// matter.
 func (l *inspection) lookAtOtherEnds() {
 	wanted := map[string]owner{}
 	for name, ends := range l.pipes {
@@ -70,7 +70,7 @@ func commOf(pid int) string {
 	return strings.TrimSpace(string(b))
 }
 
-// isProcess says whether a pid is that of a process which is not a zombie.
+// isProcess reports whether a pid is that of a process which is not a zombie.
 func isProcess(pid int) bool {
 	p, err := stat.Read(pid)
 	return err == nil && !p.Zombie()

@@ -25,7 +25,7 @@ import (
 	"drover/worker/supervisor"
 )
 
-// place is what a target has, as far as a certain tree asks for it: plain data for judgeTarget.
+// place holds the facts about a target that matter for one tree, as plain data for judgeTarget.
 type place struct {
 	facts    workerapi.HostFacts
 	cpu      workerapi.CPU
@@ -46,7 +46,7 @@ type place struct {
 	linkErr  string                    // why there is none
 	holders  []net.HardwareAddr        // who answers for the address
 	unit     supervisor.Offer          // for the tree's service
-	outlets  map[string]bool           // sockets of this host that the tree has connections to on its source, whether they are here
+	outlets  map[string]bool           // whether each log socket that the tree uses exists here
 	mounts   map[string]layout         // of the inventory's mounts
 	sockets  []string                  // of the inventory's that a program here listens at
 
@@ -133,7 +133,8 @@ func (p *place) lookAtFiles(ctx context.Context, inv workerapi.Inventory, digest
 	return ctx.Err()
 }
 
-// lookAtVolumes looks at the directories that the workload's volumes would take. What a workload of its name has left here is replaced.
+// lookAtVolumes looks at the directories that the workload's volumes would take. What a workload of its name has left
+// here is replaced.
 func (p *place) lookAtVolumes(ctx context.Context, inv workerapi.Inventory) error {
 	replaced := map[int]bool{}
 	for _, w := range p.here {
@@ -154,7 +155,7 @@ func (p *place) lookAtVolumes(ctx context.Context, inv workerapi.Inventory) erro
 	return measureVolumes(ctx, p.volumes)
 }
 
-// directories are those of the host that a tree is started over and that it must have: a volume that is carried brings its own.
+// directories returns the host directories that must exist for a tree: its root and shared volumes.
 func directories(s workload.Spec) []string {
 	var dirs []string
 	if s.Rootfs != "" {
@@ -168,7 +169,7 @@ func directories(s workload.Spec) []string {
 	return dirs
 }
 
-// lookAtFile looks at a file as far as it is compared with what the tree has under its name.
+// lookAtFile gathers the attributes of f that are compared with want.
 func lookAtFile(f *os.File, want workerapi.File) (have workerapi.File) {
 	var st unix.Stat_t
 	if unix.Fstat(int(f.Fd()), &st) != nil {
@@ -244,7 +245,7 @@ func parseMAC(s string) net.HardwareAddr {
 	return mac
 }
 
-// prefixOf is the workload's address; ok is false if it has none.
+// prefixOf returns the workload's address, if it has one.
 func prefixOf(s workload.Spec) (address netip.Prefix, ok bool) {
 	address, err := netip.ParsePrefix(s.Address)
 	return address, err == nil

@@ -12,7 +12,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// listeningPorts are the ports that are taken in a network, by its /proc/…/net.
+// listeningPorts returns the ports in use, read from a /proc/…/net directory.
 func listeningPorts(dir string) (all []workerapi.Listener) {
 	for _, proto := range []string{"tcp", "tcp6", "udp", "udp6"} {
 		if b, err := os.ReadFile(filepath.Join(dir, proto)); err == nil {
@@ -55,8 +55,8 @@ func parseAddress(s string) (netip.Addr, bool) {
 	return addr.Unmap(), ok
 }
 
-// clash says whether two listeners cannot both be: same transport and port, and one address, or any address on either side.
-// An IPv6 listener on any address takes the IPv4 port too unless told not to, which cannot be seen.
+// clash reports whether two listeners conflict: the same transport and port, and the same or a wildcard address. An
+// IPv6 wildcard is assumed to cover IPv4, because IPV6_V6ONLY is not visible.
 func clash(a, b workerapi.Listener) bool {
 	transport := func(p string) string {
 		if strings.HasPrefix(p, "udp") {
@@ -80,7 +80,7 @@ func clash(a, b workerapi.Listener) bool {
 	return covers(x, y) || covers(y, x)
 }
 
-// addressNeeded is the address that a host must have for the listener; ok is false if any host will do.
+// addressNeeded returns the address that a host must have for the listener; ok is false if any host will do.
 func addressNeeded(l workerapi.Listener) (addr netip.Addr, ok bool) {
 	addr, err := netip.ParseAddr(l.Address)
 	return addr, err == nil && !addr.IsUnspecified() && !addr.IsLoopback()

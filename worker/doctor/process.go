@@ -27,19 +27,19 @@ type process struct {
 	rss                  int64
 	tracer               int
 	caps                 uint64 // permitted
-	bounds               uint64 // of what it may gain
+	bounds               uint64 // the bounding set
 	kernel               bool
 	shadowStack          bool // of a thread
 }
 
 func proc(pid int, name string) string { return fmt.Sprintf("/proc/%d/%s", pid, name) }
 
-// isGone says whether an error means that a process ended while it was looked at.
+// isGone reports whether an error means that a process ended while it was looked at.
 func isGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)
 }
 
-// treeOf are a root and all its descendants, the root first. It is empty if the root is gone.
+// treeOf returns a root followed by its descendants, or nothing if the root is gone.
 func treeOf(root int) ([]process, error) {
 	dirs, err := os.ReadDir("/proc")
 	if err != nil {
@@ -71,7 +71,7 @@ func treeOf(root int) ([]process, error) {
 	return found, nil
 }
 
-// complete reads what its stat does not say. A process that ended meanwhile gives an error that isGone.
+// complete reads the fields that stat lacks. If the process has exited, the error satisfies isGone.
 func (p *process) complete() error {
 	b, err := os.ReadFile(proc(p.pid, "status"))
 	if err != nil {
@@ -108,7 +108,7 @@ func hasShadowStack(status string) bool {
 	return slices.Contains(field(status, "x86_Thread_features"), "shstk")
 }
 
-// field are the words after "key:" in a file of such lines.
+// field returns the words after "key:" in text.
 func field(text, key string) []string {
 	for line := range strings.Lines(text) {
 		if k, rest, ok := strings.Cut(line, ":"); ok && k == key {
@@ -129,7 +129,7 @@ func number(words []string, i int) int {
 	return n
 }
 
-// namespace is the inode of a process's namespace of that kind, 0 if it cannot be told.
+// namespace returns the inode of a process's namespace of that kind, or 0 if unknown.
 func namespace(pid string, kind string) uint64 {
 	var st unix.Stat_t
 	if unix.Stat("/proc/"+pid+"/ns/"+kind, &st) != nil {

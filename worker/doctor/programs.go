@@ -15,7 +15,7 @@ import (
 	"drover/worker/programs"
 )
 
-// programs marks the files that can come along, and notes those that have come along before or have lost their names.
+// programs marks the program files that can be copied, and notes those that are already copies or were deleted.
 func (l *inspection) programs() error {
 	if l.spec.Kind != workload.Run || !l.inv.OwnMountNS {
 		return nil
@@ -72,14 +72,14 @@ func (l *inspection) namelessPrograms(t programs.Tree) {
 	l.seen.deleted, l.seen.unlinked = slices.DeleteFunc(l.seen.deleted, comes), slices.DeleteFunc(l.seen.unlinked, comes)
 }
 
-// isCopy says whether an open file is a copy that has come along, and that covers no path.
+// isCopy reports whether an open file is a copy that has come along, and that covers no path.
 func (l *inspection) isCopy(path string, st unix.Stat_t) bool {
 	return l.spec.Kind == workload.Run && st.Mode&unix.S_IFMT == unix.S_IFREG &&
 		(path == programs.Detached || mounts.Below(programs.Inside, path))
 }
 
-// judgeOwnPrograms says which programs come along to any host. It returns the ghost limit that they need where CRIU
-// carries them: in a checkpoint, and to an older release.
+// judgeOwnPrograms reports the programs that are copied to any target. It returns the ghost limit for when CRIU must
+// save them instead: in a checkpoint, or for an older target.
 func judgeOwnPrograms(f *findings, inv workerapi.Inventory, s seen) (ghostLimit uint32) {
 	if s.copiesStuck {
 		f.no("files", "start it anew, with this host's programs", "it has programs of another host, and several mount namespaces")
@@ -124,7 +124,7 @@ func hasRoomFor(f *findings, p place, what string, bytes int64) bool {
 	return fits
 }
 
-// orRun returns the other way to mend a program that differs, for a tree that has its host's mounts.
+// orRun returns the alternative fix for a differing program of an adopted tree.
 func orRun(inv workerapi.Inventory, want workerapi.File) string {
 	if inv.Spec.Kind != workload.Adopt || !isProgram(want) {
 		return ""
@@ -132,7 +132,7 @@ func orRun(inv workerapi.Inventory, want workerapi.File) string {
 	return ", or start the workload with `drover run`: programs come along only with a tree that has mounts of its own"
 }
 
-// Wants returns what must come along with a tree to this host, as Judge finds it; nil if nothing must.
+// Wants returns the programs or root that this host needs from a tree's source, or nil. It agrees with Judge.
 func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) (w *workerapi.Wanted, err error) {
 	if takesRoot(inv) {
 		w = &workerapi.Wanted{Root: true}

@@ -43,7 +43,7 @@ func (l *inspection) reservations() {
 	l.inv.Findings = f.list
 }
 
-// judgeReservations does that on a host that grants so many bytes at once.
+// judgeReservations checks the processes against granted, the largest allocation that the kernel allows.
 func judgeReservations(f *findings, all []reservation, granted int64) {
 	var largest reservation
 	filtered := false

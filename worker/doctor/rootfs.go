@@ -12,7 +12,7 @@ import (
 	"drover/worker/mounts"
 )
 
-// root weighs the tree's root if that can come along. The host's own cannot, nor one that hosts mount from a server.
+// root measures the tree's root if it can be copied. The host's own root and network file systems cannot.
 func (l *inspection) root(ctx context.Context, w workload.Status) error {
 	if l.spec.Rootfs == "" {
 		return nil
@@ -35,8 +35,8 @@ func (l *inspection) root(ctx context.Context, w workload.Status) error {
 	return err
 }
 
-// takesRoot says whether the tree's root comes along to this host. A tree that takes only what its user names
-// goes on in this host's directory, if there is one and the tree has no root of its own.
+// takesRoot reports whether the tree's root is copied to this host. It is not if volume discovery is off, the tree has
+// no private root, and this host has that directory with content.
 func takesRoot(inv workerapi.Inventory) bool {
 	if inv.Root == nil || inv.Spec.Rootfs == "" {
 		return false

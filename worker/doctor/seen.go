@@ -6,15 +6,15 @@ import (
 	"drover/engine"
 )
 
-// seen is what a look at a tree on its source found, apart from what the inventory lists: plain data for judgeSource.
+// seen holds the facts about a source tree that the inventory does not list, as plain data for judgeSource.
 type seen struct {
 	kernelThread bool
 	strays       []owner // in the tree's cgroup, but not of the tree
 	traced       []owner // what: the tracer
 	nested       []owner // in a pid or user namespace below the root's; what: which
 	shm          []owner // SysV shared memory
-	shadowStacks []owner // who has any
-	sharedCode   []owner // whose first code is shared and read-only, and who cannot be given other
+	shadowStacks []owner // processes with a shadow stack
+	sharedCode   []owner // first executable mapping is shared and read-only, with no workaround
 	anon         []owner // descriptors and mappings that CRIU cannot dump; what: "io_uring", …
 	devices      []owner // what: the path
 	families     []owner // sockets of families or protocols that CRIU cannot dump; what: "MPTCP", …
@@ -46,7 +46,7 @@ type file struct {
 	owner
 	path string
 	size int64
-	// carried: on a volume, where drover makes sure that the target gets the name.
+	// carried is true on a volume, where the target gets the name too.
 	carried bool
 }
 

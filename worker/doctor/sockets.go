@@ -36,8 +36,8 @@ var (
 	protocolNames = map[int]string{unix.IPPROTO_MPTCP: "MPTCP", unix.IPPROTO_SCTP: "SCTP", unix.IPPROTO_DCCP: "DCCP", 256: "SMC"}
 )
 
-// lookAtSockets looks at each socket of the tree once, through a duplicate of its descriptor: only the socket itself knows its
-// protocol, and one in another network namespace is no different.
+// lookAtSockets inspects each socket once through a duplicate of its descriptor. That reveals its protocol, and works
+// in any network namespace.
 func (l *inspection) lookAtSockets(ctx context.Context) error {
 	names := make([]string, 0, len(l.sockets))
 	for name := range l.sockets {
@@ -126,7 +126,7 @@ func (l *inspection) internet(o owner, fd, family, kind, protocol int, listens b
 	l.inv.Listeners = append(l.inv.Listeners, workerapi.Listener{Proto: name, Address: local.Addr().String(), Port: int(local.Port())})
 }
 
-// isConnection says whether a TCP state (net/tcp_states.h) is one that CRIU dumps only as an established connection.
+// isConnection reports whether a TCP state (net/tcp_states.h) is one that CRIU dumps only as an established connection.
 func isConnection(state int) bool {
 	const synSent, timeWait, closed, listen, newSynReceived = 2, 6, 7, 10, 12
 	return state != 0 && !slices.Contains([]int{synSent, timeWait, closed, listen, newSynReceived}, state)

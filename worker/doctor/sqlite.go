@@ -10,7 +10,7 @@ import (
 // sqliteMagic begins every database of SQLite (sqlite.org/fileformat.html).
 const sqliteMagic = "SQLite format 3\x00"
 
-// isSQLite says whether an open file is a database of SQLite. link leads to it, size is its own.
+// isSQLite reports whether an open file is a database of SQLite. link leads to it, size is its own.
 func isSQLite(link string, size int64) bool {
 	if size == 0 || size%512 != 0 { // it consists of pages
 		return false
@@ -25,8 +25,8 @@ func isSQLite(link string, size int64) bool {
 	return err == nil && string(head) == sqliteMagic
 }
 
-// judgeDatabases warns of what the moved files' new inodes mean to SQLite: connections of one process to one file agree on
-// who may write by the device and the inode that each found when it opened the file, as POSIX locks do not hold within a process.
+// judgeDatabases warns that a move gives SQLite databases new inodes. POSIX locks do not work within a process, so
+// SQLite coordinates a process's connections by the device and inode that each saw when it opened the file.
 func judgeDatabases(f *findings, s seen) {
 	if len(s.databases) == 0 {
 		return

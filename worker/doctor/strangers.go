@@ -24,8 +24,8 @@ func outside(w workload.Status) func(pid int) bool {
 	}
 }
 
-// strangersIn does what usersOf does, and also finds who uses a directory with no file open in it: who has bound a
-// socket there, and programs that are known to come and go.
+// strangersIn is like usersOf, but also finds users with no open file in the directory: processes with a socket bound
+// there, and programs known to open files there briefly.
 func strangersIn(ctx context.Context, dirs []string, which func(pid int) bool) ([][]use, error) {
 	if len(dirs) == 0 {
 		return nil, nil
@@ -104,7 +104,7 @@ func heldOf(pid int, sockets map[string]string) (paths []string) {
 	return paths
 }
 
-// seesOurs says whether a process has this host's directory at that path.
+// seesOurs reports whether a process has this host's directory at that path.
 func seesOurs(pid int, dir string) bool {
 	ours, err1 := os.Stat(dir)
 	its, err2 := os.Stat(proc(pid, "root") + dir)

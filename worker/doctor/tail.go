@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// tails names each `tail --follow` that waits for inotify. After a dump its poll(2) returns EINTR, on the source too, and
-// GNU tail exits. Where tail is the root, or keeps a container's start script alive, the tree would be lost.
+// tails reports each `tail --follow` that waits for inotify. After a dump its poll(2) returns EINTR, also on the
+// source, and GNU tail exits. If tail is the root, or keeps a container's start script alive, the tree would be lost.
 func (l *inspection) tails() {
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	for i, p := range l.procs {

@@ -27,7 +27,8 @@ func (unixDiagRequest) Serialize() []byte {
 	return b
 }
 
-// unixPeers lists the connected unix sockets of the network namespace of this thread: the inode of each, and of its other end.
+// unixPeers lists the connected unix sockets of the network namespace of this thread: the inode of each, and of its
+// other end.
 func unixPeers() (map[uint32]uint32, error) {
 	req := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
 	req.AddData(unixDiagRequest{})

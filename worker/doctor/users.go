@@ -20,8 +20,8 @@ type use struct {
 	writes bool // open for writing, or mapped shared and writable
 }
 
-// usersOf finds the processes that use something below these directories: that have it open or mapped, or are in it. It returns them by
-// directory, each process once, with something that it writes if there is such a thing. Processes that which refuses are left out.
+// usersOf finds the processes that have a file open or mapped, or their cwd or root, below each directory. It lists
+// each process once per directory, preferring a file that it writes. It considers only the pids that which accepts.
 func usersOf(ctx context.Context, dirs []mounts.Place, which func(pid int) bool) ([][]use, error) {
 	found := make([][]use, len(dirs))
 	if len(dirs) == 0 {
@@ -60,8 +60,8 @@ type view struct {
 
 const nowhere = -1
 
-// viewOf returns the view of a process's mount namespace, nil if the process is gone. Links in /proc show paths as this thread would see them;
-// those of another namespace begin at the root of that.
+// viewOf returns the view of a process's mount namespace, nil if the process is gone. Links in /proc show paths as this
+// thread would see them; those of another namespace begin at the root of that.
 func viewOf(pid int, dirs []mounts.Place, views map[uint64]*view) *view {
 	ns := namespace(strconv.Itoa(pid), "mnt")
 	if v, ok := views[ns]; ok {

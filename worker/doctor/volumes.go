@@ -18,8 +18,8 @@ import (
 	"drover/worker/volumes"
 )
 
-// volumeSight is what a host has at the directory of a volume whose files are carried: plain data for judgeSourceVolumes and
-// judgeTargetVolumes.
+// volumeSight is what a host has at the directory of a volume whose files are carried: plain data for
+// judgeSourceVolumes and judgeTargetVolumes.
 type volumeSight struct {
 	dir     string
 	barred  error             // why the worker will not go there
@@ -34,8 +34,8 @@ type volumeSight struct {
 	origin  *workerapi.Origin // of one that other hosts may see too
 }
 
-// lookAtVolumes looks at the directories of the volumes that are carried with the workload. here are the workloads of this host; mine says
-// whether a process belongs to the workload.
+// lookAtVolumes looks at the directories of the volumes that are carried with the workload. here are the workloads of
+// this host; mine says whether a process belongs to the workload.
 func lookAtVolumes(ctx context.Context, spec workload.Spec, here []workload.Status, mine func(pid int) bool) ([]volumeSight, error) {
 	var all []volumeSight
 	var places []mounts.Place
@@ -93,7 +93,8 @@ func measureVolumes(ctx context.Context, all []volumeSight) error {
 	return nil
 }
 
-// neighbours are the other workloads that have to do with a volume's directory. One that has ended counts: its files are there.
+// neighbours returns the other workloads whose volumes overlap dir. Exited ones count, because their files are still
+// there.
 func neighbours(name, dir string, here []workload.Status, m mounts.Table) (names []string) {
 	for _, w := range here {
 		if w.Name != name && volumes.Meets(m, w.Spec, dir) {
@@ -103,7 +104,7 @@ func neighbours(name, dir string, here []workload.Status, m mounts.Table) (names
 	return names
 }
 
-// isVolume says whether a path is the directory of one of the workload's volumes.
+// isVolume reports whether a path is the directory of one of the workload's volumes.
 func isVolume(spec workload.Spec, path string) bool {
 	for _, v := range spec.Volumes {
 		if mounts.Resolve(v.Host) == path {
@@ -117,13 +118,13 @@ func isVolume(spec workload.Spec, path string) bool {
 type extent struct {
 	entries int
 	bytes   int64
-	more    bool // than that: it was not counted to the end
+	more    bool // counting stopped early
 }
 
 // maxCounted bounds the counting of what a directory holds.
 const maxCounted = 10_000
 
-// measure counts what is below a directory, but for what is not its user's. A directory that is not there holds nothing.
+// measure counts what is below a directory, except drover's own entries. A missing directory is empty.
 func measure(ctx context.Context, top string) (e extent, err error) {
 	dirs := []string{top}
 	for len(dirs) > 0 && !e.more && err == nil {

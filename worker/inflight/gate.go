@@ -16,8 +16,8 @@ import (
 const (
 	// drainTime bounds one wait for connections in flight.
 	drainTime = 2 * time.Second
-	// ackTime is the part of it that is also spent on data which was sent and has most likely arrived. A busy server
-	// always has some.
+	// ackTime is how much of that is also spent waiting for sent but unacknowledged data, which has most likely
+	// arrived. A busy server always has some.
 	ackTime = 250 * time.Millisecond
 	// gateTime bounds how long new connections are held back, even if this process hangs.
 	gateTime = 10 * time.Second
@@ -30,9 +30,9 @@ type Tree struct {
 	Name string
 	// NetNS is the path of its own network namespace, "" if it is in the host's.
 	NetNS string
-	// Pids are its processes. They tell its ports from the others of the host.
+	// Pids are its processes, used to find its ports in the host's network.
 	Pids []int
-	// Stays says that the connections which it has closed go on at this host: no address moves with it.
+	// Stays is true if no address moves with the tree, so its closed connections can finish on this host.
 	Stays bool
 }
 
@@ -41,7 +41,7 @@ type Gate struct {
 	tree      Tree
 	listeners []socket
 	filter    io.Closer       // nil if the tree does not listen
-	givenUp   map[uint64]bool // sockets that Drain has waited for in vain, by their cookies
+	givenUp   map[uint64]bool // cookies of the sockets that Drain timed out on
 	patience  time.Duration
 }
 
@@ -73,7 +73,7 @@ func shut(t Tree, life time.Duration) (*Gate, error) {
 	return g, nil
 }
 
-// Open lets new connections in again. It takes a grace period of the kernel's, and may be repeated.
+// Open admits new connections again. It blocks for an RCU grace period, and is idempotent.
 func (g *Gate) Open() {
 	if g != nil && g.filter != nil {
 		g.filter.Close()
@@ -81,8 +81,8 @@ func (g *Gate) Open() {
 	}
 }
 
-// Drain waits until the tree, which runs, has no connection in flight. After drainTime it gives up those that are
-// left, and later calls do not wait for them: a slow client must not keep a tree from moving.
+// Drain waits until the running tree has no connection in flight. After drainTime it gives up on the rest, and later
+// calls ignore them, so that a slow client cannot prevent a move.
 func (g *Gate) Drain(ctx context.Context) error {
 	for begun := time.Now(); g != nil; {
 		waited := time.Since(begun)
@@ -108,8 +108,8 @@ func (g *Gate) Drain(ctx context.Context) error {
 	return nil
 }
 
-// Stranded counts the connections that break if the tree, which is frozen, leaves now. fresh are those of them that
-// Drain has not given up: they are likely to finish if the tree runs on for a moment.
+// Stranded counts the connections that would break if the frozen tree moved now. fresh counts those that Drain has not
+// given up on, which are likely to finish if the tree runs a little longer.
 func (g *Gate) Stranded() (all, fresh int, err error) {
 	if g == nil || g.tree.Stays {
 		return 0, 0, nil

@@ -24,7 +24,7 @@ type Record struct {
 	Migration migration.ID    `json:"migration"`
 	Step      string          `json:"step"`
 	Done      bool            `json:"done,omitempty"`
-	Data      json.RawMessage `json:"data,omitempty"` // what doing or undoing the step again needs
+	Data      json.RawMessage `json:"data,omitempty"` // what is needed to repeat or undo the step
 }
 
 // Journal is an open journal. Its methods may be called from several goroutines at once.
@@ -37,8 +37,8 @@ type Journal struct {
 	broken error // set by the first write that failed; nothing is written after it
 }
 
-// Open opens the journal at path, making it if there is none, and returns what it holds. Only one process may have it open
-// (errs.Conflict). A torn last record is cut off; Contents.Torn says so.
+// Open opens the journal at path, making it if there is none, and returns what it holds. Only one process may have it
+// open (errs.Conflict). A torn last record is cut off; Contents.Torn says so.
 func Open(path string) (*Journal, Contents, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
@@ -78,9 +78,9 @@ func (j *Journal) load() (Contents, error) {
 	return got, nil
 }
 
-// Append writes a record and returns when it is on the disk; its Seq and Time are set here. After an error nothing may be
-// acted on. What a full disk did not take is cut off again, and may be written once there is space; after any other error every later
-// call fails: what a disk holds after a failed sync cannot be known without reading it again.
+// Append sets the record's Seq and Time, and writes it durably. After an error the step must not be taken. If the disk
+// is full, the partial write is removed and Append can be retried. After any other error all later calls fail, because
+// the file's content after a failed sync is unknown.
 func (j *Journal) Append(r Record) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -112,13 +112,13 @@ func (j *Journal) Append(r Record) error {
 	return nil
 }
 
-// isFull says whether a write failed because there was no room for it.
+// isFull reports whether a write failed because there was no room for it.
 func isFull(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) || errors.Is(err, unix.EFBIG)
 }
 
-// Compact rewrites the journal so that it holds only the records that keep returns true for, renumbered. The old file stays
-// whole until the new one is on the disk, and is written on if there is no room for that. keep must not call the journal.
+// Compact atomically rewrites the journal with only the records that keep accepts, renumbered. If there is no room for
+// the new file, the old one stays in use. keep must not call the journal.
 func (j *Journal) Compact(keep func(Record) bool) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -135,7 +135,7 @@ func (j *Journal) Compact(keep func(Record) bool) error {
 	}
 	j.file.Close()
 	j.file, j.next = f, kept+1
-	if err := durable.Sync(filepath.Dir(j.path)); err != nil { // which of the two a crash leaves under that name cannot be known
+	if err := durable.Sync(filepath.Dir(j.path)); err != nil { // a crash could leave either file
 		j.broken = err
 		return errs.New(errs.Failed, "rewrite journal %s: %w", j.path, err).WithNext("fix the disk, then restart the worker")
 	}
@@ -166,7 +166,7 @@ func (j *Journal) choose(keep func(Record) bool) (content []byte, kept uint64, e
 	return content, kept, nil
 }
 
-// Close gives the journal free for another process.
+// Close closes and unlocks the journal.
 func (j *Journal) Close() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -174,7 +174,8 @@ func (j *Journal) Close() error {
 	return j.file.Close()
 }
 
-// replace puts a file with that content in path's place, locked from before it has the name. The caller syncs the directory.
+// replace puts a file with that content in path's place, locked from before it has the name. The caller syncs the
+// directory.
 func replace(path string, content []byte) (*os.File, error) {
 	tmp := path + ".new"
 	f, err := os.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC|os.O_APPEND, 0o600)

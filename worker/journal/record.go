@@ -16,7 +16,7 @@ type Contents struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Encode is a record as it stands in a journal: one line.
+// Encode returns a record's line in the journal.
 func Encode(r Record) ([]byte, error) {
 	body, err := json.Marshal(r)
 	if err != nil {
@@ -41,8 +41,7 @@ func decode(line []byte) (r Record, err error) {
 	return r, nil
 }
 
-// Parse reads a journal's bytes. Only what follows the last good record may be bad, and only if it is a single line: one
-// append was under way when the crash came.
+// Parse parses a journal. Only the last line may be damaged, since a crash can interrupt only one append.
 func Parse(raw []byte) (Contents, error) {
 	var got Contents
 	before := uint64(0)

@@ -17,16 +17,16 @@ import (
 	"drover/internal/errs"
 )
 
-// Client is the worker's side of one keeper. It keeps no connection: each call makes its own, so that a keeper that was
-// replaced is found again. It is an engine.Engine whose CRIU runs in the keeper.
+// Client is the worker's handle on one keeper, and an engine.Engine whose CRIU runs in that keeper. Each call opens a
+// new connection, so a replaced keeper is found automatically.
 type Client struct {
 	Dir Dir
 }
 
-// answerTime is how long a keeper may take, after a call was cancelled, to say how it ended.
+// answerTime is how long a keeper may take to report the result of a cancelled call.
 const answerTime = 10 * time.Second
 
-// State asks how the tree is.
+// State returns the tree's state.
 func (c *Client) State(ctx context.Context) (State, error) {
 	var s State
 	err := c.call(ctx, opState, nil, nil, &s)
@@ -43,7 +43,7 @@ func (c *Client) Wait(ctx context.Context) (State, error) {
 	return s, err
 }
 
-// Start starts the tree. netns is the network namespace it is to live in, nil for the host's; it stays the caller's.
+// Start starts the tree in the network namespace netns, or in the host's if that is nil. The caller still owns netns.
 func (c *Client) Start(ctx context.Context, l Launch, netns *os.File) (State, error) {
 	var files []*os.File
 	if netns != nil {
@@ -54,15 +54,16 @@ func (c *Client) Start(ctx context.Context, l Launch, netns *os.File) (State, er
 	return s, err
 }
 
-// Watch makes the keeper follow a tree that was there before it. birth as of Birth, 0 for the process as it is.
+// Watch makes the keeper watch an existing tree. birth is the result of Birth, or 0 to skip that check.
 func (c *Client) Watch(ctx context.Context, pid int, birth uint64) error {
 	return c.call(ctx, opWatch, watchBody{Pid: pid, Birth: birth}, nil, nil)
 }
 
-// Quit ends the keeper; its tree, if it lives, goes to the host's init. A keeper with a hold refuses.
+// Quit ends the keeper; a living tree is reparented to the host's init. A keeper with an active hold refuses.
 func (c *Client) Quit(ctx context.Context) error { return c.call(ctx, opQuit, nil, nil, nil) }
 
-// connect greets the keeper and returns the newest format that it knows. errs.Unavailable if there is none.
+// connect connects to the keeper and returns the newest format that it knows. Without a keeper it fails with
+// errs.Unavailable.
 func (c *Client) connect(ctx context.Context) (conn *net.UnixConn, format int, err error) {
 	d, err := os.OpenFile(string(c.Dir), unix.O_PATH|unix.O_DIRECTORY, 0)
 	if err != nil {
@@ -97,7 +98,7 @@ func (c *Client) call(ctx context.Context, op string, body any, files []*os.File
 	return c.callAsking(ctx, op, body, files, nil, result)
 }
 
-// callAsking makes one call. asked is what answers the keeper's call back, nil says yes.
+// callAsking makes one call. asked handles the keeper's callback; nil just acknowledges it.
 func (c *Client) callAsking(ctx context.Context, op string, body any, files []*os.File, asked func(context.Context) (any, error), result any) error {
 	conn, format, err := c.connect(ctx)
 	if err != nil {
@@ -115,13 +116,13 @@ func (c *Client) callAsking(ctx context.Context, op string, body any, files []*o
 	if err := send(conn, request{Op: op, Body: b}, files...); err != nil {
 		return errs.New(errs.Unavailable, "ask the keeper to %s: %w", op, err)
 	}
-	// Cancelling is a message, not a disconnect: the keeper then still says how the call ended.
+	// Cancel with a message instead of disconnecting, so that the keeper still reports the result.
 	stop := context.AfterFunc(ctx, func() {
 		_ = send(conn, request{Op: opCancel})
 		_ = conn.SetReadDeadline(time.Now().Add(answerTime))
 	})
 	defer stop()
-	answered := func(error) {} // nothing has been called back for
+	answered := func(error) {} // no callback yet
 	for {
 		var a answer
 		got, err := receive(conn, &a)
@@ -136,7 +137,7 @@ func (c *Client) callAsking(ctx context.Context, op string, body any, files []*o
 	}
 }
 
-// outcome is how a call has ended whose last word is a, or which has failed with err.
+// outcome turns a call's final answer a, or its transport error err, into the result.
 func outcome(ctx context.Context, op string, a answer, err error, result any) error {
 	switch {
 	case err != nil && ctx.Err() != nil && errors.Is(err, os.ErrDeadlineExceeded):
@@ -151,8 +152,8 @@ func outcome(ctx context.Context, op string, a answer, err error, result any) er
 	return json.Unmarshal(a.Body, result)
 }
 
-// answering answers the keeper's call back while the call goes on, which may fail meanwhile. end says that the call has ended, and how, and
-// returns when nothing is done for it any more.
+// answering handles the keeper's callback in the background, because the call may fail meanwhile. end cancels the
+// handler with the call's result and waits for it.
 func answering(ctx context.Context, conn *net.UnixConn, asked func(context.Context) (any, error)) (end func(how error)) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	over := make(chan struct{})
@@ -166,7 +167,7 @@ func answering(ctx context.Context, conn *net.UnixConn, asked func(context.Conte
 	}
 }
 
-// reply answers a call back.
+// reply runs the callback and sends its result.
 func reply(ctx context.Context, conn *net.UnixConn, asked func(context.Context) (any, error)) {
 	var said answer
 	if asked != nil {
@@ -177,6 +178,6 @@ func reply(ctx context.Context, conn *net.UnixConn, asked func(context.Context) 
 		said.Error = toWire(err)
 	}
 	if b, err := json.Marshal(said); err == nil {
-		_ = send(conn, request{Op: opReply, Body: b}) // a keeper that cannot be told has gone, which ends the call
+		_ = send(conn, request{Op: opReply, Body: b}) // if the keeper is gone, the call fails anyway
 	}
 }

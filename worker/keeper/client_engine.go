@@ -11,14 +11,14 @@ import (
 	"drover/worker/cgroup"
 )
 
-// Probe is engine.Engine's, done by the keeper; so are PreDump, Dump, Restore and Continue.
+// Probe implements engine.Engine in the keeper.
 func (c *Client) Probe(ctx context.Context) (engine.Features, error) {
 	var f engine.Features
 	err := c.call(ctx, opProbe, nil, nil, &f)
 	return f, err
 }
 
-// PreDump is engine.Engine's, done by the keeper.
+// PreDump implements engine.Engine in the keeper.
 func (c *Client) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine.Stats, error) {
 	files, pages := dumpFiles(req.Images, req.Pages)
 	req.Images, req.Pages = nil, nil
@@ -27,7 +27,7 @@ func (c *Client) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 	return s, err
 }
 
-// Dump is engine.Engine's, done by the keeper: the hold is its, and outlives this worker.
+// Dump implements engine.Engine in the keeper. The keeper owns the hold, so it outlives this worker.
 func (c *Client) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
 	files, pages := dumpFiles(req.Images, req.Pages)
 	atFreeze := req.AtFreeze
@@ -38,7 +38,7 @@ func (c *Client) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	req.Images, req.Pages, req.AtFreeze = nil, nil, nil
 	var h holdAnswer
 	if err := c.callAsking(ctx, opDump, dumpBody{Request: wireDump(req), Pages: pages, Ask: atFreeze != nil}, files, asked, &h); err != nil {
-		if errors.Is(err, engine.ErrLost) { // the keeper died on the way: else it has undone what it began
+		if errors.Is(err, engine.ErrLost) { // the keeper died; a living one cleans up itself
 			err = errors.Join(err, c.Undo(context.WithoutCancel(ctx), req.Tree))
 		}
 		return nil, err
@@ -46,7 +46,7 @@ func (c *Client) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	return newHold(c, h), nil
 }
 
-// Restore is engine.Engine's, done by the keeper: the hold is its, and outlives this worker.
+// Restore implements engine.Engine in the keeper. The keeper owns the hold, so it outlives this worker.
 func (c *Client) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
 	files := []*os.File{req.Images}
 	var keys []string
@@ -63,7 +63,7 @@ func (c *Client) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	return newHold(c, h), nil
 }
 
-// Kill is engine.Engine's. It needs no keeper: one that is stopped, or has ended with its tree, cannot keep the rest of it alive.
+// Kill implements engine.Engine. It bypasses the keeper, so it also works if that is stopped or has exited.
 func (c *Client) Kill(ctx context.Context, t engine.Tree) error {
 	if t.Cgroup == "" {
 		return errs.New(errs.Invalid, "kill pid %d: a tree is killed by its cgroup, and none was given", t.Pid)
@@ -71,13 +71,13 @@ func (c *Client) Kill(ctx context.Context, t engine.Tree) error {
 	return cgroup.Group(t.Cgroup).Kill(ctx)
 }
 
-// Continue is engine.Engine's, done by the keeper.
+// Continue implements engine.Engine in the keeper.
 func (c *Client) Continue(ctx context.Context, t engine.Tree, keepStopped []int) error {
 	return c.call(ctx, opContinue, treeBody{Tree: t, KeepStopped: keepStopped}, nil, nil)
 }
 
-// Hold is the hold the keeper has, ended or not, nil without one. Ending an ended one the same way again gives the same
-// answer, so that a worker that crashed after its verdict may repeat it.
+// Hold returns the keeper's hold, even an ended one, or nil. Ending a hold the same way twice gives the same result, so
+// a worker can repeat a verdict after a crash.
 func (c *Client) Hold(ctx context.Context) (engine.Hold, error) {
 	h, err := c.held(ctx)
 	if err != nil || h.ID == 0 {
@@ -86,7 +86,7 @@ func (c *Client) Hold(ctx context.Context) (engine.Hold, error) {
 	return newHold(c, h), nil
 }
 
-// HoldOf is Hold, but nil unless the hold is a dump's (restore false) or a restore's (restore true).
+// HoldOf is like Hold, but returns only a restore's hold if restore is true, and only a dump's otherwise.
 func (c *Client) HoldOf(ctx context.Context, restore bool) (engine.Hold, error) {
 	h, err := c.held(ctx)
 	if err != nil || h.ID == 0 || (h.Kind == opRestore) != restore {
@@ -101,13 +101,13 @@ func (c *Client) held(ctx context.Context) (holdAnswer, error) {
 	return h, err
 }
 
-// Forget lets go of an ended hold, and of what is known of its dump; without one it does nothing else.
+// Forget discards an ended hold, if there is one, and the note of its dump.
 func (c *Client) Forget(ctx context.Context) error {
 	h, err := c.held(ctx)
 	if err == nil && h.ID != 0 {
 		err = c.call(ctx, opForget, holdBody{ID: h.ID}, nil, nil)
 	}
-	if err != nil && !c.dead() { // a dead one has forgotten it
+	if err != nil && !c.dead() { // a dead keeper has no hold
 		return err
 	}
 	return c.forgetDump()
@@ -144,7 +144,7 @@ func (h *hold) Stats() engine.Stats {
 	return h.stats
 }
 
-// Commit of a hold whose keeper has died is engine.ErrLost: nobody is left who could carry it out.
+// Commit commits the hold. It fails with engine.ErrLost if the keeper has died.
 func (h *hold) Commit(ctx context.Context) (engine.Stats, error) {
 	var s engine.Stats
 	if err := h.client.call(ctx, opCommit, holdBody{ID: h.said.ID}, nil, &s); err != nil {
@@ -170,20 +170,21 @@ func (h *hold) Abort(ctx context.Context) error {
 		return err
 	}
 	if h.said.Kind == opRestore {
-		_, err := killBriefly(ctx, cgroup.Group(c.Cgroup)) // whoever removes the copy waits for its end, by KillTree
+		_, err := killBriefly(ctx, cgroup.Group(c.Cgroup)) // KillTree waits for it when the copy is removed
 		return err
 	}
 	return h.client.undo(ctx, engine.Tree{Pid: h.Pid(), Cgroup: c.Cgroup})
 }
 
-// dead says whether no keeper lives there.
+// dead reports whether the directory has no living keeper.
 func (c *Client) dead() bool {
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
 	return Gone(now, c.Dir) == nil
 }
 
-// Lost is closed when CRIU or the keeper died. The look-out starts with the first call and ends with the hold.
+// Lost returns a channel that is closed if CRIU or the keeper dies. Watching starts at the first call and ends with the
+// hold.
 func (h *hold) Lost() <-chan struct{} {
 	h.once.Do(func() {
 		go func() {

@@ -9,15 +9,15 @@ import (
 	"drover/internal/errs"
 )
 
-// Config is what a keeper is told about its tree when it is spawned. It stands in the keeper's directory, so that another
-// keeper can take over after a crash.
+// Config describes a keeper's tree. It is stored in the keeper's directory, so that another keeper can take over after
+// a crash.
 type Config struct {
 	Workload string `json:"workload"`
 	Cgroup   string `json:"cgroup"` // absolute; the tree and nothing else is in it
-	// Rootfs is the directory that becomes the tree's "/", "" for a tree in its host's own mount namespace. With it the keeper
-	// has a mount namespace of its own, in which Rootfs is mounted at Root().
+	// Rootfs is the directory that becomes the tree's "/", "" for a tree in its host's own mount namespace. With it the
+	// keeper has a mount namespace of its own, in which Rootfs is mounted at Root().
 	Rootfs string `json:"rootfs,omitempty"`
-	// Names is where the tree's network namespace is bound if the keeper is to answer name lookups there, else "".
+	// Names is the path of the network namespace in which the keeper forwards DNS queries, or "" for none.
 	Names string `json:"names,omitempty"`
 	CRIU  string `json:"criu,omitempty"` // path of criu, "" looks in PATH
 	Debug bool   `json:"debug,omitempty"`
@@ -26,27 +26,29 @@ type Config struct {
 // Dir is a keeper's run directory, 0700.
 type Dir string
 
-// Root is where the tree's root is mounted in the keeper's mount namespace.
+// Root returns the mount point of the tree's root in the keeper's mount namespace.
 func (d Dir) Root() string { return filepath.Join(string(d), "root") }
 
-// Log is the keeper's log.
+// Log returns the path of the keeper's log.
 func (d Dir) Log() string { return filepath.Join(string(d), "log") }
 
 func (d Dir) config() string { return filepath.Join(string(d), "config.json") }
 func (d Dir) socket() string { return filepath.Join(string(d), "socket") }
 func (d Dir) state() string  { return filepath.Join(string(d), "state.json") }
 
-// dump leads to the images of the tree's last dump as long as there may be something of it to undo: see Client.Undo.
+// dump returns the path of a link to the last dump's images. It exists while that dump may need undoing; see
+// Client.Undo.
 func (d Dir) dump() string { return filepath.Join(string(d), "dump") }
 
-// lock is held by the living keeper: there is at most one in a directory.
+// lock returns the path of the file that the living keeper locks, which allows one keeper per directory.
 func (d Dir) lock() string { return filepath.Join(string(d), "lock") }
 
-// filling is how far the filler of the directory is. fillLock is held by it as long as it lives, and has its pulse.
+// filling returns the path of the filler's progress file. The filler locks fillLock while it lives, and writes its
+// pulse there.
 func (d Dir) filling() string  { return filepath.Join(string(d), "filling.json") }
 func (d Dir) fillLock() string { return filepath.Join(string(d), "filling.lock") }
 
-// writeJSON replaces a file at once: a reader sees the old content or the new.
+// writeJSON replaces a file atomically.
 func writeJSON(path string, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {

@@ -1,11 +1,11 @@
-// Package keeper is the small process that owns one tree: `drover keeper`, a child of the worker in a session of its own.
+// Package keeper implements `drover keeper`, the small process that owns one tree. The worker starts it in a new
+// session.
 //
-// A keeper starts its tree or watches one that was there, is the parent of what it restores, reaps, records how the tree
-// ended, drives CRIU for it and keeps CRIU's holds. It outlives the worker, which talks to it through a unix socket; that a
-// worker disconnects is never an answer to anything. If a keeper dies its tree lives on, and the worker starts another that
-// watches the tree.
+// A keeper starts its tree or watches an existing one, is the parent of a restored tree, reaps children, records the
+// tree's exit, runs CRIU and keeps CRIU's holds. It outlives the worker, which calls it through a unix socket; a
+// disconnect never counts as a decision. If a keeper dies, the tree survives and the worker starts another keeper.
 //
-// It never decides anything, knows no other host and no migration, and keeps nothing on disk but its tree's state in its
-// run directory. The worker's side is Client and Spawn; the process's side starts in Main; protocol.go is what they say to
-// each other; setup.go is what becomes the tree.
+// A keeper makes no decisions and knows nothing of other hosts or migrations. It stores only the tree's state, in its
+// run directory. Client and Spawn are the worker's side, Main is the process's entry point, protocol.go defines the
+// messages, and setup.go prepares and executes the tree's command.
 package keeper

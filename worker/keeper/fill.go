@@ -22,33 +22,33 @@ import (
 	"drover/worker/pace"
 )
 
-// A filler is a process of its own, `drover keeper fill`, that puts the memory of one tree in place (lazy.Filler). It outlives the
-// worker that started it, and the keeper: once it has vouched for a tree's memory it ends when all of it is there. The keeper,
-// where the engine is, has the tree killed if the filler dies before. How far it is stands in the keeper's directory.
+// The filler, `drover keeper fill`, is a separate process that puts one tree's memory in place (lazy.Filler). Once it
+// has confirmed that it has every page, it runs to the end even if the worker and the keeper die. If the filler dies
+// early, the engine in the keeper kills the tree. Its progress is stored in the keeper's directory.
 
 // The descriptors that a filler is given.
 const (
-	fillReadyFD = 3 + iota // a pipe on which it says that it is ready, or why not
-	fillLeashFD            // a pipe: once its other end is closed, nobody will restore what has not been begun
+	fillReadyFD = 3 + iota // pipe for reporting readiness or an error
+	fillLeashFD            // pipe; EOF dismisses a filler whose restore has not started
 	fillPagesFD            // the memory: lazy.Files
 	fillIndexFD
-	fillSpilledFD // if it spills
+	fillSpilledFD // only if the store spills to disk
 	fillSealsFD
 )
 
-// Filling is how far a filler is.
+// Filling is a filler's progress.
 type Filling struct {
 	Done uint64 `json:"done"` // bytes in place
-	All  uint64 `json:"all"`  // of so many; 0 until the restore is held
+	All  uint64 `json:"all"`  // total bytes; 0 until the restore is held
 	Over bool   `json:"over"` // every page is in place
-	// Took is how long it took, once it is over.
+	// Took is the total duration, set once Over.
 	Took time.Duration `json:"took_ns,omitempty"`
-	// Beats rises every BeatEvery, unless pages of a tree that runs are missing and none comes to its place. 0: the filler does not say.
+	// Beats rises every BeatEvery, except while a running tree lacks pages and the filler places none. 0 means unknown.
 	Beats uint64 `json:"-"`
 }
 
-// ReadFilling says how far the filler of a directory is, or was: errs.Failed if it has ended before every page was in place,
-// errs.NotFound if there never was one.
+// ReadFilling returns the latest progress of dir's filler. It fails with errs.Failed if the filler exited early, and
+// with errs.NotFound if there never was one.
 func ReadFilling(dir Dir) (Filling, error) {
 	lock, err := os.Open(dir.fillLock())
 	if errors.Is(err, os.ErrNotExist) {
@@ -58,7 +58,7 @@ func ReadFilling(dir Dir) (Filling, error) {
 		return Filling{}, errs.New(errs.Unavailable, "look for the filler: %w", err)
 	}
 	defer lock.Close()
-	ended := unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil // before the file is read: its last word counts
+	ended := unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil // check first, so its last write is seen
 	var f Filling
 	if err := readJSON(dir.filling(), &f); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return f, errs.New(errs.Unavailable, "read the filler's progress: %w", err)
@@ -70,9 +70,9 @@ func ReadFilling(dir Dir) (Filling, error) {
 	return f, nil
 }
 
-// StartFiller starts a filler for a restore from the images directory, into the cgroup, and returns when it listens. The memory's files
-// stay the caller's; they are read when the restore begins. eager is lazy.Config.Eager. binary is drover's own, "" for the running one.
-// letGo, to be called once, ends a filler whose restore has not begun; another goes on.
+// StartFiller starts a filler for a restore from images into the cgroup group, and returns once it listens. The caller
+// still owns memory, which is read when the restore starts. eager sets lazy.Config.Eager. binary is drover's
+// executable, "" for the running one. Call letGo once: it ends the filler unless the restore has started.
 func StartFiller(ctx context.Context, dir Dir, images, group string, memory lazy.Files, eager bool, binary string) (letGo func(), err error) {
 	into, err := keepersGroup()
 	if err != nil {
@@ -112,7 +112,7 @@ func StartFiller(ctx context.Context, dir Dir, images, group string, memory lazy
 		leash.Close()
 		return nil, errs.New(errs.Failed, "start the filler: %w", err)
 	}
-	go func() { _ = cmd.Wait() }() // how it ended stands in the directory
+	go func() { _ = cmd.Wait() }() // the result is in the directory
 	readyWrite.Close()
 	said, err := awaitReady(ctx, ready)
 	if err == nil {
@@ -126,7 +126,7 @@ func StartFiller(ctx context.Context, dir Dir, images, group string, memory lazy
 	return func() { leash.Close() }, nil
 }
 
-// fill is the process.
+// fill is the filler's main function.
 func fill(eager, spilled bool, dir Dir, images, group string) int {
 	last := fillIndexFD
 	if spilled {
@@ -147,7 +147,7 @@ func fill(eager, spilled bool, dir Dir, images, group string) int {
 		Eager:  eager,
 		Scarce: scarce,
 	}, images)
-	_ = json.NewEncoder(ready).Encode(orNone(toWire(err))) // who does not hear it lets go of the leash
+	_ = json.NewEncoder(ready).Encode(orNone(toWire(err))) // a worker that misses this closes the leash
 	ready.Close()
 	if err != nil {
 		return errs.KindOf(err).ExitCode()
@@ -168,7 +168,7 @@ func fill(eager, spilled bool, dir Dir, images, group string) int {
 			log.Info("the keeper's directory is gone; completion is not recorded")
 			break
 		}
-		log.Error("cannot record that filling is complete", "error", failed) // until it is, the source is held
+		log.Error("cannot record that filling is complete", "error", failed) // the source stays held meanwhile
 		<-time.After(noteAgain)
 	}
 	if err != nil {
@@ -191,7 +191,7 @@ func beginFilling(dir Dir, c lazy.Config, images string) (*lazy.Filler, *filling
 	if err != nil {
 		return nil, nil, err
 	}
-	// Through its descriptor: another directory of that name belongs to another stay of the workload, and to another filler.
+	// Use the descriptor: the path may later belong to a new copy of the workload, with its own filler.
 	n := &fillingNote{dir: d, lock: lock}
 	if err := writePulse(lock, pulse{pid: os.Getpid(), beats: 1}); err != nil {
 		return nil, nil, err
@@ -203,16 +203,16 @@ func beginFilling(dir Dir, c lazy.Config, images string) (*lazy.Filler, *filling
 	return f, n, err
 }
 
-// noteAgain is the pause after the end could not be noted.
+// noteAgain is the pause between attempts to record completion.
 const noteAgain = 100 * time.Millisecond
 
-// noteEvery is how often it is noted how far the filling is.
+// noteEvery is the interval between progress updates.
 const noteEvery = 50 * time.Millisecond
 
-// fillingNote is what stands in the keeper's directory.
+// fillingNote writes the filler's progress to the keeper's directory.
 type fillingNote struct {
 	dir  *os.File
-	lock *os.File // until this process ends
+	lock *os.File // held until this process exits
 
 	mu   sync.Mutex
 	last time.Time
@@ -223,7 +223,7 @@ func (n *fillingNote) progress(done, all uint64) {
 	defer n.mu.Unlock()
 	if now := time.Now(); now.Sub(n.last) > noteEvery {
 		n.last = now
-		_ = n.write(Filling{Done: done, All: all}) // the end counts
+		_ = n.write(Filling{Done: done, All: all}) // only the final write matters
 	}
 }
 
@@ -237,13 +237,13 @@ func (n *fillingNote) write(f Filling) error {
 	return writeJSON(through(n.dir, filepath.Base(Dir("").filling())), f)
 }
 
-// gone says whether the directory has been removed.
+// gone reports whether the directory has been removed.
 func (n *fillingNote) gone() bool {
 	var st unix.Stat_t
 	return unix.Fstat(int(n.dir.Fd()), &st) != nil || st.Nlink == 0
 }
 
-// awaitReady waits for a new process's word, which may be why it cannot get ready; nil is that it is.
+// awaitReady waits for a new process to report. It returns the process's start-up error, or nil if it is ready.
 func awaitReady(ctx context.Context, ready *os.File) (*wireError, error) {
 	_ = ready.SetReadDeadline(time.Now().Add(readyTime))
 	stop := context.AfterFunc(ctx, func() { _ = ready.SetReadDeadline(time.Unix(1, 0)) })

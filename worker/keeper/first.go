@@ -12,10 +12,10 @@ import (
 	"drover/worker/keeper/pid1"
 )
 
-// initFile has the program of a tree's first process if that is not the command. It lies on a tmpfs of the tree's own, which goes with it.
+// initFile is the path of the tree's init program. It is on the tree's own tmpfs, so it moves with the tree.
 const initFile = "/dev/drover-init"
 
-// writeInit puts the program of the first process into the tree's /dev; false if there is none for this machine.
+// writeInit writes initFile. It returns false if there is no init program for this architecture.
 func writeInit() (bool, error) {
 	program := pid1.Program()
 	if program == nil {
@@ -41,7 +41,7 @@ func startUnderInit(path string, argv, env []string) error {
 	return errs.New(errs.Failed, "start the tree's first process: %w", err)
 }
 
-// commandKilled says whether the tree's first process, which has ended and was not reaped, is an init whose command was ended by a signal.
+// commandKilled reports whether pid, an unreaped zombie, is an init whose command died of a signal.
 func commandKilled(pid int) bool {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm")
 	return err == nil && strings.TrimSpace(string(b)) == pid1.Killed

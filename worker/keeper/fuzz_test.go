@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FuzzReceive: whatever one packet holds, it is a request or an error.
+// FuzzReceive checks that any packet yields a request or an error.
 func FuzzReceive(f *testing.F) {
 	f.Add([]byte(`{"op":"dump","body":{"tree":{"pid":1}}}`))
 	f.Add([]byte(`{"op":"hold","body":`))

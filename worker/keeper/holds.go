@@ -11,8 +11,8 @@ import (
 	"drover/internal/errs"
 )
 
-// begin lets one dump or restore begin, unless another goes on or has left a hold that has not been ended. Whoever asks for the hold waits
-// until over is called: a tree that CRIU has its hands on is not to be taken for one that nobody holds.
+// begin admits a dump or restore, unless another is running or has an active hold. Queries for the hold block until
+// over is called, so that a tree which CRIU is working on is never reported as not held.
 func (k *keeper) begin() (over func(), err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -32,7 +32,7 @@ func (k *keeper) begin() (over func(), err error) {
 	}, nil
 }
 
-// atRest returns when no dump or restore goes on, or when cl's worker does not want to know any more.
+// awaitIdle waits until no dump or restore is running. It fails if cl is cancelled or its worker disconnects.
 func (k *keeper) awaitIdle(cl *call) error {
 	for {
 		k.mu.Lock()
@@ -55,14 +55,14 @@ func (k *keeper) busy() error {
 	return errs.New(errs.Conflict, "CRIU is still at work on workload %s: %w", k.config.Workload, engine.ErrBusy)
 }
 
-// mayHold refuses a second hold beside one that has not been ended.
+// mayHold fails if a hold is active.
 func (k *keeper) mayHold() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.mayHoldLocked()
 }
 
-// unheld is mayHold for a caller that holds mu.
+// mayHoldLocked is mayHold with k.mu held.
 func (k *keeper) mayHoldLocked() error {
 	if k.hold == nil {
 		return nil
@@ -75,9 +75,9 @@ func (k *keeper) mayHoldLocked() error {
 	}
 }
 
-// keep takes a new hold for cl's worker. One that has given up or gone away has said to nobody that the tree is held, so that what was done is undone:
-// the tree of a dump runs on, the copy of a restore is removed. A hold that cannot be ended stays, for whoever asks. A restored tree is
-// watched from here on.
+// registerHold stores a new hold for cl's worker, and starts watching a restored tree. If the worker has cancelled or
+// disconnected, nobody knows of the hold, so it is aborted instead: a dumped tree resumes, and a restored copy is
+// removed. If that abort fails, the hold is stored after all.
 func (k *keeper) registerHold(cl *call, kind string, h engine.Hold) (any, error) {
 	if cl.unwanted() {
 		err := h.Abort(context.WithoutCancel(cl.ctx))
@@ -88,7 +88,7 @@ func (k *keeper) registerHold(cl *call, kind string, h engine.Hold) (any, error)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.id = uint64(time.Now().UnixNano()) // another keeper, after this one's death, must not use a number again
+	k.id = uint64(time.Now().UnixNano()) // unique across successive keepers
 	k.hold, k.kind, k.ended = h, kind, make(chan struct{})
 	if kind == opRestore {
 		if err := k.tree.watch(h.Pid(), 0); err != nil {
@@ -99,14 +99,14 @@ func (k *keeper) registerHold(cl *call, kind string, h engine.Hold) (any, error)
 	return k.describeLocked(), nil
 }
 
-// outlive lets the tree of a dump run on if the worker that asked for the dump ends before the hold does. It is for dumps
-// whose final state is running, as those of restore points: the tree can be nowhere else. Any other hold stays for the next
-// worker, because a verdict may have been given.
+// abortOnWorkerExit resumes a dumped tree if the calling worker exits during the hold. It is only for dumps whose final
+// state is running, such as restore points, where no other copy can exist. Other holds must wait for the next worker,
+// because there may be a verdict.
 func (k *keeper) abortOnWorkerExit(cl *call, h engine.Hold) {
 	k.mu.Lock()
 	ended := k.ended
 	k.mu.Unlock()
-	worker := -1 // it has ended
+	worker := -1 // already exited
 	cred, err := otherEnd(cl.conn)
 	if err == nil {
 		worker, err = unix.PidfdOpen(int(cred.Pid), 0)
@@ -126,12 +126,13 @@ func (k *keeper) abortOnWorkerExit(cl *call, h engine.Hold) {
 	}()
 }
 
-// undoAgain is how long after an attempt to let a tree run on the next one begins.
+// undoAgain is the pause between attempts to resume a tree.
 const undoAgain = time.Second
 
-// endsBefore returns when a process has ended, or when a hold has, and says whether it was the process. No process, -1, has ended.
+// endsBefore waits until the process exits or the hold ends, and returns true for the former. A pidfd of -1 counts as
+// exited.
 func endsBefore(pidfd int, ended <-chan struct{}) bool {
-	const look = 50 // ms; a point is held for less
+	const look = 50 // ms; longer than a restore point's hold
 	for {
 		select {
 		case <-ended:
@@ -148,7 +149,7 @@ func endsBefore(pidfd int, ended <-chan struct{}) bool {
 	}
 }
 
-// describe is what is said of the hold. The caller holds mu.
+// describeLocked describes the current hold.
 func (k *keeper) describeLocked() holdAnswer {
 	if k.hold == nil {
 		return holdAnswer{}
@@ -175,7 +176,7 @@ func (k *keeper) doHold(cl *call, r request) (any, error) {
 	if h == nil || id != b.ID {
 		return nil, errs.New(errs.NotFound, "the keeper of %s has no hold of number %d: %w", k.config.Workload, b.ID, engine.ErrLost)
 	}
-	// A verdict that has reached the keeper is carried out, whatever becomes of the worker or of its patience.
+	// A verdict that reached the keeper is carried out even if the worker cancels or dies.
 	ctx := context.WithoutCancel(cl.ctx)
 	switch r.Op {
 	case opCommit:
@@ -212,8 +213,9 @@ func (k *keeper) doHold(cl *call, r request) (any, error) {
 	}
 }
 
-// over marks a hold as ended, unless ending it failed: a lost one can still be aborted. One that cannot be because it has been ended
-// the other way is over too, however badly that went: CRIU may die between the verdict and its end, and kills the tree by that.
+// markEnded marks a hold as ended unless ending it failed, since a lost hold can still be aborted. ErrDecided also
+// counts as ended, even if the earlier decision failed: CRIU may die while carrying out a verdict, which kills the
+// tree.
 func (k *keeper) markEnded(ended chan struct{}, err error) {
 	if err != nil && !errors.Is(err, engine.ErrDecided) {
 		return

@@ -15,7 +15,7 @@ import (
 	"drover/internal/migration"
 )
 
-// brokenHold is one whose CRIU heard the commit and died of it.
+// brokenHold is a hold whose CRIU died while committing.
 type brokenHold struct{ engine.Hold }
 
 func (brokenHold) Commit(context.Context) (engine.Stats, error) {
@@ -40,8 +40,8 @@ func TestAKeeperWhoseCRIUDiedInTheReleaseCanStillBeEnded(t *testing.T) {
 	}
 }
 
-// A worker is killed while it holds two trees. That of a restore point can only be meant to run on. The other may have been
-// given away by a verdict: it waits for the next worker.
+// A worker is killed while it holds two trees. The one held for a restore point must resume. The other may have a
+// verdict, so it waits for the next worker.
 func TestOnlyATreeThatIsToRunAnywayRunsOnWithoutItsWorker(t *testing.T) {
 	const point, moves = "KEEPER_POINT", "KEEPER_MOVES"
 	if dir := os.Getenv(point); dir != "" { // this is the worker

@@ -12,11 +12,11 @@ import (
 	"drover/internal/workload"
 )
 
-// hostsFile has the tree's own /etc/hosts. It lies on a tmpfs of the tree's own, which goes with it.
+// hostsFile backs the tree's /etc/hosts. It is on the tree's own tmpfs, so it moves with the tree.
 const hostsFile = "/dev/drover-hosts"
 
-// nameHost mounts an /etc/hosts in which the tree finds its own host name, besides what the root's file says. That file stays as it is. A root
-// without one, or where it is a link, gets none: the mount would not find its place on another host.
+// nameHost mounts a copy of /etc/hosts, with the tree's host name added, over the original. It does nothing if the
+// original is missing or a link, because another host could not recreate the mount.
 func nameHost(s workload.Spec) error {
 	const at = "/etc/hosts"
 	info, err := os.Lstat(at)
@@ -36,7 +36,8 @@ func nameHost(s workload.Spec) error {
 	return nil
 }
 
-// withHost adds the workload's name to a hosts file: at its own address, or at one that Debian gives to hosts without a lasting one.
+// withHost adds the workload's name to a hosts file, with its own address or else 127.0.1.1, as Debian does for hosts
+// without a fixed address.
 func withHost(hosts []byte, s workload.Spec) []byte {
 	address, _, _ := strings.Cut(s.Address, "/")
 	if address == "" {

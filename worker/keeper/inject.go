@@ -11,8 +11,8 @@ import (
 	"drover/worker/pace"
 )
 
-// StartInjector starts what makes system calls in a tree for this process, `drover keeper inject`: where the keepers are, because neither
-// the end of the worker nor a restart of its service may reach it while it has a thread stopped.
+// StartInjector starts the injector, `drover keeper inject`, which makes system calls inside a tree. It runs in the
+// keepers' cgroup, because a worker exit or service restart must not kill it while it has a thread stopped.
 func StartInjector() (i *inject.Injector, err error) {
 	group, err := keepersGroup()
 	if err != nil {
@@ -31,7 +31,7 @@ func StartInjector() (i *inject.Injector, err error) {
 	return i, err
 }
 
-// injects is the process.
+// runInjector is the injector's main function.
 func runInjector() int {
 	if err := inject.Serve(os.NewFile(inject.SocketFD, "asker")); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -27,7 +27,7 @@ func TestAHoldOutlivesTheWorkerThatMadeIt(t *testing.T) {
 	if _, err := c.Dump(t.Context(), engine.DumpRequest{Tree: engine.Tree{Pid: 42}, Images: images(t)}); err != nil {
 		t.Fatal(err)
 	}
-	// Every call is a connection of its own: what follows comes from another worker as far as the keeper can tell.
+	// Each call has its own connection, so to the keeper the following calls could be from another worker.
 	h, err := (&Client{Dir: c.Dir}).HoldOf(t.Context(), false)
 	if err != nil || h == nil || h.Pid() != 42 || h.Stats().Frozen != 5 {
 		t.Fatalf("the hold: %+v, %v", h, err)
@@ -112,7 +112,7 @@ func TestAWorkerThatGoesAwayAtTheFreezeAbortsTheDump(t *testing.T) {
 	}
 }
 
-// Whoever looks while CRIU is at work must not take the tree for one that nobody holds, nor undo anything beneath it.
+// While CRIU is working, the tree must not be reported as unheld, and nothing may be undone.
 func TestAHoldThatNobodyHasHeardOfIsEnded(t *testing.T) {
 	m := &model{goOn: make(chan struct{}), frozen: make(chan struct{})}
 	k, c := serving(t, m)
@@ -158,7 +158,7 @@ func TestAHoldThatNobodyHasHeardOfIsEnded(t *testing.T) {
 	}
 }
 
-// A hold that its worker has not heard of, because the answer came too late for it, ends with the undoing.
+// Undo ends a hold whose answer reached the worker too late.
 func TestUndoEndsAHold(t *testing.T) {
 	m := &model{}
 	_, c := serving(t, m)
@@ -185,7 +185,7 @@ func TestTheFreezesErrorComesBackToWhoGaveIt(t *testing.T) {
 	}
 }
 
-// The tree runs on, and its address is hidden until the freeze's work has ended.
+// The tree resumes, and stays fenced until the AtFreeze callback has returned.
 func TestADumpThatFailsEndsTheFreezesWork(t *testing.T) {
 	m := &model{breaks: make(chan error)}
 	_, c := serving(t, m)
@@ -324,7 +324,7 @@ func TestARefusedCommitLeavesTheHold(t *testing.T) {
 	}
 }
 
-// A tree that has ended takes its keeper with it: what it left running is killed all the same, or nothing could be proved of it.
+// The keeper ends with the tree's root. The remaining processes must still be killable, to prove the tree dead.
 func TestAKillNeedsNoKeeper(t *testing.T) {
 	nobody := &Client{Dir: Dir(t.TempDir())}
 	if err := nobody.Kill(t.Context(), engine.Tree{Cgroup: filepath.Join(t.TempDir(), "gone")}); err != nil {

@@ -13,8 +13,9 @@ import (
 	"drover/internal/errs"
 )
 
-// launch starts a tree and returns its root's pid once the command has been executed. The root is the command or its init, born
-// into its cgroup and pid 1 of a pid namespace of its own. netns is nil for the host's network. On an error nothing of it is left.
+// launch starts a tree and returns the root's pid once the command has been executed. The root, which is the command or
+// its init, starts in its cgroup as pid 1 of a new pid namespace. netns is nil for the host's network. An error leaves
+// no process behind.
 func launch(dir Dir, group string, l Launch, netns *os.File) (int, error) {
 	planRead, err := jsonMemfd(plan{Launch: l, Root: dir.Root(), NetNS: netns != nil})
 	if err != nil {
@@ -70,7 +71,7 @@ func launch(dir Dir, group string, l Launch, netns *os.File) (int, error) {
 	return 0, &errs.Error{Kind: errs.KindNamed(f.Kind), Msg: f.Msg, Next: f.Next}
 }
 
-// written is a file without a name that holds v as JSON, open at its beginning.
+// jsonMemfd returns a memfd that holds v as JSON, positioned at the start.
 func jsonMemfd(v any) (*os.File, error) {
 	fd, err := unix.MemfdCreate("drover-plan", unix.MFD_CLOEXEC)
 	if err != nil {

@@ -21,10 +21,10 @@ import (
 	"drover/worker/network"
 )
 
-// readyFD is a pipe on which a new keeper says that it is ready, or why not.
+// readyFD is the pipe on which a new keeper reports readiness or an error.
 const readyFD = 3
 
-// Main is `drover keeper`: args are what follows. It returns the exit code. Only drover itself calls it.
+// Main runs the internal command `drover keeper` with args and returns its exit code.
 func Main(args []string) int {
 	switch {
 	case len(args) == 1 && args[0] == "setup":
@@ -101,7 +101,7 @@ func open(dir Dir) (*keeper, *net.UnixListener, error) {
 // resolvConf names the host's name servers.
 const resolvConf = "/etc/resolv.conf"
 
-// answerNames answers the tree's name lookups until the function that it returns is called. A tree can do without.
+// answerNames forwards the tree's DNS queries until end is called. A failure is only logged.
 func (k *keeper) answerNames() (end func()) {
 	if k.config.Names == "" {
 		return func() {}
@@ -120,7 +120,7 @@ var newEngine = func(c Config, log *slog.Logger) engine.Engine {
 	return criu.New(criu.Config{Path: c.CRIU, Log: log, Injector: StartInjector})
 }
 
-// listen makes the socket. Its path goes through a descriptor of its directory: a socket's own may have 107 bytes at most.
+// listen creates the socket. It binds through a directory descriptor, because socket paths are limited to 107 bytes.
 func listen(dir Dir) (*net.UnixListener, error) {
 	if err := os.Remove(dir.socket()); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err

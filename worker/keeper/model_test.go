@@ -143,7 +143,7 @@ func (h *modelHold) decide(v migration.Verdict) error {
 	return nil
 }
 
-// serving is a keeper with that engine in this process, and a client of it.
+// serving starts an in-process keeper with that engine, and returns it with a client.
 func serving(t *testing.T, m *model) (*keeper, *Client) {
 	t.Helper()
 	dir := Dir(filepath.Join(t.TempDir(), strings.Repeat("a-long-name/", 12))) // longer than a socket's path may be

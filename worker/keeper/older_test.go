@@ -61,7 +61,7 @@ func TestAnOlderKeeperIsNotAskedForWhatItDoesNotKnow(t *testing.T) {
 	}
 }
 
-// It would lock the network, and write images that a restore takes for others.
+// It would lock the network and write images that a restore would misinterpret.
 func TestAnOlderKeeperMakesNoDumpThatLeavesConnectionsAlone(t *testing.T) {
 	images, err := os.Open(t.TempDir())
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"drover/internal/migration"
 )
 
-// do carries one call out. Descriptors are closed by the caller.
+// do executes one call. The caller closes files.
 func (k *keeper) do(cl *call, r request, files []*os.File) (any, error) {
 	switch r.Op {
 	case opState:
@@ -51,7 +51,7 @@ func (k *keeper) do(cl *call, r request, files []*os.File) (any, error) {
 	case opHold, opCommit, opAbort, opAwaitLost, opForget:
 		return k.doHold(cl, r)
 	case opQuit:
-		return nil, k.mayHold() // a keeper that ends with a hold would undo it
+		return nil, k.mayHold() // exiting would undo an active hold
 	}
 	return nil, errs.New(errs.Invalid, "this keeper knows no %q", r.Op)
 }

@@ -8,7 +8,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Pid returns the keeper's process, in whose mount namespace its engine rebuilds the tree.
+// Pid returns the keeper's pid. Its engine restores the tree in that process's mount namespace.
 func (c *Client) Pid(ctx context.Context) (int, error) {
 	conn, _, err := c.connect(ctx)
 	if err != nil {

@@ -13,12 +13,12 @@ import (
 // namespace: CRIU cannot dump a descriptor whose mount the tree does not have.
 const OutputInside = "/dev/drover"
 
-// Launch says how to start a tree.
+// Launch describes how to start a tree.
 type Launch struct {
 	Spec    workload.Spec `json:"spec"`
 	Output  string        `json:"output"` // host directory with the files stdout and stderr
 	Volumes []Mount       `json:"volumes,omitempty"`
-	Mounts  []string      `json:"mounts,omitempty" since:"3"` // of the host, that the tree sees where they are; outer ones first
+	Mounts  []string      `json:"mounts,omitempty" since:"3"` // host mounts shown at the same path, outermost first
 }
 
 // Mount is a host directory and where the tree sees it.
@@ -34,7 +34,7 @@ type plan struct {
 	NetNS bool   `json:"net_ns"`
 }
 
-// IDs reads Spec.User, "uid[:gid]"; without a gid it is the uid's number.
+// IDs parses Spec.User, "uid[:gid]". The gid defaults to the uid.
 func IDs(user string) (uid, gid int, err error) {
 	if user == "" {
 		return 0, 0, nil
@@ -48,13 +48,13 @@ func IDs(user string) (uid, gid int, err error) {
 	if err1 != nil || err2 != nil || uid < 0 || gid < 0 {
 		return 0, 0, errs.New(errs.Invalid, "user %q is not of the form uid[:gid]", user).WithNext("use numbers: user names are not resolved")
 	}
-	if max(uid, gid) >= math.MaxUint32 { // the kernel would cut it, and 1<<32 would be root
+	if max(uid, gid) >= math.MaxUint32 { // the kernel would truncate 1<<32 to root
 		return 0, 0, errs.New(errs.Invalid, "user %q is out of range", user).WithNext("use numbers below %d", math.MaxUint32)
 	}
 	return uid, gid, nil
 }
 
-// environ is the whole environment of the command: what was asked for, and PATH and HOME.
+// environ returns the command's environment: asked, plus defaults for PATH and HOME.
 func environ(asked []string) []string {
 	env := append([]string(nil), asked...)
 	for _, d := range []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root"} {
@@ -65,7 +65,7 @@ func environ(asked []string) []string {
 	return env
 }
 
-// valueOf is the last value of a variable, as the kernel's users take it.
+// valueOf returns the last value of key in env.
 func valueOf(env []string, key string) string {
 	v := ""
 	for _, e := range env {

@@ -14,14 +14,17 @@ import (
 	"drover/internal/migration"
 )
 
-// The protocol: the worker connects to the keeper's SOCK_SEQPACKET socket, one connection a call, one packet a message, JSON
-// in it, descriptors beside it. The keeper greets, the worker asks, the keeper answers; before the answer to a dump the
-// keeper may call back once, which the worker replies to ("reply"). "cancel" asks the keeper to give a call up. A worker
-// that disconnects asks for nothing: what was begun goes on, and a hold that it was told of is kept. A call that it still has to answer is given
-// up, and a hold that it has not heard of is ended. The hold of a dump whose tree runs on in any case ends with the worker's process.
+// The worker opens one connection per call to the keeper's SOCK_SEQPACKET socket. Each message is one packet of JSON,
+// with descriptors attached. The keeper sends a greeting, the worker a request, and the keeper an answer. During a dump
+// or restore the keeper may call back once, and the worker sends "reply". "cancel" cancels the call.
+//
+// A disconnect is not a request: running work continues, and a hold that the worker knows of is kept. But a call with
+// an unanswered callback fails, and a hold that the worker never learned of is aborted. The hold of a dump whose final
+// state is running ends when the worker's process exits.
 
-// version is that of the protocol. A worker speaks with keepers of its own version only, so it stays: keepers live as long as their trees, over
-// many releases. What is new in a call says so by the tag since and is left out for an older keeper (internal/compat).
+// version is the protocol version. It must not change: a worker talks only to keepers of the same version, and keepers
+// live as long as their trees, across releases. New fields get a since tag and are omitted for older keepers
+// (internal/compat).
 const version = 3
 
 const (
@@ -45,20 +48,20 @@ const (
 	opCommit    = "commit"
 	opAbort     = "abort"
 	opAwaitLost = "await-lost" // answers once the hold is lost or ended
-	opForget    = "forget"     // lets go of an ended hold
+	opForget    = "forget"     // discards an ended hold
 	opQuit      = "quit"
 	opCancel    = "cancel"
-	opReply     = "reply" // to what the keeper has called back for
+	opReply     = "reply" // answers the keeper's callback
 )
 
 type greeting struct {
 	Version  int    `json:"version"`
 	Workload string `json:"workload"`
 	Pid      int    `json:"pid"`              // the keeper's own
-	Format   int    `json:"format,omitempty"` // the newest that it knows (compat.Format); 0 is the first release's
+	Format   int    `json:"format,omitempty"` // its compat.Format; 0 in the first release
 }
 
-// request is one call. Body is the operation's own.
+// request is one call. The type of Body depends on Op.
 type request struct {
 	Op   string          `json:"op"`
 	Body json.RawMessage `json:"body,omitempty"`
@@ -75,7 +78,7 @@ type answer struct {
 type (
 	watchBody struct {
 		Pid   int    `json:"pid"`
-		Birth uint64 `json:"birth"` // start time of the process, field 22 of /proc/PID/stat: tells a pid from its successor
+		Birth uint64 `json:"birth"` // field 22 of /proc/PID/stat; detects pid reuse
 	}
 	startBody struct {
 		Launch Launch `json:"launch"`
@@ -92,7 +95,7 @@ type (
 	}
 	restoreBody struct {
 		Request engine.RestoreRequest `json:"request"`
-		Inherit []string              `json:"inherit,omitempty"` // keys of the descriptors after the first, which is the images'
+		Inherit []string              `json:"inherit,omitempty"` // keys of the descriptors that follow the image directory
 		Ask     bool                  `json:"ask,omitempty"`     // call back when it is ready
 	}
 	treeBody struct {
@@ -110,7 +113,7 @@ type (
 	}
 )
 
-// wireError carries an error with what errors.Is and errs find in it.
+// wireError serialises an error, preserving its errs fields and its sentinel.
 type wireError struct {
 	Kind     string `json:"kind"`
 	Msg      string `json:"msg"`
@@ -137,7 +140,7 @@ func toWire(err error) *wireError {
 	return w
 }
 
-// quiet keeps a sentinel for errors.Is; the message has its words already.
+// quiet wraps a sentinel for errors.Is without repeating its text.
 type quiet struct{ error }
 
 func (quiet) Error() string   { return "" }
@@ -166,10 +169,10 @@ func send(c *net.UnixConn, v any, files ...*os.File) error {
 	return fdpass.SendFiles(c, b, files...)
 }
 
-// packets are buffers for receive. New ones would make the collector run while a tree stands still.
+// packets pools receive buffers, so that allocations do not trigger garbage collection during a freeze.
 var packets = sync.Pool{New: func() any { return new([maxPacket]byte) }}
 
-// receive reads one message. The descriptors are the caller's to close, also when it fails.
+// receive reads one message. The caller closes the descriptors, even after an error.
 func receive(c *net.UnixConn, v any) ([]*os.File, error) {
 	room := packets.Get().(*[maxPacket]byte)
 	defer packets.Put(room)
@@ -196,7 +199,7 @@ func closeAll(files []*os.File) {
 	}
 }
 
-// dumpRequest is engine.DumpRequest without the function in it.
+// dumpRequest is the serialisable part of engine.DumpRequest.
 type dumpRequest struct {
 	Tree       engine.Tree          `json:"tree"`
 	Options    engine.Options       `json:"options"`

@@ -13,11 +13,11 @@ import (
 	"drover/internal/errs"
 )
 
-// BeatEvery is how often a filler says that it goes on.
+// BeatEvery is the interval of the filler's heartbeat.
 const BeatEvery = 250 * time.Millisecond
 
-// pulse is what a filler writes into its lock, again and again in the same place: that needs no room, so that a full disk does not
-// make a filler look as if it stood still.
+// pulse is the heartbeat that a filler writes to its lock file. Overwriting in place needs no space, so a full disk
+// does not look like a stall.
 type pulse struct {
 	pid   int    // of the filler
 	beats uint64 // see Filling
@@ -31,7 +31,7 @@ func writePulse(lock *os.File, p pulse) error {
 	return err
 }
 
-// readPulse is the zero pulse if there is none: an earlier drover's filler has none.
+// readPulse returns the pulse, or the zero pulse for an older filler that writes none.
 func readPulse(lock *os.File) pulse {
 	b := make([]byte, pulseSize)
 	if _, err := lock.ReadAt(b, 0); err != nil {
@@ -40,13 +40,13 @@ func readPulse(lock *os.File) pulse {
 	return pulse{int(binary.LittleEndian.Uint64(b)), binary.LittleEndian.Uint64(b[8:])}
 }
 
-// beat says that the filling goes on, as long as it does and this process lives.
+// beat writes heartbeats for the life of the process, except while filling is stalled.
 func (n *fillingNote) beat(f *lazy.Filler) {
 	p := pulse{pid: os.Getpid(), beats: 1}
 	for range time.Tick(BeatEvery) {
 		if !f.Stands() {
 			p.beats++
-			_ = writePulse(n.lock, p) // in its place already
+			_ = writePulse(n.lock, p) // overwrites in place
 		}
 	}
 }
@@ -54,8 +54,8 @@ func (n *fillingNote) beat(f *lazy.Filler) {
 // fillerEnds is how long EndFiller waits for a filler that it has killed.
 const fillerEnds = 2 * time.Second
 
-// EndFiller kills the filler of a directory, whose tree must be dead: one that stands still would stay for ever. None there is no error, nor is
-// one that the kernel does not let go yet.
+// EndFiller kills dir's filler, because a stalled one would never exit. The tree must be dead. It is not an error if
+// there is no filler, or if it is still stuck in the kernel afterwards.
 func EndFiller(ctx context.Context, dir Dir) error {
 	lock, err := os.Open(dir.fillLock())
 	if errors.Is(err, os.ErrNotExist) {
@@ -70,7 +70,7 @@ func EndFiller(ctx context.Context, dir Dir) error {
 		return nil // it has ended
 	}
 	defer unix.Close(fd)
-	// The lock is let go with the process: if it is held now, the process of that number is still the one that wrote it.
+	// The lock dies with the filler. If it is still held, the pid has not been reused.
 	if unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil {
 		return nil
 	}

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reapOrphans takes the zombies that come to the keeper as a subreaper: orphans of a restored tree that shares its host's pid
-// namespace, helpers that CRIU left behind. Children that somebody in this process waits for are not touched: the tree's
-// root is the watcher's, and what os/exec started is collected by it long before a zombie is old. CRIU's own process lives in
-// the tree's cgroup during a restore, so that the age is all there is to tell them by.
+// reapOrphans reaps the zombies that the keeper inherits as a subreaper: orphans of a restored tree in the host's pid
+// namespace, and CRIU's leftover helpers. It skips the tree's root, which the watcher reaps, and young zombies, which
+// os/exec may be about to reap. Age is the only criterion available, because CRIU itself is in the tree's cgroup during
+// a restore.
 func reapOrphans(ctx context.Context, root func() int) {
 	sigchld := make(chan os.Signal, 1)
 	signal.Notify(sigchld, unix.SIGCHLD)

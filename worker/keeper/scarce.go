@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// scarceSpare is what shall be left of the host's memory besides what is still to be filled in, in bytes.
+// scarceSpare is how many bytes should remain available after filling.
 const scarceSpare = 512 << 20
 
-// scarce says whether the host would have little memory left when so many bytes more have been filled in. A host of which this is not
-// known has little.
+// scarce reports whether the host would be short of memory after filling left more bytes. If that is unknown, it
+// returns true.
 func scarce(left uint64) bool {
 	info, err := os.ReadFile("/proc/meminfo") // proc_meminfo(5)
 	if err != nil {

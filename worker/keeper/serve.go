@@ -18,7 +18,7 @@ import (
 	"drover/worker/cgroup"
 )
 
-// keeper is the process's side.
+// keeper is the state of the keeper process.
 type keeper struct {
 	dir    Dir
 	config Config
@@ -31,9 +31,9 @@ type keeper struct {
 	once   sync.Once
 
 	mu    sync.Mutex
-	work  chan struct{} // closed when the dump or restore that goes on has ended, as a hold or without; nil if none does
+	work  chan struct{} // closed when the running dump or restore returns; nil if idle
 	hold  engine.Hold   // the last one, ended or not, until it is forgotten
-	id    uint64        // its number; numbers are not used twice
+	id    uint64        // the hold's unique id
 	kind  string        // opDump or opRestore
 	ended chan struct{}
 }
@@ -93,13 +93,13 @@ func (k *keeper) answer(c *net.UnixConn) {
 	}
 }
 
-// fromRoot says whether the other end is root: the socket's mode says so already, this does not depend on a directory's.
+// fromRoot reports whether the peer is root. This backs up the modes of the socket and its directory.
 func fromRoot(c *net.UnixConn) bool {
 	cred, err := otherEnd(c)
 	return err == nil && cred.Uid == 0
 }
 
-// otherEnd returns who has connected.
+// otherEnd returns the peer's credentials.
 func otherEnd(c *net.UnixConn) (cred *unix.Ucred, err error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -114,8 +114,8 @@ type call struct {
 	conn   *net.UnixConn
 	ctx    context.Context
 	cancel context.CancelFunc
-	more   chan request  // what the worker says after its request
-	gone   chan struct{} // closed when the worker is
+	more   chan request  // messages that follow the request
+	gone   chan struct{} // closed when the worker disconnects
 }
 
 func newCall(c *net.UnixConn) *call {
@@ -139,13 +139,13 @@ func (cl *call) listen() {
 		default:
 			select {
 			case cl.more <- r:
-			default: // one answer is all that is ever asked for
+			default: // at most one reply is expected
 			}
 		}
 	}
 }
 
-// unwanted says whether nobody waits for the call any more.
+// unwanted reports whether the worker has cancelled the call or disconnected.
 func (cl *call) unwanted() bool {
 	select {
 	case <-cl.gone:
@@ -157,8 +157,8 @@ func (cl *call) unwanted() bool {
 	}
 }
 
-// ask calls the worker back in the middle of its call, and reads its answer into reply unless that is nil. Without a worker there is
-// nobody who would give the call a meaning: it is given up.
+// ask calls the worker back and decodes its answer into reply, unless that is nil. It fails if the worker is gone,
+// which abandons the call.
 func (cl *call) ask(ctx context.Context, reply any) error {
 	gone := errs.New(errs.Aborted, "the worker went away during its call")
 	if err := send(cl.conn, answer{Asks: true}); err != nil {

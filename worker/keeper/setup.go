@@ -19,7 +19,7 @@ import (
 
 // Descriptors of the setup stage.
 const (
-	statusFD = 3 // a pipe to the keeper: what went wrong as JSON, or nothing when the command was executed
+	statusFD = 3 // pipe to the keeper: an error as JSON, or EOF after a successful exec
 	planFD   = 4
 	netFD    = 5 // the tree's network namespace, if it has one of its own
 )
@@ -31,8 +31,8 @@ type failure struct {
 	Next string `json:"next,omitempty"`
 }
 
-// setup runs as pid 1 of the tree's new pid namespace and becomes the command, or its init: it never returns. It is called on the main
-// thread, locked: namespaces and credentials are properties of threads.
+// setup runs as pid 1 of the tree's pid namespace and executes the command or its init. It never returns. It must run
+// locked to the main thread, because namespaces and credentials are per thread.
 func setup() {
 	err := becomeCommand()
 	f := failure{Kind: errs.KindOf(err).String(), Msg: err.Error(), Next: errs.NextOf(err)}
@@ -90,7 +90,7 @@ func becomeCommand() error {
 		}
 	}
 	env := environ(p.Spec.Env)
-	// The look-up is done with the command's own rights: a file it may not execute is not found, as in a shell.
+	// Look the command up as its user, so that files it may not execute are skipped, as in a shell.
 	if err := dropTo(uid, gid); err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func enterDir(dir string) error {
 	return nil
 }
 
-// dropTo gives up root for the ids asked for, in the order in which that is possible.
+// dropTo switches from root to the given ids. The uid must change last.
 func dropTo(uid, gid int) error {
 	if err := syscall.Setgroups(nil); err != nil {
 		return fmt.Errorf("drop supplementary groups: %w", err)
@@ -155,7 +155,7 @@ func lookUp(name, path string) (string, error) {
 			continue
 		case err != nil:
 			why = errors.Unwrap(err)
-		case info.Mode() == 0 && info.Size() == 0: // a mount point for a program that has come with another workload
+		case info.Mode() == 0 && info.Size() == 0: // a stub for another workload's copied program
 			continue
 		case info.IsDir():
 			why = unix.EISDIR
@@ -171,12 +171,12 @@ func lookUp(name, path string) (string, error) {
 	return "", errs.New(errs.Refused, "command %s cannot be executed: %w", name, why)
 }
 
-// ownOOMScore takes from a process what spares its worker from the OOM killer (OOMScoreAdjust= in the worker's unit): a tree that has grown too
-// large would be spared too, and others killed in its place, here and wherever it moves. A score above 0 is somebody's choice.
+// ownOOMScore resets a negative OOM score inherited from the worker's unit (OOMScoreAdjust=). Otherwise the OOM killer
+// would spare an oversized tree and kill others, on every host it moves to. A positive score is deliberate and stays.
 func ownOOMScore(file string) error {
 	b, err := os.ReadFile(file)
 	if err == nil && strings.HasPrefix(string(b), "-") {
-		err = os.WriteFile(file, []byte("0"), 0) // it is there: proc(5)
+		err = os.WriteFile(file, []byte("0"), 0) // the file exists, so no mode is needed
 	}
 	if err != nil {
 		return fmt.Errorf("reset the tree's OOM score: %w", err)

@@ -16,8 +16,8 @@ type sigaction struct {
 	mask     uint64
 }
 
-// defaultSignals gives the command the dispositions and the mask of a fresh login: what a worker started under nohup ignores
-// is not ignored by its trees. Handlers go by themselves in exec; ignored signals and the mask would stay.
+// defaultSignals resets ignored signals and the signal mask, which unlike handlers survive exec. Otherwise a worker
+// started under nohup would pass them on to its trees.
 func defaultSignals() error {
 	for sig := uintptr(1); sig <= 64; sig++ {
 		var old sigaction

@@ -15,14 +15,14 @@ import (
 	"drover/worker/pace"
 )
 
-// Group is the cgroup keepers live in, beside the trees': stopping the worker's service must not end them.
+// Group is the keepers' cgroup, next to those of the trees, so that stopping the worker's service does not kill them.
 const Group = "_keepers"
 
 // readyTime is how long a keeper may take to get ready.
 const readyTime = 20 * time.Second
 
-// Spawn starts a keeper in dir, which is made, and returns when it answers. binary is drover's own, "" for the running one.
-// A keeper that lives there already is taken as it is. On an error there is no keeper; dir may be left.
+// Spawn creates dir, starts a keeper in it and waits until it is ready. An existing keeper is reused. binary is
+// drover's executable, "" for the running one. After an error there is no keeper, but dir may remain.
 func Spawn(ctx context.Context, dir Dir, c Config, binary string) (*Client, error) {
 	client := &Client{Dir: dir}
 	if conn, _, err := client.connect(ctx); err == nil {
@@ -115,7 +115,7 @@ func keepersPids() ([]int, error) {
 	return cgroup.Group(group.Name()).Pids()
 }
 
-// Gone returns when no keeper lives in dir.
+// Gone waits until dir has no living keeper.
 func Gone(ctx context.Context, dir Dir) error {
 	f, err := os.OpenFile(dir.lock(), os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) {

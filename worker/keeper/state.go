@@ -12,7 +12,7 @@ import (
 type State struct {
 	Pid   int    `json:"pid"` // of the tree's root as the host sees it, 0 if there is no tree yet
 	Birth uint64 `json:"birth"`
-	// Exited says that the root has ended; Known that the keeper saw how.
+	// Exited is true once the root has exited. Known is true if the keeper saw its exit status.
 	Exited bool      `json:"exited"`
 	Known  bool      `json:"known"`
 	Code   int       `json:"code"`
@@ -20,7 +20,8 @@ type State struct {
 	At     time.Time `json:"at,omitzero"`
 }
 
-// ReadState reads what the keeper of that directory last wrote, living or dead; the zero State if it never had a tree.
+// ReadState reads the state last written in dir, even if the keeper is dead. It returns the zero State if there never
+// was a tree.
 func ReadState(dir Dir) (State, error) {
 	var s State
 	err := readJSON(dir.state(), &s)
@@ -30,7 +31,7 @@ func ReadState(dir Dir) (State, error) {
 	return s, err
 }
 
-// Birth is the start time of a process in clock ticks since boot, and whether it is a zombie.
+// Birth returns a process's start time in clock ticks since boot, and whether it is a zombie.
 func Birth(pid int) (birth uint64, zombie bool, err error) {
 	p, err := stat.Read(pid)
 	if err != nil {

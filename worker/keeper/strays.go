@@ -15,9 +15,9 @@ import (
 	"drover/worker/stat"
 )
 
-// EndStrays ends what works on the images of a tree although both the tree and its keeper have ended: a CRIU whose keeper was killed in the middle
-// of a release waits for ever for tasks that are dead. images are the directories, which every CRIU has open, "" for none. CRIU that another
-// keeper drives is let be, should it work in the same directory by now.
+// EndStrays kills CRIU processes that have outlived their tree and keeper. If its keeper is killed during a release,
+// CRIU waits forever for dead tasks. A stray is recognised by having one of the image directories open; "" entries are
+// ignored. A CRIU that belongs to a living keeper is spared, even in the same directory.
 func EndStrays(images ...string) (failed error) {
 	pids, err := keepersPids()
 	if err != nil {
@@ -31,8 +31,9 @@ func EndStrays(images ...string) (failed error) {
 	return failed
 }
 
-// KillTree kills a tree and returns when it has ended. A stray CRIU may trace its tasks without reaping them, and the init
-// of a pid namespace does not end before they are reaped. So if the tree lingers, the strays on these images are ended.
+// KillTree kills a tree and returns when it has ended. A stray CRIU may trace its tasks without reaping them, and the
+// init of a pid namespace does not end before they are reaped. So if the tree lingers, the strays on these images are
+// ended.
 func KillTree(ctx context.Context, tree cgroup.Group, images ...string) error {
 	if ended, err := killBriefly(ctx, tree); ended || err != nil {
 		return err
@@ -40,7 +41,7 @@ func KillTree(ctx context.Context, tree cgroup.Group, images ...string) error {
 	return errors.Join(EndStrays(images...), tree.Kill(ctx))
 }
 
-// killBriefly kills a tree, which runs no instruction from then on, and waits a second at most for its end.
+// killBriefly kills a tree and waits at most a second for it to exit. The tree runs no more user code either way.
 func killBriefly(ctx context.Context, tree cgroup.Group) (ended bool, err error) {
 	briefly, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -53,7 +54,7 @@ func killBriefly(ctx context.Context, tree cgroup.Group) (ended bool, err error)
 // strayTime is how long a killed process may take to end.
 const strayTime = 5 * time.Second
 
-// endHolders ends those of the processes that have the directory open and belong to no keeper. One that is not there is open nowhere.
+// endHolders kills those pids that have dir open and belong to no keeper. A missing dir is not an error.
 func endHolders(pids []int, dir string) (failed error) {
 	want, err := os.Stat(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -67,7 +68,7 @@ func endHolders(pids []int, dir string) (failed error) {
 		if kept[pid] {
 			continue
 		}
-		fd, err := unix.PidfdOpen(pid, 0) // before the look: what is seen is what is killed
+		fd, err := unix.PidfdOpen(pid, 0) // open first, so that the process checked is the one killed
 		if err != nil {
 			continue // it has ended
 		}
@@ -79,7 +80,8 @@ func endHolders(pids []int, dir string) (failed error) {
 	return failed
 }
 
-// ofKeepers are those of the processes that are keepers with CRIU at work, that CRIU, and what it has forked: a keeper starts CRIU in a session of its own.
+// ofKeepers returns those pids that are keepers running CRIU, those CRIUs, and their descendants. It relies on a keeper
+// starting CRIU in a new session.
 func ofKeepers(pids []int) map[int]bool {
 	kept := map[int]bool{}
 	for _, pid := range pids {
@@ -94,12 +96,12 @@ func ofKeepers(pids []int) map[int]bool {
 	return kept
 }
 
-// holds says whether the process has the file open.
+// hasOpen reports whether the process has the file open.
 func hasOpen(pid int, want os.FileInfo) bool {
 	dir := fmt.Sprintf("/proc/%d/fd", pid)
 	fds, err := os.ReadDir(dir)
 	if err != nil {
-		return false // it ends
+		return false // it is exiting
 	}
 	for _, fd := range fds {
 		if is, err := os.Stat(dir + "/" + fd.Name()); err == nil && os.SameFile(is, want) {
@@ -114,7 +116,7 @@ func killAndWait(fd, pid int) error {
 		return fmt.Errorf("kill process %d: %w", pid, err)
 	}
 	for until := time.Now().Add(strayTime); ; {
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(max(0, time.Until(until).Milliseconds()))) // a negative one would be for ever
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(max(0, time.Until(until).Milliseconds()))) // negative would block forever
 		switch {
 		case n > 0:
 			return nil

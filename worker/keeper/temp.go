@@ -15,12 +15,11 @@ import (
 	"drover/engine"
 )
 
-// tempRoot is the directory that CRIU makes to build a tree's mounts below, as its log names it (criu/mount.c).
+// tempRoot matches, in CRIU's log, the directory in which it builds a tree's mounts (criu/mount.c).
 var tempRoot = regexp.MustCompile(`/tmp/\.criu\.mntns\.[A-Za-z0-9]{6}`)
 
-// sweepTemp removes the empty directory that a restore leaves in /tmp when it is not carried through. Other restores have
-// theirs beside it. The log tells which it was, unless CRIU was killed just before it had put anything there: then it is one that no CRIU
-// can be using.
+// sweepTemp removes the empty directory that an unfinished restore leaves in /tmp. The log distinguishes it from those
+// of other restores. If CRIU was killed before logging it, sweepUnnamed is used.
 func sweepTemp(images *os.File, log *slog.Logger) {
 	dir := namedTemp(images)
 	if dir == "" {
@@ -32,11 +31,11 @@ func sweepTemp(images *os.File, log *slog.Logger) {
 	}
 }
 
-// namedTemp is the directory that a restore's log names, "" if it names none.
+// namedTemp returns the directory named in a restore's log, or "".
 func namedTemp(images *os.File) string {
 	fd, err := unix.Openat(int(images.Fd()), "restore.log", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return "" // it came to nothing before it wrote a log
+		return "" // it failed before writing a log
 	}
 	f := os.NewFile(uintptr(fd), "restore.log")
 	defer f.Close()
@@ -48,10 +47,10 @@ func namedTemp(images *os.File) string {
 	return string(tempRoot.Find(b))
 }
 
-// sweepUnnamed removes what killed CRIUs have left in tmp, as long as none lives that could need one. What it then leaves, the next sweep takes.
-// works are the processes among which one may be a CRIU of another name.
+// sweepUnnamed removes the directories that killed CRIUs left in tmp. If any CRIU is running, it leaves them to the
+// next sweep. works lists the processes that could be a CRIU under another name.
 func sweepUnnamed(tmp, proc string, works func() ([]int, error), log *slog.Logger) {
-	left, _ := filepath.Glob(tmp + "/.criu.mntns.??????") // before the look at who lives: what is made later is not among them
+	left, _ := filepath.Glob(tmp + "/.criu.mntns.??????") // list first, to exclude those of a CRIU started later
 	if len(left) == 0 || criuLives(proc) {
 		return
 	}
@@ -65,7 +64,7 @@ func sweepUnnamed(tmp, proc string, works func() ([]int, error), log *slog.Logge
 	}
 }
 
-// criuLives says whether a CRIU runs on this host, or a process that one has forked and that is no program yet.
+// criuLives reports whether any process is named criu. That includes CRIU's children that are not yet restored.
 func criuLives(proc string) bool {
 	names, err := filepath.Glob(proc + "/[0-9]*/comm")
 	if err != nil {
@@ -77,20 +76,20 @@ func criuLives(proc string) bool {
 	})
 }
 
-// othersAmong says whether one of the processes runs another program than this one: CRIU, whatever its file is called.
+// othersAmong reports whether any of pids runs an executable other than drover, which would be CRIU.
 func othersAmong(proc string, pids []int) bool {
 	own, err := os.Stat(filepath.Join(proc, "self", "exe"))
 	return err != nil || slices.ContainsFunc(pids, func(pid int) bool {
 		runs, err := os.Stat(filepath.Join(proc, strconv.Itoa(pid), "exe"))
-		return err == nil && !os.SameFile(own, runs) // one that has ended runs nothing
+		return err == nil && !os.SameFile(own, runs) // an exited process has no exe
 	})
 }
 
-// SweepTemp does the same for a restore into a place whose tree is dead by now: its keeper may have died with CRIU.
+// SweepTemp removes CRIU's temporary directory for a restore whose tree is dead, in case the keeper died with CRIU.
 func SweepTemp(images string, log *slog.Logger) {
 	d, err := os.Open(images)
 	if err != nil {
-		return // it had none
+		return // no images
 	}
 	defer d.Close()
 	sweepTemp(d, log)
@@ -99,13 +98,13 @@ func SweepTemp(images string, log *slog.Logger) {
 // sweptHold is a restore's hold that leaves nothing in /tmp when it is aborted.
 type sweptHold struct {
 	engine.Hold
-	images *os.File // its own
+	images *os.File // owned by the hold
 	log    *slog.Logger
 }
 
 func (h *sweptHold) Commit(ctx context.Context) (engine.Stats, error) {
 	stats, err := h.Hold.Commit(ctx)
-	if err == nil { // a refused one may still be aborted
+	if err == nil { // a failed commit may still be aborted
 		h.images.Close()
 	}
 	return stats, err
@@ -120,7 +119,7 @@ func (h *sweptHold) Abort(ctx context.Context) error {
 	return err
 }
 
-// swept makes a restore's hold a sweptHold. The images' directory, which is the caller's, is opened once more.
+// swept wraps a restore's hold in a sweptHold. It duplicates images, which the caller still owns.
 func swept(h engine.Hold, images *os.File, log *slog.Logger) (engine.Hold, error) {
 	fd, err := unix.FcntlInt(images.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {

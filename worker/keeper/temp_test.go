@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A CRIU that is killed between making its directory and writing of it in its log leaves one that nobody can name.
+// A CRIU that is killed between creating its directory and logging it leaves one that no log names.
 func TestWhatNoLogNamesGoesOnceNoCRIUCanNeedIt(t *testing.T) {
 	tmp, proc := t.TempDir(), t.TempDir()
 	at := func(name string) string { return filepath.Join(tmp, name) }

@@ -14,11 +14,11 @@ import (
 	"drover/worker/cgroup"
 )
 
-// A dump locks connections and puts sockets into repair mode. While its keeper and CRIU live they undo that; what if both die? CRIU's log
-// among the images says by which name it locked. So the worker notes where they are before it asks for a dump, and forgets it when
-// the dump's hold is forgotten.
+// A dump locks connections and puts sockets into repair mode. Normally CRIU or the keeper undoes that. If both die, the
+// worker must, and it needs the lock's name from CRIU's log. So the worker notes the image directory before each dump,
+// and removes the note when the hold is forgotten.
 
-// noteDump notes that a dump begins.
+// noteDump records the image directory of a dump that is about to start.
 func (c *Client) noteDump(images string) error {
 	images, err := filepath.Abs(images)
 	if err == nil {
@@ -37,13 +37,13 @@ func (c *Client) forgetDump() error {
 	return nil
 }
 
-// Dumped says whether a dump of the tree has begun here whose hold, if it came to one, has not been forgotten.
+// Dumped reports whether a dump has been started and not yet forgotten.
 func (c *Client) Dumped() bool {
 	_, err := os.Lstat(c.Dir.dump())
 	return err == nil
 }
 
-// Images is the directory that such a dump wrote to, "" if there is none.
+// Images returns that dump's image directory, or "".
 func (c *Client) Images() string {
 	images, err := os.Readlink(c.Dir.dump())
 	if err != nil {
@@ -52,8 +52,8 @@ func (c *Client) Images() string {
 	return images
 }
 
-// NetworkLock is the name of the nftables table that such a dump has left in the tree's network namespace, "" if there is none.
-// It needs no keeper.
+// NetworkLock returns the name of the nftables table that the dump left in the tree's network namespace, or "". It
+// works without a keeper.
 func (c *Client) NetworkLock() string {
 	images := c.Images()
 	if images == "" {
@@ -62,13 +62,15 @@ func (c *Client) NetworkLock() string {
 	return criu.LockName(images)
 }
 
-// workEnds is how long Undo waits for a dump that goes on.
+// workEnds is how long Undo waits for a running dump.
 const workEnds = 2 * time.Second
 
-// Undo lets a tree run, whatever a dump has left of itself: a hold, which may be one that its worker has not heard of, or, without one, sockets in repair
-// mode, the lock of the network, the frozen cgroup, which are undone in this order. It changes nothing of a tree that runs as it should. Beneath a dump
-// that goes on it undoes nothing: it fails if that takes longer than workEnds, and may be tried again. It needs no keeper, but one that lives
-// has to answer.
+// Undo resumes a tree after a dump, whatever state that left it in. It aborts the hold, even one that the worker never
+// learned of. Then it takes sockets out of repair mode, removes the network lock and thaws the cgroup, in that order. A
+// normally running tree is not affected.
+//
+// If a dump is still running after workEnds, Undo fails without a change and can be retried. It works without a keeper,
+// but a living keeper must answer.
 func (c *Client) Undo(ctx context.Context, t engine.Tree) error {
 	within, cancel := context.WithTimeout(ctx, workEnds)
 	defer cancel()
@@ -82,7 +84,7 @@ func (c *Client) Undo(ctx context.Context, t engine.Tree) error {
 	return c.undo(ctx, t)
 }
 
-// undo is Undo of a dump of which nobody is left.
+// undo reverts a dump without the help of the keeper or CRIU.
 func (c *Client) undo(ctx context.Context, t engine.Tree) error {
 	if images := c.Images(); images != "" {
 		if err := criu.Undo(t, images); err != nil {

@@ -13,14 +13,14 @@ import (
 	"drover/internal/errs"
 )
 
-// watcher follows one tree's root from the moment it is known to its end.
+// watcher watches a tree's root until it exits.
 type watcher struct {
 	dir Dir
 	log *slog.Logger
 
 	mu        sync.Mutex
 	state     State
-	following bool          // this process follows it
+	following bool          // this keeper has started watching the root
 	ended     chan struct{} // closed when state.Exited becomes true; a new one for every tree
 }
 
@@ -41,14 +41,14 @@ func newWatcher(dir Dir, log *slog.Logger) (*watcher, error) {
 	return w, nil
 }
 
-// State is the tree's state now, and a channel that is closed when the tree has ended.
+// State returns the tree's state and a channel that is closed when the tree exits.
 func (w *watcher) State() (State, <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state, w.ended
 }
 
-// watch begins to follow a root; birth 0 takes the process as it is. Watching the same one again changes nothing.
+// watch starts watching a root. A birth of 0 skips the check for pid reuse. Idempotent.
 func (w *watcher) watch(pid int, birth uint64) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
@@ -77,7 +77,7 @@ func (w *watcher) watch(pid int, birth uint64) error {
 func (w *watcher) follow(fd, pid int, ended chan struct{}) {
 	defer unix.Close(fd)
 	awaitEnd(fd)
-	killed := commandKilled(pid) // howEnded reaps it
+	killed := commandKilled(pid) // before howEnded reaps it
 	known, code, signal := howEnded(fd, pid)
 	if killed && code > 128 {
 		code, signal = 0, code-128
@@ -85,12 +85,12 @@ func (w *watcher) follow(fd, pid int, ended chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.ended != ended {
-		return // another tree is followed by now
+		return // another tree is being watched now
 	}
 	w.recordExitLocked(known, code, signal)
 }
 
-// end records how the tree ended. The caller holds mu, or nobody else knows w yet.
+// recordExitLocked records the tree's exit. The caller holds w.mu, or has not shared w yet.
 func (w *watcher) recordExitLocked(known bool, code, signal int) {
 	w.state.Exited, w.state.Known, w.state.Code, w.state.Signal, w.state.At = true, known, code, signal, time.Now().UTC()
 	if err := writeJSON(w.dir.state(), w.state); err != nil {
@@ -110,12 +110,12 @@ func awaitEnd(fd int) {
 	}
 }
 
-// reapTime is how long the keeper waits to learn how its tree ended: between the root's death and its adoption by the keeper
-// there may be a CRIU that has not exited yet, or a parent that takes its time to reap.
+// reapTime is how long the keeper waits for the exit status. The root's parent may be a CRIU that has not exited yet,
+// or may be slow to reap.
 const reapTime = 5 * time.Second
 
-// howEnded reaps the root if it is the keeper's child, else asks the kernel (6.15 and later remember an exit code as long as
-// a pidfd is open).
+// howEnded returns the root's exit status. It reaps the root if that is the keeper's child, and otherwise asks the
+// pidfd (Linux 6.15 and later).
 func howEnded(fd, pid int) (known bool, code, signal int) {
 	for end := time.Now().Add(reapTime); time.Now().Before(end); time.Sleep(10 * time.Millisecond) { //nolint:forbidigo // no event says that another has reaped it
 		var ws unix.WaitStatus

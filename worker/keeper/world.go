@@ -11,13 +11,13 @@ import (
 	"drover/worker/sight"
 )
 
-// makeWorld turns the calling process's fresh mount namespace into the tree's: the root, and of what the host has mounted there only what the plan names,
-// with volumes and the tree's own /proc and /dev. There is no sysfs: CRIU would have to find the same devices on the target.
+// buildMounts sets up the tree's mounts in the caller's new mount namespace: the root, the host mounts named in the
+// plan, the volumes, /proc and /dev. There is no sysfs, because CRIU would need the same devices on the target.
 func buildMounts(p plan) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make the mounts private: %w", err)
 	}
-	// Directories of the host are taken hold of before the host is out of sight.
+	// Open the host's directories while they are still visible.
 	mounts := append([]Mount{{Host: p.Output, Inside: OutputInside}}, p.Volumes...)
 	handles := make([]int, len(mounts))
 	for i, m := range mounts {
@@ -56,8 +56,8 @@ func buildMounts(p plan) error {
 	return nil
 }
 
-// changeRoot makes root, a mount point, the only thing there is. pivot_root(2) allows both names to be one directory: the
-// old root is then mounted over the new one, and detached.
+// changeRoot pivots into the mount point root. With the same directory for both arguments, pivot_root(2) stacks the old
+// root on the new one, from where it is detached.
 func changeRoot(root string) error {
 	if err := os.Chdir(root); err != nil {
 		return fmt.Errorf("enter the root: %w", err)
@@ -95,7 +95,7 @@ var deviceLinks = map[string]string{
 	"ptmx": "pts/ptmx", "fd": "/proc/self/fd", "stdin": "/proc/self/fd/0", "stdout": "/proc/self/fd/1", "stderr": "/proc/self/fd/2",
 }
 
-// mountOwn gives the tree directories in memory that are empty and no other's.
+// mountOwn mounts a private, empty tmpfs on each of dirs.
 func mountOwn(dirs []string) error {
 	for _, dir := range dirs {
 		mode := "mode=755"
@@ -135,8 +135,8 @@ func mountSystem() error {
 	return nil
 }
 
-// openStreams gives the command its three streams. Output is appended: after a move the file on the target goes on where
-// the carried one ended.
+// openStreams opens stdin, stdout and stderr. Output is appended, so that it continues at the end of the copied file
+// after a move.
 func openStreams() error {
 	for fd, s := range []struct {
 		path  string
@@ -158,10 +158,10 @@ func openStreams() error {
 	return nil
 }
 
-// mountRoot mounts the tree's root in the keeper's own mount namespace. The root must be a mount, and a private one: CRIU
-// restores into it by pivot_root.
+// mountRoot mounts the tree's root in the keeper's own mount namespace. The root must be a mount, and a private one:
+// CRIU restores into it by pivot_root.
 func mountRoot(dir Dir, rootfs string) error {
-	// What the host unmounts goes here too; nothing that is mounted here shows on the host.
+	// The host's unmounts propagate here, but mounts made here do not reach the host.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("stop mount propagation to the host: %w", err)
 	}

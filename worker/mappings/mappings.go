@@ -1,4 +1,5 @@
-// Package mappings reads which files a process has mapped, line by line: a process may have tens of thousands of mappings with long names.
+// Package mappings reads which files a process has mapped, line by line: a process may have tens of thousands of
+// mappings with long names.
 package mappings
 
 import (
@@ -23,12 +24,12 @@ type Mapping struct {
 	Path   string // "" for anonymous memory, in brackets for the kernel's own mappings
 }
 
-// WritesFile says whether a write to that memory is one to the file.
+// WritesFile reports whether writes to the mapping reach the file.
 func (m Mapping) WritesFile() bool {
 	return m.Shared() && m.Perms[1] == 'w'
 }
 
-// Shared says whether others who map the file see what is written to that memory.
+// Shared reports whether others who map the file see what is written to that memory.
 func (m Mapping) Shared() bool { return len(m.Perms) == 4 && m.Perms[3] == 's' }
 
 // longest is how much of a line is read. A path may be longer: it is cut off.

@@ -10,11 +10,11 @@ import (
 const (
 	// atOnce is the resident memory, in bytes, of a tree that is measured while the caller waits.
 	atOnce = 1 << 30
-	// share is what part of the time goes into measuring a tree: one in so many.
+	// share limits measuring a tree to 1/share of the time.
 	share = 100
 )
 
-// Gauge knows the memory of one tree as of a moment ago. Its zero value is ready.
+// Gauge caches a recent measurement of one tree's memory. The zero value is ready to use.
 type Gauge struct {
 	mu   sync.Mutex
 	last workload.Memory
@@ -22,8 +22,8 @@ type Gauge struct {
 	busy bool
 }
 
-// Read returns the tree's memory. It is measured anew if it is time and the tree is calm: not while it is being moved, when each millisecond counts.
-// resident is the sum of its processes' resident sets, which has to do until the tree has been measured.
+// Read returns the tree's memory. It measures again when that is due and the tree is calm, which it is not during a
+// move. resident, the sum of the resident sets, is used until the first measurement.
 func (g *Gauge) Read(pids []int, resident int64, calm bool) workload.Memory {
 	g.mu.Lock()
 	if calm && !g.busy && !time.Now().Before(g.next) {

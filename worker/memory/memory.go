@@ -14,15 +14,16 @@ import (
 )
 
 const (
-	// worthAWalk is how much processes may share since a fork before it is worth looking how much they do.
+	// worthAWalk is the least memory possibly shared through fork for which the sharing is measured.
 	worthAWalk = 64 << 20
-	// mostWalked is the resident memory, in bytes, of the largest tree that is walked for it. The kernel takes some 20 ms for each GiB of each process,
-	// in which that can map nothing.
+	// mostWalked is the resident memory, in bytes, of the largest tree that is walked for it. The kernel takes some 20
+	// ms for each GiB of each process, in which that can map nothing.
 	mostWalked = 32 << 30
 )
 
-// Of measures the memory of a tree's processes. Those that have ended have none. Shared memory counts once, whether or not a process has touched it, if
-// one has it mapped. Of a tree that is too large to be walked, private pages count for each process.
+// Of measures the memory of a tree's processes. Those that have ended have none. Shared memory counts once, whether or
+// not a process has touched it, if one has it mapped. Of a tree that is too large to be walked, private pages count for
+// each process.
 func Of(pids []int) workload.Memory {
 	var private, largest, resident int64
 	shared := map[string]int64{} // by device and inode

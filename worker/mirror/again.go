@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// list notes how a directory was when its names were read.
+// list records a directory's state at the time when it was listed.
 func (v *volume) list(e *entry) {
 	if n := v.names[e.path]; n != nil && !e.after {
 		if n.listed.id != e.id() {
@@ -31,7 +31,7 @@ func (v *volume) unlist(n *node) {
 // coarsest is more than the coarsest time stamp that a kernel gives.
 const coarsest = 20 * time.Millisecond
 
-// sameNames says whether the volume surely has the names that the pass before has found: no directory was changed.
+// sameNames reports whether the volume surely has the names that the pass before has found: no directory was changed.
 func (v *volume) sameNames() bool {
 	for path, n := range v.names {
 		if n.kind != unix.S_IFDIR {
@@ -48,7 +48,8 @@ func (v *volume) sameNames() bool {
 	return v.names["."] != nil
 }
 
-// again looks at the files that may still have changed in a tree that stands still, and opens the copy.
+// again checks the few files that can still change in a frozen tree. In the last pass it also gives the copy's root its
+// final attributes.
 func (v *volume) again(ctx context.Context) error {
 	if len(v.look.Writers.late) > 0 {
 		for _, n := range v.nodes {

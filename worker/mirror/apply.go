@@ -20,15 +20,15 @@ import (
 // maxPath bounds a path, as the kernel's PATH_MAX does.
 const maxPath = 4095
 
-// Copy is what a pass says of a volume before it changes the copy.
+// Copy identifies the volume that a pass is about to change.
 type Copy struct {
 	Number int
 	About  string // Volume.About
-	New    bool   // nothing of it has come before; a source of an earlier release does not say so
+	New    bool   // this is its first pass; older sources never set it
 }
 
-// Apply does what a pass has written. open opens a volume, which Apply closes. No path and no link leads out of a volume or to another file
-// system.
+// Apply applies the output of a pass. open opens a volume, which Apply closes. No path or link can lead out of a volume
+// or onto another file system.
 func Apply(ctx context.Context, in io.Reader, open func(Copy) (Volume, error)) error {
 	a := applier{in: reader{Reader: bufio.NewReaderSize(in, 64<<10)}, open: open}
 	defer a.leave()
@@ -57,8 +57,8 @@ type applier struct {
 	in   reader
 	open func(Copy) (Volume, error)
 	top  Volume
-	file *atrest.File // that data comes for, nil if none
-	size int64        // of it
+	file *atrest.File // the file being written, or nil
+	size int64        // that file's size
 }
 
 // leave closes the volume.
@@ -123,7 +123,7 @@ func (a *applier) spot(name string) (spot, error) {
 	return inParent(a.top.Dir, name, unix.RESOLVE_NO_XDEV)
 }
 
-// place gives what was kept a name.
+// place renames a temporarily kept file to its final name.
 func (a *applier) place(s spot, number int) error {
 	top, kept := int(a.top.Dir.Fd()), keptName(number)
 	err := unix.Renameat(top, kept, s.dir, s.name)
@@ -141,7 +141,8 @@ func (a *applier) place(s spot, number int) error {
 	return nil
 }
 
-// makeDir makes a directory unless there is one: another volume may lie in it. One that somebody else has put there is removed.
+// makeDir makes a directory unless there is one: another volume may lie in it. One that somebody else has put there is
+// removed.
 func (s spot) makeDir() error {
 	var st unix.Stat_t
 	if unix.Fstatat(s.dir, s.name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR && int(st.Uid) == os.Geteuid() {
@@ -153,7 +154,7 @@ func (s spot) makeDir() error {
 	return unix.Mkdirat(s.dir, s.name, 0o700)
 }
 
-// begin opens a file for what comes of it.
+// begin opens a file for the data and hole records that follow.
 func (a *applier) begin(s spot, r record) error {
 	flags := unix.O_RDWR | unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_CLOEXEC
 	if r.New {
@@ -202,7 +203,7 @@ func (a *applier) data(r record) error {
 	return err
 }
 
-// hole takes content away.
+// hole punches a hole, or writes zeros if the file system cannot.
 func (a *applier) hole(r record) error {
 	if err := a.bounded(r); err != nil || r.Size == 0 {
 		return err
@@ -220,7 +221,7 @@ func (a *applier) hole(r record) error {
 	return nil
 }
 
-// dress makes what is no directory or regular file, if it is new, and gives what stands there its attributes.
+// dress sets an entry's attributes. It first creates a new link, fifo or device node.
 func (a *applier) dress(s spot, r record) error {
 	if r.Attributes == nil {
 		return errs.New(errs.Invalid, "the record has no attributes")

@@ -14,26 +14,26 @@ import (
 )
 
 const (
-	// leastKnown is the size from which on a source asks whether the target has an earlier version of a file: smaller ones are sent sooner.
+	// leastKnown is the smallest file that Ask asks about. Sending smaller ones is faster.
 	leastKnown = 256 << 10
 	// mostKnown bounds how many files it asks for.
 	mostKnown = 10_000
-	// mostOfAll takes its place for a Root, which no earlier release is sent.
+	// mostOfAll replaces mostKnown for a Root, which is never sent to older releases.
 	mostOfAll = 200_000
 )
 
 // Root is the Volume.About of a root file system. Ask asks for its small files too: a target is likely to have them.
 const Root = "root"
 
-// earlier is what the copy has of an earlier version of a file, under a name of its own.
+// earlier is an earlier version of a file, which the copy holds under a temporary name.
 type earlier struct {
 	number  int
 	content content
 }
 
-// Ask finds out by conn, at whose other end is Tell, which files the target has an earlier version of, and what their blocks are. Passes then send only
-// what differs. It is called once, before the first pass, and returns how many bytes of earlier versions there are. After an error the source goes on
-// as if the target had none, and conn must be closed.
+// Ask asks Tell, at the other end of conn, for the block digests of earlier file versions on the target, so that passes
+// send only differences. Call it once, before the first pass. It returns the bytes that the target has. After an error
+// conn must be closed, and the source continues as if the target had none.
 func (s *Source) Ask(ctx context.Context, all []Volume, lend func(need int64) int64, conn io.ReadWriter) (bytes int64, err error) {
 	w := writer{bufio.NewWriter(conn)}
 	if _, err := w.Write(append([]byte{byte(blocksum.Best())}, s.key[:]...)); err != nil {
@@ -90,7 +90,7 @@ func (s *Source) Ask(ctx context.Context, all []Volume, lend func(need int64) in
 	found := map[file]*earlier{}
 	in := reader{Reader: bufio.NewReader(conn)}
 	var at *earlier
-	var size int64 // that it may have
+	var size int64 // upper bound of its size
 	for {
 		r, err := in.record()
 		if err != nil {
@@ -143,7 +143,7 @@ func (v *volume) dropSpare(number int) error {
 	return v.say(record{Do: doDrop, Path: keptName(number)})
 }
 
-// dropOne drops the earlier version of a file that does not begin with it.
+// dropOne drops a path's earlier version, if that was not used.
 func (v *volume) dropOne(path string) error {
 	had := v.earlier[path]
 	if had == nil {
@@ -154,7 +154,7 @@ func (v *volume) dropOne(path string) error {
 	return v.dropSpare(had.number)
 }
 
-// dropEarlier has the copy remove what was prepared for files that are not there any more, and what the source does not know of.
+// dropEarlier drops the earlier versions of files that no longer exist, and those left by a failed Ask.
 func (v *volume) dropEarlier(all []entry) error {
 	for _, number := range v.spare {
 		if err := v.dropSpare(number); err != nil {

@@ -33,7 +33,7 @@ type spot struct {
 	name string
 }
 
-// path leads to the spot for calls that take no descriptor. It is not followed if it is a link.
+// path returns a path to the spot, for calls that take no descriptor. Callers do not follow a link there.
 func (s spot) path() string { return "/proc/self/fd/" + strconv.Itoa(s.dir) + "/" + s.name }
 
 func attributesOf(s spot, st *unix.Stat_t) (*Attributes, error) {
@@ -90,7 +90,7 @@ func extendedOf(path string, list func(string, []byte) (int, error), get func(st
 	return all, nil
 }
 
-// carried says whether an extended attribute is the file's own, not its file system's or its host's.
+// carried reports whether an extended attribute is the file's own, not its file system's or its host's.
 func carried(name string) bool {
 	return !strings.HasPrefix(name, "trusted.overlay.") && name != "security.ima" && name != "security.evm"
 }
@@ -109,8 +109,8 @@ func sized(get func([]byte) (int, error)) ([]byte, error) {
 	}
 }
 
-// dress gives what stands at s these attributes. The owner comes first, because changing it clears set-id bits and capabilities; the times
-// last.
+// dress applies the attributes to s. The owner comes first, because changing it clears set-id bits and capabilities.
+// The times come last.
 func (a *Attributes) dress(s spot) error {
 	if err := unix.Fchownat(s.dir, s.name, a.UID, a.GID, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return &fs.PathError{Op: "chown", Path: s.name, Err: err}
@@ -133,7 +133,7 @@ func (a *Attributes) dress(s spot) error {
 	return nil
 }
 
-// keptSetID says whether the kernel has set the set-id bits: it leaves one out, without an error, for who may not set it.
+// keptSetID checks that the set-id bits were applied. The kernel silently drops those that the caller may not set.
 func (a *Attributes) keptSetID(s spot) error {
 	want := a.Mode & (unix.S_ISUID | unix.S_ISGID)
 	if want == 0 {
@@ -180,7 +180,7 @@ func (a *Attributes) extend(s spot) error {
 	return nil
 }
 
-// hostsOwn says whether an attribute is a label that another host's security module may not know.
+// hostsOwn reports whether an attribute is a label that another host's security module may not know.
 func hostsOwn(name string) bool {
 	return name == "security.selinux" || strings.HasPrefix(name, "security.SMACK64") || name == "security.apparmor"
 }

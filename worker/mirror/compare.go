@@ -27,8 +27,8 @@ type comparer struct {
 	out     writer
 	looked  int64 // bytes that were read
 	sent    int64
-	changes int // that the copy was told of
-	room    int // digests that may be kept in addition; below 0 some of the file's were not
+	changes int // data and hole records written
+	room    int // further digests allowed; negative if some were dropped
 	longest File
 	again   bool // the file will be looked at again
 	waiting int  // buffers that have a piece
@@ -50,7 +50,7 @@ type piece struct {
 	err    error
 }
 
-// newComparer returns one for a pass. It has the buffers of the pass before.
+// newComparer returns a comparer for one pass, reusing the previous pass's buffers.
 func (s *Source) newComparer(out io.Writer) *comparer {
 	if s.out == nil {
 		s.out, s.buffers = bufio.NewWriterSize(nil, 64<<10), make([]piece, min(runtime.GOMAXPROCS(0), 4))
@@ -59,10 +59,10 @@ func (s *Source) newComparer(out io.Writer) *comparer {
 	return &comparer{digests: s.digests, out: writer{s.out}, buffers: s.buffers}
 }
 
-// worthMapping is the size from which on a file stays mapped once it has changed: the next pass need not copy it to see what is new.
+// worthMapping is the smallest changing file that stays mapped, so that the next pass can compare it without copying.
 const worthMapping = 2 * chunk
 
-// file sends what differs in these parts of a file of that size from what the copy has. It returns the holes among them.
+// file compares the given parts of a file with the copy and sends the differences. It returns the holes among them.
 func (c *comparer) file(
 	ctx context.Context, f *atrest.File, size int64, parts []cachewatch.Range, has *content,
 ) (holes []cachewatch.Range, err error) {
@@ -97,7 +97,7 @@ func (c *comparer) file(
 // smallPiece is the size up to which a piece is not worth a goroutine.
 const smallPiece = 64 << 10
 
-// add has a part of one chunk compared, now or with the next ones.
+// add queues part of one chunk for comparison.
 func (c *comparer) add(f *atrest.File, at, end int64, has *content) error {
 	n := at / chunk
 	if c.waiting > 0 && c.buffers[c.waiting-1].number == n { // its digests change with the part before
@@ -120,7 +120,8 @@ func (c *comparer) flush(f *atrest.File, has *content) error {
 	return c.chunks(f, pieces, has)
 }
 
-// extent finds the next data from at on, and where it ends, on block boundaries. A file system that knows no holes has one extent.
+// extent finds the next data from at on, and where it ends, on block boundaries. A file system that knows no holes has
+// one extent.
 func extent(f *os.File, at, size int64) (data, end int64, err error) {
 	data, err = unix.Seek(int(f.Fd()), at, unix.SEEK_DATA)
 	switch {
@@ -205,7 +206,7 @@ func (c *comparer) chunks(f *atrest.File, pieces []piece, has *content) error {
 
 // look reads a piece unless all of it is as the copy has it.
 func (c *comparer) look(p *piece, f *atrest.File, has *content) {
-	_, _ = f.OS().ReadAt(make([]byte, 1), p.number*chunk+int64(p.from)) // waits for who is writing, which looking at mapped memory does not on XFS
+	_, _ = f.OS().ReadAt(make([]byte, 1), p.number*chunk+int64(p.from)) // waits for a write in progress; on XFS, reading the mapping does not
 	sums := has.chunk(p.number)
 	if p.same = len(sums) >= (p.to+block-1)/block && p.equal(c.digests, &has.mapped, sums[p.from/block:]); p.same {
 		return
@@ -216,7 +217,7 @@ func (c *comparer) look(p *piece, f *atrest.File, has *content) {
 	}
 }
 
-// equal says whether a piece is mapped and has these digests.
+// equal reports whether a piece is mapped and has these digests.
 func (p *piece) equal(d *blocksum.Summer, m *mapped.File, sums []digest) (same bool) {
 	start := p.number * chunk
 	return m.Look(start+int64(p.from), start+int64(p.to), func(b []byte) {

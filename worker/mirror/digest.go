@@ -14,7 +14,7 @@ const (
 	MostMemory = 256 << 20
 )
 
-// digest tells contents of a block apart, under a key that only the source and its target know. The zero digest is that of a hole.
+// digest is a block's hash, under a key known only to source and target. The zero digest means a hole.
 type digest = blocksum.Sum
 
 // content is what the copy has of a file: a digest for each block that is no hole.

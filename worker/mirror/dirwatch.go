@@ -12,7 +12,7 @@ import (
 // mostDirWatches bounds the watches of a volume: all of root's programs share fs.inotify.max_user_watches.
 const mostDirWatches = 2048
 
-// dirWatch tells by inotify which names come and go in directories that take long to list. The zero value watches none.
+// dirWatch uses inotify to report added and removed names in large directories. The zero value watches none.
 type dirWatch struct {
 	fd   int
 	dirs map[int32]uint64 // inodes, by watch; nil until fd is open
@@ -50,7 +50,7 @@ func (w *dirWatch) add(dir int, inode uint64) int32 {
 // pathOf returns a path that leads to what a descriptor has open.
 func pathOf(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
-// has says whether a watch still reports.
+// has reports whether a watch still reports.
 func (w *dirWatch) has(watch int32) bool { return w.dirs[watch] != 0 }
 
 // retain ends the watches of all directories but the wanted ones.
@@ -63,7 +63,7 @@ func (w *dirWatch) retain(wanted func(inode uint64) bool) {
 	}
 }
 
-// take reports the names that came or went since the last call, and says whether these are all. The name is "" if a
+// take reports the names that came or went since the last call, and reports whether these are all. The name is "" if a
 // directory's watch has ended.
 func (w *dirWatch) take(report func(dir uint64, name string)) (complete bool) {
 	if w.dirs == nil {

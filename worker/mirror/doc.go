@@ -1,21 +1,24 @@
-// Package mirror keeps a copy of directories on another host up to date, block by block, while programs write to them.
+// Package mirror keeps a remote copy of directories up to date, block by block, while programs write to them.
 //
-// A Source makes passes. Each finds what has changed since the one before and writes that to a stream; Apply does it to the copy. A file is
-// looked at if it may have changed: its times or its place are others, they are so young that a later change could bear the same, somebody may
-// write it through memory, or its file system says nothing of such writes (tmpfs). Then it is read and compared with what the copy has, by a keyed
-// digest for each block of 4 KiB, and the blocks that differ are sent. So a pass over a tree that stands still misses no change, however it was made.
+// A Source makes passes. Each writes the changes since the previous one to a stream, and Apply applies them to the
+// copy. A file is examined if its times or location changed, its times are so recent that another change could share
+// them, a process may write it through a mapping, or its file system does not record such writes (tmpfs). It is then
+// compared with the copy by a keyed digest per 4 KiB block, and differing blocks are sent. A pass over a frozen tree
+// therefore misses no change, however it was made.
 //
-// Of large files only those parts are read that the page cache has reported, where it can (events.go). Of many names
-// only those are looked at that the kernel has reported (follow.go).
+// Where the kernel allows, only the reported parts of large files are read (events.go), and only the reported names of
+// large volumes are examined (follow.go).
 //
-// The copy keeps content by inode, and names are links to it: a file that was renamed, or has several names, is not sent again. Holes stay
-// holes. Owners, modes, times, extended attributes (ACLs, capabilities and labels among them), fifos and device nodes are carried; sockets are not.
+// Content is tracked by inode, so a renamed or hard-linked file is not sent again. Holes stay holes. Owners, modes,
+// times, extended attributes (including ACLs, capabilities and labels), fifos and device nodes are copied; sockets are
+// not. Setting an entry's attributes is called dressing it.
 //
-// The copy must be nobody else's while it is kept: it is changed in place.
+// The copy is changed in place, so nothing else may use it meanwhile.
 //
-// Memory. A source keeps 16 bytes for each 4 KiB of content, holes not counted, up to MostMemory and what Look.Lend grants; files beyond that are sent whole when they
-// change. It keeps some hundred bytes for each name besides, and reads through a few buffers of a MiB. Applying takes one such buffer.
+// A source needs 16 bytes of memory per 4 KiB of data, up to MostMemory and what Look.Lend grants; files beyond that
+// are sent whole when they change. It also needs a few hundred bytes per name and a few 1 MiB buffers. Apply needs one
+// such buffer.
 //
-// Start at source.go and apply.go, side by side; record.go has what goes between them. Before the first pass, ask.go and tell.go find out what the target has
-// from before.
+// Start with source.go and apply.go; record.go defines the stream. Before the first pass, ask.go and tell.go find the
+// files that the target already has.
 package mirror

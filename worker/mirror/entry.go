@@ -9,7 +9,7 @@ import (
 	"drover/internal/atrest"
 )
 
-// entry makes the copy have what a scan has found.
+// entry updates the copy for one scanned entry.
 func (v *volume) entry(ctx context.Context, e *entry) error {
 	switch {
 	case e.kind() != unix.S_IFDIR:
@@ -35,8 +35,8 @@ func (v *volume) entry(ctx context.Context, e *entry) error {
 	return nil
 }
 
-// shut closes a directory of the copy to everybody else until it is dressed, after all that is in it. Its new owner, mode
-// or ACL may keep out who could enter it before.
+// shut makes a directory of the copy private until its content is complete and it is dressed. Its new owner, mode or
+// ACL may exclude users who could enter it before.
 func (v *volume) shut(path string) error {
 	return v.say(record{Do: doDress, Path: path, Attributes: &Attributes{Mode: unix.S_IFDIR | 0o700}})
 }
@@ -84,7 +84,7 @@ func (v *volume) directory(e *entry) error {
 	return v.say(record{Do: doDress, Path: e.path, Attributes: a})
 }
 
-// attributes reads those of an entry. It fails with ENOENT if the running tree has given its name to another.
+// attributes reads an entry's attributes. It fails with ENOENT if the running tree has replaced the entry.
 func (v *volume) attributes(e *entry) (*Attributes, error) {
 	s, err := inParent(v.dir, e.path, 0)
 	if err != nil {
@@ -101,10 +101,10 @@ func (v *volume) attributes(e *entry) (*Attributes, error) {
 	return a, err
 }
 
-// leaf makes the copy have something that is no directory, under this name.
+// leaf updates the copy for an entry that is not a directory.
 func (v *volume) leaf(ctx context.Context, e *entry) error {
 	n := v.nodes[e.id()]
-	if n != nil && n.kind != e.kind() { // the number is another one's by now
+	if n != nil && n.kind != e.kind() { // the inode number was reused
 		n = nil
 	}
 	kept := v.places[e.path]
@@ -142,7 +142,7 @@ func (v *volume) leaf(ctx context.Context, e *entry) error {
 	return v.changed(ctx, e, n, false)
 }
 
-// fresh carries what the copy does not have: all of it, or what its earlier version does not have.
+// fresh sends a new entry, as a difference from its earlier version if there is one.
 func (v *volume) fresh(ctx context.Context, e *entry) error {
 	had, err := v.adopt(e)
 	switch {
@@ -154,7 +154,7 @@ func (v *volume) fresh(ctx context.Context, e *entry) error {
 	return v.changed(ctx, e, &node{id: e.id(), kind: e.kind()}, true)
 }
 
-// mayHaveChanged says whether a node must be looked at.
+// mayHaveChanged reports whether a node must be looked at.
 func (v *volume) mayHaveChanged(e *entry, n *node) bool {
 	if n.seen != e.seen() {
 		return true

@@ -10,7 +10,7 @@ import (
 	"drover/worker/mirror/cachewatch"
 )
 
-// thresholds say from how many bytes or names on events pay.
+// thresholds are the sizes above which using kernel events pays off.
 type thresholds struct {
 	file   int64 // a smaller file is read whole
 	volume int64 // of such files together
@@ -42,7 +42,7 @@ func (ev *events) close() {
 	*ev = events{}
 }
 
-// listen has the large files of a scan watched, and no others. It may wait for the disk: the tree must be running.
+// listen watches exactly the large files of a scan. It may wait for the disk, so call it only while the tree runs.
 func (v *volume) listen(ctx context.Context, all []entry) {
 	ev, least := &v.events, v.source.least
 	large, bytes := map[inode]entry{}, int64(0)

@@ -16,18 +16,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Depth says how much of a directory a fingerprint tells.
+// Depth selects what a fingerprint covers.
 type Depth int
 
-// A fingerprint without contents is had without reading a file.
+// The depths. Names reads no file content.
 const (
-	Names Depth = iota // what is there, with its attributes
-	All                // and what is in the files
+	Names Depth = iota // names and attributes
+	All                // content too
 )
 
-// Fingerprint returns a digest of what is in a directory, and how many bytes of content were read for it. Two directories have the same one if they
-// hold the same files with the same contents, links, owners, modes, extended attributes and times in seconds. It does not tell where holes are and when
-// a file was read last: the directory may be copied to another host as people copy directories.
+// Fingerprint returns a digest of a directory, and the bytes of content that it read. It covers names, content, links,
+// owners, modes, extended attributes and modification times in seconds. It ignores holes and access times, so that it
+// survives copying with ordinary tools.
 func Fingerprint(ctx context.Context, v Volume, depth Depth) (sum string, read int64, err error) {
 	all, err := scan(ctx, v.Dir, v.Skip)
 	if err != nil {
@@ -53,7 +53,7 @@ type fingerprint struct {
 	buf   []byte
 }
 
-// described is what a fingerprint tells of an entry besides its content. Names are quoted: JSON has none that are no UTF-8.
+// described is the part of an entry that is hashed besides its content. Names are quoted, because JSON requires UTF-8.
 type described struct {
 	Path  string `json:"path"`
 	Same  string `json:"same,omitempty"` // an earlier name of the same file
@@ -107,7 +107,7 @@ func (f *fingerprint) content(ctx context.Context, e *entry) error {
 		return err
 	}
 	if file == nil {
-		return unix.ENOENT // somebody is at work there
+		return unix.ENOENT // it was replaced meanwhile
 	}
 	defer file.Close()
 	if f.buf == nil {

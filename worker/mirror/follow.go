@@ -24,7 +24,7 @@ type follower struct {
 	mount  uint64
 	stamps *cachewatch.Stamps
 	watch  dirWatch
-	// current says that the pass before has ended well, and has left in pending whatever it could not settle.
+	// current is true if the previous pass succeeded and left everything unsettled in pending.
 	current bool
 	pending []string
 	recent  map[uint64]time.Time // inodes that were reported, and when: the report may precede the change
@@ -56,7 +56,7 @@ func newFollower(what Volume) (*follower, error) {
 	return f, nil
 }
 
-// close ends the collecting. A follower that is nil has ended.
+// close stops collecting events. f may be nil.
 func (f *follower) close() {
 	if f != nil {
 		f.stamps.Close()
@@ -86,16 +86,16 @@ func (f *follower) check(what Volume) error {
 	return nil
 }
 
-// skipped says whether a name, or a directory that it is in, is not carried.
+// skipped reports whether a name, or a directory that it is in, is not carried.
 func skipped(what Volume, name string) bool {
 	return name != "." && (what.Skip(name) || skipped(what, path.Dir(name)))
 }
 
-// following says whether events tell what has changed in the volume.
+// following reports whether events tell what has changed in the volume.
 func (v *volume) following() bool { return v.follower != nil && !v.scanned }
 
-// survey returns the entries that may differ from the copy, with the directories that lead to them, and the names of the
-// copy that are gone.
+// survey returns the entries that may differ from the copy, with the directories that lead to them, and the names of
+// the copy that are gone.
 func (v *volume) survey(ctx context.Context, what Volume) (all []entry, gone []string, err error) {
 	if v.look.When == Running && v.follower == nil && !v.scanned && v.key == nil && !what.Watched && !v.always {
 		begun := time.Now()
@@ -152,7 +152,7 @@ func (s suspects) add(name string) {
 	}
 }
 
-// suspects takes the events, and says whether nothing else can have changed.
+// suspects takes the events, and reports whether nothing else can have changed.
 func (v *volume) suspects() (s suspects, complete bool) {
 	f := v.follower
 	s.in = map[string]map[string]bool{}
@@ -191,7 +191,7 @@ func (v *volume) suspects() (s suspects, complete bool) {
 	return s, complete
 }
 
-// suspect adds all names that an inode has in the copy, and says whether it has any.
+// suspect adds all names that an inode has in the copy, and reports whether it has any.
 func (v *volume) suspect(s suspects, number uint64) bool {
 	id := inode{v.follower.id.device, number}
 	for _, n := range v.dirs[id] {
@@ -224,14 +224,14 @@ func (v *volume) followUp(all []entry) {
 	}
 }
 
-// settled says whether the copy has an entry as it is, and a further change would give it another ctime.
+// settled reports whether the copy has an entry as it is, and a further change would give it another ctime.
 func (v *volume) settled(e *entry) bool {
 	n := v.names[e.path]
 	return n != nil && n.seen == e.seen() && !n.young && !n.written && (n.kind == unix.S_IFDIR || n == v.nodes[e.id()])
 }
 
-// statAfterWrites waits for a write that is under way, and then looks at the file. A write sets the ctime when it begins,
-// and the size that it leaves gives no further event.
+// statAfterWrites waits for a write that is under way, and then looks at the file. A write sets the ctime when it
+// begins, and the size that it leaves gives no further event.
 func statAfterWrites(f *os.File, st *unix.Stat_t) error {
 	fd := int(f.Fd())
 	_, _ = unix.Seek(fd, st.Size, unix.SEEK_DATA)   // takes the file's lock on ext4 and btrfs

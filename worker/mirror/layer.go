@@ -11,8 +11,8 @@ import (
 	"drover/worker/mappings"
 )
 
-// Layer is the Volume.About of the upper directory of an overlay, on both sides. Its copy is for an overlay with the
-// same lower layers.
+// Layer is the Volume.About, on both sides, of an overlay's upper directory. The copy is valid only over the same lower
+// layers.
 const Layer = "layer"
 
 // layerMarks are the attributes that say how a name relates to the lower layers. Overlay's others name inodes of one
@@ -52,8 +52,8 @@ func dropMarks(s spot) error {
 	return nil
 }
 
-// InLayer adds the inodes that the written files have in the upper directory of the processes' root. To the processes,
-// a file that was copied up still shows the inode of the lower layer.
+// InLayer adds the upper-directory inodes of the written files. The processes still see a copied-up file under its
+// lower-layer inode.
 func (w *Writers) InLayer(upper string, pids []int) {
 	if len(w.files) == 0 {
 		return

@@ -13,17 +13,17 @@ import (
 	"drover/internal/errs"
 )
 
-// What a record asks for.
+// Record types.
 const (
-	doVolume = "volume" // what follows is for this directory; New says that nothing was before
-	doKeep   = "keep"   // give what stands at Path the further name Number, out of the way of all that follows
-	doDrop   = "drop"   // remove what stands at Path, with all that is in it
-	doPlace  = "place"  // put what was kept as Number at Path
-	doDir    = "dir"    // have a directory at Path
-	doFile   = "file"   // have a regular file of Size bytes at Path, and take DATA and HOLE for it; New begins an empty one
+	doVolume = "volume" // select a volume; New marks its first pass
+	doKeep   = "keep"   // link Path to the temporary name Number
+	doDrop   = "drop"   // remove Path recursively
+	doPlace  = "place"  // rename the temporary name Number to Path
+	doDir    = "dir"    // ensure a directory at Path
+	doFile   = "file"   // open Path with Size bytes for doData and doHole; New creates it
 	doData   = "data"   // Size bytes follow, which belong at At
-	doHole   = "hole"   // there are Size bytes of nothing at At
-	doDress  = "dress"  // give Path these attributes; what is no directory or regular file is made first, if New
+	doHole   = "hole"   // punch a hole of Size bytes at At
+	doDress  = "dress"  // set Path's attributes; New first creates a link, fifo or device node
 	doEnd    = "end"    // the pass is over
 )
 
@@ -38,7 +38,7 @@ type record struct {
 	At     int64  `json:"at,omitempty"`
 	Size   int64  `json:"size,omitempty"`
 	*Attributes
-	// RawPath and RawLink stand for a path and a link that are no UTF-8, which JSON does not have.
+	// RawPath and RawLink replace a path or link that is not UTF-8, which JSON requires.
 	RawPath []byte `json:"raw_path,omitempty"`
 	RawLink []byte `json:"raw_link,omitempty"`
 }
@@ -71,8 +71,8 @@ const (
 	mostData = chunk
 )
 
-// Most records are of single blocks. Their JSON is made and read here: encoding/json takes longer for it than the block
-// takes to be encrypted.
+// Most records are for single blocks. Their JSON is written and parsed by hand, because encoding/json would take longer
+// than encrypting the block.
 const dataAt, dataSize = `{"do":"data","at":`, `,"size":`
 
 func (r record) marshal() ([]byte, error) {

@@ -28,8 +28,8 @@ func (e *entry) kind() uint32 { return e.stat.Mode & unix.S_IFMT }
 // inode tells files apart that are there at the same time.
 type inode struct{ device, number uint64 }
 
-// scan lists all that is in a directory, and the directory itself as ".". What goes away meanwhile is left out, as are sockets and what
-// skip names.
+// scan lists all that is in a directory, and the directory itself as ".". What goes away meanwhile is left out, as are
+// sockets and what skip names.
 func scan(ctx context.Context, top *os.File, skip func(path string) bool) ([]entry, error) {
 	return scanUpTo(ctx, top, skip, math.MaxInt)
 }
@@ -108,7 +108,7 @@ func (s *scanner) directory(fd int, e entry) error {
 	return nil
 }
 
-// vanished takes what went away while it was looked at as what is not there.
+// vanished ignores the errors caused by an entry disappearing during the scan.
 func vanished(err error) error {
 	// EXDEV: a directory left the volume while a path was followed through it.
 	for _, gone := range []error{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ESTALE, unix.EXDEV} {
@@ -119,7 +119,7 @@ func vanished(err error) error {
 	return err
 }
 
-// reopen opens the file that an entry was, without changing when it was read last; nil if another one has its name by now.
+// reopen opens an entry's file without changing its access time. It returns nil if the file was replaced.
 func reopen(top *os.File, e *entry) (*os.File, error) {
 	fd, err := unix.Openat2(int(top.Fd()), e.path, &unix.OpenHow{
 		Flags: unix.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_CLOEXEC | unix.O_NOATIME, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
@@ -139,7 +139,7 @@ func reopen(top *os.File, e *entry) (*os.File, error) {
 	return f, nil
 }
 
-// inParent opens the directory that an entry is in; the caller closes it. how adds to what a path may not lead through.
+// inParent opens an entry's parent directory, which the caller closes. how adds RESOLVE_* flags.
 func inParent(top *os.File, name string, how uint64) (spot, error) {
 	fd, err := unix.Openat2(int(top.Fd()), path.Dir(name), &unix.OpenHow{
 		Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: how | unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,

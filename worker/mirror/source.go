@@ -22,44 +22,45 @@ import (
 // When says whether programs may write while a pass is made.
 type When int
 
-// A tree is copied while it runs, and then once more at least while it stands still.
+// A tree is copied while it runs, and at least once more while it is frozen.
 const (
 	Running When = iota
-	// Still is the first pass since the tree stands still. What it finds is the copy's last word but for what passes of the kind Again add.
+	// Still is the first pass after the freeze. Its result is final, except for what Again passes add.
 	Still
-	// Again is a further pass over a tree that has stood still since the one before: only what its times say has changed is looked at.
+	// Again is a later pass in the same freeze. It examines only entries whose times have changed.
 	Again
 )
 
-// Found is what a pass has come to, in bytes of files.
+// Found is the result of a pass. Sizes are in bytes.
 type Found struct {
 	Looked  int64 // read and compared
 	Sent    int64
 	Names   int // that were looked at; a directory counts twice
 	Longest File
-	// NoEvents says why the large files of a volume are read whole when they change. Only one pass says so.
+	// NoEvents is why a volume's large files are read whole when they change. It is reported only once.
 	NoEvents error
-	// Scanned says why every pass looks at all of a volume's many names. Only one pass says so.
+	// Scanned is why every pass must scan a large volume in full. It is reported only once.
 	Scanned error
 	// Listening is how much of the pass's time went into preparing events, which no pass over a frozen tree does.
 	Listening time.Duration
 }
 
-// File is the one that a pass took longest for.
+// File identifies the slowest file of a pass.
 type File struct {
 	Volume int
 	Path   string
 	Took   time.Duration // to read and compare it, and to hand over what differs
 }
 
-// Source knows what the copies of some directories have, and brings them up to date. It is used by one goroutine at a time.
+// Source knows what the copies of some directories have, and brings them up to date. It is used by one goroutine at a
+// time.
 type Source struct {
 	key     [blocksum.KeySize]byte
 	digests *blocksum.Summer
 	volumes map[int]*volume
 	kept    int // digests
 	most    int // digests that it may keep
-	first   int // number by which content is kept: no file has such a name by chance
+	first   int // the last temporary name's number; random, to avoid real names
 	least   thresholds
 
 	// Of the pass before:
@@ -77,7 +78,7 @@ func NewSource() *Source {
 	}
 }
 
-// Close lets go of the files. The source is of no use afterwards.
+// Close releases all files and watches. The source cannot be used afterwards.
 func (s *Source) Close() {
 	for _, v := range s.volumes {
 		v.events.close()
@@ -93,28 +94,29 @@ func (s *Source) Close() {
 type Volume struct {
 	Number int
 	Dir    *os.File
-	Skip   func(path string) bool // says what in it is not carried
-	// About is told to who opens the copy.
+	Skip   func(path string) bool // selects the paths that are not copied
+	// About is passed to Apply's open function.
 	About string
-	// Key is what the files are encrypted by here, nil if they are plain. What is carried is their content.
+	// Key is the key of the local files, or nil if they are not encrypted. The stream carries plain content.
 	Key *atrest.Key
-	// Watched says that the Writers know who writes here through memory, if it is a tmpfs.
+	// Watched is true for a tmpfs whose mapped writes Writers tracks through a Watch.
 	Watched bool
 }
 
-// Look says how a pass is made.
+// Look holds the options of a pass.
 type Look struct {
 	When When
-	Last bool // nothing follows: the copy is open to whom the directory is
-	// Since is since when the processes stand still, unless they run. They may have gone on meanwhile, as after a dump that has failed.
+	Last bool // the final pass, which gives the copy's root its real permissions
+	// Since is when the processes were frozen, if they were. They may have resumed since, for example after a failed
+	// dump.
 	Since   time.Time
 	Writers *Writers
-	// Lend returns how many bytes of memory further digests may take, of so many that they would need; nil grants all.
+	// Lend grants up to need bytes of memory for more digests. nil grants everything.
 	Lend func(need int64) int64
 }
 
-// Pass writes to out what makes the copies equal to the directories. After an error the copies are in no known state, and Found says how far it
-// has come.
+// Pass writes to out the changes that bring the copies up to date. After an error their state is undefined, and Found
+// shows how far it got.
 func (s *Source) Pass(ctx context.Context, all []Volume, l Look, out io.Writer) (Found, error) {
 	if l.When == Again && s.writers != nil {
 		l.Writers.inherit(s.writers)
@@ -143,7 +145,7 @@ func (s *Source) pass(ctx context.Context, all []Volume, l Look, c *comparer) er
 	return c.out.Flush()
 }
 
-// number returns one by which the copy can keep content that has no other name there.
+// number returns the number for a new temporary name in the copy.
 func (s *Source) number() int {
 	s.first = (s.first + 1) & math.MaxInt
 	return s.first
@@ -166,10 +168,10 @@ func (s *Source) volume(number int) *volume {
 type volume struct {
 	source *Source
 	names  map[string]*node
-	nodes  map[inode]*node   // but directories
+	nodes  map[inode]*node   // except directories
 	dirs   map[inode][]*node // several if it was renamed during a pass
 	passes int
-	open   bool // to whom the directory is
+	open   bool // the copy's root has its real permissions
 	// earlier are the files that the first pass may begin with.
 	earlier map[string]*earlier
 	spare   []int // numbers of what the copy may have besides
@@ -185,7 +187,7 @@ type volume struct {
 	out     *comparer
 	look    Look
 	layer   bool             // it is a Layer
-	always  bool             // times say nothing here
+	always  bool             // timestamps are unreliable here
 	places  map[string]place // names for content that is kept under a number
 	stirred map[string]bool  // directories of the copy in which something was made or removed
 	bare    []*node          // that have lost a name
@@ -201,7 +203,7 @@ type place struct {
 type node struct {
 	id      inode
 	kind    uint32
-	names   []string // of a directory one
+	names   []string // a directory has one
 	seen    seen
 	young   bool // a later change could bear the times that were seen
 	written bool // somebody might have written it without a sign when it was looked at
@@ -235,8 +237,9 @@ type seen struct {
 	mtime, ctime   int64
 }
 
-// settledAfter is more than the coarsest time stamp that a kernel gives (a jiffy of 10 ms), and more than a direct write takes: the file gets its time
-// when the write begins, and what was read until it ends may be old. Buffered writes are waited for: extent takes the file's lock.
+// settledAfter exceeds both the coarsest kernel timestamp (a 10 ms jiffy) and the duration of a direct write, which
+// sets the time at its start and may change data until its end. Buffered writes need no margin, because extent takes
+// the file's lock.
 const settledAfter = time.Second
 
 func (e *entry) seen() seen {
@@ -244,7 +247,8 @@ func (e *entry) seen() seen {
 	return seen{st.Mode, st.Uid, st.Gid, st.Rdev, st.Size, st.Mtim.Nano(), st.Ctim.Nano()}
 }
 
-// young says whether an entry was changed so shortly before the writers were listed, or since, that a later change may have left no other sign.
+// young reports whether an entry's ctime is so close to, or after, the listing of writers that a later change might go
+// unnoticed.
 func (v *volume) young(e *entry) bool {
 	at := v.look.Writers.at
 	if !v.look.Since.IsZero() && v.look.Since.Before(at) {
@@ -253,8 +257,8 @@ func (v *volume) young(e *entry) bool {
 	return at.UnixNano()-e.stat.Ctim.Nano() <= int64(settledAfter)
 }
 
-// pass brings the copy up to date: first it takes out of the way what is to have another name, then removes what is gone, then makes and changes the
-// rest.
+// pass updates the copy. It first links renamed files to temporary names, then removes what is gone, and then creates
+// and changes the rest.
 func (v *volume) pass(ctx context.Context, what Volume, l Look, out *comparer) (err error) {
 	v.key, v.layer = what.Key, what.About == Layer
 	v.number, v.dir, v.out, v.look, v.places, v.stirred, v.bare = what.Number, what.Dir, out, l, map[string]place{}, map[string]bool{}, nil
@@ -338,7 +342,7 @@ func (v *volume) borrow(all []entry) {
 	v.source.most = int(min(int64(v.source.kept)+bytes/size, MostMemory/size))
 }
 
-// onTmpfs says whether a directory is on a file system that does not note writes through memory in a file's times.
+// onTmpfs reports whether a directory is on a file system that does not note writes through memory in a file's times.
 func onTmpfs(d *os.File) (bool, error) {
 	var st unix.Statfs_t
 	err := unix.Fstatfs(int(d.Fd()), &st)
@@ -371,10 +375,10 @@ func (v *volume) disown(all []entry) {
 	}
 }
 
-// madeAs says whether the copy's link or device node leads where these attributes say.
+// madeAs reports whether the copy's link or device node leads where these attributes say.
 func (n *node) madeAs(a *Attributes) bool { return n.link == a.Link && n.seen.device == a.Device }
 
-// keep has the copy keep what has got a name that it does not have there.
+// keep links each file that has gained a name to a temporary name in the copy.
 func (v *volume) keep(all []entry) error {
 	for i := range all {
 		e := &all[i]
@@ -389,7 +393,7 @@ func (v *volume) keep(all []entry) error {
 	return nil
 }
 
-// keepOne has the copy keep a node that is to have a further name.
+// keepOne links a node to a temporary name, from which it will be renamed to name.
 func (v *volume) keepOne(n *node, name string) (number int, err error) {
 	number = v.source.number()
 	v.places[name], v.stirred["."] = place{n, number}, true

@@ -5,8 +5,8 @@ import (
 	"io"
 )
 
-// Steps writes what Apply does to a copy one step after the other, for content that is in no directory here. Every path is the name of a file
-// of the volume.
+// Steps writes a stream for Apply by hand, for content that is not in a local directory. Every path is a file name in
+// the volume.
 type Steps struct{ out writer }
 
 // NewSteps begins a pass that changes one volume.
@@ -15,7 +15,7 @@ func NewSteps(out io.Writer, volume int) (*Steps, error) {
 	return s, s.out.record(record{Do: doVolume, Volume: volume}, nil)
 }
 
-// File says for which file Data and Hole follow, and how large it is. isNew begins an empty one.
+// File selects the file for the following Data and Hole calls, and sets its size. isNew creates it empty.
 func (s *Steps) File(name string, size int64, isNew bool) error {
 	return s.out.record(record{Do: doFile, Path: name, Size: size, New: isNew}, nil)
 }
@@ -28,7 +28,7 @@ func (s *Steps) Data(at int64, data []byte) error {
 // MostData bounds what one call of Data writes.
 const MostData = mostData
 
-// Hole takes content away from the file.
+// Hole punches a hole in the file.
 func (s *Steps) Hole(at, size int64) error {
 	return s.out.record(record{Do: doHole, At: at, Size: size}, nil)
 }

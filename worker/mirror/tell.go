@@ -14,9 +14,9 @@ import (
 	"drover/internal/errs"
 )
 
-// Tell answers Ask. open returns the copy of a volume, and the directory that may have earlier versions of its files, nil if there is none; Tell closes
-// both. It copies those that the source asks for into the copy, under names of their own, and tells what their blocks are. Whoever wrote
-// them last, and when, does not matter. It returns how many bytes it has copied.
+// Tell answers Ask. open returns a volume's copy and a directory that may hold earlier versions of its files, or nil;
+// Tell closes both. Tell copies the requested files into the copy under temporary names and sends their block digests,
+// so their origin and age do not matter. It returns the bytes copied.
 func Tell(ctx context.Context, conn io.ReadWriter, open func(number int) (Volume, *os.File, error)) (bytes int64, err error) {
 	in := reader{Reader: bufio.NewReader(conn)}
 	var how [1 + blocksum.KeySize]byte
@@ -105,7 +105,7 @@ func (t *teller) turnTo(volume int) (err error) {
 	return err
 }
 
-// tell looks for one file. That there is none, or that it cannot be copied, is no error: the source sends it.
+// tell offers one file. A file that is missing or cannot be copied is skipped, and the source sends it.
 func (t *teller) tell(ctx context.Context, r record) (err error) {
 	if err := t.turnTo(r.Volume); err != nil || t.from == nil {
 		return err
@@ -138,7 +138,7 @@ func (t *teller) tell(ctx context.Context, r record) (err error) {
 	return t.sums(ctx, r, to, size)
 }
 
-// clone makes a file what another one is, up to a size: at once where both can have the same blocks, else by copying all but holes.
+// clone copies the first size bytes of a file, by reflink if possible and otherwise skipping holes.
 func clone(ctx context.Context, from, to *os.File, size int64) error {
 	if unix.IoctlFileClone(int(to.Fd()), int(from.Fd())) == nil {
 		return to.Truncate(size)

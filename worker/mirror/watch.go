@@ -11,14 +11,14 @@ import (
 	"drover/internal/errs"
 )
 
-// Watch notes which files of a tmpfs were closed by who could write them. A write through memory leaves no time there;
-// but who has made one still has the file mapped or open, or has closed it since.
+// Watch records which tmpfs files were closed by a writer. On tmpfs a write through a mapping changes no timestamp, but
+// the writer must either still have the file mapped or open, or have closed it.
 type Watch struct {
 	events  *os.File
 	devices map[uint64]bool // that are watched
 }
 
-// NewWatch makes a watch over nothing.
+// NewWatch returns an empty Watch.
 func NewWatch() (*Watch, error) {
 	// An event with a descriptor would keep a deleted file in memory until it is read.
 	const flags = unix.FAN_CLASS_NOTIF | unix.FAN_REPORT_FID | unix.FAN_CLOEXEC | unix.FAN_NONBLOCK
@@ -29,14 +29,14 @@ func NewWatch() (*Watch, error) {
 	return &Watch{events: os.NewFile(uintptr(fd), "fanotify"), devices: map[uint64]bool{}}, nil
 }
 
-// Close ends the watch. One that is nil has ended.
+// Close ends the watch. w may be nil.
 func (w *Watch) Close() {
 	if w != nil {
 		w.events.Close()
 	}
 }
 
-// Over has the file system of a directory watched from now on.
+// Over starts watching dir's file system.
 func (w *Watch) Over(dir *os.File) error {
 	fd, err := unix.Openat(int(dir.Fd()), ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC|unix.O_NOATIME, 0)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"drover/worker/stat"
 )
 
-// Writers are the files that programs may write without a sign in the files' times, by their inodes.
+// Writers is the set of inodes that programs may write without changing their timestamps.
 type Writers struct {
-	// at is when the list was begun. Who began to write a file after that has left a later time on it.
+	// at is when the listing started. Any later writer leaves a later timestamp.
 	at    time.Time
 	files map[uint64]bool
 	late  map[uint64]bool // those that may have been written since the pass before, although all processes stood still
@@ -23,11 +23,11 @@ type Writers struct {
 	lost  bool            // what was written there is not known
 }
 
-// FindWriters looks for such files at the processes that list returns. After the first write through a mapping the kernel does not touch the file's
-// times again until the page has been written back, and a direct write may end long after the time that it has left. A process that has ended writes
-// nothing, and what it has written on a tmpfs watch has noted; that may be nil.
+// FindWriters finds those inodes for the processes that list returns. After the first write through a mapping, the
+// kernel does not update a file's times until the page has been written back; and a direct write may end long after its
+// timestamp. watch, which may be nil, covers tmpfs writes by processes that have since exited.
 //
-// For a pass of the kind Again the processes are as they were, and the Source adds what the pass before knew of them.
+// For an Again pass the processes are not scanned, and the Source reuses the previous pass's result.
 func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 	w := &Writers{at: time.Now(), files: map[uint64]bool{}, late: map[uint64]bool{}, watch: watch}
 	if watch != nil {
@@ -45,7 +45,7 @@ func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 				w.files[m.Inode] = true
 			}
 		})
-		if asynchronous || when == Running { // in a tree that stands still no other direct write goes on
+		if asynchronous || when == Running { // in a frozen tree no other direct write goes on
 			w.direct(pid, asynchronous)
 		}
 		if watch != nil {
@@ -98,7 +98,7 @@ func (w *Writers) mappable(pid int) {
 	}
 }
 
-// flagsOf returns those that a descriptor was opened with; one that is gone has none.
+// flagsOf returns a descriptor's open flags, or 0 if it is closed.
 func flagsOf(pid int, fd string) uint64 {
 	info, _ := stat.Head(pid, "fdinfo/"+fd)
 	_, rest, _ := strings.Cut(string(info), "flags:")

@@ -1,5 +1,5 @@
-// Package mounts says where paths lead: which file system is mounted there, and where in it a file lies whatever name it has. It reads
-// /proc/PID/mountinfo and changes nothing.
+// Package mounts resolves paths to mounts: which file system is at a path, and where in it a file lies, regardless of
+// bind mounts. It reads /proc/PID/mountinfo and changes nothing.
 package mounts
 
 import (
@@ -33,28 +33,29 @@ func Of(pid string) (Table, error) {
 	return t, nil
 }
 
-// Own reads the mounts that the calling thread sees: another one of this process may have been left in another namespace.
+// Own reads the mounts that the calling thread sees: another one of this process may have been left in another
+// namespace.
 func Own() (Table, error) { return Of("thread-self") }
 
-// Place says where a file lies, whatever name leads there.
+// Place is a file's location in its file system, independent of mount points.
 type Place struct {
 	Device string // the file system's, as in 254:0
 	Path   string // in the file system
 }
 
-// Holds says whether q is p or lies below it.
+// Holds reports whether q is p or lies below it.
 func (p Place) Holds(q Place) bool { return p.Device == q.Device && Below(p.Path, q.Path) }
 
-// Overlaps says whether one of two places is the other or lies below it.
+// Overlaps reports whether one of two places is the other or lies below it.
 func (p Place) Overlaps(q Place) bool { return p.Holds(q) || q.Holds(p) }
 
-// Below says whether path is dir or lies below it.
+// Below reports whether path is dir or lies below it.
 func Below(dir, path string) bool {
 	return dir == "/" || path == dir || strings.HasPrefix(path, dir+"/")
 }
 
-// At returns the mount that a path without symbolic links leads to. It goes from mount to mount as the kernel does: what is mounted over an upper
-// directory hides what is mounted further down.
+// At returns the mount that a path without symbolic links leads to. It goes from mount to mount as the kernel does:
+// what is mounted over an upper directory hides what is mounted further down.
 func (t Table) At(path string) (at *mountinfo.Info, ok bool) {
 	next := t.root()
 	for next != nil {
@@ -103,7 +104,7 @@ func (t Table) Under(dir string) (found []*mountinfo.Info) {
 	return found
 }
 
-// Bare opens a directory without what is mounted below it, as a tree that has it for its root sees it. Nothing of that shows anywhere else.
+// Bare opens a private view of a directory without its submounts, as a tree with that root sees it.
 func Bare(dir string) (int, error) {
 	fd, err := unix.OpenTree(unix.AT_FDCWD, dir, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {

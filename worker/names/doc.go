@@ -1,6 +1,5 @@
-// Package names answers the name lookups of a tree that has a network of its own: it passes them to the name servers of the
-// host on which the tree is. Programs read /etc/resolv.conf once, and on another host that may name other servers; what they
-// ask on loopback is answered there all the same.
+// Package names forwards the DNS queries of a tree with its own network to the current host's name servers. Programs
+// read /etc/resolv.conf only once, so their queries to loopback must keep working on a host with other servers.
 //
-// The sockets come from network.ListenForNames. A tree's keeper has the Forwarder.
+// The sockets come from network.ListenForNames, and the tree's keeper runs the Forwarder.
 package names

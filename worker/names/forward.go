@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// What one tree may have under way. Programs ask again when a lookup is lost.
+// Limits per tree. Programs retry dropped queries.
 const (
 	mostLookups     = 64
 	mostConnections = 16
@@ -17,23 +17,24 @@ const (
 )
 
 const (
-	// answerTime is how long the last name server may take, nextTime any before it.
+	// answerTime is the timeout for the last name server, and nextTime for the others.
 	answerTime = 10 * time.Second
 	nextTime   = 2 * time.Second
-	// connectionTime is how long a connection may last, on which a program asks again and again.
+	// connectionTime is the maximum lifetime of a TCP connection.
 	connectionTime = time.Minute
-	// calmDown keeps a socket that fails from taking up a processor.
+	// calmDown is the pause after a socket error, which prevents a busy loop.
 	calmDown = 100 * time.Millisecond
 )
 
-// Forwarder passes lookups on. It is to be closed.
+// Forwarder forwards DNS queries until it is closed.
 type Forwarder struct {
 	udp     *net.UDPConn
 	tcp     *net.TCPListener
 	servers func() []netip.AddrPort
 }
 
-// Forward answers what comes in on the two sockets, which it closes at its end, by the name servers in the host's resolv.conf.
+// Forward starts forwarding queries from the two sockets to the servers in resolvConf. It takes ownership of the
+// sockets.
 func Forward(udp *net.UDPConn, tcp *net.TCPListener, resolvConf string) *Forwarder {
 	f := &Forwarder{udp: udp, tcp: tcp, servers: func() []netip.AddrPort { return servers(resolvConf) }}
 	f.start()
@@ -45,7 +46,7 @@ func (f *Forwarder) start() {
 	go f.answerConnections()
 }
 
-// Close ends it. Lookups that are under way are not answered.
+// Close stops the forwarder. Pending queries are not answered.
 func (f *Forwarder) Close() error { return errors.Join(f.udp.Close(), f.tcp.Close()) }
 
 func (f *Forwarder) answerDatagrams() {
@@ -75,7 +76,7 @@ func (f *Forwarder) answerDatagrams() {
 	}
 }
 
-// ask returns the answer of the first name server that gives one, or says that none did.
+// ask returns the first name server's answer, or SERVFAIL if none answers.
 func (f *Forwarder) ask(question []byte) []byte {
 	all := f.servers()
 	for i, server := range all {
@@ -134,7 +135,7 @@ func (f *Forwarder) answerConnections() {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // as when there are too many files: the next one may find room
+		if err != nil { // such as EMFILE, which may pass
 			<-time.After(calmDown)
 			<-room
 			continue

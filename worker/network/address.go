@@ -15,8 +15,8 @@ import (
 	"drover/internal/errs"
 )
 
-// HoldAddress gives the host an adopted workload's address, on the given link or with "" on the one with an address in the
-// same subnet. An address that some link already has is left as it is. Who must not be heard yet fences the address first.
+// HoldAddress adds an adopted workload's address to link, or with "" to the link in the same subnet. It does nothing if
+// the host has the address. To keep the address hidden, fence it first.
 func HoldAddress(ctx context.Context, link string, address netip.Prefix) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -28,8 +28,8 @@ func HoldAddress(ctx context.Context, link string, address netip.Prefix) error {
 	if err != nil {
 		return err
 	}
-	// A preferred lifetime of 0 keeps the host from starting IPv6 connections of its own from an address that will move away;
-	// an IPv4 one is a secondary address, which is never preferred.
+	// A preferred lifetime of 0 keeps the host from starting IPv6 connections of its own from an address that will move
+	// away; an IPv4 one is a secondary address, which is never preferred.
 	a := &netlink.Addr{IPNet: ipNet(address), Flags: unix.IFA_F_NODAD}
 	if address.Addr().Is6() {
 		const forever = 1<<32 - 1
@@ -38,7 +38,7 @@ func HoldAddress(ctx context.Context, link string, address netip.Prefix) error {
 	return withHandle(func(h *netlink.Handle) error { return addAddress(h, on, a) })
 }
 
-// DropAddress takes the address off the host, whichever link has it. Where it is not is no error.
+// DropAddress removes the address from whichever link has it, if any.
 func DropAddress(ctx context.Context, address netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -56,8 +56,8 @@ func DropAddress(ctx context.Context, address netip.Addr) error {
 	})
 }
 
-// keepSecondaries keeps the kernel from taking a link's other IPv4 addresses along with the one that came first in their
-// subnet, which may be the workload's. The function it returns puts the link's setting back.
+// keepSecondaries enables promote_secondaries, so that removing a subnet's first IPv4 address does not remove the
+// others. restore reverts the setting.
 func keepSecondaries(link string, address netip.Addr) (restore func()) {
 	file := filepath.Join("/proc/sys/net/ipv4/conf", link, "promote_secondaries")
 	was, err := os.ReadFile(file)
@@ -68,13 +68,13 @@ func keepSecondaries(link string, address netip.Addr) (restore func()) {
 	return func() { _ = os.WriteFile(file, was, 0) }
 }
 
-// HasAddress says whether a link of the host has the address.
+// HasAddress reports whether a link of the host has the address.
 func HasAddress(address netip.Addr) (held bool, err error) {
 	err = eachAddress(address, func(*netlink.Handle, netlink.Addr) error { held = true; return nil })
 	return held, err
 }
 
-// HolderMAC is the Ethernet address of the link in a namespace, "" for the host's own, that has the address; nil if none has.
+// HolderMAC returns the MAC address of the link that has address in a namespace ("" for the host's), or nil.
 func HolderMAC(nsPath string, address netip.Addr) (mac net.HardwareAddr) {
 	_ = within(nsPath, func() error {
 		return eachAddress(address, func(h *netlink.Handle, a netlink.Addr) error {

@@ -14,16 +14,17 @@ import (
 	"drover/internal/errs"
 )
 
-// One announcement may be lost, and neighbours have no other way to learn that the address has moved until theirs expires.
+// Announcements are repeated, because a neighbour that misses them keeps the old MAC address until its cache entry
+// expires.
 const (
 	announcements = 3
 	announceEvery = 50 * time.Millisecond
 )
 
-// Announce tells the neighbours that the address is here now: by gratuitous ARP, both as a request and as a reply since
-// systems differ in which they heed, or by an unsolicited neighbour advertisement. The first has been sent when it returns;
-// two more follow in the background, which end early if the address is fenced or gone. A fence does not stop the first:
-// call it only where the address may be seen.
+// Announce tells the neighbours that the address is here. IPv4 uses gratuitous ARP, as both request and reply because
+// systems differ; IPv6 uses an unsolicited neighbour advertisement. The first is sent before Announce returns, even
+// behind a fence, so call it only if the address may be visible. Two more follow in the background, unless the address
+// is fenced or removed.
 func Announce(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -59,7 +60,7 @@ func repeat(nsPath string, addr netip.Addr, senders []*sender) {
 	defer closeAll(senders)
 	for range announcements - 1 {
 		<-time.After(announceEvery)
-		// The senders' sockets see no fence: nftables never hears of what is written straight to a link.
+		// Check explicitly, because packet sockets bypass nftables.
 		if fenced, err := Fenced(context.Background(), nsPath, addr); err != nil || fenced || !addressIn(nsPath, addr) {
 			return
 		}
@@ -84,7 +85,7 @@ type sender struct {
 	frames [][]byte // whole Ethernet frames
 }
 
-// newSender opens a socket on the link; links that are down or have no Ethernet address, like lo, have none and no error.
+// newSender opens a socket on the link. It returns nil for a link that is down or has no MAC address, such as lo.
 func newSender(h *netlink.Handle, index int, addr netip.Addr) (*sender, error) {
 	link, err := h.LinkByIndex(index)
 	if err != nil {

@@ -9,25 +9,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A segment of an existing connection that comes to a fence is dropped, and its sender told so by ICMP: host unreachable, for
-// IPv6 no route to destination. A connection must not end by that (RFC 1122, 4.2.3.9; RFC 4443, 3.1 says nothing else), and Linux
-// takes it as word that the path is gone rather than full: a retransmission that is answered so does not double the time until
-// the next one (RFC 6069). A client tries again every 200 ms or so instead of after 0.2, 0.4, 0.8, 1.6 s.
+// A fence drops the segments of existing connections and answers with ICMP host unreachable (IPv6: no route to
+// destination). That must not end a connection (RFC 1122, 4.2.3.9; RFC 4443, 3.1). Linux reads it as an outage rather
+// than congestion and does not back off (RFC 6069), so a client retries about every 200 ms instead of after 0.2, 0.4,
+// 0.8 and 1.6 s.
 //
-// A SYN gets no answer: a connect would fail by it. Nor does a reset.
+// A SYN gets no answer, because that would fail the connect. Nor does a reset.
 const (
-	// What goes out of a fence is bounded, in answers; what is over it is dropped unanswered. The kernel itself lets a
-	// namespace send as many (icmp_msgs_per_sec).
+	// Rate limit for the answers, equal to the kernel's per namespace (icmp_msgs_per_sec). Excess segments are dropped
+	// silently.
 	answersASecond = 1000
 	answersAtOnce  = 200
 
-	// criuMark is the one mark that CRIU's network lock lets through (its SOCCR_MARK). In a namespace that a tree has to itself
-	// that lock drops all else that goes out, from the freeze on, at priority 0.
+	// criuMark (SOCCR_MARK) is the only mark that CRIU's network lock lets through. In a tree's own namespace, that
+	// lock drops all other outgoing packets at priority 0 from the freeze on.
 	criuMark = 0xc114
 )
 
-// icmp is how one family says that a host cannot be reached, and where it quotes what of the packet concerned, in bytes from the
-// start of its message.
+// icmp describes one family's unreachable message, with the byte offsets of the quoted packet's protocol and
+// destination.
 type icmp struct {
 	family, protocol, kind, code byte
 	quotedProtocol, quotedTo     uint32
@@ -41,15 +41,16 @@ func icmpOf(addr netip.Addr) icmp {
 	return icmp{unix.NFPROTO_IPV6, unix.IPPROTO_ICMPV6, 1, 0, header + 6, header + 24}
 }
 
-// ofCRIU lets CRIU's own packets through: those with which it brings half-closed connections into their state, as if they came from the
-// other end. They never leave the host, and none that comes from outside has a mark.
+// ofCRIU returns a rule that accepts the packets which CRIU forges to restore half-closed connections. They never leave
+// the host, and packets from outside have no mark.
 func ofCRIU() []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1}, equal(binaryutil.NativeEndian.PutUint32(criuMark)), &expr.Verdict{Kind: expr.VerdictAccept},
 	}
 }
 
-// answer is the next rule of a fence's chain: of "in" the one that answers, of "out" the one that lets exactly these answers out.
+// answer returns the rule that sends the ICMP answer (hook "in"), or the one that lets exactly those answers out
+// ("out").
 func answer(hook string, addr netip.Addr) []expr.Any {
 	i := icmpOf(addr)
 	if hook == "in" {
@@ -79,7 +80,7 @@ func neitherSYNNorRST() []expr.Any {
 	}
 }
 
-// from and to are where an IP header has its addresses.
+// from and to return the offsets of the addresses in an IP header.
 func from(addr netip.Addr) uint32 {
 	if addr.Is4() {
 		return 12

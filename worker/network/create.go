@@ -18,30 +18,28 @@ import (
 // eth0 is the one link, besides lo, of a namespace that Create made.
 const eth0 = "eth0"
 
-// fresh is what eth0 is called when it is made: kernels before 6.15 refuse the name of a link that the host has, which may well be
-// eth0, even in another namespace.
+// fresh is eth0's initial name. Kernels before 6.15 refuse a name that the host uses, even for a link in another
+// namespace.
 const fresh = "drover-fresh"
 
-// Nowhere is the link of a network that is connected to nothing: no packet leaves it, and nobody hears of its address. No link of a host has that
-// name.
+// Nowhere as a link name gives an isolated network, which no packet leaves. No real link can have this name.
 const Nowhere = "/nowhere"
 
 // farEnd is the other end of a link to nowhere.
 const farEnd = "drover-far"
 
-// Config is what a workload's own network looks like.
+// Config describes a workload's own network.
 type Config struct {
 	Address netip.Prefix // the workload's address with its subnet
 	Gateway netip.Addr   // of the default route; the zero Addr means none
 	Link    string       // the host's link to be on; "" is the one with an address in the same subnet
-	// Fenced puts a fence around the address before it is set and the link is up: no other host ever hears of it. Without
-	// it a fence that is there stays: only Unfence lifts one.
+	// Fenced fences the address before it is configured, so that no other host ever sees it. False does not remove an
+	// existing fence; only Unfence does.
 	Fenced bool
 }
 
-// Create makes the network namespace nsPath with lo and eth0 up and the address set. Repeating it completes what is missing;
-// a namespace with another address is an errs.Conflict. After an error nothing is left of a namespace that was not there
-// before.
+// Create creates the network namespace nsPath with lo and eth0 up and the address set. A repeated call completes what
+// is missing, or fails with errs.Conflict if the address differs. After an error a new namespace is removed.
 func Create(ctx context.Context, nsPath string, cfg Config) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -72,8 +70,7 @@ func Create(ctx context.Context, nsPath string, cfg Config) error {
 	return nil
 }
 
-// furnish brings a namespace from whatever state it is in to that of cfg, in an order that keeps the address unseen until the
-// fence, if one is asked for, stands.
+// furnish configures a namespace from any partial state. A requested fence is created before the address.
 func furnish(ctx context.Context, nsPath string, parent netlink.Link, cfg Config) error {
 	var there bool
 	err := within(nsPath, func() (err error) {
@@ -119,8 +116,8 @@ func furnish(ctx context.Context, nsPath string, parent netlink.Link, cfg Config
 	return addHome(nsPath, parent, cfg.Address.Addr())
 }
 
-// addLink makes the link that will be eth0 in the namespace at once, not in the host first: no udev rule of the host gets to
-// rename it or to give it a MAC address made from its name. Without a parent it is connected to nothing.
+// addLink creates the future eth0 directly in the namespace, so that the host's udev rules cannot rename it or change
+// its MAC address. Without a parent it is unconnected.
 func addLink(nsPath string, parent netlink.Link) error {
 	ns, err := openNamespace(nsPath)
 	if err != nil {
@@ -161,8 +158,8 @@ func nameEth0() error {
 	return err
 }
 
-// silenceIPv6 keeps the kernel from giving the link addresses of its own, from asking for routers and from announcing an
-// address by checking that it is not taken. A kernel without IPv6 has nothing to silence.
+// silenceIPv6 turns off autoconfiguration, router solicitation and duplicate address detection, which would reveal the
+// address. It does nothing without IPv6.
 func silenceIPv6(link string) error {
 	dir := filepath.Join("/proc/sys/net/ipv6/conf", link)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {

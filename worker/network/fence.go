@@ -18,12 +18,12 @@ import (
 	"drover/internal/nft"
 )
 
-// Fence hides one address from the network in a namespace, "" for the host's own: nothing from it or to it passes, no
-// connection is reset, no neighbour learns of it. It is one nftables transaction, idempotent, and needs no link or address to
-// be there yet. Segments of connections that exist are answered (answer.go), so that their senders try again soon.
+// Fence blocks one address in a namespace ("" for the host's): no packet passes in either direction, no connection is
+// reset, and no neighbour learns of it. It is one idempotent nftables transaction, and works before the link or address
+// exists. Segments of existing connections get an ICMP answer (answer.go), so that their senders retry soon.
 //
-// Loopback is hidden too: behind a fence no user code of the tree runs, and a process of the host that talks to the address
-// would otherwise get a reset from a tree that is not complete.
+// Loopback is blocked too. The fenced tree is not running, and a local client would otherwise get a reset from an
+// incomplete tree.
 func Fence(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -40,13 +40,14 @@ func Fence(ctx context.Context, nsPath string, addr netip.Addr) error {
 // kind is what a fence does beyond dropping.
 type kind struct {
 	answers bool
-	loses   []expr.Any // what loses a datagram that goes out, and its sender does not know it; nil drops it, and the sender's call fails
+	loses   []expr.Any // discards outgoing datagrams silently; with nil, sending them fails
 }
 
-// kinds are all there are, the best first.
+// kinds lists the fence variants, best first.
 var kinds = []kind{{true, queued}, {true, queuedByTarget}, {true, nil}, {false, queued}, {false, queuedByTarget}, {false, nil}}
 
-// able is the first of kinds that this kernel may have. What it lacks is asked for once: an attempt that fails costs a grace period.
+// able is the index of the best kind that this kernel may support. It is cached because each failed attempt costs an
+// RCU grace period.
 var able atomic.Int32
 
 // raiseBest puts up the best fence that this kernel has.
@@ -102,11 +103,11 @@ func raise(nsPath string, addr netip.Addr, k kind) error {
 	return nil
 }
 
-// lacking says whether the kernel has no such expression, as it is where nft_reject_inet or nft_limit is a module that cannot be
-// loaded.
+// lacking reports whether err means an unsupported expression, for example because nft_reject_inet or nft_limit cannot
+// be loaded.
 func lacking(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) }
 
-// Unfence shows the address again. It announces nothing. Without a fence there is nothing to do.
+// Unfence removes the address's fence, if there is one. It does not announce the address.
 func Unfence(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -121,9 +122,9 @@ func Unfence(ctx context.Context, nsPath string, addr netip.Addr) error {
 		if err != nil {
 			return err
 		}
-		limit.restore() // while the fence that remembers it stands: whoever dies in between leaves it to the next
+		limit.restore() // first, because the fence stores the old value for a retry
 		for _, t := range fenceTables(addr) {
-			c.AddTable(t) // what is not there could not be deleted
+			c.AddTable(t) // so that deleting cannot fail
 			c.DelTable(t)
 		}
 		if err := c.Flush(); err != nil {
@@ -133,9 +134,8 @@ func Unfence(ctx context.Context, nsPath string, addr netip.Addr) error {
 	})
 }
 
-// Open shows the address again at once, and leaves the fence behind, without effect, for Unfence to remove: whatever is taken out of
-// nftables waits for the kernel's grace periods, 10 to 100 ms, and what is put in does not. It announces nothing. Without a fence
-// there is nothing to do.
+// Open disables the address's fence, if there is one, and leaves it for Unfence to remove. Adding an accept rule is
+// immediate, whereas deleting from nftables waits 10 to 100 ms for RCU grace periods. It does not announce the address.
 func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -192,7 +192,7 @@ func standing(c *nftables.Conn, addr netip.Addr) (all []*nftables.Table, err err
 	return all, nil
 }
 
-// Fenced says whether a whole fence stands around the address.
+// Fenced reports whether the address has a complete, closed fence.
 func Fenced(ctx context.Context, nsPath string, addr netip.Addr) (bool, error) {
 	if err := ctx.Err(); err != nil {
 		return false, err
@@ -214,7 +214,7 @@ func Fenced(ctx context.Context, nsPath string, addr netip.Addr) (bool, error) {
 	return whole && err == nil, err
 }
 
-// fenceTables are the tables of one fence: IPv4 resolves addresses by ARP, which no inet table sees; IPv6 does it by ICMPv6.
+// fenceTables returns a fence's tables. IPv4 needs a second one for ARP, which an inet table does not see.
 func fenceTables(addr netip.Addr) []*nftables.Table {
 	name := "drover-fence-" + hex.EncodeToString(addr.AsSlice())
 	tables := []*nftables.Table{{Family: nftables.TableFamilyINet, Name: name}}
@@ -237,7 +237,7 @@ type hook struct {
 	priority *nftables.ChainPriority
 }
 
-// hooksOf lists where a packet enters and leaves. Before connection tracking (raw): what is dropped must not make an entry.
+// hooksOf returns a fence's hooks. They run before connection tracking, so that dropped packets create no entries.
 func hooksOf(family nftables.TableFamily) []hook {
 	if family == nftables.TableFamilyARP {
 		return []hook{
@@ -252,7 +252,7 @@ func hooksOf(family nftables.TableFamily) []hook {
 	}
 }
 
-// matches lists the left sides of the rules that drop: what is about the address.
+// matches returns the conditions of the drop rules.
 func matches(family nftables.TableFamily, addr netip.Addr) [][]expr.Any {
 	a := addr.AsSlice()
 	switch {
@@ -272,7 +272,7 @@ func matches(family nftables.TableFamily, addr netip.Addr) [][]expr.Any {
 	}
 }
 
-// packets are the left sides of rules for what comes from the address and for what goes to it.
+// packets returns the conditions for packets from and to the address.
 func packets(addr netip.Addr) [][]expr.Any {
 	family := meta(expr.MetaKeyNFPROTO, icmpOf(addr).family)
 	return [][]expr.Any{

@@ -20,7 +20,7 @@ type Flow struct {
 	Proto  uint8          `json:"proto"`
 	Client netip.AddrPort `json:"client"`
 	Public netip.AddrPort `json:"public"` // what the client has connected to
-	Inner  netip.AddrPort `json:"inner"`  // where that leads
+	Inner  netip.AddrPort `json:"inner"`  // the translated destination
 	State  uint8          `json:"state"`  // of TCP, as the connection tracker numbers them
 	Life   uint32         `json:"life"`   // seconds until it is forgotten
 }
@@ -38,10 +38,10 @@ const (
 	tcpTimeWait       = 7 // and above: the connection is over
 )
 
-// Over says whether the connection was closed.
+// Over reports whether the connection was closed.
 func (f Flow) Over() bool { return f.State >= tcpTimeWait }
 
-// Flows lists the forwarded connections to an address of this host, and those that were closed of late.
+// Flows lists the forwarded connections to a local address, including recently closed ones.
 func Flows(public netip.Addr) (all []Flow, err error) {
 	c, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
@@ -95,7 +95,7 @@ func ParseFlows(b []byte, public netip.Addr) (all []Flow, err error) {
 	return all, nil
 }
 
-// AddFlows has this host forward connections that another one has forwarded so far. They replace what it remembers.
+// AddFlows installs another host's forwarded connections in this host's connection tracker, replacing existing entries.
 func AddFlows(all []Flow) error {
 	if len(all) == 0 {
 		return nil
@@ -119,9 +119,9 @@ func AddFlows(all []Flow) error {
 	return nil
 }
 
-// FenceFlows extends the host's fence around an address to the FINs and resets that NAT gives this address on their
-// way out: a copy that is killed behind the fence must not end the source's connections. Other segments pass. Only a
-// released tree sends any, and would wait a second before it sent them again. Open and Unfence lift this with the rest.
+// FenceFlows extends the host's fence to FINs and resets that get the address through NAT on their way out, so that
+// killing a fenced copy cannot end the source's connections. Other segments pass: only a released tree sends any, and
+// it would take a second to retransmit them. Open and Unfence lift this with the rest.
 func FenceFlows(public netip.Addr) error {
 	c, err := nftables.New()
 	if err != nil {

@@ -14,7 +14,7 @@ const (
 
 var broadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
-// arp is an Ethernet frame with an ARP message for IPv4 (RFC 826), padded to Ethernet's least length.
+// arp returns an Ethernet frame with an ARP message for IPv4 (RFC 826), padded to the minimum length.
 func arp(op byte, mac net.HardwareAddr, from netip.Addr, about netip.Addr) []byte {
 	f := slices.Concat(broadcast, mac, []byte{0x08, 0x06}, []byte{0, 1, 0x08, 0, 6, 4, 0, op})
 	f = slices.Concat(f, mac, from.AsSlice(), broadcast, about.AsSlice())
@@ -26,8 +26,8 @@ func gratuitousARP(op byte, mac net.HardwareAddr, addr netip.Addr) []byte {
 	return arp(op, mac, addr, addr)
 }
 
-// neighbourAdvertisement is an Ethernet frame with an unsolicited neighbour advertisement to all nodes (RFC 4861, 7.2.6), with
-// the override flag and the target's link-layer address.
+// neighbourAdvertisement returns an Ethernet frame with an unsolicited advertisement to all nodes (RFC 4861, 7.2.6),
+// with the override flag and the target's link-layer address.
 func neighbourAdvertisement(mac net.HardwareAddr, addr netip.Addr) []byte {
 	const override = 0x20
 	allNodes := netip.MustParseAddr("ff02::1")
@@ -37,7 +37,8 @@ func neighbourAdvertisement(mac net.HardwareAddr, addr netip.Addr) []byte {
 	return slices.Concat([]byte{0x33, 0x33, 0, 0, 0, 1}, mac, []byte{0x86, 0xdd}, ip, icmp)
 }
 
-// checksum is that of ICMPv6 and TCP, over the pseudo-header of RFC 8200, 8.1 and a message of even length. For IPv4 it is the same sum.
+// checksum computes the ICMPv6 or TCP checksum of an even-length message with the pseudo-header of RFC 8200, 8.1.
+// IPv4's gives the same sum.
 func checksum(from, to netip.Addr, protocol byte, message []byte) uint16 {
 	var sum uint32
 	all := slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, 0, 0, byte(len(message)), 0, 0, 0, protocol}, message)
@@ -50,7 +51,7 @@ func checksum(from, to netip.Addr, protocol byte, message []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// neighbourSolicitation is an Ethernet frame that asks, from no address, who has addr: duplicate address detection.
+// neighbourSolicitation returns a duplicate address detection frame for addr.
 func neighbourSolicitation(mac net.HardwareAddr, addr netip.Addr) []byte {
 	a := addr.As16()
 	group := netip.AddrFrom16([16]byte{0xff, 0x02, 11: 1, 12: 0xff, 13: a[13], 14: a[14], 15: a[15]})

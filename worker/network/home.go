@@ -13,9 +13,9 @@ import (
 	"drover/internal/errs"
 )
 
-// A macvlan and the link that it is on never talk to each other. So a workload has a second link, to its own host alone: homeLink in its namespace,
-// and one that the kernel numbers in the host's. Both have the same Ethernet address and ask for no neighbours. Neither has an IP address: one route
-// in each namespace leads to the other's. The kernel removes both links with the namespace.
+// A macvlan cannot reach its parent link, so a workload also has a veth pair to its host: homeLink in its namespace,
+// and a kernel-numbered link in the host's. Both ends have the same MAC address, no ARP and no IP address; one route in
+// each namespace leads to the other. The kernel removes the pair with the namespace.
 const (
 	homeLink = "drover-host"
 	hostsEnd = "drover%d"
@@ -24,8 +24,8 @@ const (
 // homeMAC is administered locally, and never leaves such a link.
 var homeMAC = net.HardwareAddr{0x02, 'd', 'r', 'o', 'v', 'r'}
 
-// addHome makes the two links, unless they are there, and the way from the workload to its host. The way back is Home's. A host without an address of
-// the workload's family, or whose kernel has no veth, has none.
+// addHome creates the veth pair, if missing, and the route from the workload to its host. Home sets the reverse route.
+// It does nothing if the host lacks veth or an address of the workload's family.
 func addHome(nsPath string, parent netlink.Link, address netip.Addr) error {
 	there := false
 	err := within(nsPath, func() (err error) { there, err = linkExists(homeLink); return err })
@@ -84,8 +84,8 @@ func openHome(h *netlink.Handle, link netlink.Link) error {
 	return nil
 }
 
-// addressBeside returns the host's own address in the network that a workload's is in: on the given link, the one in the same subnet first. Addresses
-// that may move away are left out: HoldAddress makes them secondary or deprecated.
+// addressBeside returns the host's own address in the network that a workload's is in: on the given link, the one in
+// the same subnet first. Addresses that may move away are left out: HoldAddress makes them secondary or deprecated.
 func addressBeside(link netlink.Link, address netip.Addr) (host netip.Addr, err error) {
 	err = withHandle(func(h *netlink.Handle) error {
 		family := netlink.FAMILY_V4
@@ -113,7 +113,7 @@ func addressBeside(link netlink.Link, address netip.Addr) (host netip.Addr, err 
 	return host, err
 }
 
-// addRoute adds a route. One to the same place that somebody has made stays.
+// addRoute adds a route, unless one to that destination exists.
 func addRoute(h *netlink.Handle, way *netlink.Route) error {
 	if err := h.RouteAdd(way); err != nil && !errors.Is(err, unix.EEXIST) {
 		return errs.New(errs.Failed, "make a route to %s: %w", way.Dst, err)
@@ -121,14 +121,14 @@ func addRoute(h *netlink.Handle, way *netlink.Route) error {
 	return nil
 }
 
-// only is the network that has one address.
+// only returns the prefix that contains just a.
 func only(a netip.Addr) *net.IPNet { return ipNet(netip.PrefixFrom(a, a.BitLen())) }
 
 // atHome is held while routes to workloads change.
 var atHome sync.Mutex
 
-// Home has this host reach the address of a workload with a namespace of its own as long as no fence stands around it there. Behind one, the host
-// looks for the address in its network, as other hosts do. It is to be called whenever a fence has gone up or was opened.
+// Home routes the host's traffic for a workload's address into its namespace, unless it is fenced. While it is, the
+// host reaches the address through the network like any other. Call it after every change to the fence.
 func Home(ctx context.Context, nsPath string, address netip.Prefix, link string) error {
 	atHome.Lock()
 	defer atHome.Unlock()
@@ -140,7 +140,7 @@ func Home(ctx context.Context, nsPath string, address netip.Prefix, link string)
 	err = within(nsPath, func() error {
 		return withLink(homeLink, func(_ *netlink.Handle, l netlink.Link) error { index = l.Attrs().ParentIndex; return nil })
 	})
-	if errs.KindOf(err) == errs.NotFound { // an earlier release has made the namespace, or there can be none
+	if errs.KindOf(err) == errs.NotFound { // from an earlier release, or addHome made none
 		return nil
 	}
 	if err != nil {

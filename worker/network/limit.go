@@ -12,15 +12,15 @@ import (
 	"drover/internal/errs"
 )
 
-// icmpLimit is the least time, in ms, between two ICMP errors to one neighbour, after a burst of six. It is meant for hosts; a
-// client with a pool of connections would be answered on six of them. In a namespace that a workload has to itself it is
-// lifted while the address is fenced. The fence remembers it, as the comment of its answer rules: it outlives whoever made it.
+// icmpLimit is the kernel's minimum interval in ms between ICMP errors to one peer, after a burst of six. It would
+// leave most of a client's connection pool unanswered, so it is lifted in a workload's own namespace while fenced. The
+// old value is stored in the comment of the fence's answer rules, so that it survives a crash.
 type icmpLimit struct {
 	file string // "" in the host's network: the limit is not ours to lift
 	was  string // "" if it cannot be read
 }
 
-// limitBefore is the limit as it was before the fence that stands, or as it is if none does.
+// limitBefore returns the limit stored in the existing fence, or else the current one.
 func limitBefore(c *nftables.Conn, nsPath string, addr netip.Addr) (icmpLimit, error) {
 	if nsPath == "" {
 		return icmpLimit{}, nil
@@ -49,12 +49,12 @@ func limitBefore(c *nftables.Conn, nsPath string, addr netip.Addr) (icmpLimit, e
 	if err == nil {
 		l.was = strings.TrimSpace(string(b))
 	}
-	return l, nil // a fence is whole without it
+	return l, nil // the fence works without it
 }
 
 const limitComment = "icmp ratelimit was "
 
-// remembered is the limit as a rule's comment, nil if there is none to put back.
+// remembered returns the limit as a rule comment, or nil if there is none to restore.
 func (l icmpLimit) remembered() []byte {
 	if l.was == "" {
 		return nil
@@ -71,7 +71,7 @@ func (l *icmpLimit) recall(data []byte) (found bool) {
 	return found
 }
 
-// lift and restore do what they can: neither is worth a fence that does not go up or does not come down.
+// lift and restore ignore errors, which must not keep a fence from being created or removed.
 func (l icmpLimit) lift() {
 	if l.was != "" {
 		_ = os.WriteFile(l.file, []byte("0"), 0)

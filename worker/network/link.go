@@ -35,7 +35,7 @@ func withLink(name string, f func(*netlink.Handle, netlink.Link) error) error {
 	})
 }
 
-// list repeats a netlink dump that a change interrupted in the middle: what it gave may be neither the old list nor the new.
+// list runs a netlink dump, and retries if a concurrent change made it inconsistent.
 func list[T any](dump func() ([]T, error)) (all []T, err error) {
 	const tries = 10
 	for range tries {
@@ -84,8 +84,8 @@ func removeLinks() error {
 	return nil
 }
 
-// LinkFor names the host's link that an address would live on: the given one, or with "" the one that has an address in the
-// same subnet. errs.Refused if there is none.
+// LinkFor names the host's link that an address would live on: the given one, or with "" the one that has an address in
+// the same subnet. errs.Refused if there is none.
 func LinkFor(link string, address netip.Prefix) (string, error) {
 	found, err := hostLink(link, address)
 	if err != nil {
@@ -162,7 +162,7 @@ func hostLink(name string, address netip.Prefix) (found netlink.Link, err error)
 	return found, nil
 }
 
-// globalAddresses are the link's addresses but for link-local ones.
+// globalAddresses returns the link's addresses, except link-local ones.
 func globalAddresses(h *netlink.Handle, link netlink.Link) ([]netip.Prefix, error) {
 	have, err := list(func() ([]netlink.Addr, error) { return h.AddrList(link, netlink.FAMILY_ALL) })
 	if err != nil {

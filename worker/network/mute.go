@@ -18,7 +18,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Sender tells a tree's frames from others on a link of the host.
+// Sender identifies a tree's frames on a host link.
 type Sender struct {
 	MAC    net.HardwareAddr // of a tree with a network of its own
 	Cgroup uint64           // else the id of its cgroup
@@ -82,8 +82,8 @@ func dropping(senders []Sender) asm.Instructions {
 // mostAsked is how many neighbours Hears asks.
 const mostAsked = 32
 
-// Hears says whether any frame arrives on a link of the host in that time. It asks the neighbours that the host knows,
-// so that a quiet network answers too.
+// Hears reports whether any frame arrives on a link of the host in that time. It asks the neighbours that the host
+// knows, so that a quiet network answers too.
 func Hears(ctx context.Context, name string, within time.Duration) (hears bool, err error) {
 	err = withLink(name, func(h *netlink.Handle, before netlink.Link) error {
 		known, err := list(func() ([]netlink.Neigh, error) { return h.NeighList(before.Attrs().Index, netlink.FAMILY_ALL) })
@@ -111,7 +111,7 @@ func Hears(ctx context.Context, name string, within time.Duration) (hears bool, 
 	return hears, err
 }
 
-// Uplinks returns the links of the host's default routes, or else those that have an address.
+// Uplinks returns the links of the host's default routes or, if there are none, all links with an address.
 func Uplinks() []string {
 	var routed, addressed []string
 	_ = withHandle(func(h *netlink.Handle) error {

@@ -14,21 +14,21 @@ import (
 	"drover/internal/errs"
 )
 
-// A name server on the host's loopback, as 127.0.0.53 of systemd-resolved, cannot be reached from a workload's own namespace. What programs there
-// send to port 53 of a loopback address comes to a forwarder instead. It listens on a port that nobody else uses, and rules exchange the two: a name
-// server in the workload may have port 53 of all addresses, there and on the next host. The rules look at single packets, so that the kernel need
-// not follow connections.
+// A workload's own namespace cannot reach a name server on the host's loopback, such as systemd-resolved's 127.0.0.53.
+// Queries to port 53 of a loopback address therefore go to a forwarder. It listens on an unused port, and rules rewrite
+// the port both ways, so that the workload can still bind port 53 on any host. The rules are stateless and need no
+// connection tracking.
 const (
 	dnsPort   = 53
 	namesPort = 6 // not assigned by IANA
 )
 
-// systemdResolved is the one address at which a name server in the workload is never meant, even if it listens on all of them: it may itself ask
-// there.
+// systemdResolved is always forwarded, even if a name server in the workload listens on all addresses, because that
+// server may use it as its upstream.
 var systemdResolved = []byte{127, 0, 0, 53}
 
-// ListenForNames opens the sockets of a forwarder in a workload's namespace and has them get the lookups. An answer by UDP needs the control message
-// that came with its question: it goes out from the address that was asked.
+// ListenForNames opens a forwarder's sockets in a workload's namespace and redirects DNS queries to them. A UDP reply
+// must carry its query's control message, so that it comes from the address that was asked.
 func ListenForNames(nsPath string) (udp *net.UDPConn, tcp *net.TCPListener, err error) {
 	err = within(nsPath, func() error {
 		sockets := net.ListenConfig{Control: onlyLoopback}
@@ -97,7 +97,7 @@ func redirectNames() error {
 		}
 		forward, back := setPort(destination, namesPort, checksum), setPort(source, dnsPort, checksum)
 		loopback := systemdResolved[:1]
-		answered := []expr.Any{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}, &expr.Verdict{Kind: expr.VerdictAccept}} // without a socket the rule ends before
+		answered := []expr.Any{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}, &expr.Verdict{Kind: expr.VerdictAccept}} // matches only if a socket is listening
 		for _, rule := range [][]expr.Any{
 			slices.Concat(asks(systemdResolved), forward), slices.Concat(asks(loopback), answered), slices.Concat(asks(loopback), forward),
 		} {

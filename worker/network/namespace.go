@@ -13,8 +13,8 @@ import (
 	"drover/internal/errs"
 )
 
-// within runs f in the network namespace bound to nsPath, on a thread that it has to itself; f must not start goroutines that
-// count on the namespace. With "" it runs f where the caller is.
+// within runs f in the network namespace bound to nsPath, on a thread that it has to itself; f must not start
+// goroutines that count on the namespace. With "" it runs f where the caller is.
 func within(nsPath string, f func() error) error {
 	if nsPath == "" {
 		return f()
@@ -32,12 +32,12 @@ func within(nsPath string, f func() error) error {
 	})
 }
 
-// Within runs f in a network namespace, "" for the host's own; nsPath may be a process's /proc/PID/ns/net. Sockets that f opens
-// stay in that namespace. f must not start goroutines that count on it.
+// Within runs f in a network namespace, "" for the host's own; nsPath may be a process's /proc/PID/ns/net. Sockets that
+// f opens stay in that namespace. f must not start goroutines that count on it.
 func Within(nsPath string, f func() error) error { return within(nsPath, f) }
 
-// onOwnThread runs f on a thread that may change its network namespace. The thread is given back to the runtime only once it
-// is in its first namespace again; one that cannot get back ends with its goroutine.
+// onOwnThread runs f on a thread that may change its network namespace. The thread is given back to the runtime only
+// once it is in its first namespace again; one that cannot get back ends with its goroutine.
 func onOwnThread(f func() error) error {
 	done := make(chan error, 1)
 	go func() {
@@ -74,8 +74,8 @@ func openNamespace(path string) (*os.File, error) {
 	return f, nil
 }
 
-// connectionBuckets is the size of a namespace's own table of TCP connections. In the host's, CRIU has the kernel look through up to half a million
-// buckets, twice, while the tree stands still: 3 ms and more.
+// connectionBuckets is the size of a namespace's own table of TCP connections. In the host's, CRIU has the kernel look
+// through up to half a million buckets, twice, while the tree is frozen: 3 ms and more.
 const connectionBuckets = "16384"
 
 // makeNamespace binds a new network namespace to path, whose directory is made if need be.
@@ -89,7 +89,7 @@ func makeNamespace(path string) error {
 	}
 	f.Close()
 	err = onOwnThread(func() error {
-		if unix.Unshare(unix.CLONE_NEWNET) == nil { // one between, whose settings are nobody else's
+		if unix.Unshare(unix.CLONE_NEWNET) == nil { // an intermediate namespace, so the host's setting stays
 			_ = os.WriteFile("/proc/sys/net/ipv4/tcp_child_ehash_entries", []byte(connectionBuckets), 0) // Linux has it since 6.1
 		}
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
@@ -106,8 +106,8 @@ func makeNamespace(path string) error {
 	return err
 }
 
-// Delete takes the namespace's address off the network at once and unbinds the namespace, which ends with the last process in
-// it. One that is not there is no error.
+// Delete removes the namespace's links at once and unbinds it; it ends with its last process. A missing namespace is
+// not an error.
 func Delete(ctx context.Context, nsPath string) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -135,7 +135,7 @@ func Delete(ctx context.Context, nsPath string) error {
 	return nil
 }
 
-// Inode is the number by which /proc/PID/ns/net and CRIU know the namespace.
+// Inode returns the number that identifies the namespace in /proc/PID/ns/net and to CRIU.
 func Inode(nsPath string) (uint64, error) {
 	ns, err := openNamespace(nsPath)
 	if err != nil {

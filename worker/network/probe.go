@@ -20,9 +20,8 @@ import (
 // AnswersTake is how long to wait for the answers to WhoHas in a local network.
 const AnswersTake = 200 * time.Millisecond
 
-// WhoHas asks the network that a host's link is on who has an address, as a host does that is about to take it (RFC 5227,
-// 2.1 and RFC 4862, 5.4.2): nobody learns anything from the question. It listens for the given time and returns the Ethernet
-// addresses of those that answered, none if nobody did. What lives on this host does not answer.
+// WhoHas probes a link's network for an address (RFC 5227, 2.1 and RFC 4862, 5.4.2), without changing any neighbour
+// cache. It returns the MAC addresses that answer within wait. Holders on this host do not answer.
 func WhoHas(ctx context.Context, link string, addr netip.Addr, wait time.Duration) (holders []net.HardwareAddr, err error) {
 	err = withLink(link, func(_ *netlink.Handle, l netlink.Link) error {
 		mac := l.Attrs().HardwareAddr
@@ -55,8 +54,8 @@ func WhoHas(ctx context.Context, link string, addr netip.Addr, wait time.Duratio
 	return holders, nil
 }
 
-// Holder names who has an address that a tree on this host is about to take: this host, or the first machine that answers for it. It is ""
-// if nobody does in that time.
+// Holder describes who already has an address: this host, or the first machine that answers within wait. It returns ""
+// if nobody does.
 func Holder(ctx context.Context, link string, address netip.Prefix, wait time.Duration) (string, error) {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
@@ -71,7 +70,7 @@ func Holder(ctx context.Context, link string, address netip.Prefix, wait time.Du
 		return "", err
 	}
 	holders, err := WhoHas(ctx, link, address.Addr(), wait)
-	if errs.KindOf(err) == errs.Refused { // a link on which nobody can be asked
+	if errs.KindOf(err) == errs.Refused { // not an Ethernet link
 		return "", nil
 	}
 	if err != nil || len(holders) == 0 {
@@ -115,7 +114,7 @@ func listen(ctx context.Context, s *os.File, wait time.Duration, f func([]byte))
 	}
 }
 
-// arpAnswer is the sender of an ARP message that says who has addr, nil of any other frame.
+// arpAnswer returns the sender of an ARP reply for addr, or nil for any other frame.
 func arpAnswer(frame []byte, addr netip.Addr) net.HardwareAddr {
 	const sender, protocolAddress = 22, 28
 	if len(frame) < 42 || frame[21] != arpReply || !bytes.Equal(frame[protocolAddress:protocolAddress+4], addr.AsSlice()) {
@@ -124,7 +123,7 @@ func arpAnswer(frame []byte, addr netip.Addr) net.HardwareAddr {
 	return bytes.Clone(frame[sender : sender+6])
 }
 
-// neighbourAnswer is the sender of a neighbour advertisement about addr, nil of any other frame.
+// neighbourAnswer returns the sender of a neighbour advertisement for addr, or nil for any other frame.
 func neighbourAnswer(frame []byte, addr netip.Addr) net.HardwareAddr {
 	const nextHeader, icmp, target = 20, 54, 62
 	if len(frame) < target+16 || frame[nextHeader] != 58 || frame[icmp] != 136 || !bytes.Equal(frame[target:target+16], addr.AsSlice()) {

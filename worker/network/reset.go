@@ -22,19 +22,19 @@ import (
 const (
 	resetRounds = 3
 	resetEvery  = 600 * time.Millisecond
-	// What is sent at once must find room where it waits for the peer's Ethernet address.
+	// A batch must fit into the queue that waits for the peer's MAC address.
 	resetsAtOnce = 64
 	resetPause   = time.Millisecond
 )
 
-// ResetPeers has the peers of connections that this end has no more reset them now, and not when they next send something.
-// It takes two seconds. A connection that this end still has is not harmed.
+// ResetPeers makes the peers of lost connections reset them now, instead of at their next send. It takes about two
+// seconds and does not harm connections that still exist.
 //
-// No sequence number need be known. The first segment of this end's handshake is sent again. The peer, whose connection
-// stands, answers it with an ACK (RFC 5961, 4.2); the kernel here knows of no such connection and answers that with a reset
-// that has the number from the ACK (RFC 9293, 3.10.7.1). Firewalls that follow connections let a repeated handshake through.
+// It needs no sequence numbers. It repeats this end's first handshake segment, and the peer answers with an ACK (RFC
+// 5961, 4.2). The local kernel does not know the connection and sends a reset with the ACK's number (RFC 9293,
+// 3.10.7.1). Stateful firewalls let a repeated handshake through.
 //
-// Peers on this host are left out, and connections whose local address is not in the namespace.
+// It skips peers on this host, and connections whose local address is not in the namespace.
 func ResetPeers(ctx context.Context, nsPath string, all []image.Connection) error {
 	var sockets rawSockets
 	defer sockets.close()
@@ -131,7 +131,7 @@ func (s *rawSockets) send(c image.Connection) {
 	}
 }
 
-// handshake is a SYN, or SYN and ACK where the peer opened the connection, with numbers that mean nothing.
+// handshake returns a SYN, or a SYN-ACK if the peer opened the connection, with random sequence numbers.
 func handshake(c image.Connection) []byte {
 	const syn, ack, words = 0x02, 0x10, 5
 	flags := byte(syn)

@@ -43,8 +43,8 @@ func (l *Limits) take(bytes int64) error {
 	return nil
 }
 
-// Unpack fills root, an empty directory that nobody else can reach, with an image's files. It returns how the image
-// wants its programs started. After an error the caller removes the directory.
+// Unpack unpacks an image into root, which must be empty and private, and returns the image's configuration. After an
+// error the caller removes the directory.
 func Unpack(ctx context.Context, s Source, root string, most Limits) (v1.ImageConfig, error) {
 	config, err := unpack(ctx, s, root, &most)
 	if err = cmp.Or(ctx.Err(), err); err != nil {

@@ -33,7 +33,7 @@ type Source struct {
 	Tag  string // chooses among several images, may be ""
 }
 
-// Find says whether a name, PATH or PATH:TAG, is that of an image: a file, or a directory with the image layout.
+// Find reports whether a name, PATH or PATH:TAG, is that of an image: a file, or a directory with the image layout.
 func Find(name string) (Source, bool) {
 	s := Source{Path: name}
 	info, err := os.Stat(name)

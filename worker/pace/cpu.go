@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	// burst is for how long more than the share may be taken after less was.
+	// burst is how much unused share can be saved up.
 	burst = 100 * time.Millisecond
-	// longest is for how long a debt is paid back. What else this process does goes on without asking, for hours maybe: trees that come, cut-overs.
-	// Who copies next stands still for no longer than this.
+	// longest caps the wait for past overuse. Unpaced work, such as receiving trees and cut-overs, could otherwise
+	// build up hours of debt.
 	longest = 10 * time.Second
 )
 
-// CPU holds this process to a share of the machine's processors, by the processor time that the kernel says it has used (getrusage(2)),
-// whatever for. It may be used by several goroutines.
+// CPU limits this process to a share of the machine's CPUs, based on its total CPU time (getrusage(2)). It is safe for
+// concurrent use.
 type CPU struct {
-	cores float64 // that may be used
+	cores float64 // the share, in CPUs
 	now   func() (at, used time.Duration)
 
 	mu       sync.Mutex
-	at, used time.Duration // when it was looked at last
-	over     time.Duration // processor time that has been used beyond the share
+	at, used time.Duration // the last reading
+	over     time.Duration // CPU time that has been used beyond the share
 }
 
-// NewCPU is for a share of all processors in percent; nil, which holds nobody, for 0 and for 100 and more.
+// NewCPU returns a limit of percent of all CPUs. For 0, or 100 and above, it returns nil, which never waits.
 func NewCPU(percent int) *CPU {
 	if percent <= 0 || percent >= 100 {
 		return nil
@@ -43,8 +43,8 @@ func newCPU(cores float64, now func() (at, used time.Duration)) *CPU {
 	return c
 }
 
-// Wait returns when more may be used, and says how long that took: at once as long as the share has not been used up. Whoever works calls it
-// every few milliseconds of work.
+// Wait blocks while the share is exceeded, and returns how long it blocked. Call it after every few milliseconds of
+// work.
 func (c *CPU) Wait(ctx context.Context) (waited time.Duration, err error) {
 	if c == nil {
 		return 0, nil
@@ -63,7 +63,7 @@ func (c *CPU) Wait(ctx context.Context) (waited time.Duration, err error) {
 	}
 }
 
-// owes is how much processor time has been used beyond the share, as far as it is to be waited for.
+// owes returns the CPU time used beyond the share, within the caps.
 func (c *CPU) owes() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -74,7 +74,7 @@ func (c *CPU) owes() time.Duration {
 	return c.over
 }
 
-// processorTime is what this process has used, in user and system mode.
+// processorTime returns this process's user and system CPU time.
 func processorTime() time.Duration {
 	var u unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &u) != nil {

@@ -1,6 +1,6 @@
-// Package pace lets a host's programs come first while trees are copied.
+// Package pace gives a host's programs priority over copying.
 //
-// Nice lowers the worker's priority, by the Stance of its work. CPU holds it to a share of the processors: the one that
-// its owner allows (NewCPU), or a small one of what programs are waiting for (Yield). In a cut-over a tree stands
-// still: nobody waits then, and the worker has the priority that it was started with.
+// Nice lowers the worker's priority according to the Stance of its work. CPU limits it to a configured share of the
+// CPUs (NewCPU), or to a small share of the time that programs are waiting for (Yield). During a cut-over a tree is
+// paused, so nothing is limited and the worker runs at its original priority.
 package pace

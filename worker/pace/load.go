@@ -13,8 +13,8 @@ import (
 // mostAsked is how many threads of a cgroup Load looks at.
 const mostAsked = 64
 
-// Load returns how many threads keep wanting each processor, besides the caller and those of a cgroup. Single readings
-// count bursts too, so it returns the lowest of several. That takes some 20 ms on a crowded host.
+// Load returns the runnable threads per CPU, excluding the caller and those in group. It takes the lowest of several
+// readings to ignore bursts, which lasts about 20 ms on a busy host.
 func Load(group string) float64 {
 	const readings, apart = 8, 3 * time.Millisecond
 	load := loadNow(group)

@@ -15,15 +15,15 @@ import (
 // MostNice is the lowest priority there is: setpriority(2).
 const MostNice = 19
 
-// Stance says how urgent a piece of work is. The most urgent that anybody has taken holds for the whole process.
+// Stance is the urgency of a piece of work. The most urgent active stance applies to the whole process.
 type Stance int
 
 // The stances, the least urgent first.
 const (
 	Yielding Stance = iota // copying, while the host's programs come first
-	Pressing               // the same for a move that may take more
+	Pressing               // likewise, with a larger share
 	Closing                // the short rounds before a freeze
-	Hurrying               // a tree stands still
+	Hurrying               // a tree is paused
 	stances
 )
 
@@ -31,11 +31,11 @@ const (
 	// yieldingNice leaves the worker a third of a program's weight. With much less, it would miss its heartbeats on an
 	// overloaded host. Yield does the rest.
 	yieldingNice = 5
-	// longSlice lets any thread that wakes up take the processor at once, from whatever cgroup (Linux 6.12).
+	// longSlice lets any thread that wakes up take the CPU at once, from whatever cgroup (Linux 6.12).
 	longSlice = 20 * time.Millisecond
 )
 
-// priority is what the scheduler is told of a thread.
+// priority holds a thread's scheduling attributes.
 type priority struct {
 	nice  int
 	slice time.Duration // 0 is the kernel's own
@@ -58,8 +58,8 @@ type Nice struct {
 	taken [stances]int
 }
 
-// NewNice takes the nice value for all copying, up to MostNice; 0 leaves it to the stance. If the process may not raise
-// its priority again, that is errs.Forbidden for a value, and nil for 0.
+// NewNice returns a Nice that uses value, up to MostNice, for all copying; 0 lets the stance decide. If the process
+// could not raise its priority again, it fails with errs.Forbidden, or returns nil for a value of 0.
 func NewNice(value int) (*Nice, error) {
 	n := &Nice{of: [stances]priority{
 		Yielding: {min(started+yieldingNice, MostNice), longSlice},
@@ -86,7 +86,7 @@ func mayRaise() bool {
 	return Normally(func() error { return priority{nice: max(started-1, -20)}.set(0) }) == nil
 }
 
-// Take takes a stance until end is called, which may be called again.
+// Take activates a stance until end is called. end is idempotent.
 func (n *Nice) Take(s Stance) (end func()) {
 	if n == nil {
 		return func() {}
@@ -108,8 +108,8 @@ func (n *Nice) count(s Stance, more int) {
 	p.setAll()
 }
 
-// setAll gives every thread of this process the priority. A thread has that of the one that made it: the second pass
-// finds those that were made during the first.
+// setAll applies the priority to every thread. New threads inherit their creator's, so a second pass catches those
+// created during the first.
 func (p priority) setAll() {
 	threads.Lock()
 	defer threads.Unlock()
@@ -141,8 +141,7 @@ func (p priority) set(thread int) error {
 	return unix.SchedSetAttr(thread, attr, 0)
 }
 
-// Normally calls start, which starts another process, with the priority that this one was started with: the other would
-// keep it for good.
+// Normally calls start at this process's original priority, so that a child process does not inherit a lowered one.
 func Normally(start func() error) error {
 	threads.Lock()
 	defer threads.Unlock()
@@ -157,7 +156,7 @@ func Normally(start func() error) error {
 	return start()
 }
 
-// niceOf is a thread's nice value; 0 is the caller's own.
+// niceOf returns a thread's nice value; 0 is the calling thread.
 func niceOf(thread int) int {
 	raw, err := unix.Getpriority(unix.PRIO_PROCESS, thread) // the system call's own answer is 20 - nice
 	if err != nil {

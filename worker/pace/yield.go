@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Shares of a host's processors that copying takes from programs that want them all.
+// The shares of a saturated host's CPUs that copying may use.
 const (
 	yieldingShare = 0.08
 	pressingShare = 0.3
@@ -18,9 +18,9 @@ const (
 // lookEvery is how often Yield reads the pressure.
 const lookEvery = 50 * time.Millisecond
 
-// Yield returns a CPU that counts only the time which this process takes from the processes of these cgroups: what it
-// uses while they want most of the processors, and wait for them. It counts the whole process, so the moves of a host
-// share it. It holds nobody for a stance that does not yield, or where the kernel keeps no pressure (psi=0).
+// Yield returns a CPU that counts only the time taken from these cgroups: what this process uses while they need most
+// of the CPUs and are waiting for them. All moves on a host share that budget. It never waits for a stance that does
+// not yield, or without pressure information (psi=0).
 func Yield(s Stance, groups ...string) *CPU {
 	share, yields := map[Stance]float64{Yielding: yieldingShare, Pressing: pressingShare}[s]
 	if !yields {
@@ -40,11 +40,10 @@ func Yield(s Stance, groups ...string) *CPU {
 	})
 }
 
-// demand is for how long the processes of a cgroup have run, and for how long some have waited for a processor. The
-// latter is an average over the processors.
+// demand is a cgroup's total CPU time and CPU wait time. The wait time is averaged over the CPUs.
 type demand struct{ ran, waited time.Duration }
 
-// taken adds up the processor time that was taken from others.
+// taken adds up the CPU time that was taken from others.
 type taken struct {
 	cores    int
 	at, used time.Duration
@@ -52,8 +51,8 @@ type taken struct {
 	sum      time.Duration
 }
 
-// look takes new readings. Programs that want less than three quarters of the processors wait only to be woken, with
-// or without a copy.
+// look adds new readings. It ignores groups that need less than three quarters of the CPUs, whose waits are just
+// wake-up latency.
 func (t *taken) look(at, used time.Duration, now []demand) {
 	most := time.Duration(0)
 	for i, before := range t.groups {

@@ -1,5 +1,5 @@
-// Package pids says whether a host has the pids free that a tree without a pid namespace needs, and keeps the host's new
-// processes away from them.
+// Package pids checks that the pids of a tree without a pid namespace are free on a host, and keeps new processes from
+// taking them.
 package pids
 
 import (
@@ -13,19 +13,19 @@ import (
 	"drover/worker/stat"
 )
 
-// Counter has the pid that the kernel gave last. The next process gets the next free one.
+// Counter holds the last pid that the kernel assigned. The next process gets the next free one.
 const Counter = "/proc/sys/kernel/ns_last_pid"
 
 // margin is how many processes and threads may begin on a host while a tree comes.
 const margin = 2000
 
-// Host is the pids of a host at one moment.
+// Host is a snapshot of a host's pids.
 type Host struct {
 	used      map[int]string // by whom
 	last, end int            // the counter, and the first number that is no pid
 }
 
-// Read looks at this host. Processes that end meanwhile are left out.
+// Read returns this host's pids. Processes that exit meanwhile are omitted.
 func Read() (Host, error) {
 	last, err1 := number(Counter)
 	end, err2 := number("/proc/sys/kernel/pid_max")

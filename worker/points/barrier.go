@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// mostStill is how long a tree stands still for others that do not yet.
+	// mostStill is how long a frozen tree waits for the others to freeze.
 	mostStill = 2 * time.Second
-	// waitedLong is how long trees may wait for each other before they look once more at what has changed, and mostLaps how often they do.
+	// If trees wait for each other longer than waitedLong, they make another round, up to mostLaps in all.
 	waitedLong = shortLap
 	shortLap   = 100 * time.Millisecond
 	mostLaps   = 3
 )
 
-// Barrier has the restore points of several trees be of one instant, at which all of them stand still. It breaks when a tree fails or is late: then the
-// others go on, each by itself, and their points are not of one instant.
+// Barrier synchronises the restore points of several trees, so that there is one instant at which all are frozen. It
+// breaks if a tree fails or is late; the others then continue separately, without a shared instant.
 type Barrier struct {
 	parties int
 	broken  chan struct{} // closed when it breaks
@@ -35,12 +35,12 @@ type phase struct {
 	all         chan struct{}
 }
 
-// NewBarrier makes a barrier for so many trees.
+// NewBarrier returns a barrier for the given number of trees.
 func NewBarrier(parties int) *Barrier {
 	return &Barrier{parties: parties, broken: make(chan struct{})}
 }
 
-// Party is one tree at a Barrier. That of a tree which shares its instants with no other is nil, and never waits.
+// Party is one tree at a Barrier. A tree that is protected alone has a nil Party, which never waits.
 type Party struct {
 	b    *Barrier
 	name string
@@ -51,8 +51,8 @@ type Party struct {
 // Party returns a tree's part in the barrier.
 func (b *Barrier) Party(name string) *Party { return &Party{b: b, name: name} }
 
-// Ready waits until all trees could be frozen. again says that the first has waited so long that all should look once more at what has changed, and come
-// back.
+// Ready waits until all trees are ready to freeze. If the first has waited too long, it returns true: all should make
+// another round and call Ready again.
 func (p *Party) Ready(ctx context.Context) (again bool) {
 	if p == nil {
 		return false
@@ -65,14 +65,14 @@ func (p *Party) Ready(ctx context.Context) (again bool) {
 	return p.laps < mostLaps && s.last.Sub(s.first) > waitedLong
 }
 
-// Still says that the tree stands still.
+// Still signals that the tree is frozen.
 func (p *Party) Still() {
 	if p != nil {
 		p.arrive()
 	}
 }
 
-// Instant waits until all trees stand still, and returns since when they do. If they do not, it returns the tree's own instant.
+// Instant waits until all trees are frozen, and returns when the last one froze. If the barrier breaks, it returns own.
 func (p *Party) Instant(ctx context.Context, own time.Time) time.Time {
 	if p == nil {
 		return own
@@ -89,7 +89,7 @@ func (p *Party) Instant(ctx context.Context, own time.Time) time.Time {
 	return own
 }
 
-// Whole says that the tree's point is whole where it is kept, and waits until that is so of all. It fails if they are not of one instant.
+// Whole signals that the tree's point is stored, and waits until all are. It fails if they do not share an instant.
 func (p *Party) Whole(ctx context.Context) error {
 	if p == nil || p.wait(ctx, p.arrive()) {
 		return nil
@@ -102,7 +102,7 @@ func (p *Party) Whole(ctx context.Context) error {
 	return p.b.cause
 }
 
-// Fail says that there is no point of the tree this time.
+// Fail breaks the barrier because this tree's point has failed.
 func (p *Party) Fail(err error) {
 	if p != nil {
 		p.b.fail(errs.New(errs.KindOf(err), "%s, whose points are to be of the same instants: %w", p.name, err).WithNext("%s", errs.NextOf(err)))
@@ -132,7 +132,7 @@ func (b *Barrier) phaseLocked(n int) *phase {
 	return b.phases[n-1]
 }
 
-// arrive comes to the next phase, which is over when all have. At a broken barrier none is.
+// arrive enters the next phase, which ends when all parties have. No phase ends once the barrier is broken.
 func (p *Party) arrive() *phase {
 	p.b.mu.Lock()
 	defer p.b.mu.Unlock()

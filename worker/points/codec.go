@@ -9,7 +9,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Changes are one stream of S2 or of zstd. S2 takes less processor time; zstd makes them smaller, for slow links.
+// Changes are one stream of S2 or of zstd. S2 takes less CPU time; zstd makes them smaller, for slow links.
 
 const (
 	s2First = 0xff // the first byte of a stream; zstd's is 0x28
@@ -18,7 +18,7 @@ const (
 	slowLink = 30 << 20
 )
 
-// isSlow says whether the link that a point has just gone over is worth zstd.
+// isSlow reports whether the link that a point has just gone over is worth zstd.
 func (s *sending) isSlow() bool { return float64(s.frames.n) < slowLink*s.waited.Seconds() }
 
 // compressed returns a writer of changes to all of them.

@@ -20,14 +20,14 @@ import (
 	"drover/worker/mirror"
 )
 
-// The second copy of a workload follows the log, so that the newest point can be restored at once. Now and then it is put on the disk and becomes the
-// base. Then the old base follows, and the changes that both have are removed.
+// A workload's second copy follows the log, so that the newest point can be restored at once. Occasionally it is
+// flushed and becomes the base. The old base then catches up, and the changes that both have are removed.
 
 const (
 	olderPrefix = "older-"
 	sizeEvery   = time.Minute // the size of a point is looked at again after that
-	// A copy becomes the base when the log has that many bytes, and as many as a part of the point. A log that has many times that cannot be followed:
-	// the next point comes whole.
+	// The log is folded once it reaches both leastLog bytes and 1/logPart of the point. At mostLogs times that size the
+	// copy cannot keep up, and the next point is sent whole.
 	leastLog = 64 << 20
 	logPart  = 2
 	mostLogs = 4
@@ -38,7 +38,7 @@ var (
 	errNoKey = errors.New("the key of the changes is not known yet")
 )
 
-// follow has a task bring the second copy of a workload up to date.
+// follow updates a workload's second copy in the background.
 func (s *Store) follow(k *kept) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,7 +66,8 @@ func (s *Store) mustFollow(k *kept) bool {
 	return k.copier
 }
 
-// bringNewest brings the second copy to the newest point that is not apart, and keeps older points by the rule. k.copying is held.
+// bringNewest brings the second copy to the newest point that is not apart, and keeps older points by the rule.
+// k.copying is held.
 func (s *Store) bringNewest(k *kept) error {
 	s.mu.Lock()
 	base, n, key := k.sides[k.base].point, k.shared(), k.key
@@ -111,7 +112,7 @@ func (k *kept) reached() int {
 	return -1
 }
 
-// bring makes the second copy what the first n changes lead to. k.copying is held.
+// bring updates the second copy to the base plus the first n changes. The caller holds k.copying.
 func (s *Store) bring(k *kept, n int, key *atrest.Key) error {
 	s.mu.Lock()
 	from, base, to := k.sides[k.base].dir, *k.sides[k.base].point, k.copy()
@@ -193,8 +194,8 @@ func (s *Store) removeChanges(all []changes) {
 	}
 }
 
-// rebase puts the second copy on the disk, if it is newer than the base, and makes it the base. It returns the changes that the old one lacks, which are
-// the caller's to remove. k.copying is held.
+// rebase puts the second copy on the disk, if it is newer than the base, and makes it the base. It returns the changes
+// that the old one lacks, which are the caller's to remove. k.copying is held.
 func (s *Store) rebase(k *kept) ([]changes, error) {
 	s.mu.Lock()
 	to, n, p := k.copy(), 0, workerapi.Point{}
@@ -217,7 +218,8 @@ func (s *Store) rebase(k *kept) ([]changes, error) {
 	return done, nil
 }
 
-// settle has the newest point that is not apart be a side by itself, on the disk. key opens the changes, if the store does not know theirs. k.copying is held.
+// settle makes the newest point that is not apart a complete side on disk. key decrypts the changes if the store does
+// not have their key. The caller holds k.copying.
 func (s *Store) settle(k *kept, key *atrest.Key) error {
 	s.mu.Lock()
 	n := k.shared()
@@ -236,8 +238,8 @@ func (s *Store) settle(k *kept, key *atrest.Key) error {
 	return err
 }
 
-// fold makes the second copy the base and has the old base follow: by the changes, or as a new copy if that is
-// faster. A recovery waits for it. k.copying is held.
+// fold makes the second copy the base, and updates the old base by replaying or copying, whichever is faster. A
+// recovery waits for it. The caller holds k.copying.
 func (s *Store) fold(k *kept, key *atrest.Key) error {
 	done, err := s.rebase(k)
 	if err != nil {
@@ -290,7 +292,7 @@ func applyTo(ctx context.Context, dir string, key *atrest.Key, changes io.Reader
 	}
 }
 
-// copyPoint makes a directory equal to that of a whole point, but that it does not say so.
+// copyPoint copies a point's directory, except the state file that marks it complete.
 func copyPoint(ctx context.Context, from, to string, size int64) error {
 	if err := errors.Join(discard(to), os.MkdirAll(to, 0o700)); err != nil {
 		return err
@@ -334,8 +336,8 @@ func (s *Store) warn(what string, args ...any) {
 	}
 }
 
-// keepOlder keeps the point that the first n changes lead to, which the second copy has, for when it is not the newest any more, if the rule wants it, and
-// removes those that it wants no more. Who wants to restore comes first. k.copying is held.
+// keepOlder applies the retention rule: it saves the point after n changes, which the second copy holds, if the rule
+// wants it, and removes those no longer wanted. A waiting restore interrupts it. The caller holds k.copying.
 func (s *Store) keepOlder(k *kept, n int) {
 	ctx, stop := context.WithCancel(s.ctx)
 	defer stop()

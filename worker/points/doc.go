@@ -1,16 +1,17 @@
-// Package points keeps restore points: copies of a running tree on other hosts, each of one instant, from which the workload is started again
-// when its host is gone.
+// Package points keeps restore points: snapshots of a running tree on other hosts, from which the workload is recovered
+// if its host is lost.
 //
-// On the tree's host a Guard has a point taken every so often and sends it. On the host that keeps points a Store takes it in. What is sent
-// is what has changed since the point before: a series of passes of worker/mirror over the parts of a copy (Layout), which are the tree's files,
-// its memory as files (Memory), and CRIU's images of everything else.
+// On the tree's host a Guard periodically takes a point and sends it. On the receiving host a Store keeps it. Only the
+// changes since the previous point are sent, as passes of worker/mirror over the parts of a copy (layout.go): the
+// tree's files, its memory as a file (Memory), and CRIU's images of everything else.
 //
-// A Store has a base of each workload, which is whole on the disk, a log of the changes since (log.go), and a second copy, which follows the log
-// (copies.go). A new point counts once its changes are in the log and their digest agrees. So there is a whole point at any instant, whatever is cut
-// short, and a point costs what has changed.
+// For each workload a Store has a complete base on disk, a log of later changes (log.go), and a second copy that
+// follows the log (copies.go). A new point counts once its changes are in the log and their digest matches. So a
+// complete point exists after any interruption, and a point costs only what has changed.
 //
-// Points of several workloads can be of one instant: together.go has them taken, and Barrier has their trees stand still at once. Such a point replaces the
-// one before only when its source has said that all have theirs.
+// Points of several workloads can share an instant: together.go takes them together, and Barrier makes their freezes
+// overlap. Such a point is "apart", and does not replace the previous one, until its source confirms that all were
+// stored.
 //
-// Start with guard.go and store.go, side by side; wire.go has what goes between them.
+// Start with guard.go and store.go; wire.go defines the protocol between them.
 package points

@@ -28,8 +28,8 @@ func keyOf(dir string) string {
 	return string(id)
 }
 
-// KeyFor returns the key by which the files of a checkpoint are read: nil if they are plain, as those of all but restore points are. secret is what came
-// with the order to restore it.
+// KeyFor returns the key for a checkpoint's files, or nil if they are not encrypted. Only restore points can be. secret
+// comes from the restore order.
 func KeyFor(dir string, secret atrest.Secret) (*atrest.Key, error) {
 	id := keyOf(dir)
 	if id == "" {

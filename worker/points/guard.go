@@ -19,33 +19,33 @@ import (
 
 // Taker takes the points of one tree, one after the other.
 type Taker interface {
-	// Take writes to out what brings copies from the point before to a new one; the first time, all of it. Once it fails the Taker is of no more use.
-	// with has the point be of one instant with those of other trees.
+	// Take writes to out the changes from the previous point to a new one, or everything on the first call. After an
+	// error the Taker is unusable. with synchronises the point with those of other trees.
 	Take(ctx context.Context, out io.Writer, with *Party) (Taken, error)
 	Close()
 }
 
-// ErrOver is why no points are taken any more of a workload that does not run on this host.
+// ErrOver means that the workload no longer runs on this host, so no more points are taken.
 var ErrOver = errors.New("it does not run here any more")
 
-// Taken says how a point was taken.
+// Taken describes a point that was taken.
 type Taken struct {
 	Time   time.Time     // its instant
-	Pause  time.Duration // for which the tree stood still
+	Pause  time.Duration // how long the tree was paused
 	Output *HeldOutput   // nil unless the point has the connections
 }
 
-// GuardConfig is what a Guard needs of others.
+// GuardConfig holds a Guard's dependencies.
 type GuardConfig struct {
 	Host string // this one
-	// Taker begins to take the points of a workload that runs here.
+	// Taker returns a Taker for a local workload.
 	Taker func(ctx context.Context, name string) (Taker, error)
 	// Dial opens a channel to a host that keeps points.
 	Dial func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error)
 	Log  *slog.Logger
 }
 
-// Guard has points taken of the workloads of this host that are protected. All methods may be called from several goroutines.
+// Guard takes the restore points of this host's protected workloads. It is safe for concurrent use.
 type Guard struct {
 	cfg   GuardConfig
 	ctx   context.Context // ends with Close
@@ -83,7 +83,7 @@ type guarded struct {
 	resting map[string]time.Time
 }
 
-// restAfterPause is how long after Pause no point is begun: by then the workload says that it is being moved.
+// restAfterPause is how long no point starts after Pause. By then the workload's state shows the migration.
 const restAfterPause = 5 * time.Second
 
 // firstRetry is how soon a point that failed is taken again. It doubles each time, up to the protection's interval.
@@ -96,13 +96,13 @@ func NewGuard(cfg GuardConfig) *Guard {
 	return g
 }
 
-// Close ends the taking of points. Those that other hosts have stay.
+// Close stops taking points. Those already stored are kept.
 func (g *Guard) Close() {
 	g.end()
 	g.tasks.Wait()
 }
 
-// Protect begins to take points of a workload, or goes on by another order.
+// Protect starts taking points of a workload, or replaces its order.
 func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	if err := checkOrder(name, order); err != nil {
 		return err
@@ -149,7 +149,7 @@ func checkOrder(name string, order workerapi.Protection) error {
 	return nil
 }
 
-// Unprotect ends the taking of points of a workload, and returns when nothing of it is left in the tree.
+// Unprotect stops taking points of a workload, and waits until the taker has detached from the tree.
 func (g *Guard) Unprotect(ctx context.Context, name string) error {
 	g.mu.Lock()
 	w := g.all[name]
@@ -167,7 +167,7 @@ func (g *Guard) Unprotect(ctx context.Context, name string) error {
 	}
 }
 
-// Pause ends a point that is being taken, and lets go of the tree: it is about to be moved. Points are taken again once it runs here.
+// Pause cancels the current point and detaches from a tree that is about to move. Points resume if it runs here again.
 func (g *Guard) Pause(name string) {
 	g.mu.Lock()
 	w := g.all[name]
@@ -185,7 +185,7 @@ func (g *Guard) Pause(name string) {
 	}
 }
 
-// Status says how the taking of a workload's points goes, nil if none are taken.
+// Status returns the status of a workload's points, or nil if none are taken.
 func (g *Guard) Status(name string) *workload.Points {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -288,8 +288,8 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	return next
 }
 
-// point takes a point and sends it to the hosts that are to keep it. With an error that is errApart, some of them have it and others not; with
-// one that is errAlone, other workloads have none of its instant.
+// point takes a point and sends it to its hosts. errApart means that only some hosts have it, and errAlone that the
+// other workloads have no point of the same instant.
 func (g *Guard) point(
 	ctx context.Context, w *guarded, order workerapi.Protection, with *Party,
 ) (taken Taken, sent int64, err error) {
@@ -348,8 +348,8 @@ func (g *Guard) point(
 	return taken, sent, err
 }
 
-// restHost is how long a host that could not take a point is left alone, unless it is the only one: it may need all that there is, and the others would
-// get that again, too.
+// restHost is how long a host that failed to take a point is skipped, unless it is the only one. It may need a full
+// point, which all the others would then receive too.
 const restHost = time.Minute
 
 func (w *guarded) rest(host string) {
@@ -359,7 +359,7 @@ func (w *guarded) rest(host string) {
 	w.resting[host] = time.Now().Add(restHost)
 }
 
-// errNotBegun says that nobody took a point: the next one can still be to the last.
+// errNotBegun means that no point was started, so the next can still be incremental.
 var errNotBegun = errors.New("no host takes a point")
 
 // errApart says that not every host has the new point that should have it.
@@ -368,8 +368,8 @@ var errApart = errors.New("a host does not have the newest point")
 // dialTime is how long a host may take to be reached: the others wait for it.
 const dialTime = 5 * time.Second
 
-// offer tells every host what comes, and returns those that take it. lacking says why others do not. It fails if there are none, and with errAll if one
-// does not have the last point.
+// offer tells every host what comes, and returns those that take it. lacking says why others do not. It fails if there
+// are none, and with errAll if one does not have the last point.
 func (g *Guard) offer(ctx context.Context, w *guarded, order workerapi.Protection) (all []*sending, lacking, err error) {
 	what := offer{
 		Workload: w.name, Epoch: order.Epoch, Source: g.cfg.Host, Base: w.base, Keep: order.Keep, With: order.With, Key: order.Key,
@@ -432,7 +432,7 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// letGo lets go of the tree: the next point is a first one. w.hands is held.
+// letGo detaches from the tree, so the next point is a full one. The caller holds w.hands.
 func (w *guarded) letGo() {
 	if w.taker != nil {
 		w.taker.Close()

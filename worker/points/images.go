@@ -14,8 +14,8 @@ import (
 	"drover/worker/mirror"
 )
 
-// SendImages writes every file of a directory to out, whole, as CRIU's images of a point. gone are names that the point before had and this
-// one has not.
+// SendImages writes every file in dir to out as a point's images, and returns their names. gone lists the previous
+// point's names; those that no longer exist are dropped.
 func SendImages(out io.Writer, dir string, gone []string) (names []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -70,8 +70,8 @@ func sendFile(steps *mirror.Steps, path string) error {
 	return nil
 }
 
-// Assemble writes to out, a directory without images, those of a point, from dir, with its memory in them, as CRIU restores them. With lazily it leaves
-// out what Index has.
+// Assemble combines a point's images in dir with its memory into restorable images in out, which must have none yet.
+// With lazily it omits the pages that Index lists.
 func (k Kept) Assemble(dir, out string, lazily bool) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -103,7 +103,8 @@ func (k Kept) Assemble(dir, out string, lazily bool) error {
 	return nil
 }
 
-// assemble writes the images of one space: pages that CRIU has written come from its images, those that it has left out from the memory.
+// assemble writes the images of one space: pages that CRIU has written come from its images, those that it has left out
+// from the memory.
 func assemble(dir, out string, s image.Space, number uint32, memory *reader, lazily bool) (err error) {
 	id, entries, err := image.ReadPagemap(dir, s)
 	if err != nil {

@@ -10,10 +10,10 @@ import (
 	"drover/worker/mirror"
 )
 
-// Numbers of the volumes in which a point's stream has what is no file of the tree. The tree's own are those of its volumes, from 0 on, and Output.
+// Special volume numbers in a point's stream. The tree's own volumes count from 0.
 const (
 	Output = -1
-	Tmpfs  = -2 // the tree's own file systems in memory: this one and those below it
+	Tmpfs  = -2 // the tree's first tmpfs; further ones count down
 	memory = -1000
 	images = -1001
 	whole  = -1002 // all of a point's directory but what the store notes
@@ -27,10 +27,11 @@ const (
 	keyFile   = "key-id" // says by which key the content is encrypted; there is none if it is plain
 )
 
-// Apart says whether a name in a point's directory is one that no other checkpoint has: of the memory, or of what the store notes.
+// Apart reports whether a name in a point's directory is specific to restore points: the memory, or the store's own
+// files.
 func Apart(name string) bool { return name == memoryDir || name == stateFile || name == keyFile }
 
-// CopyPath returns where in a point's directory the files of a volume of the tree are.
+// CopyPath returns the path of a volume's files within a point's directory.
 func CopyPath(volume int) string {
 	if volume == Output {
 		return filepath.Join(Files, "output")

@@ -18,8 +18,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// A point is on the disk as soon as its changes are: they are written one after the other, into a file as they have come. To write each changed page into
-// its place takes several times as long, so that is done now and then, for all that has changed meanwhile.
+// A point is durable as soon as its changes are, which are written sequentially as received. Writing each page to its
+// place takes several times longer, so that is done only occasionally, for many changes at once.
 
 const (
 	logPrefix = "changes" // of all files of the log; a release before it had one called so
@@ -36,7 +36,7 @@ type changes struct {
 	Size int64     `json:"size"` // in bytes; the file may be longer
 }
 
-// changesState is what stands beside the file of changes that are whole.
+// changesState is the sidecar file that marks a changes file complete.
 type changesState struct {
 	Format int `json:"format"`
 	changes
@@ -108,14 +108,15 @@ func readChanges(path string) (changes, error) {
 	return c.changes, nil
 }
 
-// write says beside the changes that they are whole.
+// write marks the changes complete.
 func (c changes) write() error { return writeJSON(c.Dir+logState, changesState{changesFormat, c}) }
 
 func (c changes) remove() error {
 	return errors.Join(os.Remove(c.Dir+logState), os.Remove(c.Dir))
 }
 
-// appendChanges takes in the changes that follow the newest point, and returns when they are on the disk. The caller has the turn.
+// appendChanges takes in the changes that follow the newest point, and returns when they are on the disk. The caller
+// has the turn.
 func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p workerapi.Point, err error) {
 	path := filepath.Join(k.dir, logPrefix+"-new")
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)

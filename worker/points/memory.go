@@ -16,23 +16,24 @@ import (
 	"drover/worker/mirror"
 )
 
-// The memory of a tree is one file in a point, with holes. It has a place of a GiB for each GiB of addresses in which a space has memory (Part); a page
-// lies there as it does in that GiB.
+// A point stores a tree's memory in one sparse file. Each GiB of a space's addresses that has memory (a Part) gets a 1
+// GiB slot, in which pages keep their offsets.
 const (
 	part  = 1 << 30
 	group = 512 // pages whose digests are kept together
 	pages = "pages"
 )
 
-// Part says which GiB of which space has a place.
+// Part maps one GiB of a space to its slot in the memory file.
 type Part struct {
 	Kind   image.SpaceKind `json:"kind"`
 	ID     uint64          `json:"id"`
-	Number uint64          `json:"number"` // of the GiB
-	Place  int             `json:"place"`  // in the file, from 0 on
+	Number uint64          `json:"number"` // the address in GiB
+	Place  int             `json:"place"`  // the slot, from 0
 }
 
-// Memory knows by digest what the copies have of a tree's memory, and sends what differs. It is used by one goroutine at a time.
+// Memory tracks the digests of the pages that the copies have, and sends those that differ. It is not safe for
+// concurrent use.
 type Memory struct {
 	digests *blocksum.Summer
 	zeros   blocksum.Sum
@@ -58,14 +59,14 @@ type held struct {
 // sums are the digests of a part's pages, by group. The zero sum stands for a page that the copies do not have.
 type sums map[int]*[group]blocksum.Sum
 
-// NewMemory returns one whose copies are empty.
+// NewMemory returns a Memory whose copies are empty.
 func NewMemory() *Memory {
 	m := &Memory{digests: blocksum.New(blocksum.Best(), blocksum.NewKey()), parts: map[partID]*held{}}
 	m.zeros = m.digests.Sum(make([]byte, image.PageSize))
 	return m
 }
 
-// Begin has what follows written to out, as one pass.
+// Begin starts a pass that writes to out.
 func (m *Memory) Begin(out io.Writer) (err error) {
 	m.open = false
 	m.out, err = mirror.NewSteps(out, memory)
@@ -198,7 +199,7 @@ func (s sums) set(page int, sum blocksum.Sum) {
 	s[page/group][page%group] = sum
 }
 
-// Trim takes away from the copies what the spaces do not have any more. has lists for each space what it has.
+// Trim removes from the copies the memory that is not listed in has.
 func (m *Memory) Trim(has map[image.Space][]image.Entry) error {
 	for p, known := range m.parts {
 		there := groupsOf(has[p.space], p.n)
@@ -252,14 +253,14 @@ func openMemory(k Kept) (*reader, error) {
 	return r, err
 }
 
-// Kept is the memory that a point has.
+// Kept is a stored point's memory.
 type Kept struct {
 	Dir   string // of the point
 	Key   *atrest.Key
 	Parts []Part
 }
 
-// OpenPages opens its file for reading.
+// OpenPages opens the memory file for reading.
 func (k Kept) OpenPages() (*os.File, error) { return os.Open(filepath.Join(k.Dir, memoryDir, pages)) }
 
 // offset returns where a page is in the file; pages of zeros may have no place.
@@ -285,7 +286,8 @@ func (r *reader) close() {
 	}
 }
 
-// Index says where in the file the memory is that a restore may leave for later: private memory that CRIU has not written. dir has the images.
+// Index returns the file offsets of the pages that a filler can supply: private memory that CRIU did not dump. dir
+// holds the images.
 func (k Kept) Index(dir string) (lazy.Index, error) {
 	r, err := openMemory(k)
 	if err != nil {
@@ -320,7 +322,7 @@ func (k Kept) Index(dir string) (lazy.Index, error) {
 	return index, nil
 }
 
-// deferred says whether memory may be put in place when the tree has been rebuilt.
+// deferred reports whether memory may be put in place when the tree has been rebuilt.
 func deferred(s image.Space, e image.Entry) bool {
 	return s.Kind == image.Process && e.Flags&image.PELazy != 0 && e.Flags&image.PEPresent == 0
 }

@@ -26,8 +26,8 @@ type MoveConfig struct {
 	Dial func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error)
 }
 
-// Move sends all points that this host keeps of a workload to another host, as they lie here, and removes them here once the other host has all.
-// Repeated, it goes on with those that are missing there.
+// Move sends all of a workload's points to another host as they are stored, and removes them here once it has all. A
+// repeated call sends only the missing ones.
 func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 	k := s.of(name)
 	k.copying.Lock()

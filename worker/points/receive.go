@@ -16,7 +16,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Receive takes in a point that a worker sends by that certificate, and returns when the connection has served.
+// Receive receives one point on conn. sent comes from the sender's certificate.
 func (s *Store) Receive(ctx context.Context, sent pki.Transfer, conn net.Conn) error {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	var o offer
@@ -93,7 +93,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	return s.awaitVerdict(k, p, conn)
 }
 
-// follows says whether an offer's changes are to the newest point, and under the same key. Store.mu is held.
+// follows reports whether an offer's changes are to the newest point, and under the same key. Store.mu is held.
 func (k *kept) follows(o offer, key *atrest.Key) bool {
 	newest := k.newest()
 	return newest != nil && newest.Time.Equal(o.Base) && newest.Epoch == o.Epoch && keyOf(k.sides[k.base].dir) == key.ID()
@@ -104,8 +104,8 @@ func (o offer) point(at time.Time, size int64) workerapi.Point {
 	return workerapi.Point{Workload: o.Workload, Epoch: o.Epoch, Source: o.Source, Time: at, Bytes: size, With: o.With, Apart: len(o.With) > 0}
 }
 
-// awaitVerdict waits for the word that the point shares its instant with those of other workloads. If the source dies meanwhile, nobody here knows: then
-// the others may have theirs or not, and this workload has both.
+// awaitVerdict waits for confirmation that the point shares its instant with the other workloads' points. If the source
+// dies first, that stays unknown, and the previous point is kept too.
 func (s *Store) awaitVerdict(k *kept, p workerapi.Point, conn net.Conn) error {
 	var v verdict
 	if err := hear(conn, &v); err != nil || !v.Shared {
@@ -130,7 +130,8 @@ func (s *Store) awaitVerdict(k *kept, p workerapi.Point, conn net.Conn) error {
 	return s.write(p.Dir, p)
 }
 
-// receiveWhole takes in a point that does not follow another one, and returns when it is on the disk. The caller has the turn.
+// receiveWhole takes in a point that does not follow another one, and returns when it is on the disk. The caller has
+// the turn.
 func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.Key, conn net.Conn, in *frames) (p workerapi.Point, err error) {
 	s.mu.Lock()
 	first := k.newest() == nil
@@ -186,7 +187,8 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 	return p, nil
 }
 
-// spare returns the side that a whole point may replace, locked: the other one has the newest point, or the last one that is not apart.
+// spare returns the side that a whole point may replace, locked: the other one has the newest point, or the last one
+// that is not apart.
 func (s *Store) spare(k *kept, key *atrest.Key) (*side, error) {
 	k.copying.Lock()
 	defer k.copying.Unlock()

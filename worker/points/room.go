@@ -10,7 +10,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// diskKept is the share of the disk that points leave free: one part of so many.
+// diskKept makes points leave 1/diskKept of the disk free.
 const diskKept = 20
 
 // excess returns by how much all points take more than they may; 0 if they do not.
@@ -44,10 +44,10 @@ func (s *Store) taken() (bytes int64) {
 	return bytes
 }
 
-// Full says that this host keeps points of no further workload.
+// Full reports whether there is no room for another workload's points.
 func (s *Store) Full() bool { return s.excess() > 0 }
 
-// checkRoom refuses to begin with the points of a workload for which there is no room. size is how much the first one takes, 0 while that is not known.
+// checkRoom refuses a workload's first point if there is no room. size is 0 while it is unknown.
 func (s *Store) checkRoom(size int64) error {
 	const next = "protect the workload on another host, or "
 	if has := s.taken(); s.Limit > 0 && has+2*size > s.Limit {

@@ -26,7 +26,7 @@ import (
 
 // Store keeps the restore points that other hosts send. All methods may be called from several goroutines.
 type Store struct {
-	// Limit is how many bytes of the disk all points may take together; 0 is all but a part that stays free. It is set before the first call.
+	// Limit caps the disk bytes of all points; 0 allows all but a reserve. Set it before the first call.
 	Limit int64
 
 	dir   string
@@ -42,14 +42,16 @@ type Store struct {
 	used map[string]int   // how many use an older point, by its directory
 }
 
-// kept are the points of one workload: a base, which is on the disk, the changes that have come since, and a second copy that follows them.
+// kept are the points of one workload: a base, which is on the disk, the changes that have come since, and a second
+// copy that follows them.
 type kept struct {
 	dir string
-	// turn is held, as a token, by who receives or removes points.
+	// turn is the lock for receiving or removing points.
 	turn chan struct{}
-	// copying is held by who changes the sides or removes from the log, after turn. A side's use is waited for only by who has both.
+	// copying is the lock for changing the sides or shortening the log, taken after turn. Blocking on a side's use lock
+	// requires both.
 	copying sync.Mutex
-	looked  time.Time // at the size of a side, which takes long with many files; who holds copying uses it
+	looked  time.Time // when a side was last measured, which is slow; guarded by copying
 	// copied is how long the last copy of a side took, replayed how long the changes since the base did; likewise.
 	copied, replayed time.Duration
 
@@ -65,7 +67,8 @@ type kept struct {
 	key    *atrest.Key     // of the sides and the log, once an offer has brought it
 	copier bool            // a task brings the second copy up to date
 	again  bool            // it has to look again
-	// waiting are those who need copying to restore from a point: no older one is copied meanwhile, and stop ends the copying that is under way.
+	// waiting counts the restores that wait for copying. No older point is saved meanwhile, and stop cancels one in
+	// progress.
 	waiting int
 	stop    context.CancelFunc
 }
@@ -73,13 +76,13 @@ type kept struct {
 // side is one of the two copies of a workload.
 type side struct {
 	dir string
-	// use is held for reading by who restores from the side, and for writing by who changes it.
+	// use is read-locked to restore from the side, and write-locked to change it.
 	use sync.RWMutex
 	// point is what it has; nil if it is not whole. Guarded by Store.mu.
 	point *workerapi.Point
 }
 
-// OpenStore opens the store in a directory of this host, which is made if there is none. What was not whole is removed.
+// OpenStore opens the store in dir, creating it if needed, and removes incomplete points.
 func OpenStore(dir string, log *slog.Logger) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, errs.New(errs.Failed, "make the directory of restore points: %w", err)
@@ -98,7 +101,7 @@ func OpenStore(dir string, log *slog.Logger) (*Store, error) {
 	return s, nil
 }
 
-// Close ends what the store does in the background, and puts the newest points on the disk as a whole: then a restart need not go through their changes.
+// Close stops background work and flushes the newest points as bases, so that a restart need not replay their changes.
 func (s *Store) Close() {
 	s.mu.Lock()
 	s.end() // no task is begun from here on
@@ -174,7 +177,7 @@ func formatOf(dir string) int {
 	return encryptedFormat
 }
 
-// state is what stands in the directory of a point that is whole and on the disk.
+// state is the file that marks a point's directory complete and flushed.
 type state struct {
 	Format int `json:"format"`
 	workerapi.Point
@@ -197,7 +200,7 @@ func readState(dir string) (s state, err error) {
 	return s, err
 }
 
-// writePoint says that a directory has a whole point, once all of it is on the disk.
+// writePoint flushes a point's directory and marks it complete.
 func writePoint(dir string, p workerapi.Point) error { return writeState(dir, state{formatOf(dir), p}) }
 
 func writeState(dir string, s state) error {
@@ -221,7 +224,7 @@ func writeJSON(path string, v any) error {
 	return durable.Replace(path, b)
 }
 
-// breakPoint says that a directory has no whole point, before it is changed.
+// breakPoint marks a point's directory incomplete before it is changed.
 func breakPoint(dir string) error {
 	err := os.Remove(filepath.Join(dir, stateFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -264,8 +267,8 @@ func compare(a, b workerapi.Point) int {
 	return a.Compare(b)
 }
 
-// points returns the points of a workload, the newest first: the newest one that is of one instant with those of other workloads, if it should be, those
-// after it, and the older ones that are kept. Store.mu is held.
+// points returns a workload's points, newest first: any that are still apart, the newest that is not, and the retained
+// older ones. The caller holds Store.mu.
 func (k *kept) points() (all []workerapi.Point) {
 	i := len(k.log) - 1
 	for ; i >= 0 && k.log[i].Apart; i-- {
@@ -298,7 +301,7 @@ func (s *Store) Points(name string) []workerapi.Point {
 	return nil
 }
 
-// Summary says of each workload which points are here.
+// Summary summarises the stored points of each workload.
 func (s *Store) Summary() (out []workerapi.KeptPoints) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -318,8 +321,9 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 	return out
 }
 
-// Use returns the directory in which the point is that Points says is in dir, and keeps it from being changed until release is called. It refuses one that
-// is there no more. A directory that is no point's is let be. secret is the workload's: the point may have to be put together.
+// Use locks the point that Points listed at dir against changes until release is called, and returns its actual
+// directory. It fails if the point is gone, and returns a directory outside the store unchanged. secret is the
+// workload's key, needed if changes must be replayed first.
 func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func(), err error) {
 	if filepath.Dir(filepath.Dir(dir)) != filepath.Clean(s.dir) {
 		return dir, func() {}, nil
@@ -371,7 +375,8 @@ func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func()
 	return side.dir, s.releases(k, side), nil
 }
 
-// leads returns how many changes lead to the point that Points says is in dir: 0 if that is a side's own. Store.mu is held.
+// leads returns how many changes lead to the point that Points says is in dir: 0 if that is a side's own. Store.mu is
+// held.
 func (k *kept) leads(dir string) int {
 	if dir == k.sides[k.base].dir {
 		return 0

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Workloads whose points are to be of one instant have them taken together, by the loop of the first of them. A point counts once all have theirs. Then the
-// newest ones are of one instant at any time, whatever fails.
+// Workloads whose points must share an instant are handled together, by the first one's loop. A point counts only once
+// all have theirs, so the newest valid points always share an instant.
 
 var (
 	errMoved       = errors.New("the workload is being moved")
@@ -59,8 +59,8 @@ func (g *Guard) round(w *guarded) (next time.Time) {
 	return slices.MinFunc(again, time.Time.Compare) // one that has failed is tried again sooner
 }
 
-// together returns those whose points are taken with w's, by name, w among them. missing are those that its order names and that have no such order
-// themselves, yet or any more: no point is taken until the coordinators have told all the same.
+// together returns w's group, sorted by name. missing lists the members that lack a matching order; no point is taken
+// until the coordinators have sent the same to all.
 func (g *Guard) together(w *guarded) (all []*guarded, missing []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -90,7 +90,7 @@ func share(ctx context.Context, all []*sending, with *Party) error {
 	err := with.Whole(ctx)
 	for _, s := range all {
 		if s.err == nil {
-			_ = say(s.conn, verdict{Shared: err == nil}) // who does not hear it keeps the point before, too
+			_ = say(s.conn, verdict{Shared: err == nil}) // a host that misses it keeps the previous point too
 		}
 	}
 	if err != nil {

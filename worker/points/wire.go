@@ -18,21 +18,22 @@ import (
 	"drover/internal/retention"
 )
 
-// A point goes over a connection of its own: an offer, the answer to it, the changes, the last word, and the answer to that. If it shares its instant
-// with points of other workloads, a verdict follows. Offers, last words, answers and verdicts are JSON after their length. The changes are passes of worker/mirror, compressed (codec.go), in frames after their length; a frame of length 0
-// ends them.
+// Each point uses its own connection: offer, answer, changes, trailer (type last), answer. A point that shares its
+// instant with others ends with a verdict. Messages are length-prefixed JSON. The changes are compressed passes of
+// worker/mirror (codec.go) in length-prefixed frames, ended by an empty frame.
 
-// offer says what comes.
+// offer announces a point.
 type offer struct {
 	Workload string          `json:"workload"`
 	Epoch    migration.Epoch `json:"epoch"`
 	Source   string          `json:"source"`
-	// Base is the instant of the point that the changes are to; the zero time says that all comes.
+	// Base is the instant of the point that the changes apply to. The zero time means a full point.
 	Base time.Time      `json:"base,omitzero"`
 	Keep retention.Rule `json:"keep,omitempty"`
 	// Moved is a point that the source has kept until now, and whose directory comes as it is; nil for a new one.
 	Moved *state `json:"moved,omitempty"`
-	// With are the workloads that are to have a point of the same instant. The one before stays until a verdict says that they have.
+	// With are the workloads that are to have a point of the same instant. The one before stays until a verdict says
+	// that they have.
 	With []string `json:"with,omitempty"`
 	// Key encrypts the point where it is kept. A host of an earlier release does not know it, and keeps a plain point.
 	Key atrest.Secret `json:"key,omitempty"`
@@ -45,7 +46,7 @@ type last struct {
 	Hold   uint64    `json:"hold,omitempty"` // workerapi.Point.Hold
 }
 
-// verdict says whether all workloads of an offer have a point of its instant.
+// verdict reports whether all workloads of an offer have a point of its instant.
 type verdict struct {
 	Shared bool `json:"shared"`
 }
@@ -55,7 +56,7 @@ type answer struct {
 	Error string `json:"error,omitempty"`
 	Next  string `json:"next,omitempty"`
 	Kind  string `json:"kind,omitempty"`
-	// All says that the point which the changes are to is not there: all is to be sent.
+	// All asks for a full point, because the base is missing.
 	All bool `json:"all,omitempty"`
 	// Have says that the point that was to be moved is there already.
 	Have bool `json:"have,omitempty"`
@@ -166,7 +167,7 @@ func (f *frames) await() (err error) {
 
 func (f *frames) digest() string { return hex.EncodeToString(f.sum.Sum(nil)) }
 
-// end reads the last word after the changes, and refuses if they are not what was sent.
+// end reads the trailer and verifies the digest of the changes.
 func (f *frames) end() (end last, err error) {
 	if err := hear(f.rw, &end); err != nil {
 		return end, err
@@ -230,7 +231,7 @@ func (s *sending) failed(err error) error {
 	return errs.New(errs.KindOf(err), "send a restore point to %s: %w", s.host, err).WithNext("%s", errs.NextOf(err))
 }
 
-// broken says why a host takes no more: it may have said so.
+// broken returns why a host stopped receiving, preferring its own error message.
 func (s *sending) broken(err error) error {
 	defer time.AfterFunc(time.Second, func() { s.conn.Close() }).Stop()
 	var a answer
@@ -251,7 +252,7 @@ func (s *sending) finish(at time.Time) error {
 	return s.heard()
 }
 
-// everybody writes to all who still take it. It fails when nobody does.
+// everybody writes to every host that has not failed. It fails once all have.
 type everybody []*sending
 
 func (all everybody) Write(b []byte) (int, error) {

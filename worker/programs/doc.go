@@ -1,9 +1,9 @@
-// Package programs lets a tree keep its programs and libraries on a host that has other ones, or none.
+// Package programs lets a tree keep its programs and libraries on a host where they differ or are missing.
 //
-// Copies of them lie in a store within the tree's output directory, named by their content. So they go wherever the
-// output goes: with a move, into a checkpoint or a restore point, and away with the workload. Before each dump, Prepare
-// fills the store and writes a Plan into it. Before the restore, Plan.Rebind changes the images so that CRIU mounts
-// each copy over its path. A file that has lost its name gets no mount: the tree has it open in the store.
+// Copies are stored, named by content, inside the tree's output directory. They therefore follow the output: into
+// moves, checkpoints and restore points, and to removal. Before each dump, Prepare fills the store and writes a Plan.
+// Before the restore, Plan.Rebind changes the images so that CRIU mounts each copy over its path. A deleted file gets
+// no mount; the tree has it open in the store.
 //
-// Start at prepare.go. use.go finds what a tree uses, stubs.go makes mount points for files that a host lacks.
+// Start at prepare.go. use.go finds what a tree uses, and stubs.go creates mount points for missing files.
 package programs

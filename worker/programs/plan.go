@@ -121,7 +121,7 @@ func (p *Plan) Rebind(images, output string, covered []string) error {
 	return image.Rebind(images, r)
 }
 
-// Mounts returns what a restore is told of images that were rebound for another output directory than this one.
+// Mounts returns the external mounts for restoring images that were rebound for a different output directory.
 func Mounts(images, output string) (external []string, err error) {
 	keys, err := image.MountKeys(images, engine.SamePath)
 	for _, key := range keys {

@@ -16,7 +16,7 @@ import (
 	"drover/worker/mounts"
 )
 
-// Prepared is a store that is ready for a dump. The methods of nil are those of a tree that needs none.
+// Prepared is a store that is ready for a dump. nil is valid, and means that the tree needs none.
 type Prepared struct {
 	plan      Plan
 	spare     map[string]bool // copies that the tree uses here and does not need where it goes
@@ -43,8 +43,8 @@ func Prepare(ctx context.Context, t Tree, output string, lacking []string) (*Pre
 	return prepare(ctx, t, output, use, seen, lacking)
 }
 
-// Refresh makes the store ready for a dump that keeps the copies which the tree uses, and removes the others. It
-// returns what the dump is to be told.
+// Refresh prepares the store for a dump: it keeps the copies that the tree uses and removes the others. It returns the
+// dump's external mounts.
 func Refresh(ctx context.Context, t Tree, output string) (external []string, err error) {
 	s, err := openStore(output)
 	if errors.Is(err, os.ErrNotExist) {
@@ -180,7 +180,7 @@ func (p *Prepared) Check() error {
 	return nil
 }
 
-// External returns what the dump is to be told (engine.Options.External).
+// External returns the dump's external mounts (engine.Options.External).
 func (p *Prepared) External() []string {
 	if p == nil {
 		return nil
@@ -188,10 +188,10 @@ func (p *Prepared) External() []string {
 	return slices.Sorted(maps.Keys(p.plan.Nameless))
 }
 
-// Spare says whether a path in the output directory is a copy that the target does not need.
+// Spare reports whether a path in the output directory is a copy that the target does not need.
 func (p *Prepared) Spare(file string) bool { return p != nil && p.spare[file] }
 
-// Close lets go of the files that were copied.
+// Close closes the original files.
 func (p *Prepared) Close() {
 	if p == nil {
 		return

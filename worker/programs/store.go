@@ -21,7 +21,7 @@ import (
 const (
 	// Dir is the store's name in a tree's output directory.
 	Dir = ".programs"
-	// Inside is where the tree has it.
+	// Inside is the store's path inside the tree.
 	Inside = "/dev/drover/" + Dir
 
 	planFile = "plan.json"
@@ -33,7 +33,7 @@ var (
 	oddRunes = regexp.MustCompile(`[^\w.+-]`)
 )
 
-// isCopy says whether a path is that of a copy in a store.
+// isCopy reports whether a path is that of a copy in a store.
 func isCopy(file string) bool {
 	return path.Base(path.Dir(file)) == Dir && copyName.MatchString(path.Base(file))
 }
@@ -72,7 +72,7 @@ func makeStore(output string) (store, error) {
 	return s, err
 }
 
-// HasStore says whether there is a store in an output directory.
+// HasStore reports whether there is a store in an output directory.
 func HasStore(output string) bool {
 	_, err := os.Lstat(filepath.Join(output, Dir))
 	return err == nil

@@ -17,7 +17,7 @@ func openExactly(root int, file string) (int, error) {
 	})
 }
 
-// Missing says whether nothing is at a path in a root.
+// Missing reports whether a path does not exist in root.
 func Missing(root int, file string) bool {
 	fd, err := openExactly(root, file)
 	if err == nil {
@@ -26,7 +26,7 @@ func Missing(root int, file string) bool {
 	return errors.Is(err, unix.ENOENT)
 }
 
-// MakeMountPoint makes a stub if nothing is at a path, and says whether a copy can be mounted there.
+// MakeMountPoint makes a stub if nothing is at a path, and reports whether a copy can be mounted there.
 func MakeMountPoint(root int, file string) bool {
 	return path.IsAbs(file) && path.Clean(file) == file && makeStub(root, file, unix.S_IFREG)
 }

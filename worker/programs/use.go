@@ -24,7 +24,7 @@ var (
 	codeDirs  = regexp.MustCompile(`^/(usr/(local/)?)?(s?bin|lib(32|64|exec)?|share)/`)
 )
 
-// Is says whether a file that a tree only reads is a program or part of one, and not data that others may write.
+// Is reports whether a file that a tree only reads is a program or part of one, and not data that others may write.
 func Is(file string, mode uint32, size int64) bool {
 	return mode&unix.S_IFMT == unix.S_IFREG && size > 0 && size <= MostBytes &&
 		(mode&0o111 != 0 || codeNames.MatchString(file) || codeDirs.MatchString(file))
@@ -39,7 +39,7 @@ type Tree struct {
 
 func proc(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
 
-// OneNamespace says whether all processes have the same mounts. Nothing comes along with other trees.
+// OneNamespace reports whether all processes share their mounts. Programs are copied only for such trees.
 func (t Tree) OneNamespace() bool {
 	first, _ := os.Readlink(proc(t.Pid, "ns/mnt"))
 	return !slices.ContainsFunc(t.Pids, func(pid int) bool {
@@ -133,7 +133,7 @@ func (u *Use) note(s workload.Spec, link, file string) {
 	n.links, n.written = append(n.links, link), n.written || how.Mode&unix.S_IWUSR != 0
 }
 
-// inMemory says whether a file is memory of the tree's, which moves as such.
+// inMemory reports whether a file is memory of the tree's, which moves as such.
 func inMemory(link string) bool {
 	var fs unix.Statfs_t
 	return unix.Statfs(link, &fs) != nil || fs.Type == unix.TMPFS_MAGIC || fs.Type == unix.HUGETLBFS_MAGIC

@@ -1,8 +1,8 @@
-// Package quarantine keeps the protected workloads of a host that was cut off from being heard when its network comes
-// back. They may have been recovered on another host meanwhile.
+// Package quarantine mutes the protected workloads of a host that is cut off, so that they send nothing when its
+// network returns. They may have been recovered on another host meanwhile.
 //
-// A link is dead if no coordinator answers and nothing at all arrives on it. Muting a workload there costs nothing. It
-// stays muted until a coordinator says that it is still this host's, or the link has been alive for Patience.
+// A link is dead if no coordinator answers and nothing at all arrives on it, so muting costs nothing. A workload stays
+// muted until a coordinator confirms that this host still owns it, or the link has been alive for Patience.
 package quarantine
 
 import (
@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// unheardFor is how long no coordinator has answered when links are first listened to. A recovery needs 5 seconds.
+	// unheardFor is how long the coordinators must be silent before links are checked. A recovery needs 5 seconds.
 	unheardFor = 2 * time.Second
 	lookEvery  = 250 * time.Millisecond
 	// Patience is how long workloads stay muted on a link that lives again, if no coordinator answers.
@@ -26,24 +26,24 @@ const (
 type Host interface {
 	// Protected returns the names of the protected workloads that live here, by the link that they use.
 	Protected(ctx context.Context) map[string][]string
-	// Hears listens for a moment whether anything arrives on a link.
+	// Hears listens briefly and reports whether anything arrives on a link.
 	Hears(ctx context.Context, link string) bool
 	// Mute drops what workloads send on a link, until the result is closed.
 	Mute(link string, names []string) (io.Closer, error)
 }
 
-// Warden mutes workloads and lets them speak again. Its methods may be called from several goroutines.
+// Warden mutes and unmutes workloads. It is safe for concurrent use.
 type Warden struct {
 	host Host
 	log  *slog.Logger
 
 	mu       sync.Mutex
-	answered time.Time // by a coordinator, last
-	// links have been dead since a coordinator last answered, or have muted workloads.
+	answered time.Time // a coordinator's last answer
+	// links holds the links that died since that answer or still have muted workloads.
 	links map[string]*muted
 }
 
-// muted are the workloads that are not heard on one link.
+// muted lists the workloads that are muted on one link.
 type muted struct {
 	names []string
 	end   io.Closer // nil if there are none
@@ -97,8 +97,8 @@ func (w *Warden) look(ctx context.Context) {
 
 func (w *Warden) unheardLocked() bool { return time.Since(w.answered) > unheardFor }
 
-// dead mutes the workloads of a dead link. It does so once until a coordinator answers: on a quiet network without
-// coordinators, clients would else wait again and again.
+// dead mutes a dead link's workloads, but only once until a coordinator answers. Otherwise clients on a quiet network
+// without coordinators would be stalled repeatedly.
 func (w *Warden) dead(link string, names []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -112,14 +112,14 @@ func (w *Warden) dead(link string, names []string) {
 	w.links[link].until = time.Now().Add(Patience)
 }
 
-// Answered notes a coordinator's answer to a question of that time. All workloads may speak again but the strangers: those
-// that live here and that the record does not give to this host.
+// Answered records a coordinator's answer to a request made at asked. It unmutes all workloads except strangers, which
+// run here although the record does not assign them to this host.
 func (w *Warden) Answered(asked time.Time, strangers []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.answered = time.Now()
 	for link, m := range w.links {
-		if asked.Before(m.since) { // the answer may have waited for the link
+		if asked.Before(m.since) { // the answer may predate the outage
 			continue
 		}
 		m.until = time.Now().Add(Patience)
@@ -130,7 +130,7 @@ func (w *Warden) Answered(asked time.Time, strangers []string) {
 	}
 }
 
-// setLocked has exactly these workloads muted on a link. They are all that are muted now, or some of them, unless none is.
+// setLocked sets the workloads that are muted on a link. If any are muted now, names must be a subset of them.
 func (w *Warden) setLocked(link string, names []string) {
 	m := w.links[link]
 	if len(names) == len(m.names) {

@@ -8,15 +8,15 @@ import (
 	"drover/internal/migration"
 )
 
-// bandwidth shares what this host may send among the sources that copy. A source whose tree is frozen is not limited: what is
-// left is little, and the tree stands still until it is there.
+// bandwidth divides the host's bandwidth limit among the sources that are copying. A source with a frozen tree is not
+// limited: little is left to send, and the tree is paused until it arrives.
 type bandwidth struct {
 	mu   sync.Mutex
 	host int64 // bytes a second, 0 is no limit
 	of   map[migration.ID]*sending
 }
 
-// sending is a source that copies.
+// sending is one source that is copying.
 type sending struct {
 	own int64 // its migration's limit, bytes a second, 0 is none
 	set func(bytesPerSecond int64)
@@ -42,7 +42,7 @@ func (b *bandwidth) limitHost(bytesPerSecond int64) {
 	b.change(func() { b.host = bytesPerSecond })
 }
 
-// change does f and tells every source what it may send now.
+// change runs f and gives every source its new limit.
 func (b *bandwidth) change(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -57,7 +57,8 @@ func (b *bandwidth) change(f func()) {
 	}
 }
 
-// shares divides a host's limit among sources with limits of their own, 0 being none: what one may not use, the others get.
+// shares divides the host's limit among sources that have their own limits (0: none). What one cannot use goes to the
+// others.
 func shares(host int64, own []int64) []int64 {
 	out := slices.Clone(own)
 	if host <= 0 {

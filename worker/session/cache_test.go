@@ -17,7 +17,7 @@ import (
 
 var keeping = hostmem.Stores{Keep: time.Hour}
 
-// distinct is how many pages the tree has that are not zeros and not there twice.
+// distinct returns the number of distinct non-zero pages in the tree.
 func (p *pair) distinct() int64 {
 	seen := map[string]bool{string(make([]byte, image.PageSize)): true}
 	for _, pages := range p.tree.Memory() {
@@ -28,7 +28,7 @@ func (p *pair) distinct() int64 {
 	return int64(len(seen) - 1)
 }
 
-// keeps waits until a host keeps so many bytes of the workload, and nothing else.
+// keeps waits until a host's page cache holds exactly that many pages of the workload.
 func (p *pair) keeps(r *session.Registry, pages int64) {
 	p.t.Helper()
 	var all []workerapi.Kept
@@ -43,7 +43,7 @@ func (p *pair) keeps(r *session.Registry, pages int64) {
 	}
 }
 
-// TestAMoveThatWasUndoneLeavesItsPagesForTheNext, at whatever point it was undone.
+// This holds for a rollback at any point.
 func TestAMoveThatWasUndoneLeavesItsPagesForTheNext(t *testing.T) {
 	for _, phase := range []migration.Phase{migration.Copying, migration.Held} {
 		for _, fills := range []bool{true, false} {
@@ -80,7 +80,7 @@ func TestAMoveThatWasUndoneLeavesItsPagesForTheNext(t *testing.T) {
 	}
 }
 
-// TestATreeThatComesBackFindsItsPages: the source has cached them in probation.
+// The source has cached the pages during probation.
 func TestATreeThatComesBackFindsItsPages(t *testing.T) {
 	p := newPairWith(t, keeping)
 	p.upTo(migration.Released)
@@ -131,7 +131,7 @@ func TestATreeThatComesBackFindsItsPages(t *testing.T) {
 	p.livesOnlyOn("alpha")
 }
 
-// TestATreeThatIsTakenBackIsNotKept: it goes on there, and what was cached is of no use.
+// A reclaimed tree runs on the source again, so its cached pages are useless.
 func TestATreeThatIsTakenBackIsNotKept(t *testing.T) {
 	p := newPairWith(t, keeping)
 	p.upTo(migration.Released)
@@ -145,7 +145,7 @@ func TestATreeThatIsTakenBackIsNotKept(t *testing.T) {
 	p.livesOnlyOn("alpha")
 }
 
-// TestNobodyReadsATreeThatIsLetGo: what is being cached of it is given up before it is ended, taken back, or its worker stops.
+// Caching must stop before the tree is ended or reclaimed, or its worker stops.
 func TestNobodyReadsATreeThatIsLetGo(t *testing.T) {
 	for what, let := range map[string]func(*pair){
 		"hold-commit": func(p *pair) { p.confirm(p.source) },

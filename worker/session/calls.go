@@ -11,7 +11,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Session is workerapi.Worker's.
+// Session implements workerapi.Worker.
 func (r *Registry) Session(ctx context.Context, id migration.ID) (workerapi.SessionState, error) {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
@@ -20,7 +20,7 @@ func (r *Registry) Session(ctx context.Context, id migration.ID) (workerapi.Sess
 	return s.state(), nil
 }
 
-// Watch is workerapi.Worker's.
+// Watch implements workerapi.Worker.
 func (r *Registry) Watch(ctx context.Context, id migration.ID, after uint64, f func(workerapi.Event) error) error {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
@@ -29,7 +29,7 @@ func (r *Registry) Watch(ctx context.Context, id migration.ID, after uint64, f f
 	return s.watch(ctx, after, f)
 }
 
-// CutOver is workerapi.Worker's.
+// CutOver implements workerapi.Worker.
 func (r *Registry) CutOver(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
@@ -42,7 +42,7 @@ func (r *Registry) CutOver(ctx context.Context, id migration.ID, epoch migration
 	return src.allowFreeze(epoch)
 }
 
-// Decide is workerapi.Worker's.
+// Decide implements workerapi.Worker.
 func (r *Registry) Decide(ctx context.Context, id migration.ID, v migration.Verdict, epoch migration.Epoch) (workerapi.SessionState, error) {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
@@ -59,7 +59,7 @@ func (r *Registry) rule(ctx context.Context, s *session, v migration.Verdict, ep
 	return s.state(), nil
 }
 
-// Confirm is workerapi.Worker's.
+// Confirm implements workerapi.Worker.
 func (r *Registry) Confirm(ctx context.Context, id migration.ID, epoch migration.Epoch) (workerapi.SessionState, error) {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
@@ -71,7 +71,7 @@ func (r *Registry) Confirm(ctx context.Context, id migration.ID, epoch migration
 	return s.state(), nil
 }
 
-// SetBandwidth is workerapi.Worker's.
+// SetBandwidth implements workerapi.Worker.
 func (r *Registry) SetBandwidth(ctx context.Context, id migration.ID, bytesPerSecond int64) error {
 	s, err := r.findForCall(ctx, id)
 	if err != nil {
@@ -88,11 +88,12 @@ func (r *Registry) SetBandwidth(ctx context.Context, id migration.ID, bytesPerSe
 	return nil
 }
 
-// LimitHost limits what all sources of this host send together while they copy, in bytes a second; 0 is no limit. It takes effect at
-// once.
+// LimitHost limits what all sources of this host send together while they copy, in bytes a second; 0 is no limit. It
+// takes effect at once.
 func (r *Registry) LimitHost(bytesPerSecond int64) { r.bandwidth.limitHost(bytesPerSecond) }
 
-// States are the states of all sessions, those that have ended included, oldest first; not those that are still to be opened or taken up.
+// States returns the state of each session, oldest first. It includes ended sessions, and omits those that are still
+// being opened or recovered.
 func (r *Registry) States() []workerapi.SessionState {
 	var states []workerapi.SessionState
 	for _, s := range r.all() {
@@ -105,7 +106,7 @@ func (r *Registry) States() []workerapi.SessionState {
 	return states
 }
 
-// Unheard lists sessions that have not ended and of which no coordinator has spoken for that long.
+// Unheard lists the unfinished sessions that no coordinator has contacted for at least silence.
 func (r *Registry) Unheard(silence time.Duration) []workerapi.SessionState {
 	var out []workerapi.SessionState
 	for _, s := range r.all() {
@@ -124,8 +125,8 @@ func (r *Registry) Unheard(silence time.Duration) []workerapi.SessionState {
 	return out
 }
 
-// Learn acts on what the record says of a migration, for a worker that asked because no leader has spoken. It does what the
-// leader would have called for, and nothing when the record has no verdict.
+// Learn applies a migration's recorded phase, which the worker fetched because no leader contacted it. It does what the
+// leader would have ordered, and nothing if there is no verdict yet.
 func (r *Registry) Learn(ctx context.Context, id migration.ID, phase migration.Phase) error {
 	s, err := r.find(id)
 	if err != nil {
@@ -144,13 +145,13 @@ func (r *Registry) Learn(ctx context.Context, id migration.ID, phase migration.P
 	return s.confirm(ctx, epoch)
 }
 
-// transferOf is what the certificate of a migration's page channels must be bound to.
+// transferOf returns the transfer that the certificate of a migration's channels must be bound to.
 func transferOf(req workerapi.OpenRequest) pki.Transfer {
 	return pki.Transfer{Migration: req.Migration, Epoch: req.Epoch, Source: req.Source.Host, Target: req.Target.Host, Direction: pki.Pages}
 }
 
-// TakePages serves a page channel and returns when it has ended; sent is what the certificate of who opened it is bound to. Only that of
-// an open migration gets in, exactly as it was opened here, with one channel at a time.
+// TakePages serves a page channel until it ends. sent comes from the peer's certificate and must exactly match a
+// migration that is open here.
 func (r *Registry) TakePages(ctx context.Context, sent pki.Transfer, conn net.Conn) error {
 	defer conn.Close()
 	t, err := r.targetOf(ctx, sent)
@@ -160,7 +161,7 @@ func (r *Registry) TakePages(ctx context.Context, sent pki.Transfer, conn net.Co
 	return t.servePages(ctx, conn)
 }
 
-// TakeFiles tells the source of an open migration by conn which files are here already. It returns when that has ended.
+// TakeFiles serves a file channel until it ends, telling the source of an open migration which files are already here.
 func (r *Registry) TakeFiles(ctx context.Context, sent pki.Transfer, conn net.Conn) error {
 	defer conn.Close()
 	t, err := r.targetOf(ctx, sent)
@@ -170,7 +171,7 @@ func (r *Registry) TakeFiles(ctx context.Context, sent pki.Transfer, conn net.Co
 	return t.tellFiles(ctx, conn)
 }
 
-// targetOf returns the target that a source's certificate lets in.
+// targetOf returns the target session that a source's certificate gives access to.
 func (r *Registry) targetOf(ctx context.Context, sent pki.Transfer) (*target, error) {
 	s, err := r.find(sent.Migration)
 	if err != nil {

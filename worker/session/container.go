@@ -11,7 +11,8 @@ import (
 	"drover/worker/tree"
 )
 
-// First bytes on a channel for files, beside askWanted. The question of a tree.Asker begins with its blocksum.Kind.
+// First bytes that select a request on a file channel; see also askWanted. A tree.Asker's request starts with its
+// blocksum.Kind.
 const (
 	askImage   = 0xfe
 	askRecords = 0xfd
@@ -22,7 +23,7 @@ type readWriter struct {
 	io.Writer
 }
 
-// sendImage sees that the target has the image of a container.
+// sendImage sends a container's image unless the target has it.
 func (s *source) sendImage(ctx context.Context) error {
 	return s.aboutContainer(ctx, askImage, func(c tree.SourceContainer, conn io.ReadWriter) error {
 		sent, err := c.SendImage(ctx, readWriter{conn, transfer.Limit(ctx, conn, s.out.limiter)})
@@ -33,14 +34,15 @@ func (s *source) sendImage(ctx context.Context) error {
 	})
 }
 
-// sendRecords has the target's manager set a container up and wait for its tree.
+// sendRecords makes the target's manager create the container and wait for its tree.
 func (s *source) sendRecords(ctx context.Context) error {
 	return s.aboutContainer(ctx, askRecords, func(c tree.SourceContainer, conn io.ReadWriter) error {
 		return c.SendRecords(ctx, conn)
 	})
 }
 
-// aboutContainer opens a channel to the target for talk, if the tree is a container.
+// aboutContainer opens a file channel to the target and runs talk on it. It does nothing unless the tree is a
+// container.
 func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.SourceContainer, io.ReadWriter) error) error {
 	c, ok := s.lent.(tree.SourceContainer)
 	if !ok || !s.req.Spec.IsContainer() {
@@ -60,7 +62,7 @@ func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.
 	return nil
 }
 
-// answerContainer is the other end of aboutContainer.
+// answerContainer serves a request made by aboutContainer.
 func (t *target) answerContainer(ctx context.Context, about byte, conn io.ReadWriter) error {
 	c, ok := t.reservation.(tree.ContainerReservation)
 	switch {

@@ -1,13 +1,12 @@
-// Package session is one host's part in a migration: source.go and target.go, side by side, with the same step names.
-// It is the only place where a tree's image meets a page stream.
+// Package session implements one host's side of a migration. Start with source.go and target.go, which use the same
+// step names. Only this package connects CRIU's images to the page stream.
 //
-// A session works by itself as far as it may (a source up to the held tree and the last byte sent, a target up to the
-// rebuilt tree that waits) and then does nothing until the verdict comes. Before each act that must not be forgotten it
-// writes a step into the journal, so that a worker that comes back takes every session up where it was.
+// A session proceeds on its own until the source's tree is held and fully sent, or the target's copy is restored and
+// held. Then it waits for the verdict. It journals each step that must survive a crash before taking it, so a restarted
+// worker can recover ("take up") every session.
 //
-// It never decides: no timer, no lost connection and no silence ever lets a held tree run. What is done and in which
-// order, for a verdict, a confirmation, a failure or a restart, is data in the package rules, which the simulator
-// carries out too; steps.go carries it out here. The package cutover decides when to freeze the tree, and hostmem
-// accounts for the host's memory. Registry holds the sessions of a host and answers the calls of worker/api that
-// concern them.
+// A session never decides: no timeout or lost connection lets a held tree run. Package rules defines the ops for a
+// verdict, a confirmation, a failure and a restart as data, which both steps.go and the simulator execute. Package
+// cutover decides when to freeze, and hostmem accounts for the host's memory. Registry holds a host's sessions and
+// serves their part of worker/api.
 package session

@@ -10,8 +10,8 @@ import (
 // dryRounds is how many rounds a dry run makes: the second is the first to show what the tree writes.
 const dryRounds = 2
 
-// rehearse is work for a dry run: it makes real rounds and tells what they forecast. The tree is never frozen; the
-// session waits to be undone.
+// dryRun makes real rounds and publishes a forecast from them. The tree is never frozen, and the session then waits to
+// be aborted.
 func (s *source) dryRun(ctx context.Context) error {
 	if err := s.mayThrottle(); err != nil {
 		return err

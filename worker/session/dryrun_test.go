@@ -50,7 +50,7 @@ func TestADryRunSendsTwoRoundsAndFreezesNothing(t *testing.T) {
 	p.retry() // and the real one goes through
 }
 
-// The record does not know it: what a coordinator that died has left is taken for aborted.
+// A dry run is not in the record, so one that a dead coordinator left counts as aborted.
 func TestADryRunThatNobodyWaitsForIsUndone(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		p := dry(t)

@@ -9,8 +9,8 @@ import (
 	"drover/worker/session/rules"
 )
 
-// diary is a session's state and the events that led to it. Every change is an event; of those that tell only progress the
-// newest alone is kept, so that a diary stays small however long a copy takes.
+// diary holds a session's state and event history. Of consecutive progress-only events it keeps just the newest, so it
+// stays small however long copying takes.
 type diary struct {
 	host    string
 	state   rules.Session
@@ -23,14 +23,14 @@ func newDiary(host string, first rules.Session) diary {
 	return diary{host: host, state: first}
 }
 
-// write puts the state as it is now down as an event.
+// write appends an event with the current state.
 func (d *diary) write(note string) {
 	d.seq++
 	d.events = append(d.events, workerapi.Event{Seq: d.seq, Time: time.Now(), Host: d.host, State: d.state.SessionState, Note: note})
 	d.changed.Broadcast()
 }
 
-// writeProgress is write for an event that tells only progress: it takes the place of one before it.
+// writeProgress appends a progress-only event, replacing the last event if that was one too.
 func (d *diary) writeProgress() {
 	if n := len(d.events); n > 0 && progressOnly(d.events, n-1) {
 		d.events = d.events[:n-1]
@@ -38,7 +38,7 @@ func (d *diary) writeProgress() {
 	d.write("")
 }
 
-// progressOnly says whether event i differs from the one before it in nothing but progress.
+// progressOnly reports whether event i differs from its predecessor only in progress.
 func progressOnly(events []workerapi.Event, i int) bool {
 	return i > 0 && events[i].Note == "" && events[i].State.Step == events[i-1].State.Step &&
 		events[i].State.Verdict == events[i-1].State.Verdict && events[i].State.Alive == events[i-1].State.Alive

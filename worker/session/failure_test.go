@@ -53,7 +53,7 @@ func (p *pair) abort() {
 	}
 }
 
-// carryOut has both hosts do what a verdict that is theirs to hear says, to the end, and checks where the tree then lives.
+// carryOut delivers a verdict to both hosts, finishes the migration, and checks where the tree runs.
 func (p *pair) carryOut(v migration.Verdict) {
 	p.t.Helper()
 	if v == migration.Abort {
@@ -318,7 +318,7 @@ func TestATreeThatCannotBeDumpedAtTheMomentIsTriedAgain(t *testing.T) {
 	}
 }
 
-// TestATreeThatMountsWhenItIsFrozenIsTriedAgain: its dump was told what it had mounted before.
+// The first dump's options listed the earlier mounts.
 func TestATreeThatMountsWhenItIsFrozenIsTriedAgain(t *testing.T) {
 	p := newPair(t)
 	tries := 0

@@ -15,18 +15,18 @@ import (
 	"drover/worker/tree"
 )
 
-// memory is the private memory of a tree that comes: where in the stream's store which page stands. The content stays there, and
-// another process puts it into the restored tree.
+// memory maps an incoming tree's private pages to their offsets in the store. The filler copies them from there into
+// the restored tree.
 type memory struct {
 	index lazy.Index
 	file  *os.File // the index, once it is complete
 	pages uint64
-	eager bool   // all is to be in place before the tree is released
-	letGo func() // of what fills
+	eager bool   // fill everything before the release
+	letGo func() // detaches from the filler
 }
 
-// beginFill starts what will fill in the memory, so that this need not be done in the freeze. nil says that memory goes through
-// images, which work everywhere.
+// beginFill starts the filler ahead of the freeze. It returns nil if this host cannot use one; memory then goes through
+// CRIU's images.
 func (t *target) beginFill(ctx context.Context, store *transfer.Store) (*memory, error) {
 	switch err := t.reservation.Fills(ctx); {
 	case errs.KindOf(err) == errs.Unavailable:
@@ -54,7 +54,7 @@ func (t *target) beginFill(ctx context.Context, store *transfer.Store) (*memory,
 	return m, nil
 }
 
-// close lets go of what fills: once the restore has begun it goes on by itself.
+// close detaches from the filler, which keeps running if the restore has started.
 func (m *memory) close() {
 	if m != nil {
 		m.letGo()
@@ -62,7 +62,7 @@ func (m *memory) close() {
 	}
 }
 
-// add notes the content of pages, which stays in the store; addresses of a process rise from call to call.
+// add indexes pages that stay in the store. Within a process, addresses must rise from call to call.
 func (m *memory) add(pid, addr uint64, c transfer.Content) {
 	at, ok := c.Offset()
 	if !ok {
@@ -72,7 +72,7 @@ func (m *memory) add(pid, addr uint64, c transfer.Content) {
 	m.index.Add(pid, lazy.Extent{Addr: addr, Pages: uint64(c.Pages()), Offset: at})
 }
 
-// seal writes the index for what fills.
+// seal writes the index for the filler.
 func (m *memory) seal() error {
 	if err := lazy.WriteIndex(m.file, m.index); err != nil {
 		return errs.New(errs.Failed, "write the memory's index: %w", err)
@@ -80,20 +80,20 @@ func (m *memory) seal() error {
 	return nil
 }
 
-// What fills is looked at so often: while the tree stands still, and while it runs.
+// Intervals for polling the filler while the tree is held and while it runs.
 const (
 	lookHeld    = time.Millisecond
 	lookRunning = 50 * time.Millisecond
 )
 
-// A tree whose memory is filled in so quickly is filled before it is released: it then waits for no page. fillRate is what a host
-// fills, in bytes a second, as long as it has not been measured.
+// A tree that can be filled within fillSoon is filled before its release, so it never waits for a page. fillRate is the
+// assumed rate in bytes a second until one is measured.
 const (
 	fillSoon = 10 * time.Millisecond
 	fillRate = 4e9
 )
 
-// fillRate is how many bytes a second this host fills in, as far as it knows.
+// fillRate returns this host's estimated fill rate in bytes a second.
 func (r *Registry) fillRate() float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,10 +103,10 @@ func (r *Registry) fillRate() float64 {
 	return r.rate
 }
 
-// fillSample is how much must have been filled in for its rate to say something, in bytes.
+// fillSample is the smallest fill, in bytes, that gives a meaningful rate.
 const fillSample = 16 << 20
 
-// filled notes how long it took to fill in so much.
+// noteFillRate updates the estimate from a finished fill.
 func (r *Registry) noteFillRate(bytes uint64, took time.Duration) {
 	if bytes < fillSample || took <= 0 {
 		return
@@ -123,7 +123,8 @@ func (r *Registry) stillFor(usual time.Duration) time.Duration {
 	return usual
 }
 
-// awaitFill returns when the held tree may be released as far as its memory goes: it is all in place, or what fills has vouched for it.
+// awaitFill waits until the held tree's memory allows a release: all of it is in place, or the filler has confirmed
+// that it has every page.
 func (t *target) awaitFill(ctx context.Context, m *memory) (filled bool, err error) {
 	begun := time.Now()
 	for {
@@ -146,7 +147,8 @@ func (t *target) awaitFill(ctx context.Context, m *memory) (filled bool, err err
 	}
 }
 
-// lookFilling looks how far the filling is, and remembers it for State. What cannot be looked at stays as it was.
+// lookFilling reads the filler's progress and saves it for the session's state. After an error the previous value
+// stays.
 func (t *target) lookFilling() (tree.Filling, error) {
 	f, err := t.reservation.Filling()
 	if err != nil {
@@ -158,22 +160,22 @@ func (t *target) lookFilling() (tree.Filling, error) {
 	return f, nil
 }
 
-// inPlace is how much of the tree's memory has been filled in, in bytes, as far as it is known.
+// inPlace returns the bytes filled in at the last poll.
 func (t *target) inPlace() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return int64(t.filling.Done)
 }
 
-// lastingly says whether an error of Filling is for good: what fills is gone.
+// fillerGone reports whether an error from Filling is permanent.
 func fillerGone(err error) bool {
 	return errs.KindOf(err) == errs.Failed || errs.KindOf(err) == errs.NotFound
 }
 
-// watchFilling follows the filling of a tree that is held, or runs, to its end. One that comes to nothing before the verdict makes the
-// session fail. After it the tree is dead, or is killed now: the source, which is still held, can be brought back.
+// watchFilling polls the filler of a held or running tree until it finishes. If the filler fails before the verdict,
+// the session fails. If it fails later, the tree is killed, so that the still-held source can be reclaimed.
 //
-// So does one that stands still: the tree waits for its pages, and the source for the last of them, and nobody else would end that.
+// A stalled filler counts as failed. Otherwise the tree and the source would both wait for it forever.
 func (t *target) watchFilling(ctx context.Context) {
 	var still tree.Stillness
 	for {
@@ -207,13 +209,13 @@ func (t *target) watchFilling(ctx context.Context) {
 	}
 }
 
-// unfilled is incomplete for a tree whose memory will not come.
+// killUnfilled calls killIncomplete for a tree whose memory cannot be filled in.
 func (t *target) killUnfilled(ctx context.Context, why error) (over bool) {
 	return t.killIncomplete(ctx, errs.New(errs.Failed, "fill the memory of %s on %s: %w", t.req.Spec.Name, t.host.cfg.Host, why))
 }
 
-// incomplete ends a tree that this host has not got whole, and says whether there is nothing more to do. Until it is dead the session says that it
-// is being filled in: nobody may end the source meanwhile.
+// killIncomplete ends a tree that lacks memory or files on this host, and reports whether that is done. Until the tree
+// is dead the session keeps reporting it as being filled, so that the source is not ended.
 func (t *target) killIncomplete(ctx context.Context, why error) (over bool) {
 	ctx, free, err := t.beginAction(ctx)
 	if err != nil {
@@ -228,7 +230,7 @@ func (t *target) killIncomplete(ctx context.Context, why error) (over bool) {
 		t.tryAll(ctx, program)
 		return over
 	}
-	if alive, _, _ := t.reservation.Alive(); !alive { // which probation sees by itself; its keeper may have gone with it
+	if alive, _, _ := t.reservation.Alive(); !alive { // probation sees that too; the keeper may be gone
 		return true
 	}
 	t.log.Error("killing the tree: its memory or files are incomplete", "error", why)

@@ -11,7 +11,7 @@ import (
 	"drover/worker/session/rules"
 )
 
-// TestAJournalForgetsOldMigrations: it has the environment of each workload that moved.
+// The journal contains the environment of every workload that moved, so it must not keep them forever.
 func TestAJournalForgetsOldMigrations(t *testing.T) {
 	p := newPair(t)
 	const moves = 140

@@ -11,7 +11,7 @@ import (
 	"drover/worker/tree"
 )
 
-// place is a shell as far as files come into it.
+// place is a reservation that only receives files.
 type place struct {
 	tree.Reservation
 	images string
@@ -48,7 +48,7 @@ func TestSharedMemoryIsPreparedForAnySource(t *testing.T) {
 	}
 }
 
-// FuzzFile: whatever a source calls a file, nothing is made outside the images' directory, and nothing in it is written over.
+// FuzzFile checks that no file name creates anything outside the image directory or overwrites anything in it.
 func FuzzFile(f *testing.F) {
 	f.Add("image", []byte("core-1.img"), []byte("x"))
 	f.Add("image", []byte("../core-1.img"), []byte("x"))

@@ -11,11 +11,11 @@ import (
 	"drover/worker/session/rules"
 )
 
-// haltsDir is where a test leaves a named pipe, ROLE.OP, that it reads from.
+// haltsDir is where a test creates and reads a named pipe called ROLE.OP.
 const haltsDir = "/run/drover-halts"
 
-// halt stands still before an op for which a test has left a pipe: it says so by a byte, and goes on when the test has closed its end,
-// however that came. A pipe that nobody reads halts nothing, and each halts once.
+// halt pauses before op if a test has created a pipe for it. It writes one byte and continues when the test's end is
+// closed. A pipe without a reader has no effect, and each pipe halts once.
 func (s *session) halt(op rules.Op) {
 	at := filepath.Join(haltsDir, string(s.req.Role)+"."+op.String())
 	fd, err := unix.Open(at, unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)

@@ -4,5 +4,5 @@ package session
 
 import "drover/worker/session/rules"
 
-// halt is where a worker that is built for the chaos tests stands still; see halt.go.
+// halt does nothing, except in workers built for the chaos tests; see halt.go.
 func (*session) halt(rules.Op) {}

@@ -7,7 +7,7 @@ import (
 	"drover/internal/migration"
 )
 
-// TestAHostsLimitHoldsFromTheFirstByte: the host need not have heard of it before.
+// The limit applies even if the host did not know it before the move.
 func TestAHostsLimitHoldsFromTheFirstByte(t *testing.T) {
 	p := newPair(t)
 	if _, err := p.target.Open(t.Context(), p.request(migration.Target)); err != nil {

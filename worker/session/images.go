@@ -12,21 +12,22 @@ import (
 	"drover/internal/migration"
 )
 
-// imagesOf is where a source's images are. The dot keeps them apart from those of trees that come, which go by workload.
+// imagesOf returns a source's image directory. The leading dot separates it from those of incoming trees, which are
+// named after workloads.
 func (r *Registry) imagesOf(id migration.ID) string {
 	return filepath.Join(r.cfg.Images, "."+string(id))
 }
 
-// An engine whose worker has died may write on for a moment.
+// An engine may keep writing briefly after its worker has died.
 const (
 	writesOn = 5 * time.Second
 	tryAgain = 10 * time.Millisecond
 )
 
-// removeImages removes a directory of images, which hold the tree's secrets. One that is not there is no error.
+// removeImages removes an image directory, which contains the tree's secrets. A missing directory is not an error.
 func removeImages(dir string) error {
-	away := dir + ".removed" // where nobody finds it who goes on writing by its name
-	_ = os.Rename(dir, away) // else both are removed where they are
+	away := dir + ".removed" // out of reach of anything that still writes by path
+	_ = os.Rename(dir, away) // if this fails, both are removed in place
 	remove := func() error { return errors.Join(os.RemoveAll(away), os.RemoveAll(dir)) }
 	err := remove()
 	for end := time.Now().Add(writesOn); errors.Is(err, unix.ENOTEMPTY) && time.Now().Before(end); err = remove() {
@@ -38,15 +39,15 @@ func removeImages(dir string) error {
 	return nil
 }
 
-// sweepImages removes what a worker that crashed left of sources whose migrations have ended. What cannot be removed keeps no worker
-// from its trees: the next that starts tries again.
+// sweepImages removes source images that a crashed worker left from ended migrations. A failed removal does not stop
+// the worker; the next start retries it.
 func (r *Registry) sweepImages() error {
 	left, err := filepath.Glob(filepath.Join(r.cfg.Images, ".*"))
 	if err != nil {
 		return err
 	}
 	for _, dir := range left {
-		if s, err := r.find(migration.ID(filepath.Base(dir)[1:])); err == nil && !s.over() && !s.snapshot().Nothing { // what is held may need them
+		if s, err := r.find(migration.ID(filepath.Base(dir)[1:])); err == nil && !s.over() && !s.snapshot().Nothing { // a held tree may need them
 			continue
 		}
 		if err := removeImages(dir); err != nil {

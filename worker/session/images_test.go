@@ -45,7 +45,7 @@ func TestImagesThatAreStillWrittenAreRemoved(t *testing.T) {
 	}
 }
 
-// What cannot be removed holds a tree's memory: that is said as often as it is tried.
+// Images contain a tree's memory, so every failed removal must be reported.
 func TestImagesThatAreLeftAreNotSaidToBeGone(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), ".id")
 	if err := os.MkdirAll(filepath.Join(dir, "dump"), 0o700); err != nil {

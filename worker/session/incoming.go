@@ -18,7 +18,8 @@ import (
 	"drover/worker/tree"
 )
 
-// incoming puts a page stream's content together: CRIU's images in the shell's directory, the tree's files where they belong.
+// incoming unpacks a page stream: CRIU's images into the reservation's directory, and the tree's files into its
+// volumes.
 type incoming struct {
 	ctx         context.Context
 	reservation tree.Reservation
@@ -27,13 +28,13 @@ type incoming struct {
 	tree        workload.Memory
 	room        transfer.Room
 	lean        *leanRoom
-	fill        *memory // takes what need not be in the images; nil puts all into them
+	fill        *memory // indexes pages for the filler; nil puts all into images
 	shared      *sharedmem.Memory
-	begun       chan struct{}     // closed once shared has begun
+	begun       chan struct{}     // closed after shared.Begin
 	spaces      uint32            // opened so far
-	take        func(pace.Stance) // changes the target's
-	told        time.Time         // when the source has told of its stance last
-	since       time.Time         // when the tree was frozen, at the latest
+	take        func(pace.Stance) // sets the target's stance
+	told        time.Time         // when the source last sent its stance
+	since       time.Time         // upper bound on when the tree was frozen
 }
 
 var (
@@ -41,7 +42,7 @@ var (
 	_ transfer.Greeted = (*incoming)(nil)
 )
 
-// Limits bound what the source may send by what its tree had when the doctor looked, and room to grow.
+// Limits bounds what the source may send: the tree's size as the doctor measured it, plus room to grow.
 func (in *incoming) Limits() transfer.Limits {
 	pages, apart := uint64(max(in.tree.Distinct, 0))/image.PageSize, uint64(max(in.tree.Apart, 0))/image.PageSize
 	features := uint8(takesShared | namesShared | transfer.InPlace)
@@ -57,7 +58,7 @@ func (in *incoming) Limits() transfer.Limits {
 	}
 }
 
-// Greeted begins with the memory that processes share, unless the source says first what there is.
+// Greeted sets up shared memory now, unless the source is going to list the pieces first.
 func (in *incoming) Greeted(features uint8) error {
 	if features&namesShared == 0 {
 		return in.beginShared(nil)
@@ -65,7 +66,7 @@ func (in *incoming) Greeted(features uint8) error {
 	return nil
 }
 
-// beginShared prepares for memory that processes share, once.
+// beginShared sets up shared memory. Only the first call has an effect.
 func (in *incoming) beginShared(pieces []sharedmem.Piece) error {
 	select {
 	case <-in.begun:
@@ -84,7 +85,7 @@ func (in *incoming) inMemory() int64 {
 	return 0
 }
 
-// Open makes the images of a space.
+// Open creates the images of a space.
 func (in *incoming) Open(s transfer.Space) (transfer.PageWriter, error) {
 	if in.spaces++; in.spaces == 1 {
 		in.frozenSince(time.Now())
@@ -106,7 +107,7 @@ func (in *incoming) Open(s transfer.Space) (transfer.PageWriter, error) {
 	return pageWriter{w, sp, in.fill, in.lean}, nil
 }
 
-// Place prepares memory that processes share.
+// Place writes pages of shared memory ahead of the freeze.
 func (in *incoming) Place(s transfer.Space, addr uint64, content []transfer.Content) error {
 	if image.SpaceKind(s.Kind) != image.Shmem {
 		return errs.New(errs.Invalid, "pages of space %s are to be placed, which no processes share", s)
@@ -114,7 +115,7 @@ func (in *incoming) Place(s transfer.Space, addr uint64, content []transfer.Cont
 	return in.shared.Place(s.ID, addr, content)
 }
 
-// pageWriter is a space's images being written.
+// pageWriter writes the images of one space.
 type pageWriter struct {
 	*image.PagemapWriter
 	space image.Space
@@ -122,7 +123,7 @@ type pageWriter struct {
 	lean  *leanRoom
 }
 
-// Entry takes pages that may be filled in after the restore out of the images, if that is how this tree is restored.
+// Entry writes pages to the images. In a lazy restore it indexes the lazy pages for the filler instead.
 func (w pageWriter) Entry(addr uint64, flags uint32, content []transfer.Content) error {
 	if w.fill != nil && w.space.Kind == image.Process && flags&image.PELazy != 0 {
 		n := uint64(0)
@@ -148,7 +149,7 @@ func (w pageWriter) Entry(addr uint64, flags uint32, content []transfer.Content)
 	return nil
 }
 
-// File begins an image, a file of the tree or the source's last word.
+// File returns a writer for one file of the stream: an image, the tree's files or a message from the source.
 func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 	switch kind {
 	case kindImage:
@@ -180,7 +181,7 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 	return nil, errs.New(errs.Invalid, "received a file of unknown kind %q", kind).WithNext("run the same release of drover on both hosts")
 }
 
-// hear takes note of how the source stands.
+// noteStatus applies a status message from the source.
 func (in *incoming) noteStatus(r sourceStatus) {
 	if s := r.Stance; s != nil {
 		in.told = time.Now()
@@ -193,14 +194,15 @@ func (in *incoming) noteStatus(r sourceStatus) {
 	in.frozenSince(time.Now().Add(-r.FrozenFor))
 }
 
-// frozenSince keeps the earliest of the times by which the tree stood still: the last word may have waited behind pages.
+// frozenSince keeps the earliest estimate of the freeze time, because the final status may have been queued behind
+// pages.
 func (in *incoming) frozenSince(at time.Time) {
 	if in.since.IsZero() || at.Before(in.since) {
 		in.since = at
 	}
 }
 
-// imageFile makes an image. Its name has no directory, and is none of those that are written here.
+// imageFile creates an image file. The name must have no directory part and must not exist yet.
 func (in *incoming) imageFile(name string) (io.WriteCloser, error) {
 	if name == "" || len(name) > 128 || filepath.Base(name) != name || filepath.Ext(name) != ".img" || name[0] == '.' {
 		return nil, errs.New(errs.Invalid, "received an image with the invalid name %q", name)
@@ -217,7 +219,7 @@ type discard struct{}
 func (discard) Write(p []byte) (int, error) { return len(p), nil }
 func (discard) Close() error                { return nil }
 
-// piped is a file whose content is written here and read by f.
+// piped passes what is written to it to the function given to receiving.
 type piped struct {
 	*io.PipeWriter
 	done chan error
@@ -229,7 +231,7 @@ func receiving(f func(io.Reader) error) io.WriteCloser {
 	go func() {
 		err := f(r)
 		if err == nil {
-			_, err = io.Copy(io.Discard, r) // f may know that it has enough
+			_, err = io.Copy(io.Discard, r) // f may stop reading early
 		}
 		r.CloseWithError(err)
 		p.done <- err
@@ -237,7 +239,7 @@ func receiving(f func(io.Reader) error) io.WriteCloser {
 	return p
 }
 
-// Close returns when f has.
+// Close waits for the reading function and returns its error.
 func (p piped) Close() error {
 	p.PipeWriter.Close()
 	return <-p.done

@@ -27,37 +27,37 @@ const (
 	kindImage   = "image"   // one of CRIU's images; the metadata is its name
 	kindCarried = "carried" // a file of the tree; the metadata is a tree.CarriedFile
 	kindChanges = "changes" // what has changed in the tree's files: tree.Mirrored
-	kindShared  = "shared"  // what memory the tree's processes share; the metadata is a []sharedmem.Piece
-	kindRest    = "rest"    // how the source stands, and its last word; the metadata is a rest
+	kindShared  = "shared"  // the pieces of shared memory; the metadata is a []sharedmem.Piece
+	kindRest    = "rest"    // a status message; the metadata is a sourceStatus
 )
 
-// Features by which source and target know what both can do. The last bit, 64, is transfer.InPlace.
+// Feature bits that source and target negotiate. The last bit, 64, is transfer.InPlace.
 const (
-	takesChanges = 1  // the target takes kindChanges
-	takesShared  = 2  // it prepares memory that processes share while the tree runs (transfer.Placer)
-	namesShared  = 4  // the source begins with kindShared if the target has this as well
-	takesTmpfs   = 8  // the target takes files in the tree's own file systems in memory as kindChanges; others get them in CRIU's images
-	tellsFiles   = 16 // it says which files it has from before (link.ChannelFiles)
-	wantsFiles   = 32 // programs or the root must come along to it, and it says which (link.ChannelFiles)
+	takesChanges = 1  // the target accepts kindChanges
+	takesShared  = 2  // it builds shared memory while the tree runs (transfer.Placer)
+	namesShared  = 4  // the source sends kindShared first
+	takesTmpfs   = 8  // the target accepts tmpfs files as kindChanges instead of in CRIU's images
+	tellsFiles   = 16 // it reports the files that it already has (link.ChannelFiles)
+	wantsFiles   = 32 // it lacks programs or the root, and reports which (link.ChannelFiles)
 )
 
-// rest is what a source says when it changes its stance, and last. A target of an earlier
-// release heeds only the last.
+// sourceStatus is sent whenever the source changes its stance, and at the end of the stream. Older targets use only the
+// final one.
 type sourceStatus struct {
-	FrozenFor time.Duration `json:"frozen_for_ns"`        // how long the tree had not run when it said so
-	RanFor    time.Duration `json:"ran_for_ns,omitempty"` // from the last word about the stance to the freeze
+	FrozenFor time.Duration `json:"frozen_for_ns"`        // time since the freeze
+	RanFor    time.Duration `json:"ran_for_ns,omitempty"` // from the last stance message to the freeze
 	Stance    *pace.Stance  `json:"stance,omitempty"`
 }
 
-// outgoing turns what an engine and a tracker give into a page stream.
+// outgoing turns the output of the engine and the tracker into a page stream.
 type outgoing struct {
 	*transfer.Sender
 	limiter *rate.Limiter
 	cut     context.CancelFunc // ends the stream at once, from any goroutine
-	whole   bool               // the target is to have all memory in its images (engine.Options.ShadowStack)
+	whole   bool               // all memory must go into the target's images (engine.Options.ShadowStack)
 }
 
-// newOutgoing opens the stream to the target. Until it is up it ends with ctx, then with life.
+// newOutgoing opens the stream to the target. ctx bounds the opening, and life the stream itself.
 func (s *source) newOutgoing(ctx, life context.Context) (*outgoing, error) {
 	dial := func(ctx context.Context) (io.ReadWriteCloser, error) {
 		conn, err := s.host.cfg.Dial(ctx, link.ChannelPages, s.req.Target, transferOf(s.req), s.req.Permit)
@@ -85,17 +85,17 @@ func (s *source) newOutgoing(ctx, life context.Context) (*outgoing, error) {
 	return o, nil
 }
 
-// Map is transfer.Sender's.
+// Map calls transfer.Sender.Map with adjusted flags.
 func (o *outgoing) Map(s transfer.Space, addr uint64, flags uint32, data []byte) error {
 	return o.Sender.Map(s, addr, o.flags(flags), data)
 }
 
-// MapHole is transfer.Sender's.
+// MapHole calls transfer.Sender.MapHole with adjusted flags.
 func (o *outgoing) MapHole(s transfer.Space, addr uint64, flags uint32, n uint64) error {
 	return o.Sender.MapHole(s, addr, o.flags(flags), n)
 }
 
-// flags are those by which a target of any release knows whether pages must be in the images.
+// flags clears PELazy if all pages must be in the images. Targets of every release honour that.
 func (o *outgoing) flags(flags uint32) uint32 {
 	if o.whole {
 		return flags &^ image.PELazy
@@ -110,7 +110,8 @@ func (o *outgoing) offer(s image.Space, addr uint64, data []byte) error {
 	return o.Offer(spaceOf(s), addr, data)
 }
 
-// drop gives the target's room for spaces that are no more to others: a tree that forks all the time would fill it up.
+// drop frees the target's store slots of spaces that no longer exist. A tree that forks constantly would otherwise fill
+// the store.
 func (o *outgoing) drop(gone []image.Space) error {
 	for _, s := range gone {
 		if err := o.Drop(spaceOf(s)); err != nil {
@@ -120,7 +121,7 @@ func (o *outgoing) drop(gone []image.Space) error {
 	return nil
 }
 
-// name says what memory the tree's processes share.
+// announceShared sends the list of shared memory pieces.
 func (o *outgoing) announceShared(shared []track.Piece) error {
 	if o.Features()&namesShared == 0 {
 		return nil
@@ -136,8 +137,8 @@ func (o *outgoing) announceShared(shared []track.Piece) error {
 	return o.File(kindShared, meta, 0, strings.NewReader(""))
 }
 
-// carry sends a file of the tree. It may be written meanwhile, so its size is what is read now; the final pass sends it again
-// if it has changed.
+// carry sends one of the tree's files. No size is declared, because the tree may be writing to it; the final pass
+// resends it if it changed.
 func (o *outgoing) carry(f tree.CarriedFile, data io.Reader) error {
 	meta, err := json.Marshal(f)
 	if err != nil {
@@ -146,7 +147,7 @@ func (o *outgoing) carry(f tree.CarriedFile, data io.Reader) error {
 	return o.File(kindCarried, meta, -1, data)
 }
 
-// changes sends what f writes of the tree's files.
+// changes sends the file changes that f writes.
 func (o *outgoing) changes(f func(io.Writer) error) error {
 	r, w := io.Pipe()
 	written := make(chan error, 1)
@@ -156,7 +157,7 @@ func (o *outgoing) changes(f func(io.Writer) error) error {
 		written <- err
 	}()
 	err := o.File(kindChanges, nil, -1, r)
-	r.CloseWithError(err) // whoever still writes hears why nobody reads
+	r.CloseWithError(err) // unblocks f with the reason
 	if failed := <-written; err == nil {
 		err = failed
 	}
@@ -167,7 +168,7 @@ func (o *outgoing) imageFile(f *os.File) error {
 	return o.File(kindImage, []byte(filepath.Base(f.Name())), -1, f)
 }
 
-// tell says how the source stands.
+// tell sends a status message.
 func (o *outgoing) tell(r sourceStatus) error {
 	meta, err := json.Marshal(r)
 	if err != nil {
@@ -176,7 +177,7 @@ func (o *outgoing) tell(r sourceStatus) error {
 	return o.File(kindRest, meta, 0, eof{})
 }
 
-// finish returns the digest when the target has all and has said that its own is equal.
+// finish sends the final status and returns the stream's digest once the target has confirmed it.
 func (o *outgoing) finish(ctx context.Context, r sourceStatus) (string, error) {
 	if err := o.tell(r); err != nil {
 		return "", err
@@ -192,12 +193,12 @@ type eof struct{}
 
 func (eof) Read([]byte) (int, error) { return 0, io.EOF }
 
-// takeImage serves CRIU's page-server protocol on conn: every page goes on into the stream as it comes.
+// takeImage serves CRIU's page-server protocol on conn and forwards each page to the stream.
 func (o *outgoing) takeImage(conn io.ReadWriter, hasParent bool) error {
 	return image.ServePages(conn, &imageSink{out: o}, func(image.Space) bool { return hasParent })
 }
 
-// imageSink is a dump's pages on their way into the stream.
+// imageSink forwards a dump's pages to the stream.
 type imageSink struct {
 	out   *outgoing
 	space transfer.Space
@@ -212,7 +213,7 @@ func (k *imageSink) Run(addr uint64, flags uint32, data []byte) error {
 	return k.out.Map(k.space, addr, flags, data)
 }
 
-// Hole maps what the parent image has to what its round has offered: the target's image has no parent.
+// Hole maps pages of the parent image to those sent in its round, because the target's image has no parent.
 func (k *imageSink) Hole(addr uint64, flags uint32, n uint64) error {
 	if flags&image.PEParent != 0 {
 		return k.out.MapHole(k.space, addr, flags&^image.PEParent|image.PEPresent, n)

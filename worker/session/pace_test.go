@@ -34,7 +34,7 @@ func lowered(t *testing.T, value int) bool {
 	return low > 0
 }
 
-// TestCopyingGivesWayAndACutOverDoesNot: while rounds are made the worker's priority is low; once a tree stands still it is not, on either host.
+// The worker's priority is low during rounds, and normal on both hosts once the tree is frozen.
 func TestCopyingGivesWayAndACutOverDoesNot(t *testing.T) {
 	own, err := unix.Getpriority(unix.PRIO_PROCESS, 0)
 	if err != nil {

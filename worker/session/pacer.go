@@ -10,12 +10,12 @@ import (
 	"drover/worker/pace"
 )
 
-// pacer holds one side of a move to its stance. It may be used by several goroutines.
+// pacer applies a stance to one side of a move. It is safe for concurrent use.
 type pacer struct {
 	mu     sync.Mutex
 	stance pace.Stance
 	yield  *pace.CPU
-	lasts  context.Context // until the stance changes
+	lasts  context.Context // cancelled when the stance changes
 	leave  func()          // nil without a stance
 	ended  bool
 }
@@ -44,7 +44,7 @@ func (p *pacer) take(nice *pace.Nice, s pace.Stance, group string) (changed bool
 	return true
 }
 
-// end gives the stance up for good. It may be called again.
+// end drops the stance permanently. Idempotent.
 func (p *pacer) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -53,7 +53,7 @@ func (p *pacer) end() {
 	}
 }
 
-// wait returns when more may be copied, and says how long that took.
+// wait blocks until more may be copied, and returns how long it blocked.
 func (p *pacer) wait() time.Duration {
 	p.mu.Lock()
 	yield, lasts := p.yield, p.lasts
@@ -68,7 +68,7 @@ type pacedConn struct {
 	pacer *pacer
 }
 
-// Read never holds up a small frame, which may say that the tree stands still.
+// Read paces only large reads: a small frame may announce the freeze.
 func (c pacedConn) Read(b []byte) (int, error) {
 	const small = 4 << 10
 	if len(b) > small {

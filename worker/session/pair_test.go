@@ -111,8 +111,8 @@ func (p *pair) worker(host string, trees *sessiontest.Host) *session.Registry {
 	return r
 }
 
-// serveChannels lets a host's worker, whichever runs, take the page channels that come. A channel begins with a line of what
-// its certificate is bound to, which on a real link SSH proves.
+// serveChannels passes incoming page channels to a host's current worker. Each starts with a line that stands in for
+// the certificate which SSH would verify.
 func (p *pair) serveChannels(host string, worker func() *session.Registry) {
 	l, err := p.network.Listen(host + ":7202")
 	if err != nil {
@@ -166,7 +166,7 @@ func (p *pair) dial(ctx context.Context, from string, to workerapi.Peer, sent pk
 // cut breaks the connections that there are.
 func (p *pair) cut() { p.network.Reset("alpha", "beta") }
 
-// restart ends a worker, as far as that can be: keepers and the journal stay.
+// restart replaces a host's worker. Keepers and the journal stay.
 func (p *pair) restart(host string) {
 	p.t.Helper()
 	switch host {
@@ -281,7 +281,7 @@ func (p *pair) until(r *session.Registry, enough func(workerapi.SessionState) bo
 	}
 }
 
-// state is a session's state now.
+// state returns a session's current state.
 func (p *pair) state(r *session.Registry) workerapi.SessionState {
 	p.t.Helper()
 	st, err := r.Session(p.t.Context(), p.id)

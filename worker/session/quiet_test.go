@@ -9,8 +9,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// A target acknowledges every MiB: what is less stays unacknowledged while the source looks at files that have hardly changed. That says nothing
-// of the link.
+// A target acknowledges every MiB. Less than that stays unacknowledged while the source scans mostly unchanged files,
+// which does not mean that the link has stalled.
 func TestACutOverGoesOnThoughThereIsLittleToSendForALongTime(t *testing.T) {
 	for _, lazy := range []bool{true, false} {
 		t.Run(fmt.Sprintf("lazy %t", lazy), func(t *testing.T) {

@@ -15,24 +15,28 @@ import (
 	"drover/worker/tree"
 )
 
-// takeUpWithin is for how long Recover waits for trees to be found. Those that take longer are waited for by nobody else.
+// takeUpWithin is how long Recover waits for sessions. Slower ones continue in the background.
 const takeUpWithin = 2 * time.Second
 
-// Recover takes up the sessions of a journal: the worker has been restarted while keepers went on holding. It decides nothing
-// that had not been decided. Verdicts that had come and were not carried out are carried out now; what is held without one
-// stays held; a source that had not been frozen gets its tree back; a target that had not rebuilt its tree gives up its place.
-// All are taken up beside each other. One of which cannot be said what is here (its keeper does not answer, say) is tried again until it
-// can be, after Recover has returned too, and is not spoken for meanwhile (session.ready). Call it once, before any other method.
+// Recover rebuilds the sessions in the journal after a worker restart, during which the keepers kept their holds. Call
+// it once, before any other method. It makes no new decisions:
+//   - A verdict that was received but not carried out is carried out now.
+//   - A held tree without a verdict stays held.
+//   - A source that had not frozen its tree returns it.
+//   - A target that had not restored its tree discards the reservation.
+//
+// Sessions are recovered concurrently. If a tree's state is unknown, for example because its keeper does not answer,
+// recovery is retried in the background and the session is unavailable meanwhile (session.ready).
 func (r *Registry) Recover(ctx context.Context, records []journal.Record) error {
 	pasts, err := rules.Replay(records)
 	if err != nil {
 		return err
 	}
-	var first sync.WaitGroup // attempts
+	var first sync.WaitGroup // each session's first attempt
 	for _, p := range pasts {
 		r.takeUpPast(p, &first)
 	}
-	if err := r.compact(); err != nil { // a full disk keeps no worker from its trees
+	if err := r.compact(); err != nil { // a full disk must not stop the worker
 		r.cfg.Log.Warn("cannot compact the journal", "error", err)
 	}
 	all := make(chan struct{})
@@ -47,7 +51,7 @@ func (r *Registry) Recover(ctx context.Context, records []journal.Record) error 
 	return r.sweepImages()
 }
 
-// takeUpPast makes the session of a past, and begins to take it up; tried ends its attempt when the first one has been made.
+// takeUpPast creates a session from its journal history and starts recovering it. tried counts the first attempt.
 func (r *Registry) takeUpPast(p *rules.Past, tried *sync.WaitGroup) {
 	s := newSession(r, p.Req)
 	s.lastContact = time.Time{} // ask for its verdict at once
@@ -71,7 +75,8 @@ func (r *Registry) takeUpPast(p *rules.Past, tried *sync.WaitGroup) {
 	}
 }
 
-// takeUp takes a session up as soon as it can be said what is here of it; tried is called after the first attempt.
+// takeUp retries until the state of the session's tree is known, and then recovers the session. It calls tried after
+// the first attempt.
 func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 	tried = sync.OnceFunc(tried)
 	defer tried()
@@ -84,7 +89,7 @@ func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 			r.takeUpFound(s, p, lent, reservation)
 			return true
 		}
-		// Nothing is known of its tree: not even that it is held.
+		// The tree's state is unknown, including whether it is held.
 		s.setUnavailable(err)
 		if text := err.Error(); text != said && r.ctx.Err() == nil {
 			said = text
@@ -97,15 +102,15 @@ func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 		return
 	}
 	s.log.Info("recovered a migration after retrying", "step", s.snapshot().Step)
-	if err := r.sweepImages(); err != nil { // Recover has looked before
+	if err := r.sweepImages(); err != nil { // Recover's sweep skipped this session
 		s.log.Error("cannot sweep old images", "error", err)
 	}
 }
 
-// takeUpFound takes a session up whose tree and place are those, nil if they are not here any more, and carries out the verdict that had come.
+// takeUpFound recovers a session from its tree or reservation (nil if gone), and carries out any pending verdict.
 func (r *Registry) takeUpFound(s *session, p *rules.Past, lent tree.SourceTree, reservation tree.Reservation) {
 	ctx, free, err := s.beginAction(r.ctx)
-	if err != nil { // the worker ends
+	if err != nil { // the worker is shutting down
 		return
 	}
 	s.takeUp(ctx, p, lent, reservation)
@@ -118,7 +123,7 @@ func (r *Registry) takeUpFound(s *session, p *rules.Past, lent tree.SourceTree, 
 	s.setAvailable()
 }
 
-// notYet says why a session cannot be taken up at the moment.
+// setUnavailable records why the session cannot be recovered yet.
 func (s *session) setUnavailable(err error) {
 	why := errs.New(errs.Unavailable, "migration %s of %s cannot be taken up on %s yet: %w", s.req.Migration, s.req.Spec.Name, s.host.cfg.Host, err)
 	if why.Next == "" {
@@ -129,7 +134,7 @@ func (s *session) setUnavailable(err error) {
 	s.unavailable = why
 }
 
-// opens lets calls to a session that has been taken up through.
+// setAvailable lets calls through to a recovered session.
 func (s *session) setAvailable() {
 	s.mu.Lock()
 	s.unavailable = nil
@@ -137,7 +142,8 @@ func (s *session) setAvailable() {
 	close(s.opened)
 }
 
-// compact drops from the journal what no session known here needs. A session is known before it writes its first record.
+// compact drops the journal records of unknown sessions. That is safe because a session is registered before it writes
+// its first record.
 func (r *Registry) compact() error {
 	return r.cfg.Journal.Compact(func(rec journal.Record) bool {
 		r.mu.Lock()
@@ -146,7 +152,7 @@ func (r *Registry) compact() error {
 	})
 }
 
-// takeUp gives a session the side and the state that its past and what the keeper still holds add up to.
+// takeUp derives the session's side and state from its history and from what the keeper holds.
 func (s *session) takeUp(ctx context.Context, p *rules.Past, lent tree.SourceTree, reservation tree.Reservation) {
 	var found rules.Found
 	switch {
@@ -176,7 +182,7 @@ func (s *session) takeUp(ctx context.Context, p *rules.Past, lent tree.SourceTre
 	s.tryAll(ctx, up.Program)
 }
 
-// why is the reason for which a session that is taken up cannot go on, for people.
+// why builds the user-facing error for a recovered session that cannot continue.
 func (s *session) why(w rules.Why) *errs.Error {
 	err := errs.New(errs.Failed, "migration %s of %s on %s: %s", s.req.Migration, s.req.Spec.Name, s.host.cfg.Host, w)
 	switch w {
@@ -198,7 +204,7 @@ func resumeSource(ctx context.Context, s *session, lent tree.SourceTree, p *rule
 	if err == nil {
 		return
 	}
-	// One tree keeps no worker from the others. Coordinators hear why, and so do people.
+	// One failing tree must not block the others: log it, report it and retry.
 	s.log.Error("cannot recover a tree; retrying", "error", err)
 	s.update(func(*rules.Session) {
 		why := cmp.Or(s.failed, err)
@@ -208,23 +214,23 @@ func resumeSource(ctx context.Context, s *session, lent tree.SourceTree, p *rule
 	go src.resumeAgain(s.host.ctx, p, program)
 }
 
-// resume does what is to be done with a source's tree after a restart.
+// resume removes any throttle and runs the source's recovery program.
 func (s *source) resume(ctx context.Context, p *rules.Past, program rules.Program) error {
-	if p.Throttled != nil { // it was not frozen but for pulses, then: it is given back below
+	if p.Throttled != nil { // so only throttle pulses froze it; it is returned below
 		if err := s.lent.Unthrottle(p.Throttled.Before); err != nil {
 			return errs.New(errs.KindOf(err), "remove the tree's throttle: %w", err)
 		}
 		p.Throttled = nil
 	}
 	op, err := s.run(ctx, program)
-	if op == rules.DropImages { // the tree runs as before, and coordinators are told; the sweep tries again
+	if op == rules.DropImages { // the tree runs again; sweepImages retries the removal
 		s.tryAll(ctx, rules.Program{rules.TellFailed})
 		return nil
 	}
 	return err
 }
 
-// resumeAgain is resume from the second attempt on, until it has been done or a verdict asks for it.
+// resumeAgain retries resume until it succeeds or a verdict supersedes it.
 func (s *source) resumeAgain(ctx context.Context, p *rules.Past, program rules.Program) {
 	retry(ctx, againAfter, func() (over bool) {
 		own, free, err := s.beginAction(ctx)
@@ -243,13 +249,13 @@ func (s *source) resumeAgain(ctx context.Context, p *rules.Past, program rules.P
 	})
 }
 
-// againAfter is how long after an attempt to take up a session the next one begins.
+// againAfter is the pause between attempts to recover a session.
 const againAfter = time.Second
 
-// untilOver calls f, the first time after that long, until it says that it is over or ctx is done.
+// retry waits for after, and then calls f every againAfter until f returns true or ctx is done.
 func retry(ctx context.Context, after time.Duration, f func() (over bool)) {
 	for {
-		select { // nothing announces that it can be done
+		select { // there is no event to wait for
 		case <-ctx.Done():
 			return
 		case <-time.After(after):
@@ -269,9 +275,9 @@ func resumeTarget(ctx context.Context, s *session, reservation tree.Reservation,
 		t.update(func(*rules.Session) { t.digest = p.Held.Digest })
 	}
 	filling, err := t.lookFilling()
-	t.fills = !filling.Over && errs.KindOf(err) != errs.NotFound // else it is all there, or was in the images
+	t.fills = !filling.Over && errs.KindOf(err) != errs.NotFound // otherwise filled, or restored from images
 	if t.fills && err != nil {
-		t.update(func(*rules.Session) { t.filling = tree.Filling{All: 1} }) // as far as can be said; watchFilling finds out
+		t.update(func(*rules.Session) { t.filling = tree.Filling{All: 1} }) // watchFilling corrects this
 	}
 	s.tryAll(ctx, program)
 	if t.fills && s.snapshot().Step == workerapi.StepReleased {
@@ -288,7 +294,7 @@ func (g gone) do(ctx context.Context, op rules.Op) error {
 	switch op {
 	case rules.Deny:
 		return errs.New(errs.Failed, "nothing of it is left here: %w", engine.ErrLost)
-	case rules.NoteDead: // the session takes note of it
+	case rules.NoteDead: // only changes the session's state
 		return nil
 	case rules.Discard, rules.Leave:
 		return g.host.cfg.Trees.Vacate(ctx, g.req.Migration)

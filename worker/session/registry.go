@@ -23,7 +23,7 @@ import (
 	"drover/worker/tree"
 )
 
-// endedKept is how many sessions that have ended stay known, so that a call repeated late still gets its answer.
+// endedKept is how many ended sessions are kept, so that a late retry still gets its answer.
 const endedKept = 128
 
 // Config is what a Registry needs of its host.
@@ -32,23 +32,24 @@ type Config struct {
 	Boot    string // its boot id, "" if it is not known
 	Trees   tree.Host
 	Journal *journal.Journal
-	// Dial opens a channel (link.ChannelPages, link.ChannelFiles) to another host's worker, by a transfer's certificate (OpenRequest.Permit) that
-	// is bound to t.
+	// Dial opens a channel (link.ChannelPages, link.ChannelFiles) to another worker. permit is the transfer certificate
+	// (OpenRequest.Permit), bound to t.
 	Dial func(ctx context.Context, channel string, to workerapi.Peer, t pki.Transfer, permit string) (net.Conn, error)
 	// Tracker makes the tracker of that name ("" chooses the best one) for a tree; dir is an empty directory in memory.
 	Tracker func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
 	// Images is a directory in memory (tmpfs), 0700, for the images of sources.
 	Images string
-	// MemoryFree is the memory this host could still give to trees, in bytes, without what sessions have reserved.
+	// MemoryFree returns the bytes of memory available for trees. Reservations are not subtracted.
 	MemoryFree func() (int64, error)
-	// MemoryLimit is the most that trees that come are promised, in bytes; 0 is what is free.
+	// MemoryLimit caps the bytes reserved for incoming trees; 0 means all free memory.
 	MemoryLimit int64
 	Stores      hostmem.Stores
-	// CPU and Nice are what copying may take of the host's processors; nil is all, with the worker's own priority.
+	// CPU and Nice limit the CPU use of copying. nil means no limit, at the worker's own priority.
 	CPU  *pace.CPU
 	Nice *pace.Nice
-	// StillFor is for how long what fills in the memory of a tree that runs may stand still before the tree is killed, so that the source can
-	// go on; 0 is 10 s. The sending of a frozen tree may stand still as long before the cut-over is called off; 0 is a minute.
+	// StillFor overrides two stall timeouts: that of the filler, after which the running tree is killed so that the
+	// source can resume (default 10 s), and that of sending a frozen tree, after which the cut-over is cancelled
+	// (default 1 min).
 	StillFor time.Duration
 	Log      *slog.Logger
 }
@@ -56,24 +57,24 @@ type Config struct {
 // Registry holds the sessions of a host and answers the calls of workerapi.Worker that concern them.
 type Registry struct {
 	cfg   Config
-	ctx   context.Context // the sessions' own time
+	ctx   context.Context // the sessions' lifetime
 	close context.CancelFunc
 
-	opened    atomic.Uint64 // sessions, since the start
+	opened    atomic.Uint64 // sessions opened since the start
 	bandwidth bandwidth
 	memory    *hostmem.Account
 
-	takingUp   sync.WaitGroup // of sessions, after a restart
-	background sync.WaitGroup // of what fills the page cache
+	takingUp   sync.WaitGroup // goroutines that recover sessions
+	background sync.WaitGroup // goroutines that fill the page cache
 
 	mu       sync.Mutex
 	sessions map[migration.ID]*session
-	order    []migration.ID             // in which they were opened
+	order    []migration.ID             // oldest first
 	epochs   map[string]migration.Epoch // the newest seen of each workload
-	rate     float64                    // of the last filling of a tree's memory, bytes a second; 0 if there was none
+	rate     float64                    // last measured fill rate in bytes a second, or 0
 }
 
-// New makes a registry without sessions; Recover then takes up those of a journal.
+// New returns an empty registry. Call Recover next.
 func New(cfg Config) *Registry {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -88,12 +89,12 @@ func New(cfg Config) *Registry {
 	return r
 }
 
-// Close ends all work and returns when it is over. What is held stays held; nothing is decided by it. The page cache is dropped.
+// Close stops all work, waits for it and drops the page cache. Held trees stay held.
 func (r *Registry) Close() {
 	r.close()
 	r.takingUp.Wait()
 	for _, s := range r.all() {
-		if s.ready(context.Background()) == nil { // else it has not been taken up, and does nothing
+		if s.ready(context.Background()) == nil { // an unrecovered session does no work
 			<-s.worked
 		}
 	}
@@ -101,19 +102,19 @@ func (r *Registry) Close() {
 	r.memory.Close()
 }
 
-// Room returns what this host has free for trees that come.
+// Room returns the room available for incoming trees.
 func (r *Registry) Room() (workload.Room, error) { return r.memory.Room() }
 
-// Reserved returns how much memory is promised to trees that come, in bytes.
+// Reserved returns the bytes of memory reserved for incoming trees.
 func (r *Registry) Reserved() int64 { return r.memory.Reserved() }
 
-// Kept lists what the page cache has, by workload.
+// Kept lists the page cache's entries, sorted by workload.
 func (r *Registry) Kept() []workerapi.Kept { return r.memory.Cached() }
 
-// Forget drops what the page cache has of workloads that are no more, or live here.
+// Forget drops the cached pages of workloads that were removed or now run here.
 func (r *Registry) Forget(workloads ...string) { r.memory.Forget(workloads...) }
 
-// Open opens a session or returns the one there is of that id.
+// Open opens a session, or returns the migration's existing one.
 func (r *Registry) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.SessionState, error) {
 	if err := check(r.cfg.Host, req); err != nil {
 		return workerapi.SessionState{}, err
@@ -147,7 +148,7 @@ func (r *Registry) Open(ctx context.Context, req workerapi.OpenRequest) (workera
 	return s.state(), nil
 }
 
-// begin prepares a new session and lets it work. On an error nothing is left.
+// begin prepares a new session and starts its work. It cleans up after an error.
 func (r *Registry) begin(ctx context.Context, s *session) error {
 	if s.side = newTarget(s); s.req.Role == migration.Source {
 		s.side = newSource(s)
@@ -162,7 +163,7 @@ func (r *Registry) begin(ctx context.Context, s *session) error {
 	return nil
 }
 
-// remembered is a request without what only opening needs: an inventory may be megabytes.
+// forJournal strips the fields that only opening needs. An inventory can be megabytes.
 func forJournal(req workerapi.OpenRequest) workerapi.OpenRequest {
 	req.Inventory, req.Past, req.HostLimit = workerapi.Inventory{}, nil, nil
 	return req
@@ -202,7 +203,7 @@ func check(host string, req workerapi.OpenRequest) error {
 	return nil
 }
 
-// enter finds the session of that id or makes room for a new one.
+// enter returns the migration's session, registering a new one if there is none.
 func (r *Registry) enter(req workerapi.OpenRequest) (s *session, isNew bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -227,7 +228,7 @@ func (r *Registry) enter(req workerapi.OpenRequest) (s *session, isNew bool, err
 	return s, true, nil
 }
 
-// add puts a session in; the oldest of too many that have ended goes. Called with the lock held.
+// addLocked registers a session and evicts the oldest ended ones beyond endedKept.
 func (r *Registry) addLocked(s *session) {
 	r.sessions[s.req.Migration] = s
 	r.order = append(r.order, s.req.Migration)
@@ -262,7 +263,7 @@ func (r *Registry) find(id migration.ID) (*session, error) {
 	return nil, errs.New(errs.NotFound, "%s has no session of migration %s", r.cfg.Host, id)
 }
 
-// called is find for a coordinator's call: it waits until the session is ready, and remembers the call.
+// findForCall finds a session for a coordinator's call, waits until it is ready and notes the contact.
 func (r *Registry) findForCall(ctx context.Context, id migration.ID) (*session, error) {
 	s, err := r.find(id)
 	if err != nil {
@@ -293,7 +294,8 @@ func (s *session) over() bool {
 	return s.diary.state.Ended()
 }
 
-// giveBack returns to the machine what the sessions needed, if none is left: Go would keep it from the trees for minutes.
+// freeMemoryIfIdle returns unused heap to the kernel if no session is active. The Go runtime would keep it from the
+// trees for minutes.
 func (r *Registry) freeMemoryIfIdle() {
 	if !slices.ContainsFunc(r.all(), func(s *session) bool { return !s.over() }) {
 		go debug.FreeOSMemory()

@@ -61,7 +61,7 @@ func TestASourceThatCannotRemoveItsImagesSaysAllTheSameThatItFailed(t *testing.T
 	p.nothingIsLent()
 }
 
-// One tree that cannot be let go on keeps no worker from the others: it is tried again, with a verdict and without.
+// A tree that cannot be resumed does not block the others, and is retried with or without a verdict.
 func TestATreeThatCannotBeTakenUpKeepsNoWorkerFromTheOthers(t *testing.T) {
 	for _, step := range []string{"unfence", "thaw", "return"} {
 		for _, verdict := range []bool{false, true} {
@@ -348,7 +348,7 @@ func TestARestartRemovesWhatACrashLeftOfImages(t *testing.T) {
 	}
 }
 
-// Killed when it had given the tree up and before it dropped the images: nothing of the tree is here to need them.
+// The worker was killed between Leave and DropImages.
 func TestARestartRemovesTheImagesOfATreeThatHasLeft(t *testing.T) {
 	p := newPair(t)
 	p.upTo(migration.Released)

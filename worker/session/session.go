@@ -12,40 +12,40 @@ import (
 	"drover/worker/session/rules"
 )
 
-// actTimeout bounds an act that a verdict demands, for the case that a kernel or CRIU hangs; the call may be repeated.
+// actTimeout bounds carrying out a verdict, in case the kernel or CRIU hangs. The call can be retried.
 const actTimeout = 60 * time.Second
 
-// side is what a source and a target do differently. Only one of its methods runs at a time but look, and work is over
-// before any other begins.
+// side is the behaviour in which source and target differ. Except for refreshLocked its methods do not run
+// concurrently, and work finishes first.
 type side interface {
-	// work goes as far as may be gone without a verdict. Its error makes the session fail, unless a verdict has come.
+	// work does everything that needs no verdict. An error fails the session, unless a verdict has arrived.
 	work(ctx context.Context) error
-	// do does an op that is not the same on both sides.
+	// do executes a side-specific op.
 	do(ctx context.Context, op rules.Op) error
-	// look fills in what changes without an event. It is called with the session's lock held.
+	// refreshLocked fills in the fields that change without an event. The caller holds the session's lock.
 	refreshLocked(s *workerapi.SessionState)
 }
 
-// session is what both sides have in common: the state, the verdict and the carrying out of programs (steps.go).
+// session is the part common to both sides: the state, the verdict and the execution of programs (steps.go).
 type session struct {
 	host *Registry
 	req  workerapi.OpenRequest
 	log  *slog.Logger
-	side side // set before opened is closed, and the same from then on
+	side side // set once, before opened is closed
 
-	opened  chan struct{}      // closed when Open is over, or the session has been taken up
+	opened  chan struct{}      // closed when Open or recovery has finished
 	worked  chan struct{}      // closed when the side's work is over
 	stop    context.CancelFunc // ends the side's work
-	acting  chan struct{}      // holds a token while a verdict or confirmation is acted on
-	takenUp string             // said of the steps that a restart takes the session up at
+	acting  chan struct{}      // lock held while a verdict or confirmation is carried out
+	takenUp string             // note for the events published during recovery
 
 	mu          sync.Mutex // guards what follows
 	diary       diary
-	ruling      rules.Ruling // that was last acted on
-	digest      string       // of what was sent or received, once it has been
-	failed      error        // why the session is in StepFailed, for good if it is Broken
-	unavailable error        // why it has not been taken up yet after a restart; nil if it has been, or is new
-	lastContact time.Time    // when a coordinator last asked for or told this session anything
+	ruling      rules.Ruling // the latest verdict acted on
+	digest      string       // of the stream, once it is complete
+	failed      error        // the reason for StepFailed; final once Broken
+	unavailable error        // why recovery is still pending, or nil
+	lastContact time.Time    // of the last call from a coordinator
 }
 
 func newSession(r *Registry, req workerapi.OpenRequest) *session {
@@ -59,7 +59,7 @@ func newSession(r *Registry, req workerapi.OpenRequest) *session {
 	}
 }
 
-// start lets the side work, in the registry's own time: a caller that goes away stops nothing.
+// start runs the side's work in the background. ctx is the registry's, so a caller that disconnects stops nothing.
 func (s *session) start(ctx context.Context) {
 	ctx, s.stop = context.WithCancel(ctx)
 	go func() {
@@ -71,7 +71,7 @@ func (s *session) start(ctx context.Context) {
 	}()
 }
 
-// facts is the session as it is at this moment.
+// snapshot returns a copy of the current state.
 func (s *session) snapshot() *rules.Session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +79,7 @@ func (s *session) snapshot() *rules.Session {
 	return &now
 }
 
-// state is what coordinators are told of it.
+// state returns the state that is reported to coordinators.
 func (s *session) state() workerapi.SessionState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *session) state() workerapi.SessionState {
 	return st
 }
 
-// change makes a change to the state that is an event.
+// publish changes the state and publishes an event.
 func (s *session) publish(note string, f func(*workerapi.SessionState)) {
 	s.event(note, func(st *rules.Session) { f(&st.SessionState) })
 }
@@ -103,14 +103,14 @@ func (s *session) event(note string, f func(*rules.Session)) {
 	s.log.Info("session", "step", s.diary.state.Step, "verdict", s.diary.state.Verdict, "note", note)
 }
 
-// mark changes the state without an event.
+// update changes the state without publishing an event.
 func (s *session) update(f func(*rules.Session)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.diary.state)
 }
 
-// giveUp is what how says is to be done now that err has happened.
+// onFailure records err and returns the program that how picks for the failure.
 func (s *session) onFailure(err error, how func(*rules.Session) rules.Program) rules.Program {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,7 +122,7 @@ func (s *session) onFailure(err error, how func(*rules.Session) rules.Program) r
 	return p
 }
 
-// act takes the right to act and gives a context of the act's own: one that the caller's going away does not end.
+// beginAction takes the acting lock. It returns a context that outlives the caller's, and the function that unlocks.
 func (s *session) beginAction(ctx context.Context) (context.Context, func(), error) {
 	select {
 	case s.acting <- struct{}{}:
@@ -133,7 +133,7 @@ func (s *session) beginAction(ctx context.Context) (context.Context, func(), err
 	return own, func() { cancel(); <-s.acting }, nil
 }
 
-// decide takes a verdict and acts on it.
+// decide carries out a verdict.
 func (s *session) decide(ctx context.Context, v migration.Verdict, epoch migration.Epoch) error {
 	ctx, free, err := s.beginAction(ctx)
 	if err != nil {
@@ -176,7 +176,7 @@ func (s *session) confirm(ctx context.Context, epoch migration.Epoch) error {
 	return errs.New(errs.KindOf(err), "confirm migration %s of %s: %w", s.req.Migration, s.req.Spec.Name, err)
 }
 
-// workOver waits until the side's work is over.
+// awaitWork waits until the side's work has finished.
 func (s *session) awaitWork(ctx context.Context) error {
 	select {
 	case <-s.worked:
@@ -186,8 +186,8 @@ func (s *session) awaitWork(ctx context.Context) error {
 	}
 }
 
-// ready waits until the session has been opened. One that a worker that has been restarted has still to take up says so at once
-// (errs.Unavailable): not now. Who asks or tells then does so again.
+// ready waits until the session is open. If its recovery is pending, it returns errs.Unavailable at once and the caller
+// retries.
 func (s *session) ready(ctx context.Context) error {
 	s.mu.Lock()
 	not := s.unavailable
@@ -203,7 +203,7 @@ func (s *session) ready(ctx context.Context) error {
 	}
 }
 
-// hear remembers that a coordinator has spoken.
+// noteContact records the time of a coordinator's call.
 func (s *session) noteContact() {
 	s.mu.Lock()
 	s.lastContact = time.Now()

@@ -23,45 +23,45 @@ import (
 	"drover/worker/tree"
 )
 
-// source is the side that has the tree and gives it up only when a verdict says so.
+// source is the side that has the tree. It gives the tree up only on a verdict.
 type source struct {
 	*session
 	limits cutover.Limits
 	final  migration.FinalState
 	lent   tree.SourceTree
-	dir    string // of this migration, in memory
+	dir    string // this migration's images, on tmpfs
 
 	pacer     pacer
 	stance    pace.Stance
-	told      time.Time // when the target was told of the stance
+	told      time.Time // when the stance was last sent
 	tracker   track.Tracker
-	rounds    []cutover.Round // the newest of those that are finished
-	lookedAt  time.Time       // when the last round began,
-	looked    int             // and what was then taken of the tree's time
+	rounds    []cutover.Round // the latest finished rounds
+	lookedAt  time.Time       // when the last round began
+	looked    int             // the throttle at that time, in percent
 	throttle  tree.Throttle   // nil unless the user allows it
-	slowed    bool            // the journal says that it may be in force
+	slowed    bool            // the journal records that a throttle may be active
 	out       *outgoing
 	hold      engine.Hold             // from the freeze on; nil while the tree runs
-	noted     chan error              // how writing WriteFrozen ended
-	early     *early                  // what is sent while CRIU dumps; nil before
-	callOff   context.CancelCauseFunc // ends the cut-over
-	late      *time.Timer             // calls it off while the tree stands still; nil if it may take any time
-	costly    cost                    // what of the frozen tree took longest to send
-	changed   *track.Changes          // since the freeze, as far as the tracker can say
-	still     mirror.When             // how the tree's files are looked at once the dump is over
-	whole     bool                    // the engine cannot leave this tree's memory out of a dump
-	caching   *caching                // from COMMIT on; nil if nothing of the tree is cached here
-	asked     chan struct{}           // closed when it is known which files the target has already; nil if it was not asked
-	finishing atomic.Bool             // the target has been told that it has all
+	noted     chan error              // the result of WriteFrozen
+	early     *early                  // sends while CRIU dumps; nil before the freeze
+	callOff   context.CancelCauseFunc // cancels the cut-over
+	late      *time.Timer             // the strict deadline; nil if there is none
+	costly    cost                    // the slowest part of sending the frozen tree
+	changed   *track.Changes          // changes since the last round, if the tracker knows them
+	still     mirror.When             // the kind of file pass to make after the dump
+	whole     bool                    // the engine cannot dump this tree lazily
+	caching   *caching                // set at COMMIT; nil if nothing is cached
+	asked     chan struct{}           // closed when the target has listed its files; nil if not asked
+	finishing atomic.Bool             // the end of the stream is being sent
 
-	gate   tree.Gate // from just before the freeze on; nil if the tree has none
-	drains int       // how often it was drained, once for each freeze
+	gate   tree.Gate // set just before the freeze; nil if the tree has none
+	drains int       // one for each freeze attempt
 
 	mayFreeze chan struct{} // closed by CutOver
 	once      sync.Once
 
-	copyStopped bool           // letGo was called
-	ending      sync.WaitGroup // what letGo ends
+	copyStopped bool           // stopCopying was called
+	ending      sync.WaitGroup // background clean-up; see stopCopying
 	thawedAt    time.Time      // when it ran again; guarded by the session's lock
 }
 
@@ -83,7 +83,7 @@ func (s *source) lend(ctx context.Context) (err error) {
 	return nil
 }
 
-// connect looks for a way to find the tree's dirty pages and connects to the target.
+// connect creates the tracker and opens the stream to the target.
 func (s *source) connect(ctx context.Context) error {
 	rounds := filepath.Join(s.dir, "rounds")
 	if err := os.MkdirAll(rounds, 0o700); err != nil {
@@ -109,7 +109,7 @@ func (s *source) connect(ctx context.Context) error {
 	return nil
 }
 
-// work copies while the tree runs, freezes it when it may and sends the rest.
+// work copies while the tree runs, freezes it once that is allowed, and sends the rest.
 func (s *source) work(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.out.cut)()
 	defer s.pacer.end()
@@ -135,7 +135,7 @@ func (s *source) work(ctx context.Context) error {
 	return s.cutOver(ctx)
 }
 
-// yielding returns the stance of the rounds in which the hosts' programs come first.
+// yielding returns the stance for ordinary rounds, in which the hosts' other programs have priority.
 func (s *source) yielding() pace.Stance {
 	if s.req.Options.Policy == migration.MustMove {
 		return pace.Pressing
@@ -143,7 +143,7 @@ func (s *source) yielding() pace.Stance {
 	return pace.Yielding
 }
 
-// takeStance takes a stance, and has the target take it too.
+// takeStance sets the stance on both hosts.
 func (s *source) takeStance(to pace.Stance) error {
 	if s.stance = to; !s.pacer.take(s.host.cfg.Nice, to, s.lent.Tree().Cgroup) {
 		return nil
@@ -152,7 +152,7 @@ func (s *source) takeStance(to pace.Stance) error {
 	return s.out.tell(sourceStatus{Stance: &to})
 }
 
-// do does an op of rules' programs.
+// do executes one of the source's ops.
 func (s *source) do(ctx context.Context, op rules.Op) error {
 	switch op {
 	case rules.Lend:
@@ -184,7 +184,7 @@ func (s *source) do(ctx context.Context, op rules.Op) error {
 	return nil
 }
 
-// settle does an op that a verdict or a restart asks for.
+// settle executes an op that follows a verdict or a restart.
 func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 	switch op {
 	case rules.AnswerNo:
@@ -199,10 +199,10 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 		}
 	case rules.Return:
 		s.ending.Wait()
-		s.host.Forget(s.req.Spec.Name) // the tree goes on here
+		s.host.Forget(s.req.Spec.Name) // the tree stays here
 		err = s.lent.Return(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
 	case rules.EndTree:
-		err = engine.ErrLost // no hold: the keeper has lost it, the tree's cgroup still keeps it from running
+		err = engine.ErrLost // the keeper lost the hold; the frozen cgroup still holds the tree
 		if s.hold != nil {
 			_, err = s.hold.Commit(ctx)
 		}
@@ -226,14 +226,14 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 	return nil
 }
 
-// doing says in errors what an op was about.
+// doing describes ops in error messages.
 var doing = map[rules.Op]string{
 	rules.AnswerNo: "resume the tree", rules.Unfence: "show the tree's address again", rules.Thaw: "thaw the tree", rules.Return: "return the tree",
 	rules.EndTree: "end the tree's hold", rules.Kill: "kill the tree", rules.Freeze: "keep the tree frozen", rules.Fence: "keep the tree's address hidden",
 	rules.Leave: "leave the tree",
 }
 
-// allowFreeze is CutOver.
+// allowFreeze implements CutOver.
 func (s *source) allowFreeze(epoch migration.Epoch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -248,15 +248,14 @@ func (s *source) allowFreeze(epoch migration.Epoch) error {
 	return nil
 }
 
-// A tree that cannot be dumped at the moment, because a connection waits to be accepted, say, runs on for momentPause before it
-// is tried again, at most moments times.
+// A dump can fail transiently, for example while a connection waits to be accepted. It is tried up to freezeTries
+// times, and the tree runs for freezePause in between.
 const (
 	freezeTries = 8
 	freezePause = 50 * time.Millisecond
 )
 
-// freeze dumps the tree and returns while it is held. A dump that did not come to its hold leaves the tree running, and so
-// does freeze.
+// freeze dumps the tree and returns with it held. If no dump reaches its hold, the tree keeps running.
 func (s *source) freeze(ctx context.Context) error {
 	defer s.shutGate()()
 	for try := 1; ; try++ {
@@ -264,11 +263,11 @@ func (s *source) freeze(ctx context.Context) error {
 			return err
 		}
 		_, err := s.run(ctx, rules.Freezing)
-		if !errors.Is(err, engine.ErrMoment) || !s.lazy() || try == freezeTries { // else pages may have been mapped, which they are once
+		if !errors.Is(err, engine.ErrMoment) || !s.lazy() || try == freezeTries { // a full dump may have mapped pages already
 			return err
 		}
 		s.publish(fmt.Sprintf("frozen %d times in vain: %s", try, err), func(*workerapi.SessionState) {})
-		if err := s.early.wait(ctx); err != nil { // the stream takes one thing after the other
+		if err := s.early.wait(ctx); err != nil { // the stream has one writer at a time
 			return err
 		}
 		select {
@@ -279,8 +278,8 @@ func (s *source) freeze(ctx context.Context) error {
 	}
 }
 
-// dumpAndHold dumps the tree once, and returns while it is held. With an error it runs on, unless the session says that it Holds: then it could
-// not be undone.
+// dumpAndHold dumps the tree once and returns with it held. After an error the tree runs, unless the dump could not be
+// undone; the state's Holds is then set.
 func (s *source) dumpAndHold(ctx context.Context) error {
 	s.host.bandwidth.leave(s.req.Migration)
 	s.setLimit(0)
@@ -300,13 +299,13 @@ func (s *source) dumpAndHold(ctx context.Context) error {
 	return nil
 }
 
-// setFrozen says since when the tree has not run; the zero time says that it runs.
+// setFrozen records when the tree was frozen. The zero time means that it runs.
 func (s *source) setFrozen(at time.Time) { s.update(func(st *rules.Session) { st.Frozen(at) }) }
 
 // stage sends what is left while the tree is held.
 func (s *source) stage(ctx context.Context) error {
 	op, err := s.run(ctx, rules.Staging)
-	if op == rules.SendRest { // nothing more is written before it is
+	if op == rules.SendRest { // wait for WriteFrozen before any other journal write
 		err = errors.Join(err, <-s.noted)
 	}
 	return err
@@ -319,7 +318,7 @@ func (s *source) sendingRest(err error) error {
 	return nil
 }
 
-// finish sends the last word, and returns when the target has said that it has all.
+// finish ends the stream and waits until the target confirms that it has everything.
 func (s *source) finish(ctx context.Context) error {
 	if !s.stopDeadline() {
 		return errLate
@@ -335,8 +334,8 @@ func (s *source) finish(ctx context.Context) error {
 	return nil
 }
 
-// letGo ends the stream, the tracker and whatever else reads the tree's memory; the tree does not notice. What of that takes time with much memory,
-// or a link that is down, nobody waits for before the tree is given back: it may stand still.
+// stopCopying stops the stream, the tracker and every other reader of the tree's memory, without affecting the tree.
+// Steps that are slow with much memory or a dead link run in the background, because the tree may still be frozen.
 func (s *source) stopCopying() {
 	s.host.bandwidth.leave(s.req.Migration)
 	s.caching.end()
@@ -344,13 +343,13 @@ func (s *source) stopCopying() {
 		s.out.cut()
 	}
 	out, early, tracker, asked := s.out, s.early, s.tracker, s.asked
-	if s.copyStopped { // it is done, or under way
+	if s.copyStopped { // already closed, or being closed
 		tracker = nil
 	}
 	s.copyStopped = true
 	s.ending.Go(func() {
 		early.end()
-		if asked != nil { // else what is known of the files could be given up beneath who asks
+		if asked != nil { // the mirror must not be closed while Ask uses it
 			<-asked
 		}
 		if out != nil {
@@ -375,7 +374,7 @@ func (s *source) limit(bytesPerSecond int64) {
 	s.publish(note, func(st *workerapi.SessionState) { st.Progress.Bandwidth = bytesPerSecond })
 }
 
-// setLimit is what it may send, by its own limit and its host's.
+// setLimit applies the effective limit, which combines the migration's and the host's.
 func (s *source) setLimit(bytesPerSecond int64) {
 	transfer.SetLimit(s.out.limiter, bytesPerSecond)
 	s.mu.Lock()

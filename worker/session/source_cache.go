@@ -17,18 +17,17 @@ import (
 	"drover/worker/tree"
 )
 
-// caching reads the memory of a source's tree into the host's page cache while the tree is held through probation, for
-// when it comes back.
+// caching copies the source tree's memory into the page cache during probation, in case the workload moves back.
 type caching struct {
 	entry *hostmem.Entry
 	cpu   *pace.CPU
 	stop  context.CancelFunc
-	over  chan struct{} // closed when nobody reads the tree any more
+	over  chan struct{} // closed when reading has stopped
 }
 
-// fillCache begins to cache what the tree has, from the images and the held tree itself. Nobody waits for it: what has
-// not been read when probation ends is not cached. It takes the share of the processors that copying may, but no lower
-// priority: a thread of low priority that has a lock, or that Go waits for to stop the world, would hold up all others.
+// fillCache starts caching the tree's pages, from the images and from the held tree. Pages not read by the end of
+// probation are not cached. It keeps to the CPU share for copying, but does not lower a single thread's priority: such
+// a thread would stall all others while it holds a lock or the runtime stops the world.
 func (s *source) fillCache() {
 	if s.caching != nil || s.final != migration.Dead || s.host.cfg.Stores.Keep <= 0 {
 		return
@@ -48,7 +47,7 @@ func (s *source) fillCache() {
 	})
 }
 
-// end stops reading the tree, and returns when nobody reads it any more. What has been read stays in the cache.
+// end stops reading the tree and waits for the reader. Pages already read stay cached.
 func (c *caching) end() {
 	if c == nil {
 		return
@@ -57,8 +56,8 @@ func (c *caching) end() {
 	<-c.over
 }
 
-// read returns all pages of the images in dir and those that the images leave out, until there is no room for more or
-// ctx is done. An error says why some are missing.
+// read collects the pages in the images in dir and those that the images omit, until room runs out or ctx is done. An
+// error explains why some are missing.
 func (c *caching) read(ctx context.Context, dir string, lent tree.SourceTree) (*transfer.Kept, error) {
 	spaces, err := image.Spaces(dir)
 	if err != nil {
@@ -76,7 +75,7 @@ func (c *caching) read(ctx context.Context, dir string, lent tree.SourceTree) (*
 			all += e.Pages
 		}
 	}
-	if all == 0 { // it went through CRIU, and nobody else has it
+	if all == 0 { // CRIU streamed the memory, so no pagemap is here
 		return nil, nil
 	}
 	memory, err := lent.Memory()
@@ -106,13 +105,13 @@ func (c *caching) read(ctx context.Context, dir string, lent tree.SourceTree) (*
 	return pages, err
 }
 
-// pagemap is what the images say of a space.
+// pagemap describes one space in the images.
 type pagemap struct {
 	entries []image.Entry
-	written string // the file with the pages that the images have
+	written string // name of the pages file
 }
 
-// each hands over all pages, in runs: those in the images from there, those left out of them as left has them.
+// each calls f with every run of pages. It reads them from the images, or through left if the images omit them.
 func (p pagemap) each(ctx context.Context, dir string, left func(addr uint64, buf []byte) error, f func([]byte) error) error {
 	written, err := os.Open(filepath.Join(dir, p.written))
 	if err != nil {

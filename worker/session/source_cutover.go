@@ -10,27 +10,27 @@ import (
 	"drover/worker/tree"
 )
 
-// sendsWithin is how long nothing of a frozen tree may arrive at the target before the cut-over is called off.
+// sendsWithin is how long sending a frozen tree may stall before the cut-over is cancelled.
 const sendsWithin = time.Minute
 
-// errLate is why a cut-over is called off that has taken longer than a strict source may.
+// errLate cancels a cut-over that has exceeded its strict deadline.
 var errLate = errors.New("the tree has stood still for too long")
 
-// cost is what a part of a frozen tree took.
+// cost is the time taken to send one part of a frozen tree.
 type cost struct {
 	what string
 	took time.Duration
 }
 
-// spent notes what the costliest part of something that was sent of the frozen tree took.
+// spent records a part's cost if it is the highest so far.
 func (s *source) spent(what string, took time.Duration) {
 	if took > s.costly.took {
 		s.costly = cost{what, took}
 	}
 }
 
-// cutOver freezes the tree and sends the rest. It may be called off, by its user's limit or because the target gets nothing any more: then the
-// tree goes on here.
+// cutOver freezes the tree and sends the rest. The strict deadline or a stalled stream cancels it, and the tree then
+// resumes here.
 func (s *source) cutOver(ctx context.Context) error {
 	ctx, s.callOff = context.WithCancelCause(ctx)
 	defer s.callOff(nil)
@@ -44,7 +44,7 @@ func (s *source) cutOver(ctx context.Context) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, errLate) || errors.Is(why, errLate):
-		s.early.end() // which knows what took so long
+		s.early.end() // lets it record its cost
 		return errs.New(errs.Refused, "the cut-over of %s was called off: it would take much longer than the %s allowed; the costliest part was %s, with %s until then",
 			s.req.Spec.Name, s.limits.Downtime, s.costly.what, s.costly.took.Round(time.Millisecond)).
 			WithNext("allow more with --downtime, leave out --strict, or move it when it writes less")
@@ -54,17 +54,17 @@ func (s *source) cutOver(ctx context.Context) error {
 	return err
 }
 
-// mustEnd has the cut-over called off if the tree, which stands still from now on, does so for longer than its user allows.
+// startDeadline starts the timer that cancels the cut-over when the blackout exceeds the strict limit.
 func (s *source) startDeadline() {
 	if most := s.limits.Longest(); most > 0 {
 		s.late = time.AfterFunc(most, func() { s.callOff(errLate) })
 	}
 }
 
-// inTime lifts that limit, and says whether it has been kept.
+// stopDeadline stops that timer and reports whether the deadline was met.
 func (s *source) stopDeadline() bool { return s.late == nil || s.late.Stop() }
 
-// watchSending calls the cut-over off if the target has taken nothing for a long time of what there is for it.
+// watchSending cancels the cut-over if the target stops acknowledging pending data.
 func (s *source) watchSending(ctx context.Context) {
 	var still tree.Stillness
 	within := s.host.stillFor(sendsWithin)
@@ -75,7 +75,7 @@ func (s *source) watchSending(ctx context.Context) {
 			return
 		}
 		beats := uint64(0)
-		// The target says what it has taken every so many bytes, and when it has been told that it has all.
+		// The target acknowledges only every AckEvery bytes and at the end of the stream.
 		if now := s.out.Progress(); now.WaitingBytes >= transfer.AckEvery || now.WaitingBytes > 0 && s.finishing.Load() {
 			beats = now.AckedBytes + 1
 		}

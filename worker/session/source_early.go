@@ -8,15 +8,15 @@ import (
 	"drover/worker/mirror"
 )
 
-// early is what is sent of a tree that has just been frozen, while CRIU still writes. If the dump fails the tree runs on at once, whatever the
-// stream waits for; what is under way then goes on as a round would.
+// early sends a frozen tree's changes while CRIU is still dumping. If the dump fails, the tree resumes without waiting
+// for the stream, and sending continues like a round.
 type early struct {
 	stop context.CancelFunc
 	over chan struct{}
-	err  error // once over is closed
+	err  error // valid once over is closed
 }
 
-// sendEarly begins to send what the tree has changed in its memory and its files.
+// sendEarly starts sending the changes to the tree's memory and files.
 func (s *source) sendEarly(ctx context.Context) *early {
 	ctx, stop := context.WithCancel(ctx)
 	e, frozen := &early{stop: stop, over: make(chan struct{})}, time.Now()
@@ -43,7 +43,7 @@ func (e *early) wait(ctx context.Context) error {
 	}
 }
 
-// end gives up what has not been sent, and returns when nobody sends any more.
+// end cancels sending and waits until it has stopped.
 func (e *early) end() {
 	if e != nil {
 		e.stop()
@@ -51,8 +51,8 @@ func (e *early) end() {
 	}
 }
 
-// carryEarly carries the tree's files. What CRIU itself does to them is left for the end of the dump: it gives further names to files that have
-// lost theirs.
+// carryEarly sends the file changes. Another pass follows the dump, because CRIU creates links to open files whose
+// names were deleted.
 func (s *source) carryEarly(ctx context.Context, frozen time.Time) error {
 	if _, ok := s.mirrored(); !ok {
 		return nil

@@ -15,16 +15,17 @@ import (
 	"drover/worker/tree"
 )
 
-// mirrored returns the tree if its files go by what has changed in them: a target of an earlier release gets changed files whole.
+// mirrored returns the tree as a Mirrored if the target accepts partial file changes. Older targets get changed files
+// whole.
 func (s *source) mirrored() (tree.Mirrored, bool) {
 	m, ok := s.lent.(tree.Mirrored)
 	return m, ok && s.out.Features()&takesChanges != 0
 }
 
-// leastDigests is the memory that a pass over a tree's files may always take for digests: those of 2 GiB of files.
+// leastDigests is the memory that a file pass may always use for digests. It covers 2 GiB of files.
 const leastDigests = 8 << 20
 
-// ask begins to find out which of the tree's files the target has from an earlier visit, while the tree's memory is sent.
+// ask starts asking which of the tree's files the target already has. It runs while the memory is being sent.
 func (s *source) ask(ctx context.Context) {
 	_, ok := s.mirrored()
 	asker, can := s.lent.(tree.Asker)
@@ -100,8 +101,7 @@ func (s *source) carry(ctx context.Context, look mirror.Look) (cutover.Files, er
 	}, err
 }
 
-// tmpfs looks which file systems in memory go with the tree, if the target takes their files, and says whether they are
-// others than the last time.
+// tmpfs calls m.Tmpfs if the target accepts tmpfs files.
 func (s *source) tmpfs(m tree.Mirrored) (changed bool, err error) {
 	if s.out.Features()&takesTmpfs == 0 {
 		return false, nil
@@ -109,7 +109,7 @@ func (s *source) tmpfs(m tree.Mirrored) (changed bool, err error) {
 	return m.Tmpfs()
 }
 
-// sameTmpfs refuses a dump that was told of other file systems in memory than the tree has now that it stands still.
+// sameTmpfs fails the dump if the frozen tree's tmpfs mounts differ from those in the dump's options.
 func (s *source) sameTmpfs() error {
 	m, ok := s.mirrored()
 	if !ok {

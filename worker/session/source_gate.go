@@ -10,8 +10,8 @@ import (
 	"drover/worker/tree"
 )
 
-// gateTries is how many freezes may be taken back for connections in flight. It is less than moments: the tree moves
-// in the end.
+// gateTries is how many freezes may be retried for connections in flight. It is below freezeTries, so the tree moves
+// eventually.
 const gateTries = 5
 
 // shutGate holds back the tree's new connections until open is called. A frozen tree does not wait for open.
@@ -34,8 +34,8 @@ func (s *source) drain(ctx context.Context) error {
 	return s.gate.Drain(ctx)
 }
 
-// checkStranded looks for connections that the tree, frozen and fenced, would leave behind: it may have closed one
-// since drain. It has the freeze tried again if that can save them, and else says how many break.
+// checkStranded looks for connections that the frozen and fenced tree would leave behind, such as one closed after
+// drain. It requests another freeze if that can save them, and otherwise reports how many will break.
 func (s *source) checkStranded() error {
 	if s.gate == nil {
 		return nil

@@ -16,14 +16,14 @@ import (
 	"drover/worker/session/cutover"
 )
 
-// lazy says whether the final dump leaves the memory out: then the freeze does not pay for CRIU's reading of all of it. A
-// tracker that makes parent images has CRIU compare for itself.
+// lazy reports whether the final dump omits the memory, so that CRIU need not read all of it during the freeze. If the
+// tracker makes parent images, CRIU finds the changes itself.
 func (s *source) lazy() bool {
 	return s.req.Inventory.Engine.LazyPages && !s.whole && s.tracker.Parent() == ""
 }
 
-// costs returns the costs of the way that the memory will go, with the past moves that correct them. What the target can do is not known
-// here: most fill the memory in.
+// costs returns the cost model for the way the memory will be sent, with the past moves that calibrate it. It assumes
+// that the target uses a filler, as most do.
 func (s *source) costs() cutover.Costs {
 	_, exact := track.AsExact(s.tracker)
 	c := cutover.Watched
@@ -37,7 +37,7 @@ func (s *source) costs() cutover.Costs {
 	return c
 }
 
-// dumpLazy makes the final dump without the memory, which sendMemory then reads from the tree itself: it stands still.
+// dumpLazy makes the final dump without memory. sendMemory later reads that from the frozen tree.
 func (s *source) dumpLazy(ctx context.Context, dir *os.File) (engine.Hold, error) {
 	return s.lent.Engine().Dump(ctx, engine.DumpRequest{
 		Tree: s.lent.Tree(), Options: s.lent.Options(), FinalState: s.final, Images: dir, Lazy: true, LazyShared: true,
@@ -70,8 +70,8 @@ func (s *source) sendMemory(ctx context.Context) error {
 	return nil
 }
 
-// sendChanges sends what the tree has changed since the last round, as one more round would: it stands still. What can only be read when
-// CRIU has let go of it, and what the tracker knows nothing of, sendMemory sends.
+// sendChanges sends the pages that the frozen tree changed since the last round. sendMemory sends the remainder:
+// untracked pages, and those that are readable only once CRIU is done with them.
 func (s *source) sendChanges(ctx context.Context) error {
 	begun := time.Now()
 	s.changed = s.changes(ctx)
@@ -93,7 +93,8 @@ func (s *source) sendChanges(ctx context.Context) error {
 	return nil
 }
 
-// changes are what has changed since the rounds, nil if the tracker cannot say: then every page is read and compared by digest.
+// changes returns the changes since the last round. It returns nil if the tracker does not know them; every page is
+// then read and compared by digest.
 func (s *source) changes(ctx context.Context) *track.Changes {
 	exact, ok := track.AsExact(s.tracker)
 	if !ok {
@@ -107,19 +108,19 @@ func (s *source) changes(ctx context.Context) *track.Changes {
 	return c
 }
 
-// passagePages is how many pages are read at once. A larger buffer costs the freeze more to clear than it saves.
+// readPages is how many pages are read at once. Clearing a larger buffer costs more freeze time than it saves.
 const readPages = 32
 
-// passage is one space of a frozen tree on its way into the stream.
+// spaceSender sends one space of a frozen tree.
 type spaceSender struct {
 	out     *outgoing
 	space   image.Space
 	changes *track.Changes
-	read    func(addr uint64, buf []byte) error // of the process's memory
+	read    func(addr uint64, buf []byte) error // reads the space's memory
 	buf     []byte
 }
 
-// send maps what the pagemap in dir lists: pages that CRIU has written from its file, those that it has left out from the tree.
+// send maps every page in the pagemap in dir. It reads dumped pages from CRIU's file and omitted ones from the tree.
 func (p *spaceSender) send(ctx context.Context, dir string) error {
 	id, entries, err := image.ReadPagemap(dir, p.space)
 	if err != nil {

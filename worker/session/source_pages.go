@@ -21,16 +21,17 @@ import (
 	"drover/worker/session/cutover"
 )
 
-// pagesBuffer is how many bytes CRIU may be ahead of the stream: enough that neither waits for the other at every run.
+// pagesBuffer is how many bytes CRIU may write ahead of the stream, so that they do not wait for each other on every
+// run of pages.
 const pagesBuffer = 4 << 20
 
 // keptRounds is how many of the finished rounds are remembered.
 const keptRounds = 64
 
-// progressEvery is how often a round's progress is an event.
+// progressEvery is the interval between progress events within a round.
 const progressEvery = 250 * time.Millisecond
 
-// round makes one round: what changed since the last goes to the target, files included, with the tree running.
+// round sends the memory and files that changed since the previous round, while the tree runs.
 func (s *source) round(ctx context.Context) error {
 	load := s.load()
 	n, begun := s.progress().Round+1, time.Now()
@@ -61,7 +62,7 @@ func (s *source) round(ctx context.Context) error {
 		cost, err = s.out.EndRound(ctx)
 	}
 	if err == nil {
-		err = keepToShare() // a round that only looks sends nothing
+		err = keepToShare() // also paces a round that found nothing
 	}
 	reported()
 	if err != nil {
@@ -75,7 +76,7 @@ func (s *source) round(ctx context.Context) error {
 	}})
 	last := &s.rounds[len(s.rounds)-1]
 	last.Load, last.Trip = load, cost.Trip
-	if len(s.rounds) > keptRounds { // rounds go on for as long as the source waits
+	if len(s.rounds) > keptRounds { // a waiting source makes any number of rounds
 		s.rounds = append([]cutover.Round(nil), s.rounds[1:]...)
 	}
 	now := s.out.Progress()
@@ -115,7 +116,7 @@ func (s *source) finalRound(frozenAt time.Time) {
 	})
 }
 
-// reporting reports round n now and then, until the function that it returns is called.
+// reporting publishes the progress of round n periodically until stop is called.
 func (s *source) reporting(n int) (stop func()) {
 	before, ended, done := s.out.Progress(), make(chan struct{}), make(chan struct{})
 	go func() {
@@ -134,7 +135,7 @@ func (s *source) reporting(n int) (stop func()) {
 	return func() { close(ended); <-done }
 }
 
-// report tells how far round n is; before is where the stream stood when it began.
+// report publishes the progress of round n. before is the stream's progress at the start of the round.
 func (s *source) report(n int, before transfer.Progress) {
 	now := s.out.Progress()
 	looked := now.PagesOffered - before.PagesOffered
@@ -150,7 +151,7 @@ func (s *source) report(n int, before transfer.Progress) {
 	})
 }
 
-// tell changes the progress and makes it an event.
+// publishProgress changes the progress and publishes an event.
 func (s *source) publishProgress(f func(*workerapi.Progress)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,8 +165,8 @@ func (s *source) progress() workerapi.Progress {
 	return s.diary.state.Progress
 }
 
-// dump makes the final dump: all that is not memory into the images directory, the memory straight into the stream while
-// CRIU still reads. With an error and a hold, the tree is held although its image is not whole.
+// dump makes the final dump into the image directory. Unless the dump is lazy, CRIU's pages go straight into the
+// stream. If it returns both a hold and an error, the tree is held but its image is incomplete.
 func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 	dir, err := s.openImages()
 	if err != nil {
@@ -194,7 +195,7 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 		defer ours.Close()
 		err := s.out.takeImage(ours, s.tracker.Parent() != "")
 		if err != nil {
-			cancel(err) // a dump whose pages nobody takes would hang in its write
+			cancel(err) // CRIU would block writing pages that nobody reads
 		}
 		served <- err
 	}()
@@ -206,7 +207,7 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 	if err != nil {
 		cancel(err)
 		ours.Close()
-		s.out.cut() // or it would be waited for what the stream has still to take
+		s.out.cut() // do not wait for the stream to drain
 		return nil, cause(err, <-served)
 	}
 	theirs.Close()
@@ -221,8 +222,9 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 	return hold, nil
 }
 
-// atFreeze hides the tree's address as soon as it stands still, and has sent what has changed while CRIU writes the images. frozen ends if the
-// dump fails: then it returns at once, because the tree runs, and its address stays hidden until it has returned. What is being sent goes on in ctx.
+// atFreeze fences the tree as soon as it is frozen, and sends its changes while CRIU writes the images. frozen is
+// cancelled if the dump fails. atFreeze must then return at once, because the tree is running but stays fenced until it
+// does. Sending continues under ctx.
 func (s *source) atFreeze(ctx, frozen context.Context) error {
 	s.setFrozen(time.Now())
 	s.startDeadline()
@@ -242,7 +244,7 @@ func (s *source) atFreeze(ctx, frozen context.Context) error {
 	return s.early.wait(frozen)
 }
 
-// cause is why a dump failed: the stream it could not write to, if that is what failed first.
+// cause returns a failed dump's error, led by the stream's error if the stream failed first.
 func cause(dump, stream error) error {
 	if stream == nil || errors.Is(stream, os.ErrClosed) || errors.Is(stream, io.ErrUnexpectedEOF) || errors.Is(stream, context.Canceled) {
 		return dump
@@ -265,8 +267,7 @@ func (s *source) openImages() (*os.File, error) {
 	return dir, nil
 }
 
-// sendRest sends what has not gone while CRIU dumped: the last changes of the tree's files, CRIU's images, and the
-// tree's memory if CRIU has left it out.
+// sendRest sends what remains after the dump: the last file changes, CRIU's images and, after a lazy dump, the memory.
 func (s *source) sendRest(ctx context.Context) error {
 	if _, err := s.carry(ctx, mirror.Look{When: s.still, Last: true, Since: s.snapshot().FrozenAt}); err != nil {
 		return errs.New(errs.KindOf(err), "carry files: %w", err)
@@ -290,19 +291,20 @@ func (s *source) sendRest(ctx context.Context) error {
 			return errs.New(errs.KindOf(err), "send image %s: %w", e.Name(), err)
 		}
 	}
-	if s.lazy() { // the images say which shared memory the target can put in place at once
+	if s.lazy() { // after the images, which the target needs to place shared memory
 		return s.sendMemory(ctx)
 	}
 	return nil
 }
 
-// travels says whether a file of a dump is sent as a file: logs and statistics stay, pages go as spaces.
+// travels reports whether a file of the dump is sent as a file. Logs and statistics are not sent, and pages are sent as
+// spaces.
 func travels(name string) bool {
 	pages := strings.HasPrefix(name, "pagemap-") || strings.HasPrefix(name, "pages-")
 	return filepath.Ext(name) == ".img" && !pages
 }
 
-// socketPair is a connected pair of stream sockets: the first for this process, the second for CRIU.
+// socketPair returns two connected stream sockets, one for this process and one for CRIU.
 func socketPair() (ours, theirs *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

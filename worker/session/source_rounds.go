@@ -13,8 +13,8 @@ import (
 	"drover/worker/session/rules"
 )
 
-// copyRounds makes rounds until CutOver comes, which it may once they have done what they can. Whatever way it ends, nothing is
-// taken from the tree any more: what freezes it next is the dump, and what thaws it is a verdict.
+// copyRounds makes rounds, reports when it is ready to freeze, and continues until CutOver allows that. It always
+// removes the throttle, so afterwards only the dump freezes the tree and only a verdict thaws it.
 func (s *source) copyRounds(ctx context.Context) (err error) {
 	defer func() {
 		if undo := s.unthrottle(ctx); undo != nil && err == nil {
@@ -42,7 +42,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 		if do == cutover.GiveUp {
 			return s.tooLong(next, expected)
 		}
-		if do == cutover.Freeze && recordsDue { // as late as can be; one more round carries what changes meanwhile
+		if do == cutover.Freeze && recordsDue { // as late as possible; one more round catches up
 			if err := s.sendRecords(ctx); err != nil {
 				return err
 			}
@@ -59,7 +59,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 			s.publish(note, func(st *workerapi.SessionState) { st.Step, st.Progress.Note = workerapi.StepReady, note })
 		}
 		granted, wait := s.mayFreeze, state.Rest(s.limits, s.rounds[len(s.rounds)-1])
-		if !asked || s.limits.Strict && do != cutover.Freeze { // it was quiet when it asked, and is not any more
+		if !asked || s.limits.Strict && do != cutover.Freeze { // not ready yet, or no longer quiet
 			granted = nil
 		}
 		if asked {
@@ -75,7 +75,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 	}
 }
 
-// sayWait says that the source waits for a quiet moment, or no longer does. The times that it said first stand.
+// sayWait publishes when the source starts or stops waiting for a quiet moment. The times first reported are kept.
 func (s *source) sayWait(do cutover.Choice, state cutover.State) {
 	var why reason.Reason
 	if do == cutover.Again {
@@ -86,7 +86,7 @@ func (s *source) sayWait(do cutover.Choice, state cutover.State) {
 	}
 }
 
-// tooLong is why a source would rather not move, with the figures.
+// tooLong builds the error for giving up because the blackout would exceed the budget.
 func (s *source) tooLong(state cutover.State, expected cutover.Prediction) error {
 	p := s.progress()
 	tried := ""
@@ -101,7 +101,7 @@ func (s *source) tooLong(state cutover.State, expected cutover.Prediction) error
 		WithNext("allow more with --downtime, let it be slowed down with --policy must-move, or move it when it writes less (now %.0f pages a second)", p.DirtyRate)
 }
 
-// overBudget says why a cut-over that will take too long is asked for, "" if it will not.
+// overBudget explains why a cut-over is requested although it exceeds the budget. It returns "" within the budget.
 func (s *source) overBudget(state cutover.State, expected cutover.Prediction) string {
 	guess := s.progress().BlackoutGuess
 	if guess <= s.limits.Downtime {
@@ -123,12 +123,13 @@ func (s *source) culprit(expected cutover.Prediction) string {
 	return fmt.Sprintf(", of which %s for the file %s", expected.FileCost.Round(time.Millisecond), file)
 }
 
-// mayThrottle prepares a throttle, if the user allows one. What time is taken later is a share of what the tree uses from now on.
+// mayThrottle prepares a throttle if the user allows one. Later percentages are relative to the tree's CPU use from now
+// on.
 func (s *source) mayThrottle() (err error) {
 	if s.limits.Throttle == 0 {
 		return nil
 	}
-	if s.tracker.Name() == "softdirty" { // its rounds are CRIU's, which refuses a tree that a pulse has frozen
+	if s.tracker.Name() == "softdirty" { // CRIU makes its rounds, and refuses a tree frozen by a pulse
 		s.limits.Throttle = 0
 		s.publish("the tree cannot be slowed down: the softdirty tracker needs it unfrozen", func(*workerapi.SessionState) {})
 		return nil
@@ -139,7 +140,7 @@ func (s *source) mayThrottle() (err error) {
 	return nil
 }
 
-// setThrottle takes that many percent of the tree's time from now on.
+// setThrottle reduces the tree's CPU time by percent.
 func (s *source) setThrottle(percent int) error {
 	if percent == s.progress().Throttle {
 		return nil
@@ -157,7 +158,7 @@ func (s *source) setThrottle(percent int) error {
 	return nil
 }
 
-// unthrottle gives the tree all of its time back and returns when it runs.
+// unthrottle removes the throttle and waits until the tree runs.
 func (s *source) unthrottle(ctx context.Context) error {
 	if !s.slowed {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"drover/worker/session/rules"
 )
 
-// run carries out a program, op by op, to its end or to the op that fails.
+// run executes a program until it ends or an op fails, and returns the failed op.
 func (s *session) run(ctx context.Context, p rules.Program) (rules.Op, error) {
 	for _, op := range p {
 		err := s.step(ctx, op)
@@ -32,7 +32,8 @@ func (s *session) run(ctx context.Context, p rules.Program) (rules.Op, error) {
 	return 0, nil
 }
 
-// tryAll carries out what is tried to the end, whatever fails of it and whoever has lost patience.
+// tryAll executes a program as far as possible, ignoring ctx's cancellation. After a failure it skips only the ops that
+// need all earlier ones.
 func (s *session) tryAll(ctx context.Context, p rules.Program) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
@@ -58,7 +59,7 @@ func (s *session) step(ctx context.Context, op rules.Op) error {
 	return nil
 }
 
-// do does an op that is the same on both sides.
+// do executes the ops common to both sides and passes the others to the side.
 func (s *session) do(ctx context.Context, op rules.Op) error {
 	switch op {
 	case rules.EndWork:
@@ -70,7 +71,7 @@ func (s *session) do(ctx context.Context, op rules.Op) error {
 		return s.write(op, forJournal(s.req))
 	case rules.WriteVerdict, rules.WriteRuled:
 		return s.write(op, s.currentRuling())
-	case rules.WriteEnded: // ended before it began
+	case rules.WriteEnded: // opening failed
 		return s.write(op, rules.Ruling{Verdict: migration.Abort, Epoch: s.req.Epoch})
 	case rules.WriteOpened, rules.WriteFreeze, rules.WriteThawed, rules.WriteHold, rules.WriteConfirm, rules.WriteConfirmed:
 		return s.write(op, nil)
@@ -89,14 +90,14 @@ func (s *session) do(ctx context.Context, op rules.Op) error {
 	return nil
 }
 
-// ruled is the verdict that is being acted on.
+// currentRuling returns the verdict that is being carried out.
 func (s *session) currentRuling() rules.Ruling {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ruling
 }
 
-// sayFailed tells coordinators why the session cannot go on.
+// publishFailure publishes why the session cannot continue.
 func (s *session) publishFailure() {
 	s.mu.Lock()
 	err := s.failed
@@ -108,7 +109,7 @@ func (s *session) publishFailure() {
 	})
 }
 
-// say tells coordinators that op's step has been reached.
+// publishStep publishes that op's step has been reached.
 func (s *session) publishStep(op rules.Op, note string) {
 	s.event(note, func(st *rules.Session) {
 		st.Done(op, s.ruling.Verdict)

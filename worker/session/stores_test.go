@@ -41,7 +41,7 @@ func TestATreeWhoseStoreHasNoRoomIsRefusedBeforeAnythingIsTouched(t *testing.T) 
 	}
 }
 
-// TestAStoreThatHasNoRoomInMemoryGoesToADisk, and nothing of it is left there.
+// Nothing of the store may remain on the disk afterwards.
 func TestAStoreThatHasNoRoomInMemoryGoesToADisk(t *testing.T) {
 	for _, fills := range []bool{true, false} {
 		t.Run(fmt.Sprintf("filled in %t", fills), func(t *testing.T) {
@@ -87,7 +87,7 @@ func unnamedIn(t *testing.T, dir string) (bytes int64) {
 	return bytes
 }
 
-// TestStoresOfSeveralMovesShareTheRoom: the second does not fit while the first is there, and does when it has gone.
+// The second store fits only once the first has gone.
 func TestStoresOfSeveralMovesShareTheRoom(t *testing.T) {
 	p := newPairWith(t, hostmem.Stores{Memory: 3 << 19})
 	other := p.request(migration.Target)
@@ -106,7 +106,7 @@ func TestStoresOfSeveralMovesShareTheRoom(t *testing.T) {
 	p.livesOnlyOn("beta")
 }
 
-// TestAStoreThatOutgrowsItsRoomEndsTheMoveOrGoesOnOnADisk: a tree was smaller when it was looked at.
+// The tree has grown since the doctor measured it.
 func TestAStoreThatOutgrowsItsRoomEndsTheMoveOrGoesOnOnADisk(t *testing.T) {
 	outgrows := func(stores hostmem.Stores) *pair {
 		p := newPairWith(t, stores)

@@ -23,34 +23,34 @@ import (
 	"drover/worker/tree"
 )
 
-// target is the side that gets the tree and lets it run only when a verdict says so.
+// target is the side that receives the tree. It lets the tree run only on a verdict.
 type target struct {
 	*session
 	final       migration.FinalState
 	reservation tree.Reservation
 
 	channels   chan *channel
-	stream     *transfer.Receiver // of the work, as is
-	in         *incoming          // what comes in by it
-	ahead      *restoring         // what comes in is restored by it
-	lazyMemory bool               // memory does not come with the images
-	fills      bool               // and is being filled in
+	stream     *transfer.Receiver // set while work runs
+	in         *incoming          // unpacks the stream; set while work runs
+	ahead      *restoring         // the restore; set while work runs
+	lazyMemory bool               // the filler supplies the memory, not the images
+	fills      bool               // the filler had not finished at the hold
 	hold       engine.Hold
-	pid        int       // of the root, from the hold on
-	frozeAt    time.Time // since when the source's tree has not run
+	pid        int       // the root's pid, once held
+	frozeAt    time.Time // when the source's tree was frozen
 
 	once    sync.Once
 	copied  chan struct{} // closed when the copy is complete or given up
 	settled chan struct{} // closed when a verdict has been acted on
-	refusal error         // why the engine could not remove the copy; whoever acts has it
-	pacer   pacer         // until there is a verdict
+	refusal error         // why the engine could not remove the copy; guarded by acting
+	pacer   pacer         // active until the verdict
 
 	// guarded by the session's lock
-	left     chan *transfer.Kept // pages of the store, once the work is over; nil if they are not to be cached
-	lean     *leanRoom           // nil if the tree and its store both have room; set before the work begins
+	left     chan *transfer.Kept // delivers the store's pages after work; nil if not caching
+	lean     *leanRoom           // nil if both tree and store fit; set before work starts
 	filling  tree.Filling
-	unsynced bool      // the tree runs, and its files are not all on the disk
-	freed    time.Time // when the tree was let go
+	unsynced bool      // the tree runs, but its files are not yet flushed
+	freed    time.Time // when the tree was released
 	blackout time.Duration
 }
 
@@ -70,7 +70,7 @@ func (t *target) reserve(ctx context.Context) (err error) {
 	return nil
 }
 
-// do does an op of rules' programs.
+// do executes one of the target's ops.
 func (t *target) do(ctx context.Context, op rules.Op) error {
 	switch op {
 	case rules.Reserve:
@@ -96,20 +96,20 @@ func (t *target) do(ctx context.Context, op rules.Op) error {
 // channel is a page channel that the source has opened.
 type channel struct {
 	net.Conn
-	ended chan error // how serving it ended
+	ended chan error // the result of serving it
 }
 
-// takeStance takes the stance that the source asks for.
+// takeStance applies the stance that the source sent.
 func (t *target) takeStance(s pace.Stance) { t.pacer.take(t.host.cfg.Nice, s, t.reservation.Cgroup()) }
 
-// decided says that a verdict has been acted on.
+// decided signals that a verdict has been carried out.
 func (t *target) decided() {
 	t.once.Do(func() { close(t.settled) })
 	t.pacer.end()
 }
 
-// take hands a page channel of the source to the session and returns when it has been used up. There may be several, at once
-// and one after the other: they say in the stream which of them replaces which.
+// servePages passes a page channel to receive and waits until it has been served. Channels may overlap or follow each
+// other; the stream protocol determines which replaces which.
 func (t *target) servePages(ctx context.Context, conn net.Conn) error {
 	if st := t.state(); st.Step != workerapi.StepOpen {
 		return errs.New(errs.Conflict, "migration %s of %s takes pages while it is open; it is %s", st.Migration, st.Workload, st.Step)
@@ -192,8 +192,8 @@ func (t *target) work(ctx context.Context) error {
 	return err
 }
 
-// receive takes in pages and files until all is there and the digests are equal. A lost connection is waited for: the source
-// makes another one and goes on where this host had got to.
+// receive reads pages and files until the copy is complete and the digests match. After a lost connection it waits for
+// the source to reconnect and resume.
 func (t *target) receive(ctx context.Context, stream *transfer.Receiver, in *incoming) error {
 	type outcome struct {
 		got transfer.Result
@@ -234,14 +234,14 @@ func (t *target) receive(ctx context.Context, stream *transfer.Receiver, in *inc
 	}
 }
 
-// restoring is a restore that is asked for while the tree is still being copied: its engine is ready by the time that the images are.
+// restoring is a restore that is started during copying, so that the engine is ready when the images are.
 type restoring struct {
-	images chan struct{} // closed when they are complete
-	ended  chan error    // has how it ended, once
-	end    func()        // gives it up unless it has ended, and waits for that
+	images chan struct{} // closed when the images are complete
+	ended  chan error    // delivers the result once
+	end    func()        // cancels the restore and waits for it
 }
 
-// restoreAhead begins to restore what will have come in.
+// restoreAhead starts a restore that waits for its images.
 func (t *target) restoreAhead(ctx context.Context) *restoring {
 	r, over := &restoring{images: make(chan struct{}), ended: make(chan error, 1)}, make(chan struct{})
 	ctx, cancel := context.WithCancel(ctx)
@@ -256,11 +256,11 @@ func (t *target) restoreAhead(ctx context.Context) *restoring {
 	return r
 }
 
-// restore rebuilds the tree and returns while it is held: no instruction of it has run.
+// restore completes the restore and returns with the tree held before its first instruction.
 func (t *target) restore(ctx context.Context) error {
 	begun := time.Now()
 	select {
-	case err := <-t.ahead.ended: // it never got ready, and may now: one that dies later shows only when it is asked to restore
+	case err := <-t.ahead.ended: // it failed to start, so retry; a later death shows only below
 		t.log.Warn("no engine could be started ahead", "error", err)
 		t.ahead.end()
 		t.ahead = t.restoreAhead(ctx)
@@ -314,7 +314,7 @@ func (t *target) rebuild(ctx context.Context, complete <-chan struct{}) error {
 	return nil
 }
 
-// vouchFor returns when the held tree may be released as far as its memory goes.
+// vouchFor waits until the held tree's memory allows a release.
 func (t *target) vouchFor(ctx context.Context, memory *memory) error {
 	if !t.lazyMemory {
 		return nil
@@ -324,7 +324,7 @@ func (t *target) vouchFor(ctx context.Context, memory *memory) error {
 	return err
 }
 
-// sayHeld tells that the tree is held, and looks out for what may become of it.
+// publishHeld publishes that the tree is held, and starts watching the hold and the filler.
 func (t *target) publishHeld() {
 	t.publishStep(rules.TellHeld, t.takenUp)
 	go t.watchHold(t.host.ctx)
@@ -335,7 +335,7 @@ func (t *target) publishHeld() {
 	}
 }
 
-// watchHold looks out for the death of the engine that holds the tree, until a verdict has been acted on.
+// watchHold fails the session if the engine that holds the tree dies before a verdict is carried out.
 func (t *target) watchHold(ctx context.Context) {
 	select {
 	case <-t.hold.Lost():

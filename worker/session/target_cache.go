@@ -7,10 +7,10 @@ import (
 	"drover/transfer"
 )
 
-// stockFor bounds how long a store is filled with pages that were kept: its source waits.
+// seedTimeout bounds seedStore, because the source is waiting.
 const seedTimeout = 5 * time.Second
 
-// stock fills the store of a stream with cached pages of the tree. A move works as well without them.
+// seedStore copies the tree's pages from the page cache into the store. The move also works without them.
 func (t *target) seedStore(ctx context.Context, store *transfer.Store, cached *transfer.Kept) {
 	begun, had := time.Now(), cached.Pages()
 	limited, cancel := context.WithTimeout(ctx, seedTimeout)
@@ -19,8 +19,8 @@ func (t *target) seedStore(ctx context.Context, store *transfer.Store, cached *t
 	t.log.Info("cached pages are in the store", "pages", n, "of", had, "took", time.Since(begun), "error", err)
 }
 
-// endStream ends the stream. With keep its pages are kept until it is known whether the tree will run here. Freeing
-// them takes time for which the blackout need not wait.
+// endStream closes the stream in the background, so that freeing pages does not lengthen the blackout. With keep, the
+// pages are retained until it is known whether the tree will run here.
 func (t *target) endStream(stream *transfer.Receiver, keep bool) {
 	if !keep || t.host.cfg.Stores.Keep <= 0 {
 		go stream.Close()
@@ -39,8 +39,8 @@ func (t *target) endStream(stream *transfer.Receiver, keep bool) {
 	}()
 }
 
-// cachePages puts the store's pages into the host's cache if the tree has never run here, else it frees them: a tree
-// that has run may have changed its store, in which the filler makes holes.
+// cachePages moves the store's pages to the page cache if the tree never ran here. Otherwise it frees them, because the
+// filler may have punched holes in the store.
 func (t *target) cachePages(neverRan bool) {
 	t.mu.Lock()
 	left := t.left

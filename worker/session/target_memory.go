@@ -6,18 +6,18 @@ import (
 	"drover/internal/workload"
 )
 
-// widenBy is by how much a lean reservation grows at a time, in bytes.
+// widenBy is the step by which a lean reservation grows, in bytes.
 const widenBy = 32 << 20
 
-// leanRoom watches a reservation that is too small for the tree and its store at once. The filler gives back only the
-// pages that it puts in place itself: for those that go through images, the reservation must grow.
+// leanRoom tracks a memory reservation that is too small for both the tree and its store. The filler frees only the
+// store pages that it places itself, so the reservation must grow for pages that go through images.
 type leanRoom struct {
 	mu    sync.Mutex
 	spare int64 // bytes that may go through images before it grows
 	widen func(bytes int64) error
 }
 
-// reserveMemory reserves room for the tree and its store, or a lean one if this host has no more.
+// reserveMemory reserves memory for the tree and its store, falling back to a lean reservation.
 func (t *target) reserveMemory() error {
 	id, name, m, account := t.req.Migration, t.req.Spec.Name, t.req.Inventory.Memory(), t.host.memory
 	err := account.Reserve(id, name, m)
@@ -29,8 +29,8 @@ func (t *target) reserveMemory() error {
 	return nil
 }
 
-// imaged makes room for so many bytes that go through images; a nil room has it. An error ends the move before its
-// verdict.
+// imaged accounts for bytes that go through images, and grows the reservation as needed. It does nothing on nil. An
+// error fails the move before the verdict.
 func (l *leanRoom) imaged(bytes int) error {
 	if l == nil {
 		return nil

@@ -13,10 +13,10 @@ import (
 	"drover/worker/tree"
 )
 
-// lookAlive is how often a released tree is looked at during probation: a root that dies is swept within that time.
+// lookAlive is the interval for polling a released tree during probation.
 const lookAlive = 100 * time.Millisecond
 
-// settle does an op that a verdict or a restart asks for.
+// settle executes an op that follows a verdict or a restart.
 func (t *target) settle(ctx context.Context, op rules.Op) error {
 	switch op {
 	case rules.LetRun:
@@ -39,11 +39,11 @@ func (t *target) settle(ctx context.Context, op rules.Op) error {
 		return t.discard(ctx)
 	case rules.Kill:
 		return t.reservation.Engine().Kill(ctx, engine.Tree{Pid: t.pid, Cgroup: t.reservation.Cgroup()})
-	case rules.DropImages: // the tree has outlived them
+	case rules.DropImages: // the tree no longer needs them
 		return errors.Join(t.reservation.Keep(ctx), removeImages(t.reservation.Images()))
 	case rules.Deny:
 		return t.deny()
-	case rules.NoteDead: // the session takes note of it
+	case rules.NoteDead: // only changes the session's state
 	default:
 		return errs.New(errs.Failed, "a target cannot %s", op)
 	}
@@ -67,7 +67,7 @@ func (t *target) letRun(ctx context.Context) error {
 	return nil
 }
 
-// deny says why the tree cannot be released.
+// deny returns the reason why the tree cannot be released.
 func (t *target) deny() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -77,18 +77,18 @@ func (t *target) deny() error {
 	return errs.New(errs.Failed, "the tree is not held here any more: %w", engine.ErrLost)
 }
 
-// refuse has the engine kill the copy, if it can.
+// refuse asks the engine to kill the held copy.
 func (t *target) refuse(ctx context.Context) {
 	t.decided()
 	if t.refusal = nil; t.hold == nil {
 		return
 	}
-	if err := t.hold.Abort(ctx); !errors.Is(err, engine.ErrDecided) { // else it runs or ran; discarding its shell kills it
+	if err := t.hold.Abort(ctx); !errors.Is(err, engine.ErrDecided) { // discard kills a released tree
 		t.refusal = err
 	}
 }
 
-// discard kills what the engine could not, and removes its place.
+// discard kills whatever the engine did not, and removes the reservation.
 func (t *target) discard(ctx context.Context) error {
 	if err := t.reservation.Discard(ctx); err != nil {
 		return errs.New(errs.KindOf(err), "remove the copy: %w", errors.Join(err, t.refusal))
@@ -98,8 +98,8 @@ func (t *target) discard(ctx context.Context) error {
 	return nil
 }
 
-// probation looks at a released tree until its migration has ended. If its root dies, whatever is left of it is killed at
-// once: from then on it is proven dead, and a Reclaim is safe.
+// probation polls a released tree until its migration ends. If the root crashes, the remaining processes are killed at
+// once. That proves the tree dead and makes a RECLAIM safe.
 func (t *target) probation(ctx context.Context) {
 	tick := time.NewTicker(lookAlive)
 	defer tick.Stop()
@@ -124,13 +124,13 @@ func (t *target) probation(ctx context.Context) {
 	}
 }
 
-// seeAlive looks whether the released tree's root lives. Of one that has crashed, whatever is left is killed.
+// seeAlive reports whether the released tree's root is alive. If it crashed, the remaining processes are killed.
 func (t *target) seeAlive(ctx context.Context) (alive bool, err error) {
 	alive, code, signal := t.reservation.Alive()
 	switch {
 	case alive:
 		return true, nil
-	case signal != 0 || code != nil && *code != 0: // one that ended with 0 has done its work; what it left running is its own
+	case signal != 0 || code != nil && *code != 0: // after exit code 0, leave its children running
 		if err := t.do(ctx, rules.Kill); err != nil {
 			return false, err
 		}
@@ -139,7 +139,7 @@ func (t *target) seeAlive(ctx context.Context) (alive bool, err error) {
 	return false, nil
 }
 
-// passed notes that the released tree's root has ended.
+// recordExit publishes that the released tree's root has exited.
 func (t *target) recordExit(code *int, signal int) {
 	t.mu.Lock()
 	t.filling = tree.Filling{Over: true} // nobody waits for its memory any more
@@ -156,8 +156,8 @@ func (t *target) refreshLocked(st *workerapi.SessionState) {
 	}
 }
 
-// syncFiles has the tree's files written to this host's disks while it runs. Until they are there the session says that it is being filled in: the
-// source, and its files, are not ended before. A tree whose files the disks do not take is killed, and the source brought back.
+// syncFiles flushes the running tree's files to disk. Until then the session reports the tree as being filled, so that
+// the source and its files are kept. If the flush fails, the tree is killed so that the source can be reclaimed.
 func (t *target) syncFiles(ctx context.Context) {
 	begun := time.Now()
 	err := t.reservation.Sync(ctx)

@@ -12,7 +12,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// restless is a move of a tree whose budget nothing can meet, and that may be slowed down.
+// restless returns a move whose budget cannot be met and whose tree may be throttled.
 func restless(t *testing.T) *pair {
 	p := newPair(t)
 	p.opts = workerapi.MoveOptions{Downtime: time.Millisecond, MaxRounds: 2, Throttle: new(40), Patience: new(time.Duration(0))}
@@ -92,7 +92,7 @@ func TestASourceThatGivesUpGivesTheTreeItsTimeBack(t *testing.T) {
 	p.livesOnlyOn("alpha")
 }
 
-// A worker that dies while it takes time from a tree leaves what it has done: the next one undoes it from the journal.
+// A worker that dies leaves its throttle in place. The next one removes it, using the journal.
 func TestAWorkerThatComesBackUndoesAThrottle(t *testing.T) {
 	p := restless(t)
 	p.world.Fail("alpha:throttle-end", errors.New("the worker was killed"))
@@ -109,7 +109,7 @@ func TestAWorkerThatComesBackUndoesAThrottle(t *testing.T) {
 	}
 }
 
-// A throttle that could not be ended might end in a thaw when the tree is held: it is not frozen then.
+// A throttle that could not be ended might thaw a held tree, so the tree must not be frozen.
 func TestATreeIsNotFrozenWhileAThrottleMayBeInForce(t *testing.T) {
 	p := restless(t)
 	p.world.Fail("alpha:throttle-end", errors.New("cgroup.freeze: input/output error"))

@@ -8,7 +8,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// While a released tree whose memory will never come is being killed, nothing may say that the source can go.
+// While a released tree whose filler has failed is being killed, the migration must not look confirmable.
 func TestTheSourceIsNeededUntilAnUnfilledTreeIsDead(t *testing.T) {
 	p := newPair(t)
 	p.opts.Fill = workerapi.FillRunning
@@ -35,8 +35,8 @@ func TestTheSourceIsNeededUntilAnUnfilledTreeIsDead(t *testing.T) {
 	p.reclaimed()
 }
 
-// TestAFillingThatStandsStillEndsInTheSource: nobody is dead, and nothing else would end it. One that waits for its verdict, or goes on however
-// slowly, is let be.
+// No process has died, so only the stall timeout ends this. A filler that waits for the verdict, or is merely slow, is
+// left alone.
 func TestAFillingThatStandsStillEndsInTheSource(t *testing.T) {
 	p := newPair(t)
 	p.still = 300 * time.Millisecond

@@ -10,12 +10,12 @@ import (
 	"drover/worker/tree"
 )
 
-// findEvery is how often the host is asked for trees that are lent to migrations that have no session.
+// findEvery is the polling interval of findUnknown.
 const findEvery = 2 * time.Second
 
-// findUnknown gives a session to each tree that is lent, and each place that is reserved, of whose migration neither the journal nor anybody else here
-// knows: the journal was damaged and moved away, or an opening failed and could not be undone. Such a session asks for the migration's verdict. Until it
-// has one, a tree that is frozen stays so.
+// findUnknown creates a session for each lent tree or reservation that has none. That happens if a damaged journal was
+// moved away, or a failed Open could not be undone. The new session asks for the verdict, and a frozen tree stays
+// frozen until it arrives.
 func (r *Registry) findUnknown() {
 	retry(r.ctx, 0, func() (over bool) {
 		for _, part := range r.cfg.Trees.Parts(r.ctx) {

@@ -21,7 +21,7 @@ func (p *pair) loseJournal() {
 	p.takenUp(p.source)
 }
 
-// TestATreeThatNobodyKnowsToBeLentIsGivenBack: opening the source failed, and so did giving its tree back.
+// Opening the source failed, and so did returning its tree.
 func TestATreeThatNobodyKnowsToBeLentIsGivenBack(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		t.Run(fmt.Sprintf("the worker restarts: %t", restarts), func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestATreeThatNobodyKnowsToBeLentIsGivenBack(t *testing.T) {
 	}
 }
 
-// TestAFrozenTreeWithoutAJournalWaitsForItsVerdict: the target may have been let run.
+// The target may have been released.
 func TestAFrozenTreeWithoutAJournalWaitsForItsVerdict(t *testing.T) {
 	for _, verdict := range []migration.Verdict{migration.Abort, migration.Commit} {
 		t.Run(string(verdict), func(t *testing.T) {

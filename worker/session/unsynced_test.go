@@ -7,7 +7,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// TestTheSourceIsNeededUntilTheFilesAreOnTheDisk: the tree runs meanwhile, and a worker that was restarted begins again.
+// The tree runs meanwhile, and a restarted worker flushes again.
 func TestTheSourceIsNeededUntilTheFilesAreOnTheDisk(t *testing.T) {
 	p := newPair(t)
 	written := make(chan struct{})

@@ -14,10 +14,10 @@ import (
 	"drover/worker/session/sessiontest"
 )
 
-// errMute is what a worker gets of a keeper that is stopped.
+// errMute is the error that a stopped keeper causes.
 var errMute = errs.New(errs.Conflict, "workload has a keeper already").WithNext("let it run")
 
-// saysNotNow fails the test unless every call that concerns the session is to be made again.
+// saysNotNow checks that every call for the session fails with a retryable error.
 func (p *pair) saysNotNow(r *session.Registry, role migration.Role) {
 	p.t.Helper()
 	calls := map[string]func() error{
@@ -48,7 +48,7 @@ func (p *pair) saysNotNow(r *session.Registry, role migration.Role) {
 	}
 }
 
-// takenUp waits until a session is spoken for again.
+// takenUp waits until a session has been recovered.
 func (p *pair) takenUp(r *session.Registry) {
 	p.t.Helper()
 	for end := time.Now().Add(time.Minute); ; <-time.After(time.Millisecond) {
@@ -150,7 +150,7 @@ func TestAKeeperThatDoesNotAnswerKeepsNoOtherTreeWaiting(t *testing.T) {
 	p.livesOnlyOn("alpha")
 }
 
-// The race detector sees whether the sessions, which are taken up beside each other, keep to their locks.
+// Sessions are recovered concurrently, so this lets the race detector check their locking.
 func TestAWorkerTakesUpSeveralMigrations(t *testing.T) {
 	p := newPair(t)
 	p.upTo(migration.Held)

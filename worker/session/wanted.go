@@ -15,14 +15,13 @@ import (
 )
 
 const (
-	// askWanted is the first byte on a channel for files by which a source asks what its target wants. Any other one
-	// begins the question of a tree.Asker.
+	// askWanted is the first byte on a file channel with which the source asks what the target lacks.
 	askWanted = 0xff
-	// mostWanted bounds the answer.
+	// mostWanted limits the answer, in bytes.
 	mostWanted = 16 << 20
 )
 
-// wantedBy returns what a target wants of its source, nil if nothing.
+// wantedBy returns what the target needs from the source, or nil.
 func wantedBy(reservation tree.Reservation) *workerapi.Wanted {
 	if w, ok := reservation.(tree.Wanting); ok {
 		return w.Wanted()
@@ -30,7 +29,7 @@ func wantedBy(reservation tree.Reservation) *workerapi.Wanted {
 	return nil
 }
 
-// supply has the rounds carry the programs and the root that the target lacks.
+// supply adds the programs and the root that the target lacks to the rounds.
 func (s *source) supply(ctx context.Context) error {
 	supplier, ok := s.lent.(tree.Supplier)
 	if !ok || s.out.Features()&wantsFiles == 0 {
@@ -70,14 +69,14 @@ func (s *source) wanted(ctx context.Context) (w workerapi.Wanted, err error) {
 	return w, err
 }
 
-// answerFiles answers whichever question comes on a channel for files.
+// answerFiles serves one request on a file channel, selected by its first byte.
 func (t *target) answerFiles(ctx context.Context, teller tree.Teller, conn io.ReadWriter) error {
 	in := bufio.NewReader(conn)
 	if first, err := in.Peek(1); err == nil && first[0] == askWanted {
 		return json.NewEncoder(conn).Encode(wantedBy(t.reservation))
 	}
 	if first, err := in.Peek(1); err == nil && (first[0] == askImage || first[0] == askRecords) {
-		about, _ := in.ReadByte() // it is there
+		about, _ := in.ReadByte() // cannot fail after Peek
 		return t.answerContainer(ctx, about, readWriter{in, conn})
 	}
 	return teller.Tell(ctx, readWriter{in, conn})

@@ -11,8 +11,8 @@ import (
 	"drover/worker/cgroup"
 )
 
-// Around names the limits that hold for a tree and are not its own cgroup's, so that they stay on this host: those of
-// groups above and below it, and of cgroup v1. root is the tree's first process.
+// Around describes the limits that apply to a tree but stay on this host: those of parent and child groups, and of
+// cgroup v1. root is the tree's first process.
 func Around(g cgroup.Group, root int) (left []string) {
 	if above, ok := parent(g); ok {
 		left = Inherited(above)

@@ -36,8 +36,7 @@ var defaults = map[string]string{
 // hugePages matches the other files that are carried. Their default is "max".
 var hugePages = regexp.MustCompile(`^hugetlb\.\d+[KMG]B(\.rsvd)?\.max$`)
 
-// hostBound lists files that name a host's devices or claim its processors. A line of one is set unless it matches
-// unset.
+// hostBound lists files that name a host's devices or claim its CPUs. A line of one is set unless it matches unset.
 var (
 	hostBound = []string{"io.max", "io.latency", "rdma.max", "misc.max", "dmem.max", "cpuset.cpus.partition"}
 	unset     = regexp.MustCompile(`^(|member|\S+( (\w+=)?max)+ ?)$`)
@@ -71,7 +70,7 @@ func Asked(l workload.Limits) Limits {
 	return files
 }
 
-// String lists the limits for people.
+// String formats the limits for messages.
 func (l Limits) String() string {
 	var all []string
 	for _, file := range slices.Sorted(maps.Keys(l)) {
@@ -149,8 +148,8 @@ func setLimit(g cgroup.Group, file, value string) error {
 	return write(string(g), file, value)
 }
 
-// Prepare gives a cgroup of drover's the controllers that the limits need. Memory counts towards a limit only if the
-// controller was there when it was taken. Set and Settings.Apply report what fails.
+// Prepare enables the controllers that the limits need in one of drover's cgroups. Memory counts towards a limit only
+// if the controller was enabled when it was allocated. Set and Settings.Apply report any failure.
 func (l Limits) Prepare(g cgroup.Group) {
 	for file := range l {
 		_ = enable(g, Controller(file))
@@ -165,7 +164,7 @@ func Controller(file string) string {
 	return ""
 }
 
-// Controllers lists those that a cgroup has.
+// Controllers lists a cgroup's available controllers.
 func Controllers(g cgroup.Group) []string {
 	return strings.Fields(content(string(g), "cgroup.controllers"))
 }

@@ -10,7 +10,7 @@ import (
 	"drover/worker/cgroup"
 )
 
-// List is a set of processors or of memory nodes as the kernel writes it: "0-3,8".
+// List is a set of CPUs or of memory nodes as the kernel writes it: "0-3,8".
 type List string
 
 // maxProcessors is the most that Linux can be built for.
@@ -59,7 +59,7 @@ func listOf(set unix.CPUSetDynamic) List {
 	return List(strings.Join(parts, ","))
 }
 
-// Offered returns the processors that a thread in a cgroup can be bound to.
+// Offered returns the CPUs that a thread in a cgroup can be bound to.
 func Offered(g cgroup.Group) List {
 	for ok := true; ok; g, ok = parent(g) {
 		if l := content(string(g), "cpuset.cpus.effective"); l != "" {
@@ -72,8 +72,8 @@ func Offered(g cgroup.Group) List {
 // Nodes returns the memory nodes that a cgroup has, "" without the cpuset controller.
 func Nodes(g cgroup.Group) List { return List(content(string(g), "cpuset.mems.effective")) }
 
-// usualProcessors returns those of a thread in a cgroup that nobody has bound: what the host's first process has, as
-// far as the cgroup offers it. That leaves out processors which the host keeps apart.
+// usualProcessors returns the default CPU affinity in a cgroup: that of init, limited to the cgroup's CPUs. This
+// excludes isolated CPUs.
 func usualProcessors(g cgroup.Group) List {
 	offered := Offered(g)
 	first, _ := affinity(1)

@@ -13,14 +13,14 @@ import (
 	"drover/worker/cgroup"
 )
 
-// Settings are those of one tree. Whatever is not listed has the kernel's default.
+// Settings holds one tree's settings. Anything not listed has the kernel's default.
 type Settings struct {
 	Limits Limits `json:"limits,omitempty"`
-	// Outgrows is how many bytes more the tree takes once it is rebuilt, if it is then above its memory.max.
+	// Outgrows is how many bytes the tree grows by when restored, if that puts it above its memory.max.
 	Outgrows int64 `json:"outgrows,omitempty"`
 	// Threads are listed by their ids in the tree's own pid namespace.
 	Threads map[int]Thread `json:"threads,omitempty"`
-	// Left names settings that cannot be carried, for people.
+	// Left describes the settings that cannot move.
 	Left []string `json:"left,omitempty"`
 }
 
@@ -49,9 +49,9 @@ func Read(g cgroup.Group) (*Settings, error) {
 	return s, nil
 }
 
-// Apply gives the settings to a tree that was rebuilt in a cgroup and has not run yet. It sets all that this host
-// allows, and returns a sentence for each setting that the tree does not get: a recovery must not fail for one.
-// root is the tree's first process. Settings that are nil are those of an earlier release's images.
+// Apply applies the settings to a restored tree that has not run yet; root is its first process. It sets all that this
+// host allows and describes the rest in missed, because a recovery must not fail over a setting. s is nil for an older
+// release's images.
 func (s *Settings) Apply(g cgroup.Group, root int) (missed []string, err error) {
 	pids, err := g.Pids()
 	if err != nil {
@@ -69,7 +69,7 @@ func (s *Settings) Apply(g cgroup.Group, root int) (missed []string, err error) 
 	if raised != "" {
 		missed = append(missed, raised)
 	}
-	failed := limits.set(g) // first: a cpuset changes the processors of all threads
+	failed := limits.set(g) // first: a cpuset changes the CPUs of all threads
 	usual, offered := usualProcessors(g), Offered(g)
 	for id := range threadsOf(pids) {
 		var want Thread

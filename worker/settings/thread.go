@@ -15,7 +15,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Thread is what was set on one thread. The zero value is a thread on which nothing was.
+// Thread holds one thread's settings. The zero value means all defaults.
 type Thread struct {
 	Processors List     `json:"processors,omitempty"` // "" if it is not bound
 	IO         int      `json:"io,omitempty"`         // class and level, as ioprio_get(2) returns them
@@ -74,7 +74,7 @@ func (id threadID) inside() (tid int) {
 	return tid
 }
 
-// read returns the thread's settings. usual are the processors of one that is not bound.
+// read returns the thread's settings. usual are the CPUs of one that is not bound.
 func (id threadID) read(usual List) (t Thread, err error) {
 	if t.Processors, err = affinity(id.tid); err != nil {
 		return t, err
@@ -100,8 +100,8 @@ func (id threadID) read(usual List) (t Thread, err error) {
 	return t, nil
 }
 
-// set changes what the thread has otherwise than it is wanted, and returns what failed. A rebuilt thread has inherited
-// its keeper's settings, so defaults are set too.
+// set applies the settings that differ, and returns the failures. It sets defaults too, because a restored thread has
+// inherited its keeper's settings.
 func (id threadID) set(want Thread, usual, offered List) (failed []error) {
 	note := func(err error, format string, args ...any) {
 		if err != nil && !ended(err) {

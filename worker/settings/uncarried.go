@@ -26,7 +26,7 @@ func Uncarried(g cgroup.Group) (all []string) {
 	return slices.Compact(all)
 }
 
-// isClamped says whether a thread has other clamps than the default ones. A kernel without clamps reports 0-0.
+// isClamped reports whether a thread has other clamps than the default ones. A kernel without clamps reports 0-0.
 func isClamped(a *unix.SchedAttr) bool {
 	const full = 1024
 	realTime := a.Policy == unix.SCHED_FIFO || a.Policy == unix.SCHED_RR // the host chooses their least

@@ -1,5 +1,6 @@
-// Package sight lets a tree that drover starts see its host's file systems, each where the host has it. They are mounted one by one in the tree's own
-// mount namespace, as they are when the tree starts or arrives: what the host mounts or unmounts later changes nothing there.
+// Package sight makes the host's file systems visible, at their usual paths, to a tree that drover starts. They are
+// mounted one by one in the tree's mount namespace when it starts or arrives; the host's later mounts and unmounts do
+// not affect it.
 //
-// CRIU leaves them alone (engine.SamePath). A tree that moves finds the file systems of the new host in their place.
+// CRIU treats them as external (engine.SamePath), so a moved tree sees the new host's file systems instead.
 package sight

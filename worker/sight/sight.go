@@ -13,14 +13,14 @@ import (
 	"drover/worker/mounts"
 )
 
-// unseen are kinds of file systems that no tree gets from its host: the kernel's windows, of which a tree has its own or none, and those that mean
-// something only to who has mounted them.
+// unseen lists the file system types that trees do not get from the host: kernel interfaces, of which a tree has its
+// own or none, and mounts that matter only to their creator.
 var unseen = []string{
 	"autofs", "binfmt_misc", "bpf", "cgroup", "cgroup2", "configfs", "debugfs", "devpts", "devtmpfs", "efivarfs", "fuse.gvfsd-fuse", "fuse.portal", "fusectl",
 	"hugetlbfs", "mqueue", "nfsd", "nsfs", "proc", "pstore", "rpc_pipefs", "securityfs", "selinuxfs", "sysfs", "tracefs",
 }
 
-// Mounts lists where the host has mounted what a tree sees, from the outside in. apart are directories of which nothing that is mounted there is shown.
+// Mounts lists the host mount points that a tree sees, outermost first. It omits those in the directories apart.
 func Mounts(s workload.Spec, apart ...string) ([]string, error) {
 	if !s.SeesMounts() {
 		return nil, nil
@@ -51,7 +51,7 @@ type Held struct {
 	dirs  []int
 }
 
-// Hold takes hold of what is mounted at the paths. What has gone meanwhile is left out.
+// Hold opens the mounts at paths, skipping any that have disappeared.
 func Hold(paths []string) (h Held, err error) {
 	for _, path := range paths {
 		dir, err := mounts.Bare(path)
@@ -70,14 +70,14 @@ func Hold(paths []string) (h Held, err error) {
 	return h, nil
 }
 
-// Close lets go of them. What is mounted stays so.
+// Close closes the handles. Mounts already made stay.
 func (h Held) Close() {
 	for _, dir := range h.dirs {
 		unix.Close(dir)
 	}
 }
 
-// ReadOnly has a tree read them and not write.
+// ReadOnly makes the held mounts read-only.
 func (h Held) ReadOnly() error {
 	for i, dir := range h.dirs {
 		if err := unix.MountSetattr(dir, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}); err != nil {
@@ -87,8 +87,8 @@ func (h Held) ReadOnly() error {
 	return nil
 }
 
-// Mount mounts them where the calling thread's paths lead. A mount that is in seen stays, and nothing is mounted over one. Where a directory is missing
-// nothing is mounted.
+// Mount attaches the held mounts in the calling thread's namespace. It skips any that would cover a mount in seen, or
+// whose directory is missing.
 func (h Held) Mount(seen mounts.Table) error {
 	for i, path := range h.paths {
 		if slices.ContainsFunc(seen, func(m *mountinfo.Info) bool { return mounts.Below(path, m.Mountpoint) }) {
@@ -106,7 +106,7 @@ func (h Held) Mount(seen mounts.Table) error {
 	return nil
 }
 
-// MountFor mounts them for a tree that is there already and does not run yet. pid is its first process.
+// MountFor attaches the held mounts for a restored tree that does not run yet. pid is its first process.
 func (h Held) MountFor(pid int) error {
 	if len(h.paths) == 0 {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"drover/worker/mounts"
 )
 
-// Of lists the mounts that a tree has of its host, by the paths that both have them at. pid is the tree's first process.
+// Of lists the paths of the mounts that a tree shares with its host. pid is the tree's first process.
 func Of(s workload.Spec, pid int) (paths []string, err error) {
 	if !s.SeesMounts() {
 		return nil, nil
@@ -28,8 +28,8 @@ func Of(s workload.Spec, pid int) (paths []string, err error) {
 	return Common(s, tree, host), nil
 }
 
-// Common lists the mounts of a tree that lead to what the host has at the same path. What the host has unmounted since is the tree's own if it is in
-// memory, as the tree alone has it then.
+// Common lists the mounts of a tree that lead to what the host has at the same path. What the host has unmounted since
+// is the tree's own if it is in memory, as the tree alone has it then.
 func Common(s workload.Spec, tree, host mounts.Table) (paths []string) {
 	known := map[device]bool{}
 	var rest []*mountinfo.Info
@@ -62,7 +62,7 @@ type device struct{ major, minor int }
 
 func deviceOf(m *mountinfo.Info) device { return device{m.Major, m.Minor} }
 
-// External names mounts for a dump as those of the host.
+// External returns the dump options that mark these mounts as the host's.
 func External(paths []string) (all []string) {
 	for _, path := range paths {
 		all = append(all, "mnt["+path+"]:"+engine.SamePath+path)

@@ -1,4 +1,4 @@
-// Package stat reads what the kernel says of a process in one line: /proc/PID/stat (proc_pid_stat(5), fs/proc/array.c).
+// Package stat parses /proc/PID/stat (proc_pid_stat(5), fs/proc/array.c).
 package stat
 
 import (
@@ -21,10 +21,10 @@ type Process struct {
 	Kernel               bool   // a kernel thread
 }
 
-// Zombie says that it has ended, and only its parent has not heard of it.
+// Zombie reports whether the process has exited but was not reaped.
 func (p Process) Zombie() bool { return p.State == "Z" || p.State == "X" }
 
-// Read is the process of that pid. The error is the file's (fs.ErrNotExist, or ESRCH in the middle of its end) if there is none.
+// Read reads a process's stat. A missing process gives fs.ErrNotExist, or ESRCH while it is exiting.
 func Read(pid int) (Process, error) {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
@@ -37,7 +37,7 @@ func Read(pid int) (Process, error) {
 	return p, nil
 }
 
-// Parse understands such a line. The name stands in parentheses and may hold some itself: the last one ends it.
+// Parse parses a stat line. The name is in parentheses and may contain some, so the last one ends it.
 func Parse(line string) (p Process, ok bool) {
 	open, end := strings.IndexByte(line, '('), strings.LastIndexByte(line, ')')
 	if open < 0 || end < open {

@@ -15,8 +15,8 @@ import (
 	"drover/worker/stat"
 )
 
-// containers is a container manager as far as it starts containers again. A service's name is its container's id.
-// Where the container has a unit, that is disarmed and given back with it.
+// containers adapts a container manager to Manager. The service name is the container's id. A container's unit, if any,
+// is disarmed and rearmed with it.
 type containers struct {
 	container.Manager
 	unit string

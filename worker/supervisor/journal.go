@@ -12,8 +12,8 @@ import (
 // JournalStream is where systemd's journal takes the output of services.
 const JournalStream = "/run/systemd/journal/stdout"
 
-// JournalGreeting returns what the journal is told first of the output of a process, as systemd tells it of a service's (connect_logger_as in
-// src/core/exec-invoke.c). It names the service, by which `journalctl --unit` finds the output.
+// JournalGreeting returns the header for a process's journal stream, as systemd sends it for a service
+// (connect_logger_as in src/core/exec-invoke.c). It names the service, so that `journalctl --unit` finds the output.
 func JournalGreeting(ctx context.Context, pid int) string {
 	const info = 6 | 3<<3 // syslog(3): LOG_INFO, LOG_DAEMON
 	identifier, unit, priority, prefix, console := "", "", int32(info), true, false

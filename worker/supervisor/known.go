@@ -13,7 +13,7 @@ import (
 	"drover/worker/stat"
 )
 
-// others are managers that drover cannot ask to keep still, by the names of the processes that look after a tree.
+// others lists the managers that drover cannot disarm, by the name of their supervising process.
 var others = []struct{ process, manager, stop string }{
 	{"conmon", "podman", ""},
 	{"containerd-shim", "docker or containerd", "docker stop CONTAINER"},
@@ -34,31 +34,31 @@ var groups = []struct{ part, manager, stop string }{
 	{"crio", "CRI-O", "crictl stop CONTAINER"},
 }
 
-// launchers start a program, and never a second time.
+// launchers start a program once and never restart it.
 var launchers = []string{
 	"sh", "bash", "dash", "ash", "zsh", "ksh", "mksh", "fish", "csh", "tcsh", "busybox", "su", "sudo", "doas", "runuser", "login", "sshd", "sshd-session",
 	"tmux", "tmux: server", "screen", "script", "nohup", "setsid", "unshare", "nsenter", "tini", "dumb-init",
 }
 
-// Watch is who looks after a tree.
+// Watch describes what supervises a tree.
 type Watch struct {
 	Service Service  // that can be disarmed, zero if there is none
 	Starts  []string // units that systemd starts when the service ends, which nothing keeps it from
 	// Triggers are units that start the service: sockets, timers and the like.
 	Triggers []string
-	// Sandbox are the lines of the service's unit that turn off what gives it a file system of its own.
+	// Sandbox lists the unit lines that would turn off the service's private mount namespace.
 	Sandbox []string
 	// Dirs are the directories that systemd makes for the service.
 	Dirs []string
 	// Command is the service's ExecStart=, and Variables are the names in its Environment=.
 	Command   string
 	Variables []string
-	// Parent is a living process that has started the tree and may start it again, for people; "" if there is none.
+	// Parent names a living process that started the tree and may restart it, or is "".
 	Parent    string
 	ParentPid int
 }
 
-// Of returns who looks after the tree of that root. The error, errs.Refused, names a manager that cannot be asked to let go of it.
+// Of returns what supervises the tree with that root. It fails with errs.Refused for a manager that cannot be disarmed.
 func Of(ctx context.Context, root int) (Watch, error) {
 	line, err := ancestors(root)
 	if err != nil {
@@ -137,7 +137,7 @@ func names(p stat.Process) []string {
 	return all
 }
 
-// isKeeper says whether a process is drover's keeper, which has rebuilt the tree.
+// isKeeper reports whether a process is drover's keeper, which has rebuilt the tree.
 func isKeeper(p stat.Process) bool {
 	all := names(p)
 	return len(all) == 3 && all[1] == "drover" && all[2] == "keeper"

@@ -66,7 +66,7 @@ func reloadPin(ctx context.Context, unit string, is bool) error {
 	return c.ReloadContext(ctx)
 }
 
-// Pin calls the manager's.
+// Pin calls Manager.Pin for the service.
 func (s Service) Pin(ctx context.Context) error {
 	m, err := s.manager()
 	if err == nil {
@@ -78,7 +78,7 @@ func (s Service) Pin(ctx context.Context) error {
 	return nil
 }
 
-// Unpin calls the manager's.
+// Unpin calls Manager.Unpin for the service.
 func (s Service) Unpin(ctx context.Context) error {
 	m, err := s.manager()
 	if err == nil {

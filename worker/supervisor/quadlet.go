@@ -20,7 +20,7 @@ import (
 // A Quadlet unit cannot be disabled: every host that has its file starts it at a boot. So the file moves with the
 // container. The target writes it when the move is over, and the source renames its own.
 
-// retired ends the names of a unit's files on a host that its container has left.
+// retired is the suffix of a unit's files on a host that its container has left.
 const retired = ".moved"
 
 // quadlet lists what a container's unit is made of. own is empty unless the unit can be carried.
@@ -145,7 +145,7 @@ func (q quadlet) remarks(monitor int) (all []container.Remark) {
 	return all
 }
 
-// JudgeContainer says whether this host's systemd can take over the unit of a container that is to come.
+// JudgeContainer checks whether this host's systemd can take over an incoming container's unit.
 func JudgeContainer(ctx context.Context, in *workerapi.Container) (all []container.Remark, err error) {
 	if in.Unit.Name != "" && !Booted() {
 		return append(all, remark(true, "choose a target with systemd", "the container belongs to %s, and no systemd runs here", in.Unit.Name)), nil
@@ -212,7 +212,7 @@ func (s Service) UnitFiles(ctx context.Context) (all []container.UnitFile, err e
 	return all, err
 }
 
-// InstallUnit writes them, unless this host has the unit. It replaces no file.
+// InstallUnit writes a unit's files, unless this host has the unit. It replaces no file.
 func (s Service) InstallUnit(ctx context.Context, files []container.UnitFile) error {
 	return withQuadlet(ctx, s.Unit, func(c *dbus.Conn, q quadlet) error {
 		if q.known {
@@ -233,7 +233,7 @@ func (s Service) InstallUnit(ctx context.Context, files []container.UnitFile) er
 	})
 }
 
-// RetireUnit renames the files of a unit whose container has left, so that Quadlet makes it no more.
+// RetireUnit renames the files of a unit whose container has left, so that Quadlet no longer generates it.
 func (s Service) RetireUnit(ctx context.Context) error {
 	return withQuadlet(ctx, s.Unit, func(c *dbus.Conn, q quadlet) error {
 		_ = containers{unit: s.Unit}.awaitMonitor(ctx, s.Name) // until then the doctor refuses a move back

@@ -2,8 +2,8 @@ package supervisor
 
 import "reflect"
 
-// sandboxes are the settings that give a service a file system of its own, or users (exec_needs_mount_namespace in systemd's src/core/exec-invoke.c), with
-// what turns each off.
+// sandboxes are the settings that give a service a file system of its own, or users (exec_needs_mount_namespace in
+// systemd's src/core/exec-invoke.c), with what turns each off.
 var sandboxes = []struct{ setting, off string }{
 	{"DynamicUser", "no"},
 	{"PrivateTmp", "no"},

@@ -1,8 +1,8 @@
-// Package supervisor deals with the service managers that start programs and start them again when they end. A tree that has been adopted from one
-// may move away: its end on the source must not bring an old copy back.
+// Package supervisor controls the service managers that start and restart programs. When an adopted tree moves away,
+// its end on the source must not make the manager start a second copy.
 //
-// Of finds out who looks after a tree. A Manager can be asked to keep still; systemd.go and container.go. known.go lists those that
-// cannot be asked, whose trees are not adopted.
+// Of finds what supervises a tree. A Manager can be disarmed; see systemd.go and container.go. known.go lists the
+// managers that cannot, whose trees are not adopted.
 package supervisor
 
 import (
@@ -17,7 +17,7 @@ import (
 	"drover/worker/container"
 )
 
-// Service is a tree as the manager knows it that started it. The zero value is a tree that no manager looks after.
+// Service identifies a tree to its service manager. The zero value means an unsupervised tree.
 type Service struct {
 	Manager string `json:"manager"` // "systemd" or "podman"
 	Name    string `json:"name"`    // as the manager calls it: "redis-server.service"
@@ -38,38 +38,38 @@ func Systemd(unit string) Service {
 
 func (s Service) String() string { return s.Manager + "'s " + s.Name }
 
-// Manager starts services, and starts them again. Every method may be repeated, also by another process after a crash.
+// Manager starts and restarts services. Every method is idempotent, also across a crash.
 type Manager interface {
-	// Disarm returns when nothing starts the service any more: not its end, not a boot, no other service and no person. Processes of it that run
-	// go on, may stand still for any time, and may be killed.
+	// Disarm prevents every start of the service: by restart, boot, dependency or command. Its processes keep running,
+	// and may then be paused indefinitely or killed.
 	Disarm(ctx context.Context, name string) error
-	// Rearm undoes Disarm: the service is again what its own files say. If it runs, the manager looks after it as before.
+	// Rearm undoes Disarm. If the service runs, the manager supervises it as before.
 	Rearm(ctx context.Context, name string) (State, error)
 	// Pin keeps the service from being started once the host has booted again. Until then nothing changes.
 	Pin(ctx context.Context, name string) error
 	// Unpin undoes Pin.
 	Unpin(ctx context.Context, name string) error
-	// Runs says whether the service runs, and by which main process, 0 if the manager does not know.
+	// Runs reports whether the service runs, and its main pid, or 0 if unknown.
 	Runs(ctx context.Context, name string) (main int, runs bool, err error)
 	// Start starts the service, and does not wait until it runs.
 	Start(ctx context.Context, name string) error
 	// Stop ends the service and returns when it has ended.
 	Stop(ctx context.Context, name string) error
-	// Offer says what there is on this host for a service that comes from another one.
+	// Offer returns what this host has for an incoming service.
 	Offer(ctx context.Context, name string) (Offer, error)
-	// TakeOver makes a tree that runs in the service's cgroup, and whose root is a child of the host's init, the service that the manager looks after.
-	// Nothing is started. The service stays as Disarm has left it until Rearm.
+	// TakeOver makes the manager supervise a running tree as the service, without starting anything. The tree must be
+	// in the service's cgroup, and its root a child of init. The service stays disarmed until Rearm.
 	TakeOver(ctx context.Context, name string, root int) error
 }
 
-// Offer is what a host has for a service that comes from another one. The zero value is a host whose manager does not know it.
+// Offer is what a host has for an incoming service. The zero value means that its manager does not know the service.
 type Offer struct {
 	Cgroup string // below the mount point; its processes live there when it runs
 	Runs   bool   // another copy of it
 	Off    bool   // the host does not start it when it boots
 }
 
-// State is what a manager says of a service that it has been given back.
+// State describes a service that has been rearmed.
 type State struct {
 	Restart string // after which ends it is started again, by systemd's words: "no", "always", "on-failure", …
 	Wanted  bool   // somebody, the host's boot perhaps, has asked for its start while it was disarmed
@@ -83,8 +83,8 @@ type Exit struct {
 	Signal int
 }
 
-// Restarts says whether a manager starts a service again whose main process has ended so while it was disarmed. SIGTERM is taken for a person who
-// stopped it, as by `systemctl stop`.
+// Restarts reports whether the manager would have restarted the service after exit e, had it not been disarmed. SIGTERM
+// counts as a deliberate stop, as by `systemctl stop`.
 func (s State) Restarts(e Exit) bool {
 	clean := e.Known && e.Code == 0 && slices.Contains([]int{0, int(unix.SIGHUP), int(unix.SIGINT), int(unix.SIGTERM), int(unix.SIGPIPE)}, e.Signal)
 	switch s.Restart {
@@ -100,7 +100,7 @@ func (s State) Restarts(e Exit) bool {
 	return false
 }
 
-// manager returns who looks after the service.
+// manager returns the service's Manager.
 func (s Service) manager() (Manager, error) {
 	if s.Manager == systemdName {
 		return systemd{}, nil
@@ -111,7 +111,7 @@ func (s Service) manager() (Manager, error) {
 	return nil, errs.New(errs.Failed, "this release does not know the service manager %q", s.Manager).WithNext("upgrade drover on this host")
 }
 
-// Disarm is the manager's.
+// Disarm calls Manager.Disarm for the service.
 func (s Service) Disarm(ctx context.Context) error {
 	m, err := s.manager()
 	if err == nil {
@@ -123,7 +123,7 @@ func (s Service) Disarm(ctx context.Context) error {
 	return nil
 }
 
-// Rearm is the manager's.
+// Rearm calls Manager.Rearm for the service.
 func (s Service) Rearm(ctx context.Context) (State, error) {
 	m, err := s.manager()
 	if err != nil {
@@ -136,13 +136,13 @@ func (s Service) Rearm(ctx context.Context) (State, error) {
 	return st, nil
 }
 
-// Runs says whether the manager has the service running.
+// Runs reports whether the manager has the service running.
 func (s Service) Runs(ctx context.Context) (bool, error) {
 	_, runs, err := s.main(ctx)
 	return runs, err
 }
 
-// Owns says whether the tree of that root is the service's own, which the manager has started.
+// Owns reports whether the tree of that root is the service's own, which the manager has started.
 func (s Service) Owns(ctx context.Context, root int) (bool, error) {
 	main, runs, err := s.main(ctx)
 	return runs && (main == 0 || within(main, root)), err
@@ -159,7 +159,7 @@ func (s Service) main(ctx context.Context) (pid int, runs bool, err error) {
 	return pid, runs, nil
 }
 
-// Stop is the manager's.
+// Stop calls Manager.Stop for the service.
 func (s Service) Stop(ctx context.Context) error {
 	m, err := s.manager()
 	if err == nil {
@@ -171,7 +171,7 @@ func (s Service) Stop(ctx context.Context) error {
 	return nil
 }
 
-// Offer is the manager's. A host without that manager offers nothing.
+// Offer calls Manager.Offer for the service. A host without that manager returns the zero Offer.
 func (s Service) Offer(ctx context.Context) (Offer, error) {
 	if s.Name == "" || s.Manager == systemdName && !Booted() {
 		return Offer{}, nil
@@ -187,7 +187,7 @@ func (s Service) Offer(ctx context.Context) (Offer, error) {
 	return o, nil
 }
 
-// TakeOver is the manager's.
+// TakeOver calls Manager.TakeOver for the service.
 func (s Service) TakeOver(ctx context.Context, root int) error {
 	m, err := s.manager()
 	if err == nil {
@@ -199,7 +199,7 @@ func (s Service) TakeOver(ctx context.Context, root int) error {
 	return nil
 }
 
-// Start is the manager's.
+// Start calls Manager.Start for the service.
 func (s Service) Start(ctx context.Context) error {
 	m, err := s.manager()
 	if err == nil {

@@ -22,11 +22,12 @@ import (
 
 const systemdName = "systemd"
 
-// units is where an administrator's own unit files lie: a drop-in there holds over a reboot, and for units whose file lies there too, which
-// `systemctl mask` refuses.
+// units is where an administrator's own unit files lie: a drop-in there holds over a reboot, and for units whose file
+// lies there too, which `systemctl mask` refuses.
 const units = "/etc/systemd/system"
 
-// systemd is the host's first process. It is asked over D-Bus, not by systemctl: the connection needs no bus daemon, and properties need no parsing.
+// systemd is the host's first process. It is asked over D-Bus, not by systemctl: the connection needs no bus daemon,
+// and properties need no parsing.
 type systemd struct {
 	// monitor says that the main process of the unit is the monitor of a container.
 	monitor bool
@@ -41,18 +42,19 @@ func connect(ctx context.Context) (*dbus.Conn, error) {
 	return c, nil
 }
 
-// Booted says whether systemd is this host's first process.
+// Booted reports whether systemd is this host's first process.
 func Booted() bool {
 	info, err := os.Lstat("/run/systemd/system")
 	return err == nil && info.IsDir()
 }
 
-// dropIn is the file that disarms a unit.
+// dropIn returns the path of the file that disarms a unit.
 func dropIn(unit string) string { return filepath.Join(units, unit+".d", "zz-drover.conf") }
 
-// disarmed is the content of a drop-in. The assertion fails for as long as the file is there, so that every start is refused with the file's name.
-// Nothing runs when the tree ends: a command like `redis-cli shutdown` would end the tree that has moved. Killed by SIGKILL, which is how a tree ends that has
-// moved, the unit has not failed. OnSuccess= cannot be emptied. (systemd.unit(5), systemd.service(5))
+// disarmed is the content of a drop-in. The assertion fails for as long as the file is there, so that every start is
+// refused with the file's name. Nothing runs when the tree ends: a command like `redis-cli shutdown` would end the tree
+// that has moved. Killed by SIGKILL, which is how a tree ends that has moved, the unit has not failed. OnSuccess=
+// cannot be emptied. (systemd.unit(5), systemd.service(5))
 const disarmed = `# drover has adopted this service, and moves it or has moved it to another host: a start here would make a second copy.
 # drover removes this file when the service is this host's again. By hand: drover rm WORKLOAD, or, if drover is gone,
 # remove the file and run systemctl daemon-reload.
@@ -294,11 +296,12 @@ func exitOf(service map[string]any) Exit {
 	return Exit{}
 }
 
-// never is a watchdog's time that does not run out, in microseconds: a hundred years. 0 would have it forget when it heard of the service last.
+// never is a watchdog timeout of a hundred years, in microseconds. 0 would make systemd forget the service's last ping.
 const never = 100 * 365 * 24 * 3600 * 1_000_000
 
-// setWatchdog gives a service that runs another time to answer in, and returns when that counts. A unit's file cannot: WatchdogSec= is read when it
-// starts, and a tree that stands still would be killed. So systemd is told in the main process's name, as sd_notify(3) allows.
+// setWatchdog changes a running service's watchdog timeout, so that a paused tree is not killed, and waits until that
+// applies. A unit file cannot do it, because WatchdogSec= is read only at the start. So it notifies systemd on behalf
+// of the main process, as sd_notify(3) allows.
 func setWatchdog(ctx context.Context, c *dbus.Conn, unit string, main int, microseconds uint64) error {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -327,7 +330,7 @@ func setWatchdog(ctx context.Context, c *dbus.Conn, unit string, main int, micro
 
 func writeDropIn(path, content string) error { return writeWhole(path, content, 0o644) }
 
-// writeWhole writes a file that is whole or not there, also after a power cut.
+// writeWhole writes a file atomically and durably.
 func writeWhole(path, content string, mode fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
@@ -338,7 +341,7 @@ func writeWhole(path, content string, mode fs.FileMode) error {
 	return durable.Sync(filepath.Dir(filepath.Dir(path))) // the directory may be new
 }
 
-// within says whether a process is root or one of its descendants.
+// within reports whether a process is root or one of its descendants.
 func within(pid, root int) bool {
 	for pid > 1 {
 		if pid == root {

@@ -15,8 +15,9 @@ import (
 	"drover/internal/errs"
 )
 
-// takesOver is the content of a drop-in with which a start of the unit starts nothing: systemd reads from a file which process is the service's. That file
-// is not root's, so that systemd takes only a process that is in the unit's cgroup. Whatever fails, KillMode= spares the tree. (systemd.service(5))
+// takesOver is the content of a drop-in with which a start of the unit starts nothing: systemd reads from a file which
+// process is the service's. That file is not root's, so that systemd takes only a process that is in the unit's cgroup.
+// Whatever fails, KillMode= spares the tree. (systemd.service(5))
 const takesOver = `# drover has brought this service from another host, and is handing it to systemd. It removes this file at once.
 [Unit]
 ConditionPathExists=
@@ -41,13 +42,14 @@ RestartForceExitStatus=
 KillMode=process
 `
 
-// pidFile is where systemd reads which process is the unit's.
+// pidFile returns the file from which systemd reads the unit's main pid.
 func pidFile(unit string) string { return filepath.Join("/run", "drover-"+unit+".pid") }
 
-// nobody owns what root need not.
+// nobody is the uid for files that should not belong to root.
 const nobody = 65534
 
-// takeOverTime bounds how long systemd may take to start a unit that starts nothing; what it requires may have to start first.
+// takeOverTime bounds how long systemd may take to start a unit that starts nothing; what it requires may have to start
+// first.
 const takeOverTime = 30 * time.Second
 
 // TakeOver implements Manager.

@@ -1,7 +1,6 @@
-// Package tmpfs knows the file systems in memory that are a tree's own: /dev/shm, and whatever else it has mounted so.
-// Their files move as those of volumes do, and CRIU is told to leave them alone. Own finds them on the source. On the
-// target a Place has them made anew, where the engine that rebuilds the tree takes them from.
+// Package tmpfs handles a tree's own tmpfs mounts, such as /dev/shm. Their files move like those of volumes, and CRIU
+// treats the mounts as external. Own finds them on the source. On the target a Place recreates them for the engine to
+// use in the restore.
 //
-// Whatever is unusual about a mount leaves it to CRIU, which packs all of it into its images while the tree stands
-// still.
+// Any unusual mount is left to CRIU, which archives it into the images during the freeze.
 package tmpfs

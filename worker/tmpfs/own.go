@@ -12,7 +12,7 @@ import (
 	"drover/worker/mounts"
 )
 
-// Kind is what one tmpfs is made by.
+// Kind holds what is needed to recreate a tmpfs.
 type Kind struct {
 	Source  string `json:"source"`
 	Options string `json:"options,omitempty"`
@@ -25,7 +25,7 @@ type Mount struct {
 	FSID   unix.Fsid // tells it from any other one, earlier ones too
 }
 
-// Opened is one with its directory, without what is mounted below it.
+// Opened is a Mount with its open directory, excluding submounts.
 type Opened struct {
 	Mount
 	Dir *os.File
@@ -65,8 +65,7 @@ func Own(root int, pids []int, lent ...string) (all []Opened, err error) {
 	return all, err
 }
 
-// Used returns how much memory the files take that are in a tree's own file systems, in bytes. root is its first
-// process.
+// Used returns the bytes used by a tree's own tmpfs mounts. root is its first process.
 func Used(root int) (bytes int64) {
 	proc := "/proc/" + strconv.Itoa(root)
 	table, err := mounts.Of(strconv.Itoa(root))
@@ -83,10 +82,10 @@ func Used(root int) (bytes int64) {
 	return bytes
 }
 
-// used is 0 for one without a size: the kernel does not say then.
+// used returns the bytes in use. It is 0 for a tmpfs without a size limit, for which the kernel reports none.
 func used(fs unix.Statfs_t) int64 { return int64(fs.Blocks-fs.Bfree) * fs.Bsize }
 
-// sameMounts says whether all processes see the mounts that the first one sees.
+// sameMounts reports whether all processes see the mounts that the first one sees.
 func sameMounts(root int, pids []int) bool {
 	of := func(pid int) string {
 		ns, _ := os.Readlink("/proc/" + strconv.Itoa(pid) + "/ns/mnt") // "" for one that has ended

@@ -14,20 +14,19 @@ import (
 	"drover/worker/mounts"
 )
 
-// Most is how many file systems in memory a tree may take along. The engine is told where each would be before it is
-// known how many there are.
+// Most is how many tmpfs mounts can move with a tree. The engine gets all their paths before the number is known.
 const Most = 8
 
-// Place is where those of a tree that comes are made: in the mount namespace of one process, which ends them with it.
+// Place is where an incoming tree's tmpfs mounts are staged: in one process's mount namespace, with which they end.
 type Place struct {
 	Pid int
 	Dir string // absolute; it is made
 }
 
-// Path is where the nth one is.
+// Path returns the mount point of tmpfs n.
 func Path(dir string, n int) string { return filepath.Join(dir, strconv.Itoa(n)) }
 
-// Open opens the nth one. A new one is made first; it has room to spare, which Limit takes away.
+// Open opens tmpfs n. If fresh is set it first creates it, with spare room that Limit later removes.
 func (p Place) Open(n int, k Kind, fresh bool) (dir *os.File, err error) {
 	options, ok := known(k.Options)
 	if !ok || n < 0 || n >= Most || strings.ContainsRune(k.Source, 0) {
@@ -61,7 +60,7 @@ func (p Place) Open(n int, k Kind, fresh bool) (dir *os.File, err error) {
 	return dir, nil
 }
 
-// Limit gives the nth one the size that the tree's has.
+// Limit sets tmpfs n to its original size.
 func (p Place) Limit(n int, k Kind) error {
 	size := limits(k.Options, 1, false)
 	if size == "" {
@@ -76,7 +75,7 @@ func (p Place) Limit(n int, k Kind) error {
 	return nil
 }
 
-// UsedIn returns how much memory the files of the one with that directory take, in bytes.
+// UsedIn returns the bytes used by the tmpfs at dir.
 func UsedIn(dir *os.File) int64 {
 	var fs unix.Statfs_t
 	if unix.Fstatfs(int(dir.Fd()), &fs) != nil {
@@ -85,7 +84,7 @@ func UsedIn(dir *os.File) int64 {
 	return used(fs)
 }
 
-// Leave unmounts all of them. A tree that was rebuilt with them keeps its own.
+// Leave unmounts all staged mounts. A restored tree keeps its own.
 func (p Place) Leave() error {
 	return mounts.Inside(p.Pid, func() (all error) {
 		for n := range Most {

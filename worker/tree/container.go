@@ -5,16 +5,16 @@ import (
 	"io"
 )
 
-// LentContainer is a Lent that is a container. A ContainerShell is at the other end of conn.
+// SourceContainer is a SourceTree that is a container. Its methods talk to a ContainerReservation through conn.
 type SourceContainer interface {
-	// SendImage returns when the target has the container's image. It says whether that was sent.
+	// SendImage makes sure that the target has the container's image, and reports whether it had to be sent.
 	SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error)
-	// SendRecords returns when the target's manager waits for the tree. That manager is locked from then until the
-	// verdict. It is called once, after Disarm.
+	// SendRecords sends the container's records and returns once the target's manager is waiting for the tree. That
+	// manager stays locked until the verdict. Call it once, after Disarm.
 	SendRecords(ctx context.Context, conn io.ReadWriter) error
 }
 
-// ContainerShell is a Shell for a container. Its engine begins a restore only after TakeRecords.
+// ContainerReservation is a Reservation for a container. Its engine starts a restore only after TakeRecords.
 type ContainerReservation interface {
 	TakeImage(ctx context.Context, conn io.ReadWriter) error
 	TakeRecords(ctx context.Context, conn io.ReadWriter) error

@@ -2,9 +2,9 @@ package tree
 
 import "context"
 
-// Extensible is a Lent that can take directories along which its user has not named.
+// Extensible is a SourceTree that can also move directories which the user did not name as volumes.
 type Extensible interface {
-	// AddFound makes dirs the volumes that were found for the tree (workload.Spec.Found), until Return. It is called
-	// before any file is carried. It is errs.Conflict if one is missing that came here with the tree. Idempotent.
+	// AddFound sets the tree's discovered volumes (workload.Spec.Found) to dirs, until Return. Call it before any file
+	// is sent. It fails with errs.Conflict if dirs omits one that arrived here with the tree. Idempotent.
 	AddFound(ctx context.Context, dirs []string) error
 }

@@ -2,13 +2,13 @@ package tree
 
 import "context"
 
-// Gated is a Lent whose new TCP connections can be held back, so that none is in flight when it is frozen.
+// Gated is a SourceTree whose new TCP connections can be held back, so that none is half open at the freeze.
 type Gated interface {
-	// Shut begins to hold them back, as far as this host can. The caller opens the gate again.
+	// Shut starts holding back new connections, if this host can. The caller must open the gate again.
 	Shut() Gate
 }
 
-// Gate is inflight.Gate.
+// Gate is the interface of inflight.Gate.
 type Gate interface {
 	Drain(ctx context.Context) error
 	Stranded() (all, fresh int, err error)

@@ -2,22 +2,22 @@ package tree
 
 import "time"
 
-// StillFor is for how long what fills in a tree's memory may stand still. The kernel throttles who goes over a cgroup's memory.high by 2 s at
-// most between two pages; a disk may need longer for one.
+// StillFor is how long the filler may make no progress. The kernel delays a process that exceeds its cgroup's
+// memory.high by at most 2 s per page; a disk may take longer.
 const StillFor = 10 * time.Second
 
-// looksApart is how much time between two looks counts at most.
+// looksApart caps the time that is counted between two calls of Look.
 const looksApart = 100 * time.Millisecond
 
-// Stillness is for how long a counter of beats, that should rise, has stood still.
+// Stillness measures how long a heartbeat counter has not advanced.
 type Stillness struct {
 	beats  uint64
 	looked time.Time
 	lasts  time.Duration
 }
 
-// Look says for how long no beat has come. It is called every 50 ms or so. Only time counts in which it was looked: a host that was suspended, or
-// this process stopped, says nothing of the other one. 0 beats mean that it is not known.
+// Look returns how long beats has been unchanged; 0 beats means unknown. Call it about every 50 ms. Longer gaps between
+// calls are not counted, so a suspended host or a stopped caller is not mistaken for a stall.
 func (s *Stillness) Look(beats uint64, now time.Time) time.Duration {
 	if beats == 0 || beats != s.beats {
 		s.lasts = 0

@@ -1,6 +1,6 @@
-// Package tree is the seam between the worker's sessions and the trees on its host: what a session needs of the keeper, the
-// cgroup, the namespaces and the address of one workload, as two small interfaces. worker/workloads implements them for real,
-// sessiontest as a model.
+// Package tree defines the interfaces through which a session uses a workload's keeper, cgroup, namespaces and address:
+// SourceTree on the source and Reservation on the target. worker/workloads implements them, and sessiontest models
+// them.
 package tree
 
 import (
@@ -19,70 +19,68 @@ import (
 
 // Host gives a session access to the workloads of this host.
 type Host interface {
-	// Lend gives the tree of a workload that runs here to a migration; until it is given back the workload's state is
-	// "migrating" and no other migration, stop or checkpoint may touch it (errs.Conflict).
+	// Lend assigns a local workload's tree to a migration. Until it is returned, the workload is "migrating", and any
+	// other migration, stop or checkpoint fails with errs.Conflict.
 	Lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (SourceTree, error)
-	// Reserve makes the place a tree will be restored into: keeper, cgroup, network namespace with the workload's address
-	// behind a fence, root and mounts, log files. Reserving twice for one migration returns the same shell.
+	// Reserve creates what a tree is restored into: keeper, cgroup, network namespace with the fenced address, root,
+	// mounts and log files. A second call for the same migration returns the same reservation.
 	Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (Reservation, error)
-	// Find returns what a migration was lent or reserved before this worker started, from what the keeper still holds.
-	// Either may be nil; errs.NotFound if both are.
+	// Find returns the tree or reservation that a migration had before this worker started, based on what the keeper
+	// still holds. Either may be nil; if both are, the error is errs.NotFound.
 	Find(ctx context.Context, id migration.ID) (SourceTree, Reservation, error)
-	// Parts lists the trees that are lent to migrations, and the places that are reserved for them.
+	// Parts lists the lent trees and the reservations of all migrations on this host.
 	Parts(ctx context.Context) []Part
-	// Vacate removes the files that a migration's tree has left on this host, if the tree has died with an earlier boot of the host, and puts back what
-	// they had taken the place of. It may be repeated.
+	// Vacate cleans up after a migration whose tree died in a reboot: it removes the tree's files and restores what
+	// they replaced. Idempotent.
 	Vacate(ctx context.Context, id migration.ID) error
-	// Resign gives the service manager back what Lent.Disarm took for a migration that is undone, if the tree has died with an earlier boot of the host.
-	// It may be repeated.
+	// Resign undoes SourceTree.Disarm for a rolled-back migration whose tree died in a reboot. Idempotent.
 	Resign(ctx context.Context, id migration.ID) error
 }
 
-// Part is what a host has of a migration.
+// Part describes a migration's lent tree or reservation on this host.
 type Part struct {
 	Migration migration.ID
 	Role      migration.Role
 	Epoch     migration.Epoch
 	Spec      workload.Spec
-	Frozen    bool // source: the tree stands still
-	Pid       int  // target: of the root of the tree that was rebuilt, 0 if there is none
+	Frozen    bool // source: the tree is frozen
+	Pid       int  // target: the restored tree's root, or 0
 }
 
-// Lent is a source's tree for the time of a migration.
+// SourceTree is the tree on the source, lent to a migration.
 type SourceTree interface {
 	Tree() engine.Tree
 	Engine() engine.Engine // drives CRIU in the workload's keeper: its holds outlive this process
 	Options() engine.Options
-	// Hold is the hold a keeper still has from before this worker started, nil if there is none.
+	// Hold returns the hold that the keeper has from before this worker started, or nil.
 	Hold() engine.Hold
-	// Disarm keeps the host's service manager, if the tree was adopted from one, from starting it a second time when it ends here, also after a reboot,
-	// and from ending it because it stands still. The tree runs on. Return undoes it, Leave does not. Idempotent.
+	// Disarm stops the service manager of an adopted tree from restarting it here, even after a reboot, and from
+	// killing it for being paused. The tree keeps running. Return undoes this; Leave does not. Idempotent.
 	Disarm(ctx context.Context) error
 	// Freeze writes 1 to the tree's cgroup.freeze and waits until it is frozen; Thaw is the opposite. Idempotent.
 	Freeze(ctx context.Context) error
 	Thaw(ctx context.Context) error
-	// Throttle prepares to take time from the tree, which runs: cgroup.NewThrottle with its contract. Unthrottle undoes what one
-	// has left whose process died, but for the freezing: that Thaw undoes.
+	// Throttle prepares to limit the running tree's CPU time; see cgroup.NewThrottle. Unthrottle removes a throttle
+	// that a dead worker left behind, but does not thaw the tree: Thaw does.
 	Throttle() (Throttle, error)
 	Unthrottle(before string) error
-	// Fence hides the tree's address from the network (packets and ARP, both ways) without touching its sockets; Unfence
-	// shows it again and announces it. Idempotent, nothing to do without an address.
+	// Fence blocks packets and ARP to and from the tree's address without touching its sockets. Unfence unblocks the
+	// address and announces it. Both are idempotent, and do nothing for a tree without an address.
 	Fence(ctx context.Context) error
 	Unfence(ctx context.Context) error
-	// Carry streams what is to be carried of the tree's files (private volumes, output) that changed since the last call for
-	// this migration. f gets each file in turn, with a path relative to its volume; volume -1 is the output directory. What was written to
-	// shared volumes is where every host sees it when Carry returns.
+	// Carry calls f for each file in the private volumes and the output directory (volume -1) that changed since this
+	// migration's last call. Paths are relative to the volume. It also flushes shared volumes, so that every host sees
+	// what was written to them.
 	Carry(ctx context.Context, f func(CarriedFile, io.Reader) error) error
-	// Memory opens the tree's memory for reading while it stands still, held by a dump that left it out
-	// (engine.DumpRequest.Lazy). The caller closes it.
+	// Memory opens the memory of a tree that is held by a lazy dump (engine.DumpRequest.Lazy). The caller closes it.
 	Memory() (Memory, error)
-	// Return gives the tree back unharmed: the workload runs on here at its old or a reclaimed epoch.
+	// Return ends the loan: the workload continues here, at its old epoch or a reclaimed one.
 	Return(ctx context.Context, epoch migration.Epoch) error
-	// Leave ends the workload here: it lives elsewhere. final is Dead (everything of it is removed) or Stopped (kept fenced).
+	// Leave ends the workload here because it has moved. final is Dead (remove everything) or Stopped (keep it fenced).
 	Leave(ctx context.Context, final migration.FinalState) error
 }
 
-// Throttle is cgroup.Throttle.
+// Throttle is the interface of cgroup.Throttle.
 type Throttle interface {
 	Before() string
 	How() string
@@ -90,26 +88,27 @@ type Throttle interface {
 	End(ctx context.Context) error
 }
 
-// Mirrored is a Lent whose files can also be carried by what has changed in them, to a Shell that is a Copy. Which of the two ways is taken holds for
-// all of a migration.
+// Mirrored is a SourceTree that can send just the changed parts of its files, to a Reservation that implements Copy. A
+// migration uses either Mirror or Carry throughout.
 type Mirrored interface {
-	// Mirror writes to out what brings the target's copy of the tree's files up to date, and does for shared volumes what Carry does. After an
-	// error the copy is in no known state.
+	// Mirror writes to out the changes that bring the target's copy of the files up to date, and flushes shared volumes
+	// like Carry. After an error the state of the copy is undefined.
 	Mirror(ctx context.Context, look mirror.Look, out io.Writer) (mirror.Found, error)
-	// Tmpfs looks which file systems in memory are the tree's own, and says whether they are others than the last time.
-	// From then on Mirror carries their files too, and a dump by Options leaves them out.
+	// Tmpfs finds the tree's own tmpfs mounts and reports whether the set changed since the last call. From then on
+	// Mirror sends their files too, and Options excludes them from the dump.
 	Tmpfs() (changed bool, err error)
 }
 
-// Copy is a Shell that takes what Mirrored has written.
+// Copy is a Reservation that can apply the output of Mirrored.Mirror.
 type Copy interface {
 	Update(ctx context.Context, in io.Reader) error
-	// InMemory returns how many bytes of what has come stay in memory: the files of the tree's own tmpfs.
+	// InMemory returns the bytes of memory that the received tmpfs files use.
 	InMemory() int64
 }
 
-// Asker is a Mirrored that finds out which of the tree's files the target has in an earlier version, before any is sent. A Teller is at the other end
-// of conn. lend grants memory, as mirror.Look's does. It returns how many bytes of them there are; after an error there are none.
+// Asker is a Mirrored that asks the Teller at the other end of conn for earlier versions of the tree's files, before
+// any is sent. lend grants memory, as in mirror.Look. Ask returns the bytes that the target has; after an error none of
+// them is used.
 type Asker interface {
 	Ask(ctx context.Context, lend func(need int64) int64, conn io.ReadWriter) (bytes int64, err error)
 }
@@ -119,18 +118,19 @@ type Teller interface {
 	Tell(ctx context.Context, conn io.ReadWriter) error
 }
 
-// Filling is how far a tree's memory has been filled in.
+// Filling is the filler's progress.
 type Filling struct {
 	Done, All uint64        // bytes; All is 0 until the restore is held
 	Over      bool          // every page is in place
-	Took      time.Duration // to put all in place, once it is over
-	// Beats rises several times a second, unless pages of a tree that runs are missing and none comes to its place; 0: it is not known.
+	Took      time.Duration // total duration, set once Over
+	// Beats rises several times a second, except while a running tree lacks pages and the filler places none. 0 means
+	// unknown.
 	Beats uint64
 }
 
 // Memory is the memory of a tree's processes. It is used by one goroutine.
 type Memory interface {
-	// Read fills buf, a number of whole pages, with what a space has at addr.
+	// Read reads whole pages at addr of space s into buf.
 	Read(s image.Space, addr uint64, buf []byte) error
 	Close() error
 }
@@ -145,40 +145,41 @@ type CarriedFile struct {
 	Size    int64  `json:"size"`
 	Mtime   int64  `json:"mtime"` // ns since 1970
 	Link    string `json:"link,omitempty"`
-	Deleted bool   `json:"deleted,omitempty"` // is no longer there
+	Deleted bool   `json:"deleted,omitempty"` // the file was removed
 }
 
-// Shell is a target's place for a tree.
+// Reservation is what the target has set up for an incoming tree.
 type Reservation interface {
 	Cgroup() string
 	Engine() engine.Engine
 	Options() engine.Options    // for the restore: external mounts and namespaces mapped to this host's
-	Hold() engine.Hold          // as Lent.Hold
+	Hold() engine.Hold          // like SourceTree.Hold
 	Inherit() map[string]string // key → path of a namespace file, for RestoreRequest.Inherit
-	Images() string             // a directory in memory (tmpfs), 0700, this migration's own
-	// Fills says whether this host can fill in the memory of a tree that was restored without it (engine.RestoreRequest.Lazy);
-	// errs.Unavailable says why it cannot.
+	Images() string             // this migration's image directory: tmpfs, mode 0700
+	// Fills checks that this host can fill in memory after a lazy restore (engine.RestoreRequest.Lazy). If it cannot,
+	// an errs.Unavailable gives the reason.
 	Fills(ctx context.Context) error
-	// Fill begins to wait for such a restore from Images: the memory's files are read when it begins, and stay the caller's. What fills
-	// outlives this process, and goes on once the restore has begun until every page is in place. letGo is to be called when the restore
-	// is held or will not be.
-	// eager fills all before the tree is released (lazy.Config.Eager).
+	// Fill starts a filler that waits for a lazy restore from Images. The caller keeps ownership of memory; the filler
+	// reads it when the restore starts, and then runs until every page is in place, even if this process dies. Call
+	// letGo once the restore is held or abandoned. eager fills everything before the release (lazy.Config.Eager).
 	Fill(ctx context.Context, memory lazy.Files, eager bool) (letGo func(), err error)
-	// Filling says how far it is, for this process or one before it. errs.Failed says that it has ended before all was in place: a tree
-	// that was released is dead or has to be killed. errs.NotFound says that there is nothing that fills, and other errors nothing.
+	// Filling returns the filler's progress, even if an earlier worker started it. errs.Failed means that it exited
+	// early: a released tree is dead or must be killed. errs.NotFound means that there is no filler. After any other
+	// error its state is unknown.
 	Filling() (Filling, error)
 	// Receive writes one carried file. The path never leaves its volume.
 	Receive(ctx context.Context, f CarriedFile, data io.Reader) error
-	// Sync returns when the files that were received are on this host's disks.
+	// Sync flushes the received files to disk.
 	Sync(ctx context.Context) error
-	// Accept makes the released tree the workload here, at the new epoch: the fence is lifted and the address announced.
-	// pid is the root's. stopped says that it was released stopped.
+	// Accept records the released tree as this host's workload at the new epoch, lifts the fence and announces the
+	// address. pid is the tree's root; stopped is true if it was released stopped.
 	Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error
-	// Alive says whether the accepted tree's root still runs, and if not what signal ended it or with what code, nil if that is not known.
+	// Alive reports whether the accepted tree's root still runs. If not, it returns the signal or the exit code; code
+	// is nil if unknown.
 	Alive() (alive bool, code *int, signal int)
-	// Keep is called once the migration is over and the tree stays: the service manager that it had on its source takes it over here, in the background.
-	// Idempotent.
+	// Keep hands a tree that was a service on its source to this host's service manager, in the background. It is
+	// called when the migration is confirmed. Idempotent.
 	Keep(ctx context.Context) error
-	// Discard removes the shell with whatever is in it: kills the cgroup, removes namespace, fence, mounts and files.
+	// Discard kills the reservation's cgroup and removes its namespace, fence, mounts and files.
 	Discard(ctx context.Context) error
 }

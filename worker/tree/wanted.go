@@ -6,15 +6,15 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Wanting is a Shell whose host may lack the tree's programs or its root.
+// Wanting is a Reservation whose host may lack the tree's programs or root file system.
 type Wanting interface {
-	// Wanted returns what the source is to Supply, nil if the tree can do with this host's files.
+	// Wanted returns what the source must Supply, or nil if this host's files suffice.
 	Wanted() *workerapi.Wanted
 }
 
-// Supplier is a Mirrored whose programs and root can come along.
+// Supplier is a Mirrored that can send its programs and root file system.
 type Supplier interface {
-	// Supply has Mirror carry what the target wants, and the programs that have lost their names. It is called once,
-	// before Ask and Mirror.
+	// Supply makes Mirror also send what the target wants, and any deleted programs. Call it once, before Ask and
+	// Mirror.
 	Supply(ctx context.Context, w workerapi.Wanted) error
 }

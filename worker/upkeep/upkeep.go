@@ -1,8 +1,8 @@
-// Package upkeep runs the commands of maintenances on a host, each at most once.
+// Package upkeep runs maintenance commands on a host, each at most once.
 //
-// Every order has a directory, which is on the disk before the command begins. A shell in a session of its own holds a
-// lock on the directory while the command runs, and writes its exit code there. So the command outlives the worker,
-// which it may upgrade, and the next worker reads how it stands.
+// Each order has a directory, which is on disk before the command starts. A shell in a new session locks the directory
+// while the command runs, and then writes the exit code there. The command therefore outlives the worker, which it may
+// be upgrading, and the next worker can read its state.
 package upkeep
 
 import (
@@ -54,7 +54,7 @@ type Runner struct {
 	mu sync.Mutex
 }
 
-// Order decides on an order whose ID is new, and returns how the command of that ID stands.
+// Order starts or refuses an order with a new ID, and returns the state of that ID's command.
 func (r *Runner) Order(o api.CommandOrder) (api.CommandState, error) {
 	if err := workload.ValidName("order", o.ID); err != nil {
 		return api.CommandState{}, err
@@ -130,7 +130,7 @@ func begin(dir, command string) error {
 	return nil
 }
 
-// locked says whether the command of a directory may still run.
+// locked reports whether the command of a directory may still run.
 func locked(dir string) bool {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -159,7 +159,7 @@ func stateOf(dir string) api.CommandState {
 	return st
 }
 
-// byShutdown says whether a shell's exit code stands for a signal with which a shutdown ends processes.
+// byShutdown reports whether a shell's exit code stands for a signal with which a shutdown ends processes.
 func byShutdown(code int) bool {
 	signal := unix.Signal(code - 128)
 	return signal == unix.SIGTERM || signal == unix.SIGHUP

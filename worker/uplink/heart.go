@@ -13,24 +13,24 @@ const (
 	beatEvery = time.Second
 	// BeatTimeout is how long one coordinator has to answer a heartbeat.
 	BeatTimeout = 3 * time.Second
-	// maxBackOff is the longest that is added between two heartbeats that fail. A new leader takes a host for silent
-	// after five seconds.
+	// maxBackOff caps the extra delay after failed heartbeats. A new leader considers a host silent after five seconds.
 	maxBackOff = time.Second
-	// A host that has left its first coordinator tries it again at one beat in homeEvery, for at most homeWithin.
+	// A host that has switched away from its preferred coordinator retries it on one beat in homeEvery, with the
+	// timeout homeWithin.
 	homeEvery  = 300
 	homeWithin = 500 * time.Millisecond
 )
 
-// Heart says one host's heartbeats. It is used by one goroutine.
+// Heart sends one host's heartbeats. It is not safe for concurrent use.
 type Heart struct {
 	To *Coordinators
 
-	pulses bool          // the leader takes them
-	base   uint64        // the ID of the last pulse that it has taken, 0 if there is none
-	said   api.Heartbeat // by that pulse
+	pulses bool          // the leader accepts pulses, which carry only changes
+	base   uint64        // the ID of the last accepted pulse, or 0
+	said   api.Heartbeat // the state as of that pulse
 }
 
-// Beat says a heartbeat, which the caller must not change afterwards. asked is a time before the reply was made.
+// Beat sends a heartbeat, which the caller must not change afterwards. asked is a time before the reply was made.
 func (h *Heart) Beat(ctx context.Context, hb api.Heartbeat) (reply api.HeartbeatReply, asked time.Time, err error) {
 	try := func(c api.Coordinator, within time.Duration) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, within)
@@ -47,7 +47,7 @@ func (h *Heart) Beat(ctx context.Context, hb api.Heartbeat) (reply api.Heartbeat
 	return reply, asked, err
 }
 
-// say tells one coordinator as little as the leader needs.
+// say sends hb to one coordinator, as a pulse if possible.
 func (h *Heart) say(ctx context.Context, c api.Coordinator, hb api.Heartbeat) (api.HeartbeatReply, error) {
 	for h.pulses {
 		p := api.NewPulse(rand.Uint64()|1, h.base, h.said, hb)
@@ -68,8 +68,8 @@ func (h *Heart) say(ctx context.Context, c api.Coordinator, hb api.Heartbeat) (a
 	return reply, err
 }
 
-// Pace calls beat at once and then every second, until ctx is done. After failures it waits longer, by a random time
-// that grows. Hosts that were answered late, all at one moment, each go on at their own part of the second.
+// Pace calls beat at once and then every second, until ctx is done. After failures it adds a growing random delay.
+// After a late answer it keeps its phase within the second, so that hosts do not synchronise.
 func Pace(ctx context.Context, beat func() error) {
 	var backOff time.Duration
 	for ctx.Err() == nil {

@@ -1,7 +1,7 @@
-// Package uplink is a worker's way to the coordinators: which one it asks, how it says its heartbeats, and when.
+// Package uplink connects a worker to the coordinators: it chooses one, and sends and paces the heartbeats.
 //
-// Each host has its own order of the coordinators, so that a fleet is spread over them, and the hosts of one that dies
-// are spread over the others.
+// Each host tries the coordinators in its own order. That spreads a fleet over them, and the hosts of a dead one over
+// the rest.
 package uplink
 
 import (
@@ -17,14 +17,14 @@ import (
 	"drover/internal/errs"
 )
 
-// Coordinators calls any coordinator that answers, the last one that did first.
+// Coordinators calls the coordinators in turn, starting with the one that answered last.
 type Coordinators struct {
 	addresses []string
 	client    func(address string) api.Coordinator
 	last      atomic.Int64 // index of the one that answered last
 }
 
-// New returns the coordinators at these addresses in the order of a host.
+// New returns the coordinators at these addresses, in an order derived from host.
 func New(host string, addresses []string, client func(address string) api.Coordinator) *Coordinators {
 	rank := func(address string) []byte {
 		sum := sha256.Sum256([]byte(host + " " + address))
@@ -56,7 +56,7 @@ func (c *Coordinators) Call(ctx context.Context, f func(api.Coordinator) error) 
 		WithNext("see that a majority of the coordinators runs and can be reached from here")
 }
 
-// silent says whether err is no answer: another coordinator may have one.
+// silent reports whether err means that the coordinator did not answer, so another should be tried.
 func silent(err error) bool {
 	k := errs.KindOf(err)
 	return err != nil && (k == errs.Unavailable || k == errs.Timeout || k == errs.Aborted)

@@ -13,13 +13,13 @@ import (
 	"drover/internal/owned"
 )
 
-// A volume may lie in a directory that is another user's, who can put anything in its place at any time. So every path is gone through anew for
-// each use (owned.Reach), and what is done is done in the directory that was opened.
+// A volume's parent directory may belong to another user, who can replace it at any time. Every operation therefore
+// resolves its path again (owned.Reach) and works relative to the opened directory.
 
-// changing is called before each change of the disk. Tests end there, as a host may.
+// changing is called before each change on disk. Tests use it to simulate a crash.
 var changing = func() {}
 
-// spot is where something stands or will stand: a directory that is held open, and a name in it.
+// spot is an open directory and a name in it.
 type spot struct {
 	dir  *os.File
 	name string
@@ -46,7 +46,7 @@ func in(op, path string, f func(dir int, name string) error) error {
 	return nil
 }
 
-// rename moves what stands at from to a place where nothing stands.
+// rename renames from to to, which must not exist.
 func rename(from, to string) error {
 	changing()
 	target, err := spotOf(to)
@@ -56,7 +56,7 @@ func rename(from, to string) error {
 	defer target.dir.Close()
 	return in("rename", from, func(dir int, name string) error {
 		err := unix.Renameat2(dir, name, target.fd(), target.name, unix.RENAME_NOREPLACE)
-		if !errors.Is(err, unix.EINVAL) { // as of a file system that cannot promise it
+		if !errors.Is(err, unix.EINVAL) { // EINVAL: the file system lacks RENAME_NOREPLACE
 			return err
 		}
 		if there(to) {
@@ -66,13 +66,13 @@ func rename(from, to string) error {
 	})
 }
 
-// mkdir makes a directory that is nobody else's to look into.
+// mkdir creates a directory with mode 0700.
 func mkdir(path string) error {
 	changing()
 	return in("mkdir", path, func(dir int, name string) error { return unix.Mkdirat(dir, name, 0o700) })
 }
 
-// MakeAll makes a directory and those above it that are not there. note is called with each that was made.
+// MakeAll creates a directory and its missing parents, and calls note for each one created.
 func MakeAll(path string, mode uint32, note func(path string)) error {
 	var missing []string
 	for d := path; !there(d); d = filepath.Dir(d) {
@@ -97,7 +97,7 @@ func MakeAll(path string, mode uint32, note func(path string)) error {
 	return nil
 }
 
-// Give gives a directory to a user.
+// Give changes a directory's owner.
 func Give(path string, uid, gid int) error {
 	d, err := openDir(path)
 	if err != nil {
@@ -113,13 +113,13 @@ func Remove(path string) error {
 	return in("rmdir", path, func(dir int, name string) error { return unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) })
 }
 
-// there says whether something stands at path.
+// there reports whether path exists.
 func there(path string) bool {
 	var st unix.Stat_t
 	return in("lstat", path, func(dir int, name string) error { return unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) }) == nil
 }
 
-// openDir opens a directory, and no link.
+// openDir opens a directory without following a link.
 func openDir(path string) (d *os.File, err error) {
 	err = in("open", path, func(dir int, name string) error {
 		fd, err := unix.Openat(dir, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
@@ -131,13 +131,12 @@ func openDir(path string) (d *os.File, err error) {
 	return d, err
 }
 
-// rootOf is an os.Root of a directory that is open.
+// rootOf returns an os.Root for an open directory.
 func rootOf(d *os.File) (*os.Root, error) {
 	return os.OpenRoot("/proc/self/fd/" + strconv.Itoa(int(d.Fd())))
 }
 
-// RemoveAll removes what stands at path with all that is in it, but nothing of other file systems: a mount point and the directories that lead to
-// one stay.
+// RemoveAll removes path recursively, without entering other file systems. Mount points and their parents stay.
 func RemoveAll(path string) error {
 	changing()
 	err := in("remove", path, RemoveIn)

@@ -1,9 +1,9 @@
-// Package volumes puts the directories of a workload's volumes on a host, and takes them away again. Its one promise: a file that the
-// host had before a workload came is there after it has left, byte for byte, whoever dies in between.
+// Package volumes creates and removes the directories of a workload's volumes on a host. It guarantees that files which
+// the host had before a workload arrived are back unchanged after it leaves, despite any crash.
 //
-// What stands in the directory of a volume whose files arrive with a migration is set aside by renames: the whole directory beside its
-// place or, if the directory is a mount point and cannot be renamed, each entry into a directory inside it. PutBack reverses that. It may be
-// interrupted and repeated at any step: what the disk holds says how far it has come.
+// Existing content of an incoming volume's directory is set aside by renaming: the whole directory to a sibling or, for
+// a mount point, each entry into a subdirectory. PutBack reverses that. It can be interrupted and repeated at any step,
+// because the state on disk shows its progress.
 //
-// Nothing is removed that was not brought. Start at volume.go.
+// Only files that arrived with the workload are ever removed. Start at volume.go.
 package volumes

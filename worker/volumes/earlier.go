@@ -5,8 +5,8 @@ import (
 	"io/fs"
 )
 
-// Earlier is what the first release's records say of a volume that was coming when its worker was replaced: files were received beside
-// their place, and took it once the tree was accepted.
+// Earlier holds the first release's fields for a volume that was arriving when the worker was upgraded. That release
+// staged files beside their directory, and moved them in when the tree was accepted.
 type Earlier struct {
 	// Staged is where the files are, "" if they are at Host.
 	Staged string `json:"staged,omitempty"`
@@ -22,8 +22,8 @@ func (v *Volume) At() string {
 	return v.Host
 }
 
-// Adopt turns what the first release has left into what this release does. A mount follows its directory, so a tree that uses the files already
-// goes on doing so. Files that cannot take their place stay where they are.
+// Adopt converts the first release's layout to the current one. Mounts follow a renamed directory, so a running tree is
+// not affected. Files that cannot be moved stay where they are.
 func (v *Volume) Adopt() (err error) {
 	switch {
 	case v.Aside != "":

@@ -7,17 +7,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Identity is what a directory keeps when it is renamed and shares with no later one: inode numbers are used again, times of birth are not.
+// Identity identifies a directory across renames. It includes the birth time, because inode numbers are reused.
 type Identity struct {
 	Device uint64 `json:"device"`
 	Inode  uint64 `json:"inode"`
 	Born   int64  `json:"born,omitempty"` // ns; 0 where the file system does not say
 }
 
-// IsZero says whether the identity is unknown.
+// IsZero reports whether the identity is unknown.
 func (i Identity) IsZero() bool { return i == Identity{} }
 
-// same says whether two identities are one directory's. Device numbers may change when the host boots.
+// same reports whether two identities are one directory's. Device numbers may change when the host boots.
 func (i Identity) same(j Identity) bool {
 	return i.Inode == j.Inode && i.Born == j.Born && (i.Born != 0 || i.Device == j.Device)
 }
@@ -45,7 +45,7 @@ func identityOf(dir int, name string) (Identity, error) {
 	return id, nil
 }
 
-// Dress is a directory's owner and mode.
+// Ownership is a directory's owner and mode.
 type Ownership struct {
 	UID  int    `json:"uid"`
 	GID  int    `json:"gid"`
@@ -61,7 +61,7 @@ func ownershipOf(path string) (Ownership, error) {
 	return Ownership{UID: int(st.Uid), GID: int(st.Gid), Mode: st.Mode & 0o7777}, nil
 }
 
-// putOn gives the directory this owner and mode; the zero Dress changes nothing.
+// putOn applies the owner and mode to a directory. The zero value changes nothing.
 func (d Ownership) putOn(path string) error {
 	if d == (Ownership{}) {
 		return nil
@@ -74,7 +74,7 @@ func (d Ownership) putOn(path string) error {
 	return errors.Join(dir.Chown(d.UID, d.GID), unix.Fchmod(int(dir.Fd()), d.Mode))
 }
 
-// closeToOthers makes a directory this process's user's alone, until its own owner and mode arrive.
+// closeToOthers makes a directory private to this process's user, until its real owner and mode arrive.
 func closeToOthers(path string) error {
 	changing()
 	return Ownership{UID: os.Geteuid(), GID: os.Getegid(), Mode: 0o700}.putOn(path)

@@ -9,8 +9,8 @@ import (
 	"drover/worker/mounts"
 )
 
-// Meets says whether a workload would notice if a directory of its host were renamed or removed: it has a volume there, above it or below it, by
-// whatever name; or a volume is mounted there in its root. seen are the host's mounts.
+// Meets reports whether renaming or removing a host directory would affect a workload: one of its volumes overlaps dir
+// under any name, or has its mount point there. seen is the host's mount table.
 func Meets(seen mounts.Table, s workload.Spec, dir string) bool {
 	dir = mounts.Resolve(dir)
 	at, known := seen.Place(dir)

@@ -23,21 +23,22 @@ import (
 // Volume is one of a workload's volumes on this host, as its record has it.
 type Volume struct {
 	workload.Volume
-	// Brought says that the files came with a migration: they leave with the tree.
+	// Brought is true if the files arrived with a migration, and so leave with the tree.
 	Brought bool `json:"brought,omitempty"`
-	// SetAside is where what stood in the directory is kept while the workload is here, "" if the directory was not there.
+	// SetAside is where the directory's previous content is kept meanwhile, or "" if it did not exist.
 	SetAside string `json:"set_aside,omitempty"`
-	// Within says that the directory cannot be renamed, as a mount point cannot: SetAside lies inside it, and Was is how the directory was.
+	// Within is true if the directory cannot be renamed, such as a mount point. SetAside is then inside it, and Was
+	// holds its previous owner and mode.
 	Within bool      `json:"within,omitempty"`
 	Was    Ownership `json:"was,omitzero"`
-	// Inner says that the directory lies in that of another volume of the workload: it comes and leaves with that.
+	// Inner is true if the directory is inside another volume of the workload, and moves with that.
 	Inner bool `json:"inner,omitempty"`
-	// Dir tells the directory that was made for the workload from any other that has its name later.
+	// Dir identifies the directory that was created for the workload.
 	Dir Identity `json:"dir,omitzero"`
 	Earlier
 }
 
-// asideName ends the name of a directory that keeps what was set aside.
+// asideName is the suffix of a directory that holds content which was set aside.
 const asideName = ".drover-set-aside"
 
 // Incoming plans a volume whose files come with a migration. It changes nothing. all are the workload's volumes.
@@ -63,8 +64,8 @@ func Incoming(v workload.Volume, all []workload.Volume) (Volume, error) {
 	return out, nil
 }
 
-// StayWithin plans to set aside what is in the directory within it. It is for a directory that cannot be renamed: Receive then fails with EXDEV
-// or EBUSY.
+// StayWithin plans to set the content aside inside the directory. Use it if the directory cannot be renamed, which
+// Receive reports as EXDEV or EBUSY.
 func (v *Volume) StayWithin() (err error) {
 	v.Within, v.SetAside = true, free(filepath.Join(v.Host, asideName))
 	v.Was, err = ownershipOf(v.Host)
@@ -83,7 +84,8 @@ func nothingBelow(dir string) error {
 	return nil
 }
 
-// IsInner says whether a volume's directory lies in that of another one of the workload, or is the same and stands later in the list.
+// IsInner reports whether a volume's directory lies in that of another one of the workload, or is the same and stands
+// later in the list.
 func IsInner(v workload.Volume, all []workload.Volume) bool {
 	dir, before := mounts.Resolve(v.Host), true
 	for _, other := range all {
@@ -119,7 +121,7 @@ func free(path string) string {
 	}
 }
 
-// Receive makes the empty directory that the volume's files are received in. What stood there is set aside first.
+// Receive sets any existing content aside and creates the empty directory for the volume's files.
 func (v *Volume) Receive() error {
 	switch {
 	case v.Inner:
@@ -147,8 +149,7 @@ func (v *Volume) Receive() error {
 	return err
 }
 
-// asMade refuses a directory that is not the one that mkdir has made, as far as that matters: what comes into it must meet nothing, and be
-// nobody else's to read.
+// asMade checks that d is still as mkdir left it: empty, ours and private.
 func asMade(d *os.File) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(d.Fd()), &st); err != nil {
@@ -160,8 +161,7 @@ func asMade(d *os.File) error {
 	return errs.New(errs.Conflict, "somebody has put another directory in its place")
 }
 
-// OpenDir opens the volume's directory, to read its files or to receive them. It is refused if somebody has put another one in the place of the one
-// that was made for the workload.
+// OpenDir opens the volume's directory. It fails if the directory created for the workload has been replaced.
 func (v *Volume) OpenDir() (*os.File, error) {
 	d, err := openDir(v.At())
 	if err != nil {
@@ -182,7 +182,7 @@ func (v *Volume) OpenAside() (*os.File, error) {
 	return openDir(v.SetAside)
 }
 
-// Open is OpenDir for who goes by paths.
+// Open is like OpenDir, but returns an os.Root.
 func (v *Volume) Open() (*os.Root, error) {
 	d, err := v.OpenDir()
 	if err != nil {
@@ -192,7 +192,7 @@ func (v *Volume) Open() (*os.Root, error) {
 	return rootOf(d)
 }
 
-// Is refuses (errs.Conflict) an open directory that is not the one that was made for the workload, if one was.
+// Is checks that dir is the directory created for the workload, if one was. It fails with errs.Conflict.
 func (v *Volume) Is(dir int) error {
 	if v.Dir.IsZero() || v.Staged != "" {
 		return nil
@@ -205,7 +205,7 @@ func (v *Volume) Is(dir int) error {
 	return err
 }
 
-// PutBack removes the files that were brought, and puts what was set aside for them back into its place. It may be repeated.
+// PutBack removes the files that arrived and restores what was set aside. Idempotent.
 func (v *Volume) PutBack() error {
 	switch {
 	case v.Inner:
@@ -247,7 +247,7 @@ func (v *Volume) removeBrought() error {
 	return RemoveAll(v.Host)
 }
 
-// Sync returns when all that was written to the volume is on its disk.
+// Sync flushes the volume to disk.
 func (v *Volume) Sync() error {
 	open := openDir
 	if v.Shared { // nothing is written to it here

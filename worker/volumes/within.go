@@ -16,8 +16,7 @@ import (
 //	neither           nothing is set aside, and nothing was brought
 const underWay = ".drover-setting-aside"
 
-// Own says whether a name at the top of a volume is not part of the workload's files: what drover keeps there, and the directory in which
-// a file system's check leaves what it finds.
+// Own reports whether a top-level name in a volume is not the workload's: drover's own directories, and lost+found.
 func Own(name string) bool {
 	return name == "lost+found" || name == underWay || strings.HasPrefix(name, asideName)
 }
@@ -33,7 +32,7 @@ func (v *Volume) clear() error {
 	if err := mkdir(moving); err != nil {
 		return errs.New(errs.Failed, "set aside what is in volume %s: %w", v.Host, err)
 	}
-	if err := closeToOthers(v.Host); err != nil { // what they have open in it they cannot change any more either
+	if err := closeToOthers(v.Host); err != nil { // also blocks changes through open descriptors
 		return err
 	}
 	if err := moveEntries(v.Host, moving, func(name string) bool { return !Own(name) }); err != nil {
@@ -85,8 +84,7 @@ func (v *Volume) removeEntries() error {
 	return nil
 }
 
-// moveEntries renames the entries of one directory that which names into another one. An entry that is there already stays where it is, and is
-// an error.
+// moveEntries renames the entries that which selects from one directory into another. It fails if a name exists there.
 func moveEntries(from, to string, which func(name string) bool) error {
 	names, err := namesIn(from)
 	if err != nil {

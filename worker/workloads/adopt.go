@@ -16,8 +16,8 @@ import (
 	"drover/worker/volumes"
 )
 
-// adopt takes a tree that runs already under a keeper's watch. Its processes are moved into a cgroup of drover's unless they
-// have one for themselves.
+// adopt puts a running tree under a keeper. Unless the tree has a cgroup to itself, its processes are moved into one of
+// drover's.
 func (h *Host) adopt(ctx context.Context, r *record, u *undo) error {
 	if r.Spec.IsContainer() {
 		return h.adoptContainer(ctx, r, u)
@@ -91,7 +91,8 @@ func (h *Host) watchAdopted(ctx context.Context, r *record, u *undo, root int) e
 	return nil
 }
 
-// ownVolumes returns the volumes of a tree that runs already. Their directories are there. before is the place of the workload's last tree here.
+// ownVolumes plans the volumes of a running tree, whose directories must exist. before is the place of the workload's
+// previous tree here.
 func ownVolumes(s workload.Spec, before place) ([]volumes.Volume, error) {
 	for _, v := range s.Volumes {
 		if !isThere(v.Host) {
@@ -101,7 +102,7 @@ func ownVolumes(s workload.Spec, before place) ([]volumes.Volume, error) {
 	return planVolumes(s, false, before)
 }
 
-// find is the pid of the root that was asked for.
+// find returns the pid of the root that f selects.
 func (h *Host) find(ctx context.Context, f workload.Find, ps processes) (int, error) {
 	switch {
 	case f.Pid != 0:
@@ -120,7 +121,7 @@ func (h *Host) find(ctx context.Context, f workload.Find, ps processes) (int, er
 	return h.topmost(f.Cgroup, ps)
 }
 
-// topmost is the one process of a cgroup whose parent is not in it.
+// topmost returns the only process in a cgroup whose parent is outside it.
 func (h *Host) topmost(path string, ps processes) (int, error) {
 	group := cgroup.Group(filepath.Join(h.mount, path))
 	if !group.Exists() || filepath.Clean("/"+path) == "/" {
@@ -149,7 +150,7 @@ func (h *Host) topmost(path string, ps processes) (int, error) {
 	return 0, errs.New(errs.Refused, "cgroup %s holds %d trees, with the roots %v", path, len(tops), tops).WithNext("adopt one of them with --pid")
 }
 
-// findAnother is the next step for who asked for a process that is no service's.
+// findAnother is the advice for a user who named a process that cannot be adopted.
 const findAnother = "give the root of the service that is to move: `ps -ef --forest` shows it"
 
 // mayAdopt refuses what must not or cannot be moved.
@@ -185,7 +186,7 @@ func (h *Host) mayAdopt(root int, ps processes) error {
 	return nil
 }
 
-// isDrover says whether a process runs drover's binary or lives in the keepers' cgroup.
+// isDrover reports whether a process runs drover's binary or lives in the keepers' cgroup.
 func (h *Host) isDrover(pid int) (bool, error) {
 	own, err1 := os.Stat("/proc/self/exe")
 	its, err2 := os.Stat("/proc/" + strconv.Itoa(pid) + "/exe")
@@ -199,7 +200,7 @@ func (h *Host) isDrover(pid int) (bool, error) {
 	return path == "/drover/"+keeper.Group, nil
 }
 
-// ownGroup is the cgroup that the tree and nothing else is in, "" if it has none.
+// ownGroup returns the cgroup that contains exactly the tree, or "".
 func (h *Host) ownGroup(tree []int) (string, error) {
 	path, err := cgroup.Of(strconv.Itoa(tree[0]))
 	if err != nil || path == "/" || strings.HasPrefix(path, "/..") {
@@ -225,8 +226,7 @@ func (h *Host) ownGroup(tree []int) (string, error) {
 	return string(group), nil
 }
 
-// gather moves a whole tree into a group. It is done when a look finds nobody outside: children of those inside are born
-// inside.
+// gather moves a whole tree into group. It repeats until a scan finds no process outside; later children start inside.
 func gather(root int, group cgroup.Group) error {
 	if err := group.Make(); err != nil {
 		return err

@@ -15,10 +15,11 @@ import (
 	"drover/worker/supervisor"
 )
 
-// A tree that was adopted from a service manager is rebuilt on the target in the cgroup that the service has there, so that the service's limits count all of
-// its memory. Until the migration is over the manager knows nothing of it, and cannot start the service. Then it takes the tree over.
+// A tree adopted from a service manager is restored into the service's cgroup on the target, so that the service's
+// limits cover all its memory. During the migration the manager does not know the tree and cannot start the service.
+// Afterwards it takes the tree over.
 
-// awaitService prepares r, the record of a tree that comes, for the service that the tree is on its source.
+// awaitService prepares an incoming tree's record r for the service that it was on its source.
 func (h *Host) awaitService(ctx context.Context, r *record, inv workerapi.Inventory) error {
 	if r.Spec.IsContainer() {
 		return h.awaitContainer(ctx, r, inv)
@@ -37,14 +38,14 @@ func (h *Host) awaitService(ctx context.Context, r *record, inv workerapi.Invent
 	case offer.Runs:
 		return errs.New(errs.Conflict, "%s runs on this host already: the tree would be a second one", s).WithNext("stop it with `systemctl stop %s`", s.Name)
 	case offer.Cgroup == "":
-		return nil // what r has stays
+		return nil // keep r as it is
 	}
 	r.Place.Cgroup = filepath.Join(h.mount, offer.Cgroup)
 	r.Service = service{Service: s.Service, Disarmed: true, Arrives: true, New: !s.Disarmed, Pinned: inv.Protected}
 	return nil
 }
 
-// avoidPids keeps this host's next processes, the keeper and CRIU among them, from taking the pids of a tree that comes.
+// avoidPids keeps new processes, including the keeper and CRIU, from taking an incoming tree's pids.
 func (h *Host) avoidPids(wanted []int) {
 	if len(wanted) == 0 {
 		return
@@ -58,7 +59,7 @@ func (h *Host) avoidPids(wanted []int) {
 	}
 }
 
-// departs notes that a tree which was to come, or has come, does not stay: its service is what it was before.
+// departs reverts the service to its earlier state when an incoming tree does not stay.
 func (s *service) departs() {
 	if s.Arrives && s.New {
 		s.returns()
@@ -66,7 +67,7 @@ func (s *service) departs() {
 	s.Arrives, s.New = false, false
 }
 
-// Keep implements tree.Shell.
+// Keep implements tree.Reservation.
 func (s *reservation) Keep(ctx context.Context) error {
 	done, err := s.e.take(ctx)
 	if err != nil {
@@ -90,12 +91,13 @@ func (s *reservation) Keep(ctx context.Context) error {
 	}
 	soon, cancel := context.WithTimeout(ctx, endTime)
 	defer cancel()
-	_ = s.h.giveBackLocked(soon, s.e) // so that the manager has it when the migration is over; giveBack reports a failure
+	_ = s.h.giveBackLocked(soon, s.e) // try before the migration ends; giveBack retries and logs
 	s.h.giveBack(s.e)
 	return nil
 }
 
-// ownsAtLast says whether the service manager has r's tree as the service's, and first gives it one that was rebuilt in the service's cgroup.
+// handToManager hands a tree that was restored into its service's cgroup to the service manager. It reports whether the
+// manager owns the tree.
 func (h *Host) handToManager(ctx context.Context, e *entry, r *record) (bool, error) {
 	owns, err := r.Service.Owns(ctx, r.Pid)
 	if err != nil {
@@ -105,7 +107,7 @@ func (h *Host) handToManager(ctx context.Context, e *entry, r *record) (bool, er
 	if err != nil || offer.Cgroup == "" || filepath.Join(h.mount, offer.Cgroup) != r.Place.Cgroup {
 		return owns, err
 	}
-	if !owns && r.State != workload.Running { // a watchdog would not suffer it
+	if !owns && r.State != workload.Running { // a watchdog would kill it
 		return false, nil
 	}
 	if !owns {
@@ -121,8 +123,8 @@ func (h *Host) handToManager(ctx context.Context, e *entry, r *record) (bool, er
 	return true, nil
 }
 
-// orphan makes the root of a tree that was restored a child of the host's init: a service manager hears of the end of its own children. Its keeper is the
-// parent, and gives way to another one.
+// orphan reparents a restored tree's root to the host's init, because a service manager sees only its own children
+// exit. It does so by replacing the keeper, which is the parent.
 func (h *Host) orphan(ctx context.Context, e *entry, r record) error {
 	for end := time.Now().Add(endTime); ; {
 		p, err := stat.Read(r.Pid)

@@ -16,12 +16,13 @@ import (
 	"drover/worker/volumes"
 )
 
-// asides lists what has been set aside on this host for volumes that came, also when their workloads are forgotten. An entry is written before
-// its directory is made and dropped after that is gone, so that nothing that was set aside is ever unknown.
+// asides returns the path of the list of directories that were set aside for incoming volumes. The list outlives the
+// workloads. An entry is added before its directory is created and dropped after it is removed, so that none is ever
+// unlisted.
 
 func (s store) asides() string { return filepath.Join(s.dir, "set-aside.json") }
 
-// SetAside returns the directories that hold what volumes have taken the place of, by path.
+// SetAside lists, sorted by path, the directories that hold the content which volumes replaced.
 func (h *Host) SetAside() ([]workerapi.SetAside, error) {
 	h.asides.Lock()
 	defer h.asides.Unlock()
@@ -69,7 +70,7 @@ func (h *Host) dropOutputAside(name string) error {
 	return err
 }
 
-// forgetAsides drops from the list what is not there any more.
+// forgetAsides drops the entries whose directories no longer exist.
 func (h *Host) forgetAsides() error {
 	return h.changeAsides(func(all []workerapi.SetAside) []workerapi.SetAside {
 		return slices.DeleteFunc(slices.Clone(all), func(a workerapi.SetAside) bool { return !isThere(a.Path) })
@@ -98,10 +99,10 @@ func (h *Host) changeAsides(f func([]workerapi.SetAside) []workerapi.SetAside) e
 	return durable.Replace(h.store.asides(), b)
 }
 
-// earlierAside ends the name of a directory in which the first release set aside what a volume had taken the place of.
+// earlierAside is the suffix that the first release gave to directories it set aside.
 const earlierAside = ".drover-replaced"
 
-// adoptEarlier turns what the first release's record says of a workload's volumes into what this release does.
+// adoptEarlier converts the volumes in a record of the first release to the current format.
 func (h *Host) adoptEarlier(r *record) (all error) {
 	for i := range r.Place.Volumes {
 		v := &r.Place.Volumes[i]

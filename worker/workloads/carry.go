@@ -29,8 +29,8 @@ type fileKey struct {
 	path   string
 }
 
-// signature tells whether a file may have changed since it was looked at. settled is false if it was changed so shortly before
-// that a later change could bear the same times.
+// signature detects whether a file may have changed. settled is false if its last change was so recent that another
+// could get the same timestamps.
 type signature struct {
 	mode, uid, gid uint32
 	inode          uint64
@@ -42,8 +42,8 @@ type signature struct {
 // settledAfter is more than the coarsest time stamp a kernel gives (a jiffy of 10 ms).
 const settledAfter = 100 * time.Millisecond
 
-// Carry hands over what changed. It remembers only what f has taken, so that a call that failed is made up for by the next.
-// Sockets are left out: CRIU makes them again.
+// Carry implements tree.SourceTree. It remembers only the files that f accepted, so the next call makes up for a failed
+// one. Sockets are skipped, because CRIU recreates them.
 func (l *lent) Carry(ctx context.Context, f func(tree.CarriedFile, io.Reader) error) error {
 	l.h.mu.Lock()
 	if l.e.carried == nil || l.e.carrier != l.id {
@@ -53,7 +53,7 @@ func (l *lent) Carry(ctx context.Context, f func(tree.CarriedFile, io.Reader) er
 	c := carrier{seen: l.e.carried, send: f, mapped: mappedFiles(l.group()), now: l.now}
 	l.h.mu.Unlock()
 
-	if l.rec.Spec.Kind == workload.Run { // an adopted tree writes where it did
+	if l.rec.Spec.Kind == workload.Run { // an adopted tree has no output directory
 		output, err := os.OpenRoot(l.h.store.output(l.e.name))
 		if err == nil {
 			err = c.volume(ctx, outputVolume, output)
@@ -64,7 +64,7 @@ func (l *lent) Carry(ctx context.Context, f func(tree.CarriedFile, io.Reader) er
 	}
 	for i, v := range l.rec.Place.Volumes {
 		var err error
-		if v.Shared { // this kernel may still have what the target is to read
+		if v.Shared { // flush it, so that the target sees all writes
 			err = v.Sync()
 		} else if root, e := v.Open(); e == nil {
 			err = c.volume(ctx, i, root)
@@ -81,13 +81,13 @@ func (l *lent) Carry(ctx context.Context, f func(tree.CarriedFile, io.Reader) er
 // carrier is one pass over a tree's files.
 type carrier struct {
 	seen   map[fileKey]signature
-	mapped map[uint64]bool // inodes that the tree maps writable and shared: their times do not tell when they change
+	mapped map[uint64]bool // inodes mapped writable and shared; their timestamps are unreliable
 	send   func(tree.CarriedFile, io.Reader) error
 	now    func() time.Time
 }
 
-// volume hands over what changed in a volume, which it closes: what is in a directory before the directory itself, so that its times are set last,
-// and in the end what is no longer there.
+// volume sends a volume's changes and closes root. A directory follows its content, so that its times are set last.
+// Deletions come at the end.
 func (c carrier) volume(ctx context.Context, index int, root *os.Root) error {
 	defer root.Close()
 	there := map[string]bool{}
@@ -101,7 +101,7 @@ func (c carrier) volume(ctx context.Context, index int, root *os.Root) error {
 		}
 	}
 	slices.Sort(missing)
-	slices.Reverse(missing) // what is in a directory before the directory
+	slices.Reverse(missing) // children before their directory
 	for _, p := range missing {
 		if err := c.send(tree.CarriedFile{Volume: index, Path: p, Deleted: true}, strings.NewReader("")); err != nil {
 			return err
@@ -145,8 +145,8 @@ func (c carrier) directory(ctx context.Context, root *os.Root, index int, path s
 	return c.entry(root, index, path, there)
 }
 
-// restrict hands over a directory before what is in it if it was a file, or if not all who could enter it still may. It
-// is handed over again afterwards.
+// restrict sends a directory ahead of its content if it used to be a file or its access was narrowed. It is sent again
+// afterwards.
 func (c carrier) restrict(root *os.Root, index int, path string, there map[string]bool) error {
 	info, err := root.Lstat(path)
 	if err != nil {
@@ -212,7 +212,8 @@ func (c carrier) entry(root *os.Root, index int, path string, there map[string]b
 	return nil
 }
 
-// exactly reads size bytes: a file that is cut short while it is read goes on with zeros, and is carried again.
+// exactly returns a reader of exactly size bytes. A file that is truncated meanwhile is padded with zeros, and sent
+// again later.
 func exactly(f io.Reader, size int64) io.Reader {
 	return io.LimitReader(io.MultiReader(f, zeros{}), size)
 }
@@ -224,7 +225,7 @@ func (zeros) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// vanished takes a file that went away while it was looked at as one that is not there.
+// vanished ignores the errors caused by a file disappearing during the scan.
 func vanished(err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
 		return nil
@@ -241,8 +242,8 @@ func signed(st *unixStat, now time.Time) signature {
 	return s
 }
 
-// mappedFiles are the inodes of files that a process of the group maps writable and shared. After the first write through such
-// a mapping the kernel does not touch the file's times again until the page has been written back.
+// mappedFiles returns the inodes that the group's processes map writable and shared. After the first write to such a
+// page, the kernel does not update the file's times until the page has been written back.
 func mappedFiles(g cgroup.Group) map[uint64]bool {
 	pids, _ := g.Pids()
 	inodes := map[uint64]bool{}

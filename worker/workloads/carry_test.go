@@ -20,7 +20,7 @@ import (
 	"drover/worker/volumes"
 )
 
-// pair is a source's tree and a target's shell with one private and one shared volume each, without processes.
+// pair returns a source tree and a reservation, each with one private and one shared volume and no processes.
 func pair(t *testing.T) (from, to string, l *lent, s *reservation) {
 	t.Helper()
 	dir := t.TempDir()

@@ -18,8 +18,8 @@ import (
 	"drover/worker/cgroup"
 )
 
-// Checkpoint writes a complete image of a tree into dir, with copies of its output and of its volumes' files, but shared ones, as they are at that
-// instant. Until the checkpoint is complete the tree can be let go on, and is if anything fails.
+// Checkpoint writes a complete image of a tree into dir, with copies of its output and private volumes as of the same
+// instant. If anything fails before the checkpoint is complete, the tree resumes.
 func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
 	var report workerapi.CheckpointReport
 	final, err := final.Resolve(migration.OpSnapshotDump)
@@ -58,7 +58,7 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 	if err != nil {
 		return report, err
 	}
-	if err := h.disarm(ctx, e, &r, final == migration.Dead); err != nil { // a watchdog would end a tree that stands still
+	if err := h.disarm(ctx, e, &r, final == migration.Dead); err != nil { // a watchdog would kill a paused tree
 		return report, errors.Join(err, d.clear())
 	}
 	report, err = h.checkpoint(ctx, e, r, d, final)
@@ -76,18 +76,18 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 	return report, nil
 }
 
-// checkpoint fills dir and closes it. If the tree is not given its final state dir is cleared, once the tree has been let go on.
+// checkpoint fills dir and closes it. If the final state is not applied, it resumes the tree and then clears dir.
 func (h *Host) checkpoint(ctx context.Context, e *entry, r record, dir *checkpointDir, final migration.FinalState) (workerapi.CheckpointReport, error) {
 	report := workerapi.CheckpointReport{Dir: dir.path(), Final: final}
 	hold, m, err := h.beginCheckpoint(ctx, r, dir, final)
-	// A tree that runs on need not wait for the digests; one that does not must be safe on the disk before it is let go.
+	// A tree that keeps running need not wait for the digests. Otherwise the checkpoint must be on disk first.
 	if err == nil && final == migration.Running {
 		report.Stats, err = commit(ctx, hold)
 	}
 	if err == nil {
 		report.Digest, report.Bytes, err = seal(ctx, dir, m)
 	}
-	mayDie := false // nobody may be left who could say whether it does
+	mayDie := false // the hold was lost, so the tree may be dead
 	if err == nil && final != migration.Running {
 		report.Stats, err = commit(ctx, hold)
 		mayDie = final == migration.Dead && errors.Is(err, engine.ErrLost)
@@ -96,13 +96,13 @@ func (h *Host) checkpoint(ctx context.Context, e *entry, r record, dir *checkpoi
 		over := false
 		err = errors.Join(err, h.resumeAfterCheckpoint(context.WithoutCancel(ctx), e, func(undone bool) {
 			over = true
-			if (!undone || mayDie) && final != migration.Running { // these images may be all that there is of the tree
+			if (!undone || mayDie) && final != migration.Running { // these images may be the only copy
 				dir.Close()
 			} else if err := dir.clear(); err != nil {
 				h.log.Warn("cannot clear a failed checkpoint", "workload", e.name, "error", err)
 			}
 		}))
-		if !over { // it is cleared later, when others may have written there
+		if !over { // it is cleared later, so note now which files are ours
 			err = errors.Join(err, dir.settle())
 		}
 		return report, err
@@ -112,13 +112,13 @@ func (h *Host) checkpoint(ctx context.Context, e *entry, r record, dir *checkpoi
 	if err == nil {
 		err = h.client(e.name).Forget(ctx)
 	}
-	if err != nil { // the final state stands: what is to be noted of it is tried again
+	if err != nil { // the final state was applied; retry recording it
 		err = h.resumeAfterCheckpoint(context.WithoutCancel(ctx), e, func(bool) {})
 	}
 	return report, errors.Join(err, closeToOthers(dir))
 }
 
-// beginCheckpoint dumps the tree into dir and returns while it is held, with what is to be said of it.
+// beginCheckpoint dumps the tree into dir and returns its hold and manifest.
 func (h *Host) beginCheckpoint(ctx context.Context, r record, dir *checkpointDir, final migration.FinalState) (engine.Hold, manifest, error) {
 	r, err := h.withFound(ctx, r)
 	if errs.KindOf(err) == errs.Refused {
@@ -185,8 +185,8 @@ func commit(ctx context.Context, hold engine.Hold) (engine.Stats, error) {
 	return stats, nil
 }
 
-// afterCheckpoint notes what the tree's final state makes of the workload, before what is known of the dump is forgotten: whoever finds that may do it
-// again. A dead tree is recorded by who waits for its end.
+// afterCheckpoint records the effect of the final state. It runs before the dump's note is removed, so it can be
+// repeated after a crash. A dead tree's exit is recorded by follow.
 func (h *Host) afterCheckpoint(ctx context.Context, e *entry, r record, final migration.FinalState, stopped []int) error {
 	switch final {
 	case migration.Stopped:
@@ -204,7 +204,8 @@ func (h *Host) afterCheckpoint(ctx context.Context, e *entry, r record, final mi
 	return nil
 }
 
-// Restore rebuilds a workload's tree from such a directory, with its files as they were at that instant. What stands in their place is set aside.
+// Restore restores a workload's tree and files from a checkpoint directory. Existing files in their place are set
+// aside.
 func (h *Host) Restore(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
 ) (workload.Status, error) {
@@ -216,7 +217,7 @@ func (h *Host) Restore(
 	})
 }
 
-// restoreAs is Restore of what as makes of the checkpoint's manifest.
+// restoreAs is Restore with a hook, as, that checks or changes the manifest.
 func (h *Host) restoreAs(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret, as func(*manifest) error,
 ) (workload.Status, error) {
@@ -280,7 +281,7 @@ func (h *Host) restore(ctx context.Context, r *record, u *undo, from *checkpoint
 	free := make(chan error, 1)
 	asking, end := context.WithCancel(ctx)
 	defer end()
-	go func() { free <- addressFree(asking, r.Spec) }() // the tree is behind a fence until somebody would have answered
+	go func() { free <- addressFree(asking, r.Spec) }() // the tree stays fenced until this has finished
 	if err := h.claim(r); err != nil {
 		return err
 	}

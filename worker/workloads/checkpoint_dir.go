@@ -15,25 +15,26 @@ import (
 	"drover/worker/volumes"
 )
 
-// checkpointDir is the directory of one checkpoint, root's alone. It is held open: whatever its path may come to name, what is written,
-// read, and cleared after a failure, is in this one. Only who has its workload's turn uses it.
+// checkpointDir is a checkpoint's directory, private to root. It is held open, so all access goes to the same directory
+// even if its path changes. Use it only while holding the workload's turn.
 type checkpointDir struct {
 	file  *os.File // its name is the path that was asked for
 	root  *os.Root // the same directory
 	made  bool
-	wrote map[string]fileID // what may be cleared once the checkpoint's own call is over; nil before: all
-	// Of a restore point that is encrypted; see decrypt.
+	wrote map[string]fileID // the files that clear may remove; nil means all
+	// Set for an encrypted restore point; see decrypt.
 	key       *atrest.Key
 	decrypted *checkpointDir
 }
 
-// openCheckpointDir opens one that is there. One that somebody else may have put there, or may write, is errs.Refused; none is fs.ErrNotExist.
+// openCheckpointDir opens an existing directory. It fails with errs.Refused if another user may have created it or can
+// write to it, and with fs.ErrNotExist if it is missing.
 func openCheckpointDir(path string) (*checkpointDir, error) {
 	f, err := owned.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	root, err := os.OpenRoot(fmt.Sprintf("/proc/self/fd/%d", f.Fd())) // by its path it might be another one by now
+	root, err := os.OpenRoot(fmt.Sprintf("/proc/self/fd/%d", f.Fd())) // the path may have been replaced
 	if err != nil {
 		f.Close()
 		return nil, err
@@ -41,7 +42,7 @@ func openCheckpointDir(path string) (*checkpointDir, error) {
 	return &checkpointDir{file: f, root: root}, nil
 }
 
-// takeCheckpointDir makes the directory of a new checkpoint, or takes it if it is there and empty, mode 0700.
+// takeCheckpointDir creates a new checkpoint's directory, or accepts an empty one, and sets mode 0700.
 func takeCheckpointDir(path string) (*checkpointDir, error) {
 	if !filepath.IsAbs(path) || filepath.Clean(path) != path {
 		return nil, errs.New(errs.Invalid, "checkpoint directory %q is not a clean absolute path", path)
@@ -78,7 +79,7 @@ func takeCheckpointDir(path string) (*checkpointDir, error) {
 	return d, nil
 }
 
-// Close closes it. One whose checkpoint could never be undone is closed with the process.
+// Close closes the directory. It is never called for a checkpoint that cannot be undone.
 func (d *checkpointDir) Close() error {
 	err := errors.Join(d.root.Close(), d.file.Close())
 	if d.decrypted != nil {
@@ -91,7 +92,7 @@ func (d *checkpointDir) path() string { return d.file.Name() }
 
 func (d *checkpointDir) entries() ([]fs.DirEntry, error) { return fs.ReadDir(d.root.FS(), ".") }
 
-// inPlace fails if the path does not lead to the directory any more: nobody would find there what was written.
+// inPlace fails if the path no longer leads to the open directory.
 func (d *checkpointDir) inPlace() error {
 	here, err := d.file.Stat()
 	if err != nil {
@@ -104,7 +105,7 @@ func (d *checkpointDir) inPlace() error {
 	return nil
 }
 
-// settle notes what is there: what comes later is not of this checkpoint, and is not cleared.
+// settle notes the current files, so that clear spares any that are added later.
 func (d *checkpointDir) settle() error {
 	d.wrote = map[string]fileID{}
 	entries, err := d.entries()
@@ -119,7 +120,8 @@ func (d *checkpointDir) settle() error {
 	return err
 }
 
-// clear takes back what a checkpoint that failed has written, and closes the directory. What else is in it stays, and is an error.
+// clear removes the files of a failed checkpoint and closes the directory. Other files stay and are reported as an
+// error.
 func (d *checkpointDir) clear() error {
 	defer d.Close()
 	if d.wrote == nil {
@@ -152,8 +154,8 @@ func (d *checkpointDir) uncleared(err error) error {
 	return errs.New(errs.KindOf(err), "clear checkpoint directory %s: %w", d.path(), err)
 }
 
-// fileID tells a file from every other one that has had its name. The number of one that is gone is given to the next that is made: by when
-// they were made they differ, where the file system notes that.
+// fileID distinguishes a file from others that had its name. Inode numbers are reused, so it includes the birth time
+// where the file system has one.
 type fileID struct {
 	major, minor uint32
 	inode        uint64

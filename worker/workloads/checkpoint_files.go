@@ -21,14 +21,14 @@ import (
 	"drover/worker/points"
 )
 
-// fileCopier copies a workload's files into a checkpoint's directory: all while its tree runs, and what has changed once the tree stands still. The
-// copies are then of that instant.
+// fileCopier copies a workload's files into a checkpoint: everything while the tree runs, then the changes once it is
+// frozen. The copies therefore match the instant of the freeze.
 type fileCopier struct {
 	h      *Host
 	rec    record
 	dir    *checkpointDir
 	source *mirror.Source
-	still  mirror.When // how the next pass over the tree is made once it stands still
+	still  mirror.When // the kind of the next pass over the frozen tree
 	frozen time.Time
 }
 
@@ -77,13 +77,14 @@ func freeAt(dir string) (int64, error) {
 
 func megabytes(n int64) string { return strconv.FormatInt((n+1e6-1)/1e6, 10) + " MB" }
 
-// Passes over a running tree go on while they pay.
+// Bounds for repeating passes over a running tree.
 const (
 	shortPass = 100 * time.Millisecond
 	mostPass  = time.Duration(1<<63 - 1)
 )
 
-// whileRunning copies all files, and then what has changed meanwhile, until a pass is short or takes more than half as long as the one before.
+// whileRunning copies all files, and then what has changed meanwhile, until a pass is short or takes more than half as
+// long as the one before.
 func (c *fileCopier) whileRunning(ctx context.Context) error {
 	for before := mostPass; ; {
 		begun := time.Now()
@@ -108,8 +109,7 @@ func (c *fileCopier) atFreeze(ctx context.Context) error {
 	return err
 }
 
-// last copies what CRIU itself has done to the files: it gives further names to those that have lost theirs. It lists the copies, without their
-// digests.
+// last copies the links that CRIU created to deleted open files. It returns the list of copies, without digests.
 func (c *fileCopier) last(ctx context.Context) ([]fileCopy, error) {
 	if err := c.pass(ctx, mirror.Look{When: c.still, Last: true, Since: c.frozen}); err != nil {
 		return nil, err
@@ -160,12 +160,12 @@ func closeAll(all []mirror.Volume) {
 	}
 }
 
-// copyFiles makes one pass over directories, and does to their copies on this host what it finds.
+// copyFiles makes one pass over directories and applies the changes to their local copies.
 func copyFiles(ctx context.Context, source *mirror.Source, from []mirror.Volume, look mirror.Look, open func(mirror.Copy) (mirror.Volume, error)) error {
 	return passOn(ctx, source, from, look, func(in io.Reader) error { return mirror.Apply(ctx, in, open) })
 }
 
-// copyOnce hands apply what makes copies of directories that nobody changes.
+// copyOnce streams a full copy of unchanging directories to apply.
 func copyOnce(ctx context.Context, from []mirror.Volume, apply func(in io.Reader) error) error {
 	source := mirror.NewSource()
 	defer source.Close()
@@ -175,7 +175,7 @@ func copyOnce(ctx context.Context, from []mirror.Volume, apply func(in io.Reader
 	}, apply)
 }
 
-// passOn makes one pass over directories, and hands apply what it finds.
+// passOn makes one pass over directories and streams the changes to apply.
 func passOn(ctx context.Context, source *mirror.Source, from []mirror.Volume, look mirror.Look, apply func(in io.Reader) error) error {
 	r, w := io.Pipe()
 	applied := make(chan error, 1)
@@ -203,7 +203,8 @@ func (d *checkpointDir) openCopy(volume int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), filepath.Join(d.path(), points.CopyPath(volume))), nil
 }
 
-// apart refuses a checkpoint's directory that lies in one of the workload's own: it would be copied into itself, and be set aside by its restore.
+// checkOutsideVolumes refuses a checkpoint directory inside one of the workload's own. It would be copied into itself,
+// and set aside by its own restore.
 func (h *Host) checkOutsideVolumes(dir string, r record) error {
 	if !hasFiles(r.Spec) {
 		return nil
@@ -227,7 +228,7 @@ func (h *Host) checkOutsideVolumes(dir string, r record) error {
 	return nil
 }
 
-// leadsTo says whether who goes through all of a directory comes to another one, by whatever mount.
+// leadsTo reports whether a walk of top reaches dir, through any mount.
 func leadsTo(seen mounts.Table, top, dir string) bool {
 	place, known := seen.Place(dir)
 	tops := []string{top}

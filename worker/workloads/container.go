@@ -87,8 +87,8 @@ func (h *Host) adoptContainer(ctx context.Context, r *record, u *undo) error {
 	return h.watchAdopted(ctx, r, u, c.Pid)
 }
 
-// inspectContainer notes where r's container has its parts now, if it is one. It refuses a tree that the manager does
-// not know as that container.
+// inspectContainer refreshes r's container details, if r is a container. It fails if the manager has another process
+// for that container.
 func (r *record) inspectContainer(ctx context.Context) error {
 	was := r.Place.Container
 	if was == nil {
@@ -106,7 +106,7 @@ func (r *record) inspectContainer(ctx context.Context) error {
 	return nil
 }
 
-// barContainer keeps people from starting r's container, if it is one, until its service is given back.
+// barContainer prevents manual starts of r's container, if it has one, until its service is given back.
 func (r record) barContainer() error {
 	if r.Place.Container == nil {
 		return nil
@@ -117,7 +117,7 @@ func (r record) barContainer() error {
 	return nil
 }
 
-// containerFiles opens the writable layer and the log. The caller closes them, with an error too.
+// containerFiles opens the writable layer and the log. The caller closes them, even after an error.
 func containerFiles(c *container.Container) (all []mirror.Volume, err error) {
 	dir, err := os.Open(c.Layer)
 	if err != nil {
@@ -133,8 +133,8 @@ func containerFiles(c *container.Container) (all []mirror.Volume, err error) {
 	return append(all, mirror.Volume{Number: logVolume, Dir: dir, Skip: func(path string) bool { return path != filepath.Base(c.Log) }}), nil
 }
 
-// ownTmpfs opens the file systems in memory that move with the tree. A container's /dev/shm is among them, and those
-// that only hide a directory are not.
+// ownTmpfs opens the tmpfs mounts that move with the tree. For a container that includes /dev/shm, but not mounts that
+// only mask a directory.
 func (l *lent) ownTmpfs(pids []int) ([]tmpfs.Opened, error) {
 	c := l.rec.Place.Container
 	if c == nil {
@@ -150,7 +150,8 @@ func (l *lent) ownTmpfs(pids []int) ([]tmpfs.Opened, error) {
 	}), err
 }
 
-// containerDumper is an engine whose dumps also hold a container's forwarded connections, and leave no process behind.
+// containerDumper is an engine whose dumps also save a container's forwarded connections, and fail if a process would
+// be left behind.
 type containerDumper struct {
 	engine.Engine
 	rec record
@@ -193,7 +194,7 @@ func noSessions(t engine.Tree) error {
 	return err
 }
 
-// SendImage implements tree.LentContainer.
+// SendImage implements tree.SourceContainer.
 func (l *lent) SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, err error) {
 	answers := newAnswers(conn)
 	if lacks, err := answers.next(); err != nil || !lacks {
@@ -210,9 +211,9 @@ func (l *lent) SendImage(ctx context.Context, conn io.ReadWriter) (sent bool, er
 	return err == nil, err
 }
 
-// SendRecords implements tree.LentContainer.
+// SendRecords implements tree.SourceContainer.
 func (l *lent) SendRecords(ctx context.Context, conn io.ReadWriter) error {
-	dir := l.h.standIn(l.e.name) // it stays while the tree does: a runtime that was left behind must not find the real CRIU
+	dir := l.h.standIn(l.e.name) // kept as long as the tree: a leftover runtime must not find the real CRIU
 	if err := dir.Make(l.h.cfg.CRIU); err != nil {
 		return err
 	}
@@ -229,14 +230,14 @@ func (l *lent) SendRecords(ctx context.Context, conn io.ReadWriter) error {
 	return err
 }
 
-// containerAnswer is what a target says to SendImage and SendRecords.
+// containerAnswer is the target's reply to SendImage and SendRecords.
 type containerAnswer struct {
-	Lacks bool   `json:"lacks,omitempty"` // the image
+	Lacks bool   `json:"lacks,omitempty"` // the target lacks the image
 	Error string `json:"error,omitempty"`
 	Next  string `json:"next,omitempty"`
 }
 
-// answerSource sends one, and returns err.
+// answerSource sends a containerAnswer and returns err.
 func answerSource(conn io.Writer, lacks bool, err error) error {
 	a := containerAnswer{Lacks: lacks}
 	if err != nil {
@@ -262,8 +263,8 @@ func (all answers) next() (lacks bool, err error) {
 	return a.Lacks, nil
 }
 
-// tearDownContainer removes what drover has made for a container whose tree is dead. If the workload lives elsewhere,
-// the container goes too.
+// tearDownContainer removes what drover created for a dead container. If the workload has moved away, it removes the
+// container too.
 func (h *Host) tearDownContainer(ctx context.Context, s workload.Spec, p place, files fate) error {
 	if files == moveAway {
 		if err := managerOf(s).Remove(ctx, *p.Container, h.standIn(s.Name)); err != nil {
@@ -288,7 +289,7 @@ func (h *Host) tearDownContainer(ctx context.Context, s workload.Spec, p place, 
 	return errors.Join(p.Container.RemoveStaging(), os.RemoveAll(string(h.standIn(s.Name))))
 }
 
-// inCgroup says whether a process is in that cgroup.
+// inCgroup reports whether a process is in that cgroup.
 func (h *Host) inCgroup(pid int, group string) bool {
 	path, err := cgroup.Of(strconv.Itoa(pid))
 	return err == nil && filepath.Join(h.mount, path) == group

@@ -31,7 +31,7 @@ var _ tree.ContainerReservation = (*reservation)(nil)
 // mostRecords bounds a container's records, in bytes.
 const mostRecords = 16 << 20
 
-// awaitContainer prepares r, the record of a tree that comes, for the container that it is. Its manager makes the cgroup.
+// awaitContainer prepares the record r of an incoming container. Its manager creates the cgroup.
 func (h *Host) awaitContainer(ctx context.Context, r *record, inv workerapi.Inventory) error {
 	c, err := managerOf(r.Spec).Plan(ctx, inv)
 	if err != nil {
@@ -57,7 +57,7 @@ func stagedFiles(c *container.Container, number int) (v mirror.Volume, err error
 	return v, err
 }
 
-// TakeImage implements tree.ContainerShell.
+// TakeImage implements tree.ContainerReservation.
 func (s *reservation) TakeImage(ctx context.Context, conn io.ReadWriter) error {
 	m, id := managerOf(s.rec.Spec), s.rec.Place.Container.Image
 	has, err := m.HasImage(ctx, id)
@@ -66,11 +66,11 @@ func (s *reservation) TakeImage(ctx context.Context, conn io.ReadWriter) error {
 	}
 	image := httputil.NewChunkedReader(conn)
 	err = m.LoadImage(ctx, id, image)
-	_, _ = io.Copy(io.Discard, image) // the source listens when it has sent all
+	_, _ = io.Copy(io.Discard, image) // the source reads the reply only after sending everything
 	return answerSource(conn, false, err)
 }
 
-// TakeRecords implements tree.ContainerShell.
+// TakeRecords implements tree.ContainerReservation.
 func (s *reservation) TakeRecords(ctx context.Context, conn io.ReadWriter) error {
 	var records container.Records
 	if err := json.NewDecoder(io.LimitReader(conn, mostRecords)).Decode(&records); err != nil {
@@ -86,7 +86,7 @@ func (s *reservation) TakeRecords(ctx context.Context, conn io.ReadWriter) error
 	return answerSource(conn, false, err)
 }
 
-// importContainer has the manager make the container. Discard waits for it.
+// importContainer makes the manager create the container. Discard blocks meanwhile.
 func (s *reservation) importContainer(ctx context.Context, records container.Records) (*container.Arrival, error) {
 	s.files.Lock()
 	defer s.files.Unlock()
@@ -124,7 +124,8 @@ func (s *reservation) importContainer(ctx context.Context, records container.Rec
 	return a, err
 }
 
-// importer passes the container that a manager waits with to the restore. A manager waits for one restore only.
+// importer passes an imported container, whose manager is waiting, to the restore. A manager waits for one restore
+// only.
 type importer struct {
 	once    sync.Once
 	arrived chan *container.Arrival
@@ -137,7 +138,7 @@ func newImporter() *importer {
 	return &importer{arrived: make(chan *container.Arrival), ready: make(chan struct{}), over: make(chan struct{})}
 }
 
-// handOver returns when the restore has taken a over and is ready.
+// handOver passes a to the restore and waits until that is ready.
 func (i *importer) handOver(ctx context.Context, a *container.Arrival) error {
 	select {
 	case i.arrived <- a:
@@ -153,7 +154,7 @@ func (i *importer) handOver(ctx context.Context, a *container.Arrival) error {
 	}
 }
 
-// containerRebuilder is the engine of a container's shell.
+// containerRebuilder is the engine of a container's reservation.
 type containerRebuilder struct {
 	engine.Engine
 	s *reservation
@@ -190,7 +191,7 @@ func (r containerRebuilder) Restore(ctx context.Context, req engine.RestoreReque
 	return hold, i.err
 }
 
-// sameVolumes refuses directories that have taken the place of those which the files were received in.
+// sameVolumes fails if a volume's directory was replaced after its files were received.
 func (s *reservation) sameVolumes() error {
 	for _, v := range s.rec.Place.Volumes {
 		if v.Shared {
@@ -218,8 +219,8 @@ func addFlows(s workload.Spec, images *os.File) error {
 	return network.AddFlows(flows)
 }
 
-// syncContainer returns when the manager has recorded the released tree as its container, and that is on the disk. The
-// source is not ended before.
+// syncContainer waits until the manager has recorded the released tree as its container, and flushes that to disk. The
+// source is kept until then.
 func (s *reservation) syncContainer(ctx context.Context) error {
 	r := s.h.record(s.e)
 	c := s.rec.Place.Container
@@ -229,7 +230,7 @@ func (s *reservation) syncContainer(ctx context.Context) error {
 			err = errs.New(errs.Failed, "the container's runtime has taken it out of %s", r.Place.Cgroup)
 		}
 	}
-	if err != nil && !gonePid(r.Pid) { // probation judges one that has ended
+	if err != nil && !gonePid(r.Pid) { // probation handles an exited tree
 		return err
 	}
 	disk := volumes.Volume{Volume: workload.Volume{Host: c.Store, Shared: true}}

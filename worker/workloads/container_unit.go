@@ -14,7 +14,7 @@ import (
 	"drover/worker/container"
 )
 
-// unitNote returns the path at which the files of a container's unit wait for the end of its move to this host.
+// unitNote returns the path where a container's unit files are staged until its move here ends.
 func (h *Host) unitNote(name string) string {
 	return filepath.Join(h.store.home(name), "unit-files.json")
 }
@@ -27,7 +27,7 @@ func (h *Host) noteUnit(name string, files []container.UnitFile) error {
 	return durable.Replace(h.unitNote(name), b)
 }
 
-// installUnit installs the files that wait, if there are any.
+// installUnit installs the staged unit files, if any.
 func (h *Host) installUnit(ctx context.Context, r record) error {
 	var files []container.UnitFile
 	b, err := os.ReadFile(h.unitNote(r.Spec.Name))
@@ -46,8 +46,8 @@ func (h *Host) installUnit(ctx context.Context, r record) error {
 	return os.Remove(h.unitNote(r.Spec.Name))
 }
 
-// retireUnit sets the files of a container's unit aside on the host that it has left. The move ends without that, too:
-// the unit stays disarmed.
+// retireUnit sets aside the unit files of a container that has moved away. A failure is only logged, since the unit
+// stays disarmed.
 func (h *Host) retireUnit(ctx context.Context, r record) {
 	if r.Role != migration.Source {
 		return

@@ -9,9 +9,9 @@ import (
 	"drover/worker/cgroup"
 )
 
-// RemoveCopy forgets what is here of a workload that lives on another host, at epoch: the tree that a migration left fenced, one
-// that has ended, or one of an older epoch, which is killed if it runs. Its volumes stay with keepFiles, and go otherwise as those of a tree that
-// moved away. The workload itself is refused with errs.Conflict; having nothing of it is errs.NotFound.
+// RemoveCopy removes the local remains of a workload that another host owns at epoch: a fenced tree, an exited one, or
+// one of an older epoch. A living tree is killed. Volumes are treated as after a move away, unless keepFiles is set. It
+// fails with errs.Conflict if this is the current copy, and with errs.NotFound if there is none.
 func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoch, keepFiles bool) error {
 	e, err := h.known(name)
 	if err != nil {
@@ -43,7 +43,7 @@ func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoc
 	return h.forget(ctx, e, r, moveAway)
 }
 
-// killCopy ends the tree of a copy; exit is closed when that is recorded, and nil if there was none.
+// killCopy kills a leftover tree. exit is closed once that is recorded, and nil if no tree was alive.
 func (h *Host) killCopy(ctx context.Context, e *entry, epoch migration.Epoch) (exit <-chan struct{}, err error) {
 	done, err := e.take(ctx)
 	if err != nil {
@@ -57,10 +57,10 @@ func (h *Host) killCopy(ctx context.Context, e *entry, epoch migration.Epoch) (e
 	return e.exit, cgroup.Group(r.Place.Cgroup).Kill(ctx)
 }
 
-// isCopy is nil for what is left of a workload that another host owns at epoch.
+// isCopy checks that r is only a leftover of a workload that another host owns at epoch.
 func (r record) isCopy(epoch migration.Epoch) error {
 	name := r.Spec.Name
-	if r.State == gone || r.State == reserved { // since known looked
+	if r.State == gone || r.State == reserved { // changed since the call to known
 		return errs.New(errs.NotFound, "workload %s is not on this host", name)
 	}
 	if err := r.mayChange("remove the copy of"); err != nil {

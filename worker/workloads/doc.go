@@ -1,10 +1,10 @@
-// Package workloads is what a host knows of its workloads and what it can do with them: start, adopt, stop, look at, lend to a
-// migration, make a place for one that comes.
+// Package workloads manages the workloads of one host: it starts, adopts, stops, inspects, checkpoints and restores
+// them, lends them to migrations, and makes reservations for incoming ones.
 //
-// It owns the records in the state directory, one keeper, cgroup, network namespace and output directory for each workload,
-// and the carrying of their files. It never talks to another host and never decides who owns a tree: it only refuses what is
-// older than the newest epoch it has seen. It implements worker/tree's Host, Lent and Shell.
+// It owns the records in the state directory, and each workload's keeper, cgroup, network namespace, output directory
+// and file copying. It never contacts another host or decides who owns a tree; it only rejects requests with an
+// outdated epoch. It implements Host, SourceTree and Reservation of worker/tree.
 //
-// Start with Host; record.go says what is remembered, place.go what stands on the host for a tree, lend.go and reserve.go are
-// the source's and the target's side of a migration, with carry.go and receive.go for the files.
+// Start with Host. record.go defines the stored state and place.go a tree's host resources. lend.go and reserve.go are
+// the source's and the target's side of a migration; carry.go, receive.go and mirror.go copy the files.
 package workloads

@@ -18,16 +18,16 @@ import (
 	"drover/worker/network"
 )
 
-// A drill is a Host of its own, with records, keepers and volumes in directories of its own, so that nothing of it is ever taken for a workload of this
-// host. What a worker that died has left of it is removed when the next one starts.
+// A drill runs in a separate Host, with its own directories for records, keepers and volumes, so it is never mistaken
+// for a real workload. If the worker dies, the next one removes the drill's remains.
 
-// drillTime is how long the probes of a drill may be asked where nobody says.
+// drillTime is the default time limit for probes.
 const drillTime = 30 * time.Second
 
 func (h *Host) drillState(id string) string { return filepath.Join(h.cfg.StateDir, "drills", id) }
 func (h *Host) drillRun(id string) string   { return filepath.Join(h.cfg.RunDir, "drills", id) }
 
-// Drill restores a workload from a point apart from the world, asks whether it works, and removes it again.
+// Drill restores a workload from a restore point in isolation, probes it, and removes it again.
 func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (report workerapi.DrillReport, err error) {
 	for _, p := range req.Probes {
 		if err := p.Check(); err != nil {
@@ -72,7 +72,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 	return report, nil
 }
 
-// apartFromWorld makes of a workload's spec that of a drill: nothing that it writes or sends meets anything but its own.
+// isolateSpec turns a workload's spec into a drill's, with private volumes and an unconnected network.
 func (h *Host) isolateSpec(s *workload.Spec, id string) error {
 	if s.Kind != workload.Run {
 		return errs.New(errs.Refused, "workload %s was adopted: its files are those of its host, and a drill would write to them", s.Name).
@@ -87,12 +87,12 @@ func (h *Host) isolateSpec(s *workload.Spec, id string) error {
 		v.Host, v.Found = filepath.Join(h.drillState(id), "volumes", strconv.Itoa(i)), false
 	}
 	s.Name, s.Link = id, network.Nowhere
-	if s.Address == "" { // it was in its host's network, and would be in this one's
+	if s.Address == "" { // it would otherwise share this host's network
 		own, err := network.HostAddress()
 		if err != nil {
 			return err
 		}
-		s.Address = "192.0.2.1/24" // for documentation: nobody has it
+		s.Address = "192.0.2.1/24" // reserved for documentation, so unused
 		if own.IsValid() {
 			s.Address = own.String()
 		}
@@ -118,7 +118,7 @@ func (h *Host) endDrill(ctx context.Context, own *Host, id string) error {
 		err = nil
 	}
 	own.Close()
-	if err != nil { // what is left is removed by what its records say
+	if err != nil { // keep the records, which a retry needs
 		return err
 	}
 	err = errors.Join(os.RemoveAll(h.drillRun(id)), os.RemoveAll(h.drillState(id)))
@@ -127,7 +127,7 @@ func (h *Host) endDrill(ctx context.Context, own *Host, id string) error {
 	return err
 }
 
-// sweepDrills removes what drills have left whose worker died.
+// sweepDrills removes the drills that a dead worker left behind.
 func (h *Host) sweepDrills(ctx context.Context) {
 	left, _ := os.ReadDir(filepath.Join(h.cfg.StateDir, "drills")) // mostly there is none
 	for _, d := range left {

@@ -17,12 +17,13 @@ import (
 	"drover/worker/mounts"
 )
 
-// isDrill says whether this is the Host of a drill.
+// isDrill reports whether this is the Host of a drill.
 func (h *Host) isDrill() bool { return h.cfg.near != nil }
 
-// cover has a drill's tree write to layers of its own over the file systems of this host, which it would share with the programs here: CRIU removes the
-// sockets of others that have the names of the tree's. The layers are in the mount namespace of the drill's keeper and end with it. What cannot have a
-// layer is read-only. It returns what the engine is told of them.
+// cover puts private overlay layers over the host file systems that a drill's tree sees. Without them it would affect
+// local programs: CRIU removes existing sockets that have the same names as the tree's. The layers live in the keeper's
+// mount namespace and end with it. Where an overlay is impossible, the mount is read-only. cover returns the external
+// mounts for the engine.
 func (h *Host) cover(ctx context.Context, k *keeper.Client, s workload.Spec) (external []string, err error) {
 	paths, err := h.sees(s)
 	if err != nil {
@@ -58,7 +59,7 @@ func (h *Host) cover(ctx context.Context, k *keeper.Client, s workload.Spec) (ex
 	return external, nil
 }
 
-// coverRoot puts a layer in the place of the mount that a tree is restored into.
+// coverRoot puts a layer over the mount that the tree is restored into.
 func coverRoot(root, dir string) error {
 	at, err := layer(root, dir)
 	if err == nil {
@@ -70,7 +71,7 @@ func coverRoot(root, dir string) error {
 	return unix.Mount("", root, "", unix.MS_PRIVATE, "")
 }
 
-// layer makes a place in dir that looks like path and whose changes do not get there.
+// layer mounts a view of path below dir. Changes to the view do not reach path.
 func layer(path, dir string) (at string, err error) {
 	at, upper, work := filepath.Join(dir, "at"), filepath.Join(dir, "upper"), filepath.Join(dir, "work")
 	if info, err := os.Stat(path); err == nil && info.IsDir() {

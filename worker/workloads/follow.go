@@ -20,7 +20,7 @@ func (h *Host) follow(e *entry) {
 	e.exit = ended
 	pid, birth, moves := e.rec.Pid, e.rec.Birth, e.rec.Migration != ""
 	h.mu.Unlock()
-	if !moves { // else its session does
+	if !moves { // in a migration, the session watches the filler
 		h.tasks.Go(func() { h.watchFilling(e) })
 	}
 	h.tasks.Add(1)
@@ -58,7 +58,7 @@ func (h *Host) awaitEnd(ctx context.Context, e *entry, pid int, birth uint64) (k
 		}
 		if err := h.replaceKeeper(ctx, e, pid, birth); err != nil {
 			h.log.Error("a tree has no keeper", "workload", e.name, "error", err)
-			select { // nothing announces that a keeper can be started again
+			select { // there is no event to wait for
 			case <-ctx.Done():
 				return s, ctx.Err()
 			case <-time.After(time.Second):
@@ -82,8 +82,8 @@ func (h *Host) replaceKeeper(ctx context.Context, e *entry, pid int, birth uint6
 	return k.Watch(ctx, pid, birth)
 }
 
-// buried records the end of a tree and removes what stood for it; the output stays. It is not for a tree that was moved
-// away: its dying was the point.
+// recordExit records a tree's exit and removes its host resources, except the output. It ignores a migration's source
+// tree, which is expected to die.
 func (h *Host) recordExit(e *entry, pid int, birth uint64, s keeper.State, ended chan struct{}) {
 	defer close(ended)
 	done, err := e.take(h.ctx)
@@ -97,7 +97,7 @@ func (h *Host) recordExit(e *entry, pid int, birth uint64, s keeper.State, ended
 	}
 	r.ended(s)
 	r.Uncleared = true
-	if !r.Service.Ends && !r.Service.Arrives { // which the end of its migration settles
+	if !r.Service.Ends && !r.Service.Arrives { // for Arrives, the migration's end decides
 		r.Service.returns()
 	}
 	if err := h.put(e, r); err != nil {
@@ -121,7 +121,7 @@ func (r *record) ended(s keeper.State) {
 	}
 }
 
-// clear removes what stood for a tree whose end is recorded, and records that. What fails is tried again by the next worker.
+// clear removes an exited tree's host resources and records that. The next worker retries after a failure.
 func (h *Host) clear(ctx context.Context, e *entry, r record) {
 	err := h.clearAfter(ctx, r)
 	if err == nil {
@@ -133,8 +133,8 @@ func (h *Host) clear(ctx context.Context, e *entry, r record) {
 	}
 }
 
-// clearAfter removes what stood for a tree whose root has ended. Descendants that an adopted root left behind live on until
-// the workload is removed.
+// clearAfter removes the host resources of a tree whose root has exited. Surviving descendants of an adopted root are
+// left running until the workload is removed.
 func (h *Host) clearAfter(ctx context.Context, r record) error {
 	r.leaveCgroup()
 	if left, _ := cgroup.Group(r.Place.Cgroup).Pids(); r.Spec.Kind == workload.Adopt && len(left) > 0 {
@@ -146,12 +146,12 @@ func (h *Host) clearAfter(ctx context.Context, r record) error {
 	return h.tearDown(ctx, r.Spec, r.Place, keepFiles)
 }
 
-// meetAgain finds out, when a worker starts, what became of a workload meanwhile.
+// reconcile updates a workload's record at worker start with what happened in the meantime.
 func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	r := e.rec
 	defer h.giveBack(e)
 	switch {
-	case r.State == workload.Exited && r.Uncleared && r.Boot == h.boot: // who recorded the end died before it had cleared
+	case r.State == workload.Exited && r.Uncleared && r.Boot == h.boot: // the last worker died before clear
 		h.clear(ctx, e, r)
 		return nil
 	case r.State == gone, r.State == workload.Exited, r.State == workload.Lost:
@@ -161,23 +161,23 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	case r.Boot != h.boot && r.State == reserved:
 		return h.forget(ctx, e, r, moveAway)
 	case r.Boot != h.boot:
-		if r.State != workload.Fenced && r.Role != migration.Source && !r.Service.Ends && !r.Service.Arrives { // else it lives elsewhere, or may
+		if r.State != workload.Fenced && r.Role != migration.Source && !r.Service.Ends && !r.Service.Arrives { // else it may run elsewhere
 			r.Service.returns()
 		}
-		if r.Service.Pinned { // it may have been recovered, or be so later
+		if r.Service.Pinned { // it may be recovered elsewhere
 			r.Service.Returns = false
 		}
-		r.State, r.Pid = workload.Lost, 0 // its migration may yet ask for its files to go
+		r.State, r.Pid = workload.Lost, 0 // its migration may still call Vacate
 		h.log.Error("a workload was lost when its host went down", "workload", e.name)
 		return h.put(e, r)
 	case r.State == workload.Starting:
 		return h.reconcileStarting(ctx, e, r)
-	case r.State == reserved: // who takes up its migration asks its keeper
+	case r.State == reserved: // the recovered session asks its keeper
 		return nil
 	}
 	if (r.State == workload.Running || r.State == workload.Stopped) && h.client(e.name).Dumped() {
-		_ = h.resumeAfterCheckpoint(ctx, e, func(bool) {}) // who finds the images may look at them
-	} else if r.State == workload.Running && r.Service.Disarmed && !r.Service.Arrives { // who was to end it died before
+		_ = h.resumeAfterCheckpoint(ctx, e, func(bool) {}) // leave the images for inspection
+	} else if r.State == workload.Running && r.Service.Disarmed && !r.Service.Arrives { // the last worker died before ending it
 		r.Service.returns()
 		if err := h.put(e, r); err != nil {
 			return err
@@ -187,7 +187,7 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	return nil
 }
 
-// meetStarting settles a start that a crash interrupted: what has begun to run is kept, and so is a tree that was rebuilt.
+// reconcileStarting resolves a start that a crash interrupted. A tree that was already started or restored is kept.
 func (h *Host) reconcileStarting(ctx context.Context, e *entry, r record) error {
 	s, err := h.client(e.name).State(ctx)
 	if err == nil && s.Pid != 0 && !s.Exited {
@@ -207,7 +207,7 @@ func (h *Host) reconcileStarting(ctx context.Context, e *entry, r record) error 
 	return h.forget(ctx, e, r, dropOutput)
 }
 
-// letRun lets a tree run that was rebuilt by a worker which died before it did so.
+// letRun releases a restored tree that a dead worker left held.
 func (h *Host) letRun(ctx context.Context, r record) error {
 	k := h.client(r.Spec.Name)
 	hold, err := k.HoldOf(ctx, true)
@@ -220,7 +220,7 @@ func (h *Host) letRun(ctx context.Context, r record) error {
 	return errors.Join(k.Forget(ctx), h.reach(ctx, r))
 }
 
-// keepStarted records a tree that runs although nobody has lived to do so.
+// keepStarted records a running tree whose worker died before recording it.
 func (h *Host) keepStarted(e *entry, r record, s keeper.State) (err error) {
 	r.State, r.Pid, r.Birth, r.Restoring = workload.Running, s.Pid, s.Birth, nil
 	if r.Place.Cgroup == "" { // the record was written before its place was known
@@ -235,7 +235,7 @@ func (h *Host) keepStarted(e *entry, r record, s keeper.State) (err error) {
 	return nil
 }
 
-// forgetAdopted lets go of a tree that was being adopted: it lives on, in whatever cgroup it is.
+// forgetAdopted abandons an interrupted adoption. The tree keeps running in its current cgroup.
 func (h *Host) forgetAdopted(ctx context.Context, e *entry, r record) error {
 	if err := h.endKeeper(ctx, e.name); err != nil {
 		return err
@@ -243,11 +243,11 @@ func (h *Host) forgetAdopted(ctx context.Context, e *entry, r record) error {
 	return h.put(e, r.gone(r.Epoch))
 }
 
-// forget removes everything of a workload but the memory of its epoch.
+// forget removes everything of a workload except its epoch.
 func (h *Host) forget(ctx context.Context, e *entry, r record, files fate) error {
 	s := r.Spec
 	if r.State == workload.Exited && !r.Uncleared || r.State == workload.Lost {
-		s.Address = "" // it was given up when the tree ended, and may be somebody else's
+		s.Address = "" // released when the tree exited, and possibly reused
 		r.leaveCgroup()
 	}
 	if files == dropOutput {
@@ -264,7 +264,8 @@ func (h *Host) forget(ctx context.Context, e *entry, r record, files fate) error
 	return err
 }
 
-// leaveCgroup drops the cgroup of a tree that has ended if it is a service's: the manager may have started the service again in it.
+// leaveCgroup drops the cgroup of a tree that has ended if it is a service's: the manager may have started the service
+// again in it.
 func (r *record) leaveCgroup() {
 	if r.Place.Foreign && r.Service.Name != "" {
 		r.Place.Cgroup = ""

@@ -10,8 +10,8 @@ import (
 	"drover/worker/volumes"
 )
 
-// A directory that the doctor has found is a volume on the source for the time of one migration, and on the target for
-// good. It is not mounted: the tree sees it where its host has it.
+// A directory that the doctor discovered is a volume on the source for one migration, and on the target permanently. It
+// is not mounted: the tree sees it at its host path.
 
 var _ tree.Extensible = (*lent)(nil)
 
@@ -39,7 +39,8 @@ func (l *lent) AddFound(ctx context.Context, dirs []string) error {
 	return nil
 }
 
-// addFound makes dirs the volumes that were found. They begin with those that r has, whose files are on no other host.
+// addFound sets the discovered volumes to dirs. dirs must start with those that r already has, whose files exist on no
+// other host.
 func (r *record) addFound(dirs []string) error {
 	kept := r.Spec.Found()
 	if len(dirs) < len(kept) || !slices.Equal(dirs[:len(kept)], kept) {

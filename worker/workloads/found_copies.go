@@ -15,10 +15,10 @@ import (
 	"drover/worker/mounts"
 )
 
-// Checkpoints and restore points hold the directories that are found for a tree. Their manifests list them as volumes.
-// The record of the tree that runs on does not: the directories stay the host's.
+// Checkpoints and restore points include a tree's discovered directories, and their manifests list them as volumes. The
+// running tree's record does not, so the directories still belong to the host.
 
-// withFound returns r with the directories that are found for its tree now. The result is not to be stored.
+// withFound returns r with its tree's currently discovered directories. Do not store the result.
 func (h *Host) withFound(ctx context.Context, r record) (record, error) {
 	if h.cfg.Find == nil || !r.Spec.FindVolumes {
 		return r, nil
@@ -35,15 +35,15 @@ func (h *Host) withFound(ctx context.Context, r record) (record, error) {
 	return r, err
 }
 
-// A protected tree's directories are searched for again after searchShare times as long as the last search took, or after
-// searchWithin.
+// The search for a protected tree's directories is repeated after searchShare times its last duration, or after
+// searchWithin if that is sooner.
 const (
 	searchShare  = 100
 	searchWithin = 10 * time.Second
 )
 
-// hasAllFound refuses the point that was just taken if the tree has begun to use further directories. The next taker
-// has them.
+// hasAllFound rejects the restore point just taken if the tree has started using more directories. The next taker
+// includes them.
 func (t *taker) hasAllFound(ctx context.Context) error {
 	begun, had := time.Now(), t.tree.rec
 	if begun.Before(t.nextSearch) {
@@ -60,7 +60,7 @@ func (t *taker) hasAllFound(ctx context.Context) error {
 	return nil
 }
 
-// mayReplace refuses to set aside a directory that others use for a volume that was found: no user has asked for that.
+// mayReplace refuses to replace a directory that others use with a discovered volume, which no user asked for.
 func (h *Host) mayReplace(ctx context.Context, v workload.Volume) error {
 	if !v.Found || h.cfg.Vacant == nil {
 		return nil
@@ -68,8 +68,8 @@ func (h *Host) mayReplace(ctx context.Context, v workload.Volume) error {
 	return h.cfg.Vacant(ctx, v.Host)
 }
 
-// mountFound has a drill's restore mount the copies of the directories that were found, as it does those of named
-// volumes. The tree had no mounts there, and would write to this host's directories.
+// mountFound makes a drill mount the copies of discovered directories like named volumes. The tree had no mounts there,
+// and would otherwise write to this host's directories.
 func (h *Host) mountFound(s workload.Spec, m manifest, images *os.File) error {
 	if len(m.unmounted) == 0 {
 		return nil
@@ -83,7 +83,7 @@ func (h *Host) mountFound(s workload.Spec, m manifest, images *os.File) error {
 		return err
 	}
 	var added []image.AddedMount
-	for _, at := range seen { // they have the mount points, and the images lack those in which nothing was open
+	for _, at := range seen { // parent mounts, which the images lack if nothing was open in them
 		if slices.ContainsFunc(m.unmounted, func(dir string) bool { return mounts.Below(at, dir) }) {
 			added = append(added, image.AddedMount{At: at, Key: engine.SamePath + at})
 		}

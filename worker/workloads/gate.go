@@ -9,10 +9,10 @@ import (
 // Shut implements tree.Gated.
 func (l *lent) Shut() tree.Gate { return l.h.shut(l.rec, l.rec.Spec.Address == "") }
 
-// shut holds back new connections to r's tree; stays is inflight.Tree's. If that fails the tree is dumped without a
-// gate, which most trees do not need.
+// shut holds back new connections to r's tree; stays sets inflight.Tree.Stays. If that fails, the tree is dumped
+// without a gate, which most trees do not need.
 func (h *Host) shut(r record, stays bool) *inflight.Gate {
-	pids, _ := cgroup.Group(r.Place.Cgroup).Pids() // the dump says what is wrong with the tree
+	pids, _ := cgroup.Group(r.Place.Cgroup).Pids() // the dump reports any error
 	netns := h.netns(r.Spec)
 	if c := r.Place.Container; c != nil {
 		netns = c.NetNS()

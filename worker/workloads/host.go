@@ -23,37 +23,36 @@ import (
 	"drover/worker/mirror"
 )
 
-// Config says where a Host keeps things and what it needs of others.
+// Config holds a Host's directories and dependencies.
 type Config struct {
 	StateDir string // records and output; survives a reboot
-	RunDir   string // keepers and images; goes with one
+	RunDir   string // keepers and images; lost in a reboot
 	CRIU     string // path of criu, "" looks in PATH
-	Binary   string // drover's own, for keepers; "" is the running one
+	Binary   string // drover's executable, for keepers; "" is the running one
 	Debug    bool
 	// OutputLimit is how many bytes of each of a workload's two streams are kept; 0 is all.
 	OutputLimit int64
 
-	// Look finds the options CRIU needs for a tree, and the pids (in its own namespace) that are stopped by a signal. nil takes
-	// the options that are safe for any tree.
+	// Look finds the options CRIU needs for a tree, and the pids (in its own namespace) that are stopped by a signal.
+	// nil takes the options that are safe for any tree.
 	Look func(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error)
-	// Wants finds what must come along with a tree to this host. nil wants nothing.
+	// Wants returns the programs or root that this host lacks for an incoming tree. It may be nil.
 	Wants func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error)
-	// Find returns the directories that checkpoints and restore points of w hold as volumes that were found. Vacant
-	// refuses a directory that a restore must not set aside for one. Both may be nil.
+	// Find discovers the directories to include in w's checkpoints and restore points. Vacant fails if a restore must
+	// not replace dir with such a directory. Both may be nil.
 	Find   func(ctx context.Context, w workload.Status, here []workload.Status) ([]string, error)
 	Vacant func(ctx context.Context, dir string) error
-	// Fit says why this host can neither dump nor restore a tree, nil if it can; it is asked before anything is touched. nil means that it can.
+	// Fit checks that this host can dump and restore trees. It is called before anything is changed, and may be nil.
 	Fit func() error
 	// OnExit is called, from a goroutine of its own, when a workload has ended that was not being moved.
 	OnExit func(workload.Status)
 	Log    *slog.Logger
 
-	near *near    // of the Host that a drill is on; nil for a worker's own
-	dirs []string // of the worker, in which no tree sees what is mounted; set by Open
+	near *near    // the parent Host's, for a drill; otherwise nil
+	dirs []string // the worker's directories, whose mounts trees do not see; set by Open
 }
 
-// Host is the workloads of this host. All methods may be called from several goroutines; those that change one workload wait
-// for each other.
+// Host manages this host's workloads. It is safe for concurrent use; changes to one workload are serialised.
 type Host struct {
 	cfg   Config
 	store store
@@ -73,33 +72,33 @@ type Host struct {
 	near   *near
 }
 
-// entry is one workload. turn is held, as a token, by whoever changes it.
+// entry is one workload. turn is the lock for changing it.
 type entry struct {
 	name string
 	turn chan struct{}
 	rec  record // guarded by Host.mu; changed only by the holder of turn
-	// exit is closed when the tree that lives now has ended and that has been recorded.
+	// exit is closed once the current tree's exit has been recorded.
 	exit chan struct{}
-	// carried is what Carry has handed out for the migration of that id.
+	// carried lists the files that Carry has sent for the migration carrier.
 	carried      map[fileKey]signature
 	carrier      migration.ID
-	mirror       *mirror.Source // what the target of that migration has, if it takes changes
-	inMemory     *inMemory      // of that migration, if its target takes it
+	mirror       *mirror.Source // state of that migration's file mirror, if any
+	inMemory     *inMemory      // that migration's mirrored tmpfs mounts, if any
 	supplied     supplied       // for that migration
 	trouble      string         // Status.Trouble
 	troubleSince time.Time      // Status.TroubleSince
 	memory       memory.Gauge
-	noted        [2]int64 // noteOutput's last
-	full         bool     // its output cannot be kept within the limit; noteOutput's
-	// spawning: two keepers of one tree are not started at once. One that does not answer keeps no other tree waiting.
+	noted        [2]int64 // the sizes last seen by noteOutput
+	full         bool     // noteOutput has warned that trimming fails
+	// spawning serialises starting this tree's keeper. It is per tree, so a hung keeper blocks no other.
 	spawning sync.Mutex
-	// keeperYields says that the keeper was told to end, and give way to another one.
+	// keeperYields is set when the keeper was told to quit in order to be replaced.
 	keeperYields atomic.Bool
 	output       heldOutput
 	readers      *semaphore.Weighted // see BetweenPoints
 }
 
-// carryAnew forgets what a migration's target has of the files, and takes note of another one, "" for none. Host.mu is held.
+// resetCarriedLocked drops the file-copy state and assigns it to migration id ("" for none). The caller holds Host.mu.
 func (e *entry) resetCarriedLocked(id migration.ID) {
 	if e.mirror != nil {
 		e.mirror.Close()
@@ -110,7 +109,7 @@ func (e *entry) resetCarriedLocked(id migration.ID) {
 	e.carried, e.carrier, e.mirror, e.inMemory = nil, id, nil, nil
 }
 
-// Open reads the records, meets the keepers again and finds out what became of the trees while no worker ran.
+// Open loads the records, reconnects to the keepers and reconciles what happened to the trees while no worker ran.
 func Open(ctx context.Context, cfg Config) (*Host, error) {
 	mount, err := cgroup.Mount()
 	if err != nil {
@@ -175,7 +174,7 @@ func (h *Host) keeperDir(name string) keeper.Dir {
 
 func (h *Host) client(name string) *keeper.Client { return &keeper.Client{Dir: h.keeperDir(name)} }
 
-// entry is the workload of that name, made if there is none; the record of a new one is "gone" at epoch 0.
+// entry returns the named workload's entry. If there is none, it creates one that is "gone" at epoch 0.
 func (h *Host) entry(name string) *entry {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -187,7 +186,7 @@ func (h *Host) entry(name string) *entry {
 	return e
 }
 
-// known is the workload of that name if this host lists it.
+// known returns the named workload's entry, or errs.NotFound if this host does not list it.
 func (h *Host) known(name string) (*entry, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -198,7 +197,7 @@ func (h *Host) known(name string) (*entry, error) {
 	return e, nil
 }
 
-// take waits for its turn with e; the returned function ends it.
+// take acquires e's turn and returns the function that releases it.
 func (e *entry) take(ctx context.Context) (func(), error) {
 	select {
 	case e.turn <- struct{}{}:
@@ -208,14 +207,14 @@ func (e *entry) take(ctx context.Context) (func(), error) {
 	}
 }
 
-// record is a copy of what is known of e.
+// record returns a copy of e's record.
 func (h *Host) record(e *entry) record {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return e.rec
 }
 
-// put makes r what is known of e, on the disk first.
+// put saves r to disk and then makes it e's record.
 func (h *Host) put(e *entry, r record) error {
 	if err := h.store.save(r); err != nil {
 		return err
@@ -226,7 +225,7 @@ func (h *Host) put(e *entry, r record) error {
 	return nil
 }
 
-// mayChange refuses what is older than what was seen, and what would touch a tree that is being moved.
+// mayChange refuses an operation on a tree that is being moved or is still starting.
 func (r record) mayChange(what string) error {
 	switch r.State {
 	case workload.Migrating, workload.HeldState:

@@ -10,11 +10,11 @@ import (
 	"drover/internal/errs"
 )
 
-// images is the directory for a workload's images, in memory.
+// images returns a workload's image directory.
 func (h *Host) images(name string) string { return filepath.Join(h.cfg.RunDir, "images", name) }
 
-// makeImages makes it: images hold a tree's secrets and never touch a disk. A run directory that is not in memory gets a file
-// system of its own mounted there.
+// makeImages creates the image directory. Images contain a tree's secrets and must stay off the disk, so a tmpfs is
+// mounted there unless the run directory is on one.
 func (h *Host) makeImages(name string) error {
 	dir := h.images(name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -33,7 +33,7 @@ func (h *Host) makeImages(name string) error {
 	return nil
 }
 
-// removeImages removes it with what is in it. One that is not there is no error.
+// removeImages removes the image directory, if it exists.
 func (h *Host) removeImages(name string) error {
 	dir := h.images(name)
 	if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {

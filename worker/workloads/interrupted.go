@@ -11,14 +11,14 @@ import (
 	"drover/internal/workload"
 )
 
-// A checkpoint belongs to no migration: nobody decides on what is left of one that failed, or whose worker died. Its tree goes on, and what
-// cannot be undone at once is tried again until it is; the note of the dump (keeper.Client.Dumped) stays until then.
+// A checkpoint has no verdict. If it fails or its worker dies, the tree always resumes, and undoing the dump is retried
+// until it succeeds. The dump's note (keeper.Client.Dumped) stays until then.
 
-// undoAgain is how long after an attempt the next one begins.
+// undoAgain is the pause between attempts.
 const undoAgain = time.Second
 
-// letGo lets a tree go on whose checkpoint has not come to its end. then is called when nothing is left of it, now or later, and
-// hears whether the tree goes on as it was: a final state that has been applied stands. The caller may have e's turn.
+// resumeAfterCheckpoint resumes a tree after an unfinished checkpoint. It calls then once the dump is cleaned up, now
+// or later. undone is false if the final state had already been applied, and so remains. The caller may hold e's turn.
 func (h *Host) resumeAfterCheckpoint(ctx context.Context, e *entry, then func(undone bool)) error {
 	r := h.record(e)
 	if !h.client(e.name).Dumped() {
@@ -41,10 +41,10 @@ func (h *Host) resumeAfterCheckpoint(ctx context.Context, e *entry, then func(un
 	return err
 }
 
-// letGoLater is letGo's part from the second attempt on. It ends when the tree has.
+// retryResume retries for resumeAfterCheckpoint until it succeeds or the tree exits.
 func (h *Host) retryResume(e *entry, was record, then func(undone bool)) {
 	for {
-		select { // nothing announces that it can be done
+		select { // there is no event to wait for
 		case <-h.ctx.Done():
 			return
 		case <-time.After(undoAgain):
@@ -71,7 +71,8 @@ func (h *Host) retryResume(e *entry, was record, then func(undone bool)) {
 	}
 }
 
-// mayDump refuses another dump of a tree while something is left of the last one, which it would forget. It returns what is known of the tree then.
+// mayDump cleans up an unfinished earlier dump, whose note a new one would overwrite, and fails if it cannot. It
+// returns the current record.
 func (h *Host) mayDump(ctx context.Context, e *entry) (record, error) {
 	if !h.client(e.name).Dumped() {
 		return h.record(e), nil
@@ -80,15 +81,15 @@ func (h *Host) mayDump(ctx context.Context, e *entry) (record, error) {
 	return h.record(e), err
 }
 
-// abandonCheckpoint does what is to be done, once. The caller has e's turn.
+// abandonCheckpoint makes one attempt to clean up an unfinished checkpoint. The caller holds e's turn.
 func (h *Host) abandonCheckpoint(ctx context.Context, e *entry) (undone bool, err error) {
 	r, k := h.record(e), h.client(e.name)
 	err = k.Undo(ctx, r.tree())
 	stands := errors.Is(err, engine.ErrDecided)
-	if stands { // its worker did not live to say what its final state has made of the tree
+	if stands { // the final state was applied, but not recorded
 		m, unsealed := sealed(k.Images())
 		if unsealed != nil {
-			m.Final = migration.Running // what else there is has a manifest before its final state
+			m.Final = migration.Running // other final states are applied only after sealing
 		}
 		err = h.afterCheckpoint(ctx, e, r, m.Final, m.KeepStopped)
 	}
@@ -99,7 +100,7 @@ func (h *Host) abandonCheckpoint(ctx context.Context, e *entry) (undone bool, er
 	return !stands, k.Forget(ctx)
 }
 
-// ails says what is wrong with a tree and is tried again, "" for nothing.
+// setTrouble sets the ongoing problem shown in the workload's status. "" clears it.
 func (h *Host) setTrouble(e *entry, what string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

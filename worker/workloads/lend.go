@@ -20,7 +20,7 @@ import (
 
 var _ tree.Host = (*Host)(nil)
 
-// lent is a tree of this host in a migration, on the source.
+// lent implements tree.SourceTree.
 type lent struct {
 	h      *Host
 	e      *entry
@@ -32,7 +32,7 @@ type lent struct {
 	now    func() time.Time
 }
 
-// Lend gives a tree to a migration. Lending it again to the same one gives it as it is.
+// Lend implements tree.Host. It is idempotent for the same migration.
 func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
 	if err := id.Valid(); err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id 
 	return l, nil
 }
 
-// lentOf finds what a lent tree is made of: how to dump it, and what its keeper holds.
+// lentOf builds a lent from r, with its dump options and its keeper's hold.
 func (h *Host) lentOf(ctx context.Context, e *entry, r record) (*lent, error) {
 	l := &lent{h: h, e: e, id: r.Migration, rec: r, client: h.client(e.name), now: time.Now}
 	if _, err := h.spawn(ctx, r.Spec, r.Place); err != nil {
@@ -108,7 +108,7 @@ func (h *Host) lentOf(ctx context.Context, e *entry, r record) (*lent, error) {
 // safeOptions are those that cost nothing where they are not needed.
 var safeOptions = engine.Options{TCPEstablished: true, FileLocks: true, LinkRemap: true, GhostLimit: 64 << 20}
 
-// withSafe adds the safe options: what a look did not find may be there by the time of the dump.
+// withSafe adds safeOptions, because the tree may come to need them between the inspection and the dump.
 func withSafe(o engine.Options) engine.Options {
 	o.TCPEstablished, o.FileLocks, o.LinkRemap = !o.ClosedTCP, true, true
 	o.GhostLimit = max(o.GhostLimit, safeOptions.GhostLimit)
@@ -120,7 +120,8 @@ const outputKey = "drover-output"
 
 func volumeKey(i int) string { return "drover-volume-" + strconv.Itoa(i) }
 
-// dumpOptions are what a look at the tree asks for, and what drover knows because it built the tree's surroundings.
+// dumpOptions combines the options from inspecting the tree with those for the mounts and namespaces that drover set
+// up.
 func (h *Host) dumpOptions(ctx context.Context, r record) (engine.Options, error) {
 	opts := safeOptions
 	if err := r.Spec.OnlyMoves("checkpointed"); err != nil && r.Role != migration.Source {
@@ -163,7 +164,7 @@ func (h *Host) dumpOptions(ctx context.Context, r record) (engine.Options, error
 	return opts, err
 }
 
-// merge adds what is not there yet.
+// merge returns a followed by the elements of b that it lacks.
 func merge(a, b []string) []string {
 	all := append([]string(nil), a...)
 	for _, s := range b {
@@ -178,7 +179,7 @@ func merge(a, b []string) []string {
 	return all
 }
 
-// netInode is how CRIU names the network namespace of a process.
+// netInode returns the inode by which CRIU identifies a process's network namespace.
 func netInode(pid int) (uint64, error) {
 	s, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/ns/net")
 	if err != nil {
@@ -229,14 +230,14 @@ func (l *lent) Thaw(ctx context.Context) error {
 	return l.showState(ctx, workload.Migrating)
 }
 
-// Throttle implements tree.Lent.
+// Throttle implements tree.SourceTree.
 func (l *lent) Throttle() (tree.Throttle, error) { return cgroup.NewThrottle(l.group()) }
 
-// Unthrottle implements tree.Lent.
+// Unthrottle implements tree.SourceTree.
 func (l *lent) Unthrottle(before string) error { return l.group().Unthrottle(before) }
 
-// say changes the state that is shown while the tree is lent. It is not worth an fsync in the blackout: a worker that comes
-// back asks the cgroup.
+// showState changes a lent tree's state in memory only. That avoids an fsync in the blackout; a restarted worker reads
+// the state from the cgroup.
 func (l *lent) showState(_ context.Context, s workload.State) error {
 	l.h.mu.Lock()
 	defer l.h.mu.Unlock()
@@ -249,7 +250,7 @@ func (l *lent) showState(_ context.Context, s workload.State) error {
 func (l *lent) Fence(ctx context.Context) error   { return l.h.fence(ctx, l.rec.Spec) }
 func (l *lent) Unfence(ctx context.Context) error { return l.h.unfence(ctx, l.rec.Spec) }
 
-// Return gives the tree back. A hold must have been ended before: returning would run a tree that CRIU still has its hands on.
+// Return implements tree.SourceTree. Any hold must have been ended, or the tree would run while CRIU is still attached.
 func (l *lent) Return(ctx context.Context, epoch migration.Epoch) error {
 	defer l.h.giveBack(l.e)
 	return l.settle(ctx, func(r *record) error {
@@ -275,7 +276,7 @@ func (l *lent) Return(ctx context.Context, epoch migration.Epoch) error {
 	}, "give back")
 }
 
-// Leave ends the workload here. The verdict that moved it brought the next epoch.
+// Leave implements tree.SourceTree. It advances the epoch by one, as the verdict did.
 func (l *lent) Leave(ctx context.Context, final migration.FinalState) error {
 	return l.settle(ctx, func(r *record) error {
 		if !r.Service.Disarmed { // its migration was begun by an earlier release
@@ -290,14 +291,14 @@ func (l *lent) Leave(ctx context.Context, final migration.FinalState) error {
 			if err := l.h.recordNetworkLock(r); err != nil {
 				return err
 			}
-			if err := l.h.put(l.e, *r); err != nil { // nobody knows the lock once the dump is forgotten
+			if err := l.h.put(l.e, *r); err != nil { // save the lock's name before Forget loses it
 				return err
 			}
 			if err := l.client.Forget(ctx); err != nil {
 				return err
 			}
 			r.Epoch, r.State = r.Epoch+1, workload.Fenced
-			// Frozen or not, it is stopped: the freezer's part is over.
+			// The tree is stopped by a signal, so it no longer needs the freezer.
 			return l.group().Thaw(ctx)
 		}
 		if err := l.h.unlockDead(ctx, l.client, *r); err != nil {
@@ -313,8 +314,8 @@ func (l *lent) Leave(ctx context.Context, final migration.FinalState) error {
 	}, "leave")
 }
 
-// lockedAnew notes by which lock a dump has left its tree stopped. That of an earlier dump, which had left it so too, goes: the new one is in
-// force. A dump that is undone takes its own along, and leaves the earlier one's.
+// recordNetworkLock notes the network lock of a dump that left the tree stopped, and removes the lock of any earlier
+// such dump. A dump that is undone removes only its own lock.
 func (h *Host) recordNetworkLock(r *record) error {
 	lock := h.client(r.Spec.Name).NetworkLock()
 	if lock == "" || lock == r.Place.Lock { // this was done before
@@ -327,8 +328,8 @@ func (h *Host) recordNetworkLock(r *record) error {
 	return nil
 }
 
-// unlockDead removes the network lock of a tree that was dumped to be dead. Its address goes first, and its processes are gone:
-// without the lock a packet for one of its connections would be answered by a reset.
+// unlockDead removes the network lock of a tree whose final state is dead. It removes the address and the processes
+// first, because without the lock the host would reset the tree's connections.
 func (h *Host) unlockDead(ctx context.Context, k *keeper.Client, r record) error {
 	lock := k.NetworkLock()
 	if lock == "" { // this was done before
@@ -343,7 +344,7 @@ func (h *Host) unlockDead(ctx context.Context, k *keeper.Client, r record) error
 	return h.unlock(r.Spec, lock)
 }
 
-// settle ends the lending by f, once; afterwards it does nothing.
+// settle ends the loan by applying f to the record. Later calls do nothing.
 func (l *lent) settle(ctx context.Context, f func(*record) error, what string) error {
 	done, err := l.e.take(ctx)
 	if err != nil {
@@ -365,7 +366,7 @@ func (l *lent) settle(ctx context.Context, f func(*record) error, what string) e
 	return l.h.put(l.e, r)
 }
 
-// Find returns what a migration has here, after a restart of this worker. While that cannot be said the workload's status says why.
+// Find implements tree.Host. While it fails, the workload's status shows the reason.
 func (h *Host) Find(ctx context.Context, id migration.ID) (tree.SourceTree, tree.Reservation, error) {
 	found := h.moved(id)
 	if found == nil || h.record(found).Boot != h.boot {
@@ -428,5 +429,5 @@ func (h *Host) foundOf(ctx context.Context, e *entry, r record) (tree.SourceTree
 	return nil, s, err
 }
 
-// Memory implements tree.Lent.
+// Memory implements tree.SourceTree.
 func (l *lent) Memory() (tree.Memory, error) { return track.OpenStill(l.Tree()) }

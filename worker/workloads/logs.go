@@ -13,8 +13,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Logs copies what a workload's command has written to w: the last lines of each stream or all of it, and with Follow what it
-// writes from then on, until ctx is done or the tree has ended.
+// Logs copies what a workload's command has written to w: the last lines of each stream or all of it, and with Follow
+// what it writes from then on, until ctx is done or the tree has ended.
 func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions, w io.Writer) error {
 	e, err := h.known(name)
 	if err != nil {
@@ -46,7 +46,7 @@ func (h *Host) Logs(ctx context.Context, name string, opts workerapi.LogOptions,
 			return err
 		}
 		defer t.file.Close()
-		if opts.Pieces { // one without data says where the stream begins for this caller
+		if opts.Pieces { // an empty piece tells the reader the starting offset
 			t.pieces = true
 			if err := workerapi.WritePiece(w, workerapi.Piece{Stream: s, At: t.at}); err != nil {
 				return err
@@ -99,7 +99,7 @@ func (h *Host) followLogs(ctx context.Context, e *entry, changes *os.File, tails
 	}
 }
 
-// watchDir is an inotify descriptor that becomes readable when a file of the directory is written.
+// watchDir returns an inotify descriptor that becomes readable when a file in dir is written.
 func watchDir(dir string) (*os.File, error) {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
@@ -117,10 +117,10 @@ type tail struct {
 	stream string
 	file   *os.File
 	at     int64
-	pieces bool // the reader wants them
+	pieces bool // the reader wants workerapi.Piece framing
 }
 
-// copyTo copies what the stream has more by now. One that was cut short begins again. What was trimmed before it was copied is left out.
+// copyTo copies the stream's new output. It restarts after a truncation and skips what was trimmed.
 func (t *tail) copyTo(w io.Writer) error {
 	info, err := t.file.Stat()
 	if err != nil {
@@ -163,8 +163,8 @@ func (p placing) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// openOutput opens a file that a tree's stream goes to. Its directory is the tree's user's, who may have put a link there, or a pipe:
-// nothing outside is opened, or given to that user, and nobody waits.
+// openOutput opens a stream's file. The tree's user owns the directory and may have put a link or pipe there, so it
+// opens only regular files inside root and never blocks.
 func openOutput(root *os.Root, stream string, flags int) (*os.File, error) {
 	f, err := root.OpenFile(stream, flags|unix.O_NONBLOCK, 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -193,7 +193,7 @@ func openTail(root *os.Root, stream string, opts workerapi.LogOptions) (*tail, e
 	return &tail{stream: stream, file: f, at: at}, nil
 }
 
-// begin returns where in a stream's file the output begins that opts choose.
+// begin returns the offset of the first output that opts selects.
 func begin(root *os.Root, f *os.File, stream string, opts workerapi.LogOptions) (int64, error) {
 	if from, ok := opts.From[stream]; ok {
 		info, err := f.Stat()
@@ -214,7 +214,7 @@ func begin(root *os.Root, f *os.File, stream string, opts workerapi.LogOptions) 
 	return max(at, since), err
 }
 
-// copyAll copies what each stream has more by now.
+// copyAll copies each stream's new output.
 func copyAll(tails []*tail, w io.Writer) error {
 	for _, t := range tails {
 		if err := t.copyTo(w); err != nil {
@@ -224,7 +224,7 @@ func copyAll(tails []*tail, w io.Writer) error {
 	return nil
 }
 
-// lastLines returns where the last n lines of a file begin, of which the first one begins at first; 0 lines are all of them.
+// lastLines returns the offset of a file's last n lines, but at least first. An n of 0 selects all lines.
 func lastLines(f *os.File, first int64, n int) (int64, error) {
 	info, err := f.Stat()
 	if err != nil || n <= 0 {

@@ -44,11 +44,11 @@ type manifest struct {
 	KeepStopped []int                `json:"keep_stopped,omitempty"`
 	Files       []imageFile          `json:"files"`
 	Copies      []fileCopy           `json:"copies,omitempty"`
-	// Point says that this is a restore point: its memory is apart (package points), and its copies have no digests. What is sent of one is compared when
-	// it comes.
+	// Point marks a restore point. Its memory is stored separately (package points), and its copies have no digests
+	// because they are verified on receipt.
 	Point  bool          `json:"point,omitempty"`
 	Memory []points.Part `json:"memory,omitempty"`
-	// InMemory are the tree's own file systems in memory that a point has the files of. Those of other checkpoints are in CRIU's images.
+	// InMemory lists the tmpfs mounts whose files a restore point holds. Other checkpoints have them in CRIU's images.
 	InMemory []tmpfsCopy `json:"in_memory,omitempty"`
 
 	// unmounted are the volumes that a drill mounts and the images have no mounts for, by their paths in the tree.
@@ -61,9 +61,9 @@ type imageFile struct {
 	SHA256 string `json:"sha256"`
 }
 
-// fileCopy is the copy of one volume's files, or of the output's. It stands at points.CopyPath.
+// fileCopy describes the copy of one volume or of the output, stored at points.CopyPath.
 type fileCopy struct {
-	Volume int    `json:"volume"` // its place in the spec; -1 is the output
+	Volume int    `json:"volume"` // index in the spec; -1 is the output
 	Inside string `json:"inside"` // where the workload sees it
 	Host   string `json:"host"`   // where it was on the checkpoint's host
 	Bytes  int64  `json:"bytes"`
@@ -75,13 +75,13 @@ const (
 	maxImages   = 100_000
 )
 
-// isImage says whether a file of the directory belongs to the image; CRIU's logs and statistics do not, they change.
+// isImage reports whether a file of the directory belongs to the image; CRIU's logs and statistics do not, they change.
 func isImage(name string) bool {
 	return name != points.Files && !points.Apart(name) && name != manifestFile && name != digestFile && !strings.HasSuffix(name, ".log") && !strings.HasPrefix(name, "stats-")
 }
 
-// closeToOthers makes every file of the directory root's alone: images are memory, and CRIU leaves them readable. What is below a directory keeps its
-// modes.
+// closeToOthers makes the directory's entries private to root, because CRIU leaves images readable. It does not
+// recurse.
 func closeToOthers(dir *checkpointDir) error {
 	entries, err := dir.entries()
 	for _, e := range entries {
@@ -94,8 +94,8 @@ func closeToOthers(dir *checkpointDir) error {
 	return err
 }
 
-// seal lists every image of the directory and every copy of files, safe on the disk and where it was asked for. It returns the manifest's digest and
-// the size of them all.
+// seal writes the manifest of all images and copies, flushes them to disk, and checks that the directory is still at
+// its path. It returns the manifest's digest and the total size.
 func seal(ctx context.Context, dir *checkpointDir, m manifest) (digest string, size int64, err error) {
 	defer func() {
 		if err != nil {
@@ -147,8 +147,8 @@ func seal(ctx context.Context, dir *checkpointDir, m manifest) (digest string, s
 	return digest, size, dir.inPlace()
 }
 
-// unseal opens a checkpoint, reads its manifest and compares every file with it. A restore point may need the secret by which it is encrypted. The caller
-// closes the directory.
+// unseal opens a checkpoint, reads its manifest and compares every file with it. A restore point may need the secret by
+// which it is encrypted. The caller closes the directory.
 func unseal(ctx context.Context, path string, secret atrest.Secret) (*checkpointDir, manifest, error) {
 	dir, err := openCheckpointDir(path)
 	switch {
@@ -174,7 +174,7 @@ func unseal(ctx context.Context, path string, secret atrest.Secret) (*checkpoint
 	return dir, m, nil
 }
 
-// notOurs is that who restores a checkpoint would do what another user has written there.
+// notOurs builds the error for a checkpoint that another user could have written.
 func notOurs(path string, err error) error {
 	return errs.New(errs.Refused, "checkpoint %s: %w", path, err).
 		WithNext("restore from a directory that is root's, with all that is in it, and that nobody else may write; if you know who wrote this one: chown -R root, chmod -R go-w")
@@ -218,7 +218,7 @@ func (d *checkpointDir) manifest() (manifest, error) {
 	return m, nil
 }
 
-// copiesFit says whether the copies that the manifest lists are of volumes that can have one.
+// copiesFit reports whether the copies that the manifest lists are of volumes that can have one.
 func (m manifest) copiesFit() bool {
 	if m.Format == 1 {
 		return len(m.Copies) == 0
@@ -286,7 +286,7 @@ func (m manifest) compare(ctx context.Context, d *checkpointDir) error {
 	return nil
 }
 
-// digestOfCopy reads the copy of a volume through.
+// digestOfCopy returns the digest and size of a volume's copy.
 func (d *checkpointDir) digestOfCopy(ctx context.Context, volume int) (sum string, bytes int64, err error) {
 	dir, err := d.openCopy(volume)
 	if err != nil {
@@ -300,7 +300,7 @@ func torn(dir, why string) *errs.Error {
 	return errs.New(errs.Refused, "checkpoint %s is torn: %s", dir, why).WithNext("restore from another one")
 }
 
-// digestOf reads a regular file of root through; sync puts it on the disk.
+// digestOf hashes a regular file in root, and flushes it if sync is set.
 func digestOf(root *os.Root, name string, sync bool) (imageFile, error) {
 	f, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {

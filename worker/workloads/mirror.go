@@ -58,8 +58,7 @@ func (l *lent) Mirror(ctx context.Context, look mirror.Look, out io.Writer) (fou
 	return found, nil
 }
 
-// mirrored opens the directories whose files are carried, which the caller closes, with an error too. What was written to shared volumes is then
-// where every host sees it.
+// mirrored flushes the shared volumes and opens the directories to copy. The caller closes them, even after an error.
 func (l *lent) mirrored() (all []mirror.Volume, err error) {
 	for _, v := range l.rec.Place.Volumes {
 		if v.Shared {
@@ -78,11 +77,11 @@ func (l *lent) mirrored() (all []mirror.Volume, err error) {
 	return l.withSupplied(all)
 }
 
-// hasFiles says whether files belong to a workload. An adopted tree's are the host's, but for its volumes.
+// hasFiles reports whether a workload owns any files. An adopted tree owns only its volumes.
 func hasFiles(s workload.Spec) bool { return s.Kind == workload.Run || len(s.Volumes) > 0 }
 
-// carriedFiles opens the directories whose files belong to a workload: its volumes, but shared ones, its own root, and
-// its output, if drover has started it. The caller closes them, with an error too.
+// carriedFiles opens a workload's directories: its private volumes, its own root and, if drover started it, its output.
+// The caller closes them, even after an error.
 func (h *Host) carriedFiles(r record) (all []mirror.Volume, err error) {
 	first := outputVolume
 	if r.Spec.Kind != workload.Run {
@@ -125,7 +124,8 @@ func (h *Host) filesOf(r record, i int) (mirror.Volume, error) {
 	return mirror.Volume{Number: i, Dir: dir, Skip: func(path string) bool { return volumes.Own(path) || slices.Contains(inner, path) }}, err
 }
 
-// within returns where in a volume others of the workload lie, which are carried for themselves. again says that an earlier one is the same.
+// within returns the paths of other volumes nested in volume i, which are copied separately. again is true if an
+// earlier volume is the same directory.
 func (p place) within(i int) (inner []string, again bool) {
 	all := p.Volumes
 	at := mounts.Resolve(all[i].Host)
@@ -163,7 +163,7 @@ func (l *lent) inside(f mirror.File, memory *inMemory) string {
 
 func nothing(string) bool { return false }
 
-// mirror returns what this migration's target has of the tree's files.
+// mirror returns this migration's mirror.Source, creating it if needed.
 func (l *lent) mirror() *mirror.Source {
 	l.h.mu.Lock()
 	defer l.h.mu.Unlock()
@@ -189,7 +189,8 @@ func (l *lent) Ask(ctx context.Context, lend func(need int64) int64, conn io.Rea
 	return source.Ask(ctx, all, lend, conn)
 }
 
-// Tell implements tree.Teller. What was set aside for a volume may be its files as an earlier visit has left them, or as a package brings them.
+// Tell implements tree.Teller. It also offers what was set aside for a volume, which may hold similar files from an
+// earlier move or from a package.
 func (s *reservation) Tell(ctx context.Context, conn io.ReadWriter) error {
 	s.files.Lock()
 	defer s.files.Unlock()

@@ -9,15 +9,15 @@ import (
 	"drover/worker/points"
 )
 
-// A tree that cannot be dumped at the moment is tried again so often, after that time.
+// Attempts and pause for a dump that fails transiently.
 const (
 	freezeTries = 8
 	freezePause = 50 * time.Millisecond
 )
 
-// freezeSoon is freeze for a tree that may have to be tried again. What was copied for an attempt in vain stays in held: the
-// copies of the memory and of the files are taken to have it from then on. What the tree changes meanwhile is found again. Other trees do not wait for
-// another attempt: the point is not of their instant then.
+// freezeSoon calls freeze and retries transient failures. Data from a failed attempt stays in held, because the memory
+// and file mirrors count it as sent; later changes are detected again. Other trees do not wait for a retry, so the
+// point then does not share their instant.
 func (t *taker) freezeSoon(ctx context.Context, with *points.Party) (taken points.Taken, err error) {
 	done, err := t.h.lockTree(ctx, t.tree.e, allReaders)
 	if err != nil {

@@ -17,8 +17,9 @@ import (
 	"drover/worker/volumes"
 )
 
-// rebuilder is the engine of a shell. CRIU mounts the volumes by their paths, and whoever may write a directory above one could have it mount
-// another: so the tree is looked at before it can run. It also gets those mounts of this host that no image has.
+// rebuilder is a reservation's engine. CRIU mounts volumes by path, so anyone who can write to a parent directory could
+// substitute another one. rebuilder therefore verifies the mounts before the tree runs. It also adds the host mounts
+// that are not in the images.
 type rebuilder struct {
 	*keeper.Client
 	h       *Host
@@ -57,13 +58,13 @@ func (r rebuilder) Restore(ctx context.Context, req engine.RestoreRequest) (engi
 	return hold, nil
 }
 
-// sees lists this host's mounts that a tree of that spec sees. Drover's own directories are as a tree without them has them.
+// sees lists the host mounts that are visible to a tree of that spec, excluding those in drover's own directories.
 func (h *Host) sees(s workload.Spec) ([]string, error) {
 	return sight.Mounts(s, h.cfg.dirs...)
 }
 
-// hasVolumes refuses a tree in whose mounts another directory stands for one of its volumes. What the tree has mounted over a volume, or
-// unmounted, is its own.
+// hasVolumes fails if another directory is mounted in place of one of the tree's volumes. It skips volumes that the
+// tree itself has unmounted or mounted over.
 func hasVolumes(pid int, all []volumes.Volume) error {
 	if len(all) == 0 {
 		return nil

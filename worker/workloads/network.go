@@ -16,10 +16,10 @@ import (
 // netKey is CRIU's name for a tree's network namespace, which drover makes on each host.
 const netKey = "drover-net"
 
-// hasNetNS says whether the workload has a network namespace of its own.
+// hasNetNS reports whether the workload has a network namespace of its own.
 func hasNetNS(s workload.Spec) bool { return s.Kind == workload.Run && s.Address != "" }
 
-// netns is where a workload's network namespace is bound, "" if it lives in the host's.
+// netns returns the path of a workload's network namespace, or "" if it uses the host's.
 func (h *Host) netns(s workload.Spec) string {
 	if !hasNetNS(s) {
 		return ""
@@ -27,8 +27,8 @@ func (h *Host) netns(s workload.Spec) string {
 	return filepath.Join(h.cfg.RunDir, "netns", s.Name)
 }
 
-// namesIn is the network namespace in which the workload's keeper answers name lookups, "" for none: in the host's it need not, and from a
-// network that is connected to nothing no question gets out.
+// namesIn returns the network namespace in which the keeper forwards DNS queries. It returns "" for the host's network,
+// which needs no forwarding, and for an isolated one, which must have none.
 func (h *Host) namesIn(s workload.Spec) string {
 	if s.Link == network.Nowhere {
 		return ""
@@ -36,14 +36,14 @@ func (h *Host) namesIn(s workload.Spec) string {
 	return h.netns(s)
 }
 
-// prefix is the spec's address; valid because the spec is.
+// prefix returns a validated spec's address.
 func prefix(s workload.Spec) netip.Prefix {
 	p, _ := netip.ParsePrefix(s.Address)
 	return p
 }
 
-// addressFree refuses a workload whose address this host or another machine in its network has already. An adopted tree may use one of this
-// host's own.
+// addressFree refuses a workload whose address this host or another machine in its network has already. An adopted tree
+// may use one of this host's own.
 func addressFree(ctx context.Context, s workload.Spec) error {
 	if !hasNetNS(s) || s.Link == network.Nowhere {
 		return nil
@@ -55,7 +55,7 @@ func addressFree(ctx context.Context, s workload.Spec) error {
 	return workload.AddressTaken(s, who)
 }
 
-// connect makes the workload's address, behind a fence if fenced. An address on the host itself is fenced before it is there.
+// connect sets up the workload's address, fenced if asked. In the host's network the fence is created first.
 func (h *Host) connect(ctx context.Context, s workload.Spec, fenced bool) error {
 	if s.Address == "" {
 		return nil
@@ -80,7 +80,7 @@ func (h *Host) connect(ctx context.Context, s workload.Spec, fenced bool) error 
 	return network.HoldAddress(ctx, s.Link, prefix(s))
 }
 
-// disconnect takes the address off this host, and the fence.
+// disconnect removes the address and its fence from this host.
 func (h *Host) disconnect(ctx context.Context, s workload.Spec) error {
 	if s.Address == "" {
 		return nil
@@ -93,8 +93,8 @@ func (h *Host) disconnect(ctx context.Context, s workload.Spec) error {
 	return errors.Join(network.DropAddress(ctx, addr), network.Unfence(ctx, "", addr))
 }
 
-// unlock removes the network lock that a dump of a tree in the host's network has left here. Others' locks stay: a namespace of
-// the tree's own goes as a whole.
+// unlock removes a dump's network lock from the host's network. For a tree with its own namespace it does nothing,
+// because that is deleted as a whole.
 func (h *Host) unlock(s workload.Spec, table string) error {
 	if hasNetNS(s) || table == "" {
 		return nil
@@ -104,7 +104,7 @@ func (h *Host) unlock(s workload.Spec, table string) error {
 		return errs.New(errs.Failed, "open nftables: %w", err)
 	}
 	t := &nftables.Table{Family: nftables.TableFamilyINet, Name: table}
-	c.AddTable(t) // so that deleting one that is gone is no error
+	c.AddTable(t) // so that deleting one that is gone is not an error
 	c.DelTable(t)
 	if err := c.Flush(); err != nil {
 		return errs.New(errs.Failed, "remove CRIU's network lock %s: %w", table, err)
@@ -119,11 +119,11 @@ func (h *Host) fence(ctx context.Context, s workload.Spec) error {
 	if err := network.Fence(ctx, h.netns(s), prefix(s).Addr()); err != nil {
 		return err
 	}
-	h.tasks.Go(func() { h.home(h.ctx, s) }) // the tree stands still: nobody waits for a route
+	h.tasks.Go(func() { h.home(h.ctx, s) }) // keep route changes out of the blackout
 	return nil
 }
 
-// home has this host reach a workload's own network as other hosts do. Its clients elsewhere do not depend on it.
+// home routes this host's own traffic to the workload's network namespace. Remote clients do not depend on it.
 func (h *Host) home(ctx context.Context, s workload.Spec) {
 	if !hasNetNS(s) || s.Link == network.Nowhere {
 		return
@@ -133,8 +133,8 @@ func (h *Host) home(ctx context.Context, s workload.Spec) {
 	}
 }
 
-// unfence shows the address and tells the neighbours and this host where it is. Then it clears away what the fence was
-// made of, which takes longer.
+// unfence opens the fence and announces the address to the neighbours and this host. It deletes the fence's rules last,
+// because that is slow.
 func (h *Host) unfence(ctx context.Context, s workload.Spec) error {
 	if s.Address == "" {
 		return nil
@@ -146,6 +146,6 @@ func (h *Host) unfence(ctx context.Context, s workload.Spec) error {
 	if err := network.Announce(ctx, ns, addr); err != nil {
 		return err
 	}
-	h.home(ctx, s) // not beside Unfence: a fence that is just being removed may look as if it stood
+	h.home(ctx, s) // not concurrently with Unfence: a half-removed fence may look closed
 	return network.Unfence(ctx, ns, addr)
 }

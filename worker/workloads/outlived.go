@@ -9,8 +9,9 @@ import (
 	"drover/worker/cgroup"
 )
 
-// Outlived fences a tree whose workload the record has given to another host, at epoch: this host was taken for dead. Its processes stand still and its
-// address is hidden, as of a tree that a migration has left stopped here. If it has ended, its service is stopped and disarmed. A tree at epoch or later is left alone, and so is one that is being moved.
+// Outlived fences a tree whose workload was given to another host at epoch, while this host was presumed dead. It
+// freezes the processes and blocks the address. If the tree has exited, its service is stopped and disarmed instead. A
+// tree at epoch or later, or in a migration, is left alone.
 func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch) error {
 	e, err := h.known(name)
 	if err != nil {
@@ -42,7 +43,7 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	if err := h.fence(ctx, r.Spec); err != nil {
 		return err
 	}
-	r.State, r.Migration, r.Role = workload.Fenced, "", "" // that which brought it here is over
+	r.State, r.Migration, r.Role = workload.Fenced, "", "" // the migration to this host is over
 	if err := h.put(e, r); err != nil {
 		return err
 	}
@@ -77,8 +78,8 @@ func (h *Host) Cede(ctx context.Context, name string) error {
 	return h.endSuccessor(ctx, e, r)
 }
 
-// endSuccessor stops the service of a tree that has ended, and keeps it from being started: the workload lives on another
-// host, and the service manager or a boot may have started a second copy.
+// endSuccessor stops the service of a tree that has ended, and keeps it from being started: the workload lives on
+// another host, and the service manager or a boot may have started a second copy.
 func (h *Host) endSuccessor(ctx context.Context, e *entry, r record) error {
 	if r.Service.Name == "" || r.Service.Disarmed && r.Service.Ends {
 		return nil

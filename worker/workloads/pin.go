@@ -25,7 +25,7 @@ func (h *Host) pin(ctx context.Context, e *entry) error {
 	return r.Service.Pin(ctx)
 }
 
-// Unprotected lets boots start the service of a workload again that lives here and gets no more restore points.
+// Unprotected lets boots start a local workload's service again, once it no longer gets restore points.
 func (h *Host) Unprotected(ctx context.Context, name string) error {
 	e, err := h.known(name)
 	if err != nil || !h.record(e).Service.Pinned {

@@ -17,16 +17,17 @@ import (
 	"drover/worker/volumes"
 )
 
-// place is what stands on the host for one tree. A record that lists something that is not there is harmless; the opposite
-// would leave it behind. So the record is saved first.
+// place lists a tree's host resources. It is saved before they are created: listing a missing resource is harmless, but
+// an unlisted one would leak.
 type place struct {
 	Cgroup string `json:"cgroup,omitempty"` // absolute
 	// Foreign says that the cgroup is an adopted tree's own, which drover did not make and does not remove.
 	Foreign bool             `json:"foreign,omitempty"`
 	Volumes []volumes.Volume `json:"volumes,omitempty"`
-	// Made are directories that drover made in the host's file system, outermost first; they go with the tree if they are empty.
+	// Made are directories that drover made in the host's file system, outermost first; they go with the tree if they
+	// are empty.
 	Made []string `json:"made,omitempty"`
-	// Points are directories that drover made in the tree's root to mount volumes at, as paths in that, outermost first.
+	// Points are the volume mount points that drover created, as paths in the tree's root, outermost first.
 	Points []string `json:"points,omitempty"`
 	// Root is the tree's own copy of its root file system, "" if it has none.
 	Root string `json:"root,omitempty"`
@@ -36,16 +37,16 @@ type place struct {
 	// directories that drover made for that, outermost first.
 	Covered []string `json:"covered,omitempty"`
 	Stubs   []string `json:"stubs,omitempty"`
-	// Container is nil unless the tree is one.
+	// Container is set if the tree is a container.
 	Container *container.Container `json:"container,omitempty"`
-	// Lock is the nftables table that a dump has left around the connections of a tree that stands still, "" if there is none.
+	// Lock is the nftables table with which a dump locked a stopped tree's connections, or "".
 	Lock string `json:"lock,omitempty"`
 }
 
 // endTime bounds the ending of keepers and cgroups.
 const endTime = 20 * time.Second
 
-// rootfs is the directory that becomes the tree's root, "" for a tree in its host's mount namespace.
+// rootfs returns the directory that becomes the tree's root, or "" for a tree in the host's mount namespace.
 func rootfs(s workload.Spec) string {
 	switch {
 	case s.Kind != workload.Run:
@@ -56,8 +57,8 @@ func rootfs(s workload.Spec) string {
 	return s.Rootfs
 }
 
-// plan returns the place that a spec needs on this host. It changes nothing. incoming says that its files come with a migration; before is the
-// place of the workload's last tree here.
+// plan returns the place that a spec needs on this host. It changes nothing. incoming says that its files come with a
+// migration; before is the place of the workload's last tree here.
 func (h *Host) plan(s workload.Spec, incoming bool, before place) (place, error) {
 	p := place{Cgroup: string(cgroup.For(h.mount, s.Name)), Root: before.Root}
 	if root := rootfs(s); root != "" && p.Root == "" {
@@ -71,8 +72,8 @@ func (h *Host) plan(s workload.Spec, incoming bool, before place) (place, error)
 	return p, err
 }
 
-// mayUse refuses a cgroup that has processes already: another worker on this machine may have a workload of that name, and undoing what is begun
-// here would end it.
+// mayUse refuses a cgroup that already has processes. They could belong to another worker's workload of the same name,
+// and a clean-up here would kill them.
 func (p place) mayUse() error {
 	if !cgroup.Group(p.Cgroup).Populated() {
 		return nil
@@ -81,8 +82,8 @@ func (p place) mayUse() error {
 		WithNext("see whose they are: cat %s/cgroup.procs; another worker on this machine may have a workload of that name", p.Cgroup)
 }
 
-// make makes what p lists: volumes, mount points, output files, the address, the cgroup, the keeper. Whatever fails, what has
-// been made is taken down again by the caller with tearDown.
+// make creates what p lists: volumes, mount points, output files, address, cgroup and keeper. After an error the caller
+// calls tearDown.
 func (h *Host) make(ctx context.Context, s workload.Spec, p *place, fenced bool) (*keeper.Client, error) {
 	if err := p.makeVolumes(s); err != nil {
 		return nil, err
@@ -108,8 +109,7 @@ func (h *Host) make(ctx context.Context, s workload.Spec, p *place, fenced bool)
 	return h.spawn(ctx, s, *p)
 }
 
-// spawn is the workload's keeper, started if there is none: one that lives is taken as it is, one that died is replaced by
-// another that watches the same tree.
+// spawn returns a client for the workload's keeper, starting one if none is alive. A replacement watches the same tree.
 func (h *Host) spawn(ctx context.Context, s workload.Spec, p place) (*keeper.Client, error) {
 	e := h.entry(s.Name)
 	e.spawning.Lock()
@@ -124,7 +124,7 @@ func (h *Host) spawn(ctx context.Context, s workload.Spec, p place) (*keeper.Cli
 	}, h.cfg.Binary)
 }
 
-// makeOutput makes the two files that the tree's streams go to. They are the command's user's to reopen through /dev/stdout.
+// makeOutput creates the stdout and stderr files. The command's user owns them, so that it can reopen /dev/stdout.
 func (h *Host) makeOutput(s workload.Spec) error {
 	dir := h.store.output(s.Name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -134,7 +134,7 @@ func (h *Host) makeOutput(s workload.Spec) error {
 	if err != nil {
 		return err
 	}
-	if s.User == "" { // an image may have chosen the user, whose files a restore has brought
+	if s.User == "" { // keep the owner: an image may have chosen the user
 		uid, gid = -1, -1
 	}
 	root, err := os.OpenRoot(dir)
@@ -156,8 +156,7 @@ func (h *Host) makeOutput(s workload.Spec) error {
 	return os.Chown(dir, uid, gid)
 }
 
-// makeRoot makes what is missing in a root that is the workload's and what the tree's own mounts take the place of: directories, and an empty
-// /etc/hosts.
+// makeRoot creates the mount points that a workload's root lacks: /proc, /dev and an empty /etc/hosts.
 func makeRoot(s workload.Spec) error {
 	if s.Rootfs == "" {
 		return nil
@@ -180,26 +179,26 @@ func makeRoot(s workload.Spec) error {
 	return nil
 }
 
-// fate is what becomes of a tree's files when what stood for it is taken down.
+// fate selects what tearDown does with a tree's files.
 type fate int
 
 const (
-	keepFiles  fate = iota // it ended: its output can still be read
-	dropOutput             // it is forgotten: volumes are the user's
-	moveAway               // it lives elsewhere, with its files: volumes that drover made or brought here go too
+	keepFiles  fate = iota // it exited: keep the output readable
+	dropOutput             // it is removed: volumes belong to the user and stay
+	moveAway               // it moved: also remove volumes that drover created or received
 )
 
-// tearDown removes what stands on the host for a tree, the tree itself first. Repeating it is no error.
+// tearDown kills a tree and then removes its host resources. Idempotent.
 func (h *Host) tearDown(ctx context.Context, s workload.Spec, p place, files fate) error {
 	ctx, cancel := context.WithTimeout(ctx, endTime)
 	defer cancel()
 	var all error
 	group := cgroup.Group(p.Cgroup)
-	dumped, lock := h.client(s.Name).Images(), h.client(s.Name).NetworkLock() // of a dump that nobody came to note
+	dumped, lock := h.client(s.Name).Images(), h.client(s.Name).NetworkLock() // from a dump that was never recorded
 	if p.Cgroup != "" {
 		all = errors.Join(all, keeper.KillTree(ctx, group, h.images(s.Name), dumped))
 	}
-	if p.Container != nil { // its keeper has no mount namespace that would take them along
+	if p.Container != nil { // its keeper has no mount namespace whose end would unmount them
 		all = errors.Join(all, tmpfs.Place{Pid: os.Getpid(), Dir: h.tmpfsDir(s.Name)}.Leave())
 	}
 	all = errors.Join(all, h.endKeeper(ctx, s.Name))
@@ -230,7 +229,8 @@ func (h *Host) tearDown(ctx context.Context, s workload.Spec, p place, files fat
 	return nil
 }
 
-// removeMade removes the directories that drover has made in the host's file system, if they are empty and nobody else's.
+// removeMade removes the directories that drover has made in the host's file system, if they are empty and nobody
+// else's.
 func (h *Host) removeMade(name string, p place) {
 	for _, dir := range slices.Backward(p.Made) {
 		if !h.mountsAt(name, dir) {
@@ -239,7 +239,8 @@ func (h *Host) removeMade(name string, p place) {
 	}
 }
 
-// endKeeper ends the workload's keeper and what fills in memory there, and removes its directory. A hold it still has ends with it: the tree is dead by now.
+// endKeeper ends the workload's keeper and filler, and removes their directory. It aborts any remaining hold, since the
+// tree is dead by now.
 func (h *Host) endKeeper(ctx context.Context, name string) error {
 	c := h.client(name)
 	if err := c.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {

@@ -16,7 +16,7 @@ import (
 	"drover/internal/workload"
 )
 
-// stopFiller stops what fills in a workload's memory, returns the workload's status once it says so, and lets the filler go on.
+// stopFiller stops a workload's filler, returns the status once it shows the stall, and resumes the filler.
 func (h *Host) stopFiller(ctx context.Context, name string) (workload.Status, error) {
 	commands, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {

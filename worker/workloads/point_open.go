@@ -10,8 +10,8 @@ import (
 	"drover/worker/points"
 )
 
-// decrypt has images return those of a restore point that is encrypted: in memory, in a file system that is mounted nowhere and goes when it is closed.
-// The tree's files and its memory are decrypted when they are read. A checkpoint that is plain stays as it is.
+// decrypt decrypts an encrypted restore point's images into a detached tmpfs, which images then returns and Close
+// frees. Files and memory are decrypted as they are read. It does nothing for a plain checkpoint.
 func (d *checkpointDir) decrypt(secret atrest.Secret) (err error) {
 	defer func() {
 		if err != nil {
@@ -42,7 +42,7 @@ func (d *checkpointDir) images() *checkpointDir {
 	return d
 }
 
-// unmounted makes a file system in memory that only this process can reach, and opens its directory under a name.
+// unmounted creates a detached tmpfs that only this process can reach, and returns its root as a file called name.
 func unmounted(name string) (dir *os.File, err error) {
 	defer func() {
 		if err != nil {

@@ -18,12 +18,12 @@ import (
 	"drover/worker/tree"
 )
 
-// pointImages are the images of a restore point, put together in memory for a restore. If this host can put the tree's memory in place while it runs,
-// they leave it out, and it comes from the point's file.
+// pointImages are a restore point's images, assembled on tmpfs. If this host can use a filler, they omit the memory,
+// which the filler reads from the point's file.
 type pointImages struct {
 	dir    *os.File
 	lazily bool
-	letGo  func() // of what fills
+	letGo  func() // detaches from the filler
 	h      *Host
 	name   string
 }
@@ -60,10 +60,10 @@ func (s *reservation) assemble(ctx context.Context, from *checkpointDir, m manif
 	return p, err
 }
 
-// through leads to an open directory, whose path may lead elsewhere by now.
+// through returns a path to an open directory that stays valid if it is renamed.
 func through(dir *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", dir.Fd()) }
 
-// fillFrom starts what will put the memory of a point in place.
+// fillFrom starts a filler for a restore point's memory.
 func (s *reservation) fillFrom(ctx context.Context, kept points.Kept, images string) (letGo func(), err error) {
 	none := func() {}
 	index, err := kept.Index(images)
@@ -79,7 +79,7 @@ func (s *reservation) fillFrom(ctx context.Context, kept points.Kept, images str
 	if err := errors.Join(lazy.WriteKey(file, kept.Key.Secret()), lazy.WriteIndex(file, index)); err != nil {
 		return none, err
 	}
-	pages, err := kept.OpenPages() // only for reading: what fills makes holes in what it may write
+	pages, err := kept.OpenPages() // read-only: the filler punches holes in a writable file
 	if err != nil {
 		return none, err
 	}
@@ -90,7 +90,7 @@ func (s *reservation) fillFrom(ctx context.Context, kept points.Kept, images str
 	return letGo, nil
 }
 
-// close removes the images. What fills goes on if the tree has been rebuilt.
+// close removes the images. The filler keeps running if the tree was restored.
 func (p *pointImages) close() {
 	p.letGo()
 	if p.dir != nil {
@@ -101,8 +101,8 @@ func (p *pointImages) close() {
 	}
 }
 
-// reach opens the network of a tree that was restored. The connections that it had in its restore point are closed; their
-// peers are told in the background.
+// reach opens the network of a tree that was restored. The connections that it had in its restore point are closed;
+// their peers are told in the background.
 func (h *Host) reach(ctx context.Context, r record) error {
 	err := h.unfence(ctx, r.Spec)
 	if err != nil || !r.Options.ClosedTCP || r.Spec.Link == network.Nowhere {
@@ -122,13 +122,13 @@ func (h *Host) reach(ctx context.Context, r record) error {
 	return nil
 }
 
-// Between two looks at what fills a tree that is held, and one that runs.
+// Intervals for polling the filler while the tree is held and while it runs.
 const (
 	lookHeld    = time.Millisecond
 	lookRunning = 50 * time.Millisecond
 )
 
-// vouched returns when what fills has vouched for all of the tree's memory: the tree may run.
+// vouched waits until the filler confirms that it has every page, so that the tree may run.
 func (s *reservation) vouched(ctx context.Context) error {
 	return s.awaitFilling(ctx, lookHeld, func(f tree.Filling, still time.Duration) (enough bool, err error) {
 		if still >= tree.StillFor {
@@ -138,11 +138,11 @@ func (s *reservation) vouched(ctx context.Context) error {
 	})
 }
 
-// hearsWithin is how long the engine may take to hear that the tree's memory is vouched for.
+// hearsWithin is how long the engine may take to receive the filler's confirmation.
 const hearsWithin = 10 * time.Second
 
-// commitVouched lets a tree run whose memory is vouched for. The engine hears of that by itself, maybe later than this
-// worker: until then it refuses with errs.Conflict, and changes nothing.
+// commitVouched releases a tree after the filler's confirmation. The engine may receive that later than the worker, and
+// until then refuses harmlessly with errs.Conflict, so this retries.
 func commitVouched(ctx context.Context, hold engine.Hold) error {
 	for begun := time.Now(); ; {
 		_, err := commit(ctx, hold)
@@ -157,7 +157,8 @@ func commitVouched(ctx context.Context, hold engine.Hold) error {
 	}
 }
 
-// awaitFilling returns when look says that it is enough, or fails, or all memory is in place. look is told for how long no page has come.
+// awaitFilling polls the filler until it finishes or fails, or look returns true or an error. look gets the time since
+// the last progress.
 func (s *reservation) awaitFilling(ctx context.Context, every time.Duration, look func(f tree.Filling, still time.Duration) (enough bool, err error)) error {
 	var still tree.Stillness
 	for {
@@ -181,7 +182,7 @@ func (s *reservation) awaitFilling(ctx context.Context, every time.Duration, loo
 	}
 }
 
-// filled returns when all memory of a tree is in place, or will not be.
+// filled waits until the filler has finished or failed.
 func (s *reservation) filled(ctx context.Context) error {
 	return s.awaitFilling(ctx, lookRunning, func(tree.Filling, time.Duration) (bool, error) { return false, nil })
 }
@@ -190,8 +191,8 @@ func standsStill(f tree.Filling, lasts time.Duration) string {
 	return fmt.Sprintf("its filler stands still: not one page in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
 }
 
-// watchFilling says so while what fills in the memory of a tree that runs stands still. It ends when all is in place. The tree is not killed for it,
-// as one that has moved is: no source could have it back, and the filler goes on once the disk with the restore point does.
+// watchFilling shows a stalled filler in the workload's status, until filling ends. Unlike in a migration the tree is
+// not killed: there is no source to reclaim, and the filler continues when the restore point's disk responds.
 func (h *Host) watchFilling(e *entry) {
 	ails := false
 	_ = (&reservation{h: h, e: e}).awaitFilling(h.ctx, lookRunning, func(f tree.Filling, still time.Duration) (bool, error) {
@@ -213,7 +214,7 @@ func (h *Host) watchFilling(e *entry) {
 	}
 }
 
-// Filled returns when all memory of a workload that was restored from a point is in place, or will not be: until then the point must stay as it is.
+// Filled waits until a restored workload's filler has finished or failed. Until then its restore point must not change.
 func (h *Host) Filled(name string) {
-	_ = (&reservation{h: h, e: h.entry(name)}).filled(h.ctx) // a tree whose memory does not come is killed by its keeper
+	_ = (&reservation{h: h, e: h.entry(name)}).filled(h.ctx) // the keeper kills the tree if the filler fails
 }

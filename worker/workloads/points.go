@@ -13,14 +13,15 @@ import (
 	"drover/worker/mounts"
 )
 
-// A volume is mounted at a directory in the tree's root. A tree that sees one file system alone (workload.Spec.SeesMounts) does not have what the host
-// has mounted below its root, as over /run: its mount points are made and removed in a copy of the root's mount that has nothing mounted below it.
-// Those in the tree's own /tmp and /run are made with these.
+// Each volume needs a mount point in the tree's root. Unless workload.Spec.SeesMounts, the tree does not see the host's
+// submounts, such as /run, so its mount points are created and removed in a bare clone of the root's mount. Those in
+// the tree's own /tmp and /run are created along with these.
 //
-// Two trees may have one root, and a mount point in common. Removing a directory takes off what is mounted at it in every mount namespace; so a mount
-// point stays until the last workload that has one there is removed.
+// Two trees may share a root and a mount point. Removing a directory detaches its mounts in every mount namespace, so a
+// mount point stays until the last workload that uses it is removed.
 
-// makeMountPoints makes the directories that the workload's volumes are mounted at, and notes those that drover has made.
+// makeMountPoints makes the directories that the workload's volumes are mounted at, and notes those that drover has
+// made.
 func (h *Host) makeMountPoints(s workload.Spec, p *place) error {
 	if len(p.Volumes) == 0 || s.Kind != workload.Run { // an adopted tree sees the host's own directories
 		return nil
@@ -49,7 +50,8 @@ func (h *Host) makeMountPoints(s workload.Spec, p *place) error {
 	return nil
 }
 
-// removeMountPoints removes the directories that were made for the workload's volumes, if they are empty and nobody else's.
+// removeMountPoints removes the directories that were made for the workload's volumes, if they are empty and nobody
+// else's.
 func (h *Host) removeMountPoints(s workload.Spec, p place) error {
 	if len(p.Points) == 0 {
 		return nil
@@ -76,7 +78,7 @@ func (h *Host) removeMountPoints(s workload.Spec, p place) error {
 	return nil
 }
 
-// openRoot opens the root of the workload's tree as the tree sees it, apart from what is its own.
+// openRoot opens the tree's root as the tree sees it, without its private mounts.
 func openRoot(s workload.Spec) (int, error) {
 	if s.SeesMounts() {
 		return unix.Open(rootfs(s), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -84,14 +86,15 @@ func openRoot(s workload.Spec) (int, error) {
 	return mounts.Bare(rootfs(s))
 }
 
-// mountsAt says whether a workload other than the named one has a mount point at a directory of this host, or below it.
+// mountsAt reports whether a workload other than the named one has a mount point at a directory of this host, or below
+// it.
 func (h *Host) mountsAt(name, dir string) bool {
 	return h.anyOther(name, func(r record) bool {
 		return slices.ContainsFunc(r.Spec.Volumes, func(v workload.Volume) bool { return mounts.Below(dir, filepath.Join(rootfs(r.Spec), v.Inside)) })
 	})
 }
 
-// madePoint says whether drover made a directory in the workload's root for another one's volume.
+// madePoint reports whether drover made a directory in the workload's root for another one's volume.
 func (h *Host) madePoint(s workload.Spec, dir string) bool {
 	return h.anyOther(s.Name, func(r record) bool {
 		return rootfs(r.Spec) == rootfs(s) &&
@@ -99,7 +102,7 @@ func (h *Host) madePoint(s workload.Spec, dir string) bool {
 	})
 }
 
-// near are the Hosts of one worker, whose trees may have one root: its own, and those of its drills.
+// near groups one worker's Host with those of its drills, because their trees may share a root.
 type near struct {
 	points sync.Mutex // is held while mount points are made or removed
 	mu     sync.Mutex
@@ -118,7 +121,7 @@ func (n *near) leave(h *Host) {
 	n.all = slices.DeleteFunc(n.all, func(other *Host) bool { return other == h })
 }
 
-// anyOther says whether f is true of a workload other than the named one.
+// anyOther reports whether f is true of a workload other than the named one.
 func (h *Host) anyOther(name string, f func(record) bool) bool {
 	h.near.mu.Lock()
 	defer h.near.mu.Unlock()
@@ -153,7 +156,7 @@ func makeIn(root int, path string) (made bool, err error) {
 	return true, unix.Mkdirat(parent, filepath.Base(path), 0o755)
 }
 
-// openIn opens a directory in a root, whose links are the root's own.
+// openIn opens a directory in root, resolving links inside that root.
 func openIn(root int, path string) (int, error) {
 	return unix.Openat2(root, path, &unix.OpenHow{
 		Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS,

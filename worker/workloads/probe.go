@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	askEvery = 50 * time.Millisecond // a probe that has not passed is asked again after that
-	askOnce  = 5 * time.Second       // for one answer
-	mostSaid = 1000                  // bytes that are kept of what a probe says
+	askEvery = 50 * time.Millisecond // pause before retrying a probe
+	askOnce  = 5 * time.Second       // timeout of one attempt
+	mostSaid = 1000                  // bytes of a probe's output that are kept
 )
 
-// Probe asks a workload that runs here whether it works, from its own place.
+// Probe runs probes against a local workload, from inside its namespaces.
 func (h *Host) Probe(ctx context.Context, name string, req workerapi.ProbeRequest) (report workerapi.ProbeReport, err error) {
 	for _, p := range req.Probes {
 		if err := p.Check(); err != nil {
@@ -46,12 +46,12 @@ func (h *Host) Probe(ctx context.Context, name string, req workerapi.ProbeReques
 	return report, nil
 }
 
-// dead says whether a tree in that state cannot answer any more.
+// dead reports whether a tree in that state cannot answer any more.
 func dead(s workload.State) bool {
 	return s == workload.Exited || s == workload.Lost || s == workload.Stopped || s == workload.Fenced
 }
 
-// ask asks a tree probes until each has passed.
+// ask retries each probe until it passes or time runs out.
 func (h *Host) ask(ctx context.Context, st workload.Status, req workerapi.ProbeRequest, began time.Time) (all []workerapi.ProbeResult, err error) {
 	within := req.Within
 	if within <= 0 {
@@ -65,7 +65,7 @@ func (h *Host) ask(ctx context.Context, st workload.Status, req workerapi.ProbeR
 		for !r.Passed && ctx.Err() == nil {
 			said, err := h.askOnce(ctx, st, p)
 			r.Passed = err == nil
-			if r.Passed || r.Said == "" || ctx.Err() == nil && time.Now().Before(deadline) { // a question that the deadline cut off does not say why
+			if r.Passed || r.Said == "" || ctx.Err() == nil && time.Now().Before(deadline) { // keep the earlier output if the deadline cut this attempt short
 				r.Said = said
 			}
 			if r.Passed {
@@ -109,7 +109,7 @@ func addressOf(s workload.Spec) (netip.Addr, error) {
 	return own.Addr(), err
 }
 
-// askOnce asks a probe once. It returns the end of what it said, with an error why it has not passed.
+// askOnce runs a probe once. It returns the end of its output, and an error if it failed.
 func (h *Host) askOnce(ctx context.Context, st workload.Status, p workerapi.Probe) (said string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askOnce)
 	defer cancel()

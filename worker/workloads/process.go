@@ -10,7 +10,7 @@ import (
 	"drover/worker/stat"
 )
 
-// processes are those of a host by pid.
+// processes maps a host's pids to their processes.
 type processes map[int]stat.Process
 
 // readProcesses reads all of /proc. Those that end meanwhile are left out.

@@ -56,7 +56,7 @@ func (l *lent) Supply(ctx context.Context, w workerapi.Wanted) (err error) {
 		s.close()
 		return errs.New(errs.KindOf(err), "take the programs of workload %s along: %w", l.e.name, err)
 	}
-	l.mirror() // from here on the entry is this migration's
+	l.mirror() // assigns the entry's file-copy state to this migration
 	l.h.mu.Lock()
 	defer l.h.mu.Unlock()
 	l.e.supplied = s
@@ -69,8 +69,8 @@ func (l *lent) supplied() supplied {
 	return l.e.supplied
 }
 
-// refreshPrograms makes the copies of a tree's programs ready for a checkpoint or a restore point, and returns what
-// its dump is to be told. A tree that moves has Supply for that.
+// refreshPrograms updates the copies of a tree's programs for a checkpoint or restore point, and returns the dump's
+// external mounts. Migrations use Supply instead.
 func (h *Host) refreshPrograms(ctx context.Context, r record) ([]string, error) {
 	output := h.store.output(r.Spec.Name)
 	if r.State != workload.Running && r.State != workload.Stopped || !programs.HasStore(output) || gonePid(r.Pid) {
@@ -109,8 +109,8 @@ func (h *Host) planIncoming(ctx context.Context, inv workerapi.Inventory) (p pla
 	return p, err
 }
 
-// awaitPrograms makes the mount points for the programs that come with a migration. used are the host's mounts that
-// the tree has: CRIU would not find a mount point in another one.
+// awaitPrograms creates mount points for incoming programs. used lists the host mounts that the tree has; CRIU would
+// not find a mount point in any other.
 func (h *Host) awaitPrograms(r *record, used []string) error {
 	if r.Place.Wanted == nil {
 		return nil
@@ -125,8 +125,8 @@ func (h *Host) awaitPrograms(r *record, used []string) error {
 	}))
 }
 
-// makeStubs makes mount points for copies where this host has no files, and notes which paths can be covered. As those
-// of volumes, stubs stay until the last tree that needs them has gone.
+// makeStubs creates mount points for copied programs that this host lacks, and records which paths can be covered. A
+// stub stays until the last tree that needs it is gone.
 func (h *Host) makeStubs(r *record, paths []string) error {
 	if r.Place.Root != "" || len(paths) == 0 { // a root brings its mount points
 		r.Place.Covered = paths
@@ -157,14 +157,14 @@ func (h *Host) makeStubs(r *record, paths []string) error {
 	return nil
 }
 
-// needsStub says whether another tree with the same root has a stub at that path.
+// needsStub reports whether another tree with the same root has a stub at that path.
 func (h *Host) needsStub(s workload.Spec, at string) bool {
 	return h.anyOther(s.Name, func(r record) bool {
 		return (r.alive() || r.State == reserved) && rootfs(r.Spec) == rootfs(s) && slices.Contains(r.Place.Stubs, at)
 	})
 }
 
-// removeStubs removes those of a tree that has ended or left.
+// removeStubs removes the stubs of a tree that has exited or moved away.
 func (h *Host) removeStubs(s workload.Spec, p place) {
 	if len(p.Stubs) == 0 {
 		return
@@ -177,7 +177,7 @@ func (h *Host) removeStubs(s workload.Spec, p place) {
 	h.mu.Unlock()
 	root, err := openRoot(s)
 	if err != nil {
-		return // they went with it
+		return // the root is gone, and the stubs with it
 	}
 	defer unix.Close(root)
 	for _, at := range slices.Backward(p.Stubs) {
@@ -187,7 +187,7 @@ func (h *Host) removeStubs(s workload.Spec, p place) {
 	}
 }
 
-// withPrograms has a migration's restore take the copies that have come, once its images are complete.
+// withPrograms makes a migration's restore use the received program copies, once its images are complete.
 func (r rebuilder) withPrograms(req engine.RestoreRequest) engine.RestoreRequest {
 	ready, output := req.AtReady, r.h.store.output(r.spec.Name)
 	if ready == nil || r.place.Wanted == nil {
@@ -207,7 +207,7 @@ func (r rebuilder) withPrograms(req engine.RestoreRequest) engine.RestoreRequest
 	return req
 }
 
-// rebindCheckpoint has the images of a checkpoint name the tree's copies: once sealed, they cannot be changed.
+// rebindCheckpoint points a checkpoint's images at the program copies. That must happen before sealing.
 func (h *Host) rebindCheckpoint(r record, images *os.File) error {
 	output := h.store.output(r.Spec.Name)
 	plan, err := programs.ReadPlan(output)
@@ -217,7 +217,7 @@ func (h *Host) rebindCheckpoint(r record, images *os.File) error {
 	return plan.Rebind(through(images), output, plan.Paths())
 }
 
-// restorePrograms has the restore of a checkpoint or a restore point take the copies that are in it.
+// restorePrograms makes a restore use the program copies in its checkpoint or restore point.
 func (h *Host) restorePrograms(r *record, m manifest, req *engine.RestoreRequest) error {
 	if len(m.Copies) == 0 { // the output is not the checkpoint's
 		return nil

@@ -23,7 +23,7 @@ import (
 // maxPath bounds a carried path, as the kernel's PATH_MAX does.
 const maxPath = 4095
 
-// Receive writes one carried file, whole or not at all. No path and no link leads out of its volume: os.Root sees to that.
+// Receive writes one file atomically. os.Root keeps paths and links inside the volume.
 func (s *reservation) Receive(ctx context.Context, f tree.CarriedFile, data io.Reader) error {
 	if !filepath.IsLocal(f.Path) || len(f.Path) > maxPath || filepath.Clean(f.Path) != f.Path {
 		return errs.New(errs.Invalid, "carried file %q is not a path below its volume", f.Path)
@@ -46,7 +46,7 @@ func (s *reservation) Receive(ctx context.Context, f tree.CarriedFile, data io.R
 	return nil
 }
 
-// Sync implements tree.Shell.
+// Sync implements tree.Reservation.
 func (s *reservation) Sync(ctx context.Context) error {
 	if s.rec.Place.Container != nil {
 		if err := s.syncContainer(ctx); err != nil {
@@ -54,7 +54,7 @@ func (s *reservation) Sync(ctx context.Context) error {
 		}
 	}
 	var all []volumes.Volume
-	if s.rec.Spec.Kind == workload.Run { // an adopted tree writes where it did
+	if s.rec.Spec.Kind == workload.Run { // an adopted tree has no output directory
 		all = append(all, volumes.Volume{Volume: workload.Volume{Host: s.h.store.output(s.e.name)}})
 	}
 	for _, v := range s.rec.Place.Volumes {
@@ -128,7 +128,7 @@ func receiveDir(root *os.Root, f tree.CarriedFile) error {
 	return replaceBy(root, f.Path, func() error { return root.Mkdir(f.Path, 0o700) })
 }
 
-// replaceBy removes what stands at path and calls make.
+// replaceBy removes path and calls make.
 func replaceBy(root *os.Root, path string, make func() error) error {
 	if err := root.RemoveAll(path); err != nil {
 		return err
@@ -199,7 +199,8 @@ func copySparse(out io.WriteSeeker, r io.Reader) (n int64, err error) {
 
 var zeroBlock [4 << 10]byte
 
-// dress gives what stands at path the owner, mode and time of f. The owner comes first: changing it clears set-id bits.
+// setAttributes gives path the owner, mode and time of f. The owner comes first, because changing it clears set-id
+// bits.
 func setAttributes(root *os.Root, path string, f tree.CarriedFile) error {
 	if err := root.Lchown(path, f.UID, f.GID); err != nil {
 		return err
@@ -218,7 +219,7 @@ func setAttributes(root *os.Root, path string, f tree.CarriedFile) error {
 	})
 }
 
-// keptSetID says whether the kernel gave path the set-id bits of the mode: it leaves one out, without an error, for who may not set it.
+// keptSetID checks that path has the mode's set-id bits. The kernel silently drops those that the caller may not set.
 func keptSetID(root *os.Root, path string, mode uint32) error {
 	want := permissions(mode) & (fs.ModeSetuid | fs.ModeSetgid)
 	if want == 0 {

@@ -18,10 +18,10 @@ import (
 // States of a record that no status shows.
 const (
 	gone     workload.State = "gone"     // only the epoch is remembered
-	reserved workload.State = "reserved" // a place for a tree that comes
+	reserved workload.State = "reserved" // a reservation for an incoming tree
 )
 
-// record is what is remembered of a workload over the worker's restarts and the host's.
+// record is a workload's stored state. It survives worker restarts and reboots.
 type record struct {
 	Format int `json:"format,omitempty"` // recordFormat; 0 is the first release's
 
@@ -31,24 +31,25 @@ type record struct {
 	Boot  string          `json:"boot"` // the kernel's boot id when the tree lived
 
 	Pid   int    `json:"pid,omitempty"`
-	Birth uint64 `json:"birth,omitempty"` // as keeper.Birth: tells the root from a later process of its pid
+	Birth uint64 `json:"birth,omitempty"` // keeper.Birth; detects pid reuse
 	Place place  `json:"place"`
 	// Service is the service of this host that the workload was adopted from.
 	Service service `json:"service,omitzero"`
 
 	Migration migration.ID   `json:"migration,omitempty"`
 	Role      migration.Role `json:"role,omitempty"`
-	// Options are what the tree was dumped with, where it comes from: its restore wants the same.
+	// Options are the options of the tree's dump, which its restore must match.
 	Options engine.Options `json:"options,omitzero"`
-	// Restoring is what a restore takes back if it does not come to its end; nil for any other record.
+	// Restoring is what to undo if the restore in progress does not finish. It is nil otherwise.
 	Restoring *restoring `json:"restoring,omitempty"`
-	// Notes say which settings the tree lost when it was adopted or restored, for whoever asked for that.
+	// Notes tell the user which settings the tree lost when it was adopted or restored.
 	Notes []string `json:"-"`
 	// Before is the state that a lent tree returns to.
 	Before workload.State `json:"before,omitempty"`
-	// Added is how many of a lent tree's volumes, the last ones, were found for this migration.
+	// Added is the number of trailing volumes that were discovered for this migration.
 	Added int `json:"added,omitempty"`
-	// KeepStopped are those that were stopped before the tree was, in its own pid namespace: continuing it leaves them so.
+	// KeepStopped lists the pids, in the tree's namespace, that were already stopped. They stay stopped when the tree
+	// continues.
 	KeepStopped []int `json:"keep_stopped,omitempty"`
 	// OutputHeld says that its network namespace may have the rules of worker/plug.
 	OutputHeld bool `json:"output_held,omitempty"`
@@ -58,14 +59,14 @@ type record struct {
 	Signal    int       `json:"signal,omitempty"`
 	Started   time.Time `json:"started,omitzero"`
 	Exited    time.Time `json:"exited,omitzero"`
-	// Uncleared: what stood for a tree that ended by itself may be there yet. Once it is not, the tree's address may be somebody else's.
+	// Uncleared is true while an exited tree's host resources may still exist. Afterwards its address may be reused.
 	Uncleared bool `json:"uncleared,omitempty"`
 }
 
 // recordFormat is the format of records that this release writes. docs/compatibility.md lists the formats.
 const recordFormat = 2
 
-// alive says whether there is a tree, running or not.
+// alive reports whether there is a tree, running or not.
 func (r record) alive() bool {
 	switch r.State {
 	case workload.Starting, workload.Running, workload.Stopped, workload.Migrating, workload.HeldState, workload.Fenced:
@@ -74,7 +75,7 @@ func (r record) alive() bool {
 	return false
 }
 
-// gone returns what is remembered of r's workload when nothing of it is left here. A service that was disarmed stays so.
+// gone returns the record that remains when r's workload has left this host. A disarmed service stays disarmed.
 func (r record) gone(epoch migration.Epoch) record {
 	left := record{Spec: workload.Spec{Name: r.Spec.Name}, Epoch: epoch, State: gone}
 	if (r.Service.Disarmed || r.Service.Pinned) && (r.Place.Container == nil || r.Service.Unit != "" || r.Service.Returns) { // else it was removed
@@ -83,17 +84,17 @@ func (r record) gone(epoch migration.Epoch) record {
 	return left
 }
 
-// store keeps records as one file a workload.
+// store keeps one record file per workload.
 type store struct{ dir string }
 
-// home is a workload's directory: its record, its output.
+// home returns the directory of a workload's record and output.
 func (s store) home(name string) string { return filepath.Join(s.dir, "workloads", name) }
 func (s store) output(name string) string {
 	return filepath.Join(s.home(name), "output")
 }
 func (s store) file(name string) string { return filepath.Join(s.home(name), "record.json") }
 
-// save returns when the record is on the disk. A reader sees the old one or the new one, also after a power cut.
+// save replaces the record atomically and durably.
 func (s store) save(r record) error {
 	r.Format = recordFormat
 	b, err := json.MarshalIndent(r, "", " ")
@@ -122,7 +123,7 @@ func (s store) load() ([]record, error) {
 	for _, e := range entries {
 		b, err := os.ReadFile(s.file(e.Name()))
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // made, and not yet written when the host went down: nothing was started
+			continue // the host crashed before the first save, so nothing was started
 		}
 		var r record
 		if err == nil {
@@ -140,7 +141,7 @@ func (s store) load() ([]record, error) {
 	return all, nil
 }
 
-// bootID is the kernel's boot id.
+// bootID returns the kernel's boot id.
 func bootID() string {
 	b, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if len(b) < 36 {

@@ -19,7 +19,7 @@ import (
 	"drover/worker/tree"
 )
 
-// shell is the place for a tree that comes with a migration, on the target.
+// reservation implements tree.Reservation.
 type reservation struct {
 	h      *Host
 	e      *entry
@@ -29,13 +29,13 @@ type reservation struct {
 	opts   engine.Options
 	hold   engine.Hold
 	files  sync.Mutex // is held while files are written here
-	// inMemory is how many bytes of files have come that stay in memory.
+	// inMemory is the size of the received tmpfs files, in bytes.
 	inMemory atomic.Int64
-	keeper   atomic.Int64 // its process, once it was asked
+	keeper   atomic.Int64 // the keeper's pid, fetched on demand
 	importer *importer    // nil unless it is for a container
 }
 
-// Reserve makes the place a tree will be restored into. What is remembered of an ended workload of that name goes.
+// Reserve implements tree.Host. It first removes an exited workload of the same name.
 func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (tree.Reservation, error) {
 	if err := errors.Join(inv.Spec.Validate(), id.Valid()); err != nil {
 		return nil, err
@@ -78,7 +78,7 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 }
 
 func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (*reservation, error) {
-	old.Service.Returns = false // the workload comes first
+	old.Service.Returns = false // the service stays disarmed for the incoming tree
 	p, err := h.planIncoming(ctx, inv)
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.
 	if err := h.receiveVolumes(&r, func() error { return h.put(e, r) }); err != nil {
 		return nil, err
 	}
-	if err := h.put(e, r); err != nil { // which directories are drover's is known before anything is in them
+	if err := h.put(e, r); err != nil { // record drover's directories before filling them
 		return nil, err
 	}
 	if _, err := h.make(ctx, r.Spec, &r.Place, true); err != nil {
@@ -126,7 +126,7 @@ func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.
 	if err := h.awaitPrograms(&r, inv.Mounts); err != nil {
 		return nil, err
 	}
-	h.prepareLimits(r, inv.Settings.Limits) // or the frozen tree would wait for it
+	h.prepareLimits(r, inv.Settings.Limits) // now, to keep it out of the blackout
 	if err := h.makeImages(e.name); err != nil {
 		return nil, err
 	}
@@ -156,7 +156,7 @@ func (h *Host) reservationOf(ctx context.Context, e *entry, r record) (*reservat
 	return s, nil
 }
 
-// restoreOptions map the dump's external mounts to this host's directories.
+// restoreOptions maps the dump's external mounts to this host's directories.
 func (h *Host) restoreOptions(r record) engine.Options {
 	opts := withSafe(r.Options)
 	opts.External, opts.Root = nil, ""
@@ -193,7 +193,7 @@ func (s *reservation) Inherit() map[string]string {
 	return nil
 }
 
-// Accept makes the tree this host's workload. The verdict that released it brought the epoch.
+// Accept implements tree.Reservation. epoch is that of the verdict.
 func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch, stopped bool) error {
 	done, err := s.e.take(ctx)
 	if err != nil {
@@ -224,7 +224,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 			r.KeepStopped = nil
 		}
 	}
-	// The tree is out of reach until this is done: the disk can wait. Whoever crashes in between repeats it all.
+	// Unfence before saving, because the tree is unreachable until then. After a crash both are repeated.
 	if err := s.h.unfence(ctx, r.Spec); err != nil {
 		return err
 	}
@@ -245,7 +245,7 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 	return nil
 }
 
-// Alive says whether the accepted tree's root still runs.
+// Alive reports whether the accepted tree's root still runs.
 func (s *reservation) Alive() (alive bool, code *int, signal int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -271,7 +271,7 @@ func (s *reservation) Alive() (alive bool, code *int, signal int) {
 	return sameProcess(r.Pid, r.Birth) && !gonePid(r.Pid), nil, 0
 }
 
-// Discard removes the place with whatever is in it, accepted or not. Repeating it is no error.
+// Discard removes the reservation and its tree, even an accepted one. Idempotent.
 func (s *reservation) Discard(ctx context.Context) error {
 	s.files.Lock()
 	defer s.files.Unlock()
@@ -284,7 +284,7 @@ func (s *reservation) Discard(ctx context.Context) error {
 	if r.Migration != s.id || r.Role != migration.Target {
 		return nil
 	}
-	// From here on nobody takes the tree's end for news.
+	// From here on, the tree's death is not reported as a workload's exit.
 	r.State = reserved
 	if err := s.h.put(s.e, r); err != nil {
 		return err
@@ -311,7 +311,7 @@ func (h *Host) Vacate(ctx context.Context, id migration.ID) error {
 	return h.forget(ctx, e, r, moveAway)
 }
 
-// Fills implements tree.Shell.
+// Fills implements tree.Reservation.
 func (s *reservation) Fills(ctx context.Context) error {
 	f, err := s.Engine().Probe(ctx)
 	if err == nil && !f.LazyPages {
@@ -320,12 +320,12 @@ func (s *reservation) Fills(ctx context.Context) error {
 	return err
 }
 
-// Fill implements tree.Shell.
+// Fill implements tree.Reservation.
 func (s *reservation) Fill(ctx context.Context, memory lazy.Files, eager bool) (letGo func(), err error) {
 	return keeper.StartFiller(ctx, s.h.keeperDir(s.e.name), s.Images(), s.Cgroup(), memory, eager, s.h.cfg.Binary)
 }
 
-// Filling implements tree.Shell.
+// Filling implements tree.Reservation.
 func (s *reservation) Filling() (tree.Filling, error) {
 	f, err := keeper.ReadFilling(s.h.keeperDir(s.e.name))
 	return tree.Filling{Done: f.Done, All: f.All, Over: f.Over, Took: f.Took, Beats: f.Beats}, err

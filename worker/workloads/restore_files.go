@@ -19,12 +19,13 @@ import (
 	"drover/worker/volumes"
 )
 
-// A restore puts a checkpoint's files into the workload's directories. What stands there is set aside first, as for a tree that moves here. If the restore
-// fails or its worker dies, all of that is undone: the record says what is set aside before anything is renamed.
+// A restore copies a checkpoint's files into the workload's directories, after setting their content aside as a
+// migration does. If the restore fails or its worker dies, all of that is undone. The record lists what is set aside
+// before anything is renamed.
 
-// restoring is what a restore undoes if it does not come to its end.
+// restoring is what to undo if a restore does not finish.
 type restoring struct {
-	Before record     `json:"before"` // what was known of the workload
+	Before record     `json:"before"` // the workload's previous record
 	Files  []replaced `json:"files,omitempty"`
 }
 
@@ -34,7 +35,8 @@ type replaced struct {
 	volumes.Volume
 }
 
-// bringFiles puts the files of a checkpoint in place. Directories that hold the same files already are left as they are.
+// bringFiles puts the files of a checkpoint in place. Directories that hold the same files already are left as they
+// are.
 func (h *Host) bringFiles(ctx context.Context, r *record, u *undo, from *checkpointDir, m manifest) error {
 	files, err := h.planFiles(ctx, *r, from, m)
 	if err != nil || len(files) == 0 {
@@ -57,14 +59,14 @@ func (h *Host) bringFiles(ctx context.Context, r *record, u *undo, from *checkpo
 			r.Place.Volumes[f.Number] = f.after(r.Place.Volumes[f.Number])
 		}
 	}
-	if err := save(); err != nil { // which directories are drover's is known before anything is in them
+	if err := save(); err != nil { // record drover's directories before filling them
 		return err
 	}
 	return copyBack(ctx, from, files)
 }
 
-// after returns what the record says of a volume once the checkpoint's files are in it; was is what it said before. If the workload leaves, what the
-// host had before the workload came goes back, not what the workload itself has written.
+// after returns a volume's record once it holds the checkpoint's files; was is its previous record. It keeps the
+// original SetAside, so that the host gets its own files back when the workload leaves, not the workload's older ones.
 func (f replaced) after(was volumes.Volume) volumes.Volume {
 	v := f.Volume
 	if was.Brought && was.Within == v.Within {
@@ -79,7 +81,7 @@ func (h *Host) planFiles(ctx context.Context, r record, from *checkpointDir, m m
 		return nil, err
 	}
 	nested := slices.ContainsFunc(r.Spec.Volumes, func(v workload.Volume) bool { return volumes.IsInner(v, r.Spec.Volumes) })
-	disks := map[uint64]int64{} // what they have free, less what is to come
+	disks := map[uint64]int64{} // free bytes per device, minus planned copies
 	for _, c := range m.Copies {
 		alone := !nested || c.Volume == outputVolume // else it may be set aside with another one
 		if alone && h.hasCopied(ctx, r, from, c) {
@@ -114,7 +116,7 @@ func (h *Host) planFiles(ctx context.Context, r record, from *checkpointDir, m m
 	return files, nil
 }
 
-// takeRoom takes what a directory needs from what its disk has free, and refuses if that is not enough.
+// takeRoom subtracts need from the free space of dir's disk, and fails if there is too little.
 func takeRoom(disks map[uint64]int64, dir string, need int64) error {
 	for !isThere(dir) {
 		dir = filepath.Dir(dir)
@@ -138,9 +140,10 @@ func takeRoom(disks map[uint64]int64, dir string, need int64) error {
 	return nil
 }
 
-// hasCopied says whether a workload's directory holds the very files that the checkpoint has of it. One that cannot be read does not.
+// hasCopied reports whether a workload's directory already matches the checkpoint's copy. It returns false on any
+// error.
 func (h *Host) hasCopied(ctx context.Context, r record, from *checkpointDir, c fileCopy) bool {
-	if c.SHA256 == "" { // a restore point's: to read both sides through takes longer than to copy
+	if c.SHA256 == "" { // a restore point: comparing would be slower than copying
 		return false
 	}
 	now, err := h.filesOf(r, c.Volume)
@@ -185,7 +188,8 @@ func copyBack(ctx context.Context, from *checkpointDir, files []replaced) error 
 	})
 }
 
-// takeFilesBack removes the files that a restore has brought, and puts back what it has set aside. The tree must be dead. It may be repeated.
+// takeFilesBack removes the files that a restore has brought, and puts back what it has set aside. The tree must be
+// dead. It may be repeated.
 func (h *Host) takeFilesBack(r record) (all error) {
 	for _, f := range slices.Backward(r.Restoring.Files) {
 		all = errors.Join(all, f.PutBack())
@@ -198,7 +202,7 @@ func (h *Host) takeFilesBack(r record) (all error) {
 func (h *Host) undoRestore(ctx context.Context, e *entry, r record) error {
 	s := r.Spec
 	if r.Boot != h.boot {
-		s.Address = "" // it went with the boot, and may be somebody else's
+		s.Address = "" // released by the reboot, and possibly reused
 	}
 	if err := errors.Join(h.tearDown(ctx, s, r.Place, keepFiles), h.takeFilesBack(r)); err != nil {
 		return errs.New(errs.KindOf(err), "undo the restore of workload %s: %w", e.name, err)
@@ -207,7 +211,7 @@ func (h *Host) undoRestore(ctx context.Context, e *entry, r record) error {
 	return h.put(e, r.Restoring.Before)
 }
 
-// notes says where a restore has set aside what.
+// notes tells the user what the restore set aside, and where.
 func (r *restoring) notes() (all []string) {
 	if r == nil {
 		return nil

@@ -18,9 +18,9 @@ import (
 	"drover/worker/volumes"
 )
 
-// A tree has a root of its own (place.Root) if it was started from an image, or has moved with its
-// --rootfs. From then on the root is carried as a volume is. When the tree moves away its root goes into the root
-// cache, where the next one that comes with that --rootfs finds most of its files.
+// A tree has its own root (place.Root) if it was started from an image or has moved with its --rootfs. That root is
+// then copied like a volume. When the tree moves away, the root goes into the root cache, where the next incoming tree
+// with that --rootfs finds most of its files.
 
 const (
 	// rootVolume is the root's number among a tree's volumes.
@@ -47,7 +47,7 @@ func (p place) rooted(s workload.Spec) workload.Spec {
 	return s
 }
 
-// awaitsRoot says whether the tree's root is filled by a migration, mount points and all.
+// awaitsRoot reports whether the tree's root is filled by a migration, mount points and all.
 func (p place) awaitsRoot() bool { return p.Wanted != nil && p.Wanted.Root }
 
 // prepareRoot makes what the tree's mounts need in its root, or the empty directory that the root comes into.
@@ -64,7 +64,7 @@ func (h *Host) prepareRoot(s workload.Spec, p *place) error {
 	return makeRoot(p.rooted(s))
 }
 
-// unpackImage makes r's own root of an image. It returns the spec that the tree is started by.
+// unpackImage unpacks an image into r's own root, and returns the spec completed from the image's configuration.
 func (h *Host) unpackImage(ctx context.Context, r record, from oci.Source) (workload.Spec, error) {
 	s := r.Spec
 	if err := os.Mkdir(r.Place.Root, 0o700); err != nil {
@@ -87,7 +87,7 @@ func rootFiles(dir *os.File) mirror.Volume {
 	return mirror.Volume{Number: rootVolume, Dir: dir, Skip: nothing, About: mirror.Root}
 }
 
-// withSupplied changes the list of a tree's carried directories by what its target wants.
+// withSupplied adjusts the directories to copy to what the target wants.
 func (l *lent) withSupplied(all []mirror.Volume) ([]mirror.Volume, error) {
 	s := l.supplied()
 	for i := range all {
@@ -105,8 +105,8 @@ func (l *lent) withSupplied(all []mirror.Volume) ([]mirror.Volume, error) {
 	return all, s.programs.Check()
 }
 
-// similarRoot opens a directory of this host that is likely to have the files of a root that comes; nil if there is
-// none. Only blocks with the same content are taken from it.
+// similarRoot opens a local directory that probably resembles an incoming root, or returns nil. Only blocks with
+// identical content are reused.
 func (h *Host) similarRoot(s workload.Spec) *os.File {
 	dirs := []string{h.store.cachedRoot(s)}
 	h.any(s.Name, func(r record) bool {
@@ -130,8 +130,8 @@ func (h *Host) cacheRoot(r record) {
 	}
 }
 
-// retireRoot puts the root of a tree that has ended into the cache, under the workload's name: what the tree wrote there
-// is in no --rootfs. A root that was unpacked here goes with its workload.
+// retireRoot moves an exited tree's root into the cache under the workload's name, because the tree's writes exist
+// nowhere else. A root that was unpacked here is removed with its workload instead.
 func (h *Host) retireRoot(r record) error {
 	if _, image := oci.Find(r.Spec.Rootfs); image && !r.Place.awaitsRoot() || r.Started.IsZero() || h.isDrill() {
 		return nil
@@ -142,7 +142,7 @@ func (h *Host) retireRoot(r record) error {
 	return nil
 }
 
-// moveRoot gives r's own root a name in the cache, in the place of an earlier one.
+// moveRoot renames r's own root to the cache path to, replacing any earlier one.
 func (h *Host) moveRoot(r record, to string) error {
 	if files, _ := os.ReadDir(r.Place.Root); len(files) == 0 { // it has none, or this was done before
 		return nil

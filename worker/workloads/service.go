@@ -10,23 +10,25 @@ import (
 	"drover/worker/supervisor"
 )
 
-// service is what a workload is to the service manager of a host that it was adopted on. As long as the manager's own tree runs there, undisturbed, it
-// looks after it. Before a tree may stand still or end by drover's doing, the manager is disarmed, and stays so while the workload is elsewhere or
-// runs here as a tree that drover has rebuilt: a start of the service would make a second copy.
+// service tracks an adopted workload's relation to this host's service manager. The manager supervises its own tree as
+// usual. Before drover pauses or ends that tree, it disarms the manager. The manager stays disarmed while the workload
+// is elsewhere or runs here as a restored tree, because starting the service would create a second copy.
 type service struct {
 	supervisor.Service
 
-	Disarmed bool `json:"disarmed,omitempty"` // or just about to be
-	Returns  bool `json:"returns,omitempty"`  // it is to be given back to its manager as soon as that can be done
-	Ends     bool `json:"ends,omitempty"`     // the tree's end is wanted, and gives nothing back
-	// Arrives says that the tree comes with a migration, whose end decides: the manager takes the tree over, or what was before is again.
+	Disarmed bool `json:"disarmed,omitempty"` // set just before disarming
+	Returns  bool `json:"returns,omitempty"`  // to be given back to its manager as soon as possible
+	Ends     bool `json:"ends,omitempty"`     // the tree's exit is intended and does not rearm the service
+	// Arrives is set while the tree is migrating here. At the end, the manager takes the tree over or the earlier state
+	// is restored.
 	Arrives bool `json:"arrives,omitempty"`
 	New     bool `json:"new,omitempty"` // it was not disarmed before the tree came
 	// Pinned says that no boot starts it, because the workload has restore points.
 	Pinned bool `json:"pinned,omitempty"`
 }
 
-// disarm returns when nothing but drover starts r's program on this host. ends says that the tree is to end. The caller has e's turn.
+// disarm stops the service manager from starting r's program. ends is true if the tree is about to be ended. The caller
+// holds e's turn.
 func (h *Host) disarm(ctx context.Context, e *entry, r *record, ends bool) error {
 	if r.Service.Name == "" {
 		return nil
@@ -38,10 +40,11 @@ func (h *Host) disarm(ctx context.Context, e *entry, r *record, ends bool) error
 	return r.Service.Disarm(ctx)
 }
 
-// returns notes that the service is to be given back, if it was disarmed or pinned. giveBack does it, once that is recorded.
+// returns notes that the service is to be given back, if it was disarmed or pinned. giveBack does it, once that is
+// recorded.
 func (s *service) returns() { s.Returns, s.Ends = s.Disarmed || s.Pinned, false }
 
-// giveBack gives a service that returns back to its manager, in the background, and tries until it has been done.
+// giveBack rearms a service that is marked Returns. It retries in the background until it succeeds.
 func (h *Host) giveBack(e *entry) {
 	if !h.record(e).Service.Returns {
 		return
@@ -58,7 +61,7 @@ func (h *Host) giveBack(e *entry) {
 				said = text
 				h.log.Error("cannot give a service back to its manager yet; retrying", "workload", e.name, "error", err, "next", errs.NextOf(err))
 			}
-			select { // nothing announces that it can be done
+			select { // there is no event to wait for
 			case <-h.ctx.Done():
 				return
 			case <-time.After(undoAgain):
@@ -76,7 +79,7 @@ func (h *Host) giveBackOnce(ctx context.Context, e *entry) error {
 	return h.giveBackLocked(ctx, e)
 }
 
-// giveBackLocked is giveBackOnce for who has e's turn. A tree that has ended meanwhile is started again if its manager would have.
+// giveBackLocked is giveBackOnce with e's turn held. It restarts an exited service if the manager would have.
 func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 	r := h.record(e)
 	s := r.Service
@@ -84,7 +87,7 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 		return nil
 	}
 	if r.alive() {
-		if h.client(e.name).Dumped() { // it may stand still, which a watchdog would not suffer
+		if h.client(e.name).Dumped() { // it may be paused, and a watchdog would kill it
 			return errs.New(errs.Conflict, "something is left of the last checkpoint of workload %s", e.name)
 		}
 		owns, err := h.handToManager(ctx, e, &r)
@@ -125,7 +128,8 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 	return h.put(e, r)
 }
 
-// forgetService gives the service of a workload back that has left this host and is no more; false if there is none.
+// forgetService rearms the service of a workload that moved away and was then removed. It returns false if there is
+// none.
 func (h *Host) forgetService(ctx context.Context, name string) (back bool, err error) {
 	h.mu.Lock()
 	e := h.all[name]
@@ -149,7 +153,7 @@ func (h *Host) forgetService(ctx context.Context, name string) (back bool, err e
 	return true, h.giveBackLocked(ctx, e)
 }
 
-// startsAgain says whether the manager of r's service would have started it by now, had it not been disarmed.
+// startsAgain reports whether the manager of r's service would have started it by now, had it not been disarmed.
 func (r record) startsAgain(s supervisor.State) bool {
 	switch {
 	case r.State == workload.Lost:
@@ -162,7 +166,7 @@ func (r record) startsAgain(s supervisor.State) bool {
 	return false
 }
 
-// mayRestore refuses a second copy of a program that the service manager runs again, and disarms that.
+// mayRestore refuses a restore if the service manager runs the program again, and otherwise disarms the manager.
 func (h *Host) mayRestore(ctx context.Context, e *entry, r *record) error {
 	if r.Service.Name == "" {
 		return nil
@@ -190,7 +194,7 @@ func (h *Host) serviceOf(ctx context.Context, r *record) {
 	r.Service.Service = watch.Service
 }
 
-// Disarm implements tree.Lent.
+// Disarm implements tree.SourceTree.
 func (l *lent) Disarm(ctx context.Context) error {
 	done, err := l.e.take(ctx)
 	if err != nil {

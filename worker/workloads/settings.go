@@ -10,7 +10,7 @@ import (
 	"drover/worker/settings"
 )
 
-// dumper is an engine whose dumps also hold the tree's settings.
+// dumper is an engine whose dumps also save the tree's settings.
 type dumper struct{ engine.Engine }
 
 // Dump implements engine.Engine. It reads the settings while CRIU writes its images.
@@ -43,7 +43,7 @@ type restorer struct {
 	engine.Engine
 	h   *Host
 	rec record
-	// missed says which settings the tree has not got, once Restore has returned.
+	// missed lists the settings that Restore could not apply.
 	missed []string
 }
 
@@ -86,8 +86,8 @@ func (r *restorer) load(images *os.File) (*settings.Settings, error) {
 	return s, err
 }
 
-// prepareLimits gives the cgroup of a tree that comes the controllers for its limits, and returns the limits that are
-// drover's to set. In the cgroup of a service, its manager sets them.
+// prepareLimits enables the cgroup controllers for an incoming tree's limits, and returns the limits that drover must
+// set. In a service's cgroup, the manager sets them.
 func (h *Host) prepareLimits(r record, l settings.Limits) settings.Limits {
 	own := cgroup.For(h.mount, r.Spec.Name)
 	if r.Place.Cgroup != string(own) {

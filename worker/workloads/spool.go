@@ -10,14 +10,14 @@ import (
 	"drover/internal/errs"
 )
 
-// spool takes in memory what is copied while a tree stands still.
+// spool buffers in memory what is copied while a tree is frozen.
 type spool struct {
 	file    *os.File
 	size    int64
-	changes *track.Changes // since the last round; nil if nobody knows
+	changes *track.Changes // since the last round; nil if unknown
 }
 
-// spoolKept is how much of its memory a spool keeps at least from one point to the next.
+// spoolKept is the least memory that a spool retains between restore points.
 const spoolKept = 64 << 20
 
 func newSpool() (*spool, error) {
@@ -37,13 +37,13 @@ func (s *spool) Write(b []byte) (int, error) {
 // reset empties it.
 func (s *spool) reset() { s.size = 0 }
 
-// shrink frees the memory that a point like this one does not need. The kernel need not clear the rest again in the next
-// freeze.
+// shrink frees the memory that a similar restore point would not need. Keeping the rest saves zeroing it during the
+// next freeze.
 func (s *spool) shrink() {
-	_ = s.file.Truncate(max(spoolKept, min(2*s.size, 2*mostHeld))) // else it only takes more memory
+	_ = s.file.Truncate(max(spoolKept, min(2*s.size, 2*mostHeld))) // a failure only wastes memory
 }
 
-// copyTo writes what it has.
+// copyTo writes the spool's content to out.
 func (s *spool) copyTo(out io.Writer) error {
 	_, err := io.Copy(out, io.NewSectionReader(s.file, 0, s.size))
 	return err

@@ -15,8 +15,8 @@ import (
 	"drover/worker/oci"
 )
 
-// Start starts or adopts spec's tree and returns when it runs. Repeating it with the same spec and epoch changes nothing. On an
-// error nothing of it is left.
+// Start starts or adopts spec's tree and returns when it runs. Repeating it with the same spec and epoch changes
+// nothing. On an error nothing of it is left.
 func (h *Host) Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
 	if err := spec.Validate(); err != nil {
 		return workload.Status{}, err
@@ -34,7 +34,7 @@ func (h *Host) Start(ctx context.Context, spec workload.Spec, epoch migration.Ep
 	if same, err := old.startable(spec, epoch); same || err != nil {
 		return h.status(e), err
 	}
-	if old.Service.returns(); old.Service.Returns { // the workload that had it is no more
+	if old.Service.returns(); old.Service.Returns { // its earlier workload is gone
 		if err := h.put(e, old); err != nil {
 			return workload.Status{}, err
 		}
@@ -59,7 +59,7 @@ func (h *Host) Start(ctx context.Context, spec workload.Spec, epoch migration.Ep
 	return st, nil
 }
 
-// startable says whether a tree of that spec may be started over what is remembered, or is there already.
+// startable checks that spec may be started over record r. same is true if this very start has already happened.
 func (r record) startable(spec workload.Spec, epoch migration.Epoch) (same bool, err error) {
 	if err := r.notOlder(epoch); err != nil {
 		return false, err
@@ -78,8 +78,8 @@ func (r record) startable(spec workload.Spec, epoch migration.Epoch) (same bool,
 	return false, nil
 }
 
-// replaceTree makes place and tree for r by begin, in the stead of old, which has no living tree. If that fails, everything
-// made is taken down and old is what is remembered. The caller has its turn with e.
+// replaceTree replaces old, which has no living tree, with r; begin creates the place and the tree. On failure it
+// undoes everything and restores old. The caller holds e's turn.
 func (h *Host) replaceTree(ctx context.Context, e *entry, old, r record, begin func(context.Context, *record, *undo) error) error {
 	var u undo
 	defer u.run(ctx, h)
@@ -168,7 +168,7 @@ func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
 	return h.unfence(ctx, r.Spec)
 }
 
-// clearOutput removes what an earlier tree of that name said.
+// clearOutput removes the output of an earlier tree of that name.
 func (h *Host) clearOutput(name string) error {
 	if err := errors.Join(h.dropOutputAside(name), os.RemoveAll(h.store.output(name)), h.forgetAsides()); err != nil {
 		return errs.New(errs.Failed, "clear the output of workload %s: %w", name, err)
@@ -176,7 +176,7 @@ func (h *Host) clearOutput(name string) error {
 	return nil
 }
 
-// tree is r's tree for an engine.
+// tree returns r's tree for an engine.
 func (r record) tree() engine.Tree {
 	return engine.Tree{Pid: r.Pid, Cgroup: r.Place.Cgroup, Lock: r.Place.Lock}
 }

@@ -13,7 +13,7 @@ const (
 	plainBits = 0o7777
 )
 
-// permissions are st_mode's as package os takes them.
+// permissions converts st_mode's permission bits to an fs.FileMode.
 func permissions(mode uint32) fs.FileMode {
 	m := fs.FileMode(mode & 0o777)
 	for bit, is := range map[uint32]fs.FileMode{syscall.S_ISUID: fs.ModeSetuid, syscall.S_ISGID: fs.ModeSetgid, syscall.S_ISVTX: fs.ModeSticky} {

@@ -10,7 +10,7 @@ import (
 	"drover/worker/stat"
 )
 
-// Workloads is the status of every workload of this host, by name.
+// Workloads returns the status of every workload on this host, sorted by name.
 func (h *Host) Workloads(context.Context) ([]workload.Status, error) {
 	h.mu.Lock()
 	var listed []*entry
@@ -28,7 +28,7 @@ func (h *Host) Workloads(context.Context) ([]workload.Status, error) {
 	return all, nil
 }
 
-// Get is the status of one workload.
+// Get returns the status of one workload.
 func (h *Host) Get(_ context.Context, name string) (workload.Status, error) {
 	e, err := h.known(name)
 	if err != nil {
@@ -37,7 +37,7 @@ func (h *Host) Get(_ context.Context, name string) (workload.Status, error) {
 	return h.status(e), nil
 }
 
-// status joins what is remembered with what /proc says now.
+// status combines the record with current data from /proc.
 func (h *Host) status(e *entry) workload.Status {
 	h.mu.Lock()
 	r, trouble, ailing := e.rec, e.trouble, e.troubleSince

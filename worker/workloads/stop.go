@@ -13,9 +13,10 @@ import (
 	"drover/worker/cgroup"
 )
 
-// Stop ends a tree: the signal (0: SIGTERM) to its root, then SIGKILL to all of it after grace (0: 10 s). A stopped or frozen
-// tree cannot act on a signal and is killed at once; so is, after its grace, a command without an init (workload.Spec.Init)
-// that has no handler: the kernel does not deliver such signals to pid 1 of a namespace. The workload stays listed as exited.
+// Stop sends signal (default SIGTERM) to the tree's root, and SIGKILL to the whole tree after grace (default 10 s). A
+// stopped or frozen tree cannot handle a signal and is killed at once. A command with neither an init
+// (workload.Spec.Init) nor a handler always lasts until the SIGKILL, because the kernel drops such signals for pid 1.
+// The workload stays listed as exited.
 func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error) {
 	if signal < 0 || signal > 64 {
 		return workload.Status{}, errs.New(errs.Invalid, "there is no signal %d", signal)
@@ -96,7 +97,7 @@ func (h *Host) kill(ctx context.Context, e *entry, was record) error {
 	return cgroup.Group(r.Place.Cgroup).Kill(ctx)
 }
 
-// closedWithin says whether c was closed in time.
+// closedWithin reports whether c was closed in time.
 func closedWithin(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -109,8 +110,8 @@ func closedWithin(ctx context.Context, c <-chan struct{}, d time.Duration) bool 
 	return false
 }
 
-// Remove forgets a workload that has ended, and its output; force stops it first. Volumes stay, but those that came with a
-// migration. A service that was disarmed is its manager's again, also one of a workload that has left. Removing what is not there is errs.NotFound.
+// Remove removes an exited workload and its output; force stops it first. Volumes stay. A disarmed service is rearmed,
+// even if its workload has moved away. An unknown name is errs.NotFound.
 func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 	e, err := h.known(name)
 	if err != nil {
@@ -146,8 +147,8 @@ func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 	return nil
 }
 
-// Continue lets a stopped tree run; epoch is the workload's in the record, which names this host its owner. A tree that a
-// migration left fenced lives elsewhere until the record has given the workload back, at a newer epoch.
+// Continue resumes a stopped tree. epoch is the one at which the cluster's record names this host as the owner. A tree
+// that a migration left fenced continues only at a newer epoch.
 func (h *Host) Continue(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
 	e, err := h.known(name)
 	if err != nil {

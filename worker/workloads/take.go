@@ -26,8 +26,8 @@ import (
 // Tracking makes a tracker of a tree's memory, which may keep images in dir.
 type Tracking func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
 
-// taker takes the restore points of one tree. Between two of them nobody waits for it: whoever wants to move the tree lets go of it first
-// (points.Guard.Pause).
+// taker takes one tree's restore points. It holds no lock between them; a migration first closes it through
+// points.Guard.Pause.
 type taker struct {
 	h       *Host
 	tree    *lent // as it was when the taker was made
@@ -35,8 +35,8 @@ type taker struct {
 	tracker track.Tracker
 	files   *mirror.Source
 	memory  *points.Memory
-	images  []string // names of those that the last point had
-	// inMemory are the tree's own file systems in memory: CRIU would archive each of them while the tree stands still.
+	images  []string // the image names of the previous point
+	// inMemory mirrors the tree's tmpfs mounts, which CRIU would otherwise archive during the freeze.
 	inMemory *inMemory
 	held     *spool
 	torn     bool // a pass into held was cut short
@@ -47,7 +47,7 @@ type taker struct {
 	connections bool
 }
 
-// PointsOf begins to take the points of a workload.
+// PointsOf returns a Taker for a workload's restore points.
 func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (points.Taker, error) {
 	e, err := h.known(name)
 	if err != nil {
@@ -67,7 +67,7 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 	if err := h.cfg.Fit(); err != nil {
 		return nil, err
 	}
-	// While the memory of a tree that was restored is still put in place, no tracker can watch it.
+	// No tracker can attach while the filler is still working on the tree.
 	if err := (&reservation{h: h, e: e}).filled(ctx); ctx.Err() != nil {
 		return nil, err
 	}
@@ -97,10 +97,11 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 	return t, nil
 }
 
-// dir is where CRIU's images of a point are, in memory. The dot keeps it apart from those of trees that come, which go by workload.
+// dir returns the tmpfs directory for a restore point's images. The leading dot separates it from those of incoming
+// trees, which are named after workloads.
 func (t *taker) dir() string { return t.h.images(".point-" + t.tree.e.name) }
 
-// Close lets go of the tree.
+// Close detaches from the tree and frees the taker's resources.
 func (t *taker) Close() {
 	if t.tracker != nil {
 		if err := t.tracker.Close(); err != nil {
@@ -116,16 +117,17 @@ func (t *taker) Close() {
 	_ = os.RemoveAll(t.dir())
 }
 
-// Rounds go on while they pay. There are two at least: what the last one finds is read again in the freeze.
+// Rounds continue while they help. There are at least two, because the last one's pages are read again in the freeze.
 const (
 	leastRounds = 2
 	mostRounds  = 5
 	shortRound  = 100 * time.Millisecond
 	fewPages    = 512
-	// longRound is how long a round takes after which files without events are looked at once more. Each look reads all
-	// of them that have changed, and the one in the freeze does so anyway.
+	// longRound is the round duration above which files without change events are scanned again. Each scan reads every
+	// changed file in full, and the freeze does that anyway.
 	longRound = time.Second
-	// mostHeld is how much the rounds hold in memory. It is sent after the freeze, so they need not wait for the link.
+	// mostHeld is how many bytes the rounds buffer. The buffer is sent after the freeze, so that rounds need not wait
+	// for the link.
 	mostHeld = 256 << 20
 )
 
@@ -158,7 +160,7 @@ func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (po
 	return taken, errors.Join(err, os.RemoveAll(t.dir()))
 }
 
-// rounds are made for as long as they pay, and at least so many.
+// rounds makes at least least rounds, and continues while they help.
 func (t *taker) rounds(ctx context.Context, out io.Writer, least int) error {
 	for n, before := 1, mostPass; ; n++ {
 		begun := time.Now()
@@ -195,7 +197,7 @@ func (t *taker) round(ctx context.Context, out io.Writer) (found track.RoundStat
 	return found, t.memory.End()
 }
 
-// mounts looks which file systems in memory the tree has, and says whether they are others than before.
+// mounts refreshes the list of the tree's tmpfs mounts and reports whether it changed.
 func (t *taker) mounts() (changed bool, err error) {
 	if t.tree.rec.Spec.Kind != workload.Run {
 		return false, nil // an adopted tree's mounts are the host's
@@ -238,8 +240,7 @@ func (t *taker) carry(ctx context.Context, look mirror.Look, out io.Writer) erro
 	return err
 }
 
-// freeze has the tree stand still for as long as it takes to copy into memory what has changed since the last round, and CRIU to write the
-// rest of its state.
+// freeze pauses the tree while the changes since the last round are spooled and CRIU dumps the remaining state.
 func (t *taker) freeze(ctx context.Context, with *points.Party) (taken points.Taken, err error) {
 	e := t.tree.e
 	done, err := e.take(ctx)
@@ -284,7 +285,7 @@ func (t *taker) freeze(ctx context.Context, with *points.Party) (taken points.Ta
 		err = t.h.client(e.name).Forget(ctx)
 	}
 	if err != nil {
-		with.Fail(err) // others may stand still for it
+		with.Fail(err) // other trees may be paused, waiting for this one
 		return taken, errors.Join(err, t.h.resumeAfterCheckpoint(context.WithoutCancel(ctx), e, func(bool) {}))
 	}
 	taken.Pause = stats.Frozen
@@ -293,7 +294,7 @@ func (t *taker) freeze(ctx context.Context, with *points.Party) (taken points.Ta
 	return taken, err
 }
 
-// same returns what is known of the tree, which must be the one that the taker was made for, and run.
+// same returns the current record. It fails unless the taker's original tree is still running.
 func (t *taker) same(ctx context.Context) (record, error) {
 	r, err := t.h.mayDump(ctx, t.tree.e)
 	if err == nil {
@@ -308,7 +309,8 @@ func (t *taker) same(ctx context.Context) (record, error) {
 	return r, err
 }
 
-// dump writes the images and returns while the tree is held. What has changed in its memory and files since the last round is copied meanwhile.
+// dump writes the images and returns while the tree is held. What has changed in its memory and files since the last
+// round is copied meanwhile.
 func (t *taker) dump(ctx context.Context, r record, dir *checkpointDir, options engine.Options, frozen *time.Time, with *points.Party) (engine.Hold, manifest, error) {
 	m := manifest{Format: 2, Point: true, Spec: r.Spec, Epoch: r.Epoch, Final: migration.Running, Made: time.Now().UTC(), KeepStopped: r.KeepStopped}
 	if hasFiles(r.Spec) {
@@ -317,7 +319,7 @@ func (t *taker) dump(ctx context.Context, r record, dir *checkpointDir, options 
 	options.External = merge(options.External, t.inMemory.external())
 	m.Options = options
 	m.InMemory = t.inMemory.list()
-	m.Options.ClosedTCP = true                                          // clients go on with the tree that runs, and what they have would fit no copy
+	m.Options.ClosedTCP = true                                          // the connections move on, so no later restore could resume them
 	options.ClosedTCP, options.QuietTCP = !t.connections, t.connections // only Host.Resume restores connections
 	pids, err := t.tree.group().Pids()
 	if err != nil {
@@ -326,7 +328,7 @@ func (t *taker) dump(ctx context.Context, r record, dir *checkpointDir, options 
 	m.KeepStopped = stoppedIn(pids)
 	hold, err := t.engine.Dump(ctx, engine.DumpRequest{
 		Tree: r.tree(), Options: options, FinalState: migration.Running, Images: dir.file, Lazy: true, LazyShared: true,
-		AtFreeze: func(context.Context) error { // if the dump fails, what is copied is copied to its end: see freezeSoon
+		AtFreeze: func(context.Context) error { // finish copying even if the dump fails: see freezeSoon
 			*frozen = time.Now()
 			with.Still()
 			if changed, err := t.mounts(); changed || err != nil {
@@ -346,8 +348,8 @@ func (t *taker) dump(ctx context.Context, r record, dir *checkpointDir, options 
 	return hold, m, err
 }
 
-// keepsNames refuses a point that could not be restored: a file is open under a name that is gone, and the one that CRIU gives it until the tree runs on
-// is in no volume.
+// keepsNames rejects a point that could not be restored: a file is open under a deleted name, and CRIU's temporary link
+// to it is outside every volume.
 func (t *taker) keepsNames(r record) error {
 	named, err := image.LinkRemaps(t.dir())
 	if err != nil {
@@ -392,7 +394,7 @@ func (t *taker) changed(ctx context.Context) error {
 	return t.memory.End()
 }
 
-// rest copies what could not be copied while CRIU had its hands on the tree: the rest of its memory, and what CRIU itself has done to its files.
+// rest copies what had to wait for CRIU's dump: the remaining memory, and CRIU's own changes to the files.
 func (t *taker) rest(ctx context.Context, frozen time.Time) error {
 	if err := t.carry(ctx, mirror.Look{When: mirror.Again, Last: true, Since: frozen}, t.held); err != nil {
 		return err
@@ -456,7 +458,8 @@ func (t *taker) each(f func(s image.Space, e image.Entry) error) error {
 	return nil
 }
 
-// trim has the copies give up memory that the tree has no more. What CRIU has written itself this time, as locked memory, it may leave out the next.
+// trim drops from the copies the memory that the tree no longer has. Pages that CRIU dumped itself, such as locked
+// memory, are kept, because the next dump may omit them.
 func (t *taker) trim(out io.Writer) error {
 	has := map[image.Space][]image.Entry{}
 	if err := t.each(func(s image.Space, e image.Entry) error { has[s] = append(has[s], e); return nil }); err != nil {

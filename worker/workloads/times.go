@@ -12,18 +12,18 @@ import (
 	"drover/internal/workload"
 )
 
-// A workload's output has no times in it. Beside it, in the file timesFile, stands when there was how much of it, so that `drover logs --since` finds a
-// place to begin at. The file moves along with the output.
+// A workload's output has no timestamps. timesFile records its size over time, so that `drover logs --since` can find
+// where to start. The file moves with the output.
 const (
 	timesFile  = ".drover-times"
 	noteEvery  = time.Second
 	mostOfFile = 256 << 10 // then the older half of the notes is thinned out
 )
 
-// streams are a tree's, in the order of a note's sizes.
+// streams names a tree's streams, in the order of note.sizes.
 var streams = []string{"stdout", "stderr"}
 
-// note says that at a time the streams had those sizes.
+// note records the streams' sizes at one time.
 type note struct {
 	at    int64 // Unix time, in seconds
 	sizes [2]int64
@@ -31,7 +31,7 @@ type note struct {
 
 func (n note) String() string { return fmt.Sprintln(n.at, n.sizes[0], n.sizes[1]) }
 
-// noteOutput notes how much the trees that run here have written, and keeps that within its limit, until ctx of the host is done.
+// noteOutput periodically records and trims the output of running trees, until the Host is closed.
 func (h *Host) noteOutput() {
 	tick := time.NewTicker(noteEvery)
 	defer tick.Stop()
@@ -114,7 +114,7 @@ func thinOut(f *os.File) error {
 	return err
 }
 
-// readNotes returns the notes by their times. What is no note, which a tree may have put there, is left out.
+// readNotes returns the notes sorted by time. It skips malformed lines, since the tree can write to the file.
 func readNotes(f *os.File) (all []note) {
 	text, err := io.ReadAll(io.NewSectionReader(f, 0, 2*mostOfFile))
 	if err != nil {
@@ -130,7 +130,7 @@ func readNotes(f *os.File) (all []note) {
 	return all
 }
 
-// writtenBy returns how much of a stream there was at a time, or a little earlier: what came later begins there, on a line of its own.
+// writtenBy returns a stream's size at or shortly before the given time, rounded down to the start of a line.
 func writtenBy(root *os.Root, stream *os.File, name string, at time.Time) (int64, error) {
 	f, err := openOutput(root, timesFile, os.O_RDONLY)
 	if errs.KindOf(err) == errs.NotFound {
@@ -148,13 +148,13 @@ func writtenBy(root *os.Root, stream *os.File, name string, at time.Time) (int64
 		size = n.sizes[slices.Index(streams, name)]
 	}
 	info, err := stream.Stat()
-	if err != nil || size > info.Size() { // it was cut short, and begins again
+	if err != nil || size > info.Size() { // the stream was truncated
 		return 0, err
 	}
 	return lineAt(stream, size)
 }
 
-// lineAt returns where the line begins that the byte before at belongs to, or at if that one ends a line.
+// lineAt returns the start of the line that contains offset at.
 func lineAt(f *os.File, at int64) (int64, error) {
 	b := make([]byte, min(at, 64<<10))
 	if _, err := f.ReadAt(b, at-int64(len(b))); err != nil {

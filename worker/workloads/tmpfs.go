@@ -17,28 +17,28 @@ import (
 	"drover/worker/tmpfs"
 )
 
-// firstTmpfs is the index among a tree's volumes of the first tmpfs that is its own; those of the next ones are lower.
+// firstTmpfs is the volume number of a tree's first tmpfs. Further ones count down from it.
 const firstTmpfs = -2
 
-// tmpfsKey is CRIU's for one of them.
+// tmpfsKey returns CRIU's external key for tmpfs n.
 func tmpfsKey(n int) string { return "drover-tmpfs-" + strconv.Itoa(n) }
 
-// about is what the target is told of a tmpfs.
+// about describes a tmpfs to the target.
 type about struct {
 	tmpfs.Kind
-	Last bool `json:"last,omitempty"` // nothing follows
+	Last bool `json:"last,omitempty"` // this is the final pass
 }
 
-// inMemory has the file systems in memory that go with a migration's tree.
+// inMemory lists the tmpfs mounts that move with a tree.
 type inMemory struct {
 	watch *mirror.Watch // nil if files cannot be watched
 	all   []carriedTmpfs
 }
 
-// carriedTmpfs is one of them. Its place in the list is its number.
+// carriedTmpfs is one such mount. Its index in the list is its number.
 type carriedTmpfs struct {
 	tmpfs.Mount
-	dir     *os.File // nil once the tree has it no longer
+	dir     *os.File // nil once it is unmounted
 	watched bool
 }
 
@@ -47,7 +47,7 @@ func (l *lent) Tmpfs() (changed bool, err error) {
 	if l.rec.Spec.Kind != workload.Run && !l.rec.Spec.IsContainer() {
 		return false, nil // an adopted tree's mounts are the host's
 	}
-	l.mirror()                  // what is found belongs to it
+	l.mirror()                  // assigns the entry's file-copy state to this migration
 	pids, _ := l.group().Pids() // a tree without a cgroup has ended
 	here, err := l.ownTmpfs(pids)
 	if err != nil {
@@ -61,7 +61,7 @@ func (l *lent) Tmpfs() (changed bool, err error) {
 	return l.e.inMemory.meet(here), nil
 }
 
-// newInMemory makes a list that is empty yet.
+// newInMemory returns an empty list.
 func (h *Host) newInMemory(name string) *inMemory {
 	watch, err := mirror.NewWatch()
 	if err != nil {
@@ -70,7 +70,7 @@ func (h *Host) newInMemory(name string) *inMemory {
 	return &inMemory{watch: watch}
 }
 
-// meet takes over the file systems that there are now, and says whether they are others than before.
+// meet updates the list to the current mounts, takes ownership of their directories, and reports whether it changed.
 func (m *inMemory) meet(here []tmpfs.Opened) (changed bool) {
 	for i := range m.all {
 		c := &m.all[i]
@@ -99,7 +99,7 @@ func (m *inMemory) watched() *mirror.Watch {
 	return m.watch
 }
 
-// close ends it. One that is nil has ended.
+// close closes the watch and the directories. m may be nil.
 func (m *inMemory) close() {
 	if m == nil {
 		return
@@ -110,7 +110,7 @@ func (m *inMemory) close() {
 	}
 }
 
-// external names them for a dump that leaves them out.
+// external returns the options that exclude the mounts from a dump.
 func (m *inMemory) external() (all []string) {
 	if m == nil {
 		return nil
@@ -123,13 +123,13 @@ func (m *inMemory) external() (all []string) {
 	return all
 }
 
-// tmpfsCopy is a file system in memory that a restore point has the files of.
+// tmpfsCopy describes a tmpfs whose files are in a restore point.
 type tmpfsCopy struct {
 	Number int `json:"number"`
 	tmpfs.Kind
 }
 
-// list lists them.
+// list describes the mounts for a manifest.
 func (m *inMemory) list() (all []tmpfsCopy) {
 	for n, c := range m.all {
 		if c.dir != nil {
@@ -139,7 +139,7 @@ func (m *inMemory) list() (all []tmpfsCopy) {
 	return all
 }
 
-// volumes opens their files, which the caller closes, with an error too.
+// volumes opens the mounts as volumes. The caller closes them, even after an error.
 func (m *inMemory) volumes(last bool) (all []mirror.Volume, err error) {
 	if m == nil {
 		return nil, nil
@@ -171,10 +171,11 @@ func duplicate(f *os.File) (*os.File, error) {
 	return os.NewFile(uintptr(fd), f.Name()), nil
 }
 
-// tmpfsDir is where a tree's file systems in memory are made before it is rebuilt, as its keeper sees it.
+// tmpfsDir returns where a tree's tmpfs mounts are staged before its restore, in the keeper's mount namespace.
 func (h *Host) tmpfsDir(name string) string { return filepath.Join(string(h.keeperDir(name)), "tmpfs") }
 
-// tmpfsPlace asks the keeper once: another one would not have what has come.
+// tmpfsPlace returns the staging place. It caches the keeper's pid, because a replacement keeper would not have the
+// received files.
 func (s *reservation) tmpfsPlace(ctx context.Context) (tmpfs.Place, error) {
 	if s.keeper.Load() == 0 {
 		pid, err := s.client.Pid(ctx)
@@ -186,7 +187,7 @@ func (s *reservation) tmpfsPlace(ctx context.Context) (tmpfs.Place, error) {
 	return tmpfs.Place{Pid: int(s.keeper.Load()), Dir: s.h.tmpfsDir(s.e.name)}, nil
 }
 
-// coming is a tmpfs that is brought up to date.
+// coming is a tmpfs that is being received.
 type coming struct {
 	about
 	place  tmpfs.Place
@@ -194,7 +195,7 @@ type coming struct {
 	dir    *os.File
 }
 
-// openTmpfs opens one that comes, and makes it first if nothing of it has come.
+// openTmpfs opens an incoming tmpfs, creating it on first use.
 func (s *reservation) openTmpfs(ctx context.Context, c mirror.Copy) (t coming, err error) {
 	if err := json.Unmarshal([]byte(c.About), &t.about); err != nil || s.rec.Spec.Kind != workload.Run && !s.rec.Spec.IsContainer() {
 		return t, errs.New(errs.Invalid, "workload %s has no volume %d that is carried", s.e.name, c.Number)
@@ -207,7 +208,7 @@ func (s *reservation) openTmpfs(ctx context.Context, c mirror.Copy) (t coming, e
 	return t, err
 }
 
-// tookTmpfs notes how much memory they take now, and gives those their size whose files are complete.
+// tookTmpfs records the mounts' memory use, and applies the size limit to those that are complete.
 func (s *reservation) tookTmpfs(all []coming) error {
 	sum := int64(0)
 	for _, t := range all {
@@ -225,7 +226,7 @@ func (s *reservation) tookTmpfs(all []coming) error {
 // InMemory implements tree.Copy.
 func (s *reservation) InMemory() int64 { return s.inMemory.Load() }
 
-// leaveTmpfs has the tree alone keep its file systems in memory: what it unmounts is free.
+// leaveTmpfs unmounts the staged mounts, so that a tmpfs is freed when the tree unmounts it.
 func (s *reservation) leaveTmpfs(ctx context.Context) error {
 	place, err := s.tmpfsPlace(ctx)
 	if err != nil {
@@ -234,7 +235,7 @@ func (s *reservation) leaveTmpfs(ctx context.Context) error {
 	return place.Leave()
 }
 
-// restoreTmpfs makes the file systems in memory that a restore point has, with their files, for the tree that is about to be rebuilt.
+// restoreTmpfs creates and fills a restore point's tmpfs mounts before the tree is restored.
 func (s *reservation) restoreTmpfs(ctx context.Context, from *checkpointDir, list []tmpfsCopy) error {
 	var all []mirror.Volume
 	defer func() { closeAll(all) }()

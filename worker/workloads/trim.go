@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// trimOutput keeps each stream's file within so many bytes on the disk; 0 is no limit. A file over it loses its oldest part, so that three quarters of
-// the limit are left. Its size and what is in it behind that stay as they are: the tree writes on, and nothing that it writes meanwhile is lost.
+// trimOutput limits each stream's disk usage to limit bytes (0: no limit). It punches out the oldest part, leaving
+// three quarters of the limit. File size and offsets do not change, so concurrent writes are not lost.
 func trimOutput(dir string, limit int64) error {
 	if limit <= 0 {
 		return nil
@@ -25,7 +25,7 @@ func trimOutput(dir string, limit int64) error {
 			continue
 		}
 		old := info.Size() - limit/4*3
-		if old <= 0 { // the file system has given it more than it needs yet
+		if old <= 0 { // the file system has preallocated blocks
 			continue
 		}
 		f, err := openOutput(root, stream, os.O_RDWR)
@@ -41,7 +41,7 @@ func trimOutput(dir string, limit int64) error {
 	return nil
 }
 
-// oldest returns where the first whole line begins that a stream's file still has.
+// oldest returns the offset of the first complete line left in a stream's file.
 func oldest(f *os.File) (int64, error) {
 	at, err := unix.Seek(int(f.Fd()), 0, unix.SEEK_DATA)
 	switch {

@@ -2,15 +2,15 @@ package workloads
 
 import "context"
 
-// undo is what takes back what has been done so far, newest first.
+// undo is a stack of clean-up functions.
 type undo []func(context.Context) error
 
 func (u *undo) add(f func(context.Context) error) { *u = append(*u, f) }
 
-// keep makes what has been done stay.
+// keep cancels the clean-up.
 func (u *undo) keep() { *u = nil }
 
-// run takes back what was not kept. It is for defer: the caller's context may have ended by then.
+// run calls the functions, newest first. It is meant for defer, and ignores ctx's cancellation.
 func (u *undo) run(ctx context.Context, h *Host) {
 	ctx = context.WithoutCancel(ctx)
 	for i := len(*u) - 1; i >= 0; i-- {

@@ -16,8 +16,8 @@ import (
 	"drover/worker/volumes"
 )
 
-// planVolumes plans the directories of a spec's volumes. It changes nothing. incoming says that their files come with a migration; before is
-// the place of the workload's last tree here, whose files are still there.
+// planVolumes plans the directories of a spec's volumes. It changes nothing. incoming says that their files come with a
+// migration; before is the place of the workload's last tree here, whose files are still there.
 func planVolumes(s workload.Spec, incoming bool, before place) ([]volumes.Volume, error) {
 	var all []volumes.Volume
 	for _, v := range s.Volumes {
@@ -45,7 +45,8 @@ func planVolumes(s workload.Spec, incoming bool, before place) ([]volumes.Volume
 	return all, nil
 }
 
-// receiveVolumes makes the directories that r's volumes are received in. save is called before anything is done that r does not list yet.
+// receiveVolumes makes the directories that r's volumes are received in. save is called before anything is done that r
+// does not list yet.
 func (h *Host) receiveVolumes(r *record, save func() error) error {
 	for _, v := range volumes.OuterFirst(r.Place.Volumes) {
 		if v.Shared {
@@ -112,8 +113,8 @@ func (p *place) makeVolumes(s workload.Spec) error {
 	return nil
 }
 
-// leaveVolumes removes the volumes' files of a tree that lives elsewhere, and puts back what they had taken the place of. Files that were on this
-// host before drover came stay, and so does a directory that another workload uses.
+// leaveVolumes removes the volumes of a tree that has moved away, and restores what they replaced. It keeps directories
+// that predate drover or that another workload uses.
 func (h *Host) leaveVolumes(s workload.Spec, p place) (all error) {
 	for _, v := range p.Volumes {
 		if v.Shared {
@@ -137,7 +138,7 @@ func (h *Host) leaveVolumes(s workload.Spec, p place) (all error) {
 	return all
 }
 
-// sharedWith says which volumes of a workload others on this host have too.
+// sharedWith returns a note for each private volume that another local workload also uses.
 func (h *Host) sharedWith(s workload.Spec) (notes []string) {
 	for _, v := range s.Volumes {
 		if other := h.user(s.Name, v.Host); other != "" && !v.Shared {
@@ -147,8 +148,8 @@ func (h *Host) sharedWith(s workload.Spec) (notes []string) {
 	return notes
 }
 
-// user returns another workload of this host that has to do with the directory at path (volumes.Meets); "" if there is none. One that has ended
-// counts: its files are still its user's.
+// user returns another local workload whose volumes overlap path (volumes.Meets), or "". Exited workloads count,
+// because their files still matter.
 func (h *Host) user(name, path string) string {
 	seen, err := mounts.Own()
 	if err != nil {

@@ -7,8 +7,9 @@ import (
 	"drover/internal/workload"
 )
 
-// Withdraw takes back an order to start, restore or continue a workload at epoch, of which nobody has heard what became. It has its turn after one that
-// is being carried out. What was carried out stays, and the status has that epoch; what has not come yet is out of date when it comes.
+// Withdraw cancels an order to start, restore or continue a workload at epoch, whose outcome is unknown. It waits for
+// an order in progress. If the order was carried out, that stands and the status has its epoch. Otherwise it will be
+// rejected as outdated.
 func (h *Host) Withdraw(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error) {
 	if err := workload.ValidName("workload", name); err != nil {
 		return workload.Status{}, err

@@ -17,7 +17,7 @@ import (
 // Dir is a directory, 0700, that has the stand-in and its socket. It goes first in the PATH of a container's manager.
 type Dir string
 
-// Request is what a stand-in says of the restore that it was asked for.
+// Request describes the restore that a runtime asked the stand-in for.
 type Request struct {
 	Root    string // where the runtime has mounted the container's root
 	Runtime int    // its pid; it has the container's standard streams
@@ -59,8 +59,8 @@ func (d Dir) atSocket(f func(*net.UnixAddr) error) error {
 	return f(&net.UnixAddr{Net: "unixpacket", Name: fmt.Sprintf("/proc/self/fd/%d/socket", dir.Fd())})
 }
 
-// Await calls start, which has a runtime restore a container, and returns when its stand-in waits. Closing the
-// connection makes that restore fail.
+// Await calls start, which makes a runtime restore a container, and returns once its stand-in is waiting. Closing the
+// connection fails that restore.
 func (d Dir) Await(ctx context.Context, start func() error) (conn *net.UnixConn, req Request, err error) {
 	err = d.atSocket(func(a *net.UnixAddr) error {
 		l, err := net.ListenUnix(a.Net, a)

@@ -1,5 +1,6 @@
-// Package digest compares files on different hosts by what is in them. A Cache reads files in parallel and in pieces, for a given time; what it has
-// read of a large file it knows when it is asked again, and a file that has not changed since is not read twice.
+// Package digest hashes files so that hosts can compare them. A Cache reads files in parallel and in pieces, within a
+// time limit. The next call continues with a large file where the last one stopped, and unchanged files are not read
+// again.
 package digest
 
 import (
@@ -21,7 +22,7 @@ import (
 )
 
 const (
-	// pieceSize is part of what a digest says: hosts compare them.
+	// pieceSize affects the digest, so it must be the same on all hosts.
 	pieceSize = 16 << 20
 	// atOnce is how many files are open at the same time.
 	atOnce = 32
@@ -37,7 +38,7 @@ type File struct {
 	Open func() (*os.File, error)
 }
 
-// Sum is what is known of a file.
+// Sum is the result for one file.
 type Sum struct {
 	Digest string // hex; "" unless the file was read to its end
 	Left   int64  // bytes that are still to be read
@@ -46,7 +47,7 @@ type Sum struct {
 
 // Cache remembers what was read of files, by their inodes and times. It may be used by several goroutines.
 type Cache struct {
-	readers chan struct{} // bounds the pieces that are read at once: half of the processors stay free
+	readers chan struct{} // bounds the pieces that are read at once: half of the CPUs stay free
 	mu      sync.Mutex
 	known   map[identity]*pieces
 }
@@ -56,7 +57,7 @@ func New() *Cache {
 	return &Cache{readers: make(chan struct{}, max(1, runtime.NumCPU()/2)), known: map[identity]*pieces{}}
 }
 
-// identity changes with a file's content, but for writes through a mapping that began before the file was read.
+// identity changes with a file's content, except for writes through a mapping that began before the file was read.
 type identity struct {
 	device, inode       uint64
 	size, mtime, change int64
@@ -79,7 +80,7 @@ type pieces struct {
 	sums map[int64][sha256.Size]byte
 }
 
-// Sums digests files until all are read or the time is over. It returns what is known of each by then.
+// Sums hashes files until all are done or within has passed, and returns the result so far for each.
 func (c *Cache) Sums(ctx context.Context, files []File, within time.Duration) []Sum {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -207,7 +208,7 @@ func (p *pieces) put(n int64, sum [sha256.Size]byte) {
 	p.sums[n] = sum
 }
 
-// sum is the digest of the pieces' digests, once all are known.
+// sum returns the digest of the pieces' digests, or else the bytes left to read.
 func (p *pieces) sum(size int64) Sum {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,14 +1,15 @@
 //go:build amd64 || arm64
 
-// Package pid1 has the program that is process 1 of a workload's pid namespace, beside the workload's command: it reaps orphans, passes
-// signals on to the command, and ends when the command has ended.
+// Package pid1 provides the init of a workload's pid namespace. It reaps orphans, forwards signals to the workload's
+// command, and exits when the command does.
 //
-// The program is dumped and restored with its tree, on hosts of other releases, too. So it depends on nothing: it is a few dozen
-// instructions that use system calls and one page of stack. They are written in Go's assembler (program_GOARCH.s), and Program copies them
-// out of drover itself.
+// It is dumped and restored with its tree, also on hosts of other releases, so it has no dependencies: a few dozen
+// instructions, system calls and one page of stack. It is written in Go assembly (program_GOARCH.s), and Program copies
+// it out of drover's own text.
 //
-// If a signal has ended the command, the program cannot end by it: the kernel spares process 1 its own signals. It ends with 128 and the
-// signal's number, as a shell does, and takes the name Killed before, so that its parent can tell that from a command's exit code.
+// If a signal kills the command, init cannot raise it on itself, because the kernel protects pid 1. It exits with 128
+// plus the signal number, like a shell. It first renames itself to Killed, so that its parent can tell this from an
+// ordinary exit code.
 package pid1
 
 import (
@@ -23,8 +24,8 @@ var code, codeEnd *byte
 // loadAt is the address that the program is loaded at.
 const loadAt = 0x400000
 
-// Program returns the program: a static ELF executable of one segment, nil if there is none for this machine. A process that is the parent of
-// the command executes it, with the signals of Mask blocked. Its argument is the command's pid.
+// Program returns init as a static ELF executable with one segment, or nil on an unsupported architecture. The
+// command's parent executes it with the signals of Mask blocked and the command's pid as its argument.
 func Program() []byte {
 	text := unsafe.Slice(code, uintptr(unsafe.Pointer(codeEnd))-uintptr(unsafe.Pointer(code)))
 	const headers = 64 + 56
@@ -40,7 +41,7 @@ func Program() []byte {
 		uint64(0), uint64(loadAt), uint64(loadAt), size, size, // all of the file
 		uint64(0x10000), // aligned for each page size
 	} {
-		_ = binary.Write(&b, binary.LittleEndian, part) // a buffer takes all
+		_ = binary.Write(&b, binary.LittleEndian, part) // writing to a buffer cannot fail
 	}
 	b.Write(text)
 	return b.Bytes()

@@ -50,8 +50,8 @@ func Open(dir *os.File) (*Volume, error) {
 	return v, nil
 }
 
-// superOf returns the device of a directory's file system. On btrfs, stat(2) shows one for each subvolume. Inodes of other
-// subvolumes that have the same number then give needless events.
+// superOf returns the device of a directory's file system. On btrfs, stat(2) shows one for each subvolume. Inodes of
+// other subvolumes that have the same number then give needless events.
 func superOf(dir *os.File) (uint64, error) {
 	var st unix.Statx_t
 	table, err := mounts.Own()
@@ -66,7 +66,7 @@ func superOf(dir *os.File) (uint64, error) {
 	return 0, errors.New("the directory is not among the worker's mounts")
 }
 
-// Close ends the watching. Close the files first.
+// Close stops watching. Close the files first.
 func (v *Volume) Close() { release() }
 
 // File collects what has happened to a file.
@@ -93,7 +93,7 @@ func (w *File) evictLocked(folio Range) {
 	w.changed.add(folio)
 }
 
-// Watch begins to watch a file, of which all counts as changed. f need not stay open.
+// Watch starts watching a file, which initially counts as entirely changed. f need not stay open.
 func (v *Volume) Watch(f *os.File) (*File, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
@@ -126,9 +126,9 @@ func (w *File) Close() {
 	}
 }
 
-// Take returns, in rising order, the parts of the file's first size bytes that may have changed since the last call. The
-// caller then reads them through the page cache, and passes what it does not read to Skipped. f is the open file. still
-// says that nobody is changing it now.
+// Take returns, in rising order, the parts of the file's first size bytes that may have changed since the last call.
+// The caller then reads them through the page cache, and passes what it does not read to Skipped. f is the open file.
+// still says that nobody is changing it now.
 func (w *File) Take(f *os.File, size int64, still bool) []Range {
 	silent := isSilent(f)
 	w.listener.mu.Lock()
@@ -154,7 +154,7 @@ func (w *File) Skipped(parts []Range) {
 	w.changed.add(parts...)
 }
 
-// isSilent says whether writes to a file may leave its folios clean: they go through the journal (chattr +j), or
+// isSilent reports whether writes to a file may leave its folios clean: they go through the journal (chattr +j), or
 // straight to persistent memory.
 func isSilent(f *os.File) bool {
 	const journalData = 0x4000 // FS_JOURNAL_DATA_FL

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Dirty returns how many of the file's first size bytes every Take returns until Settle has found them clean.
+// Dirty returns how many of the file's first size bytes may be dirty. Every Take returns those until Settle finds them
+// clean.
 func (w *File) Dirty(size int64) (bytes int64) {
 	w.listener.mu.Lock()
 	defer w.listener.mu.Unlock()
@@ -19,9 +20,8 @@ func (w *File) Dirty(size int64) (bytes int64) {
 	return bytes
 }
 
-// Settle has the kernel start to write the files' dirty parts to the disk, until flushing ends, and finds out which are
-// clean then. The next Take returns those for the last time. Each file comes with a function that opens it, or returns
-// nil.
+// Settle starts writeback of the files' dirty parts until flushing is done, and then checks which are clean. The next
+// Take returns those one last time. Each file's function opens it, or returns nil.
 func (v *Volume) Settle(flushing context.Context, files map[*File]func() *os.File) error {
 	l := v.listener
 	dirty := map[*File][]Range{}
@@ -48,8 +48,8 @@ func (v *Volume) Settle(flushing context.Context, files map[*File]func() *os.Fil
 	return err
 }
 
-// awaitMarks returns when cachestat(2) knows of all folios that were reported dirty. The kernel reports a folio first and
-// marks it then, with interrupts off; this waits for a grace period of RCU.
+// awaitMarks returns when cachestat(2) knows of all folios that were reported dirty. The kernel reports a folio first
+// and marks it then, with interrupts off; this waits for a grace period of RCU.
 func awaitMarks() error {
 	const global = 1 // MEMBARRIER_CMD_GLOBAL
 	if _, _, e := unix.Syscall(unix.SYS_MEMBARRIER, global, 0, 0); e != 0 {
@@ -58,8 +58,8 @@ func awaitMarks() error {
 	return nil
 }
 
-// flush starts the writeback of parts of a file. It must not wait for the result: the kernel reports a failed write to the
-// first who asks, and a database that opens the file later would take its own fsync for a success.
+// flush starts the writeback of parts of a file. It must not wait for the result: the kernel reports a write error only
+// to the first caller, so a database that opens the file later would see its own fsync succeed.
 func flush(ctx context.Context, f *os.File, parts []Range) {
 	const step = 16 << 20
 	info, err := f.Stat()

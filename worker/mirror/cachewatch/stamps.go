@@ -60,7 +60,7 @@ func OpenStamps(dir *os.File) (*Stamps, error) {
 	return s, nil
 }
 
-// Close ends the collecting.
+// Close stops collecting.
 func (s *Stamps) Close() {
 	l := s.listener
 	l.mu.Lock()

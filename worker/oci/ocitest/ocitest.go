@@ -17,7 +17,7 @@ import (
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// Entry is one of a layer.
+// Entry is one entry of a layer.
 type Entry struct {
 	tar.Header
 	Content string

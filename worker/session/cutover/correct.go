@@ -7,17 +7,17 @@ import (
 )
 
 const (
-	// doubt is the weight of the measured constants beside that of the last move that was like this one.
+	// doubt is the weight of the built-in costs, relative to the latest similar move.
 	doubt = 0.25
 	// decay is the weight of a move relative to the one after it: hosts are busier at some times than at others.
 	decay = 0.7
-	// maxCorrection bounds the weight of a single move: one that was held up for seconds says nothing about the next.
+	// maxCorrection bounds a single move's ratio: one that stalled for seconds does not predict the next.
 	maxCorrection = 5
 )
 
-// correction returns the factor between what Costs say of a cut-over's own part and what moves between the same hosts
-// have taken, the newest move first. Moves by the same way and of a similar length count most: the fixed part and the
-// part of each page are not wrong by the same factor.
+// correction returns the ratio of actual to predicted host time in past moves between the same hosts, which are listed
+// newest first. Only moves of the same way count. Those of similar length weigh most, because the fixed and per-page
+// costs are off by different factors.
 func correction(past []workerapi.PastMove, way string, own time.Duration) float64 {
 	sum, weight, age := doubt, doubt, 1.0
 	for _, p := range past {

@@ -39,7 +39,7 @@ func TestWhatMovesTookCorrectsWhatIsExpected(t *testing.T) {
 	}
 }
 
-// A host where everything takes 1.8 times as long, give or take a tenth, is known after a few moves.
+// Predictions adapt within a few moves to a host that is 1.8 times slower, plus or minus 10%.
 func TestPredictionsComeWithinAQuarter(t *testing.T) {
 	var past []workerapi.PastMove
 	own := func(pages uint64) time.Duration { return Predict(rounds(pages, 10), pages, Watched).Own }

@@ -14,14 +14,13 @@ const MinRest = 250 * time.Millisecond
 
 const (
 	throttleStep = 20 // percent
-	// maxRest bounds the rest of a gentle source, whose first round may take minutes.
+	// maxRest caps the pause between gentle rounds, since the first round may take minutes.
 	maxRest = 5 * time.Second
-	// extraTries is how many rounds a source adds, when it has to exceed its budget, to find one as good as the best so
-	// far.
+	// extraTries is how many extra rounds an over-budget source makes while trying to match its best prediction.
 	extraTries = 4
 	// negligible is the part of a blackout that is not worth another round.
 	negligible = 3 * time.Millisecond
-	// mostClosing is how many pages the round before a closing round may have found: 1 GiB.
+	// mostClosing is the most pages (1 GiB) that a round may find for the next one to be a closing round.
 	mostClosing = 1 << 18
 )
 
@@ -31,11 +30,11 @@ type Limits struct {
 	Downtime time.Duration // the longest blackout wanted
 	Strict   bool          // give up rather than exceed Downtime
 	Patience time.Duration // how long to wait for a quiet moment
-	Throttle int           // the largest share of its time that may be taken from the tree, in percent
+	Throttle int           // the highest throttle, in percent of CPU time
 	Gentle   bool          // rest between rounds for as long as they take
 }
 
-// LimitsOf returns the limits that checked options ask for.
+// LimitsOf returns the limits for validated options.
 func LimitsOf(o workerapi.MoveOptions) Limits {
 	o = o.Resolved()
 	return Limits{
@@ -44,11 +43,11 @@ func LimitsOf(o workerapi.MoveOptions) Limits {
 	}
 }
 
-// ending is about what a cut-over takes once all has been sent, or it has been called off.
+// ending estimates how long a cut-over lasts after everything is sent or it is cancelled.
 const ending = 50 * time.Millisecond
 
-// Longest returns how long a tree may stand still until all of it has been sent, 0 if nobody says. A strict source exceeds its budget by a quarter
-// at most, for what no prediction can know.
+// Longest returns the deadline for sending the frozen tree, or 0 if there is none. A strict source may exceed its
+// budget by a quarter, to allow for prediction error.
 func (l Limits) Longest() time.Duration {
 	if !l.Strict {
 		return 0
@@ -66,10 +65,10 @@ const (
 	GiveUp               // the user prefers no move to one that exceeds the budget
 )
 
-// State is how far the decision has come. The zero State is that before the first round.
+// State carries the decision from round to round. Start with the zero State.
 type State struct {
 	Waited   time.Duration // for a quiet moment
-	Throttle int           // the share of its time to take from the tree, in percent
+	Throttle int           // the throttle to apply, in percent
 	Best     time.Duration // the shortest blackout predicted since rounds stopped helping, or the throttle was raised
 
 	settled bool // rounds do not help any more
@@ -77,7 +76,7 @@ type State struct {
 	tries   int  // rounds made in vain to reach Best again
 }
 
-// Next returns the state after the last of these rounds, and what to do. p is what Predict says of them.
+// Next returns the new state and what to do after the last of rounds. p is their prediction.
 func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 	last := rounds[len(rounds)-1]
 	if p.Blackout <= l.Downtime {
@@ -118,8 +117,8 @@ func worthARound(l Limits, rounds []Round, p Prediction) bool {
 	return n < l.Rounds && p.Changes > negligible && !stalled(rounds) && (n == 1 || !l.Gentle)
 }
 
-// Closes reports whether the round after these is a closing round, which does not yield the processors: the quicker it
-// is, the less is left for the freeze. The first two rounds read all memory, and are none.
+// Closes reports whether the next round is a closing round. Such a round does not yield the CPU: the faster it is, the
+// less remains for the freeze. The first two rounds read all memory and never qualify.
 func (s State) Closes(l Limits, rounds []Round) bool {
 	n := len(rounds)
 	if s.Throttle > 0 { // the tree is slowed down so that copying catches up
@@ -128,8 +127,7 @@ func (s State) Closes(l Limits, rounds []Round) bool {
 	return n >= 2 && !s.settled && !l.Gentle && rounds[n-1].Track.Emitted <= mostClosing
 }
 
-// Waits returns the reason of a source that copies on because it waits for a moment in which its tree writes less, and
-// the zero Reason for any other.
+// Waits returns the reason to show while the source waits for the tree to write less, and otherwise the zero Reason.
 func (s State) Waits(l Limits, now time.Time) reason.Reason {
 	if !s.settled || s.Waited >= l.Patience {
 		return reason.Reason{}
@@ -146,8 +144,8 @@ func (s State) throttleJudged(l Limits, rounds []Round) bool {
 	return s.rounds > 1 && (stalled(rounds) || s.rounds >= l.Rounds)
 }
 
-// stalled reports whether rounds have stopped shrinking: from the third on, one found at least nine tenths of what the
-// one before it found, in memory and in files.
+// stalled reports whether rounds have stopped shrinking: the last of three or more found at least 90% as much as the
+// one before, in both memory and files.
 func stalled(rounds []Round) bool {
 	n := len(rounds)
 	if n >= 3 && rounds[n-1].Closing && !rounds[n-2].Closing { // it has found what was written during a slow round
@@ -161,7 +159,7 @@ func (s State) Rest(l Limits, last Round) time.Duration {
 	switch {
 	case l.Gentle:
 		return min(max(last.Took, MinRest), maxRest)
-	case s.settled: // a longer rest would let a throttled tree write all that its rounds have gained
+	case s.settled: // a longer pause would let the tree undo the rounds' gains
 		return max(0, MinRest-last.Took)
 	}
 	return 0

@@ -60,7 +60,7 @@ func TestWhenRoundsHaveDoneWhatTheyCan(t *testing.T) {
 // that a throttle leaves.
 type program func(at time.Duration) float64
 
-// costly is what a cut-over costs in tests of policies, whatever it costs in truth.
+// costly is a fixed cost model for policy tests.
 var costly = Costs{Way: wayWatched, fixed: 110 * time.Millisecond, page: perGiB(400 * time.Millisecond), dirty: perGiB(1500 * time.Millisecond)}
 
 // travel plays a source: it makes rounds of a program until the source freezes the tree or gives up.
@@ -89,7 +89,7 @@ func travel(t *testing.T, l Limits, pages uint64, writes program) (c State, do C
 	return
 }
 
-// evenly is how many of its pages a tree has written in that time, if it draws them at random.
+// evenly returns how many distinct pages a tree dirties in that time if it writes at random.
 func evenly(rate float64, in time.Duration, pages uint64) uint64 {
 	return uint64(float64(pages) * -math.Expm1(-rate*in.Seconds()/float64(pages)))
 }
@@ -158,8 +158,7 @@ func TestAWaitIsBounded(t *testing.T) {
 	}
 }
 
-// A round that began before the throttle was raised says too little: each level is judged by a round that had all of
-// it.
+// Each throttle level is judged by a round that ran entirely under it.
 func TestAThrottleIsJudgedByARoundOfItsOwn(t *testing.T) {
 	_, _, done, levels := travel(t, Limits{Rounds: 3, Downtime: 150 * time.Millisecond, Throttle: 60}, 65_536, steady(200_000))
 	if len(levels) != 3 || len(done) < 3+2*len(levels) {

@@ -8,7 +8,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// filing adds to rounds that of a tree with little memory, in which so many bytes of files had changed and were looked for that long.
+// filing adds a round of a tree with little memory, with the given changed file bytes and scan time.
 func filing(rounds []Round, sent int64, look time.Duration) []Round {
 	took := look + seconds(float64(sent)/100e6)
 	r := workerapi.Round{N: len(rounds) + 1, PagesSent: 10, WireBytes: uint64(sent) + 10*4096, Took: took + 10*time.Millisecond}

@@ -10,25 +10,25 @@ import (
 
 const (
 	maxForecast = 1000 // rounds
-	// maxFound is the largest share of a tree from which a rate can be reckoned: nobody knows how often a tree has
-	// written all of its pages.
+	// maxFound caps the dirty share used to estimate a write rate. If all pages are dirty, the rate could be
+	// arbitrarily high.
 	maxFound = 0.99
 )
 
-// Forecast says what a move would come to, from the first rounds that were made of the tree. It repeats State.Next with
-// rounds that it reckons: tree and link go on as in the last round, and the tree writes its pages evenly, so that twice
-// the time does not find twice the pages.
+// Forecast predicts a whole move from its first rounds by running State.Next on simulated ones. It assumes that tree
+// and link behave as in the last round, and that writes are spread evenly over the pages, so twice the time dirties
+// fewer than twice the pages.
 func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast {
 	now, measured, all := Predict(made, pages, c), made[len(made)-1], float64(max(pages, 1))
 	found := min(float64(measured.Track.Emitted)/all, maxFound)
 	writes := -all / max(measured.Since, time.Millisecond).Seconds() * math.Log(1-found)
-	idle := max(0, measured.Took-seconds(float64(measured.WireBytes)/now.Rate)) // what a round takes that finds nothing
+	idle := max(0, measured.Took-seconds(float64(measured.WireBytes)/now.Rate)) // an empty round
 
 	last := made[0]
 	rounds := []Round{last}
 	out := workerapi.Forecast{DirtyRate: now.DirtyRate, Rate: now.Rate, Took: last.Took, WireBytes: last.WireBytes}
 	s, do := State{}.Next(l, rounds, Predict(rounds, pages, c))
-	throttle := 0 // while the last round was made
+	throttle := 0 // during the last round
 	for do == Again && last.N < maxForecast {
 		rest := s.Rest(l, last)
 		since := last.Took + rest

@@ -8,13 +8,13 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// rehearsal are the two rounds of a dry run of a tree that writes so many pages a second.
+// rehearsal returns the two rounds of a dry run for a tree that writes rate pages a second.
 func rehearsal(pages uint64, rate float64) []Round {
 	first := round(1, pages, 0, 0, pages)
 	return []Round{first, round(2, evenly(rate, first.Took, pages), first.Took, 0, pages)}
 }
 
-// A forecast is the same steps over rounds that are reckoned instead of made: it must come to what a source comes to.
+// A forecast makes the same decisions on simulated rounds, so it must match a real source.
 func TestAForecastComesToWhatTheMoveComesTo(t *testing.T) {
 	const pages = 65_536
 	for _, policy := range []migration.Policy{migration.Gentle, migration.Fast, migration.MustMove} {
@@ -82,7 +82,7 @@ func TestTimeThatWasLeftToOthersIsNotTakenForTheLink(t *testing.T) {
 	}
 }
 
-// Each mapping is made anew, whatever memory is in it: a tree of many stands still for longer than its memory says.
+// Each mapping must be recreated, so many mappings lengthen the blackout regardless of memory size.
 func TestManyMappingsAreExpectedToTakeTime(t *testing.T) {
 	done, l := rehearsal(500, 10), LimitsOf(workerapi.MoveOptions{})
 	few, fewAhead := Predict(done, 500, Watched).Blackout, Forecast(l, done, 500, Watched).Blackout

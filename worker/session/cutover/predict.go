@@ -7,17 +7,17 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Ways by which the memory of a tree goes in a cut-over.
+// The ways to send a tree's memory in a cut-over.
 const (
 	wayWatched  = "watched"  // the tracker names the changed pages, CRIU leaves the memory out
 	wayCompared = "compared" // CRIU leaves the memory out, every page is read and compared
 	wayImaged   = "imaged"   // CRIU hands the memory over, and rebuilds the tree from images
 )
 
-// Costs are what a cut-over takes besides the link, for one way. Each mapping costs eachMapping on top.
+// Costs models the time that one way takes on the hosts, excluding the link. eachMapping is added per mapping.
 type Costs struct {
 	Way  string
-	Past []workerapi.PastMove // correct the constants
+	Past []workerapi.PastMove // used to calibrate the constants
 
 	fixed time.Duration // to freeze, write the state that is not memory, agree on the verdict and release
 	page  time.Duration // for each page of the tree, clean or dirty
@@ -30,23 +30,22 @@ func perGiB(d time.Duration) time.Duration { return d / (1 << 18) }
 // Costs by way, as measured with CRIU 4.2 (make bench, two cores that carry both hosts and the load). correction adapts
 // them to hosts that are slower or faster.
 var (
-	// Watched: the tracker looks at every page, and every page is named. Changed pages are read meanwhile.
+	// Watched scans and lists every page, and reads only the changed ones.
 	Watched = Costs{Way: wayWatched, fixed: 35 * time.Millisecond, page: perGiB(30 * time.Millisecond), dirty: perGiB(1000 * time.Millisecond)}
-	// Compared: all pages are read and compared by digest besides.
+	// Compared also reads all pages and compares their digests.
 	Compared = Costs{Way: wayCompared, fixed: Watched.fixed, page: Watched.page + perGiB(250*time.Millisecond), dirty: Watched.dirty}
-	// Imaged: CRIU hands all pages over, which are compared, and rebuilds the tree from images.
+	// Imaged gets all pages from CRIU, compares them, and restores from images.
 	Imaged = Costs{Way: wayImaged, fixed: Watched.fixed, page: perGiB((400 + 230 + 450) * time.Millisecond), dirty: perGiB(1500 * time.Millisecond)}
 )
 
 const (
-	// eachMapping is what it takes the kernel and CRIU to describe, write, read and make a mapping
-	// (docs/memory.md).
+	// eachMapping is the time that the kernel and CRIU need to dump and restore one mapping (docs/tracking.md).
 	eachMapping = 25 * time.Microsecond
 	// eachProcess is CRIU's work on a process, in the dump and in the restore.
 	eachProcess = 6 * time.Millisecond
-	// trips is how many round trips a freeze has, if the coordinators are as far away as the target: the verdict's two.
+	// trips is the number of round trips for the verdict. The coordinators are assumed to be as far away as the target.
 	trips = 2
-	// mostCrowded bounds by how much other programs are expected to slow a cut-over down.
+	// mostCrowded caps the slowdown expected from other programs.
 	mostCrowded = 3
 	// defaultPageWire is what a page takes on the wire until it has been measured, in bytes.
 	defaultPageWire = 4096 + 64
@@ -56,55 +55,56 @@ const (
 	granting = 40 * time.Millisecond
 	// shortRound is how long a round must have sent to show that the link has become slower.
 	shortRound = 100 * time.Millisecond
-	// minSample is how much a round must have sent for its rate to say something about the link, in bytes.
+	// minSample is the fewest bytes from which a round gives a meaningful link rate.
 	minSample = 1 << 20
 )
 
-// Files is what a round had to do for the tree's files, where they go by what has changed in them.
+// Files is a round's work on the tree's mirrored files.
 type Files struct {
-	Listening time.Duration // spent on preparing the page cache's events, which the freeze does not do
+	Listening time.Duration // setting up kernel page cache events; not repeated in the freeze
 	Sent      int64         // bytes
-	Took      time.Duration // to look at them and to send that
-	Look      time.Duration // part of Took in which the link was not waited for
+	Took      time.Duration // scanning and sending
+	Look      time.Duration // part of Took not spent waiting for the link
 
 	Longest     string        // the file that took longest, as the workload sees it
 	LongestTook time.Duration // part of Took
 }
 
-// pageWire is what the round's pages took on the wire, in bytes. How far the files' part was compressed is not known.
+// pageWire estimates the wire bytes of the round's pages. The compression ratio of its files is unknown.
 func (r Round) pageWire() float64 {
-	const least = 64 // of a page
+	const least = 64 // bytes per page
 	return max(float64(r.WireBytes)-float64(r.Files.Sent), least*float64(r.PagesSent))
 }
 
 // Round is a finished round and the conditions it was made under.
 type Round struct {
 	workerapi.Round
-	Since    time.Duration // from the start of the round before it to its own: in that time the tree wrote what it found
-	Throttle int           // the share of its time that was taken from the tree in that time, in percent
+	Since    time.Duration // between the starts of the previous round and this one
+	Throttle int           // in force during Since, in percent
 	Limit    int64         // of bandwidth, in bytes a second; 0 is none
 	Files    Files
-	Load     float64       // other programs' threads for each processor, when it began
-	Trip     time.Duration // the shortest time in which the target has answered so far
-	Closing  bool          // it did not yield the processors
-	Paced    time.Duration // part of Took in which it left the processors to others; in the freeze nobody does
+	Load     float64       // other programs' threads for each CPU, when it began
+	Trip     time.Duration // the shortest round trip to the target so far
+	Closing  bool          // it did not yield the CPU
+	Paced    time.Duration // part of Took spent yielding the CPU, which the freeze never does
 }
 
-// Prediction is what the rounds so far say about a cut-over that begins after them.
+// Prediction estimates a cut-over that starts after the rounds so far.
 type Prediction struct {
 	Blackout  time.Duration
-	Own, Link time.Duration // its parts: what Costs say, not corrected, and the time on the link
-	Changes   time.Duration // the part of Blackout that is for what the tree changes
+	Own, Link time.Duration // uncalibrated host time, and time on the link
+	Changes   time.Duration // the part of Blackout caused by the tree's writes
 	DirtyRate float64       // pages a second
 	Rate      float64       // of the link, bytes a second
 	wire      float64       // bytes that are sent in the freeze
 	pageWire  float64       // bytes that a dirty page takes on the wire
 
-	File     string        // of the tree's files, the one that costs most
+	File     string        // the costliest file
 	FileCost time.Duration // part of Blackout
 }
 
-// Culprit returns the file without which the tree would stand still no longer than allowed, or that takes most of that time; "" if there is none.
+// Culprit returns the file that pushes the blackout over allowed, or that takes most of an excessive blackout. It
+// returns "" if there is none.
 func (p Prediction) Culprit(allowed time.Duration) string {
 	if p.Blackout <= allowed || p.Blackout-p.FileCost > allowed && 2*p.FileCost < p.Blackout {
 		return ""
@@ -112,20 +112,20 @@ func (p Prediction) Culprit(allowed time.Duration) string {
 	return p.File
 }
 
-// Predict predicts the blackout of a cut-over after these rounds of a tree with so many pages. After the first round
-// nobody knows how fast the tree writes: all pages and files count as dirty. The pages that the last round found are read again
-// in the freeze (track.Exact), but cost little on the wire.
+// Predict estimates the blackout after these rounds, for a tree of the given number of pages. After one round the write
+// rate is unknown, so all pages and files count as dirty. The last round's pages are read again in the freeze
+// (track.Exact), but cost little on the wire.
 func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	p := Prediction{Rate: defaultRate, pageWire: defaultPageWire}
 	sent, wire, measured := uint64(0), 0.0, false
 	for _, r := range rounds {
 		sent, wire = sent+r.PagesSent, wire+r.pageWire()
 		if sending := r.Took - r.Paced - r.Files.Look - r.Files.Listening; r.WireBytes >= minSample && sending > 0 {
-			// Much of a short round is not the link's time: it can only show that the link is faster.
+			// A short round is mostly overhead, so it can only raise the estimate.
 			if rate := float64(r.WireBytes) / sending.Seconds(); !measured || sending >= shortRound || rate > p.Rate {
 				p.Rate, measured = rate, true
 			}
-			if r.Limit > 0 && p.Rate > 0.8*float64(r.Limit) { // the limit was measured, not the link, and there is none in the freeze
+			if r.Limit > 0 && p.Rate > 0.8*float64(r.Limit) { // this measured the limit, which the freeze lifts
 				p.Rate = max(p.Rate, defaultRate)
 			}
 		}
@@ -134,7 +134,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 		p.pageWire = wire / float64(sent)
 	}
 	dirty, read, mappings := float64(pages), float64(pages), uint64(0)
-	files, look := 0.0, time.Duration(0) // bytes of files that will have changed, and the time that finding them takes
+	files, look := 0.0, time.Duration(0) // changed file bytes, and the time to find them
 	if n := len(rounds); n >= 1 {
 		mappings, files = rounds[n-1].Track.Mappings, float64(rounds[n-1].Files.Sent)
 	}
@@ -144,7 +144,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 		unthrottled := p.DirtyRate * 100 / float64(100-last.Throttle) // from the end of the throttle to the freeze
 		dirty = min(dirty, p.DirtyRate*last.Took.Seconds()+unthrottled*granting.Seconds())
 		read = min(read, dirty+float64(last.Track.Emitted))
-		if last.PagesSent > 0 { // most as patches of what the round before has sent
+		if last.PagesSent > 0 { // mostly patches against the previous round
 			p.pageWire = last.pageWire() / float64(last.PagesSent)
 		}
 		files = float64(last.Files.Sent) / max(last.Since, time.Millisecond).Seconds() * (last.Took + granting).Seconds()
@@ -169,8 +169,8 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	return p
 }
 
-// crowded returns the factor by which other programs slow a cut-over down, by the lower quartile of the last rounds'
-// loads: the tree's clients and the copy itself add to single readings.
+// crowded returns the slowdown caused by other programs. It uses the lower quartile of recent loads, because the tree's
+// clients and the copying inflate single readings.
 func crowded(rounds []Round) float64 {
 	const last = 8
 	var loads []float64

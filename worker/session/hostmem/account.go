@@ -16,23 +16,22 @@ type Config struct {
 	Host string // the host's name
 	// Free returns the memory that the host could still give to trees, in bytes. Reservations are not subtracted.
 	Free func() (int64, error)
-	// Limit is the most that trees that come may be promised together, in bytes; 0 is what is free.
+	// Limit caps the total bytes reserved for incoming trees; 0 means all free memory.
 	Limit  int64
 	Stores Stores
 	Log    *slog.Logger
 }
 
-// Stores say where the page stores of trees that come to a host may be.
+// Stores configures where the page stores of incoming trees are kept.
 type Stores struct {
-	// Memory is the most memory that all of them may take together, in bytes; 0 is what is free.
+	// Memory caps the total bytes of memory for stores; 0 means all free memory.
 	Memory int64
-	// Spill is a directory on a disk for the part of them that has no room in memory, encrypted; "" refuses the tree
-	// instead.
+	// Spill is a directory on disk that takes, encrypted, what does not fit in memory. If it is "", such a tree is
+	// refused.
 	Spill string
 	// Keep is how long the page cache keeps an entry; 0 turns it off. The cache counts towards Memory.
 	Keep time.Duration
-	// SpillFree returns how much that disk could take, in bytes. Reservations are not subtracted. It may be nil with
-	// Spill "".
+	// SpillFree returns the free bytes on that disk. Reservations are not subtracted. It may be nil if Spill is "".
 	SpillFree func() (int64, error)
 }
 
@@ -44,9 +43,9 @@ type Account struct {
 
 	mu       sync.Mutex // guards what follows
 	reserved map[migration.ID]reservation
-	lent     map[migration.ID]int64 // to migrations away from here, in bytes
+	lent     map[migration.ID]int64 // bytes lent to outgoing migrations
 	cache    map[string]*Entry      // by workload
-	watched  bool                   // the cache is
+	watched  bool                   // watch is running
 }
 
 // New makes an account without reservations, with an empty cache.
@@ -57,18 +56,17 @@ func New(cfg Config) *Account {
 	return &Account{cfg: cfg, closed: make(chan struct{}), reserved: map[migration.ID]reservation{}, lent: map[migration.ID]int64{}, cache: map[string]*Entry{}}
 }
 
-// reservation is what a migration has been promised, in bytes.
+// reservation is the memory and disk space reserved for a migration, in bytes.
 type reservation struct {
 	tree  int64 // memory for the tree itself
 	store int64 // memory for its store
-	spill int64 // of the disk
-	// used returns how much of tree and store is in use, which the host does not report as free any more; nil is
-	// nothing.
+	spill int64 // disk space for its store
+	// used returns how much of tree and store is in use, and so no longer reported as free. nil means 0.
 	used  func() int64
-	pages *os.File // the store's file; used looks at it. The reservation owns it
+	pages *os.File // the store's file, read by used and owned by the reservation
 }
 
-// unused is the part of the promised memory that is not in use yet.
+// unused returns the reserved memory that is not in use yet.
 func (r reservation) unused() int64 {
 	if r.used == nil {
 		return r.tree + r.store
@@ -76,7 +74,7 @@ func (r reservation) unused() int64 {
 	return max(0, r.tree+r.store-r.used())
 }
 
-// Room returns what this host has free for trees that come.
+// Room returns the room available for incoming trees.
 func (a *Account) Room() (workload.Room, error) {
 	all, err := a.measure()
 	if err != nil {
@@ -87,7 +85,7 @@ func (a *Account) Room() (workload.Room, error) {
 	return a.availableLocked(all, ""), nil
 }
 
-// Reserved returns how much memory is promised to migrations, in bytes.
+// Reserved returns the bytes of memory reserved for migrations.
 func (a *Account) Reserved() int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -98,7 +96,7 @@ func (a *Account) Reserved() int64 {
 	return sum
 }
 
-// measure returns what would be free without the cache and without the unused parts of reservations.
+// measure returns the host's room, counting the cache as free and not subtracting reservations.
 func (a *Account) measure() (all workload.Room, err error) {
 	free, err := a.cfg.Free()
 	if err != nil {
@@ -115,7 +113,7 @@ func (a *Account) measure() (all workload.Room, err error) {
 	return all, nil
 }
 
-// withoutCacheLocked returns what would be free if the cache was empty, on a host with so much free memory.
+// withoutCacheLocked returns the room that there would be with an empty cache, given the host's free memory.
 func (a *Account) withoutCacheLocked(free int64) (all workload.Room) {
 	all.Memory = free
 	for _, e := range a.cache {
@@ -128,8 +126,8 @@ func (a *Account) withoutCacheLocked(free int64) (all workload.Room) {
 	return all
 }
 
-// availableLocked subtracts from all what is promised to migrations other than except: from what is free the part that
-// is not in use yet, from what a limit allows everything.
+// availableLocked subtracts every reservation but except's from all. Free memory is reduced by their unused part, and
+// configured limits by their full size.
 func (a *Account) availableLocked(all workload.Room, except migration.ID) workload.Room {
 	allowed := a.cfg.Limit
 	for id, r := range a.reserved {

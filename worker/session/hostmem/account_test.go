@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What has been taken of what was promised is not free any more: it must not be counted as promised too.
+// The used part of a reservation is no longer free, so it must not also count as reserved.
 func TestMemoryInUseIsNotSubtractedTwice(t *testing.T) {
 	const mib, machine, tree = 1 << 20, 1 << 30, 100 << 20
 	for _, limit := range []int64{0, 600 * mib} {

@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// reserve is how much memory must be free beside the cache and all reservations, in bytes.
+	// reserve is how many bytes must stay free beyond the cache and all reservations.
 	reserve = 512 << 20
-	// watchEvery is how often the cache is checked for old entries, and the host for memory.
+	// watchEvery is the interval for checking expiry and memory pressure.
 	watchEvery = time.Second
 )
 
-// Entry is what the page cache has of one workload.
+// Entry holds one workload's cached pages.
 type Entry struct {
 	account  *Account
 	workload string
 	epoch    migration.Epoch
-	stop     context.CancelFunc // ends the filling of the entry
+	stop     context.CancelFunc // cancels filling the entry
 
 	// guarded by the account's lock
 	bytes int64
@@ -34,14 +34,13 @@ type Entry struct {
 	pages *transfer.Kept // nil while the entry is being filled
 }
 
-// Cache puts pages into the cache, in place of what it has of that workload, if there is room for them. The pages are
-// the account's from then on.
+// Cache replaces a workload's cached pages, if there is room. It takes ownership of pages.
 func (a *Account) Cache(name string, epoch migration.Epoch, pages *transfer.Kept) {
 	if pages == nil {
 		return
 	}
 	e := &Entry{account: a, workload: name, epoch: epoch, bytes: int64(pages.Pages()) * image.PageSize, pages: pages, stop: func() {}}
-	if err := a.mayCache(e, e.bytes, 0); err != nil { // they have their memory already
+	if err := a.mayCache(e, e.bytes, 0); err != nil { // already allocated
 		a.cfg.Log.Info("pages are not cached", "workload", name, "reason", err)
 		a.Discard(pages)
 		return
@@ -58,7 +57,7 @@ func (a *Account) Begin(name string, epoch migration.Epoch, stop context.CancelF
 	return e
 }
 
-// Grow makes room for so many bytes in all.
+// Grow raises the entry's total size to bytes, if there is room.
 func (e *Entry) Grow(bytes int64) error {
 	if err := e.account.mayCache(e, bytes, bytes-e.bytes); err != nil {
 		return err
@@ -69,7 +68,7 @@ func (e *Entry) Grow(bytes int64) error {
 	return nil
 }
 
-// Finish gives the entry its pages; nil removes it. The pages are the account's from then on.
+// Finish completes the entry and takes ownership of pages. nil removes the entry.
 func (e *Entry) Finish(pages *transfer.Kept) {
 	a := e.account
 	a.mu.Lock()
@@ -105,7 +104,7 @@ func (a *Account) put(e *Entry) {
 	}
 }
 
-// mayCache reports whether the cache may have so many bytes of a workload, of which more do not have their memory yet.
+// mayCache checks that the entry may grow to bytes, of which more are still to be allocated.
 func (a *Account) mayCache(e *Entry, bytes, more int64) error {
 	if a.cfg.Stores.Keep <= 0 {
 		return errs.New(errs.Refused, "the page cache of %s is off (keep_store)", a.cfg.Host)
@@ -144,7 +143,7 @@ func (a *Account) Take(name string) *transfer.Kept {
 	return e.pages
 }
 
-// Forget drops what the cache has of workloads that are no more, or live here.
+// Forget drops the cached pages of workloads that were removed or now run here.
 func (a *Account) Forget(workloads ...string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -169,7 +168,7 @@ func (a *Account) Cached() []workerapi.Kept {
 	return all
 }
 
-// Close drops the whole cache and returns when its memory is free. What comes later is dropped at once.
+// Close drops the cache and waits until its memory is freed. Later additions are dropped at once.
 func (a *Account) Close() {
 	a.mu.Lock()
 	select {
@@ -192,13 +191,13 @@ func (a *Account) dropLocked(e *Entry, why string) {
 	a.release(e)
 }
 
-// release frees the pages of an entry that is not in the cache, or ends its filling.
+// release cancels the filling of a removed entry and frees its pages.
 func (a *Account) release(e *Entry) {
 	e.stop()
 	a.Discard(e.pages)
 }
 
-// Discard frees pages in the background, which takes a while; nil is none.
+// Discard frees pages in the background, because that is slow. pages may be nil.
 func (a *Account) Discard(pages *transfer.Kept) {
 	if pages == nil {
 		return
@@ -210,8 +209,8 @@ func (a *Account) Discard(pages *transfer.Kept) {
 	})
 }
 
-// makeRoomLocked drops entries, the oldest first, until the cache takes no more than reservations leave. all is what
-// measure returned. What the cache has of the workload that comes becomes part of its store, and stays.
+// makeRoomLocked evicts the oldest entries until the cache fits beside the reservations. all is the result of measure.
+// The incoming workload's entry stays, because it becomes part of its store.
 func (a *Account) makeRoomLocked(all workload.Room, coming string) {
 	left := a.availableLocked(all, "")
 	for {
@@ -248,7 +247,7 @@ func (a *Account) watch() {
 	}
 }
 
-// tidy reports whether the cache is empty, and does not need to be watched.
+// tidy evicts expired and excess entries, and reports whether the cache is now empty.
 func (a *Account) tidy() (empty bool) {
 	free, err := a.cfg.Free()
 	a.mu.Lock()

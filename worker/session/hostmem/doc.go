@@ -1,6 +1,5 @@
-// Package hostmem accounts for a host's memory: what is promised to trees that come, and what the page cache holds.
+// Package hostmem accounts for a host's memory: reservations for incoming trees, and the page cache.
 //
-// The page cache has the pages of workloads that were on this host, or began to come, so that the next move here need
-// not send them again. It uses only memory that nothing else wants: a reservation that needs its room drops the oldest
-// entries.
+// The page cache holds the pages of workloads that moved away or whose move here failed, so that the next move here
+// need not send them again. It uses only spare memory: a reservation that needs the room evicts the oldest entries.
 package hostmem

@@ -6,11 +6,11 @@ import (
 	"drover/internal/workload"
 )
 
-// ReserveLean promises a migration workload.LeanNeed, and says whether this host has that. The tree must then be filled
-// in while it runs, so that its store is given back meanwhile.
+// ReserveLean reserves only workload.LeanNeed, and reports whether that fits. The tree must then be filled in while it
+// runs, so that its store shrinks as the tree grows.
 func (a *Account) ReserveLean(id migration.ID, name string, m workload.Memory) bool {
 	all, err := a.measure()
-	if err != nil || a.cfg.Limit > 0 { // the filler gives back by what the kernel has free, not by the limit
+	if err != nil || a.cfg.Limit > 0 { // the filler watches the kernel's free memory, not Limit
 		return false
 	}
 	a.mu.Lock()
@@ -24,7 +24,7 @@ func (a *Account) ReserveLean(id migration.ID, name string, m workload.Memory) b
 	return true
 }
 
-// Widen promises a migration with a lean reservation so many bytes more.
+// Widen adds bytes to a lean reservation.
 func (a *Account) Widen(id migration.ID, bytes int64) error {
 	all, err := a.measure()
 	if err != nil {

@@ -2,9 +2,8 @@ package hostmem
 
 import "drover/internal/migration"
 
-// Lend promises a migration away from this host memory for its own work, which can do with less: up to most bytes of
-// what nobody else is promised, and as many of them as least in any case. Repay ends the promise: what has been taken by then is not free any
-// more.
+// Lend grants working memory to an outgoing migration: up to most bytes of unreserved memory, but no fewer than
+// min(least, most). Call Repay once it is allocated and so no longer counts as free.
 func (a *Account) Lend(id migration.ID, least, most int64) int64 {
 	free, err := a.cfg.Free()
 	a.mu.Lock()
@@ -19,14 +18,14 @@ func (a *Account) Lend(id migration.ID, least, most int64) int64 {
 	return bytes
 }
 
-// Repay takes back what a migration was lent.
+// Repay ends a migration's grant from Lend.
 func (a *Account) Repay(id migration.ID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.lent, id)
 }
 
-// unpromisedLocked returns how much of so much free memory nobody is promised.
+// unpromisedLocked returns the part of free that is neither reserved nor lent.
 func (a *Account) unpromisedLocked(free int64) int64 {
 	for _, r := range a.reserved {
 		free -= r.unused()

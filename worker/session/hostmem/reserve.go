@@ -12,8 +12,7 @@ import (
 	"drover/transfer"
 )
 
-// Reserve promises a migration what its tree with that memory will need here. It is refused if this host does not have
-// it.
+// Reserve reserves what a tree with memory m and its store need, or refuses if they do not fit.
 func (a *Account) Reserve(id migration.ID, name string, m workload.Memory) error {
 	all, err := a.measure()
 	if err != nil {
@@ -43,7 +42,7 @@ func (a *Account) Reserve(id migration.ID, name string, m workload.Memory) error
 		WithNext("choose another host, wait for other moves to it, or free room on its disk")
 }
 
-// StoreRoom returns where the store of a migration may be, and how it may grow.
+// StoreRoom returns the limits of a migration's store, and the function that raises them.
 func (a *Account) StoreRoom(id migration.ID) transfer.Room {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -53,8 +52,8 @@ func (a *Account) StoreRoom(id migration.ID) transfer.Room {
 	}
 }
 
-// grow promises the store of a migration so much memory in all. A store holds what the tree had when it was measured,
-// and what it has changed since.
+// grow raises the reservation for a migration's store to the given total. A store holds the tree's measured size plus
+// what the tree has changed since.
 func (a *Account) grow(id migration.ID, store int64) error {
 	all, err := a.measure()
 	if err != nil {
@@ -63,7 +62,7 @@ func (a *Account) grow(id migration.ID, store int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	had, measured := a.reserved[id], all
-	all.Memory += had.tree + had.store - had.unused() // its own memory in use is not free any more
+	all.Memory += had.tree + had.store - had.unused() // add back what it already uses
 	room := a.availableLocked(all, id)
 	left := room.Memory - had.tree
 	if store > left || a.cfg.Stores.Memory > 0 && store > room.Store {
@@ -77,7 +76,7 @@ func (a *Account) grow(id migration.ID, store int64) error {
 	return nil
 }
 
-// Release takes back what a migration was promised. One without a reservation is no error.
+// Release ends a migration's reservation, if it has one.
 func (a *Account) Release(id migration.ID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -87,9 +86,8 @@ func (a *Account) Release(id migration.ID) {
 	delete(a.reserved, id)
 }
 
-// Observe tells how much of a reservation is in use, so that it is not subtracted twice: store is the file that the
-// migration's store is in, inPlace returns how much of the tree's own memory there is, in bytes. The file stays the
-// caller's.
+// Observe lets the account measure the used part of a reservation, so that it is not subtracted twice. store is the
+// store's file, which the caller still owns. inPlace returns the bytes that the tree itself uses.
 func (a *Account) Observe(id migration.ID, store *os.File, inPlace func() int64) error {
 	fd, err := unix.FcntlInt(store.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {

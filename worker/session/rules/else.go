@@ -8,8 +8,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Else is what is done when op has failed with err: to undo what was begun, or, if instead is true, in its place, after which its program
-// goes on. Else its ops are all tried, whichever of them fail.
+// Else returns what to do after op failed with err. If instead is true, p replaces op and the original program
+// continues. Otherwise p cleans up, and each of its ops is tried even if others fail.
 func (s *Session) Else(op Op, err error) (p Program, instead bool) {
 	switch op {
 	case Lend, Reserve:
@@ -19,17 +19,18 @@ func (s *Session) Else(op Op, err error) (p Program, instead bool) {
 	case WriteOpened:
 		return s.undoing(), false
 	case Dump:
-		if !s.Holds { // else the tree could not be let go: it stays held until the verdict, which can only be Abort
+		if !s.Holds { // else it stays held until the verdict, which can only be Abort
 			return Program{Unfence, WriteThawed}, false
 		}
 	case LetRun:
-		// The engine has died, or had refused the copy before this worker was restarted. It may have run or may not: made surely dead, the
-		// source can be brought back.
+		// The engine has died, or rejected the copy before a worker restart. The copy may have run. Once it is
+		// certainly dead, the source can be reclaimed.
 		if errors.Is(err, engine.ErrLost) || errors.Is(err, engine.ErrDecided) {
 			s.Broken = true
 			return join(makeDead, Program{TellFailed}), false
 		}
-		// Else it is still held, and the verdict is delivered again. A session that had said that it failed could not say later that it released.
+		// Otherwise the copy is still held and the verdict is redelivered. Do not report a failure, which would rule
+		// out reporting a release later.
 	case EndTree: // the keeper has lost its hold; the cgroup still keeps the tree from running
 		if s.Final == migration.Dead {
 			return Program{Kill}, true
@@ -39,7 +40,8 @@ func (s *Session) Else(op Op, err error) (p Program, instead bool) {
 	return nil, false
 }
 
-// WorkFailed ends what need not wait for the verdict when a session's work has come to nothing. A held source stays held.
+// WorkFailed returns the clean-up after a session's work has failed, as far as that needs no verdict. A held source
+// stays held.
 func (s *Session) WorkFailed() Program {
 	p := Program{StopCopying}
 	if s.Role == migration.Target {
@@ -52,8 +54,8 @@ func (s *Session) WorkFailed() Program {
 	return p
 }
 
-// HoldLost is what a target does when the engine that holds its tree has died: nothing has run, so nothing is lost with it. After a verdict
-// acting on it finds out.
+// HoldLost returns what a target does when the engine that holds its tree dies. The copy has not run, so nothing is
+// lost. After a verdict it returns nil, because carrying that out detects the loss.
 func (s *Session) HoldLost() Program {
 	if s.Verdict != migration.Undecided || s.Step != workerapi.StepHeld {
 		return nil
@@ -61,13 +63,13 @@ func (s *Session) HoldLost() Program {
 	return s.WorkFailed()
 }
 
-// Unfilled is what a target does when what fills in its tree's memory has died. Until the tree is dead the session says that it is being filled
-// in: nobody may end the source meanwhile. over is false if it has to be looked at again.
+// Unfilled returns what a target does when its filler dies. Until the tree is dead the session reports it as being
+// filled, so that the source is not ended. If over is false, the caller must ask again.
 func (s *Session) Unfilled() (p Program, over bool) {
 	switch {
 	case s.Step == workerapi.StepHeld && s.Verdict == migration.Undecided:
 		return s.WorkFailed(), true
-	case s.Step == workerapi.StepHeld: // acting on the verdict, again, finds out
+	case s.Step == workerapi.StepHeld: // the redelivered verdict detects it
 		return nil, false
 	case s.Step == workerapi.StepReleased && s.Alive:
 		return Program{Kill}, true

@@ -5,14 +5,14 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Named is a program with what it is for.
+// Named is a program with a description of when it runs.
 type Named struct {
 	Side migration.Role
 	When string
 	Program
 }
 
-// Listed are the programs of a session that goes as it should, and of the restarts that matter, for readers.
+// Listed returns the main programs, for the manual.
 func Listed() []Named {
 	source, target := migration.Source, migration.Target
 	held := func(r migration.Role, v migration.Verdict) *Session {

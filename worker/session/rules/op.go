@@ -2,30 +2,31 @@ package rules
 
 import workerapi "drover/worker/api"
 
-// Op is one act on a host, or one record of its journal. Every act may be repeated: a program that was broken off is begun anew.
+// Op is one action on a host or one journal record. Every op is idempotent, because an interrupted program restarts
+// from the beginning.
 type Op uint8
 
 const (
 	_ Op = iota
 
-	// The journal. Each returns when the record is on the disk, but WriteFrozen.
+	// Journal writes. All except WriteFrozen return once the record is on disk.
 	WriteOpen      // a session is about to be opened
 	WriteOpened    //
 	WriteEnded     // the opening failed, and nothing is left of it
-	WriteThrottle  // time is about to be taken from the tree; within Copy
-	WriteThrottled // and is not any more
+	WriteThrottle  // a throttle is about to start; part of Copy
+	WriteThrottled // the throttle has ended
 	WriteFreeze    // the tree is about to be frozen
-	WriteThawed    // it could not be, and runs
-	WriteFrozen    // it stands still: begun here, on the disk after AwaitFrozen
+	WriteThawed    // the freeze failed, and the tree runs
+	WriteFrozen    // the tree is frozen; asynchronous, completed by AwaitFrozen
 	AwaitFrozen    //
-	WriteHold      // the tree is about to be rebuilt
-	WriteHeld      // it has been, and waits
-	WriteVerdict   // a verdict has come
-	WriteRuled     // and has been acted on
-	WriteConfirm   // the end has been confirmed
+	WriteHold      // the tree is about to be restored
+	WriteHeld      // it is restored and held
+	WriteVerdict   // a verdict has arrived
+	WriteRuled     // the verdict has been carried out
+	WriteConfirm   // a confirmation has arrived
 	WriteConfirmed //
 
-	// What coordinators are told, in the session's state.
+	// State changes that are published to the coordinators.
 	TellOpen
 	TellFrozen
 	TellStaged
@@ -36,42 +37,42 @@ const (
 	TellDone
 	TellFailed
 
-	// Acts on both sides.
-	EndWork    // ends what the session does by itself, and waits until it is over
+	// Actions on both sides.
+	EndWork    // cancels the session's background work and waits for it
 	AwaitWork  // only waits
 	DropImages // removes the images
 	Deny       // fails: the verdict cannot be carried out here
 
-	// Acts of a source.
+	// Actions of a source.
 	Lend        // borrows the tree
 	Connect     // finds a tracker, opens the stream
 	Disarm      // keeps the host's service manager from starting the tree a second time
-	Copy        // rounds, while the tree runs, until it may freeze
-	Dump        // freezes the tree, writes its state, hides its address; it is held by CRIU and by its cgroup
-	SendRest    // sends all but the last word
-	Finish      // the last word: the target has all, and says so
-	StopCopying // ends stream and tracker; the tree does not notice
-	AnswerNo    // to CRIU, if it holds the tree, which undoes the dump: the tree runs
-	Freeze      // the cgroup
+	Copy        // makes rounds until the freeze is allowed
+	Dump        // freezes, dumps and fences the tree; CRIU and the cgroup then hold it
+	SendRest    // sends everything except the end of the stream
+	Finish      // ends the stream and waits for the target's confirmation
+	StopCopying // closes stream and tracker without affecting the tree
+	AnswerNo    // aborts CRIU's hold, if any, which resumes the tree
+	Freeze      // freezes the cgroup
 	Thaw        //
-	Fence       // hides the tree's address
+	Fence       // blocks the tree's address
 	Unfence     //
-	Return      // the tree is its host's again
-	EndTree     // to CRIU: yes, and the tree is given its final state
-	Kill        // whatever is in the cgroup
-	Leave       // the workload lives elsewhere
+	Return      // ends the loan of the tree
+	EndTree     // commits CRIU's hold, which applies the final state
+	Kill        // kills everything in the cgroup
+	Leave       // gives up the workload, which has moved
 
-	// Acts of a target.
-	Reserve  // makes a place
-	Receive  // takes the stream in, to its last word
-	Restore  // rebuilds the tree, which waits in CRIU
-	VouchFor // waits until its memory is in place, or what fills it in has vouched for it
-	LetRun   // answers yes to CRIU: the tree runs
-	Accept   // it is this host's workload; its address is announced
-	SeeAlive // looks whether it has lived until now, before anybody is told that it does; kills what a crash has left of it
-	Refuse   // answers no to CRIU, which kills the copy
+	// Actions of a target.
+	Reserve  // makes the reservation
+	Receive  // reads the stream to its end
+	Restore  // restores the tree, which CRIU then holds
+	VouchFor // waits until the memory is in place, or the filler confirms that it has every page
+	LetRun   // commits CRIU's hold: the tree runs
+	Accept   // records the workload here and announces its address
+	SeeAlive // checks that the root is alive before that is reported; kills the rest after a crash
+	Refuse   // aborts CRIU's hold, which kills the copy
 	Discard  // kills and removes whatever is left of the copy
-	NoteDead // takes note that a tree that may have run is dead
+	NoteDead // records that a copy which may have run is dead
 )
 
 // ops defines every op. A new op needs a constant, a row here, and an implementation in worker/session and testenv/sim.
@@ -153,14 +154,15 @@ func Ops() (all []Op) {
 
 func (op Op) String() string { return ops[op].name }
 
-// Writes says whether op is a record of the journal. After one has failed nothing more may be done.
+// Writes reports whether op writes to the journal. If such an op fails, nothing more may be done.
 func (op Op) Writes() bool { return ops[op].journal != "" || op == AwaitFrozen }
 
 // Tells reports whether op publishes the session's state to the coordinators.
 func (op Op) Tells() bool { return ops[op].tells }
 
-// NeedsAll says whether op is left out of a program that is tried to its end, once something of that program has failed: it says that nothing is left.
+// NeedsAll reports whether op must be skipped after an earlier op of a clean-up program failed, because it records that
+// nothing is left.
 func (op Op) NeedsAll() bool { return op == WriteEnded }
 
-// Program is ops in their order. The first that fails ends it; Session.Else says what then.
+// Program is a sequence of ops. It stops at the first failure, which Session.Else handles.
 type Program []Op

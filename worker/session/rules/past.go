@@ -10,16 +10,17 @@ import (
 	"drover/worker/journal"
 )
 
-// The steps a session writes into the journal. They stay what they are: an older worker's journal is read by a newer one.
+// The journal's step names. They must not change, because newer workers read older journals. The comments give the data
+// of the record that is written before or after the step.
 const (
-	stepOpen     = "open"     // will: workerapi.OpenRequest without its inventory
-	stepThrottle = "throttle" // source; will: Throttled
-	stepFreeze   = "freeze"   // source; did: Frozen
-	stepThaw     = "thaw"     // source; did: the dump did not reach its hold, the tree runs
-	stepHold     = "hold"     // target; did: Held
-	stepVerdict  = "verdict"  // both: Ruling
+	stepOpen     = "open"     // before: workerapi.OpenRequest without its inventory
+	stepThrottle = "throttle" // source; before: Throttled
+	stepFreeze   = "freeze"   // source; after: Frozen
+	stepThaw     = "thaw"     // source; after, no data: the dump failed and the tree runs
+	stepHold     = "hold"     // target; after: Held
+	stepVerdict  = "verdict"  // before and after: Ruling
 	stepConfirm  = "confirm"
-	stepFound    = "found" // did: Unknown
+	stepFound    = "found" // after: Unknown
 )
 
 // Ruling is a verdict with the epoch it came with.
@@ -28,30 +29,32 @@ type Ruling struct {
 	Epoch   migration.Epoch   `json:"epoch"`
 }
 
-// Frozen is what must be known of a frozen tree after a restart.
+// Frozen is the journal data for a frozen source tree.
 type Frozen struct {
 	At time.Time `json:"at"`
 }
 
-// Held is what must be known of a held tree after a restart.
+// Held is the journal data for a held target tree.
 type Held struct {
 	Pid    int    `json:"pid"`
-	Digest string `json:"digest,omitempty"` // of what it was rebuilt from; an older worker did not write it
+	Digest string `json:"digest,omitempty"` // of the received stream; older workers omit it
 }
 
-// Throttled is what must be known after a restart of a tree that was being throttled.
+// Throttled is the journal data for a throttled tree.
 type Throttled struct {
-	Before string `json:"before,omitempty"` // as tree.Throttle's
+	Before string `json:"before,omitempty"` // from tree.Throttle.Before
 }
 
-// Unknown is what a host has of a migration that the journal does not know, because the journal was lost or could not be written.
+// Unknown describes a migration that is found on the host but not in the journal, which was lost or could not be
+// written.
 type Unknown struct {
 	Req    workerapi.OpenRequest `json:"req"`
 	Frozen *Frozen               `json:"frozen,omitempty"`
 	Held   *Held                 `json:"held,omitempty"`
 }
 
-// Record makes the journal know of it. It is one record: half of it could let a tree run that was given away.
+// Record returns the journal record for u. It is a single record, because a partial history could resume a tree that
+// has moved.
 func (u Unknown) Record() (journal.Record, error) {
 	raw, err := json.Marshal(u)
 	if err != nil {
@@ -60,7 +63,7 @@ func (u Unknown) Record() (journal.Record, error) {
 	return journal.Record{Migration: u.Req.Migration, Step: stepFound, Done: true, Data: raw}, nil
 }
 
-// Record is what op writes; data is what doing or undoing the step again needs, nil if nothing.
+// Record returns the journal record that op writes. data is what is needed to repeat or undo the step, or nil.
 func (op Op) Record(id migration.ID, data any) (journal.Record, error) {
 	r := journal.Record{Migration: id, Step: ops[op].journal, Done: ops[op].done}
 	if data == nil {
@@ -74,7 +77,7 @@ func (op Op) Record(id migration.ID, data any) (journal.Record, error) {
 	return r, nil
 }
 
-// Past is what a journal says of one session.
+// Past is one session's history according to the journal.
 type Past struct {
 	Req       workerapi.OpenRequest
 	freezing  bool // a source's dump had begun and was not known to have failed
@@ -83,11 +86,11 @@ type Past struct {
 	Held      *Held
 	Ruling    Ruling
 	ruled     bool // the verdict had been acted on
-	committed bool // it was Commit, or was before a Reclaim
+	committed bool // a Commit was recorded, even if a Reclaim followed
 	confirmed bool
 }
 
-// Over says how a session that had ended did so, "" if it had not.
+// Over returns the final step of an ended session, or "".
 func (p Past) Over() workerapi.Step {
 	switch {
 	case p.confirmed:
@@ -98,7 +101,7 @@ func (p Past) Over() workerapi.Step {
 	return ""
 }
 
-// Replay reads what became of each session, in the order in which they were opened.
+// Replay returns each session's history, in the order in which they were opened.
 func Replay(records []journal.Record) ([]*Past, error) {
 	var order []*Past
 	byID := map[migration.ID]*Past{}

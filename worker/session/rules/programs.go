@@ -12,22 +12,22 @@ var (
 	openSource = Program{WriteOpen, Lend, Connect, WriteOpened, TellOpen}
 	openTarget = Program{WriteOpen, Reserve, WriteOpened, TellOpen}
 
-	// Copying, Freezing and Staging are a source's work. Disarming takes systemd a moment: the tree runs meanwhile. Nothing tells the target that it has all before the journal knows that a tree
-	// is held here.
+	// Copying, Freezing and Staging are a source's work. Disarm comes first, while the tree runs, because systemd is
+	// slow. The stream must not be finished before the journal records that the tree is held.
 	Copying  = Program{Disarm, Copy}
 	Freezing = Program{WriteFreeze, Dump, TellFrozen}
 	Staging  = Program{WriteFrozen, SendRest, AwaitFrozen, Finish, TellStaged}
 
-	// Receiving and Rebuilding are a target's.
+	// Receiving and Rebuilding are a target's work.
 	Receiving  = Program{Receive, TellStaged}
 	Rebuilding = Program{WriteHold, Restore, VouchFor, WriteHeld, TellHeld}
 )
 
-// What a verdict and a confirmation demand. Between the records of the journal stands what may be done again after a crash.
+// Programs for verdicts and confirmations. Everything between two journal records can be repeated after a crash.
 var (
 	resumeTree = Program{StopCopying, AnswerNo, Unfence, Thaw, Return, DropImages}
-	// Nobody hears of a release that the journal does not know of: once it has been heard of the source may be ended, and a worker that came
-	// back would not know whether to kill a copy whose keeper has died.
+	// A release is journaled before it is reported. Once reported, the source may be ended, so a restarted worker must
+	// know not to kill the copy even if its keeper has died.
 	releaseTree = Program{LetRun, Accept, SeeAlive, WriteRuled, TellReleased}
 	removeCopy  = Program{Refuse, Discard}
 	makeDead    = Program{Refuse, Discard, NoteDead}
@@ -35,7 +35,7 @@ var (
 	endTarget   = Program{DropImages}
 )
 
-// Outcome is the final state that a session's operation ends in.
+// Outcome returns the final state of a session's tree.
 func Outcome(r migration.Role, o workerapi.MoveOptions) (migration.FinalState, error) {
 	if r == migration.Source {
 		return o.SourceFinalState.Resolve(migration.OpMigrationDump)
@@ -43,7 +43,7 @@ func Outcome(r migration.Role, o workerapi.MoveOptions) (migration.FinalState, e
 	return o.FinalState.Resolve(migration.OpRestore)
 }
 
-// Opening opens a session.
+// Opening returns the program that opens a session.
 func Opening(r migration.Role) Program {
 	if r == migration.Source {
 		return openSource
@@ -51,14 +51,14 @@ func Opening(r migration.Role) Program {
 	return openTarget
 }
 
-// carryOut is what a verdict's act comes to.
+// carryOut returns the program for a verdict's action.
 func (s *Session) carryOut(a act) Program {
 	switch {
 	case a == release && s.Nothing:
 		return Program{AwaitWork, Deny}
 	case a == release && s.Broken && !s.Gone: // it could not be removed when it failed
 		return join(Program{AwaitWork}, makeDead, Program{Deny})
-	case a == release && s.Ran && s.Gone && !s.Broken: // it ran, and has ended by itself; the journal could not take it
+	case a == release && s.Ran && s.Gone && !s.Broken: // it ran and exited, but WriteRuled failed
 		return Program{AwaitWork, WriteRuled, TellReleased}
 	case a == release && (s.Broken || s.Gone || !s.Holds):
 		return Program{AwaitWork, Deny}
@@ -70,19 +70,19 @@ func (s *Session) carryOut(a act) Program {
 	return Program{WriteRuled}
 }
 
-// undoing leaves of the session on this host what was there before it.
+// undoing returns the program that restores the host to its state before the session.
 func (s *Session) undoing() Program {
 	switch {
 	case s.Nothing && s.Role == migration.Target:
-		return Program{Discard} // a tree that has died with its host has left its files
+		return Program{Discard} // a tree that died in a reboot has left its files
 	case s.Nothing:
-		return Program{Return} // a tree that has died with its host has left its service manager disarmed
+		return Program{Return} // a tree that died in a reboot has left its service disarmed
 	case s.Role == migration.Target:
 		return removeCopy
 	case s.Returned:
 		return Program{StopCopying, DropImages}
 	}
-	return resumeTree // whether there is a hold is known when the work has ended
+	return resumeTree // whether there is a hold is known only after EndWork
 }
 
 func join(parts ...Program) Program { return slices.Concat(parts...) }

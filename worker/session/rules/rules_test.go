@@ -9,7 +9,7 @@ import (
 	"drover/worker/journal"
 )
 
-// every session of interest: in both roles, at every step, with every verdict, held and not, failed and not.
+// every calls f with each combination of role, step, verdict, hold and failure.
 func every(f func(Session)) {
 	steps := []workerapi.Step{workerapi.StepOpen, workerapi.StepReady, workerapi.StepFrozen, workerapi.StepStaged, workerapi.StepHeld, workerapi.StepReleased, workerapi.StepDone, workerapi.StepUndone, workerapi.StepFailed}
 	for _, role := range []migration.Role{migration.Source, migration.Target} {
@@ -30,7 +30,7 @@ func every(f func(Session)) {
 	}
 }
 
-// frees are the ops after which a tree may run, or is no more.
+// frees lists the ops after which a tree may run or is gone.
 var frees = []Op{LetRun, Thaw, AnswerNo, EndTree, Kill, Discard, Return, Leave}
 
 func TestAVerdictIsOnTheDiskBeforeItIsActedOn(t *testing.T) {

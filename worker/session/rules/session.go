@@ -9,22 +9,22 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Session is what of a session its next steps depend on: what it tells, and what it knows besides. It is a value; a copy is a
-// session as it was.
+// Session is the state that a session's next steps depend on: the reported SessionState plus private flags. A copy is a
+// snapshot.
 type Session struct {
 	workerapi.SessionState
-	Final migration.FinalState // that its tree is to be left in
+	Final migration.FinalState // the tree's final state
 
 	Ruled    bool // its verdict has been acted on
-	Holds    bool // the keeper holds the tree for it
-	Broken   bool // it has failed for good; Error says why
+	Holds    bool // the keeper holds the tree
+	Broken   bool // it has failed permanently; Error says why
 	Nothing  bool // this host has nothing of the migration any more
 	Returned bool // source: the tree has been given back
 	Ran      bool // target: the tree may have run
 	Gone     bool // target: no process of it is left
 }
 
-// New is a session that has just been asked for.
+// New returns the initial state for a request.
 func New(req workerapi.OpenRequest) Session {
 	final, _ := Outcome(req.Role, req.Options) // Registry has checked it
 	return Session{Final: final, SessionState: workerapi.SessionState{
@@ -32,14 +32,14 @@ func New(req workerapi.OpenRequest) Session {
 	}}
 }
 
-// Begin is called before op is done.
+// Begin updates the state before op is executed.
 func (s *Session) Begin(op Op) {
 	if op == LetRun {
-		s.Ran = true // from here on nobody can say that it has not
+		s.Ran = true // from here on it may have run
 	}
 }
 
-// Done is called when op has been done; v is the verdict that is being acted on, if one is.
+// Done updates the state after op has succeeded. v is the verdict being carried out, if any.
 func (s *Session) Done(op Op, v migration.Verdict) {
 	switch op {
 	case TellVerdict:
@@ -65,7 +65,7 @@ func (s *Session) Done(op Op, v migration.Verdict) {
 	s.Look()
 }
 
-// Look brings what follows from the rest up to date.
+// Look recomputes the derived fields.
 func (s *Session) Look() {
 	if s.Role == migration.Target {
 		s.NeverRan = s.Gone && !s.Ran
@@ -73,18 +73,19 @@ func (s *Session) Look() {
 	}
 }
 
-// Ended says whether nothing can happen to the session any more.
+// Ended reports whether the session has reached a final step.
 func (s *Session) Ended() bool { return s.Step == workerapi.StepDone || s.Step == workerapi.StepUndone }
 
-// MayFail says whether a session whose work has failed says so: after a verdict nobody asks any more.
+// MayFail reports whether a failure of the session's work should be published. After a verdict it no longer matters.
 func (s *Session) MayFail() bool {
 	return s.Verdict == migration.Undecided && !s.Ended() && s.Step != workerapi.StepFailed
 }
 
-// Frozen notes since when the source's tree has not run, by its host's clock; the zero time says that it runs.
+// Frozen records when the source's tree was frozen, by its host's clock. The zero time means that it runs.
 func (s *Session) Frozen(at time.Time) { s.FrozenAt = at }
 
-// Passed notes that the released tree's root has ended, by that signal if it is not 0, else with that code, which is nil if nobody knows it.
+// Passed records the exit of the released tree's root: by signal if that is not 0, otherwise with code, which is nil if
+// unknown.
 func (s *Session) Passed(code *int, signal int) {
 	s.Gone, s.ExitCode, s.ExitSignal, s.Filling = true, code, signal, nil
 	s.Look()

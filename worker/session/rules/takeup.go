@@ -7,20 +7,20 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Found is what a worker that has been restarted finds of a migration on its host.
+// Found is what a restarted worker finds of a migration on its host.
 type Found struct {
-	Tree bool // the tree that was lent, or the place that was made
-	Hold bool // and the keeper holds the tree
+	Tree bool // the lent tree or the reservation exists
+	Hold bool // the keeper holds the tree
 }
 
-// TakenUp is how a session is taken up after a restart.
+// TakenUp is a recovered session and the program to run for it.
 type TakenUp struct {
 	Session Session
 	Program Program
-	Why     Why // what it fails with, if it tells so
+	Why     Why // the reason, if the program reports a failure
 }
 
-// Why is the reason for which a session that is taken up cannot go on.
+// Why is the reason why a recovered session cannot continue.
 type Why string
 
 const (
@@ -32,12 +32,12 @@ const (
 	BeforeHeld   Why = "the worker was restarted before the tree was held; nothing of it has run here"
 )
 
-// TakeUp is how a session goes on whose worker has been restarted while its keeper went on holding. It decides nothing that had not been decided:
-// what is held without a verdict stays held; a source that had not been frozen gets its tree back; a target that had not rebuilt
-// its tree gives up its place. A verdict that had come and was not acted on is delivered again by the caller, afterwards.
+// TakeUp recovers a session after a worker restart. It makes no new decisions: a held tree without a verdict stays
+// held, a source that had not frozen its tree returns it, and a target that had not restored its tree discards the
+// reservation. The caller then redelivers any verdict that was not carried out.
 func TakeUp(p *Past, f Found) TakenUp {
 	s := New(p.Req)
-	s.Verdict, s.Ruled, s.Ran = p.Ruling.Verdict, p.ruled, p.committed // it was on the disk before the tree was let go
+	s.Verdict, s.Ruled, s.Ran = p.Ruling.Verdict, p.ruled, p.committed // Commit is journaled before the release
 	s.Holds = f.Hold
 	if p.Frozen != nil {
 		s.FrozenAt = p.Frozen.At
@@ -51,7 +51,7 @@ func TakeUp(p *Past, f Found) TakenUp {
 		s.Nothing, s.Gone = true, true
 		return TakenUp{Session: s, Program: Program{TellUndone}}
 	case !f.Tree:
-		// What may have run here is dead: a restart of the host has ended it, or this worker's predecessor, who did not live to say so.
+		// Any copy here is dead: a reboot ended it, or the previous worker did and died before recording that.
 		s.Nothing, s.Gone = true, true
 		return s.takenUp(NothingLeft, Program{NoteDead, TellFailed})
 	case s.Role == migration.Source:
@@ -65,8 +65,8 @@ func (s Session) takenUp(why Why, p Program) TakenUp {
 	return TakenUp{Session: s, Program: p, Why: why}
 }
 
-// Again is what of the program that a source was taken up by is tried again, after it has failed; nil for nothing. A verdict that lets the tree
-// run asks for the same, or for the opposite, until it has been done.
+// Again returns the part of a source's failed recovery program to retry. It returns nil after an Abort or Reclaim,
+// whose own program is retried and may conflict with this one.
 func (s *Session) Again(p Program) Program {
 	if s.Ended() || s.Returned || s.Verdict == migration.Abort || s.Verdict == migration.Reclaim {
 		return nil
@@ -79,7 +79,7 @@ func (s Session) takeUpSource(p *Past) TakenUp {
 	case s.Verdict == migration.Commit:
 		return s.takenUp("", Program{TellStaged})
 	case p.Frozen != nil && !s.Holds:
-		// The target may have all of it: until the verdict nothing may run here, whoever has let go of the tree.
+		// The target may have a complete copy, so the tree must not run before the verdict, even without a hold.
 		return s.takenUp(HoldGone, Program{Freeze, Fence, TellFailed})
 	case p.Frozen != nil:
 		s.SendsNoMore = true
@@ -97,8 +97,8 @@ func (s Session) takeUpTarget(p *Past) TakenUp {
 	case p.Held != nil && s.Holds:
 		return s.takenUp("", Program{TellHeld})
 	case s.Verdict == migration.Commit:
-		// It may have run or may not: nobody can say. Made surely dead, the source can be brought back; it is still held, for
-		// nobody has heard of a release.
+		// The copy may have run. Once it is certainly dead, the source can be reclaimed; it is still held, because no
+		// release was reported.
 		return s.takenUp(ReleaseLost, join(makeDead, Program{TellFailed}))
 	}
 	return s.takenUp(BeforeHeld, join(removeCopy, Program{TellFailed}))

@@ -11,12 +11,12 @@ type act int
 
 const (
 	nothing act = iota // it has been done already
-	note               // source, commit: the tree stays held, from now on without a say
+	note               // source, commit: only record it; the tree stays held
 	release            // target, commit: the tree may run
 	undo               // abort and reclaim, both roles
 )
 
-// Brings is the epoch a verdict brings for a workload that was at e when its migration was admitted.
+// Brings returns the epoch of verdict v for a migration that was admitted at epoch e.
 func Brings(v migration.Verdict, e migration.Epoch) migration.Epoch {
 	switch v {
 	case migration.Commit:
@@ -27,9 +27,9 @@ func Brings(v migration.Verdict, e migration.Epoch) migration.Epoch {
 	return e
 }
 
-// Decide is what verdict v at that epoch demands of the session. It is on the disk before anything is done, and done again
-// whenever it is delivered until it has been done; an empty program says that it has. A verdict once taken is changed by nothing
-// but a Reclaim after a Commit; one that cannot have been given is refused.
+// Decide returns the program for verdict v, which journals it before acting. Each delivery repeats the program until it
+// has succeeded; after that the program is empty. Only a Reclaim may follow a Commit; any other change, or an
+// impossible verdict, is refused.
 func (s *Session) Decide(v migration.Verdict, epoch migration.Epoch) (Program, error) {
 	a, err := s.rule(v, epoch)
 	if err != nil || a == nothing {
@@ -74,12 +74,12 @@ func (s *Session) ruleCommit() (act, error) {
 	case workerapi.StepHeld, workerapi.StepReleased:
 		return release, nil
 	case workerapi.StepFailed:
-		return release, nil // the verdict counts; releasing says why it cannot be done
+		return release, nil // accept the verdict; the release then reports the failure
 	}
 	return nothing, errs.New(errs.Conflict, "migration %s of %s cannot be committed: its target is %s, not held", s.Migration, s.Workload, s.Step)
 }
 
-// Confirm is what ends a committed session; an empty program says that it has ended.
+// Confirm returns the program that ends a committed session. It is empty if the session has ended.
 func (s *Session) Confirm(epoch migration.Epoch) (Program, error) {
 	if want := Brings(migration.Commit, s.Epoch); epoch != want {
 		return nil, errs.New(errs.Conflict, "confirmation of migration %s came with epoch %s where it is %s", s.Migration, epoch, want)
@@ -95,17 +95,17 @@ func (s *Session) Confirm(epoch migration.Epoch) (Program, error) {
 	end := endSource
 	switch {
 	case s.Nothing && s.Role == migration.Source && s.Final == migration.Dead:
-		end = Program{Leave} // a tree that has died with its host has left its files
+		end = Program{Leave} // a tree that died in a reboot has left its files
 	case s.Nothing:
 		end = nil
 	case s.Role == migration.Target:
 		end = endTarget
 	}
-	// A source whose last word was lost on the way back may still be waiting for it: the verdict has answered it.
+	// EndWork stops a source that still waits for a lost acknowledgement of its stream.
 	return join(Program{EndWork, WriteConfirm}, end, Program{WriteConfirmed, TellDone}), nil
 }
 
-// CutOver says whether the source may freeze its tree now.
+// CutOver checks that the source may freeze its tree now.
 func (s *Session) CutOver(epoch migration.Epoch) error {
 	switch {
 	case s.Role != migration.Source:
@@ -126,19 +126,19 @@ func (s *Session) CutOver(epoch migration.Epoch) error {
 	return errs.New(errs.Conflict, "migration %s of %s is not ready to freeze: its source is %s", s.Migration, s.Workload, s.Step)
 }
 
-// Learn is what the record's phase means for a session of which no leader speaks: the verdict to act on, Undecided if there is none, at
-// which epoch, and whether it has been confirmed besides.
+// Learn translates the record's phase for a session that no leader has contacted. It returns the verdict (or
+// Undecided), its epoch, and whether it has been confirmed.
 func (s *Session) Learn(phase migration.Phase) (v migration.Verdict, epoch migration.Epoch, confirmed bool) {
 	v = phase.Verdict()
-	// Once both hosts have undone it, the phase no longer tells an abort from a reclaim; what this host has done does.
+	// ROLLED_BACK follows both an abort and a reclaim. A local Commit shows that it was a reclaim.
 	if phase == migration.RolledBack && s.Verdict == migration.Commit {
 		v = migration.Reclaim
 	}
 	return v, Brings(v, s.Epoch), phase == migration.Done
 }
 
-// MayOpen says whether a session may be opened on a host, in that boot of it, which has seen the workload at epoch newest and has it in another
-// migration, if busy is one.
+// MayOpen checks that a session may be opened. boot is the host's boot id, newest the workload's latest known epoch,
+// and busy its other active migration, if any.
 func MayOpen(req workerapi.OpenRequest, boot string, newest migration.Epoch, busy migration.ID) error {
 	if req.Boot != "" && boot != "" && req.Boot != boot {
 		return errs.New(errs.Conflict, "this host has rebooted since migration %s was admitted", req.Migration).WithNext("migrate again")

@@ -1,6 +1,6 @@
-// Package sessiontest is a model of hosts with trees, for tests of whatever drives sessions: World knows every copy of every
-// tree and notices the instant at which two copies of one could run, Host is a tree.Host whose keepers outlive whoever uses
-// it, and any step can be made to fail or to wait by its name. No process, cgroup or network is involved.
+// Package sessiontest models hosts and trees for tests that drive sessions. World knows every copy of every tree and
+// detects when two could run at once. Host is a tree.Host whose keepers survive worker restarts. Any step can be made
+// to fail or wait by name. No real process, cgroup or network is involved.
 //
 // Start with NewWorld, World.Host and Host.Run.
 package sessiontest

@@ -98,7 +98,7 @@ func (m model) atFreeze(ctx context.Context, c *Copy, f func(context.Context) er
 	return m.during("dump-on", c, fail, func() error { return f(ctx) })
 }
 
-// during does f while a step is done. If that fails the tree runs on before f is told, by end.
+// during runs f concurrently with a step. If the step fails, it resumes the tree and then cancels f through end.
 func (m model) during(step string, c *Copy, end func(error), f func() error) error {
 	over := make(chan error, 1)
 	go func() { over <- f() }()
@@ -190,7 +190,7 @@ func readPages(dir string) (map[image.Space]map[uint64][]byte, error) {
 	return out, nil
 }
 
-// hold is what a keeper holds; it outlives whoever asked for it.
+// hold models a keeper's hold, which outlives the worker.
 type hold struct {
 	place         *place
 	copy          *Copy
@@ -234,7 +234,7 @@ func (h *hold) end(how string, to State) error {
 	return nil
 }
 
-// Lose kills the engine's process that holds: the tree stays as it is.
+// lose simulates the death of the engine that holds the tree. The tree is not affected.
 func (h *hold) lose() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -21,7 +21,7 @@ import (
 	"drover/worker/tree"
 )
 
-// Host is one host's workloads: a tree.Host. It plays the keepers and the kernel, so it stays when a worker is restarted.
+// Host implements tree.Host. It models the keepers and the kernel, so it survives a worker restart.
 type Host struct {
 	world *World
 	name  string
@@ -32,7 +32,7 @@ type Host struct {
 	places map[string]*place
 }
 
-// place is a workload's place on a host: with a tree of its own, lent or not, or reserved for one that comes.
+// place is a workload's slot on a host: a local tree, lent or not, or a reservation.
 type place struct {
 	host *Host
 	name string
@@ -45,15 +45,15 @@ type place struct {
 	role      migration.Role
 	epoch     migration.Epoch
 	accepted  bool
-	files     map[string]string // that came
+	files     map[string]string // received files
 }
 
-// Host makes a host; dir is for the images of trees that come.
+// Host creates a host. dir holds the images of incoming trees.
 func (w *World) Host(name, dir string) *Host {
 	return &Host{world: w, name: name, dir: dir, places: map[string]*place{}}
 }
 
-// TakesWholeFiles makes the host one of a release that does not take changes of files.
+// TakesWholeFiles makes the host behave like an older release, which accepts only whole files.
 func (h *Host) TakesWholeFiles() { h.whole = true }
 
 // Run starts a workload with a few pages of memory.
@@ -67,10 +67,10 @@ func (h *Host) Run(workload string, epoch migration.Epoch) *Copy {
 	return c
 }
 
-// Copy is the copy of the workload that is on this host, nil if there never was one.
+// Copy returns the workload's copy on this host, or nil if there never was one.
 func (h *Host) Copy(workload string) *Copy { return h.place(workload).copy() }
 
-// Files are the files that were carried here with the workload.
+// Files returns the files that arrived with the workload.
 func (h *Host) Files(workload string) map[string]string {
 	p := h.place(workload)
 	p.mu.Lock()
@@ -78,7 +78,7 @@ func (h *Host) Files(workload string) map[string]string {
 	return p.files
 }
 
-// Epoch is the newest epoch the host has seen of the workload.
+// Epoch returns the workload's latest epoch on this host.
 func (h *Host) Epoch(workload string) migration.Epoch {
 	p := h.place(workload)
 	p.mu.Lock()
@@ -97,7 +97,7 @@ func (h *Host) LoseHold(workload string) {
 	}
 }
 
-// LoseKeeper kills the keeper of a workload: what it held is known to nobody, the tree stays as it is.
+// LoseKeeper kills a workload's keeper. Its hold is lost, and the tree is not affected.
 func (h *Host) LoseKeeper(workload string) {
 	h.LoseHold(workload)
 	p := h.place(workload)
@@ -106,7 +106,7 @@ func (h *Host) LoseKeeper(workload string) {
 	p.held = nil
 }
 
-// Crash takes the workload's tree and all that held it, as when the host goes down.
+// Crash kills the workload's tree and keeper, as a host failure would.
 func (h *Host) Crash(workload string) {
 	h.LoseKeeper(workload)
 	p := h.place(workload)
@@ -118,7 +118,7 @@ func (h *Host) Crash(workload string) {
 	p.migration = ""
 }
 
-// Busy says whether a migration has the workload's place.
+// Busy reports whether a migration is using the workload's slot.
 func (h *Host) Busy(workload string) bool {
 	p := h.place(workload)
 	p.mu.Lock()
@@ -159,7 +159,7 @@ func (p *place) keep(h *hold) *hold {
 	return h
 }
 
-// Lend is tree.Host's.
+// Lend implements tree.Host.
 func (h *Host) Lend(_ context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
 	p := h.place(name)
 	if err := p.step("lend"); err != nil {
@@ -177,7 +177,7 @@ func (h *Host) Lend(_ context.Context, name string, epoch migration.Epoch, id mi
 	return lent{p}, nil
 }
 
-// Reserve is tree.Host's.
+// Reserve implements tree.Host.
 func (h *Host) Reserve(_ context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (tree.Reservation, error) {
 	p := h.place(inv.Spec.Name)
 	if err := p.step("reserve"); err != nil {
@@ -192,7 +192,7 @@ func (h *Host) Reserve(_ context.Context, inv workerapi.Inventory, epoch migrati
 	return p.reservation(), os.MkdirAll(reservation{p}.Images(), 0o700)
 }
 
-// Find is tree.Host's. Its step is "find", a space and the workload.
+// Find implements tree.Host. Its step is named "find WORKLOAD".
 func (h *Host) Find(_ context.Context, id migration.ID) (tree.SourceTree, tree.Reservation, error) {
 	p, role := h.of(id)
 	if p == nil {
@@ -207,7 +207,7 @@ func (h *Host) Find(_ context.Context, id migration.ID) (tree.SourceTree, tree.R
 	return nil, p.reservation(), nil
 }
 
-// Parts is tree.Host's.
+// Parts implements tree.Host.
 func (h *Host) Parts(context.Context) (all []tree.Part) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -227,13 +227,13 @@ func (h *Host) Parts(context.Context) (all []tree.Part) {
 	return all
 }
 
-// Vacate is tree.Host's.
+// Vacate implements tree.Host.
 func (h *Host) Vacate(context.Context, migration.ID) error { return h.world.step(h.name + ":vacate") }
 
-// Resign is tree.Host's.
+// Resign implements tree.Host.
 func (h *Host) Resign(context.Context, migration.ID) error { return h.world.step(h.name + ":resign") }
 
-// of is the place that a migration has, nil if it has none.
+// of returns a migration's slot and role, or nil.
 func (h *Host) of(id migration.ID) (*place, migration.Role) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -286,7 +286,7 @@ func (l lent) Thaw(context.Context) error {
 	return nil
 }
 
-// Throttle is tree.Lent's. The model's tree is not slower for it: who plays the program reads Throttled.
+// Throttle implements tree.SourceTree. It slows nothing down; a test that acts as the program reads Throttled.
 func (l lent) Throttle() (tree.Throttle, error) { return throttle(l), l.step("may-throttle") }
 
 func (l lent) Unthrottle(before string) error { return l.step("unthrottle-" + before) }
@@ -335,7 +335,7 @@ func (l lent) Carry(_ context.Context, f func(tree.CarriedFile, io.Reader) error
 	return f(tree.CarriedFile{Volume: -1, Path: "stdout", Size: int64(len(data))}, strings.NewReader(data))
 }
 
-// Mirror is tree.Mirrored's. It writes the number of look.When, and a point after the last.
+// Mirror implements tree.Mirrored. It writes look.When as a number, followed by a dot in the last pass.
 func (l lent) Mirror(_ context.Context, look mirror.Look, out io.Writer) (mirror.Found, error) {
 	begun := time.Now()
 	if err := l.step("carry"); err != nil {
@@ -349,10 +349,10 @@ func (l lent) Mirror(_ context.Context, look mirror.Look, out io.Writer) (mirror
 	return mirror.Found{Sent: int64(n), Longest: mirror.File{Path: "/data/heap", Took: time.Since(begun)}}, err
 }
 
-// ErrMounted has a tree mount something when it fails a step "tmpfs".
+// ErrMounted, as the failure of the step "tmpfs", simulates the tree mounting a tmpfs.
 var ErrMounted = errors.New("mounted")
 
-// Tmpfs is tree.Mirrored's.
+// Tmpfs implements tree.Mirrored.
 func (l lent) Tmpfs() (changed bool, err error) {
 	if err = l.step("tmpfs"); errors.Is(err, ErrMounted) {
 		return true, nil
@@ -382,7 +382,7 @@ func (l lent) Leave(_ context.Context, final migration.FinalState) error {
 
 type reservation struct{ *place }
 
-// copier is a shell that takes changes of files.
+// copier is a reservation that accepts file changes.
 type copier struct{ reservation }
 
 func (p *place) reservation() tree.Reservation {
@@ -392,7 +392,7 @@ func (p *place) reservation() tree.Reservation {
 	return copier{reservation{p}}
 }
 
-// Update is tree.Copy's.
+// Update implements tree.Copy.
 func (c copier) Update(_ context.Context, in io.Reader) error {
 	if err := c.step("receive"); err != nil {
 		return err
@@ -404,7 +404,7 @@ func (c copier) Update(_ context.Context, in io.Reader) error {
 	return err
 }
 
-// InMemory is tree.Copy's.
+// InMemory implements tree.Copy.
 func (c copier) InMemory() int64 { return 0 }
 
 func (s reservation) Cgroup() string             { return "/" + s.name }

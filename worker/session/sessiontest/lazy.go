@@ -17,8 +17,8 @@ import (
 	"drover/worker/tree"
 )
 
-// leaveOut writes what a lazy dump writes: of pages only where they are, but for those of shared memory unless they are
-// left out too.
+// leaveOut writes the pagemaps of a lazy dump, without content. Shared memory keeps its content unless sharedToo is
+// set.
 func leaveOut(dir string, memory map[image.Space]map[uint64][]byte, sharedToo bool) error {
 	id := uint32(0)
 	for s, pages := range memory {
@@ -44,7 +44,7 @@ func leaveOut(dir string, memory map[image.Space]map[uint64][]byte, sharedToo bo
 	return nil
 }
 
-// Memory is tree.Lent's.
+// Memory implements tree.SourceTree.
 func (l lent) Memory() (tree.Memory, error) {
 	if err := l.step("memory"); err != nil {
 		return nil, err
@@ -72,16 +72,16 @@ func (s still) Read(sp image.Space, addr uint64, buf []byte) error {
 	return nil
 }
 
-// Fills is tree.Shell's.
+// Fills implements tree.Reservation.
 func (s reservation) Fills(context.Context) error { return s.step("fills") }
 
-// Fill is tree.Shell's: the restore fills.
+// Fill implements tree.Reservation. The model's restore does the filling.
 func (s reservation) Fill(_ context.Context, memory lazy.Files, _ bool) (func(), error) {
 	if err := s.step("fill"); err != nil {
 		return nil, err
 	}
 	f := &filler{memory: memory}
-	for _, file := range []**os.File{&f.memory.Pages, &f.memory.Index, &f.memory.Spilled, &f.memory.Seals} { // as another process has its own
+	for _, file := range []**os.File{&f.memory.Pages, &f.memory.Index, &f.memory.Spilled, &f.memory.Seals} { // duplicate them, as for a child process
 		if *file == nil {
 			continue
 		}
@@ -97,7 +97,7 @@ func (s reservation) Fill(_ context.Context, memory lazy.Files, _ bool) (func(),
 	return f.letGo, nil
 }
 
-// filler is what fills in the memory of a tree. It goes on as slowly as the world's step "filled" lets it, and stands still when "beat" fails.
+// filler models the filler. It finishes when the step "filled" does, and stalls while "beat" fails.
 type filler struct {
 	memory lazy.Files
 
@@ -118,11 +118,11 @@ func (f *filler) letGo() {
 
 func (f *filler) end() {
 	for _, file := range []*os.File{f.memory.Pages, f.memory.Index, f.memory.Spilled, f.memory.Seals} {
-		file.Close() // nil is refused
+		file.Close() // harmless on nil
 	}
 }
 
-// Filling is tree.Shell's.
+// Filling implements tree.Reservation.
 func (s reservation) Filling() (tree.Filling, error) {
 	s.mu.Lock()
 	f := s.filler

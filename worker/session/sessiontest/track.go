@@ -19,8 +19,8 @@ import (
 	"drover/worker/tree"
 )
 
-// Tracker is the tracker of a tree of this world, for session.Config: "model", or "softdirty", which fails in the middle of its first round and falls
-// back on the model.
+// Tracker creates a model tracker for session.Config. name is "model", or "softdirty", which fails during its first
+// round and falls back to "model".
 func Tracker(_ context.Context, name string, l tree.SourceTree, _ string) (track.Tracker, error) {
 	mine, ok := l.(lent)
 	if !ok {
@@ -112,7 +112,7 @@ func readPagemap(dir, name string) (image.Space, map[uint64][]byte, error) {
 			continue
 		}
 		for i := range fields[5] {
-			if uint32(fields[4])&image.PEPresent == 0 { // a Filler's
+			if uint32(fields[4])&image.PEPresent == 0 { // left to the filler
 				continue
 			}
 			if len(file) < image.PageSize {

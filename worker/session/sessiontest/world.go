@@ -10,7 +10,7 @@ import (
 	"drover/engine/image"
 )
 
-// State is what a copy of a tree can do.
+// State is the run state of a copy.
 type State string
 
 const (
@@ -20,7 +20,7 @@ const (
 	Dead    State = "dead"
 )
 
-// World is some hosts and all copies of all trees there ever were on them.
+// World is a set of hosts and every copy of a tree that ever existed on them.
 type World struct {
 	mu     sync.Mutex
 	copies []*Copy
@@ -32,7 +32,7 @@ type World struct {
 	opts   engine.Options
 }
 
-// Copy is a tree as it stands on one host.
+// Copy is one instance of a tree on one host.
 type Copy struct {
 	Workload string
 	Host     string
@@ -53,15 +53,15 @@ func NewWorld() *World {
 	return &World{faults: map[string]error{}, hooks: map[string]func(){}, pids: 100}
 }
 
-// Fail makes the step of that name ("alpha:dump", "beta:restore", …) fail from now on; nil lets it succeed again. Steps lists
-// the names of those that were done.
+// Fail makes the step of that name ("alpha:dump", "beta:restore", …) fail from now on; nil lets it succeed again. Steps
+// lists the names of those that were done.
 func (w *World) Fail(step string, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.faults[step] = err
 }
 
-// Need sets what dumps of trees need from now on.
+// Need sets the options that dumps require from now on.
 func (w *World) Need(o engine.Options) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -93,21 +93,21 @@ func (w *World) step(name string) error {
 	return w.fault(name)
 }
 
-// fault is what Fail asked for.
+// fault returns the error that Fail set for a step.
 func (w *World) fault(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.faults[name]
 }
 
-// Steps are the steps that were begun, in order.
+// Steps returns the names of the steps begun so far, in order.
 func (w *World) Steps() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.steps)
 }
 
-// Wrong lists what must never happen and did.
+// Wrong lists the safety violations so far.
 func (w *World) Wrong() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -146,7 +146,7 @@ func (w *World) born(workload, host string, s State) *Copy {
 	return c
 }
 
-// set changes a copy's state. Two copies that could run at once, and a dead one that lives again, are written down.
+// set changes a copy's state. It records a violation if two copies run, or a dead one revives.
 func (c *Copy) set(s State) {
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()
@@ -170,14 +170,14 @@ func (c *Copy) enter(s State) {
 	}
 }
 
-// State is what the copy can do now.
+// State returns the copy's current state.
 func (c *Copy) State() State {
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()
 	return c.state
 }
 
-// Fenced says whether the copy's address is hidden.
+// Fenced reports whether the copy's address is hidden.
 func (c *Copy) Fenced() bool {
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()
@@ -190,7 +190,7 @@ func (c *Copy) fence(on bool) {
 	c.fenced = on
 }
 
-// Throttled says how many percent of its time are taken from the copy.
+// Throttled returns the copy's throttle in percent.
 func (c *Copy) Throttled() int {
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()
@@ -217,7 +217,7 @@ func (c *Copy) Kill(signal int) {
 	c.enter(Dead)
 }
 
-// Write lets a running copy write n pages, each of a content that never was before.
+// Write makes a running copy write n pages, each with unique content.
 func (c *Copy) Write(s image.Space, addr uint64, n int) {
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()
@@ -234,7 +234,7 @@ func (c *Copy) Write(s image.Space, addr uint64, n int) {
 	}
 }
 
-// Memory is a copy of all pages.
+// Memory returns a snapshot of all pages.
 func (c *Copy) Memory() map[image.Space]map[uint64][]byte {
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()

@@ -1,6 +1,6 @@
-// Package sharedmem builds the memory that the processes of an incoming tree share. Each piece is a file in memory. The
-// engine is given the files, and the restored processes map them: the content is written once, to where it stays, and
-// most of it before the tree is frozen. System V memory the engine makes itself, and copies the content of its file there.
+// Package sharedmem builds the shared memory of an incoming tree. Each piece is a memfd that is passed to the engine
+// and mapped by the restored processes. Its content is therefore written once, to its final place, and mostly before
+// the freeze. For System V memory the engine creates the segment and copies the file into it.
 //
-// Memory that the engine cannot take from a file goes through images (docs/memory.md).
+// Memory that the engine cannot take from a file goes through images; see docs/memory.md.
 package sharedmem

@@ -17,8 +17,8 @@ import (
 	"drover/transfer"
 )
 
-// MaxPieces is how many pieces get files. The engine is given all files when it is started, before it is known how many
-// pieces there will be. A keeper takes 16 descriptors in one message, and others must go with these.
+// MaxPieces is the number of pieces that get a file. The engine receives all files when it starts, before the number of
+// pieces is known. They must fit into one keeper message (16 descriptors) along with other descriptors.
 const MaxPieces = 12
 
 // zeroName is the name that anonymous shared memory has in the images, and in /proc/PID/maps after a restore.
@@ -26,19 +26,19 @@ const zeroName = "/dev/zero"
 
 // Memory is the shared memory of one incoming tree. Its methods are used by one goroutine at a time.
 type Memory struct {
-	prefix   string     // of the files' names in the images: the tree must not have the same
+	prefix   string     // for file names in the images; must not clash with the tree's
 	mu       sync.Mutex // guards files while they are made
 	files    []*os.File
 	pieces   map[uint64]*piece // by the ID of the Space
 	like     map[uint64]likeness
-	dir      string            // of the images, once they are there
-	readOnly map[uint64]bool   // image.ReadOnlyMemfds, once it is needed
+	dir      string            // the image directory, once read
+	readOnly map[uint64]bool   // image.ReadOnlyMemfds, loaded on demand
 	given    map[uint64]string // the names of the pieces that the engine takes from files
 	room     int               // how many more chunks may be placed ahead
-	left     atomic.Int64      // how much memory the tree has of the files, once they are closed
+	left     atomic.Int64      // bytes that the tree keeps after the files are closed
 }
 
-// likeness is what the images say of a piece: it is one of the two, and the other has no size.
+// likeness describes a piece as the images do: a memfd or a System V segment. The unused field has size 0.
 type likeness struct {
 	file    image.Memfd
 	segment image.Segment
@@ -47,7 +47,7 @@ type likeness struct {
 // Piece is a piece of shared memory that a tree has before it moves.
 type Piece struct {
 	ID   uint64 `json:"id"`   // of its Space
-	Name string `json:"name"` // as a memfd's
+	Name string `json:"name"` // its memfd name
 }
 
 // New returns the Memory of a tree. Up to ahead bytes may be placed before the tree is frozen.
@@ -58,9 +58,8 @@ func New(ahead int64) *Memory {
 	}
 }
 
-// Begin makes the files, which take no memory until something is written to them: one for each of pieces, as long as
-// there are any, and the others for anonymous memory. A file keeps the name that it is made with. Begin is called once,
-// before any other method but Bytes and Close.
+// Begin creates MaxPieces empty files. A memfd cannot be renamed, so the first ones are named after pieces and the rest
+// for anonymous memory. Call it once, before any method other than Bytes and Close.
 func (m *Memory) Begin(pieces []Piece) error {
 	for i := range MaxPieces {
 		name := zeroName
@@ -81,8 +80,7 @@ func (m *Memory) Begin(pieces []Piece) error {
 	return nil
 }
 
-// Inherit returns the files by the keys by which an engine takes them (engine.RestoreRequest.Inherit). They stay the
-// Memory's.
+// Inherit returns the files, keyed for engine.RestoreRequest.Inherit. The Memory still owns them.
 func (m *Memory) Inherit() map[string]*os.File {
 	all := map[string]*os.File{}
 	for i, f := range m.files {
@@ -123,8 +121,8 @@ func (m *Memory) Close() {
 	}
 }
 
-// Place writes pages that a piece has now: if it still has them when the tree is frozen, that much less remains to be
-// done. What there is no room for is left out.
+// Place writes a piece's current pages ahead of the freeze, so that only changed ones remain to be written then. It
+// skips pages for which there is no room.
 func (m *Memory) Place(id, addr uint64, content []transfer.Content) error {
 	p := m.piece(id)
 	if p == nil {
@@ -133,7 +131,7 @@ func (m *Memory) Place(id, addr uint64, content []transfer.Content) error {
 	return p.place(addr, content, &m.room)
 }
 
-// piece returns a piece, which is a new one if there is a file left for it, else nil.
+// piece returns the piece with that id, creating it if a file is left. Otherwise it returns nil.
 func (m *Memory) piece(id uint64) *piece {
 	p := m.pieces[id]
 	if p == nil && len(m.pieces) < len(m.files) {
@@ -143,8 +141,8 @@ func (m *Memory) piece(id uint64) *piece {
 	return p
 }
 
-// Open begins to complete a piece, by what the images in dir say of it. It returns nil if the engine cannot take the
-// piece from a file, or if the images are not there yet: then the piece's pages must go into them.
+// Open returns a writer that completes a piece as described by the images in dir. It returns nil if the engine cannot
+// take the piece from a file or the images have not arrived; the pages must then go into the images.
 func (m *Memory) Open(dir string, id uint64) (transfer.PageWriter, error) {
 	if m.like == nil {
 		if err := m.read(dir); err != nil {
@@ -171,7 +169,7 @@ func (m *Memory) Open(dir string, id uint64) (transfer.PageWriter, error) {
 }
 
 func (m *Memory) read(dir string) error {
-	// Owners are then numbered as in the tree's own user namespace.
+	// With a user namespace, the images' owner ids are not the host's.
 	if own, err := filepath.Glob(filepath.Join(dir, "userns-*.img")); err != nil || len(own) > 0 {
 		return err
 	}
@@ -197,11 +195,10 @@ func (m *Memory) read(dir string) error {
 	return nil
 }
 
-// become makes a piece's file what the images say of it, and reports whether nobody can tell it from what the engine
-// would make then. The engine takes one description for the whole file: it may be open by one at most, of the same
-// kind.
+// become gives a piece's file the attributes from the images, and reports whether it now equals what the engine would
+// create. The engine gets a single open file description, so the tree may have at most one, with the same flags.
 func (m *Memory) become(p *piece, like image.Memfd) (bool, error) {
-	const seals = unix.F_SEAL_SEAL | unix.F_SEAL_SHRINK | unix.F_SEAL_GROW // the others keep the engine from mapping it
+	const seals = unix.F_SEAL_SEAL | unix.F_SEAL_SHRINK | unix.F_SEAL_GROW // other seals prevent mapping
 	fd := int(p.file.Fd())
 	if like.Name != p.file.Name() || like.Seals&^seals != 0 || like.Huge || len(like.Open) > 1 {
 		return false, nil
@@ -230,11 +227,11 @@ func (m *Memory) become(p *piece, like image.Memfd) (bool, error) {
 	return errors.Join(unix.Fchown(fd, like.UID, like.GID), unix.Fchmod(fd, like.Mode&0o7777)) == nil, nil
 }
 
-// Finish has the images in dir name the files of all pieces that were completed. The memory of the others is given back.
-// An engine takes the pages of System V memory out of their file.
+// Finish rewrites the images in dir to refer to the completed pieces' files, and frees the other pieces. The engine
+// moves System V pages out of their file.
 func (m *Memory) Finish(dir string) error {
 	for id, p := range m.pieces {
-		if m.given[id] == "" { // the tree had it once
+		if m.given[id] == "" { // the tree no longer has it
 			if err := p.clear(); err != nil {
 				return err
 			}
@@ -262,7 +259,7 @@ func (m *Memory) Finish(dir string) error {
 	return nil
 }
 
-// clear gives a piece's memory back.
+// clear frees a piece's memory.
 func (p *piece) clear() error {
 	if err := p.file.Truncate(0); err != nil {
 		return errs.New(errs.Failed, "give back shared memory %d: %w", p.id, err)

@@ -13,8 +13,7 @@ import (
 // chunkSize is how much memory one chunk describes, in bytes.
 const chunkSize = 2 << 20
 
-// chunk has the digests of the pages that were written to a part of a file. The zero value is that of a page of zeros,
-// as of one never written.
+// chunk holds the digests of the pages written to one part of a file. A zero digest means a zero or unwritten page.
 type chunk [chunkSize / image.PageSize]transfer.Digest
 
 // piece is one piece of shared memory.
@@ -23,7 +22,7 @@ type piece struct {
 	number int // of its file
 	file   *os.File
 	chunks map[uint64]*chunk // by offset / chunkSize
-	seals  int               // of the file, once it is complete
+	seals  int               // applied when the file is complete
 	moved  int64             // how much memory the engine moves out of the file, in bytes
 }
 
@@ -52,8 +51,8 @@ func (p *piece) place(addr uint64, content []transfer.Content, room *int) error 
 	return nil
 }
 
-// update writes those of the pages from number from of content on to addr whose digests are not in have, and notes them
-// there.
+// update writes the pages of content, starting at index from, to addr. It skips pages whose digest is already in have,
+// and updates have.
 func (p *piece) update(addr uint64, have []transfer.Digest, content transfer.Content, from int) error {
 	var data []byte
 	for i := 0; i < len(have); {
@@ -83,11 +82,11 @@ func (p *piece) update(addr uint64, have []transfer.Digest, content transfer.Con
 // writer completes a piece. It is a transfer.PageWriter.
 type writer struct {
 	*piece
-	size uint64 // of whole pages
-	done uint64 // as far as the file is what the tree had
+	size uint64 // a multiple of the page size
+	done uint64 // the file is final up to this offset
 }
 
-// Entry makes pages what the tree had.
+// Entry writes the final content of pages.
 func (w *writer) Entry(addr uint64, _ uint32, content []transfer.Content) error {
 	if err := w.clearTo(addr); err != nil {
 		return err
@@ -98,11 +97,11 @@ func (w *writer) Entry(addr uint64, _ uint32, content []transfer.Content) error 
 	if w.done > w.size {
 		return errs.New(errs.Invalid, "page %#x of shared memory %d is beyond its end", addr, w.id)
 	}
-	room := 1 << 30 // what was mapped must have it
+	room := 1 << 30 // no limit: final pages must be written
 	return w.place(addr, content, &room)
 }
 
-// clearTo removes the pages up to addr that the tree had once and has no more.
+// clearTo discards the stale pages between the last entry and addr.
 func (w *writer) clearTo(addr uint64) error {
 	if addr > w.size {
 		return errs.New(errs.Invalid, "page %#x of shared memory %d is beyond its end", addr, w.id)
@@ -117,7 +116,7 @@ func (w *writer) clearTo(addr uint64) error {
 	return nil
 }
 
-// Hole refuses pages without content: nobody would put them in place.
+// Hole rejects pages without content, because shared memory has no filler.
 func (w *writer) Hole(addr uint64, _ uint32, _ uint64) error {
 	return errs.New(errs.Invalid, "page %#x of shared memory %d came without content", addr, w.id)
 }
