@@ -161,6 +161,10 @@ func TestExplainFollowsAMaintenanceToTheWorkloadThatCannotMove(t *testing.T) {
 				t.Errorf("%s: %+v", name, why)
 			}
 		}
+		audit := fmt.Sprint(must(c.any().Overview(t.Context(), api.OverviewQuery{Audit: true}))(t).Audit)
+		if !strings.Contains(audit, "m of alpha") || strings.Contains(audit, "reboot") {
+			t.Errorf("viewers should read of the maintenance, and not its command: %s", audit)
+		}
 		c.run("beta", "beta")
 		for name, want := range map[string]errs.Kind{
 			"beta": errs.Conflict, "": errs.NotFound, "host/redis": errs.NotFound, "thing/redis": errs.Invalid,

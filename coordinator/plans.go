@@ -64,7 +64,8 @@ func (c *Coordinator) drainedUnheard(l *lead, host string) reason.Reason {
 	if _, err := c.hostRecord(host); err != nil || !l.presence.silent(host, time.Now()) {
 		return reason.Reason{}
 	}
-	why := l.presence.whySilent(host)
+	var why reason.Reason
+	c.node.Read(func(s *record.State) { why = l.whyHostSilent(s, host) })
 	why.Text += ": what runs there is not known"
 	return why
 }

@@ -105,6 +105,11 @@ func (l *lead) pointReasons(
 	}
 	late := reason.New(reason.PointsLate, "%s", text).
 		WithCommand("drover points %s shows who keeps them; if they take too long: drover protect %[1]s --every TIME", w.Name)
+	for _, host := range l.protections.sentTo(w.Name) {
+		if l.presence.silent(host, now) {
+			late = late.WithCommand("%s stores them and is silent: drover explain host/%[1]s", host)
+		}
+	}
 	late.Since = since.Add(w.Protection.Every)
 	return append(apart, late)
 }

@@ -105,7 +105,7 @@ func migrationReasons(m record.Migration, waits []reason.Reason) (all []reason.R
 	}
 	if why := m.Why(); why.Code != "" {
 		if why.Command == "" {
-			why.Command = afterRollback(m)
+			why = why.WithCommand("to try again: drover migrate %s --to %s", m.Workload, m.Target)
 		}
 		all = append(all, why)
 	}

@@ -50,10 +50,11 @@ func (c *Coordinator) hostShown(l *lead, h record.Host, now time.Time) api.Host 
 
 // whyHostSilent says that a host is not heard of, what is at stake there, and what helps.
 func (l *lead) whyHostSilent(s *record.State, host string) reason.Reason {
-	there, pointed := 0, false
+	there, pointed, moving := 0, false, migration.ID("")
 	for _, has := range s.Owned(host) {
 		if w := s.Workloads[has]; !w.Ended() {
 			there, pointed = there+1, pointed || l.presence.newestPoint(w) != nil
+			moving = cmp.Or(moving, w.Migration)
 		}
 	}
 	why := l.presence.whySilent(host)
@@ -62,6 +63,8 @@ func (l *lead) whyHostSilent(s *record.State, host string) reason.Reason {
 	}
 	switch {
 	case why.Code != reason.HostSilent:
+	case moving != "":
+		why.Command = resolveFirst(moving)
 	case pointed:
 		return why.WithCommand("%s; if the machine is off for good: drover recover --host %s --off %[2]s --reason TEXT",
 			seeWorker, host)
@@ -103,6 +106,9 @@ func (l *lead) workloadShown(w record.Workload, drills map[string]reason.Reason,
 	out := l.workloadNow(w, now)
 	switch {
 	case w.Migration != "":
+		if len(out.Reasons) > 0 && out.Reasons[0].Code == reason.HostSilent {
+			out.Reasons[0].Command = resolveFirst(w.Migration)
+		}
 	case out.Status.State == workload.Exited:
 		out.Reasons = append(out.Reasons, whyExited(w, out.Status))
 	case out.Status.State == workload.Stopped:
@@ -238,11 +244,7 @@ func (r *refusals) of(name string, epoch migration.Epoch, now time.Time) []reaso
 	return nil
 }
 
-// afterRollback says what to do about a migration that was rolled back, if its verdict does not say so.
-func afterRollback(m record.Migration) string {
-	again := fmt.Sprintf("to try again: drover migrate %s --to %s", m.Workload, m.Target)
-	if m.Verdict() == migration.Reclaim {
-		return fmt.Sprintf("journalctl on %s may say why; %s", m.Target, again)
-	}
-	return again
+// resolveFirst says what to do about a silent host that a migration waits for: only its end frees the workload.
+func resolveFirst(id migration.ID) string {
+	return fmt.Sprintf("%s; if the machine is off for good: drover resolve %s", seeWorker, id)
 }

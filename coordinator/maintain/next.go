@@ -166,6 +166,9 @@ func (d *decider) reset(i int) {
 
 // leave takes a host out of its wave. A failure stops the maintenance.
 func (d *decider) leave(i int, to api.HostStep, why reason.Reason) {
+	if why.Since.IsZero() {
+		why.Since = d.Now
+	}
 	d.m.Hosts[i].Why = why
 	d.move(i, to)
 	if to == api.StepFailed && d.m.State != api.PlanCancelled {

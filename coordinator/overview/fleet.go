@@ -219,6 +219,9 @@ func (f *Fleet) Overview(cluster api.ClusterStatus, mutes map[string]record.Mute
 	})
 	for i := len(f.audit) - 1; q.Audit && i >= 0 && uint(len(o.Audit)) < most; i-- {
 		e := f.audit[i]
+		if e.What == record.TypeMaintenancePut { // its command may hold secrets
+			e.On, _, _ = strings.Cut(e.On, ":")
+		}
 		if !strings.HasPrefix(e.By, pki.RoleOperator+":") || !named(e.By, e.On) {
 			continue
 		}
