@@ -76,13 +76,16 @@ func (c *Cluster) Overview(ctx context.Context, q api.OverviewQuery) (api.Overvi
 			}
 		}
 	}
+	if best.err != nil && Transient(best.err) {
+		best.err = errs.New(errs.Unavailable, "no coordinator answers: %w", best.err).WithNext("drover status")
+	}
 	return best.overview, best.err
 }
 
 func (c *Cluster) ask(ctx context.Context, address string, q api.OverviewQuery, answers chan<- answer) {
 	o, err := c.reach(address).Overview(ctx, q)
 	if err != nil && ctx.Err() != nil {
-		err = errs.New(errs.Unavailable, "coordinator %s does not answer", address).WithNext("drover status")
+		err = errs.New(errs.Unavailable, "%s timed out", address)
 	}
 	answers <- answer{address, o, err}
 }

@@ -33,10 +33,10 @@ func (n named) Overview(ctx context.Context, _ api.OverviewQuery) (o api.Overvie
 
 func TestTheMostTellingAnswerWins(t *testing.T) {
 	for want, addresses := range map[string][]string{
-		"leads":                             {"hangs", "down", "alone", "refuses", "leads"},
-		"alone":                             {"down", "alone", "refuses", "hangs"},
-		"refuses":                           {"down", "refuses", "hangs"},
-		"coordinator hangs does not answer": {"hangs"},
+		"leads":   {"hangs", "down", "alone", "refuses", "leads"},
+		"alone":   {"down", "alone", "refuses", "hangs"},
+		"refuses": {"down", "refuses", "hangs"},
+		"no coordinator answers: hangs timed out": {"hangs"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := NewCluster(addresses, func(a string) api.Coordinator { return named{address: a} })

@@ -40,7 +40,7 @@ func (a *app) watchCluster(cmd *cobra.Command, f func(context.Context, *views.Cl
 	case err != nil && !views.Transient(err):
 		return err
 	case err != nil:
-		a.say("the cluster does not answer yet: %v", err)
+		a.say("warning: %v", err)
 	}
 	return f(ctx, c, cfg)
 }

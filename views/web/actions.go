@@ -112,7 +112,10 @@ func (s *Server) prepare(ctx context.Context, r *http.Request, p *page) (q quest
 	if q.do == nil {
 		return q, errs.New(errs.NotFound, "there is no such action")
 	}
-	if err := workload.ValidName(cmp.Or(string(q.kind), "code"), p.Name); err != nil {
+	if err = workload.ValidName(cmp.Or(string(q.kind), "code"), p.Name); q.kind == api.KindMigration {
+		err = migration.ID(p.Name).Valid()
+	}
+	if err != nil {
 		return q, err
 	}
 	p.Title = q.Verb + " " + p.Name

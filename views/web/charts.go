@@ -65,9 +65,9 @@ func describePhase(p migration.Phase) (meaning, tone string) {
 	case migration.Copying:
 		return "rounds, while it runs", "busy"
 	case migration.Frozen:
-		return "final dump", "warn"
+		return "final dump and restore", "warn" // the next two phases are usually recorded with the verdict
 	case migration.Staged:
-		return "the target restores", "warn"
+		return "the target has everything", "warn"
 	case migration.Held:
 		return "waits for the verdict", "warn"
 	case migration.Committed:

@@ -223,9 +223,12 @@ type list[T any] struct {
 func withAudit(p *page) { p.Query.Audit, p.Query.Rows = true, 1000 }
 
 func readActivity(_ context.Context, _ api.Coordinator, p *page) (any, error) {
-	rows := window(p, p.Audit)
+	all := slices.CompactFunc(slices.Clone(p.Audit), func(a, b api.AuditEntry) bool {
+		return a.What == "drill-put" && b.What == a.What && b.On == a.On // a drill is recorded at its start and its end
+	})
+	rows := window(p, all)
 	p.Every = 1 + (len(p.Hosts)+len(p.Workloads)+len(p.Moves))/1000 // the other lists come as long
-	return list[api.AuditEntry]{len(p.Audit), rows}, nil
+	return list[api.AuditEntry]{len(all), rows}, nil
 }
 
 // Moving returns how many migrations of the fleet are under way.

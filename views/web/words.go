@@ -24,8 +24,8 @@ func templateFuncs() template.FuncMap {
 		"size": size, "count": count, "span": span, "between": between, "clock": clock, "word": word, "tone": tone,
 		"who": who, "brief": brief, "hostState": hostState, "pageOf": pageOf, "menu": menu, "join": strings.Join,
 		"next": errs.NextOf, "pauses": pauses, "planSegments": planSegments, "memorySegments": memorySegments,
-		"reasonTone": reasonTone,
-		"rate":       func(bytes float64) string { return size(int64(bytes)) + "/s" },
+		"reasonTone": reasonTone, "commandLine": commandLine,
+		"rate": func(bytes float64) string { return size(int64(bytes)) + "/s" },
 		"deed": func(what string) deed {
 			if d, ok := deeds[what]; ok {
 				return d
@@ -145,6 +145,17 @@ func brief(s string) string {
 	return s
 }
 
+// commandLine writes arguments as a shell would read them.
+func commandLine(argv []string) string {
+	words := make([]string, len(argv))
+	for i, arg := range argv {
+		if words[i] = arg; arg == "" || strings.ContainsAny(arg, " \t\n\"'`\\$&|;<>()[]{}*?~#!") {
+			words[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(words, " ")
+}
+
 // pageOf returns the page about a subject, or "" if there is none.
 func pageOf(s api.Subject) string {
 	switch s.Kind {
@@ -181,7 +192,7 @@ func deeds() map[string]deed {
 		"plan-limit":       {"limited the fleet's moves to", ""},
 		"maintenance-put":  {"began maintenance", ""},
 		"maintenance-step": {"steered maintenance", ""},
-		"drill-put":        {"recorded drill", ""},
+		"drill-put":        {"ran drill", ""},
 		"group-set":        {"changed group", ""},
 		"mute-end":         {"unmuted", ""},
 		"mute-set":         {"muted", ""},
