@@ -1,0 +1,108 @@
+package watching
+
+import (
+	"crypto/ed25519"
+	"encoding/pem"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"drover/testenv/cluster"
+	"drover/testenv/host"
+	"drover/testenv/host/hosttest"
+)
+
+func newCluster(t testing.TB, bed *host.Bed) *cluster.Cluster {
+	c := must(cluster.New(t.Context(), bed, cluster.Options{
+		Drover: hosttest.Build(t, "./cmd/drover"), With: []string{"watching"},
+		Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"},
+	}))(t)
+	must(c.Drover(t.Context(), "run", "job", "--host", "alpha", "--", "sleep", "infinity"))(t)
+	return c
+}
+
+// addViewer lists a viewer, and returns the flag that uses their key.
+func addViewer(t *testing.T, c *cluster.Cluster) string {
+	public, private, _ := ed25519.GenerateKey(nil)
+	write(t, c.Coordinators[0].Host, "/tmp/viewer", string(pem.EncodeToMemory(must(ssh.MarshalPrivateKey(private, ""))(t))))
+	write(t, c.Coordinators[0].Host, "/tmp/viewer.pub", string(ssh.MarshalAuthorizedKey(must(ssh.NewPublicKey(public))(t))))
+	must(c.Drover(t.Context(), "operator", "set", "vera", "--role", "viewer", "--key", "/tmp/viewer.pub"))(t)
+	return "--identity=/tmp/viewer"
+}
+
+// confirm answers an action's question once it matches a pattern, and tries again until the result matches another. Neither
+// page refreshes, and either may show an error after a stall of the machine.
+func (b *browser) confirm(url, question, result string) {
+	says := func(pattern string) bool {
+		text, _ := b.eval("document.querySelector('main').innerText").(string)
+		return regexp.MustCompile("(?s)" + pattern).MatchString(text)
+	}
+	hosttest.Eventually(b.t, question+", then "+result, func() bool {
+		if b.open(url); !says(question) || b.eval("document.forms.length == 1") != true {
+			return false
+		}
+		b.click("form button")
+		return says(result)
+	})
+}
+
+// TestAllViewsFollowARealCluster drains a host from the page, loses the other host, and then the coordinator.
+func TestAllViewsFollowARealCluster(t *testing.T) {
+	t.Parallel()
+	ctx, bed := t.Context(), hosttest.Bed(t)
+	b := newBrowser(t, deskHost(t, bed))
+	c := newCluster(t, bed)
+	ceres, viewer := c.Coordinators[0], addViewer(t, c)
+
+	hosttest.Start(t, ceres.Host, "metrics", "drover", "metrics", "--listen", "127.0.0.1:7290", viewer)
+	p := startPrometheus(t, ceres.Host, "127.0.0.1:7290")
+	notifier := hosttest.Start(t, ceres.Host, "notify", "drover", "notify", viewer, "--every", "1s",
+		"--only", "problem,plan", "--state", "notify.json", "--command", "cat >> events.json")
+	awaitEvent := func(pattern string) {
+		hosttest.Eventually(t, pattern, func() bool {
+			events, _ := os.ReadFile(ceres.Path("/events.json"))
+			return regexp.MustCompile(pattern).Match(events)
+		})
+	}
+
+	b.confirm(must(c.Page(ctx, listen(t, b.host), "--control", viewer))(t)+"do/cordon/alpha", "Cordon alpha", "vera.*mover")
+
+	hosttest.Eventually(t, "the notifier watches", func() bool { return strings.Contains(notifier.Log(), "msg=watching") })
+	p.await(`drover_host_workloads{host="alpha"} == 1`)
+	url := must(c.Page(ctx, listen(t, b.host), "--control"))(t)
+	b.open(url)
+	b.click("#h-alpha")
+	b.click("[href='do/drain/alpha']")
+	b.screenshot("real-question")
+	b.confirm(url+"do/drain/alpha", "job.*waiting.*beta", "drain-alpha")
+	b.screenshot("real-drain")
+	b.awaitText("header .state", "done") // without a reload
+	b.click("#w-job a[href^=migration]")
+	b.awaitText("#phases", "copying.*frozen.*done")
+	b.awaitText("#rounds tbody", `\d [kM]B`)
+	b.screenshot("real-migration")
+	b.click("nav [href=activity]")
+	b.awaitText("main", `admin\s+made plan drain-alpha`)
+	b.screenshot("real-activity")
+	awaitEvent(`"type":"plan.done".*"name":"drain-alpha`)
+	p.await(`drover_migration_blackout_seconds_count == 1`)
+
+	b.open(must(c.Page(ctx, listen(t, b.host)))(t))
+	must(0, c.Workers[1].Kill(ctx))(t)
+	b.awaitText("#c-host-silent", "beta")
+	b.screenshot("real-overview")
+	awaitEvent(`"type":"problem.raised".*"name":"beta".*"code":"host-silent"`)
+	p.await(`ALERTS{code="host-silent", name="beta"}`)
+
+	must(0, ceres.Daemon.Kill(ctx))(t)
+	b.await("document.querySelector('[role=alert]')")
+	b.screenshot("real-unreachable")
+	p.await("drover_up == 0")
+	must(0, ceres.Restart(ctx))(t)
+	b.awaitText("#h-alpha", "cordoned")
+	p.await(`drover_host_cordoned{host="alpha"} == 1 and on () drover_migration_blackout_seconds_count == 1`)
+	must(0, notifier.Stop(ctx))(t)
+}
