@@ -119,6 +119,7 @@ func (s *source) finalRound(frozenAt time.Time) {
 // reporting publishes the progress of round n periodically until stop is called.
 func (s *source) reporting(n int) (stop func()) {
 	before, ended, done := s.out.Progress(), make(chan struct{}), make(chan struct{})
+	begun := time.Now()
 	go func() {
 		defer close(done)
 		again := time.NewTicker(progressEvery)
@@ -126,7 +127,7 @@ func (s *source) reporting(n int) (stop func()) {
 		for {
 			select {
 			case <-again.C:
-				s.report(n, before)
+				s.report(n, before, time.Since(begun))
 			case <-ended:
 				return
 			}
@@ -136,7 +137,7 @@ func (s *source) reporting(n int) (stop func()) {
 }
 
 // report publishes the progress of round n. before is the stream's progress at the start of the round.
-func (s *source) report(n int, before transfer.Progress) {
+func (s *source) report(n int, before transfer.Progress, elapsed time.Duration) {
 	now := s.out.Progress()
 	looked := now.PagesOffered - before.PagesOffered
 	s.publishProgress(func(p *workerapi.Progress) {
@@ -145,10 +146,21 @@ func (s *source) report(n int, before transfer.Progress) {
 		}
 		p.Round, p.PagesSent, p.PagesFound, p.WireBytes, p.Rate = n, now.PagesSent, now.PagesFound, now.WireBytes, now.Rate
 		p.PagesLeft = p.PagesTotal - min(p.PagesTotal, looked)
-		if now.Rate > 0 {
-			p.TimeLeft = time.Duration(float64(p.PagesLeft*image.PageSize) / now.Rate * float64(time.Second))
-		}
+		p.TimeLeft = roundTimeLeft(*p, looked, elapsed)
 	})
+}
+
+// roundTimeLeft estimates the rest of a round from its pace so far, or returns 0. The rate on the wire would mislead:
+// cached and compressed pages hardly use it.
+func roundTimeLeft(p workerapi.Progress, looked uint64, elapsed time.Duration) time.Duration {
+	if looked == 0 {
+		return 0
+	}
+	left := time.Duration(float64(elapsed) * float64(p.PagesLeft) / float64(looked))
+	if n := len(p.Rounds); n > 0 { // PagesLeft counts unchanged pages too, which a later round skips
+		return max(0, min(left, p.Rounds[n-1].Took-elapsed))
+	}
+	return left
 }
 
 // publishProgress changes the progress and publishes an event.
