@@ -52,6 +52,7 @@ test-unit: ## tests that run anywhere, with the race detector; the simulator is 
 
 sim: ## a million simulated schedules: prints what was tried, and fails if a promise is broken or anything was not
 	$(GO) test -timeout 60m -count 1 -run Whatever ./testenv/sim -schedules 1000000 -v
+	$(GO) test -timeout 60m -count 1 ./testenv/sim/leasesim -schedules 100000 -v
 
 mutations: testbed ## breaks the protocol on purpose, each rule in turn, and fails if a breakage is not caught
 	$(GO) test -timeout 60m -count 1 -run Every ./testenv/mutations -all
@@ -73,6 +74,13 @@ recoveries: testbed ## 200 times the host of a protected workload dies or is cut
 
 held-output: testbed ## what --hold-output costs a redis, and 100 power cuts of its host; HELD='-powercuts 0' only measures
 	$(GO) test -timeout 24h -run TestHeldOutput -v ./testenv/e2e/recovery -args -held-long -powercuts 100 $(HELD)
+
+.PHONY: failovers failover-times
+failovers: testbed ## 500 drawn failures around a workload with --auto, about an hour; FAILOVERS='-seed 7 -failure hang' chooses
+	$(GO) test -timeout 24h -run '^$$' -bench DrawnFailures -benchtime 1x -v ./testenv/e2e/recovery -args -failures 500 $(FAILOVERS)
+
+failover-times: testbed ## from a host's death to the first answer elsewhere, with leases of 15 s and 2 s
+	$(GO) test -run '^$$' -bench 'Failover$$' -benchtime 1x -v ./testenv/e2e/recovery
 
 drills: testbed ## 30 workloads are drilled together on test hosts, and nothing of that is left or heard
 	$(GO) test -timeout 60m -run 'TestDrills$$' -v ./testenv/e2e/programs -args -drilled 30

@@ -28,6 +28,7 @@ type Worker struct {
 	CopyCPU      int           `yaml:"copy_cpu" help:"CPU limit for copying running trees, in percent of all CPUs (default: no limit)"`
 	CopyNice     int           `yaml:"copy_nice" help:"nice value of the worker while it copies running trees, 0 to 19; not applied to cut-overs"`
 	Commands     string        `yaml:"maintenance_commands" words:"run,refuse" help:"run or refuse the root commands of drover maintain"`
+	Watchdog     string        `yaml:"watchdog" help:"watchdog device that resets this machine if a lease of protect --auto cannot be enforced, as /dev/watchdog; empty: none"`
 	Log          Log           `yaml:"log"`
 }
 
@@ -89,6 +90,9 @@ func (c Worker) Validate() error {
 	}
 	if c.CopyNice < 0 || c.CopyNice > mostNice {
 		p.add("copy_nice", "%d is not a nice value from 0 to %d", c.CopyNice, mostNice)
+	}
+	if c.Watchdog != "" && !filepath.IsAbs(c.Watchdog) {
+		p.add("watchdog", "%q is not an absolute path", c.Watchdog)
 	}
 	p.words(&c)
 	return p.err()

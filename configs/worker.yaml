@@ -63,6 +63,10 @@ copy_nice: 0
 # Whether to run the commands of `drover maintain` as root: run or refuse.
 maintenance_commands: run
 
+# The watchdog device, such as /dev/watchdog, that resets this machine if a lease of `drover protect --auto` cannot be
+# enforced. Empty: none.
+watchdog: ""
+
 log:
   # debug, info, warn or error. Errors report something lost or abandoned, never a retry.
   level: info

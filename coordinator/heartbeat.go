@@ -112,6 +112,9 @@ func expected(s *record.State, hb api.Heartbeat) (reply api.HeartbeatReply, star
 	}
 	for _, has := range s.Owned(name) {
 		w := s.Workloads[has]
+		if w.Lease != nil {
+			reply.Leases = append(reply.Leases, has)
+		}
 		if reply.Epochs[has] = w.Epoch; w.Life == record.Starting {
 			starting = append(starting, w)
 		}

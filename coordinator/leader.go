@@ -30,6 +30,7 @@ type lead struct {
 	drillRooms  drillRooms
 	knocks      knocks
 	watching    watching
+	leases      *leases
 
 	maintenanceWaits sync.Map     // a waitsAt by the maintenance's name
 	drainsNext       atomic.Value // see foresee
@@ -72,7 +73,8 @@ func (c *Coordinator) leadWhenElected(ctx context.Context) error {
 
 // serveTerm leads until ctx is done. Every loop starts from the record as it is once all that earlier leaders wrote is in it.
 func (c *Coordinator) serveTerm(ctx context.Context) {
-	for c.node.Fresh(ctx) != nil {
+	term := c.node.Term() // read first: Fresh then shows that no later leader came before this one
+	for ; c.node.Fresh(ctx) != nil || term != c.node.Term(); term = c.node.Term() {
 		select {
 		case <-ctx.Done():
 			return
@@ -80,6 +82,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 		}
 	}
 	l := &lead{ctx: ctx, placements: make(chan struct{}, 1), presence: newPresence(time.Now())}
+	l.leases = newLeases(term)
 	l.drivers = drive.NewSet(c.node, hosts{c, l.presence}, pki.Coordinator(c.cfg.Name).String(), c.log)
 	l.foresee(c.maintenanceRecords())
 	c.lead.Store(l)
@@ -88,6 +91,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	for _, loop := range []func(context.Context, *lead){
 		c.driveMigrations, c.admitMembers, c.raiseFormat, c.runPlans, c.protectWorkloads, c.knockAtSilent,
 		c.runMaintenances, c.removeOldPlans, c.endMutes,
+		c.checkMajorities, c.recoverAutomatically,
 	} {
 		loops.Go(func() { loop(ctx, l) })
 	}

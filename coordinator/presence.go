@@ -232,6 +232,7 @@ func (l *lead) workloadNow(w record.Workload, now time.Time) api.Workload {
 	} else {
 		out.Reasons = append(out.Reasons, l.drivers.Live(w.Migration).Waits...)
 	}
+	out.Lease, out.Reasons = w.Lease, append(l.leaseReasons(w, now), out.Reasons...)
 	if out.Newest = l.presence.newestPoint(w); w.Protection != nil && !w.Ended() {
 		out.Reasons = append(out.Reasons, l.pointReasons(w, st, out.Newest, now)...)
 	}

@@ -59,6 +59,9 @@ func (c *Coordinator) Protect(ctx context.Context, name string, p api.Protection
 			"host %s runs an older release, which takes no restore points", w.Owner).WithNext("upgrade it")
 	}
 	w.Protection = &p
+	if err := l.mayLease(w); err != nil {
+		return api.Workload{}, err
+	}
 	if err := mayHoldOutput(w, view.Hosts[w.Owner]); err != nil {
 		return api.Workload{}, err
 	}

@@ -61,6 +61,7 @@ func (a *app) cmdProtect() *cobra.Command {
 	var detach, reset bool
 	var flags *pflag.FlagSet
 	var probes probeFlags
+	var auto leaseFlags
 	cmd := a.command(pageProtect, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		if !reset {
 			if err := keepUnnamed(ctx, c, name, &p, flags.Changed); err != nil {
@@ -84,6 +85,9 @@ func (a *app) cmdProtect() *cobra.Command {
 			p.To = nil
 		}
 		p.Probing = probes.probing()
+		if err := auto.apply(&p); err != nil {
+			return err
+		}
 		return p.Check()
 	}
 	flags = cmd.Flags()
@@ -92,6 +96,7 @@ func (a *app) cmdProtect() *cobra.Command {
 	flags.StringArrayVar(&p.To, "to", nil, `host allowed to store the points (repeatable; default: anywhere)`)
 	flags.IntVar(&p.Copies, "copies", 1, "number of hosts that store each point, 1 to 3")
 	probes.add(flags)
+	auto.add(cmd)
 	flags.StringSliceVar(&p.With, "with", nil, "workload on the same host to protect at the same instants (repeatable, or a list)")
 	flags.BoolVar(&p.HoldOutput, "hold-output", false,
 		"delay its packets until a point covers them: connections survive a recovery, and every answer waits for a point")
@@ -127,6 +132,7 @@ func keepUnnamed(ctx context.Context, c *cluster, name string, p *api.Protection
 				keep()
 			}
 		}
+		keepLease(p, old, named)
 		if len(p.Probes) == 0 {
 			p.Probes = old.Probes
 		}
@@ -150,10 +156,11 @@ func (a *app) cmdUnprotect() *cobra.Command {
 // lookForPoint is how often a workload is looked at while its first restore point is awaited.
 const lookForPoint = 500 * time.Millisecond
 
-// pointed says whether a workload's host has sent a whole restore point.
+// pointed says whether a workload's host has sent a whole restore point, and has confirmed the lease if there is one.
 func pointed(w api.Workload) bool {
 	p := w.Status.Points
-	return p != nil && !p.Newest.IsZero() && (p.Covered || w.Protection == nil || !w.Protection.HoldOutput)
+	return p != nil && !p.Newest.IsZero() && (p.Covered || w.Protection == nil || !w.Protection.HoldOutput) &&
+		(w.Lease == nil || w.Lease.Confirmed)
 }
 
 // awaited says whether there is nothing to wait for any more: there is a point, or there will be none.
@@ -162,6 +169,9 @@ func awaited(w api.Workload) bool { return pointed(w) || noPoint(w) != nil }
 // noPoint says why there will be no restore point of a workload.
 func noPoint(w api.Workload) error {
 	why := reason.Find(w.Reasons, reason.PointsRefused)
+	if why.Code == "" {
+		why = reason.Find(w.Reasons, reason.LeaseRefused)
+	}
 	switch {
 	case w.Protection == nil:
 		return errs.New(errs.Conflict, "%s is no longer protected: somebody has ended that", w.Name)

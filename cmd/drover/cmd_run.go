@@ -53,15 +53,17 @@ func (a *app) cmdRun() *cobra.Command {
 	var noInit, ring, noFind bool
 	protect := api.Protection{Copies: 1}
 	var labelled labels.Set
+	var auto leaseFlags
 	cmd := a.command(pageRun, nil)
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Group: group, Labels: labelled})
 		if err != nil {
 			return err
 		}
-		if protect.Every > 0 && (w.Protection == nil || w.Protection.Every != protect.Every) {
+		if protect.Every > 0 && (w.Protection == nil || w.Protection.Every != protect.Every || cmd.Flags().Changed("auto")) {
 			notes := w.Status.Notes
-			if err := keepUnnamed(ctx, c, spec.Name, &protect, func(flag string) bool { return flag == "every" }); err != nil {
+			named := func(flag string) bool { return flag == "every" || cmd.Flags().Changed(flag) }
+			if err := keepUnnamed(ctx, c, spec.Name, &protect, named); err != nil {
 				return err
 			}
 			if w, err = c.Protect(ctx, spec.Name, protect); err != nil {
@@ -107,6 +109,12 @@ func (a *app) cmdRun() *cobra.Command {
 		if spec.Env, err = a.environment(envFile, vars); err != nil {
 			return err
 		}
+		if err := auto.apply(&protect); err != nil {
+			return err
+		}
+		if auto.auto && protect.Every == 0 {
+			return badUse(cmd, "--auto needs --protect")
+		}
 		if cmd.Flags().Changed("protect") {
 			if err := protect.Check(); err != nil {
 				return err
@@ -115,6 +123,7 @@ func (a *app) cmdRun() *cobra.Command {
 		return spec.Validate()
 	}
 	addLabels(cmd, &labelled)
+	auto.add(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&group, "group", "", groupUsage)
 	flags.StringVar(&host, "host", "", "host to start on (default: chosen by the cluster)")

@@ -65,7 +65,7 @@ func (a *app) runWorker(ctx context.Context, cfg configs.Worker) error {
 		Identity: identity, Coordinators: cfg.Coordinators, MemoryLimit: int64(cfg.MemoryLimit), CRIU: cfg.CRIU,
 		StoreMemory: int64(cfg.StoreMemory), StoreSpill: cfg.StoreSpill, KeepStore: cfg.KeepStore, OutputLimit: int64(cfg.OutputLimit),
 		PointsLimit: int64(cfg.PointsLimit), RefuseCommands: cfg.Commands == "refuse",
-		CopyCPU: cfg.CopyCPU, CopyNice: cfg.CopyNice,
+		CopyCPU: cfg.CopyCPU, CopyNice: cfg.CopyNice, Watchdog: cfg.Watchdog,
 		Log:          cfg.Log.Logger(a.err),
 		SaveIdentity: func(id *pki.Identity) error { return id.Save(cfg.IdentityDir()) },
 		Parts:        agent.Parts{Listener: listenAndSaySo},

@@ -69,6 +69,9 @@ func protectionFacts(w io.Writer, l api.Workload) {
 		if p.HoldOutput {
 			fact(w, "output", heldOutputText(l))
 		}
+		if p.Lease > 0 {
+			fact(w, "failover", fmt.Sprintf("automatic, under a lease of %s", p.Lease))
+		}
 		fact(w, "drills ask", probesText(p.Probes))
 	}
 	if n := l.Newest; n != nil {
@@ -114,6 +117,9 @@ func recoveryText(r api.Recovery) string {
 	text := fmt.Sprintf("at %s on %s, from the point of %s", clock(r.Time), r.To, clock(r.Point))
 	if r.Resumed {
 		text += ", with its connections"
+	}
+	if r.Expired {
+		text += "; the lease of " + r.From + " had run out"
 	}
 	if r.Off {
 		text += fmt.Sprintf("; %s vouched that %s was off: %s", r.By, r.From, r.Reason)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"drover/internal/labels"
+	"drover/internal/lease"
 	"drover/internal/migration"
 	"drover/internal/reason"
 	"drover/internal/workload"
@@ -133,6 +134,8 @@ type Coordinator interface {
 	Heartbeat(ctx context.Context, hb Heartbeat) (HeartbeatReply, error)
 	// Pulse is a heartbeat that says what has changed. A worker may send them once a HeartbeatReply has said so.
 	Pulse(ctx context.Context, p Pulse) (PulseReply, error)
+	// Leases grants, renews and releases the leases of the host that calls.
+	Leases(ctx context.Context, req lease.Request) (lease.Reply, error)
 	// Shutdown has the host that calls drained, or ends that. It is errs.Refused unless the host has ShutdownLabel.
 	Shutdown(ctx context.Context, step ShutdownStep) (plan string, err error)
 	// Verdict is what the record says of a migration, read linearizably: a worker that holds a tree may act on it. A migration
@@ -188,6 +191,8 @@ type Workload struct {
 	Protection *Protection  `json:"protection,omitempty" since:"2"`
 	Newest     *NewestPoint `json:"newest_point,omitempty" since:"2"`
 	Recovery   *Recovery    `json:"recovery,omitempty" since:"2"`
+	// Lease is nil unless the workload runs under one.
+	Lease *lease.Lease `json:"lease,omitempty" since:"3"`
 	// Reasons say what the workload waits for, or what is wrong with it.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 	Group   string          `json:"group,omitempty" since:"3"`

@@ -110,6 +110,8 @@ type HeartbeatReply struct {
 	Forget []string `json:"forget,omitempty"`
 	// Outdated are workloads of which the host says that their trees run, and that the record has given to another host since, with their epochs now.
 	Outdated map[string]migration.Epoch `json:"outdated,omitempty" since:"2"`
+	// Leases are the workloads whose leases the host is to ask for.
+	Leases []string `json:"leases,omitempty" since:"3"`
 	// Pulses says that the leader takes pulses.
 	Pulses bool `json:"pulses,omitempty" since:"3"`
 }

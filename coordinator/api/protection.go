@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/lease"
 	"drover/internal/migration"
 	"drover/internal/retention"
 	"drover/internal/workload"
@@ -30,6 +31,8 @@ type Protection struct {
 	With []string `json:"with,omitempty" since:"2"`
 	// HoldOutput has its packets wait until a point that covers them is on all hosts that keep its points.
 	HoldOutput bool `json:"hold_output,omitempty" since:"3,needed"`
+	// Lease is how long the workload runs without the coordinators. With one it is recovered automatically.
+	Lease time.Duration `json:"lease_ns,omitempty" since:"3,needed"`
 	// Since says when the workload was first protected. Whoever asks for a protection leaves it out.
 	Since   time.Time `json:"since,omitzero"`
 	Probing           // what drills ask the workload
@@ -45,6 +48,9 @@ func (p Protection) Check() error {
 	}
 	if rule, err := retention.Parse(p.Keep.String()); err != nil || !slices.Equal(rule, p.Keep) {
 		return errs.New(errs.Invalid, "%q does not say which points to keep", p.Keep)
+	}
+	if err := lease.Check(p.Lease); err != nil && p.Lease != 0 {
+		return err
 	}
 	if p.Copies < 1 || p.Copies > MaxCopies {
 		return errs.New(errs.Invalid, "each point can be kept on 1 to %d hosts, not on %d", MaxCopies, p.Copies)
@@ -84,7 +90,7 @@ func (p Protection) Check() error {
 func (p Protection) Same(q Protection) bool {
 	return p.Every == q.Every && p.Copies == q.Copies && slices.Equal(p.Keep, q.Keep) && slices.Equal(p.To, q.To) &&
 		slices.Equal(slices.Sorted(slices.Values(p.With)), slices.Sorted(slices.Values(q.With))) &&
-		p.HoldOutput == q.HoldOutput && p.Probing.Same(q.Probing)
+		p.HoldOutput == q.HoldOutput && p.Lease == q.Lease && p.Probing.Same(q.Probing)
 }
 
 // NewestPoint is the newest restore point of a workload, by the last word of the hosts that keep points of it.
@@ -147,6 +153,8 @@ type Recovery struct {
 	By         string          `json:"by,omitempty"`
 	Off        bool            `json:"off,omitempty"`    // By gave their word that From was off
 	Reason     string          `json:"reason,omitempty"` // how By knew
+	// Expired says that the lease of From had run out.
+	Expired bool `json:"lease_expired,omitempty" since:"3"`
 	// Failed says that To did not restore the workload: it is From's again.
 	Failed bool `json:"failed,omitempty"`
 	// Resumed says that the point covered all that clients had seen, so their connections were restored.

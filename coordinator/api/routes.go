@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/lease"
 	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/rpc"
@@ -277,6 +278,9 @@ var Routes = []Route{
 	}),
 	route("POST "+PulsePath, NeedWorker, func(r *http.Request, c Coordinator, in Pulse) (PulseReply, error) {
 		return c.Pulse(r.Context(), in)
+	}),
+	route("POST /v1/leases", NeedWorker, func(r *http.Request, c Coordinator, in lease.Request) (lease.Reply, error) {
+		return c.Leases(r.Context(), in)
 	}),
 	route("POST /v1/shutdown", NeedWorker, func(r *http.Request, c Coordinator, in shutdownCall) (string, error) {
 		return c.Shutdown(r.Context(), in.Step)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/lease"
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -96,6 +97,9 @@ func (echo) WatchMaintenance(_ context.Context, n string, f func(Maintenance) er
 }
 func (echo) Pulse(_ context.Context, p Pulse) (PulseReply, error) {
 	return PulseReply{Again: p.Base == 1<<64-1}, nil
+}
+func (echo) Leases(_ context.Context, r lease.Request) (lease.Reply, error) {
+	return lease.Reply{"web": {For: r.Watchdog}}, nil
 }
 func (echo) Shutdown(_ context.Context, s ShutdownStep) (string, error) { return string(s), nil }
 func (echo) Run(_ context.Context, r RunRequest) (Workload, error) {
@@ -309,6 +313,7 @@ func calls(c Coordinator, ctx context.Context) map[string]func() (any, error) {
 		"RotateKeys":        func() (any, error) { return one(c.RotateKeys(ctx, KeySwitch, true)) },
 		"RemoveCoordinator": func() (any, error) { return one(c.RemoveCoordinator(ctx, "c2")) },
 		"Heartbeat":         func() (any, error) { return one(c.Heartbeat(ctx, Heartbeat{Facts: workerapi.HostFacts{Name: "beta"}})) },
+		"Leases":            func() (any, error) { return one(c.Leases(ctx, lease.Request{Watchdog: 3})) },
 		"Pulse":             func() (any, error) { return one(c.Pulse(ctx, Pulse{Base: 1<<64 - 1})) },
 		"Shutdown":          func() (any, error) { return one(c.Shutdown(ctx, ShutdownLate)) },
 		"Verdict":           func() (any, error) { return one(c.Verdict(ctx, "m-1")) },

@@ -14,6 +14,7 @@ var severities = map[string]struct {
 	after time.Duration // it is ok until it has lasted so long, and while it has a known end
 }{
 	reason.WorkloadLost:     {is: api.HealthError},
+	reason.FailoverBlocked:  {is: api.HealthError},
 	reason.WorkloadFenced:   {is: api.HealthError},
 	reason.HostSilent:       {is: api.HealthError}, // see hostProblems
 	reason.HostDoubled:      {is: api.HealthError},

@@ -53,6 +53,9 @@ const (
 	TypePlanLimit       Type = "plan-limit"
 	TypeMuteSet         Type = "mute-set"
 	TypeMuteEnd         Type = "mute-end"
+	TypeLeaseConfirm    Type = "lease-confirm"
+	TypeLeaseReissue    Type = "lease-reissue"
+	TypeLeasesDoubt     Type = "leases-doubt"
 	TypeLabel           Type = "label"
 	TypeHostShutdown    Type = "host-shutdown"
 	TypeMaintenancePut  Type = "maintenance-put"
@@ -72,6 +75,9 @@ var since = map[Type]int{
 	TypePlanLimit:       3,
 	TypeMuteSet:         3,
 	TypeMuteEnd:         3,
+	TypeLeaseConfirm:    3,
+	TypeLeaseReissue:    3,
+	TypeLeasesDoubt:     3,
 	TypeLabel:           3,
 	TypeMaintenancePut:  3,
 	TypeMaintenanceStep: 3,
@@ -150,6 +156,9 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypePlanLimit:       decode[PlanLimit],
 	TypeMuteSet:         decode[MuteSet],
 	TypeMuteEnd:         decode[MuteEnd],
+	TypeLeaseConfirm:    decode[LeaseConfirm],
+	TypeLeaseReissue:    decode[LeaseReissue],
+	TypeLeasesDoubt:     decode[LeasesDoubt],
 	TypeLabel:           decode[Label],
 	TypeHostShutdown:    decode[HostShutdown],
 	TypeMaintenancePut:  decode[MaintenancePut],

@@ -30,6 +30,7 @@ func (s *State) put(w Workload) {
 	if w.Output != nil && !w.holdsOutputAt(w.Output.Epoch) {
 		w.Output = nil
 	}
+	w.Lease = s.leaseFor(w)
 	s.Workloads[w.Name] = w
 	owned := s.index.owned[w.Owner]
 	if i, found := slices.BinarySearch(owned, w.Name); !found {

@@ -87,6 +87,8 @@ type WorkloadRecover struct {
 	Resumed    bool            `json:"resumed,omitempty" since:"3"` // api.Recovery.Resumed
 	Off        string          `json:"off,omitempty"`               // the workload's host
 	Reason     string          `json:"reason,omitempty"`
+	// Expiry proves, in the place of anybody's word, that the tree has stopped.
+	Expiry *Expiry `json:"expiry,omitempty" since:"3,needed"`
 }
 
 func (WorkloadRecover) kind() Type        { return TypeWorkloadRecover }
@@ -108,6 +110,12 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 		return errs.New(errs.Invalid, "%s cannot be recovered on %s, which is said to be off", was.Name, r.To)
 	}
 	gone := was
+	if r.Expiry != nil {
+		if err := r.Expiry.proves(was, c); err != nil {
+			return err
+		}
+		gone = was.lost(c.time)
+	}
 	if r.Off != "" && !was.Ended() {
 		gone = was.lost(c.time)
 	}
@@ -119,7 +127,7 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 	w := s.Workloads[was.Name]
 	w.Recovery = &api.Recovery{
 		From: was.Owner, To: r.To, Point: r.Point, PointEpoch: r.PointEpoch, Asked: r.Asked, Epoch: w.Epoch, Time: c.time, By: c.by,
-		Off: r.Off != "", Reason: r.Reason,
+		Off: r.Off != "", Reason: r.Reason, Expired: r.Expiry != nil,
 	}
 	w.Recovery.Resumed = r.Resumed
 	if w.Before != nil {

@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/atrest"
 	"drover/internal/labels"
+	"drover/internal/lease"
 	"drover/internal/migration"
 	"drover/internal/reason"
 	"drover/internal/workload"
@@ -110,6 +111,8 @@ type Workload struct {
 	PointsKey atrest.Secret `json:"points_key,omitempty" since:"2"`
 	Labels    labels.Set    `json:"labels,omitempty" since:"3"`
 	Group     string        `json:"group,omitempty" since:"3"`
+	// Lease follows from the rest: see leaseFor.
+	Lease *lease.Lease `json:"lease,omitempty" since:"3"`
 	// Drained are the hosts that drains took it from since anything else moved it, the oldest first.
 	Drained []string `json:"drained,omitempty" since:"3"`
 	// Output says which restore points its packets wait for, nil if they may pass without one.

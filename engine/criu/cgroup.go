@@ -11,16 +11,18 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"drover/internal/freezer"
 )
 
 // setFrozen writes cgroup.freeze. The kernel lets no task of the group run user code from the write on, whether or not all
 // have come to rest (Documentation/admin-guide/cgroup-v2.rst).
 func setFrozen(cgroup string, on bool) error {
-	v := "0"
+	set := freezer.Release
 	if on {
-		v = "1"
+		set = freezer.Hold
 	}
-	if err := os.WriteFile(filepath.Join(cgroup, "cgroup.freeze"), []byte(v), 0); err != nil {
+	if err := set(cgroup); err != nil {
 		return fmt.Errorf("freeze cgroup: %w", err)
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/freezer"
 	"drover/internal/migration"
 )
 
@@ -107,10 +108,21 @@ func mayDump(t engine.Tree) error {
 	if _, err := os.Stat(fmt.Sprintf("/proc/%d", t.Pid)); err != nil || t.Pid <= 0 {
 		return errs.New(errs.NotFound, "dump pid %d: %w", t.Pid, engine.ErrGone).WithNext("see `drover show` for how it ended")
 	}
+	if left, leased := freezer.Left(t.Cgroup); leased && left < leastLease {
+		return leaseEnds(t)
+	}
 	if t.Cgroup != "" && isFrozen(t.Cgroup) {
 		return errs.New(errs.Conflict, "dump pid %d: its cgroup is frozen: %w", t.Pid, engine.ErrBusy).WithNext("a migration or checkpoint holds it; see `drover show`")
 	}
 	return nil
+}
+
+// leastLease is how long a tree's lease must last for a dump to begin. The freeze at its end would make CRIU hang.
+const leastLease = 500 * time.Millisecond
+
+func leaseEnds(t engine.Tree) error {
+	return errs.New(errs.Conflict, "dump pid %d: its lease has ended, or is about to: %w", t.Pid, engine.ErrBusy).
+		WithNext("see that this host reaches the coordinators")
 }
 
 // dump is one dump, from its request to its end.
@@ -142,10 +154,15 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, atFreeze 
 		stop()
 		_ = looked()
 	}()
+	defer freezer.EndDump(d.tree.Cgroup)
 	resp, err := d.s.talk(moving, &rpc.CriuReq{Type: rpc.CriuReqType_DUMP.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
 		case "query-ext-files": // sent in every dump, when all is frozen and the network locked and nothing has been read yet
 			d.frozen = time.Now()
+			if !freezer.BeginDump(d.tree.Cgroup, d.tree.Pid) {
+				refused = leaseEnds(d.tree)
+				return false, false
+			}
 			if d.left != nil && d.left.ownFilter {
 				if refused = onlyOwnFilter(d.tree); refused != nil {
 					return false, false
@@ -169,6 +186,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, atFreeze 
 			}
 			return refused == nil, false
 		case "post-dump":
+			freezer.EndDump(d.tree.Cgroup)
 			refused = looked()
 			if refused == nil && d.left != nil {
 				refused = d.left.describe(inDir(d.s.images, "."))

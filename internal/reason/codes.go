@@ -37,6 +37,12 @@ const (
 	WaitsForPlan     = "waits-for-plan"
 	WaitsForMajority = "waits-for-majority"
 
+	// Leases and automatic recovery.
+	LeaseRefused    = "lease-refused"
+	FailoverBlocked = "failover-blocked"
+	WaitsForLease   = "waits-for-lease"
+	WaitsForExpiry  = "waits-for-expiry"
+
 	// What is wrong with the coordinators.
 	CoordinatorSilent = "coordinator-silent"
 	NoMajority        = "no-majority"
@@ -116,6 +122,8 @@ var Codes = []struct{ Code, Meaning string }{
 	{BandwidthLimited, "The migration, or its source host, has a bandwidth limit."},
 	{WorkloadThrottled, "The migration slows the workload down so that copying catches up."},
 	{BlackoutTooLong, "The workload has moved, and was paused for longer than its budget."},
+	{LeaseRefused, "The workload's host cannot enforce its lease."},
+	{FailoverBlocked, "The workload is frozen or lost, or about to be, and cannot be recovered automatically yet."},
 	{CoordinatorSilent, "A coordinator does not answer."},
 	{NoMajority, "Fewer than half of the coordinators answer, or just half, so nothing is decided."},
 	{OlderRelease, "A coordinator runs an older release, so what is new cannot be used yet."},
@@ -172,6 +180,8 @@ var Codes = []struct{ Code, Meaning string }{
 	{WaitsForLeader, "A majority of the coordinators answers, and none of them leads yet."},
 	{WaitsForMembers, "A change of the cluster's key would cut some members off if it went on now."},
 	{WaitsToStart, "The plan begins at its time, or the maintenance with its window."},
+	{WaitsForLease, "The workload's host has not confirmed its lease, so it would not be recovered automatically."},
+	{WaitsForExpiry, "The workload's host does not renew its lease, at whose end it is recovered elsewhere."},
 	{WaitsForPlan, "A maintenance waits for the plan that drains its hosts or brings their workloads back."},
 	{WaitsForMajority, "The coordinators would have no majority if the host went down now."},
 }

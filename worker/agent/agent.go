@@ -24,6 +24,8 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/doctor"
 	"drover/worker/journal"
+	"drover/worker/leases"
+	"drover/worker/network"
 	"drover/worker/pace"
 	"drover/worker/points"
 	"drover/worker/quarantine"
@@ -68,6 +70,8 @@ type Config struct {
 
 	// RefuseCommands makes the host refuse maintenance commands.
 	RefuseCommands bool
+	// Watchdog is the device that resets the machine if leases cannot be enforced, "" for none.
+	Watchdog string
 
 	// SaveIdentity stores the identity after its certificates are renewed. It may be nil.
 	SaveIdentity func(*pki.Identity) error
@@ -98,6 +102,8 @@ type Workloads interface {
 	Mute(link string, names []string) (io.Closer, error)
 	Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error)
 	Filled(name string)
+	Brief(name string) workload.Status
+	TimedFence(workload.Status) (network.TimedFence, error)
 	Unprotected(ctx context.Context, name string) error
 	outputHolder
 	PointsOf(ctx context.Context, name string, tracking workloads.Tracking) (points.Taker, error)
@@ -133,6 +139,7 @@ type Agent struct {
 	started      time.Time
 	asked        asked
 	warden       *quarantine.Warden
+	leases       *leases.Holder
 	upkeep       *upkeep.Runner
 	strangers    map[string]bool
 }
@@ -230,7 +237,7 @@ func (a *Agent) prepare() (err error) {
 		return err
 	}
 	a.wire()
-	return nil
+	return a.openLeases()
 }
 
 func (a *Agent) imagesDir() string { return filepath.Join(a.cfg.RunDir, "images") }
@@ -268,6 +275,7 @@ func (a *Agent) reach(pool *link.Pool) *uplink.Coordinators {
 // clean shutdown.
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.release()) }()
+	defer a.renewLeases(ctx)() // they run out however long the rest takes
 	if err := a.Recover(ctx, a.past); err != nil {
 		return err
 	}

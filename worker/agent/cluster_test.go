@@ -24,6 +24,7 @@ import (
 	"drover/transfer/link"
 	"drover/transfer/transfertest"
 	workerapi "drover/worker/api"
+	"drover/worker/network"
 	"drover/worker/points"
 	"drover/worker/session/sessiontest"
 	"drover/worker/workloads"
@@ -204,7 +205,13 @@ func (m model) Drill(context.Context, string, workerapi.DrillRequest) (workerapi
 	return workerapi.DrillReport{}, errs.New(errs.Refused, "a model has no points")
 }
 func (m model) Filled(string) {}
-func (m model) Close()        {}
+
+func (model) Brief(string) workload.Status { return workload.Status{} }
+
+func (model) TimedFence(workload.Status) (network.TimedFence, error) {
+	return network.TimedFence{}, nil
+}
+func (m model) Close() {}
 
 type noEngine struct{ engine.Engine }
 

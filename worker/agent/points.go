@@ -101,6 +101,12 @@ func (a *Agent) Restore(
 	if err != nil {
 		return workload.Status{}, err
 	}
+	if key != nil { // it is a restore point
+		if err := a.endFenced(ctx, name, epoch); err != nil {
+			release()
+			return workload.Status{}, err
+		}
+	}
 	restore := a.workloadCalls.Restore
 	if resume {
 		restore = a.workloads.Resume

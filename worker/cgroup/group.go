@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/freezer"
 )
 
 // Group is the absolute path of a cgroup v2 directory.
@@ -81,7 +82,7 @@ func (g Group) Move(pid int) error {
 
 // Freeze stops every process of the group and returns when none runs. It is idempotent.
 func (g Group) Freeze(ctx context.Context) error {
-	if err := g.write("cgroup.freeze", "1"); err != nil {
+	if err := freezer.Hold(string(g)); err != nil {
 		return errs.New(errs.Failed, "freeze cgroup %s: %w", g, err)
 	}
 	if err := g.await(ctx, "frozen", "1"); err != nil {
@@ -92,11 +93,14 @@ func (g Group) Freeze(ctx context.Context) error {
 
 // Thaw lets the group's processes run. It is idempotent; a group that is gone is not an error.
 func (g Group) Thaw(ctx context.Context) error {
-	if err := g.write("cgroup.freeze", "0"); err != nil {
+	if err := freezer.Release(string(g)); err != nil {
 		if gone(err) == nil {
 			return nil
 		}
 		return errs.New(errs.Failed, "thaw cgroup %s: %w", g, err)
+	}
+	if _, leased := freezer.Left(string(g)); leased { // it runs when its lease allows
+		return nil
 	}
 	if err := g.await(ctx, "frozen", "0"); err != nil {
 		return errs.New(errs.KindOf(err), "cgroup %s did not thaw: %w", g, err)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"drover/internal/freezer"
 )
 
 // pulsePeriod is the length of one freeze-and-run cycle. It is short enough to delay a request no more than a slow disk
@@ -38,9 +40,9 @@ func (p *pulses) run() {
 		frozen := pulsePeriod * time.Duration(p.percent.Load()) / 100
 		// Leave a group alone that somebody else froze. There is no need to wait for the freeze: after the write no
 		// task runs user code.
-		if frozen > 0 && !p.group.told() && p.group.write("cgroup.freeze", "1") == nil {
+		if frozen > 0 && !p.group.told() && freezer.Hold(string(p.group)) == nil {
 			p.wait(frozen)
-			for p.group.write("cgroup.freeze", "0") != nil && p.group.told() {
+			for freezer.Release(string(p.group)) != nil && p.group.told() {
 				if !p.wait(pulsePeriod) {
 					return // Throttle.End thaws it or reports the error
 				}

@@ -34,6 +34,8 @@ func Main(args []string) int {
 		return fill(args[1] == "true", args[2] == "true", Dir(args[3]), args[4], args[5])
 	case len(args) == 1 && args[0] == "inject":
 		return runInjector()
+	case len(args) == 3 && args[0] == "guard":
+		return guardLeases(args[1], args[2] == "true")
 	case len(args) == 2 && args[0] == "run":
 		return run(Dir(args[1]))
 	}
@@ -56,6 +58,7 @@ func run(dir Dir) int {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go reapOrphans(ctx, func() int { s, _ := k.tree.State(); return s.Pid })
+	go k.enforceLease(ctx)
 	return k.serve(l)
 }
 

@@ -17,7 +17,7 @@ type heard struct {
 }
 
 // listen receives beats on a client's host until the test ends.
-func listen(t *testing.T, client *host.Host, address string) *heard {
+func listen(t testing.TB, client *host.Host, address string) *heard {
 	t.Helper()
 	conn, err := client.ListenPacket(t.Context(), "udp4", address)
 	if err != nil {

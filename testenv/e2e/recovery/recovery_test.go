@@ -145,13 +145,14 @@ type field struct {
 	heard  *heard
 }
 
-func newField(t *testing.T) *field {
+func newField(t testing.TB, moreCoordinators ...string) *field {
 	t.Helper()
 	bed := hosttest.Bed(t)
 	f := &field{}
 	var err error
 	f.Cluster, err = cluster.New(t.Context(), bed, cluster.Options{
-		Drover: hosttest.Build(t, "./cmd/drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta", "gamma"},
+		Drover: hosttest.Build(t, "./cmd/drover"), Coordinators: append([]string{"ceres"}, moreCoordinators...),
+		Workers: []string{"alpha", "beta", "gamma"},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -220,7 +221,7 @@ func (f *field) round(t *testing.T, cut bool, after time.Duration) (answered tim
 }
 
 // strike kills a host or cuts it off.
-func (f *field) strike(t *testing.T, m *cluster.Member, cut bool) {
+func (f *field) strike(t testing.TB, m *cluster.Member, cut bool) {
 	t.Helper()
 	err := m.Link().Cut()
 	if !cut { // nobody hears its kernel close connections
@@ -232,7 +233,7 @@ func (f *field) strike(t *testing.T, m *cluster.Member, cut bool) {
 }
 
 // repair ends what strike has done.
-func (f *field) repair(t *testing.T, m *cluster.Member, cut bool) {
+func (f *field) repair(t testing.TB, m *cluster.Member, cut bool) {
 	t.Helper()
 	var err error
 	if cut {
@@ -276,7 +277,7 @@ func (f *field) protected(t *testing.T) (w api.Workload) {
 }
 
 // answers returns when a client has an answer at the workload's address.
-func (f *field) answers(t *testing.T) {
+func (f *field) answers(t testing.TB) {
 	t.Helper()
 	hosttest.Eventually(t, "it answers at its address", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -359,7 +360,7 @@ func (f *field) onlyOn(t *testing.T, owner string) {
 	}
 }
 
-func (f *field) workload(t *testing.T) api.Workload {
+func (f *field) workload(t testing.TB) api.Workload {
 	t.Helper()
 	w, err := f.Workload(t.Context(), name)
 	if err != nil {
@@ -382,7 +383,7 @@ func (f *field) host(t *testing.T, name string) api.Host {
 	return hosts[i]
 }
 
-func (f *field) worker(t *testing.T, name string) *cluster.Member {
+func (f *field) worker(t testing.TB, name string) *cluster.Member {
 	t.Helper()
 	i := slices.IndexFunc(f.Workers, func(m *cluster.Member) bool { return m.Name == name })
 	if i < 0 {
@@ -391,7 +392,7 @@ func (f *field) worker(t *testing.T, name string) *cluster.Member {
 	return f.Workers[i]
 }
 
-func (f *field) drover(t *testing.T, args ...string) {
+func (f *field) drover(t testing.TB, args ...string) {
 	t.Helper()
 	if _, err := f.Drover(t.Context(), args...); err != nil {
 		t.Fatal(err)

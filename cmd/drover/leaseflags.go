@@ -1,0 +1,44 @@
+package main
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"drover/configs"
+	"drover/coordinator/api"
+	"drover/internal/lease"
+)
+
+// leaseFlags are --auto and --lease.
+type leaseFlags struct {
+	cmd    *cobra.Command
+	auto   bool
+	length time.Duration
+}
+
+func (f *leaseFlags) add(cmd *cobra.Command) {
+	f.cmd = cmd
+	cmd.Flags().BoolVar(&f.auto, "auto", false,
+		"recover it automatically; it is frozen whenever its host reaches no majority of the coordinators for --lease")
+	configs.DurationVar(cmd.Flags(), &f.length, "lease", lease.Default,
+		"with --auto: how long it runs without the coordinators, 2s to 5m")
+}
+
+// apply sets the lease of a protection as the flags say.
+func (f *leaseFlags) apply(p *api.Protection) error {
+	if f.auto {
+		p.Lease = f.length
+	} else if f.cmd.Flags().Changed("lease") {
+		return badUse(f.cmd, "--lease needs --auto")
+	}
+	return lease.Check(f.length)
+}
+
+// keepLease takes from the old protection what --auto and --lease leave open.
+func keepLease(p, old *api.Protection, named func(flag string) bool) {
+	if !named("auto") || p.Lease > 0 && !named("lease") {
+		p.Lease = cmp.Or(old.Lease, p.Lease)
+	}
+}

@@ -1,0 +1,259 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/failover"
+	"drover/coordinator/protect"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/pki"
+	"drover/internal/reason"
+	"drover/internal/workload"
+	"drover/transfer/link"
+	workerapi "drover/worker/api"
+)
+
+const (
+	failoverTick = 500 * time.Millisecond
+	// heardWithin is how recent the heartbeat of a host must be that is to take a workload over.
+	heardWithin = 3 * time.Second
+	// A recovery that fails is tried again after firstRetry, then after twice as long each time, up to lastRetry.
+	firstRetry, lastRetry = time.Second, time.Minute
+)
+
+// attempt is how the automatic recovery of one workload stands.
+type attempt struct {
+	running   bool
+	notBefore time.Time
+	backOff   time.Duration
+	why       reason.Reason // of the delay
+}
+
+// delay puts the next try off, and notes why.
+func (a *attempt) delay(now time.Time, by time.Duration, why reason.Reason) {
+	why.Since = cmp.Or(a.why.Since, now.UTC())
+	a.notBefore, a.why = now.Add(by), why
+}
+
+// casualty is a workload that is to be recovered now. expiry is nil if the record knows that it is lost.
+type casualty struct {
+	record.Workload
+	expiry *record.Expiry
+}
+
+// recoverAutomatically recovers workloads whose leases have run out or whose hosts have lost them, until ctx is done.
+func (c *Coordinator) recoverAutomatically(ctx context.Context, l *lead) {
+	ctx = link.WithPeer(ctx, pki.Coordinator(c.cfg.Name))
+	var work sync.WaitGroup
+	defer work.Wait()
+	for ctx.Err() == nil {
+		var auto []record.Workload
+		c.node.Read(func(s *record.State) {
+			for name := range s.Protected() {
+				if w := s.Workloads[name]; w.Auto() {
+					auto = append(auto, w)
+				}
+			}
+		})
+		found, next := l.casualties(auto)
+		for _, one := range found {
+			work.Go(func() { c.attemptFailover(ctx, l, one) })
+		}
+		pause(ctx, time.Until(next))
+	}
+}
+
+// casualties returns the workloads to recover now, and when to look again. It revokes their leases at one instant, so
+// that a host that comes back just then does not thaw a part of them.
+func (l *lead) casualties(auto []record.Workload) (found []casualty, next time.Time) {
+	ls := l.leases
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	now, before := time.Now(), ls.progress
+	next, ls.progress = now.Add(failoverTick), map[string]*attempt{}
+	for _, w := range auto {
+		due, counts := ls.table.Due(w)
+		if counts && due.After(now) && due.Before(next) {
+			next = due
+		}
+		overdue := counts && now.Sub(ls.table.Granted(w.Name)) > w.Lease.For/2
+		a := cmp.Or(before[w.Name], &attempt{})
+		if !overdue && !a.running && w.Life != record.Lost && w.Life != record.Starting {
+			continue
+		}
+		switch ls.progress[w.Name] = a; {
+		case a.running:
+		case overdue && !l.hearsPointHost(w, now):
+			// It may be this leader that is cut off. The owner gets as long to come back as after an election.
+			a.delay(now, w.Lease.Wait(), noHeir(w))
+		case now.Before(a.notBefore):
+		default:
+			if expiry := ls.table.Revoke(w, now); expiry != nil || w.Life == record.Lost {
+				a.running, found = true, append(found, casualty{w, expiry})
+			}
+		}
+	}
+	return found, next
+}
+
+// hearsPointHost says whether a host has just spoken that keeps a restore point of w and is not its owner.
+func (l *lead) hearsPointHost(w record.Workload, now time.Time) bool {
+	return slices.ContainsFunc(l.presence.pointHosts(w.Name), func(host string) bool {
+		return host != w.Owner && now.Sub(l.presence.of(host).At) < heardWithin
+	})
+}
+
+func noHeir(w record.Workload) reason.Reason {
+	return reason.New(reason.FailoverBlocked, "host %s does not renew the lease of %s, and no host with a restore point "+
+		"has answered throughout: from the lease's end it is frozen, until one of them is back", w.Owner, w.Name).
+		WithCommand(seeWorker)
+}
+
+// attemptFailover tries once to recover a workload, and notes what came of it.
+func (c *Coordinator) attemptFailover(ctx context.Context, l *lead, w casualty) {
+	err := c.failOver(ctx, l, w)
+	if err != nil && ctx.Err() == nil {
+		c.log.Warn("a workload could not be recovered automatically yet", "workload", w.Name, "error", err)
+	}
+	// If there was no verdict, a host that comes back must be able to thaw its tree.
+	for err != nil && w.expiry != nil && ctx.Err() == nil &&
+		c.propose(ctx, record.LeaseReissue{Name: w.Name, ID: w.expiry.ID}) != nil {
+		pause(ctx, failoverTick)
+	}
+	l.leases.mu.Lock()
+	defer l.leases.mu.Unlock()
+	a := l.leases.progress[w.Name]
+	if a == nil || err == nil {
+		delete(l.leases.progress, w.Name)
+		return
+	}
+	a.running, a.backOff = false, min(max(2*a.backOff, firstRetry), lastRetry)
+	a.delay(time.Now(), a.backOff, reason.New(reason.FailoverBlocked, "%s does not run, and could not be recovered yet: %s",
+		w.Name, err).WithCommand("%s", cmp.Or(errs.NextOf(err), "drover points "+w.Name)))
+}
+
+// failOver brings a workload back. After a recovery that failed it prefers the old tree, if that has turned up frozen.
+func (c *Coordinator) failOver(ctx context.Context, l *lead, w casualty) error {
+	left, _ := l.presence.status(w.Owner, w.Name)
+	switch r := w.Recovery; {
+	case w.Migration != "":
+		return c.abandonMigration(ctx, w)
+	case w.Vouched() && w.Recovery.Epoch+1 == w.Epoch:
+		return errs.New(errs.Refused, "%s vouched that host %s was off, and that recovery failed", r.By, w.Owner).
+			WithNext("drover recover %s", w.Name)
+	case w.expiry == nil && left.State == workload.Fenced && !l.presence.silent(w.Owner, time.Now()):
+		_, err := c.takeBack(ctx, w.Workload, api.ContinueOptions{Host: w.Owner})
+		return err
+	case left.State == workload.Stopped:
+		return c.restoreCasualty(ctx, l, w, migration.Stopped)
+	}
+	return c.restoreCasualty(ctx, l, w, migration.Running)
+}
+
+// restoreCasualty records the verdict, and has the workload restored from its newest point.
+func (c *Coordinator) restoreCasualty(ctx context.Context, l *lead, w casualty, final migration.FinalState) error {
+	release, err := l.starting(w.Name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	point, err := c.failoverPoint(ctx, l, w)
+	if err != nil {
+		return err
+	}
+	free, err := c.claimAddress(l, w.Spec)
+	if err != nil {
+		return err
+	}
+	defer free()
+	if w.expiry == nil {
+		err = c.cede(ctx, l, w.Workload, point.Host)
+	} else {
+		err = c.addressSilent(ctx, l, w.Workload, point.Host)
+	}
+	if err != nil {
+		return err
+	}
+	change := record.WorkloadRecover{
+		Name: w.Name, Epoch: w.Epoch, To: point.Host, Point: point.Time, PointEpoch: point.Epoch, Expiry: w.expiry,
+	}
+	if change.Resumed = w.Output.Covers(point); change.Resumed {
+		point.Dir = point.Resume
+	}
+	given, err := c.give(ctx, w.Name, change)
+	if err != nil {
+		return err
+	}
+	c.log.Warn("a workload is recovered automatically", "workload", w.Name, "from", w.Owner, "to", point.Host,
+		"point", point.Time, "lease_expired", w.expiry != nil)
+	_, err = c.order(ctx, l, given, "recover", func(host workerapi.Worker) (workload.Status, error) {
+		return host.Restore(ctx, w.Name, point.Dir, final, given.Epoch, given.PointsKey)
+	})
+	return err
+}
+
+// failoverPoint returns the newest restore point on a host that can take the workload over. Of hosts that have the
+// same point, one that has just failed at it comes last.
+func (c *Coordinator) failoverPoint(ctx context.Context, l *lead, w casualty) (api.Point, error) {
+	if time.Since(l.presence.since) < heardWithin && c.protectView(l, time.Now()).Early() {
+		return api.Point{}, errs.New(errs.Unavailable, "not all hosts have told the new leader which points they keep")
+	}
+	var points []api.Point
+	var unheard []string
+	for _, host := range l.presence.pointHosts(w.Name) {
+		if host == w.Owner && w.expiry != nil {
+			continue
+		}
+		asking, cancel := context.WithTimeout(ctx, askWithin)
+		some, err := c.pointsOn(asking, l, host, []record.Workload{w.Workload})
+		cancel()
+		if points = append(points, some...); err != nil {
+			unheard = append(unheard, host)
+		}
+	}
+	if len(points) == 0 {
+		return api.Point{}, noPoints(w.Workload, unheard)
+	}
+	best, err := protect.ChoosePoint(w.Workload, c.ofOneInstant(ctx, l, points), api.RecoverOptions{}, func(host string) int64 {
+		if r := w.Recovery; r != nil && r.Failed && r.To == host {
+			return -1
+		}
+		return l.room(c, host)
+	})
+	if err != nil {
+		return best, err
+	}
+	return best, failover.NewEnough(w.Workload, best, l.presence.newestPoint(w.Workload))
+}
+
+// abandonMigration ends a migration whose source has lost its lease. The recovery follows when the target has rolled
+// back, so it always returns an error.
+func (c *Coordinator) abandonMigration(ctx context.Context, w casualty) error {
+	m, err := c.migrationRecord(w.Migration)
+	if err != nil {
+		return err
+	}
+	why := "the lease of " + w.Name + " on host " + m.Source + " has run out"
+	if w.expiry != nil && !m.Phase.Decided() {
+		err = c.propose(ctx, record.Step{
+			Migration: m.ID, From: m.Phase, Epoch: w.Epoch, Events: []migration.Event{migration.EvAbort},
+			Reason: why, Code: reason.HostSilent, Next: seeWorker,
+		})
+	}
+	if w.expiry != nil && err == nil {
+		err = c.propose(ctx, record.Resolve{
+			Migration: m.ID, From: migration.Aborted, Epoch: w.Epoch, Decision: api.SourceIsDead, Host: m.Source, Reason: why,
+		})
+	}
+	if err != nil {
+		return err
+	}
+	return errs.New(errs.Conflict, "migration %s is being rolled back first", m.ID).WithNext("drover show %s", m.ID)
+}

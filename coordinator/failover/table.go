@@ -1,0 +1,89 @@
+// Package failover decides, for one leader, which leases are granted and which have run out. It reads no clock and asks
+// nobody; the simulator runs it too.
+package failover
+
+import (
+	"time"
+
+	"drover/coordinator/record"
+	"drover/internal/lease"
+)
+
+// Table is what one leader knows of leases. Its times are by that leader's monotonic clock. The caller serialises all
+// calls, and reads the clock after it has got its turn.
+type Table struct {
+	term    uint64
+	since   time.Time
+	granted map[string]time.Time // by workload
+	revoked map[string]uint64    // the lease's ID, by workload
+}
+
+// NewTable returns the table of a leader that has just been elected. An earlier leader may have granted any lease
+// until now.
+func NewTable(term uint64, now time.Time) *Table {
+	return &Table{term: term, since: now, granted: map[string]time.Time{}, revoked: map[string]uint64{}}
+}
+
+// Leads says whether the leader was still the newest when it asked the voters. terms are their answers, its own too.
+func (t *Table) Leads(terms []uint64, voters int) bool {
+	agree := 0
+	for _, term := range terms {
+		if term == t.term {
+			agree++
+		}
+	}
+	return agree > voters/2
+}
+
+// Answer returns the answer to a host's claim. The caller has found that it leads since the claim came, and has read w
+// after that.
+func (t *Table) Answer(w record.Workload, host string, c lease.Claim, now time.Time) lease.Answer {
+	switch {
+	case w.Owner != host || w.Epoch != c.Epoch || w.Life == record.Lost:
+		return lease.Answer{}
+	case w.Lease == nil:
+		return lease.Answer{Released: true}
+	case t.Revoked(w):
+		return lease.Answer{}
+	}
+	t.granted[w.Name] = now
+	return lease.Answer{ID: w.Lease.ID, For: w.Lease.For}
+}
+
+// Confirmation returns what the record should learn from a claim that was granted, nil if nothing.
+func Confirmation(w record.Workload, c lease.Claim, watchdog time.Duration) record.Change {
+	if l := w.Lease; c.Holds == l.ID && (!l.Confirmed || l.Watchdog != watchdog) {
+		return record.LeaseConfirm{Name: w.Name, ID: l.ID, Watchdog: watchdog}
+	}
+	return nil
+}
+
+// Granted returns the latest time at which a workload's lease may have been granted.
+func (t *Table) Granted(name string) time.Time {
+	if at, ok := t.granted[name]; ok {
+		return at
+	}
+	return t.since
+}
+
+// Due returns when a workload's tree has surely stopped, unless its lease is renewed. ok is false if no lease says so.
+func (t *Table) Due(w record.Workload) (at time.Time, ok bool) {
+	if w.Lease == nil || !w.Lease.Confirmed {
+		return at, false
+	}
+	return t.Granted(w.Name).Add(w.Lease.Wait()), true
+}
+
+// Revoke returns the proof that a workload's lease has run out, nil if it has not. The lease is granted no more.
+func (t *Table) Revoke(w record.Workload, now time.Time) *record.Expiry {
+	if due, ok := t.Due(w); !ok || now.Before(due) {
+		return nil
+	}
+	t.revoked[w.Name] = w.Lease.ID
+	return &record.Expiry{ID: w.Lease.ID, Term: t.term}
+}
+
+// Revoked says whether a workload's present lease was revoked.
+func (t *Table) Revoked(w record.Workload) bool {
+	return w.Lease != nil && t.revoked[w.Name] == w.Lease.ID
+}

@@ -1,0 +1,141 @@
+package coordinator
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/lease"
+	"drover/internal/pki"
+	"drover/internal/reason"
+	"drover/transfer/link"
+)
+
+// auto protects redis on alpha with a lease. The fake workers claim none: the tests do that for them.
+func (c *cluster) auto() (alpha, beta *fakeWorker) {
+	c.t.Helper()
+	alpha, beta = c.protected()
+	p := everyMinute()
+	p.Lease = lease.Default
+	c.protect(p)
+	return alpha, beta
+}
+
+func (c *cluster) claimAt(m *member, host string, holds uint64) (lease.Answer, error) {
+	req := lease.Request{Claims: []lease.Claim{{Workload: "redis", Epoch: 1, Holds: holds}}}
+	reply, err := m.Leases(link.WithPeer(c.t.Context(), pki.Worker(host)), req)
+	return reply["redis"], err
+}
+
+// confirmLease returns a time before alpha's last claim.
+func (c *cluster) confirmLease() time.Time {
+	c.t.Helper()
+	granted, sent := must(c.claimAt(c.leader(), "alpha", 0))(c.t), time.Now()
+	must(c.claimAt(c.leader(), "alpha", granted.ID))(c.t)
+	c.waitFor("the lease is confirmed", func() bool { return c.redisNow().Lease.Confirmed })
+	return sent
+}
+
+func (c *cluster) redisNow() record.Workload {
+	c.t.Helper()
+	c.waitFor("somebody leads", func() bool { return c.leader() != nil })
+	return must(c.leader().workloadRecord("redis"))(c.t)
+}
+
+func (c *cluster) failedOver() api.Recovery {
+	c.t.Helper()
+	c.waitFor("it runs on beta", func() bool { w := c.redisNow(); return w.Owner == "beta" && w.Life == record.Started })
+	return *c.redisNow().Recovery
+}
+
+func TestAWorkloadIsRecoveredOnceItsLeaseHasRunOut(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, c *cluster) {
+		alpha, _ := c.auto()
+		if a := must(c.claimAt(c.leader(), "beta", 0))(t); a != (lease.Answer{}) {
+			t.Errorf("another host than the owner got %+v", a)
+		}
+		sent := c.confirmLease()
+		c.burns(alpha)
+		c.waitFor("it says why it waits", func() bool { return c.why(reason.WaitsForExpiry).Code != "" })
+		if r := c.failedOver(); !r.Expired || r.Off || r.Time.Sub(sent) < lease.Default+lease.FreezeWithin {
+			t.Errorf("last claimed at %s, it was recovered so: %+v", sent, r)
+		}
+		if a := must(c.claimAt(c.leader(), "alpha", 0))(t); a != (lease.Answer{}) {
+			t.Errorf("the old host got %+v", a)
+		}
+	})
+}
+
+func TestALeaseThatWasNotConfirmedProvesNothing(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, _ := c.auto()
+		must(c.claimAt(c.leader(), "alpha", 0))(t)
+		c.burns(alpha)
+		pause(t.Context(), 2*lease.Default)
+		if c.has("alpha", 1, ""); c.why(reason.WaitsForLease).Code == "" {
+			t.Error("it does not say why")
+		}
+		req := lease.Request{Claims: []lease.Claim{{Workload: "redis", Epoch: 1, Trouble: "no BPF"}}}
+		must(c.leader().Leases(link.WithPeer(t.Context(), pki.Worker("alpha")), req))(t)
+		if why := c.why(reason.LeaseRefused); !strings.Contains(why.Text, "no BPF") {
+			t.Errorf("of a host that cannot enforce it, it says %+v", why)
+		}
+	})
+}
+
+func TestALeaderThatIsCutOffGrantsNothingAndTheNextWaitsAWholeLease(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, c *cluster) {
+		alpha, _ := c.auto()
+		c.confirmLease()
+		c.burns(alpha)
+		old, cut := c.leader(), time.Now()
+		for name := range c.coordinators {
+			c.net.Cut(name, old.cfg.Name)
+		}
+		if a, err := c.claimAt(old, "alpha", 0); err == nil {
+			t.Errorf("without a majority it answers %+v", a)
+		}
+		c.kill(old)
+		if r := c.failedOver(); r.Time.Sub(cut) < lease.Default {
+			t.Errorf("it was recovered %s after the election", r.Time.Sub(cut))
+		}
+	})
+}
+
+func TestALeaseIsRenewedLateIfNoHostCouldTakeOver(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.auto()
+		c.confirmLease()
+		c.cut("beta", true)
+		pause(t.Context(), 2*lease.Default)
+		if why := c.why(reason.FailoverBlocked); !strings.Contains(why.Text, "frozen") {
+			t.Errorf("it says %+v", why)
+		}
+		c.cut("beta", false)
+		pause(t.Context(), lease.Default/2)
+		if a := must(c.claimAt(c.leader(), "alpha", 0))(t); a.ID == 0 {
+			t.Errorf("the owner, back soon after the other host, got %+v", a)
+		}
+		must(c.any().Unprotect(t.Context(), "redis"))(t)
+		if a := must(c.claimAt(c.leader(), "alpha", 0))(t); !a.Released {
+			t.Errorf("without a protection it got %+v", a)
+		}
+	})
+}
+
+func TestARecoveryThatFailsIsTriedAgain(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, beta := c.auto()
+		c.confirmLease()
+		beta.world.mu.Lock()
+		beta.spent["redis"] = 5 // it refuses the epochs 2 and 4
+		beta.world.mu.Unlock()
+		c.burns(alpha)
+		c.waitFor("it says why", func() bool { return c.why(reason.FailoverBlocked).Code != "" })
+		if r := c.failedOver(); r.Epoch < 4 {
+			t.Errorf("it was recovered so: %+v", r)
+		}
+	})
+}

@@ -1,0 +1,101 @@
+package record
+
+import (
+	"time"
+
+	"drover/internal/lease"
+)
+
+// Auto says whether the workload is to be recovered without a person.
+func (w Workload) Auto() bool { return w.Protection != nil && w.Protection.Lease > 0 }
+
+// leaseFor returns the lease that w has from now on. Another epoch or length makes another lease, which its host has
+// yet to confirm. A migration's source keeps its lease until the verdict; the target gets one when all is done.
+func (s *State) leaseFor(w Workload) *lease.Lease {
+	switch l := w.Lease; {
+	case !w.Auto() || w.Life != Started:
+		return nil
+	case l != nil && l.Epoch == w.Epoch && l.For == w.Protection.Lease:
+		return l
+	case w.Migration != "":
+		return nil
+	}
+	return &lease.Lease{ID: s.nextLeaseID(), Epoch: w.Epoch, For: w.Protection.Lease}
+}
+
+// nextLeaseID returns a number that no earlier command has used.
+func (s *State) nextLeaseID() uint64 { return s.Index + 1 }
+
+// changeLease applies change to a workload's lease, if that has the ID.
+func (s *State) changeLease(name string, id uint64, change func(*lease.Lease)) error {
+	w := s.Workloads[name]
+	if w.Lease == nil || w.Lease.ID != id {
+		return conflict("%s has no lease %d", name, id)
+	}
+	l := *w.Lease
+	change(&l)
+	w.Lease = &l
+	s.put(w)
+	return nil
+}
+
+// LeaseConfirm records that a workload's host enforces its lease.
+type LeaseConfirm struct {
+	Name     string        `json:"name"`
+	ID       uint64        `json:"id"`
+	Watchdog time.Duration `json:"watchdog_ns,omitempty"`
+}
+
+func (LeaseConfirm) kind() Type        { return TypeLeaseConfirm }
+func (c LeaseConfirm) subject() string { return c.Name }
+
+func (c LeaseConfirm) apply(s *State, _ meta) error {
+	return s.changeLease(c.Name, c.ID, func(l *lease.Lease) { l.Confirmed, l.Watchdog = true, c.Watchdog })
+}
+
+// LeaseReissue gives a lease a new ID, so that it can be granted again after the leader has revoked it. A recovery that
+// rests on the old ID is refused from then on.
+type LeaseReissue struct {
+	Name string `json:"name"`
+	ID   uint64 `json:"id"`
+}
+
+func (LeaseReissue) kind() Type        { return TypeLeaseReissue }
+func (r LeaseReissue) subject() string { return r.Name }
+
+func (r LeaseReissue) apply(s *State, _ meta) error {
+	return s.changeLease(r.Name, r.ID, func(l *lease.Lease) { l.ID = s.nextLeaseID() })
+}
+
+// LeasesDoubt has hosts confirm all leases again. A record that may have lost entries cannot count on them.
+type LeasesDoubt struct{}
+
+func (LeasesDoubt) kind() Type      { return TypeLeasesDoubt }
+func (LeasesDoubt) subject() string { return "" }
+
+func (LeasesDoubt) apply(s *State, _ meta) error {
+	for _, w := range s.Workloads {
+		if w.Lease != nil {
+			w.Lease = nil
+			s.put(w)
+		}
+	}
+	return nil
+}
+
+// Expiry is a leader's word that a lease has run out, and that it will not grant it again.
+type Expiry struct {
+	ID   uint64 `json:"id"`
+	Term uint64 `json:"term"` // in any other term another leader may have granted it
+}
+
+// proves refuses an expiry that does not show that w's tree has stopped.
+func (e Expiry) proves(w Workload, c meta) error {
+	switch {
+	case w.Lease == nil || w.Lease.ID != e.ID:
+		return conflict("%s has no lease %d", w.Name, e.ID)
+	case e.Term != c.term:
+		return conflict("the lease of %s ran out in term %d, and may have been renewed since", w.Name, e.Term)
+	}
+	return nil
+}

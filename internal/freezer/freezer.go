@@ -1,0 +1,192 @@
+// Package freezer shares a cgroup's one freezer between holds (dumps, migrations, throttling) and a lease. A tree runs
+// only if nothing holds it and its lease, if it has one, has not ended. Neither side undoes the other's freeze.
+//
+// The state is in extended attributes of the cgroup, so all processes see it and it outlives them. Thawing takes a
+// lock. Freezing does not wait for it, because the process that has the lock may hang.
+package freezer
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// attr is an extended attribute of a cgroup. A cgroup without a lease has none of them.
+type attr string
+
+const (
+	deadline attr = "trusted.drover.lease"   // the lease's end by Now, in nanoseconds
+	held     attr = "trusted.drover.held"    // Hold has frozen it
+	paused   attr = "trusted.drover.paused"  // the lease's end has frozen it
+	dumping  attr = "trusted.drover.dumping" // the pids of its root and of the CRIU that has stopped all of it
+)
+
+func (a attr) get(cgroup string) string {
+	var b [32]byte
+	n, err := unix.Getxattr(cgroup, string(a), b[:])
+	if err != nil {
+		return ""
+	}
+	return string(b[:n])
+}
+
+func (a attr) set(cgroup, value string) error {
+	return os.NewSyscallError("set "+string(a), unix.Setxattr(cgroup, string(a), []byte(value), 0))
+}
+
+func (a attr) remove(cgroup string) error {
+	if err := unix.Removexattr(cgroup, string(a)); !errors.Is(err, unix.ENODATA) {
+		return os.NewSyscallError("remove "+string(a), err)
+	}
+	return nil
+}
+
+// Left returns how long a cgroup's lease lasts yet: not more than 0 if it has ended.
+func Left(cgroup string) (left time.Duration, leased bool) {
+	until, err := strconv.ParseInt(deadline.get(cgroup), 10, 64)
+	return time.Duration(until) - Now(), err == nil
+}
+
+func lapsed(cgroup string) bool {
+	left, leased := Left(cgroup)
+	return leased && left <= 0
+}
+
+// Hold freezes a cgroup until Release. No task runs user code once it returns.
+func Hold(cgroup string) error {
+	if err := write(cgroup, "1"); err != nil || deadline.get(cgroup) == "" {
+		return err
+	}
+	return locked(cgroup, 0, func() error { return errors.Join(held.set(cgroup, "1"), write(cgroup, "1")) })
+}
+
+// Release ends a hold. If the lease has ended, the cgroup stays frozen until that is renewed.
+func Release(cgroup string) error {
+	if deadline.get(cgroup) == "" && held.get(cgroup) == "" {
+		return write(cgroup, "0")
+	}
+	return locked(cgroup, 0, func() error {
+		return errors.Join(paused.set(cgroup, "1"), held.remove(cgroup), resumeLocked(cgroup))
+	})
+}
+
+// SetLease lets a cgroup run until Now reaches until. The caller calls Enforce next.
+func SetLease(cgroup string, until time.Duration) error {
+	return deadline.set(cgroup, strconv.FormatInt(int64(until), 10))
+}
+
+// DropLease lets a cgroup run without a lease, unless it is held. A cgroup that is gone is no error.
+func DropLease(cgroup string) error {
+	return unlessGone(locked(cgroup, unix.LOCK_NB, func() error {
+		return errors.Join(deadline.remove(cgroup), resumeLocked(cgroup))
+	}))
+}
+
+// Enforce freezes a cgroup whose lease has ended, and thaws one whose lease was renewed since. It never waits for
+// another process. Any number of processes may call it at any time.
+func Enforce(cgroup string) error {
+	var err error
+	if lapsed(cgroup) {
+		err = pause(cgroup)
+	}
+	if !lapsed(cgroup) && paused.get(cgroup) != "" {
+		err = locked(cgroup, unix.LOCK_NB, func() error { return resumeLocked(cgroup) })
+	}
+	if errors.Is(err, unix.EWOULDBLOCK) { // the next call thaws it
+		return nil
+	}
+	return unlessGone(err)
+}
+
+// pause freezes a cgroup for its lease. One that is frozen already stays the business of whoever did that.
+func pause(cgroup string) error {
+	state, err := os.ReadFile(filepath.Join(cgroup, "cgroup.freeze"))
+	if err == nil && strings.TrimSpace(string(state)) == "1" || inDump(cgroup) {
+		return nil
+	}
+	// The first mark is for a crash in between, the second for a renewal that has removed the first.
+	return errors.Join(paused.set(cgroup, "1"), write(cgroup, "1"), paused.set(cgroup, "1"))
+}
+
+// resumeLocked thaws a cgroup that only its lease kept frozen, if that allows it now.
+func resumeLocked(cgroup string) error {
+	if lapsed(cgroup) || held.get(cgroup) != "" || paused.get(cgroup) == "" {
+		return nil
+	}
+	// The second write is for a late pause whose marks were just removed.
+	err := errors.Join(write(cgroup, "0"), paused.remove(cgroup), write(cgroup, "0"))
+	if lapsed(cgroup) {
+		return pause(cgroup)
+	}
+	return err
+}
+
+// BeginDump tells that CRIU has stopped all of the tree with that root, and is about to run its own code there. That
+// code must not be frozen: CRIU would hang, and killing it then kills the tree. So Enforce leaves the tree to CRIU until
+// EndDump, or until CRIU lets go. It returns false if the lease has ended: the dump must not go on.
+func BeginDump(cgroup string, root int) bool {
+	if deadline.get(cgroup) == "" {
+		return true
+	}
+	return dumping.set(cgroup, traced(strconv.Itoa(root))) == nil && !lapsed(cgroup)
+}
+
+// EndDump ends what BeginDump began. It may be repeated.
+func EndDump(cgroup string) {
+	if dumping.get(cgroup) != "" {
+		_ = errors.Join(dumping.remove(cgroup), Enforce(cgroup)) // the guards try again
+	}
+}
+
+func inDump(cgroup string) bool {
+	mark := dumping.get(cgroup)
+	root, _, ok := strings.Cut(mark, " ")
+	return ok && mark == traced(root)
+}
+
+// traced returns "PID TRACER", or "-" for a process that has no tracer.
+func traced(pid string) string {
+	status, _ := os.ReadFile("/proc/" + pid + "/status")
+	_, rest, _ := strings.Cut(string(status), "\nTracerPid:\t")
+	if tracer, _, _ := strings.Cut(rest, "\n"); tracer != "" && tracer != "0" {
+		return pid + " " + tracer
+	}
+	return "-"
+}
+
+// locked calls f with the cgroup's lock. That is on cgroup.kill, the only file there that not every user can open.
+func locked(cgroup string, flags int, f func() error) error {
+	lock, err := os.OpenFile(filepath.Join(cgroup, "cgroup.kill"), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|flags); err != nil {
+		return fmt.Errorf("lock cgroup %s: %w", cgroup, err)
+	}
+	defer unix.Flock(int(lock.Fd()), unix.LOCK_UN) //nolint:errcheck // a child that is just being forked has the file too
+	return f()
+}
+
+func write(cgroup, value string) error {
+	f, err := os.OpenFile(filepath.Join(cgroup, "cgroup.freeze"), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(value)
+	return errors.Join(err, f.Close())
+}
+
+func unlessGone(err error) error {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,26 @@
+package mutations
+
+const (
+	leaseTerms  = "internal/lease/lease.go"
+	leaseTable  = "coordinator/failover/table.go"
+	leaseRecord = "coordinator/record/leases.go"
+	leaseSim    = "./testenv/sim/leasesim -schedules 20000"
+)
+
+func init() { breakages = append(breakages, leaseBreakages...) }
+
+var leaseBreakages = []breakage{
+	{"lease: no margin for clocks that drift", []edit{{leaseTerms, "stopped + stopped/50", "stopped"}}, leaseSim},
+	{"lease: no time to freeze", []edit{{leaseTerms, "l.For + FreezeWithin", "l.For"}}, leaseSim},
+	{"lease: the watchdog is not waited for", []edit{{leaseTerms, " + l.Watchdog", ""}}, leaseSim},
+	{"lease: a denial releases the tree", []edit{{leaseTerms, "case a.Released:", "case a.ID == 0:"}}, leaseSim},
+	{"lease: a shorter one keeps the old end", []edit{{leaseTerms, "sent + a.For", "max(h.Until, sent+a.For)"}}, leaseSim},
+	{"lease: a deposed leader grants it", []edit{{leaseTable, "agree > voters/2", "agree > 0"}}, leaseSim},
+	{"lease: a new leader does not wait", []edit{{leaseTable, "return t.since", "return time.Time{}"}}, leaseSim},
+	{"lease: granted beside the verdict", []edit{{leaseTable, "case t.Revoked(w):", "case false:"}}, leaseSim},
+	{"lease: granted to an earlier owner", []edit{{leaseTable, "w.Owner != host || w.Epoch != c.Epoch || ", ""}}, leaseSim},
+	{"lease: counted on before it is confirmed", []edit{{leaseTable, " || !w.Lease.Confirmed", ""}}, leaseSim},
+	{"lease: any claim confirms it", []edit{{leaseTable, "c.Holds == l.ID && ", ""}}, leaseSim},
+	{"lease: a verdict of another term stands", []edit{{leaseRecord, "case e.Term != c.term:", "case false:"}}, leaseSim},
+	{"lease: a verdict on another one stands", []edit{{leaseRecord, " || w.Lease.ID != e.ID", ""}}, leaseSim},
+}

@@ -1,0 +1,132 @@
+package leasesim
+
+import (
+	"time"
+
+	"drover/coordinator/life"
+	"drover/coordinator/record"
+	"drover/internal/lease"
+	"drover/internal/migration"
+	"drover/internal/workload"
+)
+
+// host is a machine with its worker, guard, keeper and tree.
+type host struct {
+	w        *world
+	name     string
+	rate     time.Duration
+	watchdog time.Duration
+
+	// Until when it is off, suspended or cut off, and each of its processes hangs.
+	off, asleep, cut, worker, keeper, guard time.Duration
+	// stale is the only coordinator that it reaches until staleUntil.
+	stale      *leader
+	staleUntil time.Duration
+
+	tree    workload.Status
+	held    lease.Held
+	frozen  bool
+	unfed   time.Duration // for so long the watchdog has been
+	excused time.Duration // until then only the kernel's fence is promised
+	request int           // the one whose reply it waits for
+	askAt   time.Duration
+}
+
+// clock returns its CLOCK_BOOTTIME.
+func (h *host) clock() time.Duration { return time.Hour + h.w.now*h.rate/1000 }
+
+func (h *host) up() bool     { return h.w.now >= max(h.off, h.asleep) }
+func (h *host) talks() bool  { return h.up() && h.w.now >= max(h.cut, h.worker) }
+func (h *host) lapsed() bool { return h.held.ID != 0 && h.clock() >= h.held.Until }
+func (h *host) runs() bool   { return h.up() && h.tree.State == workload.Running && !h.frozen }
+func (h *host) heard() bool  { return h.runs() && !h.lapsed() }
+
+func (h *host) start(epoch migration.Epoch) {
+	h.tree = workload.Status{Name: name, Epoch: epoch, State: workload.Running}
+}
+
+func (h *host) reset(until time.Duration) {
+	h.off, h.held, h.frozen, h.unfed, h.tree.State = until, lease.Held{}, false, 0, workload.Lost
+	h.request++
+}
+
+func (h *host) tick() {
+	if !h.up() {
+		h.excused = h.w.now + lease.FreezeWithin + h.watchdog
+		return
+	}
+	if h.enforce(); !h.talks() || h.w.now < h.askAt {
+		return
+	}
+	if h.held.ID != 0 && h.held.Obsolete(h.tree) {
+		h.held = lease.Held{}
+	}
+	to := h.stale
+	if h.w.now >= h.staleUntil {
+		to = h.w.leader()
+		h.heartbeat(to)
+	}
+	if h.askAt = h.w.now + time.Second; h.tree.State == workload.Running {
+		h.ask(to)
+	}
+}
+
+// enforce freezes the tree as late as a host may, if any of its processes can.
+func (h *host) enforce() {
+	able := h.w.now >= min(h.worker, h.keeper, h.guard)
+	if h.unfed += step; h.w.now >= h.guard || h.held.ID == 0 {
+		h.unfed = 0
+	}
+	switch {
+	case h.watchdog > 0 && h.unfed >= h.watchdog:
+		h.w.note(h.name, "watchdog fires")
+		h.reset(h.w.now + time.Second)
+	case !able && h.watchdog == 0:
+		h.excused = h.w.now + lease.FreezeWithin
+	case able && !h.frozen && h.lapsed() && h.clock()-h.held.Until > lease.FreezeWithin-step:
+		h.frozen = true
+		h.w.note(h.name, "frozen")
+	case able && h.frozen && !h.lapsed():
+		if h.frozen = false; h.runs() {
+			h.w.note(h.name, "thawed")
+		}
+	}
+}
+
+// heartbeat is as much of a heartbeat as recoveries need. It gets lost more often than a claim.
+func (h *host) heartbeat(to *leader) {
+	switch w := to.sees; {
+	case !h.w.calm && h.w.IntN(2) == 0:
+	case h.tree.State == workload.Running && life.Outlived(w, record.Migration{}, h.name, h.tree):
+		h.tree.State = workload.Fenced
+	case w.Owner == h.name && w.Life == record.Starting:
+		if !h.w.calm && h.w.IntN(5) == 0 {
+			h.w.note(h.name, "the restore fails")
+		} else {
+			h.start(w.Epoch)
+		}
+		_ = h.w.apply(life.Settled(w, h.tree))
+	case w.Owner == h.name:
+		if news := life.News(w, h.tree, h.w.wall.Add(h.w.now)); news != nil {
+			_ = h.w.apply(news)
+		}
+	}
+}
+
+func (h *host) ask(to *leader) {
+	h.request++
+	request, sent := h.request, h.clock()
+	claim := lease.Claim{Workload: name, Epoch: h.tree.Epoch, Holds: h.held.ID}
+	h.w.later(15, func() {
+		to.hear(h, claim, func(a lease.Answer) {
+			if request != h.request || !h.up() { // it may have waited in a buffer during a cut
+				return
+			}
+			if a.Released && h.held.ID != 0 {
+				h.w.note(h.name, "released")
+			}
+			h.held = h.held.After(claim, a, sent)
+			h.askAt = h.w.now + lease.RenewEvery(max(h.held.For, lease.Min))
+		})
+	})
+}

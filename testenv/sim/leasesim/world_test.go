@@ -1,0 +1,221 @@
+package leasesim
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/safety"
+	"drover/internal/workload"
+)
+
+var schedules = flag.Int("schedules", 150, "how many schedules to run")
+
+const (
+	name = "db"
+	step = 50 * time.Millisecond
+)
+
+var lengths = []time.Duration{2 * time.Second, 4 * time.Second, 15 * time.Second}
+
+func TestNeverTwoCopiesAndNoneLost(t *testing.T) {
+	tried := map[string]int{}
+	for seed := range uint64(*schedules) {
+		w := newWorld(t, seed, tried)
+		if err := w.run(); err != nil {
+			t.Fatalf("seed %d: %v\n%s", seed, err, strings.Join(w.trace, "\n"))
+		}
+	}
+	want := []string{"frozen", "thawed", "released", "recovered", "verdict refused", "denied while revoked", "watchdog fires",
+		"deposed leader is asked"}
+	for _, f := range faults {
+		want = append(want, f.name)
+	}
+	for _, what := range want {
+		if t.Logf("%7d  %s", tried[what], what); tried[what] == 0 {
+			t.Errorf("never tried: %s", what)
+		}
+	}
+}
+
+// world is one schedule. now is the true time, which nobody in it can read.
+type world struct {
+	*rand.Rand
+	now     time.Duration
+	length  time.Duration // of the first lease: the scale of all faults
+	calm    bool
+	due     map[time.Duration][]func()
+	record  *record.State
+	wall    time.Time // stamps the record's entries
+	terms   [3]uint64 // of the voters
+	leaders []*leader // the last one is the true one
+	hosts   []*host
+	trace   []string
+	tried   map[string]int
+}
+
+func newWorld(t *testing.T, seed uint64, tried map[string]int) *world {
+	t.Helper()
+	w := &world{Rand: rand.New(rand.NewPCG(seed, 1)), due: map[time.Duration][]func(){}, record: record.New(), tried: tried}
+	w.record.Format, w.wall, w.length = 3, time.Unix(1e9, 0), lengths[w.IntN(len(lengths))]
+	for _, called := range []string{"alpha", "beta", "gamma"} {
+		w.record.Hosts[called] = record.Host{Name: called}
+		w.hosts = append(w.hosts, &host{w: w, name: called, rate: w.rate(), watchdog: time.Duration(w.IntN(2)) * 3 * time.Second})
+	}
+	w.elect()
+	w.hosts[0].start(1)
+	if err := errors.Join(
+		w.apply(record.WorkloadAdd{Spec: workload.Spec{Name: name}, Owner: "alpha"}),
+		w.apply(record.WorkloadStarted{Name: name, Epoch: 1}),
+		w.protect(w.length),
+	); err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+func (w *world) run() error {
+	for end := 10 * w.length; w.now < end+3*w.length+20*time.Second; w.now += step {
+		switch {
+		case w.now == end:
+			w.calm = true
+			if err := w.protect(w.length); err != nil {
+				return err
+			}
+		case !w.calm && w.IntN(int(w.length/step)) == 0:
+			w.strike()
+		}
+		for _, h := range w.hosts {
+			h.tick()
+		}
+		for _, l := range w.leaders {
+			l.tick()
+		}
+		for len(w.due[w.now]) > 0 {
+			first := w.due[w.now][0]
+			w.due[w.now] = w.due[w.now][1:]
+			first()
+		}
+		delete(w.due, w.now)
+		if err := w.check(); err != nil {
+			return err
+		}
+	}
+	if l := w.workload().Lease; !w.owner().heard() || l == nil || !l.Confirmed {
+		return fmt.Errorf("all is repaired, and it does not run under a lease: %+v", w.workload())
+	}
+	return nil
+}
+
+// check holds if only the owner's copy is heard, and only that runs on hosts that can freeze theirs.
+func (w *world) check() error {
+	for _, h := range w.hosts {
+		if h.heard() || h.runs() && w.now >= h.excused {
+			if err := safety.OwnerRuns([]safety.Copy{{Host: h.name, Runs: true}}, w.workload().Owner); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (w *world) workload() record.Workload { return w.record.Workloads[name] }
+func (w *world) leader() *leader           { return w.leaders[len(w.leaders)-1] }
+
+func (w *world) owner() *host {
+	for _, h := range w.hosts[1:] {
+		if h.name == w.workload().Owner {
+			return h
+		}
+	}
+	return w.hosts[0]
+}
+
+func (w *world) protect(length time.Duration) error {
+	return w.apply(record.WorkloadProtect{Name: name, Protection: &api.Protection{Every: time.Second, Copies: 1, Lease: length}})
+}
+
+// apply appends a change to the log in the present term, whoever proposed it: that one may have been elected again.
+func (w *world) apply(change record.Change) error {
+	c, err := record.NewCommand("", w.wall.Add(w.now), "", 3, change)
+	if err != nil {
+		return err
+	}
+	c.Term = w.leader().term
+	err = w.record.Apply(w.record.Index+1, c)
+	w.leader().sees = w.workload()
+	return err
+}
+
+func (w *world) note(who, what string) {
+	w.tried[what]++
+	w.trace = append(w.trace, fmt.Sprintf("%8s %s: %s", w.now, who, what))
+}
+
+// rate draws the speed of a clock, in thousandths.
+func (w *world) rate() time.Duration { return []time.Duration{991, 1000, 1009}[w.IntN(3)] }
+
+// upTo draws a number of whole steps.
+func (w *world) upTo(most time.Duration) time.Duration {
+	return time.Duration(w.IntN(int(most/step)+1)) * step
+}
+
+// later calls f at once, mostly; one time in so many it takes long.
+func (w *world) later(oneIn int, f func()) {
+	at := w.now
+	if !w.calm && w.IntN(oneIn) == 0 {
+		at += w.upTo(2 * w.length)
+	}
+	w.due[at] = append(w.due[at], f)
+}
+
+func (w *world) strike() {
+	f, h := faults[w.IntN(len(faults))], w.owner()
+	if w.IntN(5) == 0 {
+		h = w.hosts[w.IntN(len(w.hosts))]
+	}
+	w.note(h.name, f.name)
+	if f.do(w, h, w.now+w.upTo(3*w.length)); w.IntN(3) == 0 {
+		w.strike()
+	}
+}
+
+var faults = []struct {
+	name string
+	do   func(w *world, h *host, until time.Duration)
+}{
+	{"cut", func(_ *world, h *host, until time.Duration) { h.cut = until }},
+	{"cut that heals at the verdict", func(w *world, h *host, _ time.Duration) {
+		h.cut = w.now + w.length + h.watchdog + w.upTo(time.Second) - 5*step
+	}},
+	{"power cut", func(_ *world, h *host, until time.Duration) { h.reset(until) }},
+	{"suspend", func(_ *world, h *host, until time.Duration) { h.asleep = until }},
+	{"worker hangs", func(_ *world, h *host, until time.Duration) { h.worker = until }},
+	{"keeper hangs", func(_ *world, h *host, until time.Duration) { h.keeper = until }},
+	{"worker and keeper hang", func(_ *world, h *host, until time.Duration) { h.worker, h.keeper = until, until }},
+	{"guard hangs", func(_ *world, h *host, until time.Duration) { h.guard = until }},
+	{"all hang, the guard last", func(w *world, h *host, until time.Duration) {
+		h.worker, h.keeper = until, until
+		at := w.now + w.upTo(w.length)
+		w.due[at] = append(w.due[at], func() { h.guard = until })
+	}},
+	{"worker restarts", func(_ *world, h *host, _ time.Duration) { h.request++ }},
+	{"election", func(w *world, _ *host, _ time.Duration) { w.elect() }},
+	{"host is left with the deposed leader", func(w *world, h *host, until time.Duration) {
+		h.stale, h.staleUntil = w.leader(), until
+		w.elect()
+	}},
+	{"leader's clock stops", func(w *world, _ *host, until time.Duration) { w.leader().asleep = until }},
+	{"wall clock jumps", func(w *world, _ *host, _ time.Duration) { w.wall = w.wall.Add(w.upTo(2*time.Hour) - time.Hour) }},
+	{"other length", func(w *world, _ *host, _ time.Duration) { _ = w.protect(lengths[w.IntN(len(lengths))]) }},
+	{"auto is switched off and on", func(w *world, _ *host, _ time.Duration) {
+		_ = w.protect(0)
+		w.later(1, func() { _ = w.protect(w.length) })
+	}},
+}

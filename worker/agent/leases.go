@@ -1,0 +1,69 @@
+package agent
+
+import (
+	"context"
+	"net"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	"drover/worker/keeper"
+	"drover/worker/leases"
+	"drover/worker/network"
+)
+
+// openLeases takes over the leases of this host's trees.
+func (a *Agent) openLeases() (err error) {
+	a.leases, err = leases.Open(leases.Config{
+		Dir: filepath.Join(a.cfg.RunDir, "leases"), Boot: bootID(), Watchdog: a.cfg.Watchdog, Log: a.log,
+		Tree: a.workloads.Brief, Fence: a.leaseFence, Ask: a.reach(a.pool).Leases, StartGuard: keeper.StartGuard,
+	})
+	return err
+}
+
+// renewLeases renews leases in the background until stop is called.
+func (a *Agent) renewLeases(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		a.leases.Run(ctx)
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+// leaseFence returns the fence for a tree's lease. It refuses one that would keep this worker from renewing the lease.
+func (a *Agent) leaseFence(st workload.Status) (network.TimedFence, error) {
+	f, err := a.workloads.TimedFence(st)
+	if err != nil || f.Link == "" {
+		return f, err
+	}
+	for _, coordinator := range a.cfg.Coordinators {
+		conn, err := net.DialTimeout("udp", coordinator, 200*time.Millisecond) // only looks the route up
+		if err != nil {
+			continue
+		}
+		from, _, _ := net.SplitHostPort(conn.LocalAddr().String())
+		if conn.Close(); from == f.Address.String() {
+			return f, errs.New(errs.Refused, "the worker reaches the coordinators from %s, the workload's address", from)
+		}
+	}
+	return f, nil
+}
+
+// endFenced ends a fenced tree of an older epoch, which stands in the way of a recovery on this host. The coordinators
+// let only automatic recoveries come so far.
+func (a *Agent) endFenced(ctx context.Context, name string, epoch migration.Epoch) error {
+	if st := a.workloads.Brief(name); st.State != workload.Fenced || st.Epoch >= epoch {
+		return nil
+	}
+	a.log.Warn("a fenced tree is ended: its workload is recovered here", "workload", name)
+	_, err := a.workloads.Stop(ctx, name, int(syscall.SIGKILL), time.Millisecond)
+	return err
+}
