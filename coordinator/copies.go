@@ -124,7 +124,7 @@ func (c *Coordinator) ended(ctx context.Context, l *lead, w record.Workload, o a
 		return errs.New(errs.Refused, "%s may still run on %s, its owner, to continue the copy on %s could make two: %w", w.Name, w.Owner, o.Host, err).
 			WithNext("see that %s is switched off, or cut off for good, and say so: --off %s", w.Owner, w.Owner)
 	default:
-		c.log.Warn("a workload's owner is taken for dead on an operator's word", "workload", w.Name, "host", w.Owner, "by", by(ctx))
+		c.log.Warn("an operator declared a workload's owner off", "workload", w.Name, "host", w.Owner, "by", by(ctx))
 	}
 	if w.Ended() {
 		return nil

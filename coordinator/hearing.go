@@ -26,7 +26,7 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 		return hb, err
 	}
 	if text, err := json.Marshal(hb.Facts); err != nil || len(text) > maxFacts {
-		return hb, errs.New(errs.Invalid, "host %s says %d bytes of itself, more than %d", hb.Facts.Name, len(text), maxFacts)
+		return hb, errs.New(errs.Invalid, "host %s reports %d bytes about itself, more than %d", hb.Facts.Name, len(text), maxFacts)
 	}
 	for _, kept := range hb.Facts.Points {
 		if err := workload.ValidName("workload", kept.Workload); err != nil {
@@ -39,7 +39,7 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 			return hb, err
 		}
 		if len(st.State) > maxState || len(st.Migration) > maxAddress {
-			return hb, errs.New(errs.Invalid, "host %s says of %s what is no state", hb.Facts.Name, st.Name)
+			return hb, errs.New(errs.Invalid, "host %s reports an invalid state for %s", hb.Facts.Name, st.Name)
 		}
 		if !known(st.Name) {
 			hb.Workloads[i] = workload.Status{Name: st.Name, Epoch: st.Epoch, State: st.State}

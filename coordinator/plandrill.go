@@ -69,6 +69,6 @@ func (p *planner) drill(ctx context.Context, name string) {
 		err = p.do(ctx, pl, set)
 	}
 	if err != nil {
-		p.c.log.Info("how a plan's drill went was not recorded", "plan", name, "error", err)
+		p.c.log.Info("could not record the result of a plan's drill", "plan", name, "error", err)
 	}
 }

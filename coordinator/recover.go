@@ -59,7 +59,7 @@ func (c *Coordinator) Recover(ctx context.Context, name string, o api.RecoverOpt
 		PointEpoch: point.Epoch, Asked: !o.Point.IsZero()}
 	if vouched {
 		change.Off, change.Reason = o.Off, o.Reason
-		c.log.Warn("a workload's host is taken for dead on an operator's word", "workload", name, "host", o.Off, "by",
+		c.log.Warn("an operator declared a workload's host off", "workload", name, "host", o.Off, "by",
 			by(ctx), "reason", o.Reason)
 	}
 	if change.Resumed = w.Output.Covers(point); change.Resumed {

@@ -41,7 +41,7 @@ func (c *Coordinator) RemoveHost(ctx context.Context, name string, o api.RemoveH
 				}
 			}
 		})
-		c.log.Warn("a host was removed on an operator's word that it is off", "host", name, "by", by(ctx), "lost", out.Lost)
+		c.log.Warn("removed a host that an operator declared off", "host", name, "by", by(ctx), "lost", out.Lost)
 	}
 	l.presence.forget(name)
 	return out, nil

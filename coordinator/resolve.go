@@ -102,7 +102,7 @@ func (c *Coordinator) Resolve(ctx context.Context, id migration.ID, req api.Reso
 	if err != nil {
 		return api.Migration{}, err
 	}
-	c.log.Warn("a migration was resolved on an operator's word", "migration", id, "workload", m.Workload, "host", req.Vouch,
+	c.log.Warn("an operator resolved a migration", "migration", id, "workload", m.Workload, "host", req.Vouch,
 		"decision", req.Decision, "by", by(ctx), "reason", req.Reason, "index", index)
 	return c.Migration(ctx, id)
 }

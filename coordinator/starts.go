@@ -149,7 +149,7 @@ func (c *Coordinator) settleStarts(l *lead, owned []record.Workload) {
 				c.log.Debug("what became of a start is not known yet", "workload", w.Name, "host", w.Owner, "error", err)
 				return
 			}
-			c.log.Info("what became of a start is known", "workload", w.Name, "host", w.Owner, "lives", lives)
+			c.log.Info("the outcome of a start order is now known", "workload", w.Name, "host", w.Owner, "lives", lives)
 		}()
 	}
 }

@@ -5,7 +5,7 @@ import "errors"
 // What a stream fails with, wrapped by errors that say where. All of them end the stream and close its connection.
 var (
 	// ErrProtocol: the peer sent what the protocol does not allow.
-	ErrProtocol = errors.New("the peer does not keep to the page stream's protocol")
+	ErrProtocol = errors.New("the peer violated the page stream protocol")
 	// ErrTooLarge: the peer sent or announced more than is allowed.
 	ErrTooLarge = errors.New("more than the limit")
 	// ErrCorrupt: what arrived is not what was sent.

@@ -45,7 +45,7 @@ func decodeHave(b []byte) (h have, err error) {
 	h.left, h.room = binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
 	n := (len(b) - haveHead) / each
 	if n > haveMost || n == 0 && h.left > 0 {
-		return h, protocol("HAVE tells of %d pages, and %d are left", n, h.left)
+		return h, protocol("HAVE lists %d pages, and %d are left", n, h.left)
 	}
 	h.sums = make([]Digest, 0, n)
 	for sum := range slices.Chunk(b[haveHead:], each) {
@@ -71,7 +71,7 @@ func (s *Sender) takeStock(rw io.ReadWriteCloser, table *pageTable) error {
 		}
 		told += len(h.sums)
 		if all > MostKept || told+int(h.left) > all {
-			return protocol("HAVE tells of pages %d to %d of %d, and %d are left", told-len(h.sums), told, all, h.left)
+			return protocol("HAVE lists pages %d to %d of %d, and %d are left", told-len(h.sums), told, all, h.left)
 		}
 		for _, sum := range h.sums {
 			if err := table.keepsStock(sum); err != nil {
@@ -96,7 +96,7 @@ func (o *outbox) hearHave(r io.Reader) (have, error) {
 	case f.kind == fFail:
 		return have{}, decodeFailure(f.body)
 	case f.kind != fHave || f.codec != None:
-		return have{}, protocol("%s comes before the target has said what it has", f.kind)
+		return have{}, protocol("%s arrived before the last HAVE", f.kind)
 	}
 	return decodeHave(f.body)
 }

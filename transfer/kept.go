@@ -61,7 +61,7 @@ func (s *Store) Stock(ctx context.Context, kept *Kept) (pages int, err error) {
 		b := s.buffer()[:min(MaxRun, most-s.stock)*PageSize]
 		from := kept.first + int64(s.stock)*PageSize
 		if _, err := kept.file.ReadAt(b, from); err != nil {
-			return s.stock, errs.New(errs.Failed, "read pages that were kept: %w", err)
+			return s.stock, errs.New(errs.Failed, "read the page cache: %w", err)
 		}
 		if err := s.toMemory((s.stock+1)*PageSize, b); err != nil {
 			return s.stock, err

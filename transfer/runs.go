@@ -84,7 +84,7 @@ func (r *entryReader) next(limit uint32) (e entry, ok bool, err error) {
 		case runSlots:
 			first := int64(r.last) + r.b.varint()
 			if r.b == nil || first < 1 || first > int64(limit) || first+int64(n)-1 > int64(limit) {
-				return e, false, protocol("a map entry names a slot that is none")
+				return e, false, protocol("a map entry names an invalid slot")
 			}
 			for i := range uint32(n) {
 				e.slots = append(e.slots, uint32(first)+i)

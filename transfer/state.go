@@ -81,7 +81,7 @@ func clip(s string) string { return s[:min(len(s), 500)] }
 func decodeFailure(b []byte) error {
 	var f failure
 	if json.Unmarshal(b, &f) != nil || f.Error == "" {
-		return protocol("FAIL that says nothing")
+		return protocol("FAIL without an error message")
 	}
 	return &errs.Error{Kind: errs.KindNamed(f.Kind), Msg: "target: " + clip(f.Error), Next: clip(f.Next), Err: silentPeer{}}
 }

@@ -49,7 +49,7 @@ func (a *app) cmdDoctor() *cobra.Command {
 			return err
 		}
 		return errs.New(errs.Refused, "%s cannot move from %s to %s", report.Workload, report.Source, report.Target).
-			WithNext("mend what is NO-GO above and ask again")
+			WithNext("fix the NO-GO findings above and try again")
 	})
 	cmd.Flags().StringVar(&to, "to", "", "target host; required")
 	return cmd

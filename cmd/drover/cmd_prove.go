@@ -41,7 +41,7 @@ func (a *app) cmdProve() *cobra.Command {
 		switch {
 		case len(e.Wrong) > 0:
 			return errs.New(errs.Failed, "the evidence on %s contradicts itself: %s", e.Migration, e.Wrong[0]).
-				WithNext("keep it (--json), and report it: this must not be")
+				WithNext("save it with --json and report it as a bug")
 		case !e.Over:
 			return errs.New(errs.Conflict, "%s is not over: it is %s", e.Migration, e.Phase).WithNext("drover watch %s", e.Migration)
 		case !e.Complete():

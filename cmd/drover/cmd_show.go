@@ -72,7 +72,7 @@ func find(ctx context.Context, c api.Coordinator, name string) (view, error) {
 	case len(found) > 1:
 		return nil, errs.New(errs.Conflict, "%d things are called %q", len(found), name).WithNext("say which: %s", strings.Join(kinds, " or "))
 	case given && !known:
-		return nil, errs.New(errs.Invalid, "%q is no kind of thing", kind).WithNext("use workload/, host/, migration/ or plan/")
+		return nil, errs.New(errs.Invalid, "%q is not a known kind of object", kind).WithNext("use workload/, host/, migration/ or plan/")
 	case given:
 		return nil, errs.New(errs.NotFound, "no %s is called %q", kind, name).WithNext("drover %ss lists them", kind)
 	}

@@ -111,7 +111,7 @@ func (m member) keep(token pki.Token, key *pki.Key, reply api.JoinReply) error {
 		return bad("its authority")
 	}
 	if !slices.ContainsFunc(id.Trust, func(k ssh.PublicKey) bool { return ssh.FingerprintSHA256(k) == token.Fingerprint }) {
-		return errs.New(errs.Forbidden, "the cluster that answered is not the token's: its authority is another")
+		return errs.New(errs.Forbidden, "the cluster that answered is not the token's: it has a different certificate authority")
 	}
 	if id.HostCert, err = pki.ParseCertificate(reply.HostCert); err != nil {
 		return bad("the host certificate")

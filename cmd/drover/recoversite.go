@@ -92,7 +92,7 @@ func (a *app) recoverSite(ctx context.Context, c *cluster, groups []api.Group, o
 			WithNext("repeat the command: it goes on where it stopped")
 	case left > 0:
 		return errs.New(errs.Failed, "%d of %s do not work", left, plural(len(s.results), "workload")).
-			WithNext("mend what failed, then repeat the command: it goes on where it stopped")
+			WithNext("fix what failed, then repeat the command: it goes on where it stopped")
 	}
 	return nil
 }
@@ -213,7 +213,7 @@ func (s *siteRun) start(ctx context.Context, i int, w api.Workload, until time.T
 		return ctx.Err()
 	}
 	if time.Now().After(until) {
-		return errs.New(errs.Failed, "the time of its group was up before its turn came").WithNext("give the group more: within")
+		return errs.New(errs.Failed, "its group timed out before it could start").WithNext("raise the group's time limit (key within)")
 	}
 	s.set(i, func(r *siteResult) { r.State, r.Waits = siteRecovering, "" })
 	done, err := s.coordinator().Recover(ctx, w.Name, s.off.of(w.Owner, s.options))

@@ -69,7 +69,7 @@ func (r DrillRequest) Check() error {
 		}
 	}
 	if of != 1 {
-		return errs.New(errs.Invalid, "a drill is of some workloads, of those of one host, or of a site's groups")
+		return errs.New(errs.Invalid, "a drill needs exactly one of: workloads, a host, or a site's groups")
 	}
 	if len(r.Groups) > 0 && !r.Probing.Same(Probing{}) {
 		return errs.New(errs.Invalid, "the groups of a site have probes and limits of their own")

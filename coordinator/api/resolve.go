@@ -65,7 +65,7 @@ const MaxReason = 500
 func (r ResolveRequest) Check() error {
 	switch {
 	case r.Decision != TargetIsDead && r.Decision != TargetIsAlive && r.Decision != SourceIsDead:
-		return errs.New(errs.Invalid, "%q is nothing that can be decided", r.Decision).WithNext("choose one of %v", Decisions)
+		return errs.New(errs.Invalid, "%q is not a known decision", r.Decision).WithNext("choose one of %v", Decisions)
 	case r.Vouch == "":
 		return errs.New(errs.Invalid, "nobody vouches for the host that the decision is about").WithNext("name it")
 	case r.Reason == "":

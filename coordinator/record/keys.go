@@ -31,7 +31,7 @@ func (k KeyAdd) apply(s *State, c meta) error {
 	case len(s.Keys) > 1:
 		return conflict("the cluster's key is being changed already").WithNext("drover status says how far it is; drover cluster rotate-keys --help how to go on")
 	case len(s.Keys) == 1 && s.Keys[0].Key != k.Old:
-		return conflict("the key that signs is another one").WithNext("take this coordinator out and join it again: it has not the cluster's key")
+		return conflict("the cluster signs with a different key").WithNext("take this coordinator out and join it again: it does not have the cluster's key")
 	}
 	old := ClusterKey{Key: k.Old, Since: c.time, Signs: true}
 	if len(s.Keys) == 1 {

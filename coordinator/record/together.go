@@ -17,7 +17,7 @@ func (s *State) share(name string, set api.Protection, c meta) error {
 		case !ok:
 			return unknown("workload", other)
 		case other == name:
-			return errs.New(errs.Invalid, "%s is to share its instants with itself", name)
+			return errs.New(errs.Invalid, "%s cannot be protected together with itself", name)
 		case w.Ended():
 			return errs.New(errs.Conflict, "%s is %s: there is nothing to protect", other, w.Life).
 				WithNext("drover show %s", other)

@@ -36,7 +36,7 @@ func newSegments(dir string, files map[string]*os.File) (*segments, error) {
 	s := &segments{files: map[uint64]*os.File{}}
 	for id, name := range names {
 		if s.files[id] = files[image.MemfdKey(name)]; s.files[id] == nil {
-			return nil, errs.New(errs.Invalid, "restore: nobody gives the content of System V memory %d", id)
+			return nil, errs.New(errs.Invalid, "restore: the content of System V memory %d is missing", id)
 		}
 	}
 	return s, nil

@@ -153,7 +153,7 @@ func (s *standIn) work() {
 	}
 }
 
-var errNoCaller = errors.New("nobody is left who could call")
+var errNoCaller = errors.New("no process uses the seccomp filter any more")
 
 // next waits for a call.
 func (s *standIn) next(raw rawReader, n *seccompNotif) error {

@@ -86,7 +86,7 @@ func startFrom(prepare []func() error, rest forked, path string, images *os.File
 	}
 	fd, err := unix.MemfdCreate("criu-stderr", unix.MFD_CLOEXEC)
 	if err != nil {
-		return nil, fmt.Errorf("make a file for criu's complaints: %w", err)
+		return nil, fmt.Errorf("create a file for criu's standard error: %w", err)
 	}
 	s.stderr = os.NewFile(uintptr(fd), "criu-stderr")
 	// A request cannot clear what CRIU has read in its configuration files (leave-running, lazy-pages), and its environment may name more.

@@ -157,7 +157,7 @@ func (s *unseenSpace) scan(pagemap *os.File, asked scanArg) (found []scanRegion,
 				return nil, 0, err
 			}
 			if asked.walkEnd <= asked.start {
-				return nil, 0, fmt.Errorf("a scan of %#x-%#x does not get on", asked.start, asked.end)
+				return nil, 0, fmt.Errorf("the scan of %#x-%#x makes no progress", asked.start, asked.end)
 			}
 			found = found[:len(found)+len(more)]
 		}
@@ -248,7 +248,7 @@ func (s *unseenSpace) look(pagemap *os.File, told uint64) error {
 			case err != nil:
 				return fmt.Errorf("scan %#x-%#x: %w", m.Start, m.End, err)
 			case arg.walkEnd <= m.Start:
-				return fmt.Errorf("a scan of %#x-%#x does not get on", m.Start, m.End)
+				return fmt.Errorf("the scan of %#x-%#x makes no progress", m.Start, m.End)
 			}
 			for _, r := range regions {
 				if r.categories&pageIsGuard == 0 {

@@ -84,7 +84,7 @@ func (f *Filler) Close() {
 	}
 	f.closed = true
 	f.mu.Unlock()
-	f.fail(errors.New("filling was given up"))
+	f.fail(errors.New("filling was cancelled"))
 	f.listener.Close()
 	f.mu.Lock()
 	f.hangUp()
@@ -100,7 +100,7 @@ func (f *Filler) Dismiss() {
 	come := f.engine != nil || f.vouched
 	f.mu.Unlock()
 	if !come {
-		f.fail(errors.New("nobody restores"))
+		f.fail(errors.New("no restore was started"))
 	}
 }
 

@@ -221,7 +221,7 @@ func readIndex(br *bufio.Reader, size uint64) (Index, error) {
 		return binary.NativeEndian.Uint64(b[:]), err
 	}
 	if magic, err := word(); err != nil || magic != indexMagic {
-		return nil, errors.New("it is none")
+		return nil, errors.New("wrong magic number")
 	}
 	x := Index{}
 	for {

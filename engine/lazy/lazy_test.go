@@ -278,19 +278,19 @@ func TestWhatWouldLoseAPageFails(t *testing.T) {
 			b.touch(3) // it is not left waiting, though not for its page
 		}},
 		{"a process that the images do not have", "no memory of it", func(b *bed) { b.send(2, b.register(0, 8)) }},
-		{"a process that comes twice", "before", func(b *bed) {
+		{"a process that comes twice", "twice", func(b *bed) {
 			b.send(pid, b.register(0, 4))
 			b.send(pid, b.register(4, 8))
 			<-b.failed()
 		}},
-		{"something else than a userfaultfd", "not one", func(b *bed) {
+		{"something else than a userfaultfd", "not a userfaultfd", func(b *bed) {
 			fd, err := unix.Open("/dev/zero", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 			must(b, err)
 			b.send(pid, fd)
 		}},
 		{"no pid", "in place of a pid", func(b *bed) { b.say(maxPid + 1) }},
-		{"CRIU's end", "CRIU gave the restore up", func(b *bed) { b.criu.Close(); <-b.failed() }},
-		{"the engine's end", "the engine gave the restore up", func(b *bed) { b.relay.Close(); <-b.failed() }},
+		{"CRIU's end", "CRIU abandoned the restore", func(b *bed) { b.criu.Close(); <-b.failed() }},
+		{"the engine's end", "the engine abandoned the restore", func(b *bed) { b.relay.Close(); <-b.failed() }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b := newBed(t, 8)

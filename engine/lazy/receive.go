@@ -68,7 +68,7 @@ func (f *Filler) converse(c *net.UnixConn) error {
 			if file != nil {
 				file.Close()
 			}
-			return fmt.Errorf("the engine sent %q, which means nothing here", what)
+			return fmt.Errorf("the engine sent the unexpected packet %q", what)
 		}
 	}
 }
@@ -78,7 +78,7 @@ func (f *Filler) deserted() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.vouched {
-		return errors.New("the engine gave the restore up")
+		return errors.New("the engine abandoned the restore")
 	}
 	f.engine.Close()
 	f.engine = nil
@@ -93,7 +93,7 @@ func (f *Filler) vouch(ctx context.Context) error {
 	f.mu.Unlock()
 	return f.insist(ctx, func() error {
 		if f.engine == nil {
-			return errors.New("the engine gave the restore up")
+			return errors.New("the engine abandoned the restore")
 		}
 		err := f.handRest()
 		if err == nil {
@@ -195,7 +195,7 @@ func (f *Filler) listen(c *net.UnixConn) error {
 			if f.vouched { // what is held, or runs, is filled
 				return nil
 			}
-			return errors.New("CRIU gave the restore up")
+			return errors.New("CRIU abandoned the restore")
 		}
 		n := int32(binary.NativeEndian.Uint32(b[:]))
 		switch {
@@ -214,7 +214,7 @@ func (f *Filler) listen(c *net.UnixConn) error {
 		}
 		_, file, err := receiveFile(c)
 		if err == nil && !isUserfaultfd(file) {
-			err = errors.New("it is not one")
+			err = errors.New("the descriptor is not a userfaultfd")
 		}
 		if err == nil {
 			err = f.begin(uint64(n), file)
@@ -239,7 +239,7 @@ func (f *Filler) begin(pid uint64, uffd *os.File) error {
 	case i < 0:
 		return errors.New("the images have no memory of it")
 	case f.spaces[i].descriptor() != nil:
-		return errors.New("it has come before")
+		return errors.New("it was sent twice")
 	}
 	s := f.spaces[i]
 	s.mu.Lock()

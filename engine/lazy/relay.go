@@ -65,7 +65,7 @@ type Relay struct {
 func NewRelay(images *os.File, kill func() error) (*Relay, error) {
 	filler, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Net: "unixpacket", Name: within(images, Socket)})
 	if err != nil {
-		return nil, errs.New(errs.Invalid, "nobody listens in %s to fill the tree's memory: %w", images.Name(), err)
+		return nil, errs.New(errs.Invalid, "no filler is listening in %s: %w", images.Name(), err)
 	}
 	r := &Relay{images: images, kill: kill, filler: filler, done: make(chan struct{}), over: make(chan struct{})}
 	if err := fromRoot(filler); err != nil {
@@ -147,7 +147,7 @@ func (r *Relay) letGo() {
 // the way, and the restore would not come to its hold.
 func (r *Relay) desert() {
 	r.mu.Lock()
-	r.lost = errors.New("whoever was to fill the tree's memory has gone before it was filled")
+	r.lost = errors.New("the filler exited before the tree's memory was filled")
 	released, criu := r.released, r.criu
 	r.mu.Unlock()
 	for released && r.kill() != nil {
@@ -165,7 +165,7 @@ func (r *Relay) desert() {
 // Rebuilt tells the Filler that the restore is held, from when on it may put pages in place: before, CRIU still moves mappings about.
 func (r *Relay) Rebuilt() error {
 	if _, err := r.filler.Write([]byte{packetRebuilt}); err != nil {
-		return fmt.Errorf("tell who fills the memory: %w", err)
+		return fmt.Errorf("notify the filler: %w", err)
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func (f *Filler) react(s *space, fd int, msg []byte) error {
 		cut(arg(0), arg(1))
 		return nil
 	}
-	return fmt.Errorf("its userfaultfd says %#x, which drover does not know", msg[0])
+	return fmt.Errorf("unknown userfaultfd event %#x", msg[0])
 }
 
 // answer puts the page of a fault in place: ours if the images leave it out, zeros if the process never wrote to it. The caller

@@ -111,7 +111,7 @@ func Available() error {
 	defer unix.Close(int(fd))
 	api := [3]uint64{apiVersion, criuFeatures}
 	if err := ioctl(int(fd), uffdioAPI, unsafe.Pointer(&api)); err != nil {
-		return fmt.Errorf("userfaultfd does not tell of forks, moves and unmappings here (Linux 4.11, CAP_SYS_PTRACE): %w", err)
+		return fmt.Errorf("userfaultfd does not report fork, mremap and munmap here (Linux 4.11, CAP_SYS_PTRACE): %w", err)
 	}
 	return tryPut(int(fd), mem)
 }
@@ -132,7 +132,7 @@ func tryPut(fd int, mem []byte) error {
 		return fmt.Errorf("userfaultfd does not put zeros in place: %w", err)
 	}
 	if mem[0] != 1 || mem[image.PageSize] != 0 {
-		return errors.New("userfaultfd puts other pages in place than it is given")
+		return errors.New("userfaultfd filled pages with the wrong content")
 	}
 	return nil
 }

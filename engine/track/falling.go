@@ -58,10 +58,10 @@ func (f *falling) Round(ctx context.Context, emit func(image.Space, uint64, []by
 func (f *falling) fall(why error) {
 	failed := f.Name()
 	if err := f.Tracker.Close(); err != nil {
-		f.log.Warn("a tracker that has failed may have left something", "tracker", failed, "error", err)
+		f.log.Warn("could not close a failed tracker", "tracker", failed, "error", err)
 	}
 	f.Tracker, f.next = f.make(f.next[0]), f.next[1:]
-	f.log.Warn("a tracker has failed: another begins anew", "tracker", failed, "next", f.Name(), "error", why)
+	f.log.Warn("a tracker failed; restarting with the next one", "tracker", failed, "next", f.Name(), "error", why)
 	if f.fell != "" {
 		f.fell += "; "
 	}

@@ -91,7 +91,7 @@ func probeWatching(uffd int) error {
 			return fmt.Errorf("PAGEMAP_SCAN: %w", err)
 		}
 		if found != c.want {
-			return errors.New("PAGEMAP_SCAN does not tell rightly which pages were written")
+			return errors.New("PAGEMAP_SCAN reports written pages incorrectly")
 		}
 	}
 	return nil

@@ -36,7 +36,7 @@ func (q query) of(m mapping) query {
 }
 
 // errOtherMemory means that a process runs another program than when it was watched: it has called execve(2).
-var errOtherMemory = errors.New("it has memory of its own no more: it runs another program now")
+var errOtherMemory = errors.New("it has replaced its address space with execve")
 
 // watch is the memory of one process under asynchronous write protection: the kernel notes the first write to a page after each
 // look, at some 0.6 µs for the program. All descriptors are of the memory that it had when it was attached.

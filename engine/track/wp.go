@@ -217,7 +217,7 @@ func (w *wpTracker) clean(ctx context.Context, pid int) ([]span, error) {
 	}
 	same, err := one.clean()
 	if err != nil && !errors.Is(err, errOtherMemory) && !gone(err) {
-		w.log.Warn("pages of a process that did not change cannot be told: all of them count as changed", "pid", pid, "error", err)
+		w.log.Warn("cannot find a process's unchanged pages; treating all as changed", "pid", pid, "error", err)
 	}
 	return same, nil
 }

@@ -86,7 +86,7 @@ func (a *Authority) SignHost(pub ssh.PublicKey, names []string, ttl time.Duratio
 			return nil, errs.New(errs.Invalid, "sign a host certificate: %w", err)
 		}
 		if p.Role != RoleWorker && p.Role != RoleCoordinator {
-			return nil, errs.New(errs.Invalid, "sign a host certificate: %q is no daemon", name)
+			return nil, errs.New(errs.Invalid, "sign a host certificate: %q is not a worker or coordinator", name)
 		}
 	}
 	return a.sign(pub, ssh.HostCert, names, nil, ttl)

@@ -58,7 +58,7 @@ func answersTo(principal, want string) bool {
 // check knows the critical options of that name and no other.
 func check(cert *ssh.Certificate, kind uint32, trust Trust, at time.Time, options ...string) error {
 	if cert.CertType != kind {
-		return errs.New(errs.Forbidden, "certificate %q is of the wrong kind: a host's is no user's", cert.KeyId)
+		return errs.New(errs.Forbidden, "certificate %q is of the wrong kind: host and user certificates are not interchangeable", cert.KeyId)
 	}
 	if !trust.Has(cert.SignatureKey) {
 		return errs.New(errs.Forbidden, "certificate %q was signed by %s, not by this cluster's authority %s",

@@ -30,7 +30,7 @@ func List[T any](ctx context.Context, c *http.Client, path string) ([]T, error) 
 	case first == nil:
 		return nil, nil
 	case first != json.Delim('['):
-		return nil, errs.New(errs.Failed, "the answer to %s is no list", path)
+		return nil, errs.New(errs.Failed, "the answer to %s is not a list", path)
 	}
 	var each []*T // values may be large: a list of them is dear to grow
 	for ; dec.More(); body.left = MaxBody {

@@ -126,7 +126,7 @@ func Open(data, table *os.File) (*Pages, error) {
 		return nil, errs.New(errs.Failed, "open a table of seals: %w", err)
 	}
 	if binary.NativeEndian.Uint64(p.mem) != magic || binary.NativeEndian.Uint64(p.mem[8:]) != uint64(p.pages) {
-		return nil, errors.Join(errs.New(errs.Invalid, "a table of seals is none"), p.Release())
+		return nil, errors.Join(errs.New(errs.Invalid, "invalid table of seals"), p.Release())
 	}
 	return p, p.arm()
 }

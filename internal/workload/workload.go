@@ -176,7 +176,7 @@ func (s Spec) Validate() error {
 			return errs.New(errs.Invalid, "workload %s has no command", s.Name).WithNext("put it after --, as in `drover run %s -- redis-server`", s.Name)
 		}
 		if s.Find != (Find{}) {
-			return errs.New(errs.Invalid, "workload %s is to be started: it cannot also be looked for", s.Name)
+			return errs.New(errs.Invalid, "workload %s cannot be both started and adopted", s.Name)
 		}
 	case Adopt:
 		if err := cmp.Or(s.Find.validate(s.Name), s.checkContainer()); err != nil {

@@ -170,7 +170,7 @@ func (s *Server) serve(ctx context.Context, raw net.Conn, leave func()) {
 	_ = raw.SetDeadline(time.Now().Add(s.options.HandshakeTimeout)) // fails on a closed connection only: the next read says so
 	config, err := s.sshConfig()
 	if err != nil {
-		s.log.Error("nobody can be served", slog.Any("error", err))
+		s.log.Error("cannot serve connections: invalid host identity", slog.Any("error", err))
 		return
 	}
 	under := watch(raw)
@@ -187,7 +187,7 @@ func (s *Server) serve(ctx context.Context, raw net.Conn, leave func()) {
 	}
 	ses := &session{server: s, who: who, conn: conn, under: under}
 	if ses.crowded = s.enlist(ses); ses.crowded != "" { // it is told why, as long as its handshake may take
-		s.log.Warn("a connection too many", slog.String("peer", who.peer.String()), slog.String("reason", ses.crowded))
+		s.log.Warn("connection limit exceeded", slog.String("peer", who.peer.String()), slog.String("reason", ses.crowded))
 		ses.run(channels, requests)
 		return
 	}

@@ -34,20 +34,20 @@ type Injector struct {
 func Start(cmd *exec.Cmd) (*Injector, error) {
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("make a socket to what injects: %w", err)
+		return nil, fmt.Errorf("create the injector's socket: %w", err)
 	}
 	ours, theirs := os.NewFile(uintptr(ends[0]), "injector"), os.NewFile(uintptr(ends[1]), "asker")
 	defer ours.Close()
 	defer theirs.Close()
 	conn, err := net.FileConn(ours)
 	if err != nil {
-		return nil, fmt.Errorf("make a socket to what injects: %w", err)
+		return nil, fmt.Errorf("create the injector's socket: %w", err)
 	}
 	i := &Injector{conn: conn.(*net.UnixConn), cmd: cmd, ended: make(chan struct{})}
 	cmd.ExtraFiles, cmd.Stderr = []*os.File{theirs}, &i.said
 	if err := cmd.Start(); err != nil {
 		conn.Close()
-		return nil, fmt.Errorf("start what injects: %w", err)
+		return nil, fmt.Errorf("start the injector: %w", err)
 	}
 	go func() {
 		defer close(i.ended)
@@ -123,13 +123,13 @@ func (i *Injector) answered(a *answer) (fd int, err error) {
 // broken says what has become of the process. That it hangs is no reason to kill it: it may have a thread stopped.
 func (i *Injector) broken(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return fmt.Errorf("pid %d injects and has not answered within %s: %w", i.Pid(), answerWithin, ErrEnded)
+		return fmt.Errorf("the injector (pid %d) has not answered within %s: %w", i.Pid(), answerWithin, ErrEnded)
 	}
 	select {
 	case <-i.ended:
 		first, _, _ := bytes.Cut(i.said.Bytes(), []byte("\n"))
-		return fmt.Errorf("pid %d, which injects: %w: %s %s", i.Pid(), ErrEnded, i.cmd.ProcessState, first)
+		return fmt.Errorf("the injector (pid %d): %w: %s %s", i.Pid(), ErrEnded, i.cmd.ProcessState, first)
 	case <-time.After(time.Second): // the socket is closed by its end, which is to be heard of at once
-		return fmt.Errorf("pid %d, which injects: %w: %w", i.Pid(), ErrEnded, err)
+		return fmt.Errorf("the injector (pid %d): %w: %w", i.Pid(), ErrEnded, err)
 	}
 }

@@ -59,7 +59,7 @@ func Serve(socket *os.File) error {
 		}
 	}
 	if err := <-failed; !errors.Is(err, io.EOF) {
-		return fmt.Errorf("read what is to be injected: %w", err)
+		return fmt.Errorf("read an injection request: %w", err)
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (r request) serve(ctx context.Context, pidfd int) (a answer, fd int) {
 		err = ErrMachine
 	case r.Nothing:
 	case pidfd < 0:
-		err = fmt.Errorf("no descriptor of pid %d came along", r.Pid)
+		err = fmt.Errorf("the request for pid %d has no pidfd", r.Pid)
 	case r.Close != nil:
 		err = closeIn(ctx, r.Pid, pidfd, *r.Close, &a)
 	case r.Foothold != 0:

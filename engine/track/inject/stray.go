@@ -24,11 +24,11 @@ func at(pid string, number int) error {
 	is, err := os.Readlink(fmt.Sprintf("/proc/%s/fd/%d", pid, number))
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("there is nothing at %d any more: %w", number, ErrTaken)
+		return fmt.Errorf("descriptor %d was closed: %w", number, ErrTaken)
 	case err != nil:
 		return err
 	case is != link:
-		return fmt.Errorf("at %d is %s: %w", number, is, ErrTaken)
+		return fmt.Errorf("descriptor %d is %s: %w", number, is, ErrTaken)
 	}
 	return nil
 }
@@ -38,7 +38,7 @@ func same(pid, number, fd int) error {
 	order, _, e := unix.Syscall6(unix.SYS_KCMP, uintptr(os.Getpid()), uintptr(pid), kcmpFile, uintptr(fd), uintptr(number), 0)
 	switch {
 	case e == unix.EBADF || e == 0 && order != 0:
-		return fmt.Errorf("at %d is another: %w", number, ErrTaken)
+		return fmt.Errorf("descriptor %d was replaced: %w", number, ErrTaken)
 	case e != 0:
 		return fmt.Errorf("compare descriptor %d with a copy: %w", number, e)
 	}

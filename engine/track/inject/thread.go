@@ -137,7 +137,7 @@ func (t *thread) prepare() error {
 	// The instruction was looked for before the thread stopped. If its process has begun another program meanwhile, it is elsewhere, and
 	// the thread would die of what is there now. From here on the program stays: who begins another ends this thread first.
 	if !t.atEntry() {
-		return fmt.Errorf("thread %d runs another program than a moment ago: %w", t.tid, unix.ESRCH)
+		return fmt.Errorf("thread %d has just called execve: %w", t.tid, unix.ESRCH)
 	}
 	for try := 0; t.inSequence(); try++ { // it is some instructions long; the kernel restarts one that was interrupted
 		if try == 100 {
@@ -269,14 +269,14 @@ func (t *thread) leaveOut() error {
 	not := t.saved
 	not.skip()
 	if err := not.write(t.tid); err != nil {
-		return fmt.Errorf("keep thread %d from a call: %w", t.tid, err)
+		return fmt.Errorf("cancel the system call of thread %d: %w", t.tid, err)
 	}
 	return nil
 }
 
 func (t *thread) detach() error {
 	if err := unix.PtraceDetach(t.tid); err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("let go of thread %d: %w", t.tid, err)
+		return fmt.Errorf("detach from thread %d: %w", t.tid, err)
 	}
 	return nil
 }
