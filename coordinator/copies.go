@@ -96,7 +96,7 @@ func (c *Coordinator) takeBack(ctx context.Context, w record.Workload, o api.Con
 		return api.Workload{}, errs.New(errs.Conflict, "%s is %s on %s: only a fenced copy can be continued there", w.Name, state, o.Host).WithNext("drover show %s", w.Name)
 	}
 	if o.Host != w.Owner {
-		if err := c.ended(ctx, l, w, o); err != nil {
+		if err := c.recordOwnerExit(ctx, l, w, o); err != nil {
 			return api.Workload{}, err
 		}
 	}
@@ -107,9 +107,9 @@ func (c *Coordinator) takeBack(ctx context.Context, w record.Workload, o api.Con
 	return c.order(ctx, l, w, "continue", func(host workerapi.Worker) (workload.Status, error) { return host.Continue(ctx, w.Name, w.Epoch) })
 }
 
-// ended returns once it is in the record that a workload's tree has ended on its owner, and refuses if it has not, or if that
+// recordOwnerExit returns once it is in the record that a workload's tree has ended on its owner, and refuses if it has not, or if that
 // cannot be known.
-func (c *Coordinator) ended(ctx context.Context, l *lead, w record.Workload, o api.ContinueOptions) error {
+func (c *Coordinator) recordOwnerExit(ctx context.Context, l *lead, w record.Workload, o api.ContinueOptions) error {
 	_, err := c.awake(l, w.Owner)
 	var state workload.State
 	if err == nil {

@@ -135,7 +135,7 @@ func (a *applier) put(b []byte, sums []Digest) error {
 		return err
 	}
 	for n := 0; ; {
-		p, pages, ok, err := r.together()
+		p, pages, ok, err := r.nextRun()
 		if err != nil {
 			return err
 		}

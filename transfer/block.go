@@ -114,14 +114,14 @@ func (f *outFrame) pack(p *packer, choice *chooser) {
 	buf := f.buf
 	f.sealed, inPlace = p.pack(buf, f.kind, way)
 	choice.packed(way, raw, len(f.sealed), time.Since(began))
-	if raw >= worthKnowing {
+	if raw >= minMeasuredFrame {
 		if other, ok := choice.probe(); ok {
 			sample := buf[headSize : headSize+probeSample]
 			choice.compared(way, other, p.cost(sample, way), p.cost(sample, other))
 		}
 	}
 	if !inPlace {
-		giveBack(buf)
+		putBuffer(buf)
 	}
 	f.buf = nil
 }

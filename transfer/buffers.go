@@ -21,10 +21,10 @@ const (
 var buffers [bufferSizes + 1]sync.Pool
 
 // newBuffer is a buffer with room for a header, and for any payload after it.
-func newBuffer() []byte { return roomFor(bufferSize)[:headSize] }
+func newBuffer() []byte { return getBuffer(bufferSize)[:headSize] }
 
-// roomFor is n bytes, at most bufferSize of them, with anything in them.
-func roomFor(n int) []byte {
+// getBuffer is n bytes, at most bufferSize of them, with anything in them.
+func getBuffer(n int) []byte {
 	if n <= smallFrame {
 		return make([]byte, n)
 	}
@@ -35,8 +35,8 @@ func roomFor(n int) []byte {
 	return make([]byte, n, size*bufferGrain)
 }
 
-// giveBack takes a buffer that nobody looks at any more; one that roomFor has not made is let go.
-func giveBack(b []byte) {
+// putBuffer takes a buffer that nobody looks at any more; one that roomFor has not made is let go.
+func putBuffer(b []byte) {
 	if size := cap(b) / bufferGrain; cap(b)%bufferGrain == 0 && size > 0 && size <= bufferSizes {
 		buffers[size].Put(unsafe.SliceData(b))
 	}

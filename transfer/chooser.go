@@ -15,18 +15,18 @@ const (
 	probeEveryPlain = 4
 	// probeSample is the sample's size in bytes.
 	probeSample = 64 << 10
-	// worthKnowing is the smallest frame whose packing says something, in bytes.
-	worthKnowing = 2 * probeSample
-	// worthChanging is by what part another way must be faster to be taken.
-	worthChanging = 0.03
-	// plainly is by what factor none must be faster than every other way to be taken, for plainFrames frames one after the other:
+	// minMeasuredFrame is the smallest frame whose packing says something, in bytes.
+	minMeasuredFrame = 2 * probeSample
+	// switchMargin is by what part another way must be faster to be taken.
+	switchMargin = 0.03
+	// uncompressedMargin is by what factor none must be faster than every other way to be taken, for plainFrames frames one after the other:
 	// what it costs to encrypt, carry and keep three times the bytes is not measured, and a frame is packed slowly whenever the
 	// processors are busy with something else just then. What does not compress is not held to it.
-	plainly     = 2
-	plainFrames = 16
-	compresses  = 15. / 16
-	// supposed is the rate of a link of which nothing is known yet, in bytes a second.
-	supposed = 250e6
+	uncompressedMargin = 2
+	plainFrames        = 16
+	compresses         = 15. / 16
+	// assumedRate is the rate of a link of which nothing is known yet, in bytes a second.
+	assumedRate = 250e6
 )
 
 // packCost is what packing costs a byte: time on one packer, and bytes on the wire.
@@ -104,16 +104,16 @@ func (c *chooser) probe() (other packing, ok bool) {
 
 // packed notes what packing a frame has cost.
 func (c *chooser) packed(way packing, raw, wire int, took time.Duration) {
-	if raw < worthKnowing {
+	if raw < minMeasuredFrame {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.costs[way].learn(packCost{took.Seconds() / float64(raw), float64(wire) / float64(raw)})
-	if c.plain++; !c.plainest() {
+	if c.plain++; !c.uncompressedWinsLocked() {
 		c.plain = 0
 	}
-	c.choose()
+	c.chooseLocked()
 }
 
 // compared notes what one sample has cost packed as now and as other. A small one says little by itself, but something about
@@ -129,7 +129,7 @@ func (c *chooser) compared(now, other packing, one, two packCost) {
 		two = packCost{known.time * two.time / one.time, known.ratio * two.ratio / one.ratio}
 	}
 	c.costs[other].learn(two)
-	c.choose()
+	c.chooseLocked()
 }
 
 func (p *packCost) learn(seen packCost) {
@@ -147,18 +147,18 @@ func (c *chooser) answered(after time.Duration) time.Duration {
 		c.link.trip = after
 	}
 	c.link.from = time.Time{}
-	c.choose()
+	c.chooseLocked()
 	return c.link.trip
 }
 
 // lanes notes that there are n connections more.
-func (c *chooser) lanes(n int) { c.turn(func() { c.open += n }) }
+func (c *chooser) lanes(n int) { c.update(func() { c.open += n }) }
 
 // writes notes that n writes more are under way.
-func (c *chooser) writes(n int) { c.turn(func() { c.writing += n }) }
+func (c *chooser) writes(n int) { c.update(func() { c.writing += n }) }
 
-// turn notes when the link begins to hold up the stream and when it ends to: it does while all lanes write.
-func (c *chooser) turn(change func()) {
+// update notes when the link begins to hold up the stream and when it ends to: it does while all lanes write.
+func (c *chooser) update(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.writing > 0 && c.writing >= c.open
@@ -172,8 +172,8 @@ func (c *chooser) turn(change func()) {
 	}
 }
 
-// crowded says whether so many lanes' windows are about all that the link carries.
-func (c *chooser) crowded(lanes int) bool {
+// windowLimited says whether so many lanes' windows are about all that the link carries.
+func (c *chooser) windowLimited(lanes int) bool {
 	const about = 0.7
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -185,7 +185,7 @@ func (c *chooser) waiting(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.queued = n
-	c.choose()
+	c.chooseLocked()
 }
 
 // acked notes that the target has taken n bytes, and whether more is under way to it.
@@ -193,36 +193,36 @@ func (c *chooser) acked(n int, more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.link.acked(n, more, time.Now()) {
-		c.choose()
+		c.chooseLocked()
 	}
 }
 
-// choose is called with c.mu held.
-func (c *chooser) choose() {
-	rate, packs := c.rate(), c.packs()
+// chooseLocked is called with c.mu held.
+func (c *chooser) chooseLocked() {
+	rate, packs := c.rateLocked(), c.packs()
 	way := packNone
-	if len(packs) > 0 && !c.bare(packs, rate) {
+	if len(packs) > 0 && !c.skipCompressionLocked(packs, rate) {
 		way = soonest(packs, &c.costs, rate, c.queued)
 	}
 	c.way.Store(uint32(way))
 }
 
-// bare says whether none is to be taken. It is called with c.mu held.
-func (c *chooser) bare(packs []packing, rate float64) bool {
+// skipCompressionLocked says whether none is to be taken. It is called with c.mu held.
+func (c *chooser) skipCompressionLocked(packs []packing, rate float64) bool {
 	return c.among[0] == packNone && choose(c.now(), c.among, &c.costs, rate) == packNone &&
 		(c.plain >= plainFrames || c.costs[packs[0]].ratio >= compresses)
 }
 
-// plainest says whether the link, as far as it has been seen, would carry what is not packed much faster than packed. It is
+// uncompressedWinsLocked says whether the link, as far as it has been seen, would carry what is not packed much faster than packed. It is
 // called with c.mu held.
-func (c *chooser) plainest() bool {
+func (c *chooser) uncompressedWinsLocked() bool {
 	packs := c.packs()
 	if len(packs) == 0 || c.among[0] != packNone || c.link.rate == 0 {
 		return false
 	}
-	rate := c.rate()
+	rate := c.rateLocked()
 	best := c.costs[choose(packs[0], packs, &c.costs, rate)]
-	return c.costs[packNone].perByte(rate)*plainly < best.perByte(rate)
+	return c.costs[packNone].perByte(rate)*uncompressedMargin < best.perByte(rate)
 }
 
 // packs are the ways that make a frame smaller.
@@ -233,8 +233,8 @@ func (c *chooser) packs() []packing {
 	return c.among[1:]
 }
 
-// rate is what the link is taken to carry, in bytes a second. It is called with c.mu held.
-func (c *chooser) rate() float64 {
+// rateLocked is what the link is taken to carry, in bytes a second. It is called with c.mu held.
+func (c *chooser) rateLocked() float64 {
 	switch {
 	case c.final.Load() && c.link.full > 0:
 		return c.link.full
@@ -242,9 +242,9 @@ func (c *chooser) rate() float64 {
 		return c.link.rate
 	}
 	if most := c.link.window(channelWindow); most > 0 {
-		return min(supposed, most)
+		return min(assumedRate, most)
 	}
-	return supposed
+	return assumedRate
 }
 
 // soonest is the way in which the next frame is over soonest, on a link that has queued bytes to carry before it. While it has
@@ -263,7 +263,7 @@ func soonest(among []packing, costs *packCosts, link float64, queued int) packin
 
 // choose is the way for a link of so many bytes a second that takes the least time for many frames.
 func choose(now packing, among []packing, costs *packCosts, link float64) packing {
-	best, least := now, (1-worthChanging)*costs[now].perByte(link)
+	best, least := now, (1-switchMargin)*costs[now].perByte(link)
 	for _, way := range among {
 		if t := costs[way].perByte(link); t < least {
 			best, least = way, t

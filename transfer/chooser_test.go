@@ -211,7 +211,7 @@ func TestTheFinalPassKeepsToWhatTheLinkHasBeenSeenToCarry(t *testing.T) {
 		t.Fatalf("between rounds: %v", c.now())
 	}
 	c.final.Store(true)
-	c.choose()
+	c.chooseLocked()
 	if c.now() != packS2 {
 		t.Errorf("in the final pass: %v", c.now())
 	}

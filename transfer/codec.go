@@ -88,7 +88,7 @@ func (p *packer) pack(buf []byte, t FrameType, way packing) (frame []byte, inPla
 	default:
 		codec, out = None, payload
 	}
-	frame = roomFor(headSize + len(out))
+	frame = getBuffer(headSize + len(out))
 	copy(frame[headSize:], out)
 	return seal(frame, t, codec, raw), false
 }
@@ -137,7 +137,7 @@ func (u *unpacker) unpack(f *frame) ([]byte, error) {
 	if f.codec == None {
 		return f.body, nil
 	}
-	room := roomFor(f.raw)
+	room := getBuffer(f.raw)
 	var out []byte
 	var err error
 	switch f.codec {

@@ -64,16 +64,16 @@ func (s *Sender) content(f *fileSum, r io.Reader) error {
 	}
 }
 
-// worthPacking is the least of a file that is compressed, in bytes.
-const worthPacking = 2 << 10
+// minCompressedFile is the least of a file that is compressed, in bytes.
+const minCompressedFile = 2 << 10
 
 // data sends a part of a file, whose buffer it takes over. Most images of a dump are tiny: they share a block with their
 // FILE and CLOSE.
 func (s *Sender) data(buf []byte) error {
-	if len(buf)-headSize >= worthPacking {
+	if len(buf)-headSize >= minCompressedFile {
 		return s.frame(&outFrame{kind: fData, buf: buf}, nil)
 	}
-	defer giveBack(buf)
+	defer putBuffer(buf)
 	if len(buf) == headSize {
 		return nil
 	}

@@ -159,7 +159,7 @@ func readFrame(r io.Reader, fromTarget bool) (*frame, error) {
 	case !f.codec.known() || f.codec == None && size != f.raw:
 		return nil, protocol("%s is packed in an unknown way (%d)", f.kind, f.codec)
 	}
-	f.body = roomFor(size)
+	f.body = getBuffer(size)
 	if _, err := io.ReadFull(r, f.body); err != nil {
 		return nil, lost(err)
 	}

@@ -15,8 +15,8 @@ import (
 const (
 	// MostKept bounds the pages that a target may have from an earlier visit: 16 GiB.
 	MostKept = 1 << 22
-	// tellFor bounds how long a target tells of them: the source's first round waits for it, and its host's for that to open.
-	tellFor = 5 * time.Second
+	// announceTimeout bounds how long a target tells of them: the source's first round waits for it, and its host's for that to open.
+	announceTimeout = 5 * time.Second
 )
 
 // have is a HAVE frame.
@@ -54,27 +54,27 @@ func decodeHave(b []byte) (h have, err error) {
 	return h, nil
 }
 
-// takeStock hears which pages the target has from an earlier visit, and notes them in the table.
-func (s *Sender) takeStock(rw io.ReadWriteCloser, table *pageTable) error {
+// receiveCache hears which pages the target has from an earlier visit, and notes them in the table.
+func (s *Sender) receiveCache(rw io.ReadWriteCloser, table *pageTable) error {
 	defer context.AfterFunc(s.ctx, func() { rw.Close() })()
-	late := time.AfterFunc(greeting, func() { rw.Close() })
+	late := time.AfterFunc(helloTimeout, func() { rw.Close() })
 	defer late.Stop()
 	for told, all := 0, 0; ; {
-		h, err := s.out.hearHave(rw)
+		h, err := s.out.readHave(rw)
 		if err != nil {
 			return err
 		}
-		late.Reset(greeting)
+		late.Reset(helloTimeout)
 		if told == 0 {
 			all = len(h.sums) + int(h.left)
-			table.stock.room = min(h.room, table.limit)
+			table.cached.room = min(h.room, table.limit)
 		}
 		told += len(h.sums)
 		if all > MostKept || told+int(h.left) > all {
 			return protocol("HAVE lists pages %d to %d of %d, and %d are left", told-len(h.sums), told, all, h.left)
 		}
 		for _, sum := range h.sums {
-			if err := table.keepsStock(sum); err != nil {
+			if err := table.addCached(sum); err != nil {
 				return errs.New(errs.Failed, "note the pages that the target has: %w", err)
 			}
 		}
@@ -85,8 +85,8 @@ func (s *Sender) takeStock(rw io.ReadWriteCloser, table *pageTable) error {
 	}
 }
 
-// hearHave reads a HAVE frame.
-func (o *outbox) hearHave(r io.Reader) (have, error) {
+// readHave reads a HAVE frame.
+func (o *outbox) readHave(r io.Reader) (have, error) {
 	f, err := readFrame(r, true)
 	switch {
 	case errors.Is(err, io.EOF):
@@ -101,14 +101,14 @@ func (o *outbox) hearHave(r io.Reader) (have, error) {
 	return decodeHave(f.body)
 }
 
-// sayStock tells the source which pages of an earlier visit stand in the store, by digests under its key: they are computed now, from what
+// announceCache tells the source which pages of an earlier visit stand in the store, by digests under its key: they are computed now, from what
 // stands there. Over a slow link it does not tell of all.
-func (r *Receiver) sayStock(w io.Writer) error {
+func (r *Receiver) announceCache(w io.Writer) error {
 	for began, told := time.Now(), 0; ; {
-		if time.Since(began) > tellFor {
-			r.forgetStock(told)
+		if time.Since(began) > announceTimeout {
+			r.truncateCache(told)
 		}
-		h := r.someStock(told)
+		h := r.nextHave(told)
 		if _, err := w.Write(plainFrame(fHave, h.encode())); err != nil {
 			return lost(err)
 		}
@@ -118,25 +118,25 @@ func (r *Receiver) sayStock(w io.Writer) error {
 	}
 }
 
-// forgetStock makes the stock so many pages: the source will use the slots above for something else. One that has done so before it was
+// truncateCache makes the stock so many pages: the source will use the slots above for something else. One that has done so before it was
 // told, as it must not, is told of all.
-func (r *Receiver) forgetStock(pages int) {
+func (r *Receiver) truncateCache(pages int) {
 	r.applying.Lock()
 	defer r.applying.Unlock()
-	if s := r.applier.store; s != nil && pages < s.stock && s.Used() == s.stock {
-		s.sums, s.is, s.stock = s.sums[:pages+1], s.is[:pages+1], pages
+	if s := r.applier.store; s != nil && pages < s.cached && s.Used() == s.cached {
+		s.sums, s.states, s.cached = s.sums[:pages+1], s.states[:pages+1], pages
 	}
 }
 
-// someStock is what a HAVE frame tells of the stock after so many pages of it. Nothing is written to the store meanwhile.
-func (r *Receiver) someStock(after int) have {
+// nextHave is what a HAVE frame tells of the stock after so many pages of it. Nothing is written to the store meanwhile.
+func (r *Receiver) nextHave(after int) have {
 	r.applying.Lock()
 	defer r.applying.Unlock()
 	s := r.applier.store
 	if s == nil || s.pages == nil { // closed meanwhile
 		return have{}
 	}
-	n := min(s.stock-after, haveMost)
+	n := min(s.cached-after, haveMost)
 	if n <= 0 { // less: a greeting that this one has taken the place of had made the source wait too long, and has forgotten them
 		return have{room: s.room.Memory}
 	}
@@ -151,5 +151,5 @@ func (r *Receiver) someStock(after int) have {
 		})
 	}
 	all.Wait()
-	return have{left: uint32(s.stock - after - n), room: s.room.Memory, sums: slices.Clone(sums)}
+	return have{left: uint32(s.cached - after - n), room: s.room.Memory, sums: slices.Clone(sums)}
 }

@@ -69,8 +69,8 @@ func FuzzHave(f *testing.F) {
 		}
 		table := s.line.Load().plan.table
 		s.Close() // nobody else uses it now, but its memory is gone
-		if table.stock.last > table.limit || table.stock.room > table.limit || table.next != table.stock.last+1 {
-			t.Fatalf("stock of %d, room for %d, limit %d, next %d", table.stock.last, table.stock.room, table.limit, table.next)
+		if table.cached.last > table.limit || table.cached.room > table.limit || table.next != table.cached.last+1 {
+			t.Fatalf("stock of %d, room for %d, limit %d, next %d", table.cached.last, table.cached.room, table.limit, table.next)
 		}
 	})
 }
@@ -91,15 +91,15 @@ func TestWhatWasForgottenIsNotToldOf(t *testing.T) {
 	if err := r.applier.hello(hello{Version: version, Key: newKey()}, false); err != nil {
 		t.Fatal(err)
 	}
-	r.forgetStock(4)
-	if h := r.someStock(9); h.left != 0 || len(h.sums) != 0 {
+	r.truncateCache(4)
+	if h := r.nextHave(9); h.left != 0 || len(h.sums) != 0 {
 		t.Errorf("told of %d pages after 9 of 4, and of %d that are left", len(h.sums), h.left)
 	}
 	if err := store.put(5, make([]Digest, 1), make([]byte, PageSize)); err != nil {
 		t.Fatal(err)
 	}
-	if r.forgetStock(2); store.Used() != 5 || store.stock != 4 {
-		t.Errorf("%d slots are used, and %d of them the stock", store.Used(), store.stock)
+	if r.truncateCache(2); store.Used() != 5 || store.cached != 4 {
+		t.Errorf("%d slots are used, and %d of them the stock", store.Used(), store.cached)
 	}
 }
 

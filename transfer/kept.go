@@ -57,23 +57,23 @@ func (r *Receiver) CloseAndKeep() (*Kept, error) {
 func (s *Store) Stock(ctx context.Context, kept *Kept) (pages int, err error) {
 	defer func() { err = errors.Join(err, kept.Close()) }()
 	most := min(kept.pages, int(s.slots), int(s.room.Memory))
-	for s.stock < most && ctx.Err() == nil {
-		b := s.buffer()[:min(MaxRun, most-s.stock)*PageSize]
-		from := kept.first + int64(s.stock)*PageSize
+	for s.cached < most && ctx.Err() == nil {
+		b := s.buffer()[:min(MaxRun, most-s.cached)*PageSize]
+		from := kept.first + int64(s.cached)*PageSize
 		if _, err := kept.file.ReadAt(b, from); err != nil {
-			return s.stock, errs.New(errs.Failed, "read the page cache: %w", err)
+			return s.cached, errs.New(errs.Failed, "read the page cache: %w", err)
 		}
-		if err := s.toMemory((s.stock+1)*PageSize, b); err != nil {
-			return s.stock, err
+		if err := s.toMemory((s.cached+1)*PageSize, b); err != nil {
+			return s.cached, err
 		}
 		// So they do not take their memory twice; where it cannot be given back now it is in the end.
 		_ = unix.Fallocate(int(kept.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, from, int64(len(b)))
-		s.stock += len(b) / PageSize
-		for len(s.sums) <= s.stock {
-			s.sums, s.is = append(s.sums, Digest{}), append(s.is, written)
+		s.cached += len(b) / PageSize
+		for len(s.sums) <= s.cached {
+			s.sums, s.states = append(s.sums, Digest{}), append(s.states, written)
 		}
 	}
-	return s.stock, nil
+	return s.cached, nil
 }
 
 // Keeping puts pages aside that a tree leaves behind, each content once. It is used by one goroutine.

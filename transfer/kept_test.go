@@ -324,7 +324,7 @@ func BenchmarkKept(b *testing.B) {
 			if r.applier.digest, err = newDigester(newKey()); err != nil {
 				b.Fatal(err)
 			}
-			if err := r.sayStock(io.Discard); err != nil {
+			if err := r.announceCache(io.Discard); err != nil {
 				b.Fatal(err)
 			}
 			b.StopTimer()

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// greeting bounds how long the target may take to answer HELLO.
-	greeting = 20 * time.Second
+	// helloTimeout bounds how long the target may take to answer HELLO.
+	helloTimeout = 20 * time.Second
 	// redialWait is the pause between attempts to reconnect, doubled up to redialMost.
 	redialWait = 100 * time.Millisecond
 	redialMost = 2 * time.Second
@@ -26,7 +26,7 @@ const (
 
 // greet says HELLO and notes the answer.
 func (o *outbox) greet(ctx context.Context, rw io.ReadWriteCloser, resume bool, lane int) (slots uint32, err error) {
-	ctx, cancel := context.WithTimeout(ctx, greeting)
+	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { rw.Close() })()
 	body, err := json.Marshal(hello{version, string(o.config.Migration), uint64(o.config.Epoch), resume, lane, o.key, o.config.Features})
@@ -37,18 +37,18 @@ func (o *outbox) greet(ctx context.Context, rw io.ReadWriteCloser, resume bool, 
 		return 0, lost(err)
 	}
 	asked := time.Now()
-	if err := o.hear(rw); err != nil {
+	if err := o.readState(rw); err != nil {
 		if ctx.Err() != nil {
 			return 0, errs.New(errs.Unavailable, "open the page stream: the target does not answer: %w", ctx.Err())
 		}
 		return 0, err
 	}
 	o.codec.answered(time.Since(asked))
-	return o.said().slots, nil
+	return o.targetState().slots, nil
 }
 
-// hear reads one frame of the target.
-func (o *outbox) hear(r io.Reader) error {
+// readState reads one frame of the target.
+func (o *outbox) readState(r io.Reader) error {
 	f, err := readFrame(r, true)
 	switch {
 	case errors.Is(err, io.EOF):
@@ -66,7 +66,7 @@ func (o *outbox) hear(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	return o.note(s)
+	return o.applyState(s)
 }
 
 // run has the lanes written to, of which rw is the first, until ctx is done or the stream cannot go on.
@@ -89,7 +89,7 @@ func (o *outbox) widen(ctx context.Context, all *sync.WaitGroup, end context.Can
 		var from, to int
 		if o.wait(ctx, nil, func() bool {
 			from, to = o.lanes, min(2*o.lanes, maxLanes)
-			if from == to || !o.codec.crowded(from) {
+			if from == to || !o.codec.windowLimited(from) {
 				return false
 			}
 			o.lanes = to
@@ -130,8 +130,8 @@ func (o *outbox) lane(ctx context.Context, n int, rw io.ReadWriteCloser) error {
 	}
 }
 
-// lastWords is how long the target may still be heard once nothing can be written to it: it may be saying why.
-const lastWords = 2 * time.Second
+// drainTimeout is how long the target may still be heard once nothing can be written to it: it may be saying why.
+const drainTimeout = 2 * time.Second
 
 // serve writes frames and hears the target until either fails.
 func (o *outbox) serve(ctx context.Context, lane int, rw io.ReadWriteCloser) error {
@@ -144,13 +144,13 @@ func (o *outbox) serve(ctx context.Context, lane int, rw io.ReadWriteCloser) err
 	var both sync.WaitGroup
 	both.Go(func() {
 		err := o.write(ctx, lane, rw)
-		late := time.AfterFunc(lastWords, func() { cancel(err) })
+		late := time.AfterFunc(drainTimeout, func() { cancel(err) })
 		<-ctx.Done()
 		late.Stop()
 	})
 	both.Go(func() {
 		for {
-			if err := o.hear(rw); err != nil {
+			if err := o.readState(rw); err != nil {
 				cancel(err)
 				return
 			}

@@ -33,12 +33,12 @@ func (l *linkRate) window(bytes int) float64 {
 func (l *linkRate) begin(at time.Time) { l.writing = at }
 
 func (l *linkRate) end(at time.Time) {
-	l.look(at)
+	l.addBusy(at)
 	l.writing = time.Time{}
 }
 
-// look counts the write under way up to now.
-func (l *linkRate) look(at time.Time) {
+// addBusy counts the write under way up to now.
+func (l *linkRate) addBusy(at time.Time) {
 	if !l.writing.IsZero() {
 		l.busy += at.Sub(l.writing)
 		l.writing = at
@@ -47,7 +47,7 @@ func (l *linkRate) look(at time.Time) {
 
 // acked notes that n bytes more have arrived, and whether more is under way, and says whether the rate has changed.
 func (l *linkRate) acked(n int, more bool, at time.Time) (changed bool) {
-	l.look(at)
+	l.addBusy(at)
 	if !l.from.IsZero() {
 		l.bytes += n
 	}
@@ -76,7 +76,7 @@ func (l *linkRate) sample(rate float64, full bool) {
 		l.full += (rate - l.full) / 2
 		l.rate = l.full
 	case l.rate == 0:
-		l.rate = max(rate, supposed)
+		l.rate = max(rate, assumedRate)
 	default:
 		l.rate = min(max(rate, l.rate*up), l.rate*most, max(beyond*rate, l.full))
 	}

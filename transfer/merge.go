@@ -59,7 +59,7 @@ func (m *merge) offer(f *frame) (changed <-chan struct{}, err error) {
 	_, there := m.frames[m.next]
 	switch {
 	case f.number < m.next || m.frames[f.number] != nil:
-		giveBack(f.body)
+		putBuffer(f.body)
 		return nil, nil
 	case f.number == m.next, m.bytes+f.wireSize() <= mergeAhead:
 	case there:

@@ -7,8 +7,8 @@ import (
 	"drover/internal/notify"
 )
 
-// nobody is the lane of a frame that waits to be written.
-const nobody = -1
+// noLane is the lane of a frame that waits to be written.
+const noLane = -1
 
 // unacked is a frame that the target has not acknowledged.
 type unacked struct {
@@ -72,8 +72,8 @@ func (o *outbox) await(ctx context.Context, over <-chan struct{}, enough func(st
 	return o.wait(ctx, over, func() bool { return enough(o.state) })
 }
 
-// said is the target's last word.
-func (o *outbox) said() state {
+// targetState is the target's last word.
+func (o *outbox) targetState() state {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.state
@@ -85,16 +85,16 @@ func (o *outbox) add(ctx context.Context, frame []byte) error {
 		if len(o.frames) > 0 && o.bytes+len(frame) > Window {
 			return false
 		}
-		o.frames = append(o.frames, unacked{number(frame, o.acked+uint64(len(o.frames))+1), nobody, true})
+		o.frames = append(o.frames, unacked{number(frame, o.acked+uint64(len(o.frames))+1), noLane, true})
 		o.bytes += len(frame)
-		o.queue(len(frame))
+		o.queueLocked(len(frame))
 		o.changed.Broadcast()
 		return true
 	})
 }
 
-// queue is called with o.mu held.
-func (o *outbox) queue(n int) {
+// queueLocked is called with o.mu held.
+func (o *outbox) queueLocked(n int) {
 	o.queued += n
 	o.codec.waiting(o.queued)
 }
@@ -102,7 +102,7 @@ func (o *outbox) queue(n int) {
 // take gives a lane the first frame that has none. If there is no such frame it waits, or returns nil.
 func (o *outbox) take(ctx context.Context, lane int, wait bool) (frame []byte, n uint64, err error) {
 	err = o.wait(ctx, nil, func() bool {
-		for o.first < len(o.frames) && o.frames[o.first].lane != nobody {
+		for o.first < len(o.frames) && o.frames[o.first].lane != noLane {
 			o.first++
 		}
 		if o.first == len(o.frames) {
@@ -112,7 +112,7 @@ func (o *outbox) take(ctx context.Context, lane int, wait bool) (frame []byte, n
 		f.lane, f.idle = lane, false
 		frame, n = f.sealed, o.acked+uint64(o.first)+1
 		o.given = max(o.given, n)
-		o.queue(-len(frame))
+		o.queueLocked(-len(frame))
 		return true
 	})
 	return frame, n, err
@@ -133,16 +133,16 @@ func (o *outbox) lost(lane int) {
 	defer o.mu.Unlock()
 	for i := range o.frames {
 		if f := &o.frames[i]; f.lane == lane {
-			f.lane, f.idle = nobody, true // the lane's writer has ended
-			o.queue(len(f.sealed))
+			f.lane, f.idle = noLane, true // the lane's writer has ended
+			o.queueLocked(len(f.sealed))
 		}
 	}
 	o.first = 0
 	o.changed.Broadcast()
 }
 
-// note takes the target's word. A lane may be slower with it than another one was.
-func (o *outbox) note(s state) error {
+// applyState takes the target's word. A lane may be slower with it than another one was.
+func (o *outbox) applyState(s state) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if s.applied < o.acked {
@@ -155,18 +155,18 @@ func (o *outbox) note(s state) error {
 	for i := range o.frames[:n] {
 		f := &o.frames[i]
 		acked += len(f.sealed)
-		if f.lane == nobody {
+		if f.lane == noLane {
 			waited += len(f.sealed)
 		}
 		if f.idle {
-			giveBack(f.sealed)
+			putBuffer(f.sealed)
 		}
 		*f = unacked{}
 	}
 	o.bytes -= acked
 	o.ackedBytes += uint64(acked)
 	o.frames, o.acked, o.first, o.state = o.frames[n:], s.applied, max(0, o.first-n), s
-	o.queue(-waited)
+	o.queueLocked(-waited)
 	o.codec.acked(acked, len(o.frames) > 0)
 	o.changed.Broadcast()
 	return nil

@@ -187,7 +187,7 @@ func (p *planner) enter(e entry, s Space, sums []Digest) error {
 	p.above = e.addr + uint64(e.pages)*PageSize
 	p.sum.run(s, e.addr, e.flags, e.pages, sums)
 	if p.maps == nil {
-		p.maps, p.last, p.named = roomFor(headSize + mapMax)[:headSize], 0, 0
+		p.maps, p.last, p.named = getBuffer(headSize + mapMax)[:headSize], 0, 0
 	}
 	p.maps = appendEntry(p.maps, e, &p.last)
 	if p.named += e.pages; len(p.maps)-headSize > mapMax-entryMax || p.named >= mapPages {

@@ -156,8 +156,8 @@ func (r *putReader) page() (p put, ok bool, err error) {
 	return p, true, nil
 }
 
-// together reads the next page and, if it is whole, those that follow it in its run: n pages, with all their pieces.
-func (r *putReader) together() (p put, n int, ok bool, err error) {
+// nextRun reads the next page and, if it is whole, those that follow it in its run: n pages, with all their pieces.
+func (r *putReader) nextRun() (p put, n int, ok bool, err error) {
 	if p, ok, err = r.page(); !ok || err != nil || r.patched {
 		return p, 1, ok, err
 	}

@@ -118,11 +118,11 @@ func (r *Receiver) Close() error {
 func (r *Receiver) finish(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.finishNow(Result{}, err)
+	r.finishLocked(Result{}, err)
 }
 
-// finishNow says how the stream has ended. Only the first call counts. Called with r.mu held.
-func (r *Receiver) finishNow(result Result, err error) {
+// finishLocked says how the stream has ended. Only the first call counts. Called with r.mu held.
+func (r *Receiver) finishLocked(result Result, err error) {
 	select {
 	case <-r.over:
 	default:
@@ -148,7 +148,7 @@ func (r *Receiver) serve(ctx context.Context, rw io.ReadWriteCloser) error {
 	defer context.AfterFunc(ctx, func() { rw.Close() })()
 	lane, told, err := r.welcome(rw)
 	if err != nil {
-		return tell(rw, err)
+		return sendFailure(rw, err)
 	}
 	defer r.leave(lane, rw)
 	var reading sync.WaitGroup
@@ -224,9 +224,9 @@ func (r *Receiver) inform(ctx context.Context, rw io.Writer, told state) error {
 		_, over, err := r.outcome()
 		switch {
 		case !over:
-			return tell(rw, context.Cause(ctx))
+			return sendFailure(rw, context.Cause(ctx))
 		case err != nil:
-			return tell(rw, err)
+			return sendFailure(rw, err)
 		case told.staged:
 			return nil
 		}
@@ -237,8 +237,8 @@ func (r *Receiver) inform(ctx context.Context, rw io.Writer, told state) error {
 	}
 }
 
-// start lets frames be put in order, unpacked and applied, once. Called with r.mu held.
-func (r *Receiver) start() {
+// startLocked lets frames be put in order, unpacked and applied, once. Called with r.mu held.
+func (r *Receiver) startLocked() {
 	if r.started {
 		return
 	}
@@ -288,7 +288,7 @@ func (r *Receiver) apply(f *received) error {
 	}
 	r.changed.Broadcast()
 	if now.staged { // at once with the state: a source that has been told hangs up, which must not look like a loss
-		r.finishNow(result, nil)
+		r.finishLocked(result, nil)
 	}
 	return nil
 }
@@ -305,9 +305,9 @@ func (f *received) prepare(u *unpacker, d *digester) {
 
 // release gives the frame's buffers back once it has been applied.
 func (f *received) release() {
-	giveBack(f.body)
+	putBuffer(f.body)
 	if f.codec != None {
-		giveBack(f.payload)
+		putBuffer(f.payload)
 	}
 	f.payload = nil
 }

@@ -133,7 +133,7 @@ func NewSender(ctx context.Context, rw io.ReadWriteCloser, config SenderConfig) 
 	}
 	line.plan.table.inPlace = s.Features()&InPlace != 0
 	s.release = sync.OnceValue(line.plan.table.close)
-	if err := s.takeStock(rw, line.plan.table); err != nil {
+	if err := s.receiveCache(rw, line.plan.table); err != nil {
 		rw.Close()
 		s.fail(err)
 		return nil, errors.Join(err, s.release())
@@ -162,7 +162,7 @@ func (s *Sender) start(line *pipeline, rw io.ReadWriteCloser) {
 }
 
 // Features returns those of SenderConfig.Features that the target has as well. One of an older release has none.
-func (s *Sender) Features() uint8 { return s.out.said().features & s.config.Features }
+func (s *Sender) Features() uint8 { return s.out.targetState().features & s.config.Features }
 
 // Offer hands over pages as they are now: what the target lacks is sent. It may be called between rounds only, before the
 // final pass; data is a number of pages, at most MaxRun, and is not used after the call.
@@ -273,7 +273,7 @@ func (s *Sender) Finish(ctx context.Context) (root [32]byte, err error) {
 	if err := s.await(ctx, func(st state) bool { return st.staged }); err != nil {
 		return root, err
 	}
-	if root = line.plan.root; s.out.said().root != root {
+	if root = line.plan.root; s.out.targetState().root != root {
 		return root, errs.New(errs.Failed, "finish the page stream: %w", ErrDigest)
 	}
 	return root, nil

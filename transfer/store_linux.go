@@ -14,17 +14,17 @@ import (
 // can map it (Files), and it is given back when nobody has it any more. What has no room in memory stands in a sealed file on a disk.
 // It is used by one goroutine; nothing read from it may be used after Close.
 type Store struct {
-	slots uint32
-	room  Room
-	swaps bool // the host has swap
-	file  *os.File
-	pages []byte        // slot n at n*PageSize, to edge; slot 0 stays empty
-	edge  uint32        // the highest slot that may ever stand in memory
-	spill *sealed.Pages // the slots above, from its page 0; nil if none may be on a disk
-	stock int           // slots from 1 on that were filled from an earlier visit
-	sums  []Digest      // by slot, up to the highest written
-	is    []slotIs      // likewise
-	buf   []byte        // of a run that does not stand in memory
+	slots  uint32
+	room   Room
+	swaps  bool // the host has swap
+	file   *os.File
+	pages  []byte        // slot n at n*PageSize, to edge; slot 0 stays empty
+	edge   uint32        // the highest slot that may ever stand in memory
+	spill  *sealed.Pages // the slots above, from its page 0; nil if none may be on a disk
+	cached int           // slots from 1 on that were filled from an earlier visit
+	sums   []Digest      // by slot, up to the highest written
+	states []slotState   // likewise
+	buf    []byte        // of a run that does not stand in memory
 }
 
 // Room is where a store's pages may stand. The zero value has all of them in memory.
@@ -44,12 +44,12 @@ const (
 	fewestSlots = 1 << 6
 )
 
-// slotIs says how far a slot is. What was mapped is never written again, whatever a sender asks for: the target's writers
+// slotState says how far a slot is. What was mapped is never written again, whatever a sender asks for: the target's writers
 // may have kept it (PageWriter.Entry).
-type slotIs uint8
+type slotState uint8
 
 const (
-	unwritten slotIs = iota
+	unwritten slotState = iota
 	written
 	mapped
 )
@@ -87,9 +87,9 @@ func (s *Store) put(first uint32, sums []Digest, pages []byte) error {
 		if err := s.ready(slot); err != nil {
 			return err
 		}
-		s.sums[slot], s.is[slot] = sum, written
+		s.sums[slot], s.states[slot] = sum, written
 	}
-	here := s.here(first, len(sums)) * PageSize
+	here := s.inMemory(first, len(sums)) * PageSize
 	if err := s.toMemory(int(first)*PageSize, pages[:here]); err != nil {
 		return err
 	}
@@ -106,8 +106,8 @@ func (s *Store) toDisk(first uint32, pages []byte) error {
 	return nil
 }
 
-// here is how many of n slots from first stand in memory; the others follow them.
-func (s *Store) here(first uint32, n int) int {
+// inMemory is how many of n slots from first stand in memory; the others follow them.
+func (s *Store) inMemory(first uint32, n int) int {
 	return min(n, int(s.edge)+1-min(int(first), int(s.edge)+1))
 }
 
@@ -181,9 +181,9 @@ func (s *Store) ready(slot uint32) error {
 	}
 	for int(slot) >= len(s.sums) {
 		s.sums = append(s.sums, Digest{})
-		s.is = append(s.is, unwritten)
+		s.states = append(s.states, unwritten)
 	}
-	if s.is[slot] == mapped {
+	if s.states[slot] == mapped {
 		return protocol("slot %d is written after it was mapped", slot)
 	}
 	return nil
@@ -211,13 +211,13 @@ func (s *Store) grow(slot uint32) error {
 
 // holds says whether a slot has been written; slot 0 always has.
 func (s *Store) holds(slot uint32) bool {
-	return slot == 0 || int(slot) < len(s.is) && s.is[slot] != unwritten
+	return slot == 0 || int(slot) < len(s.states) && s.states[slot] != unwritten
 }
 
 // keep makes sure that a slot, which has been written, stays as it is until Close.
 func (s *Store) keep(slot uint32) {
 	if slot != 0 {
-		s.is[slot] = mapped
+		s.states[slot] = mapped
 	}
 }
 
@@ -230,7 +230,7 @@ func (s *Store) digest(slot uint32) Digest {
 
 // run is the content of n slots from first, at most MaxRun, until the next call.
 func (s *Store) run(first uint32, n int) ([]byte, error) {
-	here := s.here(first, n)
+	here := s.inMemory(first, n)
 	if here == n {
 		return s.pages[int(first)*PageSize:][:n*PageSize], nil
 	}
@@ -257,7 +257,7 @@ func (s *Store) Close() error {
 	if s.file != nil {
 		err = errors.Join(err, s.file.Close())
 	}
-	s.file, s.pages, s.spill, s.sums, s.is, s.buf = nil, nil, nil, nil, nil, nil
+	s.file, s.pages, s.spill, s.sums, s.states, s.buf = nil, nil, nil, nil, nil, nil
 	if err != nil {
 		return errs.New(errs.Failed, "free a store: %w", err)
 	}

@@ -29,7 +29,7 @@ type pageTable struct {
 	free   []uint32 // emptied before this round; a slot here may be in use again, or have been
 	dying  []uint32 // emptied in this round; likewise
 	round  uint32   // under way, from 1
-	stock  stock
+	cached cachedSlots
 
 	inPlace bool // an address may overwrite a slot that it alone holds: see InPlace
 }
@@ -43,7 +43,7 @@ type slotRow struct {
 
 // newPageTable makes a table, to be closed.
 func newPageTable(limit uint32) (*pageTable, error) {
-	t := &pageTable{limit: limit, next: 1, round: 1, spaces: map[Space]map[uint64]*region{}, stock: stock{room: limit}}
+	t := &pageTable{limit: limit, next: 1, round: 1, spaces: map[Space]map[uint64]*region{}, cached: cachedSlots{room: limit}}
 	var rowsErr, sumsErr, listErr, indexErr error
 	t.rows, rowsErr = slab[slotRow](int(limit) + 1)
 	t.sums, sumsErr = slab[Digest](int(limit) + 1)
@@ -124,7 +124,7 @@ func (t *pageTable) hold(s Space, addr uint64, sum Digest) (h holding, err error
 	}
 	if *c != unknown {
 		h.base, h.had = *c-1, true
-		t.leave(h.base)
+		t.unref(h.base)
 	}
 	*c = h.slot + 1
 	return h, nil
@@ -155,8 +155,8 @@ func (t *pageTable) take() (uint32, error) {
 			return slot, nil
 		}
 	}
-	if t.next > t.stock.room {
-		if slot, ok := t.writeOver(); ok {
+	if t.next > t.cached.room {
+		if slot, ok := t.evictCached(); ok {
 			return slot, nil
 		}
 	}
@@ -175,8 +175,8 @@ func (t *pageTable) forget(slot uint32) {
 	}
 }
 
-// leave notes that one address less holds a slot.
-func (t *pageTable) leave(slot uint32) {
+// unref notes that one address less holds a slot.
+func (t *pageTable) unref(slot uint32) {
 	if slot == 0 {
 		return
 	}
@@ -196,7 +196,7 @@ func (t *pageTable) drop(s Space) {
 	for _, r := range t.spaces[s] {
 		for _, c := range r {
 			if c != unknown {
-				t.leave(c - 1)
+				t.unref(c - 1)
 			}
 		}
 	}
@@ -205,7 +205,7 @@ func (t *pageTable) drop(s Space) {
 
 // endRound lets the slots that were emptied in it be used again.
 func (t *pageTable) endRound() {
-	t.useUpStock()
+	t.releaseCached()
 	t.free = append(t.free, t.dying...)
 	t.dying = nil
 	t.round++

@@ -10,7 +10,7 @@ import (
 
 // welcome reads HELLO, answers it and gives the connection its lane, in place of the one that had it.
 func (r *Receiver) welcome(rw io.ReadWriteCloser) (lane int, told state, err error) {
-	late := time.AfterFunc(greeting, func() { rw.Close() })
+	late := time.AfterFunc(helloTimeout, func() { rw.Close() })
 	defer late.Stop()
 	f, err := readFrame(rw, false)
 	if err != nil {
@@ -37,14 +37,14 @@ func (r *Receiver) welcome(rw io.ReadWriteCloser) (lane int, told state, err err
 	}
 	told = r.state
 	if r.ctx.Err() == nil {
-		r.start()
+		r.startLocked()
 	}
 	r.mu.Unlock()
 	if before != nil {
 		before.Close() // the source has lost it, whatever this host knows of it
 	}
 	if err = writeState(rw, told); err == nil && !h.Resume {
-		err = r.sayStock(rw)
+		err = r.announceCache(rw)
 	}
 	return h.Lane, told, err
 }
@@ -78,8 +78,8 @@ func writeState(w io.Writer, s state) error {
 	return nil
 }
 
-// tell tells the source why the target gives up, if that is for good, and returns err.
-func tell(w io.Writer, err error) error {
+// sendFailure tells the source why the target gives up, if that is for good, and returns err.
+func sendFailure(w io.Writer, err error) error {
 	if errors.Is(err, ErrLost) {
 		return err
 	}

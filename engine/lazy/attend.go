@@ -5,19 +5,19 @@ import (
 	"math"
 )
 
-// watchful is how many pages are put in place one by one after a fault.
-const watchful = 64
+// singlePagesAfterFault is how many pages are put in place one by one after a fault.
+const singlePagesAfterFault = 64
 
-// attend fills a process that runs, and answers its faults between the chunks. A second goroutine for the faults would
+// fillRunning fills a process that runs, and answers its faults between the chunks. A second goroutine for the faults would
 // have to be woken and wait for the gate at each, which takes several times as long as to put the page in place.
-func (p *pass) attend(ctx context.Context, s *space) error {
+func (p *pass) fillRunning(ctx context.Context, s *space) error {
 	s.attended.Lock()
 	defer s.attended.Unlock()
 	buf := make([]byte, 64*msgSize)
 	hear := func() (heard bool) {
 		if uffd := s.descriptor(); uffd != nil {
 			_ = control(uffd, func(fd int) error { // if it is closed, the next chunk says so
-				heard = p.f.listenTo(s, fd, buf)
+				heard = p.f.handleEvents(s, fd, buf)
 				return nil
 			})
 		}
@@ -31,7 +31,7 @@ func (p *pass) attend(ctx context.Context, s *space) error {
 	}
 	for singly := 0; ; singly-- {
 		if hear() {
-			singly = watchful
+			singly = singlePagesAfterFault
 		}
 		start, end := uint64(0), uint64(math.MaxUint64)
 		if singly > 0 { // one fault is seldom alone: the next is not to wait for a whole chunk

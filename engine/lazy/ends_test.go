@@ -56,7 +56,7 @@ func TestTheLastWordIsSaidAgain(t *testing.T) {
 	}
 	b.filler.mu.Lock()
 	n := 0
-	for b.filler.sayWith(nil, packetHeld) == nil {
+	for b.filler.sendWithLocked(nil, packetHeld) == nil {
 		n++
 	}
 	b.filler.mu.Unlock()

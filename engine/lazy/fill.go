@@ -13,9 +13,9 @@ import (
 	"drover/internal/errs"
 )
 
-// fillers are the goroutines that put pages in place while the tree is held. More do not help: they share a process's
+// eagerWorkers are the goroutines that put pages in place while the tree is held. More do not help: they share a process's
 // page tables and the memory's bandwidth. When it runs there is one.
-const fillers = 2
+const eagerWorkers = 2
 
 // Stats are what a Fill has done.
 type Stats struct {
@@ -33,7 +33,7 @@ func (f *Filler) Fill(ctx context.Context, progress func(done, all uint64)) (Sta
 	p := &pass{f: f, progress: progress}
 	err := f.await(ctx, func() bool { return f.spaces != nil })
 	if err == nil {
-		err = f.lacksNone() // while CRIU rebuilds the processes
+		err = f.checkComplete() // while CRIU rebuilds the processes
 	}
 	if err == nil {
 		err = f.await(ctx, func() bool { return f.missing == 0 && f.rebuilt })
@@ -62,18 +62,18 @@ func (f *Filler) Fill(ctx context.Context, progress func(done, all uint64)) (Sta
 		err = f.finish(ctx)
 	}
 	if err != nil {
-		return Stats{}, errs.New(errs.Failed, "fill the restored memory: %w", f.reason(err))
+		return Stats{}, errs.New(errs.Failed, "fill the restored memory: %w", f.failWith(err))
 	}
 	stats := Stats{Bytes: p.all, Zeros: p.zeros.Load(), Took: time.Since(begin)}
 	for _, s := range f.list() {
 		<-s.left
-		stats.Faults += s.early // nobody adds to it any more
+		stats.Faults += s.faults // nobody adds to it any more
 	}
 	return stats, nil
 }
 
-// lacksNone makes sure that memory has every page.
-func (f *Filler) lacksNone() error {
+// checkComplete makes sure that memory has every page.
+func (f *Filler) checkComplete() error {
 	for _, s := range f.list() {
 		s.mu.Lock()
 		all := s.wants.all()
@@ -100,7 +100,7 @@ func (f *Filler) Stands() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	placed := f.placed.Load()
-	stands := f.due && placed == f.stood && !f.nothingWanted()
+	stands := f.due && placed == f.stood && !f.idleLocked()
 	f.stood = placed
 	return stands
 }
@@ -109,11 +109,11 @@ func (f *Filler) Stands() bool {
 func (f *Filler) idle() bool {
 	f.mu.Lock() // a child that comes is adopted before or after all have been looked at
 	defer f.mu.Unlock()
-	return f.nothingWanted()
+	return f.idleLocked()
 }
 
-// nothingWanted is idle for who holds mu.
-func (f *Filler) nothingWanted() bool {
+// idleLocked is idle for who holds mu.
+func (f *Filler) idleLocked() bool {
 	for _, s := range f.spaces {
 		if !s.idle() {
 			return false
@@ -125,10 +125,10 @@ func (f *Filler) nothingWanted() bool {
 // finish has the engine let go of the userfaultfds, and then closes them here. Until then who asks for a page that was never written
 // to is answered; afterwards it is the kernel's own zeros again.
 func (f *Filler) finish(ctx context.Context) error {
-	if err := f.insist(ctx, func() error {
-		err := f.handRest()
+	if err := f.retrySend(ctx, func() error {
+		err := f.shareUffdsLocked()
 		if err == nil {
-			err = f.say(packetFilled)
+			err = f.sendLocked(packetFilled)
 		}
 		return err
 	}); err != nil {
@@ -195,7 +195,7 @@ func (p *pass) run(ctx context.Context) error {
 		defer close(done)
 		return p.each(ctx, all)
 	})
-	for range fillers - 1 {
+	for range eagerWorkers - 1 {
 		g.Go(func() error {
 			if p.f.config.Eager {
 				return p.each(ctx, all)
@@ -214,7 +214,7 @@ func (p *pass) each(ctx context.Context, all []*space) error {
 		if p.f.config.Eager {
 			err = p.within(ctx, s, 0, math.MaxUint64)
 		} else {
-			err = p.attend(ctx, s)
+			err = p.fillRunning(ctx, s)
 		}
 		if err != nil {
 			return err
@@ -276,7 +276,7 @@ func (p *pass) chunk(ctx context.Context, s *space, start, end uint64, busy func
 	}
 	p.f.mu.Lock()
 	if err = p.f.err; err == nil {
-		_ = p.f.handRest() // else before the end
+		_ = p.f.shareUffdsLocked() // else before the end
 	}
 	p.f.mu.Unlock()
 	if err != nil {

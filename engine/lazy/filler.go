@@ -87,7 +87,7 @@ func (f *Filler) Close() {
 	f.fail(errors.New("filling was cancelled"))
 	f.listener.Close()
 	f.mu.Lock()
-	f.hangUp()
+	f.hangUpLocked()
 	f.mu.Unlock()
 	f.serving.Wait()
 	removeIn(f.dir, Socket)
@@ -118,7 +118,7 @@ func (f *Filler) fail(err error) {
 	f.changed.Broadcast()
 	f.mu.Unlock()
 	for vouched && f.config.Kill() != nil {
-		<-time.After(killAgain) // whoever asks for a page waits: nothing else may be done
+		<-time.After(killRetryDelay) // whoever asks for a page waits: nothing else may be done
 	}
 	f.mu.Lock()
 	all := f.spaces // also those that were forked meanwhile
@@ -128,22 +128,22 @@ func (f *Filler) fail(err error) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.hangUp()
+	f.hangUpLocked()
 }
 
-// killAgain is the pause after a tree could not be killed.
-const killAgain = 100 * time.Millisecond
+// killRetryDelay is the pause after a tree could not be killed.
+const killRetryDelay = 100 * time.Millisecond
 
-// reason is fail that says which the first reason was.
-func (f *Filler) reason(err error) error {
+// failWith is fail that says which the first reason was.
+func (f *Filler) failWith(err error) error {
 	f.fail(err)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.err
 }
 
-// hangUp ends the conversation. The caller holds mu.
-func (f *Filler) hangUp() {
+// hangUpLocked ends the conversation. The caller holds mu.
+func (f *Filler) hangUpLocked() {
 	for _, c := range []*net.UnixConn{f.engine, f.criu} {
 		if c != nil {
 			c.Close()
@@ -156,12 +156,12 @@ const arriveTime = 2 * time.Minute
 
 // await waits until something is so, which is asked with mu held: that the engine has come, or that the restore is held and the
 // userfaultfd of every process has come.
-func (f *Filler) await(ctx context.Context, so func() bool) error {
+func (f *Filler) await(ctx context.Context, ready func() bool) error {
 	var late <-chan time.Time
 	for {
 		f.mu.Lock()
 		changed, err := f.changed.Next(), f.err
-		waits := !so()
+		waits := !ready()
 		if f.filled {
 			err = errs.New(errs.Conflict, "it has been filled")
 		}

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// mostAhead is by how many bytes the filling may run ahead of the giving back. workload.LeanMargin allows for it.
-const mostAhead = 32 << 20
+// maxAhead is by how many bytes the filling may run ahead of the giving back. workload.LeanMargin allows for it.
+const maxAhead = 32 << 20
 
 // giving is how far a pass has given back.
 type giving struct {
@@ -27,7 +27,7 @@ func (p *pass) spare(m Sparing) {
 
 // keepUp has the filler give back itself if its helper has fallen behind: the host may have no room for both copies.
 func (p *pass) keepUp() {
-	if m, ok := p.f.memory.(Sparing); ok && !p.f.config.Eager && p.f.placed.Load() > p.given.upTo.Load()+mostAhead {
+	if m, ok := p.f.memory.(Sparing); ok && !p.f.config.Eager && p.f.placed.Load() > p.given.upTo.Load()+maxAhead {
 		p.spare(m)
 	}
 }

@@ -29,15 +29,15 @@ func (f *Filler) accept() {
 			continue
 		}
 		f.listener.Close() // there is one restore
-		if err := f.converse(c); err != nil {
+		if err := f.serveEngine(c); err != nil {
 			f.fail(err)
 		}
 		return
 	}
 }
 
-// converse reads what the engine says: CRIU's connection, then nothing until it goes.
-func (f *Filler) converse(c *net.UnixConn) error {
+// serveEngine reads what the engine says: CRIU's connection, then nothing until it goes.
+func (f *Filler) serveEngine(c *net.UnixConn) error {
 	memory, err := f.config.Memory()
 	var spaces []*space
 	if err == nil {
@@ -55,7 +55,7 @@ func (f *Filler) converse(c *net.UnixConn) error {
 	for {
 		what, file, err := receiveFile(c)
 		if err != nil {
-			return f.deserted()
+			return f.onEngineGone()
 		}
 		if (what == packetRebuilt || what == packetRuns) && file == nil {
 			f.mu.Lock()
@@ -64,7 +64,7 @@ func (f *Filler) converse(c *net.UnixConn) error {
 			f.mu.Unlock()
 			continue
 		}
-		if what != packetCRIU || file == nil || !f.take(file) {
+		if what != packetCRIU || file == nil || !f.acceptCRIU(file) {
 			if file != nil {
 				file.Close()
 			}
@@ -73,8 +73,8 @@ func (f *Filler) converse(c *net.UnixConn) error {
 	}
 }
 
-// deserted notes that the engine has hung up. A tree that was vouched for is filled nevertheless: it may run.
-func (f *Filler) deserted() error {
+// onEngineGone notes that the engine has hung up. A tree that was vouched for is filled nevertheless: it may run.
+func (f *Filler) onEngineGone() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.vouched {
@@ -91,24 +91,24 @@ func (f *Filler) vouch(ctx context.Context) error {
 	f.mu.Lock()
 	f.vouched, f.unheld = true, slices.Clone(f.spaces) // a child that is forked from here on is handed over as it comes
 	f.mu.Unlock()
-	return f.insist(ctx, func() error {
+	return f.retrySend(ctx, func() error {
 		if f.engine == nil {
 			return errors.New("the engine abandoned the restore")
 		}
-		err := f.handRest()
+		err := f.shareUffdsLocked()
 		if err == nil {
-			err = f.say(packetVouched)
+			err = f.sendLocked(packetVouched)
 		}
 		return err
 	})
 }
 
-// handRest gives the engine copies of the userfaultfds that it does not have. The caller holds mu.
-func (f *Filler) handRest() error {
+// shareUffdsLocked gives the engine copies of the userfaultfds that it does not have. The caller holds mu.
+func (f *Filler) shareUffdsLocked() error {
 	for len(f.unheld) > 0 && f.engine != nil {
 		uffd := f.unheld[0].descriptor()
 		if uffd != nil { // else the process has ended
-			if err := control(uffd, func(fd int) error { return f.sayWith([]int{fd}, packetHeld) }); err != nil {
+			if err := control(uffd, func(fd int) error { return f.sendWithLocked([]int{fd}, packetHeld) }); err != nil {
 				return err
 			}
 		}
@@ -117,33 +117,33 @@ func (f *Filler) handRest() error {
 	return nil
 }
 
-// insist calls say, which holds mu meanwhile, until the engine has taken what it says. An engine that is gone needs not be told.
-func (f *Filler) insist(ctx context.Context, say func() error) error {
+// retrySend calls say, which holds mu meanwhile, until the engine has taken what it says. An engine that is gone needs not be told.
+func (f *Filler) retrySend(ctx context.Context, send func() error) error {
 	for {
 		f.mu.Lock()
 		err := f.err
 		if err == nil {
-			err = say()
+			err = send()
 		}
 		f.mu.Unlock()
 		if !errors.Is(err, unix.EAGAIN) {
 			return err
 		}
 		select {
-		case <-time.After(sayAgain):
+		case <-time.After(sendRetryDelay):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// sayAgain is the pause after an engine did not read, as when it was stopped.
-const sayAgain = 2 * time.Millisecond
+// sendRetryDelay is the pause after an engine did not read, as when it was stopped.
+const sendRetryDelay = 2 * time.Millisecond
 
-// say sends the engine a packet, if it is there; unix.EAGAIN says that it is not reading. The caller holds mu.
-func (f *Filler) say(packet ...byte) error { return f.sayWith(nil, packet...) }
+// sendLocked sends the engine a packet, if it is there; unix.EAGAIN says that it is not reading. The caller holds mu.
+func (f *Filler) sendLocked(packet ...byte) error { return f.sendWithLocked(nil, packet...) }
 
-func (f *Filler) sayWith(fds []int, packet ...byte) error {
+func (f *Filler) sendWithLocked(fds []int, packet ...byte) error {
 	if f.engine == nil {
 		return nil
 	}
@@ -153,8 +153,8 @@ func (f *Filler) sayWith(fds []int, packet ...byte) error {
 	return nil // or it has gone, which converse hears too
 }
 
-// take begins to listen to CRIU, once.
-func (f *Filler) take(file *os.File) bool {
+// acceptCRIU begins to listen to CRIU, once.
+func (f *Filler) acceptCRIU(file *os.File) bool {
 	conn, err := net.FileConn(file) // which has a descriptor of its own
 	if err != nil {
 		return false

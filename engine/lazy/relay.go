@@ -76,15 +76,15 @@ func NewRelay(images *os.File, kill func() error) (*Relay, error) {
 		filler.Close()
 		return nil, fmt.Errorf("listen for CRIU: %w", err)
 	}
-	go r.introduce(r.listener)
-	go r.attend()
+	go r.forwardCRIU(r.listener)
+	go r.watchFiller()
 	return r, nil
 }
 
-// introduce passes the connection of CRIU on to the Filler.
-func (r *Relay) introduce(l *net.UnixListener) {
+// forwardCRIU passes the connection of CRIU on to the Filler.
+func (r *Relay) forwardCRIU(l *net.UnixListener) {
 	defer close(r.done)
-	c := r.meet(l)
+	c := r.awaitCRIU(l)
 	if c == nil {
 		return
 	}
@@ -93,8 +93,8 @@ func (r *Relay) introduce(l *net.UnixListener) {
 	}
 }
 
-// meet waits for CRIU; nil if all is over.
-func (r *Relay) meet(l *net.UnixListener) *net.UnixConn {
+// awaitCRIU waits for CRIU; nil if all is over.
+func (r *Relay) awaitCRIU(l *net.UnixListener) *net.UnixConn {
 	defer removeIn(r.images, criuSocket)
 	defer l.Close()
 	for {
@@ -109,8 +109,8 @@ func (r *Relay) meet(l *net.UnixListener) *net.UnixConn {
 	}
 }
 
-// attend hears the Filler to its end.
-func (r *Relay) attend() {
+// watchFiller hears the Filler to its end.
+func (r *Relay) watchFiller() {
 	defer close(r.over)
 	for {
 		packet, files, err := receivePacket(r.filler)
@@ -119,13 +119,13 @@ func (r *Relay) attend() {
 		switch {
 		case err != nil || len(packet) == 0:
 			r.mu.Unlock()
-			r.desert()
+			r.onFillerGone()
 			return
 		case packet[0] == packetVouched:
 			r.vouched = true
 		case packet[0] == packetFilled:
 			r.filled = true
-			r.letGo()
+			r.closeUffdsLocked()
 			r.mu.Unlock()
 			r.filler.Close()
 			return
@@ -134,27 +134,27 @@ func (r *Relay) attend() {
 	}
 }
 
-// letGo closes the userfaultfds. The caller holds mu.
-func (r *Relay) letGo() {
+// closeUffdsLocked closes the userfaultfds. The caller holds mu.
+func (r *Relay) closeUffdsLocked() {
 	for _, f := range r.held {
 		f.Close()
 	}
 	r.held = nil
 }
 
-// desert does what the loss of the Filler demands: a tree that may run is killed while whoever asks for a page still waits for it.
+// onFillerGone does what the loss of the Filler demands: a tree that may run is killed while whoever asks for a page still waits for it.
 // Before the release CRIU's connection is read in its place: else processes would wait for ever for userfaultfds that are still on
 // the way, and the restore would not come to its hold.
-func (r *Relay) desert() {
+func (r *Relay) onFillerGone() {
 	r.mu.Lock()
 	r.lost = errors.New("the filler exited before the tree's memory was filled")
 	released, criu := r.released, r.criu
 	r.mu.Unlock()
 	for released && r.kill() != nil {
-		<-time.After(killAgain) // nothing else may be done
+		<-time.After(killRetryDelay) // nothing else may be done
 	}
 	r.mu.Lock()
-	r.letGo()
+	r.closeUffdsLocked()
 	r.mu.Unlock()
 	r.filler.Close()
 	if !released && criu != nil {

@@ -18,12 +18,12 @@ func (f *Filler) serve(s *space, uffd *os.File) {
 	for err == nil {
 		s.attended.Lock()
 		s.attended.Unlock() //nolint:staticcheck // it only waits
-		err = raw.Read(func(fd uintptr) bool { return f.listenTo(s, int(fd), buf) })
+		err = raw.Read(func(fd uintptr) bool { return f.handleEvents(s, int(fd), buf) })
 	}
 }
 
-// listenTo reads what a process says, if anything, and acts on it before anybody else does something to its memory.
-func (f *Filler) listenTo(s *space, fd int, buf []byte) (heard bool) {
+// handleEvents reads what a process says, if anything, and acts on it before anybody else does something to its memory.
+func (f *Filler) handleEvents(s *space, fd int, buf []byte) (heard bool) {
 	s.gate.Lock()
 	defer s.gate.Unlock()
 	n, err := unix.Read(fd, buf)
@@ -84,7 +84,7 @@ func (f *Filler) react(s *space, fd int, msg []byte) error {
 func (f *Filler) answer(s *space, fd int, addr uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.early++
+	s.faults++
 	w, ours := s.wants.page(addr)
 	var err error
 	if ours {
@@ -130,7 +130,7 @@ func (f *Filler) adopt(parent *space, uffd *os.File) error {
 	f.serving.Go(func() { f.serve(child, uffd) })
 	if f.vouched {
 		f.unheld = append(f.unheld, child)
-		_ = f.handRest() // else with the next chunk
+		_ = f.shareUffdsLocked() // else with the next chunk
 	}
 	return nil
 }

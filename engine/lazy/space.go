@@ -29,11 +29,11 @@ type space struct {
 	// attended is held while the goroutine that fills the space reads what the process says, too.
 	attended sync.Mutex
 
-	mu    sync.Mutex // guards what follows
-	wants wants
-	uffd  *os.File      // nil until it has come, and when all is in place
-	left  chan struct{} // closed when nobody reads the userfaultfd any more, and it is closed
-	early uint64        // pages that were asked for
+	mu     sync.Mutex // guards what follows
+	wants  wants
+	uffd   *os.File      // nil until it has come, and when all is in place
+	left   chan struct{} // closed when nobody reads the userfaultfd any more, and it is closed
+	faults uint64        // pages that were asked for
 }
 
 func newSpace(pid uint64, w wants) *space {
@@ -106,7 +106,7 @@ func (s *space) tryPut(m Memory, addr, end uint64) (done, zeros uint64, err erro
 	at := one.addr
 	err = control(uffd, func(fd int) error {
 		return each(m, s.pid, one.from, one.from+one.end-one.addr, func(r Run) error {
-			n, err := s.insist(fd, r, at)
+			n, err := s.putRun(fd, r, at)
 			at += n
 			if r.Zero > 0 {
 				zeros += n
@@ -133,8 +133,8 @@ func (s *space) tryPut(m Memory, addr, end uint64) (done, zeros uint64, err erro
 	return at - one.addr, zeros, err
 }
 
-// insist puts a run in place at addr, and says how far it came.
-func (s *space) insist(fd int, r Run, addr uint64) (done uint64, err error) {
+// putRun puts a run in place at addr, and says how far it came.
+func (s *space) putRun(fd int, r Run, addr uint64) (done uint64, err error) {
 	all := r.pages() * pageSize
 	again := false
 	most := all // halves where a chunk reaches over the end of a mapping, which the kernel does not take

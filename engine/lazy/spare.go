@@ -31,8 +31,8 @@ func (u uses) add(e Extent) {
 	}
 }
 
-// over takes one use of n pages from first and calls f for each run of those that have no other.
-func (u uses) over(first, n uint64, f func(first, n uint64)) {
+// release takes one use of n pages from first and calls f for each run of those that have no other.
+func (u uses) release(first, n uint64, f func(first, n uint64)) {
 	run := uint64(0)
 	for i := first; i < first+n; i++ {
 		if u[i]--; u[i] == 0 {
@@ -55,7 +55,7 @@ func (m *FileMemory) Done(pid, from, to uint64) {
 	defer m.mu.Unlock()
 	for e := range m.index.within(pid, from, to) {
 		e, _ = e.at(m.uses.bytes())
-		m.uses.over(e.Offset/pageSize, e.Pages, func(first, n uint64) {
+		m.uses.release(e.Offset/pageSize, e.Pages, func(first, n uint64) {
 			if last := len(m.spare) - 1; last >= 0 && m.spare[last].end() == first {
 				m.spare[last].n += n
 				return

@@ -12,7 +12,7 @@ import (
 
 func TestARangeIsSplitWhereItIsKnown(t *testing.T) {
 	c := &Changes{same: map[image.Space][]span{}}
-	c.add(ofPid(7), rising([]span{{0x2000, 0x4000}, {0x4000, 0x5000}, {0x8000, 0x8000}, {0x9000, 0xa000}}), 7)
+	c.add(ofPid(7), mergeSpans([]span{{0x2000, 0x4000}, {0x4000, 0x5000}, {0x8000, 0x8000}, {0x9000, 0xa000}}), 7)
 	if st := c.Stats(); st.Scanned != 3+1+3 || st.Emitted != 3 {
 		t.Errorf("%+v", st)
 	}
@@ -67,7 +67,7 @@ func split(t *testing.T, c *Changes, pid, start, end uint64) string {
 
 func TestPagesThatAreOwedOrWereHandedOverOnceAreNotKnown(t *testing.T) {
 	w := &watch{owed: map[uint64]bool{0x3000: true, 0x6000: true}, recent: []span{{0x8000, 0xa000}}}
-	got := less([]span{{0x2000, 0x5000}, {0x6000, 0x7000}, {0x9000, 0xb000}}, rising(w.unsure()))
+	got := subtract([]span{{0x2000, 0x5000}, {0x6000, 0x7000}, {0x9000, 0xb000}}, mergeSpans(w.unsure()))
 	if want := []span{{0x2000, 0x3000}, {0x4000, 0x5000}, {0xa000, 0xb000}}; !slices.Equal(got, want) {
 		t.Errorf("%x, want %x", got, want)
 	}
@@ -117,7 +117,7 @@ func TestWhatRangesHaveBeyondOthers(t *testing.T) {
 		{[]span{{4, 5}, {7, 9}}, []span{{1, 2}, {5, 7}, {9, 12}}, []span{{4, 5}, {7, 9}}},
 		{[]span{{1, 9}}, []span{{0, 2}, {2, 3}, {8, 9}}, []span{{3, 8}}},
 	} {
-		if got := less(c.ranges, c.others); !slices.Equal(got, c.want) {
+		if got := subtract(c.ranges, c.others); !slices.Equal(got, c.want) {
 			t.Errorf("%v less %v is %v, want %v", c.ranges, c.others, got, c.want)
 		}
 	}
@@ -125,7 +125,7 @@ func TestWhatRangesHaveBeyondOthers(t *testing.T) {
 
 func TestWhatAScanReportsTwiceCountsOnce(t *testing.T) {
 	c := &Changes{same: map[image.Space][]span{}}
-	c.add(ofPid(1), rising([]span{{0x3000, 0x6000}, {0x1000, 0x3000}, {0x2000, 0x4000}, {0x8000, 0x9000}, {0x8000, 0x8000}, {0x4000, 0x5000}}), 0)
+	c.add(ofPid(1), mergeSpans([]span{{0x3000, 0x6000}, {0x1000, 0x3000}, {0x2000, 0x4000}, {0x8000, 0x9000}, {0x8000, 0x8000}, {0x4000, 0x5000}}), 0)
 	var got []span
 	at := uint64(0)
 	if err := c.Split(ofPid(1), 0, 0xa000, func(start, end uint64, same bool) error {

@@ -51,7 +51,7 @@ func (c *Changes) handOver(ctx context.Context, w *watch, r *reader) error {
 		if err != nil {
 			return err
 		}
-		changed := less(there, same)
+		changed := subtract(there, same)
 		if n := count(changed); n > c.most.Pages {
 			c.most = Mapping{w.process.pid, m.name, n}
 		}
@@ -65,7 +65,7 @@ func (c *Changes) handOver(ctx context.Context, w *watch, r *reader) error {
 	if err := r.flush(); err != nil {
 		return err
 	}
-	c.same[w.space] = rising(append(less(rising(read), rising(lost)), same...))
+	c.same[w.space] = mergeSpans(append(subtract(mergeSpans(read), mergeSpans(lost)), same...))
 	return nil
 }
 
@@ -77,7 +77,7 @@ func (w *watch) pagesOf(m mapping, present *[]span) (there []span, err error) {
 			there = append(there, span{at.start, at.end})
 			return nil
 		})
-		return rising(there), err
+		return mergeSpans(there), err
 	}
 	for _, s := range *present {
 		if s.start >= m.end {

@@ -12,15 +12,15 @@ import (
 	"drover/engine/image"
 )
 
-// clean returns the ranges, by rising address, of which it is certain that what look has handed over last is what they hold. The process
+// unchanged returns the ranges, by rising address, of which it is certain that what look has handed over last is what they hold. The process
 // stands still. Only mappings count that nothing but the program writes to. One scan looks at all of them; it does not ask whose a page
 // is, for which the kernel would have to look at each one's descriptor, and that takes more than twice as long as the rest.
-func (w *watch) clean() (known []span, err error) {
+func (w *watch) unchanged() (known []span, err error) {
 	w.present = nil
 	maps, err := w.process.maps()
 	end := uint64(0) // vsyscall, behind it, is where no address of a program may be
 	for _, m := range maps {
-		if !m.kernels() {
+		if !m.kernelOwned() {
 			end = m.end
 		}
 	}
@@ -40,8 +40,8 @@ func (w *watch) clean() (known []span, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("scan for what was not written: %w", err)
 	}
-	still, w.present = rising(still), rising(present)
-	return less(still, rising(append(w.unsure(), w.others(maps, still)...))), nil
+	still, w.present = mergeSpans(still), mergeSpans(present)
+	return subtract(still, mergeSpans(append(w.unsure(), w.untracked(maps, still)...))), nil
 }
 
 // unsure are the pages that look could not hand over, and those that it has handed over only once.
@@ -53,10 +53,10 @@ func (w *watch) unsure() []span {
 	return all
 }
 
-// others is all but the anonymous mappings that this descriptor watches. What another watches cannot be told but by registering: what is
+// untracked is all but the anonymous mappings that this descriptor watches. What another watches cannot be told but by registering: what is
 // registered already stays as it is, and what is another's is refused. Only mappings that are watched by one of the two are asked about,
 // neighbours at once.
-func (w *watch) others(maps []mapping, still []span) (not []span) {
+func (w *watch) untracked(maps []mapping, still []span) (not []span) {
 	at := uint64(0)
 	for i := 0; i < len(maps); i++ {
 		first := i

@@ -15,8 +15,8 @@ import (
 	"drover/engine/track/inject"
 )
 
-// mostLooks is how often a round looks for processes that came while it began to watch others.
-const mostLooks = 5
+// maxListings is how often a round looks for processes that came while it began to watch others.
+const maxListings = 5
 
 // follow begins to watch the processes that came since the last round, lets go of those that ended, and returns those that are there.
 func (w *wpTracker) follow(ctx context.Context, st *RoundStats) (pids []int, err error) {
@@ -25,7 +25,7 @@ func (w *wpTracker) follow(ctx context.Context, st *RoundStats) (pids []int, err
 			delete(w.refused, pid)
 		}
 	}
-	for range mostLooks {
+	for range maxListings {
 		pids = proc.OfTree(w.tree)
 		came := false
 		for _, pid := range pids {
@@ -38,7 +38,7 @@ func (w *wpTracker) follow(ctx context.Context, st *RoundStats) (pids []int, err
 			err := w.attach(ctx, pid, st)
 			came = came || err == nil
 			if err != nil && ctx.Err() == nil && !gone(err) {
-				w.refuse(pid, err)
+				w.fallBackToHash(pid, err)
 			}
 		}
 		if !came {
@@ -61,7 +61,7 @@ func (w *wpTracker) follow(ctx context.Context, st *RoundStats) (pids []int, err
 // attach begins to watch a process. One that has no memory of its own, because it has ended or not yet begun its program
 // (vfork), counts as gone.
 func (w *wpTracker) attach(ctx context.Context, pid int, st *RoundStats) (err error) {
-	if borrows(pid) {
+	if lacksOwnMemory(pid) {
 		return unix.ESRCH
 	}
 	if w.injector == nil {
@@ -71,7 +71,7 @@ func (w *wpTracker) attach(ctx context.Context, pid int, st *RoundStats) (err er
 	}
 	defer func() {
 		if errors.Is(err, inject.ErrEnded) {
-			w.dismiss()
+			w.closeInjector()
 		}
 	}()
 	one, err := attach(ctx, w.injector, pid, func(pid int) bool { return slices.Contains(proc.OfTree(w.tree), pid) })
@@ -91,8 +91,8 @@ func (w *wpTracker) attach(ctx context.Context, pid int, st *RoundStats) (err er
 	return nil
 }
 
-// borrows says whether a process runs in its parent's memory, or has none.
-func borrows(pid int) bool {
+// lacksOwnMemory says whether a process runs in its parent's memory, or has none.
+func lacksOwnMemory(pid int) bool {
 	parent := 0
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

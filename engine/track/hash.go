@@ -88,7 +88,7 @@ func hashProcess(ctx context.Context, pid int, pass *pass, shared Shared) error 
 	pass.stats.Mappings += uint64(len(maps))
 	pass.begin(image.Space{Kind: image.Process, ID: uint64(proc.InnerPid(pid))})
 	for _, m := range maps {
-		if !m.private() || m.kernels() {
+		if !m.private() || m.kernelOwned() {
 			continue
 		}
 		err := p.populated(m, func(start, end uint64) error {

@@ -103,13 +103,13 @@ func (m mapping) file() bool {
 }
 
 // anonymous says whether nothing but the program itself has ever put anything into the mapping.
-func (m mapping) anonymous() bool { return m.private() && m.inode == 0 && !m.kernels() }
+func (m mapping) anonymous() bool { return m.private() && m.inode == 0 && !m.kernelOwned() }
 
-// kernels says whether the mapping is vdso, vvar or vsyscall: some pages at most, left to the final dump.
-func (m mapping) kernels() bool { return strings.HasPrefix(m.name, "[v") }
+// kernelOwned says whether the mapping is vdso, vvar or vsyscall: some pages at most, left to the final dump.
+func (m mapping) kernelOwned() bool { return strings.HasPrefix(m.name, "[v") }
 
 // dumped says whether a dump has pages of the mapping: all but the kernel's own and shared files.
-func (m mapping) dumped() bool { return !m.kernels() && (m.private() || !m.file()) }
+func (m mapping) dumped() bool { return !m.kernelOwned() && (m.private() || !m.file()) }
 
 // read fills b from addr and returns which pages could be read: one that cannot was unmapped meanwhile.
 func (p *process) read(addr uint64, b []byte) func(page int) bool {

@@ -10,9 +10,9 @@ import (
 // span is a range of addresses, of whole pages.
 type span struct{ start, end uint64 }
 
-// rising puts ranges into order and makes those one that meet. A scan may report a range twice, because the kernel can say that it
+// mergeSpans puts ranges into order and makes those one that meet. A scan may report a range twice, because the kernel can say that it
 // came less far than it did (walk_end of PAGEMAP_SCAN stays where its buffer was full once).
-func rising(ranges []span) []span {
+func mergeSpans(ranges []span) []span {
 	slices.SortFunc(ranges, func(a, b span) int { return cmp.Compare(a.start, b.start) })
 	joined := make([]span, 0, len(ranges))
 	for _, s := range ranges {
@@ -27,8 +27,8 @@ func rising(ranges []span) []span {
 	return joined
 }
 
-// less is what ranges have beyond others; both rise.
-func less(ranges, others []span) (rest []span) {
+// subtract is what ranges have beyond others; both rise.
+func subtract(ranges, others []span) (rest []span) {
 	for _, s := range ranges {
 		for len(others) > 0 && others[0].end <= s.start {
 			others = others[1:]

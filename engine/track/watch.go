@@ -95,10 +95,10 @@ func (w *watch) close() {
 	}
 }
 
-// look hands to r what may have changed since the last look, and has the kernel note what changes from now on. A page is
+// emitChanges hands to r what may have changed since the last look, and has the kernel note what changes from now on. A page is
 // protected first and read then, so that a write in between is found next time. No page is handed over twice: one that was handed over
 // last time and has been written to since counts as written to.
-func (w *watch) look(ctx context.Context, maps []mapping, r *reader, st *RoundStats) error {
+func (w *watch) emitChanges(ctx context.Context, maps []mapping, r *reader, st *RoundStats) error {
 	if len(maps) == 0 {
 		return unix.ESRCH // it has ended and only its parent has not heard of it
 	}
@@ -130,7 +130,7 @@ func (w *watch) look(ctx context.Context, maps []mapping, r *reader, st *RoundSt
 	for addr := range owed {
 		left = append(left, span{addr, addr + image.PageSize})
 	}
-	left = less(rising(left), w.recent)
+	left = subtract(mergeSpans(left), w.recent)
 	if err := r.addAll(left); err != nil {
 		return err
 	}
@@ -138,10 +138,10 @@ func (w *watch) look(ctx context.Context, maps []mapping, r *reader, st *RoundSt
 		return err
 	}
 	r.emitted = &st.Again
-	if err := r.addAll(less(less(recent, w.recent), left)); err != nil {
+	if err := r.addAll(subtract(subtract(recent, w.recent), left)); err != nil {
 		return err
 	}
-	if direct(w.process.pid) {
+	if usesDirectIO(w.process.pid) {
 		return errDirect
 	}
 	st.Scanned += w.process.pages()
@@ -151,8 +151,8 @@ func (w *watch) look(ctx context.Context, maps []mapping, r *reader, st *RoundSt
 // errDirect means that a device may write into a process's memory for as long as it likes after the page was protected.
 var errDirect = errors.New("it has a file open for direct I/O (O_DIRECT): what a device writes into its memory is not noted")
 
-// direct says whether a process has a file open past the page cache.
-func direct(pid int) bool {
+// usesDirectIO says whether a process has a file open past the page cache.
+func usesDirectIO(pid int) bool {
 	dir := fmt.Sprintf("/proc/%d/fd", pid)
 	fds, _ := os.ReadDir(dir)
 	for _, fd := range fds {
@@ -182,7 +182,7 @@ func eachStretch(maps []mapping) iter.Seq[stretch] {
 		from := uint64(16 * image.PageSize) // vm.mmap_min_addr
 		for i := 0; i < len(maps); i++ {
 			first := i
-			for i < len(maps) && maps[i].private() && !maps[i].kernels() {
+			for i < len(maps) && maps[i].private() && !maps[i].kernelOwned() {
 				i++
 			}
 			s := stretch{span{from, 0}, maps[first:i]}
@@ -238,5 +238,5 @@ func (w *watch) protect(m mapping, q query) (all []span, err error) {
 		}
 		at = to
 	}
-	return rising(all), nil
+	return mergeSpans(all), nil
 }

@@ -56,8 +56,8 @@ func (w *wpTracker) Close() error {
 	return nil
 }
 
-// dismiss lets the process that injects end.
-func (w *wpTracker) dismiss() {
+// closeInjector lets the process that injects end.
+func (w *wpTracker) closeInjector() {
 	if w.injector != nil {
 		w.injector.Close()
 	}
@@ -75,7 +75,7 @@ func (w *wpTracker) drop(pid int) {
 func (w *wpTracker) Round(ctx context.Context, emit func(image.Space, uint64, []byte) error) (RoundStats, error) {
 	st := RoundStats{Tracker: w.Name()}
 	begin := time.Now()
-	defer w.dismiss()
+	defer w.closeInjector()
 	err := w.round(ctx, emit, &st)
 	st.Took = time.Since(begin)
 	if err != nil {
@@ -95,7 +95,7 @@ func (w *wpTracker) round(ctx context.Context, emit func(image.Space, uint64, []
 	shared := Shared{}
 	r := &reader{emit: out.hand, buf: w.buf}
 	for _, pid := range pids {
-		err := w.look(ctx, pid, r, pass, shared, st)
+		err := w.scanProcess(ctx, pid, r, pass, shared, st)
 		switch {
 		case out.failed != nil:
 			return out.failed
@@ -138,8 +138,8 @@ func (w *wpTracker) gone(unhashed []image.Space) []image.Space {
 	})
 }
 
-// look makes one process's part of a round.
-func (w *wpTracker) look(ctx context.Context, pid int, r *reader, pass *pass, shared Shared, st *RoundStats) error {
+// scanProcess makes one process's part of a round.
+func (w *wpTracker) scanProcess(ctx context.Context, pid int, r *reader, pass *pass, shared Shared, st *RoundStats) error {
 	for range 2 {
 		one := w.watched[pid]
 		if one == nil {
@@ -148,7 +148,7 @@ func (w *wpTracker) look(ctx context.Context, pid int, r *reader, pass *pass, sh
 		maps, err := one.process.maps()
 		if err == nil {
 			shared.add(pid, maps)
-			err = one.look(ctx, maps, r, st)
+			err = one.emitChanges(ctx, maps, r, st)
 		}
 		if err == nil {
 			st.Mappings += uint64(len(maps))
@@ -162,7 +162,7 @@ func (w *wpTracker) look(ctx context.Context, pid int, r *reader, pass *pass, sh
 			err = w.attach(ctx, pid, st)
 		}
 		if err != nil && ctx.Err() == nil && !gone(err) {
-			w.refuse(pid, err)
+			w.fallBackToHash(pid, err)
 		}
 	}
 	if w.refused[pid] == nil { // it has ended, borrows its parent's memory, or runs one program after the other
@@ -171,8 +171,8 @@ func (w *wpTracker) look(ctx context.Context, pid int, r *reader, pass *pass, sh
 	return hashProcess(ctx, pid, pass, shared)
 }
 
-// refuse has a process hashed from now on.
-func (w *wpTracker) refuse(pid int, why error) {
+// fallBackToHash has a process hashed from now on.
+func (w *wpTracker) fallBackToHash(pid int, why error) {
 	w.log.Warn("writes of a process cannot be watched: it is hashed", "pid", pid, "error", why)
 	w.refused[pid] = why
 }
@@ -186,7 +186,7 @@ func (w *wpTracker) Changed(ctx context.Context) (*Changes, error) {
 	looks.SetLimit(runtime.GOMAXPROCS(0)) // the tree stands still: no core has anything better to do
 	for i, pid := range pids {
 		looks.Go(func() (err error) {
-			clean[i], err = w.clean(ctx, pid)
+			clean[i], err = w.unchanged(ctx, pid)
 			return err
 		})
 	}
@@ -206,25 +206,25 @@ func (w *wpTracker) Changed(ctx context.Context) (*Changes, error) {
 	return c, nil
 }
 
-// clean is what one process still has as the rounds have handed it over; nothing, if that cannot be told.
-func (w *wpTracker) clean(ctx context.Context, pid int) ([]span, error) {
+// unchanged is what one process still has as the rounds have handed it over; nothing, if that cannot be told.
+func (w *wpTracker) unchanged(ctx context.Context, pid int) ([]span, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	one := w.watched[pid]
 	if one == nil {
-		return nil, w.clear(pid)
+		return nil, w.checkNoStray(pid)
 	}
-	same, err := one.clean()
+	same, err := one.unchanged()
 	if err != nil && !errors.Is(err, errOtherMemory) && !gone(err) {
 		w.log.Warn("cannot find a process's unchanged pages; treating all as changed", "pid", pid, "error", err)
 	}
 	return same, nil
 }
 
-// clear makes sure that a process that came since the last round has inherited no descriptor of ours, with which it could not be
+// checkNoStray makes sure that a process that came since the last round has inherited no descriptor of ours, with which it could not be
 // dumped. Frozen, it cannot be rid of it.
-func (w *wpTracker) clear(pid int) error {
+func (w *wpTracker) checkNoStray(pid int) error {
 	for _, other := range w.watched {
 		if inject.Stray(pid, other.uffd) {
 			return errs.New(errs.Conflict, "pid %d was forked while its parent was being watched and has inherited a userfaultfd", pid).WithNext("let the tree run on; the next round closes it")

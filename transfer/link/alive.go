@@ -12,8 +12,8 @@ import (
 const (
 	// DefaultKeepAlive is how often each end sends a sign of life.
 	DefaultKeepAlive = time.Second
-	// silences is how many of them may be missing before the peer counts as dead.
-	silences = 5
+	// maxMissedKeepAlives is how many of them may be missing before the peer counts as dead.
+	maxMissedKeepAlives = 5
 
 	keepAliveRequest = "keepalive@drover"
 )
@@ -80,7 +80,7 @@ func keepAlive(conn ssh.Conn, w *watched, every time.Duration, done <-chan struc
 			return
 		case <-tick.C:
 		}
-		if silent := w.silence(); silent > silences*every {
+		if silent := w.silence(); silent > maxMissedKeepAlives*every {
 			dead(silent)
 			w.Close()
 			return

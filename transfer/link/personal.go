@@ -68,7 +68,7 @@ func personalKeys(keyFile string) (all []ssh.Signer, err error) {
 	}
 	switch {
 	case len(all) > 0:
-		return once(all), nil
+		return uniqueKeys(all), nil
 	case unreadable != nil:
 		return nil, badKey(keyFile, unreadable)
 	case len(locked) > 0:
@@ -80,8 +80,8 @@ func personalKeys(keyFile string) (all []ssh.Signer, err error) {
 		WithNext("ssh-keygen -t ed25519, and have an admin list the public key: drover operator set; or name another key's file as identity")
 }
 
-// once drops the keys that stand in the list before.
-func once(all []ssh.Signer) (out []ssh.Signer) {
+// uniqueKeys drops the keys that stand in the list before.
+func uniqueKeys(all []ssh.Signer) (out []ssh.Signer) {
 	seen := map[string]bool{}
 	for _, s := range all {
 		if key := string(s.PublicKey().Marshal()); !seen[key] {

@@ -14,9 +14,9 @@ import (
 // idleAfter is how long a Pool keeps a connection without channels.
 const idleAfter = time.Minute
 
-// settle is how long a connection of its own outlives its channel, so that the peer surely learns of the channel's end
+// closeDelay is how long a connection of its own outlives its channel, so that the peer surely learns of the channel's end
 // before it learns of the connection's, and does not take the one for a loss.
-const settle = time.Second
+const closeDelay = time.Second
 
 // Option changes a Pool.
 type Option func(*Pool)
@@ -129,7 +129,7 @@ func (p *Pool) OpenApart(ctx context.Context, cred Credentials, address, host, c
 	stop := context.AfterFunc(p.ctx, func() { c.conn.Close() })
 	conn, err := c.open(ctx, channelType, func() {
 		stop()
-		time.AfterFunc(settle, func() { c.conn.Close() })
+		time.AfterFunc(closeDelay, func() { c.conn.Close() })
 	})
 	if err == nil {
 		return conn, nil

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// lookAgain is how long a renewal may sleep: clocks are set, and machines sleep too.
-	lookAgain = time.Hour
+	// maxRenewalSleep is how long a renewal may sleep: clocks are set, and machines sleep too.
+	maxRenewalSleep = time.Hour
 	// retryPart of what is left of a certificate passes until a failed renewal is tried again, at most lookAgain.
 	retryPart = 20
 )
@@ -40,7 +40,7 @@ type Renewal struct {
 // Run renews until ctx is done.
 func (r *Renewal) Run(ctx context.Context) {
 	for wait := time.Until(r.Identity().Due()); ; {
-		t := time.NewTimer(min(max(wait, time.Second), lookAgain))
+		t := time.NewTimer(min(max(wait, time.Second), maxRenewalSleep))
 		select {
 		case <-ctx.Done():
 			t.Stop()
@@ -73,7 +73,7 @@ func (r *Renewal) Renew(ctx context.Context) (*pki.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	return next, r.show(next)
+	return next, r.activate(next)
 }
 
 // Trust has the daemon trust other authorities from now on.
@@ -85,7 +85,7 @@ func (r *Renewal) Trust(trust pki.Trust) error {
 	if err := next.Genuine(); err != nil { // its own certificates must remain good
 		return err
 	}
-	return r.show(&next)
+	return r.activate(&next)
 }
 
 // Follow has the daemon trust those authorities and be certified by the one of them that signs. It trusts more before it shows what is
@@ -113,8 +113,8 @@ func (r *Renewal) Follow(ctx context.Context, trust pki.Trust, signing ssh.Publi
 	return nil
 }
 
-// show saves before it shows: who has seen the new certificate will see it after a restart too.
-func (r *Renewal) show(next *pki.Identity) error {
+// activate saves before it shows: who has seen the new certificate will see it after a restart too.
+func (r *Renewal) activate(next *pki.Identity) error {
 	if r.Save != nil {
 		if err := r.Save(next); err != nil {
 			return err

@@ -57,9 +57,9 @@ func (o *Options) fill() {
 
 // Server admits peers and hands their channels to listeners.
 type Server struct {
-	options Options
-	log     *slog.Logger
-	doors   *doors
+	options    Options
+	log        *slog.Logger
+	handshakes *handshakes
 
 	mu        sync.Mutex
 	identity  *pki.Identity
@@ -73,14 +73,14 @@ type Server struct {
 func NewServer(identity *pki.Identity, options Options) *Server {
 	options.fill()
 	return &Server{
-		identity:  identity,
-		options:   options,
-		log:       options.Log,
-		doors:     newDoors(options.MaxHandshakes),
-		listeners: map[string]*listener{},
-		sessions:  map[*session]struct{}{},
-		shares:    map[pki.Principal]*share{},
-		byRole:    map[string]int{},
+		identity:   identity,
+		options:    options,
+		log:        options.Log,
+		handshakes: newHandshakes(options.MaxHandshakes),
+		listeners:  map[string]*listener{},
+		sessions:   map[*session]struct{}{},
+		shares:     map[pki.Principal]*share{},
+		byRole:     map[string]int{},
 	}
 }
 
@@ -129,7 +129,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		if raw == nil {
 			return nil
 		}
-		leave, crowded := s.doors.enter(raw.RemoteAddr(), func() { raw.Close() })
+		leave, crowded := s.handshakes.enter(raw.RemoteAddr(), func() { raw.Close() })
 		if crowded && time.Since(grumbled) > time.Minute {
 			grumbled = time.Now()
 			s.log.Warn("too many connections wait to be authenticated; those that wait longest are closed", slog.String("newest", raw.RemoteAddr().String()))
@@ -186,12 +186,12 @@ func (s *Server) serve(ctx context.Context, raw net.Conn, leave func()) {
 		return
 	}
 	ses := &session{server: s, who: who, conn: conn, under: under}
-	if ses.crowded = s.enlist(ses); ses.crowded != "" { // it is told why, as long as its handshake may take
+	if ses.crowded = s.addSession(ses); ses.crowded != "" { // it is told why, as long as its handshake may take
 		s.log.Warn("connection limit exceeded", slog.String("peer", who.peer.String()), slog.String("reason", ses.crowded))
 		ses.run(channels, requests)
 		return
 	}
-	defer s.discharge(ses)
+	defer s.removeSession(ses)
 	leave()
 	_ = raw.SetDeadline(time.Time{})
 	if !who.expires.IsZero() {

@@ -28,7 +28,7 @@ func (s *session) run(channels <-chan ssh.NewChannel, requests <-chan *ssh.Reque
 		log.Warn("a peer is silent, its connection is closed", slog.Duration("silent", silent))
 	})
 	for request := range channels {
-		reason, why := s.take(request)
+		reason, why := s.dispatch(request)
 		if why == "" {
 			continue
 		}
@@ -39,8 +39,8 @@ func (s *session) run(channels <-chan ssh.NewChannel, requests <-chan *ssh.Reque
 	}
 }
 
-// take gives a channel to the listener of its type, or says why not.
-func (s *session) take(request ssh.NewChannel) (ssh.RejectionReason, string) {
+// dispatch gives a channel to the listener of its type, or says why not.
+func (s *session) dispatch(request ssh.NewChannel) (ssh.RejectionReason, string) {
 	if s.crowded != "" {
 		return ssh.ResourceShortage, s.crowded
 	}

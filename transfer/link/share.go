@@ -35,8 +35,8 @@ func (s *Server) channelLimit(kind string) int64 {
 	return int64(s.options.MaxChannels)
 }
 
-// enlist counts a session, or says why there is no room for it.
-func (s *Server) enlist(ses *session) (crowded string) {
+// addSession counts a session, or says why there is no room for it.
+func (s *Server) addSession(ses *session) (crowded string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	role, most := ses.who.peer.Role, s.options.MaxConns
@@ -62,8 +62,8 @@ func (s *Server) enlist(ses *session) (crowded string) {
 	return ""
 }
 
-// discharge forgets a session that has ended.
-func (s *Server) discharge(ses *session) {
+// removeSession forgets a session that has ended.
+func (s *Server) removeSession(ses *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.sessions, ses)

@@ -87,8 +87,8 @@ func (m *Memory) Broken() []string {
 	return b
 }
 
-// step is called with m.mu held.
-func (m *Memory) step(name string) error {
+// stepLocked is called with m.mu held.
+func (m *Memory) stepLocked(name string) error {
 	if m.Refuse == nil {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (m *Memory) breach(format string, args ...any) {
 func (m *Memory) File(kind string, meta []byte) (io.WriteCloser, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.step("file"); err != nil {
+	if err := m.stepLocked("file"); err != nil {
 		return nil, err
 	}
 	f := &MemoryFile{memory: m, Kind: kind, Meta: bytes.Clone(meta)}
@@ -118,7 +118,7 @@ func (f *MemoryFile) Write(p []byte) (int, error) {
 	if f.Closed {
 		f.memory.breach("file %s: write after close", f.Kind)
 	}
-	if err := f.memory.step("write"); err != nil {
+	if err := f.memory.stepLocked("write"); err != nil {
 		return 0, err
 	}
 	return f.Data.Write(p)
@@ -133,14 +133,14 @@ func (f *MemoryFile) Close() error {
 	}
 	f.Closed = true
 	f.memory.open--
-	return f.memory.step("close file")
+	return f.memory.stepLocked("close file")
 }
 
 // Open implements transfer.Target.
 func (m *Memory) Open(s transfer.Space) (transfer.PageWriter, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.step("open"); err != nil {
+	if err := m.stepLocked("open"); err != nil {
 		return nil, err
 	}
 	if m.spaces == nil {
@@ -159,7 +159,7 @@ func (m *Memory) Open(s transfer.Space) (transfer.PageWriter, error) {
 func (w *MemorySpace) Entry(addr uint64, flags uint32, content []transfer.Content) error {
 	w.memory.mu.Lock()
 	defer w.memory.mu.Unlock()
-	if err := w.memory.step("entry"); err != nil {
+	if err := w.memory.stepLocked("entry"); err != nil {
 		return err
 	}
 	for _, c := range content {
@@ -184,7 +184,7 @@ func (w *MemorySpace) Entry(addr uint64, flags uint32, content []transfer.Conten
 func (w *MemorySpace) Hole(addr uint64, flags uint32, n uint64) error {
 	w.memory.mu.Lock()
 	defer w.memory.mu.Unlock()
-	if err := w.memory.step("hole"); err != nil {
+	if err := w.memory.stepLocked("hole"); err != nil {
 		return err
 	}
 	for i := range n {
@@ -215,5 +215,5 @@ func (w *MemorySpace) Close() error {
 	}
 	w.Closed = true
 	w.memory.open--
-	return w.memory.step("close")
+	return w.memory.stepLocked("close")
 }

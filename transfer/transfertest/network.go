@@ -126,7 +126,7 @@ func (n *Network) From(host string) func(ctx context.Context, address string) (n
 			n.mu.Lock()
 			changed := n.changed.Next()
 			if !n.cut[at] {
-				c, err := n.connect(host, address)
+				c, err := n.connectLocked(host, address)
 				n.mu.Unlock()
 				return c, err
 			}
@@ -140,8 +140,8 @@ func (n *Network) From(host string) func(ctx context.Context, address string) (n
 	}
 }
 
-// connect is called with n.mu held.
-func (n *Network) connect(from, address string) (net.Conn, error) {
+// connectLocked is called with n.mu held.
+func (n *Network) connectLocked(from, address string) (net.Conn, error) {
 	l := n.listeners[address]
 	if l == nil {
 		return nil, fmt.Errorf("dial %s: connection refused", address)

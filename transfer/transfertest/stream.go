@@ -47,8 +47,8 @@ func (s *stream) set(change func(*stream)) {
 	s.changed.Broadcast()
 }
 
-// wait is called with s.mu held, and returns with it held after a change or at one of the times, zero ones excepted.
-func (s *stream) wait(until ...time.Time) {
+// waitLocked is called with s.mu held, and returns with it held after a change or at one of the times, zero ones excepted.
+func (s *stream) waitLocked(until ...time.Time) {
 	changed := s.changed.Next()
 	var timer <-chan time.Time
 	var first time.Time
@@ -98,7 +98,7 @@ func (s *stream) read(p []byte) (int, error) {
 		case s.ended:
 			return 0, io.EOF
 		}
-		s.wait(s.readBy, due)
+		s.waitLocked(s.readBy, due)
 	}
 }
 
@@ -123,7 +123,7 @@ func (s *stream) write(p []byte, delay time.Duration, room int) (n int, err erro
 			s.changed.Broadcast()
 			continue
 		}
-		s.wait(s.writeBy)
+		s.waitLocked(s.writeBy)
 	}
 }
 

@@ -23,10 +23,10 @@ const answerWithin = 5 * time.Minute
 // Injector is a process of its own that injects for this one. When this one dies it finishes what it is in the middle of, and ends. It
 // is used by one goroutine at a time. After ErrEnded it is of no use any more.
 type Injector struct {
-	conn  *net.UnixConn
-	cmd   *exec.Cmd
-	said  bytes.Buffer  // why it broke off, if it did
-	ended chan struct{} // closed once it has
+	conn   *net.UnixConn
+	cmd    *exec.Cmd
+	stderr bytes.Buffer  // why it broke off, if it did
+	ended  chan struct{} // closed once it has
 }
 
 // Start starts cmd, which must call Serve on SocketFD, and must not end by what ends this process: it needs a session and a cgroup of
@@ -44,7 +44,7 @@ func Start(cmd *exec.Cmd) (*Injector, error) {
 		return nil, fmt.Errorf("create the injector's socket: %w", err)
 	}
 	i := &Injector{conn: conn.(*net.UnixConn), cmd: cmd, ended: make(chan struct{})}
-	cmd.ExtraFiles, cmd.Stderr = []*os.File{theirs}, &i.said
+	cmd.ExtraFiles, cmd.Stderr = []*os.File{theirs}, &i.stderr
 	if err := cmd.Start(); err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("start the injector: %w", err)
@@ -127,7 +127,7 @@ func (i *Injector) broken(err error) error {
 	}
 	select {
 	case <-i.ended:
-		first, _, _ := bytes.Cut(i.said.Bytes(), []byte("\n"))
+		first, _, _ := bytes.Cut(i.stderr.Bytes(), []byte("\n"))
 		return fmt.Errorf("the injector (pid %d): %w: %s %s", i.Pid(), ErrEnded, i.cmd.ProcessState, first)
 	case <-time.After(time.Second): // the socket is closed by its end, which is to be heard of at once
 		return fmt.Errorf("the injector (pid %d): %w: %w", i.Pid(), ErrEnded, err)

@@ -16,11 +16,11 @@ const (
 
 // Stray says whether process pid holds a copy of u: a child that another thread forked while u's own process had it.
 func Stray(pid int, u Uffd) bool {
-	return at(strconv.Itoa(pid), u.Number) == nil && same(pid, u.Number, u.FD) == nil
+	return checkUffd(strconv.Itoa(pid), u.Number) == nil && checkSameFile(pid, u.Number, u.FD) == nil
 }
 
-// at is an error unless a process or thread of that pid, or "self", has a userfaultfd at number.
-func at(pid string, number int) error {
+// checkUffd is an error unless a process or thread of that pid, or "self", has a userfaultfd at number.
+func checkUffd(pid string, number int) error {
 	is, err := os.Readlink(fmt.Sprintf("/proc/%s/fd/%d", pid, number))
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -33,8 +33,8 @@ func at(pid string, number int) error {
 	return nil
 }
 
-// same is an error unless number there and fd here are one open file. Whoever may trace a process may ask.
-func same(pid, number, fd int) error {
+// checkSameFile is an error unless number there and fd here are one open file. Whoever may trace a process may ask.
+func checkSameFile(pid, number, fd int) error {
 	order, _, e := unix.Syscall6(unix.SYS_KCMP, uintptr(os.Getpid()), uintptr(pid), kcmpFile, uintptr(fd), uintptr(number), 0)
 	switch {
 	case e == unix.EBADF || e == 0 && order != 0:

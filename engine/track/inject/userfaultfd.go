@@ -15,8 +15,8 @@ import (
 // protection delivers none at all, and with the flag a process without privileges may make one.
 const userModeOnly = 1
 
-// mostThreads is how many threads are tried, one after the other, if they do not come to a stop.
-const mostThreads = 4
+// maxThreads is how many threads are tried, one after the other, if they do not come to a stop.
+const maxThreads = 4
 
 // userfaultfd makes one in a process and takes it out; the descriptor, -1 on an error, is the caller's.
 func userfaultfd(ctx context.Context, pid, pidfd int, a *answer) (fd int, err error) {
@@ -27,7 +27,7 @@ func userfaultfd(ctx context.Context, pid, pidfd int, a *answer) (fd int, err er
 			return fmt.Errorf("userfaultfd in pid %d: %w", pid, err)
 		}
 		a.Number = int(n)
-		got, err := take(pidfd, int(n))
+		got, err := copyUffd(pidfd, int(n))
 		if err != nil {
 			err = fmt.Errorf("take descriptor %d out of pid %d: %w", n, pid, err)
 		} else {
@@ -45,13 +45,13 @@ func userfaultfd(ctx context.Context, pid, pidfd int, a *answer) (fd int, err er
 	return fd, err
 }
 
-// take is a copy of a process's userfaultfd, the caller's; -1 on an error. The process's other threads run: they may put a file of theirs at the number
+// copyUffd is a copy of a process's userfaultfd, the caller's; -1 on an error. The process's other threads run: they may put a file of theirs at the number
 // at any time, of which nothing may be touched.
-func take(pidfd, number int) (fd int, err error) {
+func copyUffd(pidfd, number int) (fd int, err error) {
 	if fd, err = unix.PidfdGetfd(pidfd, number, 0); err != nil {
 		return -1, err
 	}
-	if err := at("self", fd); err != nil {
+	if err := checkUffd("self", fd); err != nil {
 		unix.Close(fd)
 		return -1, err
 	}
@@ -62,10 +62,10 @@ func take(pidfd, number int) (fd int, err error) {
 // when the thread is already about to make the call: another thread then has some microseconds left in which to put a file in its place.
 func (t *thread) closeOwn(number, copied int) error {
 	_, err := t.callIf(func() error {
-		if err := at(strconv.Itoa(t.tid), number); err != nil || copied < 0 {
+		if err := checkUffd(strconv.Itoa(t.tid), number); err != nil || copied < 0 {
 			return err
 		}
-		return same(t.tid, number, copied)
+		return checkSameFile(t.tid, number, copied)
 	}, unix.SYS_CLOSE, uint64(number))
 	if errors.Is(err, unix.EBADF) {
 		err = errors.Join(ErrTaken, err)
@@ -92,7 +92,7 @@ func inThread(ctx context.Context, pid, pidfd int, f func(*thread) error, stoppe
 	if err != nil {
 		return err
 	}
-	for _, tid := range threads[:min(len(threads), mostThreads)] {
+	for _, tid := range threads[:min(len(threads), maxThreads)] {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

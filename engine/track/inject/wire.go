@@ -57,7 +57,7 @@ func (a *answer) err() error {
 	if a.Error == "" {
 		return nil
 	}
-	e := &told{message: a.Error}
+	e := &remoteError{message: a.Error}
 	for _, i := range a.Is {
 		if i >= 0 && i < len(known) {
 			e.is = append(e.is, known[i])
@@ -66,14 +66,14 @@ func (a *answer) err() error {
 	return e
 }
 
-// told is an error that another process had.
-type told struct {
+// remoteError is an error that another process had.
+type remoteError struct {
 	message string
 	is      []error
 }
 
-func (e *told) Error() string   { return e.message }
-func (e *told) Unwrap() []error { return e.is }
+func (e *remoteError) Error() string   { return e.message }
+func (e *remoteError) Unwrap() []error { return e.is }
 
 // send writes one message, with a descriptor beside it unless that is negative.
 func send(c *net.UnixConn, v any, fd int) error {

@@ -6,10 +6,10 @@ import (
 	"sync"
 )
 
-// doors are the places for connections that are not yet authenticated. Whoever comes gets one; when there is none left, the connection
+// handshakes are the places for connections that are not yet authenticated. Whoever comes gets one; when there is none left, the connection
 // that has waited longest loses its own: to be authenticated takes milliseconds, so that who waits is silent, slow or a stranger.
 // One address has a quarter of the places, so that a crowd from one takes none from the others.
-type doors struct {
+type handshakes struct {
 	mu    sync.Mutex
 	limit int
 	all   *list.List // of *waiting, the oldest first
@@ -23,13 +23,13 @@ type waiting struct {
 	all, from *list.Element
 }
 
-func newDoors(limit int) *doors {
-	return &doors{limit: limit, all: list.New(), from: map[string]*list.List{}}
+func newHandshakes(limit int) *handshakes {
+	return &handshakes{limit: limit, all: list.New(), from: map[string]*list.List{}}
 }
 
 // enter takes a place, for which another connection may have been hung up on: crowded says so. leave gives it back and may be called
 // more than once.
-func (d *doors) enter(remote net.Addr, hangUp func()) (leave func(), crowded bool) {
+func (d *handshakes) enter(remote net.Addr, hangUp func()) (leave func(), crowded bool) {
 	host, _, err := net.SplitHostPort(remote.String())
 	if err != nil {
 		host = remote.String()
@@ -39,10 +39,10 @@ func (d *doors) enter(remote net.Addr, hangUp func()) (leave func(), crowded boo
 	same := d.from[host]
 	switch {
 	case same != nil && same.Len() >= max(1, d.limit/4):
-		d.evict(same.Front())
+		d.evictLocked(same.Front())
 		crowded = true
 	case d.all.Len() >= d.limit:
-		d.evict(d.all.Front())
+		d.evictLocked(d.all.Front())
 		crowded = true
 	}
 	if same = d.from[host]; same == nil {
@@ -58,14 +58,14 @@ func (d *doors) enter(remote net.Addr, hangUp func()) (leave func(), crowded boo
 	}, crowded
 }
 
-// evict hangs up on one that waits. The caller holds mu.
-func (d *doors) evict(e *list.Element) {
+// evictLocked hangs up on one that waits. The caller holds mu.
+func (d *handshakes) evictLocked(e *list.Element) {
 	w := e.Value.(*waiting)
 	d.remove(w)
 	w.hangUp()
 }
 
-func (d *doors) remove(w *waiting) {
+func (d *handshakes) remove(w *waiting) {
 	if w.all == nil {
 		return
 	}

@@ -24,12 +24,12 @@ func TestNoSlotOfTheStockIsWrittenThatIsNeeded(t *testing.T) {
 		content := rapid.Uint64Range(0, 12)
 		is := map[uint32]uint64{} // content by slot
 		for _, c := range rapid.SliceOfN(content, 0, 2*pages).Draw(t, "stock") {
-			if err := table.keepsStock(sumOf(c)); err != nil {
+			if err := table.addCached(sumOf(c)); err != nil {
 				t.Fatal(err)
 			}
 			is[table.next-1] = c
 		}
-		table.stock.room = rapid.Uint32Range(0, 4*pages).Draw(t, "room")
+		table.cached.room = rapid.Uint32Range(0, 4*pages).Draw(t, "room")
 		held, used := map[uint64]uint32{}, map[uint32]bool{}
 		for range rapid.IntRange(0, 60).Draw(t, "steps") {
 			if rapid.Uint64Range(0, 5).Draw(t, "step") == 0 {
