@@ -9,54 +9,56 @@ import (
 	"drover/internal/migration"
 )
 
-// Engine checkpoints and restores process trees of this host.
+// Engine checkpoints and restores process trees on this host.
 //
-// All methods may be called from several goroutines at once, for different trees; two calls for one tree at once are the
-// caller's mistake and may fail with ErrBusy. Every method returns once ctx is done; a tree is then never left frozen by the
-// engine itself: a dump that did not reach its hold leaves the tree running as it was, a restore that did not reach its hold
-// leaves no process. Errors wrap one of this package's sentinels where one fits and are errs.Error values with a next step
-// where there is one.
+// Methods may be called concurrently for different trees. Concurrent calls for the same tree are a mistake and may fail
+// with ErrBusy.
+//
+// Every method returns when ctx is done, and does not leave the tree frozen then. A dump that did not reach its hold
+// leaves the tree running, and a restore that did not reach its hold leaves no process.
+//
+// Errors wrap this package's sentinels where one fits, and are errs.Error values with a next step where there is one.
 type Engine interface {
-	// Probe says what this engine can do on this host. It changes nothing. It may take a second when called first.
+	// Probe returns the engine's features on this host. It changes nothing. The first call may take a second.
 	Probe(ctx context.Context) (Features, error)
 
-	// PreDump writes the pages that changed since req.Parent was made (all, without one) and leaves the tree running, always.
-	// It needs Features.SoftDirty and fails with ErrNoTracking without it, the tree unharmed.
+	// PreDump writes the pages that changed since req.Parent, or all pages without a parent. It always leaves the tree
+	// running. Without Features.SoftDirty it fails with ErrNoTracking.
 	PreDump(ctx context.Context, req PreDumpRequest) (Stats, error)
 
-	// Dump freezes the tree, writes its images and returns while the tree is held: everything is written, no thread runs, and
-	// the final state has not been applied yet. The tree stays so until the hold is ended, whatever the caller does with ctx.
+	// Dump freezes the tree, writes its images and returns with the tree held: everything is written, no thread runs,
+	// and the final state is not applied yet. The hold lasts until Commit or Abort, even if ctx ends.
 	Dump(ctx context.Context, req DumpRequest) (Hold, error)
 
-	// Restore rebuilds a tree from images and returns while it is held: it is complete and no instruction of it has run.
-	// The tree's processes are in req.Cgroup from their first instant. It stays so until the hold is ended.
+	// Restore rebuilds a tree from images and returns with the tree held: it is complete but has not run an
+	// instruction. Its processes are in req.Cgroup from their creation. The hold lasts until Commit or Abort.
 	Restore(ctx context.Context, req RestoreRequest) (Hold, error)
 
-	// Kill ends every process of the tree with SIGKILL, frozen and stopped ones too, and returns when none is left. A tree
-	// that is already gone is no error.
+	// Kill sends SIGKILL to every process of the tree, including frozen and stopped ones, and waits until none is left.
+	// It succeeds if the tree is already gone.
 	Kill(ctx context.Context, t Tree) error
 
-	// Continue lets a tree run that a dump or restore left stopped: sockets left in repair mode are released, the lock of its network
-	// removed (others' stay), then every process gets SIGCONT but those in keepStopped (pids as in the
-	// tree's own pid namespace), which were stopped before the dump. Continuing a running tree changes nothing.
+	// Continue resumes a tree that a dump or restore left stopped. It takes the sockets out of repair mode, removes
+	// this tree's network lock and sends SIGCONT. It skips keepStopped, the processes that were stopped before the dump
+	// (by pid in the tree's namespace). It has no effect on a running tree.
 	Continue(ctx context.Context, t Tree, keepStopped []int) error
 }
 
-// Hold is a dump or restore that has done all its work and waits for the verdict. Exactly one of Commit and Abort has an
-// effect, whichever is called first; later calls of the same one return the same result, of the other one ErrDecided.
+// Hold is a finished dump or restore that waits for the verdict. The first call of Commit or Abort decides. Repeating
+// it returns the same result, and calling the other returns ErrDecided.
 type Hold interface {
-	// Pid is the root's pid as this host sees it.
+	// Pid returns the root's pid on this host.
 	Pid() int
-	// Stats are those known at the hold; Commit's are complete.
+	// Stats returns the statistics up to the hold. Commit returns the complete ones.
 	Stats() Stats
-	// Commit lets the operation end as it was asked: a dump applies its final state, a restore lets the tree run or leaves it
+	// Commit completes the operation: a dump applies its final state, and a restore lets the tree run or leaves it
 	// stopped.
 	Commit(ctx context.Context) (Stats, error)
-	// Abort undoes the operation: a dumped tree runs on as if nothing had happened (processes stopped before the dump stay
-	// stopped, connections live), a restored one is killed and no process of it is left.
+	// Abort rolls the operation back. A dumped tree continues with its connections, and processes that were stopped
+	// before stay stopped. A restored tree is killed.
 	Abort(ctx context.Context) error
-	// Lost is closed if the engine's process died while it held. A dumped tree is then still frozen by its cgroup, and Abort
-	// still brings it back; a restored one has not run, and Abort still removes it; Commit fails with ErrLost.
+	// Lost returns a channel that is closed if the engine's process dies during the hold. Commit then fails with
+	// ErrLost, but Abort still works: a dumped tree is still frozen by its cgroup, and a restored tree has not run.
 	Lost() <-chan struct{}
 }
 
@@ -65,12 +67,12 @@ type Tree struct {
 	Pid int // of its root, as this host sees it
 	// Cgroup is the absolute path of a cgroup v2 directory that holds the tree and nothing else.
 	Cgroup string
-	// Lock names the lock of its network that a dump has left on a tree that it left stopped, as only that dump knows it; "" if there is none.
-	// Continue alone asks for it.
+	// Lock names the network lock of a tree that a dump left stopped, or is "". Only that dump knows the name, and only
+	// Continue uses it.
 	Lock string `json:",omitempty"`
 }
 
-// Features are what an engine can do on this host.
+// Features describes what an engine can do on this host.
 type Features struct {
 	Engine    string `json:"engine"`  // "criu" or "fake"
 	Version   string `json:"version"` // "4.2.1"
@@ -78,14 +80,15 @@ type Features struct {
 	Kernel    string `json:"kernel"`
 	SoftDirty bool   `json:"soft_dirty"` // PreDump works
 	WPAsync   bool   `json:"wp_async"`   // userfaultfd asynchronous write protection and PAGEMAP_SCAN work (kernel 6.7 and later)
-	LazyPages bool   `json:"lazy_pages"` // dumps and restores may be lazy: CRIU can, and a userfaultfd with what it needs can be made here
-	// Missing says what was looked for and not found, each with its consequence, for people.
+	LazyPages bool   `json:"lazy_pages"` // CRIU and userfaultfd support lazy dumps and restores
+	// Missing describes each missing feature and its consequence, for users.
 	Missing []string `json:"missing,omitempty"`
-	// Unfit says why no tree can be dumped or restored here, "" if trees can. It names the engine's path, and its version if that is known.
+	// Unfit explains why this host cannot dump or restore at all, or is "". It includes the engine's path and, if
+	// known, its version.
 	Unfit string `json:"unfit,omitempty"`
 }
 
-// Fit is nil if trees can be dumped and restored here, else an error that says why not and what to do (errs.Unavailable).
+// Fit returns errs.Unavailable, with the reason and a fix, if this host cannot dump or restore.
 func (f Features) Fit() error {
 	if f.Unfit == "" {
 		return nil
@@ -93,42 +96,48 @@ func (f Features) Fit() error {
 	return errs.New(errs.Unavailable, "%s", f.Unfit).WithNext("%s", InstallCRIU)
 }
 
-// InstallCRIU is what to do about an engine that is not fit.
+// InstallCRIU is the advice for an unfit engine.
 const InstallCRIU = "install CRIU 4.2 or later on this host, or give the worker the path of one (key criu, --criu)"
 
-// SharedCodeMend is what to do about a program whose first executable memory is shared and read-only, where it cannot be given other.
+// SharedCodeMend is the advice for a program whose first executable mapping is shared and read-only, when drover cannot
+// add a private one.
 const SharedCodeMend = "start it without shared code below its own: opcache.jit_buffer_size=0 for PHP"
 
-// SamePath begins the keys of external mounts that a tree has of its host: see Options.External.
+// SamePath is the key prefix of external mounts that a tree shares with its host. See Options.External.
 const SamePath = "same-path:"
 
-// Launcher is the key in RestoreRequest.Inherit of a socket to a process that starts the engine's process (criu.Launch).
-// The tree is then a descendant of that one's ancestors, and its Cgroup may have processes of theirs.
+// Launcher is the key in RestoreRequest.Inherit for a socket to a process that starts CRIU (criu.Launch). The tree then
+// descends from that process's ancestors, and its Cgroup may contain their processes.
 const Launcher = "launcher"
 
-// Options are the CRIU options a tree needs, found by looking at it (worker/doctor) and the same for dump and restore.
+// Options are the CRIU options that a tree needs, as determined by worker/doctor. Dump and restore use the same.
 type Options struct {
 	TCPEstablished bool   `json:"tcp_established,omitempty"`
 	FileLocks      bool   `json:"file_locks,omitempty"`
 	LinkRemap      bool   `json:"link_remap,omitempty"`
 	ShellJob       bool   `json:"shell_job,omitempty"`
 	GhostLimit     uint32 `json:"ghost_limit,omitempty"` // bytes; 0 means CRIU's default of 1 MiB
-	// ClosedTCP leaves TCP connections alone in a dump: it locks no network and changes no socket, and clients notice nothing. Images made
-	// with it are restored with it: listening sockets listen again, and all connections are closed. TCPEstablished has no effect then.
+	// ClosedTCP makes a dump ignore TCP connections: it locks no network and changes no socket, so clients notice
+	// nothing. The restore must set it too; listening sockets then listen again, and all connections are closed. It
+	// overrides TCPEstablished.
 	ClosedTCP bool `json:"closed_tcp,omitempty" since:"2,needed"`
 	// QuietTCP says that the caller keeps packets from the tree's sockets during a dump, which then locks no network.
 	// Connections that the tree has not accepted yet are left out.
 	QuietTCP bool `json:"quiet_tcp,omitempty" since:"3,needed"`
-	// ShadowStack says that a thread of the tree has one (x86). CRIU fills those while it rebuilds the tree: a restore cannot be lazy.
+	// ShadowStack is set if a thread has an x86 shadow stack. CRIU fills those during the restore, which therefore
+	// cannot be lazy.
 	ShadowStack bool `json:"shadow_stack,omitempty" since:"2"`
-	// Outlets are connections of the tree to services that every host has. Their other ends stay behind; a restore connects them anew.
+	// Outlets are the tree's connections to services that every host has. A restore reconnects them on the new host.
 	Outlets []Outlet `json:"outlets,omitempty" since:"3,needed"`
-	// NoRing says that the tree was started with io_uring switched off (internal/iouring): the first seccomp filter of its threads is that one.
+	// NoRing is set if the tree was started with io_uring disabled. The first seccomp filter of its threads is then the
+	// one from internal/iouring.
 	NoRing bool `json:"no_ring,omitempty" since:"3"`
-	// External are CRIU's --external resources: "mnt[/inside]:key", "net[INODE]:key" at a dump; "mnt[key]:/host" at a restore. A tree whose
-	// network namespace is external is dumped and restored by an engine that stands in it: no image describes it.
-	// A mount whose key at the dump is SamePath and its own path is restored from that path of whatever host restores it; the images have it only if
-	// the tree uses something there.
+	// External lists CRIU's --external resources: "mnt[/inside]:key" and "net[INODE]:key" for a dump, "mnt[key]:/host"
+	// for a restore.
+	//
+	// The images do not describe an external network namespace; the engine runs inside it. A mount whose key is
+	// SamePath plus its own path is restored from that path on the restoring host. The images include it only if the
+	// tree uses something in it.
 	External []string `json:"external,omitempty"`
 	// Root is the tree's root directory on this host, a mount point, for trees with a mount namespace of their own; else "".
 	Root string `json:"root,omitempty"`
@@ -138,11 +147,11 @@ type Options struct {
 type Outlet struct {
 	Inode uint32 `json:"inode"` // of the tree's end
 	Path  string `json:"path"`  // that the service listens on
-	// Greeting is what the service is told first on a new connection, which is a stream then; "" for datagrams.
+	// Greeting is the first data to send on a new stream connection. It is "" for a datagram socket.
 	Greeting string `json:"greeting,omitempty"`
 }
 
-// PreDumpRequest asks for one round by CRIU's own means.
+// PreDumpRequest describes one round of CRIU's own pre-dump.
 type PreDumpRequest struct {
 	Tree    Tree
 	Options Options
@@ -160,8 +169,8 @@ type PreDumpRequest struct {
 type DumpRequest struct {
 	Tree    Tree
 	Options Options
-	// FinalState is Running, Stopped or Dead; "" means Dead. A tree that runs on changes its files, and its images can be restored only with
-	// those of the hold: who wants that copies them while the tree is held, image.LinkRemaps among them.
+	// FinalState is Running, Stopped or Dead (the default). The images match only the files as they are during the
+	// hold. If the tree keeps running, copy its files during the hold, including image.LinkRemaps.
 	FinalState migration.FinalState
 	Images     *os.File // an open, empty directory; the engine does not close it
 	Parent     string   // as for PreDumpRequest; "" unless rounds were made by PreDump
@@ -171,28 +180,31 @@ type DumpRequest struct {
 	// into Images.
 	Pages *os.File
 
-	// Lazy leaves private anonymous memory out: the images have everything else, and that memory's pagemap entries have
-	// image.PELazy without image.PEPresent. Whoever wants it reads it from the held tree (track.OpenStill), whose memory does not
-	// change until the verdict. Only a lazy restore takes such images. Pages and Parent must be nil and "" with it
-	// (errs.Invalid). It needs Features.LazyPages; without, and of a tree that has too much memory for it, the dump is refused
-	// with ErrNotLazy (errs.Refused) before the tree is touched, and may be tried without Lazy.
+	// Lazy omits private anonymous memory from the images. Its pagemap entries have image.PELazy without
+	// image.PEPresent. The caller reads it with track.OpenStill from the held tree, whose memory does not change until
+	// the verdict. Only a lazy restore accepts such images.
+	//
+	// Pages and Parent must be unset (errs.Invalid). Without Features.LazyPages, or if the tree has too much memory,
+	// the dump fails with ErrNotLazy (errs.Refused) before it touches the tree, and can be retried without Lazy.
 	Lazy bool
 
-	// LazyShared has a lazy dump leave out memory that processes share, too: anonymous mappings and memfds that a
-	// process of the tree has mapped. Their pagemap entries say so as those of private memory do, and their pages are
-	// read from the held tree likewise. A lazy restore does not fill them in: they must be in the images by then. An
-	// engine may put any of that memory into the images all the same.
+	// LazyShared lets a lazy dump also omit shared memory: anonymous mappings and memfds that the tree has mapped. It
+	// is marked and read like private memory. A lazy restore does not fill it, so it must be in the images by then. The
+	// engine may still write any of it to the images.
 	LazyShared bool
 
-	// AtFreeze is called when the tree is frozen and its network locked, while the engine writes the images; nil is allowed. Dump
-	// returns after it has, however long it takes. If the dump fails, the tree runs on and then AtFreeze's ctx ends. An error from it aborts
-	// the dump. It is the place for a last look at the tree, in which executable memory and registers may be the engine's for a moment.
+	// AtFreeze, if not nil, runs while the engine writes the images, with the tree frozen and its network locked. Use
+	// it for a last inspection of the tree, but note that the engine may temporarily change executable memory and
+	// registers.
+	//
+	// Dump waits for it without a time limit, and an error from it aborts the dump. If the dump fails, the tree resumes
+	// first and AtFreeze's ctx ends afterwards.
 	AtFreeze func(ctx context.Context) error
 
-	Timeout time.Duration // how long the engine may go on, up to the hold, without getting any further; 0 means 60 s
+	Timeout time.Duration // longest time without progress before the hold; default 60 s
 }
 
-// Check says what is contradictory in the request, nil if nothing is.
+// Check returns an error if the request contradicts itself.
 func (r DumpRequest) Check() error {
 	if r.Lazy && (r.Pages != nil || r.Parent != "") {
 		return errs.New(errs.Invalid, "dump pid %d: a lazy dump leaves the pages to the caller and takes neither a socket for them nor a parent", r.Tree.Pid)
@@ -207,33 +219,35 @@ type RestoreRequest struct {
 	FinalState migration.FinalState // Running or Stopped; "" means Running
 	// Cgroup is the absolute path of an empty cgroup v2 directory made for this tree.
 	Cgroup string
-	// Inherit maps keys of external resources to open descriptors ("net" namespaces: key as in Options.External at the dump). Nothing
-	// comes into such a namespace or goes out until the hold ends. The engine does not close them.
+	// Inherit maps the keys of external resources to open descriptors, which the engine does not close. A network
+	// namespace has the key from the dump's Options.External, and passes no traffic until the hold ends.
 	Inherit map[string]*os.File
 
-	// Lazy restores images of a lazy dump. A lazy.Filler must listen in Images before the restore begins (errs.Invalid); it gets
-	// a userfaultfd of each process while the tree is rebuilt, answers what the rebuilding touches, and puts the memory in place
-	// from the hold on (lazy.Filler.Fill). Commit refuses (errs.Conflict) until the Filler has vouched for the memory: that it has
-	// every page and will put each in place. A refused Commit is no verdict. A tree that is released before its memory is in
-	// place waits for each page that it asks for. If the Filler dies on the way the tree is killed, before it can
-	// see a page of zeros in place of its own. It needs Features.LazyPages; without, the restore is refused with ErrNotLazy
-	// (errs.Refused) and nothing is left.
+	// Lazy restores the images of a lazy dump. A lazy.Filler must already listen in Images (errs.Invalid). It gets each
+	// process's userfaultfd, serves faults during the restore, and fills the rest after the hold (lazy.Filler.Fill).
+	//
+	// Commit fails with errs.Conflict until the Filler has vouched that it has every page. That failure does not decide
+	// the hold. A released tree blocks on each page that is not filled yet. If the Filler dies, the tree is killed
+	// before it can read zeros instead of its data.
+	//
+	// Without Features.LazyPages the restore fails with ErrNotLazy (errs.Refused) and leaves nothing behind.
 	Lazy bool
 
-	// AtReady is called when all is made that takes no image, the engine's process in the Cgroup first of all, and before any image
-	// is looked at; nil is allowed. The images need be there, and complete, only when it returns, and it says whether they are lazy:
-	// what stands in Lazy does not count then. An error from it ends the restore and nothing is left. It may take as long as ctx
-	// lasts. A restore that is asked for while a tree is still being copied has little left to do in the freeze.
+	// AtReady, if not nil, runs after all setup that needs no images, such as starting the engine's process in Cgroup.
+	// This lets a restore start during the copy and leaves little for the blackout.
+	//
+	// The images must be complete when AtReady returns, and its result overrides Lazy. It may block as long as ctx
+	// allows. An error ends the restore and leaves nothing behind.
 	AtReady func(ctx context.Context) (lazy bool, err error) `json:"-"`
 
-	// Timeout is how long the restore may go on, from AtReady's return to its hold, without getting any further; 0 means 60 s.
+	// Timeout is the longest time without progress between AtReady and the hold. The default is 60 s.
 	Timeout time.Duration
 }
 
-// Stats are an operation's figures; what is not known is zero.
+// Stats holds an operation's measurements. Unknown values are zero.
 type Stats struct {
 	Freezing     time.Duration `json:"freezing_ns,omitempty"` // from the first thread's stop to the last's
-	Frozen       time.Duration `json:"frozen_ns,omitempty"`   // how long the tree has not run, at the hold
+	Frozen       time.Duration `json:"frozen_ns,omitempty"`   // time from the freeze to the hold
 	Restore      time.Duration `json:"restore_ns,omitempty"`
 	PagesScanned uint64        `json:"pages_scanned,omitempty"`
 	PagesWritten uint64        `json:"pages_written,omitempty"`

@@ -2,7 +2,7 @@ package engine
 
 import "errors"
 
-// What engines fail with; all may be wrapped.
+// Errors of an Engine, possibly wrapped.
 var (
 	ErrGone        = errors.New("the tree is gone")
 	ErrBusy        = errors.New("the tree is already being dumped")
@@ -11,7 +11,7 @@ var (
 	ErrNoTracking  = errors.New("the kernel has no soft-dirty tracking")
 	ErrBadImage    = errors.New("the images are torn or foreign")
 	ErrUnsupported = errors.New("the tree uses something that cannot be dumped")
-	ErrMoment      = errors.New("the tree cannot be dumped at this moment") // in the next it may
+	ErrMoment      = errors.New("the tree cannot be dumped at this moment") // a retry may succeed
 	ErrNotLazy     = errors.New("the memory cannot be left out")
 	ErrConflict    = errors.New("something on this host is in the way") // pid, port, file, address
 )

@@ -12,7 +12,7 @@ import (
 	"drover/internal/errs"
 )
 
-// applier is what the target knows of a stream, whatever connection it comes over. It is used by one goroutine.
+// applier holds the target's state of a stream, across all connections. It is not safe for concurrent use.
 type applier struct {
 	target  Target
 	limits  Limits
@@ -49,7 +49,7 @@ func newApplier(t Target) *applier {
 	return &applier{target: t, sum: newManifest(), opened: map[Space]bool{}}
 }
 
-// hello answers a connection's greeting; begun says that frames of the stream have come.
+// hello handles a connection's greeting. begun is true if frames of the stream have arrived.
 func (a *applier) hello(h hello, begun bool) error {
 	if h.Version != version {
 		return errs.New(errs.Refused, "the source speaks version %d, this host %d: %w", h.Version, version, ErrVersion).
@@ -61,7 +61,7 @@ func (a *applier) hello(h hello, begun bool) error {
 	if want := a.limits; want.Migration != "" && (string(want.Migration) != h.Migration || uint64(want.Epoch) != h.Epoch) {
 		return errs.New(errs.Conflict, "the stream is of %q, epoch %d; expected is %q, epoch %d: %w", clip(h.Migration), h.Epoch, want.Migration, want.Epoch, ErrProtocol)
 	}
-	// A source that never heard the answer to its greeting begins again, and may: nothing of the first stream has come.
+	// A source that missed the answer to its greeting starts over. That is safe while no frame has arrived.
 	again := !h.Resume && a.greeted && !begun && a.state.applied == 0
 	if h.Resume != a.greeted && !again {
 		return errs.New(errs.Conflict, "the source resumes a stream that has not begun, or begins one again: %w", ErrProtocol)
@@ -83,7 +83,7 @@ func (a *applier) hello(h hello, begun bool) error {
 	return nil
 }
 
-// reserve makes the store, once.
+// reserve returns the store and creates it on first use.
 func (a *applier) reserve() (*Store, error) {
 	if a.store == nil {
 		var err error
@@ -95,7 +95,7 @@ func (a *applier) reserve() (*Store, error) {
 	return a.store, nil
 }
 
-// frame applies a frame; answer says that the source waits for STATE.
+// frame applies a frame. answer is true if the source is waiting for STATE.
 func (a *applier) frame(f *received) (answer bool, err error) {
 	if a.file != nil && f.kind != fData && f.kind != fClose || a.file == nil && (f.kind == fData || f.kind == fClose) {
 		return false, protocol("%s, with a file open: %t", f.kind, a.file != nil)
@@ -127,8 +127,8 @@ func (a *applier) frame(f *received) (answer bool, err error) {
 	return answer, err
 }
 
-// put writes a frame's pages, completes their digests, and only then can see whether they are the source's: a patched page's
-// digest depends on base's content as of this place in the stream. If they are not the stream ends, so nobody gets to see them.
+// put stores a frame's pages and then verifies them. It cannot verify first, because a patched page's digest depends on
+// the content of its base at this point in the stream. A mismatch ends the stream, so bad pages are never used.
 func (a *applier) put(b []byte, sums []Digest) error {
 	r, err := readPut(b)
 	if err != nil {
@@ -202,7 +202,7 @@ func (a *applier) closeSpace() error {
 	return nil
 }
 
-// place has the target prepare a space.
+// place passes a PLACE frame to the target's Placer.
 func (a *applier) place(b []byte) error {
 	placer, ok := a.target.(Placer)
 	if !ok || a.final || len(b) < spaceSize {
@@ -268,8 +268,8 @@ func (a *applier) mapEntry(e entry) error {
 	return nil
 }
 
-// gather finds the content and the digests of slots, which stay as they are from now on if keep is set; neighbours
-// become one run.
+// gather collects the content and digests of slots and merges neighbours into runs. If keep is set, the slots become
+// immutable.
 func (a *applier) gather(slots []uint32, keep bool) error {
 	a.runs, a.sums = a.runs[:0], a.sums[:0]
 	for i := 0; i < len(slots); {
@@ -354,7 +354,7 @@ func (a *applier) end(b []byte) error {
 	return nil
 }
 
-// leave closes what the target has open.
+// leave closes the open file and space.
 func (a *applier) leave() error {
 	var err error
 	if a.file != nil {

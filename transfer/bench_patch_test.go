@@ -9,7 +9,7 @@ import (
 	"drover/transfer"
 )
 
-// valueSize is what one value of values takes.
+// valueSize is the size of one document from values.
 const valueSize = 100
 
 // values makes n pages of small JSON documents, as a cache of them holds.
@@ -42,7 +42,7 @@ var rewrites = []struct {
 	}},
 }
 
-// BenchmarkRewrite offers pages of which each has changed a little, to a target that has what they were (patch) or not (whole).
+// BenchmarkRewrite offers slightly changed pages to a target that has their old content (patch) or does not (whole).
 func BenchmarkRewrite(b *testing.B) {
 	const n = 1 << 14
 	for _, w := range rewrites {
@@ -77,8 +77,8 @@ func BenchmarkRewrite(b *testing.B) {
 	}
 }
 
-// BenchmarkFreeze is a final pass over a link of 1 Gbit/s: 32,768 pages after rounds that the codec was chosen in, each
-// eighth page changed since. Its time is that of the pass; compression "" is the stream's own choice.
+// BenchmarkFreeze times a final pass of 32,768 pages over a 1 Gbit/s link. Earlier rounds have settled the codec, and
+// every eighth page has changed since. Compression "" is adaptive.
 func BenchmarkFreeze(b *testing.B) {
 	const n, gbit = 1 << 15, 125_000_000
 	for _, w := range rewrites {

@@ -120,7 +120,7 @@ func benchRepeat(b *testing.B, data []byte) {
 	finish()
 }
 
-// BenchmarkFinal is the pass in the freeze: every page is mapped, a hundredth of them new, and the target assembles them.
+// BenchmarkFinal times a final pass in which 1% of the pages are new, including the target's assembly.
 func BenchmarkFinal(b *testing.B) {
 	data := heap(1 << 15)
 	b.SetBytes(int64(len(data)))

@@ -6,7 +6,7 @@ import (
 	"drover/internal/errs"
 )
 
-// op is what the caller of a Sender asked for.
+// op identifies a Sender method.
 type op uint8
 
 const (
@@ -22,21 +22,21 @@ const (
 	opEnd
 )
 
-// item is one call.
+// item is one queued call of a Sender method.
 type item struct {
 	op    op
 	space Space
 	addr  uint64
 	flags uint32
-	n     uint64    // pages; the round's number
+	n     uint64    // number of pages, or the round's number
 	frame *outFrame // opFrame
 	file  *fileSum  // opFrame: the file that this frame ends
 }
 
-// block is a number of calls with their pages, the unit in which they go through the pipeline.
+// block is a batch of calls with their pages. It is the pipeline's unit of work.
 type block struct {
 	items []item
-	data  []byte   // the pages of all items that have some, in their order
+	data  []byte   // the items' pages, in order
 	sums  []Digest // of each page
 }
 
@@ -45,7 +45,7 @@ func newBlock() *block {
 }
 
 func (b *block) reset() {
-	clear(b.items) // lets go of frames
+	clear(b.items) // drops the references to frames
 	b.items, b.data, b.sums = b.items[:0], b.data[:0], b.sums[:0]
 }
 
@@ -55,7 +55,7 @@ func (b *block) hash(d *digester) {
 	}
 }
 
-// pages adds a call that brings pages.
+// pages queues a call that carries pages.
 func (s *Sender) pages(i item, data []byte) error {
 	if len(data) == 0 || len(data)%PageSize != 0 || len(data) > MaxRun*PageSize || i.addr%PageSize != 0 {
 		return errs.New(errs.Invalid, "%d bytes at %#x of space %s are no run of 1 to %d pages: %w", len(data), i.addr, i.space, MaxRun, ErrMisuse)
@@ -64,7 +64,7 @@ func (s *Sender) pages(i item, data []byte) error {
 	return s.add(i, data)
 }
 
-// add appends a call to the open block and sends off a full one.
+// add appends a call to the open block and submits the block when it is full.
 func (s *Sender) add(i item, data []byte) error {
 	line, err := s.ready()
 	if err != nil {
@@ -76,7 +76,7 @@ func (s *Sender) add(i item, data []byte) error {
 	return nil
 }
 
-// flush sends off the open block.
+// flush submits the open block.
 func (s *Sender) flush() error {
 	line, err := s.ready()
 	if err != nil {
@@ -88,7 +88,7 @@ func (s *Sender) flush() error {
 	return nil
 }
 
-// ready is the pipeline of a stream that takes more calls.
+// ready returns the pipeline, or an error if the stream has finished or failed.
 func (s *Sender) ready() (*pipeline, error) {
 	if s.ended {
 		return nil, errs.New(errs.Conflict, "page stream of %s: it has been finished: %w", s.config.Migration, ErrMisuse)
@@ -100,14 +100,14 @@ func (s *Sender) ready() (*pipeline, error) {
 	return line, nil
 }
 
-// outFrame is a frame on its way through packing.
+// outFrame is an outgoing frame, before or after packing.
 type outFrame struct {
 	kind   FrameType
-	buf    []byte // from newBuffer: headSize bytes of room, then the payload; nil: sealed already
+	buf    []byte // from newBuffer: headSize spare bytes, then the payload; nil once sealed
 	sealed []byte
 }
 
-// pack seals the frame. A buffer that is sent as it is stays with the frame; one that was packed is free again.
+// pack seals the frame. An uncompressed frame keeps its buffer; a compressed one returns it to the pool.
 func (f *outFrame) pack(p *packer, choice *chooser) {
 	way, raw, began := choice.now(), len(f.buf)-headSize, time.Now()
 	var inPlace bool

@@ -11,7 +11,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// TestACompressedBombIsRefused: a frame is unpacked to what its header says, which is bounded, whatever its payload would become.
+// Decompression stops at the size in the header, however large the payload would become.
 func TestACompressedBombIsRefused(t *testing.T) {
 	const size = 256 << 20
 	enc, err := zstd.NewWriter(nil)

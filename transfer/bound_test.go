@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestASenderKeepsToItsMemory holds a sender to the bound of doc.go at its worst: pages shrink by no more than a third or
-// not at all, and the target is slow to acknowledge, so that the window is full.
+// This checks the memory bound in doc.go in the worst case: pages shrink by a third at most, and slow acknowledgements
+// keep the window full.
 func TestASenderKeepsToItsMemory(t *testing.T) {
 	const most = 80 << 20
 	for _, codec := range []string{"none", "s2", "zstd"} {
@@ -60,7 +60,7 @@ func held() int {
 	return int(s[0].Value.Uint64())
 }
 
-// socketPair is a connection by TCP over loopback.
+// socketPair returns a connection by TCP over loopback.
 func socketPair(t testing.TB) (near, far net.Conn) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

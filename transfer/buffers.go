@@ -6,24 +6,24 @@ import (
 )
 
 const (
-	// bufferSize is the room for the largest frame.
+	// bufferSize is the size of the largest frame.
 	bufferSize = headSize + putMax
-	// smallFrame is up to which size a buffer is not worth keeping.
+	// smallFrame is the size up to which buffers are not pooled.
 	smallFrame = 32 << 10
-	// bufferGrain is what buffers' sizes are multiples of: a frame waits long for its acknowledgement, and what it does not
-	// fill of its buffer is wasted all that time.
+	// bufferGrain is the step between buffer sizes. A frame holds its buffer until it is acknowledged, so an oversized
+	// buffer wastes memory for a long time.
 	bufferGrain = 64 << 10
 	bufferSizes = (bufferSize + bufferGrain - 1) / bufferGrain
 )
 
-// buffers are for large frames under way, by size, so that a stream of hundreds of MB/s is no work for the garbage collector
-// and touches no fresh memory.
+// buffers pools the buffers of large frames by size, so that a stream of hundreds of MB/s creates no garbage and
+// touches no fresh memory.
 var buffers [bufferSizes + 1]sync.Pool
 
-// newBuffer is a buffer with room for a header, and for any payload after it.
+// newBuffer returns a buffer with the length of a header and capacity for any payload.
 func newBuffer() []byte { return getBuffer(bufferSize)[:headSize] }
 
-// getBuffer is n bytes, at most bufferSize of them, with anything in them.
+// getBuffer returns n bytes with arbitrary content. n must not exceed bufferSize.
 func getBuffer(n int) []byte {
 	if n <= smallFrame {
 		return make([]byte, n)
@@ -35,7 +35,7 @@ func getBuffer(n int) []byte {
 	return make([]byte, n, size*bufferGrain)
 }
 
-// putBuffer takes a buffer that nobody looks at any more; one that roomFor has not made is let go.
+// putBuffer returns an unused buffer to the pool. It ignores sizes that getBuffer does not pool.
 func putBuffer(b []byte) {
 	if size := cap(b) / bufferGrain; cap(b)%bufferGrain == 0 && size > 0 && size <= bufferSizes {
 		buffers[size].Put(unsafe.SliceData(b))

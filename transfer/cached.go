@@ -2,19 +2,19 @@ package transfer
 
 import "math"
 
-// cachedSlots is the part of a table that is about pages which the target has from an earlier visit: slots 1 to last, until the first round
-// has ended. They are in no hurry to be used for anything else: what they hold may be what the next page of the tree holds.
+// cachedSlots tracks the slots 1 to last, which hold the target's page cache, until the first round ends. They are
+// reused as late as possible, because any of them may match a page that is still to come.
 type cachedSlots struct {
 	last uint32
-	over uint32 // the slots up to this one are no stock any more, or are not untouched
-	room uint32 // with a higher slot the target needs more memory than it was promised: then what is left of the stock is written over
+	over uint32 // no slot up to this one is still untouched
+	room uint32 // slots that fit the target's reserved memory; above that, cached slots are overwritten
 }
 
-// untouched marks the row of a slot of the stock whose content no address has held yet.
+// untouched marks a cached slot that no address has used yet.
 const untouched = math.MaxUint32
 
-// addCached says that the target has a page with that digest in the next slot. One that is worth nothing, because it is zero or
-// there twice, may be written over at once. Slots beyond the limit are not for this sender.
+// addCached records a cached page in the next slot. The slot of a zero page or a duplicate is free at once. Slots above
+// the limit are ignored.
 func (t *pageTable) addCached(sum Digest) error {
 	if t.next > t.limit {
 		return nil
@@ -30,8 +30,8 @@ func (t *pageTable) addCached(sum Digest) error {
 	return t.index.add(t.sums, slot)
 }
 
-// evictCached finds a slot of the stock that no address has held. Pages come about in the order in which they came the last time, so
-// those in the lowest slots have the least chance to be met.
+// evictCached frees the lowest untouched cached slot. Pages arrive in about the same order as last time, so the lowest
+// slot is the least likely to match.
 func (t *pageTable) evictCached() (slot uint32, ok bool) {
 	for t.cached.over < t.cached.last {
 		t.cached.over++
@@ -44,7 +44,8 @@ func (t *pageTable) evictCached() (slot uint32, ok bool) {
 	return 0, false
 }
 
-// releaseCached makes what is left of the stock free, as slots that were emptied are: it can still be found until a later round needs them.
+// releaseCached adds the untouched cached slots to the free list. Their content can still match until a later round
+// reuses them.
 func (t *pageTable) releaseCached() {
 	for t.cached.over < t.cached.last {
 		t.cached.over++

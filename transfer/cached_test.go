@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestNoSlotOfTheStockIsWrittenThatIsNeeded: whatever the target has and the tree does, a slot is written only if no address has held it
-// in the round under way, what is found is what was said, and no content stands in two slots.
+// For any cache and tree: a slot is written only if no address has used it in this round, a match has the announced
+// content, and no content is in two slots.
 func TestNoSlotOfTheStockIsWrittenThatIsNeeded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const pages = 8

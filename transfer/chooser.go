@@ -8,28 +8,29 @@ import (
 )
 
 const (
-	// probeEvery is how many frames are packed for each of which a sample is packed in another way as well, and thrown away:
-	// what the others would cost changes with the data.
+	// probeEvery is the number of frames between probes. A probe compresses a sample with another packing and discards
+	// the result, because the costs change with the data.
 	probeEvery = 16
-	// probeEveryPlain is the same while frames are not packed: only samples say when that is worth it again.
+	// probeEveryPlain replaces probeEvery while frames are sent uncompressed. Only probes can then show that
+	// compression pays again.
 	probeEveryPlain = 4
 	// probeSample is the sample's size in bytes.
 	probeSample = 64 << 10
-	// minMeasuredFrame is the smallest frame whose packing says something, in bytes.
+	// minMeasuredFrame is the smallest frame, in bytes, that gives a useful measurement.
 	minMeasuredFrame = 2 * probeSample
-	// switchMargin is by what part another way must be faster to be taken.
+	// switchMargin is the fraction by which another packing must be faster to replace the current one.
 	switchMargin = 0.03
-	// uncompressedMargin is by what factor none must be faster than every other way to be taken, for plainFrames frames one after the other:
-	// what it costs to encrypt, carry and keep three times the bytes is not measured, and a frame is packed slowly whenever the
-	// processors are busy with something else just then. What does not compress is not held to it.
+	// Send uncompressed only if that has been uncompressedMargin times faster than every codec for plainFrames frames
+	// in a row. The margin covers the unmeasured cost of encrypting, sending and storing three times the bytes, and
+	// frames that compress slowly because the CPU is busy. It does not apply to incompressible data.
 	uncompressedMargin = 2
 	plainFrames        = 16
 	compresses         = 15. / 16
-	// assumedRate is the rate of a link of which nothing is known yet, in bytes a second.
+	// assumedRate is the rate of a link that has not been measured yet, in bytes per second.
 	assumedRate = 250e6
 )
 
-// packCost is what packing costs a byte: time on one packer, and bytes on the wire.
+// packCost is the cost per input byte: time on one packer, and bytes on the wire.
 type packCost struct {
 	time  float64 // seconds
 	ratio float64
@@ -37,31 +38,31 @@ type packCost struct {
 
 type packCosts [packings]packCost
 
-// heapCosts are those of a program's heap on an idle processor, measured.
+// heapCosts holds the initial estimates, measured with a program's heap on an idle CPU.
 var heapCosts = packCosts{
 	packNone: {1.0 / 8e9, 1}, packS2: {1.0 / 1200e6, 0.31},
 	packZstd: {1.0 / 480e6, 0.192}, packZstdMost: {1.0 / 260e6, 0.172},
 }
 
-// chooser picks how to pack so that pages take the least time on their way: packing and the link work side by side, and while the
-// link has something to carry, packing may take longer. It may be used by several goroutines.
+// chooser picks the packing that delivers pages soonest. Compression and sending overlap, so compression may take
+// longer while the link has a backlog. It is safe for concurrent use.
 type chooser struct {
-	among []packing   // the way is one of them
-	final atomic.Bool // the final pass has begun: nothing is tried out in it
+	among []packing   // the candidates
+	final atomic.Bool // the final pass has begun, so probing stops
 	way   atomic.Uint32
 
 	mu      sync.Mutex
 	costs   packCosts
 	link    linkRate
-	open    int // lanes
+	open    int // open lanes
 	writing int // lanes in which a write is under way
 	queued  int // bytes packed and not yet given to a connection
 	frames  int
 	probes  int
-	plain   int // frames since none was last not plainly the fastest
+	plain   int // consecutive frames for which uncompressedWinsLocked was true
 }
 
-// newChooser is one that keeps to codec, whose effort it chooses, or begins with it.
+// newChooser returns a chooser that starts with codec. If fixed is set, it varies only that codec's level.
 func newChooser(codec Codec, fixed bool) *chooser {
 	c := &chooser{costs: heapCosts}
 	for way := range packings {
@@ -80,7 +81,7 @@ func newChooser(codec Codec, fixed bool) *chooser {
 
 func (c *chooser) now() packing { return packing(c.way.Load()) }
 
-// probe is another way of which a sample should be packed, to learn what it costs. None is known and never tried.
+// probe returns another packing to try on a sample, if a probe is due. It never returns packNone, whose cost is known.
 func (c *chooser) probe() (other packing, ok bool) {
 	if len(c.among) == 1 || c.final.Load() {
 		return 0, false
@@ -102,7 +103,7 @@ func (c *chooser) probe() (other packing, ok bool) {
 	return other, other != packNone && other != now
 }
 
-// packed notes what packing a frame has cost.
+// packed records the cost of packing a frame.
 func (c *chooser) packed(way packing, raw, wire int, took time.Duration) {
 	if raw < minMeasuredFrame {
 		return
@@ -116,8 +117,9 @@ func (c *chooser) packed(way packing, raw, wire int, took time.Duration) {
 	c.chooseLocked()
 }
 
-// compared notes what one sample has cost packed as now and as other. A small one says little by itself, but something about
-// the one beside the other. None does nothing with a sample: beside it, the other's cost is taken as it is.
+// compared records the costs of one sample under the current packing (one) and another (two). A small sample is
+// reliable only as a ratio between the two. packNone does no work to compare with, so in that case two is used as
+// measured.
 func (c *chooser) compared(now, other packing, one, two packCost) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -138,8 +140,8 @@ func (p *packCost) learn(seen packCost) {
 	p.ratio += weight * (seen.ratio - p.ratio)
 }
 
-// answered notes how long the target took to answer, and returns the shortest such time. What is acknowledged
-// with the answer tells nothing of the rate.
+// answered records a round-trip time and returns the shortest so far. It restarts the rate sample, because the bytes
+// acknowledged with an answer say nothing about the rate.
 func (c *chooser) answered(after time.Duration) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,13 +153,14 @@ func (c *chooser) answered(after time.Duration) time.Duration {
 	return c.link.trip
 }
 
-// lanes notes that there are n connections more.
+// lanes adds n to the number of open connections.
 func (c *chooser) lanes(n int) { c.update(func() { c.open += n }) }
 
-// writes notes that n writes more are under way.
+// writes adds n to the number of writes in progress.
 func (c *chooser) writes(n int) { c.update(func() { c.writing += n }) }
 
-// update notes when the link begins to hold up the stream and when it ends to: it does while all lanes write.
+// update applies change and records when the link starts or stops being the bottleneck. It is the bottleneck while all
+// lanes are writing.
 func (c *chooser) update(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -172,7 +175,7 @@ func (c *chooser) update(change func()) {
 	}
 }
 
-// windowLimited says whether so many lanes' windows are about all that the link carries.
+// windowLimited reports whether the measured rate is close to what the SSH windows of that many lanes allow.
 func (c *chooser) windowLimited(lanes int) bool {
 	const about = 0.7
 	c.mu.Lock()
@@ -180,7 +183,7 @@ func (c *chooser) windowLimited(lanes int) bool {
 	return c.link.trip > 0 && c.link.full > about*c.link.window(lanes*channelWindow)
 }
 
-// waiting notes how many bytes are packed and not yet given to a connection.
+// waiting records how many packed bytes are waiting for a connection.
 func (c *chooser) waiting(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -188,7 +191,7 @@ func (c *chooser) waiting(n int) {
 	c.chooseLocked()
 }
 
-// acked notes that the target has taken n bytes, and whether more is under way to it.
+// acked records that the target acknowledged n bytes, and whether more are in flight.
 func (c *chooser) acked(n int, more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -197,7 +200,7 @@ func (c *chooser) acked(n int, more bool) {
 	}
 }
 
-// chooseLocked is called with c.mu held.
+// chooseLocked selects the packing for the next frames.
 func (c *chooser) chooseLocked() {
 	rate, packs := c.rateLocked(), c.packs()
 	way := packNone
@@ -207,14 +210,13 @@ func (c *chooser) chooseLocked() {
 	c.way.Store(uint32(way))
 }
 
-// skipCompressionLocked says whether none is to be taken. It is called with c.mu held.
+// skipCompressionLocked reports whether to send uncompressed.
 func (c *chooser) skipCompressionLocked(packs []packing, rate float64) bool {
 	return c.among[0] == packNone && choose(c.now(), c.among, &c.costs, rate) == packNone &&
 		(c.plain >= plainFrames || c.costs[packs[0]].ratio >= compresses)
 }
 
-// uncompressedWinsLocked says whether the link, as far as it has been seen, would carry what is not packed much faster than packed. It is
-// called with c.mu held.
+// uncompressedWinsLocked reports whether, at the measured rate, sending uncompressed is faster by uncompressedMargin.
 func (c *chooser) uncompressedWinsLocked() bool {
 	packs := c.packs()
 	if len(packs) == 0 || c.among[0] != packNone || c.link.rate == 0 {
@@ -225,7 +227,7 @@ func (c *chooser) uncompressedWinsLocked() bool {
 	return c.costs[packNone].perByte(rate)*uncompressedMargin < best.perByte(rate)
 }
 
-// packs are the ways that make a frame smaller.
+// packs returns the candidates that compress.
 func (c *chooser) packs() []packing {
 	if c.among[0] != packNone {
 		return c.among
@@ -233,7 +235,7 @@ func (c *chooser) packs() []packing {
 	return c.among[1:]
 }
 
-// rateLocked is what the link is taken to carry, in bytes a second. It is called with c.mu held.
+// rateLocked returns the estimated link rate in bytes per second.
 func (c *chooser) rateLocked() float64 {
 	switch {
 	case c.final.Load() && c.link.full > 0:
@@ -247,8 +249,8 @@ func (c *chooser) rateLocked() float64 {
 	return assumedRate
 }
 
-// soonest is the way in which the next frame is over soonest, on a link that has queued bytes to carry before it. While it has
-// there is time to try harder; a link that waits is given what is packed first.
+// soonest returns the packing that delivers the next frame soonest, behind queued bytes. A backlog leaves time to
+// compress harder; an idle link favours fast compression.
 func soonest(among []packing, costs *packCosts, link float64, queued int) packing {
 	const frame = MaxRun * PageSize
 	best, least := among[0], math.Inf(1)
@@ -261,7 +263,7 @@ func soonest(among []packing, costs *packCosts, link float64, queued int) packin
 	return best
 }
 
-// choose is the way for a link of so many bytes a second that takes the least time for many frames.
+// choose returns the packing with the best sustained throughput on a link of that many bytes per second.
 func choose(now packing, among []packing, costs *packCosts, link float64) packing {
 	best, least := now, (1-switchMargin)*costs[now].perByte(link)
 	for _, way := range among {
@@ -272,8 +274,8 @@ func choose(now packing, among []packing, costs *packCosts, link float64) packin
 	return best
 }
 
-// perByte is how long a byte takes. A part of the faster one's time counts too: a stream is not long, and at both of its ends
-// one waits for the other.
+// perByte returns the time per input byte: that of the slower of compression and link, plus a part of the faster.
+// Streams are short, and the two do not overlap at the start and the end.
 func (p packCost) perByte(link float64) float64 {
 	pack, wire := p.time/packers, p.ratio/link
 	return max(pack, wire) + min(pack, wire)/4

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// busyCosts are what a program's heap costs where a processor has little time for packing, noise what does not compress.
+// Packing costs of a program's heap on a busy CPU, and of incompressible data.
 var (
 	busyCosts = packCosts{{1.0 / 2e9, 1}, {1.0 / 100e6, 0.31}, {1.0 / 60e6, 0.192}, {1.0 / 33e6, 0.172}}
 	noise     = packCosts{{1.0 / 8e9, 1}, {1.0 / 2e9, 1}, {1.0 / 600e6, 1}, {1.0 / 400e6, 1}}
@@ -136,16 +136,16 @@ func TestWhatASlowLinkHasNotCarriedYetIsTimeToTryHarder(t *testing.T) {
 	}
 }
 
-// packAll lets c see n megabytes of a heap, each packed in this way in as long.
+// packAll reports n megabytes of heap data to c, each with the given packing and duration.
 func packAll(c *chooser, way packing, took time.Duration, n int) {
 	for range n {
 		c.packed(way, 1<<20, int(heapCosts[way].ratio*(1<<20)), took)
 	}
 }
 
-// The traces are first rounds of a redis of 256 MiB over an unlimited link, on two processors that carried both hosts and more:
-// each frame's way, bytes on the wire, microseconds of packing, and what the link was taken for, in MB/s. They ended in none. What zstd's second
-// of then three efforts made is left out.
+// The traces are first rounds of a 256 MiB Redis on an unlimited link, with both hosts and other load on two CPUs. Each
+// frame has its packing, wire bytes, packing time in microseconds and estimated link rate in MB/s. The recorded runs
+// ended uncompressed. Frames of a zstd level that no longer exists are omitted.
 func TestNoneIsNotTakenBecauseTheProcessorsWereBusyForAMoment(t *testing.T) {
 	for _, trace := range []string{"starved", "starved-longer"} {
 		text, err := os.ReadFile("testdata/chooser/" + trace + ".txt")
@@ -205,7 +205,7 @@ func TestNoneIsLeftOnceTheProcessorsHaveTime(t *testing.T) {
 func TestTheFinalPassKeepsToWhatTheLinkHasBeenSeenToCarry(t *testing.T) {
 	c := newChooser(None, false)
 	c.costs = busyCosts
-	c.link.full, c.link.rate = 100e6, 2e9 // it was idle since, and taken for faster
+	c.link.full, c.link.rate = 100e6, 2e9 // the estimate has risen while the link was idle
 	packAll(c, packS2, 10*time.Millisecond, plainFrames)
 	if c.now() != packNone {
 		t.Fatalf("between rounds: %v", c.now())
@@ -217,7 +217,7 @@ func TestTheFinalPassKeepsToWhatTheLinkHasBeenSeenToCarry(t *testing.T) {
 	}
 }
 
-// pour lets l see 512 KiB arrive again and again, each after a write of busy and a pause of idle.
+// pour feeds l acknowledgements of 512 KiB, each after writing for busy and pausing for idle.
 func pour(l *linkRate, at time.Time, bytes int, busy, idle time.Duration) time.Time {
 	for ; bytes > 0; bytes -= 512 << 10 {
 		l.begin(at)
@@ -231,7 +231,7 @@ func pour(l *linkRate, at time.Time, bytes int, busy, idle time.Duration) time.T
 func TestALinkIsAsFastAsItWasWhenItHeldUpTheWriter(t *testing.T) {
 	var l linkRate
 	at := time.Unix(0, 0)
-	for range 3 { // a few bytes that are waited for say nothing
+	for range 3 { // waiting for a few bytes is no measurement
 		at = at.Add(time.Second)
 		l.acked(64<<10, true, at)
 		l.acked(64<<10, false, at.Add(time.Microsecond))

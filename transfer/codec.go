@@ -9,7 +9,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Codec says how a frame's payload is packed. The numbers stand on the wire.
+// Codec identifies a frame's compression. The values are part of the wire format.
 type Codec uint8
 
 const (
@@ -35,9 +35,10 @@ func ParseCodec(name string) (Codec, error) {
 	return None, errs.New(errs.Invalid, "compression %q: it is none, s2 or zstd", name)
 }
 
-// packing is a way to pack: a codec, and how hard it tries. The better one compresses, the slower it is; all ways of one
-// codec are unpacked alike. On redis' documents zstd makes 19.2 and 17.2 % of a page with the two efforts, and C's zstd -1, which
-// has all pages at once, 18.7 %; on Python's objects 11.5 and 9.8 % to its 11.4 %.
+// packing is a codec with a compression level. Higher levels are slower and decompress the same way.
+//
+// The two zstd levels shrink Redis documents to 19.2% and 17.2%, and Python objects to 11.5% and 9.8%. C's zstd -1,
+// given all pages at once, reaches 18.7% and 11.4%.
 type packing uint8
 
 const (
@@ -54,9 +55,9 @@ func (w packing) level() zstd.EncoderLevel {
 	return [...]zstd.EncoderLevel{packZstd: zstd.SpeedFastest, packZstdMost: zstd.SpeedBetterCompression}[w]
 }
 
-// packer packs frames; it is used by one goroutine.
+// packer compresses and seals frames. It is not safe for concurrent use.
 type packer struct {
-	zstd    [packings]*zstd.Encoder // made when first used, and kept: one takes megabytes
+	zstd    [packings]*zstd.Encoder // created on first use and reused; each takes megabytes
 	scratch []byte
 }
 
@@ -74,9 +75,9 @@ func (p *packer) encoder(way packing) *zstd.Encoder {
 	return enc
 }
 
-// pack makes a frame of a payload that begins at headSize of buf. A payload that does not shrink by a sixteenth goes as it
-// is. inPlace says that the frame is buf itself; else it has a buffer not much larger than itself, because it may wait long for its
-// acknowledgement.
+// pack builds a frame from the payload at buf[headSize:]. A payload that does not shrink by a sixteenth is sent
+// uncompressed. inPlace reports that the frame reuses buf. Otherwise it gets a buffer of about its own size, because it
+// may wait long for its acknowledgement.
 func (p *packer) pack(buf []byte, t FrameType, way packing) (frame []byte, inPlace bool) {
 	payload, codec := buf[headSize:], way.codec()
 	out := p.shrink(payload, way)
@@ -93,7 +94,7 @@ func (p *packer) pack(buf []byte, t FrameType, way packing) (frame []byte, inPla
 	return seal(frame, t, codec, raw), false
 }
 
-// shrink packs into the scratch buffer; without a codec there is nothing to do.
+// shrink compresses into the scratch buffer. It does nothing for packNone.
 func (p *packer) shrink(payload []byte, way packing) []byte {
 	if p.scratch == nil {
 		p.scratch = make([]byte, 0, s2.MaxEncodedLen(putMax)) // zstd needs less
@@ -108,7 +109,7 @@ func (p *packer) shrink(payload []byte, way packing) []byte {
 	return out
 }
 
-// cost is what it costs to pack a sample.
+// cost measures the packing of a sample.
 func (p *packer) cost(sample []byte, way packing) packCost {
 	began := time.Now()
 	n := len(sample)
@@ -118,7 +119,7 @@ func (p *packer) cost(sample []byte, way packing) packCost {
 	return packCost{time.Since(began).Seconds() / float64(len(sample)), float64(n) / float64(len(sample))}
 }
 
-// unpacker unpacks frames; it is used by one goroutine.
+// unpacker decompresses frames. It is not safe for concurrent use.
 type unpacker struct{ zstd *zstd.Decoder }
 
 func newUnpacker() *unpacker {
@@ -132,7 +133,7 @@ func newUnpacker() *unpacker {
 
 func (u *unpacker) close() { u.zstd.Close() }
 
-// unpack gives a frame's payload, never longer than the frame says, which readFrame has bounded: it may be the body itself.
+// unpack returns a frame's payload, which may alias f.body. It never exceeds f.raw, which readFrame has checked.
 func (u *unpacker) unpack(f *frame) ([]byte, error) {
 	if f.codec == None {
 		return f.body, nil
@@ -156,7 +157,7 @@ func (u *unpacker) unpack(f *frame) ([]byte, error) {
 		return nil, errs.New(errs.Failed, "unpack %s: %d bytes, not %d: %w", f.kind, len(out), f.raw, ErrCorrupt)
 	}
 	if len(out) > 0 && &out[0] == &room[0] {
-		return room, nil // with its full capacity, by which giveBack knows it
+		return room, nil // with its full capacity, which putBuffer needs
 	}
 	return out, nil
 }

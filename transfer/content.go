@@ -1,20 +1,21 @@
 package transfer
 
-// Content is pages of a stream's store that follow each other there, or pages of zeros. What stands in the store is never changed once
-// it was handed over, and stays until Receiver.Close, also after the stream has ended or failed.
+// Content refers to consecutive pages of a stream's store, or to zero pages. Pages passed to a PageWriter never change
+// and stay valid until Receiver.Close, even if the stream has ended or failed.
 type Content struct {
 	store *Store
-	first uint32 // slot; 0 is zeros, whatever follows
+	first uint32 // first slot; 0 means that all pages are zero
 	pages int
 }
 
-// Pages is how many, 1 to MaxRun.
+// Pages returns the number of pages, from 1 to MaxRun.
 func (c Content) Pages() int { return c.pages }
 
-// Offset is where in the store's files it begins (Store.Files), in bytes; ok is false for zeros, which stand nowhere.
+// Offset returns the byte offset in the store's files (Store.Files). ok is false for zero pages, which are not stored.
 func (c Content) Offset() (at uint64, ok bool) { return uint64(c.first) * PageSize, c.first != 0 }
 
-// Bytes is the pages, not to be written to. It may be called during the call that handed them over, and they are valid until the next.
+// Bytes returns the pages, which must not be modified. Call it only within the callback that received c. The result is
+// valid until the next call.
 func (c Content) Bytes() ([]byte, error) {
 	if c.first == 0 {
 		return zeros[:c.pages*PageSize], nil
@@ -22,8 +23,8 @@ func (c Content) Bytes() ([]byte, error) {
 	return c.store.run(c.first, c.pages)
 }
 
-// Digest returns the digest of one of the pages: two pages of a stream are equal if theirs are. That of zeros is the
-// zero value. It may be called when Bytes may.
+// Digest returns the digest of one page. Within a stream, equal digests mean equal pages, and a zero page has the zero
+// Digest. Call it only where Bytes is allowed.
 func (c Content) Digest(page int) Digest {
 	if c.first == 0 {
 		return zeroDigest

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// counters are a sender's figures, and those at the last round's end.
+// counters holds a sender's current statistics and their values at the end of the last round.
 type counters struct {
 	mu    sync.Mutex
 	now   Progress
@@ -13,7 +13,7 @@ type counters struct {
 	began time.Time
 }
 
-// pageCount is what became of one call's pages.
+// pageCount classifies the pages of one call.
 type pageCount struct{ offered, sent, zero, patched, saved, found uint64 }
 
 func (c *counters) pages(n pageCount, used uint64) {
@@ -37,7 +37,7 @@ func (c *counters) file(bytes int) {
 	c.now.FileBytes += uint64(bytes)
 }
 
-// kept notes how many pages the target has from an earlier visit.
+// kept records the number of pages in the target's page cache.
 func (c *counters) kept(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,7 +56,7 @@ func (c *counters) progress() Progress {
 	return c.now
 }
 
-// report says what there was since the last report and begins the next one.
+// report returns the statistics since the previous report.
 func (c *counters) report(round int, wire uint64) RoundReport {
 	c.mu.Lock()
 	defer c.mu.Unlock()

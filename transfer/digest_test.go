@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// BenchmarkDigest is what a page's digest costs, beside SHA-256's.
+// BenchmarkDigest compares the cost of a page's digest with SHA-256.
 func BenchmarkDigest(b *testing.B) {
 	page := make([]byte, PageSize)
 	d, err := newDigester(newKey())

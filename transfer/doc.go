@@ -1,37 +1,45 @@
-// Package transfer carries the memory and files of one migration from its source to its target: the page stream.
+// Package transfer implements the page stream, which carries one migration's memory and files from source to target.
 //
-// The stream is content-addressed from the source's side. The target keeps a Store of numbered slots, one page each; the
-// sender alone decides what stands in which slot, because it keeps the table of digests and of which address last held
-// which slot. While the tree runs, rounds fill slots (PUT). In the final pass, with the tree frozen, addresses are mapped to
-// slots (MAP), so that a page that has not changed since a round, or that exists anywhere else in the tree, costs two or
-// three bytes, a zero page one; what is new is PUT just before it is mapped. The target assembles each space while it
-// arrives. Both ends compute the same root digest over every page's place and content and every file; the sender's last
-// word is its own, the target's answer (staged) is that both are equal.
+// The target keeps a Store of numbered slots of one page each. The sender alone assigns the slots: it knows the digest
+// in each slot and the slot that each address last used. While the tree runs, rounds fill slots (PUT). In the final
+// pass, with the tree frozen, the sender maps addresses to slots (MAP) and sends new content just before it maps it. An
+// unchanged or duplicate page then costs two or three bytes, and a zero page one. The target assembles each space as it
+// arrives.
 //
-// A target that can prepare spaces while the tree runs (Placer) is told in the rounds which slots they have for now (PLACE).
-// Only the final pass counts.
+// Both ends compute a root digest over the address and content of every page and over every file. The sender ends the
+// stream with its digest, and the target answers "staged" if its own is equal.
 //
-// A page that has changed in part is put as a patch: what its address held before, with the pieces replaced whose hashes
-// differ. The sender keeps those hashes and no pages; the target checks the digest of the page that it has made.
+// # Optimizations
 //
-// A target may have pages of an earlier visit of the tree (Kept): they fill its first slots, and it tells of them by digest before the
-// first round (HAVE). The sender's table then knows them as if it had put them there. See docs/transfer.md.
+// A target that implements Placer learns provisional slots during the rounds (PLACE), so it can prepare spaces early.
+// Only the final pass is authoritative.
 //
-// Frames (see Frames, the table) are bounded, carry a CRC, and are compressed one by one if that makes them smaller. Data
-// flows one way, the target's STATE the other: how many frames it has applied, which bounds what is in flight to Window
-// bytes and lets a broken connection be replaced, the frames after the last applied one being sent again. A stream over a far
-// and fast link has several connections, its lanes: each frame goes over whichever can take it, and the target puts them back
-// into their order (merge.go).
+// A partly changed page is sent as a patch: the pieces whose hashes differ from the previous content at that address.
+// The sender stores only these hashes, not pages. The target verifies the digest of the patched page.
 //
-// The package knows nothing of CRIU, engines, hosts or SSH: a stream runs over any io.ReadWriteCloser, a Space is a pair of
-// numbers, files' kinds and metadata are opaque. It decides nothing about when a round ends or a tree freezes.
+// A target may have a page cache from an earlier move (Kept). Those pages fill its first slots, and it announces their
+// digests before the first round (HAVE). The sender then treats them as already sent. See docs/transfer.md.
 //
-// Memory. A sender holds at most some 36 MiB in buffers: Window bytes of frames not yet acknowledged, and runs being hashed
-// and batches being compressed. With its encoders it keeps less than 80 MiB of Go's heap in use (a test holds
-// it to that), whatever the link and the tree. Beside that, outside Go's heap, its table takes some 84 bytes a slot in use,
-// 2.0 % of the tree. A sender that has ended keeps its figures only. A receiver uses at most about 12 MiB of buffers, a
-// window's bytes of frames that wait for one of another lane, 17 bytes a slot in use, and the store: PageSize bytes a slot in
-// use, outside Go's heap, given back at the end. Room bounds that, and says whether the rest may stand on a disk.
+// # Framing
 //
-// Start reading with Frames (frame.go), then sender.go and receiver.go side by side, and lanes.go.
+// Frames (see Frames) have a size limit and a CRC, and each is compressed if that makes it smaller. The target reports
+// in STATE how many frames it has applied. That limits the data in flight to Window bytes and lets the sender resend
+// the rest after a reconnect. On a fast link with high latency, a stream uses several connections, called lanes. A
+// frame takes any free lane, and the target restores the order (merge.go).
+//
+// The package knows nothing of CRIU, engines, hosts or SSH. A stream runs over any io.ReadWriteCloser, a Space is a
+// pair of numbers, and file kinds and metadata are opaque. The caller decides when a round ends and when the tree
+// freezes.
+//
+// # Memory use
+//
+// A sender holds at most about 36 MiB of buffers: Window bytes of unacknowledged frames, plus the data being hashed and
+// compressed. With its encoders it uses less than 80 MiB of Go heap for any link and tree; a test checks this. Its
+// table takes about 84 bytes per used slot outside the heap, 2.0% of the tree. A closed sender keeps only statistics.
+//
+// A receiver uses at most about 12 MiB of buffers, one window of out-of-order frames, and 17 bytes per used slot. Its
+// store takes PageSize bytes per used slot outside the heap until it is closed. Room limits the store's memory and can
+// let it spill to disk.
+//
+// Start with Frames in frame.go, then read sender.go and receiver.go side by side, then lanes.go.
 package transfer

@@ -2,28 +2,28 @@ package transfer
 
 import "errors"
 
-// What a stream fails with, wrapped by errors that say where. All of them end the stream and close its connection.
+// Errors of a stream, wrapped with context. They end the stream and close its connection.
 var (
-	// ErrProtocol: the peer sent what the protocol does not allow.
+	// ErrProtocol means that the peer violated the protocol.
 	ErrProtocol = errors.New("the peer violated the page stream protocol")
-	// ErrTooLarge: the peer sent or announced more than is allowed.
+	// ErrTooLarge means that the peer sent or announced more than a limit allows.
 	ErrTooLarge = errors.New("more than the limit")
-	// ErrCorrupt: what arrived is not what was sent.
+	// ErrCorrupt means that data was damaged in transit.
 	ErrCorrupt = errors.New("data was damaged on the way")
-	// ErrDigest: all has arrived, and yet the target's digest is not the source's.
+	// ErrDigest means that everything arrived but the root digests differ.
 	ErrDigest = errors.New("the target's digest is not the source's")
-	// ErrVersion: the peer speaks another version of the protocol.
+	// ErrVersion means that the peer uses another protocol version.
 	ErrVersion = errors.New("another version of the page stream")
-	// ErrSlots: the target has no slot left for a new page.
+	// ErrSlots means that the target has no free slot for a new page.
 	ErrSlots = errors.New("the target's page store is full")
-	// ErrNeverOffered: MapHole names a page that was never offered.
+	// ErrNeverOffered means that MapHole named a page that was never offered.
 	ErrNeverOffered = errors.New("the page was never offered")
-	// ErrMisuse: a sender's method was called when or with what it may not be, or addresses do not ascend.
+	// ErrMisuse means that a Sender method was called at the wrong time, with bad arguments or out of address order.
 	ErrMisuse = errors.New("the page stream does not allow this")
-	// ErrPeer: the target has given up and said why.
+	// ErrPeer means that the target failed and reported why.
 	ErrPeer = errors.New("the target gave up")
-	// ErrLost: the connection broke off.
+	// ErrLost means that the connection broke.
 	ErrLost = errors.New("the connection was lost")
-	// ErrClosed: the stream was closed by this side.
+	// ErrClosed means that this side closed the stream.
 	ErrClosed = errors.New("the stream is closed")
 )

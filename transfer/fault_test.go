@@ -13,7 +13,8 @@ import (
 	"drover/transfer/transfertest"
 )
 
-// script is a whole small migration: two rounds, files, a final pass, with every kind of frame. It stops at the first error.
+// script is a whole small migration: two rounds, files, a final pass, with every kind of frame. It stops at the first
+// error.
 func script(ctx context.Context, s *transfer.Sender) error {
 	old, hot := pages(300, 1), pages(5, 2)
 	warm := bytes.Clone(old[100*page : 110*page]) // changed a little
@@ -65,7 +66,7 @@ func arrived(t testing.TB, m *transfertest.Memory) {
 	}
 }
 
-// boundaries runs script undisturbed and says at which offsets of what the source writes a frame begins.
+// boundaries runs script without faults and returns the offsets at which the source's frames start.
 func boundaries(t testing.TB) []int {
 	t.Helper()
 	a, b := transfertest.Pipe()
@@ -146,7 +147,8 @@ func TestACutAtAnyFrameIsMendedByANewConnection(t *testing.T) {
 
 func TestAnAnswerThatIsLostIsAskedForAgain(t *testing.T) {
 	const state, have = 24 + 49, 24 + 8
-	// The target's first connection is lost after its answer to HELLO, a STATE and a HAVE, within the next one, after that, and so on.
+	// The target's first connection is lost after its answer to HELLO, a STATE and a HAVE, within the next one, after
+	// that, and so on.
 	for answers := 1; answers < 4; answers++ {
 		for _, more := range []int{0, 1, 24} {
 			resumeTarget(t, answers*state+have+more)

@@ -25,7 +25,7 @@ func TestATargetTellsWhichFeaturesItHasToo(t *testing.T) {
 	}
 }
 
-// Releases without features read that byte of STATE as a whole, and write it so.
+// Releases without features read and write that whole byte of STATE as the staged flag.
 func TestWithoutFeaturesStateIsAsItWas(t *testing.T) {
 	for _, staged := range []bool{false, true} {
 		b := state{staged: staged}.encode()

@@ -10,7 +10,7 @@ import (
 	"drover/internal/errs"
 )
 
-// fileSum is what the manifest says of a file.
+// fileSum is a file's entry in the manifest.
 type fileSum struct {
 	kind string
 	meta []byte
@@ -18,9 +18,9 @@ type fileSum struct {
 	sum  [32]byte
 }
 
-// File sends a file: between rounds, between spaces, or after the last one. kind (1 to 32 bytes) and meta (at most 64 KiB)
-// are the target's to understand. size is how many bytes r must give, or -1 for whatever it gives; one that gives more or
-// fewer fails the stream, because the target already has the beginning.
+// File sends a file. Call it between rounds, between spaces or after the last space. kind (1 to 32 bytes) and meta (at
+// most 64 KiB) are passed to the target. size is the number of bytes that r must yield, or -1 for any. A different size
+// fails the stream, because the target already has part of the file.
 func (s *Sender) File(kind string, meta []byte, size int64, r io.Reader) error {
 	if len(kind) == 0 || len(kind) > kindMax || len(meta) > metaMax {
 		return errs.New(errs.Invalid, "file of kind %q with %d bytes of metadata: at most %d and %d bytes: %w", kind, len(meta), kindMax, metaMax, ErrMisuse)
@@ -64,11 +64,11 @@ func (s *Sender) content(f *fileSum, r io.Reader) error {
 	}
 }
 
-// minCompressedFile is the least of a file that is compressed, in bytes.
+// minCompressedFile is the smallest amount of file data that is compressed, in bytes.
 const minCompressedFile = 2 << 10
 
-// data sends a part of a file, whose buffer it takes over. Most images of a dump are tiny: they share a block with their
-// FILE and CLOSE.
+// data sends part of a file and takes ownership of buf. Most images of a dump are tiny, so small parts share a block
+// with their FILE and CLOSE frames.
 func (s *Sender) data(buf []byte) error {
 	if len(buf)-headSize >= minCompressedFile {
 		return s.frame(&outFrame{kind: fData, buf: buf}, nil)
@@ -80,8 +80,8 @@ func (s *Sender) data(buf []byte) error {
 	return s.add(item{op: opFrame, frame: &outFrame{kind: fData, sealed: plainFrame(fData, buf[headSize:])}}, nil)
 }
 
-// frame sends a frame after everything that was called before. It ends a block, so that only the pipeline's depth is
-// ever under way.
+// frame queues a frame after all earlier calls. It ends the block, so the pipeline's depth limits the frames in
+// progress.
 func (s *Sender) frame(f *outFrame, ends *fileSum) error {
 	if err := s.add(item{op: opFrame, frame: f, file: ends}, nil); err != nil {
 		return err

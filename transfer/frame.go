@@ -10,7 +10,7 @@ import (
 	"drover/internal/errs"
 )
 
-// FrameType says what a frame is. The numbers never change.
+// FrameType identifies a kind of frame. The values are part of the wire format.
 type FrameType uint8
 
 const (
@@ -29,7 +29,7 @@ const (
 	fHave  FrameType = 66
 )
 
-// FrameRow is one line of the protocol.
+// FrameRow describes one frame type.
 type FrameRow struct {
 	Type    FrameType
 	Name    string
@@ -40,8 +40,8 @@ type FrameRow struct {
 }
 
 const (
-	// putMax bounds a PUT frame: the pieces, of which each page has one at least; for each page at most 13 bytes of entries,
-	// if it is a run by itself and a patch; their length and the digest.
+	// putMax is the largest PUT payload. It allows for the pieces (at least one per page), up to 13 bytes of entries
+	// per page (a patch in a run of its own), the length of the entries and the digest.
 	putMax = MaxRun*PageSize + MaxRun*pagePieces*13 + 4 + len(Digest{})
 	// allPieces is the mask of a whole page.
 	allPieces = 1<<pagePieces - 1
@@ -52,14 +52,14 @@ const (
 	entryMax = 3 << 10
 	metaMax  = 64 << 10
 	kindMax  = 32
-	// haveMost is how many pages one HAVE frame tells of.
+	// haveMost is the maximum number of pages in one HAVE frame.
 	haveMost = 4096
 	haveHead = 4 + 4
 )
 
-// Frames is the whole protocol. The source's frames after HELLO are numbered from 1 and applied in that order, whatever lane
-// each comes over; HELLO and the target's have the number 0. A frame that is not here, or comes from the wrong side, ends the
-// stream.
+// Frames defines the protocol. The source's frames after HELLO are numbered from 1 and applied in that order,
+// regardless of their lane. HELLO and the target's frames have number 0. An unknown frame, or one from the wrong side,
+// ends the stream.
 var Frames = []FrameRow{
 	{fHello, "HELLO", false, 4 << 10, "JSON: version, migration, epoch, resume, lane, key, features", "first on every connection; STATE or FAIL answers; a connection of the same lane takes the place of the one before"},
 	{fPut, "PUT", false, putMax, "pieces of 512 bytes, then entries, their length u32, digest [16]; an entry: (pages<<1 | patched) uv, first slot less the last run's end, zv, if patched for each page base less the last base's successor, zv, mask u8", "write pages to slots, in this order: whole ones, or base's content with the pieces that mask names replaced; the target computes each page's digest itself, and the digest of all those must be equal"},
@@ -92,14 +92,22 @@ func (t FrameType) String() string {
 	return fmt.Sprintf("frame %d", uint8(t))
 }
 
-// headSize is a frame's header: type u8, codec u8, check u16 (the low half of the CRC-32C of the header with a zero here),
-// size u32 (on the wire), raw u32 (before compression), CRC-32C u32 of the payload as it stands on the wire, number u64. The
-// header has a check of its own so that a damaged size is not waited for.
+// headSize is the size of a frame header:
+//
+//	type   u8
+//	codec  u8
+//	check  u16  low half of the header's CRC-32C, computed with this field zero
+//	size   u32  payload bytes on the wire
+//	raw    u32  payload bytes before compression
+//	crc    u32  CRC-32C of the payload on the wire
+//	number u64
+//
+// The header has its own check so that a reader never waits for a payload whose size is corrupt.
 const headSize = 24
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seal fills in the header of a frame whose payload begins at headSize, but for its number.
+// seal writes the header in front of the payload at frame[headSize:]. It leaves the frame number 0.
 func seal(frame []byte, t FrameType, codec Codec, raw int) []byte {
 	frame[0], frame[1] = byte(t), byte(codec)
 	binary.LittleEndian.PutUint32(frame[4:], uint32(len(frame)-headSize))
@@ -108,7 +116,7 @@ func seal(frame []byte, t FrameType, codec Codec, raw int) []byte {
 	return number(frame, 0)
 }
 
-// number numbers a sealed frame.
+// number sets the number of a sealed frame and updates the header's check.
 func number(frame []byte, n uint64) []byte {
 	frame[2], frame[3] = 0, 0
 	binary.LittleEndian.PutUint64(frame[16:], n)
@@ -116,14 +124,14 @@ func number(frame []byte, n uint64) []byte {
 	return frame
 }
 
-// plainFrame is a small frame that is not worth compressing.
+// plainFrame builds a sealed, uncompressed frame.
 func plainFrame(t FrameType, payload []byte) []byte {
 	frame := make([]byte, headSize+len(payload))
 	copy(frame[headSize:], payload)
 	return seal(frame, t, None, len(payload))
 }
 
-// frame is what was read: its payload may still be compressed.
+// frame is a received frame. Its body may still be compressed.
 type frame struct {
 	kind   FrameType
 	codec  Codec
@@ -134,7 +142,7 @@ type frame struct {
 
 func (f *frame) wireSize() int { return headSize + len(f.body) }
 
-// readFrame reads one frame that the target (or the source) may send. io.EOF is an end between frames.
+// readFrame reads one frame and checks that its sender may send it. It returns io.EOF only between frames.
 func readFrame(r io.Reader, fromTarget bool) (*frame, error) {
 	var head [headSize]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// FuzzReadFrame: whatever bytes come, a frame is read within its bounds or refused.
+// FuzzReadFrame checks that any input is either read within the limits or refused.
 func FuzzReadFrame(f *testing.F) {
 	f.Add(plainFrame(fState, state{applied: 3}.encode()), true)
 	f.Add(plainFrame(fEnd, make([]byte, 32)), false)
@@ -30,7 +30,7 @@ func FuzzReadFrame(f *testing.F) {
 	})
 }
 
-// FuzzReceive: whatever frames come, with checksums that are right, the target fails in order and leaves nothing open.
+// FuzzReceive checks that arbitrary frames with valid checksums make the target fail cleanly and leave nothing open.
 func FuzzReceive(f *testing.F) {
 	first, second := make([]byte, PageSize), make([]byte, PageSize)
 	second[pieceSize] = 1
@@ -65,7 +65,7 @@ func FuzzReceive(f *testing.F) {
 	})
 }
 
-// FuzzPut: whatever PUT says, each page read has slot, base and pieces within their bounds, and all of its bytes are used.
+// FuzzPut checks that every decoded page has a valid slot, base and pieces, and that all input is consumed.
 func FuzzPut(f *testing.F) {
 	d, err := newDigester(make([]byte, keySize))
 	if err != nil {
@@ -99,15 +99,15 @@ func FuzzPut(f *testing.F) {
 	})
 }
 
-// FuzzMerge: in whatever order lanes bring frames, and however often, they are taken in order, once, and what waits is
-// bounded. Each byte is a frame's number, a multiple of 16 also takes what is there.
+// FuzzMerge checks that frames come out once and in order, with a bounded queue, despite reordering and duplicates.
+// Each input byte is a frame number, and a multiple of 16 also drains the queue.
 func FuzzMerge(f *testing.F) {
 	f.Add([]byte{1, 2, 16, 3, 5, 4, 32, 3, 1})
 	f.Add([]byte{2, 3, 2, 1, 1, 16, 48, 9, 8, 7})
 	f.Fuzz(func(t *testing.T, numbers []byte) {
 		m, want := newMerge(), uint64(1)
 		for _, n := range numbers {
-			_, _ = m.offer(frameOf(uint64(n), 600<<10)) // one that has no room or may not come is not in
+			_, _ = m.offer(frameOf(uint64(n), 600<<10)) // a blocked or refused frame is simply not queued
 			sum := 0
 			for number, f := range m.frames {
 				if sum += f.wireSize(); number < m.next || f.number != number {
@@ -127,7 +127,7 @@ func FuzzMerge(f *testing.F) {
 	})
 }
 
-// scripted is a connection whose other end has said everything already.
+// scripted is a connection that replays prepared input.
 type scripted struct{ in io.Reader }
 
 func (s scripted) Read(p []byte) (int, error)  { return s.in.Read(p) }
@@ -167,7 +167,7 @@ func (f countingFile) Entry(_ uint64, _ uint32, content []Content) error {
 func (f countingFile) Hole(uint64, uint32, uint64) error { return nil }
 func (f countingFile) Close() error                      { f.c.open--; return nil }
 
-// FuzzAnswer: whatever a target says of itself, the source reads it in its bounds or refuses it, and never prints more than a little of
+// FuzzAnswer checks that the source reads any answer within the limits or refuses it, and quotes only a short part of
 // it.
 func FuzzAnswer(f *testing.F) {
 	f.Add(state{applied: 7, staged: true}.encode())

@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// MostKept bounds the pages that a target may have from an earlier visit: 16 GiB.
+	// MostKept limits the cached pages that a target may offer to 16 GiB.
 	MostKept = 1 << 22
-	// announceTimeout bounds how long a target tells of them: the source's first round waits for it, and its host's for that to open.
+	// announceTimeout limits how long a target announces cached pages. The source cannot finish opening its session or
+	// start the first round until then.
 	announceTimeout = 5 * time.Second
 )
 
 // have is a HAVE frame.
 type have struct {
-	left uint32 // pages that further frames tell of
+	left uint32 // pages in later frames
 	room uint32 // slots
 	sums []Digest
 }
@@ -36,7 +37,7 @@ func (h have) encode() []byte {
 	return b
 }
 
-// decodeHave reads a HAVE frame. Only the last one has no page to tell of, if there was none at all.
+// decodeHave decodes a HAVE frame. Only the last one may be empty.
 func decodeHave(b []byte) (h have, err error) {
 	const each = len(Digest{})
 	if len(b) < haveHead || (len(b)-haveHead)%each != 0 {
@@ -54,7 +55,7 @@ func decodeHave(b []byte) (h have, err error) {
 	return h, nil
 }
 
-// receiveCache hears which pages the target has from an earlier visit, and notes them in the table.
+// receiveCache reads the digests of the target's cached pages into the table.
 func (s *Sender) receiveCache(rw io.ReadWriteCloser, table *pageTable) error {
 	defer context.AfterFunc(s.ctx, func() { rw.Close() })()
 	late := time.AfterFunc(helloTimeout, func() { rw.Close() })
@@ -101,8 +102,8 @@ func (o *outbox) readHave(r io.Reader) (have, error) {
 	return decodeHave(f.body)
 }
 
-// announceCache tells the source which pages of an earlier visit stand in the store, by digests under its key: they are computed now, from what
-// stands there. Over a slow link it does not tell of all.
+// announceCache sends the digests of the cached pages in the store. It computes them now, with this stream's key. On a
+// slow link it stops after announceTimeout.
 func (r *Receiver) announceCache(w io.Writer) error {
 	for began, told := time.Now(), 0; ; {
 		if time.Since(began) > announceTimeout {
@@ -118,8 +119,8 @@ func (r *Receiver) announceCache(w io.Writer) error {
 	}
 }
 
-// truncateCache makes the stock so many pages: the source will use the slots above for something else. One that has done so before it was
-// told, as it must not, is told of all.
+// truncateCache keeps only the first cached pages, because the source will reuse the slots above them. It does nothing
+// if the source has already written slots, in violation of the protocol.
 func (r *Receiver) truncateCache(pages int) {
 	r.applying.Lock()
 	defer r.applying.Unlock()
@@ -128,7 +129,7 @@ func (r *Receiver) truncateCache(pages int) {
 	}
 }
 
-// nextHave is what a HAVE frame tells of the stock after so many pages of it. Nothing is written to the store meanwhile.
+// nextHave builds the HAVE frame that follows the first after cached pages. It blocks writes to the store meanwhile.
 func (r *Receiver) nextHave(after int) have {
 	r.applying.Lock()
 	defer r.applying.Unlock()
@@ -137,7 +138,7 @@ func (r *Receiver) nextHave(after int) have {
 		return have{}
 	}
 	n := min(s.cached-after, haveMost)
-	if n <= 0 { // less: a greeting that this one has taken the place of had made the source wait too long, and has forgotten them
+	if n <= 0 { // negative if the connection that this one replaced has timed out and truncated the cache
 		return have{room: s.room.Memory}
 	}
 	sums := s.sums[after+1:][:n]

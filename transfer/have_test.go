@@ -12,7 +12,7 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// haves are frames that a target says after its STATE.
+// haves encodes the HAVE frames that follow a target's first STATE.
 func haves(all ...have) (frames []byte) {
 	for _, h := range all {
 		frames = append(frames, plainFrame(fHave, h.encode())...)
@@ -20,7 +20,7 @@ func haves(all ...have) (frames []byte) {
 	return frames
 }
 
-// greetWith opens a stream to a target that has said everything already.
+// greetWith opens a stream to a target with prepared answers.
 func greetWith(t testing.TB, said []byte) (*Sender, error) {
 	t.Helper()
 	in := append(plainFrame(fState, state{slots: 100}.encode()), said...)
@@ -57,7 +57,7 @@ func TestATargetThatSaysWrongThingsOfWhatItHasIsNotHeard(t *testing.T) {
 	}
 }
 
-// FuzzHave: whatever a target says that it has, the source's table stays in order, and nothing is put where it should not be.
+// FuzzHave checks that arbitrary HAVE frames leave the source's table consistent and cause no write to a wrong slot.
 func FuzzHave(f *testing.F) {
 	f.Add(haves(have{room: 7, sums: make([]Digest, 3)}))
 	f.Add(haves(have{left: 1, room: 1 << 31, sums: []Digest{{1}, {2}, {1}}}, have{sums: []Digest{{3}}}))
@@ -75,8 +75,8 @@ func FuzzHave(f *testing.F) {
 	})
 }
 
-// TestWhatWasForgottenIsNotToldOf: a greeting that waits too long has the stock forgotten that another one, in its place, has told of; what
-// was written meanwhile is not forgotten.
+// A stale connection times out and truncates the cache after its replacement has announced it. Slots written meanwhile
+// must survive.
 func TestWhatWasForgottenIsNotToldOf(t *testing.T) {
 	_, _, kept := visit(t, Limits{}, nil, memoryOf(8, 9), true)
 	r := NewReceiver(&visitor{})
@@ -103,7 +103,7 @@ func TestWhatWasForgottenIsNotToldOf(t *testing.T) {
 	}
 }
 
-// TestAFarTargetDoesNotTellOfAllThatItHas, and the slots that it did not tell of are used for something else.
+// On a slow link the target announces only part of its cache, and the other slots are reused.
 func TestAFarTargetDoesNotTellOfAllThatItHas(t *testing.T) {
 	const pages = 3 * haveMost
 	memory := memoryOf(8, pages)

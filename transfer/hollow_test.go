@@ -6,8 +6,8 @@ import (
 	"io"
 )
 
-// hollow answers a sender as a target does and does nothing with what it gets, so that only the sender costs anything. It
-// acknowledges each time that lag bytes have come. It returns when the connection ends or all is staged.
+// hollow is a target that discards everything, so that only the sender is measured. It acknowledges every lag bytes,
+// and returns when the connection ends or the stream is staged.
 func hollow(rw io.ReadWriteCloser, lag int) error {
 	defer rw.Close()
 	r := bufio.NewReaderSize(rw, 64<<10)

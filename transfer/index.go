@@ -5,14 +5,14 @@ import (
 	"math/bits"
 )
 
-// slotIndex finds the slot that holds a digest's content: a hash table with linear probing, whose keys are the slots' digests.
-// Digests are keyed and so spread by themselves. It lives outside Go's heap and is used by one goroutine.
+// slotIndex maps digests to slots. It is a hash table with linear probing; digests are keyed, so they need no further
+// hashing. It lives outside the Go heap and is not safe for concurrent use.
 type slotIndex struct {
-	cells []uint32 // slots; 0 is free. A power of two of them
+	cells []uint32 // slots, or 0 if free; the length is a power of two
 	used  int
 }
 
-// indexLeast is how many cells an index begins with.
+// indexLeast is the initial number of cells.
 const indexLeast = 1 << 10
 
 func newSlotIndex() (*slotIndex, error) {
@@ -20,7 +20,7 @@ func newSlotIndex() (*slotIndex, error) {
 	return &slotIndex{cells: cells}, err
 }
 
-// home is where a digest's slot would stand if it were alone.
+// home returns the cell at which probing for a digest starts.
 func (x *slotIndex) home(sum Digest) uint64 {
 	return binary.LittleEndian.Uint64(sum[:]) & uint64(len(x.cells)-1)
 }
@@ -56,7 +56,7 @@ func (x *slotIndex) put(sums []Digest, slot uint32) {
 	x.cells[at] = slot
 }
 
-// grow moves all to twice as many cells.
+// grow doubles the table.
 func (x *slotIndex) grow(sums []Digest) error {
 	cells, err := slab[uint32](1 << bits.Len(uint(len(x.cells))))
 	if err != nil {
@@ -72,7 +72,7 @@ func (x *slotIndex) grow(sums []Digest) error {
 	return freeSlab(old)
 }
 
-// remove takes out a slot that is in the index, and moves up those behind that it has kept from their places.
+// remove deletes a slot, which must be in the index, and shifts back the entries that it displaced.
 func (x *slotIndex) remove(sums []Digest, slot uint32) {
 	at := x.home(sums[slot])
 	for x.cells[at] != slot {
@@ -82,7 +82,7 @@ func (x *slotIndex) remove(sums []Digest, slot uint32) {
 	hole := at
 	for at = x.after(at); x.cells[at] != 0; at = x.after(at) {
 		home := x.home(sums[x.cells[at]])
-		// It may move to the hole if that is not before its home, going round.
+		// Move the entry unless the hole lies before its home, allowing for wraparound.
 		if mask := uint64(len(x.cells) - 1); (at-home)&mask >= (at-hole)&mask {
 			x.cells[hole] = x.cells[at]
 			hole = at

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestTheIndexFindsWhatWasAddedAndNotRemoved: also when digests crowd in a few places, and round the end of the cells.
+// This includes digests that cluster in a few cells and wrap around the end of the table.
 func TestTheIndexFindsWhatWasAddedAndNotRemoved(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		x, err := newSlotIndex()

@@ -10,16 +10,18 @@ import (
 	"drover/internal/errs"
 )
 
-// Kept is pages that a host keeps of a tree that was here or began to come, for when it comes again. They stand in a file in memory
-// without a name, and are gone when it is closed or this process dies. Nobody trusts them: a store that is filled from them copies
-// them, so that whoever may still have the file changes nothing, and their digests are computed from the copy.
+// Kept is the page cache of a tree that left this host or whose move here failed. It lives in an unnamed memory file
+// until Close or process exit.
+//
+// Its content is not trusted. A store copies the pages and computes their digests from the copy, so another holder of
+// the file cannot affect a stream.
 type Kept struct {
 	file  *os.File
 	first int64 // offset of the first page
 	pages int
 }
 
-// Pages is how many there are, at most MostKept; nil has none.
+// Pages returns the number of cached pages, at most MostKept. A nil *Kept has none.
 func (k *Kept) Pages() int {
 	if k == nil {
 		return 0
@@ -27,7 +29,7 @@ func (k *Kept) Pages() int {
 	return k.pages
 }
 
-// Close gives the memory back. It may be called again.
+// Close frees the memory. It is idempotent.
 func (k *Kept) Close() error {
 	if k.file == nil {
 		return nil
@@ -37,8 +39,8 @@ func (k *Kept) Close() error {
 	return err
 }
 
-// CloseAndKeep is Close, but what the store has in memory is kept for another stream; nil if that is nothing. Once this was called
-// nobody may be handed the store's files.
+// CloseAndKeep closes the Receiver and returns the store's in-memory pages as a page cache, or nil if there are none.
+// The store's files must not be handed out afterwards.
 func (r *Receiver) CloseAndKeep() (*Kept, error) {
 	err := r.Stop()
 	r.applying.Lock()
@@ -52,8 +54,9 @@ func (r *Receiver) CloseAndKeep() (*Kept, error) {
 	return kept, errors.Join(err, r.applier.close())
 }
 
-// Stock fills the slots from 1 on with kept pages, as far as the memory goes that this store was promised, and until ctx is done; it
-// returns how many. An error means that they are fewer than they could be. It closes kept. Call it before anything else is written.
+// Stock copies cached pages into the slots from 1 on and returns their number. It stops when the store's reserved
+// memory is full or ctx is done. After an error, the pages copied so far remain usable. Stock closes kept. Call it
+// before any other write.
 func (s *Store) Stock(ctx context.Context, kept *Kept) (pages int, err error) {
 	defer func() { err = errors.Join(err, kept.Close()) }()
 	most := min(kept.pages, int(s.slots), int(s.room.Memory))
@@ -66,7 +69,7 @@ func (s *Store) Stock(ctx context.Context, kept *Kept) (pages int, err error) {
 		if err := s.toMemory((s.cached+1)*PageSize, b); err != nil {
 			return s.cached, err
 		}
-		// So they do not take their memory twice; where it cannot be given back now it is in the end.
+		// Free the source, so that the pages do not take memory twice. If this fails, Close frees it.
 		_ = unix.Fallocate(int(kept.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, from, int64(len(b)))
 		s.cached += len(b) / PageSize
 		for len(s.sums) <= s.cached {
@@ -76,18 +79,18 @@ func (s *Store) Stock(ctx context.Context, kept *Kept) (pages int, err error) {
 	return s.cached, nil
 }
 
-// Keeping puts pages aside that a tree leaves behind, each content once. It is used by one goroutine.
+// Keeping builds a page cache from a departing tree, without duplicates. It is not safe for concurrent use.
 type Keeping struct {
 	store  *Store
-	table  *pageTable // of what is there
+	table  *pageTable // indexes the store
 	digest *digester  // under a key of its own
 	pages  uint64     // added
 	fresh  []byte
 	sums   []Digest
 }
 
-// NewKeeping makes a place for at most so many pages. room bounds them (Room.Spill is not used): its error, as ErrSlots, is what Add
-// returns when there is no more.
+// NewKeeping returns a Keeping for at most that many pages, within room. It ignores Room.Spill. When it is full, Add
+// returns ErrSlots or the error of Room.More.
 func NewKeeping(most uint32, room Room) (*Keeping, error) {
 	room.Spill, most = "", min(most, MostKept)
 	k := &Keeping{}
@@ -104,7 +107,7 @@ func NewKeeping(most uint32, room Room) (*Keeping, error) {
 	return k, nil
 }
 
-// Add keeps pages, at most MaxRun. After an error what was added before is kept.
+// Add caches up to MaxRun pages. An error does not affect the pages added before.
 func (k *Keeping) Add(pages []byte) error {
 	k.fresh, k.sums = k.fresh[:0], k.sums[:0]
 	first := k.table.next
@@ -128,7 +131,7 @@ func (k *Keeping) Add(pages []byte) error {
 	return errors.Join(k.store.put(first, k.sums, k.fresh), full)
 }
 
-// Close ends it and returns what was kept, nil if that is nothing.
+// Close returns the finished cache, or nil if it is empty.
 func (k *Keeping) Close() (kept *Kept, err error) {
 	if n := k.store.Used(); n > 0 {
 		kept, k.store.file = &Kept{file: k.store.file, first: PageSize, pages: n}, nil

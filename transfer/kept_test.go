@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// visitor is a target that keeps what it was handed and begins with a store that has pages of an earlier visit.
+// visitor is a target that starts with a page cache and stores what it receives.
 type visitor struct {
 	counting
 	limits Limits
@@ -45,15 +45,15 @@ func (p visitorPages) Entry(addr uint64, _ uint32, content []Content) error {
 	return nil
 }
 
-// memoryOf is so many pages that do not compress, drawn by seed.
+// memoryOf returns incompressible pages generated from seed.
 func memoryOf(seed byte, pages int) []byte {
 	data := make([]byte, pages*PageSize)
 	rand.NewChaCha8([32]byte{seed}).Read(data)
 	return data
 }
 
-// visit sends memory as one round and a final pass to a target with those limits that has kept pages, and returns what the sender said of it
-// and what the target keeps this time. With abort the final pass is not made.
+// visit sends memory in one round and a final pass to a target with the given limits and cache. It returns the sender's
+// statistics and the new cache. abort skips the final pass.
 func visit(t *testing.T, limits Limits, kept *Kept, memory []byte, abort bool) (RoundReport, Progress, *Kept) {
 	t.Helper()
 	v := &visitor{limits: limits}
@@ -117,12 +117,12 @@ func visit(t *testing.T, limits Limits, kept *Kept, memory []byte, abort bool) (
 	return round, s.Progress(), again
 }
 
-// TestWhatAnAbortedStreamBroughtIsNotSentAgain: the second stream's first round is a few bytes a page, and what has changed is sent.
+// The second stream's first round costs a few bytes per page, plus the changed pages.
 func TestWhatAnAbortedStreamBroughtIsNotSentAgain(t *testing.T) {
 	const pages, changed = 3 * haveMost, 7
 	memory := memoryOf(1, pages)
 	copy(memory[5*PageSize:], zeros[:2*PageSize])                              // zero pages are no content
-	copy(memory[100*PageSize:200*PageSize], memory[200*PageSize:300*PageSize]) // and what is there twice is one
+	copy(memory[100*PageSize:200*PageSize], memory[200*PageSize:300*PageSize]) // duplicates count once
 	distinct := uint64(pages - 2 - 100)
 	first, _, kept := visit(t, Limits{}, nil, memory, true)
 	if first.PagesSent != distinct || first.PagesFound != 0 || kept.Pages() != int(distinct) {
@@ -144,7 +144,7 @@ func TestWhatAnAbortedStreamBroughtIsNotSentAgain(t *testing.T) {
 	}
 }
 
-// TestAPageThatWasFoundAndThenChangesGoesAsAPatch: the source has never sent it, and knows it nevertheless.
+// The source can patch a cached page although it has never sent it.
 func TestAPageThatWasFoundAndThenChangesGoesAsAPatch(t *testing.T) {
 	memory := memoryOf(2, 64)
 	_, _, kept := visit(t, Limits{}, nil, memory, true)
@@ -178,8 +178,7 @@ func TestAPageThatWasFoundAndThenChangesGoesAsAPatch(t *testing.T) {
 	}
 }
 
-// TestAStoreTakesNoMoreForWhatWasKept: a tree that has nothing in common with what was kept takes the slots that it would have taken
-// without; a limit that it fits into by itself is enough.
+// A tree that shares nothing with the cache needs no more slots than without a cache.
 func TestAStoreTakesNoMoreForWhatWasKept(t *testing.T) {
 	const pages = 3000
 	for _, common := range []int{0, 1000, pages} {
@@ -195,7 +194,7 @@ func TestAStoreTakesNoMoreForWhatWasKept(t *testing.T) {
 		}
 		again.Close()
 	}
-	// One that was promised less than was kept begins with less of it.
+	// A store with less reserved memory than the cache loads only part of it.
 	_, _, kept := visit(t, Limits{}, nil, memoryOf(3, pages), true)
 	_, p, again := visit(t, Limits{Room: Room{Memory: 10, More: func(uint32) error { return nil }}}, kept, memoryOf(3, pages), false)
 	if p.PagesKept != 10 || p.PagesFound != 10 {
@@ -204,8 +203,7 @@ func TestAStoreTakesNoMoreForWhatWasKept(t *testing.T) {
 	again.Close()
 }
 
-// TestWhatWasKeptIsNotBelieved: the file of a store that was closed is written to by somebody who still has it, before the pages are
-// copied and after.
+// Another holder of the cache's file modifies it, before and after the pages are copied.
 func TestWhatWasKeptIsNotBelieved(t *testing.T) {
 	memory := memoryOf(5, 600)
 	_, _, kept := visit(t, Limits{}, nil, memory, true)
@@ -235,7 +233,7 @@ func TestWhatWasKeptIsNotBelieved(t *testing.T) {
 	again.Close()
 }
 
-// TestATreeThatLeavesIsKept, each content once, zero pages not, and no more than there is room for.
+// The cache has no duplicates and no zero pages, and stays within its room.
 func TestATreeThatLeavesIsKept(t *testing.T) {
 	memory := memoryOf(7, 1000)
 	copy(memory[3*PageSize:], zeros[:PageSize])
@@ -281,7 +279,7 @@ func TestATreeThatLeavesIsKept(t *testing.T) {
 	}
 }
 
-// BenchmarkKept is what 256 MiB cost: to be put aside when a tree leaves, and when it comes again to be copied and told of.
+// BenchmarkKept times caching 256 MiB when a tree leaves, and loading and announcing them when it returns.
 func BenchmarkKept(b *testing.B) {
 	const pages = 1 << 16
 	memory := memoryOf(1, pages)

@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// helloTimeout bounds how long the target may take to answer HELLO.
+	// helloTimeout limits how long the target may take to answer HELLO.
 	helloTimeout = 20 * time.Second
 	// redialWait is the pause between attempts to reconnect, doubled up to redialMost.
 	redialWait = 100 * time.Millisecond
 	redialMost = 2 * time.Second
-	// maxLanes is how many connections a stream has at most: with as many the windows of SSH channels add up to Window.
+	// maxLanes limits a stream's connections. The SSH windows of that many channels add up to Window.
 	maxLanes = Window / channelWindow
-	// channelWindow is how many bytes an SSH channel has under way at most; it waits for word from the other end then.
+	// channelWindow is the number of bytes that an SSH channel sends before it waits for the peer.
 	channelWindow = 2 << 20
 )
 
-// greet says HELLO and notes the answer.
+// greet sends HELLO and records the answer.
 func (o *outbox) greet(ctx context.Context, rw io.ReadWriteCloser, resume bool, lane int) (slots uint32, err error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
@@ -47,7 +47,7 @@ func (o *outbox) greet(ctx context.Context, rw io.ReadWriteCloser, resume bool, 
 	return o.targetState().slots, nil
 }
 
-// readState reads one frame of the target.
+// readState reads and handles one frame from the target.
 func (o *outbox) readState(r io.Reader) error {
 	f, err := readFrame(r, true)
 	switch {
@@ -69,7 +69,7 @@ func (o *outbox) readState(r io.Reader) error {
 	return o.applyState(s)
 }
 
-// run has the lanes written to, of which rw is the first, until ctx is done or the stream cannot go on.
+// run serves the lanes, starting with rw, until ctx is done or the stream fails.
 func (o *outbox) run(ctx context.Context, rw io.ReadWriteCloser) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
@@ -82,8 +82,7 @@ func (o *outbox) run(ctx context.Context, rw io.ReadWriteCloser) error {
 	return context.Cause(ctx)
 }
 
-// widen adds lanes as long as the link carries about as much as the windows of those there are let through: then it is they
-// that hold it up. On a near link one is enough.
+// widen doubles the number of lanes whenever their SSH windows limit the rate. A link with low latency needs only one.
 func (o *outbox) widen(ctx context.Context, all *sync.WaitGroup, end context.CancelCauseFunc) {
 	for {
 		var from, to int
@@ -99,7 +98,7 @@ func (o *outbox) widen(ctx context.Context, all *sync.WaitGroup, end context.Can
 		}
 		for n := from; n < to; n++ {
 			all.Go(func() {
-				// The stream has its first lane: a host that takes no more of them is no failure.
+				// The first lane is enough to continue, so a refused extra lane is not an error.
 				if rw, err := o.dial(ctx, n); err == nil {
 					if err := o.lane(ctx, n, rw); !errors.Is(err, errNoLane) {
 						end(err)
@@ -110,7 +109,7 @@ func (o *outbox) widen(ctx context.Context, all *sync.WaitGroup, end context.Can
 	}
 }
 
-// errNoLane: one of several lanes cannot be made again.
+// errNoLane means that an extra lane could not be reconnected.
 var errNoLane = errors.New("the lane is given up")
 
 // lane serves a lane's connection, and those that replace it.
@@ -123,17 +122,17 @@ func (o *outbox) lane(ctx context.Context, n int, rw io.ReadWriteCloser) error {
 		}
 		if rw, err = o.redial(ctx, n, err); err != nil {
 			if n > 0 && ctx.Err() == nil {
-				return errNoLane // another one will say why, if it is for good
+				return errNoLane // if the failure is permanent, another lane reports it
 			}
 			return err
 		}
 	}
 }
 
-// drainTimeout is how long the target may still be heard once nothing can be written to it: it may be saying why.
+// drainTimeout is how long to keep reading after a write fails. The target may be sending the reason.
 const drainTimeout = 2 * time.Second
 
-// serve writes frames and hears the target until either fails.
+// serve writes frames and reads the target's answers until either fails.
 func (o *outbox) serve(ctx context.Context, lane int, rw io.ReadWriteCloser) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -160,7 +159,7 @@ func (o *outbox) serve(ctx context.Context, lane int, rw io.ReadWriteCloser) err
 	return context.Cause(ctx)
 }
 
-// write writes frames as they come, until it fails. Small ones that wait together are written together.
+// write sends queued frames until it fails. It combines small frames into one write.
 func (o *outbox) write(ctx context.Context, lane int, rw io.Writer) error {
 	w := bufio.NewWriterSize(Limit(ctx, Metered(rw, o.meter), o.config.Limiter), smallFrame)
 	for {
@@ -184,7 +183,7 @@ func (o *outbox) write(ctx context.Context, lane int, rw io.Writer) error {
 	}
 }
 
-// dial makes a lane's connection and lets the target say where the stream is.
+// dial connects a lane and resumes the stream on it.
 func (o *outbox) dial(ctx context.Context, lane int) (io.ReadWriteCloser, error) {
 	rw, err := o.config.Redial(ctx)
 	if err != nil {
@@ -197,7 +196,7 @@ func (o *outbox) dial(ctx context.Context, lane int) (io.ReadWriteCloser, error)
 	return rw, nil
 }
 
-// redial makes the next connection of a lane that was lost.
+// redial reconnects a lost lane, with backoff.
 func (o *outbox) redial(ctx context.Context, lane int, why error) (io.ReadWriteCloser, error) {
 	for wait := redialWait; ; wait = min(2*wait, redialMost) {
 		rw, err := o.dial(ctx, lane)

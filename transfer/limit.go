@@ -10,15 +10,15 @@ import (
 // limitBurst is how far a limited writer may run ahead, in bytes.
 const limitBurst = 256 << 10
 
-// NewLimiter makes a limiter for SetLimit; it may be shared by several streams, which then share the bandwidth.
+// NewLimiter returns a bandwidth limiter; see SetLimit. Streams that share a limiter share the bandwidth.
 func NewLimiter(bytesPerSecond int64) *rate.Limiter {
 	l := rate.NewLimiter(rate.Inf, limitBurst)
 	SetLimit(l, bytesPerSecond)
 	return l
 }
 
-// SetLimit changes what a limiter lets through, in bytes a second; 0 is no limit. It takes effect within a fraction of a
-// second, also on a write under way.
+// SetLimit sets a limiter's rate in bytes per second; 0 means unlimited. It takes effect within a fraction of a second,
+// even during a write.
 func SetLimit(l *rate.Limiter, bytesPerSecond int64) {
 	if bytesPerSecond <= 0 {
 		l.SetLimit(rate.Inf)
@@ -33,7 +33,7 @@ type limited struct {
 	l   *rate.Limiter
 }
 
-// Limit makes a writer that keeps to l; a wait ends with ctx. Limits are layered by wrapping again.
+// Limit returns a writer that l throttles. Waiting ends when ctx is done. Nest calls to combine limits.
 func Limit(ctx context.Context, w io.Writer, l *rate.Limiter) io.Writer {
 	if l == nil {
 		return w
@@ -56,7 +56,7 @@ func (w *limited) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// portion is what goes out between two looks at the limit: a twentieth of a second's worth.
+// portion returns how many bytes to write before checking the limit again: 50 ms worth.
 func (w *limited) portion() int {
 	burst := max(1, w.l.Burst())
 	if limit := w.l.Limit(); limit != rate.Inf {

@@ -2,27 +2,27 @@ package transfer
 
 import "time"
 
-// linkSample is how much is acknowledged for one look at the rate, in bytes.
+// linkSample is the minimum number of acknowledged bytes in one rate sample.
 const linkSample = 2 << 20
 
-// linkTrips is how many round trips one look lasts at least.
+// linkTrips is the minimum duration of a rate sample, in round trips.
 const linkTrips = 3
 
-// linkRate learns how fast the link is, in bytes a second, from what the target acknowledges: what has only been written may
-// lie in buffers on the way. A link that has held up the writer meanwhile is as fast as that; one that has not may be faster,
-// and is taken for that little by little.
+// linkRate estimates the link rate in bytes per second. It counts acknowledged bytes, because written bytes may still
+// be in buffers. If the link blocked the writer, the sample is its capacity. Otherwise it may be faster, and the
+// estimate rises gradually.
 type linkRate struct {
-	rate float64       // taken for true; 0 is unknown
-	full float64       // when the link last held up the writer; 0 if it never has
-	trip time.Duration // what an answer takes at least; 0 is unknown
+	rate float64       // current estimate; 0 if unknown
+	full float64       // rate when the link was last saturated; 0 if never
+	trip time.Duration // shortest round trip; 0 if unknown
 
-	from    time.Time // of the sample; zero if nothing was under way
+	from    time.Time // start of the sample; zero if nothing was in flight
 	bytes   int       // in the sample
 	busy    time.Duration
-	writing time.Time // since when a write has been under way that is not in busy; zero if none is
+	writing time.Time // start of the write time not yet added to busy; zero if idle
 }
 
-// window is what one lane carries at most, if so many bytes may be under way on it; 0 is unknown.
+// window returns the highest rate possible with that many bytes in flight, or 0 if unknown.
 func (l *linkRate) window(bytes int) float64 {
 	if l.trip == 0 {
 		return 0
@@ -37,7 +37,7 @@ func (l *linkRate) end(at time.Time) {
 	l.writing = time.Time{}
 }
 
-// addBusy counts the write under way up to now.
+// addBusy adds the time of the current write to l.busy.
 func (l *linkRate) addBusy(at time.Time) {
 	if !l.writing.IsZero() {
 		l.busy += at.Sub(l.writing)
@@ -45,7 +45,7 @@ func (l *linkRate) addBusy(at time.Time) {
 	}
 }
 
-// acked notes that n bytes more have arrived, and whether more is under way, and says whether the rate has changed.
+// acked records n acknowledged bytes and whether more are in flight. It reports whether it updated the rate.
 func (l *linkRate) acked(n int, more bool, at time.Time) (changed bool) {
 	l.addBusy(at)
 	if !l.from.IsZero() {
@@ -57,7 +57,8 @@ func (l *linkRate) acked(n int, more bool, at time.Time) (changed bool) {
 		l.from = time.Time{}
 	case l.from.IsZero():
 		l.from, l.bytes, l.busy = at, 0, 0
-	case l.bytes >= linkSample && took > 0 && took >= linkTrips*l.trip: // acknowledgements of a far target come in bursts
+	case l.bytes >= linkSample && took > 0 && took >= linkTrips*l.trip:
+		// with high latency, acknowledgements come in bursts
 		l.sample(float64(l.bytes)/took.Seconds(), l.busy > took*3/4)
 		l.from, l.bytes, l.busy = at, 0, 0
 		return true
@@ -65,10 +66,10 @@ func (l *linkRate) acked(n int, more bool, at time.Time) (changed bool) {
 	return false
 }
 
-// sample takes in a rate that the link has carried; full says that it could not have carried more.
+// sample updates the estimate with a measured rate. full means that the link was saturated.
 func (l *linkRate) sample(rate float64, full bool) {
 	const up, most = 1.05, 1.25
-	const beyond = 3 // times what was carried: a stream that only the processors hold up would take any link for endless
+	const beyond = 3 // cap relative to the sample; without it a CPU-bound stream's estimate would grow forever
 	switch {
 	case full && l.full == 0:
 		l.rate, l.full = rate, rate

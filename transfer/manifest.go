@@ -6,8 +6,8 @@ import (
 	"hash"
 )
 
-// manifest computes the root digest: over every mapped run (space, address, flags, each page's digest) and every file (kind,
-// metadata, size, SHA-256), in the order of the stream.
+// manifest computes the root digest: over every mapped run (space, address, flags, each page's digest) and every file
+// (kind, metadata, size, SHA-256), in the order of the stream.
 type manifest struct {
 	sum hash.Hash
 	buf []byte
@@ -31,7 +31,7 @@ func (m *manifest) run(s Space, addr uint64, flags uint32, pages int, digests []
 	m.buf = b
 }
 
-// file adds a file. kind and meta stand with their lengths, so that no two lists of files look alike.
+// file adds a file. kind and meta are length-prefixed, so that the encoding is unambiguous.
 func (m *manifest) file(kind string, meta []byte, size uint64, sum [32]byte) {
 	b := m.buf[:0]
 	b = append(b, 'F')

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// BenchmarkTable is what a sender keeps for each page: 2^19 distinct ones, offered three times, a fifth of them changed
-// each time. B/page is the process's resident memory, Go's heap collected.
+// BenchmarkTable measures a sender's memory per page. It offers 2^19 distinct pages three times and changes a fifth
+// each time. B/page is resident memory after a garbage collection.
 func BenchmarkTable(b *testing.B) {
 	const pages = 1 << 19
 	r := rand.New(rand.NewPCG(1, 2))
@@ -44,7 +44,7 @@ func BenchmarkTable(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/pages/1.4, "ns/page")
 }
 
-// resident is the process's resident memory in bytes.
+// resident returns the process's resident memory in bytes.
 func resident(b *testing.B) int {
 	debug.FreeOSMemory()
 	text, err := os.ReadFile("/proc/self/statm")

@@ -9,8 +9,7 @@ import (
 	"drover/transfer/transfertest"
 )
 
-// TestASenderThatHasEndedKeepsOnlyItsFigures: a worker keeps its last 128 sessions, each with its sender, so that a call
-// repeated late gets its answer.
+// A closed sender must be small: a worker keeps its last 128 sessions, with their senders, to answer late retries.
 func TestASenderThatHasEndedKeepsOnlyItsFigures(t *testing.T) {
 	const ended, most = 8, 64 << 10
 	kept := make([]*transfer.Sender, ended)
@@ -46,7 +45,7 @@ func TestASenderThatHasEndedKeepsOnlyItsFigures(t *testing.T) {
 	}
 }
 
-// live is how many bytes of Go's heap are in use, pools emptied.
+// live returns how many bytes of Go's heap are in use, pools emptied.
 func live() int {
 	runtime.GC() // a pool keeps what it has through one collection
 	runtime.GC()

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// mergeAhead is how many bytes of frames may wait while the next one is there: the lanes need not stand still meanwhile.
+	// mergeAhead is how many bytes may queue up while the next frame is available. It lets the lanes keep reading.
 	mergeAhead = 1 << 20
-	// mergeMost bounds those that wait for one that is missing, which itself is always taken: an honest source has no more
-	// under way.
+	// mergeMost limits the bytes queued behind a missing frame; a correct source never has more in flight. The missing
+	// frame itself is always accepted.
 	mergeMost = Window + bufferSize
 )
 
-// merge puts the frames of several lanes back into their order. Lanes add, one goroutine takes.
+// merge restores the order of frames from several lanes. The lanes call add, and one goroutine calls take.
 type merge struct {
 	mu      sync.Mutex
 	next    uint64            // number of the frame to be taken
-	frames  map[uint64]*frame // that wait, all of them from next on
+	frames  map[uint64]*frame // queued frames, numbered next or higher
 	bytes   int               // in frames
 	changed notify.Signal
 }
@@ -29,15 +29,15 @@ func newMerge() *merge {
 	return &merge{next: 1, frames: map[uint64]*frame{}}
 }
 
-// begun says whether any frame has come.
+// begun reports whether any frame has arrived.
 func (m *merge) begun() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.next > 1 || len(m.frames) > 0
 }
 
-// add takes a frame in once there is room for it. One that has come before is dropped, whoever brings it: the source sends
-// again what it cannot know to have arrived over a lane that was lost.
+// add queues a frame, waiting for room. It drops duplicates, because the source resends the unacknowledged frames of a
+// lost lane.
 func (m *merge) add(ctx context.Context, f *frame) error {
 	for {
 		changed, err := m.offer(f)
@@ -52,7 +52,7 @@ func (m *merge) add(ctx context.Context, f *frame) error {
 	}
 }
 
-// offer is add without waiting; changed is nil when it is done.
+// offer is add without blocking. If changed is not nil, wait for it and try again.
 func (m *merge) offer(f *frame) (changed <-chan struct{}, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -96,7 +96,7 @@ func (m *merge) take(ctx context.Context) (*frame, error) {
 	}
 }
 
-// emptyAt says whether n is the next frame and has not come.
+// emptyAt reports whether the merge is waiting for frame n.
 func (m *merge) emptyAt(n uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

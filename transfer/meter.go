@@ -11,7 +11,7 @@ const (
 	meterSlots = 20
 )
 
-// Meter counts bytes and says how fast they have come of late. The zero value is ready.
+// Meter counts bytes and measures their recent rate. The zero value is ready to use.
 type Meter struct {
 	mu    sync.Mutex
 	began time.Time
@@ -35,14 +35,14 @@ func (m *Meter) Count(n int) {
 	s.bytes += int64(n)
 }
 
-// Total is all bytes counted.
+// Total returns the number of bytes counted.
 func (m *Meter) Total() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.total
 }
 
-// Rate is in bytes a second over the last two seconds, or since the first byte if that is less.
+// Rate returns the bytes per second over the last two seconds, or since the first byte if that is shorter.
 func (m *Meter) Rate() float64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -66,7 +66,7 @@ type metered struct {
 	m *Meter
 }
 
-// Metered makes a writer that counts in m what w has taken.
+// Metered returns a writer that counts in m the bytes written to w.
 func Metered(w io.Writer, m *Meter) io.Writer { return &metered{w, m} }
 
 func (w *metered) Write(p []byte) (int, error) {

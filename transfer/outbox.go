@@ -7,33 +7,33 @@ import (
 	"drover/internal/notify"
 )
 
-// noLane is the lane of a frame that waits to be written.
+// noLane marks a frame that is not assigned to a lane.
 const noLane = -1
 
 // unacked is a frame that the target has not acknowledged.
 type unacked struct {
 	sealed []byte
-	lane   int  // that was given it
+	lane   int  // the assigned lane
 	idle   bool // no lane is writing it
 }
 
-// outbox keeps frames until the target has acknowledged them and has the lanes there are write them.
+// outbox distributes frames to the lanes and keeps them until the target acknowledges them.
 type outbox struct {
 	config SenderConfig
 	key    []byte // of the pages' digests
 	meter  *Meter
-	codec  *chooser // is told how fast the link is
+	codec  *chooser // receives the link measurements
 
 	mu         sync.Mutex
 	frames     []unacked
-	acked      uint64 // frames acknowledged before those
-	given      uint64 // the highest number that a lane was ever given
-	first      int    // no frame before this one waits for a lane
+	acked      uint64 // number of acknowledged frames
+	given      uint64 // highest frame number ever assigned to a lane
+	first      int    // all frames below this index have a lane
 	bytes      int    // in frames
-	queued     int    // in those that wait for a lane
+	queued     int    // bytes in frames without a lane
 	ackedBytes uint64
 	state      state
-	lanes      int // there are or are being made
+	lanes      int // open or connecting
 	reconnects int
 	changed    notify.Signal
 }
@@ -42,8 +42,8 @@ func newOutbox(m *Meter, codec *chooser, config SenderConfig, key []byte) *outbo
 	return &outbox{config: config, key: key, meter: m, codec: codec, lanes: 1}
 }
 
-// wait waits until ok, called with o.mu held, says so. What came before the end counts: a target that has said that all is
-// staged hangs up at once.
+// wait blocks until ok returns true; it calls ok with o.mu held. It checks once more after the stream ends, because the
+// target disconnects right after it reports "staged".
 func (o *outbox) wait(ctx context.Context, over <-chan struct{}, ok func() bool) error {
 	var end error
 	for {
@@ -67,12 +67,12 @@ func (o *outbox) wait(ctx context.Context, over <-chan struct{}, ok func() bool)
 	}
 }
 
-// await waits for the target's word.
+// await waits until the target's state satisfies enough.
 func (o *outbox) await(ctx context.Context, over <-chan struct{}, enough func(state) bool) error {
 	return o.wait(ctx, over, func() bool { return enough(o.state) })
 }
 
-// targetState is the target's last word.
+// targetState returns the target's latest STATE.
 func (o *outbox) targetState() state {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -93,13 +93,14 @@ func (o *outbox) add(ctx context.Context, frame []byte) error {
 	})
 }
 
-// queueLocked is called with o.mu held.
+// queueLocked adds n to the bytes that wait for a lane.
 func (o *outbox) queueLocked(n int) {
 	o.queued += n
 	o.codec.waiting(o.queued)
 }
 
-// take gives a lane the first frame that has none. If there is no such frame it waits, or returns nil.
+// take assigns the first unassigned frame to a lane. If there is none, it blocks if wait is set and returns nil
+// otherwise.
 func (o *outbox) take(ctx context.Context, lane int, wait bool) (frame []byte, n uint64, err error) {
 	err = o.wait(ctx, nil, func() bool {
 		for o.first < len(o.frames) && o.frames[o.first].lane != noLane {
@@ -127,7 +128,7 @@ func (o *outbox) wrote(n uint64) {
 	}
 }
 
-// lost has what a lane was given, and nobody has acknowledged, written once more: some of it may have arrived.
+// lost requeues a lane's unacknowledged frames. Some of them may have arrived.
 func (o *outbox) lost(lane int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -141,7 +142,7 @@ func (o *outbox) lost(lane int) {
 	o.changed.Broadcast()
 }
 
-// applyState takes the target's word. A lane may be slower with it than another one was.
+// applyState drops the frames that s acknowledges. It ignores an outdated state from a slower lane.
 func (o *outbox) applyState(s state) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -172,7 +173,7 @@ func (o *outbox) applyState(s state) error {
 	return nil
 }
 
-// empty lets go of the frames of a stream that has ended.
+// empty drops the frames of a finished stream.
 func (o *outbox) empty() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

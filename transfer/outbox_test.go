@@ -10,7 +10,7 @@ func TestWhatWasSaidBeforeTheConnectionEndedCounts(t *testing.T) {
 	over, looked := make(chan struct{}), 0
 	err := o.await(t.Context(), over, func(state) bool {
 		if looked++; looked == 1 {
-			close(over) // as the answer comes, with the connection's end at its heels
+			close(over) // the connection ends right after the answer
 		}
 		return looked > 1
 	})

@@ -17,7 +17,8 @@ const (
 	MaxRun = 256
 )
 
-// Space names one address space of a tree: a process's or a shared memory's. The numbers mean something to the caller only.
+// Space identifies an address space of a tree: a process or a piece of shared memory. Only the caller interprets the
+// numbers.
 type Space struct {
 	Kind uint8
 	ID   uint64
@@ -32,14 +33,16 @@ func decodeSpace(b []byte) Space { return Space{b[0], binary.LittleEndian.Uint64
 
 func (s Space) String() string { return fmt.Sprintf("%d/%d", s.Kind, s.ID) }
 
-// Digest tells pages of one stream apart: 128 bits of GMAC (NIST SP 800-38D) under a key that the sender draws at random for
-// the stream. A program cannot aim at two pages of one digest, because it cannot know the key; for pages that do not depend
-// on it, the chance that two agree is below 2^-119 a pair (GHASH is almost universal: blocks of a page / 2^128). One nonce
-// serves all pages: what a second tag under it gives away is known only to the two workers, which hold the pages themselves.
-// It is a third of SHA-256's cost, which every page of a tree pays in the freeze.
+// Digest identifies a page's content within one stream. It is a 128-bit GMAC (NIST SP 800-38D) with a random key that
+// the sender picks for the stream. It costs a third of SHA-256, which matters because pages are digested during the
+// blackout.
+//
+// A program cannot provoke a collision, because it cannot know the key. Two pages that do not depend on the key collide
+// with a probability below 2^-119 (GHASH is almost universal: blocks per page / 2^128). All pages use the same nonce.
+// That leaks information only to the two workers, which have the pages anyway.
 type Digest [16]byte
 
-// zeros is a run of zero pages, longer than any other. A zero page is slot 0 in every store and is never hashed.
+// zeros is a run of MaxRun zero pages. A zero page is slot 0 in every store and is never hashed.
 var (
 	zeros      [MaxRun * PageSize]byte
 	zeroDigest Digest
@@ -48,13 +51,13 @@ var (
 // keySize is the size of a stream's digest key, for AES-128.
 const keySize = 16
 
-// digester computes pages' digests. It may be used by several goroutines.
+// digester computes pages' digests. It is safe for concurrent use.
 type digester struct {
 	mac   cipher.AEAD
 	nonce []byte
 }
 
-// newKey draws a digest key.
+// newKey returns a random digest key.
 func newKey() []byte {
 	key := make([]byte, keySize)
 	rand.Read(key) // never fails (crypto/rand)
@@ -76,18 +79,18 @@ func newDigester(key []byte) (*digester, error) {
 	return &digester{mac, make([]byte, mac.NonceSize())}, nil
 }
 
-// of is the digest of a page: the tag over it as data that is authenticated and not encrypted.
+// of returns a page's digest: the GCM tag with the page as additional data.
 func (d *digester) of(page []byte) (sum Digest) {
 	d.mac.Seal(sum[:0], d.nonce, nil, page)
 	return sum
 }
 
-// ofAll is the digest of pages' digests: with it a batch of pages needs no digest for each of them on the wire.
+// ofAll returns the digest of a list of digests, so that a batch needs only one on the wire.
 func (d *digester) ofAll(sums []Digest) Digest {
 	return d.of(unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(sums))), len(sums)*len(Digest{})))
 }
 
-// page is of without the cost for a zero page.
+// page returns a page's digest, or zeroDigest for a zero page without hashing it.
 func (d *digester) page(page []byte) Digest {
 	if bytes.Equal(page, zeros[:PageSize]) {
 		return zeroDigest

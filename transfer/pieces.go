@@ -6,19 +6,19 @@ import (
 )
 
 const (
-	// pieceSize is what a page is compared and patched by. Smaller ones save more and cost more to remember (docs/transfer.md).
+	// pieceSize is the unit for comparing and patching pages. Smaller pieces save more traffic but need more memory
+	// (docs/transfer.md).
 	pieceSize  = 512
 	pagePieces = PageSize / pieceSize
-	// patchMost is how many pieces of a page may differ for it to be patched; with more it is sent whole.
+	// patchMost is the maximum number of changed pieces in a patch. A page with more is sent whole.
 	patchMost = 6
 )
 
-// pieceSums is what a sender remembers of a page's content: a hash of each piece, under the stream's own seed, so that no
-// program can aim at collisions. Two pieces of one hash are taken for equal only until the target has compared the digest of
-// the page that it made.
+// pieceSums holds a hash of each piece of a page. The seed is random for each stream, so a program cannot provoke
+// collisions. The target detects a collision when it verifies the patched page's digest.
 type pieceSums [pagePieces]pieceSum
 
-// pieceSum is 48 bits: one change in 2^48 is missed, and then fails the stream, so that a page costs no more than 48 bytes.
+// pieceSum has 48 bits, so that a page costs 48 bytes. One change in 2^48 is missed, which fails the stream.
 type pieceSum [6]byte
 
 func sumPieces(seed maphash.Seed, page []byte) (sums pieceSums) {
@@ -30,7 +30,7 @@ func sumPieces(seed maphash.Seed, page []byte) (sums pieceSums) {
 	return sums
 }
 
-// differ says which pieces of two pages differ: bit n is the one at n*pieceSize.
+// differ returns a mask of the pieces that differ. Bit n stands for the piece at n*pieceSize.
 func (s *pieceSums) differ(other *pieceSums) (mask uint8) {
 	for n := range s {
 		if s[n] != other[n] {

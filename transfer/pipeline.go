@@ -9,9 +9,9 @@ const (
 	blockItems = MaxRun
 )
 
-// pipeline is what calls pass through on their way to the outbox: blocks are hashed by several goroutines, planned by one
-// into frames, packed by several. Its buffers are most of what a sender takes. A sender that has ended may be kept for its
-// figures for a long time, so it lets go of all of it at once.
+// pipeline turns a Sender's calls into frames for the outbox. Several goroutines hash blocks, one plans frames, and
+// several compress them. Its buffers are most of a sender's memory. A closed sender may be kept long for its
+// statistics, so it drops the whole pipeline.
 type pipeline struct {
 	open    *block // being filled, by the caller's goroutine
 	free    chan *block
@@ -35,7 +35,7 @@ func newPipeline(ctx context.Context, slots uint32, digest *digester, count *cou
 	return l, err
 }
 
-// add appends a call to the open block and sends off a full one.
+// add appends a call to the open block and submits the block when it is full.
 func (l *pipeline) add(ctx context.Context, i item, data []byte) error {
 	if l.open != nil && (len(l.open.data)+len(data) > cap(l.open.data) || len(l.open.items) >= blockItems) {
 		if err := l.flush(ctx); err != nil {
@@ -54,7 +54,7 @@ func (l *pipeline) add(ctx context.Context, i item, data []byte) error {
 	return nil
 }
 
-// flush sends off the open block.
+// flush submits the open block.
 func (l *pipeline) flush(ctx context.Context) error {
 	b := l.open
 	if b == nil {
@@ -71,6 +71,6 @@ func (l *pipeline) flush(ctx context.Context) error {
 func (l *pipeline) planned(b *block) error {
 	err := l.plan.block(b)
 	b.reset()
-	l.free <- b // there are no more blocks than free has room for
+	l.free <- b // never blocks: free has room for every block
 	return err
 }

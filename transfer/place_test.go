@@ -10,7 +10,7 @@ import (
 	"drover/transfer/transfertest"
 )
 
-// preparing notes what it is told that spaces have for now.
+// preparing is a Placer that records the provisional content of spaces.
 type preparing struct {
 	*transfertest.Memory
 	told map[uint64][]byte

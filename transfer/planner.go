@@ -10,10 +10,11 @@ import (
 	"drover/internal/errs"
 )
 
-// mapPages is how many pages a MAP frame names before it is sent, so that the target works on it while the next is planned.
+// mapPages is the number of pages after which a MAP frame is sent, so that the target can apply it while the next is
+// planned.
 const mapPages = 1 << 15
 
-// planner turns what the caller said into frames: it knows what the target holds. It is used by one goroutine.
+// planner turns calls into frames, based on what the target already has. It is not safe for concurrent use.
 type planner struct {
 	limit   uint32
 	table   *pageTable
@@ -29,9 +30,9 @@ type planner struct {
 	named   int       // pages in maps
 	places  []byte    // PLACE being filled, nil if none
 	placed  uint32    // for appendEntry, within places
-	placing Space     // that of places
+	placing Space     // the space that places describes
 	space   Space
-	began   bool // space is the one under way
+	began   bool // space is valid
 	above   uint64
 	mapped  map[Space]bool
 	slots   [MaxRun]uint32
@@ -108,7 +109,7 @@ func (p *planner) item(i item, data []byte, sums []Digest) error {
 	panic(fmt.Sprintf("transfer: unknown op %d", i.op)) //nolint:forbidigo // ops are made in this package alone
 }
 
-// hold notes the pages' content in the table, plans to send what is new, and leaves the pages' slots in p.slots.
+// hold records the pages in the table, plans to send new content and stores the pages' slots in p.slots.
 func (p *planner) hold(i item, data []byte, sums []Digest) error {
 	n := pageCount{offered: uint64(len(sums))}
 	for at, sum := range sums {
@@ -123,7 +124,7 @@ func (p *planner) hold(i item, data []byte, sums []Digest) error {
 		if h.slot == 0 {
 			n.zero++
 		}
-		if h.met { // what changes of it from now on can go as a patch
+		if h.met { // lets later changes of a cached page be sent as patches
 			n.found++
 			p.table.rows[h.slot].pieces = sumPieces(p.seed, data[at*PageSize:(at+1)*PageSize])
 		}
@@ -144,13 +145,13 @@ func (p *planner) hold(i item, data []byte, sums []Digest) error {
 	return nil
 }
 
-// send plans a page, as a patch if enough of it stands in its base, and says how many bytes were left out.
+// send plans a page, as a patch if its base is similar enough. It returns the number of bytes saved.
 func (p *planner) send(h holding, sum Digest, page []byte) (left int, err error) {
 	rows := p.table.rows
 	pieces := sumPieces(p.seed, page)
 	e := put{slot: h.slot, mask: pieces.differ(&rows[h.base].pieces)}
 	rows[h.slot].pieces = pieces // the base may be this slot
-	// A page that differs in no piece has one whose hash is as before, although its content is not.
+	// If no piece differs although the page does, a piece hash has collided. Send the whole page.
 	if n := bits.OnesCount8(e.mask); h.had && n > 0 && n <= patchMost {
 		e.base, left = h.base, PageSize-n*pieceSize
 	} else {
@@ -163,7 +164,7 @@ func (p *planner) send(h holding, sum Digest, page []byte) (left int, err error)
 	return left, nil
 }
 
-// hole plans pages as they were last offered.
+// hole maps pages to the slots that they had when they were last offered.
 func (p *planner) hole(i item) error {
 	if n := p.table.slotsAt(i.space, i.addr, p.slots[:i.n]); n < i.n {
 		return errs.New(errs.Failed, "page %#x of space %s: %w", i.addr+n*PageSize, i.space, ErrNeverOffered)
@@ -223,7 +224,7 @@ func (p *planner) begin(s Space) error {
 	return p.small(fSpace, s.encode())
 }
 
-// small plans a frame that is not worth packing, after all that was planned before.
+// small emits an uncompressed frame after everything planned so far.
 func (p *planner) small(t FrameType, payload []byte) error {
 	if err := p.flush(); err != nil {
 		return err

@@ -9,15 +9,15 @@ import (
 // put is one page of PUT.
 type put struct {
 	slot   uint32 // to be written
-	base   uint32 // whose content the page has where mask has no bit
+	base   uint32 // supplies the pieces that mask omits
 	mask   uint8  // bit n: the piece at n*pieceSize is among pieces
 	pieces []byte
 }
 
 func (p put) whole() bool { return p.mask == allPieces }
 
-// putWriter fills a PUT frame. What describes the pages stands behind their content and not between it, with one digest for
-// all of them, for it compresses badly and breaks up what would compress: beside each page it cost a tenth of the frame.
+// putWriter builds a PUT frame. It places all metadata after the content, with one digest for all pages. Metadata
+// compresses badly and interrupts compressible data: next to each page it would take a tenth of the frame.
 type putWriter struct {
 	buf     []byte   // headSize bytes of room, then the pieces; nil until the first page
 	entries []byte   // of the runs that are complete
@@ -27,20 +27,20 @@ type putWriter struct {
 	run     putRun
 }
 
-// putRun is a run being written: pages that are whole, or that are patched, of slots that follow each other.
+// putRun is the current run: pages in consecutive slots, all whole or all patched.
 type putRun struct {
 	pages   uint32
 	patched bool
-	from    int64  // first slot less the slot after the last run
-	bases   []byte // patched: of each page its base and its mask
+	from    int64  // first slot minus the slot after the previous run
+	bases   []byte // base and mask of each patched page
 }
 
 func (w *putWriter) empty() bool { return w.buf == nil }
 
-// full says that there may be no room for another page.
+// full reports whether another page might not fit.
 func (w *putWriter) full() bool { return len(w.buf)-headSize > MaxRun*PageSize-PageSize }
 
-// add writes a page, whose pieces are chosen by p's mask, and whose digest is sum.
+// add appends the pieces of page that p.mask selects. sum is the page's digest.
 func (w *putWriter) add(p put, sum Digest, page []byte) {
 	if w.buf == nil {
 		w.buf = newBuffer()
@@ -79,7 +79,7 @@ func (w *putWriter) endRun() {
 	}
 }
 
-// finish gives the frame's buffer away and makes the writer empty.
+// finish returns the frame's buffer, which the caller then owns, and resets the writer.
 func (w *putWriter) finish(d *digester) []byte {
 	w.endRun()
 	sum := d.ofAll(w.sums)
@@ -94,9 +94,9 @@ func (w *putWriter) finish(d *digester) []byte {
 // putReader reads the pages of one PUT frame.
 type putReader struct {
 	sum     Digest  // of all pages' digests
-	pieces  []byte  // what is left of each
-	entries numbers // likewise
-	pages   uint64  // left of the run
+	pieces  []byte  // unread content
+	entries numbers // unread entries
+	pages   uint64  // pages left in the current run
 	patched bool
 	next    int64
 	base    int64
@@ -118,7 +118,7 @@ func readPut(b []byte) (r putReader, err error) {
 	return r, nil
 }
 
-// page reads the next page, whose pieces are the frame's own; ok is false at the end, where nothing may be left.
+// page returns the next page, whose pieces alias the frame. ok is false at the end. Trailing bytes are an error.
 func (r *putReader) page() (p put, ok bool, err error) {
 	if r.pages == 0 {
 		if len(r.entries) == 0 {
@@ -156,7 +156,7 @@ func (r *putReader) page() (p put, ok bool, err error) {
 	return p, true, nil
 }
 
-// nextRun reads the next page and, if it is whole, those that follow it in its run: n pages, with all their pieces.
+// nextRun returns one patched page, or the remaining n pages of a run of whole pages.
 func (r *putReader) nextRun() (p put, n int, ok bool, err error) {
 	if p, ok, err = r.page(); !ok || err != nil || r.patched {
 		return p, 1, ok, err

@@ -10,13 +10,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// serve lets a target take HELLO with a key of zeros and then these frames, and says how it ends.
+// serve sends a target HELLO with an all-zero key and then the frames, and returns its error.
 func serve(frames ...[]byte) error {
 	_, err := Receive(context.Background(), scripted{bytes.NewReader(numbered(append([][]byte{zeroKey}, frames...)...))}, &counting{})
 	return err
 }
 
-// putOf is a PUT of these pages.
+// putOf returns a PUT of these pages.
 func putOf(d *digester, puts []put, pages ...[]byte) []byte {
 	var w putWriter
 	for i, p := range puts {
@@ -114,7 +114,7 @@ func TestAPatchIsTakenOnlyIfItMakesTheSourcesPage(t *testing.T) {
 
 func spoiltPage(b []byte) []byte { b[7]++; return b }
 
-// TestAPieceWhoseHashCollidesFailsTheStream: a change that the hashes do not show is refused by the target, not restored.
+// The target must refuse a patch that misses a change because of a hash collision.
 func TestAPieceWhoseHashCollidesFailsTheStream(t *testing.T) {
 	near, far := net.Pipe()
 	done := make(chan error, 1)
@@ -134,8 +134,8 @@ func TestAPieceWhoseHashCollidesFailsTheStream(t *testing.T) {
 	if _, err := s.EndRound(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	page[0]++                                         // what the hashes show
-	page[PageSize-1]++                                // and what they shall not
+	page[0]++                                         // a change that the hashes show
+	page[PageSize-1]++                                // a change that they will hide
 	known := &s.line.Load().plan.table.rows[1].pieces // nobody else uses it between rounds
 	known[pagePieces-1] = sumPieces(s.line.Load().plan.seed, page)[pagePieces-1]
 	if err := s.Offer(space, 0, page); err != nil {

@@ -13,25 +13,26 @@ import (
 // unpackers is how many goroutines unpack frames and compute pages' digests.
 const unpackers = 2
 
-// AckEvery is how much is applied between two STATE frames, in bytes on the wire.
+// AckEvery is the number of wire bytes applied between two STATE frames.
 const AckEvery = 1 << 20
 
-// Receive is the target's end of a page stream over one connection, which it closes. It returns when the stream is staged:
-// all has arrived, every digest has been checked, the root digest is the source's and the source has been told; or with
-// the first error, also when ctx ends. Pages that target's writers have kept are gone then; a Receiver leaves them until Close.
+// Receive receives a page stream over one connection and closes it. It returns when the stream is staged: everything
+// has arrived, all digests match and the source has been told. It also returns at the first error or when ctx ends.
+//
+// Content that target has retained is invalid afterwards. Use a Receiver to keep it until Close.
 func Receive(ctx context.Context, rw io.ReadWriteCloser, target Target) (Result, error) {
 	r := NewReceiver(target)
 	defer r.Close()
 	return r.Serve(ctx, rw)
 }
 
-// Receiver is the target's end of a page stream. Serve is called for each of its connections, of which there may be several
-// at once and many one after the other, until one returns without an error or with one that is not ErrLost.
+// Receiver is the target's end of a page stream. Call Serve for each connection, concurrently or in sequence, until a
+// call returns nil or an error other than ErrLost.
 type Receiver struct {
 	merge *merge
-	ctx   context.Context // of what puts frames in order, unpacks and applies them
+	ctx   context.Context // for the goroutines that merge, unpack and apply frames
 	end   context.CancelFunc
-	all   sync.WaitGroup // of that
+	all   sync.WaitGroup // waits for those goroutines
 	over  chan struct{}  // closed when the stream is staged or has failed for good
 
 	applying sync.Mutex // held while the applier is used
@@ -40,9 +41,9 @@ type Receiver struct {
 	mu      sync.Mutex
 	started bool
 	lanes   map[int]io.Closer // the connection that each lane has now
-	state   state             // as the source is told
+	state   state             // as reported to the source
 	applied uint64            // frames; the state may be older
-	untold  int               // bytes applied since the state
+	untold  int               // bytes applied since state was updated
 	result  Result            // valid once over is closed, as is err
 	err     error
 	changed notify.Signal
@@ -58,11 +59,11 @@ func NewReceiver(target Target) *Receiver {
 	return r
 }
 
-// received is a frame on its way through unpacking.
+// received is an incoming frame, before or after unpacking.
 type received struct {
 	*frame
 	payload []byte
-	sums    []Digest // of PUT's pages; those of patched ones are yet to be computed
+	sums    []Digest // digests of a PUT's pages; the applier adds those of patches
 	err     error
 }
 
@@ -83,21 +84,21 @@ func (r *Receiver) Serve(ctx context.Context, rw io.ReadWriteCloser) (Result, er
 	switch {
 	case over && failed != nil:
 		return Result{}, failed
-	case err != nil: // also if all is staged: the source has not been told over this connection
+	case err != nil: // even if staged: the source was not told on this connection
 		return Result{}, err
 	}
 	return result, nil
 }
 
-// Store is where the pages that come will stand, before any has come. It stays the Receiver's. Call it before Serve.
+// Store returns the store that will hold the pages. The Receiver owns it. Call it before Serve.
 func (r *Receiver) Store() (*Store, error) {
 	r.applying.Lock()
 	defer r.applying.Unlock()
 	return r.applier.reserve()
 }
 
-// Stop ends the stream and closes what the target has open. Calls of Serve under way return. The target is not called
-// after it; the store stays.
+// Stop ends the stream, closes the open file and space, and makes running calls of Serve return. The Target is not
+// called afterwards. The store stays valid.
 func (r *Receiver) Stop() error {
 	r.finish(ErrClosed)
 	r.all.Wait()
@@ -106,7 +107,7 @@ func (r *Receiver) Stop() error {
 	return r.applier.leave()
 }
 
-// Close stops the stream and frees the store, with all pages that PageWriters were handed.
+// Close stops the stream and frees the store, including all Content passed to PageWriters.
 func (r *Receiver) Close() error {
 	err := r.Stop()
 	r.applying.Lock()
@@ -114,14 +115,14 @@ func (r *Receiver) Close() error {
 	return errors.Join(err, r.applier.close())
 }
 
-// finish says that the stream has failed.
+// finish marks the stream as failed.
 func (r *Receiver) finish(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.finishLocked(Result{}, err)
 }
 
-// finishLocked says how the stream has ended. Only the first call counts. Called with r.mu held.
+// finishLocked records the stream's outcome. Only the first call counts.
 func (r *Receiver) finishLocked(result Result, err error) {
 	select {
 	case <-r.over:
@@ -141,7 +142,7 @@ func (r *Receiver) outcome() (result Result, over bool, err error) {
 	}
 }
 
-// serve reads a connection's frames and tells it how far the stream is.
+// serve reads a connection's frames and reports the stream's state on it.
 func (r *Receiver) serve(ctx context.Context, rw io.ReadWriteCloser) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -157,14 +158,14 @@ func (r *Receiver) serve(ctx context.Context, rw io.ReadWriteCloser) error {
 	reading.Go(func() {
 		err := r.read(ctx, rw)
 		if errors.Is(err, ErrLost) {
-			r.settle(ctx) // what has come before the loss may say more
+			r.settle(ctx) // frames received before the loss may still finish or fail the stream
 		}
 		stop(err)
 	})
 	return r.inform(ctx, rw, told)
 }
 
-// read takes in frames until the connection ends or brings what it must not.
+// read queues frames until the connection ends or violates the protocol.
 func (r *Receiver) read(ctx context.Context, rw io.Reader) error {
 	for {
 		f, err := readFrame(rw, false)
@@ -183,7 +184,7 @@ func (r *Receiver) read(ctx context.Context, rw io.Reader) error {
 	}
 }
 
-// settle waits until all has been applied that can be.
+// settle waits until all frames that arrived in order are applied.
 func (r *Receiver) settle(ctx context.Context) {
 	for {
 		r.mu.Lock()
@@ -202,7 +203,7 @@ func (r *Receiver) settle(ctx context.Context) {
 	}
 }
 
-// inform tells the source how far the stream is, until ctx or the stream ends, and how it has ended.
+// inform sends state changes to the source until ctx or the stream ends, and then sends the outcome.
 func (r *Receiver) inform(ctx context.Context, rw io.Writer, told state) error {
 	for {
 		r.mu.Lock()
@@ -231,13 +232,13 @@ func (r *Receiver) inform(ctx context.Context, rw io.Writer, told state) error {
 			return nil
 		}
 		r.mu.Lock()
-		now = r.state // staged was said before over
+		now = r.state // staged was set before over was closed
 		r.mu.Unlock()
 		return writeState(rw, now)
 	}
 }
 
-// startLocked lets frames be put in order, unpacked and applied, once. Called with r.mu held.
+// startLocked starts the goroutines that merge, unpack and apply frames. It is idempotent.
 func (r *Receiver) startLocked() {
 	if r.started {
 		return
@@ -261,12 +262,12 @@ func (r *Receiver) startLocked() {
 	}
 	r.all.Go(func() {
 		if err := frames.each(r.ctx, r.apply); err != nil {
-			r.finish(err) // unless it has ended otherwise, and that is why
+			r.finish(err) // no effect if the stream has already ended
 		}
 	})
 }
 
-// apply applies a frame, and notes what the source should be told.
+// apply applies a frame and updates the state for the source.
 func (r *Receiver) apply(f *received) error {
 	if f.err != nil {
 		return f.err
@@ -287,13 +288,13 @@ func (r *Receiver) apply(f *received) error {
 		r.untold, r.state = 0, now
 	}
 	r.changed.Broadcast()
-	if now.staged { // at once with the state: a source that has been told hangs up, which must not look like a loss
+	if now.staged { // under the same lock as the state, so that the source's disconnect does not look like a loss
 		r.finishLocked(result, nil)
 	}
 	return nil
 }
 
-// prepare is what can be done with a frame out of order: unpack it and compute the digests of whole pages.
+// prepare does the work that needs no order: it unpacks the frame and digests its whole pages.
 func (f *received) prepare(u *unpacker, d *digester) {
 	if f.err != nil {
 		return
@@ -303,7 +304,7 @@ func (f *received) prepare(u *unpacker, d *digester) {
 	}
 }
 
-// release gives the frame's buffers back once it has been applied.
+// release returns an applied frame's buffers to the pool.
 func (f *received) release() {
 	putBuffer(f.body)
 	if f.codec != None {
@@ -312,8 +313,7 @@ func (f *received) release() {
 	f.payload = nil
 }
 
-// sumPages checks the form of PUT and computes the digests of whole pages; those of patched ones depend on what was applied
-// before.
+// sumPages validates a PUT and digests its whole pages. Patched pages must wait, because they depend on earlier frames.
 func sumPages(d *digester, payload []byte) (sums []Digest, err error) {
 	r, err := readPut(payload)
 	if err != nil {

@@ -2,7 +2,7 @@ package transfer
 
 import "encoding/binary"
 
-// Sorts of runs in a map entry.
+// Kinds of runs in a map entry.
 const (
 	runSlots  = 0
 	runZeros  = 1
@@ -17,7 +17,8 @@ type entry struct {
 	slots []uint32 // of each page, 0 for a zero page; nil: no content
 }
 
-// appendEntry writes an entry. last is the slot after the last run's, kept from entry to entry within a frame.
+// appendEntry encodes an entry. last is the slot after the previous run, and carries over between the entries of a
+// frame.
 func appendEntry(b []byte, e entry, last *uint32) []byte {
 	b = binary.AppendUvarint(b, e.addr)
 	b = binary.AppendUvarint(b, uint64(e.flags))
@@ -97,7 +98,7 @@ func (r *entryReader) next(limit uint32) (e entry, ok bool, err error) {
 	return e, true, nil
 }
 
-// numbers are varints that are read one after the other (encoding/binary): nil once one was asked for that is not there.
+// numbers reads a sequence of varints. It becomes nil after a failed read.
 type numbers []byte
 
 func (b *numbers) uvarint() uint64 {

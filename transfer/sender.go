@@ -22,23 +22,23 @@ const (
 	packers = 2
 )
 
-// SenderConfig says what a sender sends for.
+// SenderConfig configures a Sender.
 type SenderConfig struct {
 	Migration   migration.ID
 	Epoch       migration.Epoch
-	Slots       uint32        // use at most so many of the target's slots; 0 is all it grants
-	Features    uint8         // up to 7 bits that the source would like the target to have
-	Compression string        // "", "none", "s2", "zstd"; "" follows the bottleneck
+	Slots       uint32        // maximum number of target slots to use; 0 for all that it grants
+	Features    uint8         // up to 7 feature bits to negotiate with the target
+	Compression string        // "none", "s2", "zstd", or "" to adapt to the bottleneck
 	Limiter     *rate.Limiter // of the bytes on the wire, nil for none; see SetLimit
-	// Redial makes a new connection: after one was lost, where it is called until it succeeds or the stream's context is done,
-	// with pauses between; and for a far and fast link, which takes several. It may be called by several goroutines. nil
-	// makes a lost connection the stream's end, and leaves it with the one.
+	// Redial opens another connection, to replace a lost one or to add a lane. After a loss it is retried with backoff
+	// until it succeeds or the stream's context is done. It may be called concurrently. If it is nil, the stream uses
+	// one connection and fails when that is lost.
 	Redial func(ctx context.Context) (io.ReadWriteCloser, error)
 }
 
-// Sender is the source's end of a page stream. Its methods are called by one goroutine at a time, except Progress and
-// Close. A call that is refused for itself (errs.Invalid, errs.Conflict) changes nothing; after any other failure all later
-// calls fail, and the connection is closed.
+// Sender is the source's end of a page stream. Only Progress and Close are safe for concurrent use. A call rejected
+// with errs.Invalid or errs.Conflict changes nothing. Any other failure closes the connection and makes all later calls
+// fail.
 type Sender struct {
 	config SenderConfig
 	ctx    context.Context
@@ -46,7 +46,7 @@ type Sender struct {
 	all    sync.WaitGroup
 
 	line    atomic.Pointer[pipeline] // nil once closed
-	release func() error             // of the planner's memory, once
+	release func() error             // frees the planner's memory; idempotent
 	granted uint32                   // slots
 	out     *outbox
 	codec   *chooser
@@ -59,23 +59,23 @@ type Sender struct {
 	meter  Meter // bytes on the wire
 }
 
-// RoundReport says what a round, or the final pass, cost.
+// RoundReport summarizes a round or the final pass.
 type RoundReport struct {
 	Round        int
 	PagesOffered uint64
 	PagesSent    uint64 // content the target lacked
-	PagesPatched uint64 // of those: sent as what differs from the page that the address held before
-	BytesSaved   uint64 // of patched pages: left out, before compression
+	PagesPatched uint64 // part of PagesSent: sent as a patch of the address's previous content
+	BytesSaved   uint64 // by patching, before compression
 	PagesKnown   uint64 // content it had
-	PagesFound   uint64 // of those: it had them from an earlier visit, each counted once
+	PagesFound   uint64 // part of PagesKnown: found in the page cache, each counted once
 	PagesZero    uint64
 	FileBytes    uint64
 	WireBytes    uint64
 	Took         time.Duration // since the last round's end
-	Trip         time.Duration // the shortest time in which the target has answered a greeting or the end of a round
+	Trip         time.Duration // shortest round trip of a HELLO or ROUND
 }
 
-// Progress is how far a stream is.
+// Progress holds a stream's cumulative statistics.
 type Progress struct {
 	Rounds       int
 	PagesOffered uint64 // over all rounds
@@ -83,23 +83,23 @@ type Progress struct {
 	PagesPatched uint64 // of PagesSent, as in RoundReport
 	BytesSaved   uint64
 	PagesKnown   uint64
-	PagesFound   uint64 // of PagesKept: the tree has them still, or again
-	PagesKept    uint64 // that the target had from an earlier visit when the stream began
+	PagesFound   uint64 // part of PagesKept that the tree uses
+	PagesKept    uint64 // size of the target's page cache at the start
 	PagesZero    uint64
 	FileBytes    uint64
 	WireBytes    uint64
 	AckedBytes   uint64  // applied by the target
 	WaitingBytes uint64  // sent or ready to be sent, and not applied
 	Rate         float64 // bytes a second on the wire, over the last two seconds
-	SlotsUsed    uint64  // of the target's
+	SlotsUsed    uint64  // on the target
 	Slots        uint64
 	Reconnects   int
 	Lanes        int    // connections at once
 	Compression  string // in use now
 }
 
-// NewSender opens the stream over rw, which it owns from now on, and returns when the target has agreed. The stream lives
-// until ctx is done, Finish or Close.
+// NewSender opens a stream on rw and takes ownership of rw. It returns when the target has accepted. The stream lasts
+// until Finish, Close or the end of ctx.
 func NewSender(ctx context.Context, rw io.ReadWriteCloser, config SenderConfig) (*Sender, error) {
 	codec, err := ParseCodec(config.Compression)
 	if err != nil {
@@ -143,7 +143,7 @@ func NewSender(ctx context.Context, rw io.ReadWriteCloser, config SenderConfig) 
 	return s, nil
 }
 
-// start lets the pipeline and the connection work.
+// start starts the goroutines of the pipeline and the connection.
 func (s *Sender) start(line *pipeline, rw io.ReadWriteCloser) {
 	for range hashers {
 		s.all.Go(func() { line.hashing.work(s.ctx, func(b *block) { b.hash(s.digest) }) })
@@ -161,11 +161,12 @@ func (s *Sender) start(line *pipeline, rw io.ReadWriteCloser) {
 	s.all.Go(func() { s.fail(s.out.run(s.ctx, rw)) })
 }
 
-// Features returns those of SenderConfig.Features that the target has as well. One of an older release has none.
+// Features returns the bits of SenderConfig.Features that the target supports. A target from an older release supports
+// none.
 func (s *Sender) Features() uint8 { return s.out.targetState().features & s.config.Features }
 
-// Offer hands over pages as they are now: what the target lacks is sent. It may be called between rounds only, before the
-// final pass; data is a number of pages, at most MaxRun, and is not used after the call.
+// Offer sends the pages that the target lacks. Call it only before the final pass. data holds at most MaxRun whole
+// pages and is not retained.
 func (s *Sender) Offer(space Space, addr uint64, data []byte) error {
 	if s.final {
 		return errs.New(errs.Conflict, "offer pages: the final pass has begun: %w", ErrMisuse)
@@ -173,7 +174,7 @@ func (s *Sender) Offer(space Space, addr uint64, data []byte) error {
 	return s.pages(item{op: opOffer, space: space, addr: addr}, data)
 }
 
-// Place is Offer for a space that the target can prepare while the tree runs: it must be a Placer.
+// Place is like Offer, and also lets the target prepare the space while the tree runs. The target must be a Placer.
 func (s *Sender) Place(space Space, addr uint64, data []byte) error {
 	if s.final {
 		return errs.New(errs.Conflict, "place pages: the final pass has begun: %w", ErrMisuse)
@@ -181,7 +182,7 @@ func (s *Sender) Place(space Space, addr uint64, data []byte) error {
 	return s.pages(item{op: opPlace, space: space, addr: addr}, data)
 }
 
-// Drop forgets a space that is no more, as when a process has ended: its slots can be used again.
+// Drop forgets a space, for example that of an exited process, so that its slots can be reused.
 func (s *Sender) Drop(space Space) error {
 	if s.final {
 		return errs.New(errs.Conflict, "drop a space: the final pass has begun: %w", ErrMisuse)
@@ -189,8 +190,8 @@ func (s *Sender) Drop(space Space) error {
 	return s.add(item{op: opDrop, space: space}, nil)
 }
 
-// EndRound returns when the target has everything that was offered. It is the moment to look at the link: the report's
-// WireBytes have arrived in Took.
+// EndRound waits until the target has everything offered so far. The report's WireBytes arrived within Took, which
+// gives the link rate.
 func (s *Sender) EndRound(ctx context.Context) (RoundReport, error) {
 	if s.final {
 		return RoundReport{}, errs.New(errs.Conflict, "end a round: the final pass has begun: %w", ErrMisuse)
@@ -211,32 +212,33 @@ func (s *Sender) EndRound(ctx context.Context) (RoundReport, error) {
 	return report, nil
 }
 
-// begin begins the final pass, in which nothing is tried out.
+// begin starts the final pass and stops the compression probes.
 func (s *Sender) begin() {
 	s.final = true
 	s.codec.final.Store(true)
 }
 
-// Begin begins the next space of the final pass, also one without pages. Map and its kin begin theirs by themselves.
+// Begin starts the next space of the final pass. Only an empty space needs it: the Map methods start their space
+// themselves.
 func (s *Sender) Begin(space Space) error {
 	s.begin()
 	return s.add(item{op: opSpace, space: space}, nil)
 }
 
-// Map says that the space holds data at addr. Within a space addresses ascend; a space is mapped once. flags are handed to
-// the target as they are. data is a number of pages, at most MaxRun, and is not used after the call.
+// Map declares that the space holds data at addr. Map each space once, in address order. flags are passed to the target
+// unchanged. data holds at most MaxRun whole pages and is not retained.
 func (s *Sender) Map(space Space, addr uint64, flags uint32, data []byte) error {
 	s.begin()
 	return s.pages(item{op: opMap, space: space, addr: addr, flags: flags}, data)
 }
 
-// MapHole says that the space holds at addr n pages that are as they were last offered there.
+// MapHole declares that n pages at addr are unchanged since they were last offered.
 func (s *Sender) MapHole(space Space, addr uint64, flags uint32, n uint64) error {
 	s.begin()
 	return s.holes(item{op: opHole, space: space, addr: addr, flags: flags}, n)
 }
 
-// MapAbsent says that the space has n pages at addr whose content is not carried: the target sees a hole.
+// MapAbsent declares n pages at addr whose content is not transferred. The target sees a hole.
 func (s *Sender) MapAbsent(space Space, addr uint64, flags uint32, n uint64) error {
 	s.begin()
 	return s.holes(item{op: opAbsent, space: space, addr: addr, flags: flags}, n)
@@ -257,8 +259,7 @@ func (s *Sender) holes(i item, n uint64) error {
 	return nil
 }
 
-// Finish sends the end and returns the root digest once the target has said that it has all and its own digest is the
-// same. The stream is closed then, and also if this fails.
+// Finish ends the stream and returns the root digest once the target has confirmed it. It always closes the stream.
 func (s *Sender) Finish(ctx context.Context) (root [32]byte, err error) {
 	defer s.Close()
 	s.begin()
@@ -279,10 +280,10 @@ func (s *Sender) Finish(ctx context.Context) (root [32]byte, err error) {
 	return root, nil
 }
 
-// FinalReport is what the final pass cost so far, as EndRound reports a round.
+// FinalReport returns the statistics of the final pass so far.
 func (s *Sender) FinalReport() RoundReport { return s.count.report(int(s.rounds)+1, s.meter.Total()) }
 
-// Progress may be called from any goroutine at any time.
+// Progress returns the current statistics. It may be called from any goroutine at any time.
 func (s *Sender) Progress() Progress {
 	p := s.count.progress()
 	p.WireBytes, p.Rate = s.meter.Total(), s.meter.Rate()
@@ -291,7 +292,7 @@ func (s *Sender) Progress() Progress {
 	return p
 }
 
-// Close ends the stream, whatever its state, and returns when nothing of it is left but its figures. It may be called again.
+// Close ends the stream in any state and frees everything except the statistics. It is idempotent.
 func (s *Sender) Close() error {
 	s.fail(ErrClosed)
 	s.all.Wait()
@@ -300,7 +301,7 @@ func (s *Sender) Close() error {
 	return s.release()
 }
 
-// await waits for the target's word.
+// await waits until the target's state satisfies enough.
 func (s *Sender) await(ctx context.Context, enough func(state) bool) error {
 	err := s.out.await(ctx, s.ctx.Done(), enough)
 	if err != nil && ctx.Err() == nil {
@@ -309,7 +310,7 @@ func (s *Sender) await(ctx context.Context, enough func(state) bool) error {
 	return err
 }
 
-// broken is why the stream has ended.
+// broken returns the error that ended the stream.
 func (s *Sender) broken() error {
 	err := context.Cause(s.ctx)
 	if errors.Is(err, ErrClosed) {

@@ -8,12 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// slab makes n values without pointers, all zero, outside Go's heap: they take memory only where they are written, and none
-// of it counts for the garbage collector, which would let the heap grow to twice its size. freeSlab gives it back; it must
-// not be looked at after that.
+// slab allocates n zeroed, pointer-free values outside the Go heap. Only written pages take memory. The garbage
+// collector does not count them, so they do not double the heap's target size. Free a slab with freeSlab.
 func slab[T any](n int) ([]T, error) {
 	var one T
-	// Without MAP_NORESERVE the kernel would count all of it as promised.
+	// Without MAP_NORESERVE the kernel would count the whole size as committed.
 	b, err := unix.Mmap(-1, 0, n*int(unsafe.Sizeof(one)), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANONYMOUS|unix.MAP_PRIVATE|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil, err
@@ -25,7 +24,8 @@ func slab[T any](n int) ([]T, error) {
 	return unsafe.Slice((*T)(unsafe.Pointer(unsafe.SliceData(b))), n), nil
 }
 
-// sharedSlab is a slab of bytes in a file in memory, which others may map. freeSlab unmaps it; the file is the caller's to close.
+// sharedSlab allocates a slab in a memory file that other processes can map. The caller calls freeSlab and closes the
+// file.
 func sharedSlab(name string, n int) (*os.File, []byte, error) {
 	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC|unix.MFD_NOEXEC_SEAL)
 	if errors.Is(err, unix.EINVAL) { // before Linux 6.3
@@ -52,8 +52,8 @@ func sharedSlab(name string, n int) (*os.File, []byte, error) {
 	return file, b, nil
 }
 
-// keepSecret keeps a slab, which holds a tree's memory or hashes of it, out of core dumps and off swap devices. The pages that are written are
-// locked, no others. A process that may not lock memory goes without: a worker may (CAP_IPC_LOCK).
+// keepSecret excludes a slab from core dumps and swap, because it holds a tree's memory or its hashes. Pages are locked
+// as they are touched. Locking is skipped without permission, which a worker has (CAP_IPC_LOCK).
 func keepSecret(b []byte) error {
 	err := mlockOnFault(b)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOMEM) || errors.Is(err, unix.EAGAIN) {
@@ -76,7 +76,7 @@ func mlockOnFault(b []byte) error {
 	return nil
 }
 
-// freeSlab gives back a whole slab; nil is none.
+// freeSlab unmaps a whole slab. It accepts nil.
 func freeSlab[T any](s []T) error {
 	if s == nil {
 		return nil

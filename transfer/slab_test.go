@@ -40,7 +40,7 @@ func TestAStoresMemoryIsNotSwapped(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer freeSlab(private)
-	const written = 1 << 20 // with all that is mapped, less than anybody may lock
+	const written = 1 << 20 // small enough for any user's memory lock limit
 	for i := 0; i < written; i += PageSize {
 		shared[i], private[i/8] = 1, 1
 	}

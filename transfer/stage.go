@@ -2,8 +2,8 @@ package transfer
 
 import "context"
 
-// stage lets several goroutines work on items that are handed on in the order they came. One goroutine puts, any number
-// work, one calls each; all of them end with ctx.
+// stage processes items in parallel and preserves their order. One goroutine calls put, any number call work, and one
+// calls each. All return when ctx is done.
 type stage[T any] struct {
 	jobs  chan *ticket[T]
 	queue chan *ticket[T]
@@ -31,7 +31,7 @@ func (s *stage[T]) put(ctx context.Context, item T) error {
 	return nil
 }
 
-// pass hands on an item that needs no work.
+// pass queues an item that needs no work.
 func (s *stage[T]) pass(ctx context.Context, item T) error {
 	t := &ticket[T]{item, make(chan struct{})}
 	close(t.done)
@@ -43,7 +43,7 @@ func (s *stage[T]) pass(ctx context.Context, item T) error {
 	}
 }
 
-// work does f for items until ctx is done.
+// work calls f on queued items until ctx is done.
 func (s *stage[T]) work(ctx context.Context, f func(T)) {
 	for {
 		select {
@@ -56,7 +56,7 @@ func (s *stage[T]) work(ctx context.Context, f func(T)) {
 	}
 }
 
-// each hands on what has been worked on, until f fails or ctx is done.
+// each calls f on the finished items in order, until f fails or ctx is done.
 func (s *stage[T]) each(ctx context.Context, f func(T) error) error {
 	for {
 		select {

@@ -14,26 +14,26 @@ const version = 5
 // the map short that the freeze waits for.
 const InPlace = 64
 
-// hello opens a connection.
+// hello is the payload of HELLO.
 type hello struct {
 	Version   int    `json:"version"`
 	Migration string `json:"migration"`
 	Epoch     uint64 `json:"epoch"`
-	Resume    bool   `json:"resume,omitempty"` // go on with a stream that has begun, over one more connection or a new one
-	Lane      int    `json:"lane,omitempty"`   // which of a stream's connections it is, from 0
-	Key       []byte `json:"key"`              // of the pages' digests, the stream's own
+	Resume    bool   `json:"resume,omitempty"` // the connection joins an existing stream
+	Lane      int    `json:"lane,omitempty"`   // the connection's index in the stream, from 0
+	Key       []byte `json:"key"`              // the stream's digest key
 	Features  uint8  `json:"features,omitempty"`
 }
 
 const stateSize = 8 + 4 + 4 + 1 + 32
 
-// state is what the target says of itself.
+// state is the payload of STATE.
 type state struct {
 	applied uint64 // source's frames applied, HELLO not counted
 	rounds  uint32 // ended
 	slots   uint32 // that the sender may use: numbers 1 to slots
 	staged  bool
-	// features are those of HELLO that the target has too: nobody who has not asked for any is told.
+	// features holds the bits of HELLO that the target supports. A source that requests none gets none.
 	features uint8
 	root     [32]byte // once staged
 }
@@ -63,7 +63,7 @@ func decodeState(b []byte) (s state, err error) {
 	return s, nil
 }
 
-// failure is why the target gives up.
+// failure is the payload of FAIL.
 type failure struct {
 	Kind  string `json:"kind"`
 	Error string `json:"error"`

@@ -10,42 +10,45 @@ import (
 	"drover/internal/sealed"
 )
 
-// Store is the target's slots, in a file in memory that has no name: the kernel fills it in as slots are written, another process
-// can map it (Files), and it is given back when nobody has it any more. What has no room in memory stands in a sealed file on a disk.
-// It is used by one goroutine; nothing read from it may be used after Close.
+// Store holds the target's slots in an unnamed memory file. The kernel allocates it as slots are written and frees it
+// when the last holder closes it. Another process can map it (see Files). Slots that do not fit in memory spill to a
+// sealed file on disk.
+//
+// A Store is not safe for concurrent use. Data read from it is invalid after Close.
 type Store struct {
 	slots  uint32
 	room   Room
 	swaps  bool // the host has swap
 	file   *os.File
 	pages  []byte        // slot n at n*PageSize, to edge; slot 0 stays empty
-	edge   uint32        // the highest slot that may ever stand in memory
-	spill  *sealed.Pages // the slots above, from its page 0; nil if none may be on a disk
-	cached int           // slots from 1 on that were filled from an earlier visit
+	edge   uint32        // highest slot that may be in memory
+	spill  *sealed.Pages // the slots above edge; nil if spilling is not allowed
+	cached int           // number of slots filled from the page cache
 	sums   []Digest      // by slot, up to the highest written
 	states []slotState   // likewise
-	buf    []byte        // of a run that does not stand in memory
+	buf    []byte        // for runs that are not entirely in memory
 }
 
-// Room is where a store's pages may stand. The zero value has all of them in memory.
+// Room sets where a store keeps its pages. The zero value keeps all of them in memory.
 type Room struct {
-	// Memory slots stand in memory, 1 to Memory. More is asked for room there for slots 1 to slots when a higher one comes: for moreSlots
-	// at a time, so that some may never be used, and for fewer if that is refused. nil grants all.
+	// Memory is the number of slots with reserved memory. When the store needs a higher slot, it calls More with the
+	// new total. It asks in steps of moreSlots, so some may stay unused, and in smaller steps after a refusal. A nil
+	// More grants everything.
 	Memory uint32
 	More   func(slots uint32) error
-	// Spill is a directory on a disk, for a sealed file with all slots from the first for which More has refused room. With "" its error
-	// ends the stream.
+	// Spill is a directory on disk. Once More refuses, all higher slots go to a sealed file there. If Spill is "", the
+	// refusal ends the stream.
 	Spill string
 }
 
-// moreSlots are 64 MiB, fewestSlots 256 KiB.
+// The largest and smallest growth steps: 64 MiB and 256 KiB.
 const (
 	moreSlots   = 1 << 14
 	fewestSlots = 1 << 6
 )
 
-// slotState says how far a slot is. What was mapped is never written again, whatever a sender asks for: the target's writers
-// may have kept it (PageWriter.Entry).
+// slotState is the state of a slot. A mapped slot is never written again, whatever the sender asks, because a
+// PageWriter may have retained it.
 type slotState uint8
 
 const (
@@ -54,7 +57,7 @@ const (
 	mapped
 )
 
-// NewStore reserves addresses, not memory, for slots 1 to slots.
+// NewStore reserves address space, but no memory, for the given number of slots.
 func NewStore(slots uint32, room Room) (*Store, error) {
 	if room.More == nil {
 		room.Memory, room.Spill = slots, ""
@@ -73,14 +76,14 @@ func NewStore(slots uint32, room Room) (*Store, error) {
 	return s, nil
 }
 
-// Files are what another process needs to read the store, once nothing is written to it any more; they stay the Store's. What
-// Content.Offset says lies in pages, and what lies beyond its end in spilled, which is nil if nothing may.
+// Files returns the files from which another process can read the finished store. The Store owns them. Content.Offset
+// points into pages, or into spilled if it is past the end of pages. spilled is nil if spilling is not allowed.
 func (s *Store) Files() (pages *os.File, spilled *sealed.Pages) { return s.file, s.spill }
 
-// Spilled is how many pages have been written that stand on a disk.
+// Spilled returns the number of slots written to disk.
 func (s *Store) Spilled() int { return max(0, s.Used()-int(s.edge)) }
 
-// put writes pages, whose digests the caller has computed, to the slots from first.
+// put writes pages and their digests to the slots starting at first.
 func (s *Store) put(first uint32, sums []Digest, pages []byte) error {
 	for i, sum := range sums {
 		slot := first + uint32(i)
@@ -96,7 +99,7 @@ func (s *Store) put(first uint32, sums []Digest, pages []byte) error {
 	return s.toDisk(first+uint32(here/PageSize), pages[here:])
 }
 
-// toDisk writes slots that stand on a disk.
+// toDisk writes spilled slots.
 func (s *Store) toDisk(first uint32, pages []byte) error {
 	for ; len(pages) > 0; first, pages = first+1, pages[PageSize:] {
 		if err := s.spill.Write(first-s.edge-1, pages[:PageSize]); err != nil {
@@ -106,13 +109,13 @@ func (s *Store) toDisk(first uint32, pages []byte) error {
 	return nil
 }
 
-// inMemory is how many of n slots from first stand in memory; the others follow them.
+// inMemory returns how many of the n slots starting at first are in memory. The rest are spilled.
 func (s *Store) inMemory(first uint32, n int) int {
 	return min(n, int(s.edge)+1-min(int(first), int(s.edge)+1))
 }
 
-// toMemory writes slots that stand in memory. It writes to the file: the kernel then copies into pages that it need not clear
-// first, and there is no fault for each, which is a quarter of a first round's system time (BenchmarkRound/s2).
+// toMemory writes in-memory slots through the file instead of the mapping. That avoids zeroing and a fault for each
+// page, which cost a quarter of the first round's system time (BenchmarkRound/s2).
 func (s *Store) toMemory(at int, pages []byte) error {
 	if len(pages) == 0 {
 		return nil
@@ -127,8 +130,8 @@ func (s *Store) toMemory(at int, pages []byte) error {
 	return nil
 }
 
-// patch writes a page that is base's but for some pieces (see pieceSize), given in their order and named by the bits of
-// mask, and returns its digest.
+// patch writes a copy of base to slot, with the pieces that mask selects replaced in order. It returns the new page's
+// digest.
 func (s *Store) patch(slot, base uint32, mask uint8, pieces []byte, d *digester) (sum Digest, err error) {
 	if err := s.ready(slot); err != nil {
 		return sum, err
@@ -168,8 +171,8 @@ func (s *Store) buffer() []byte {
 	return s.buf
 }
 
-// ready makes sure that a slot may be written. Slots grow one by one: one more than one beyond the highest is refused, so
-// that what is kept beside the pages stays in proportion to them.
+// ready checks that a slot may be written and makes room for it. It refuses to leave gaps, so that the metadata stays
+// proportional to the pages.
 func (s *Store) ready(slot uint32) error {
 	if slot == 0 || slot > s.slots || int(slot) > max(len(s.sums), 1) {
 		return errs.New(errs.Failed, "slot %d is not one of 1 to %d, or leaves a gap: %w", slot, s.slots, ErrProtocol)
@@ -189,10 +192,10 @@ func (s *Store) ready(slot uint32) error {
 	return nil
 }
 
-// grow finds room for a slot: in memory, or from it on on a disk.
+// grow reserves memory for a slot, or starts to spill at that slot.
 func (s *Store) grow(slot uint32) error {
 	var err error
-	for step := uint32(moreSlots); step >= fewestSlots; step /= 16 { // what is left may be less
+	for step := uint32(moreSlots); step >= fewestSlots; step /= 16 { // a smaller step may still fit
 		want := min(s.slots, (slot+step-1)/step*step)
 		if err = s.room.More(want); err == nil {
 			s.room.Memory = want
@@ -209,12 +212,12 @@ func (s *Store) grow(slot uint32) error {
 	return nil
 }
 
-// holds says whether a slot has been written; slot 0 always has.
+// holds reports whether a slot has been written; slot 0 always has.
 func (s *Store) holds(slot uint32) bool {
 	return slot == 0 || int(slot) < len(s.states) && s.states[slot] != unwritten
 }
 
-// keep makes sure that a slot, which has been written, stays as it is until Close.
+// keep makes a written slot immutable until Close.
 func (s *Store) keep(slot uint32) {
 	if slot != 0 {
 		s.states[slot] = mapped
@@ -228,7 +231,7 @@ func (s *Store) digest(slot uint32) Digest {
 	return s.sums[slot]
 }
 
-// run is the content of n slots from first, at most MaxRun, until the next call.
+// run returns the content of n slots (at most MaxRun) starting at first. It is valid until the next call.
 func (s *Store) run(first uint32, n int) ([]byte, error) {
 	here := s.inMemory(first, n)
 	if here == n {
@@ -241,13 +244,13 @@ func (s *Store) run(first uint32, n int) ([]byte, error) {
 	return b, s.spill.Read(first+uint32(here)-s.edge-1, b[here*PageSize:])
 }
 
-// page is where a slot stands in memory.
+// page returns the content of an in-memory slot.
 func (s *Store) page(slot uint32) []byte { return s.pages[int(slot)*PageSize:][:PageSize] }
 
-// Used is how many slots have been written.
+// Used returns the number of written slots.
 func (s *Store) Used() int { return max(0, len(s.sums)-1) }
 
-// Close gives the memory back, and the room on the disk. It may be called again.
+// Close frees the memory and the disk space. It is idempotent.
 func (s *Store) Close() error {
 	var err error
 	if s.spill != nil {

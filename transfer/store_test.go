@@ -31,7 +31,7 @@ func (p keeperPages) Entry(_ uint64, _ uint32, content []Content) error {
 	return nil
 }
 
-// putFrame is a PUT of one page full of the byte, as a sender with an all-zero key makes it.
+// putFrame returns a PUT of one page full of the byte, as a sender with an all-zero key makes it.
 func putFrame(t testing.TB, slot uint32, content byte) []byte {
 	t.Helper()
 	d, err := newDigester(make([]byte, keySize))
@@ -80,7 +80,7 @@ func TestAPageHandedOverStaysUntilTheReceiverIsClosed(t *testing.T) {
 
 func noMore(uint32) error { return errs.New(errs.Refused, "full") }
 
-// TestPagesAreTheSameWhereverTheyStand: slots 1 and 2 in memory, 3 and 4 on a disk, each patched from each.
+// Slots 1 and 2 are in memory, and 3 and 4 on disk. Each is patched from each.
 func TestPagesAreTheSameWhereverTheyStand(t *testing.T) {
 	s, err := NewStore(4, Room{Memory: 2, More: noMore, Spill: t.TempDir()})
 	if err != nil {
@@ -135,7 +135,7 @@ func TestPagesAreTheSameWhereverTheyStand(t *testing.T) {
 }
 
 func TestAStoreAsksForRoomAsItGrows(t *testing.T) {
-	const room = 2*moreSlots + 3*fewestSlots + 1 // of the last slot nothing can be had
+	const room = 2*moreSlots + 3*fewestSlots + 1 // the last slot is less than a growth step, so it is unusable
 	var granted []uint32
 	full := errs.New(errs.Refused, "full")
 	s, err := NewStore(3*moreSlots, Room{Memory: 10, More: func(slots uint32) error {

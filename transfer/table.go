@@ -6,29 +6,28 @@ import (
 	"drover/internal/errs"
 )
 
-// regionPages is how many pages of an address space share a piece of the table: 2 MiB, as a page table's last level.
+// regionPages is the number of pages in a region: 2 MiB, like the last level of a page table.
 const regionPages = 512
 
 type region [regionPages]uint32
 
-// pageTable is what the sender knows of the target's slots: what stands in each, how many addresses last held that content,
-// and which slot each address held. Slot 0 is the zero page. It is used by one goroutine.
+// pageTable is the sender's model of the target's slots: the digest and reference count of each slot, and the slot of
+// each address. Slot 0 is the zero page. It is not safe for concurrent use.
 //
-// A slot that no address holds any more keeps its content, and is found again should the content return, until a later
-// round needs the place. A slot that any address has held in the round under way goes to no other address in it. In the final pass,
-// which ends no round, each address is mapped once and holds its slot from then on: no slot that has been mapped is ever
-// overwritten (the target's Store refuses it too).
+// An unreferenced slot keeps its content, and can match again, until a later round reuses it. A slot referenced during
+// a round goes to no other address in that round. The final pass maps each address once and never ends its round, so a
+// mapped slot is never overwritten. The target's Store enforces that too.
 type pageTable struct {
 	limit  uint32 // highest slot
 	next   uint32 // lowest slot never used
 	spaces map[Space]map[uint64]*region
 	rows   []slotRow // by slot, to limit; outside Go's heap, as are sums, listed and index
-	sums   []Digest  // by slot; apart from rows, because the index and the final pass read nothing else
-	listed []bool    // by slot: stands in free or dying
+	sums   []Digest  // by slot; separate from rows because the index and the final pass read only this
+	listed []bool    // by slot: it is in free or dying
 	index  *slotIndex
-	free   []uint32 // emptied before this round; a slot here may be in use again, or have been
-	dying  []uint32 // emptied in this round; likewise
-	round  uint32   // under way, from 1
+	free   []uint32 // released in earlier rounds; may have been referenced again since
+	dying  []uint32 // released in this round; likewise
+	round  uint32   // the current round, from 1
 	cached cachedSlots
 
 	inPlace bool // an address may overwrite a slot that it alone holds: see InPlace
@@ -38,10 +37,10 @@ type pageTable struct {
 type slotRow struct {
 	pieces pieceSums
 	uses   uint32 // how many addresses hold it
-	left   uint32 // the round in which the last of them left it, 0 if none has; or untouched
+	left   uint32 // round in which uses last dropped to 0; 0 if never; or untouched
 }
 
-// newPageTable makes a table, to be closed.
+// newPageTable returns a table, which the caller must close.
 func newPageTable(limit uint32) (*pageTable, error) {
 	t := &pageTable{limit: limit, next: 1, round: 1, spaces: map[Space]map[uint64]*region{}, cached: cachedSlots{room: limit}}
 	var rowsErr, sumsErr, listErr, indexErr error
@@ -55,12 +54,12 @@ func newPageTable(limit uint32) (*pageTable, error) {
 	return t, nil
 }
 
-// close gives the table's memory back, once.
+// close frees the table's memory. Call it once.
 func (t *pageTable) close() error {
 	return errors.Join(freeSlab(t.rows), freeSlab(t.sums), freeSlab(t.listed), freeSlab(t.index.cells))
 }
 
-// unknown is what a region holds for an address that was never offered; a slot is stored as its number plus one.
+// unknown marks an address that was never offered. A region stores slot numbers plus one.
 const unknown = 0
 
 func (t *pageTable) cell(s Space, addr uint64) *uint32 {
@@ -78,8 +77,8 @@ func (t *pageTable) cell(s Space, addr uint64) *uint32 {
 	return &r[page%regionPages]
 }
 
-// slotsAt finds the slots that pages from addr on held when last offered. It stops at a page that was never offered,
-// and returns how many it has found.
+// slotsAt fills slots with the slots of the pages starting at addr. It stops at a page that was never offered and
+// returns the number found.
 func (t *pageTable) slotsAt(s Space, addr uint64, slots []uint32) (n uint64) {
 	var r *region
 	for page := addr / PageSize; n < uint64(len(slots)); n, page = n+1, page+1 {
@@ -94,16 +93,16 @@ func (t *pageTable) slotsAt(s Space, addr uint64, slots []uint32) (n uint64) {
 	return n
 }
 
-// holding is where the page at an address stands.
+// holding describes the slot assigned to an address.
 type holding struct {
 	slot uint32
-	put  bool   // it must be written there first
-	base uint32 // the slot that the address held before; no other address writes it in this round
+	put  bool   // the page must be sent
+	base uint32 // the address's previous slot; no other address writes it in this round
 	had  bool   // there is a base
-	met  bool   // it stands there from an earlier visit, and no address has held it yet
+	met  bool   // first use of a slot from the page cache
 }
 
-// hold notes that the address now holds the page with that digest.
+// hold records that addr now has the content with that digest.
 func (t *pageTable) hold(s Space, addr uint64, sum Digest) (h holding, err error) {
 	c := t.cell(s, addr)
 	if sum != zeroDigest {
@@ -145,7 +144,7 @@ func (t *pageTable) take() (uint32, error) {
 		slot := t.free[0]
 		t.free = t.free[1:]
 		row := &t.rows[slot]
-		if row.uses == 0 && row.left == t.round { // its content came back, and went again
+		if row.uses == 0 && row.left == t.round { // referenced and released again in this round
 			t.dying = append(t.dying, slot)
 			continue
 		}
@@ -167,7 +166,7 @@ func (t *pageTable) take() (uint32, error) {
 	return t.next - 1, nil
 }
 
-// forget takes out what is known of a slot that no address holds.
+// forget removes an unreferenced slot from the index.
 func (t *pageTable) forget(slot uint32) {
 	if t.sums[slot] != zeroDigest {
 		t.index.remove(t.sums, slot)
@@ -175,7 +174,7 @@ func (t *pageTable) forget(slot uint32) {
 	}
 }
 
-// unref notes that one address less holds a slot.
+// unref decrements a slot's reference count.
 func (t *pageTable) unref(slot uint32) {
 	if slot == 0 {
 		return
@@ -191,7 +190,7 @@ func (t *pageTable) unref(slot uint32) {
 	}
 }
 
-// drop forgets a space that is no more.
+// drop forgets a space and releases its slots.
 func (t *pageTable) drop(s Space) {
 	for _, r := range t.spaces[s] {
 		for _, c := range r {
@@ -203,7 +202,7 @@ func (t *pageTable) drop(s Space) {
 	delete(t.spaces, s)
 }
 
-// endRound lets the slots that were emptied in it be used again.
+// endRound makes the slots released in this round reusable.
 func (t *pageTable) endRound() {
 	t.releaseCached()
 	t.free = append(t.free, t.dying...)

@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestNoSlotIsOverwrittenWhileItIsNeeded: whatever a tree does, a slot is written only if no address has held it in the
-// round under way; so in the final pass, a round that maps each address once, never after it was mapped.
+// A slot is written only if no address has used it in the current round. The final pass is one round, so a mapped slot
+// is never overwritten.
 func TestNoSlotIsOverwrittenWhileItIsNeeded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const spaces, pages = 2, 8
@@ -17,7 +17,7 @@ func TestNoSlotIsOverwrittenWhileItIsNeeded(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer table.close()
-		held := map[Space]map[uint64]uint32{} // what stands where
+		held := map[Space]map[uint64]uint32{} // slot by address
 		used := map[uint32]bool{}             // slots that an address has held in this round
 		hold := func(s Space, page uint64, content uint64) uint32 {
 			var sum Digest

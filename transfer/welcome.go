@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// welcome reads HELLO, answers it and gives the connection its lane, in place of the one that had it.
+// welcome reads and answers HELLO. The connection replaces any earlier one on its lane.
 func (r *Receiver) welcome(rw io.ReadWriteCloser) (lane int, told state, err error) {
 	late := time.AfterFunc(helloTimeout, func() { rw.Close() })
 	defer late.Stop()
@@ -41,7 +41,7 @@ func (r *Receiver) welcome(rw io.ReadWriteCloser) (lane int, told state, err err
 	}
 	r.mu.Unlock()
 	if before != nil {
-		before.Close() // the source has lost it, whatever this host knows of it
+		before.Close() // the source considers it lost, even if this host does not
 	}
 	if err = writeState(rw, told); err == nil && !h.Resume {
 		err = r.announceCache(rw)
@@ -49,7 +49,7 @@ func (r *Receiver) welcome(rw io.ReadWriteCloser) (lane int, told state, err err
 	return h.Lane, told, err
 }
 
-// greeted lets the applier hear a greeting.
+// greeted passes HELLO to the applier.
 func (r *Receiver) greeted(h hello) (state, error) {
 	r.applying.Lock()
 	defer r.applying.Unlock()
@@ -62,7 +62,7 @@ func (r *Receiver) greeted(h hello) (state, error) {
 	return r.applier.state, nil
 }
 
-// leave takes a connection that has ended from its lane.
+// leave removes a finished connection from its lane.
 func (r *Receiver) leave(lane int, rw io.Closer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,7 +78,7 @@ func writeState(w io.Writer, s state) error {
 	return nil
 }
 
-// sendFailure tells the source why the target gives up, if that is for good, and returns err.
+// sendFailure reports a permanent error to the source and returns it.
 func sendFailure(w io.Writer, err error) error {
 	if errors.Is(err, ErrLost) {
 		return err

@@ -113,7 +113,7 @@ func accountOf(pid int) ([]byte, error) {
 	return os.ReadFile(fmt.Sprintf("/proc/%d/smaps", pid))
 }
 
-// Close may be called again.
+// Close closes the files. It is idempotent.
 func (a *accounts) Close() error {
 	for _, file := range a.files {
 		file.Close()

@@ -1,9 +1,9 @@
-// Package criu is the engine that drives CRIU 4.2 or later through `criu swrk`.
+// Package criu implements engine.Engine with CRIU 4.2 or later, through `criu swrk`.
 //
-// It owns the conversation with CRIU, what CRIU leaves behind when it dies, and the words its log is explained in. It knows no
-// workloads and no network but CRIU's own lock rules. Start with Engine.Dump in dump.go and Engine.Restore in restore.go, which
-// stand side by side; swrk.go is the conversation, explain.go the log.
+// It speaks CRIU's RPC protocol, cleans up after a CRIU that died, and turns CRIU's log into useful errors. It knows
+// nothing of workloads, and of the network only CRIU's lock rules. Start with Engine.Dump in dump.go and Engine.Restore
+// in restore.go, which have the same structure. swrk.go has the RPC protocol, and explain.go reads the log.
 //
-// A process that calls Restore should be a child subreaper (prctl PR_SET_CHILD_SUBREAPER): a restored root becomes its child
-// when CRIU has gone.
+// A process that calls Restore should be a child subreaper (prctl PR_SET_CHILD_SUBREAPER), so that the restored root
+// becomes its child when CRIU exits.
 package criu

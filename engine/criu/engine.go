@@ -24,11 +24,12 @@ import (
 // defaultTimeout bounds a pre-dump, and how long CRIU may take to carry a verdict out.
 const defaultTimeout = 60 * time.Second
 
-// Config says which CRIU to drive.
+// Config configures an Engine.
 type Config struct {
 	Path string       // of the criu program; "" looks for criu in PATH
 	Log  *slog.Logger // nil discards
-	// Injector starts what makes system calls in a tree (inject.Start). Without it, processes that need that to be dumped are refused.
+	// Injector starts an injector (inject.Start). If it is nil, processes that need an injection before a dump are
+	// refused.
 	Injector func() (*inject.Injector, error)
 }
 
@@ -41,7 +42,7 @@ type Engine struct {
 
 var _ engine.Engine = (*Engine)(nil)
 
-// New makes an engine. It starts nothing and looks at nothing; Probe says whether CRIU is there.
+// New returns an engine without starting or checking anything. Use Probe to find out whether CRIU works.
 func New(c Config) *Engine {
 	if c.Path == "" {
 		c.Path = "criu"

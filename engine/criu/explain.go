@@ -8,7 +8,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Cause is what a known failure means.
+// Cause explains a known failure of CRIU.
 type Cause struct {
 	Kind errs.Kind
 	Is   error  // the sentinel of package engine, never nil
@@ -27,8 +27,8 @@ type signature struct {
 	next string
 }
 
-// Explain looks for a known failure in a log of CRIU, nil if there is none. The first signature of the catalogue that is found
-// anywhere wins: they stand from the most to the least specific.
+// Explain returns the cause of a known failure in CRIU's log, or nil. The catalogue is ordered from most to least
+// specific, and the first signature that matches wins.
 func Explain(log string) *Cause {
 	log = errorLines(log)
 	for _, s := range catalogue {

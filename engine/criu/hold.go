@@ -74,7 +74,7 @@ func (h *hold) Commit(ctx context.Context) (engine.Stats, error) {
 	return h.stats, h.err
 }
 
-// Abort implements engine.Hold. One that failed can be tried again.
+// Abort implements engine.Hold. A failed Abort can be retried.
 func (h *hold) Abort(ctx context.Context) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -32,7 +32,7 @@ type lateStandIn struct {
 
 const filtersImage, firstPagesImage = "seccomp.img", "pages-1.img"
 
-// SparesFiltered says whether this host can keep the memory of a tree with seccomp filters from CRIU.
+// SparesFiltered reports whether this host can hide a tree's memory from CRIU even if the tree has seccomp filters.
 func SparesFiltered() bool { return inject.Supported && mayStandIn() == nil }
 
 // newLateStandIn prepares one for a dump into images. The caller closes it.

@@ -125,9 +125,9 @@ func (l *launcher) released(pid int) error {
 	return sendLaunch(l.conn, launchNote{Pid: pid})
 }
 
-// Launch is the launcher's end: it starts the CRIU that the engine at conn asks for. It returns the pid of the tree
-// when that was released and CRIU has ended. If the engine hangs up or ctx ends before, it kills CRIU and the tree.
-// The tree gets a cgroup namespace that begins at its cgroup.
+// Launch runs in the launcher process and starts the CRIU that the engine requests on conn. It returns the tree's pid
+// once the tree is released and CRIU has exited. If the engine disconnects or ctx ends first, it kills CRIU and the
+// tree. The tree gets a cgroup namespace rooted at its cgroup.
 func Launch(ctx context.Context, conn *net.UnixConn) (pid int, err error) {
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })()
 	var order launchOrder

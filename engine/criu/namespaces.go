@@ -56,7 +56,7 @@ func namespaceOf(pid int, kind string) string {
 	return name
 }
 
-// Close may be called again.
+// Close closes the namespace descriptors. It may be called again.
 func (n *namespaces) Close() error { return errors.Join(n.uts.Close(), n.ipc.Close()) }
 
 // enter puts the calling thread into them.

@@ -20,7 +20,7 @@ type stillError struct{ lasted time.Duration }
 
 func (e stillError) Error() string { return fmt.Sprintf("it got no further for %s", e.lasted) }
 
-// Is makes it a deadline that was missed.
+// Is makes the error match context.DeadlineExceeded.
 func (e stillError) Is(target error) bool { return target == context.DeadlineExceeded }
 
 // whileMoving returns a context that ends when moved has returned the same for that long, 0 for stillFor. cancel ends the watching.

@@ -43,8 +43,8 @@ func release(t engine.Tree, lock string) error {
 	return nil
 }
 
-// Undo lets a tree run whose dump nobody is left to end: CRIU and who drove it have died, at whatever point of it, or CRIU has undone
-// its own part only. images is the directory that the dump wrote to. Undoing what has been undone changes nothing.
+// Undo resumes a tree after an abandoned dump: CRIU and its caller died at any point, or CRIU rolled back only its own
+// part. images is the dump's directory. Undo is idempotent.
 func Undo(t engine.Tree, images string) error {
 	if lock := LockName(images); lock != "" {
 		return release(t, lock)
@@ -58,8 +58,8 @@ func Undo(t engine.Tree, images string) error {
 	return nil
 }
 
-// LockName is the name of the nft table by which the dump that wrote to that directory has locked its tree's connections, "" if
-// there was none. A successful dump leaves the table, and other dumps of this host have theirs beside it.
+// LockName returns the nft table with which the dump in images locked its tree's connections, or "". A successful dump
+// leaves its table in place, and each dump has its own.
 func LockName(images string) string {
 	d, err := os.Open(images)
 	if err != nil {

@@ -127,7 +127,7 @@ func (s *standIn) serve(pid int) {
 	go s.work()
 }
 
-// Close lets no call wait any longer. It may be called again.
+// Close unblocks all intercepted system calls. It is idempotent.
 func (s *standIn) Close() error {
 	if s.listener == nil {
 		return nil

@@ -110,7 +110,7 @@ func (u *unseen) serve(pid int) {
 	u.standIn.serve(pid)
 }
 
-// Close lets no call of CRIU's wait any longer. It may be called again.
+// Close unblocks CRIU's intercepted system calls. It is idempotent.
 func (u *unseen) Close() error {
 	if u.late != nil {
 		u.late.close()

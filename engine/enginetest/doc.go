@@ -1,5 +1,4 @@
-// Package enginetest is the suite that every engine.Engine passes: the model in engine/fake on any machine, the real one on a
-// test host with real trees.
+// Package enginetest tests an engine.Engine against its contract. testenv/engine runs it with CRIU and real trees.
 //
-// Each test says one sentence of the contract in engine/engine.go. Start with Run; what an engine must bring is a Ground.
+// Each test checks one statement of engine/engine.go. Start with Run; the caller supplies a Ground.
 package enginetest

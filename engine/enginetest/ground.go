@@ -11,31 +11,31 @@ import (
 	"drover/internal/migration"
 )
 
-// Ground is where the suite stands: one engine and trees of its host to try it on.
+// Ground is the suite's fixture: an engine and a way to start trees for it.
 type Ground interface {
 	Engine() engine.Engine
-	// Start begins a tree: a parent with two children, several threads each, joined by pipes, each with memory it writes to
-	// and checks. It is gone when the test ends.
+	// Start starts a parent with two children, joined by pipes. Each has several threads and writes and checks its
+	// memory. The tree is removed when the test ends.
 	Start(t testing.TB) Subject
-	// Pass lets time pass in which any tree that runs would do some work.
+	// Pass waits long enough for a running tree to do some work.
 	Pass(t testing.TB)
-	// LoseEngine ends the process behind a hold.
+	// LoseEngine kills the engine's process during a hold.
 	LoseEngine(t testing.TB, h engine.Hold)
 }
 
-// Subject is one tree through its dumps and restores.
+// Subject follows one tree across dumps and restores.
 type Subject interface {
 	Tree() engine.Tree
-	// StoppedBy is the tree as a dump into that directory has left it stopped.
+	// StoppedBy returns the Tree that the dump in images left stopped.
 	StoppedBy(images string) engine.Tree
 	Options() engine.Options
-	// Look shows every process of the tree by its own pid; nothing when it is gone.
+	// Look returns the processes by pid in the tree's namespace, or none if the tree is gone.
 	Look(t testing.TB) map[int]Process
-	// Stop stops one process with SIGSTOP and returns when all its threads stand.
+	// Stop sends SIGSTOP to one process and waits until all its threads have stopped.
 	Stop(t testing.TB, pid int)
 	// Resume sends one process SIGCONT.
 	Resume(t testing.TB, pid int)
-	// Into is a restore of the tree from images, into the place it had.
+	// Into returns a request that restores the tree from images to its old location.
 	Into(images *os.File) engine.RestoreRequest
 	// Restored tells the subject that its root is now pid.
 	Restored(pid int)
@@ -43,7 +43,7 @@ type Subject interface {
 	Verify(t testing.TB)
 }
 
-// Process is what a look shows of one.
+// Process is the observed state of a process.
 type Process struct {
 	Work    uint64 // rises while the process runs
 	Stopped bool   // by a signal, every thread

@@ -8,7 +8,7 @@ type clause struct {
 	test func(*bench)
 }
 
-// Run holds an engine to its contract.
+// Run tests an engine against the whole contract.
 func Run(t *testing.T, g Ground) {
 	check(t, g, finalStates)
 	check(t, g, []clause{
@@ -58,7 +58,7 @@ func Run(t *testing.T, g Ground) {
 	})
 }
 
-// RunFinalStates holds an engine to those parts of its contract that say what a tree is left as.
+// RunFinalStates tests only the part of the contract about final states.
 func RunFinalStates(t *testing.T, g Ground) { check(t, g, finalStates) }
 
 var finalStates = []clause{

@@ -9,12 +9,12 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// AddedMount is an external mount that a restore is to make at a directory of the tree.
+// AddedMount is an external mount for a restore to create in the tree.
 type AddedMount struct{ At, Key string }
 
-// AddMounts changes the images in dir so that the tree finds its files below those directories in external mounts.
-// Outer ones come first. like is the mount point of an external mount that the tree has. The tree must have one mount
-// namespace.
+// AddMounts rewrites the images in dir so that the files below the given directories come from external mounts. List
+// outer mounts first. like is the mount point of one of the tree's existing external mounts. The tree must have one
+// mount namespace.
 func AddMounts(dir, like string, added []AddedMount) error {
 	all, err := filepath.Glob(filepath.Join(dir, mountImages))
 	if err != nil || len(all) != 1 {

@@ -10,12 +10,12 @@ import (
 // half-built process if one is missing.
 var perProcess = map[string]uint32{"mm": 0x57492820, "ids": 0x54432030, "fs": 0x51403912}
 
-// Check says whether dir has a whole dump that CRIU 4.2 can read: an inventory, every process's own images, a pagemap for each
-// that lives, and pages files exactly as long as the pagemaps say. It reads no page. What is torn, foreign or left out is an
-// engine.ErrBadImage that names the file.
+// Check verifies that dir holds a complete dump for CRIU 4.2: an inventory, the images of each process, a pagemap for
+// each live process, and page files of exactly the right size. It reads no pages. A truncated, foreign or missing file
+// yields an engine.ErrBadImage that names it.
 func Check(dir string) error { return check(dir, false) }
 
-// CheckLazy is Check of a lazy dump, whose pagemaps name pages that the images do not have.
+// CheckLazy is like Check, but allows the pages that a lazy dump omits.
 func CheckLazy(dir string) error { return check(dir, true) }
 
 func check(dir string, lazy bool) error {

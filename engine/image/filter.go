@@ -9,8 +9,8 @@ import (
 
 const magicSeccomp = 0x64413049 // criu/include/magic.h
 
-// AddFilter puts a seccomp filter, an array of struct sock_filter, into the images of a CRIU that has found none to read. The processes that
-// have one refer to the first in the image, and their threads get it from them.
+// AddFilter adds a seccomp filter (an array of struct sock_filter) to images in which CRIU recorded none. Filtered
+// processes refer to the image's first filter, and their threads inherit it.
 func AddFilter(dir string, filter []byte) error {
 	const flags = unix.SECCOMP_FILTER_FLAG_TSYNC | unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW
 	one := protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), filter) // seccomp_filter in images/seccomp.proto

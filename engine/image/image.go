@@ -9,7 +9,7 @@ import "fmt"
 // PageSize is the only page size drover moves: x86-64's and arm64's usual one.
 const PageSize = 4096
 
-// SpaceKind says what sort of address space pages belong to.
+// SpaceKind is the type of an address space.
 type SpaceKind uint8
 
 const (
@@ -42,11 +42,11 @@ const (
 type PageSink interface {
 	// Open begins a space; Run and Hole calls until the next Open belong to it.
 	Open(s Space) error
-	// Run hands over n pages beginning at addr; data has n*PageSize bytes and is valid only during the call. A run is at most
-	// 256 pages long: longer ones are split.
+	// Run receives whole pages starting at addr. data is valid only during the call. Runs of more than 256 pages are
+	// split.
 	Run(addr uint64, flags uint32, data []byte) error
 	// Hole says that n pages from addr are in the parent image (flags has PEParent) or lazy without data.
 	Hole(addr uint64, flags uint32, n uint64) error
-	// Close is called once, when all has been received; its error is what the dump fails with.
+	// Close is called once, after all pages. An error from it fails the dump.
 	Close() error
 }

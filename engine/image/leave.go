@@ -8,10 +8,11 @@ import (
 	"slices"
 )
 
-// AddLazy notes in the pagemap of a process that a lazy dump in dir has left pages out, as CRIU would have noted it: as far as they lie in
-// mappings whose memory such a dump leaves out. What the pagemap says of a page already stays, and what CRIU has
-// written is not left out. left need not be in order and may overlap.
-// Pages that a lazy dump must not leave out are an error: they would be lost. pid is as in the tree's own pid namespace.
+// AddLazy marks the ranges in left as lazy in a process's pagemap, as CRIU would have. It marks only pages in mappings
+// that a lazy dump omits, and keeps existing entries, including the pages that CRIU wrote. A page that a lazy dump must
+// not omit is an error, because it would be lost.
+//
+// left may be unsorted and may overlap. pid is in the tree's pid namespace.
 func AddLazy(dir string, pid uint64, left []Range) error {
 	space := Space{Process, pid}
 	mappings, err := readMappings(dir, pid)
@@ -106,8 +107,8 @@ func replacePagemap(dir string, s Space, pagesID uint32, entries []Entry) error 
 	return err
 }
 
-// LeaveShared notes in the pagemap of a piece of shared memory that a lazy dump in dir has left its pages out. CRIU has
-// written none of them. pages rise.
+// LeaveShared marks pages as lazy in the pagemap of a piece of shared memory. CRIU must not have written any of its
+// pages, and pages must be sorted.
 func LeaveShared(dir string, id uint64, pages []Range) error {
 	space := Space{Shmem, id}
 	pagesID, entries, err := ReadPagemap(dir, space)

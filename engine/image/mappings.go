@@ -11,7 +11,7 @@ const magicMM = 0x57492820
 // maxMM bounds an mm image: it has one record with every mapping in it, some 60 bytes each, and Linux allows 65,530 by default.
 const maxMM = 64 << 20
 
-// Range is memory of a process, [Start, End).
+// Range is the address range [Start, End).
 type Range struct{ Start, End uint64 }
 
 // mapping is one of a process's, as its mm image has it (images/mm.proto, images/vma.proto).
@@ -76,8 +76,8 @@ func readMappings(dir string, pid uint64) (all []mapping, err error) {
 	return all, err
 }
 
-// ForkAdvised lists the mappings of a process that a child does not get as its parent has them: MADV_DONTFORK and
-// MADV_WIPEONFORK. pid is as in the tree's own pid namespace.
+// ForkAdvised returns a process's mappings with MADV_DONTFORK or MADV_WIPEONFORK, which a child does not inherit
+// unchanged. pid is in the tree's pid namespace.
 func ForkAdvised(dir string, pid uint64) (all []Range, err error) {
 	mappings, err := readMappings(dir, pid)
 	for _, m := range mappings {

@@ -24,7 +24,7 @@ const (
 	typeMemfd  = 18 // in images/fdinfo.proto
 )
 
-// Memfd is a file in memory that the images have: a memfd, or the file behind an anonymous shared mapping. CRIU treats
+// Memfd describes a memory file in the images: a memfd or the backing file of an anonymous shared mapping. CRIU treats
 // both alike.
 type Memfd struct {
 	ID       uint64 // of its Space
@@ -34,7 +34,7 @@ type Memfd struct {
 	UID, GID int
 	Seals    int
 	Huge     bool       // it has huge pages
-	Open     []OpenFile // by which processes have it open, and not only mapped
+	Open     []OpenFile // descriptions held through a descriptor, not only through a mapping
 }
 
 // OpenFile is an open file description.
@@ -44,7 +44,7 @@ type OpenFile struct {
 	Owned bool // a process gets signals for it
 }
 
-// ReadMemfds lists the files in memory of a dump, none if the dump has no list.
+// ReadMemfds returns a dump's memory files, or none if it has no memfd image.
 func ReadMemfds(dir string) (all []Memfd, err error) {
 	if _, err := os.Stat(filepath.Join(dir, memfdImage)); errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -68,7 +68,7 @@ func ReadMemfds(dir string) (all []Memfd, err error) {
 	return all, err
 }
 
-// RenameMemfds gives files in memory other names, by the ID of their Space.
+// RenameMemfds renames memory files in the images. names is keyed by Space ID.
 func RenameMemfds(dir string, names map[uint64]string) error {
 	out := binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(nil, magicCommon), magicMemfd)
 	err := eachMemfd(dir, func(record []byte, f fields) error {
@@ -96,8 +96,7 @@ func eachMemfd(dir string, f func(record []byte, entry fields) error) error {
 	})
 }
 
-// MemfdKey returns the key by which a restore takes the file in memory of that name from a descriptor
-// (engine.RestoreRequest.Inherit).
+// MemfdKey returns the key in engine.RestoreRequest.Inherit that supplies the named memory file.
 func MemfdKey(name string) string { return "/memfd:" + name }
 
 // openMemfds returns by which descriptions files in memory are open, by the number that the images have for the file. A
@@ -157,8 +156,8 @@ func openMemfds(dir string) (map[uint64][]OpenFile, error) {
 	return open, nil
 }
 
-// ReadOnlyMemfds returns the IDs of the files in memory that a process has mapped by a description that it may only
-// read by: it cannot make such memory writable.
+// ReadOnlyMemfds returns the IDs of the memory files that a process has mapped from a read-only description. Such a
+// mapping cannot be made writable.
 func ReadOnlyMemfds(dir string) (map[uint64]bool, error) {
 	inodes, spaces := map[uint64]uint64{}, map[uint64]uint64{} // of descriptions, and of inodes
 	err := eachRecord(dir, filesImage, magicFiles, func(b []byte) error {

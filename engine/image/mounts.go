@@ -21,8 +21,8 @@ type mount struct {
 	record             []byte
 }
 
-// DropMounts removes the external mounts from the images in dir whose keys begin with prefix and that the tree has no use for: no file, socket or watch
-// of the tree is there, and no other mount below it.
+// DropMounts removes unused external mounts whose keys start with prefix from the images in dir. A mount is unused if
+// it contains no file, socket or watch of the tree, and no other mount.
 func DropMounts(dir, prefix string) error {
 	all, err := filepath.Glob(filepath.Join(dir, mountImages))
 	if err != nil || len(all) == 0 {

@@ -21,7 +21,7 @@ const (
 	idOfUTS = 8
 )
 
-// Namespaces is what a tree's UTS and IPC namespaces hold if there is no System V IPC.
+// Namespaces holds the content of a tree's UTS and IPC namespaces, without System V objects.
 type Namespaces struct {
 	Node, Domain string
 	IPC          []IPCSetting
@@ -33,8 +33,8 @@ type IPCSetting struct {
 	Value uint64
 }
 
-// AddNamespaces puts the UTS and IPC namespaces of a tree into the images of a CRIU that stood in them. Such a CRIU takes them for its own,
-// does not describe them, and has a restore leave the tree in the namespaces of the CRIU that restores it.
+// AddNamespaces adds a tree's UTS and IPC namespaces to the images of a CRIU that ran inside them. Such a CRIU omits
+// them as its own, so a restore would leave the tree in the restoring CRIU's namespaces.
 func AddNamespaces(dir string, n Namespaces) error {
 	uts, ipc, err := partFromRoot(dir)
 	if err != nil {

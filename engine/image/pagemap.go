@@ -15,7 +15,7 @@ const (
 	magicPagemap = 0x56084025
 )
 
-// PagemapName is the name of a space's pagemap file.
+// PagemapName returns the name of a space's pagemap file.
 func PagemapName(s Space) string {
 	if s.Kind == Shmem {
 		return fmt.Sprintf("pagemap-shmem-%d.img", s.ID)
@@ -23,7 +23,7 @@ func PagemapName(s Space) string {
 	return fmt.Sprintf("pagemap-%d.img", s.ID)
 }
 
-// PagesName is the name of the file with the pages of the pagemap with that number.
+// PagesName returns the name of the page file with that ID.
 func PagesName(id uint32) string { return fmt.Sprintf("pages-%d.img", id) }
 
 // PagemapWriter writes the pagemap and the pages of one space as CRIU 4.2 does. Not safe for concurrent use.
@@ -69,12 +69,12 @@ func (w *PagemapWriter) Run(addr uint64, flags uint32, data []byte) error {
 // Hole appends an entry without data.
 func (w *PagemapWriter) Hole(addr uint64, flags uint32, n uint64) error { return w.add(addr, flags, n) }
 
-// Close writes what is left and closes both files; the first error of any write comes back here.
+// Close flushes and closes both files. It returns the first write error.
 func (w *PagemapWriter) Close() error {
 	return errors.Join(w.close(), w.pw.Flush(), w.pages.Close())
 }
 
-// ErrOrder is what a PagemapWriter fails with when addresses do not rise.
+// ErrOrder means that a PagemapWriter got pages out of address order.
 var ErrOrder = errors.New("pages out of order")
 
 // entryWriter writes a pagemap file.

@@ -28,14 +28,15 @@ const (
 	maxPages = 1 << 28
 )
 
-// ErrProtocol is what ServePages fails with when the peer does not speak the protocol of CRIU 4.2.
+// ErrProtocol means that the peer of ServePages does not speak the protocol of CRIU 4.2.
 var ErrProtocol = errors.New("not CRIU 4.2's page-server protocol")
 
-// ServePages is the server's side of one dump: it reads from conn until the client closes its dump, hands everything to sink
-// and acknowledges only once sink.Close has succeeded. hasParent answers whether a space has a parent image; nil means never.
-// It uses about 1 MiB of memory; what is longer than its small buffer is read straight into
-// the run handed over. When it fails the caller closes conn, upon which CRIU rolls
-// the dump back and the tree runs on. The caller ends it early by closing conn.
+// ServePages acts as the page server for one dump. It passes everything from conn to sink, and acknowledges the dump
+// only after sink.Close succeeds. hasParent reports whether a space has a parent image; nil means never. It uses about
+// 1 MiB of memory and reads long runs directly into the buffer that sink gets.
+//
+// After an error the caller closes conn, which makes CRIU roll back and resume the tree. Closing conn also cancels
+// ServePages.
 func ServePages(conn io.ReadWriter, sink PageSink, hasParent func(Space) bool) error {
 	if hasParent == nil {
 		hasParent = func(Space) bool { return false }

@@ -10,20 +10,20 @@ import (
 	"strings"
 )
 
-// Entry is one run of a pagemap: Pages pages from Addr on, in one of the places that Flags says.
+// Entry is a run of pages in a pagemap. Flags tells where their content is.
 type Entry struct {
 	Addr  uint64
 	Pages uint64
 	Flags uint32
 }
 
-// End is the address behind the run.
+// End returns the first address after the run.
 func (e Entry) End() uint64 { return e.Addr + e.Pages*PageSize }
 
 // maxParents bounds a chain of parent images; rounds are far fewer.
 const maxParents = 256
 
-// ReadPagemap reads the pagemap of a space in dir: the number of its pages file and its entries, which rise and do not overlap.
+// ReadPagemap returns the ID of a space's page file and its pagemap entries, sorted and without overlaps.
 func ReadPagemap(dir string, s Space) (pagesID uint32, entries []Entry, err error) {
 	name := PagemapName(s)
 	err = eachRecord(dir, name, magicPagemap, pagemapDecoder(name, &pagesID, &entries))
@@ -93,8 +93,8 @@ func Spaces(dir string) ([]Space, error) {
 	return all, nil
 }
 
-// ReadPages hands every page of a space to emit in rising order, those of parent images too (dir/parent, as CRIU links it), in
-// runs of at most 256 pages; data is valid during the call. Lazy pages without data are left out.
+// ReadPages emits a space's pages in address order, in runs of at most 256. It includes pages from parent images (the
+// link dir/parent) and skips lazy pages without data. data is valid only during the call.
 func ReadPages(dir string, s Space, emit func(addr uint64, data []byte) error) error {
 	levels, err := openLevels(dir, s)
 	defer levels.close()

@@ -13,28 +13,29 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Rebinding says which files of a tree a restore takes from copies. The tree only reads them.
+// Rebinding lists read-only files of a tree that a restore replaces with copies.
 type Rebinding struct {
-	// Dir is where the tree sees the copies. It lies at the top of a mount.
+	// Dir is the directory in which the tree sees the copies. It is at the top of a mount.
 	Dir string
-	// Copies are by the name that the images have for a file: its path, or the ExternalFile that the dump was given.
+	// Copies is keyed by a file's name in the images: its path, or the ExternalFile given to the dump.
 	Copies map[string]Copy
-	// Earlier tells a mount of an earlier Rebinding by its root. Files in one without a Copy are the host's again.
+	// Earlier recognizes a mount of an earlier Rebinding by its root. Files in such a mount revert to the host's unless
+	// they have a Copy.
 	Earlier func(root string) bool
 }
 
-// Copy takes the place of a file.
+// Copy is the replacement for one file.
 type Copy struct {
 	Name string // in Rebinding.Dir
-	// Key is that of an external mount by which the copy covers the file's path, which is in the mount at Under.
-	// Without a key the tree has the file open in Rebinding.Dir.
+	// Key names an external mount that places the copy over the file's path, which is in the mount at Under. Without a
+	// Key, the tree has the file open in Rebinding.Dir.
 	Key, Under string
 }
 
-// ExternalFile returns the external resource by which a dump notes a file without its path and content.
+// ExternalFile returns the external resource that makes a dump record a file without its path or content.
 func ExternalFile(mount, inode uint64) string { return fmt.Sprintf("file[%x:%x]", mount, inode) }
 
-// Rebind changes the images in dir as r says. The tree must have one mount namespace.
+// Rebind applies r to the images in dir. The tree must have one mount namespace.
 func Rebind(dir string, r Rebinding) error {
 	all, err := filepath.Glob(filepath.Join(dir, mountImages))
 	if err != nil || len(all) != 1 {

@@ -12,8 +12,8 @@ const (
 	remapLinked = 0 // in images/remap-file-path.proto
 )
 
-// LinkRemaps lists the names that CRIU has given to files which are open under a name that is gone, while another is left. They are absolute
-// paths in the tree's mount namespace. The dump removes them when the tree runs on.
+// LinkRemaps returns the hard links that CRIU created for files that are open under a deleted name but still have
+// another. The paths are absolute in the tree's mount namespace. The dump removes the links if the tree resumes.
 func LinkRemaps(dir string) (paths []string, err error) {
 	if _, err := os.Stat(filepath.Join(dir, remapsImage)); errors.Is(err, os.ErrNotExist) {
 		return nil, nil

@@ -15,9 +15,9 @@ const smallReservation = 1 << 20
 // Statuses that change how CRIU restores a mapping (criu/include/image.h). CRIU sets vmaNoWrite itself while it restores.
 const vmaNoWrite = 1 << 29
 
-// MapReservations changes the images in dir so that CRIU restores reserved address space as what it is: private mappings without access and
-// without a page. CRIU would map them as writable memory first, which the kernel refuses if they are larger than the host's memory, and whatever
-// their size where overcommit is forbidden; and it would allocate a bitmap with a bit for each page. The images must be complete, pagemaps included.
+// MapReservations rewrites the images in dir so that CRIU restores reserved address space as empty private mappings
+// without access. Otherwise CRIU allocates a bit per page and maps them writable first. The kernel refuses that if they
+// exceed the host's memory, or at any size if overcommit is off. The images must be complete, including pagemaps.
 func MapReservations(dir string) error {
 	all, err := filepath.Glob(filepath.Join(dir, "mm-*.img"))
 	for _, path := range all {

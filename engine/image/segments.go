@@ -15,15 +15,15 @@ const (
 	firstEmptyPage = 1 << 30         // the number of the first pages file that LeaveSegments makes
 )
 
-// Segment is a segment of System V memory that the images have.
+// Segment describes a System V shared memory segment in the images.
 type Segment struct {
 	ID   uint64 // in its IPC namespace, and of its Space
 	Size int64
 	Huge bool // it has huge pages
 }
 
-// ReadSegments lists the System V memory of a dump. Images of CRIU before 3.17, which have its pages in the same file,
-// cannot be read.
+// ReadSegments returns a dump's System V segments. It cannot read images from before CRIU 3.17, which store the pages
+// in the same file.
 func ReadSegments(dir string) (all []Segment, err error) {
 	files, err := filepath.Glob(filepath.Join(dir, segmentImages))
 	if err != nil {
@@ -49,9 +49,9 @@ func ReadSegments(dir string) (all []Segment, err error) {
 	return all, nil
 }
 
-// GiveSegments notes in a directory of images that a restore finds the content of System V memory in files in memory.
-// names are those of MemfdKey, by the ID of the Space. The images must have no pagemap of it: an engine that does not
-// know this fails then.
+// GiveSegments records in dir that the restore takes the content of System V segments from memory files. names maps
+// Space IDs to names for MemfdKey. The images must have no pagemap for these segments, so that an engine without this
+// feature fails.
 func GiveSegments(dir string, names map[uint64]string) error {
 	b, err := json.Marshal(names)
 	if err != nil {
@@ -60,7 +60,7 @@ func GiveSegments(dir string, names map[uint64]string) error {
 	return replace(filepath.Join(dir, givenSegments), b)
 }
 
-// LeaveSegments returns what GiveSegments has noted, and has CRIU make those segments empty.
+// LeaveSegments returns the names recorded by GiveSegments, and makes CRIU create those segments empty.
 func LeaveSegments(dir string) (names map[uint64]string, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, givenSegments))
 	if errors.Is(err, os.ErrNotExist) {

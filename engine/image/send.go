@@ -8,18 +8,18 @@ import (
 	"io"
 )
 
-// ErrUnacknowledged is what a PageSender's Close fails with when the server did not say that it has everything.
+// ErrUnacknowledged means that the server did not confirm what a PageSender sent.
 var ErrUnacknowledged = errors.New("the page server did not acknowledge")
 
-// PageSender is the client's side of the protocol that ServePages serves, as CRIU speaks it in a dump. It is a PageSink: what is
-// put into it comes out of the sink behind the server. Not safe for concurrent use.
+// PageSender is a page-server client that behaves like CRIU during a dump. It implements PageSink by forwarding to the
+// sink of ServePages. It is not safe for concurrent use.
 type PageSender struct {
 	conn io.ReadWriter
 	w    *bufio.Writer
 	dst  uint64
 }
 
-// SendPages begins a conversation with a page server on conn, which stays the caller's to close.
+// SendPages returns a client for the page server on conn. The caller closes conn.
 func SendPages(conn io.ReadWriter) *PageSender {
 	return &PageSender{conn: conn, w: bufio.NewWriterSize(conn, 256<<10)}
 }
@@ -48,7 +48,7 @@ func (p *PageSender) Hole(addr uint64, flags uint32, n uint64) error {
 	return p.command(psAddF, flags&^PEPresent, n, addr)
 }
 
-// Close implements PageSink: it returns nil once the server has everything safe.
+// Close implements PageSink. It returns nil once the server has acknowledged everything.
 func (p *PageSender) Close() error {
 	p.dst = 0
 	if err := p.command(psClose, 0, 0, 0); err != nil {

@@ -2,7 +2,7 @@ package image
 
 import "fmt"
 
-// Task is a process as its images have it.
+// Task describes a process in the images.
 type Task struct {
 	Pid, Parent int
 	Threads     []int // the main one first
@@ -21,12 +21,12 @@ const (
 // maxTasks bounds the processes of a tree; Linux has no more pids than that.
 const maxTasks = 1 << 22
 
-// Inventory is what inventory.img says of a dump as a whole.
+// Inventory is the content of inventory.img.
 type Inventory struct {
 	Version uint32
 }
 
-// ReadInventory reads dir/inventory.img, the last file a dump writes: a directory without it is torn.
+// ReadInventory reads dir/inventory.img. A dump writes that file last, so a directory without it is incomplete.
 func ReadInventory(dir string) (Inventory, error) {
 	const name = "inventory.img"
 	var inv Inventory
@@ -96,8 +96,8 @@ func readState(dir string, pid int) (TaskState, error) {
 	return TaskState(state), err
 }
 
-// StoppedBefore lists the processes, by pid in their own namespace, that were stopped by a signal before the dump in dir. They
-// are what engine.Engine.Continue is to leave stopped.
+// StoppedBefore returns the processes that a signal had stopped before the dump, by pid in the tree's namespace. Pass
+// them to engine.Engine.Continue as keepStopped.
 func StoppedBefore(dir string) ([]int, error) {
 	tasks, err := ReadTasks(dir)
 	var pids []int

@@ -7,26 +7,27 @@ import (
 	"drover/engine/image"
 )
 
-// Changes says which pages of a frozen tree are still what a tracker's rounds have handed over last. A nil *Changes knows of none.
+// Changes records which pages of a frozen tree are unchanged since a tracker last emitted them. A nil *Changes treats
+// every page as changed.
 type Changes struct {
-	same    map[image.Space][]span // by rising address
-	watched []*watch               // of the processes that same is known of
+	same    map[image.Space][]span // sorted by address
+	watched []*watch               // the processes that same covers
 	tree    engine.Tree
-	hasher  *hasher // of the memory that processes share, as the rounds have handed it over
-	buf     []byte  // the tracker's: a new one would be cleared while the tree stands still
+	hasher  *hasher // has the hashes of shared memory as last emitted
+	buf     []byte  // the tracker's buffer; zeroing a new one would lengthen the blackout
 	stats   RoundStats
-	shared  RoundStats // of that memory
+	shared  RoundStats // for shared memory
 	most    Mapping
 }
 
-// Mapping is a part of a process's memory, with how many of its pages have changed.
+// Mapping names a memory mapping and counts its changed pages.
 type Mapping struct {
 	Pid   int    // on this host
-	Name  string // as /proc/PID/maps has it: "[heap]", a file; "" for memory without one
+	Name  string // as in /proc/PID/maps: "[heap]", a file, or "" if unnamed
 	Pages uint64
 }
 
-// Most is the mapping of which HandOver has had most to hand over.
+// Most returns the mapping in which HandOver found the most changed pages.
 func (c *Changes) Most() Mapping {
 	if c == nil {
 		return Mapping{}
@@ -34,7 +35,8 @@ func (c *Changes) Most() Mapping {
 	return c.most
 }
 
-// Stats are the figures of the scan: Scanned is how many pages of their own the watched processes have, Emitted how many of them changed.
+// Stats returns the result of the scan. Scanned counts the private pages of the watched processes, and Emitted those
+// that changed.
 func (c *Changes) Stats() RoundStats {
 	if c == nil {
 		return RoundStats{}
@@ -42,8 +44,7 @@ func (c *Changes) Stats() RoundStats {
 	return c.stats
 }
 
-// Shared are HandOver's figures for memory that processes share: Scanned is how many pages it has, Emitted how many of
-// them changed.
+// Shared returns HandOver's result for shared memory. Scanned counts its pages, and Emitted those that changed.
 func (c *Changes) Shared() RoundStats {
 	if c == nil {
 		return RoundStats{}
@@ -51,10 +52,11 @@ func (c *Changes) Shared() RoundStats {
 	return c.shared
 }
 
-// Split calls f with the range from start to end of a space in pieces, by rising address. Of a piece that is the same,
-// whatever the rounds have handed over last for each of its pages is what the page holds, as long as the tree stands
-// still; no other piece may be relied on: it changed, was never seen, or is memory of a kind that cannot be watched. It
-// stops at f's first error. start and end are addresses of pages.
+// Split divides the page-aligned range [start, end) of a space into pieces and calls f for each, in address order. It
+// stops at f's first error.
+//
+// If same is true, the pages hold what was last emitted for them, as long as the tree stays frozen. Otherwise they
+// changed, were never emitted, or cannot be tracked.
 func (c *Changes) Split(s image.Space, start, end uint64, f func(start, end uint64, same bool) error) error {
 	if c == nil {
 		return f(start, end, false)
@@ -85,7 +87,7 @@ func (c *Changes) Split(s image.Space, start, end uint64, f func(start, end uint
 	return nil
 }
 
-// add notes which pages of a process are the same, by rising address; it has so many of its own.
+// add records a process's unchanged ranges, which must be sorted. pages is its total of private pages.
 func (c *Changes) add(s image.Space, same []span, pages uint64) {
 	c.same[s] = same
 	n := count(same)

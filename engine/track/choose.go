@@ -7,7 +7,8 @@ import (
 	"drover/internal/errs"
 )
 
-// Choose names the tracker to use where an engine has these features; asked, if not "", must be one that works there.
+// Choose returns the name of the best tracker for the features. If asked is not empty, it checks that tracker and
+// returns it instead.
 func Choose(f engine.Features, asked string) (string, error) {
 	switch asked {
 	case "":
@@ -36,7 +37,7 @@ func Choose(f engine.Features, asked string) (string, error) {
 	return "", errs.New(errs.Invalid, "there is no tracker %q", asked).WithNext("choose wp, softdirty or hash")
 }
 
-// After is what to fall back on when the named tracker fails there, the best first.
+// After returns the fallbacks for the named tracker, best first.
 func After(f engine.Features, name string) []string {
 	switch {
 	case name == "hash":
@@ -47,5 +48,5 @@ func After(f engine.Features, name string) []string {
 	return []string{"hash"}
 }
 
-// ErrNoWatching is what asking for the wp tracker fails with where it does not work.
+// ErrNoWatching means that this host does not support the wp tracker.
 var ErrNoWatching = errors.New("the kernel cannot write-protect asynchronously and report it (userfaultfd and PAGEMAP_SCAN of Linux 6.7), or the machine is not x86-64")

@@ -1,7 +1,9 @@
-// Package track finds the pages of a running tree that may have changed since the last look.
+// Package track finds the pages of a running tree that may have changed since the previous round.
 //
-// It reads other processes' memory and, for the wp tracker, has the kernel watch it; it neither writes to it nor decides what is done
-// with what it finds. Three trackers: hash reads everything and works anywhere; softdirty lets CRIU do its own rounds; wp is told by the
-// kernel. Start with Tracker and Exact (track.go), then wp.go, watch.go for one process's part of it, and inject for how a
-// process comes to be watched. docs/tracking.md says why it is done so.
+// It reads other processes' memory but never writes it, and the caller decides what to do with the pages. There are
+// three trackers: hash reads everything and works anywhere, softdirty uses CRIU's pre-dump, and wp has the kernel
+// record writes.
+//
+// Start with Tracker and Exact in track.go, then wp.go. watch.go tracks one process, and package inject creates its
+// userfaultfd. docs/tracking.md explains the design.
 package track

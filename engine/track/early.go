@@ -8,10 +8,9 @@ import (
 	"drover/engine/image"
 )
 
-// HandOver hands over what a frozen tree has changed, as a round does, so that it can be on its way while an engine
-// still looks at the tree; from then on those pages count as the same. No memory is read that is executable, where an
-// engine may just have put an instruction of its own (compel's injected system calls). What is left out counts as
-// changed still. It stops at emit's first error.
+// HandOver emits the changed pages of a frozen tree, so that they can be sent while the engine is still dumping.
+// Emitted pages count as unchanged afterwards. It skips executable memory, where the engine may have placed an
+// instruction (compel's injected system calls); skipped pages still count as changed. It stops at emit's first error.
 func (c *Changes) HandOver(ctx context.Context, emit func(s image.Space, addr uint64, data []byte) error) error {
 	if c == nil {
 		return nil
@@ -22,7 +21,7 @@ func (c *Changes) HandOver(ctx context.Context, emit func(s image.Space, addr ui
 		switch err := c.handOver(ctx, w, r); {
 		case out.failed != nil:
 			return out.failed
-		case gone(err): // it was ending when the tree was frozen
+		case gone(err): // it was exiting when the tree was frozen
 		case err != nil:
 			return fmt.Errorf("read memory of pid %d: %w", w.process.pid, err)
 		}
@@ -69,8 +68,8 @@ func (c *Changes) handOver(ctx context.Context, w *watch, r *reader) error {
 	return nil
 }
 
-// pagesOf returns the pages of a mapping: from present if it has some, which spares a second scan. Mappings rise from call
-// to call.
+// pagesOf returns the populated ranges of a mapping. It uses present if possible, which saves a second scan. Call it
+// with mappings in address order.
 func (w *watch) pagesOf(m mapping, present *[]span) (there []span, err error) {
 	if !touches(present, m) {
 		err = w.process.scan(m.start, m.end, own, func(at region) error {
@@ -88,7 +87,7 @@ func (w *watch) pagesOf(m mapping, present *[]span) (there []span, err error) {
 	return there, nil
 }
 
-// handOverShared does HandOver's work for memory that processes share: all of it is hashed.
+// handOverShared does HandOver's work for shared memory by hashing all of it.
 func (c *Changes) handOverShared(ctx context.Context, emit func(s image.Space, addr uint64, data []byte) error) error {
 	pass := c.hasher.pass(emit, &c.shared)
 	for id, piece := range FindShared(c.tree) {
@@ -97,12 +96,12 @@ func (c *Changes) handOverShared(ctx context.Context, emit func(s image.Space, a
 		}
 		f, err := piece.open()
 		if err != nil {
-			continue // it counts as changed: whoever wants it finds out why
+			continue // it counts as changed, and the next reader reports the error
 		}
 		err = hashStill(ctx, f, id.inode, pass)
 		f.Close()
 		if err != nil {
-			c.hasher.forget(pass.space) // the receiver may have some of it, and nobody knows what
+			c.hasher.forget(pass.space) // the receiver may have an unknown part of it
 			return fmt.Errorf("read shared memory %d: %w", id.inode, err)
 		}
 		c.same[pass.space] = pass.keep()

@@ -10,10 +10,11 @@ import (
 	"drover/engine/image"
 )
 
-// NewFalling makes the first of the named trackers with others to fall back on: when a round fails for the tracker's own reasons, it is
-// closed and the next one begins in its place with a round that hands over everything. Which one it is stands in Name and in the
-// rounds' figures, with why. Where the receiver fails, the tree ends, or the tree cannot be dumped, no other would do better, and
-// the error is the caller's.
+// NewFalling returns a Tracker that tries the named trackers in order. When a tracker fails, it is closed and the next
+// one starts with a full round. Name and RoundStats show the current tracker, and RoundStats.Fallback the reason.
+//
+// If emit fails, the tree exits or the tree cannot be dumped, another tracker would not help, so Round returns the
+// error.
 func NewFalling(names []string, make func(name string) Tracker, log *slog.Logger) Tracker {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -21,7 +22,7 @@ func NewFalling(names []string, make func(name string) Tracker, log *slog.Logger
 	return &falling{Tracker: make(names[0]), next: names[1:], make: make, log: log}
 }
 
-// AsExact is t, or whom t has fallen back on, if that can tell what its rounds are worth.
+// AsExact returns t, or the tracker that t currently delegates to, if it implements Exact.
 func AsExact(t Tracker) (Exact, bool) {
 	if f, ok := t.(*falling); ok {
 		t = f.Tracker
@@ -31,11 +32,11 @@ func AsExact(t Tracker) (Exact, bool) {
 }
 
 type falling struct {
-	Tracker // that makes the rounds now
+	Tracker // the current one
 	next    []string
 	make    func(name string) Tracker
 	log     *slog.Logger
-	fell    string // from which and why, "" if from none
+	fell    string // which trackers failed and why; "" if none
 }
 
 func (f *falling) Round(ctx context.Context, emit func(image.Space, uint64, []byte) error) (RoundStats, error) {
@@ -54,7 +55,7 @@ func (f *falling) Round(ctx context.Context, emit func(image.Space, uint64, []by
 	}
 }
 
-// fall puts the next tracker in the place of one that has failed.
+// fall replaces the failed tracker with the next one.
 func (f *falling) fall(why error) {
 	failed := f.Name()
 	if err := f.Tracker.Close(); err != nil {

@@ -12,7 +12,7 @@ import (
 	"drover/engine/image"
 )
 
-// brittle is a tracker whose rounds hand over one page and then fail as it is told to.
+// brittle is a tracker whose rounds emit one page and then return a configured error.
 type brittle struct {
 	name   string
 	fails  error

@@ -12,13 +12,15 @@ import (
 	"drover/engine/image"
 )
 
-// unchanged returns the ranges, by rising address, of which it is certain that what look has handed over last is what they hold. The process
-// stands still. Only mappings count that nothing but the program writes to. One scan looks at all of them; it does not ask whose a page
-// is, for which the kernel would have to look at each one's descriptor, and that takes more than twice as long as the rest.
+// unchanged returns the sorted ranges that certainly still hold what emitChanges last emitted. The process must be
+// frozen. Only anonymous mappings qualify, because only the program writes to them.
+//
+// One scan covers all mappings. It does not ask whether a page is file-backed: the kernel would have to read every page
+// descriptor, which takes more than twice as long as the rest.
 func (w *watch) unchanged() (known []span, err error) {
 	w.present = nil
 	maps, err := w.process.maps()
-	end := uint64(0) // vsyscall, behind it, is where no address of a program may be
+	end := uint64(0) // excludes vsyscall, which lies outside the user address space
 	for _, m := range maps {
 		if !m.kernelOwned() {
 			end = m.end
@@ -44,7 +46,7 @@ func (w *watch) unchanged() (known []span, err error) {
 	return subtract(still, mergeSpans(append(w.unsure(), w.untracked(maps, still)...))), nil
 }
 
-// unsure are the pages that look could not hand over, and those that it has handed over only once.
+// unsure returns the pages that could not be read, and those emitted only once (see watch.recent).
 func (w *watch) unsure() []span {
 	all := slices.Clone(w.recent)
 	for addr := range w.owed {
@@ -53,9 +55,10 @@ func (w *watch) unsure() []span {
 	return all
 }
 
-// untracked is all but the anonymous mappings that this descriptor watches. What another watches cannot be told but by registering: what is
-// registered already stays as it is, and what is another's is refused. Only mappings that are watched by one of the two are asked about,
-// neighbours at once.
+// untracked returns all addresses except the anonymous mappings registered with this userfaultfd.
+//
+// The only way to recognize a mapping of another userfaultfd is to register it: that fails, while registering our own
+// again changes nothing. Only mappings known to be registered are tried, and neighbours are tried together.
 func (w *watch) untracked(maps []mapping, still []span) (not []span) {
 	at := uint64(0)
 	for i := 0; i < len(maps); i++ {
@@ -80,7 +83,8 @@ func (w *watch) untracked(maps []mapping, still []span) (not []span) {
 	return append(not, span{at, math.MaxUint64})
 }
 
-// touches says whether one of the ranges is in a mapping; both rise from call to call, and ranges that are passed are dropped.
+// touches reports whether one of the sorted ranges overlaps m. It drops the ranges below m, so call it with mappings in
+// address order.
 func touches(ranges *[]span, m mapping) bool {
 	i, _ := slices.BinarySearchFunc(*ranges, m.start, func(s span, start uint64) int { return cmp.Compare(s.end, start+1) })
 	*ranges = (*ranges)[i:]

@@ -15,13 +15,13 @@ import (
 	"drover/engine/track/inject"
 )
 
-// maxListings is how often a round looks for processes that came while it began to watch others.
+// maxListings limits how often a round lists the tree to find processes forked while it attached to others.
 const maxListings = 5
 
-// follow begins to watch the processes that came since the last round, lets go of those that ended, and returns those that are there.
+// follow attaches to new processes, drops those that exited and returns the current pids.
 func (w *wpTracker) follow(ctx context.Context, st *RoundStats) (pids []int, err error) {
 	for pid, why := range w.refused {
-		if errors.Is(why, inject.ErrStuck) || errors.Is(why, inject.ErrTaken) { // it was busy with something; perhaps it is not any more
+		if errors.Is(why, inject.ErrStuck) || errors.Is(why, inject.ErrTaken) { // temporary; try again
 			delete(w.refused, pid)
 		}
 	}
@@ -58,8 +58,8 @@ func (w *wpTracker) follow(ctx context.Context, st *RoundStats) (pids []int, err
 	return pids, nil
 }
 
-// attach begins to watch a process. One that has no memory of its own, because it has ended or not yet begun its program
-// (vfork), counts as gone.
+// attach starts to watch a process. A zombie, or a vfork child before its execve, has no memory of its own and counts
+// as gone.
 func (w *wpTracker) attach(ctx context.Context, pid int, st *RoundStats) (err error) {
 	if lacksOwnMemory(pid) {
 		return unix.ESRCH
@@ -91,7 +91,7 @@ func (w *wpTracker) attach(ctx context.Context, pid int, st *RoundStats) (err er
 	return nil
 }
 
-// lacksOwnMemory says whether a process runs in its parent's memory, or has none.
+// lacksOwnMemory reports whether a process shares its parent's address space or has none.
 func lacksOwnMemory(pid int) bool {
 	parent := 0
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))

@@ -21,8 +21,8 @@ import (
 // maxRun is the longest run emitted, in pages.
 const maxRun = 256
 
-// NewHash makes the tracker that works on any kernel: it reads every page of the tree in every round and hands over those
-// whose hash changed. It keeps 16 bytes a page and reads some GB a second on one core; nothing is done to the tree.
+// NewHash returns the tracker that works on any kernel. Each round reads every page and emits those whose hash changed.
+// It stores a 16-byte hash per page, reads a few GB per second on one core, and does not modify the tree.
 func NewHash(t engine.Tree) Tracker { return &hashTracker{tree: t, hasher: newHasher()} }
 
 type hashTracker struct {
@@ -53,13 +53,14 @@ func (h *hashTracker) Round(ctx context.Context, emit func(image.Space, uint64, 
 		case out.failed != nil:
 			return st, out.failed
 		case gone(err):
-			continue // it ended meanwhile; its pages are needed no more
+			continue // it exited, so its pages are no longer needed
 		case err != nil:
 			return st, fmt.Errorf("read memory of pid %d: %w", pid, err)
 		}
 		st.Processes++
 	}
-	if st.Processes == 0 && !slices.ContainsFunc(append(pids, h.tree.Pid), alive) { // in the middle of execve(2) a cgroup may list nothing
+	// a cgroup can appear empty during execve(2)
+	if st.Processes == 0 && !slices.ContainsFunc(append(pids, h.tree.Pid), alive) {
 		return st, fmt.Errorf("track pid %d: %w", h.tree.Pid, engine.ErrGone)
 	}
 	if err := shared.hash(ctx, pass); err != nil {
@@ -70,7 +71,7 @@ func (h *hashTracker) Round(ctx context.Context, emit func(image.Space, uint64, 
 	return st, nil
 }
 
-// hashProcess reads all of a process's own memory, and adds to shared what it shares.
+// hashProcess hashes a process's private memory and adds its shared mappings to shared.
 func hashProcess(ctx context.Context, pid int, pass *pass, shared Shared) error {
 	p, err := openProcess(pid)
 	if err != nil {
@@ -82,7 +83,7 @@ func hashProcess(ctx context.Context, pid int, pass *pass, shared Shared) error 
 		return err
 	}
 	if len(maps) == 0 {
-		return unix.ESRCH // it has ended and only its parent has not heard of it
+		return unix.ESRCH // a zombie
 	}
 	shared.add(pid, maps)
 	pass.stats.Mappings += uint64(len(maps))
@@ -101,7 +102,7 @@ func hashProcess(ctx context.Context, pid int, pass *pass, shared Shared) error 
 	return nil
 }
 
-// outlet keeps the receiver's error apart from those of processes.
+// outlet remembers emit's error, to distinguish it from errors in reading a process.
 type outlet struct {
 	emit   func(image.Space, uint64, []byte) error
 	failed error
@@ -112,8 +113,8 @@ func (o *outlet) hand(sp image.Space, addr uint64, data []byte) error {
 	return o.failed
 }
 
-// alive says whether a process has not ended. In the middle of execve(2) it may have no memory to look at, and for a moment no thread but
-// a zombie: so it is given some time to be seen alive.
+// alive reports whether a process is still running. It retries briefly, because during execve(2) a process can appear
+// to have no memory and only a zombie thread.
 func alive(pid int) bool {
 	for range 20 {
 		if runs(pid) {
@@ -127,7 +128,7 @@ func alive(pid int) bool {
 	return false
 }
 
-// runs says whether a process is seen to have a thread that has not ended.
+// runs reports whether a process has a live thread right now.
 func runs(pid int) bool {
 	tasks, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	return slices.ContainsFunc(tasks, func(file string) bool {
@@ -137,7 +138,7 @@ func runs(pid int) bool {
 	})
 }
 
-// gone says whether an error means that a process has ended.
+// gone reports whether err means that a process has exited.
 func gone(err error) bool {
 	return errors.Is(err, unix.ESRCH) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, os.ErrProcessDone)
 }

@@ -15,7 +15,7 @@ import (
 	"drover/engine/image"
 )
 
-// The test's own memory is what is tracked: the process that looks is the one that is looked at.
+// self returns the test process, which tracks its own memory.
 func self() engine.Tree { return engine.Tree{Pid: os.Getpid()} }
 
 func mapPages(t *testing.T, pages, flags int) []byte {
@@ -28,7 +28,7 @@ func mapPages(t *testing.T, pages, flags int) []byte {
 	return b
 }
 
-// emitted runs a round and returns the pages of b that it handed over, by index. Those of shared memory go by their offset.
+// emitted runs a round and returns the indexes of the emitted pages of b. Shared memory is matched by offset.
 func emitted(t *testing.T, tr Tracker, b []byte, object uint64) map[int]bool {
 	t.Helper()
 	want, base := image.Space{Kind: image.Process, ID: uint64(os.Getpid())}, uint64(addressOf(b))
@@ -87,7 +87,7 @@ func TestHashHandsOverWhatChanged(t *testing.T) {
 	}
 }
 
-// inodeAt is the inode of what is mapped at b.
+// inodeAt returns the inode of what is mapped at b.
 func inodeAt(t *testing.T, b []byte) uint64 {
 	t.Helper()
 	p, err := openProcess(os.Getpid())

@@ -12,14 +12,14 @@ import (
 	"drover/internal/mapped"
 )
 
-// hasher finds pages that changed by their hashes, pass after pass. A program cannot aim at collisions: seed and key are
-// this migration's own.
+// hasher finds changed pages by comparing hashes between passes. Seed and key are random for each migration, so a
+// program cannot provoke collisions.
 type hasher struct {
 	seed maphash.Seed
 	sums *blocksum.Summer
 	buf  []byte
-	seen map[image.Space]*digests // as last handed over
-	// views are the pieces of shared memory.
+	seen map[image.Space]*digests // as last emitted
+	// views holds this process's mappings of the tree's shared memory.
 	views map[image.Space]*mapped.File
 }
 
@@ -30,11 +30,11 @@ func newHasher() *hasher {
 	}
 }
 
-// sum is a page's hash. That of a process's page has 64 bits: a collision only costs time, as the final dump compares such
-// pages by digest. A page of shared memory whose hash is the same is not looked at again (Changes): it has all 128 bits.
+// sum is a page's hash. Private pages use 64 bits: a collision only costs time, because the final dump compares them by
+// digest. Shared pages use all 128 bits, because Changes does not check them again.
 type sum = blocksum.Sum
 
-// sum may be called by several goroutines.
+// sum hashes a page. It is safe for concurrent use.
 func (h *hasher) sum(s image.Space, page []byte) (of sum) {
 	if s.Kind == image.Shmem {
 		return h.sums.Sum(page)
@@ -43,18 +43,18 @@ func (h *hasher) sum(s image.Space, page []byte) (of sum) {
 	return of
 }
 
-// digests are a space's pages and their hashes, by rising address, as a pass meets them.
+// digests holds the hashes of a space's pages, sorted by address.
 type digests struct {
 	addrs []uint64
 	sums  []sum
-	at    int // how far a reader that goes up has come
+	at    int // cursor of find
 }
 
 func (d *digests) add(addr uint64, s sum) {
 	d.addrs, d.sums = append(d.addrs, addr), append(d.sums, s)
 }
 
-// find is the hash of a page; addresses asked for rise from call to call.
+// find returns the hash of a page. Call it with ascending addresses.
 func (d *digests) find(addr uint64) (s sum, ok bool) {
 	for d.at < len(d.addrs) && d.addrs[d.at] < addr {
 		d.at++
@@ -65,7 +65,7 @@ func (d *digests) find(addr uint64) (s sum, ok bool) {
 	return d.sums[d.at], true
 }
 
-// pass is one look at everything that a hasher knows or will know.
+// pass is one scan of all hashed memory.
 type pass struct {
 	*hasher
 	emit  func(image.Space, uint64, []byte) error
@@ -80,8 +80,8 @@ func (h *hasher) pass(emit func(image.Space, uint64, []byte) error, st *RoundSta
 	return &pass{hasher: h, emit: emit, stats: st, next: map[image.Space]*digests{}}
 }
 
-// end makes what the pass has met what the next compares with; the rest is forgotten, and what of it were processes is returned. A pass
-// without it changes nothing: what it has handed over is handed over again.
+// end makes this pass the baseline for the next one. It forgets the spaces that the pass did not visit and returns
+// those that were processes. Without end the baseline stays, and the same pages are emitted again.
 func (p *pass) end() (gone []image.Space) {
 	for s := range p.seen {
 		if p.next[s] == nil && s.Kind == image.Process {
@@ -98,7 +98,7 @@ func (p *pass) end() (gone []image.Space) {
 	return gone
 }
 
-// begin turns to a space, once a pass.
+// begin selects a space. Call it once per space and pass.
 func (p *pass) begin(sp image.Space) {
 	p.space = sp
 	if p.old = p.seen[sp]; p.old == nil {
@@ -109,8 +109,8 @@ func (p *pass) begin(sp image.Space) {
 	p.next[sp] = p.now
 }
 
-// read reads a range of the space and emits what has changed, neighbours together. Ranges rise from call to call. from fills its
-// buffer from an address on and returns which pages it could read.
+// read hashes a range of the current space and emits the changed pages in runs. Call it with ascending ranges. from
+// reads memory at an address and reports which pages were readable.
 func (p *pass) read(ctx context.Context, start, end uint64, from func(addr uint64, b []byte) func(page int) bool) error {
 	for ; start < end; start += uint64(len(p.buf)) {
 		if err := ctx.Err(); err != nil {
@@ -158,7 +158,8 @@ func (p *pass) compare(addr uint64, b []byte, ok func(page int) bool) error {
 	return flush(len(b))
 }
 
-// compareSums is read for a range of which the pages' hashes are known, all or none. It reads those pages that have others than in the pass before.
+// compareSums is read with precomputed hashes: it reads only the pages whose hash changed. sums covers the whole range
+// or is empty.
 func (p *pass) compareSums(ctx context.Context, start, end uint64, sums []sum, from func(addr uint64, b []byte) func(page int) bool) error {
 	if p.same(start, sums) {
 		return nil
@@ -191,7 +192,8 @@ func (p *pass) compareSums(ctx context.Context, start, end uint64, sums []sum, f
 	return p.read(ctx, start, end, from)
 }
 
-// same takes the pages from addr on as met if the pass before has met just them, with these hashes. Else it does nothing.
+// same reports whether the previous pass saw exactly these hashes, contiguously from addr. If so, it records them for
+// this pass.
 func (p *pass) same(addr uint64, sums []sum) bool {
 	p.old.find(addr)
 	from, to := p.old.at, p.old.at+len(sums)
@@ -205,7 +207,8 @@ func (p *pass) same(addr uint64, sums []sum) bool {
 	return true
 }
 
-// view maps a piece of shared memory of which blocks, by rising offset, have pages. It returns nil if that cannot be done: then the piece is read.
+// view maps a piece of shared memory far enough to cover the sorted blocks. It returns nil on failure, and the caller
+// then reads the file instead.
 func (p *pass) view(f *os.File, blocks []image.Range) *mapped.File {
 	if len(blocks) == 0 {
 		return nil
@@ -221,7 +224,7 @@ func (p *pass) view(f *os.File, blocks []image.Range) *mapped.File {
 	return v
 }
 
-// keep makes what the pass has met of its last space what the next pass compares with, and returns the pages.
+// keep makes this pass the baseline for the current space only, and returns that space's pages.
 func (p *pass) keep() (pages []span) {
 	p.seen[p.space] = p.now
 	for _, addr := range p.now.addrs {
@@ -234,10 +237,10 @@ func (p *pass) keep() (pages []span) {
 	return pages
 }
 
-// forget has the next pass hand over a whole space.
+// forget makes the next pass emit the whole space.
 func (h *hasher) forget(s image.Space) { delete(h.seen, s) }
 
-// close lets go of shared memory. The hasher is of no use afterwards.
+// close unmaps the shared memory. The hasher must not be used afterwards.
 func (h *hasher) close() {
 	for _, v := range h.views {
 		v.Close()

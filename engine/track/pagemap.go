@@ -20,7 +20,7 @@ const (
 	pageIsFile      = 1 << 2
 	pageIsPresent   = 1 << 3
 	pageIsSwapped   = 1 << 4
-	pageIsZero      = 1 << 5 // the kernel's page of zeroes: a program that reads it has none of its own
+	pageIsZero      = 1 << 5 // the kernel's shared zero page
 	pageIsGuard     = 1 << 8 // Linux 6.15
 	scanProtect     = 1 << 0 // PM_SCAN_WP_MATCHING: protects what it reports, in one step
 	scanOnlyWatched = 1 << 1 // PM_SCAN_CHECK_WPASYNC: fails with EPERM where a mapping is not registered
@@ -42,18 +42,19 @@ type scanArg struct {
 	size, flags, start, end, walkEnd, vec, vecLen, maxPages, inverted, mask, anyOf, returned uint64
 }
 
-// query says which pages a scan reports.
+// query selects the pages that a scan reports.
 type query struct {
 	flags uint64
 	all   uint64 // categories that a page must have
 	none  uint64 // categories that it must not have
-	some  uint64 // categories of which it must have one; without any the kernel also looks at, and protects, pages that do not exist
+	some  uint64 // it must have one of these; if 0, the kernel also scans and protects unpopulated pages
 	told  uint64 // categories that are reported
-	most  uint64 // pages that one call reports; 0 for all
+	most  uint64 // maximum pages per call; 0 for no limit
 }
 
-// next is one call of PAGEMAP_SCAN: ranges between start and end that match, by rising address, valid until the next call, and how
-// far it came. It skips holes without looking at each page. If it fails, it may have protected pages that it does not report.
+// next calls PAGEMAP_SCAN once. It returns the sorted matching ranges in [start, end), valid until the next call, and
+// the address where the scan stopped. Holes are skipped cheaply. A failed call may have protected pages without
+// reporting them.
 func (p *process) next(start, end uint64, q query) (found []region, to uint64, err error) {
 	if p.regions == nil {
 		p.regions = make([]region, regionsPerScan)
@@ -87,7 +88,8 @@ func (p *process) scan(start, end uint64, q query, f func(region) error) error {
 	return nil
 }
 
-// populated calls f with every range of the mapping that has pages of the program's own.
+// populated calls f with each range of the mapping that is present or swapped out. In a private mapping it skips
+// file-backed pages.
 func (p *process) populated(m mapping, f func(start, end uint64) error) error {
 	if !p.noScan {
 		q := query{some: pageIsPresent | pageIsSwapped}
@@ -103,7 +105,7 @@ func (p *process) populated(m mapping, f func(start, end uint64) error) error {
 	return p.walk(m, f)
 }
 
-// walk is populated without PAGEMAP_SCAN.
+// walk implements populated for kernels without PAGEMAP_SCAN.
 func (p *process) walk(m mapping, f func(start, end uint64) error) error {
 	if p.entries == nil {
 		p.entries = make([]byte, entriesPerWalk*8)
@@ -139,7 +141,7 @@ func (p *process) walk(m mapping, f func(start, end uint64) error) error {
 	return nil
 }
 
-// has says whether the process has a page at addr.
+// has reports whether the process has a page at addr.
 func (p *process) has(addr uint64) bool {
 	var e [8]byte
 	if _, err := p.pagemap.ReadAt(e[:], int64(addr/image.PageSize*8)); err != nil {
@@ -148,8 +150,8 @@ func (p *process) has(addr uint64) bool {
 	return binary.LittleEndian.Uint64(e[:])&(pagemapPresent|pagemapSwapped) != 0
 }
 
-// HasGuards says whether a process has guard pages without a mapping of their own (MADV_GUARD_INSTALL). Kernels that do not tell have none, or are
-// Linux 6.13 or 6.14.
+// HasGuards reports whether a process has guard pages installed with MADV_GUARD_INSTALL. It returns false if the kernel
+// cannot report them. Of those kernels, only Linux 6.13 and 6.14 support guard pages.
 func HasGuards(pid int) (bool, error) {
 	p, err := openProcess(pid)
 	if err != nil {
@@ -172,7 +174,7 @@ func HasGuards(pid int) (bool, error) {
 		if found {
 			return true, nil
 		}
-		if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOTTY) { // it does not tell
+		if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOTTY) { // the kernel cannot report them
 			return false, nil
 		}
 		if err != nil {

@@ -18,8 +18,8 @@ type process struct {
 	pid     int
 	mem     *os.File
 	pagemap *os.File
-	regions []region // scratch of scan
-	entries []byte   // scratch of walk
+	regions []region // buffer for scan
+	entries []byte   // buffer for walk
 	noScan  bool     // the kernel has no PAGEMAP_SCAN
 }
 
@@ -41,7 +41,7 @@ func (p *process) close() {
 	p.pagemap.Close()
 }
 
-// pages is how many pages of its own the process has, in memory and swapped out.
+// pages returns the number of the process's anonymous pages, resident or swapped out.
 func (p *process) pages() uint64 {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid))
 	kilobytes := uint64(0)
@@ -94,24 +94,24 @@ func (p *process) maps() ([]mapping, error) {
 
 func (m mapping) private() bool { return strings.HasSuffix(m.perm, "p") }
 
-// memoryNames are how the kernel names mappings of files that exist in memory only.
+// memoryNames lists the kernel's name prefixes for mappings of memory-only files.
 var memoryNames = []string{"/dev/zero", "/memfd:", "/SYSV", "[anon_shmem:"}
 
-// file says whether the pages may be those of a file on a file system, which is not copied.
+// file reports whether the mapping is backed by a file on a file system, which trackers do not copy.
 func (m mapping) file() bool {
 	return m.inode != 0 && !slices.ContainsFunc(memoryNames, func(name string) bool { return strings.HasPrefix(m.name, name) })
 }
 
-// anonymous says whether nothing but the program itself has ever put anything into the mapping.
+// anonymous reports whether the mapping is private and anonymous, so that only the program has written to it.
 func (m mapping) anonymous() bool { return m.private() && m.inode == 0 && !m.kernelOwned() }
 
-// kernelOwned says whether the mapping is vdso, vvar or vsyscall: some pages at most, left to the final dump.
+// kernelOwned reports whether the mapping is vdso, vvar or vsyscall. These few pages are left to the final dump.
 func (m mapping) kernelOwned() bool { return strings.HasPrefix(m.name, "[v") }
 
-// dumped says whether a dump has pages of the mapping: all but the kernel's own and shared files.
+// dumped reports whether a dump contains the mapping's pages. It omits kernel mappings and shared files.
 func (m mapping) dumped() bool { return !m.kernelOwned() && (m.private() || !m.file()) }
 
-// read fills b from addr and returns which pages could be read: one that cannot was unmapped meanwhile.
+// read fills b from addr and reports which pages were readable. An unreadable page was unmapped meanwhile.
 func (p *process) read(addr uint64, b []byte) func(page int) bool {
 	local := []unix.Iovec{{Base: &b[0], Len: uint64(len(b))}}
 	remote := []unix.RemoteIovec{{Base: uintptr(addr), Len: len(b)}}
@@ -119,7 +119,7 @@ func (p *process) read(addr uint64, b []byte) func(page int) bool {
 	if err == nil && n == len(b) {
 		return func(int) bool { return true }
 	}
-	// mem reads what process_vm_readv may not (PROT_NONE), and a page at a time finds those that are there
+	// Fall back to /proc/PID/mem, which can read PROT_NONE memory. Go page by page to find the unmapped ones.
 	good := make([]bool, len(b)/image.PageSize)
 	for i := range good {
 		o := i * image.PageSize

@@ -6,34 +6,34 @@ import (
 	"drover/engine/image"
 )
 
-// How much is read at once: many small ranges cost one call.
+// Limits of one batch. Batching lets many small ranges share a system call.
 const (
-	readPages  = maxRun // what is read is still in the cache when it is handed over
+	readPages  = maxRun // small enough to stay in the CPU cache until it is emitted
 	readRanges = 512    // below the kernel's IOV_MAX of 1024
 )
 
-// reader reads scattered ranges of a process's memory and emits them, many a call. Its buffer may serve several, one after
-// the other.
+// reader reads scattered ranges of a process's memory in batches and emits them. Readers can use the same buffer in
+// turn.
 type reader struct {
 	process *process
 	space   image.Space
 	emit    func(image.Space, uint64, []byte) error
 	emitted *uint64 // counts pages
 	lost    func(addr uint64)
-	failed  bool // emit did
+	failed  bool // emit returned an error
 
 	buf    []byte // readPages long
 	filled int
 	ranges []unix.RemoteIovec
 }
 
-// begin turns to a process; what was added and not flushed is forgotten.
+// begin selects a process and discards unflushed ranges.
 func (r *reader) begin(p *process, sp image.Space, emitted *uint64) {
 	r.process, r.space, r.emitted = p, sp, emitted
 	r.ranges, r.filled = r.ranges[:0], 0
 }
 
-// add takes a range; what is read is emitted now or by flush. Pages that cannot be read go to lost.
+// add queues a range and flushes when the batch is full. Unreadable pages are reported to r.lost.
 func (r *reader) add(start, end uint64) error {
 	for start < end {
 		n := min(end-start, maxRun*image.PageSize, uint64(len(r.buf)-r.filled))
@@ -82,7 +82,7 @@ func (r *reader) flush() error {
 	return nil
 }
 
-// pieces reads a range of which a part may have been unmapped, or may not be read in the usual way.
+// pieces is the slow path for a range that is partly unmapped or read-protected.
 func (r *reader) pieces(addr uint64, b []byte) error {
 	there := r.process.read(addr, b)
 	from := 0

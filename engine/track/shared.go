@@ -19,24 +19,24 @@ import (
 	"drover/engine/internal/proc"
 )
 
-// Shared is the memory that processes of a tree share: anonymous mappings, memfds, SysV segments, each by the file in
-// memory that it is. What protects a page of one process from writing does not protect it from the others, so it is
-// always hashed, each piece once. Only what a process has mapped is found.
+// Shared lists a tree's shared memory (anonymous mappings, memfds and SysV segments) by backing file. It includes only
+// pieces that a process has mapped. Write protection in one process does not catch writes by another, so shared memory
+// is always hashed, each piece once.
 type Shared map[objectID]object
 
 type objectID struct {
-	device string // as maps has it
+	device string // as in /proc/PID/maps
 	inode  uint64
 }
 
-// object says where a piece is mapped.
+// object locates one mapping of a piece.
 type object struct {
 	pid        int
 	start, end uint64
-	later      bool // an engine or a device may write to it while the tree stands still: it is read after the dump
+	later      bool // read it after the dump: the engine or a device may write to it during the freeze
 }
 
-// FindShared looks through the mappings of a tree. A process that ends meanwhile has none.
+// FindShared collects a tree's shared memory. It skips processes that exit meanwhile.
 func FindShared(t engine.Tree) Shared {
 	all := Shared{}
 	for _, pid := range proc.OfTree(t) {
@@ -47,7 +47,7 @@ func FindShared(t engine.Tree) Shared {
 	return all
 }
 
-// Piece is a piece of shared memory as the kernel names it, a memfd by the name that its maker has given it.
+// Piece identifies a shared memory object. Name is the kernel's name, or for a memfd the name it was created with.
 type Piece struct {
 	ID   uint64 // of its Space
 	Name string
@@ -71,7 +71,7 @@ func (s Shared) Pieces() (all []Piece) {
 	return all
 }
 
-// Open opens a piece for reading, as Still does. It fails for a file that is none.
+// Open opens a piece for reading, as Still does. It returns os.ErrNotExist if the file is not one of the pieces.
 func (s Shared) Open(device, inode uint64) (*os.File, error) {
 	piece, has := s[objectID{fmt.Sprintf("%02x:%02x", unix.Major(device), unix.Minor(device)), inode}]
 	if !has {
@@ -90,17 +90,17 @@ func (s Shared) add(pid int, maps []mapping) {
 	}
 }
 
-// open opens a piece, all of it, for reading.
+// open opens the whole piece for reading.
 func (o object) open() (*os.File, error) { return os.Open(o.path()) }
 
 func (o object) path() string { return fmt.Sprintf("/proc/%d/map_files/%x-%x", o.pid, o.start, o.end) }
 
-// hash reads all pieces. Addresses are offsets, the space is numbered as CRIU does, by the inode.
+// hash hashes all pieces. Addresses are file offsets, and the space ID is the inode, as in CRIU.
 func (s Shared) hash(ctx context.Context, pass *pass) error {
 	for id, at := range s {
 		f, err := at.open()
 		if err != nil {
-			continue // it was unmapped meanwhile, or the kernel lets nobody look
+			continue // unmapped meanwhile, or the kernel denies access
 		}
 		err = hashPiece(ctx, f, id.inode, pass)
 		f.Close()
@@ -111,16 +111,16 @@ func (s Shared) hash(ctx context.Context, pass *pass) error {
 	return nil
 }
 
-// hashPiece looks at a piece while programs may write to it.
+// hashPiece hashes a piece that the running tree may write to.
 func hashPiece(ctx context.Context, f *os.File, inode uint64, pass *pass) error {
 	return hashWith(ctx, f, inode, pass, 1)
 }
 
-// readerOf reads a file in memory for a pass.
+// readerOf adapts a memory file for pass.read.
 func readerOf(f *os.File) func(addr uint64, b []byte) func(page int) bool {
 	return func(addr uint64, b []byte) func(int) bool {
 		n, _ := f.ReadAt(b, int64(addr))
-		clear(b[n:]) // behind the end of a file its last page is zero
+		clear(b[n:]) // the last page is zero past the end of the file
 		return func(page int) bool { return page*image.PageSize < n }
 	}
 }
@@ -128,16 +128,16 @@ func readerOf(f *os.File) func(addr uint64, b []byte) func(page int) bool {
 const (
 	// hashBlock is how many bytes of a piece a goroutine hashes at a time.
 	hashBlock = 64 * image.PageSize
-	// stillHashers is how many goroutines hash a piece that stands still, at most.
+	// stillHashers limits the goroutines that hash a piece of a frozen tree.
 	stillHashers = 4
 )
 
-// hashStill is hashPiece for a piece that nobody writes to, while others wait for it.
+// hashStill hashes a piece of a frozen tree. It works in parallel to shorten the blackout.
 func hashStill(ctx context.Context, f *os.File, inode uint64, pass *pass) error {
 	return hashWith(ctx, f, inode, pass, min(stillHashers, runtime.GOMAXPROCS(0)))
 }
 
-// hashWith hashes a piece where it is mapped, in several goroutines. Only pages that have changed go through the pass, which copies them.
+// hashWith hashes a piece through a mapping, on the given number of goroutines. Only changed pages are copied.
 func hashWith(ctx context.Context, f *os.File, inode uint64, pass *pass, hashers int) error {
 	pass.begin(image.Space{Kind: image.Shmem, ID: inode})
 	var blocks []image.Range
@@ -149,9 +149,9 @@ func hashWith(ctx context.Context, f *os.File, inode uint64, pass *pass, hashers
 	}); err != nil {
 		return err
 	}
-	sums := make([][]sum, len(blocks)) // nil of a block that is not mapped
+	sums := make([][]sum, len(blocks)) // nil for a block that is not mapped
 	view := pass.view(f, blocks)
-	if view != nil && len(pass.old.addrs) == 0 { // all is new, and will be looked at again
+	if view != nil && len(pass.old.addrs) == 0 { // first pass: map the pages in for later passes
 		for _, r := range blocks {
 			view.Touch(int64(r.Start), int64(r.End))
 		}
@@ -182,7 +182,7 @@ func hashWith(ctx context.Context, f *os.File, inode uint64, pass *pass, hashers
 	return ctx.Err()
 }
 
-// Pages lists the pages that a file in memory has, by rising offset.
+// Pages returns the populated ranges of a memory file, sorted by offset.
 func Pages(f *os.File) (all []image.Range, err error) {
 	err = eachExtent(f, func(start, end uint64) error {
 		all = append(all, image.Range{Start: start, End: end})
@@ -191,7 +191,7 @@ func Pages(f *os.File) (all []image.Range, err error) {
 	return all, err
 }
 
-// eachExtent calls use with the ranges of a file in memory that have pages.
+// eachExtent calls use with each populated range of a memory file.
 func eachExtent(f *os.File, use func(start, end uint64) error) error {
 	for at := int64(0); ; {
 		data, err := unix.Seek(int(f.Fd()), at, unix.SEEK_DATA)

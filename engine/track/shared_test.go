@@ -13,7 +13,7 @@ import (
 	"drover/engine/image"
 )
 
-// Both ways of looking at a piece of shared memory hand over what has changed since the look before, whichever way that was.
+// hashPiece and hashStill each emit the changes since the previous pass, whichever of them made it.
 func TestSharedMemoryThatStandsStillIsHashedLikeAnyOther(t *testing.T) {
 	const pages = 1000
 	fd, err := unix.MemfdCreate("piece", unix.MFD_CLOEXEC)

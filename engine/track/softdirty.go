@@ -20,9 +20,9 @@ type PreDumper interface {
 	PreDump(ctx context.Context, req engine.PreDumpRequest) (engine.Stats, error)
 }
 
-// NewSoftDirty makes the tracker that lets the engine do rounds its own way: CRIU's pre-dump finds written pages by the kernel's
-// soft-dirty bits and stops the tree only while it looks for them. It needs engine.Features.SoftDirty. dir is an empty directory
-// of the tracker's own for what one round leaves for the next; Close removes what is in it.
+// NewSoftDirty returns the tracker that uses the engine's pre-dump. CRIU finds written pages by the kernel's soft-dirty
+// bits and stops the tree only while it scans. The tracker needs engine.Features.SoftDirty. It keeps the last round's
+// images in dir, which must be empty and its own; Close removes them.
 func NewSoftDirty(e PreDumper, t engine.Tree, o engine.Options, dir string) Tracker {
 	return &softDirty{engine: e, tree: t, options: o, dir: dir}
 }
@@ -63,7 +63,7 @@ func (s *softDirty) Round(ctx context.Context, emit func(image.Space, uint64, []
 	stats, err := s.preDump(ctx, dir, &counting{emit: emit})
 	stats.Tracker, stats.Took = s.Name(), time.Since(begin)
 	last := s.parent
-	if err != nil { // the bits may have been cleared and the pages not taken: only a round that takes all can follow
+	if err != nil { // the bits may be cleared for pages that were not emitted, so the next round must be full
 		s.parent = ""
 		return stats, errors.Join(err, s.remove(dir), s.remove(last))
 	}
@@ -71,7 +71,7 @@ func (s *softDirty) Round(ctx context.Context, emit func(image.Space, uint64, []
 	return stats, s.remove(last) // only its inventory was needed, and only by this round
 }
 
-// preDump makes one round with its pages going through sink.
+// preDump runs one pre-dump and sends its pages to sink.
 func (s *softDirty) preDump(ctx context.Context, dir string, sink *counting) (stats RoundStats, err error) {
 	images, err := os.Open(dir)
 	if err != nil {
@@ -90,7 +90,7 @@ func (s *softDirty) preDump(ctx context.Context, dir string, sink *counting) (st
 	}()
 	req := engine.PreDumpRequest{Tree: s.tree, Options: s.options, Images: images, Pages: client, Parent: s.parent}
 	did, err := s.engine.PreDump(ctx, req)
-	client.Close() // nothing more comes; without an error all has been acknowledged
+	client.Close() // on success, all pages have been acknowledged
 	taken := <-served
 	switch {
 	case sink.failed != nil:
@@ -104,7 +104,7 @@ func (s *softDirty) preDump(ctx context.Context, dir string, sink *counting) (st
 	return stats, nil
 }
 
-// counting hands runs on and counts.
+// counting is an image.PageSink that counts pages and passes them to emit.
 type counting struct {
 	emit      func(image.Space, uint64, []byte) error
 	space     image.Space
@@ -134,7 +134,7 @@ func (c *counting) Hole(uint64, uint32, uint64) error { return nil }
 
 func (c *counting) Close() error { return nil }
 
-// socketPair are the ends of a connected stream socket.
+// socketPair returns two connected stream sockets.
 func socketPair() (a, b *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

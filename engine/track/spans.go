@@ -7,11 +7,11 @@ import (
 	"drover/engine/image"
 )
 
-// span is a range of addresses, of whole pages.
+// span is a page-aligned address range.
 type span struct{ start, end uint64 }
 
-// mergeSpans puts ranges into order and makes those one that meet. A scan may report a range twice, because the kernel can say that it
-// came less far than it did (walk_end of PAGEMAP_SCAN stays where its buffer was full once).
+// mergeSpans sorts ranges and merges those that touch or overlap. A scan can report a range twice, because PAGEMAP_SCAN
+// leaves walk_end where its buffer once filled up, even if it scanned further.
 func mergeSpans(ranges []span) []span {
 	slices.SortFunc(ranges, func(a, b span) int { return cmp.Compare(a.start, b.start) })
 	joined := make([]span, 0, len(ranges))
@@ -27,7 +27,7 @@ func mergeSpans(ranges []span) []span {
 	return joined
 }
 
-// subtract is what ranges have beyond others; both rise.
+// subtract returns ranges minus others. Both must be sorted.
 func subtract(ranges, others []span) (rest []span) {
 	for _, s := range ranges {
 		for len(others) > 0 && others[0].end <= s.start {
@@ -49,7 +49,7 @@ func subtract(ranges, others []span) (rest []span) {
 	return rest
 }
 
-// count is how many pages ranges have.
+// count returns the number of pages in ranges.
 func count(ranges []span) (n uint64) {
 	for _, s := range ranges {
 		n += (s.end - s.start) / image.PageSize

@@ -12,17 +12,17 @@ import (
 	"drover/internal/errs"
 )
 
-// Still reads the memory of a tree that stands still, as the holder of a dump keeps it. It is used by one goroutine.
+// Still reads the memory of a tree that a dump holds frozen. It is not safe for concurrent use.
 type Still struct {
 	tree   engine.Tree
 	pids   map[uint64]int // by pid in the tree's own namespace
 	shared Shared         // nil until it is needed
-	space  image.Space    // whose memory is open
-	open   *process       // that of a process, nil if none
-	piece  *os.File       // that of a piece of shared memory, nil if none
+	space  image.Space    // the open space
+	open   *process       // set if the open space is a process
+	piece  *os.File       // set if the open space is shared memory
 }
 
-// OpenStill looks which processes the tree has.
+// OpenStill lists the tree's processes and returns a reader for their memory.
 func OpenStill(t engine.Tree) (*Still, error) {
 	s := &Still{tree: t, pids: map[uint64]int{}}
 	for _, pid := range proc.OfTree(t) {
@@ -34,8 +34,7 @@ func OpenStill(t engine.Tree) (*Still, error) {
 	return s, nil
 }
 
-// Read fills buf, a number of whole pages, with what a space has at addr.
-// A page that is not there is an error: it was when the tree was dumped.
+// Read reads whole pages of a space at addr into buf. A missing page is an error, because it existed at the dump.
 func (s *Still) Read(sp image.Space, addr uint64, buf []byte) error {
 	if s.open == nil && s.piece == nil || s.space != sp {
 		s.Close()
@@ -78,7 +77,7 @@ func (s *Still) turnTo(sp image.Space) (err error) {
 	return engine.ErrGone
 }
 
-// readPiece is Read of the open piece of shared memory.
+// readPiece implements Read for shared memory.
 func (s *Still) readPiece(addr uint64, buf []byte) error {
 	n, err := s.piece.ReadAt(buf, int64(addr))
 	if err != nil && !errors.Is(err, io.EOF) || n <= len(buf)-image.PageSize {
@@ -88,7 +87,7 @@ func (s *Still) readPiece(addr uint64, buf []byte) error {
 	return nil
 }
 
-// Close may be called again.
+// Close closes the open space. It is idempotent.
 func (s *Still) Close() error {
 	if s.piece != nil {
 		s.piece.Close()

@@ -18,17 +18,17 @@ const (
 	uffdAPIVersion   = 0xaa
 	uffdWriteProtect = 1 << 1 // UFFDIO_REGISTER_MODE_WP
 	uffdUserModeOnly = 1
-	// asynchronous write protection (the kernel notes the first write and lets it through), of any kind of memory
+	// Asynchronous write protection for all kinds of memory: the kernel records the first write and allows it.
 	uffdFeatures = 1<<15 /* WP_ASYNC */ | 1<<13 /* WP_UNPOPULATED */ | 1<<12 /* WP_HUGETLBFS_SHMEM */
 )
 
-// enable agrees with the kernel on what a new userfaultfd is for.
+// enable negotiates the features of a new userfaultfd.
 func enable(uffd int) error {
 	api := [3]uint64{uffdAPIVersion, uffdFeatures, 0}
 	return ioctl(uffd, uffdioAPI, unsafe.Pointer(&api))
 }
 
-// register has the descriptor watch the mappings between start and end. Watching them already is no error.
+// register registers the mappings in [start, end) for write protection. It is idempotent.
 func register(uffd int, start, end uint64) error {
 	arg := [4]uint64{start, end - start, uffdWriteProtect, 0}
 	return ioctl(uffd, uffdioRegister, unsafe.Pointer(&arg))
@@ -41,8 +41,8 @@ func ioctl(fd int, request uintptr, arg unsafe.Pointer) error {
 	return nil
 }
 
-// ProbeWP says why the wp tracker cannot work on this machine, nil if it can: it watches a page of this process and writes to it.
-// What it cannot tell is whether a tree may be traced; processes that may not are hashed.
+// ProbeWP returns an error if the wp tracker cannot work on this machine. It tests tracking on a page of this process.
+// It cannot tell whether a tree may be traced; processes that cannot be traced are hashed.
 func ProbeWP() error {
 	if !inject.Supported {
 		return inject.ErrMachine
@@ -58,8 +58,8 @@ func ProbeWP() error {
 	return probeWatching(int(fd))
 }
 
-// probeWatching looks whether writes are reported, once, and whether a page that moves loses the mark that it was not written: before
-// Linux 6.13 it could keep it at its new place, and be missed.
+// probeWatching checks that each write is reported once, and that a remapped page counts as written. Before Linux 6.13
+// such a page could stay marked as unwritten and be missed.
 func probeWatching(uffd int) error {
 	b, err := unix.Mmap(-1, 0, 3*image.PageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
@@ -73,8 +73,8 @@ func probeWatching(uffd int) error {
 	}
 	defer p.close()
 	for _, c := range []struct {
-		page uint64 // that is registered and scanned
-		act  func() // before
+		page uint64 // the page to register and scan
+		act  func() // runs before the scan
 		want int
 	}{
 		{0, func() { b[0]++ }, 1},

@@ -16,8 +16,8 @@ import (
 	"drover/engine/track/inject"
 )
 
-// What scans ask for. The kernel's zero page is not the program's; without `some` the kernel would also fill the page tables of
-// mappings that are mostly holes.
+// The scan queries. They exclude the kernel's zero page, which does not belong to the program. Without `some`, the
+// kernel would also populate the page tables of sparse mappings.
 var (
 	own     = query{none: pageIsZero, some: pageIsPresent | pageIsSwapped, told: pageIsWritten}
 	written = query{flags: scanProtect | scanOnlyWatched, all: pageIsWritten, none: own.none, some: own.some, told: pageIsWritten}
@@ -26,8 +26,8 @@ var (
 	watched = query{all: pageIsWatched, none: own.none, some: own.some, told: pageIsWatched | pageIsWritten, most: proc.ScanSlice}
 )
 
-// of is the question put to a mapping. Pages of a file are not the program's, but to tell them the kernel looks at the descriptor
-// of every page, which takes more than twice as long as the rest: so it is asked for only where a file is mapped.
+// of adapts q to a mapping: it excludes file-backed pages, but only where a file is mapped. To recognize them the
+// kernel reads every page descriptor, which takes more than twice as long as the rest.
 func (q query) of(m mapping) query {
 	if !m.anonymous() {
 		q.none |= pageIsFile
@@ -35,25 +35,25 @@ func (q query) of(m mapping) query {
 	return q
 }
 
-// errOtherMemory means that a process runs another program than when it was watched: it has called execve(2).
+// errOtherMemory means that a process has called execve(2) since it was attached.
 var errOtherMemory = errors.New("it has replaced its address space with execve")
 
-// watch is the memory of one process under asynchronous write protection: the kernel notes the first write to a page after each
-// look, at some 0.6 µs for the program. All descriptors are of the memory that it had when it was attached.
+// watch tracks one process with asynchronous write protection. The kernel records the first write to a page after each
+// round, which costs the program about 0.6 µs. The descriptors refer to the address space at the time of attach.
 type watch struct {
 	process *process
 	space   image.Space
 	pidfd   int
 	uffd    inject.Uffd
-	owed    map[uint64]bool // pages that are protected and could not be handed over
-	// recent are the ranges that the last look handed over, by rising address. Whoever holds a page while it is protected (a device
-	// that reads a file into it, process_vm_writev) may still write to it unnoticed, so each is handed over once more.
+	owed    map[uint64]bool // pages that were protected but could not be read
+	// recent holds the sorted ranges that the last round found. A writer that pinned a page before it was protected (a
+	// device, process_vm_writev) can still write unnoticed, so each range is emitted once more.
 	recent []span
-	// present are the pages that clean has found in watched mappings, by rising address.
+	// present holds the sorted, populated ranges that unchanged found in watched mappings.
 	present []span
 }
 
-// attach begins to watch a process; nothing is registered yet. contains says whether it is still one of the tree.
+// attach starts to watch a process but registers no memory yet. contains reports whether a pid is still in the tree.
 func attach(ctx context.Context, i *inject.Injector, pid int, contains func(pid int) bool) (*watch, error) {
 	w := &watch{space: image.Space{Kind: image.Process, ID: uint64(proc.InnerPid(pid))}, pidfd: -1, uffd: inject.Uffd{FD: -1}, owed: map[uint64]bool{}}
 	err := w.open(ctx, i, pid, contains)
@@ -69,7 +69,7 @@ func (w *watch) open(ctx context.Context, i *inject.Injector, pid int, contains 
 		return fmt.Errorf("open pid %d: %w", pid, err)
 	}
 	if !contains(pid) {
-		return fmt.Errorf("pid %d: %w", pid, unix.ESRCH) // and its number may be somebody else's by now
+		return fmt.Errorf("pid %d: %w", pid, unix.ESRCH) // the pid may have been reused
 	}
 	if w.uffd, err = i.Userfaultfd(ctx, pid, w.pidfd); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (w *watch) open(ctx context.Context, i *inject.Injector, pid int, contains 
 	if err := enable(w.uffd.FD); err != nil {
 		return fmt.Errorf("enable asynchronous write protection: %w", err)
 	}
-	// an execve between the two makes register fail at once, because the memory that the userfaultfd is of is gone
+	// An execve between these two steps makes register fail at once, because the userfaultfd's address space is gone.
 	if w.process, err = openProcess(pid); err != nil {
 		return err
 	}
@@ -95,18 +95,18 @@ func (w *watch) close() {
 	}
 }
 
-// emitChanges hands to r what may have changed since the last look, and has the kernel note what changes from now on. A page is
-// protected first and read then, so that a write in between is found next time. No page is handed over twice: one that was handed over
-// last time and has been written to since counts as written to.
+// emitChanges passes the pages that may have changed since the last call to r, and protects them again. It protects a
+// page before reading it, so the next call finds a write in between. One call emits a page only once: a recent page
+// that was written again counts as written.
 func (w *watch) emitChanges(ctx context.Context, maps []mapping, r *reader, st *RoundStats) error {
 	if len(maps) == 0 {
-		return unix.ESRCH // it has ended and only its parent has not heard of it
+		return unix.ESRCH // a zombie
 	}
 	owed, recent := w.owed, w.recent
 	w.owed, w.recent = map[uint64]bool{}, nil
 	r.begin(w.process, w.space, &st.Emitted)
 	r.lost = func(addr uint64) {
-		if w.process.has(addr) { // else it was unmapped; what comes there instead has been written
+		if w.process.has(addr) { // otherwise it was unmapped, and a new page there will count as written
 			w.owed[addr] = true
 		}
 	}
@@ -148,10 +148,10 @@ func (w *watch) emitChanges(ctx context.Context, maps []mapping, r *reader, st *
 	return r.flush()
 }
 
-// errDirect means that a device may write into a process's memory for as long as it likes after the page was protected.
+// errDirect means that a device may write to a process's page at any time after it was protected.
 var errDirect = errors.New("it has a file open for direct I/O (O_DIRECT): what a device writes into its memory is not noted")
 
-// usesDirectIO says whether a process has a file open past the page cache.
+// usesDirectIO reports whether a process has a file open with O_DIRECT.
 func usesDirectIO(pid int) bool {
 	dir := fmt.Sprintf("/proc/%d/fd", pid)
 	fds, _ := os.ReadDir(dir)
@@ -169,9 +169,9 @@ func usesDirectIO(pid int) bool {
 	return false
 }
 
-// stretch is neighbouring private mappings and all room around them up to the next mapping that is not to be registered. The kernel splits a
-// mapping where a range that is registered ends in the middle of it, and a program notices that (mremap fails), so no range may end
-// where the program is just changing something.
+// stretch is a group of neighbouring private mappings plus the gaps around them, up to the next mapping that must not
+// be registered. The kernel splits a mapping if a registered range ends inside it, which makes the program's mremap
+// fail. So a range must not end where the program may be changing its mappings.
 type stretch struct {
 	span
 	maps []mapping
@@ -198,8 +198,9 @@ func eachStretch(maps []mapping) iter.Seq[stretch] {
 	}
 }
 
-// register has the kernel watch all mappings of a stretch, and says how each is to be asked about: for what was written, for
-// everything where it is new (its page tables may say anything), and without protecting where it cannot be watched, or another does so.
+// register registers a stretch and returns the query for each mapping. A known mapping is scanned for written pages. A
+// new one is scanned for all pages, because its page table bits are unreliable. One that cannot be registered, or
+// belongs to another userfaultfd, is scanned without protection.
 func (w *watch) register(group stretch) []query {
 	asked := make([]query, len(group.maps))
 	for i, m := range group.maps {
@@ -224,7 +225,8 @@ func (w *watch) protect(m mapping, q query) (all []span, err error) {
 	for at := m.start; at < m.end; {
 		found, to, err := w.process.next(at, m.end, q)
 		switch {
-		case errors.Is(err, unix.EPERM) && q.flags != 0: // something new has come there: it is taken whole, and watched from the next look on
+		case errors.Is(err, unix.EPERM) && q.flags != 0:
+			// A new mapping has appeared. Emit all of it; the next round registers it.
 			q = own
 			q.none |= pageIsFile
 			continue

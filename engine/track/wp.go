@@ -19,12 +19,14 @@ import (
 	"drover/internal/errs"
 )
 
-// NewWP makes the tracker that has the kernel note which pages are written: userfaultfd's asynchronous write protection, made once in each
-// process (see inject) and read with PAGEMAP_SCAN. A round costs what was written, and some milliseconds a GiB. It needs ProbeWP to
-// say nothing. Processes that cannot be watched, and memory that processes share, are hashed instead; the former are logged, and
-// named in the rounds' figures. The tree need not be stopped for Close, which costs some milliseconds a GiB.
+// NewWP returns the tracker that has the kernel record writes. It sets up userfaultfd's asynchronous write protection
+// once per process (see inject) and reads it with PAGEMAP_SCAN. ProbeWP must have succeeded.
 //
-// start starts the process that injects (inject.Start), for the rest of a round that has found processes which are not watched yet.
+// A round reads the written pages and scans for a few milliseconds per GiB. Close also takes a few milliseconds per GiB
+// and does not stop the tree. Shared memory is hashed. So are processes that cannot be watched, which are logged and
+// named in RoundStats.
+//
+// start starts an injector (inject.Start) when a round finds new processes. It is closed at the end of that round.
 func NewWP(t engine.Tree, start func() (*inject.Injector, error), log *slog.Logger) Exact {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -40,7 +42,7 @@ type wpTracker struct {
 	buf      []byte
 	hasher   *hasher
 	watched  map[int]*watch // by pid on this host
-	refused  map[int]error  // those that are hashed, and why
+	refused  map[int]error  // processes that are hashed instead, and why
 	dropped  []image.Space  // since the last round's end
 }
 
@@ -56,7 +58,7 @@ func (w *wpTracker) Close() error {
 	return nil
 }
 
-// closeInjector lets the process that injects end.
+// closeInjector lets the injector exit.
 func (w *wpTracker) closeInjector() {
 	if w.injector != nil {
 		w.injector.Close()
@@ -79,7 +81,7 @@ func (w *wpTracker) Round(ctx context.Context, emit func(image.Space, uint64, []
 	err := w.round(ctx, emit, &st)
 	st.Took = time.Since(begin)
 	if err != nil {
-		_ = w.Close() // what was protected and not handed over is handed over by a round that begins anew
+		_ = w.Close() // pages may be protected but not emitted, so the next round must start over
 		w.hasher = newHasher()
 	}
 	return st, err
@@ -102,13 +104,14 @@ func (w *wpTracker) round(ctx context.Context, emit func(image.Space, uint64, []
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case gone(err):
-			continue // its pages are needed no more, or all are in the next round
+			continue // its pages are no longer needed, or the next round emits them all
 		case err != nil:
 			return fmt.Errorf("read memory of pid %d: %w", pid, err)
 		}
 		st.Processes++
 	}
-	if st.Processes == 0 && !slices.ContainsFunc(append(pids, w.tree.Pid), alive) { // in the middle of execve(2) a cgroup may list nothing
+	// a cgroup can appear empty during execve(2)
+	if st.Processes == 0 && !slices.ContainsFunc(append(pids, w.tree.Pid), alive) {
 		return fmt.Errorf("track pid %d: %w", w.tree.Pid, engine.ErrGone)
 	}
 	if err := shared.hash(ctx, pass); err != nil {
@@ -124,7 +127,7 @@ func (w *wpTracker) round(ctx context.Context, emit func(image.Space, uint64, []
 	return nil
 }
 
-// gone are those of the spaces that are not hashed any more, and of those that are not watched any more, that are neither now.
+// gone returns the spaces that are neither hashed nor watched any more.
 func (w *wpTracker) gone(unhashed []image.Space) []image.Space {
 	gone := slices.Concat(unhashed, w.dropped)
 	w.dropped = nil
@@ -138,7 +141,7 @@ func (w *wpTracker) gone(unhashed []image.Space) []image.Space {
 	})
 }
 
-// scanProcess makes one process's part of a round.
+// scanProcess does one process's part of a round.
 func (w *wpTracker) scanProcess(ctx context.Context, pid int, r *reader, pass *pass, shared Shared, st *RoundStats) error {
 	for range 2 {
 		one := w.watched[pid]
@@ -165,13 +168,13 @@ func (w *wpTracker) scanProcess(ctx context.Context, pid int, r *reader, pass *p
 			w.fallBackToHash(pid, err)
 		}
 	}
-	if w.refused[pid] == nil { // it has ended, borrows its parent's memory, or runs one program after the other
+	if w.refused[pid] == nil { // it exited, shares its parent's memory, or keeps calling execve
 		return unix.ESRCH
 	}
 	return hashProcess(ctx, pid, pass, shared)
 }
 
-// fallBackToHash has a process hashed from now on.
+// fallBackToHash hashes a process from now on instead of watching it.
 func (w *wpTracker) fallBackToHash(pid int, why error) {
 	w.log.Warn("writes of a process cannot be watched: it is hashed", "pid", pid, "error", why)
 	w.refused[pid] = why
@@ -183,7 +186,7 @@ func (w *wpTracker) Changed(ctx context.Context) (*Changes, error) {
 	pids := proc.OfTree(w.tree)
 	clean := make([][]span, len(pids))
 	var looks errgroup.Group
-	looks.SetLimit(runtime.GOMAXPROCS(0)) // the tree stands still: no core has anything better to do
+	looks.SetLimit(runtime.GOMAXPROCS(0)) // the tree is frozen, so use every core
 	for i, pid := range pids {
 		looks.Go(func() (err error) {
 			clean[i], err = w.unchanged(ctx, pid)
@@ -206,7 +209,7 @@ func (w *wpTracker) Changed(ctx context.Context) (*Changes, error) {
 	return c, nil
 }
 
-// unchanged is what one process still has as the rounds have handed it over; nothing, if that cannot be told.
+// unchanged returns a process's ranges that still hold what was last emitted, or none if that is unknown.
 func (w *wpTracker) unchanged(ctx context.Context, pid int) ([]span, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -222,8 +225,8 @@ func (w *wpTracker) unchanged(ctx context.Context, pid int) ([]span, error) {
 	return same, nil
 }
 
-// checkNoStray makes sure that a process that came since the last round has inherited no descriptor of ours, with which it could not be
-// dumped. Frozen, it cannot be rid of it.
+// checkNoStray returns an error if a new process has inherited one of our userfaultfds. CRIU could not dump it, and the
+// descriptor cannot be closed while the process is frozen.
 func (w *wpTracker) checkNoStray(pid int) error {
 	for _, other := range w.watched {
 		if inject.Stray(pid, other.uffd) {

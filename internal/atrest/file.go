@@ -13,12 +13,12 @@ import (
 	"drover/internal/errs"
 )
 
-// An encrypted file has a table before each 128 blocks of content. Its rows have the nonce and the tag of a block's AES-256-GCM; a row of zeros stands for
-// a hole. Each write of a block takes a new random nonce, so that nothing can be told from two versions of a file, or from two files with the same
-// content. The last block is filled up with zeros. Behind it is a hole of as many bytes as the last block really has: so the size of the content can be
-// told from that of the file.
+// File format: a table precedes every 128 blocks of content. Each row holds a block's AES-256-GCM nonce and tag, and a
+// row of zeros marks a hole. Every write uses a new random nonce, so comparing two versions or two files reveals no
+// content. The last block is padded with zeros and followed by a hole of its real length, so the file size encodes the
+// content size.
 const (
-	// BlockSize is the size of what is encrypted at once, in bytes.
+	// BlockSize is the unit of encryption, in bytes.
 	BlockSize = 4096
 	nonceSize = 16
 	tagSize   = 16
@@ -62,16 +62,16 @@ type File struct {
 	key *Key
 }
 
-// Open returns the content of a file that is encrypted by a key. The file stays the caller's.
+// Open wraps a file that is encrypted with key. The caller closes f.
 func Open(f *os.File, key *Key) *File { return &File{f, key} }
 
-// OS returns the file itself.
+// OS returns the underlying file.
 func (f *File) OS() *os.File { return f.os }
 
-// Plain says whether the file is its content.
+// Plain reports whether the file is unencrypted.
 func (f *File) Plain() bool { return f.key == nil }
 
-// Size returns that of the content.
+// Size returns the size of the content.
 func (f *File) Size() (int64, error) {
 	info, err := f.os.Stat()
 	if err != nil || f.key == nil {
@@ -87,7 +87,7 @@ func sizeIn(info os.FileInfo) int64 {
 	return info.Size()
 }
 
-// Truncate gives the content a size.
+// Truncate sets the size of the content.
 func (f *File) Truncate(size int64) error {
 	if f.key == nil {
 		return f.os.Truncate(size)
@@ -126,7 +126,7 @@ func (f *File) clearFrom(at int64) error {
 // scratch has buffers for the blocks of a group, and a tag.
 var scratch = sync.Pool{New: func() any { return new([rows*BlockSize + tagSize]byte) }}
 
-// ReadAt implements io.ReaderAt. What was not written by the key is errs.Failed.
+// ReadAt implements io.ReaderAt. It returns errs.Failed for data that was not written with this key.
 func (f *File) ReadAt(b []byte, at int64) (n int, err error) {
 	if f.key == nil {
 		return f.os.ReadAt(b, at)
@@ -184,7 +184,7 @@ func (f *File) read(first int64, buf []byte) error {
 // number says which block it is, so that no other one can stand in its place.
 func number(block int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(block)) }
 
-// WriteAt implements io.WriterAt for whole blocks; only the last may be shorter, and has nothing behind it then.
+// WriteAt implements io.WriterAt for whole blocks. Only the file's last block may be partial.
 func (f *File) WriteAt(b []byte, at int64) (n int, err error) {
 	if f.key == nil {
 		return f.os.WriteAt(b, at)
@@ -227,7 +227,8 @@ func (f *File) write(first int64, b, buf []byte) error {
 	return err
 }
 
-// Punch makes a hole of whole blocks; only the last of the file may be shorter. A file system without holes keeps what was there, and it reads as zeros.
+// Punch turns whole blocks into a hole; only the file's last block may be partial. On a file system without holes, the
+// old data stays on disk but reads as zeros.
 func (f *File) Punch(at, size int64) error {
 	if f.key == nil {
 		return punch(f.os, at, size)
@@ -264,7 +265,7 @@ func punch(f *os.File, at, size int64) error {
 	return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, size)
 }
 
-// Extent returns where the next content from at on begins, and where it ends. find does so for a file.
+// Extent returns the next range of content at or after at. find does the same for the underlying file.
 func (f *File) Extent(at, size int64, find func(f *os.File, at, size int64) (data, end int64, err error)) (data, end int64, err error) {
 	if f.key == nil {
 		return find(f.os, at, size)

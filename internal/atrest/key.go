@@ -1,7 +1,6 @@
-// Package atrest encrypts files that lie on a disk, so that who has the disk cannot read them. They can be changed in place, block by block, and keep
-// their holes.
+// Package atrest encrypts files on disk. Encrypted files can be changed in place, block by block, and stay sparse.
 //
-// Start with Key; file.go has the form of a file.
+// Start with Key. file.go describes the format.
 package atrest
 
 import (
@@ -19,10 +18,10 @@ import (
 // SecretSize is the length of a Secret, in bytes.
 const SecretSize = 32
 
-// Secret is what a Key is made from. It shows itself to nobody but JSON.
+// Secret is the material of a Key. Only its JSON encoding reveals it.
 type Secret []byte
 
-// NewSecret returns a random one.
+// NewSecret returns a random secret.
 func NewSecret() Secret {
 	s := make(Secret, SecretSize)
 	rand.Read(s) // never fails
@@ -37,7 +36,7 @@ func (s Secret) GoString() string { return s.String() }
 // LogValue implements slog.LogValuer.
 func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 
-// Key encrypts files. A nil Key leaves them plain. It may be used by several goroutines.
+// Key encrypts files. A nil Key leaves them plain. It is safe for concurrent use.
 type Key struct {
 	id     string
 	secret Secret
@@ -66,7 +65,7 @@ func NewKey(s Secret) (*Key, error) {
 	return &Key{hex.EncodeToString(id.Sum(nil)[:8]), s, aead}, nil
 }
 
-// ID tells keys apart, and says nothing else of them. That of a nil Key is "".
+// ID returns an identifier that reveals nothing about the key, or "" for a nil Key.
 func (k *Key) ID() string {
 	if k == nil {
 		return ""

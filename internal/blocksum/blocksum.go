@@ -1,10 +1,10 @@
-// Package blocksum tells blocks of memory and files apart by sums of 128 bits under a secret key. Two blocks that differ have the same sum with a chance
-// below 2^-119, whoever made them, as long as they know neither the key nor any sum.
+// Package blocksum computes keyed 128-bit sums of memory and file blocks. Two different blocks collide with a
+// probability below 2^-119, provided their author knows neither the key nor any sum.
 //
-// Blocks of 4 KiB are summed twice over, where the processor can multiply fast: each 16 bytes of them are added to 16 bytes of the key, and the two halves
-// of that multiplied without carries. The sum of all products is 128 bits long, and two blocks that differ share it with a chance of 2^-64. A second sum
-// begins 16 bytes further on in the key, which makes it 2^-128 for both. GMAC brings these 32 bytes down to 16. Everything else is
-// summed by GMAC alone, a quarter as fast.
+// On CPUs with fast carry-less multiplication, 4 KiB blocks use a faster method. Each 16 bytes are added to 16 bytes of
+// key, and the two halves are multiplied without carries. The 128-bit sum of the products collides with probability
+// 2^-64. A second sum, with the key shifted by 16 bytes, lowers that to 2^-128. GMAC then reduces the 32 bytes to 16.
+// All other input uses GMAC alone, at a quarter of the speed.
 //
 // Start with Summer.
 package blocksum
@@ -21,7 +21,7 @@ const (
 	KeySize = 16
 )
 
-// Sum is that of a block.
+// Sum is the keyed sum of a block.
 type Sum [16]byte
 
 // Kind is a way to compute sums. Sums of two kinds cannot be compared.
@@ -41,14 +41,14 @@ func Best() Kind {
 	return GMAC
 }
 
-// Summer computes sums under one key. It may be used by several goroutines.
+// Summer computes sums under one key. It is safe for concurrent use.
 type Summer struct {
 	kind Kind
 	mac  cipher.AEAD
 	key  [Block + KeySize]byte // of Products
 }
 
-// New returns nil if this machine cannot compute sums of that kind.
+// New returns a Summer, or nil if this machine does not support the kind.
 func New(kind Kind, key [KeySize]byte) *Summer {
 	if kind != GMAC && (kind != Products || !hasProducts) {
 		return nil
@@ -60,7 +60,7 @@ func New(kind Kind, key [KeySize]byte) *Summer {
 	return s
 }
 
-// NewKey draws a key.
+// NewKey returns a random key.
 func NewKey() (key [KeySize]byte) {
 	rand.Read(key[:]) // never fails
 	return key

@@ -28,7 +28,7 @@ const (
 	Format = 3
 )
 
-// ErrOlder is why something that is needed cannot be asked.
+// ErrOlder means that a request needs a field that an older release does not know.
 var ErrOlder = errors.New("an older release of drover that takes part in this")
 
 // At returns v without the fields that are newer than format. v itself is not changed. It fails with errs.Unavailable if one of them
@@ -44,7 +44,7 @@ func At[T any](v T, format int) (T, error) {
 	return out.Interface().(T), nil
 }
 
-// Newer says whether v's type has fields that are newer than format.
+// Newer reports whether v's type has fields that are newer than format.
 func Newer(v any, format int) bool {
 	t := reflect.TypeOf(v)
 	return t != nil && newest(t) > format

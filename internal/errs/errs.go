@@ -39,7 +39,7 @@ var kinds = map[Kind]struct {
 	Forbidden:   {"forbidden", http.StatusForbidden},
 }
 
-// String is the kind's name as it stands in JSON.
+// String returns the kind's JSON name.
 func (k Kind) String() string {
 	if d, ok := kinds[k]; ok {
 		return d.name
@@ -47,7 +47,7 @@ func (k Kind) String() string {
 	return kinds[Failed].name
 }
 
-// ExitCode is the code a command exits with for an error of this kind.
+// ExitCode returns the code a command exits with for an error of this kind.
 func (k Kind) ExitCode() int {
 	if _, ok := kinds[k]; ok {
 		return int(k)
@@ -55,7 +55,7 @@ func (k Kind) ExitCode() int {
 	return int(Failed)
 }
 
-// HTTPStatus is the status an API answers with.
+// HTTPStatus returns the status an API answers with.
 func (k Kind) HTTPStatus() int {
 	if d, ok := kinds[k]; ok {
 		return d.status
@@ -63,7 +63,7 @@ func (k Kind) HTTPStatus() int {
 	return kinds[Failed].status
 }
 
-// KindNamed is the kind with that JSON name, Failed if there is none.
+// KindNamed returns the kind with that JSON name, Failed if there is none.
 func KindNamed(name string) Kind {
 	for k, d := range kinds {
 		if d.name == name {
@@ -94,7 +94,7 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// New is an error of the kind; format and args as for fmt.Errorf, %w included, also several.
+// New returns an error of kind k. It formats like fmt.Errorf, including one or more %w.
 func New(k Kind, format string, args ...any) *Error {
 	w := fmt.Errorf(format, args...)
 	e := &Error{Kind: k, Msg: w.Error(), Next: NextOf(w)}
@@ -117,7 +117,8 @@ func (e *Error) WithNext(format string, args ...any) *Error {
 	return e
 }
 
-// KindOf is the kind of the first Error in err's chain; contexts' own errors count as Timeout and Aborted; otherwise Failed.
+// KindOf returns the kind of the first Error in err's chain. Otherwise it returns Timeout or Aborted for a context
+// error, and Failed for the rest.
 func KindOf(err error) Kind {
 	var e *Error
 	switch {
@@ -131,7 +132,7 @@ func KindOf(err error) Kind {
 	return Failed
 }
 
-// NextOf is the first next step in err's chain, or "".
+// NextOf returns the first next step in err's chain, or "".
 func NextOf(err error) string {
 	for err != nil {
 		var e *Error

@@ -1,5 +1,5 @@
-// Package iouring switches io_uring off for a program and what it starts: CRIU cannot dump a ring, and programs do without where the kernel has
-// none. Start with SwitchOff.
+// Package iouring disables io_uring for a program and its children. CRIU cannot dump a ring, and programs fall back to
+// other calls if the kernel lacks io_uring. Start with SwitchOff.
 package iouring
 
 import (
@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Filter returns the seccomp filter by which io_uring_setup fails with ENOSYS, as on a kernel without io_uring. The call has one number on all
-// machines, for 32-bit programs too.
+// Filter returns a seccomp filter that makes io_uring_setup fail with ENOSYS, as on a kernel without io_uring. The call
+// has the same number on all architectures, including 32-bit ones.
 func Filter() []unix.SockFilter {
 	return []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // seccomp_data.nr
@@ -20,8 +20,9 @@ func Filter() []unix.SockFilter {
 	}
 }
 
-// SwitchOff puts the filter on the calling thread, for good, and on whatever is started from it. The thread needs CAP_SYS_ADMIN: without it the
-// kernel wants setuid programs switched off, too. A kernel without seccomp filters leaves io_uring on.
+// SwitchOff permanently installs the filter for the calling thread and its future children. It needs CAP_SYS_ADMIN,
+// because the alternative, no_new_privs, would break setuid programs. On a kernel without seccomp filters, io_uring
+// stays on.
 func SwitchOff() error {
 	filter := Filter()
 	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}

@@ -1,5 +1,4 @@
-// Package labels holds the labels of hosts and workloads, and the selectors that choose by them. Both are written as in
-// Kubernetes.
+// Package labels implements labels for hosts and workloads, and label selectors. The syntax is that of Kubernetes.
 package labels
 
 import (
@@ -74,7 +73,7 @@ func ParseSet(text string) (Set, error) {
 	return s, s.Check()
 }
 
-// CheckKey refuses what is no key. A key is a name, optionally after a DNS name and a slash.
+// CheckKey validates a key: a name with an optional prefix of a DNS name and a slash.
 func CheckKey(key string) error {
 	name := key
 	if prefix, rest, ok := strings.Cut(key, "/"); ok {

@@ -10,7 +10,7 @@ import (
 
 const maxSelector = 16 << 10
 
-// Selector chooses by labels. Its zero value matches everything.
+// Selector matches sets of labels. Its zero value matches everything.
 type Selector struct {
 	text  string
 	terms []term
@@ -42,7 +42,7 @@ func Parse(text string) (Selector, error) {
 	return s, nil
 }
 
-// Matches says whether labels meet every requirement. != and notin also hold where the key is missing.
+// Matches reports whether labels meet every requirement. != and notin also hold where the key is missing.
 func (s Selector) Matches(labels Set) bool {
 	for _, t := range s.terms {
 		value, has := labels[t.key]
@@ -53,7 +53,7 @@ func (s Selector) Matches(labels Set) bool {
 	return true
 }
 
-// Empty says whether s is the zero value.
+// Empty reports whether s is the zero value.
 func (s Selector) Empty() bool { return len(s.terms) == 0 }
 
 // String returns the text that s was read from.

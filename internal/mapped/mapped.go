@@ -13,14 +13,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Most is how many files the process keeps mapped at once. The kernel lets a process have 65,530 mappings, and Go's memory needs some of them.
+// Most limits the files that this process maps at once. The kernel allows 65,530 mappings, and the Go runtime needs
+// some.
 const Most = 4096
 
 // Errors of Cover.
 var (
 	ErrMost = errors.New("too many files are mapped")
-	// errUnsure is for file systems that are not known to show all writes in memory that was mapped before. An overlay goes on showing the lower layer's
-	// file after a write has made another one above it.
+	// errUnsure is for file systems on which an existing mapping may miss later writes. For example, an overlay mapping
+	// keeps showing the lower file after a copy-up.
 	errUnsure = errors.New("mapped memory may not show what is written to the file")
 )
 
@@ -29,11 +30,10 @@ var (
 	files atomic.Int64
 )
 
-// File is a file of which the beginning is mapped. The zero value has nothing mapped. While the mapping is there, so is the file, even if it has lost
-// its last name.
+// File is a mapping of the start of a file. The zero value maps nothing. The mapping keeps a deleted file alive.
 type File struct{ data []byte }
 
-// Cover maps the file up to a size at least. It may move what is mapped already, so nobody may be in Look.
+// Cover maps at least size bytes of f. It may move the mapping, so it must not overlap with Look.
 func (m *File) Cover(f *os.File, size int64) (err error) {
 	if size <= int64(len(m.data)) {
 		return nil
@@ -60,8 +60,8 @@ func (m *File) Cover(f *os.File, size int64) (err error) {
 	return err
 }
 
-// Look calls use with what the file has between two offsets, which somebody may be changing. It returns false if that cannot be read: it is not
-// covered, the file was cut short, or its disk has failed. Several goroutines may look at once.
+// Look calls use with the bytes in [from, to), which other processes may be changing. It returns false if the range is
+// not mapped, the file was truncated or the disk failed. It is safe for concurrent use.
 func (m *File) Look(from, to int64, use func([]byte)) (ok bool) {
 	if to > int64(len(m.data)) {
 		return false
@@ -76,7 +76,7 @@ func (m *File) Look(from, to int64, use func([]byte)) (ok bool) {
 	return true
 }
 
-// Touch maps the pages between two offsets now, so that Look need not. Holes in a file in memory would take memory.
+// Touch faults in the pages of [from, to) ahead of Look. Avoid the holes of a memory file, which it would allocate.
 func (m *File) Touch(from, to int64) {
 	from -= from % int64(os.Getpagesize())
 	if to = min(to, int64(len(m.data))); from < to {
@@ -84,7 +84,7 @@ func (m *File) Touch(from, to int64) {
 	}
 }
 
-// Close lets go of the file. It may be called again, and the File used anew.
+// Close unmaps the file. It is idempotent, and the File can be reused.
 func (m *File) Close() {
 	if m.data != nil {
 		_ = unix.Munmap(m.data) // fails only for what is not mapped

@@ -1,6 +1,6 @@
-// Package migration holds drover's words as types: phases, events, verdicts, epochs and final states, and the one table of
-// how a migration goes from phase to phase.
+// Package migration defines the protocol's vocabulary (phases, events, verdicts, epochs and final states) and its
+// transition table.
 //
-// The coordinator's state machine, the simulator and the diagram in docs/protocol.md all read Table. Start reading there.
-// The package never does I/O, reads no clock and starts no goroutine.
+// Start with Table, which the coordinator's state machine, the simulator and the diagram in docs/protocol.md all use.
+// The package does no I/O, reads no clock and starts no goroutine.
 package migration

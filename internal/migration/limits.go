@@ -2,12 +2,12 @@ package migration
 
 import "time"
 
-// How long a migration may take where nobody says, and the most that may be said.
+// Defaults and maximums of a migration's time limits.
 const (
-	DefaultDowntime = 300 * time.Millisecond // the blackout that is aimed at
+	DefaultDowntime = 300 * time.Millisecond // blackout budget
 	MaxDowntime     = time.Hour
 
-	DefaultProbation = 2 * time.Second // for which the source is held after the release
+	DefaultProbation = 2 * time.Second // how long the source is held after the release
 	MaxProbation     = time.Hour
 
 	DefaultDeadline = 30 * time.Minute // from admission to the verdict

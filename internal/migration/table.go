@@ -2,7 +2,7 @@ package migration
 
 import "drover/internal/errs"
 
-// Phase is how far a migration has come, as the record has it.
+// Phase is a migration's stage in the record.
 type Phase string
 
 const (
@@ -19,13 +19,13 @@ const (
 	RolledBack Phase = "ROLLED_BACK"
 )
 
-// Event is what carries a migration from one phase to the next.
+// Event moves a migration from one phase to the next.
 type Event string
 
 const (
 	EvBegin    Event = "begin"    // both sessions are open: rounds may start
-	EvFreeze   Event = "freeze"   // the source asked to cut over and may
-	EvStaged   Event = "staged"   // the target has all, digests equal
+	EvFreeze   Event = "freeze"   // the source's request to cut over is granted
+	EvStaged   Event = "staged"   // the target has everything, and the digests match
 	EvHeld     Event = "held"     // the target's tree is rebuilt and waits
 	EvCommit   Event = "commit"   // verdict
 	EvAbort    Event = "abort"    // verdict
@@ -35,7 +35,7 @@ const (
 	EvUndone   Event = "undone"   // both hosts have undone an aborted or reclaimed migration
 )
 
-// Row is one line of the protocol.
+// Row is one transition of the protocol.
 type Row struct {
 	From   Phase
 	On     Event
@@ -46,7 +46,7 @@ type Row struct {
 	Undo   string // how this row's work is undone if the migration is aborted in To
 }
 
-// Table is the whole protocol: every row that is not here is refused.
+// Table lists all allowed transitions.
 var Table = []Row{
 	{Admitted, EvBegin, Copying, "begin", "opens a session; rounds: changed pages and files go to the target, the tree runs", "opens a session; reserves memory, pids, address; keeps pages and files", "source: detach trackers; target: drop pages, free what was reserved"},
 	{Copying, EvFreeze, Frozen, "freeze granted", "final dump; at post-dump holds the tree by CRIU and by cgroup.freeze, fences its address", "receives the rest", "source: thaw, answer false to CRIU, unfence"},
@@ -66,7 +66,7 @@ var Table = []Row{
 	{Reclaimed, EvUndone, RolledBack, "rolled back", "runs as before", "nothing is left", ""},
 }
 
-// Next is the phase that ev leads to from p; an event the table does not have there is an errs.Conflict error.
+// Next returns the phase after ev, or errs.Conflict if Table does not allow ev in p.
 func Next(p Phase, ev Event) (Phase, error) {
 	for _, r := range Table {
 		if r.From == p && r.On == ev {
@@ -76,14 +76,14 @@ func Next(p Phase, ev Event) (Phase, error) {
 	return p, errs.New(errs.Conflict, "a migration that is %s cannot %s", p, ev)
 }
 
-// Final says whether a migration in phase p has ended on both hosts.
+// Final reports whether a migration in phase p has ended on both hosts.
 func (p Phase) Final() bool { return p == Done || p == RolledBack }
 
-// Decided says whether a verdict has been recorded by phase p.
+// Decided reports whether a verdict has been recorded by phase p.
 func (p Phase) Decided() bool { return p.Verdict() != Undecided }
 
-// Verdict is the verdict that a migration in phase p has had; for RolledBack, which follows two of them, it is Abort:
-// either way the source owns the workload.
+// Verdict returns the verdict that phase p implies. RolledBack can follow Abort or Reclaim and yields Abort; either way
+// the source owns the workload.
 func (p Phase) Verdict() Verdict {
 	switch p {
 	case Committed, Released, Done:

@@ -22,7 +22,7 @@ const (
 	Dead    FinalState = "dead"
 )
 
-// Operation is what a final state is asked for.
+// Operation is an engine operation that ends in a final state.
 type Operation string
 
 const (
@@ -43,8 +43,8 @@ var finalStates = map[Operation][]FinalState{
 // FinalStates lists the final states op may be asked for; the first is the default.
 func FinalStates(op Operation) []FinalState { return finalStates[op] }
 
-// Resolve gives the final state to use for op when s was asked for; "" asks for the default. What the operation cannot end
-// in is an errs.Invalid error that names what it can.
+// Resolve returns s, or op's default if s is "". If op cannot end in s, it returns errs.Invalid with the allowed
+// states.
 func (s FinalState) Resolve(op Operation) (FinalState, error) {
 	allowed := finalStates[op]
 	if s == "" && len(allowed) > 0 {
@@ -79,7 +79,7 @@ const (
 	Target Role = "target"
 )
 
-// Valid says whether id has the form of a migration's id.
+// Valid returns an error if id is malformed.
 func (id ID) Valid() error {
 	if len(id) == 0 || len(id) > 64 {
 		return errs.New(errs.Invalid, "a migration's id has 1 to 64 characters, not %d", len(id))
@@ -94,11 +94,11 @@ func (id ID) Valid() error {
 
 func (e Epoch) String() string { return fmt.Sprintf("e%d", uint64(e)) }
 
-// Policy is what matters most in a move. It is the defaults of the other choices, and nothing else.
+// Policy names the priority of a move. It only sets the defaults of the other options.
 type Policy string
 
 const (
-	Gentle   Policy = "gentle"    // the tree must not notice: little load, never over the budget, else not at all
+	Gentle   Policy = "gentle"    // low load; give up rather than exceed the budget
 	Fast     Policy = "fast"      // the default
-	MustMove Policy = "must-move" // it has to leave: slowed down if it must be, over the budget if nothing else helps
+	MustMove Policy = "must-move" // throttle if necessary; exceed the budget as a last resort
 )

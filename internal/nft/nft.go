@@ -1,8 +1,8 @@
-// Package nft opens connections to nftables for callers that a frozen tree waits for.
+// Package nft opens nftables connections for code that runs during the blackout.
 //
-// After a transaction that deletes something, closing any netfilter socket of that network namespace waits for a grace
-// period of RCU, some 10 ms, and holds up other transactions meanwhile (nft_rcv_nl_event in nf_tables_api.c). The
-// transaction is in force long before. So these connections are closed later, in the background.
+// After a transaction that deletes something, closing any netfilter socket of that network namespace waits about 10 ms
+// for an RCU grace period and blocks other transactions (nft_rcv_nl_event in nf_tables_api.c). The transaction takes
+// effect long before that, so this package closes connections later, in the background.
 package nft
 
 import (

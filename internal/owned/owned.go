@@ -1,9 +1,8 @@
-// Package owned says whether somebody else can have put, or can change, what a path names.
+// Package owned checks that no other user can have created or can change a path.
 //
-// Keys, records and images are believed because of where they lie: whoever writes them there is believed in their place, and drover is root
-// where it acts. A directory that stands where anybody may make one, as below /tmp, is therefore looked at before anything in it is read.
-// What is looked at is the owner and the mode, which an ACL's mask is part of. A directory that was open to others once and is not any more
-// cannot be told from one that never was.
+// drover runs as root and trusts keys, records and images because of their location. It therefore checks a directory
+// that anyone could have created, such as one in /tmp, before it reads from it. The checks use owner and mode, which
+// includes an ACL's mask. They cannot detect that a directory was writable by others in the past.
 package owned
 
 import (
@@ -21,8 +20,8 @@ import (
 // writers are the bits by which others than a file's owner may write.
 const writers = 0o022
 
-// Open opens a directory that belongs to this process's user and that nobody else may write; the caller closes it. A link that
-// stands for one is refused, as is all that is no directory. What belongs to others is errs.Refused, what is not there fs.ErrNotExist.
+// Open opens a directory that this user owns and no one else can write. The caller closes it. Open returns
+// fs.ErrNotExist if it is missing, and errs.Refused for a symlink, a non-directory or a directory that fails Check.
 func Open(dir string) (*os.File, error) {
 	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	switch {
@@ -42,7 +41,7 @@ func Open(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// Check refuses (errs.Refused) what does not belong to this process's user, and what others may write. path is what the error calls it.
+// Check returns errs.Refused unless this user owns the file and no one else can write it. path is used in the message.
 func Check(path string, info fs.FileInfo) error {
 	if uid, own := owner(info), os.Geteuid(); uid != own {
 		return errs.New(errs.Refused, "%s belongs to uid %d, not to uid %d, who uses it", path, uid, own)
@@ -53,8 +52,8 @@ func Check(path string, info fs.FileInfo) error {
 	return nil
 }
 
-// Tree checks dir and all that is in it, where a link is refused too. What is in a directory that opaque names is not looked at,
-// only the directory itself.
+// Tree checks dir recursively and also refuses symlinks. It checks the directories named in opaque, but not their
+// content.
 func Tree(dir string, opaque ...string) error {
 	f, err := Open(dir)
 	if err != nil {
@@ -84,8 +83,8 @@ func Tree(dir string, opaque ...string) error {
 	})
 }
 
-// Above refuses a path that somebody else may make name another thing: one of the directories that it leads through is neither root's
-// nor this user's, or others may write it and it is not sticky, as /tmp is.
+// Above refuses a path that another user could redirect. Every ancestor must belong to root or this user, and must be
+// sticky if others can write it.
 func Above(path string) error {
 	real, err := filepath.EvalSymlinks(filepath.Dir(path))
 	if err != nil {

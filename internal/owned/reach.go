@@ -14,9 +14,11 @@ import (
 // mostLinks is how many links a path may lead through, as for the kernel.
 const mostLinks = 40
 
-// Reach opens a directory to work in, also one in a place that is another user's. Whoever may write a directory can put a link there that leads
-// elsewhere; so links are followed only where nobody but root and this process's user can have put them. From the first directory on in which
-// others have a say, a link is refused (errs.Refused): the directory that is opened lies below that one. The caller closes it.
+// Reach opens a directory, which may be in another user's area. The caller closes it.
+//
+// Anyone who can write a directory can plant a symlink in it. Reach therefore follows symlinks only until the first
+// directory that someone other than root or this user controls. After that it returns errs.Refused for a symlink, so
+// the result always lies below that directory.
 func Reach(dir string) (*os.File, error) {
 	w, err := newWalk(dir)
 	if err != nil {
@@ -37,7 +39,7 @@ func Reach(dir string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), dir), nil
 }
 
-// Reachable says why Reach will not open a directory, or will not once it is made.
+// Reachable returns the error that Reach would return, even if dir does not exist yet.
 func Reachable(dir string) error {
 	for {
 		f, err := Reach(dir)

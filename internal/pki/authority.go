@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// Skew is how far apart the clocks of two hosts may be: a certificate is valid from that long before it was signed.
+	// Skew is the tolerated clock difference between hosts. Certificates are backdated by this much.
 	Skew = 5 * time.Minute
-	// MemberLife is how long the certificates of a coordinator or worker are good. They renew them by themselves, when a third of it is
-	// left (link.Renewal): what was stolen of a machine that was removed since is good for a day at most.
+	// MemberLife is the lifetime of a coordinator's or worker's certificates. Daemons renew them when a third is left
+	// (link.Renewal). Credentials stolen from a removed machine therefore expire within a day.
 	MemberLife = 24 * time.Hour
-	// MaxTTL bounds a certificate's life: there is no list of revoked ones, so that time must do it. A transfer's lasts until its
-	// migration must have been decided, a week at most.
+	// MaxTTL limits the lifetime of any certificate, because there is no revocation list. A transfer certificate lasts
+	// until its migration's deadline, at most a week.
 	MaxTTL = 8 * 24 * time.Hour
 	// maxHostNames bounds the names of one host certificate.
 	maxHostNames = 16
@@ -63,19 +63,19 @@ func (a *Authority) Save(file string) error {
 	return writeFile(file, text)
 }
 
-// PEM is the private key in OpenSSH's format: whoever has it is the cluster.
+// PEM returns the private key in OpenSSH's format. It gives full control of the cluster.
 func (a *Authority) PEM() ([]byte, error) { return a.key.PEM() }
 
-// PublicKey is what the others trust.
+// PublicKey returns the key that members trust.
 func (a *Authority) PublicKey() ssh.PublicKey { return a.key.PublicKey() }
 
-// Trust trusts this authority and no other.
+// Trust returns a Trust with only this authority.
 func (a *Authority) Trust() Trust { return Trust{a.PublicKey()} }
 
-// Fingerprint is the public key's, as ssh-keygen -l prints it: "SHA256:…".
+// Fingerprint returns the public key's fingerprint as ssh-keygen -l prints it: "SHA256:…".
 func (a *Authority) Fingerprint() string { return ssh.FingerprintSHA256(a.PublicKey()) }
 
-// SignHost certifies that the holder of pub answers to names, each a worker's or coordinator's principal ("worker:alpha").
+// SignHost issues a host certificate for pub. Each name is a worker's or coordinator's principal ("worker:alpha").
 func (a *Authority) SignHost(pub ssh.PublicKey, names []string, ttl time.Duration) (*ssh.Certificate, error) {
 	if len(names) == 0 || len(names) > maxHostNames {
 		return nil, errs.New(errs.Invalid, "sign a host certificate: %d names, not 1 to %d", len(names), maxHostNames)

@@ -10,8 +10,8 @@ import (
 	"drover/internal/errs"
 )
 
-// CheckUser says who the holder of cert is: it must be a user certificate that one of the authorities signed, valid now, with exactly
-// one well-formed principal.
+// CheckUser verifies a user certificate and returns its principal. It must be signed by a trusted authority, be valid
+// now and have exactly one well-formed principal.
 func CheckUser(cert *ssh.Certificate, trust Trust) (Principal, error) {
 	return checkUser(cert, trust, time.Now())
 }
@@ -30,8 +30,8 @@ func checkUser(cert *ssh.Certificate, trust Trust, at time.Time) (Principal, err
 	return p, err
 }
 
-// CheckHost says whether cert proves that its holder is want: a principal ("worker:alpha"), or a role alone
-// ("coordinator") when any host of that role will do.
+// CheckHost verifies that cert identifies want: a principal ("worker:alpha"), or a role ("coordinator") to accept any
+// host with that role.
 func CheckHost(cert *ssh.Certificate, trust Trust, want string) error {
 	return checkHost(cert, trust, want, time.Now())
 }
@@ -75,7 +75,7 @@ func check(cert *ssh.Certificate, kind uint32, trust Trust, at time.Time, option
 	return nil
 }
 
-// SameKey says whether two public keys are the same.
+// SameKey reports whether two public keys are the same.
 func SameKey(a, b ssh.PublicKey) bool {
 	return a != nil && b != nil && string(a.Marshal()) == string(b.Marshal())
 }

@@ -1,6 +1,6 @@
-// Package pki is the cluster's trust: one SSH certificate authority, the certificates it gives to hosts and users, the
-// identity a daemon keeps on its disk, and the token with which a machine joins.
+// Package pki implements the cluster's SSH certificate authority, its host and user certificates, the identity that a
+// daemon stores on disk, and join tokens.
 //
-// It never opens a connection and keeps no list of what it signed: who may join is the coordinators' record, and what a
-// certificate's holder may do is asked where a channel is opened (transfer/link). Start reading with Principal.
+// It opens no connections and keeps no list of issued certificates. The coordinators' record decides who may join, and
+// transfer/link authorizes each channel. Start with Principal.
 package pki

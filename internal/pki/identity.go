@@ -13,12 +13,12 @@ import (
 	"drover/internal/errs"
 )
 
-// Identity is a daemon's own: its key, its certificates and the authorities it trusts.
+// Identity holds a daemon's key, its certificates and the authorities that it trusts.
 type Identity struct {
 	Name     string
 	Role     string
 	Signer   ssh.Signer
-	HostCert *ssh.Certificate // nil for what serves nobody
+	HostCert *ssh.Certificate // nil if it runs no server
 	UserCert *ssh.Certificate
 	Trust    Trust
 }
@@ -32,13 +32,13 @@ const (
 	authorityFile = "ca.pub"
 )
 
-// Principal is who the identity is.
+// Principal returns the identity's role and name.
 func (id *Identity) Principal() Principal { return Principal{Role: id.Role, Name: id.Name} }
 
-// Valid says whether the certificates belong to the key, to the name and to an authority that is trusted, and are valid now.
+// Valid checks that the certificates match the key and the name, come from a trusted authority and are valid now.
 func (id *Identity) Valid() error { return id.validAt(time.Now()) }
 
-// Genuine is Valid for an identity whose certificates may have expired.
+// Genuine is like Valid, but accepts expired certificates.
 func (id *Identity) Genuine() error {
 	if id.UserCert == nil {
 		return id.validAt(time.Time{})
@@ -47,12 +47,12 @@ func (id *Identity) Genuine() error {
 	return id.validAt(begin)
 }
 
-// SignedBy says whether both certificates are signed by that authority.
+// SignedBy reports whether both certificates are signed by that authority.
 func (id *Identity) SignedBy(authority ssh.PublicKey) bool {
 	return SameKey(id.UserCert.SignatureKey, authority) && (id.HostCert == nil || SameKey(id.HostCert.SignatureKey, authority))
 }
 
-// Expired says whether a certificate of the identity has expired: it can renew them by its key, and do nothing else.
+// Expired reports whether a certificate has expired. The daemon can then only use its key to renew.
 func (id *Identity) Expired() bool { return !time.Now().Before(id.Expires()) }
 
 func (id *Identity) validAt(at time.Time) error {
@@ -116,7 +116,7 @@ func (id *Identity) Save(dir string) error {
 // do not belong to the key are refused.
 func LoadIdentity(dir string) (*Identity, error) { return load(dir, (*Identity).Valid) }
 
-// LoadGenuine is LoadIdentity that takes certificates which have expired.
+// LoadGenuine is like LoadIdentity, but accepts expired certificates.
 func LoadGenuine(dir string) (*Identity, error) { return load(dir, (*Identity).Genuine) }
 
 func load(dir string, check func(*Identity) error) (*Identity, error) {
@@ -184,7 +184,7 @@ func readCertificate(file string) (*ssh.Certificate, error) {
 	return cert, nil
 }
 
-// NewIdentity makes a key and has the authority certify it, for a daemon that has the authority at hand.
+// NewIdentity creates and certifies a key, for a daemon that holds the authority.
 func (a *Authority) NewIdentity(p Principal, ttl time.Duration) (*Identity, error) {
 	key, err := NewKey()
 	if err != nil {

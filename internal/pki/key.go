@@ -39,7 +39,7 @@ func newKey(private ed25519.PrivateKey) (*Key, error) {
 	return &Key{Signer: s, private: private}, nil
 }
 
-// PEM is the private key in OpenSSH's own format.
+// PEM returns the private key in OpenSSH's own format.
 func (k *Key) PEM() ([]byte, error) {
 	block, err := ssh.MarshalPrivateKey(k.private, "drover")
 	if err != nil {

@@ -7,16 +7,16 @@ import (
 	"drover/internal/errs"
 )
 
-// Roles say what sort of peer a principal is.
+// Roles of a principal.
 const (
 	RoleWorker      = "worker"
 	RoleCoordinator = "coordinator"
 	RoleOperator    = "operator" // a person; Level says what they may do
-	RoleLapsed      = "lapsed"   // a worker known by its key, whose certificates have expired: it may renew them and nothing else
-	RoleJoin        = "join"     // the holder of a token, who may ask to become what Level says (a role) and nothing else
+	RoleLapsed      = "lapsed"   // a worker with expired certificates; it may only renew them
+	RoleJoin        = "join"     // a token holder; it may only join, with the role in Level
 )
 
-// Levels of an operator, each of which may do all that the one before may.
+// Levels of an operator. Each includes the rights of those before it.
 const (
 	LevelViewer   = "viewer"
 	LevelMover    = "mover" // moves trees between hosts, starts none
@@ -37,18 +37,18 @@ var levels = map[string][]string{
 // MaxName bounds a principal's name, in bytes.
 const MaxName = 64
 
-// Principal is who a peer is. Its text form, "worker:alpha" or "operator:alice:admin", is what stands in a certificate, in
-// host certificates too: a worker can therefore never pass for a coordinator of the same name.
+// Principal identifies a peer. Certificates contain its text form, such as "worker:alpha" or "operator:alice:admin".
+// That includes host certificates, so a worker cannot pose as a coordinator with the same name.
 type Principal struct {
 	Role  string
 	Name  string
 	Level string
 }
 
-// Worker is the principal of a host's daemon.
+// Worker returns the principal of a host's daemon.
 func Worker(name string) Principal { return Principal{Role: RoleWorker, Name: name} }
 
-// Coordinator is the principal of a coordinator's daemon.
+// Coordinator returns the principal of a coordinator's daemon.
 func Coordinator(name string) Principal { return Principal{Role: RoleCoordinator, Name: name} }
 
 func (p Principal) String() string {
@@ -58,7 +58,7 @@ func (p Principal) String() string {
 	return p.Role + ":" + p.Name + ":" + p.Level
 }
 
-// AtLeast says whether p is an operator of that level or a higher one.
+// AtLeast reports whether p is an operator of that level or a higher one.
 func (p Principal) AtLeast(level string) bool {
 	have, want := slices.Index(levels[RoleOperator], p.Level), slices.Index(levels[RoleOperator], level)
 	return p.Role == RoleOperator && want >= 0 && have >= want
@@ -81,7 +81,7 @@ func ParsePrincipal(s string) (Principal, error) {
 	return p, nil
 }
 
-// Valid says whether p's role, name and level are known and well formed.
+// Valid checks that p's role, name and level are known and well formed.
 func (p Principal) Valid() error {
 	allowed, ok := levels[p.Role]
 	if !ok {
@@ -97,8 +97,8 @@ func (p Principal) Valid() error {
 	return nil
 }
 
-// ValidName says whether a host's or an operator's name is well formed: 1 to MaxName of [A-Za-z0-9._@-], not beginning with
-// a dot or a dash.
+// ValidName checks a host's or operator's name: 1 to MaxName characters of [A-Za-z0-9._@-], not starting with a dot or
+// a dash.
 func ValidName(name string) error {
 	if len(name) == 0 || len(name) > MaxName {
 		return errs.New(errs.Invalid, "a name has 1 to %d characters, not %d", MaxName, len(name))

@@ -8,13 +8,13 @@ import (
 	"drover/internal/errs"
 )
 
-// Expires is when the first of an identity's certificates ends.
+// Expires returns the earliest expiry time of the identity's certificates.
 func (id *Identity) Expires() time.Time {
 	_, end := id.span()
 	return end
 }
 
-// Due is when an identity's certificates should be renewed: when a third of their life is left.
+// Due returns when an identity's certificates should be renewed: when a third of their life is left.
 func (id *Identity) Due() time.Time {
 	begin, end := id.span()
 	return end.Add(-end.Sub(begin) / 3)
@@ -37,7 +37,7 @@ func (id *Identity) span() (begin, end time.Time) {
 	return begin, end
 }
 
-// Renewed is the identity with new certificates for its key. They are checked: what is not valid now is refused.
+// Renewed returns a copy of the identity with new certificates for its key. They must be valid now.
 func (id *Identity) Renewed(host, user *ssh.Certificate) (*Identity, error) {
 	next := &Identity{Name: id.Name, Role: id.Role, Signer: id.Signer, HostCert: host, UserCert: user, Trust: id.Trust}
 	if id.HostCert != nil && host == nil {
@@ -49,7 +49,7 @@ func (id *Identity) Renewed(host, user *ssh.Certificate) (*Identity, error) {
 	return next, nil
 }
 
-// Renew is the identity with new certificates, for a daemon that has the authority at hand.
+// Renew returns a copy of id with new certificates, for a daemon that holds the authority.
 func (a *Authority) Renew(id *Identity) (*Identity, error) {
 	host, user, err := a.Certify(id.Signer.PublicKey(), id.Principal(), MemberLife)
 	if err != nil {
@@ -58,7 +58,7 @@ func (a *Authority) Renew(id *Identity) (*Identity, error) {
 	return id.Renewed(host, user)
 }
 
-// Certify makes both certificates of a daemon: that its host answers to its name, and that whoever calls is it.
+// Certify issues a daemon's host and user certificates.
 func (a *Authority) Certify(pub ssh.PublicKey, p Principal, ttl time.Duration) (host, user *ssh.Certificate, err error) {
 	if host, err = a.SignHost(pub, []string{p.String()}, ttl); err != nil {
 		return nil, nil, err

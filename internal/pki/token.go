@@ -22,8 +22,8 @@ const (
 	maxTokenBytes = 8 << 10
 )
 
-// Token is what a person carries from the cluster to a machine that shall join it: whom to trust, where to ask, and the
-// secret that may be used once.
+// Token lets a machine join the cluster. It holds the authority's fingerprint, the coordinators' addresses and a
+// single-use secret.
 type Token struct {
 	Fingerprint string   // of the cluster's authority, "SHA256:…"
 	Addresses   []string // of coordinators, host:port
@@ -51,19 +51,20 @@ func NewToken(authority ssh.PublicKey, addresses []string) (Token, error) {
 	}, nil
 }
 
-// Hash is what the cluster keeps of the token: HashSecret of its secret.
+// Hash returns HashSecret of the token's secret, which is what the cluster stores.
 func (t Token) Hash() string { return HashSecret(t.Secret) }
 
-// HashSecret is the hex SHA-256 of a token's secret. The secret has 256 random bits, so that a plain hash is enough.
+// HashSecret returns the hex SHA-256 of a token's secret. The secret has 256 random bits, so that a plain hash is
+// enough.
 func HashSecret(secret string) string {
 	sum := sha256.Sum256([]byte(secret))
 	return hex.EncodeToString(sum[:])
 }
 
-// String is the token as one word. It holds the secret: never log it.
+// String encodes the token as one word. It contains the secret, so never log it.
 //
-// The form is "drover1." and, in base64url: fingerprint (32 bytes), secret (32), each address with its length in a byte
-// before it, and a CRC-32 of all that, which finds a token that was copied wrongly.
+// The format is "drover1." followed by the base64url of: the fingerprint (32 bytes), the secret (32 bytes), each
+// address after a length byte, and a CRC-32 that detects copying mistakes.
 func (t Token) String() string {
 	var b bytes.Buffer
 	fingerprint, _ := base64.RawStdEncoding.DecodeString(strings.TrimPrefix(t.Fingerprint, "SHA256:"))

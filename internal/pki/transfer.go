@@ -16,17 +16,18 @@ import (
 // RoleTransfer is a source worker that sends one migration's pages, and may do nothing else: see Transfer.
 const RoleTransfer = "transfer"
 
-// Directions of a transfer: what its certificate is given for.
+// Directions of a transfer, which state the purpose of its certificate.
 const (
 	Pages = "source-to-target" // a migration's source sends the tree, its target takes it
-	// Points says that the source sends restore points of a workload, which the target keeps. Transfer.Migration is the workload's name then.
+	// Points lets the source send a workload's restore points to the target. Transfer.Migration then holds the
+	// workload's name.
 	Points = "points"
-	// MovedPoints says that the source has kept restore points of a workload until now, and the target keeps them from then on.
+	// MovedPoints lets the source hand the restore points that it stores over to the target.
 	MovedPoints = "moved-points"
 )
 
-// Transfer is what the certificate of one transfer is bound to. Whoever shows the certificate may send the pages of that migration,
-// at that epoch, from that host to that one, until it expires; to show it takes the source's own key.
+// Transfer is the scope of a transfer certificate: one migration, epoch, source and target. The certificate works only
+// with the source's key, and only until it expires.
 type Transfer struct {
 	Migration migration.ID    `json:"migration"`
 	Epoch     migration.Epoch `json:"epoch"`
@@ -47,7 +48,7 @@ func (t Transfer) options() map[string]string {
 	}
 }
 
-// Valid says whether t is complete and well formed.
+// Valid checks that t is complete and well formed.
 func (t Transfer) Valid() error {
 	if err := t.Migration.Valid(); err != nil {
 		return err
@@ -79,7 +80,8 @@ func (a *Authority) SignTransfer(pub ssh.PublicKey, t Transfer, ttl time.Duratio
 	return a.sign(pub, ssh.UserCert, []string{t.principal().String()}, t.options(), ttl)
 }
 
-// CheckTransfer says what the holder of cert may send: it must be a transfer's certificate that one of the authorities signed, valid now.
+// CheckTransfer verifies a transfer certificate and returns its scope. It must be signed by a trusted authority and be
+// valid now.
 func CheckTransfer(cert *ssh.Certificate, trust Trust) (Transfer, error) {
 	if err := check(cert, ssh.UserCert, trust, time.Now(), slices.Collect(maps.Keys(Transfer{}.options()))...); err != nil {
 		return Transfer{}, err
@@ -102,7 +104,7 @@ func CheckTransfer(cert *ssh.Certificate, trust Trust) (Transfer, error) {
 	return t, nil
 }
 
-// IsTransfer says whether cert claims to be a transfer's, whoever signed it.
+// IsTransfer reports whether cert has the form of a transfer certificate. It does not verify it.
 func IsTransfer(cert *ssh.Certificate) bool { return cert.CriticalOptions["migration@drover"] != "" }
 
 func (t Transfer) String() string {

@@ -12,23 +12,23 @@ import (
 // maxTrust bounds how many authorities are trusted at once: the cluster's, and another one while it changes its key.
 const maxTrust = 4
 
-// Trust is the authorities whose certificates are good: the cluster's, and while it changes its key the old and the new one.
+// Trust is the set of trusted authorities: the cluster's key, or the old and the new key during a rotation.
 type Trust []ssh.PublicKey
 
-// Has says whether key is one of them.
+// Has reports whether key is trusted.
 func (t Trust) Has(key ssh.PublicKey) bool {
 	return slices.ContainsFunc(t, func(k ssh.PublicKey) bool { return SameKey(k, key) })
 }
 
-// Same says whether both trust the same authorities.
+// Same reports whether both trust the same authorities.
 func (t Trust) Same(other Trust) bool {
 	return len(t) == len(other) && !slices.ContainsFunc(t, func(k ssh.PublicKey) bool { return !other.Has(k) })
 }
 
-// String is the public keys in authorized_keys form, one a line.
+// String returns the public keys in authorized_keys form, one a line.
 func (t Trust) String() string { return strings.Join(t.Lines(), "\n") }
 
-// Lines are the public keys in authorized_keys form.
+// Lines returns the public keys in authorized_keys form.
 func (t Trust) Lines() []string {
 	lines := make([]string, len(t))
 	for i, key := range t {
@@ -37,7 +37,7 @@ func (t Trust) Lines() []string {
 	return lines
 }
 
-// Fingerprints are the keys' as ssh-keygen -l prints them: "SHA256:…".
+// Fingerprints returns the keys' fingerprints as ssh-keygen -l prints them: "SHA256:…".
 func (t Trust) Fingerprints() []string {
 	names := make([]string, len(t))
 	for i, key := range t {

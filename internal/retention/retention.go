@@ -1,4 +1,4 @@
-// Package retention says which of a series of restore points are kept.
+// Package retention decides which restore points to keep.
 package retention
 
 import (
@@ -11,11 +11,11 @@ import (
 	"drover/internal/errs"
 )
 
-// Rule says which points are kept besides the newest, which always is: those that any of its parts keeps. An empty rule keeps the newest alone.
+// Rule keeps the newest point and every point that one of its parts keeps.
 type Rule []Part
 
-// Part keeps every point that is younger than For, or, if Count is set, the newest point of each of the last Count periods of
-// length For in which there is one.
+// Part keeps every point younger than For. If Count is set, it instead keeps the newest point in each of the last Count
+// non-empty periods of length For.
 type Part struct {
 	Count int           `json:"count,omitempty"`
 	For   time.Duration `json:"for_ns"`
@@ -89,7 +89,7 @@ func (r Rule) String() string {
 	return strings.Join(parts, ",")
 }
 
-// Keeps returns those of the points that are kept at the instant now, the newest first.
+// Keeps returns the points to keep at time now, newest first.
 func (r Rule) Keeps(points []time.Time, now time.Time) (kept []time.Time) {
 	all := slices.Clone(points)
 	slices.SortFunc(all, func(a, b time.Time) int { return cmp.Compare(b.UnixNano(), a.UnixNano()) })
@@ -101,7 +101,8 @@ func (r Rule) Keeps(points []time.Time, now time.Time) (kept []time.Time) {
 	return kept
 }
 
-// Wants says whether a new point is to be kept beside those that are: when it is not the newest any more, it will stand for a period that has none.
+// Wants reports whether a new point will be worth keeping once it is no longer the newest, for example because its
+// period has no point yet.
 func (r Rule) Wants(kept []time.Time, at time.Time) bool {
 	return slices.ContainsFunc(r, func(p Part) bool {
 		return p.Count == 0 || !slices.ContainsFunc(kept, func(k time.Time) bool { return p.period(k) == p.period(at) })

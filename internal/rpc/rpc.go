@@ -1,5 +1,5 @@
-// Package rpc is JSON over HTTP as drover's two APIs use it: one request, one reply or a stream of them, and errors that
-// keep their kind and their next step. HTTP runs over an SSH channel; the host in a URL means nothing.
+// Package rpc implements JSON over HTTP for drover's two APIs. A request gets one reply or a stream, and errors keep
+// their kind and next step. HTTP runs over an SSH channel, so the host in a URL is ignored.
 package rpc
 
 import (
@@ -24,7 +24,7 @@ const (
 	base       = "http://drover"
 )
 
-// ErrUnknownCall is what a call comes to that the peer's release does not have. Nothing was done.
+// ErrUnknownCall means that the peer's release does not have the call. It had no effect.
 var ErrUnknownCall = errors.New("the peer runs an older release, which does not know this call")
 
 // wireError is an error as it stands in a reply.

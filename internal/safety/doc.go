@@ -1,5 +1,5 @@
-// Package safety is drover's promises as functions over observed facts. Each takes what somebody has seen, a state machine, a simulator, a
-// witness beside real hosts, and answers with nil or with the rule that is broken and how.
+// Package safety states drover's guarantees as functions of observed facts. The observer may be a state machine, the
+// simulator or a witness of real hosts. Each function returns nil or describes the violation.
 //
-// The rules know nothing of how a migration goes: what they hold a protocol to, they do not share with it.
+// The rules share no logic with the protocol that they check.
 package safety

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Point is a restore point of a workload as somebody sees it who can look into all hosts at once.
+// Point is a restore point as seen by an observer of all hosts.
 type Point struct {
 	Host  string
-	Made  int  // its place in the order in which points were taken
+	Made  int  // sequence number
 	Whole bool // the workload can be started from it
-	Lives bool // its host does, and can be reached
+	Lives bool // its host is up and reachable
 }
 
-// ProvenDead holds if a workload is taken only from a host on which no copy runs, or of which somebody has said that it is off.
+// ProvenDead checks that a workload is recovered only from a host that runs no copy or was declared off.
 func ProvenDead(copies []Copy, from string, vouched bool) error {
 	if !vouched && slices.Contains(running(copies), from) {
 		return fmt.Errorf("it is recovered while it runs on %s, and nobody has said that this host is off", from)
@@ -21,16 +21,16 @@ func ProvenDead(copies []Copy, from string, vouched bool) error {
 	return nil
 }
 
-// OneRunsBut is OneRuns for the copies that are not on hosts in wrongly: those of which somebody has wrongly said that they are off, and which have
-// not been heard of since.
+// OneRunsBut is like OneRuns, but ignores the hosts in wrongly. These were wrongly declared off and have not reported
+// since.
 func OneRunsBut(copies []Copy, wrongly []string) error { return OneRuns(but(copies, wrongly)) }
 
-// OwnerRunsBut is OwnerRuns for the copies that are not on hosts in wrongly, as OneRunsBut.
+// OwnerRunsBut is like OwnerRuns, but ignores the hosts in wrongly.
 func OwnerRunsBut(copies []Copy, owner string, wrongly []string) error {
 	return OwnerRuns(but(copies, wrongly), owner)
 }
 
-// Yields holds if a host that has been heard of again runs no copy of a workload that is another's by now.
+// Yields checks that a host that reports again does not run a workload that another host now owns.
 func Yields(copies []Copy, heard, owner string) error {
 	if heard != owner && slices.Contains(running(copies), heard) {
 		return fmt.Errorf("%s was told that the workload is %s's, and runs it", heard, owner)
@@ -38,8 +38,8 @@ func Yields(copies []Copy, heard, owner string) error {
 	return nil
 }
 
-// NotBefore holds if a workload is started again from a point that is not older than the newest that was known when the order was given: one that was
-// whole, on a host that answered. from and known are their places in the order in which points were taken.
+// NotBefore checks that a recovery starts from a point at least as new as known, the newest complete point on a
+// responding host at the time of the order. Both are sequence numbers.
 func NotBefore(from, known int) error {
 	if from < known {
 		return fmt.Errorf("it was started from point %d, and point %d was known", from, known)
@@ -47,8 +47,8 @@ func NotBefore(from, known int) error {
 	return nil
 }
 
-// PointKept holds if a workload that could be started from a point can still be. before and now are its points before and after something that drover
-// did; what a host's death takes is not drover's doing.
+// PointKept checks that an action of drover did not remove the last usable point. before and now are the points before
+// and after it. Losses from a host failure do not count.
 func PointKept(before, now []Point) error {
 	if at := usable(before); at != nil && usable(now) == nil {
 		return fmt.Errorf("the last whole restore point was removed, on %s", at.Host)
@@ -56,8 +56,8 @@ func PointKept(before, now []Point) error {
 	return nil
 }
 
-// Recovered holds if, once all that was broken has been mended, a protected workload lives of which a host has a whole point. ended says that it has done
-// its work.
+// Recovered checks that, after all faults are fixed, a protected workload is alive if a host has a complete point.
+// ended means that it finished by itself.
 func Recovered(copies []Copy, points []Point, ended bool) error {
 	if at := usable(points); at != nil && len(copies) == 0 && !ended {
 		return fmt.Errorf("it is lost, and %s has a whole restore point", at.Host)

@@ -10,12 +10,12 @@ import (
 // Copy is one copy of a workload's tree as it was seen at one instant.
 type Copy struct {
 	Host string
-	Runs bool // user code of it runs
-	// Whole says that it could run with all that it had: nothing of its memory, files and connections is missing or gone.
+	Runs bool // it is executing user code
+	// Whole is set if the copy has all its memory, files and connections.
 	Whole bool
 }
 
-// OneRuns holds if at most one copy of a workload runs user code at any instant.
+// OneRuns checks that at most one copy of a workload runs.
 func OneRuns(copies []Copy) error {
 	if on := running(copies); len(on) > 1 {
 		return fmt.Errorf("two copies run: on %s", strings.Join(on, " and on "))
@@ -23,7 +23,7 @@ func OneRuns(copies []Copy) error {
 	return nil
 }
 
-// OwnerRuns holds if user code runs on no host but the workload's owner by the record.
+// OwnerRuns checks that no copy runs on a host other than the recorded owner.
 func OwnerRuns(copies []Copy, owner string) error {
 	for _, c := range copies {
 		if c.Runs && c.Host != owner {
@@ -33,8 +33,8 @@ func OwnerRuns(copies []Copy, owner string) error {
 	return nil
 }
 
-// Kept holds if a workload that was alive is alive, held, or recoverable. before and now are its copies before and after something that drover did;
-// what a host's death or the tree's own end takes is not drover's doing.
+// Kept checks that an action of drover did not destroy the last complete copy. before and now are the copies before and
+// after it. A host failure or the tree's own exit does not count.
 func Kept(before, now []Copy) error {
 	if whole(before) && !whole(now) {
 		return fmt.Errorf("the last whole copy was ended")
@@ -42,7 +42,8 @@ func Kept(before, now []Copy) error {
 	return nil
 }
 
-// Settled holds if, once all that was broken has been mended and every migration has ended, the one copy there is runs on its owner, and nothing is held.
+// Settled checks that, after all faults are fixed and all migrations have ended, the only copy runs on its owner and
+// nothing is held.
 func Settled(copies []Copy, owner string) error {
 	if err := OneRuns(copies); err != nil {
 		return err
@@ -64,8 +65,8 @@ func Settled(copies []Copy, owner string) error {
 	return nil
 }
 
-// Known holds if, once all that was broken has been mended, the record knows whether a copy runs. settled is false while it does not know what came of an
-// order to start one.
+// Known checks that, after all faults are fixed, the record knows whether a copy runs. settled is false while the
+// outcome of a start order is unknown.
 func Known(copies []Copy, settled, lives bool) error {
 	switch on := running(copies); {
 	case !settled:
@@ -78,7 +79,7 @@ func Known(copies []Copy, settled, lives bool) error {
 	return nil
 }
 
-// VerdictStands holds if a verdict never changes, but that a Reclaim may follow a Commit.
+// VerdictStands checks that a verdict never changes, except from Commit to Reclaim.
 func VerdictStands(was, is migration.Verdict) error {
 	if was == is || was == migration.Undecided || was == migration.Commit && is == migration.Reclaim {
 		return nil
@@ -86,7 +87,7 @@ func VerdictStands(was, is migration.Verdict) error {
 	return fmt.Errorf("the verdict was %q and is %q", was, is)
 }
 
-// EpochRises holds if epochs only rise, and ownership changes with them alone.
+// EpochRises checks that the epoch never falls, and that the owner changes only with the epoch.
 func EpochRises(wasOwner string, was migration.Epoch, owner string, is migration.Epoch) error {
 	switch {
 	case is < was:
@@ -97,7 +98,7 @@ func EpochRises(wasOwner string, was migration.Epoch, owner string, is migration
 	return nil
 }
 
-// NotOlder holds if nobody acts on an older epoch than the newest that it has seen.
+// NotOlder checks that a host does not act on an epoch older than the newest it has seen.
 func NotOlder(acts, seen migration.Epoch) error {
 	if acts < seen {
 		return fmt.Errorf("it acts at epoch %d and has seen %d", acts, seen)
@@ -105,7 +106,7 @@ func NotOlder(acts, seen migration.Epoch) error {
 	return nil
 }
 
-// HeldFirst holds if a migration is committed only once its target holds a complete copy.
+// HeldFirst checks that a migration commits only after its target holds a complete copy.
 func HeldFirst(held bool) error {
 	if !held {
 		return fmt.Errorf("it was committed before its target held a copy")
@@ -113,7 +114,8 @@ func HeldFirst(held bool) error {
 	return nil
 }
 
-// SourceKept holds if a committed migration's source is ended only after probation, which is over only when the target's memory is all in place.
+// SourceKept checks that the source is ended only after probation, and that probation lasts until the target's memory
+// is filled.
 func SourceKept(probationOver, filled bool) error {
 	switch {
 	case !probationOver:
@@ -124,7 +126,8 @@ func SourceKept(probationOver, filled bool) error {
 	return nil
 }
 
-// NoneStarts holds if no service manager can start a workload's program on a host while the workload is another's. armed is the hosts on which one can.
+// NoneStarts checks that only the owner's service manager can start the workload's program. armed lists the hosts whose
+// manager can.
 func NoneStarts(armed []string, owner string) error {
 	for _, host := range armed {
 		if host != owner {
@@ -134,7 +137,7 @@ func NoneStarts(armed []string, owner string) error {
 	return nil
 }
 
-// ServiceGivenBack holds if, once all has come to its end, the service manager looks after the tree that it has started.
+// ServiceGivenBack checks that, in the end, a service manager supervises the tree that it started.
 func ServiceGivenBack(its, armed bool) error {
 	if its && !armed {
 		return fmt.Errorf("its service manager was not given the tree back")
@@ -142,8 +145,8 @@ func ServiceGivenBack(its, armed bool) error {
 	return nil
 }
 
-// MemoryFits holds if no tree runs with memory that is older than its files: those that another copy has changed after this one was frozen. decided says
-// that a person has taken that upon them.
+// MemoryFits checks that no tree resumes after another copy has changed its files. decided means that a person accepted
+// that risk.
 func MemoryFits(stale, decided bool) error {
 	if stale && !decided {
 		return fmt.Errorf("a tree goes on with memory from before another copy changed its files")
@@ -151,20 +154,20 @@ func MemoryFits(stale, decided bool) error {
 	return nil
 }
 
-// Disk is what a host's disk has of a workload's files and of those that they took the place of.
+// Disk describes one host's copy of a workload's files, and the host's own files that they displaced.
 type Disk struct {
 	Host string
-	// Files says that the workload's files are there, all that it had synced when it was there last, and stay there in a power cut.
+	// Files is set if the disk durably holds everything that the workload synced when it last ran there.
 	Files bool
-	// Aside says that files of the host's own are set aside for the workload's.
+	// Aside is set if the host's own files were moved aside for the workload's.
 	Aside bool
-	// Lost says that a file of the host's own is neither in its place nor set aside.
+	// Lost is set if one of the host's own files is neither in place nor set aside.
 	Lost bool
-	// Owns says that the workload has a place on the host: it lives there, has ended there, or has left a stopped tree.
+	// Owns is set if the workload runs on the host, has exited there or has left a stopped tree there.
 	Owns bool
 }
 
-// FilesKept holds if a workload's files are whole on a disk at every instant.
+// FilesKept checks that some disk has all of the workload's files.
 func FilesKept(disks []Disk) error {
 	for _, d := range disks {
 		if d.Files {
@@ -174,7 +177,7 @@ func FilesKept(disks []Disk) error {
 	return fmt.Errorf("no disk has the workload's files")
 }
 
-// HostFilesKept holds if, at every instant, all files that a host had in a volume's place are there or set aside.
+// HostFilesKept checks that no host has lost files that a volume displaced.
 func HostFilesKept(disks []Disk) error {
 	for _, d := range disks {
 		if d.Lost {
@@ -184,7 +187,7 @@ func HostFilesKept(disks []Disk) error {
 	return nil
 }
 
-// PlaceGivenBack holds if, once all has come to its end, a host that the workload has left has its own files where they were.
+// PlaceGivenBack checks that, in the end, a host that the workload has left has its own files back in place.
 func PlaceGivenBack(disks []Disk) error {
 	for _, d := range disks {
 		if d.Aside && !d.Owns {

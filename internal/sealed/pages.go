@@ -1,5 +1,6 @@
-// Package sealed keeps pages in a file on a disk that are a tree's memory, and so may hold its secrets: encrypted, under a key that
-// is nowhere but in memory, in a file that has no name. It owns the file's form and its key; which page is which is its caller's.
+// Package sealed stores a tree's memory pages on disk without exposing their secrets. The file has no name and is
+// encrypted with a key that exists only in memory. The package defines the format and the key; the caller assigns the
+// page numbers.
 package sealed
 
 import (
@@ -36,7 +37,7 @@ const (
 	mostPages = 1 << 31
 )
 
-// Pages is such a file. Reading from several goroutines is safe while nobody writes.
+// Pages is an encrypted page file. Concurrent reads are safe while nothing is written.
 type Pages struct {
 	data, table *os.File
 	mem         []byte // the table
@@ -46,8 +47,8 @@ type Pages struct {
 	buffers     sync.Pool // of *[PageSize + tagSize]byte
 }
 
-// Create makes an empty file for so many pages in a directory. The kernel frees it when the last process that has it ends: it never had
-// a name. It takes room where it is written.
+// Create creates a sparse, unnamed file for that many pages in dir. The kernel frees it when its last holder closes it
+// or exits.
 func Create(dir string, pages uint32) (*Pages, error) {
 	if pages == 0 || pages > mostPages {
 		return nil, errs.New(errs.Invalid, "a sealed file of %d pages", pages)
@@ -93,7 +94,7 @@ func unnamed(dir string) (*os.File, error) {
 	return nil, errs.New(errs.Failed, "make a file in %s: %w", dir, err)
 }
 
-// Check says why pages cannot be kept in a directory, or would take memory there.
+// Check returns an error if dir cannot hold a page file or is backed by memory.
 func Check(dir string) error {
 	f, err := unnamed(dir)
 	if err != nil {
@@ -110,7 +111,7 @@ func Check(dir string) error {
 	return nil
 }
 
-// Open opens another process's file and table, for reading. Both stay the caller's.
+// Open opens another process's file and table for reading. The caller closes both.
 func Open(data, table *os.File) (*Pages, error) {
 	info, err := table.Stat()
 	if err != nil {
@@ -151,10 +152,10 @@ func (p *Pages) arm() error {
 	return err
 }
 
-// Len is how many pages there may be, numbered from 0.
+// Len returns the capacity in pages, which are numbered from 0.
 func (p *Pages) Len() uint32 { return p.pages }
 
-// Files are the file and its table, for Open in another process. They stay p's.
+// Files returns the file and its table, for Open in another process. p still owns them.
 func (p *Pages) Files() (data, table *os.File) { return p.data, p.table }
 
 func (p *Pages) row(n uint32) []byte { return p.mem[headSize+int(n)*rowSize:][:rowSize] }
@@ -164,7 +165,7 @@ func nonce(write uint64) (n [12]byte) {
 	return n
 }
 
-// Write puts a page in place n. After an error n may hold nothing that can be read.
+// Write stores page n. After an error, page n may be unreadable.
 func (p *Pages) Write(n uint32, page []byte) error {
 	if n >= p.pages || len(page) != PageSize {
 		return errs.New(errs.Invalid, "%d bytes for page %d of %d", len(page), n, p.pages)
@@ -183,7 +184,7 @@ func (p *Pages) Write(n uint32, page []byte) error {
 	return nil
 }
 
-// Read fills buf, which has room for whole pages, with those from n on, which have all been written.
+// Read fills buf with whole pages, starting at n. All of them must have been written.
 func (p *Pages) Read(n uint32, buf []byte) error {
 	count := uint64(len(buf)) / PageSize
 	if len(buf)%PageSize != 0 || uint64(n)+count > uint64(p.pages) {
@@ -217,7 +218,7 @@ func (p *Pages) buffer() *[PageSize + tagSize]byte {
 	return new([PageSize + tagSize]byte)
 }
 
-// Release lets go of what Open opened, and closes neither file. It may be called again.
+// Release undoes Open without closing the files. It is idempotent.
 func (p *Pages) Release() error {
 	if p.mem == nil {
 		return nil
@@ -227,7 +228,7 @@ func (p *Pages) Release() error {
 	return unix.Munmap(b)
 }
 
-// Close gives back what Create made. It may be called again.
+// Close frees a file from Create. It is idempotent.
 func (p *Pages) Close() error {
 	if p.data == nil {
 		return nil

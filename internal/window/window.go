@@ -87,7 +87,7 @@ func minutes(text string) int {
 	return t.Hour()*60 + t.Minute()
 }
 
-// Next returns the opening that t is in, else the first one after t.
+// Next returns the open interval that contains t, or else the next one.
 func (w Window) Next(t time.Time) (opens, closes time.Time) {
 	year, month, today := t.In(w.zone).Date()
 	for d := today - 1; ; d++ {

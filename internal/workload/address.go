@@ -7,16 +7,16 @@ import (
 	"drover/internal/errs"
 )
 
-// ThisHost is how a host calls itself where it says who has an address.
+// ThisHost is the name that a host uses for itself as the holder of an address.
 const ThisHost = "this host"
 
-// AddressTaken returns the refusal to start a workload at an address that somebody else has.
+// AddressTaken returns the error for a workload whose address is in use by holder.
 func AddressTaken(s Spec, holder string) error {
 	return errs.New(errs.Conflict, "%s%s has it", addressTaken(s), holder).WithNext("choose an address that is free")
 }
 
-// AddressHolder returns who has the address of a workload, if err is AddressTaken or comes from another host that has
-// said so, else "".
+// AddressHolder returns the holder named in an AddressTaken error, even one from another host. It returns "" for other
+// errors.
 func AddressHolder(s Spec, err error) string {
 	if err == nil {
 		return ""

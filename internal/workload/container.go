@@ -8,7 +8,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Podman is the container manager that drover knows.
+// Podman is the only supported container manager.
 const Podman = "podman"
 
 var (
@@ -16,7 +16,7 @@ var (
 	namedVolume   = regexp.MustCompile(`^/.*/[a-zA-Z0-9][a-zA-Z0-9_.-]*/_data$`)
 )
 
-// IsContainer says whether the tree was adopted from a container manager.
+// IsContainer reports whether the tree was adopted from a container manager.
 func (s Spec) IsContainer() bool { return s.Find.Container != "" }
 
 // Container returns the manager of the tree's container, and the name or id by which it was adopted.
@@ -25,11 +25,11 @@ func (s Spec) Container() (manager, name string) {
 	return manager, name
 }
 
-// Supervised says whether a service or container manager may start the program again once its tree has ended. drover does
-// not follow the new tree.
+// Supervised reports whether a service or container manager may start the program again once its tree has ended. drover
+// does not follow the new tree.
 func (s Spec) Supervised() bool { return s.IsContainer() || s.Find.Unit != "" }
 
-// AdoptAgain says what to do about a supervised workload whose tree has ended.
+// AdoptAgain returns the advice for a supervised workload whose tree has exited.
 func (s Spec) AdoptAgain() string { return "drover rm " + s.Name + "; then adopt it again if it runs" }
 
 func (s Spec) checkContainer() error {
@@ -56,7 +56,8 @@ func (s Spec) mayBeFound(dir string) bool {
 	return ProgramDir(dir) != ""
 }
 
-// OnlyMoves refuses what a container cannot be: "checkpointed", "left stopped". It returns nil for any other tree.
+// OnlyMoves returns an error if the workload is a container. what names the unsupported operation, such as
+// "checkpointed" or "left stopped".
 func (s Spec) OnlyMoves(what string) error {
 	if !s.IsContainer() {
 		return nil

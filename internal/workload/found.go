@@ -8,7 +8,7 @@ import (
 	"drover/internal/errs"
 )
 
-// MostFound bounds how many volumes are found for one workload.
+// MostFound limits the discovered volumes of one workload.
 const MostFound = 32
 
 // parents are the directories in which programs have directories of their own, inner ones first.
@@ -23,8 +23,8 @@ var hostNames = []string{
 	"snapd", "sudo", "systemd", "tmp", "udev", "user", "wtmpdb",
 }
 
-// ProgramDir returns the directory that a path is, or lies in, and that may be one program's: /var/lib/mysql for
-// /var/lib/mysql/ibdata1. It returns "" if there is none. Volumes are found nowhere else.
+// ProgramDir returns the program-specific directory that is or contains file, such as /var/lib/mysql for
+// /var/lib/mysql/ibdata1, or "". Volumes are discovered only in such directories.
 func ProgramDir(file string) string {
 	if path.Clean(file) != file || strings.Contains(file, ".drover-") {
 		return ""
@@ -73,7 +73,8 @@ func (s Spec) WithFound(dirs []string) Spec {
 	return s
 }
 
-// CheckFound refuses volumes that no search can have found. A source names them, and a target relies on this check.
+// CheckFound refuses discovered volumes that discovery could not have produced. A target relies on this check, because
+// the list comes from the source.
 func (s Spec) CheckFound() error {
 	n := 0
 	for _, v := range s.Volumes {

@@ -5,45 +5,45 @@ import "cmp"
 // besides is what CRIU and a session need for themselves, in bytes.
 const besides = 64 << 20
 
-// Memory is how much memory a tree has, in bytes: what is the program's own, also if it is swapped out. Pages of files, which the kernel reads
-// again, do not count.
+// Memory is a tree's own memory in bytes, including swap. It excludes file pages, which the kernel can read again.
 type Memory struct {
-	// Distinct counts each page once, however many of the tree's processes share it: so much it takes where it is, and so much is sent.
+	// Distinct counts each page once, however many processes share it. This is the tree's current usage, and the amount
+	// to send.
 	Distinct int64
-	// Apart is the most that it takes where it is rebuilt. There, pages that processes have shared since a fork are each one's own, and shared memory
-	// is in the images too until the tree runs. The files in its own file systems in memory count as well. 0 is as much as Distinct.
+	// Apart is the peak usage after a restore. Pages shared since a fork then count once per process, and shared memory
+	// is also in the images until the tree runs. It includes the tree's in-memory file systems. 0 means the same as
+	// Distinct.
 	Apart int64
 }
 
-// MemoryNeed is how much free memory, in bytes, a host should have to take a tree with that memory: while it is rebuilt its
-// pages exist twice, in the store and in the tree, and CRIU and the session need some for themselves.
+// MemoryNeed returns the free bytes that a host should have to receive a tree. During the restore each page exists in
+// both the store and the tree, and CRIU and the session need some memory too.
 func MemoryNeed(m Memory) int64 { return TreeNeed(m) + StoreNeed(m) }
 
-// TreeNeed is the part of MemoryNeed that nothing but memory will do for.
+// TreeNeed returns the part of MemoryNeed that cannot spill to disk.
 func TreeNeed(m Memory) int64 { return Rebuilt(m) + besides }
 
-// Rebuilt returns the most that the tree takes of its new host's memory once its move is over.
+// Rebuilt returns the most memory that the tree uses on its new host after the move.
 func Rebuilt(m Memory) int64 { return max(cmp.Or(m.Apart, m.Distinct), 0) }
 
-// LeanNeed returns the free memory that will do if the target gives the store back while it fills in the running tree.
+// LeanNeed returns the free memory required if the target frees the store while it fills the running tree.
 func LeanNeed(m Memory) int64 { return min(MemoryNeed(m), TreeNeed(m)+LeanMargin(m)) }
 
-// LeanMargin returns the part of LeanNeed that is for pages that exist twice all the same: those on their way from the
-// store to the tree, and those that go through CRIU's images.
+// LeanMargin returns the part of LeanNeed for pages that still exist twice: those being filled and those in CRIU's
+// images.
 func LeanMargin(m Memory) int64 { return 128<<20 + StoreNeed(m)/16 }
 
-// StoreNeed is the part of MemoryNeed that is the store: it may have a limit of its own, or stand on a disk.
+// StoreNeed returns the store's part of MemoryNeed. The store may have its own limit, and may spill to disk.
 func StoreNeed(m Memory) int64 { return max(m.Distinct, 0) }
 
-// Room is what a host has free for trees that come, in bytes.
+// Room is a host's free capacity for incoming trees, in bytes.
 type Room struct {
 	Memory int64 // for trees and stores
-	Store  int64 // as much of it may hold stores
-	Spill  int64 // of a disk, for what of a store has no room in memory; 0 if a store may not be on a disk
+	Store  int64 // part of Memory that stores may use
+	Spill  int64 // disk space for stores; 0 if spilling is not allowed
 }
 
-// Split says how much of the store of a tree with that memory would stand in memory and how much on the disk; ok is false if it
-// does not fit, or the tree does not.
+// Split divides a tree's store between memory and disk. ok is false if the store or the tree does not fit.
 func (r Room) Split(m Memory) (memory, disk int64, ok bool) {
 	left := r.Memory - TreeNeed(m)
 	memory = min(StoreNeed(m), max(r.Store, 0), max(left, 0))
@@ -51,5 +51,5 @@ func (r Room) Split(m Memory) (memory, disk int64, ok bool) {
 	return memory, disk, left >= 0 && (disk == 0 || disk <= r.Spill)
 }
 
-// FitsLean says whether a tree with that memory fits if its store, all of it in memory, is given back as it is filled in.
+// FitsLean reports whether a tree fits if its store is entirely in memory and is freed during the fill.
 func (r Room) FitsLean(m Memory) bool { return r.Memory >= LeanNeed(m) && r.Store >= StoreNeed(m) }

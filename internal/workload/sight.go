@@ -6,21 +6,21 @@ import (
 	"drover/internal/errs"
 )
 
-// Whose says whose directory a tree has at a path.
+// Whose selects whether a tree sees the host's directory or a private one.
 type Whose string
 
 const (
-	Hosts Whose = "host" // its host's: the files there are each host's own
-	Own   Whose = "own"  // one in memory that no other tree sees, and that moves along
+	Hosts Whose = "host" // the current host's directory, which does not move
+	Own   Whose = "own"  // a private in-memory directory that moves with the tree
 )
 
-// SeesMounts says whether the tree sees what its host has mounted below its root, like other programs there. The trees of the first releases, whose
-// specs have neither Tmp nor Run, and those with a root of their own see one file system alone.
+// SeesMounts reports whether the tree sees its host's mounts like any other program. A tree sees only one file system
+// if it has its own root, or a spec from an early release without Tmp and Run.
 func (s Spec) SeesMounts() bool {
 	return s.Kind == Run && s.Rootfs == "" && (s.Tmp != "" || s.Run != "")
 }
 
-// OwnDirs lists the directories that the tree has in memory of its own, apart from /dev. Where it has a volume it needs none.
+// OwnDirs returns the tree's private in-memory directories, except /dev and those that a volume covers.
 func (s Spec) OwnDirs() (dirs []string) {
 	if s.Tmp == Own || s.Tmp == "" && s.SeesMounts() {
 		dirs = append(dirs, "/tmp")

@@ -1,5 +1,5 @@
-// Package workload holds what drover knows of a workload: how to find or start its tree, its address, its files, its state.
-// The types go over the wire and into the record as JSON; a field's name there never changes. The package does no I/O.
+// Package workload defines a workload's description and status: how to start or find its tree, its address, its files
+// and its state. The types are sent and stored as JSON, so their JSON names never change. The package does no I/O.
 package workload
 
 import (
@@ -14,7 +14,7 @@ import (
 	"drover/internal/migration"
 )
 
-// Kind says how a workload's tree came to be.
+// Kind tells whether drover started or adopted a tree.
 type Kind string
 
 const (
@@ -22,8 +22,7 @@ const (
 	Adopt Kind = "adopt" // it was there already, in its host's namespaces
 )
 
-// Spec is what the user asked for. It moves with the workload and does not change when it moves, but for the
-// volumes that are found.
+// Spec is the user's description of a workload. A move changes only its discovered volumes.
 type Spec struct {
 	Name    string   `json:"name"`
 	Kind    Kind     `json:"kind"`
@@ -40,19 +39,19 @@ type Spec struct {
 	Link    string `json:"link,omitempty"`    // the host's interface the address lives on; default: the one with an address in the same subnet
 
 	Volumes []Volume `json:"volumes,omitempty"` // those that were found come last
-	// FindVolumes has each move look for directories that belong to the tree, and take them along as volumes.
+	// FindVolumes makes each move discover the tree's directories and carry them as volumes.
 	FindVolumes bool `json:"find_volumes,omitempty" since:"3"`
 
-	// Init, kind run: the tree's first process is not the command but drover's init, which reaps orphans and passes signals on to the command.
+	// Init (kind run) starts the command under drover's init, which reaps orphans and forwards signals.
 	Init bool `json:"init,omitempty" since:"2"`
-	// NoIOUring, kind run: io_uring is switched off for the tree, which could not be dumped with a ring.
+	// NoIOUring (kind run) disables io_uring, because a tree with a ring cannot be dumped.
 	NoIOUring bool `json:"no_io_uring,omitempty" since:"3"`
 
-	// Tmp and Run, kind run: whose /tmp and /run the tree has. See SeesMounts.
+	// Tmp and Run (kind run) select the tree's /tmp and /run. See SeesMounts.
 	Tmp Whose `json:"tmp,omitempty" since:"3"`
 	Run Whose `json:"run,omitempty" since:"3"`
 
-	// Limits, kind run, are those that the tree starts with. Moves carry what its cgroup has by then.
+	// Limits (kind run) are the initial limits. A move carries the cgroup's current ones.
 	Limits Limits `json:"limits,omitzero" since:"3,needed"`
 
 	// Find names an adopted tree: exactly one of its fields is set.
@@ -64,7 +63,7 @@ type Volume struct {
 	Host   string `json:"host"`             // absolute, the same on every host
 	Inside string `json:"inside"`           // absolute, below the root
 	Shared bool   `json:"shared,omitempty"` // true: every host sees the same files (NFS, …), nothing is carried; false: carried with the tree
-	// Found says that drover has found the directory. It is not mounted: the tree sees it where its host has it.
+	// Found marks a discovered directory. It is not mounted; the tree sees it at the host's path.
 	Found bool `json:"found,omitempty" since:"3,needed"`
 }
 
@@ -88,7 +87,7 @@ type Find struct {
 	Pid    int    `json:"pid,omitempty"`    // the root's pid on the host
 	Cgroup string `json:"cgroup,omitempty"` // cgroup v2 path below the mount point; its topmost process is the root
 	Unit   string `json:"unit,omitempty"`   // systemd unit
-	// Container is its manager and its name or id there: "podman:web".
+	// Container has the form manager:name or manager:id, such as "podman:web".
 	Container string `json:"container,omitempty" since:"3,needed"`
 }
 
@@ -104,10 +103,10 @@ const (
 	Fenced    State = "fenced"    // a source left stopped after COMMIT: the tree lives elsewhere, continuing it needs --force
 	Exited    State = "exited"
 	Lost      State = "lost"   // it went down with its host, or its host does not have it
-	Silent    State = "silent" // its host is not heard of: it may live there or not
+	Silent    State = "silent" // its host does not report, so it may or may not be running
 )
 
-// Status is what a host says of one workload.
+// Status is a host's report on one workload.
 type Status struct {
 	Name      string          `json:"name"`
 	Spec      Spec            `json:"spec"`
@@ -124,40 +123,41 @@ type Status struct {
 	Signal    int             `json:"signal,omitempty"`    // state exited: the signal that ended it, 0 if none
 	Started   time.Time       `json:"started,omitzero"`
 	Exited    time.Time       `json:"exited,omitzero"`
-	// Trouble is what is wrong with the tree and is tried again by its host, for people; "" if nothing is.
+	// Trouble describes a problem with the tree that its host keeps retrying, or is "".
 	Trouble      string    `json:"trouble,omitempty"`
-	TroubleSince time.Time `json:"trouble_since,omitzero" since:"2"` // when the host first met it, or met it again after a restart of its worker
+	TroubleSince time.Time `json:"trouble_since,omitzero" since:"2"` // when it was first seen since the worker started
 	// Root is the directory on its host that has the tree's own copy of its root file system, "" if it has none.
 	Root string `json:"root,omitempty" since:"3"`
-	// Points says how the taking of restore points goes, nil if none are taken.
+	// Points is the status of restore points, or nil if none are taken.
 	Points *Points `json:"points,omitempty" since:"2"`
-	// Pinned says that no boot of its host starts its service, because it is protected.
+	// Pinned is set if the service is kept from starting at boot because the workload is protected.
 	Pinned bool `json:"pinned,omitempty" since:"3"`
 	// OutputHeld says that its packets wait for restore points.
 	OutputHeld bool `json:"output_held,omitempty" since:"3"`
-	// Notes are what a host has to say about a workload that it has just started.
+	// Notes are the host's remarks on a workload that it has just started.
 	Notes []string `json:"notes,omitempty" since:"2"`
 }
 
-// Points is what the host of a protected workload says of its restore points.
+// Points is the owner's report on a protected workload's restore points.
 type Points struct {
-	Every time.Duration `json:"every_ns"` // from one to the next, as asked
-	// Newest is the instant of the newest point that a host has whole; the zero time says that there is none. Late names hosts that do not have it.
+	Every time.Duration `json:"every_ns"` // the requested interval
+	// Newest is the time of the newest point that is complete on some host, or zero. Late names the hosts that lack it.
 	Newest time.Time     `json:"newest,omitzero"`
-	Pause  time.Duration `json:"pause_ns,omitempty"` // for which the tree stood still for it
+	Pause  time.Duration `json:"pause_ns,omitempty"` // how long that point paused the tree
 	Sent   int64         `json:"sent,omitempty"`     // bytes, of changes
-	// Late says why there is no newer one, for people; "" if there need not be one yet.
+	// Late explains why a newer point is overdue, or is "".
 	Late string `json:"late,omitempty"`
 	// Covered says that the newest point has the connections, and all that their peers have seen.
 	Covered bool `json:"covered,omitempty" since:"3"`
 }
 
-// Memory is how much memory the tree has.
+// Memory returns the tree's memory usage.
 func (s Status) Memory() Memory { return Memory{Distinct: s.RSS, Apart: s.Apart} }
 
 var nameForm = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// ValidName says whether s can name a workload or a host: a DNS label, so that it can stand in paths, cgroups and principals.
+// ValidName checks a workload's or host's name. It must be a DNS label, so that it is safe in paths, cgroups and
+// principals.
 func ValidName(what, s string) error {
 	if !nameForm.MatchString(s) {
 		return errs.New(errs.Invalid, "%q cannot name a %s: use 1 to 63 of a-z, 0-9 and -, not beginning or ending with -", s, what)
@@ -165,7 +165,7 @@ func ValidName(what, s string) error {
 	return nil
 }
 
-// Validate says what is wrong with a spec, one problem at a time; it looks at no file and no process.
+// Validate returns the first problem in a spec. It inspects no files or processes.
 func (s Spec) Validate() error {
 	if err := ValidName("workload", s.Name); err != nil {
 		return err

@@ -18,7 +18,7 @@ func (k agentKey) Sign(rand io.Reader, data []byte) (*ssh.Signature, error) {
 	return k.SignWithAlgorithm(rand, data, "")
 }
 
-// SignWithAlgorithm is what makes RSA keys usable: their default algorithm is SHA-1, which servers refuse.
+// SignWithAlgorithm signs with the given algorithm. RSA keys need it, because servers refuse their default, SHA-1.
 func (k agentKey) SignWithAlgorithm(_ io.Reader, data []byte, algorithm string) (sig *ssh.Signature, err error) {
 	var flags agent.SignatureFlags
 	switch algorithm {

@@ -2,8 +2,8 @@ package link
 
 import "golang.org/x/crypto/ssh"
 
-// algorithms are those both ends speak. AES-128-GCM is first because it is the fastest by far where the processor helps
-// (585 MB/s a stream where ChaCha20 makes 209); the last one is for operators' machines where it does not.
+// algorithms returns the SSH algorithms of both ends. AES-128-GCM comes first because it is much faster with CPU
+// support (585 MB/s per stream, against 209 for ChaCha20). ChaCha20 is for operators' machines without that support.
 func algorithms() ssh.Config {
 	return ssh.Config{
 		KeyExchanges: []string{ssh.KeyExchangeMLKEM768X25519, ssh.KeyExchangeCurve25519},

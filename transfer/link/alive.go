@@ -10,21 +10,21 @@ import (
 )
 
 const (
-	// DefaultKeepAlive is how often each end sends a sign of life.
+	// DefaultKeepAlive is the default interval between keepalives.
 	DefaultKeepAlive = time.Second
-	// maxMissedKeepAlives is how many of them may be missing before the peer counts as dead.
+	// maxMissedKeepAlives is the number of silent intervals after which the peer counts as dead.
 	maxMissedKeepAlives = 5
 
 	keepAliveRequest = "keepalive@drover"
 )
 
-// readAhead is how much is read from a connection at once: SSH itself asks for 4 KiB, then for the rest of a packet.
+// readAhead is the size of the read buffer. Without it, SSH reads 4 KiB and then the rest of each packet.
 const readAhead = 64 << 10
 
-// watched is the connection below SSH. It remembers when the peer was last heard and whether the connection has ended.
+// watched wraps the connection under SSH. It records when data last arrived and whether the connection has ended.
 type watched struct {
 	net.Conn
-	ahead *bufio.Reader // of heard
+	ahead *bufio.Reader // reads from below
 	began time.Time
 	heard atomic.Int64 // nanoseconds since began, on the monotonic clock
 	lost  atomic.Bool
@@ -36,10 +36,10 @@ func watch(c net.Conn) *watched {
 	return w
 }
 
-// Read is called by one goroutine at a time, SSH's.
+// Read reads through the buffer. SSH calls it from one goroutine at a time.
 func (w *watched) Read(b []byte) (int, error) { return w.ahead.Read(b) }
 
-// below is what a watched connection reads ahead from.
+// below is the unbuffered reader of a watched connection.
 type below struct{ *watched }
 
 func (w below) Read(b []byte) (int, error) {
@@ -60,12 +60,12 @@ func (w *watched) Close() error {
 
 func (w *watched) silence() time.Duration { return time.Since(w.began) - time.Duration(w.heard.Load()) }
 
-// keepAlive closes the connection once the peer has been silent for too long, and sees to it that this end is not. Anything
-// received counts as a sign of life, so that a link full of pages is not taken for a dead one. It returns when done is closed.
+// keepAlive sends keepalives and closes the connection if the peer is silent for too long. Any received data counts, so
+// a link saturated with pages is not mistaken for a dead one. It returns when done is closed.
 func keepAlive(conn ssh.Conn, w *watched, every time.Duration, done <-chan struct{}, dead func(silent time.Duration)) {
 	beat := make(chan struct{}, 1)
 	defer close(beat)
-	go func() { // apart, because a write to a dead peer blocks
+	go func() { // separate, because a write to a dead peer blocks
 		for range beat {
 			if _, _, err := conn.SendRequest(keepAliveRequest, false, nil); err != nil {
 				return

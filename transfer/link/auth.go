@@ -13,12 +13,12 @@ import (
 // joinUser is the SSH user whose password is a token's secret.
 const joinUser = "join"
 
-// admission is what authentication found out about a client, kept in ssh.Permissions.ExtraData: only the permissions of
-// the attempt that succeeded in the end count, whatever other keys were offered before.
+// admission is the result of authenticating a client. It is stored in ssh.Permissions.ExtraData so that only the
+// successful attempt counts, whatever keys were offered before.
 type admission struct {
 	peer     pki.Principal
 	key      ssh.PublicKey // the key that the client has proved to hold; nil for a token
-	transfer *pki.Transfer // what a transfer's certificate is bound to; nil for every other
+	transfer *pki.Transfer // the scope of a transfer certificate; otherwise nil
 	signedBy ssh.PublicKey // the authority that signed the certificate; nil without one
 	expires  time.Time     // of the certificate; zero without one
 }
@@ -29,7 +29,7 @@ func admit(a admission) *ssh.Permissions {
 	return &ssh.Permissions{ExtraData: map[any]any{admissionKey{}: a}}
 }
 
-// sshConfig is the server's side of authentication.
+// sshConfig returns the server's authentication settings.
 func (s *Server) sshConfig() (*ssh.ServerConfig, error) {
 	me := s.me()
 	if me.HostCert == nil {
@@ -99,7 +99,7 @@ func (s *Server) admitToken(meta ssh.ConnMetadata, secret []byte) (*ssh.Permissi
 	return nil, errs.New(errs.Forbidden, "no such token")
 }
 
-// removed says whether somebody who was admitted is not wanted any more. A transfer ends with its migration.
+// removed reports whether an admitted peer has since been removed. Transfers are exempt: they end with their migration.
 func (s *Server) removed(a admission) bool {
 	return s.options.Removed != nil && a.key != nil && a.transfer == nil && s.options.Removed(a.peer, a.key)
 }

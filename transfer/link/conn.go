@@ -16,37 +16,37 @@ import (
 const (
 	// chunk is the size of a Conn's four buffers, two each way: two of SSH's largest packets.
 	chunk = 64 << 10
-	// linger is how long a closed Conn goes on sending what Write had accepted.
+	// linger is how long a closed Conn keeps sending buffered data.
 	linger = 5 * time.Second
 )
 
-// Conn is one SSH channel as a net.Conn. SSH channels know no deadlines; here a goroutine each way moves the bytes through
-// small buffers, so that Read and Write can be given up at any moment without losing or repeating a byte.
+// Conn adapts an SSH channel to net.Conn. SSH channels have no deadlines, so one goroutine per direction moves the data
+// through small buffers. Read and Write can then time out without losing or repeating a byte.
 //
-// Write returns when its bytes are buffered; Close sends what is buffered and does not wait. A channel whose connection is
-// lost ends in io.ErrUnexpectedEOF, one that the peer closed in io.EOF.
+// Write returns once the data is buffered. Close sends the buffered data in the background. Read returns io.EOF if the
+// peer closed the channel, and io.ErrUnexpectedEOF if the connection was lost.
 type Conn struct {
 	ch     ssh.Channel
 	under  *watched  // the connection that the channel is on
 	who    admission // who is at the other end
-	server *Server   // that has admitted who; nil at the client's end
+	server *Server   // the server that admitted the peer; nil on the client
 	closed chan struct{}
 	close  sync.Once
 	over   chan struct{} // closed when the peer has closed the channel or the connection is lost
-	torn   bool          // it was the latter; valid once over is closed
+	torn   bool          // the connection was lost; valid once over is closed
 
 	readBy, writeBy     *deadline
-	readTurn, writeTurn chan struct{} // held by the one Read, the one Write under way
+	readTurn, writeTurn chan struct{} // serialize Reads and Writes
 
 	in, inFree   chan []byte
-	rest, buffer []byte // of the buffer being read: what is left, and all of it
+	rest, buffer []byte // the unread part and the whole of the current buffer
 	readErr      error  // valid once in is closed
 
 	out, outFree chan []byte
 	outDone      chan struct{} // closed when nothing can be written any more
 }
 
-// newConn takes the channel over. done is called once both ends have closed it, or its connection is lost.
+// newConn takes ownership of ch. It calls done when both ends have closed the channel or the connection is lost.
 func newConn(ch ssh.Channel, reqs <-chan *ssh.Request, under *watched, server *Server, who admission, done func()) *Conn {
 	c := &Conn{
 		ch: ch, under: under, server: server, who: who,
@@ -58,13 +58,13 @@ func newConn(ch ssh.Channel, reqs <-chan *ssh.Request, under *watched, server *S
 		outDone: make(chan struct{}),
 	}
 	for range cap(c.inFree) {
-		c.inFree <- nil // made when first used: most channels are small talk
+		c.inFree <- nil // allocated on first use; most channels carry little data
 		c.outFree <- nil
 	}
 	go c.receive()
 	go c.send()
 	go func() {
-		ssh.DiscardRequests(reqs) // until the peer's close, after which nothing sent is under way any more
+		ssh.DiscardRequests(reqs) // returns when the peer closes, after which nothing is in flight
 		c.torn = under.lost.Load()
 		close(c.over)
 		<-c.outDone
@@ -88,7 +88,7 @@ func (c *Conn) receive() {
 		}
 		n, err := c.ch.Read(b)
 		if n > 0 {
-			c.in <- b[:n] // there are no more buffers than in has room for
+			c.in <- b[:n] // never blocks: in has room for every buffer
 		}
 		if err != nil {
 			c.readErr = c.ending(err)
@@ -97,7 +97,7 @@ func (c *Conn) receive() {
 	}
 }
 
-// ending tells the end that the peer said from one that the loss of the connection brought: to SSH both are io.EOF.
+// ending distinguishes a close by the peer from a lost connection. SSH reports both as io.EOF.
 func (c *Conn) ending(err error) error {
 	if !errors.Is(err, io.EOF) {
 		return err
@@ -113,7 +113,7 @@ func (c *Conn) ending(err error) error {
 	return io.EOF
 }
 
-// send writes what Write has accepted, until the channel is over or this side closes it.
+// send writes buffered data until the channel ends or this side closes it.
 func (c *Conn) send() {
 	defer close(c.outDone)
 	defer c.ch.Close()
@@ -201,7 +201,7 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 				b = make([]byte, chunk)
 			}
 			m := copy(b, p)
-			c.out <- b[:m] // there are no more buffers than out has room for
+			c.out <- b[:m] // never blocks: out has room for every buffer
 			n, p = n+m, p[m:]
 		case <-late:
 			return n, os.ErrDeadlineExceeded
@@ -218,7 +218,7 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 func (c *Conn) Close() error {
 	c.close.Do(func() {
 		close(c.closed)
-		// A peer that does not read must not keep the sending goroutine: closing the channel frees it.
+		// If the peer does not read, closing the channel unblocks the sending goroutine.
 		t := time.AfterFunc(linger, func() { c.ch.Close() })
 		go func() {
 			<-c.outDone
@@ -241,13 +241,13 @@ func (c *Conn) SetReadDeadline(t time.Time) error { c.readBy.set(t); return nil 
 // SetWriteDeadline ends writes at t.
 func (c *Conn) SetWriteDeadline(t time.Time) error { c.writeBy.set(t); return nil }
 
-// LocalAddr is that of the connection below.
+// LocalAddr returns the local address of the underlying connection.
 func (c *Conn) LocalAddr() net.Addr { return c.under.LocalAddr() }
 
-// RemoteAddr is that of the connection below.
+// RemoteAddr returns the remote address of the underlying connection.
 func (c *Conn) RemoteAddr() net.Addr { return c.under.RemoteAddr() }
 
-// unwrap finds the Conn in or below c; wrappers show what they wrap by a method NetConn, as tls.Conn does.
+// unwrap returns the Conn that c is or wraps. A wrapper must have a NetConn method, like tls.Conn.
 func unwrap(c net.Conn) (*Conn, bool) {
 	for {
 		switch v := c.(type) {
@@ -261,7 +261,7 @@ func unwrap(c net.Conn) (*Conn, bool) {
 	}
 }
 
-// PeerOf says who is at the other end of a Conn: whose key the client showed, or which host answered.
+// PeerOf returns the authenticated peer of a Conn, on either end.
 func PeerOf(c net.Conn) (pki.Principal, bool) {
 	v, ok := unwrap(c)
 	if !ok {
@@ -270,7 +270,7 @@ func PeerOf(c net.Conn) (pki.Principal, bool) {
 	return v.who.peer, true
 }
 
-// TransferOf is what the certificate that the client showed is bound to; false if it is not a transfer's.
+// TransferOf returns the scope of the client's transfer certificate, or false if it did not use one.
 func TransferOf(c net.Conn) (pki.Transfer, bool) {
 	if v, ok := unwrap(c); ok && v.who.transfer != nil {
 		return *v.who.transfer, true

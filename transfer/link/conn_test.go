@@ -72,7 +72,7 @@ func BenchmarkThroughput(b *testing.B) {
 	b.ReportMetric(float64(processorTime(b)-before)/float64(b.N*len(data)), "cpu-ns/B")
 }
 
-// processorTime is what this process has used of the processors, in nanoseconds.
+// processorTime returns this process's CPU time in nanoseconds.
 func processorTime(b *testing.B) int64 {
 	b.Helper()
 	var u unix.Rusage

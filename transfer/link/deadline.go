@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// deadline turns a point in time that may be moved at any moment into a channel to select on, as net.Pipe does.
+// deadline is an adjustable deadline that can be used in a select, as in net.Pipe.
 type deadline struct {
 	mu     sync.Mutex
 	timer  *time.Timer
@@ -19,7 +19,7 @@ func (d *deadline) set(t time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.timer != nil && !d.timer.Stop() {
-		<-d.passed // the timer has fired: let it finish before its channel is looked at
+		<-d.passed // the timer has fired; wait until it has closed the channel
 	}
 	d.timer = nil
 	over := isClosed(d.passed)
@@ -42,7 +42,7 @@ func (d *deadline) set(t time.Time) {
 	}
 }
 
-// wait is a channel that is closed when the deadline as it now stands has passed.
+// wait returns a channel that is closed when the deadline passes.
 func (d *deadline) wait() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,12 +1,12 @@
-// Package link is drover's only wire: SSH connections between daemons and from operators to daemons, on which every use
-// has its own channel type. It authenticates both ends with the cluster's certificates, operators also by their own keys,
-// joining machines by a token, and hands channels out as net.Conn to whoever listens for their type.
+// Package link is drover's only transport: SSH connections between daemons and from operators to daemons, with one
+// channel type per purpose. Daemons authenticate with the cluster's certificates, operators also with their own keys,
+// and joining machines with a token. Channels are exposed as net.Conn.
 //
-// It knows no protocol that runs on a channel, decides nothing about who may do what (each Listener brings its own rule)
-// and never listens by itself: Serve is given a net.Listener. An unauthenticated peer has one of a bounded number of places, for at
-// most Options.HandshakeTimeout and until somebody else needs it, and learns nothing.
+// The package does not know the protocols on the channels. Each Listener supplies its own authorization rule, and the
+// caller supplies the net.Listener for Serve. Unauthenticated connections learn nothing and are limited in number. They
+// are closed after Options.HandshakeTimeout, or earlier to make room for a new one.
 //
-// Start reading with Server (server.go, auth.go) and Pool (pool.go, credentials.go); Conn is what both hand out.
+// Start with Server (server.go, auth.go) and Pool (pool.go, credentials.go). Both return a Conn.
 package link
 
 // Channel types.

@@ -19,12 +19,12 @@ import (
 
 const (
 	strangers = 10_000
-	// floodMemory is what so many connections may cost a daemon beside what it had, in bytes.
+	// floodMemory is the extra memory that the flood may cost a daemon, in bytes.
 	floodMemory = 96 << 20
 )
 
-// TestTenThousandConnectionsDoNotStopATransfer holds so many open at the port of a worker, silent or half way into a handshake, from
-// one address and from many. A page channel that is open goes on, and new ones are made.
+// The connections are idle or in mid-handshake, from one address and from many. An open page channel must keep working,
+// and new ones must succeed.
 func TestTenThousandConnectionsDoNotStopATransfer(t *testing.T) {
 	var files unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil || files.Cur < strangers+2000 {

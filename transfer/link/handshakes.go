@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// handshakes are the places for connections that are not yet authenticated. Whoever comes gets one; when there is none left, the connection
-// that has waited longest loses its own: to be authenticated takes milliseconds, so that who waits is silent, slow or a stranger.
-// One address has a quarter of the places, so that a crowd from one takes none from the others.
+// handshakes limits the number of unauthenticated connections. A new connection is always accepted, and at the limit
+// the oldest is closed. Authentication takes milliseconds, so the oldest is idle, slow or not a member. One address may
+// use a quarter of the limit, so that it cannot displace the others.
 type handshakes struct {
 	mu    sync.Mutex
 	limit int
@@ -16,7 +16,7 @@ type handshakes struct {
 	from  map[string]*list.List
 }
 
-// waiting is a connection that has a place.
+// waiting is an unauthenticated connection.
 type waiting struct {
 	host      string
 	hangUp    func()
@@ -27,8 +27,8 @@ func newHandshakes(limit int) *handshakes {
 	return &handshakes{limit: limit, all: list.New(), from: map[string]*list.List{}}
 }
 
-// enter takes a place, for which another connection may have been hung up on: crowded says so. leave gives it back and may be called
-// more than once.
+// enter registers a connection. crowded reports that another was closed to make room. leave unregisters the connection
+// and is idempotent.
 func (d *handshakes) enter(remote net.Addr, hangUp func()) (leave func(), crowded bool) {
 	host, _, err := net.SplitHostPort(remote.String())
 	if err != nil {
@@ -58,7 +58,7 @@ func (d *handshakes) enter(remote net.Addr, hangUp func()) (leave func(), crowde
 	}, crowded
 }
 
-// evictLocked hangs up on one that waits. The caller holds mu.
+// evictLocked closes a waiting connection.
 func (d *handshakes) evictLocked(e *list.Element) {
 	w := e.Value.(*waiting)
 	d.remove(w)

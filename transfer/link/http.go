@@ -9,8 +9,8 @@ import (
 	"drover/internal/pki"
 )
 
-// HTTP is a client whose requests go to the host over ChannelAPI, whatever host their URLs name. Calls with the same
-// arguments share a client.
+// HTTP returns a client that sends every request to host over ChannelAPI, regardless of the URL's host. Calls with the
+// same arguments share a client.
 func (p *Pool) HTTP(address, host string) *http.Client {
 	at := place{address, host}
 	p.mu.Lock()
@@ -27,7 +27,7 @@ func (p *Pool) HTTP(address, host string) *http.Client {
 			IdleConnTimeout:     30 * time.Second,
 			DisableCompression:  true,
 		},
-		// There is nowhere else to go.
+		// The client can reach only this host.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	p.clients[at] = c
@@ -36,7 +36,7 @@ func (p *Pool) HTTP(address, host string) *http.Client {
 
 type peerKey struct{}
 
-// ConnContext is for http.Server: it lets handlers ask PeerFrom.
+// ConnContext stores the peer in the context for PeerFrom. Use it as http.Server.ConnContext.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	if peer, ok := PeerOf(c); ok {
 		return context.WithValue(WithPeer(ctx, peer), connKey{}, c)
@@ -46,18 +46,18 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 
 type connKey struct{}
 
-// StillAdmitted says whether the peer that made the request would be admitted again: Options.Removed says no once it is not wanted any more.
+// StillAdmitted reports whether the request's peer is still accepted, according to Options.Removed.
 func StillAdmitted(ctx context.Context) bool {
 	c, ok := ctx.Value(connKey{}).(*Conn)
 	return !ok || c.server == nil || !c.server.removed(c.who)
 }
 
-// WithPeer says in ctx on whose behalf a call is made.
+// WithPeer returns a context that names peer as the caller.
 func WithPeer(ctx context.Context, peer pki.Principal) context.Context {
 	return context.WithValue(ctx, peerKey{}, peer)
 }
 
-// PeerFrom is who made the request.
+// PeerFrom returns the caller stored in ctx.
 func PeerFrom(ctx context.Context) (pki.Principal, bool) {
 	peer, ok := ctx.Value(peerKey{}).(pki.Principal)
 	return peer, ok

@@ -18,7 +18,7 @@ import (
 	"drover/transfer/transfertest"
 )
 
-// road is a page stream from alpha to beta over SSH, whose connections are known.
+// road is a page stream from alpha to beta over SSH that records its connections.
 type road struct {
 	*transfer.Sender
 	target *transfertest.Memory
@@ -28,12 +28,12 @@ type road struct {
 	conns []net.Conn // below SSH, in the order they were made
 }
 
-// newRoad opens a stream over a network on which a byte is under way for delay, one way.
+// newRoad opens a stream over a network with the given one-way delay.
 func newRoad(t *testing.T, delay time.Duration) *road {
 	t.Helper()
 	c := newCluster(t)
 	c.net.Delay(delay)
-	c.net.Room(8 << 20) // as TCP's buffers grow: SSH's window is narrower
+	c.net.Room(8 << 20) // like grown TCP buffers, so that SSH's window is the limit
 	s, _ := c.serve(pki.Worker("beta"), link.Options{})
 	pages := s.Listener(link.ChannelPages, all)
 	r := &road{target: &transfertest.Memory{}, done: make(chan error, 1)}
@@ -49,7 +49,7 @@ func newRoad(t *testing.T, delay time.Duration) *road {
 				if _, err := stream.Serve(context.Background(), conn); !errors.Is(err, transfer.ErrLost) {
 					select {
 					case r.done <- err:
-					default: // all lanes say it
+					default: // every lane reports the result
 					}
 				}
 			}()

@@ -19,15 +19,16 @@ type listener struct {
 	server *Server
 	kind   string
 	allow  func(pki.Principal) bool
-	room   chan struct{} // one for each channel that waits or is about to
+	room   chan struct{} // one token per queued or reserved channel
 	ready  chan *Conn
 	closed chan struct{}
 	close  sync.Once
 }
 
-// Listener is a net.Listener for channels of one type. A peer that allow refuses is told so; allow is called for each
-// channel, from many goroutines. The conns it returns are *Conn: see PeerOf and TransferOf. A type has one listener at a time;
-// a second one is a mistake in the program and panics. Once closed, its type is unknown again.
+// Listener returns a net.Listener for one channel type. allow authorizes each channel and is called concurrently; a
+// refused peer gets an error. Accept returns a *Conn; see PeerOf and TransferOf.
+//
+// Listener panics if the type already has a listener. Closing the listener unregisters the type.
 func (s *Server) Listener(channelType string, allow func(pki.Principal) bool) net.Listener {
 	l := &listener{
 		server: s, kind: channelType, allow: allow,
@@ -68,7 +69,7 @@ func (l *listener) reserve() bool {
 
 func (l *listener) unreserve() { <-l.room }
 
-// deliver never blocks: its place was reserved.
+// deliver queues a channel for Accept. It never blocks, because the caller has called reserve.
 func (l *listener) deliver(c *Conn) {
 	l.ready <- c
 	select {
@@ -81,7 +82,7 @@ func (l *listener) deliver(c *Conn) {
 // Accept waits for the next channel.
 func (l *listener) Accept() (net.Conn, error) {
 	select {
-	case <-l.closed: // also when a channel waits
+	case <-l.closed: // takes priority over a queued channel
 		return nil, l.gone()
 	default:
 	}
@@ -96,7 +97,7 @@ func (l *listener) Accept() (net.Conn, error) {
 
 func (l *listener) gone() error { return fmt.Errorf("accept %s: %w", l.kind, net.ErrClosed) }
 
-// Close refuses further channels and closes those that wait; those handed out live on.
+// Close refuses new channels and closes the queued ones. Accepted channels stay open.
 func (l *listener) Close() error {
 	l.close.Do(func() {
 		l.server.mu.Lock()
@@ -120,7 +121,7 @@ func (l *listener) drop() {
 	}
 }
 
-// Addr names the channel type: a channel has no address of its own.
+// Addr returns the channel type, because a channel has no address.
 func (l *listener) Addr() net.Addr { return addr(l.kind) }
 
 type addr string
@@ -128,7 +129,7 @@ type addr string
 func (a addr) Network() string { return "ssh" }
 func (a addr) String() string  { return string(a) }
 
-// quoteShort makes a peer's text fit for a message.
+// quoteShort truncates and quotes a peer's text for use in a message.
 func quoteShort(s string) string {
 	if len(s) > 40 {
 		s = s[:40] + "…"

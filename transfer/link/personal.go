@@ -14,8 +14,8 @@ import (
 	"drover/internal/pki"
 )
 
-// AsOperator shows a person's own keys, as ssh does: the one in keyFile first, if it is not "", then those that the SSH agent at SSH_AUTH_SOCK holds, then
-// those in ~/.ssh/id_*.
+// AsOperator authenticates with a user's own keys, in the same order as ssh: keyFile if it is not "", the keys of the
+// agent at SSH_AUTH_SOCK, then ~/.ssh/id_*.
 func AsOperator(trust pki.Trust, keyFile string) Credentials {
 	c := Credentials{user: "operator", trusted: trust.Has}
 	if len(trust) == 0 {
@@ -28,7 +28,7 @@ func AsOperator(trust pki.Trust, keyFile string) Credentials {
 	return c
 }
 
-// personalKeys returns the keys to show, in their order, each once.
+// personalKeys returns the keys to offer, in order and without duplicates.
 func personalKeys(keyFile string) (all []ssh.Signer, err error) {
 	held, agentErr := agentSigners()
 	var unreadable error
@@ -52,7 +52,7 @@ func personalKeys(keyFile string) (all []ssh.Signer, err error) {
 	all = append(all, held...)
 	var locked []string
 	if home, err := os.UserHomeDir(); err == nil {
-		files, _ := filepath.Glob(filepath.Join(home, ".ssh", "id_*")) // the pattern is good
+		files, _ := filepath.Glob(filepath.Join(home, ".ssh", "id_*")) // the pattern is valid
 		for _, file := range files {
 			if strings.HasSuffix(file, ".pub") {
 				continue
@@ -80,7 +80,7 @@ func personalKeys(keyFile string) (all []ssh.Signer, err error) {
 		WithNext("ssh-keygen -t ed25519, and have an admin list the public key: drover operator set; or name another key's file as identity")
 }
 
-// uniqueKeys drops the keys that stand in the list before.
+// uniqueKeys removes duplicate keys and keeps the order.
 func uniqueKeys(all []ssh.Signer) (out []ssh.Signer) {
 	seen := map[string]bool{}
 	for _, s := range all {
@@ -111,8 +111,8 @@ func badKey(file string, err error) error {
 	return errs.New(errs.Invalid, "read your key %s: %w", file, err)
 }
 
-// agentSigners asks the agent anew for each connection, and each signer asks it anew for each signature, so that no
-// connection to it stays open. Without an agent there are none.
+// agentSigners returns the SSH agent's keys, or none without an agent. Every listing and every signature dials the
+// agent again, so no connection to it stays open.
 func agentSigners() ([]ssh.Signer, error) {
 	if os.Getenv("SSH_AUTH_SOCK") == "" {
 		return nil, nil

@@ -14,21 +14,22 @@ import (
 // idleAfter is how long a Pool keeps a connection without channels.
 const idleAfter = time.Minute
 
-// closeDelay is how long a connection of its own outlives its channel, so that the peer surely learns of the channel's end
-// before it learns of the connection's, and does not take the one for a loss.
+// closeDelay is how long a dedicated connection outlives its channel. The peer must see the channel close first, or it
+// would report a lost connection.
 const closeDelay = time.Second
 
-// Option changes a Pool.
+// Option configures a Pool.
 type Option func(*Pool)
 
-// WithDial replaces TCP.
+// WithDial makes the Pool connect with d instead of TCP.
 func WithDial(d DialFunc) Option { return func(p *Pool) { p.dial = d } }
 
-// Pool keeps one connection to each host it is asked for, makes it anew after a loss, and closes it when it is idle. It
-// may be used from many goroutines.
+// Pool keeps one connection per host, reconnects after a loss and closes idle connections. It is safe for concurrent
+// use.
 //
-// A host is named by address and by what must answer there: "worker:alpha", "coordinator:c1", or "coordinator" for any of
-// them. Errors are errs.Forbidden if either end does not trust the other, else errs.Unavailable if it cannot be reached.
+// A host is identified by its address and the expected peer: "worker:alpha", "coordinator:c1", or "coordinator" for any
+// coordinator. Errors are errs.Forbidden if either end distrusts the other, and errs.Unavailable if the host is
+// unreachable.
 type Pool struct {
 	dial  DialFunc
 	every time.Duration
@@ -44,7 +45,7 @@ type Pool struct {
 
 type place struct{ address, host string }
 
-// pooled is a connection that is being made or has been.
+// pooled is a connection that is established or being established.
 type pooled struct {
 	made     chan struct{} // closed when client or err is set
 	client   *client
@@ -56,7 +57,7 @@ type pooled struct {
 // NewPool makes a pool for a daemon.
 func NewPool(id *pki.Identity, options ...Option) *Pool { return NewPoolFor(AsDaemon(id), options...) }
 
-// NewPoolFor makes a pool for whoever the credentials are.
+// NewPoolFor returns a pool that authenticates with cred.
 func NewPoolFor(cred Credentials, options ...Option) *Pool {
 	p := &Pool{cred: cred, dial: DialTCP, every: DefaultKeepAlive, places: map[place]*pooled{}, clients: map[place]*http.Client{}}
 	p.ctx, p.end = context.WithCancel(context.Background())
@@ -66,8 +67,8 @@ func NewPoolFor(cred Credentials, options ...Option) *Pool {
 	return p
 }
 
-// Become has every channel that is opened from now on be on a connection that shows that identity. Those that are open keep theirs,
-// which ends with the last of them.
+// Become makes new channels authenticate as id. Open channels keep their connection, which closes with the last of
+// them.
 func (p *Pool) Become(id *pki.Identity) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -83,7 +84,7 @@ func (p *Pool) Become(id *pki.Identity) {
 	}
 }
 
-// hangUp closes a connection once it has been made.
+// hangUp waits for the connection attempt and closes the connection.
 func (c *pooled) hangUp() {
 	if <-c.made; c.err == nil {
 		c.client.conn.Close()
@@ -96,7 +97,7 @@ func (p *Pool) credentials() Credentials {
 	return p.cred
 }
 
-// Open opens a channel to a host, on the connection that the pool has or makes.
+// Open opens a channel to a host and connects first if necessary.
 func (p *Pool) Open(ctx context.Context, address, host, channelType string) (net.Conn, error) {
 	at := place{address, host}
 	for {
@@ -115,12 +116,13 @@ func (p *Pool) Open(ctx context.Context, address, host, channelType string) (net
 		if fresh {
 			return nil, errs.New(errs.Unavailable, "open %s to %s at %s: %w", channelType, host, address, err)
 		}
-		// The connection has died since it was last used: once more on a new one.
+		// The pooled connection has died. Retry on a new one.
 	}
 }
 
-// OpenApart opens a channel on a connection of its own, which ends with it: what flows there delays nothing else, and
-// several of them are not bound by one channel's window. It shows those credentials, not the pool's.
+// OpenApart opens a channel on a dedicated connection, which closes with the channel. Its traffic delays no other
+// channel, and several such channels are not limited by one window. It authenticates with cred instead of the pool's
+// credentials.
 func (p *Pool) OpenApart(ctx context.Context, cred Credentials, address, host, channelType string) (net.Conn, error) {
 	c, err := connect(ctx, p.dial, cred, address, host, p.every)
 	if err != nil {
@@ -141,7 +143,7 @@ func (p *Pool) OpenApart(ctx context.Context, cred Credentials, address, host, c
 	return nil, errs.New(errs.Unavailable, "open %s to %s at %s: %w", channelType, host, address, err)
 }
 
-// get waits for the place's connection, counting one channel on it. fresh says that this call has made it.
+// get waits for the connection to a host and counts one channel on it. fresh reports that this call created it.
 func (p *Pool) get(ctx context.Context, at place) (_ *pooled, fresh bool, _ error) {
 	p.mu.Lock()
 	if p.ctx.Err() != nil {
@@ -172,7 +174,8 @@ func (p *Pool) get(ctx context.Context, at place) (_ *pooled, fresh bool, _ erro
 	}
 }
 
-// keep makes a connection and waits for its end. Several callers may wait for it, so that no caller's ctx ends it.
+// keep connects and waits until the connection ends. It uses the pool's context, because several callers may be
+// waiting.
 func (p *Pool) keep(at place, c *pooled) {
 	c.client, c.err = connect(p.ctx, p.dial, p.credentials(), at.address, at.host, p.every)
 	close(c.made)
@@ -187,7 +190,7 @@ func (p *Pool) keep(at place, c *pooled) {
 	p.forget(at, c)
 }
 
-// put takes back a channel's count.
+// put undoes the count of get.
 func (p *Pool) put(at place, c *pooled) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -195,7 +198,7 @@ func (p *Pool) put(at place, c *pooled) {
 	if c.channels > 0 || p.ctx.Err() != nil {
 		return
 	}
-	if p.places[at] != c { // another one has taken its place
+	if p.places[at] != c { // it has been replaced
 		go c.hangUp()
 		return
 	}
@@ -213,7 +216,7 @@ func (p *Pool) put(at place, c *pooled) {
 	})
 }
 
-// forget makes the next caller make a new connection.
+// forget removes c from the pool, so that the next caller reconnects.
 func (p *Pool) forget(at place, c *pooled) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,23 +14,23 @@ import (
 )
 
 const (
-	// maxRenewalSleep is how long a renewal may sleep: clocks are set, and machines sleep too.
+	// maxRenewalSleep limits the time between checks, because clocks get adjusted and machines get suspended.
 	maxRenewalSleep = time.Hour
-	// retryPart of what is left of a certificate passes until a failed renewal is tried again, at most lookAgain.
+	// A failed renewal is retried after 1/retryPart of the certificate's remaining life, or maxRenewalSleep if shorter.
 	retryPart = 20
 )
 
-// Renewal keeps a daemon's certificates from running out: it renews them when a third of their life is left, and has its pool
-// and its server show the new ones from then on. Connections that were made by the old ones last as long as those.
+// Renewal renews a daemon's certificates when a third of their lifetime is left, and switches its pool and server to
+// the new ones. Existing connections last until the old certificates expire.
 type Renewal struct {
-	// Own is who the daemon begins as.
+	// Own is the daemon's initial identity.
 	Own *pki.Identity
 	// Ask gets an identity with new certificates for the same key.
 	Ask func(ctx context.Context, id *pki.Identity) (*pki.Identity, error)
-	// Save keeps it over a restart; nil keeps it nowhere.
+	// Save persists a new identity. It may be nil.
 	Save   func(*pki.Identity) error
 	Pool   *Pool
-	Server *Server // nil for who serves nobody
+	Server *Server // nil if the daemon has no server
 	Log    *slog.Logger
 
 	turn sync.Mutex                   // held while the identity changes
@@ -65,7 +65,7 @@ func (r *Renewal) Run(ctx context.Context) {
 	}
 }
 
-// Renew renews at once, as when the authority has a new key.
+// Renew renews immediately, for example after the authority has changed its key.
 func (r *Renewal) Renew(ctx context.Context) (*pki.Identity, error) {
 	r.turn.Lock()
 	defer r.turn.Unlock()
@@ -76,20 +76,20 @@ func (r *Renewal) Renew(ctx context.Context) (*pki.Identity, error) {
 	return next, r.activate(next)
 }
 
-// Trust has the daemon trust other authorities from now on.
+// Trust replaces the set of trusted authorities.
 func (r *Renewal) Trust(trust pki.Trust) error {
 	r.turn.Lock()
 	defer r.turn.Unlock()
 	next := *r.Identity()
 	next.Trust = trust
-	if err := next.Genuine(); err != nil { // its own certificates must remain good
+	if err := next.Genuine(); err != nil { // its own certificates must stay valid
 		return err
 	}
 	return r.activate(&next)
 }
 
-// Follow has the daemon trust those authorities and be certified by the one of them that signs. It trusts more before it shows what is
-// new, and less only once it does: what it shows it trusts at any time.
+// Follow switches the daemon to the given authorities and to certificates issued by signing. It adds trust first, then
+// renews, then removes trust, so the daemon always trusts its own certificates.
 func (r *Renewal) Follow(ctx context.Context, trust pki.Trust, signing ssh.PublicKey) error {
 	both := slices.Clone(r.Identity().Trust)
 	for _, key := range trust {
@@ -113,7 +113,7 @@ func (r *Renewal) Follow(ctx context.Context, trust pki.Trust, signing ssh.Publi
 	return nil
 }
 
-// activate saves before it shows: who has seen the new certificate will see it after a restart too.
+// activate saves an identity and then starts to use it, so that a restart never goes back to an older certificate.
 func (r *Renewal) activate(next *pki.Identity) error {
 	if r.Save != nil {
 		if err := r.Save(next); err != nil {
@@ -128,7 +128,7 @@ func (r *Renewal) activate(next *pki.Identity) error {
 	return nil
 }
 
-// Identity is who the daemon is now, with the newest certificates.
+// Identity returns the daemon's current identity.
 func (r *Renewal) Identity() *pki.Identity {
 	if id := r.now.Load(); id != nil {
 		return id
@@ -136,5 +136,5 @@ func (r *Renewal) Identity() *pki.Identity {
 	return r.Own
 }
 
-// Expires is when the certificates that are shown now end.
+// Expires returns the expiry time of the current certificates.
 func (r *Renewal) Expires() time.Time { return r.Identity().Expires() }

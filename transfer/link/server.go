@@ -14,25 +14,28 @@ import (
 	"drover/internal/pki"
 )
 
-// Options of a Server. The zero value admits certificates of the cluster only; callbacks are called from many goroutines.
+// Options configures a Server. The zero value admits only the cluster's certificates. Callbacks are called
+// concurrently.
 type Options struct {
-	// Keys says whose plain key this is; only principals of the roles operator and lapsed are taken. nil admits none.
+	// Keys returns the owner of a bare key. Only the roles operator and lapsed are accepted. nil admits no bare keys.
 	Keys func(ssh.PublicKey) (pki.Principal, bool)
-	// Token says what the holder of a join token may become; only principals of the role join are taken. nil admits none.
+	// Token returns the principal of a join token. Only the role join is accepted. nil admits no tokens.
 	Token func(secret string) (pki.Principal, bool)
-	// Transfers admits certificates of transfers, as principals of the role transfer: see TransferOf.
+	// Transfers admits transfer certificates, with the role transfer. See TransferOf.
 	Transfers bool
-	// Removed says of a principal and the key that it has shown that it is not wanted any more. It is asked for each connection, each channel
-	// and in Sweep.
+	// Removed reports whether a principal or its key has been removed from the cluster. It is called for each
+	// connection, for each channel and by Sweep.
 	Removed func(pki.Principal, ssh.PublicKey) bool
 
 	Log              *slog.Logger  // nil is slog.Default
 	HandshakeTimeout time.Duration // 0 is 10 s
 	KeepAlive        time.Duration // 0 is DefaultKeepAlive
-	MaxHandshakes    int           // connections not yet authenticated, at once; 0 is 256, a quarter of them from one address
-	MaxConns         int           // authenticated connections of each role at once; 0 is 1024. A person or a host has at most a sixteenth of that
-	MaxWorkers       int           // takes its place for all workers together; 0 is MaxConns
-	MaxChannels      int           // at once, of all connections of a person or a host, and of each of a coordinator or a source; 0 is 128
+	MaxHandshakes    int           // unauthenticated connections, a quarter per address; default 256
+	MaxConns         int           // connections per role, a sixteenth per user or host; default 1024
+	MaxWorkers       int           // connections of all workers; default MaxConns
+	// MaxChannels limits the open channels per user or host, and per connection for coordinators and sources. The
+	// default is 128.
+	MaxChannels int
 }
 
 func (o *Options) fill() {
@@ -66,10 +69,10 @@ type Server struct {
 	listeners map[string]*listener
 	sessions  map[*session]struct{}
 	shares    map[pki.Principal]*share
-	byRole    map[string]int // how many of the sessions
+	byRole    map[string]int // number of sessions
 }
 
-// NewServer makes a server that proves itself with the identity's host certificate. Nothing is served before Serve.
+// NewServer returns a server that authenticates with the identity's host certificate. Call Serve to start it.
 func NewServer(identity *pki.Identity, options Options) *Server {
 	options.fill()
 	return &Server{
@@ -84,8 +87,8 @@ func NewServer(identity *pki.Identity, options Options) *Server {
 	}
 }
 
-// Become has connections that are admitted from now on see that identity, and closes those that an authority has admitted which is
-// trusted no more.
+// Become presents id to new connections. It closes those whose certificate comes from an authority that id does not
+// trust.
 func (s *Server) Become(id *pki.Identity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,19 +100,19 @@ func (s *Server) Become(id *pki.Identity) {
 	}
 }
 
-// me is who the server is.
+// me returns the server's current identity.
 func (s *Server) me() *pki.Identity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.identity
 }
 
-// Serve admits connections from l until ctx is done, then closes l, every connection and every Listener and returns nil
-// when all has ended. It is called once. It returns an error only if it cannot serve at all.
+// Serve accepts connections from l until ctx is done. It then closes l, all connections and all Listeners, waits for
+// them and returns nil. It returns an error only if it cannot serve at all. Call it once.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	defer s.closeListeners()
 	defer l.Close()
-	if err := s.me().Genuine(); err != nil { // who has expired is believed by nobody until it has renewed
+	if err := s.me().Genuine(); err != nil { // allows expired certificates; peers reject them until renewal
 		return err
 	}
 	if _, err := s.sshConfig(); err != nil {
@@ -138,7 +141,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	}
 }
 
-// accept waits out what passes (no descriptors left, a peer gone before it was accepted). It returns nil, nil when ctx is done.
+// accept retries temporary errors, such as descriptor exhaustion or an aborted connection. It returns nil, nil when ctx
+// is done.
 func accept(ctx context.Context, l net.Listener, log *slog.Logger) (net.Conn, error) {
 	for wait := 5 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		raw, err := l.Accept()
@@ -162,12 +166,13 @@ func accept(ctx context.Context, l net.Listener, log *slog.Logger) (net.Conn, er
 	}
 }
 
-// serve lives as long as one connection.
+// serve handles one connection until it ends.
 func (s *Server) serve(ctx context.Context, raw net.Conn, leave func()) {
 	defer leave()
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	_ = raw.SetDeadline(time.Now().Add(s.options.HandshakeTimeout)) // fails on a closed connection only: the next read says so
+	// fails only on a closed connection, which the next read reports
+	_ = raw.SetDeadline(time.Now().Add(s.options.HandshakeTimeout))
 	config, err := s.sshConfig()
 	if err != nil {
 		s.log.Error("cannot serve connections: invalid host identity", slog.Any("error", err))
@@ -186,7 +191,7 @@ func (s *Server) serve(ctx context.Context, raw net.Conn, leave func()) {
 		return
 	}
 	ses := &session{server: s, who: who, conn: conn, under: under}
-	if ses.crowded = s.addSession(ses); ses.crowded != "" { // it is told why, as long as its handshake may take
+	if ses.crowded = s.addSession(ses); ses.crowded != "" { // refuse its channels until the handshake deadline
 		s.log.Warn("connection limit exceeded", slog.String("peer", who.peer.String()), slog.String("reason", ses.crowded))
 		ses.run(channels, requests)
 		return
@@ -200,7 +205,7 @@ func (s *Server) serve(ctx context.Context, raw net.Conn, leave func()) {
 	ses.run(channels, requests)
 }
 
-// Sweep closes the connections of all peers that Options.Removed says are not wanted any more.
+// Sweep closes the connections of all peers for which Options.Removed is true.
 func (s *Server) Sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,7 +14,7 @@ type session struct {
 	conn   ssh.Conn
 	under  *watched
 	share  *share
-	// crowded says why there is no room for the connection; "" if there is.
+	// crowded names the limit that this connection exceeds, or is "".
 	crowded string
 }
 
@@ -39,7 +39,7 @@ func (s *session) run(channels <-chan ssh.NewChannel, requests <-chan *ssh.Reque
 	}
 }
 
-// dispatch gives a channel to the listener of its type, or says why not.
+// dispatch passes a channel to the listener of its type, or returns the reason for refusing it.
 func (s *session) dispatch(request ssh.NewChannel) (ssh.RejectionReason, string) {
 	if s.crowded != "" {
 		return ssh.ResourceShortage, s.crowded

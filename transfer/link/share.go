@@ -7,27 +7,27 @@ import (
 	"drover/internal/pki"
 )
 
-// share is what one peer has of a server, so that it cannot take what the others need.
+// share counts one peer's connections and channels, so that it cannot starve the others.
 type share struct {
 	conns    int // under the server's lock
 	channels atomic.Int64
 }
 
-// shareOf is how many shares a server's connections have.
+// One peer may use 1/shareOf of Options.MaxConns.
 const shareOf = 16
 
-// sharing returns the principal whose connections count together; ok is false for coordinators and sources, whose number is bounded by those who may
-// be one.
+// sharing returns the principal under which p's connections are counted. ok is false for coordinators and sources,
+// whose number the cluster already limits.
 func sharing(p pki.Principal) (_ pki.Principal, ok bool) {
 	p.Level = ""
 	return p, p.Role != pki.RoleCoordinator && p.Role != pki.RoleTransfer
 }
 
-// raftReserve is how many channels beyond its share a peer may have for Raft: calls that a coordinator passes on must
-// not keep it from an election.
+// raftReserve is the number of extra channels that a peer may open for Raft, so that forwarded calls cannot block an
+// election.
 const raftReserve = 16
 
-// channelLimit returns how many channels a peer may have once it has opened one of that type.
+// channelLimit returns the limit that applies when a peer opens a channel of that type.
 func (s *Server) channelLimit(kind string) int64 {
 	if kind == ChannelRaft {
 		return int64(s.options.MaxChannels) + raftReserve
@@ -35,7 +35,7 @@ func (s *Server) channelLimit(kind string) int64 {
 	return int64(s.options.MaxChannels)
 }
 
-// addSession counts a session, or says why there is no room for it.
+// addSession counts a session, or returns a description of the limit that it exceeds.
 func (s *Server) addSession(ses *session) (crowded string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,7 +62,7 @@ func (s *Server) addSession(ses *session) (crowded string) {
 	return ""
 }
 
-// removeSession forgets a session that has ended.
+// removeSession undoes addSession.
 func (s *Server) removeSession(ses *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -28,7 +28,7 @@ func TestATransfersCertificateOpensOneDoor(t *testing.T) {
 		good := permit(c, alpha.Signer.PublicKey(), sent, time.Hour)
 		elsewhere, past := sent, permit(c, alpha.Signer.PublicKey(), sent, time.Minute)
 		elsewhere.Target = "gamma"
-		own := func(id *pki.Identity) *pki.Identity { // who trusts whom it likes
+		own := func(id *pki.Identity) *pki.Identity { // an identity that picks its own trusted authorities
 			copied := *id
 			copied.Trust = append(stranger.authority.Trust(), c.authority.Trust()...)
 			return &copied

@@ -1,5 +1,5 @@
-// Package transfertest is what tests of and above drover's wire need: Network, hosts joined by connections in memory that can
-// be delayed, cut, healed and reset, under real time and in a testing/synctest bubble.
+// Package transfertest supports tests of the transport and the code above it.
 //
-// Start reading with Network.
+// Start with Network, which joins hosts by in-memory connections that can be delayed, cut, healed and reset. It works
+// in real time and in a testing/synctest bubble.
 package transfertest

@@ -10,12 +10,12 @@ import (
 	"drover/transfer"
 )
 
-// Memory is a transfer.Target that keeps everything. Its methods hold it to the contract: a space opened twice or written
-// after its end, a file left open, a run out of order, a page that changed after it was handed over are recorded in Broken.
+// Memory is a transfer.Target that stores everything and checks the contract. Broken reports a space opened twice or
+// written after Close, a file left open, a run out of order, and a page that changed after it was delivered.
 type Memory struct {
 	Lim transfer.Limits
-	// Refuse is asked before each step ("open", "entry", "hole", "close", "file", "write", "close file"); its error is the
-	// target's.
+	// Refuse injects errors. It is called before each step: "open", "entry", "hole", "close", "file", "write" and
+	// "close file".
 	Refuse func(step string) error
 
 	mu     sync.Mutex
@@ -35,7 +35,7 @@ type MemorySpace struct {
 	above  uint64
 }
 
-// kept is what the stream handed over, and what it held then.
+// kept is delivered content with a copy of its bytes at that time.
 type kept struct {
 	transfer.Content
 	was []byte
@@ -55,28 +55,28 @@ var _ transfer.Target = (*Memory)(nil)
 // Limits implements transfer.Target.
 func (m *Memory) Limits() transfer.Limits { return m.Lim }
 
-// Space is what was received of a space, nil if it was never opened.
+// Space returns a received space, or nil if it was never opened.
 func (m *Memory) Space(s transfer.Space) *MemorySpace {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.spaces[s]
 }
 
-// Spaces counts those opened.
+// Spaces returns the number of opened spaces.
 func (m *Memory) Spaces() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.spaces)
 }
 
-// Files are those received, in order.
+// Files returns the received files in order.
 func (m *Memory) Files() []*MemoryFile {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.files
 }
 
-// Broken says where the contract was not kept, and what is still open.
+// Broken returns the contract violations, including writers that are still open.
 func (m *Memory) Broken() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -87,7 +87,7 @@ func (m *Memory) Broken() []string {
 	return b
 }
 
-// stepLocked is called with m.mu held.
+// stepLocked returns the error that Refuse injects for a step.
 func (m *Memory) stepLocked(name string) error {
 	if m.Refuse == nil {
 		return nil

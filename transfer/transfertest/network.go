@@ -10,19 +10,19 @@ import (
 	"drover/internal/notify"
 )
 
-// Network joins hosts by connections in memory. Addresses are "host:port" with names for hosts. A cut loses nothing, as TCP
-// does not: bytes and calls wait for the heal, or for whoever gives up first.
+// Network joins hosts by in-memory connections. Addresses have the form "name:port". As with TCP, a cut loses no data:
+// writes and dials wait until it heals or the caller gives up.
 type Network struct {
 	mu        sync.Mutex
 	listeners map[string]*listener
-	conns     map[*conn]struct{} // the callers' ends of those not closed at both
+	conns     map[*conn]struct{} // the dialing end of each connection, until both ends are closed
 	cut       map[pair]bool
 	delay     time.Duration
 	room      int           // bytes that each direction of a connection holds
 	changed   notify.Signal // fires when a link or a listener comes or goes
 }
 
-// pair is a link, its hosts in order.
+// pair identifies a link by its hosts, sorted.
 type pair struct{ a, b string }
 
 func link(a, b string) pair {
@@ -37,14 +37,14 @@ func NewNetwork() *Network {
 	return &Network{listeners: map[string]*listener{}, conns: map[*conn]struct{}{}, cut: map[pair]bool{}, room: buffered}
 }
 
-// Delay sets how long a byte is under way, one way, for what is written from now on.
+// Delay sets the one-way latency of later writes.
 func (n *Network) Delay(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delay = d
 }
 
-// Room sets how many bytes each direction of a connection holds, those under way included, before a writer waits.
+// Room sets how many bytes each direction buffers, including those in flight, before a writer blocks.
 func (n *Network) Room(bytes int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -54,7 +54,7 @@ func (n *Network) Room(bytes int) {
 // Cut stops everything between two hosts, in both directions, until Heal.
 func (n *Network) Cut(a, b string) { n.setCut(a, b, true) }
 
-// Heal lets what waited go on.
+// Heal undoes Cut.
 func (n *Network) Heal(a, b string) { n.setCut(a, b, false) }
 
 func (n *Network) setCut(a, b string, cut bool) {
@@ -74,7 +74,7 @@ func (n *Network) setCut(a, b string, cut bool) {
 // Reset breaks every connection between two hosts, as when a router forgets them.
 func (n *Network) Reset(a, b string) { n.reset(func(c *conn) bool { return c.link == link(a, b) }) }
 
-// Kill breaks every connection of a host and closes its listeners, as when its power goes.
+// Kill simulates a power failure: it breaks a host's connections and closes its listeners.
 func (n *Network) Kill(host string) {
 	n.mu.Lock()
 	var gone []*listener
@@ -118,7 +118,7 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// From gives a host's way to dial. Nobody listening is an error at once; a cut link makes the call wait.
+// From returns a host's dial function. Dialing fails at once without a listener, and blocks on a cut link.
 func (n *Network) From(host string) func(ctx context.Context, address string) (net.Conn, error) {
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		at := link(host, hostOf(address))
@@ -140,7 +140,7 @@ func (n *Network) From(host string) func(ctx context.Context, address string) (n
 	}
 }
 
-// connectLocked is called with n.mu held.
+// connectLocked queues a new connection at the listener of address.
 func (n *Network) connectLocked(from, address string) (net.Conn, error) {
 	l := n.listeners[address]
 	if l == nil {
@@ -166,7 +166,8 @@ func (n *Network) pair(from, address string) (near, far *conn) {
 	return near, far
 }
 
-// forget is called when one end has closed. The connection is known until both have: the other end may wait for a heal.
+// forget records that one end has closed. It keeps the connection until both have, because the other end may be waiting
+// for Heal.
 func (n *Network) forget(c *conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -5,17 +5,17 @@ import (
 	"sync"
 )
 
-// Pipe is one connection in memory, both ends, buffered as a socket is.
+// Pipe returns both ends of an in-memory connection that is buffered like a socket.
 func Pipe() (a, b net.Conn) {
 	return NewNetwork().pair("a", "b:1")
 }
 
-// Faulty is a connection that does harm at one point of what is written to it.
+// Faulty is a connection that injects a fault at a given offset of the written data.
 type Faulty struct {
 	net.Conn
-	// CutAt closes the connection once so many bytes have been written; negative never.
+	// CutAt closes the connection after this many bytes. A negative value disables it.
 	CutAt int
-	// FlipAt inverts a bit of the byte at that offset; negative never.
+	// FlipAt flips a bit of the byte at this offset. A negative value disables it.
 	FlipAt int
 
 	mu      sync.Mutex
@@ -41,7 +41,7 @@ func (f *Faulty) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Written is how much has been written.
+// Written returns the number of bytes written.
 func (f *Faulty) Written() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()

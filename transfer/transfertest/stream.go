@@ -13,8 +13,7 @@ import (
 	"drover/internal/notify"
 )
 
-// buffered is how much one direction of a connection holds before a writer waits, unless the network says otherwise: about a
-// TCP socket's.
+// buffered is the default buffer size per direction, about that of a TCP socket.
 const buffered = 256 << 10
 
 // stream is one direction of a connection.
@@ -47,7 +46,7 @@ func (s *stream) set(change func(*stream)) {
 	s.changed.Broadcast()
 }
 
-// waitLocked is called with s.mu held, and returns with it held after a change or at one of the times, zero ones excepted.
+// waitLocked releases s.mu until the stream changes or the earliest non-zero time passes.
 func (s *stream) waitLocked(until ...time.Time) {
 	changed := s.changed.Next()
 	var timer <-chan time.Time

@@ -15,11 +15,11 @@ import (
 	"drover/transfer"
 )
 
-// Connect makes one connection, both ends.
+// Connect returns both ends of a new connection.
 type Connect func() (source, target io.ReadWriteCloser, err error)
 
-// Stream is the conformance suite of the page stream over a sort of connection: whatever a tree does while rounds run, what
-// the target has in the end is the tree's memory at the freeze, byte for byte, and both ends say so with one digest.
+// Stream runs the page stream's conformance suite over a kind of connection. Whatever a tree does during the rounds,
+// the target must end up with its exact memory at the freeze, and both ends with the same digest.
 func Stream(t *testing.T, connect Connect) {
 	disk := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
@@ -81,8 +81,8 @@ const (
 	treePages  = 40
 )
 
-// content is one of few pages, so that pages repeat, move and come back; 0 is the zero page. Some differ from each other in
-// a few bytes at one end, or from the zero page.
+// content returns one of a few pages, so that pages repeat, move and return. 0 is the zero page. Some differ from each
+// other, or from the zero page, in only a few bytes.
 func content(n int) []byte {
 	page := make([]byte, transfer.PageSize)
 	if n == 0 {
@@ -108,7 +108,7 @@ func must(t *rapid.T, err error) {
 	}
 }
 
-// live lets the tree write, offer what it has, end rounds, lose a process, send a file.
+// live runs random steps: write, offer, end a round, lose a process or send a file.
 func (x *tree) live(t *rapid.T) {
 	for range rapid.IntRange(0, 30).Draw(t, "steps") {
 		switch rapid.SampledFrom([]string{"write", "write", "offer", "offer", "round", "exit", "file"}).Draw(t, "step") {
@@ -152,7 +152,7 @@ func (x *tree) file(t *rapid.T) {
 	x.files = append(x.files, text)
 }
 
-// freeze maps every page: as a hole if it is as last offered and the draw says so, else with its data.
+// freeze maps every page. Unchanged pages are randomly mapped as holes or with their data.
 func (x *tree) freeze(t *rapid.T) {
 	for _, s := range slices.SortedFunc(maps.Keys(x.spaces), func(a, b transfer.Space) int { return int(a.ID) - int(b.ID) }) {
 		must(t, x.sender.Begin(s))

@@ -1,5 +1,5 @@
-// Package proc finds the processes of a tree. It only reads /proc and cgroup directories, and takes what has just ended for
-// what was never there.
+// Package proc lists the processes of a tree. It only reads /proc and cgroup directories, and ignores processes that
+// exit meanwhile.
 package proc
 
 import (
@@ -13,12 +13,12 @@ import (
 	"drover/engine"
 )
 
-// ScanSlice is how many pages one PAGEMAP_SCAN reports while CRIU dumps a process. A scan holds the lock of the memory, and
-// CRIU's parasite waits for that in mmap(2) and mprotect(2).
+// ScanSlice limits the pages per PAGEMAP_SCAN while CRIU dumps a process. A scan holds the mmap lock, which blocks
+// CRIU's parasite in mmap(2) and mprotect(2).
 const ScanSlice = 8192
 
-// OfTree lists the processes of a tree as this host sees them: those in its cgroup, or without one, its root and all below it.
-// Nothing is listed of a tree that is gone.
+// OfTree returns the host pids in a tree's cgroup or, if it has none, its root and descendants. It returns none if the
+// tree is gone.
 func OfTree(t engine.Tree) []int {
 	if t.Cgroup != "" {
 		return InCgroup(t.Cgroup)
@@ -62,7 +62,7 @@ func numbers(file string) (all []int) {
 	return all
 }
 
-// InnerPid is a process's pid in its own pid namespace, by which CRIU's images name it: the last of NSpid in its status.
+// InnerPid returns a process's pid in its own namespace (the last NSpid in its status). CRIU's images use that pid.
 func InnerPid(pid int) int {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	for line := range strings.Lines(string(b)) {

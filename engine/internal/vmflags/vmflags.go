@@ -1,8 +1,8 @@
-// Package vmflags makes the account that Linux gives of a process's mappings (/proc/PID/smaps), as far as their flags go. The kernel looks at each
-// page for the rest of it: 10 to 60 ms a GiB, in which the memory is locked.
+// Package vmflags generates the mapping headers and flags of /proc/PID/smaps cheaply. Reading the real file makes the
+// kernel visit every page, which locks the memory for 10 to 60 ms per GiB.
 //
-// The flags are read by a BPF program. Which bit is called what is no promise of the kernel's: it is learned from mappings of this
-// process. An account with a flag that was not seen there is not made.
+// A BPF program reads the flags. Their bit positions are not a stable ABI, so the names are learned from this process's
+// own mappings. A flag that was not seen there is an error.
 package vmflags
 
 import (
@@ -18,13 +18,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Reader makes accounts. It may be used by several goroutines.
+// Reader generates smaps text. It is safe for concurrent use.
 type Reader struct {
 	prog  *os.File
-	names [64]string // of the bits; "" is not known
+	names [64]string // by bit; "" if unknown
 }
 
-// New makes a Reader. It fails where the kernel has no such programs (Linux 6.1, with its types), or does not let this process load one.
+// New returns a Reader. It needs Linux 6.1 with BTF, and permission to load BPF programs.
 func New() (*Reader, error) {
 	prog, err := load()
 	if err != nil {
@@ -38,8 +38,8 @@ func New() (*Reader, error) {
 	return r, nil
 }
 
-// Account returns the lines of a process's smaps that begin a mapping or name its flags. The process must stand still, or the two may not fit
-// together, which fails mostly.
+// Account returns the header and VmFlags lines of a process's smaps. The process must be stopped. Otherwise mappings
+// and flags may not match, which is usually detected as an error.
 func (r *Reader) Account(pid int) ([]byte, error) {
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
 	if err != nil {

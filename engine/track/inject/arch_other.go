@@ -2,11 +2,10 @@
 
 package inject
 
-// The other machines: nothing can be injected yet. What arm64 needs: PTRACE_GETREGSET with NT_PRSTATUS and NT_ARM_SYSTEM_CALL, the
-// instruction `svc #0` in the vdso, and registers that are restored as read, because its kernel rewinds an interrupted call before
-// the stop.
+// Supported reports whether this package works on this architecture.
 //
-// Supported says whether this package works on this machine.
+// A port to arm64 needs PTRACE_GETREGSET with NT_PRSTATUS and NT_ARM_SYSTEM_CALL, and the instruction `svc #0` from the
+// vdso. It must restore the registers unchanged, because that kernel rewinds an interrupted call before the stop.
 const Supported = false
 
 type registers struct{}

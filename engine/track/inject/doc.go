@@ -1,14 +1,14 @@
-// Package inject makes a userfaultfd inside another process and takes it out.
+// Package inject creates a userfaultfd in another process and hands it to the caller.
 //
-// A userfaultfd watches the memory of the process that called userfaultfd(2), whoever holds the descriptor. So that is the one
-// call that has to be made in there: one thread is stopped with ptrace for some ten microseconds, makes it, closes its descriptor
-// again when the tracer has a copy (pidfd_getfd), unless another thread has put a file of its own there meanwhile (ErrTaken), and goes
-// on as if it had been stopped and continued: same registers, same signal mask, a system call that was interrupted is restarted by the
-// kernel. Nothing is mapped, no memory of the process written, no stack used.
+// A userfaultfd watches the process that called userfaultfd(2), whoever holds the descriptor, so that call must run in
+// the tracked process. The tracer stops one thread with ptrace for some tens of microseconds, makes the call there and
+// copies the descriptor with pidfd_getfd. It closes the original unless another thread has reused the number
+// (ErrTaken). The thread resumes with the same registers and signal mask, and the kernel restarts an interrupted system
+// call. This maps nothing, writes no memory and uses no stack.
 //
-// If the tracer were killed in between, the kernel would let the thread go with our registers in it. So the tracer is a process of its
-// own, which whoever asks (Injector) does not take along when it dies, and which goes on until every thread is as it was (Serve).
+// If the tracer were killed midway, the thread would resume with the injected registers. The tracer is therefore a
+// separate process, the injector. It survives its client and always restores the thread before it exits (see Serve).
 //
-// Everything else about the descriptor (registering, scanning) is the caller's, from outside. Start with Injector (injector.go), then
-// serve.go, userfaultfd.go and thread.go; what differs by machine is in the arch files.
+// The caller registers and scans memory from outside. Start with Injector in injector.go, then serve.go, userfaultfd.go
+// and thread.go. The arch files hold the architecture-specific code.
 package inject

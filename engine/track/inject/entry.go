@@ -15,8 +15,8 @@ import (
 // mostCode is how much of a mapping is searched for an instruction, in bytes.
 const mostCode = 4 << 20
 
-// findEntry returns the address of a system call instruction in the process: in its vdso, or else in any code it has. A process that is just beginning
-// another program has none for a moment, and is given some time.
+// findEntry returns the address of a system call instruction in the process, preferably in its vdso. It retries
+// briefly, because a process has no code for a moment during execve.
 func findEntry(pid int) (at uint64, err error) {
 	for range 20 {
 		if at, err = entryNow(pid); !errors.Is(err, ErrEntry) {
@@ -66,7 +66,7 @@ type code struct{ start, end uint64 }
 
 func (c code) entry(mem io.ReaderAt) (uint64, bool) {
 	b := make([]byte, min(c.end-c.start, mostCode))
-	n, _ := mem.ReadAt(b, int64(c.start)) // part of it will do
+	n, _ := mem.ReadAt(b, int64(c.start)) // a partial read is enough
 	i := indexEntry(b[:n])
 	return c.start + uint64(max(i, 0)), i >= 0
 }

@@ -2,7 +2,7 @@ package inject
 
 import "errors"
 
-// What injection fails with; all may be wrapped. The process is as it was before, but perhaps after ErrEnded.
+// Errors of an injection, possibly wrapped. After any of them except ErrEnded, the process is known to be unchanged.
 var (
 	ErrMachine = errors.New("system calls cannot be made in other processes on this machine: only x86-64 is supported")
 	ErrForeign = errors.New("its program is not of this machine's word size")

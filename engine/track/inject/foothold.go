@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// footholdSize is that of the mapping that Foothold makes.
+// footholdSize is the size of the mapping that Foothold creates.
 const footholdSize = 4096
 
-// NeedsFoothold says whether CRIU cannot begin to dump a process because of its first executable mapping. CRIU writes its first system calls there,
-// by ptrace, and the kernel does not allow that if the mapping is shared and read-only, as PHP's JIT buffer is. Then at is a free address below
-// that mapping, 0 if there is none. A process that is gone needs none.
+// NeedsFoothold reports whether a process's first executable mapping keeps CRIU from dumping it. CRIU writes its first
+// system calls there with ptrace, which the kernel refuses for a shared read-only mapping such as PHP's JIT buffer. at
+// is a free address below that mapping, or 0 if there is none. A process that has exited needs no foothold.
 func NeedsFoothold(pid int) (at uint64, needed bool) {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
 	if err != nil {
@@ -48,8 +48,9 @@ func findFoothold(maps io.Reader) (at uint64, needed bool) {
 	return 0, false
 }
 
-// Foothold maps a page of private code of its own at an address of the process that pidfd is open for, whose pid is pid. The page stays there, and
-// moves with the process. Nothing else is changed: where something is mapped already it fails. For the rest it is as Userfaultfd.
+// Foothold maps a private executable page at an address of the process that pid and pidfd identify. The page is
+// permanent and migrates with the process. Foothold fails if the address is in use. Otherwise it behaves like
+// Userfaultfd.
 func (i *Injector) Foothold(ctx context.Context, pid, pidfd int, at uint64) error {
 	_, _, err := i.ask(ctx, request{Pid: pid, Foothold: at}, pidfd)
 	return err

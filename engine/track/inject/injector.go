@@ -13,24 +13,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SocketFD is the descriptor at which an injector's process finds the socket for Serve.
+// SocketFD is the descriptor on which the injector process inherits the socket for Serve.
 const SocketFD = 3
 
-// answerWithin is longer than a process may take for one request: four threads that do not stop, and then each limit of thread.go once.
-// Only one that is itself kept from running takes longer.
+// answerWithin exceeds the worst case for one request: four threads that do not stop, plus each timeout in thread.go
+// once. Only an injector that is itself stopped or starved takes longer.
 const answerWithin = 5 * time.Minute
 
-// Injector is a process of its own that injects for this one. When this one dies it finishes what it is in the middle of, and ends. It
-// is used by one goroutine at a time. After ErrEnded it is of no use any more.
+// Injector is the client of an injector process. If the client dies, the process finishes its current request and
+// exits. An Injector is not safe for concurrent use, and is unusable after ErrEnded.
 type Injector struct {
 	conn   *net.UnixConn
 	cmd    *exec.Cmd
-	stderr bytes.Buffer  // why it broke off, if it did
-	ended  chan struct{} // closed once it has
+	stderr bytes.Buffer  // its standard error
+	ended  chan struct{} // closed when it has exited
 }
 
-// Start starts cmd, which must call Serve on SocketFD, and must not end by what ends this process: it needs a session and a cgroup of
-// its own. The caller closes the Injector.
+// Start runs cmd as an injector. cmd must call Serve on SocketFD. It needs its own session and cgroup, so that it is
+// not killed together with this process. The caller closes the Injector.
 func Start(cmd *exec.Cmd) (*Injector, error) {
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -51,48 +51,50 @@ func Start(cmd *exec.Cmd) (*Injector, error) {
 	}
 	go func() {
 		defer close(i.ended)
-		_ = cmd.Wait() // how it ended stands in cmd
+		_ = cmd.Wait() // the result is in cmd.ProcessState
 	}()
 	return i, nil
 }
 
-// Pid is that of the process.
+// Pid returns the pid of the injector process.
 func (i *Injector) Pid() int { return i.cmd.Process.Pid }
 
-// Close lets the process end, which it does by itself. Descriptors that were handed over are not concerned.
+// Close disconnects from the injector, which then exits. Descriptors that it returned stay valid.
 func (i *Injector) Close() { i.conn.Close() }
 
 // Uffd is a userfaultfd of another process's memory.
 type Uffd struct {
-	FD      int           // in this process, close-on-exec; the owner closes it, which ends all that it watches
-	Number  int           // what it was in the process, for Stray
-	Stopped time.Duration // how long a thread of the process stood still for it
+	FD      int           // in this process, close-on-exec; closing it ends the tracking
+	Number  int           // its number in the other process, for Stray
+	Stopped time.Duration // how long a thread was stopped to create it
 }
 
-// Userfaultfd makes a userfaultfd in the process that pidfd is open for, whose pid is pid. It is neither enabled (UFFDIO_API) nor
-// registered for anything. It needs the right to trace the process. It blocks for as long as a thread takes to come to a stop,
-// usually microseconds; when ctx ends, the thread that is being tried is seen through and the Injector is of no further use. A process that
-// is gone is unix.ESRCH.
+// Userfaultfd creates a userfaultfd in the process that pid and pidfd identify. The descriptor is neither enabled
+// (UFFDIO_API) nor registered. The call needs permission to trace the process, and returns unix.ESRCH if it has exited.
 //
-// Another thread of the process may fork in the microseconds in which the descriptor exists there, and the child then has a copy:
-// see Stray.
+// It blocks until a thread stops, usually for microseconds. If ctx ends, it finishes with the current thread, and the
+// Injector is unusable afterwards.
+//
+// If another thread forks while the descriptor exists in the process, the child inherits a copy. See Stray.
 func (i *Injector) Userfaultfd(ctx context.Context, pid, pidfd int) (Uffd, error) {
 	a, fd, err := i.ask(ctx, request{Pid: pid}, pidfd)
 	return Uffd{FD: fd, Number: a.Number, Stopped: a.Stopped}, err
 }
 
-// CloseStray closes a copy that Stray has found, as Userfaultfd makes one.
+// CloseStray closes a copy that Stray found. It blocks and fails like Userfaultfd.
 func (i *Injector) CloseStray(ctx context.Context, pid, pidfd int, u Uffd) error {
 	_, _, err := i.ask(ctx, request{Pid: pid, Close: &u.Number}, pidfd)
 	return err
 }
 
-// ask sends a request and waits for the answer. There is a descriptor if a userfaultfd was made, and no error then.
+// ask sends a request and waits for the answer. It returns a descriptor only on success, and only if the request
+// creates one.
 func (i *Injector) ask(ctx context.Context, r request, pidfd int) (a answer, fd int, err error) {
 	if err := ctx.Err(); err != nil {
 		return a, -1, err
 	}
-	// The process hears of it between two threads. Whoever asked waits for its answer all the same: until then a thread may be traced.
+	// The injector notices the cancellation before it tries the next thread. Wait for its answer anyway, because a
+	// thread may be traced until then.
 	stop := context.AfterFunc(ctx, func() { _ = i.conn.CloseWrite() })
 	defer stop()
 	_ = i.conn.SetDeadline(time.Now().Add(answerWithin))
@@ -105,8 +107,8 @@ func (i *Injector) ask(ctx context.Context, r request, pidfd int) (a answer, fd 
 	return a, fd, a.err()
 }
 
-// answered waits for the answer. A descriptor comes in a message before it: when the answer is there, its sender has it no more, and the
-// caller's is the only one.
+// answered waits for the answer. A descriptor arrives in an earlier message, so the injector has closed its copy by the
+// time of the answer.
 func (i *Injector) answered(a *answer) (fd int, err error) {
 	fd, err = receive(i.conn, a)
 	if err != nil || fd < 0 {
@@ -120,7 +122,8 @@ func (i *Injector) answered(a *answer) (fd int, err error) {
 	return fd, nil
 }
 
-// broken says what has become of the process. That it hangs is no reason to kill it: it may have a thread stopped.
+// broken returns an error that describes the injector's state. It does not kill a hung injector, which may have a
+// thread stopped.
 func (i *Injector) broken(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return fmt.Errorf("the injector (pid %d) has not answered within %s: %w", i.Pid(), answerWithin, ErrEnded)
@@ -129,7 +132,7 @@ func (i *Injector) broken(err error) error {
 	case <-i.ended:
 		first, _, _ := bytes.Cut(i.stderr.Bytes(), []byte("\n"))
 		return fmt.Errorf("the injector (pid %d): %w: %s %s", i.Pid(), ErrEnded, i.cmd.ProcessState, first)
-	case <-time.After(time.Second): // the socket is closed by its end, which is to be heard of at once
+	case <-time.After(time.Second): // if its exit closed the socket, Wait returns well before this
 		return fmt.Errorf("the injector (pid %d): %w: %w", i.Pid(), ErrEnded, err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Await returns when the injector's process takes requests.
+// Await blocks until the injector accepts requests.
 func (i *Injector) Await(ctx context.Context) error {
 	_, _, err := i.ask(ctx, request{Nothing: true}, -1)
 	return err

@@ -12,9 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Serve is an injector's process. It does what it is asked at the socket, one after the other, until the other end is closed, which the end
-// of whoever asked does too; what it has begun by then it finishes. It ignores the signals that ask a program to end: its asker's
-// end is what it goes by.
+// Serve is the injector's main loop. It handles requests one at a time until the client closes the socket or dies, and
+// always finishes the current one. It ignores SIGHUP, SIGINT, SIGQUIT and SIGTERM.
 func Serve(socket *os.File) error {
 	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGQUIT, unix.SIGTERM)
 	conn, err := net.FileConn(socket)
@@ -35,7 +34,7 @@ func Serve(socket *os.File) error {
 	all, failed := make(chan asked), make(chan error, 1)
 	go func() {
 		defer close(all)
-		defer gone() // it is looked at between two threads
+		defer gone() // checked before each thread is tried
 		for {
 			var r request
 			pidfd, err := receive(c, &r)
@@ -48,7 +47,7 @@ func Serve(socket *os.File) error {
 	}()
 	for r := range all {
 		a, fd := r.serve(ctx, r.pidfd)
-		// If nobody is there to take it, all ends with the descriptors.
+		// If the client is gone, closing the descriptors is all the cleanup needed.
 		if fd >= 0 {
 			_ = send(c, a, fd)
 			unix.Close(fd)
@@ -64,7 +63,7 @@ func Serve(socket *os.File) error {
 	return nil
 }
 
-// serve does what is asked. The descriptor, -1 if there is none, is the caller's.
+// serve executes the request. The caller owns the returned descriptor, which is -1 if there is none.
 func (r request) serve(ctx context.Context, pidfd int) (a answer, fd int) {
 	fd = -1
 	var err error

@@ -11,15 +11,15 @@ import (
 
 const (
 	kcmpFile = 0                          // KCMP_FILE of kcmp(2)
-	link     = "anon_inode:[userfaultfd]" // of every userfaultfd, in /proc/PID/fd
+	link     = "anon_inode:[userfaultfd]" // a userfaultfd's link target in /proc/PID/fd
 )
 
-// Stray says whether process pid holds a copy of u: a child that another thread forked while u's own process had it.
+// Stray reports whether process pid holds a copy of u. That happens if it was forked while u was open in its parent.
 func Stray(pid int, u Uffd) bool {
 	return checkUffd(strconv.Itoa(pid), u.Number) == nil && checkSameFile(pid, u.Number, u.FD) == nil
 }
 
-// checkUffd is an error unless a process or thread of that pid, or "self", has a userfaultfd at number.
+// checkUffd returns an error unless descriptor number is a userfaultfd. pid names a process, a thread or "self".
 func checkUffd(pid string, number int) error {
 	is, err := os.Readlink(fmt.Sprintf("/proc/%s/fd/%d", pid, number))
 	switch {
@@ -33,7 +33,8 @@ func checkUffd(pid string, number int) error {
 	return nil
 }
 
-// checkSameFile is an error unless number there and fd here are one open file. Whoever may trace a process may ask.
+// checkSameFile returns an error unless descriptor number in pid and fd in this process are the same open file. It
+// needs permission to trace pid.
 func checkSameFile(pid, number, fd int) error {
 	order, _, e := unix.Syscall6(unix.SYS_KCMP, uintptr(os.Getpid()), uintptr(pid), kcmpFile, uintptr(fd), uintptr(number), 0)
 	switch {

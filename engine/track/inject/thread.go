@@ -26,25 +26,25 @@ const (
 	sigSetSize            = 8
 )
 
-// How long to wait for a thread. A busy machine or a tight cpu.max makes any of these long, and only the first may be given up.
+// Timeouts for a thread. A busy machine or a tight cpu.max can delay any step, and only the first is safe to abandon.
 const (
-	stopWithin = time.Second     // until a thread comes to its first stop; one in an uninterruptible sleep does not
-	callWithin = 5 * time.Second // until it is about to make a call; while its cgroup is frozen it does not
-	stepWithin = time.Minute     // for each step after that, until the thread is as it was
+	stopWithin = time.Second     // for the first stop; an uninterruptible sleep prevents it
+	callWithin = 5 * time.Second // for entering a call; a frozen cgroup prevents it
+	stepWithin = time.Minute     // for each later step, until the thread is restored
 )
 
-// thread is a thread of another process, traced by the calling operating system thread, which makes all calls for it.
+// thread is a traced thread of another process. All its methods must run on the OS thread that attached to it.
 type thread struct {
 	tid   int
 	entry uint64 // address of a system call instruction there
 	saved registers
 	mask  uint64 // signals blocked
-	away  bool   // it is not in the stop any more in which saved was read
+	away  bool   // release must restore its registers and signal mask
 	runs  bool   // it has been resumed and its next stop not seen
 }
 
-// withThread stops a thread, runs f and lets it go on as it was. It does so on an operating system thread that ends with it, so
-// that whatever goes wrong, the kernel detaches.
+// withThread stops a thread, runs f and resumes the thread unchanged. It uses an OS thread that exits afterwards, so
+// the kernel detaches whatever goes wrong.
 func withThread(tid, pidfd int, entry uint64, f func(*thread) error, stopped *time.Duration) error {
 	done := make(chan error, 1)
 	go func() {
@@ -64,7 +64,7 @@ func traced(t *thread, pidfd int, f func(*thread) error, stopped *time.Duration)
 		return err
 	}
 	if err := unix.PidfdSendSignal(pidfd, 0, nil, 0); err != nil {
-		return fmt.Errorf("%w: pid %d ended", unix.ESRCH, t.tid) // and the number may be another's: ending this thread detaches
+		return fmt.Errorf("%w: pid %d ended", unix.ESRCH, t.tid) // the pid may be reused; our thread's exit detaches
 	}
 	if err := t.stop(stopWithin); err != nil {
 		return err
@@ -81,7 +81,8 @@ func traced(t *thread, pidfd int, f func(*thread) error, stopped *time.Duration)
 // seize attaches without stopping.
 func (t *thread) seize() error {
 	err := ptrace(unix.PTRACE_SEIZE, t.tid, 0, unix.PTRACE_O_TRACESYSGOOD|ptraceSuspendSeccomp)
-	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL) { // to suspend filters takes CAP_SYS_ADMIN and a kernel with CRIU's options
+	// suspending filters needs CAP_SYS_ADMIN and a kernel with CRIU's options
+	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL) {
 		if statusNumber(t.tid, "Seccomp:") != 0 {
 			return fmt.Errorf("trace thread %d: %w", t.tid, ErrSeccomp)
 		}
@@ -96,7 +97,8 @@ func (t *thread) seize() error {
 	return nil
 }
 
-// stop brings the thread to a stop in which the kernel is about to look for signals. Those that come first are let through.
+// stop interrupts the thread and waits until it stops just before signal delivery. It forwards signals that arrive
+// first.
 func (t *thread) stop(within time.Duration) error {
 	if err := unix.PtraceInterrupt(t.tid); err != nil {
 		return fmt.Errorf("interrupt thread %d: %w", t.tid, err)
@@ -115,7 +117,7 @@ func (t *thread) stop(within time.Duration) error {
 	}
 }
 
-// signalOf is the signal that a thread has stopped for and that it must be given, 0 for the stops that ptrace makes.
+// signalOf returns the signal to forward after a stop, or 0 if ptrace itself caused the stop.
 func signalOf(ws unix.WaitStatus) int {
 	if int(ws)>>16 == eventStop || ws.StopSignal() == syscallStop {
 		return 0
@@ -123,7 +125,7 @@ func signalOf(ws unix.WaitStatus) int {
 	return int(ws.StopSignal())
 }
 
-// prepare reads what release will put back, and makes sure that no signal comes between.
+// prepare saves the state that release restores, and blocks all signals.
 func (t *thread) prepare() error {
 	if err := t.saved.read(t.tid); err != nil {
 		return fmt.Errorf("read registers of thread %d: %w", t.tid, err)
@@ -134,12 +136,12 @@ func (t *thread) prepare() error {
 	if t.dispatches() {
 		return fmt.Errorf("thread %d: %w", t.tid, ErrTrapped)
 	}
-	// The instruction was looked for before the thread stopped. If its process has begun another program meanwhile, it is elsewhere, and
-	// the thread would die of what is there now. From here on the program stays: who begins another ends this thread first.
+	// The instruction was located before the thread stopped. After an execve in between, jumping there would crash the
+	// thread. A later execve is harmless, because it kills this thread first.
 	if !t.atEntry() {
 		return fmt.Errorf("thread %d has just called execve: %w", t.tid, unix.ESRCH)
 	}
-	for try := 0; t.inSequence(); try++ { // it is some instructions long; the kernel restarts one that was interrupted
+	for try := 0; t.inSequence(); try++ { // sequences are short, and the kernel restarts an interrupted one
 		if try == 100 {
 			return fmt.Errorf("thread %d is always in a restartable sequence: %w", t.tid, ErrStuck)
 		}
@@ -169,7 +171,8 @@ func (t *thread) call(nr uint64, args ...uint64) (int64, error) {
 	return t.callIf(func() error { return nil }, nr, args...)
 }
 
-// callIf is call, unless sure, which is asked when the thread is about to make it, is against it: its error is then the call's.
+// callIf is call with a last check: it runs sure at system call entry. If sure fails, callIf cancels the call and
+// returns that error.
 func (t *thread) callIf(sure func() error, nr uint64, args ...uint64) (int64, error) {
 	var not error
 	r := t.saved
@@ -177,7 +180,7 @@ func (t *thread) callIf(sure func() error, nr uint64, args ...uint64) (int64, er
 	if err := r.write(t.tid); err != nil {
 		return 0, err
 	}
-	for i, within := range []time.Duration{callWithin, stepWithin} { // into the call and out of it
+	for i, within := range []time.Duration{callWithin, stepWithin} { // entry, then exit
 		if i > 0 {
 			if not = sure(); not != nil {
 				if err := t.leaveOut(); err != nil {
@@ -198,7 +201,8 @@ func (t *thread) callIf(sure func() error, nr uint64, args ...uint64) (int64, er
 			if ws.StopSignal() == syscallStop {
 				break
 			}
-			if err := unix.PtraceSyscall(t.tid, signalOf(ws)); err != nil { // SIGSTOP came, which no mask holds back, or SIGCONT
+			// SIGSTOP, which cannot be blocked, or SIGCONT
+			if err := unix.PtraceSyscall(t.tid, signalOf(ws)); err != nil {
 				return 0, err
 			}
 		}
@@ -216,8 +220,8 @@ func (t *thread) callIf(sure func() error, nr uint64, args ...uint64) (int64, er
 	return result, nil
 }
 
-// release puts everything back and detaches. The registers are written in a stop of the same kind as that in which they were
-// read, so that the kernel itself restarts a system call that was interrupted, or does not because a signal came.
+// release restores the thread and detaches. It writes the registers in the same kind of stop in which they were read,
+// so the kernel decides as usual whether to restart an interrupted system call.
 func (t *thread) release() error {
 	if !t.away {
 		return t.detach()
@@ -237,14 +241,14 @@ func (t *thread) release() error {
 	return t.detach()
 }
 
-// stopAgain brings the thread from wherever it is to a stop like the first.
+// stopAgain brings the thread from any state to the same kind of stop as stop does.
 func (t *thread) stopAgain() error {
 	if err := unix.PtraceInterrupt(t.tid); err != nil {
 		return fmt.Errorf("interrupt thread %d: %w", t.tid, err)
 	}
 	for signal := 0; ; {
 		if !t.runs {
-			if err := unix.PtraceCont(t.tid, signal); err != nil { // it meets the interrupt before its next instruction
+			if err := unix.PtraceCont(t.tid, signal); err != nil { // it stops before its next instruction
 				return fmt.Errorf("lead thread %d out of a call: %w", t.tid, err)
 			}
 		}
@@ -256,7 +260,7 @@ func (t *thread) stopAgain() error {
 		if int(ws)>>16 == eventStop {
 			return nil
 		}
-		if ws.StopSignal() == syscallStop { // a call that was given up and is now about to be made
+		if ws.StopSignal() == syscallStop { // it is entering a call that timed out
 			if err := t.leaveOut(); err != nil {
 				return err
 			}
@@ -264,7 +268,7 @@ func (t *thread) stopAgain() error {
 	}
 }
 
-// leaveOut keeps the thread from the call that it is about to make.
+// leaveOut cancels the system call that the thread is entering.
 func (t *thread) leaveOut() error {
 	not := t.saved
 	not.skip()
@@ -281,9 +285,9 @@ func (t *thread) detach() error {
 	return nil
 }
 
-// wait returns the thread's next stop. There is no call that waits for one with a deadline, hence the looking.
+// wait returns the thread's next stop. It polls, because wait4 has no timeout.
 func (t *thread) wait(within time.Duration) (unix.WaitStatus, error) {
-	const eager = 2000 // looks in a row: a thread that runs is there within microseconds
+	const eager = 2000 // polls without sleeping; a running thread stops within microseconds
 	deadline := time.Now().Add(within)
 	for i := 0; ; i++ {
 		var ws unix.WaitStatus
@@ -305,8 +309,8 @@ func (t *thread) wait(within time.Duration) (unix.WaitStatus, error) {
 	}
 }
 
-// inSequence says whether the thread is inside a restartable sequence (rseq(2)): moved elsewhere and back, it would go on with what
-// another thread may have changed meanwhile.
+// inSequence reports whether the thread is inside a restartable sequence (rseq(2)). An injection there would hide the
+// interruption from the kernel, and the thread could continue with stale data.
 func (t *thread) inSequence() bool {
 	var conf struct {
 		Pointer         uint64
@@ -324,7 +328,7 @@ func (t *thread) inSequence() bool {
 	return t.peek(cs+8, &start) && t.peek(cs+16, &length) && t.saved.at()-start < length
 }
 
-// atEntry says whether there is a system call instruction at entry.
+// atEntry reports whether there is a system call instruction at entry.
 func (t *thread) atEntry() bool {
 	var word uint64
 	return t.peek(t.entry, &word) && indexEntry(binary.LittleEndian.AppendUint64(nil, word)) == 0
@@ -334,7 +338,7 @@ func (t *thread) peek(addr uint64, v *uint64) bool {
 	return ptrace(unix.PTRACE_PEEKDATA, t.tid, uintptr(addr), uintptr(unsafe.Pointer(v))) == nil
 }
 
-// dispatches says whether system calls of the thread end in a signal handler of its own.
+// dispatches reports whether the thread redirects its system calls to a signal handler (syscall user dispatch).
 func (t *thread) dispatches() bool {
 	var conf struct{ Mode, Selector, Offset, Len uint64 }
 	return ptrace(ptraceGetUserDispatch, t.tid, unsafe.Sizeof(conf), uintptr(unsafe.Pointer(&conf))) == nil && conf.Mode != 0
@@ -350,7 +354,7 @@ func ptrace(request, tid int, addr, data uintptr) error {
 	return nil
 }
 
-// statusNumber is a number in /proc/PID/status, 0 if it is not there.
+// statusNumber returns a numeric field of /proc/PID/status, or 0 if it is missing.
 func statusNumber(tid int, key string) uint64 {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", tid))
 	for line := range strings.Lines(string(b)) {

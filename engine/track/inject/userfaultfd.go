@@ -11,14 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// userModeOnly is UFFD_USER_MODE_ONLY: the descriptor never delivers faults of the kernel's own accesses. Asynchronous write
-// protection delivers none at all, and with the flag a process without privileges may make one.
+// userModeOnly is UFFD_USER_MODE_ONLY, which lets an unprivileged process create a userfaultfd. The flag suppresses
+// kernel-mode faults, but asynchronous write protection delivers no faults anyway.
 const userModeOnly = 1
 
-// maxThreads is how many threads are tried, one after the other, if they do not come to a stop.
+// maxThreads limits how many threads are tried if they do not stop.
 const maxThreads = 4
 
-// userfaultfd makes one in a process and takes it out; the descriptor, -1 on an error, is the caller's.
+// userfaultfd creates a userfaultfd in a process and moves it to this one. The caller owns the descriptor, which is -1
+// on error.
 func userfaultfd(ctx context.Context, pid, pidfd int, a *answer) (fd int, err error) {
 	fd = -1
 	err = inThread(ctx, pid, pidfd, func(t *thread) error {
@@ -45,8 +46,8 @@ func userfaultfd(ctx context.Context, pid, pidfd int, a *answer) (fd int, err er
 	return fd, err
 }
 
-// copyUffd is a copy of a process's userfaultfd, the caller's; -1 on an error. The process's other threads run: they may put a file of theirs at the number
-// at any time, of which nothing may be touched.
+// copyUffd duplicates a process's userfaultfd for the caller, or returns -1 and an error. It checks the copy, because
+// other threads keep running and may reuse the number for a file that must not be touched.
 func copyUffd(pidfd, number int) (fd int, err error) {
 	if fd, err = unix.PidfdGetfd(pidfd, number, 0); err != nil {
 		return -1, err
@@ -58,8 +59,8 @@ func copyUffd(pidfd, number int) (fd int, err error) {
 	return fd, nil
 }
 
-// closeOwn closes a userfaultfd that the thread has at number, of which copy is one, -1 if there is none; never anything else. It looks
-// when the thread is already about to make the call: another thread then has some microseconds left in which to put a file in its place.
+// closeOwn closes descriptor number in the thread, but only if it is a userfaultfd and, unless copied is -1, the same
+// file as copied. It checks at system call entry, which leaves other threads only microseconds to reuse the number.
 func (t *thread) closeOwn(number, copied int) error {
 	_, err := t.callIf(func() error {
 		if err := checkUffd(strconv.Itoa(t.tid), number); err != nil || copied < 0 {
@@ -82,7 +83,7 @@ func closeIn(ctx context.Context, pid, pidfd, number int, a *answer) error {
 	return nil
 }
 
-// inThread runs f with a stopped thread of the process, and lets the thread go on.
+// inThread stops one thread of the process, runs f and resumes the thread.
 func inThread(ctx context.Context, pid, pidfd int, f func(*thread) error, stopped *time.Duration) error {
 	entry, err := findEntry(pid)
 	if err != nil {
@@ -97,7 +98,7 @@ func inThread(ctx context.Context, pid, pidfd int, f func(*thread) error, stoppe
 			return err
 		}
 		err = withThread(tid, pidfd, entry, f, stopped)
-		if !errors.Is(err, ErrStuck) && !errors.Is(err, unix.ESRCH) { // others may stop, and still be there
+		if !errors.Is(err, ErrStuck) && !errors.Is(err, unix.ESRCH) { // after these two errors another thread may work
 			return err
 		}
 	}

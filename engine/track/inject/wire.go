@@ -14,16 +14,17 @@ import (
 	"drover/internal/fdpass"
 )
 
-// What crosses the socket (SOCK_SEQPACKET, JSON, one packet a message): a request with the process's pidfd beside it, then its answer;
-// before that, if a userfaultfd was made, the same with it. Both ends are one program.
+// The protocol is JSON over SOCK_SEQPACKET, one message per packet, and both ends are the same binary. A request
+// carries the process's pidfd. If it creates a descriptor, the answer is sent twice: first with the descriptor, then
+// without.
 type (
 	request struct {
 		Pid   int  `json:"pid"`
-		Close *int `json:"close,omitempty"` // this descriptor of the process
-		// Foothold is where a page of code is to be mapped.
+		Close *int `json:"close,omitempty"` // descriptor to close in the process
+		// Foothold is the address at which to map an executable page.
 		Foothold uint64 `json:"foothold,omitempty"`
-		// Filter is a seccomp filter for the process. Nothing asks only for an answer. With none of these, a userfaultfd
-		// is to be made.
+		// Filter is a seccomp filter to install. Nothing requests only an answer. A request with only Pid set creates a
+		// userfaultfd.
 		Filter  []byte `json:"filter,omitempty"`
 		Nothing bool   `json:"nothing,omitempty"`
 	}
@@ -31,16 +32,16 @@ type (
 		Number  int           `json:"number"`
 		Stopped time.Duration `json:"stopped_ns"`
 		Error   string        `json:"error,omitempty"`
-		Is      []int         `json:"is,omitempty"` // which of known the error is
+		Is      []int         `json:"is,omitempty"` // indexes into known of the errors that Error wraps
 	}
 )
 
 const (
 	maxMessage = 8 << 10 // bytes
-	maxError   = 1 << 10 // of them, before they are quoted
+	maxError   = 1 << 10 // bytes of error text, before JSON quoting
 )
 
-// known are the errors that whoever asks may look for.
+// known lists the errors that errors.Is recognizes across the socket.
 var known = []error{ErrMachine, ErrForeign, ErrSeccomp, ErrTrapped, ErrStuck, ErrEntry, unix.ESRCH, fs.ErrNotExist, ErrTaken}
 
 func (a *answer) fail(err error) {
@@ -66,7 +67,7 @@ func (a *answer) err() error {
 	return e
 }
 
-// remoteError is an error that another process had.
+// remoteError is an error reported by the injector process.
 type remoteError struct {
 	message string
 	is      []error
@@ -75,7 +76,7 @@ type remoteError struct {
 func (e *remoteError) Error() string   { return e.message }
 func (e *remoteError) Unwrap() []error { return e.is }
 
-// send writes one message, with a descriptor beside it unless that is negative.
+// send writes one message and attaches fd unless it is negative.
 func send(c *net.UnixConn, v any, fd int) error {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -87,7 +88,8 @@ func send(c *net.UnixConn, v any, fd int) error {
 	return fdpass.Send(c, b, fd)
 }
 
-// receive reads one message. The descriptor beside it, -1 if there is none, is the caller's; io.EOF means that nobody is there any more.
+// receive reads one message and its descriptor, or -1. The caller owns the descriptor. io.EOF means that the peer is
+// gone.
 func receive(c *net.UnixConn, v any) (fd int, err error) {
 	p, err := fdpass.Receive(c, make([]byte, maxMessage), 1)
 	if err != nil {

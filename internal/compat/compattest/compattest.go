@@ -1,5 +1,4 @@
-// Package compattest fails a test when a type that is stored in the record or sent between hosts differs from what the first release knows,
-// and does not say so. Start with First.
+// Package compattest detects changes to stored or transmitted types that lack a since tag. Start with First.
 package compattest
 
 import (
@@ -13,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// First compares the JSON fields of the values' types, and of all that they refer to, with those of the first release, which stand in a file:
-// a line for each type. A field with the tag since is left out: older releases never see it.
+// First compares the JSON fields of the values' types, recursively, with those of the first release. file lists these,
+// one type per line. Fields with a since tag are ignored, because older releases never see them.
 func First(t *testing.T, file string, values ...any) {
 	t.Helper()
 	types := map[reflect.Type]string{}
