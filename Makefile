@@ -16,7 +16,7 @@ bed   = drover/testenv/\(host\|rootfs\|cluster\|vm\)
 hosts = $(shell $(tests) | grep '$(bed)' | cut -d' ' -f1 | grep -v /testenv/vm)
 unit  = $(shell $(tests) | grep -v '$(bed)' | cut -d' ' -f1)
 
-.PHONY: help build install deb tarball criu-deb testbed test sim mutations test-unit test-hosts test-vm chaos soak powercut recoveries held-output drills zoo fuzz bench bench-fleet bench-watching bench-page situations bench-report bench-report-vm demo lab lint clean
+.PHONY: help build install deb tarball criu-deb testbed test sim mutations test-unit test-hosts test-vm chaos soak powercut recoveries held-output lost-site drills zoo fuzz bench bench-fleet bench-watching bench-page situations bench-report bench-report-vm demo lab lint clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -81,6 +81,9 @@ failovers: testbed ## 500 drawn failures around a workload with --auto, about an
 
 failover-times: testbed ## from a host's death to the first answer elsewhere, with leases of 15 s and 2 s
 	$(GO) test -run '^$$' -bench 'Failover$$' -benchtime 1x -v ./testenv/e2e/recovery
+
+lost-site: testbed ## a coordinator that has missed verdicts rebuilds a cluster whose majority is lost
+	$(GO) test -tags sites -run TestASurvivor -v ./testenv/e2e/recovery
 
 drills: testbed ## 30 workloads are drilled together on test hosts, and nothing of that is left or heard
 	$(GO) test -timeout 60m -run 'TestDrills$$' -v ./testenv/e2e/programs -args -drilled 30

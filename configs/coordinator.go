@@ -8,6 +8,7 @@ type Coordinator struct {
 	Listen    string `yaml:"listen" help:"address to listen on"`
 	Advertise string `yaml:"advertise" port:"7201" help:"host:port where other members reach this coordinator (default: the host name and the listen port)"`
 	StateDir  string `yaml:"state_dir" help:"directory for the record, the certificate authority and this coordinator's identity"`
+	Duty      string `yaml:"duty" words:",full,witness" help:"full, or witness: vote and keep the record, but never lead (default: full)"`
 	Log       Log    `yaml:"log"`
 }
 
@@ -26,6 +27,9 @@ func (c Coordinator) Validate() error {
 	p.words(&c)
 	return p.err()
 }
+
+// Witness reports whether this coordinator never leads.
+func (c Coordinator) Witness() bool { return c.Duty == "witness" }
 
 // HostName is the name this coordinator goes by.
 func (c Coordinator) HostName() string { return hostName(c.Name) }

@@ -17,6 +17,9 @@ advertise: ""
 # honours fsync. Anyone who can read it controls the cluster, so protect backups like a root password.
 state_dir: /var/lib/drover-coordinator
 
+# full or witness. A witness votes and keeps the record, but never leads. Empty: full.
+duty: ""
+
 log:
   # debug, info, warn or error. Errors report something lost or abandoned, never a retry.
   level: info

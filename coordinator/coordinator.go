@@ -34,6 +34,7 @@ type Config struct {
 	Identity  *pki.Identity  // of the role coordinator, with this name
 	Authority *pki.Authority // the cluster's, which every coordinator holds
 	Log       *slog.Logger   // nil is slog.Default
+	Witness   bool           // it votes and keeps the record, but never leads
 
 	// SaveIdentity keeps the identity with renewed certificates over a restart; nil keeps it nowhere.
 	SaveIdentity func(*pki.Identity) error
@@ -68,6 +69,8 @@ type Coordinator struct {
 	close sync.Once
 	// relays takes the pulses that are to go to the leader.
 	relays chan relayed
+	// replaced gets a token when a rebuild has replaced this coordinator.
+	replaced chan struct{}
 	// membership is held while the cluster's coordinators change, so that one that is being removed is not given a vote.
 	membership sync.Mutex
 }
@@ -89,6 +92,9 @@ func New(cfg Config) (*Coordinator, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+	if err := cfg.notReplaced(); err != nil {
+		return nil, err
+	}
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
@@ -100,7 +106,8 @@ func New(cfg Config) (*Coordinator, error) {
 	}
 	c := &Coordinator{
 		cfg: cfg, log: cfg.Log.With("coordinator", cfg.Name), relays: make(chan relayed),
-		keys: keyring{save: cfg.SaveAuthorities, now: cfg.Authority, next: cfg.NextAuthority},
+		keys:     keyring{save: cfg.SaveAuthorities, now: cfg.Authority, next: cfg.NextAuthority},
+		replaced: make(chan struct{}, 1),
 	}
 	c.pool = link.NewPool(cfg.Identity, link.WithDial(cfg.Dial))
 	c.links = link.NewServer(cfg.Identity, link.Options{
@@ -133,6 +140,8 @@ func (cfg Config) validate() error {
 		return errs.New(errs.Invalid, "coordinator %s does not have the cluster's authority", cfg.Name)
 	case cfg.DataDir == "":
 		return errs.New(errs.Invalid, "coordinator %s has no data directory", cfg.Name)
+	case cfg.Bootstrap && cfg.Witness:
+		return errs.New(errs.Invalid, "the first coordinator cannot be a witness").WithNext("set duty: full")
 	case cfg.Bootstrap && cfg.Cluster == "":
 		return errs.New(errs.Invalid, "a new cluster needs a name")
 	}
@@ -169,6 +178,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 	background("pass pulses on", c.relayPulses)
 	background("lead", c.leadWhenElected)
 	background("read the log", c.awaitOutdated)
+	background("stay a member", c.awaitReplaced)
 	background("renew certificates", func(ctx context.Context) error { c.certs.Run(ctx); return nil })
 	background("follow the cluster's key", c.followKeys)
 	background("hang up on who was removed", c.hangUp)

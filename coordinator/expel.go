@@ -84,7 +84,12 @@ func (c *Coordinator) mayExpel(ctx context.Context, name string) error {
 
 // askSuccessor hands the lead over, and has whoever takes it go on in the caller's name.
 func (c *Coordinator) askSuccessor(ctx context.Context, name string) (api.ClusterStatus, error) {
-	if err := c.node.HandOver(ctx); err != nil {
+	heir, ok := c.successor(ctx, name)
+	if !ok {
+		return api.ClusterStatus{}, errs.New(errs.Conflict, "without %s only witnesses answer, and none of them leads", name).
+			WithNext("let another coordinator join first: drover token new --role coordinator")
+	}
+	if err := c.node.HandOverTo(ctx, heir); err != nil {
 		return api.ClusterStatus{}, err
 	}
 	late := time.NewTimer(handOverWithin)

@@ -8,6 +8,7 @@ import (
 
 	"drover/coordinator/drive"
 	"drover/coordinator/record"
+	"drover/internal/generation"
 	"drover/internal/pki"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
@@ -73,6 +74,10 @@ func (c *Coordinator) leadWhenElected(ctx context.Context) error {
 
 // serveTerm leads until ctx is done. Every loop starts from the record as it is once all that earlier leaders wrote is in it.
 func (c *Coordinator) serveTerm(ctx context.Context) {
+	if c.cfg.Witness {
+		c.passLeadOn(ctx)
+		return
+	}
 	term := c.node.Term() // read first: Fresh then shows that no later leader came before this one
 	for ; c.node.Fresh(ctx) != nil || term != c.node.Term(); term = c.node.Term() {
 		select {
@@ -90,7 +95,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	var loops sync.WaitGroup
 	for _, loop := range []func(context.Context, *lead){
 		c.driveMigrations, c.admitMembers, c.raiseFormat, c.runPlans, c.protectWorkloads, c.knockAtSilent,
-		c.runMaintenances, c.removeOldPlans, c.endMutes,
+		c.runMaintenances, c.removeOldPlans, c.stopReplaced, c.endMutes,
 		c.checkMajorities, c.recoverAutomatically,
 	} {
 		loops.Go(func() { loop(ctx, l) })
@@ -117,9 +122,9 @@ func (c *Coordinator) worker(h record.Host) workerapi.Worker {
 	if c.cfg.Workers != nil {
 		return permitting{c.cfg.Workers(c.pool, h), c}
 	}
-	return permitting{reach(c.pool, h), c}
+	return permitting{reach(c.pool, h, c.generation()), c}
 }
 
-func reach(pool *link.Pool, h record.Host) workerapi.Worker {
-	return workerapi.NewClient(pool.HTTP(h.Address, pki.Worker(h.Name).String()))
+func reach(pool *link.Pool, h record.Host, of uint64) workerapi.Worker {
+	return workerapi.NewClient(generation.Stamped(pool.HTTP(h.Address, pki.Worker(h.Name).String()), of))
 }

@@ -63,7 +63,7 @@ func (c *Coordinator) self() api.CoordinatorState {
 	id := c.certs.Identity()
 	return api.CoordinatorState{
 		Name: c.cfg.Name, Healthy: true, CertificateUntil: id.Expires(), Trusts: id.Trust.Fingerprints(), Holds: c.keys.fingerprints(), SignedBy: ssh.FingerprintSHA256(id.UserCert.SignatureKey),
-		Reads: c.cfg.Reads, Boot: bootID(),
+		Reads: c.cfg.Reads, Boot: bootID(), Witness: c.cfg.Witness,
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/generation"
 	"drover/internal/pki"
 	"drover/internal/rpc"
 	"drover/transfer/link"
@@ -44,6 +45,7 @@ func (c *Coordinator) serveAPI(ctx context.Context) error {
 func (c *Coordinator) Handler() http.Handler {
 	own := api.NewHandler(c.API(), authorize)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		generation.Stamp(w.Header(), c.generation())
 		caller, forwarded, err := callerOf(r)
 		if !forwarded && caller.Role != pki.RoleCoordinator && !link.StillAdmitted(r.Context()) {
 			c.links.Sweep()
@@ -60,6 +62,8 @@ func (c *Coordinator) Handler() http.Handler {
 		switch {
 		case r.URL.Path == selfPath:
 			c.serveSelf(w, caller)
+		case r.URL.Path == replacedPath:
+			c.serveReplaced(w, r, caller)
 		case r.URL.Path == keyPath:
 			c.serveKey(w, r, caller)
 		case r.URL.Path == relayPath:

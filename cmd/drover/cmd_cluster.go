@@ -38,7 +38,7 @@ drover cluster init home --name c1 --advertise 10.0.0.1:7201 --operator alice --
 
 func (a *app) cmdCluster() *cobra.Command {
 	family := &cobra.Command{Use: "cluster", Short: "create a cluster, remove a coordinator or rotate the key"}
-	family.AddCommand(a.cmdClusterInit(), a.cmdClusterRemove(), a.cmdClusterKeys())
+	family.AddCommand(a.cmdClusterInit(), a.cmdClusterRemove(), a.cmdClusterRebuild(), a.cmdClusterKeys())
 	return family
 }
 

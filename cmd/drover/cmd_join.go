@@ -77,6 +77,7 @@ func (a *app) cmdJoin() *cobra.Command {
 	configs.Flags(all, &worker)
 	both := pflag.NewFlagSet("", pflag.ContinueOnError)
 	configs.Flags(both, &coordinator)
+	all.AddFlagSet(both)
 	all.VisitAll(func(f *pflag.Flag) {
 		if other := both.Lookup(f.Name); other != nil && other.DefValue != f.DefValue {
 			f.DefValue = "by role"

@@ -112,6 +112,9 @@ func coordinatorState(c api.CoordinatorState) string {
 	if c.Leader {
 		state += ", leads"
 	}
+	if c.Witness {
+		state += ", witness"
+	}
 	return state
 }
 

@@ -72,6 +72,8 @@ type CoordinatorState struct {
 	Reads int `json:"reads,omitempty"`
 	// Boot is the boot id of its machine: a host with the same one takes it down when it reboots.
 	Boot string `json:"boot,omitempty" since:"3"`
+	// Witness says that it votes, but never leads.
+	Witness bool `json:"witness,omitempty" since:"3"`
 	// Reasons say what is wrong with it.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"3"`
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -21,6 +22,8 @@ type fsm struct {
 	// outdated is set by the first command that this release does not know. The state stays as it was before that command.
 	outdated error
 	stopped  chan struct{} // closed when outdated is set
+	// generation is that of state. No command changes it.
+	generation atomic.Uint64
 }
 
 func newFSM() *fsm {
@@ -68,6 +71,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state = state
+	f.generation.Store(state.Generation())
 	f.changed.Broadcast()
 	return nil
 }

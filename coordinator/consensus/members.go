@@ -43,16 +43,9 @@ func (n *Node) Expel(ctx context.Context, p Peer) error {
 	return n.member("remove", p, wait(ctx, n.raft.RemoveServer(raft.ServerID(p.Name), 0, enqueueTimeout)))
 }
 
-// HandOver gives the lead to another voter that is up to date and returns once this node has it no more. It returns nil if this
-// node did not lead.
-func (n *Node) HandOver(ctx context.Context) error {
-	if !n.Leads() {
-		return nil
-	}
-	if err := wait(ctx, n.raft.LeadershipTransfer()); err != nil {
-		return errs.New(errs.Unavailable, "coordinator %s cannot hand the lead over: %w", n.self.Name, err).WithNext("try again")
-	}
-	return nil
+// HandOverTo brings a voter up to date and gives it the lead.
+func (n *Node) HandOverTo(ctx context.Context, p Peer) error {
+	return n.member("hand the lead to", p, wait(ctx, n.raft.LeadershipTransferToServer(raft.ServerID(p.Name), p.raft())))
 }
 
 func (n *Node) member(what string, p Peer, err error) error {

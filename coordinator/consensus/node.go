@@ -115,6 +115,9 @@ func openNode(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, errs.New(errs.Failed, "open the log %s: %w", file, err)
 	}
+	if err := dropCoveredLog(store, snapshots); err != nil { // Refound was cut short
+		return nil, errors.Join(errs.New(errs.Failed, "trim the log %s: %w", file, err), store.Close())
+	}
 	if err := durable.Write(begunMark(cfg.Dir), nil); err != nil {
 		return nil, errors.Join(errs.New(errs.Failed, "note that a record was begun: %w", err), store.Close())
 	}
@@ -353,6 +356,12 @@ func (n *Node) Leadership() <-chan bool { return n.raft.LeaderCh() }
 
 // LastContact returns when this node last heard from a leader, voted for a candidate, or gave up the lead.
 func (n *Node) LastContact() time.Time { return n.raft.LastContact() }
+
+// Generation returns the record's generation. It may be called within Read.
+func (n *Node) Generation() uint64 { return n.fsm.generation.Load() }
+
+// HasLog reports whether this node has any entry or snapshot.
+func (n *Node) HasLog() bool { return n.raft.LastIndex() > 0 }
 
 // Term is the current term.
 func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }

@@ -42,6 +42,8 @@ type State struct {
 	Drills []api.Drill `json:"drills,omitempty" since:"2"`
 	// Maintenances are the newest maxMaintenances, oldest first.
 	Maintenances []api.Maintenance `json:"maintenances,omitempty" since:"3"`
+	// Rebuilt is nil unless the cluster has been rebuilt after it lost its majority.
+	Rebuilt *Rebuilt `json:"rebuilt,omitempty" since:"3"`
 	// Mutes are by code. The map is replaced, not changed.
 	Mutes map[string]Mute `json:"mutes,omitempty" since:"3"`
 

@@ -29,6 +29,9 @@ var elsewhere = map[string]string{
 	"drover host stopping --within 5m": "testenv/e2e/programs, shutdown_test.go",
 	"drover host started":              "testenv/e2e/programs, shutdown_test.go",
 
+	"drover cluster rebuild --off c1,c2,alpha --dry-run":                 "testenv/e2e/recovery, rebuild_test.go",
+	`drover cluster rebuild --off c1,c2,alpha --reason "fire in room 2"`: "testenv/e2e/recovery, rebuild_test.go",
+
 	"drover cordon -l rack=a1":                                     "cmd/drover, labels.txtar",
 	"drover hosts -l rack=a1":                                      "cmd/drover, labels.txtar",
 	"drover label host alpha beta rack=a1":                         "cmd/drover, labels.txtar",

@@ -13,7 +13,8 @@ type Credentials struct {
 	auth []ssh.AuthMethod
 	// trusted says whether key is the cluster's authority.
 	trusted func(key ssh.PublicKey) bool
-	err     error // why these credentials cannot be used
+	err     error             // why these credentials cannot be used
+	known   map[string]string // see Knowing
 }
 
 // AsDaemon shows the identity's user certificate.
@@ -26,6 +27,13 @@ func AsDaemon(id *pki.Identity) Credentials {
 		return Credentials{err: errs.New(errs.Invalid, "call as %s: %w", id.Principal(), err)}
 	}
 	return Credentials{user: id.Principal().String(), auth: []ssh.AuthMethod{ssh.PublicKeys(signer)}, trusted: id.Trust.Has}
+}
+
+// Knowing returns credentials that also accept a host with an expired certificate, if it has the key that keys lists
+// for its principal, in authorized_keys form.
+func (c Credentials) Knowing(keys map[string]string) Credentials {
+	c.known = keys
+	return c
 }
 
 // AsLapsed shows the plain key of a worker whose certificates have expired, with which it can renew them.

@@ -17,6 +17,7 @@ import (
 	"drover/engine"
 	"drover/engine/track"
 	"drover/internal/errs"
+	"drover/internal/generation"
 	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/workload"
@@ -131,6 +132,7 @@ type Agent struct {
 	tracker      func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
 	coordinators *uplink.Coordinators
 	journal      *journal.Journal
+	generation   *generation.Gate
 	past         []journal.Record
 	guard        *points.Guard // takes restore points of local trees
 	kept         *points.Store // stores other hosts' restore points
@@ -215,6 +217,9 @@ func (a *Agent) prepare() (err error) {
 	if lacks := doctor.Lacking(); len(lacks) > 0 {
 		a.log.Warn("this worker lacks capabilities that trees may need to move: drover doctor says which cannot", "lacks", strings.Join(lacks, ", "))
 	}
+	if a.generation, err = generation.Open(filepath.Join(a.cfg.StateDir, "generation")); err != nil {
+		return err
+	}
 	j, got, err := journal.Open(filepath.Join(a.cfg.StateDir, "journal"))
 	if err != nil {
 		return err
@@ -267,7 +272,7 @@ func (a *Agent) dialing() []link.Option {
 // reach returns the coordinators, connected through pool.
 func (a *Agent) reach(pool *link.Pool) *uplink.Coordinators {
 	return uplink.New(a.cfg.Name, a.cfg.Coordinators, func(address string) coordinatorapi.Coordinator {
-		return coordinatorapi.NewClient(pool.HTTP(address, pki.RoleCoordinator))
+		return coordinatorapi.NewClient(a.generation.Client(pool.HTTP(address, pki.RoleCoordinator)))
 	})
 }
 

@@ -25,7 +25,7 @@ func (a *Agent) serve(ctx context.Context, g *errgroup.Group, l net.Listener) {
 	pages, files := server.Listener(link.ChannelPages, transfers), server.Listener(link.ChannelFiles, transfers)
 	points := server.Listener(link.ChannelPoints, transfers)
 	api := &http.Server{
-		Handler:           workerapi.NewHandler(a),
+		Handler:           a.handler(),
 		ConnContext:       link.ConnContext,
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		ReadHeaderTimeout: 10 * time.Second,

@@ -1,0 +1,104 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"drover/configs"
+	"drover/coordinator"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/pki"
+)
+
+var pageClusterRebuild = page{
+	use:   "rebuild",
+	short: "make this coordinator the only one after the majority is lost",
+	long: `Makes this machine's coordinator the only one of a cluster whose majority is gone for good. Stop the coordinator first, and start it afterwards. Run the command as root or as the coordinator's user.
+
+Every other coordinator and every host must answer, or be named by --off. That is your word that the machine is switched off. If it is false, workloads can run twice.
+
+The old coordinators are fenced first: the hosts refuse them from then on. Then the record is corrected by what the hosts have done, since it may lack the last decisions. Hosts that are off are removed, and their workloads are lost until drover recover brings them back. Unfinished plans and maintenances are removed.`,
+	example: `drover cluster rebuild --off c1,c2,alpha --dry-run
+drover cluster rebuild --off c1,c2,alpha --reason "fire in room 2"`,
+	exits: exits{
+		errs.NotFound: "this machine is no coordinator",
+		errs.Conflict: "its coordinator still runs",
+		errs.Refused:  "the majority is not lost, or a machine neither answers nor is named by --off",
+	},
+	local: true,
+}
+
+func (a *app) cmdClusterRebuild() *cobra.Command {
+	var o coordinator.RebuildOptions
+	cmd := a.command(pageClusterRebuild, nil)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if o.Reason == "" && !o.DryRun || len(o.Reason) > api.MaxReason {
+			return badUse(cmd, "--reason must say in at most %d bytes how you know that the machines are off", api.MaxReason)
+		}
+		cfg, err := configs.LoadCoordinator(a.daemonFile(coordinatorFile), cmd.Flags())
+		if err != nil {
+			return err
+		}
+		o.By = cmp.Or(os.Getenv("SUDO_USER"), userName())
+		own, err := a.stoppedCoordinator(cfg)
+		if err != nil {
+			return err
+		}
+		report, err := coordinator.Rebuild(cmd.Context(), own, o)
+		if err != nil {
+			return err
+		}
+		return a.show(rebuildView(report))
+	}
+	defaults := configs.DefaultCoordinator()
+	configs.Flags(cmd.Flags(), &defaults)
+	cmd.Flags().StringSliceVar(&o.Off, "off", nil, "coordinator or host that is switched off; may be repeated, or a list")
+	cmd.Flags().StringVar(&o.Reason, "reason", "", "how you know that; it stays in the record")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would change, and change nothing")
+	return cmd
+}
+
+// stoppedCoordinator loads this machine's coordinator. Root becomes the owner of its state, who must be able to read
+// what is written there.
+func (a *app) stoppedCoordinator(cfg configs.Coordinator) (own coordinator.Config, err error) {
+	identity, err := pki.LoadGenuine(cfg.IdentityDir())
+	if err != nil {
+		return own, notAMember(err, "run this on the machine of a coordinator")
+	}
+	own = coordinator.Config{
+		Name: identity.Name, Advertise: cfg.Address(), DataDir: cfg.StateDir, Witness: cfg.Witness(), Log: cfg.Log.Logger(a.err),
+	}
+	if own.Authority, _, err = loadAuthorities(cfg.AuthorityFile()); err != nil {
+		return own, err
+	}
+	var st syscall.Stat_t
+	if err = syscall.Stat(cfg.StateDir, &st); err == nil && os.Geteuid() == 0 && st.Uid != 0 {
+		err = cmp.Or(syscall.Setgroups(nil), syscall.Setgid(int(st.Gid)), syscall.Setuid(int(st.Uid)))
+	}
+	if err != nil {
+		return own, errs.New(errs.Failed, "become the owner of %s: %w", cfg.StateDir, err)
+	}
+	own.Identity, err = own.Authority.Renew(identity)
+	return own, err
+}
+
+type rebuildView coordinator.RebuildReport
+
+func (v rebuildView) text(w io.Writer) {
+	for _, change := range v.Changes {
+		fmt.Fprintln(w, change)
+	}
+	if v.DryRun {
+		fmt.Fprintf(w, "\ndry run: nothing was changed; the log of %s ends at entry %d\n", v.Coordinator, v.Index)
+		return
+	}
+	fmt.Fprintf(w, "\n%s is the only coordinator now, of %s\n", v.Coordinator, plural(v.Hosts, "host"))
+	fmt.Fprint(w, "\nnext:\n  start the coordinator\n  drover workloads\n  drover operator list\n"+
+		"  drover token new --role coordinator\n")
+}

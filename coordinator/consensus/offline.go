@@ -1,0 +1,112 @@
+package consensus
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+
+	"drover/coordinator/record"
+	"drover/internal/errs"
+)
+
+// Offline is the directory of a node that does not run. No node can start from it until Close.
+type Offline struct {
+	// State has all entries of the log, also those that no majority has acknowledged.
+	State *record.State
+	// Index and Term are those of the last entry.
+	Index, Term uint64
+
+	lock      *os.File
+	store     *store
+	snapshots *snapshots
+}
+
+// OpenOffline reads the record in a node's directory.
+func OpenOffline(dir string, log *slog.Logger) (o *Offline, err error) {
+	file := filepath.Join(dir, logFile)
+	if _, err := os.Stat(file); err != nil {
+		return nil, errs.New(errs.NotFound, "there is no record in %s: %w", dir, err)
+	}
+	o = &Offline{}
+	if o.lock, err = lockDir(dir); errs.KindOf(err) == errs.Conflict {
+		return nil, errs.New(errs.Conflict, "%w", err).WithNext("stop this coordinator: systemctl stop drover-coordinator")
+	} else if err != nil {
+		return nil, err
+	}
+	if o.snapshots, err = openSnapshots(dir, keepSnapshots, newRaftLog(log)); err == nil {
+		err = verify(dir, o.snapshots)
+	}
+	if err == nil {
+		o.store, err = openStore(file)
+	}
+	if err != nil {
+		return nil, errors.Join(err, o.lock.Close())
+	}
+	if err := o.replay(); err != nil {
+		return nil, errors.Join(errs.New(errs.Failed, "read the record in %s: %w", dir, err), o.Close())
+	}
+	return o, nil
+}
+
+// Close releases the directory.
+func (o *Offline) Close() error { return errors.Join(o.store.Close(), o.lock.Close()) }
+
+func (o *Offline) replay() error {
+	f := newFSM()
+	all, err := o.snapshots.List()
+	if err != nil {
+		return err
+	}
+	if len(all) > 0 {
+		_, r, err := o.snapshots.Open(all[0].ID)
+		if err == nil {
+			err = f.Restore(r)
+		}
+		if err != nil {
+			return err
+		}
+		o.Index, o.Term = all[0].Index, all[0].Term
+	}
+	last, err := o.store.LastIndex()
+	for err == nil && o.Index < last {
+		var entry raft.Log
+		if err = o.store.GetLog(o.Index+1, &entry); err == nil && entry.Type == raft.LogCommand {
+			f.Apply(&entry)
+		}
+		o.Index, o.Term = entry.Index, entry.Term
+	}
+	o.State = f.state
+	return errors.Join(err, f.outdated)
+}
+
+// Refound stores State as the record of a cluster whose only member is self. State.Index must be beyond Index. The
+// snapshot is what counts: after a crash the directory has the old cluster or the new one.
+func (o *Offline) Refound(self Peer) error {
+	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(self.Name), Address: self.raft()}}}
+	_, addresses := raft.NewInmemTransport("") // only encodes them
+	sink, err := o.snapshots.Create(raft.SnapshotVersionMax, o.State.Index, o.Term, alone, o.State.Index, addresses)
+	if err == nil {
+		err = snapshot{o.State}.Persist(sink)
+	}
+	if err == nil {
+		err = dropCoveredLog(o.store, o.snapshots)
+	}
+	if err != nil {
+		return errs.New(errs.Failed, "write the rebuilt record: %w", err).WithNext("repeat the command")
+	}
+	return nil
+}
+
+// dropCoveredLog empties a log that ends before the newest snapshot. The next entry would leave a gap in it.
+func dropCoveredLog(store *store, snapshots *snapshots) error {
+	all, err := snapshots.List()
+	first, err1 := store.FirstIndex()
+	last, err2 := store.LastIndex()
+	if err := errors.Join(err, err1, err2); err != nil || len(all) == 0 || last == 0 || last >= all[0].Index {
+		return err
+	}
+	return store.DeleteRange(first, last)
+}

@@ -1,0 +1,213 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"drover/coordinator/api"
+	"drover/coordinator/consensus"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/pki"
+	"drover/internal/rpc"
+	"drover/transfer/link"
+	workerapi "drover/worker/api"
+)
+
+const (
+	surveyWithin = 30 * time.Second // for a machine that is to answer
+	offWithin    = 3 * time.Second  // for one that is said to be off
+	surveyAtOnce = 256
+	// rebuildFormat is the first format of the record whose coordinators can be fenced.
+	rebuildFormat = 3
+)
+
+// RebuildOptions are an admin's word on which Rebuild acts.
+type RebuildOptions struct {
+	Off    []string // coordinators and hosts that are switched off
+	Reason string
+	By     string
+	DryRun bool
+}
+
+// RebuildReport says what Rebuild has done, or would do.
+type RebuildReport struct {
+	Coordinator string   `json:"coordinator"`
+	Index       uint64   `json:"index"` // of the last entry in its old log
+	Hosts       int      `json:"hosts"` // that remain
+	Changes     []string `json:"changes"`
+	DryRun      bool     `json:"dry_run,omitempty"`
+}
+
+// rebuild is one run of Rebuild.
+type rebuild struct {
+	RebuildOptions
+	self string
+	old  *consensus.Offline
+	pool *link.Pool
+}
+
+// Rebuild makes a stopped coordinator the only one of a cluster that has lost its majority (docs/sites.md). It checks
+// everything, fences the other coordinators, asks the hosts what they have done, and only then writes the record. If
+// it fails on the way it can be repeated.
+func Rebuild(ctx context.Context, cfg Config, o RebuildOptions) (report RebuildReport, err error) {
+	if err := errors.Join(cfg.validate(), cfg.notReplaced()); err != nil {
+		return report, err
+	}
+	if cfg.Witness {
+		return report, errs.New(errs.Refused, "%s is a witness, and would not lead", cfg.Name).
+			WithNext("set duty: full in its configuration")
+	}
+	old, err := consensus.OpenOffline(filepath.Join(cfg.DataDir, "record"), cfg.Log)
+	if err != nil {
+		return report, err
+	}
+	defer func() { err = errors.Join(err, old.Close()) }()
+	keys := map[string]string{} // without a majority the hosts' certificates may have expired
+	for name, h := range old.State.Hosts {
+		keys[pki.Worker(name).String()] = h.Key
+	}
+	if cfg.Dial == nil {
+		cfg.Dial = link.DialTCP
+	}
+	r := rebuild{o, cfg.Name, old, link.NewPoolFor(link.AsDaemon(cfg.Identity).Knowing(keys), link.WithDial(cfg.Dial))}
+	defer r.pool.Close()
+	return r.run(ctx, consensus.Peer{Name: cfg.Name, Address: cfg.Advertise})
+}
+
+func (r rebuild) run(ctx context.Context, self consensus.Peer) (RebuildReport, error) {
+	report := RebuildReport{Coordinator: r.self, Index: r.old.Index, DryRun: r.DryRun}
+	running, err := r.checkCoordinators(ctx)
+	if err != nil {
+		return report, err
+	}
+	surveys, err := r.survey(ctx, 0)
+	if err != nil {
+		return report, err
+	}
+	now := time.Now().UTC()
+	how := record.Rebuilt{Time: now, By: r.By, Reason: r.Reason, Off: r.Off}
+	how.Generation = max(r.old.State.Generation()+1, uint64(now.UnixMilli())) // two rebuilds never share one
+	for _, s := range surveys {
+		how.Generation = max(how.Generation, s.Generation+1)
+	}
+	report.Hosts = len(surveys)
+	if report.Changes, err = r.old.State.Clone().Rebuild(r.self, how, surveys); err != nil || r.DryRun {
+		return report, err
+	}
+	for _, m := range running {
+		// It may stop before it has answered. These are no majority, and the new leader tells them again.
+		_ = tellReplaced(ctx, r.pool, m, how.Generation)
+	}
+	if surveys, err = r.survey(ctx, how.Generation); err == nil {
+		report.Changes, err = r.old.State.Rebuild(r.self, how, surveys)
+	}
+	if err != nil {
+		return report, errs.New(errs.KindOf(err), "the old coordinators are partly fenced, and there is no new one yet: %w",
+			err).WithNext("repeat the command; add --off for the coordinators that have stopped")
+	}
+	return report, r.old.Refound(self)
+}
+
+// ask makes a call to a machine. silent says that nothing has answered.
+func (r rebuild) ask(ctx context.Context, who pki.Principal, address, path string, in, out any) (silent bool, err error) {
+	within := surveyWithin
+	if slices.Contains(r.Off, who.Name) {
+		within = offWithin
+	}
+	limited, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	err = rpc.Call(limited, r.pool.HTTP(address, who.String()), "POST", path, in, out)
+	if err == nil || ctx.Err() != nil {
+		return false, ctx.Err()
+	}
+	if limited.Err() != nil || errs.KindOf(err) == errs.Unavailable && !errors.Is(err, rpc.ErrUnknownCall) {
+		return true, nil
+	}
+	return false, errs.New(errs.Refused, "ask %s: %w", who, err).WithNext("%s", errs.NextOf(err))
+}
+
+// checkCoordinators refuses unless the majority is lost and this record is the newest. It returns the others that run.
+func (r rebuild) checkCoordinators(ctx context.Context) (running []record.Member, err error) {
+	s := r.old.State
+	if _, member := s.Members[r.self]; !member || s.FormatNow() < rebuildFormat {
+		return nil, errs.New(errs.Refused, "%s was removed, or its record is of a release that cannot be fenced", r.self).
+			WithNext("bring back a majority of the coordinators")
+	}
+	var missing []string
+	for _, m := range sorted(s.Members) {
+		if m.Name == r.self {
+			continue
+		}
+		var st api.ClusterStatus
+		switch silent, err := r.ask(ctx, pki.Coordinator(m.Name), m.Address, selfPath, nil, &st); {
+		case err != nil:
+			return nil, err
+		case silent && !slices.Contains(r.Off, m.Name):
+			missing = append(missing, m.Name)
+		case silent:
+		case st.Leader != "" && st.Leader != r.self, 2*(len(running)+2) > len(s.Members):
+			return nil, errs.New(errs.Refused, "the majority is not lost: coordinator %s answers", m.Name).
+				WithNext("start this coordinator again; drover cluster remove takes out a dead one")
+		case st.Index > r.old.Index:
+			return nil, errs.New(errs.Refused, "coordinator %s has a newer record", m.Name).
+				WithNext("start this coordinator again, and rebuild on %s", m.Name)
+		default:
+			running = append(running, m)
+		}
+	}
+	if len(s.Members) == 1 {
+		return nil, errs.New(errs.Refused, "%s is the only coordinator already", r.self).WithNext("start it")
+	}
+	return running, unvouched("coordinators", missing)
+}
+
+// survey asks all hosts what they have. With a generation they refuse older coordinators from then on.
+func (r rebuild) survey(ctx context.Context, generation uint64) (map[string]workerapi.Survey, error) {
+	var mu sync.Mutex
+	var calls errgroup.Group
+	calls.SetLimit(surveyAtOnce)
+	all, missing := map[string]workerapi.Survey{}, map[string]bool{}
+	for name, h := range r.old.State.Hosts {
+		_, coordinates := r.old.State.Members[name]
+		off := slices.Contains(r.Off, name)
+		calls.Go(func() error {
+			var s workerapi.Survey
+			in := workerapi.SurveyRequest{Generation: generation}
+			silent, err := r.ask(ctx, pki.Worker(name), h.Address, workerapi.SurveyPath, in, &s)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case err != nil, silent && off:
+			case silent:
+				missing[name] = true
+			case off && !coordinates: // else the word may be about the coordinator of that name
+				return errs.New(errs.Refused, "host %s is not off: it answers", name).WithNext("leave out --off %s", name)
+			default:
+				all[name] = s
+			}
+			return err
+		})
+	}
+	if err := calls.Wait(); err != nil {
+		return nil, err
+	}
+	return all, unvouched("hosts", slices.Sorted(maps.Keys(missing)))
+}
+
+func unvouched(what string, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	list := strings.Join(names, ",")
+	return errs.New(errs.Refused, "these %s do not answer, and may only be cut off: %s", what, list).
+		WithNext("bring them back, or switch them off and add --off %s", list)
+}

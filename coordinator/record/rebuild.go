@@ -1,0 +1,205 @@
+package record
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// The lost majority may have gone on for long. A rebuilt record skips more indexes and epochs than it can have used.
+const (
+	skippedIndexes = 1 << 32
+	skippedEpochs  = 100_000
+)
+
+// TypeRebuild stands in the audit trail alone: a rebuild is no command of the log.
+const TypeRebuild Type = "rebuild"
+
+// Rebuilt says how the coordinators were last replaced by one of them.
+type Rebuilt struct {
+	Generation uint64    `json:"generation"` // see internal/generation
+	Time       time.Time `json:"time"`
+	By         string    `json:"by"`
+	Reason     string    `json:"reason"`
+	Off        []string  `json:"off"`      // machines that By vouched for
+	Replaced   []Member  `json:"replaced"` // the other coordinators
+}
+
+// Generation returns the coordinators' generation.
+func (s *State) Generation() uint64 {
+	if s.Rebuilt == nil {
+		return 0
+	}
+	return s.Rebuilt.Generation
+}
+
+// rebuilder corrects a record by what hosts say.
+type rebuilder struct {
+	*State
+	c       meta
+	surveys map[string]workerapi.Survey
+	trees   map[string]map[string]workload.Status // by workload and host
+	points  map[string]migration.Epoch            // by workload: of its newest restore point
+	notes   []string
+}
+
+// Rebuild makes s the record of a cluster with one coordinator. s may lack decisions, and may have some that were
+// never made, so what the hosts have done counts. Hosts without a survey are removed. It returns the changes, for
+// people. After an error s must be discarded.
+func (s *State) Rebuild(self string, how Rebuilt, surveys map[string]workerapi.Survey) ([]string, error) {
+	s.Index += skippedIndexes
+	r := &rebuilder{State: s, c: meta{index: s.Index, time: how.Time, by: how.By}, surveys: surveys}
+	r.collect()
+	if s.Rebuilt != nil {
+		how.Replaced = slices.Clone(s.Rebuilt.Replaced)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Members)) {
+		if name != self {
+			how.Replaced = append(how.Replaced, s.Members[name])
+			delete(s.Members, name)
+			r.note("coordinator %s is removed", name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Hosts)) {
+		if _, answers := surveys[name]; !answers {
+			delete(s.Hosts, name)
+			r.note("host %s is removed", name)
+		}
+	}
+	moves, err := r.openMoves(how.Off)
+	if err != nil {
+		return nil, err
+	}
+	names := slices.AppendSeq(slices.AppendSeq(slices.Collect(maps.Keys(s.Workloads)), maps.Keys(r.trees)), maps.Keys(moves))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if err := r.correct(name, moves[name]); err != nil {
+			return nil, err
+		}
+	}
+	r.removePlans()
+	clear(s.Tokens) // they may have been used
+	s.Retired += skippedEpochs
+	s.Rebuilt = &how
+	s.Audit = ring(s.Audit, Entry{Index: s.Index, Time: how.Time, By: how.By, What: TypeRebuild, On: self}, maxAudit)
+	return r.notes, nil
+}
+
+func (r *rebuilder) note(format string, args ...any) {
+	r.notes = append(r.notes, fmt.Sprintf(format, args...))
+}
+
+func (r *rebuilder) collect() {
+	r.trees, r.points = map[string]map[string]workload.Status{}, map[string]migration.Epoch{}
+	for host, survey := range r.surveys {
+		for _, st := range survey.Workloads {
+			if r.trees[st.Name] == nil {
+				r.trees[st.Name] = map[string]workload.Status{}
+			}
+			r.trees[st.Name][host] = st
+		}
+		for _, kept := range survey.Points {
+			r.points[kept.Workload] = max(r.points[kept.Workload], kept.Epoch)
+		}
+	}
+}
+
+// lives maps the states in which a host has the workload itself, and not a copy that was left or is to come.
+var lives = map[workload.State]Life{
+	workload.Starting: Starting, workload.Running: Started, workload.Stopped: Started, workload.Migrating: Started,
+	workload.HeldState: Started, workload.Exited: Exited, workload.Lost: Lost,
+}
+
+// newestTree returns the host that has a workload at the highest epoch, "" if none has it.
+func (r *rebuilder) newestTree(name string) (host string, newest workload.Status) {
+	for _, h := range slices.Sorted(maps.Keys(r.trees[name])) {
+		st := r.trees[name][h]
+		if st.Migration != "" && (st.State == workload.HeldState || st.State == workload.Starting) {
+			continue // its migration decides about this copy
+		}
+		ties := st.Epoch == newest.Epoch && lives[newest.State] != Started &&
+			(lives[st.State] == Started || h == r.Workloads[name].Owner)
+		if lives[st.State] != "" && (st.Epoch > newest.Epoch || ties) {
+			host, newest = h, st
+		}
+	}
+	return host, newest
+}
+
+// correct sets who owns a workload. open is its migration that hosts have not finished, nil if there is none.
+func (r *rebuilder) correct(name string, open *move) error {
+	host, st := r.newestTree(name)
+	w, known := r.Workloads[name]
+	if !known {
+		if open != nil {
+			st.Spec, st.Epoch = open.Spec, open.Epoch
+		} else if life := lives[st.State]; life != Started && life != Starting {
+			return nil
+		}
+		w = Workload{Name: name, Spec: st.Spec, First: st.Epoch, Created: r.c.time}
+		r.note("%s was not in the record, and is added", name)
+	}
+	was := w
+	w.Output, w.Lease, w.Since = nil, nil, r.c.time // its host may have been told otherwise since
+	if w.Protection == nil && st.Points != nil {
+		r.note("the protection of %s was not in the record: drover protect %[1]s", name)
+	}
+	if m, ok := r.Migrations[w.Migration]; ok {
+		w.Owner, w.Epoch, w.Migration = m.Source, m.Epoch, "" // its verdict may never have been given
+		if open == nil || open.Migration != m.ID {
+			delete(r.Migrations, m.ID)
+			r.note("migration %s of %s is forgotten: no host has a part in it left", m.ID, name)
+		}
+	}
+	switch {
+	case open != nil:
+		return r.reopen(w, open)
+	case host != "" && st.Epoch >= max(w.Epoch, r.points[name]):
+		if st.Epoch > w.Epoch {
+			w.Spec = st.Spec
+		}
+		if w.Life != lives[st.State] || st.Epoch > w.Epoch {
+			w.Before, w.ExitCode, w.Signal, w.ExitedAt = nil, st.ExitCode, st.Signal, st.Exited
+		}
+		w.Owner, w.Epoch, w.Life = host, st.Epoch, lives[st.State]
+		if known && (w.Owner != was.Owner || w.Epoch != was.Epoch) {
+			r.note("%s is on %s at %s; the record had %s at %s", name, w.Owner, w.Epoch, was.Owner, was.Epoch)
+		}
+	default:
+		w = r.lose(w)
+	}
+	r.put(w)
+	return nil
+}
+
+// lose returns a workload whose newest tree no remaining host has.
+func (r *rebuilder) lose(w Workload) Workload {
+	w.Epoch = max(w.Epoch, r.points[w.Name]) + skippedEpochs
+	if w.Ended() {
+		return w
+	}
+	r.note("%s is lost: no remaining host has its newest tree; drover show %[1]s", w.Name)
+	return w.lost(r.c.time)
+}
+
+// removePlans removes unfinished plans and maintenances: they may have been carried out, or cancelled, long ago.
+func (r *rebuilder) removePlans() {
+	for _, name := range slices.Sorted(maps.Keys(r.Plans)) {
+		if !PlanEnded(r.Plans[name].State) {
+			delete(r.Plans, name)
+			r.note("plan %s is removed: it may be out of date", name)
+		}
+	}
+	r.Maintenances = slices.DeleteFunc(slices.Clone(r.Maintenances), func(m api.Maintenance) bool {
+		if m.Ended.IsZero() {
+			r.note("maintenance %s is removed; its hosts stay cordoned", m.Spec.Name)
+		}
+		return m.Ended.IsZero()
+	})
+}

@@ -1,0 +1,80 @@
+package record
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/internal/migration"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// surveyed reads "STATE EPOCH [STEP [VERDICT]]" as what a host has of w, and of its migration m from a to b.
+func surveyed(role migration.Role, text string, shared bool) (s workerapi.Survey) {
+	st, p := workload.Status{Name: "w", Spec: spec("w")}, workerapi.Part{Migration: "m", Source: "a", Target: "b", Epoch: 1}
+	verdict := ""
+	if _, _ = fmt.Sscan(text, &st.State, &st.Epoch, &p.Step, &verdict); st.State != "" {
+		s.Workloads = append(s.Workloads, st)
+	}
+	p.Verdict = map[string]migration.Verdict{"commit": migration.Commit, "abort": migration.Abort}[verdict]
+	if p.Role, p.Spec = role, spec("w"); shared {
+		p.Spec.Volumes = []workload.Volume{{Host: "/srv", Inside: "/srv", Shared: true}}
+	}
+	if p.Step != "" {
+		s.Parts = append(s.Parts, p)
+	}
+	return s
+}
+
+func TestARebuildFollowsTheHostsWhateverTheRecordSaw(t *testing.T) {
+	commit := step(migration.Admitted, 1, migration.EvBegin, migration.EvFreeze, migration.EvStaged, migration.EvHeld,
+		migration.EvCommit)
+	abort := step(migration.Admitted, 1, migration.EvAbort)
+	for _, c := range []struct {
+		what, a, b, want string
+		phase            migration.Phase
+	}{
+		{"nothing has happened", "running 1", "", "a 1 started", ""},
+		{"it has moved", "fenced 2", "running 2", "b 2 started", ""},
+		{"it has moved and come back", "running 3", "", "a 3 started", ""},
+		{"it has moved to the lost site", "", "off", "a 100001 lost", ""},
+		{"nobody has heard a verdict", "held 1 staged", "held 1 held", "a 1 started", migration.Aborted},
+		{"the source has heard ABORT", "running 1 undone abort", "held 1 held", "a 1 started", migration.Aborted},
+		{"the source has heard COMMIT", "held 1 staged commit", "held 1 held", "b 2 started", migration.Committed},
+		{"the target runs", "held 1 staged", "running 2 released commit", "b 2 started", migration.Committed},
+		{"the source is dead", "", "running 2 released commit", "b 2 started", migration.Released},
+		{"the target has finished", "held 1 staged", "running 2", "b 2 started", migration.Released},
+		{"the target is off", "held 1 staged commit", "off", "a 3 started", migration.Reclaimed},
+		{"shared files, the target is off", "held 1 staged", "off", "b 2 started", migration.Committed},
+		{"it has gone on without its source", "held 1 staged", "running 7", "b 7 started", ""},
+	} {
+		for i, saw := range [][]Change{nil, {admit("m")}, {admit("m"), commit}, {admit("m"), abort}} {
+			b, surveys := settled(t).do(Format{To: 3}).do(saw...), map[string]workerapi.Survey{}
+			shared := strings.HasPrefix(c.what, "shared")
+			if surveys["a"] = surveyed(migration.Source, c.a, shared); c.b != "off" {
+				surveys["b"] = surveyed(migration.Target, c.b, shared)
+			}
+			_, err := b.Rebuild("c1", Rebuilt{Generation: 1, Off: []string{"b", "c"}}, surveys)
+			w := b.Workloads["w"]
+			got, phase := fmt.Sprintf("%s %d %s", w.Owner, w.Epoch, w.Life), b.Migrations[w.Migration].Phase
+			if err != nil || got != c.want || phase != c.phase {
+				t.Errorf("%s, record %d: got %s %s (%v), want %s %s", c.what, i, got, phase, err, c.want, c.phase)
+			}
+		}
+	}
+}
+
+func TestARebuildTrustsNoLeaseAndNoHeldOutput(t *testing.T) {
+	p := minutely()
+	p.HoldOutput, p.Lease = true, 15*time.Second
+	b := settled(t).do(Format{To: 3}, WorkloadProtect{Name: "w", Protection: p},
+		OutputHold{Name: "w", Epoch: 1, Hosts: []string{"b"}})
+	before := b.Workloads["w"].Lease.ID
+	b.do(LeaseConfirm{Name: "w", ID: before})
+	_, err := b.Rebuild("c1", Rebuilt{}, map[string]workerapi.Survey{"a": surveyed(migration.Source, "running 1", false)})
+	if w := b.Workloads["w"]; err != nil || w.Output != nil || w.Lease.Confirmed || w.Lease.ID <= before {
+		t.Errorf("got %+v, %+v, %v", w.Output, w.Lease, err)
+	}
+}

@@ -1,0 +1,58 @@
+package coordinator
+
+import (
+	"context"
+	"time"
+
+	"drover/coordinator/consensus"
+	"drover/internal/errs"
+)
+
+// passLeadOn has an elected witness hand the lead over. It must stand for election all the same: the other survivors
+// may lack entries that it has, and could then not get its vote.
+func (c *Coordinator) passLeadOn(ctx context.Context) {
+	for warned := false; ; warned = true {
+		if err := c.handOver(ctx); err != nil && !warned && ctx.Err() == nil {
+			c.log.Warn("this witness was elected; nothing is decided until another coordinator takes over", "error", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+// handOver gives the lead to a coordinator that is no witness.
+func (c *Coordinator) handOver(ctx context.Context) error {
+	next, ok := c.successor(ctx, c.cfg.Name)
+	if !ok {
+		return errs.New(errs.Unavailable, "no other coordinator answers that may lead").WithNext("drover status")
+	}
+	return c.node.HandOverTo(ctx, next)
+}
+
+// successor returns the first voter to answer that is no witness, apart from the named one.
+func (c *Coordinator) successor(ctx context.Context, but string) (next consensus.Peer, ok bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	servers := c.node.Servers()
+	able := make(chan consensus.Peer, len(servers))
+	for _, s := range servers {
+		go func() {
+			var p consensus.Peer
+			if s.Voter && s.Name != but {
+				if st, err := c.askPeer(ctx, s.Peer); err == nil && (len(st.Coordinators) == 0 || !st.Coordinators[0].Witness) {
+					p = s.Peer
+				}
+			}
+			able <- p
+		}()
+	}
+	for range servers {
+		if next = <-able; next.Name != "" {
+			return next, true
+		}
+	}
+	return next, false
+}

@@ -1,0 +1,30 @@
+package agent
+
+import (
+	"net/http"
+
+	"drover/internal/rpc"
+	workerapi "drover/worker/api"
+)
+
+// handler serves the API to the coordinators of the newest generation, and a survey to any.
+func (a *Agent) handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", a.generation.Handler(workerapi.NewHandler(a)))
+	rpc.Handle(mux, "POST "+workerapi.SurveyPath, a.survey)
+	return mux
+}
+
+func (a *Agent) survey(r *http.Request, in workerapi.SurveyRequest) (out workerapi.Survey, err error) {
+	if in.Generation != 0 {
+		if err := a.generation.Raise(r.Context(), in.Generation); err != nil {
+			return out, err
+		}
+		a.log.Warn("the cluster is being rebuilt: older coordinators are refused", "generation", in.Generation)
+	}
+	out.Generation, out.Points = a.generation.Newest(), a.kept.Summary()
+	if out.Parts, err = a.Survey(r.Context()); err == nil {
+		out.Workloads, err = a.Workloads(r.Context())
+	}
+	return out, err
+}

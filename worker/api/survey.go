@@ -1,0 +1,39 @@
+package api
+
+import (
+	"drover/internal/migration"
+	"drover/internal/workload"
+)
+
+// SurveyPath takes a SurveyRequest by POST from a coordinator of any generation, and answers with a Survey.
+const SurveyPath = "/v1/survey"
+
+// SurveyRequest asks what a host has, for `drover cluster rebuild`.
+type SurveyRequest struct {
+	// Generation, unless 0, first has the host refuse all coordinators of older ones, for good.
+	Generation uint64 `json:"generation,omitempty"`
+}
+
+// Survey is what a host knows of the coordinators' decisions.
+type Survey struct {
+	Generation uint64            `json:"generation"`
+	Workloads  []workload.Status `json:"workloads"`
+	Parts      []Part            `json:"parts"`
+	Points     []KeptPoints      `json:"points"`
+}
+
+// Part is a host's part in a migration.
+type Part struct {
+	Migration migration.ID      `json:"migration"`
+	Role      migration.Role    `json:"role"`
+	Source    string            `json:"source"` // the other host is "" if the journal has lost it
+	Target    string            `json:"target"`
+	Epoch     migration.Epoch   `json:"epoch"` // at admission
+	Spec      workload.Spec     `json:"spec"`
+	Options   MoveOptions       `json:"options"`
+	Step      Step              `json:"step"`
+	Verdict   migration.Verdict `json:"verdict,omitempty"`
+}
+
+// Open reports whether the host has anything left to do. The zero Part has not.
+func (p Part) Open() bool { return p.Step != "" && p.Step != StepDone && p.Step != StepUndone }
