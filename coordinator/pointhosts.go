@@ -10,6 +10,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -179,6 +180,9 @@ func (c *Coordinator) examinePointHost(
 ) (none protect.Refusal, err error) {
 	if why := w.Spec.OnlyMoves("protected"); why != nil {
 		return protect.Refusal{Why: why.Error(), Mend: errs.NextOf(why)}, nil
+	}
+	if left, _ := l.presence.status(host, w.Name); w.Auto() && left.State == workload.Fenced {
+		return none, nil // it has run there. The doctor would object to the fenced tree, which a failover ends
 	}
 	for begun := time.Now(); ; {
 		inv, err := c.inspect(ctx, l, w)

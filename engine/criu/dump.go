@@ -121,7 +121,7 @@ func mayDump(t engine.Tree) error {
 const leastLease = 500 * time.Millisecond
 
 func leaseEnds(t engine.Tree) error {
-	return errs.New(errs.Conflict, "dump pid %d: its lease has ended, or is about to: %w", t.Pid, engine.ErrBusy).
+	return errs.New(errs.Conflict, "dump pid %d: its lease has ended, or is about to", t.Pid).
 		WithNext("see that this host reaches the coordinators")
 }
 

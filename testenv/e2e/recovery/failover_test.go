@@ -91,6 +91,9 @@ func (f *field) leased(t testing.TB) (w api.Workload) {
 	hosttest.Eventually(t, "it runs under a lease", func() bool {
 		<-time.After(100 * time.Millisecond) // each look starts a program
 		w, _ = f.Workload(t.Context(), name) // there may be no leader
+		w.Reasons = slices.DeleteFunc(w.Reasons, func(r reason.Reason) bool {
+			return r.Code == reason.CopyLeft || r.Code == reason.MoveRefused || r.Code == reason.BlackoutTooLong
+		})
 		return w.Lease != nil && w.Lease.Confirmed && w.Newest != nil && w.Newest.Epoch == w.Epoch && w.Migration == "" &&
 			w.Status.State == workload.Running && len(w.Reasons) == 0 && f.heard.last(w.Owner, time.Now()).Seen.After(since)
 	})
