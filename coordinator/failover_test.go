@@ -125,6 +125,21 @@ func TestALeaseIsRenewedLateIfNoHostCouldTakeOver(t *testing.T) {
 	})
 }
 
+func TestATreeWhoseLeaseRanOutGoesOnIfItsRecoveryKeepsFailing(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		_, beta := c.auto()
+		c.confirmLease()
+		beta.world.mu.Lock()
+		beta.spent["redis"] = 1000
+		beta.world.mu.Unlock()
+		c.cut("alpha", true)
+		c.waitFor("a recovery has failed", func() bool { return c.redisNow().Life == record.Lost })
+		c.cut("alpha", false)
+		c.waitFor("it runs again", func() bool { return c.redisNow().Life == record.Started })
+		c.has("alpha", c.redisNow().Epoch, "alpha")
+	})
+}
+
 func TestARecoveryThatFailsIsTriedAgain(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, beta := c.auto()

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -61,7 +62,8 @@ func lapsed(cgroup string) bool {
 
 // Hold freezes a cgroup until Release. No task runs user code once it returns.
 func Hold(cgroup string) error {
-	if err := write(cgroup, "1"); err != nil || deadline.get(cgroup) == "" {
+	leased := deadline.get(cgroup) != "" // a lease may be dropped, or begin, beside the write
+	if err := write(cgroup, "1"); err != nil || !leased && deadline.get(cgroup) == "" {
 		return err
 	}
 	return locked(cgroup, 0, func() error { return errors.Join(held.set(cgroup, "1"), write(cgroup, "1")) })
@@ -85,7 +87,8 @@ func SetLease(cgroup string, until time.Duration) error {
 // DropLease lets a cgroup run without a lease, unless it is held. A cgroup that is gone is no error.
 func DropLease(cgroup string) error {
 	return unlessGone(locked(cgroup, unix.LOCK_NB, func() error {
-		return errors.Join(deadline.remove(cgroup), resumeLocked(cgroup))
+		// The deadline goes last: as long as it is there, Hold takes the lock.
+		return errors.Join(SetLease(cgroup, math.MaxInt64), resumeLocked(cgroup), deadline.remove(cgroup))
 	}))
 }
 

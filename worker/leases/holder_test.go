@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -110,6 +112,31 @@ func TestOnlyTheCoordinatorsThawATreeAlsoAfterARestart(t *testing.T) {
 	b.hear(lease.Answer{Released: true}, false)
 	if left, err := b.store.load(); len(left) > 0 || err != nil {
 		t.Errorf("left: %v, %v", left, err)
+	}
+}
+
+func TestTheKernelDropsWhatATreeSendsAfterItsLease(t *testing.T) {
+	b := newBench(t)
+	conn, err := net.ListenPacket("udp4", "127.0.0.1:0")
+	b.must(err)
+	defer conn.Close()
+	group, err := os.Open(b.tree.Cgroup)
+	b.must(err)
+	defer group.Close()
+	send := func(word string) {
+		cmd := exec.Command("bash", "-c", "printf "+word+" >/dev/udp/"+strings.Replace(conn.LocalAddr().String(), ":", "/", 1))
+		cmd.SysProcAttr = &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: int(group.Fd())}
+		b.must(cmd.Run())
+	}
+	b.hear(ended, true)
+	b.must(freezer.DropLease(b.tree.Cgroup)) // as if nobody had frozen it
+	send("late")
+	b.hear(long, false)
+	send("good")
+	first := make([]byte, 4)
+	b.must(conn.SetDeadline(time.Now().Add(time.Minute)))
+	if _, _, err := conn.ReadFrom(first); string(first) != "good" {
+		t.Errorf("the first datagram is %q: %v", first, err)
 	}
 }
 
