@@ -1,6 +1,11 @@
 package workloads
 
 import (
+	"context"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/freezer"
 	"drover/internal/workload"
 	"drover/worker/network"
 )
@@ -22,4 +27,34 @@ func (h *Host) TimedFence(st workload.Status) (f network.TimedFence, err error) 
 		f.Link, err = network.LinkFor(st.Spec.Link, prefix(st.Spec))
 	}
 	return f, err
+}
+
+// errFrozen says why a restore point is not taken.
+var errFrozen = errs.New(errs.Conflict, "the tree is frozen: its lease has ended")
+
+// whileThawed returns a context that ends with errFrozen once a tree's lease has frozen it. A tracker would wait for
+// each frozen thread in turn, and meanwhile keep the hosts that store its points from taking those of the next owner.
+func (h *Host) whileThawed(ctx context.Context, e *entry) (context.Context, func()) {
+	group := h.record(e).Place.Cgroup
+	if _, leased := freezer.Left(group); !leased {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	check := func() {
+		if left, leased := freezer.Left(group); leased && left <= 0 || h.record(e).State == workload.Fenced {
+			cancel(errFrozen)
+		}
+	}
+	check()
+	go func() {
+		for {
+			select {
+			case <-time.After(100 * time.Millisecond):
+				check()
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return ctx, func() { cancel(nil) }
 }

@@ -188,6 +188,11 @@ func (t *taker) rounds(ctx context.Context, out io.Writer, least int) error {
 
 // round sends what has changed in memory while the tree runs.
 func (t *taker) round(ctx context.Context, out io.Writer) (found track.RoundStats, err error) {
+	ctx, done := t.h.whileThawed(ctx, t.tree.e)
+	defer done()
+	if ctx.Err() != nil {
+		return found, context.Cause(ctx)
+	}
 	if err := t.memory.Begin(out); err != nil {
 		return found, err
 	}

@@ -206,6 +206,22 @@ func (f *field) failures(t testing.TB) []failure {
 		{"leader cut off", false, false, func(member) func() { return cut(leader()) }},
 		{"no majority", false, false, func(member) func() { return both(suspend(f.Coordinators[1]), suspend(f.Coordinators[2])) }},
 		{"migration", false, false, func(m member) func() { move(m); return func() {} }},
+		{"source is cut off while it copies", true, true, func(m member) func() {
+			move(m, "--detach", "--bandwidth", "100KiB")
+			return both(cut(m), func() { // a source that was given up keeps its tree until somebody removes it
+				hosttest.Eventually(t, "the migration has left nothing on "+m.Name, func() bool {
+					<-time.After(500 * time.Millisecond)
+					if w, _ := f.Workload(ctx, name); w.Migration != "" {
+						_, _ = f.Drover(ctx, "abort", string(w.Migration))
+						return false
+					} else if w.Owner == m.Name {
+						return true
+					}
+					_, err := f.Drover(ctx, "rm", name, "--host", m.Name)
+					return err == nil
+				})
+			})
+		}},
 		{"source dies while it copies", true, false, func(m member) func() {
 			move(m, "--detach", "--bandwidth", "100KiB")
 			return strike(false)(m)
