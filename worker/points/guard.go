@@ -374,6 +374,9 @@ func (g *Guard) offer(ctx context.Context, w *guarded, order workerapi.Protectio
 	what := offer{
 		Workload: w.name, Epoch: order.Epoch, Source: g.cfg.Host, Base: w.base, Keep: order.Keep, With: order.With, Key: order.Key,
 	}
+	if !slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool { return !time.Now().Before(w.resting[to.Host]) }) {
+		clear(w.resting) // skipping them all would spare nobody
+	}
 	for _, to := range order.To {
 		if len(order.To) > 1 && order.Hold == 0 && time.Now().Before(w.resting[to.Host]) {
 			lacking = errors.Join(lacking, errs.New(errs.Unavailable, "%s could not take the last one; it is tried again within %s", to.Host, restHost))
