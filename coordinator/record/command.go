@@ -55,7 +55,6 @@ const (
 	TypeMuteEnd         Type = "mute-end"
 	TypeLeaseConfirm    Type = "lease-confirm"
 	TypeLeaseReissue    Type = "lease-reissue"
-	TypeLeasesDoubt     Type = "leases-doubt"
 	TypeLabel           Type = "label"
 	TypeHostShutdown    Type = "host-shutdown"
 	TypeMaintenancePut  Type = "maintenance-put"
@@ -77,7 +76,6 @@ var since = map[Type]int{
 	TypeMuteEnd:         3,
 	TypeLeaseConfirm:    3,
 	TypeLeaseReissue:    3,
-	TypeLeasesDoubt:     3,
 	TypeLabel:           3,
 	TypeMaintenancePut:  3,
 	TypeMaintenanceStep: 3,
@@ -158,7 +156,6 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeMuteEnd:         decode[MuteEnd],
 	TypeLeaseConfirm:    decode[LeaseConfirm],
 	TypeLeaseReissue:    decode[LeaseReissue],
-	TypeLeasesDoubt:     decode[LeasesDoubt],
 	TypeLabel:           decode[Label],
 	TypeHostShutdown:    decode[HostShutdown],
 	TypeMaintenancePut:  decode[MaintenancePut],

@@ -67,22 +67,6 @@ func (r LeaseReissue) apply(s *State, _ meta) error {
 	return s.changeLease(r.Name, r.ID, func(l *lease.Lease) { l.ID = s.nextLeaseID() })
 }
 
-// LeasesDoubt has hosts confirm all leases again. A record that may have lost entries cannot count on them.
-type LeasesDoubt struct{}
-
-func (LeasesDoubt) kind() Type      { return TypeLeasesDoubt }
-func (LeasesDoubt) subject() string { return "" }
-
-func (LeasesDoubt) apply(s *State, _ meta) error {
-	for _, w := range s.Workloads {
-		if w.Lease != nil {
-			w.Lease = nil
-			s.put(w)
-		}
-	}
-	return nil
-}
-
 // Expiry is a leader's word that a lease has run out, and that it will not grant it again.
 type Expiry struct {
 	ID   uint64 `json:"id"`

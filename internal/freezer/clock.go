@@ -22,9 +22,9 @@ func Now() time.Duration {
 var offset = sync.OnceValue(func() time.Duration {
 	text, _ := os.ReadFile("/proc/self/timens_offsets")
 	_, line, _ := strings.Cut(string(text), "boottime")
-	var s, ns time.Duration
+	var s, ns int64
 	_, _ = fmt.Sscan(line, &s, &ns) // a kernel without time namespaces adds nothing
-	return s*time.Second + ns
+	return time.Duration(s)*time.Second + time.Duration(ns)
 })
 
 // The longest time between two looks at a lease, and the time between two at one that has ended.

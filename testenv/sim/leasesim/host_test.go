@@ -14,7 +14,7 @@ import (
 type host struct {
 	w        *world
 	name     string
-	rate     time.Duration
+	rate     int
 	watchdog time.Duration
 
 	// Until when it is off, suspended or cut off, and each of its processes hangs.
@@ -33,7 +33,7 @@ type host struct {
 }
 
 // clock returns its CLOCK_BOOTTIME.
-func (h *host) clock() time.Duration { return time.Hour + h.w.now*h.rate/1000 }
+func (h *host) clock() time.Duration { return time.Hour + h.w.now*time.Duration(h.rate)/1000 }
 
 func (h *host) up() bool     { return h.w.now >= max(h.off, h.asleep) }
 func (h *host) talks() bool  { return h.up() && h.w.now >= max(h.cut, h.worker) }

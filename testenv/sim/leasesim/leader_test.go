@@ -12,7 +12,7 @@ import (
 type leader struct {
 	w      *world
 	term   uint64
-	rate   time.Duration
+	rate   int
 	clock  time.Time // monotonic: it stops while the machine is suspended
 	asleep time.Duration
 	table  *failover.Table
@@ -57,7 +57,7 @@ func (l *leader) tick() {
 	if w.now < l.asleep {
 		return
 	}
-	if l.clock = l.clock.Add(step * l.rate / 1000); l.busy || !l.sees.Auto() {
+	if l.clock = l.clock.Add(step * time.Duration(l.rate) / 1000); l.busy || !l.sees.Auto() {
 		return
 	}
 	expiry := l.table.Revoke(l.sees, l.clock)

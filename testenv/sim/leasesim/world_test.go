@@ -159,7 +159,7 @@ func (w *world) note(who, what string) {
 }
 
 // rate draws the speed of a clock, in thousandths.
-func (w *world) rate() time.Duration { return []time.Duration{991, 1000, 1009}[w.IntN(3)] }
+func (w *world) rate() int { return []int{991, 1000, 1009}[w.IntN(3)] }
 
 // upTo draws a number of whole steps.
 func (w *world) upTo(most time.Duration) time.Duration {
