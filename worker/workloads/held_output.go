@@ -68,7 +68,7 @@ func (o *heldOutput) open(netns string) (_ *plug.Plug, err error) {
 func (h *Host) HoldOutput(ctx context.Context, name string, hold bool) error {
 	e, unknown := h.known(name)
 	if unknown != nil {
-		return nil //nolint:nilerr // it has no output here
+		return nil // it has no output here
 	}
 	if hold {
 		if err := h.record(e).Spec.MayHoldOutput(); err != nil {
