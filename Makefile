@@ -116,7 +116,7 @@ bench-page: testbed ## first content and weight of drover web in Chromium
 	$(GO) test -run '^$$' -bench Page -benchtime 1x ./testenv/e2e/watching
 
 situations: testbed ## over 40 situations on test hosts: drover explain must give the cause and the next command of each
-	$(GO) test -v -count 1 -timeout 30m -parallel 4 ./testenv/e2e/reasons -args -all
+	$(GO) test -v -count 1 -timeout 30m -parallel 3 ./testenv/e2e/reasons -args -all
 
 bench-report: testbed ## docs/benchmarks: moves by hand and by drover side by side; BENCH='-sizes 4G' chooses what (-args of the benchmark)
 	$(GO) test -timeout 180m -run '^$$' -bench Compare -benchtime 1x ./testenv/bench -args $(BENCH) -report $(CURDIR)/docs/benchmarks

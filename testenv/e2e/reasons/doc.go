@@ -1,0 +1,3 @@
+// Package reasons makes situations on real hosts, and checks the cause and the next command that drover explain gives
+// for each. make test runs a few, make situations all.
+package reasons
