@@ -156,9 +156,10 @@ func (c *Coordinator) failedDrills() map[string]reason.Reason {
 	failed := map[string]reason.Reason{}
 	for _, d := range drills {
 		for _, r := range d.Results {
-			if r.State == api.DrillPassed {
+			switch r.State {
+			case api.DrillPassed:
 				delete(failed, r.Workload)
-			} else if r.State == api.DrillFailed {
+			case api.DrillFailed:
 				why := reason.New(reason.DrillFailed, "the last drill of %s has failed: %s", r.Workload, r.Error).
 					WithCommand("%s; then drover drill %s", cmp.Or(r.Next, "fix that"), r.Workload)
 				why.Since = d.Began

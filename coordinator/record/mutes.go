@@ -35,6 +35,9 @@ func (MuteSet) kind() Type        { return TypeMuteSet }
 func (m MuteSet) subject() string { return m.Code }
 
 func (m MuteSet) apply(s *State, c meta) error {
+	if err := (api.MuteRequest{Code: m.Code, For: m.For}).Check(); err != nil {
+		return err
+	}
 	s.putMute(m.Code, Mute{api.Mute{By: c.by, Since: c.time, Until: c.time.Add(m.For)}, m.Extent, c.index})
 	return nil
 }
