@@ -60,8 +60,8 @@ func (r Records) Check(c Container) error {
 	return nil
 }
 
-// inUnit has a command start as a unit's own does: podman then leaves the monitor in that cgroup. The caller closes the
-// file, which is nil without a unit, when the command has started.
+// inUnit makes a command start as if by the unit, so that podman leaves the monitor in that cgroup. The caller closes
+// the file, which is nil without a unit, once the command has started.
 func inUnit(cmd *exec.Cmd, u workerapi.ContainerUnit) (group *os.File, err error) {
 	if u.Name == "" {
 		return group, nil

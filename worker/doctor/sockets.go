@@ -189,7 +189,7 @@ func (l *inspection) findPeers() error {
 
 func socketName(inode uint32) string { return "socket:[" + strconv.FormatUint(uint64(inode), 10) + "]" }
 
-// inodeOf is the opposite of socketName, 0 for another name.
+// inodeOf parses a socketName, and returns 0 for any other name.
 func inodeOf(name string) (inode uint32) {
 	_, _ = fmt.Sscanf(name, "socket:[%d]", &inode)
 	return inode

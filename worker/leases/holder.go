@@ -1,8 +1,8 @@
 // Package leases asks for the leases of a host's trees, and has them enforced.
 //
 // Three processes each freeze a tree at its lease's end: its keeper, the host's guard (guard.go) and the worker. The
-// kernel fences it without any of them (network.TimedFence), and a watchdog resets a machine whose guard hangs. Only the
-// worker renews. Start with Holder.
+// kernel fences it without any of them (network.TimedFence), and a watchdog resets a machine whose guard hangs. Only
+// the worker renews. Start with Holder.
 package leases
 
 import (

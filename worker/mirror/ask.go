@@ -137,7 +137,7 @@ func (v *volume) adopt(e *entry) (*node, error) {
 	return n, v.say(record{Do: doPlace, Path: e.path, Number: had.number})
 }
 
-// dropSpare has the copy remove what was prepared under a number, if it is there.
+// dropSpare removes a temporary name from the copy, if it exists.
 func (v *volume) dropSpare(number int) error {
 	v.stirred["."] = true
 	return v.say(record{Do: doDrop, Path: keptName(number)})

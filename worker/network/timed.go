@@ -55,7 +55,7 @@ func (f *TimedFence) Raise(until time.Duration, save func() error) error {
 	return nil
 }
 
-// Extend moves the deadline. A fence that has gone with its cgroup and its link is no error.
+// Extend moves the deadline. A fence that has gone with its cgroup and its link is not an error.
 func (f *TimedFence) Extend(until time.Duration) error {
 	m, err := ebpf.NewMapFromID(f.Deadline)
 	if err != nil {

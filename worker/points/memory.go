@@ -47,7 +47,7 @@ type Memory struct {
 
 type partID struct {
 	space image.Space
-	n     uint64 // of the GiB
+	n     uint64 // the address in GiB
 }
 
 // held is what the copies have of a part.
@@ -153,7 +153,7 @@ func (m *Memory) do(place int, s step, page int, data []byte) error {
 	return m.out.Data(at, data)
 }
 
-// file has the copies take changes of the file.
+// file selects the memory file for the following changes.
 func (m *Memory) file() error {
 	if m.open {
 		return nil

@@ -144,7 +144,7 @@ func (s *Store) receiveMoved(ctx context.Context, o offer, conn net.Conn) error 
 	return say(conn, answer{})
 }
 
-// olderDir is where a point lies that is none of the two sides'.
+// olderDir returns the directory for a point that is not one of the two sides.
 func (k *kept) olderDir(p workerapi.Point) string {
 	return filepath.Join(k.dir, olderPrefix+strconv.FormatInt(p.Time.UnixNano(), 10))
 }

@@ -65,7 +65,7 @@ const Detached = "/"
 
 // Nameless is a program that a tree uses and that no path leads to.
 type Nameless struct {
-	Path          string // that it had, or Detached
+	Path          string // its former path, or Detached
 	Device, Inode uint64
 	links         []string // in /proc
 	written       bool

@@ -169,7 +169,7 @@ func Controllers(g cgroup.Group) []string {
 	return strings.Fields(content(string(g), "cgroup.controllers"))
 }
 
-// enable has the groups above g hand a controller down to it.
+// enable enables a controller in all groups above g.
 func enable(g cgroup.Group, controller string) error {
 	if controller == "" || slices.Contains(Controllers(g), controller) {
 		return nil

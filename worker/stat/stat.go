@@ -11,13 +11,13 @@ import (
 // Process is one process, as this host sees it.
 type Process struct {
 	Pid, Parent, Session int
-	Group                int    // of processes
+	Group                int    // process group
 	Comm                 string // its program's name, cut to 15 bytes; any byte may be in it
 	State                string // one letter: R, S, D, T, t, Z, X, …
 	TTY                  int    // device number of the controlling terminal, 0 if none
 	Threads              int
 	RSS                  int64  // bytes
-	Birth                uint64 // clock ticks since boot: with the pid it is this process and no other
+	Birth                uint64 // start time in clock ticks since boot; detects pid reuse
 	Kernel               bool   // a kernel thread
 }
 

@@ -43,7 +43,7 @@ var launchers = []string{
 // Watch describes what supervises a tree.
 type Watch struct {
 	Service Service  // that can be disarmed, zero if there is none
-	Starts  []string // units that systemd starts when the service ends, which nothing keeps it from
+	Starts  []string // units that systemd starts when the service ends; drover cannot prevent that
 	// Triggers are units that start the service: sockets, timers and the like.
 	Triggers []string
 	// Sandbox lists the unit lines that would turn off the service's private mount namespace.

@@ -52,7 +52,7 @@ func (systemd) Unpin(ctx context.Context, unit string) error {
 	return os.RemoveAll(pinToken(unit))
 }
 
-// reloadPin has systemd read its units again, unless it knows already whether the unit is pinned.
+// reloadPin reloads systemd's units, unless it already knows the unit's pinned state.
 func reloadPin(ctx context.Context, unit string, is bool) error {
 	c, err := connect(ctx)
 	if err != nil {

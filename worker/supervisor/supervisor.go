@@ -65,14 +65,14 @@ type Manager interface {
 // Offer is what a host has for an incoming service. The zero value means that its manager does not know the service.
 type Offer struct {
 	Cgroup string // below the mount point; its processes live there when it runs
-	Runs   bool   // another copy of it
+	Runs   bool   // the service is already running here
 	Off    bool   // the host does not start it when it boots
 }
 
 // State describes a service that has been rearmed.
 type State struct {
-	Restart string // after which ends it is started again, by systemd's words: "no", "always", "on-failure", …
-	Wanted  bool   // somebody, the host's boot perhaps, has asked for its start while it was disarmed
+	Restart string // systemd's Restart= policy: "no", "always", "on-failure", …
+	Wanted  bool   // a start was requested while it was disarmed, perhaps by a boot
 	Exit    Exit   // of its last main process
 }
 

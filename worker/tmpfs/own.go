@@ -22,7 +22,7 @@ type Kind struct {
 type Mount struct {
 	Kind
 	Inside string    // where the tree has it
-	FSID   unix.Fsid // tells it from any other one, earlier ones too
+	FSID   unix.Fsid // unique, even among earlier mounts
 }
 
 // Opened is a Mount with its open directory, excluding submounts.

@@ -20,7 +20,7 @@ const Most = 8
 // Place is where an incoming tree's tmpfs mounts are staged: in one process's mount namespace, with which they end.
 type Place struct {
 	Pid int
-	Dir string // absolute; it is made
+	Dir string // absolute; created if missing
 }
 
 // Path returns the mount point of tmpfs n.

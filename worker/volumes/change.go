@@ -146,7 +146,7 @@ func RemoveAll(path string) error {
 	return err
 }
 
-// RemoveIn is RemoveAll for an entry of an open directory.
+// RemoveIn removes an entry of an open directory, like RemoveAll.
 func RemoveIn(dir int, name string) error {
 	_, err := removeIn(dir, name)
 	return err

@@ -25,7 +25,7 @@ type Request struct {
 
 // Terms are the worker's answer. After them the socket is an engine.Launcher.
 type Terms struct {
-	Manager int // pid of the command that waits for the runtime; its death calls the restore off
+	Manager int // pid of the command that waits for the runtime; its death cancels the restore
 }
 
 func (d Dir) real() string { return filepath.Join(string(d), "real-criu") }

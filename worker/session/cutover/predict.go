@@ -39,7 +39,7 @@ var (
 )
 
 const (
-	// eachMapping is the time that the kernel and CRIU need to dump and restore one mapping (docs/tracking.md).
+	// eachMapping is the time that the kernel and CRIU need to dump and restore one mapping (docs/memory.md).
 	eachMapping = 25 * time.Microsecond
 	// eachProcess is CRIU's work on a process, in the dump and in the restore.
 	eachProcess = 6 * time.Millisecond

@@ -111,7 +111,7 @@ func (m model) during(step string, c *Copy, end func(error), f func() error) err
 	return <-over
 }
 
-// sendPages is CRIU's side of the page-server protocol. Each page is a step.
+// sendPages plays CRIU's side of the page-server protocol. Each page is a step.
 func (m model) sendPages(w *os.File, memory map[image.Space]map[uint64][]byte) error {
 	out := image.SendPages(w)
 	for _, s := range slices.SortedFunc(maps.Keys(memory), func(a, b image.Space) int { return int(a.ID) - int(b.ID) }) {

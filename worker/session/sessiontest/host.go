@@ -349,7 +349,7 @@ func (l lent) Mirror(_ context.Context, look mirror.Look, out io.Writer) (mirror
 	return mirror.Found{Sent: int64(n), Longest: mirror.File{Path: "/data/heap", Took: time.Since(begun)}}, err
 }
 
-// ErrMounted, as the failure of the step "tmpfs", simulates the tree mounting a tmpfs.
+// ErrMounted simulates the tree mounting a tmpfs, if the step "tmpfs" fails with it.
 var ErrMounted = errors.New("mounted")
 
 // Tmpfs implements tree.Mirrored.
