@@ -1,5 +1,5 @@
-// Package metrics exports a whole fleet to Prometheus in one scrape, and holds the alert rules and the Grafana dashboard
-// that read it.
+// Package metrics exports a whole fleet to Prometheus in one scrape, and holds the alert rules and the Grafana
+// dashboard that read it.
 //
 // Start with Exporter; fleet.go names the metrics.
 package metrics
@@ -45,7 +45,8 @@ func New(snapshot func(context.Context) (views.Snapshot, error), log *slog.Logge
 	return &Exporter{snapshot: snapshot, log: log, ended: newEndedMoves()}
 }
 
-// Scrape returns the metrics. They are valid even with an error: then drover_up is 0, and no gauge of the fleet is there.
+// Scrape returns the metrics. They are valid even with an error: then drover_up is 0, and no gauge of the fleet is
+// there.
 func (e *Exporter) Scrape(ctx context.Context) ([]byte, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -60,8 +60,8 @@ type notifier struct {
 	unsaved bool
 }
 
-// Run delivers events until ctx ends. A slow receiver does not hold up the watching. Events about one subject keep their
-// order, and an event that keeps failing does not block those about other subjects.
+// Run delivers events until ctx ends. A slow receiver does not hold up the watching. Events about one subject keep
+// their order, and an event that keeps failing does not block those about other subjects.
 func Run(ctx context.Context, o Options) error {
 	n := &notifier{Options: o, wake: make(chan struct{}, 1)}
 	if err := n.state.load(o.StateFile); err != nil {

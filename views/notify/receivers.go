@@ -73,8 +73,8 @@ func controlToSpace(r rune) rune {
 	return r
 }
 
-// Webhook returns a receiver that posts events, signed as the Standard Webhooks specification says. Its errors name only
-// the address's host, because the rest may be a secret.
+// Webhook returns a receiver that posts events, signed as the Standard Webhooks specification says. Its errors name
+// only the address's host, because the rest may be a secret.
 func Webhook(address string, secret []byte) (Receiver, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {

@@ -144,7 +144,7 @@ func pauses(moves []api.MoveRow) *pauseChart {
 	for c.Top/step >= 10 {
 		step *= 10
 	}
-	c.Top = (c.Top/step + 1) * step
+	c.Top = c.Top.Truncate(step) + step
 	slots := float64(max(len(c.Bars), 24))
 	c.Half, c.Width = c.Top/2, percent(.7, slots)
 	for i := range c.Bars {

@@ -14,8 +14,8 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 
 // ServeHTTP answers requests that have the secret, and that no other web page has made.
 //
-// The secret is in the path and not in a cookie: browsers send cookies to every port of a host, and so to the servers of
-// the machine's other users.
+// The secret is in the path and not in a cookie: browsers send cookies to every port of a host, and so to the servers
+// of the machine's other users.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", policy)

@@ -33,8 +33,8 @@ func addViewer(t *testing.T, c *cluster.Cluster) string {
 	return "--identity=/tmp/viewer"
 }
 
-// confirm answers an action's question once it matches a pattern, and tries again until the result matches another. Neither
-// page refreshes, and either may show an error after a stall of the machine.
+// confirm answers an action's question once it matches a pattern, and tries again until the result matches another.
+// Neither page refreshes, and either may show an error after a stall of the machine.
 func (b *browser) confirm(url, question, result string) {
 	says := func(pattern string) bool {
 		text, _ := b.eval("document.querySelector('main').innerText").(string)
