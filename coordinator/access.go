@@ -36,7 +36,7 @@ func (c *Coordinator) NewToken(ctx context.Context, role string, ttl time.Durati
 	return api.Token{Token: t.String(), Role: role, Expires: expires}, nil
 }
 
-// Operators are the people who may use the cluster, by name.
+// Operators returns the cluster's users, sorted by name.
 func (c *Coordinator) Operators(context.Context) ([]api.Operator, error) {
 	if _, err := c.leading(); err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (c *Coordinator) Operators(context.Context) ([]api.Operator, error) {
 	return sorted(c.node.View().Operators), nil
 }
 
-// SetOperator lists a person, or with role "" removes them.
+// SetOperator adds or updates a user. An empty role removes the user.
 func (c *Coordinator) SetOperator(ctx context.Context, op api.Operator) error {
 	if _, err := c.leading(); err != nil {
 		return err
@@ -63,7 +63,7 @@ func (c *Coordinator) SetOperator(ctx context.Context, op api.Operator) error {
 	return err
 }
 
-// Cordon keeps anything new off a host, or lets it there again.
+// Cordon closes a host to new workloads and moves, or reopens it.
 func (c *Coordinator) Cordon(ctx context.Context, host string, on bool) (api.Host, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -79,8 +79,8 @@ func (c *Coordinator) Cordon(ctx context.Context, host string, on bool) (api.Hos
 	return l.hostNow(h, time.Now()), nil
 }
 
-// LimitHost limits what the host's sources send together; the host hears of it in the answer to its next heartbeat, and with
-// each move that begins there.
+// LimitHost limits a host's total outgoing migration bandwidth. The host learns the limit from its next heartbeat reply
+// and with each new move.
 func (c *Coordinator) LimitHost(ctx context.Context, host string, bytesPerSecond int64) (api.Host, error) {
 	l, err := c.leading()
 	if err != nil {

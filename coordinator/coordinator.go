@@ -24,7 +24,7 @@ import (
 // maxWorkerConns lets one coordinator take all of 10,000 hosts, also while each renews its certificates.
 const maxWorkerConns = 32 << 10
 
-// Config is what a coordinator needs.
+// Config configures a Coordinator.
 type Config struct {
 	Name      string         // a DNS label, unique among the coordinators
 	Listen    string         // "host:port" to listen at; not needed with Listener
@@ -36,15 +36,15 @@ type Config struct {
 	Log       *slog.Logger   // nil is slog.Default
 	Witness   bool           // it votes and keeps the record, but never leads
 
-	// SaveIdentity keeps the identity with renewed certificates over a restart; nil keeps it nowhere.
+	// SaveIdentity persists the identity after a renewal. It may be nil.
 	SaveIdentity func(*pki.Identity) error
-	// NextAuthority is the authority's new key, if the cluster was changing it when this coordinator stopped. SaveAuthorities keeps
-	// both over a restart, next may be nil; nil keeps them nowhere.
+	// NextAuthority is the new key if this coordinator stopped during a key rotation. SaveAuthorities, if not nil,
+	// persists both keys; next may be nil.
 	NextAuthority   *pki.Authority
 	SaveAuthorities func(now, next *pki.Authority) error
 
-	// Bootstrap makes a cluster of one named Cluster, administered by FirstOperator (nil: by nobody yet), if DataDir holds
-	// none. Every other coordinator joins by a token and gets the record from the leader.
+	// Bootstrap creates a single-node cluster named Cluster if DataDir has none. FirstOperator, if not nil, becomes its
+	// admin. All other coordinators join with a token and get the record from the leader.
 	Bootstrap     bool
 	Cluster       string
 	FirstOperator *api.Operator
@@ -55,7 +55,7 @@ type Config struct {
 	Workers   func(pool *link.Pool, h record.Host) workerapi.Worker // nil reaches the host over the pool; for tests
 }
 
-// Coordinator is one member of the cluster's head: a daemon, started by Run, that serves what API gives to whoever may ask.
+// Coordinator is the coordinator daemon. Run starts it, and it serves API to authorized callers.
 type Coordinator struct {
 	cfg   Config
 	log   *slog.Logger
@@ -65,18 +65,19 @@ type Coordinator struct {
 	certs *link.Renewal
 	keys  keyring
 	api   net.Listener
-	lead  atomic.Pointer[lead] // nil unless it leads and is ready to
+	lead  atomic.Pointer[lead] // nil unless it is the leader and ready
 	close sync.Once
-	// relays takes the pulses that are to go to the leader.
+	// relays queues the pulses to forward to the leader.
 	relays chan relayed
 	// replaced gets a token when a rebuild has replaced this coordinator.
 	replaced chan struct{}
-	// membership is held while the cluster's coordinators change, so that one that is being removed is not given a vote.
+	// membership is held while the cluster's coordinators change, so that one that is being removed is not given a
+	// vote.
 	membership sync.Mutex
 }
 
-// API answers as the leader for the caller that the context names (link.WithPeer), without asking what that caller may do;
-// on a coordinator that does not lead every call is errs.Unavailable.
+// API returns the leader's implementation of the API. It acts for the caller in the context (link.WithPeer), without
+// authorizing it. On a follower, calls return errs.Unavailable.
 func (c *Coordinator) API() api.Coordinator { return service{c} }
 
 // service is a Coordinator as its API has it, where Run is another word.
@@ -86,8 +87,8 @@ func (s service) Run(ctx context.Context, req api.RunRequest) (api.Workload, err
 	return s.run(ctx, req)
 }
 
-// New starts a coordinator's consensus from its data directory. Nothing is served before Run, and Run must be called, if
-// only with a ctx that is done: it closes what New opened.
+// New starts a coordinator's Raft node from its data directory. It serves nothing until Run. Always call Run, even with
+// a cancelled ctx, because Run closes what New opened.
 func New(cfg Config) (*Coordinator, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -155,7 +156,7 @@ func (c *Coordinator) dialPeer(ctx context.Context, p consensus.Peer) (net.Conn,
 	return c.pool.Open(ctx, p.Address, pki.Coordinator(p.Name).String(), link.ChannelRaft)
 }
 
-// Run serves until ctx is done and returns when all has ended. It is called once.
+// Run serves until ctx is done and then waits for its goroutines. Call it once.
 func (c *Coordinator) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -219,10 +220,11 @@ func (c *Coordinator) shutdown() (err error) {
 }
 
 const (
-	// recordWithin is how long somebody who wants in is kept waiting while this coordinator has no record yet: one that has just
-	// started learns from the others, or founds the cluster, within an election or two.
+	// recordWithin is how long somebody who wants in is kept waiting while this coordinator has no record yet: one that
+	// has just started learns from the others, or founds the cluster, within an election or two.
 	recordWithin = 3 * time.Second
-	// tokenWithin is how long the holder of a token that is not known here is kept waiting: another coordinator may have made it a moment ago.
+	// tokenWithin is how long the holder of a token that is not known here is kept waiting: another coordinator may
+	// have made it a moment ago.
 	tokenWithin = time.Second
 )
 
@@ -245,7 +247,8 @@ func (c *Coordinator) await(within time.Duration, known func(*record.State) bool
 	}
 }
 
-// awaitRecord returns once this coordinator knows anything, or does not for too long: before that it would refuse everybody.
+// awaitRecord returns once this coordinator knows anything, or does not for too long: before that it would refuse
+// everybody.
 func (c *Coordinator) awaitRecord() {
 	c.await(recordWithin, func(s *record.State) bool { return s.Cluster != "" })
 }

@@ -37,7 +37,7 @@ func (c *Coordinator) stateOn(ctx context.Context, host, name string) (workload.
 	return st.State, err
 }
 
-// Continue lets a stopped tree run on its owner, or on a host that it gives the workload to first.
+// Continue resumes a stopped tree on its owner, or on another host after making that host the owner.
 func (c *Coordinator) Continue(ctx context.Context, name string, o api.ContinueOptions) (api.Workload, error) {
 	w, host, err := c.owner(name, "continue")
 	if err != nil {
@@ -68,11 +68,12 @@ func (c *Coordinator) Continue(ctx context.Context, name string, o api.ContinueO
 	return out, err
 }
 
-// takeBack gives a workload to a host that has a fenced tree of it, and lets that run: a migration has left it there, or the host was taken for dead. There is one owner at every
-// instant: the tree of the present one must have ended, by its host's word or, if that is silent for good, by the caller's; then
-// the record moves the workload at a new epoch, by which the old owner's tree could not be continued any more; only then does the
-// fenced one run. If that is refused, the workload is again whose it was. It is the record that decides if somebody else does something about the
-// workload at the same time.
+// takeBack gives a workload to a host that has a fenced tree of it, and lets that run: a migration has left it there,
+// or the host was taken for dead. There is one owner at every instant: the tree of the present one must have ended, by
+// its host's word or, if that is silent for good, by the caller's; then the record moves the workload at a new epoch,
+// by which the old owner's tree could not be continued any more; only then does the fenced one run. If that is refused,
+// the workload is again whose it was. It is the record that decides if somebody else does something about the workload
+// at the same time.
 func (c *Coordinator) takeBack(ctx context.Context, w record.Workload, o api.ContinueOptions) (api.Workload, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -107,8 +108,8 @@ func (c *Coordinator) takeBack(ctx context.Context, w record.Workload, o api.Con
 	return c.order(ctx, l, w, "continue", func(host workerapi.Worker) (workload.Status, error) { return host.Continue(ctx, w.Name, w.Epoch) })
 }
 
-// recordOwnerExit returns once it is in the record that a workload's tree has ended on its owner, and refuses if it has not, or if that
-// cannot be known.
+// recordOwnerExit returns once it is in the record that a workload's tree has ended on its owner, and refuses if it has
+// not, or if that cannot be known.
 func (c *Coordinator) recordOwnerExit(ctx context.Context, l *lead, w record.Workload, o api.ContinueOptions) error {
 	_, err := c.awake(l, w.Owner)
 	var state workload.State

@@ -1,9 +1,9 @@
-// Package coordinator is the daemon that decides: it keeps the replicated record with its peers, drives migrations and plans
-// while it leads, and answers the cluster's API (coordinator/api) for operators and workers.
+// Package coordinator implements the daemon that makes the cluster's decisions. It replicates the record with its
+// peers, drives migrations and plans while it is the leader, and serves coordinator/api to operators and workers.
 //
-// It never touches a tree and no page goes through it. What it knows for good is in the record; what only the leader knows
-// (who has been heard of, how a copy progresses) dies with the lead and is learned anew.
+// It never touches a tree, and no page passes through it. Durable state is in the record. The rest, such as heartbeats
+// and copy progress, exists only on the leader, and a new leader collects it again.
 //
-// Start at coordinator.go (New, Run), then leader.go (what the leader does), serve.go (who may ask, and who answers) and
-// migrate.go (how a migration is admitted). coordinator/drive has the protocol.
+// Start with coordinator.go (New, Run), then leader.go (the leader's tasks), serve.go (authorization and forwarding)
+// and migrate.go (admission). coordinator/drive has the migration protocol.
 package coordinator

@@ -12,7 +12,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Drain makes a plan that empties hosts, or says what that plan would do.
+// Drain records a plan that empties hosts. A dry run only reports what it would do.
 func (c *Coordinator) Drain(ctx context.Context, req api.DrainRequest) (report api.DrainReport, err error) {
 	hosts, spec := req.Hosts(), plan.Drain(req)
 	l, err := c.leadingHosts(hosts)
@@ -63,7 +63,8 @@ func (c *Coordinator) beginOrRehearse(ctx context.Context, l *lead, spec api.Pla
 	return report, err
 }
 
-// Return uncordons hosts and makes a plan that brings back what drains took from them, or says what that would do.
+// Return uncordons hosts and records a plan that moves their drained workloads back. A dry run only reports what it
+// would do.
 func (c *Coordinator) Return(ctx context.Context, req api.ReturnRequest) (report api.DrainReport, err error) {
 	l, err := c.leadingHosts(req.Hosts)
 	if err != nil {

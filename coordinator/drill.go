@@ -24,7 +24,7 @@ const (
 	endWithin   = 10 * time.Second       // for how a drill ended
 )
 
-// Drill restores workloads from their restore points apart from the world, and tells how each of them does.
+// Drill restores isolated copies of workloads from their restore points and reports the progress of each.
 func (c *Coordinator) Drill(ctx context.Context, req api.DrillRequest, tell func(api.DrillProgress) error) error {
 	return c.drill(ctx, "", req, tell)
 }
@@ -163,8 +163,8 @@ func (d *drill) run(ctx context.Context, workloads []record.Workload) {
 	d.now.Ended = time.Now().UTC()
 }
 
-// together drills workloads side by side, as far as hosts have room, and returns when each has ended. Their results begin
-// at first. g is the site's group that they are, nil if they are none.
+// together drills workloads side by side, as far as hosts have room, and returns when each has ended. Their results
+// begin at first. g is the site's group that they are, nil if they are none.
 func (d *drill) together(ctx context.Context, first int, workloads []record.Workload, g *api.Group) {
 	var work sync.WaitGroup
 	for i, w := range workloads {
@@ -346,7 +346,7 @@ func brief(r workerapi.DrillReport) workerapi.DrillReport {
 
 func head(s string, most int) string { return strings.ToValidUTF8(s[:min(len(s), most)], "") }
 
-// Drills returns the drills that are remembered, newest first. One whose leader has died in the middle was interrupted.
+// Drills returns the recorded drills, newest first. A drill whose leader died is reported as interrupted.
 func (c *Coordinator) Drills(_ context.Context, name string) ([]api.Drill, error) {
 	l, err := c.leading()
 	if err != nil {

@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	// dryLook is how often the hosts of a dry run are asked how it stands. A worker that nobody asks for two seconds asks for a verdict
-	// by itself. The leader that runs the dry run answers that it is under way; any other does not know it, and the worker undoes it.
+	// dryLook is how often the hosts of a dry run are asked how it stands. A worker that nobody asks for two seconds
+	// asks for a verdict by itself. The leader that runs the dry run answers that it is under way; any other does not
+	// know it, and the worker undoes it.
 	dryLook = 250 * time.Millisecond
 	// dryCall bounds one call of a dry run to a worker.
 	dryCall = 30 * time.Second
@@ -26,8 +27,8 @@ func errDryRun(workload string) error {
 	return errs.New(errs.Conflict, "a dry run of %s is under way", workload).WithNext("wait until it is over, or interrupt it where it was begun")
 }
 
-// DryRun opens both hosts' sessions as a migration's driver would, waits for the source's forecast and undoes both. None of it is
-// in the record: what a leader that dies leaves, the workers undo by themselves.
+// DryRun opens both sessions as a driver would, waits for the source's forecast and rolls both back. It records
+// nothing; if the leader dies, the workers roll back on their own.
 func (c *Coordinator) DryRun(ctx context.Context, req api.MigrateRequest, f func(api.DryRun) error) (err error) {
 	l, err := c.leading()
 	if err != nil {

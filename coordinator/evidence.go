@@ -8,7 +8,7 @@ import (
 	"drover/internal/migration"
 )
 
-// Evidence is linearizable: this coordinator proves that it leads before it looks. Then it asks the others how far they are.
+// Evidence reads a migration's evidence linearizably, and then asks the other coordinators for their applied index.
 func (c *Coordinator) Evidence(ctx context.Context, id migration.ID) (api.Evidence, error) {
 	if _, err := c.leading(); err != nil {
 		return api.Evidence{}, err

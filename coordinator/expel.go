@@ -16,8 +16,8 @@ import (
 // handOverWithin bounds how long a new leader may take to be known, in all.
 const handOverWithin = 10 * time.Second
 
-// RemoveCoordinator takes a coordinator out of the consensus, then out of the record, and hangs up on it. What was done of it
-// before a crash is not done twice.
+// RemoveCoordinator removes a coordinator from Raft, then from the record, and disconnects it. After a crash, a retry
+// skips the completed steps.
 func (c *Coordinator) RemoveCoordinator(ctx context.Context, name string) (api.ClusterStatus, error) {
 	if _, err := c.leading(); err != nil {
 		return api.ClusterStatus{}, err

@@ -13,7 +13,7 @@ import (
 	"drover/transfer/link"
 )
 
-// Heartbeat takes in what a worker says of itself, and tells it what the record expects of it.
+// Heartbeat records a worker's report and returns what the record expects of it.
 func (c *Coordinator) Heartbeat(ctx context.Context, hb api.Heartbeat) (api.HeartbeatReply, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -101,7 +101,8 @@ func (c *Coordinator) hearHost(l *lead, hb api.Heartbeat, pulse uint64) (reply a
 	return reply, news[:min(len(news), len(reply.Epochs)+1)], nil // also if it names a workload many times
 }
 
-// expected returns what the record expects of a host, and its workloads of which nobody knows whether they have started.
+// expected returns what the record expects of a host, and its workloads of which nobody knows whether they have
+// started.
 func expected(s *record.State, hb api.Heartbeat) (reply api.HeartbeatReply, starting []record.Workload) {
 	name := hb.Facts.Name
 	reply = api.HeartbeatReply{

@@ -18,8 +18,8 @@ import (
 	"drover/internal/rpc"
 )
 
-// keyring is the private keys of the cluster's authority that this coordinator holds: usually one, and while the cluster changes its
-// key the new one too. Which of them signs, and which are trusted, the record says.
+// keyring is the private keys of the cluster's authority that this coordinator holds: usually one, and while the
+// cluster changes its key the new one too. Which of them signs, and which are trusted, the record says.
 type keyring struct {
 	save func(now, next *pki.Authority) error // nil keeps them nowhere
 
@@ -147,7 +147,7 @@ func (c *Coordinator) serveKey(w http.ResponseWriter, r *http.Request, caller pk
 	mux.ServeHTTP(w, r)
 }
 
-// RotateKeys makes a step of a change of the cluster's key; see api.Coordinator.
+// RotateKeys performs one step of a key rotation. See api.Coordinator.
 func (c *Coordinator) RotateKeys(ctx context.Context, step string, force bool) (api.ClusterStatus, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -242,8 +242,8 @@ func (c *Coordinator) transfersOver(since time.Time, force bool) error {
 	return nil
 }
 
-// keyStates are the keys of the record, and for whom the one that does not sign must wait: until all trust a new one, and all coordinators
-// hold it, or nobody is certified by an old one.
+// keyStates are the keys of the record, and for whom the one that does not sign must wait: until all trust a new one,
+// and all coordinators hold it, or nobody is certified by an old one.
 func (c *Coordinator) keyStates(l *lead, members []api.CoordinatorState) (out []api.ClusterKey) {
 	var keys []record.ClusterKey
 	c.node.Read(func(s *record.State) { keys = slices.Clone(s.Keys) })

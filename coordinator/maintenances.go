@@ -170,7 +170,7 @@ type waitsAt struct {
 	reasons []reason.Reason
 }
 
-// WatchMaintenance tells of every change of a maintenance until it has ended.
+// WatchMaintenance calls f with every change of a maintenance until it has ended.
 func (c *Coordinator) WatchMaintenance(ctx context.Context, name string, f func(api.Maintenance) error) error {
 	signals := func(*lead) (<-chan struct{}, <-chan struct{}) {
 		tick := make(chan struct{}) // what it waits for changes without the record

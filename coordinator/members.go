@@ -14,7 +14,7 @@ import (
 	"drover/transfer/link"
 )
 
-// Join makes a machine a member. A machine whose reply was lost asks again with the same name and key and gets it again.
+// Join adds a machine to the cluster. A retry with the same name and key succeeds again, in case the reply was lost.
 func (c *Coordinator) Join(ctx context.Context, req api.JoinRequest) (api.JoinReply, error) {
 	if _, err := c.leading(); err != nil {
 		return api.JoinReply{}, err
@@ -87,7 +87,8 @@ func (c *Coordinator) Join(ctx context.Context, req api.JoinRequest) (api.JoinRe
 	return reply, nil
 }
 
-// Renew certifies the caller, who has proved who it is by the certificates that it has or, once they have expired, by its key.
+// Renew issues new certificates to the caller, which authenticated with its certificates or, if they have expired, with
+// its key.
 func (c *Coordinator) Renew(ctx context.Context, text string) (api.RenewReply, error) {
 	if _, err := c.leading(); err != nil {
 		return api.RenewReply{}, err
@@ -136,8 +137,8 @@ func (c *Coordinator) addresses() (out []string) {
 	return out
 }
 
-// admitMembers gives a vote to each coordinator that has joined, once it is up and has the log: one that has joined and was
-// never started must not count towards the majority.
+// admitMembers gives a vote to each coordinator that has joined, once it is up and has the log: one that has joined and
+// was never started must not count towards the majority.
 func (c *Coordinator) admitMembers(ctx context.Context, _ *lead) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()

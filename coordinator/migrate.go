@@ -20,8 +20,8 @@ import (
 // anywhere lets the coordinator choose the target.
 const anywhere = "anywhere"
 
-// Migrate looks at everything before anything is touched: the record, the options, the tree on its source, the target's word
-// on it. Only then is the migration in the record, and its driver takes over.
+// Migrate checks the record, the options, the tree and the target before it changes anything. It then records the
+// migration, and a driver takes over.
 func (c *Coordinator) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migration, error) {
 	return c.migrateIf(ctx, req, func(workerapi.Inventory) error { return nil })
 }
@@ -192,8 +192,8 @@ func (c *Coordinator) facts(ctx context.Context, l *lead, host string) (workerap
 	return facts, nil
 }
 
-// refusal returns the error that the findings amount to, nil if there is no NO-GO among them. It is errs.Timeout while the doctor has only not seen
-// everything yet.
+// refusal returns the error that the findings amount to, nil if there is no NO-GO among them. It is errs.Timeout while
+// the doctor has only not seen everything yet.
 func (e examination) refusal(workload string) error {
 	no, next := e.objections()
 	switch {
@@ -278,7 +278,7 @@ func newMigrationID(workload string) migration.ID {
 	return migration.ID(workload + "-" + strings.ToLower(rand.Text()[:8]))
 }
 
-// Doctor says what Migrate would say.
+// Doctor runs Migrate's checks without starting a migration.
 func (c *Coordinator) Doctor(ctx context.Context, name, to string) (api.DoctorReport, error) {
 	l, err := c.leading()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"drover/internal/reason"
 )
 
-// Plans are the plans by name.
+// Plans returns all plans, sorted by name.
 func (c *Coordinator) Plans(context.Context) ([]api.Plan, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -24,7 +24,7 @@ func (c *Coordinator) Plans(context.Context) ([]api.Plan, error) {
 	return plans, nil
 }
 
-// Plan is one of them.
+// Plan returns the named plan.
 func (c *Coordinator) Plan(_ context.Context, name string) (p api.Plan, err error) {
 	l, err := c.leading()
 	if err != nil {
@@ -70,7 +70,7 @@ func (c *Coordinator) drainedUnheard(l *lead, host string) reason.Reason {
 	return why
 }
 
-// WatchPlan tells of every change of a plan until it has ended.
+// WatchPlan calls f with every change of a plan until it has ended.
 func (c *Coordinator) WatchPlan(ctx context.Context, name string, f func(api.Plan) error) error {
 	return watch(ctx, c, func(*lead) (<-chan struct{}, <-chan struct{}) { return c.node.Changed(), nil },
 		func() (api.Plan, bool, error) {

@@ -132,7 +132,7 @@ func (l *lead) orRecover(w record.Workload, why reason.Reason) reason.Reason {
 		"drover recover %s brings it back from its newest restore point; drover rm %[1]s forgets it, and its points", w.Name)
 }
 
-// Points asks the hosts that keep restore points of a workload, or of any.
+// Points asks the hosts for the restore points of a workload, or of all workloads if name is "".
 func (c *Coordinator) Points(ctx context.Context, name string) (api.PointList, error) {
 	l, err := c.leading()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Probe has a workload's host ask it whether it works.
+// Probe runs probes against a workload on its host.
 func (c *Coordinator) Probe(ctx context.Context, name string, p api.Probing) (report workerapi.ProbeReport, err error) {
 	l, err := c.leading()
 	if err != nil {

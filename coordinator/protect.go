@@ -29,7 +29,7 @@ const (
 	pointsPermit = 24 * time.Hour   // of a source to send restore points to a point host
 )
 
-// Protect sets how restore points are taken of a workload that lives.
+// Protect configures the restore points of a live workload.
 func (c *Coordinator) Protect(ctx context.Context, name string, p api.Protection) (api.Workload, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -77,7 +77,7 @@ func (c *Coordinator) Protect(ctx context.Context, name string, p api.Protection
 	return c.Workload(ctx, name)
 }
 
-// Unprotect ends the protection of a workload. Its points go, unless they may be all that is left of it.
+// Unprotect ends a workload's protection. Its points are deleted unless they may be its only copy.
 func (c *Coordinator) Unprotect(ctx context.Context, name string) (api.Workload, error) {
 	w, err := c.workloadRecord(name)
 	if err == nil && w.Protection != nil {

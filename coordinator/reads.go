@@ -19,7 +19,7 @@ import (
 	"drover/transfer/link"
 )
 
-// Cluster is who coordinates, as this coordinator sees it.
+// Cluster returns this coordinator's view of the coordinators.
 func (c *Coordinator) Cluster(ctx context.Context) (api.ClusterStatus, error) {
 	leader := c.node.Leader().Name
 	out := api.ClusterStatus{Leader: leader, Term: c.node.Term(), Index: c.node.Applied()}
@@ -79,7 +79,7 @@ func (c *Coordinator) underWay() (out []api.UnderWay) {
 	return out
 }
 
-// Hosts are the cluster's hosts by name.
+// Hosts returns all hosts, sorted by name.
 func (c *Coordinator) Hosts(context.Context) ([]api.Host, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -93,7 +93,7 @@ func (c *Coordinator) Hosts(context.Context) ([]api.Host, error) {
 	return out, nil
 }
 
-// Workloads are the cluster's workloads by name.
+// Workloads returns all workloads, sorted by name.
 func (c *Coordinator) Workloads(ctx context.Context) ([]api.Workload, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -108,7 +108,8 @@ func (c *Coordinator) Workloads(ctx context.Context) ([]api.Workload, error) {
 	return out, nil
 }
 
-// seenBy returns a workload as the caller may see it: its environment, which may hold secrets, is for those who may start workloads.
+// seenBy returns a workload as the caller may see it: its environment, which may hold secrets, is for those who may
+// start workloads.
 func seenBy(ctx context.Context, w api.Workload) api.Workload {
 	if p, ok := link.PeerFrom(ctx); ok && !api.NeedOperator.Admits(p) {
 		w.Spec.Env, w.Status.Spec.Env = nil, nil
@@ -116,7 +117,7 @@ func seenBy(ctx context.Context, w api.Workload) api.Workload {
 	return w
 }
 
-// Workload is one of them.
+// Workload returns the named workload.
 func (c *Coordinator) Workload(ctx context.Context, name string) (api.Workload, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -129,7 +130,7 @@ func (c *Coordinator) Workload(ctx context.Context, name string) (api.Workload, 
 	return seenBy(ctx, l.workloadShown(w, c.failedDrills(), time.Now())), nil
 }
 
-// Migrations are those of a workload, or all, newest first.
+// Migrations returns the migrations of a workload, or all if it is "", newest first.
 func (c *Coordinator) Migrations(_ context.Context, workload string) ([]api.Migration, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -147,7 +148,7 @@ func (c *Coordinator) Migrations(_ context.Context, workload string) ([]api.Migr
 	return out, nil
 }
 
-// Migration is one of them.
+// Migration returns one migration.
 func (c *Coordinator) Migration(_ context.Context, id migration.ID) (api.Migration, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -160,7 +161,7 @@ func (c *Coordinator) Migration(_ context.Context, id migration.ID) (api.Migrati
 	return l.migrationNow(m), nil
 }
 
-// WatchMigration tells of every change of the record and of the leader's progress.
+// WatchMigration calls f with every change of a migration's record or progress.
 func (c *Coordinator) WatchMigration(ctx context.Context, id migration.ID, f func(api.Migration) error) error {
 	return watch(ctx, c, func(l *lead) (<-chan struct{}, <-chan struct{}) { return c.node.Changed(), l.drivers.Changed() },
 		func() (api.Migration, bool, error) {
@@ -169,8 +170,8 @@ func (c *Coordinator) WatchMigration(ctx context.Context, id migration.ID, f fun
 		}, f)
 }
 
-// watch calls f with what look finds, at once and whenever it finds something else after one of two signals, until look says
-// that it is the last.
+// watch calls f with what look finds, at once and whenever it finds something else after one of two signals, until look
+// says that it is the last.
 func watch[T any](ctx context.Context, c *Coordinator, signals func(*lead) (a, b <-chan struct{}), look func() (T, bool, error), f func(T) error) error {
 	l, err := c.leading()
 	if err != nil {
@@ -203,7 +204,7 @@ func watch[T any](ctx context.Context, c *Coordinator, signals func(*lead) (a, b
 	}
 }
 
-// Verdict is linearizable: this coordinator proves that it leads before it looks.
+// Verdict reads a migration's verdict linearizably: it verifies its leadership first.
 func (c *Coordinator) Verdict(ctx context.Context, id migration.ID) (api.VerdictReply, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -231,8 +232,9 @@ func (c *Coordinator) Verdict(ctx context.Context, id migration.ID) (api.Verdict
 	return out, nil
 }
 
-// movedOn says whether a migration that gave its workload back to the source is over, and the record has given it to somebody else or at
-// another epoch since: a source that comes back late, with the tree still held, must not act on the old verdict any more.
+// movedOn says whether a migration that gave its workload back to the source is over, and the record has given it to
+// somebody else or at another epoch since: a source that comes back late, with the tree still held, must not act on the
+// old verdict any more.
 func (c *Coordinator) movedOn(m record.Migration) bool {
 	epoch := m.Epoch
 	switch {

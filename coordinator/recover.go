@@ -15,8 +15,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Recover gives a workload that is lost to a host that keeps a restore point of it, then has it restored there. What
-// does not come about gives it back.
+// Recover gives a lost workload to a host that stores one of its restore points, and restores it there. If the restore
+// fails, the previous owner gets it back.
 func (c *Coordinator) Recover(ctx context.Context, name string, o api.RecoverOptions) (api.Recovered, error) {
 	var out api.Recovered
 	if err := o.Check(); err != nil {

@@ -12,8 +12,8 @@ import (
 	"drover/internal/workload"
 )
 
-// CheckRecover looks at each workload as Recover does before it changes anything, and whether the hosts that keep the
-// points have memory for all of them together.
+// CheckRecover runs Recover's checks for each workload, and checks that the hosts have enough memory for all of them
+// together.
 func (c *Coordinator) CheckRecover(ctx context.Context, req api.RecoverCheck) ([]api.RecoverForecast, error) {
 	l, err := c.leading()
 	if err != nil {

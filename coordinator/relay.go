@@ -21,8 +21,8 @@ const (
 	relayPath  = "/v1/self/pulses"
 	relayEvery = 50 * time.Millisecond
 	batchBytes = 1 << 20 // a batch is full beyond that, and a larger pulse goes alone
-	// holdFor is how long a pulse is held, and how long after the last word of a leader. A host whose coordinator is cut
-	// off must reach another before it counts as silent.
+	// holdFor is how long a pulse is held, and how long after the last word of a leader. A host whose coordinator is
+	// cut off must reach another before it counts as silent.
 	holdFor = 2500 * time.Millisecond
 )
 
@@ -50,7 +50,7 @@ func answerOf(reply api.PulseReply, err error) relayAnswer {
 	return relayAnswer{Reply: reply}
 }
 
-// Pulse takes in a worker's pulse as leader, or has the leader do so.
+// Pulse handles a worker's pulse, or forwards it to the leader.
 func (c *Coordinator) Pulse(ctx context.Context, p api.Pulse) (api.PulseReply, error) {
 	from, _ := link.PeerFrom(ctx)
 	if l := c.lead.Load(); l != nil {

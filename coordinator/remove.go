@@ -13,7 +13,8 @@ import (
 	"drover/internal/workload"
 )
 
-// Remove has hosts forget a workload, then the record; or one host what it has left of a workload that is another host's.
+// Remove deletes a workload from the hosts and then from the record. Given a host other than the owner, it deletes only
+// the remains there.
 func (c *Coordinator) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
 	var stays api.Removal
 	l, err := c.leading()
@@ -78,8 +79,8 @@ func (c *Coordinator) removeLost(ctx context.Context, l *lead, w record.Workload
 	return stays, err
 }
 
-// giveServicesBack has the hosts that an adopted workload has left forget it: they keep its service from being started there. One that does not answer
-// is asked again by rm with its name.
+// giveServicesBack has the hosts that an adopted workload has left forget it: they keep its service from being started
+// there. One that does not answer is asked again by rm with its name.
 func (c *Coordinator) giveServicesBack(ctx context.Context, l *lead, w record.Workload, stays *api.Removal) error {
 	var hosts []record.Host
 	c.node.Read(func(s *record.State) {
@@ -118,8 +119,9 @@ func keep(r *api.Removal, host string, s workload.Spec) {
 	}
 }
 
-// removeCopies removes what hosts that do not own a workload have of it; a tree that still lives there only with force. owners is what the owner has.
-// A host that does not answer keeps what it has: should it come back, rm with its name removes that without a record too.
+// removeCopies removes what hosts that do not own a workload have of it; a tree that still lives there only with force.
+// owners is what the owner has. A host that does not answer keeps what it has: should it come back, rm with its name
+// removes that without a record too.
 func (c *Coordinator) removeCopies(ctx context.Context, l *lead, w record.Workload, owners workload.Status, force bool) (stays api.Removal, err error) {
 	var copies []workload.Status
 	var on []string
@@ -154,14 +156,16 @@ func (c *Coordinator) removeCopies(ctx context.Context, l *lead, w record.Worklo
 	return stays, nil
 }
 
-// mayBeLast says whether what a host has in a workload's volumes may be the newest that there is. Where a tree has ended it may: no other host has got
-// those files since. What a tree has left behind that moved away is older than the owner's, if that has any.
+// mayBeLast says whether what a host has in a workload's volumes may be the newest that there is. Where a tree has
+// ended it may: no other host has got those files since. What a tree has left behind that moved away is older than the
+// owner's, if that has any.
 func mayBeLast(left, owners workload.Status) bool {
 	return left.State != workload.Fenced || owners.Epoch < left.Epoch
 }
 
-// removeNamed removes what a host has of a workload that is another host's, or that the record does not know. While the workload lives elsewhere a
-// fenced copy is of no more use than for looking at; otherwise it may be the last that there is, and goes only by force.
+// removeNamed removes what a host has of a workload that is another host's, or that the record does not know. While the
+// workload lives elsewhere a fenced copy is of no more use than for looking at; otherwise it may be the last that there
+// is, and goes only by force.
 func (c *Coordinator) removeNamed(ctx context.Context, l *lead, name string, o api.RemoveOptions) (stays api.Removal, err error) {
 	w, err := c.workloadRecord(name)
 	switch {
@@ -199,7 +203,8 @@ func (c *Coordinator) removeNamed(ctx context.Context, l *lead, name string, o a
 	return stays, c.removeCopy(ctx, l, w, o.Host, left, !o.Force && mayBeLast(left, owners), &stays)
 }
 
-// removeCopy has a host forget what it has left of a workload, with the files in its volumes unless they are to be kept.
+// removeCopy has a host forget what it has left of a workload, with the files in its volumes unless they are to be
+// kept.
 func (c *Coordinator) removeCopy(ctx context.Context, l *lead, w record.Workload, on string, left workload.Status, keepFiles bool, stays *api.Removal) error {
 	h, err := c.hostRecord(on)
 	if err != nil {

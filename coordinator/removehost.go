@@ -9,7 +9,7 @@ import (
 	"drover/internal/errs"
 )
 
-// RemoveHost forgets a host. It may own workloads only if the caller vouches that it is off for good: they are lost with it.
+// RemoveHost removes a host. If it owns workloads, the caller must declare it permanently off, and they become lost.
 func (c *Coordinator) RemoveHost(ctx context.Context, name string, o api.RemoveHostOptions) (api.HostRemoval, error) {
 	var out api.HostRemoval
 	l, err := c.leading()
@@ -47,7 +47,8 @@ func (c *Coordinator) RemoveHost(ctx context.Context, name string, o api.RemoveH
 	return out, nil
 }
 
-// mayBeOff refuses to take a host for switched off that has been heard of, or answers now, or may yet say what came of an order to start a workload.
+// mayBeOff refuses to take a host for switched off that has been heard of, or answers now, or may yet say what came of
+// an order to start a workload.
 func (c *Coordinator) mayBeOff(ctx context.Context, l *lead, name string) error {
 	if err := c.node.Fresh(ctx); err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 // askWithin bounds how long a host may take to answer before it is called silent.
 const askWithin = 3 * time.Second
 
-// Situation asks both hosts, and says what a person may decide about a migration.
+// Situation queries both hosts and returns the decisions that a person can make about a migration.
 func (c *Coordinator) Situation(ctx context.Context, id migration.ID) (api.Situation, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -39,7 +39,8 @@ func (c *Coordinator) Situation(ctx context.Context, id migration.ID) (api.Situa
 	return evidence.Assess(m, w, source, target), ctx.Err()
 }
 
-// wordOf asks a host how its session of m stands. That it does not answer counts only if its heartbeats have ceased too.
+// wordOf asks a host how its session of m stands. That it does not answer counts only if its heartbeats have ceased
+// too.
 func (c *Coordinator) wordOf(ctx context.Context, l *lead, m record.Migration, role migration.Role) evidence.Word {
 	name := m.Host(role)
 	said := l.presence.of(name)
@@ -76,7 +77,8 @@ func (c *Coordinator) wordOf(ctx context.Context, l *lead, m record.Migration, r
 	return word
 }
 
-// Resolve records a person's decision, if the situation bears it at this moment and the migration is still where it was looked at.
+// Resolve records a person's decision if the current situation allows it and the migration has not changed since that
+// check.
 func (c *Coordinator) Resolve(ctx context.Context, id migration.ID, req api.ResolveRequest) (api.Migration, error) {
 	if err := req.Check(); err != nil {
 		return api.Migration{}, err

@@ -41,7 +41,7 @@ func (c *Coordinator) serveAPI(ctx context.Context) error {
 	return err
 }
 
-// Handler answers the API for whom link.PeerFrom names: itself if it leads, else by passing the call on to the leader.
+// Handler returns the API handler for the caller that link.PeerFrom names. A follower forwards calls to the leader.
 func (c *Coordinator) Handler() http.Handler {
 	own := api.NewHandler(c.API(), authorize)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

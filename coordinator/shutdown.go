@@ -12,7 +12,7 @@ import (
 	"drover/transfer/link"
 )
 
-// Shutdown drains the host that calls, or ends that. It returns the name of the drain.
+// Shutdown starts or cancels a drain of the calling host and returns the plan's name.
 func (c *Coordinator) Shutdown(ctx context.Context, step api.ShutdownStep) (string, error) {
 	from, _ := link.PeerFrom(ctx)
 	h, err := c.hostRecord(from.Name)

@@ -10,7 +10,7 @@ import (
 	"drover/internal/reason"
 )
 
-// CheckStop says what would be lost if hosts were switched off now.
+// CheckStop reports what would be lost if the hosts were switched off now.
 func (c *Coordinator) CheckStop(ctx context.Context, req api.StopCheck) (api.StopReport, error) {
 	report := api.StopReport{Hosts: slices.Compact(slices.Sorted(slices.Values(req.Hosts)))}
 	l, err := c.leadingHosts(report.Hosts)
@@ -54,7 +54,8 @@ func (c *Coordinator) CheckStop(ctx context.Context, req api.StopCheck) (api.Sto
 	return report, nil
 }
 
-// mayRunAgain names the services and containers of a host whose trees have ended: no drain moves what has been restarted.
+// mayRunAgain names the services and containers of a host whose trees have ended: no drain moves what has been
+// restarted.
 func mayRunAgain(s *record.State, host string) (all []reason.Reason) {
 	for _, name := range slices.Sorted(slices.Values(s.Owned(host))) {
 		if w := s.Workloads[name]; w.Ended() && w.Spec.Supervised() {

@@ -153,8 +153,8 @@ func (c *Coordinator) Checkpoint(ctx context.Context, name, dir string, final mi
 	return report, err
 }
 
-// Restore gives the workload to the host at a new epoch, so that no older copy may run again, then has it restored there. If that is refused, the
-// workload is again whose it was.
+// Restore gives the workload to host at a new epoch, so that no older copy may run, and restores it there. If the host
+// refuses, the previous owner gets it back.
 func (c *Coordinator) Restore(ctx context.Context, name, host, dir string, final migration.FinalState) (api.Workload, error) {
 	l, err := c.leading()
 	if err != nil {

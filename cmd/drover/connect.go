@@ -32,7 +32,7 @@ type cluster struct {
 	hangUp    func() error
 }
 
-// Close hangs up.
+// Close closes the connection to the cluster.
 func (c *cluster) Close() error { return c.hangUp() }
 
 // clientConfig is the operator's configuration: --config, DROVER_CONFIG, or the one in the home directory.
@@ -53,7 +53,8 @@ func (a *app) clientConfig(cmd *cobra.Command) (configs.Client, error) {
 	return cfg, nil
 }
 
-// noCluster says that no configuration names a cluster. A machine that is a member of one does not tell its users how to reach it.
+// noCluster says that no configuration names a cluster. A machine that is a member of one does not tell its users how
+// to reach it.
 func noCluster(member bool) error {
 	if member {
 		return errs.New(errs.Invalid, "this machine belongs to a cluster, but no configuration of yours names it").
@@ -63,8 +64,8 @@ func noCluster(member bool) error {
 		WithNext("make a cluster with `drover cluster init`, or name a client.yaml with --config or DROVER_CONFIG")
 }
 
-// connect finds a coordinator that knows who leads. All are asked, each a little after the one before, so that one that is
-// gone costs nothing much.
+// connect finds a coordinator that knows who leads. All are asked, each a little after the one before, so that one that
+// is gone costs nothing much.
 func connect(ctx context.Context, cfg configs.Client) (*cluster, error) {
 	trust, err := pki.ParseTrust(cfg.Authority)
 	if err != nil {

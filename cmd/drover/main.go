@@ -1,9 +1,11 @@
 // Command drover moves running Linux process trees between hosts, live.
 //
-// It is one binary: the daemons (`drover coordinator`, `drover worker`), the keeper that a worker starts for each tree, and
-// the operator's verbs, which ask a coordinator over SSH. There is one file a verb, cmd_*.go; app.go is what they share,
-// connect.go how they reach the cluster, printer.go how they answer, views_*.go what the answers look like, help.go what
-// `drover help` and docs/cli.md say. No verb decides anything about a migration: that is the coordinators' part.
+// One binary contains the daemons (`drover coordinator`, `drover worker`), the keeper that a worker starts for each
+// tree, and the operator's commands, which call a coordinator over SSH. Commands make no decisions about a migration;
+// the coordinators do.
+//
+// Each command has a file cmd_*.go. app.go holds the shared state, connect.go reaches the cluster, printer.go and
+// views_*.go format the output, and help.go generates `drover help` and docs/cli.md.
 package main
 
 import (
@@ -19,7 +21,7 @@ import (
 
 func main() { os.Exit(Main()) }
 
-// Main is the program; tests run it as a command of its own.
+// Main runs the program and returns its exit code. Tests run it as a subprocess.
 func Main() int {
 	if filepath.Base(os.Args[0]) == standin.Name {
 		return standin.Main(os.Args[1:])

@@ -174,7 +174,7 @@ type drillProgress struct {
 	all  []api.DrillResult
 }
 
-// MarshalJSON writes what has changed.
+// MarshalJSON encodes only the latest change.
 func (v drillProgress) MarshalJSON() ([]byte, error) { return json.Marshal(v.last) }
 
 func (v drillProgress) text(w io.Writer) { fmt.Fprintln(w, v.line()) }

@@ -84,7 +84,7 @@ type siteProgress struct {
 	all  siteView
 }
 
-// MarshalJSON writes what has changed.
+// MarshalJSON encodes only the latest change.
 func (v siteProgress) MarshalJSON() ([]byte, error) { return json.Marshal(v.last) }
 
 func (v siteProgress) text(w io.Writer) { fmt.Fprintln(w, v.line()) }

@@ -1,5 +1,5 @@
-// Package api is what a coordinator answers to: the Coordinator interface with its contract, its types, and an HTTP client
-// and handler for it that run over an SSH channel. Operators' verbs and workers use it; it imports nothing of the coordinator.
+// Package api defines the coordinator's API: the Coordinator interface, its types, and an HTTP client and handler that
+// run over an SSH channel. Commands and workers use it. It does not import the coordinator.
 package api
 
 import (
@@ -16,139 +16,159 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Coordinator is the cluster as its users and workers see it. Any coordinator answers: a follower passes the call on to the
-// leader. Errors are errs.Error values on both sides; without a leader they are errs.Unavailable. Mutating calls return once
-// their effect is in the replicated record.
+// Coordinator is the cluster as its users and workers see it. Any coordinator answers: a follower passes the call on to
+// the leader. Errors are errs.Error values on both sides; without a leader they are errs.Unavailable. Mutating calls
+// return once their effect is in the replicated record.
 type Coordinator interface {
 	Maintainer
 	Watcher
 
-	// --- anyone with a valid certificate or listed key ---
-	// Cluster is who coordinates, and leads. It is answered while nobody leads, too.
+	// Calls for anyone with a valid certificate or a listed key.
+
+	// Cluster returns the coordinators and their leader. It works without a leader.
 	Cluster(ctx context.Context) (ClusterStatus, error)
 	Hosts(ctx context.Context) ([]Host, error)
 	Workloads(ctx context.Context) ([]Workload, error)
 	Workload(ctx context.Context, name string) (Workload, error)
 	Migrations(ctx context.Context, workload string) ([]Migration, error) // "" is all; newest first
 	Migration(ctx context.Context, id migration.ID) (Migration, error)
-	// Points asks the hosts that keep restore points of a workload, or of any ("").
+	// Points asks the hosts for the restore points of a workload, or of all workloads if it is "".
 	Points(ctx context.Context, workload string) (PointList, error)
-	// Drills are the drills that the record remembers of a workload, or all (""); newest first.
+	// Drills returns the recorded drills of a workload, or of all workloads if it is "", newest first.
 	Drills(ctx context.Context, workload string) ([]Drill, error)
-	// Evidence is what the record holds on a migration, read linearizably, and what follows from it.
+	// Evidence returns a migration's record, read linearizably, and the conclusions from it.
 	Evidence(ctx context.Context, id migration.ID) (Evidence, error)
-	// Situation asks both hosts, and says what a person may decide about a migration that waits.
+	// Situation queries both hosts and returns the decisions that a person can make about a waiting migration.
 	Situation(ctx context.Context, id migration.ID) (Situation, error)
-	// WatchMigration calls f with every change of the migration, progress included, until it is final, ctx is done or f fails.
-	// The first call comes at once with the state as it is. It survives a change of leader by being called again.
+	// WatchMigration calls f with the current state and then with every change, including progress. It returns when the
+	// migration is final, ctx is done or f fails. Call it again after a change of leader.
 	WatchMigration(ctx context.Context, id migration.ID, f func(Migration) error) error
 	Plans(ctx context.Context) ([]Plan, error)
 	Plan(ctx context.Context, name string) (Plan, error)
-	// WatchPlan is WatchMigration for a plan.
+	// WatchPlan is like WatchMigration, for a plan.
 	WatchPlan(ctx context.Context, name string, f func(Plan) error) error
 	Groups(ctx context.Context) ([]WorkloadGroup, error)
-	// CheckStop says whether hosts can be switched off now. It changes nothing.
+	// CheckStop reports whether hosts can be switched off now. It changes nothing.
 	CheckStop(ctx context.Context, req StopCheck) (StopReport, error)
-	// Doctor has both hosts look whether a workload can move to target. It changes nothing.
+	// Doctor asks both hosts whether a workload can move to target. It changes nothing.
 	Doctor(ctx context.Context, workload, target string) (DoctorReport, error)
 	// Logs copies a workload's output to w; see workerapi.Worker.
 	Logs(ctx context.Context, workload string, opts workerapi.LogOptions, w io.Writer) error
 
-	// --- operators ---
-	// Run records a workload and has its host, or the one that has most room, start or adopt it. It returns when the tree runs.
+	// Calls for operators.
+
+	// Run records a workload and starts or adopts it on the named host, or on the one with the most room. It returns
+	// when the tree runs.
 	Run(ctx context.Context, req RunRequest) (Workload, error)
-	// Stop ends a workload's tree by a signal (0: SIGTERM), and by SIGKILL after grace (0: 10 s), and returns when it has ended.
+	// Stop sends a workload's tree a signal (default SIGTERM), then SIGKILL after grace (default 10 s), and waits until
+	// it has exited.
 	Stop(ctx context.Context, name string, signal int, grace time.Duration) (Workload, error)
-	// Remove forgets a workload with all that is left of it on any host, or, with a host that does not own it, what is left of it
-	// there. The files in its volumes stay where they may be the last: there they go only if the host is named, with Force.
+	// Remove deletes a workload and its remains on all hosts. Given a host other than the owner, it deletes only the
+	// remains there. Volume files that may be the last copy are kept unless their host is named with Force.
 	Remove(ctx context.Context, name string, o RemoveOptions) (Removal, error)
-	// Continue lets a stopped workload run. On a host that does not own it this needs Force, and is refused (errs.Refused)
-	// unless the owner's tree is known to have ended: ownership moves first, so that there are never two.
+	// Continue resumes a stopped workload. On a host other than the owner it needs Force, and returns errs.Refused
+	// unless the owner's tree is known to have ended. Ownership moves first, so two copies never run.
 	Continue(ctx context.Context, name string, o ContinueOptions) (Workload, error)
-	// Label sets and removes labels: of all hosts and workloads that req names, or of none.
+	// Label sets and removes labels on the named hosts and workloads, atomically.
 	Label(ctx context.Context, req LabelRequest) error
-	// Checkpoint and Restore write and read an image in dir on the workload's host, and on host; see workerapi.Worker.
+	// Checkpoint writes images to dir on the workload's host. Restore reads them from dir on host. See
+	// workerapi.Worker.
 	Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error)
 	Restore(ctx context.Context, name, host, dir string, final migration.FinalState) (Workload, error)
-	// Protect has restore points taken of a workload that lives, and kept on other hosts; one call takes the place of the one before. Unprotect ends that.
+	// Protect starts to take restore points of a live workload and store them on other hosts. It replaces any earlier
+	// protection. Unprotect stops it.
 	Protect(ctx context.Context, name string, p Protection) (Workload, error)
 	Unprotect(ctx context.Context, name string) (Workload, error)
-	// Recover brings a workload that is lost back from a restore point, on a host that keeps it. It is errs.Refused while the workload may live: its host
-	// must have said that the tree has ended, or the caller must vouch that the host is off, which is errs.Refused if it answers.
+	// Recover restores a lost workload on a host that stores one of its restore points. The owner must have reported
+	// that the tree ended, or the caller must declare the owner off. Otherwise, or if a host declared off answers, it
+	// returns errs.Refused.
 	Recover(ctx context.Context, name string, o RecoverOptions) (Recovered, error)
-	// CheckRecover says what a recovery of workloads would come to, and changes nothing.
+	// CheckRecover predicts the outcome of recovering workloads. It changes nothing.
 	CheckRecover(ctx context.Context, req RecoverCheck) ([]RecoverForecast, error)
-	// Probe asks a workload where it runs whether it works. Without probes, those of its protection are asked; without those it works if it runs.
+	// Probe tests a workload where it runs. By default it uses the probes of its protection; with no probes at all, a
+	// running workload passes.
 	Probe(ctx context.Context, name string, p Probing) (workerapi.ProbeReport, error)
-	// Drill restores workloads from their restore points apart from the world, on hosts that keep them, asks whether they work, and removes all of that.
-	// It calls f with every change of a result until each has ended. It touches no workload, and ends with ctx.
+	// Drill restores isolated copies of workloads on the hosts that store their restore points, probes them and removes
+	// them. It calls f whenever a result changes, until all have ended or ctx is done. It does not affect the
+	// workloads.
 	Drill(ctx context.Context, req DrillRequest, f func(DrillProgress) error) error
-	// ScheduleDrill records a plan that drills at each tick of a cron expression: five fields, UTC. It is steered like others.
+	// ScheduleDrill records a plan that drills on a cron schedule (five fields, UTC). SteerPlan controls it like any
+	// plan.
 	ScheduleDrill(ctx context.Context, plan, cron string, req DrillRequest) (Plan, error)
-	// Migrate admits a migration and returns its record at once; WatchMigration tells the rest. Everything the doctor refuses
-	// is refused here, before anything is touched.
+	// Migrate admits a migration and returns at once; follow it with WatchMigration. If the doctor refuses the move,
+	// Migrate fails before anything is changed.
 	Migrate(ctx context.Context, req MigrateRequest) (Migration, error)
 	// AbortMigration asks for a verdict of Abort; errs.Conflict if it has been decided otherwise.
 	AbortMigration(ctx context.Context, id migration.ID, reason string) (Migration, error)
-	// LimitMigration changes what a migration may send while it copies, in bytes a second; 0 is no limit. errs.Conflict once it is
-	// frozen or has ended.
+	// LimitMigration sets a migration's copy bandwidth in bytes per second; 0 means unlimited. It returns errs.Conflict
+	// from the freeze on.
 	LimitMigration(ctx context.Context, id migration.ID, bytesPerSecond int64) (Migration, error)
-	// LimitHost changes what all sources of a host may send together while they copy, as long as the host is a member; 0 is no limit.
+	// LimitHost sets the total copy bandwidth of all moves from a host; 0 means unlimited. The limit lasts as long as
+	// the host is a member.
 	LimitHost(ctx context.Context, host string, bytesPerSecond int64) (Host, error)
-	// DryRun does what Migrate would up to two rounds of copying, really sent, calls f as they go on and last with the forecast, and
-	// undoes all of it. Nothing of it is in the record. It ends with ctx.
+	// DryRun really copies for up to two rounds and then rolls back, without recording anything. It calls f with the
+	// progress and finally with the forecast. It stops when ctx is done.
 	DryRun(ctx context.Context, req MigrateRequest, f func(DryRun) error) error
-	// Apply records a plan, which begins at once or when it says. It is errs.Conflict while a plan of that name has not ended.
+	// Apply records a plan, which starts now or at its scheduled time. It returns errs.Conflict if an unfinished plan
+	// has the same name.
 	Apply(ctx context.Context, p PlanSpec) (Plan, error)
 	// SteerPlan pauses, resumes or cancels a plan. Running migrations go on to their end unless cancelled.
 	SteerPlan(ctx context.Context, name string, to PlanState) (Plan, error)
-	// Cordon keeps new workloads and moves off a host (on), or lets them there again. What is there stays.
+	// Cordon closes a host to new workloads and moves, or reopens it. Its current workloads stay.
 	Cordon(ctx context.Context, host string, on bool) (Host, error)
-	// Return uncordons hosts, and records a plan that brings back what drains took from them, if there is anything.
+	// Return uncordons hosts and, if drains moved workloads off them, records a plan that moves these back.
 	Return(ctx context.Context, req ReturnRequest) (DrainReport, error)
 	// SetGroup changes the rules and members of a group, and LimitPlans the fleet's limit. Moves under way go on.
 	SetGroup(ctx context.Context, change GroupChange) (WorkloadGroup, error)
 	LimitPlans(ctx context.Context, limit PlanLimit) (PlanLimit, error)
-	// Drain records a plan that cordons hosts and moves all that is there away; a dry run only says where to.
+	// Drain records a plan that cordons hosts and moves their workloads away. A dry run only reports the targets.
 	Drain(ctx context.Context, req DrainRequest) (DrainReport, error)
 
-	// --- admins ---
-	// NewToken makes a token for one "worker" or "coordinator", good for ttl: 0 is an hour, 720 hours the most.
+	// Calls for admins.
+
+	// NewToken creates a join token for one "worker" or "coordinator". ttl defaults to one hour and is at most 720
+	// hours.
 	NewToken(ctx context.Context, role string, ttl time.Duration) (Token, error)
 	Operators(ctx context.Context) ([]Operator, error)
 	SetOperator(ctx context.Context, op Operator) error // role "" removes
-	// RemoveHost forgets a host, which its certificates let in no more. One that owns workloads, or is about to, is errs.Conflict unless the caller vouches
-	// that it is off for good: then they are lost with it. That is errs.Refused while the host is heard of.
+	// RemoveHost removes a host and stops accepting its certificates. If it owns workloads or is about to, RemoveHost
+	// returns errs.Conflict unless the caller declares it permanently off; the workloads are then lost. Declaring a
+	// host off while it still reports returns errs.Refused.
 	RemoveHost(ctx context.Context, name string, o RemoveHostOptions) (HostRemoval, error)
-	// Resolve records the caller's decision about a host that a migration waits for. errs.Conflict if nothing waits for it,
-	// errs.Refused if the host answers, or the evidence does not bear it otherwise.
+	// Resolve records the caller's decision about a host that a migration waits for. It returns errs.Conflict if
+	// nothing is waiting, and errs.Refused if the host answers or the evidence contradicts the decision.
 	Resolve(ctx context.Context, id migration.ID, req ResolveRequest) (Migration, error)
-	// RotateKeys makes a step of a change of the cluster's key: KeyBegin, KeySwitch, KeyRetire or KeyCancel. It is errs.Conflict
-	// while a member is not ready for it, unless force leaves that one behind.
+	// RotateKeys performs one step of a key rotation: KeyBegin, KeySwitch, KeyRetire or KeyCancel. It returns
+	// errs.Conflict if a member is not ready, unless force is set, which leaves that member behind.
 	RotateKeys(ctx context.Context, step string, force bool) (ClusterStatus, error)
-	// RemoveCoordinator takes a coordinator out of the cluster, dead or alive; the one that leads hands the lead over first. It is
-	// refused (errs.Conflict) if a majority of those that remain does not answer.
+	// RemoveCoordinator removes a coordinator, running or not. A leader transfers its leadership first. It returns
+	// errs.Conflict unless a majority of the remaining coordinators answers.
 	RemoveCoordinator(ctx context.Context, name string) (ClusterStatus, error)
 
-	// --- workers ---
+	// Calls for workers.
+
+	// Heartbeat reports a host's full state.
 	Heartbeat(ctx context.Context, hb Heartbeat) (HeartbeatReply, error)
-	// Pulse is a heartbeat that says what has changed. A worker may send them once a HeartbeatReply has said so.
+	// Pulse reports only the changes since an earlier report. A worker may use it once HeartbeatReply.Pulses is set.
 	Pulse(ctx context.Context, p Pulse) (PulseReply, error)
 	// Leases grants, renews and releases the leases of the host that calls.
 	Leases(ctx context.Context, req lease.Request) (lease.Reply, error)
-	// Shutdown has the host that calls drained, or ends that. It is errs.Refused unless the host has ShutdownLabel.
+	// Shutdown starts or cancels a drain of the calling host. It returns errs.Refused unless the host has
+	// ShutdownLabel.
 	Shutdown(ctx context.Context, step ShutdownStep) (plan string, err error)
-	// Verdict is what the record says of a migration, read linearizably: a worker that holds a tree may act on it. A migration
-	// the record does not know is errs.NotFound, which is no verdict.
+	// Verdict reads a migration's verdict linearizably, so a worker that holds a tree may act on it. An unknown
+	// migration returns errs.NotFound, which is not a verdict.
 	Verdict(ctx context.Context, id migration.ID) (VerdictReply, error)
-	// Renew certifies the worker that calls for as long again; key is its public key in the authorized_keys form.
+	// Renew issues new certificates to the calling worker. key is its public key in authorized_keys form.
 	Renew(ctx context.Context, key string) (RenewReply, error)
 
-	// --- holders of a token ---
+	// Calls for token holders.
+
+	// Join adds the caller to the cluster.
 	Join(ctx context.Context, req JoinRequest) (JoinReply, error)
 }
 
-// Host is a host as the record and its last heartbeat have it.
+// Host combines a host's record with its last heartbeat.
 type Host struct {
 	Name      string              `json:"name"`
 	Address   string              `json:"address"`
@@ -161,21 +181,22 @@ type Host struct {
 	Labels    labels.Set          `json:"labels,omitempty" since:"3"`
 	// Reasons say why the host is silent or takes nothing new.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
-	// DrainsNext says that a maintenance will drain it: 1 in its next wave, 2 in the one after, and so on.
+	// DrainsNext is the number of waves until a maintenance drains the host; 1 is the next wave.
 	DrainsNext int `json:"drains_next,omitempty" since:"3"`
 }
 
 // RemoveHostOptions say how a host is removed.
 type RemoveHostOptions struct {
-	Off bool `json:"off,omitempty" since:"2,needed"` // the caller's word that the machine is switched off, or cut off for good
+	// the caller declares the machine switched off or permanently disconnected
+	Off bool `json:"off,omitempty" since:"2,needed"`
 }
 
-// HostRemoval says what went with a host that was removed.
+// HostRemoval is the result of RemoveHost.
 type HostRemoval struct {
-	Lost []string `json:"lost,omitempty"` // workloads that lived there, as far as anybody knew
+	Lost []string `json:"lost,omitempty"` // workloads last known to run there
 }
 
-// Workload is a workload as the record has it, with what its host last said.
+// Workload combines a workload's record with its host's last report.
 type Workload struct {
 	Name      string          `json:"name"`
 	Spec      workload.Spec   `json:"spec"`
@@ -185,9 +206,10 @@ type Workload struct {
 	Created   time.Time       `json:"created"`
 	Status    workload.Status `json:"status"`
 	Labels    labels.Set      `json:"labels,omitempty" since:"3"`
-	// Copies are what other hosts said of late that they have of it; none while it is being migrated.
+	// Copies lists the remains that other hosts recently reported. It is empty during a migration.
 	Copies []Copy `json:"copies,omitempty"`
-	// Protection is nil if no restore points are taken, Newest if no host keeps any, Recovery if it was never brought back from one.
+	// Protection is nil if no restore points are taken. Newest is nil if no host stores one. Recovery is nil if the
+	// workload was never recovered.
 	Protection *Protection  `json:"protection,omitempty" since:"2"`
 	Newest     *NewestPoint `json:"newest_point,omitempty" since:"2"`
 	Recovery   *Recovery    `json:"recovery,omitempty" since:"2"`
@@ -196,11 +218,11 @@ type Workload struct {
 	// Reasons say what the workload waits for, or what is wrong with it.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 	Group   string          `json:"group,omitempty" since:"3"`
-	// Drained are the hosts that drains took it from since anything else moved it, the oldest first.
+	// Drained lists the hosts that it was drained from since its last other move, oldest first.
 	Drained []string `json:"drained,omitempty" since:"3"`
 }
 
-// Copy is what a host that does not own a workload has of it: usually a tree that a migration left fenced.
+// Copy describes a workload's remains on a host other than its owner, usually a fenced tree.
 type Copy struct {
 	Host  string          `json:"host"`
 	State workload.State  `json:"state"`
@@ -209,14 +231,14 @@ type Copy struct {
 
 // RemoveOptions say what to remove of a workload.
 type RemoveOptions struct {
-	Host  string `json:"host,omitempty"`  // "" is the whole workload; else what is left of it there
+	Host  string `json:"host,omitempty"`  // remove only the remains on this host; "" removes the workload
 	Force bool   `json:"force,omitempty"` // end it first, fenced copies too
 }
 
-// Removal says what stays of a workload that was removed.
+// Removal lists what remains of a removed workload.
 type Removal struct {
-	Files []Directory `json:"files,omitempty"` // of its volumes, with what is in them
-	// Unheard are hosts that have something of the workload, and could not be asked to forget it.
+	Files []Directory `json:"files,omitempty"` // volume directories that were kept
+	// Unheard lists unreachable hosts that still have remains of the workload.
 	Unheard []string `json:"unheard,omitempty"`
 }
 
@@ -230,7 +252,8 @@ type Directory struct {
 type ContinueOptions struct {
 	Host  string `json:"host,omitempty"`  // "" is the owner
 	Force bool   `json:"force,omitempty"` // make Host the owner
-	// Off names the owner: the caller's word that it is switched off or cut off for good, which is needed if it does not answer.
+	// Off names the owner to declare it switched off or permanently disconnected. It is required if the owner does not
+	// answer.
 	Off string `json:"off,omitempty"`
 }
 
@@ -238,7 +261,7 @@ type ContinueOptions struct {
 type RunRequest struct {
 	Spec workload.Spec `json:"spec"`
 	Host string        `json:"host"` // "" lets the coordinator place it (kind run only)
-	// Labels are those of the workload.
+	// Labels are set on the new workload.
 	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
 	Group  string     `json:"group,omitempty" since:"3,needed"`
 }
@@ -251,7 +274,7 @@ type MigrateRequest struct {
 	Plan     string                `json:"plan,omitempty"`
 }
 
-// Migration is one migration as the record has it, with the progress that the leader knows.
+// Migration combines a migration's record with the leader's view of its progress.
 type Migration struct {
 	ID          migration.ID          `json:"id"`
 	Workload    string                `json:"workload"`
@@ -269,14 +292,14 @@ type Migration struct {
 	Downtime    Downtime              `json:"downtime"`
 	Transitions []Transition          `json:"transitions"`
 	Progress    workerapi.Progress    `json:"progress"`
-	Filling     *workerapi.Filling    `json:"filling,omitempty"`  // how much of the memory of a tree that runs on the target is in place, nil once all is
-	Findings    []workerapi.Finding   `json:"findings,omitempty"` // the doctor's, all but plain GO
-	// Reasons say what it waits for and, after them, why its verdict is Abort or Reclaim.
+	Filling     *workerapi.Filling    `json:"filling,omitempty"`  // progress of the filler; nil once it is done
+	Findings    []workerapi.Finding   `json:"findings,omitempty"` // the doctor's findings, except plain GO
+	// Reasons lists what it waits for, followed by the cause of an Abort or Reclaim.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 	Copied  Copied          `json:"copied,omitzero" since:"3"` // until the freeze
 }
 
-// DryRun is how a dry run stands. It has ended once Forecast is there.
+// DryRun is the state of a dry run. Forecast is set when it has ended.
 type DryRun struct {
 	Workload string                `json:"workload"`
 	Source   string                `json:"source"`
@@ -284,20 +307,21 @@ type DryRun struct {
 	Options  workerapi.MoveOptions `json:"options"`
 	Progress workerapi.Progress    `json:"progress"`
 	Forecast *workerapi.Forecast   `json:"forecast,omitempty"`
-	Findings []workerapi.Finding   `json:"findings,omitempty"` // the doctor's, all but plain GO
+	Findings []workerapi.Finding   `json:"findings,omitempty"` // the doctor's findings, except plain GO
 }
 
-// Downtime is how a blackout compares with what was asked for and with what was expected.
+// Downtime compares a blackout with its budget and its prediction.
 type Downtime struct {
 	Budget    time.Duration `json:"budget_ns"`              // --downtime
 	Predicted time.Duration `json:"predicted_ns,omitempty"` // when the freeze was granted; 0 if it was not
 	Measured  time.Duration `json:"measured_ns,omitempty"`  // 0 if there was none
-	// Error is by how many percent the blackout was longer (above 0) or shorter than predicted; 0 unless both are known.
+	// Error is the deviation from the prediction in percent, positive if the blackout was longer. It is 0 unless both
+	// are known.
 	Error  float64 `json:"error_percent,omitempty"`
 	Missed bool    `json:"missed,omitempty"` // the blackout was longer than the budget
 }
 
-// NewDowntime compares the three; a budget of 0 stands for the default.
+// NewDowntime computes Error and Missed. A budget of 0 means the default.
 func NewDowntime(budget, predicted, measured time.Duration) Downtime {
 	if budget == 0 {
 		budget = migration.DefaultDowntime
@@ -309,7 +333,7 @@ func NewDowntime(budget, predicted, measured time.Duration) Downtime {
 	return d
 }
 
-// Transition is one step of a migration in the record, with what it rested on.
+// Transition is a recorded phase change with its evidence.
 type Transition struct {
 	Phase migration.Phase `json:"phase"`
 	Time  time.Time       `json:"time"`           // the leader's clock when it proposed it
@@ -317,7 +341,7 @@ type Transition struct {
 	Term  uint64          `json:"term,omitempty"` // of that entry; 0 if an older drover recorded it
 	By    string          `json:"by,omitempty"`   // who proposed it: a coordinator, or the person who asked
 	Note  string          `json:"note,omitempty"`
-	// Owner may run the workload from here on, Epoch is the workload's.
+	// Owner and Epoch are the workload's after the transition.
 	Owner   string          `json:"owner,omitempty"`
 	Epoch   migration.Epoch `json:"epoch,omitempty"`
 	Answers []Answer        `json:"answers,omitempty"` // at most one a host

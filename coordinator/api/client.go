@@ -12,9 +12,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// NewClient is a Coordinator reached through c, whose transport knows where it is (link.Pool.HTTP). Errors are those the
-// coordinator answered with; one that cannot be reached, or is lost in mid-call, is errs.Unavailable: the call may have had
-// its effect.
+// NewClient returns a Coordinator that calls through c (see link.Pool.HTTP). It returns the coordinator's own errors.
+// If the coordinator is unreachable or the connection breaks, it returns errs.Unavailable, and the call may still have
+// taken effect.
 func NewClient(c *http.Client) Coordinator {
 	straight := *c
 	straight.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }

@@ -14,17 +14,17 @@ import (
 const (
 	MaxDrilled = 500 // workloads
 	MaxProbes  = 10  // for one workload
-	MaxProbe   = 500 // bytes that say what one does
+	MaxProbe   = 500 // bytes in a probe's definition
 	MaxWithin  = time.Hour
 )
 
 // Probing says how a drill finds out whether a workload works.
 type Probing struct {
-	Probes []workerapi.Probe `json:"probes,omitempty"`    // none: it works if it runs
+	Probes []workerapi.Probe `json:"probes,omitempty"`    // if empty, a running workload passes
 	Within time.Duration     `json:"within_ns,omitempty"` // for all probes to pass; 0 is 30 s
 }
 
-// Check says what makes no sense whatever the workload.
+// Check validates the settings, independently of any workload.
 func (p Probing) Check() error {
 	if p.Within < 0 || p.Within > MaxWithin {
 		return errs.New(errs.Invalid, "probes can pass within 1s to %s, not within %s", MaxWithin, p.Within)
@@ -44,23 +44,23 @@ func (p Probing) Check() error {
 	return nil
 }
 
-// Same says whether both ask for the same.
+// Same reports whether p and q are equivalent.
 func (p Probing) Same(q Probing) bool {
 	return p.Within == q.Within && len(p.Probes) == len(q.Probes) &&
 		(len(p.Probes) == 0 || reflect.DeepEqual(p.Probes, q.Probes))
 }
 
-// DrillRequest asks for a drill.
+// DrillRequest describes a drill. Exactly one of Workloads, Host and Groups must be set.
 type DrillRequest struct {
-	Workloads []string  `json:"workloads,omitempty"` // or
-	Host      string    `json:"host,omitempty"`      // all protected workloads of that host, or
-	Groups    []Group   `json:"groups,omitempty"`    // of a site, one after the other, with their own probes
-	Point     time.Time `json:"point,omitzero"`      // the newest point that is not younger; zero: the newest of all
+	Workloads []string  `json:"workloads,omitempty"` // these workloads
+	Host      string    `json:"host,omitempty"`      // all protected workloads of this host
+	Groups    []Group   `json:"groups,omitempty"`    // a site's groups, in order, with their own probes
+	Point     time.Time `json:"point,omitzero"`      // use the newest point at or before this time; zero for the newest
 	To        string    `json:"to,omitempty"`        // a host that keeps the points; "" is any
-	Probing             // without probes: those that each workload's protection has
+	Probing             // defaults to the probes of each workload's protection
 }
 
-// Check says what makes no sense whatever the workloads.
+// Check validates the request, independently of any workload.
 func (r DrillRequest) Check() error {
 	of := 0
 	for _, is := range []bool{len(r.Workloads) > 0, r.Host != "", len(r.Groups) > 0} {
@@ -92,19 +92,18 @@ func (r DrillRequest) Check() error {
 	return r.Probing.Check()
 }
 
-// Drill is a drill of some workloads: each was restored from a restore point apart from the world, asked whether it
-// works, and removed again.
+// Drill records a recovery test: each workload was restored in isolation from a restore point, probed and removed.
 type Drill struct {
 	ID      string        `json:"id"`
 	By      string        `json:"by,omitempty"`
-	Plan    string        `json:"plan,omitempty"` // that it is of
+	Plan    string        `json:"plan,omitempty"` // the plan that started it
 	Began   time.Time     `json:"began"`
 	Ended   time.Time     `json:"ended,omitzero"`
 	Asked   time.Time     `json:"asked_point,omitzero"` // DrillRequest.Point
 	Results []DrillResult `json:"results"`
 }
 
-// DrillState is how far the drill of one workload has come.
+// DrillState is the state of one workload's drill.
 type DrillState string
 
 const (
@@ -113,19 +112,19 @@ const (
 	DrillPassed      DrillState = "passed"
 	DrillFailed      DrillState = "failed"      // the workload could not have been recovered, or would not have worked
 	DrillSkipped     DrillState = "skipped"     // a workload of a host that cannot be drilled
-	DrillInterrupted DrillState = "interrupted" // nobody knows how it would have ended
+	DrillInterrupted DrillState = "interrupted" // the outcome is unknown
 )
 
-// Ended says whether nothing will change any more.
+// Ended reports whether the state is final.
 func (s DrillState) Ended() bool { return s != DrillWaiting && s != DrillRunning }
 
-// DrillResult is how the drill of one workload stands.
+// DrillResult is the status of one workload's drill.
 type DrillResult struct {
 	workerapi.DrillReport
 	Group string     `json:"group,omitempty"` // of a site
 	State DrillState `json:"state"`
 	Waits string     `json:"waits,omitempty"` // why it has not begun
-	// Promised is how often the workload's protection takes a point; 0 if it has none.
+	// Promised is the interval of the workload's protection, or 0 if it has none.
 	Promised time.Duration `json:"promised_ns,omitempty"`
 }
 

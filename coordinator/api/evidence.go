@@ -8,14 +8,14 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Answer is what a host had said of its part in a migration when an entry of the log was proposed.
+// Answer is a host's latest report on its session at the time that a log entry was proposed.
 type Answer struct {
 	Host  string         `json:"host"`
 	Role  migration.Role `json:"role"`
-	Heard time.Time      `json:"heard,omitzero"` // the proposer's clock; zero if the host had said nothing to it
-	Boot  string         `json:"boot,omitempty"` // boot id that the host had given, "" if it had given none to this leader
-	// Silent is since when it had not answered, zero if it did; Removed says that the host was no longer in the record, Absent that
-	// it knew no such session.
+	Heard time.Time      `json:"heard,omitzero"` // by the proposer's clock; zero if the host had not reported
+	Boot  string         `json:"boot,omitempty"` // the host's boot id; "" if this leader had not received it
+	// Silent is when the host stopped answering, or zero. Removed is set if it was no longer in the record, and Absent
+	// if it did not know the session.
 	Silent  time.Time `json:"silent,omitzero"`
 	Removed bool      `json:"removed,omitempty"`
 	Absent  bool      `json:"absent,omitempty"`
@@ -31,19 +31,19 @@ type Answer struct {
 	Error      string            `json:"error,omitempty"` // at most MaxAnswerError bytes
 }
 
-// Take takes in what the host says of its session. What went wrong before stays said.
+// Take copies a session's state into the answer. It keeps an earlier error.
 func (a *Answer) Take(st workerapi.SessionState) {
 	a.Step, a.Verdict, a.Digest, a.FrozenAt, a.ReleasedAt = st.Step, st.Verdict, st.Digest, st.FrozenAt, st.ReleasedAt
 	a.Alive, a.ExitSignal, a.NeverRan, a.Error = st.Alive, st.ExitSignal, st.NeverRan, cmp.Or(a.Error, st.Error)
 }
 
-// Bounds of what an entry keeps of answers.
+// Limits of the answers stored with an entry.
 const (
 	MaxAnswers     = 2
 	MaxAnswerError = 200
 )
 
-// Evidence is what the record holds on one migration, in the order of the log, and what follows from it.
+// Evidence holds a migration's log entries, in order, and the conclusions from them.
 type Evidence struct {
 	Migration  migration.ID      `json:"migration"`
 	Workload   string            `json:"workload"`
@@ -56,27 +56,27 @@ type Evidence struct {
 	Phase      migration.Phase   `json:"phase"`
 	Verdict    migration.Verdict `json:"verdict,omitempty"`
 	Reason     string            `json:"reason,omitempty"`
-	Waiting    string            `json:"waiting,omitempty"` // for what, if it does
+	Waiting    string            `json:"waiting,omitempty"` // what it waits for, if anything
 	Entries    []Transition      `json:"entries"`
 	Replicas   []Replica         `json:"replicas"`
 
-	HeldFrom time.Time     `json:"held_from,omitzero"` // the source's clock: its tree did not run from then on
-	HeldLast time.Time     `json:"held_last,omitzero"` // the leader's clock: the source said last that it held it
-	EndedBy  time.Time     `json:"ended_by,omitzero"`  // the leader's clock: by then the source had ended it
-	Released time.Time     `json:"released,omitzero"`  // the target's clock: the tree's first instruction there
+	HeldFrom time.Time     `json:"held_from,omitzero"` // when the tree froze, by the source's clock
+	HeldLast time.Time     `json:"held_last,omitzero"` // source's last report of the hold, by the leader's clock
+	EndedBy  time.Time     `json:"ended_by,omitzero"`  // the source's tree had ended by then, by the leader's clock
+	Released time.Time     `json:"released,omitzero"`  // when the tree resumed, by the target's clock
 	Blackout time.Duration `json:"blackout_ns,omitempty"`
 
-	Holds   []string `json:"holds"`   // what is shown, in words
-	Unknown []string `json:"unknown"` // what is not
-	Wrong   []string `json:"wrong"`   // what must not be: a fault of drover's
+	Holds   []string `json:"holds"`   // statements that the record proves
+	Unknown []string `json:"unknown"` // statements that it cannot prove
+	Wrong   []string `json:"wrong"`   // violations, which are bugs in drover
 	Over    bool     `json:"over"`    // the migration has ended
 }
 
-// Complete says whether all is known of a migration that has ended, and nothing of it is wrong.
+// Complete reports whether the migration has ended with nothing unknown and no violation.
 func (e Evidence) Complete() bool { return e.Over && len(e.Unknown) == 0 && len(e.Wrong) == 0 }
 
-// Replica is a coordinator that has the record, or should.
+// Replica is one coordinator's copy of the record.
 type Replica struct {
 	Name  string `json:"name"`
-	Index uint64 `json:"index,omitempty"` // that it has applied, 0 if it does not answer
+	Index uint64 `json:"index,omitempty"` // last applied index; 0 if it does not answer
 }

@@ -14,7 +14,7 @@ import (
 // ApartByHost keeps the members of a group on different hosts. Any other value of GroupRules.Apart is a label's key.
 const ApartByHost = "host"
 
-// MaxMoving bounds every limit of moves at once.
+// MaxMoving is the maximum of any limit on concurrent moves.
 const MaxMoving = 1000
 
 // GroupRules say where the workloads of a group are placed, and how many of them move at once.
@@ -23,7 +23,7 @@ type GroupRules struct {
 	Moving int    `json:"moving,omitempty"` // 0 is no limit
 }
 
-// Domain returns what hosts have in common that the rules take for one place. Hosts without the label are one place.
+// Domain returns a host's failure domain under the rules. All hosts without the label share one domain.
 func (r GroupRules) Domain(host string, has labels.Set) string {
 	if r.Apart == ApartByHost {
 		return host
@@ -31,7 +31,7 @@ func (r GroupRules) Domain(host string, has labels.Set) string {
 	return has[r.Apart]
 }
 
-// WorkloadGroup is a set of workloads that stand in for each other. It exists while it has rules or members.
+// WorkloadGroup is a set of redundant workloads. It exists while it has rules or members.
 type WorkloadGroup struct {
 	Name string `json:"name"`
 	GroupRules
@@ -54,10 +54,10 @@ type GroupChange struct {
 	Moving   *int     `json:"moving,omitempty"`
 	Add      []string `json:"add,omitempty"` // workloads
 	Remove   []string `json:"remove,omitempty"`
-	Dissolve bool     `json:"dissolve,omitempty"` // forget its rules, and who its members are
+	Dissolve bool     `json:"dissolve,omitempty"` // remove its rules and all members
 }
 
-// Check refuses a change that makes no sense.
+// Check validates the change.
 func (g GroupChange) Check() error {
 	if err := workload.ValidName("group", g.Name); err != nil {
 		return err
@@ -73,12 +73,12 @@ func (g GroupChange) Check() error {
 	return nil
 }
 
-// PlanLimit is the fleet's limit: no plan begins a move while so many copy or cut over.
+// PlanLimit is the fleet-wide limit: plans start no move while this many are copying or cutting over.
 type PlanLimit struct {
 	Moves int `json:"moves"` // 0 is none
 }
 
-// ReturnRequest brings back to hosts what drains took from them.
+// ReturnRequest moves drained workloads back to their hosts.
 type ReturnRequest struct {
 	Hosts       []string              `json:"hosts"`
 	Deadline    time.Duration         `json:"deadline_ns,omitempty"`
@@ -90,7 +90,8 @@ type ReturnRequest struct {
 // PageSize is the size of the pages that a migration's progress counts, in bytes.
 const PageSize = 4096
 
-// Sent returns the bytes that a copy has carried at least: its pages before compression, or pages and files after it.
+// Sent returns a lower bound on the bytes copied: the larger of the uncompressed pages and the bytes on the wire, which
+// include files.
 func Sent(pages, wireBytes uint64) int64 { return int64(max(pages*PageSize, wireBytes)) }
 
 // Copied is how much the rounds of a migration sent, as Sent counts it, and how long they took.
@@ -99,15 +100,16 @@ type Copied struct {
 	Took  time.Duration `json:"took_ns"`
 }
 
-// PlanForecast is what the moves of a plan are expected to take.
+// PlanForecast estimates the cost of a plan's moves.
 type PlanForecast struct {
 	Moves int           `json:"moves"`
 	Bytes int64         `json:"bytes"`    // memory, and the files that the doctor has seen
 	Takes time.Duration `json:"takes_ns"` // until the last probation is over
-	Bound string        `json:"bound"`    // what it is that takes so long, for people
-	// Assumed is the speed of links in bytes a second if no move has measured any, else 0.
+	Bound string        `json:"bound"`    // describes the bottleneck
+	// Assumed is the assumed link rate in bytes per second, or 0 if a move has measured one.
 	Assumed int64 `json:"assumed_speed,omitempty"`
-	// Pause is the longest one, that of workload PauseOf: as at its last move if PauseMeasured, else its budget.
+	// Pause is the longest expected blackout, that of workload PauseOf. It comes from its last move if PauseMeasured is
+	// set, and from its budget otherwise.
 	Pause         time.Duration `json:"pause_ns"`
 	PauseOf       string        `json:"pause_of"`
 	PauseMeasured bool          `json:"pause_measured"`

@@ -16,7 +16,7 @@ type LabelRequest struct {
 	Remove    []string   `json:"remove,omitempty"` // keys
 }
 
-// Check refuses a request that makes no sense.
+// Check validates the request.
 func (r LabelRequest) Check() error {
 	switch {
 	case len(r.Hosts)+len(r.Workloads) == 0:

@@ -13,16 +13,16 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Maintainer is the part of Coordinator that takes hosts through rolling maintenances. Members may read; the command
-// and its output are shown to operators and admins only. Only admins begin and steer.
+// Maintainer is the part of Coordinator for rolling maintenance. Members may read, but only operators and admins see
+// the command and its output. Only admins may start or steer a maintenance.
 type Maintainer interface {
 	// Maintain records a maintenance, which begins at once or with its window. A dry run makes the same checks, numbers
 	// the waves as they would be now, and records nothing.
 	Maintain(ctx context.Context, spec MaintenanceSpec, dryRun bool) (Maintenance, error)
 	SteerMaintenance(ctx context.Context, name string, how Steering) (Maintenance, error)
-	// Maintenances lists those that the record remembers, oldest first.
+	// Maintenances returns the recorded maintenances, oldest first.
 	Maintenances(ctx context.Context) ([]Maintenance, error)
-	// WatchMaintenance is WatchMigration for a maintenance.
+	// WatchMaintenance is like WatchMigration, for a maintenance.
 	WatchMaintenance(ctx context.Context, name string, f func(Maintenance) error) error
 }
 
@@ -49,7 +49,7 @@ type MaintenanceSpec struct {
 	Options     workerapi.MoveOptions `json:"options"`
 }
 
-// Check refuses a spec that makes no sense. The record checks the hosts.
+// Check validates the spec. The record checks the hosts.
 func (s MaintenanceSpec) Check() error {
 	switch {
 	case strings.TrimSpace(s.Command) == "":
@@ -79,10 +79,11 @@ func (s MaintenanceSpec) Check() error {
 	return s.Options.Check()
 }
 
-// Maintenance is a rolling maintenance as the record has it.
+// Maintenance is the recorded state of a rolling maintenance.
 type Maintenance struct {
 	Spec MaintenanceSpec `json:"spec"`
-	// State is running, paused, cancelled, failed or done. In each, hosts whose command has begun are seen through.
+	// State is running, paused, cancelled, failed or done. In every state, hosts whose command has started are followed
+	// to the end.
 	State   PlanState        `json:"state"`
 	By      string           `json:"by,omitempty"`
 	Created time.Time        `json:"created"`
@@ -94,7 +95,7 @@ type Maintenance struct {
 	Reasons []reason.Reason `json:"reasons,omitempty"`
 }
 
-// FindMaintenance returns the one of that name, errs.NotFound if there is none.
+// FindMaintenance returns the named maintenance, or errs.NotFound.
 func FindMaintenance(all []Maintenance, name string) (Maintenance, error) {
 	for _, m := range all {
 		if m.Spec.Name == name {
@@ -104,7 +105,7 @@ func FindMaintenance(all []Maintenance, name string) (Maintenance, error) {
 	return Maintenance{}, errs.New(errs.NotFound, "no maintenance is called %.100q", name).WithNext("drover maintenance list")
 }
 
-// HostStep is how far a host has come in a maintenance.
+// HostStep is a host's stage in a maintenance.
 type HostStep string
 
 const (
@@ -120,18 +121,19 @@ const (
 	StepSkipped   HostStep = "skipped"
 )
 
-// Out says whether a host at this step may go down at any moment, or is not known to be back.
+// Out reports whether a host at this step may go down at any moment, or is not known to be back.
 func (s HostStep) Out() bool { return s == StepRunning || s == StepRebooting || s == StepChecking }
 
-// MaintainedHost is how one host of a maintenance stands.
+// MaintainedHost is the status of one host in a maintenance.
 type MaintainedHost struct {
 	Name  string    `json:"name"`
 	Step  HostStep  `json:"step"`
 	Since time.Time `json:"since,omitzero"`
 	Wave  int       `json:"wave,omitempty"`
-	// Moved are the workloads that its drain took away, while they are yet to return.
+	// Moved lists the drained workloads that have yet to return.
 	Moved []string `json:"moved,omitempty"`
-	// Order is the ID of the order to run the command, "" while it surely has not run. Boot is the host's boot id then.
+	// Order is the ID of the order to run the command; "" means that it has certainly not run. Boot is the host's boot
+	// id at that time.
 	Order   string                 `json:"order,omitempty"`
 	Boot    string                 `json:"boot,omitempty"`
 	Ordered time.Time              `json:"ordered,omitzero"`
@@ -141,7 +143,7 @@ type MaintainedHost struct {
 	Why     reason.Reason          `json:"why,omitzero"`      // it failed or was skipped
 }
 
-// Steering is what a person wants of a maintenance.
+// Steering is an operator's instruction to a maintenance.
 type Steering string
 
 const (

@@ -9,7 +9,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// ClusterStatus is who coordinates.
+// ClusterStatus describes the coordinators and the cluster's keys.
 type ClusterStatus struct {
 	Name         string             `json:"name"`
 	Leader       string             `json:"leader"` // "" if there is none
@@ -17,22 +17,23 @@ type ClusterStatus struct {
 	Index        uint64             `json:"index"` // last applied
 	Coordinators []CoordinatorState `json:"coordinators"`
 	Format       int                `json:"format,omitempty"` // of the record, see internal/compat
-	Keys         []ClusterKey       `json:"keys,omitempty"`   // of the authority, oldest first; none until it was first changed
-	// UnderWay are the migrations that have not ended, as far as the coordinator that answers knows; only while nobody leads, when no
-	// other call says so.
+	// the authority's keys, oldest first; empty before the first rotation
+	Keys []ClusterKey `json:"keys,omitempty"`
+	// UnderWay lists the unfinished migrations that the answering coordinator knows. It is set only without a leader,
+	// when no other call can report them.
 	UnderWay []UnderWay `json:"under_way,omitempty"`
-	// Reasons say what keeps the coordinators from deciding, from using what is new, or from changing the cluster's key.
+	// Reasons lists what blocks decisions, new features or a key rotation.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 	// PlanLimit is how many moves may copy or cut over before plans wait; 0 is no limit.
 	PlanLimit int `json:"plan_limit,omitempty" since:"3"`
 }
 
-// Steps of a change of the cluster's key.
+// Steps of a key rotation.
 const (
-	KeyBegin  = "begin"  // a new key is made, held by all coordinators and trusted by all beside the old one, which signs
-	KeySwitch = "switch" // the new one signs; everybody renews their certificates at once; both are trusted
-	KeyRetire = "retire" // the old one is trusted no more
-	KeyCancel = "cancel" // before the switch: the new one is trusted no more
+	KeyBegin  = "begin"  // create a new key, give it to all coordinators and trust both; the old one signs
+	KeySwitch = "switch" // sign with the new key and renew all certificates now; both are trusted
+	KeyRetire = "retire" // stop trusting the old key
+	KeyCancel = "cancel" // before the switch: stop trusting the new key
 )
 
 // ClusterKey is a public key of the cluster's authority.
@@ -41,7 +42,7 @@ type ClusterKey struct {
 	Fingerprint string    `json:"fingerprint"` // "SHA256:…"
 	Signs       bool      `json:"signs,omitempty"`
 	Since       time.Time `json:"since"`
-	// Waiting are the members that a new key's switch or an old key's retirement would cut off.
+	// Waiting lists the members that switching to or retiring this key would lock out.
 	Waiting []string `json:"waiting,omitempty"`
 }
 
@@ -61,16 +62,16 @@ type CoordinatorState struct {
 	Address string `json:"address"`
 	Leader  bool   `json:"leader,omitempty"`
 	Healthy bool   `json:"healthy"`
-	// CertificateUntil is when its certificates run out unless it renews them before; zero if it did not say.
+	// CertificateUntil is when its current certificates expire, or zero if unknown.
 	CertificateUntil time.Time `json:"certificate_until,omitzero"`
-	// Trusts, Holds and SignedBy are fingerprints: the authorities that it trusts, those whose private keys it has, and the one that
-	// signed its certificates.
+	// Trusts, Holds and SignedBy are fingerprints: the authorities that it trusts, those whose private keys it has, and
+	// the one that signed its certificates.
 	Trusts   []string `json:"trusts,omitempty"`
 	Holds    []string `json:"holds,omitempty"`
 	SignedBy string   `json:"signed_by,omitempty"`
 	// Reads is the newest format of the record that it reads; 0 is that of the first release.
 	Reads int `json:"reads,omitempty"`
-	// Boot is the boot id of its machine: a host with the same one takes it down when it reboots.
+	// Boot is its machine's boot id. Rebooting a host with the same id also takes this coordinator down.
 	Boot string `json:"boot,omitempty" since:"3"`
 	// Witness says that it votes, but never leads.
 	Witness bool `json:"witness,omitempty" since:"3"`
@@ -92,7 +93,7 @@ type Operator struct {
 	Role string `json:"role"` // "viewer", "mover", "operator", "admin"
 }
 
-// Heartbeat is what a worker says about every second.
+// Heartbeat is the report that a worker sends about once a second.
 type Heartbeat struct {
 	Facts     workerapi.HostFacts      `json:"facts"`
 	Workloads []workload.Status        `json:"workloads"`
@@ -104,21 +105,22 @@ type HeartbeatReply struct {
 	Epochs map[string]migration.Epoch `json:"epochs"` // by workload that this host owns
 	// Bandwidth limits what the host's sources send together, in bytes a second; 0 is no limit.
 	Bandwidth int64 `json:"bandwidth,omitempty"`
-	// Authorities are the public keys to trust and Signing the one of them that signs, authorized_keys form; none while the cluster
-	// has never changed its key.
+	// Authorities lists the keys to trust, and Signing is the one that signs, in authorized_keys form. Both are empty
+	// before the first key rotation.
 	Authorities []string `json:"authorities,omitempty"`
 	Signing     string   `json:"signing,omitempty"`
-	// Forget are workloads of which the host keeps pages in vain: they are not in the record any more, or live there.
+	// Forget lists workloads whose page cache the host can drop, because they were removed or already run there.
 	Forget []string `json:"forget,omitempty"`
-	// Outdated are workloads of which the host says that their trees run, and that the record has given to another host since, with their epochs now.
+	// Outdated lists workloads that the host reports as running but that another host now owns, with their current
+	// epochs.
 	Outdated map[string]migration.Epoch `json:"outdated,omitempty" since:"2"`
 	// Leases are the workloads whose leases the host is to ask for.
 	Leases []string `json:"leases,omitempty" since:"3"`
-	// Pulses says that the leader takes pulses.
+	// Pulses is set if the leader accepts pulses.
 	Pulses bool `json:"pulses,omitempty" since:"3"`
 }
 
-// VerdictReply is what the record says of a migration.
+// VerdictReply is a migration's recorded state.
 type VerdictReply struct {
 	Phase   migration.Phase   `json:"phase"`
 	Verdict migration.Verdict `json:"verdict"`
@@ -143,7 +145,7 @@ type JoinRequest struct {
 	Reads int `json:"reads,omitempty" since:"2"`
 }
 
-// JoinReply is what a member needs.
+// JoinReply holds a new member's credentials and the coordinators' addresses.
 type JoinReply struct {
 	Cluster      string   `json:"cluster"`
 	Authority    string   `json:"authority"`               // the cluster's CA, authorized_keys form; two lines while it changes
@@ -151,5 +153,5 @@ type JoinReply struct {
 	UserCert     string   `json:"user_cert"`               // authorized_keys form
 	Coordinators []string `json:"coordinators"`            // host:port
 	AuthorityKey string   `json:"authority_key,omitempty"` // coordinators only: the CA's private key, OpenSSH PEM
-	NextKey      string   `json:"next_key,omitempty"`      // and the one that will sign, while it changes
+	NextKey      string   `json:"next_key,omitempty"`      // coordinators only: the new key during a rotation
 }

@@ -28,7 +28,7 @@ type OverviewQuery struct {
 	Audit     bool   `json:"audit,omitempty"`     // asks for Overview.Audit
 }
 
-// Check refuses a query that makes no sense.
+// Check validates the query.
 func (q OverviewQuery) Check() error {
 	if q.Rows < AllRows || q.Offset < 0 {
 		return errs.New(errs.Invalid, "an overview cannot have %d rows from row %d on", q.Rows, q.Offset)

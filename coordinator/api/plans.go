@@ -9,7 +9,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// PlanSpec is what `drover apply` sends.
+// PlanSpec describes a plan, as sent by `drover apply`.
 type PlanSpec struct {
 	Name       string        `json:"name"`
 	Migrations []PlanItem    `json:"migrations"` // 1..10,000; done in this order as limits allow
@@ -20,15 +20,17 @@ type PlanSpec struct {
 	StartAt    time.Time     `json:"start_at,omitzero"`
 	Cron       string        `json:"cron,omitempty"`        // starts again at each tick; five fields, UTC
 	Deadline   time.Duration `json:"deadline_ns,omitempty"` // from its start; nothing new begins after it
-	// Drain is set on plans that empty a host; their items are found when the plan starts and again as long as any remain.
+	// Drain names a host to empty. The plan computes its items at the start, and again as long as workloads remain.
 	Drain string `json:"drain,omitempty"`
-	// DrainOptions are those of every move of a drain.
+	// DrainOptions apply to every move of a drain.
 	DrainOptions workerapi.MoveOptions `json:"drain_options,omitzero"`
-	// Drill is set on plans that move nothing, and drill at each tick of Cron. Their items are the last drill's results.
+	// Drill is set on plans that move nothing, and drill at each tick of Cron. Their items are the last drill's
+	// results.
 	Drill *DrillRequest `json:"drill,omitempty" since:"2,needed"`
 	// DrainAlso are further hosts that a drain empties.
 	DrainAlso []string `json:"drain_also,omitempty" since:"3,needed"`
-	// ByLinks moves as many at once as keeps the links busy, in place of Parallel, PerSource and PerTarget.
+	// ByLinks runs as many moves at once as it takes to keep the links busy. It replaces Parallel, PerSource and
+	// PerTarget.
 	ByLinks bool `json:"by_links,omitempty" since:"3"`
 }
 
@@ -60,7 +62,7 @@ const (
 	PlanFailed     PlanState = "failed" // ended, and something did not move
 )
 
-// Plan is a plan as the record has it.
+// Plan is the recorded state of a plan.
 type Plan struct {
 	Spec    PlanSpec     `json:"spec"`
 	State   PlanState    `json:"state"`
@@ -71,18 +73,18 @@ type Plan struct {
 	NextRun time.Time    `json:"next_run,omitzero"`
 	Items   []PlanResult `json:"items"`
 	Paused  time.Time    `json:"paused,omitzero" since:"2"` // when it was paused; zero if it is not, or if an older release did it
-	// Reasons say why it begins nothing. They are not recorded.
+	// Reasons explain why it starts no move. They are not recorded.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 }
 
-// PlanResult is how one item stands.
+// PlanResult is the status of one item.
 type PlanResult struct {
 	PlanItem
 	From      string       `json:"from,omitempty"`
 	State     string       `json:"state"` // "waiting", "moving", "moved", "failed", "skipped", "moved-back"; of a drill: DrillState
 	Migration migration.ID `json:"migration,omitempty"`
 	Reason    string       `json:"reason,omitempty"`
-	// Reasons say why it waits or was not done. The record has them without their text, which is Reason.
+	// Reasons explain why it waits or was not done. The record stores their text only in Reason.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 }
 
@@ -103,12 +105,12 @@ func (r DrainRequest) Hosts() []string {
 	return slices.Compact(slices.Sorted(slices.Values(append([]string{r.Host}, r.Also...))))
 }
 
-// DrainReport is what a drain or a return will do; Plan is "" for a dry run.
+// DrainReport lists the moves of a drain or a return. Plan is "" for a dry run.
 type DrainReport struct {
 	Host  string       `json:"host"`
 	Plan  string       `json:"plan,omitempty"`
 	Items []PlanResult `json:"items"` // state "waiting" with a target in To, or "skipped" with the reason it cannot move
-	// Reasons say why it is not known what runs on the host.
+	// Reasons explain why the host's workloads are unknown.
 	Reasons  []reason.Reason `json:"reasons,omitempty" since:"2"`
 	Also     []string        `json:"also,omitempty" since:"3"`     // further hosts
 	Forecast *PlanForecast   `json:"forecast,omitempty" since:"3"` // nil if nothing would move

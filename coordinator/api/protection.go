@@ -20,25 +20,25 @@ const (
 	MaxWith   = 15
 )
 
-// Protection says how often a restore point is taken of a workload, and who keeps the points.
+// Protection sets how often restore points are taken and where they are stored.
 type Protection struct {
 	Every time.Duration  `json:"every_ns"`       // from one point to the next, MinEvery to MaxEvery
 	Keep  retention.Rule `json:"keep,omitempty"` // which are kept besides the newest
 	To    []string       `json:"to,omitempty"`   // hosts that may keep them; none: any host
-	// Copies is on how many hosts each point is kept, 1 to MaxCopies.
+	// Copies is the number of hosts that store each point, from 1 to MaxCopies.
 	Copies int `json:"copies"`
-	// With are workloads of the same host that have restore points of the same instants, and the same protection.
+	// With lists workloads on the same host that share this protection and get their points at the same instants.
 	With []string `json:"with,omitempty" since:"2"`
 	// HoldOutput has its packets wait until a point that covers them is on all hosts that keep its points.
 	HoldOutput bool `json:"hold_output,omitempty" since:"3,needed"`
 	// Lease is how long the workload runs without the coordinators. With one it is recovered automatically.
 	Lease time.Duration `json:"lease_ns,omitempty" since:"3,needed"`
-	// Since says when the workload was first protected. Whoever asks for a protection leaves it out.
+	// Since is when the workload was first protected. Requests leave it unset.
 	Since   time.Time `json:"since,omitzero"`
-	Probing           // what drills ask the workload
+	Probing           // the probes for drills
 }
 
-// Check says what makes no sense whatever the workload.
+// Check validates the protection, independently of any workload.
 func (p Protection) Check() error {
 	if err := p.Probing.Check(); err != nil {
 		return err
@@ -86,14 +86,14 @@ func (p Protection) Check() error {
 	return nil
 }
 
-// Same says whether two protections ask for the same.
+// Same reports whether two protections are equivalent.
 func (p Protection) Same(q Protection) bool {
 	return p.Every == q.Every && p.Copies == q.Copies && slices.Equal(p.Keep, q.Keep) && slices.Equal(p.To, q.To) &&
 		slices.Equal(slices.Sorted(slices.Values(p.With)), slices.Sorted(slices.Values(q.With))) &&
 		p.HoldOutput == q.HoldOutput && p.Lease == q.Lease && p.Probing.Same(q.Probing)
 }
 
-// NewestPoint is the newest restore point of a workload, by the last word of the hosts that keep points of it.
+// NewestPoint is a workload's newest restore point, according to the hosts' last reports.
 type NewestPoint struct {
 	Time  time.Time       `json:"time"`
 	Epoch migration.Epoch `json:"epoch"`
@@ -109,22 +109,23 @@ type Point struct {
 // PointList lists restore points.
 type PointList struct {
 	Points []Point `json:"points"` // by workload, the newest first
-	// Unheard are hosts that keep points, as far as anybody knows, and did not say which.
+	// Unheard lists hosts that are believed to store points but did not answer.
 	Unheard []string `json:"unheard,omitempty"`
 }
 
 // RecoverOptions say how a workload is brought back from a restore point.
 type RecoverOptions struct {
-	Point time.Time            `json:"point,omitzero"` // the newest point that is not younger; zero: the newest of all
-	To    string               `json:"to,omitempty"`   // a host that keeps the point; "" is any
+	// use the newest point at or before this time; zero for the newest
+	Point time.Time            `json:"point,omitzero"`
+	To    string               `json:"to,omitempty"` // a host that keeps the point; "" is any
 	Final migration.FinalState `json:"final_state,omitempty"`
-	// Off names the workload's host: the caller's word that it is switched off or cut off for good, which is needed if
-	// it does not answer. Reason says how the caller knows; it stays in the record.
+	// Off names the workload's host to declare it switched off or permanently disconnected. It is required if the host
+	// does not answer. Reason records how the caller knows.
 	Off    string `json:"off,omitempty"`
 	Reason string `json:"reason,omitempty"`
 }
 
-// Check says what makes no sense whatever the workload.
+// Check validates the options, independently of any workload.
 func (o RecoverOptions) Check() error {
 	if _, err := o.Final.Resolve(migration.OpRestore); err != nil {
 		return err
@@ -141,21 +142,21 @@ func (o RecoverOptions) Check() error {
 	return nil
 }
 
-// Recovery says how a workload was last brought back from a restore point.
+// Recovery describes a workload's last recovery from a restore point.
 type Recovery struct {
-	From       string          `json:"from"`            // the host that it was lost with
+	From       string          `json:"from"`            // the host on which it was lost
 	To         string          `json:"to"`              // the host that kept the point
-	Point      time.Time       `json:"point"`           // the instant that it went back to
-	PointEpoch migration.Epoch `json:"point_epoch"`     // the workload's at that instant
-	Asked      bool            `json:"asked,omitempty"` // By asked for an older point than the newest: what was done since is given up
+	Point      time.Time       `json:"point"`           // time of the restore point
+	PointEpoch migration.Epoch `json:"point_epoch"`     // the workload's epoch at that time
+	Asked      bool            `json:"asked,omitempty"` // By chose an older point and gave up the later changes
 	Epoch      migration.Epoch `json:"epoch"`           // at which To was told to restore it
 	Time       time.Time       `json:"time"`
 	By         string          `json:"by,omitempty"`
-	Off        bool            `json:"off,omitempty"`    // By gave their word that From was off
+	Off        bool            `json:"off,omitempty"`    // By declared From off
 	Reason     string          `json:"reason,omitempty"` // how By knew
 	// Expired says that the lease of From had run out.
 	Expired bool `json:"lease_expired,omitempty" since:"3"`
-	// Failed says that To did not restore the workload: it is From's again.
+	// Failed is set if To did not restore the workload. From then owns it again.
 	Failed bool `json:"failed,omitempty"`
 	// Resumed says that the point covered all that clients had seen, so their connections were restored.
 	Resumed bool `json:"resumed,omitempty" since:"3"`
@@ -171,11 +172,11 @@ func (r *Recovery) Stands() *Recovery {
 	return r
 }
 
-// Recovered is what came of a recovery.
+// Recovered is the result of Recover.
 type Recovered struct {
 	Workload Workload `json:"workload"`
 	Recovery Recovery `json:"recovery"`
 	Already  bool     `json:"already,omitempty"` // it had been recovered before, and has run since
-	// Without are workloads that have a restore point of the same instant, and have not gone back to it.
+	// Without lists workloads that have a point of the same instant but were not recovered from it.
 	Without []string `json:"without,omitempty" since:"2"`
 }

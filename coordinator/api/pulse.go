@@ -10,20 +10,20 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// PulsePath is where pulses go. A follower answers it itself, and passes many on in one call.
+// PulsePath is the route for pulses. A follower handles it itself and forwards the pulses in batches.
 const PulsePath = "/v1/pulse"
 
-// Pulse is a heartbeat that says only what has changed since an earlier one.
+// Pulse is a heartbeat encoded as the changes since an earlier one.
 type Pulse struct {
 	ID   uint64 `json:"id"`             // random, not 0
-	Base uint64 `json:"base,omitempty"` // the ID of the earlier one; 0 if this one says everything
+	Base uint64 `json:"base,omitempty"` // ID of the earlier pulse; 0 if this one is complete
 
-	Facts      *workerapi.HostFacts `json:"facts,omitempty"` // nil if at most the next three have changed
+	Facts      *workerapi.HostFacts `json:"facts,omitempty"` // nil if only the next three fields changed
 	MemoryFree int64                `json:"memory_free"`
 	DiskFree   int64                `json:"disk_free"`
 	Load1      float64              `json:"load1"`
 
-	// Workloads is nil if they differ at most in what Usage and Points say. Both go by the index in the earlier list.
+	// Workloads is nil if Usage and Points cover all changes. Both refer to indexes in the earlier list.
 	Workloads *[]workload.Status       `json:"workloads,omitempty"`
 	Usage     [][5]int64               `json:"usage,omitempty"` // index, RSS, Apart, Processes, Threads
 	Points    map[int]*workload.Points `json:"points,omitempty"`
@@ -31,14 +31,15 @@ type Pulse struct {
 	Sessions []workerapi.SessionState `json:"sessions,omitempty"`
 }
 
-// PulseReply answers a pulse. It is always whole: a worker decides by it which trees are its own.
+// PulseReply answers a pulse. It is always complete, because a worker uses it to decide which trees it owns.
 type PulseReply struct {
 	HeartbeatReply
-	// Again says that the leader does not know the pulse's base, and has taken nothing of it. All else is empty.
+	// Again is set if the leader does not know the pulse's base and has ignored the pulse. All other fields are then
+	// empty.
 	Again bool `json:"again,omitempty"`
 }
 
-// NewPulse returns the pulse that turns before, whose ID was base, into now. With a base of 0 it says everything.
+// NewPulse returns the changes from before, whose ID was base, to now. With base 0 the pulse is complete.
 func NewPulse(id, base uint64, before, now Heartbeat) Pulse {
 	p := Pulse{
 		ID: id, Base: base, Sessions: now.Sessions,
@@ -77,7 +78,7 @@ func (p *Pulse) noteChanges(before, now []workload.Status) bool {
 	return true
 }
 
-// After returns the heartbeat that the pulse stands for, given that of its base, which it leaves as it is.
+// After applies the pulse to its base and returns the full heartbeat. It does not modify before.
 func (p Pulse) After(before Heartbeat) (Heartbeat, error) {
 	if p.ID == 0 || p.Base == 0 && (p.Facts == nil || p.Workloads == nil) {
 		return Heartbeat{}, errs.New(errs.Invalid, "the pulse has no ID, or is neither whole nor has a base")

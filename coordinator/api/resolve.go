@@ -7,19 +7,19 @@ import (
 	"drover/internal/migration"
 )
 
-// Decision is what a person says of a host that a migration waits for and that cannot speak for itself.
+// Decision is a person's statement about an unreachable host that a migration waits for.
 type Decision string
 
 const (
-	TargetIsDead  Decision = "target-is-dead"  // nothing of the tree runs there or ever will: it is fenced
-	TargetIsAlive Decision = "target-is-alive" // the tree runs there: somebody has looked
+	TargetIsDead  Decision = "target-is-dead"  // the host is fenced; the tree does not and will not run there
+	TargetIsAlive Decision = "target-is-alive" // a person has verified that the tree runs there
 	SourceIsDead  Decision = "source-is-dead"  // it will not come back
 )
 
-// Decisions are all there are.
+// Decisions lists all decisions.
 var Decisions = []Decision{TargetIsDead, TargetIsAlive, SourceIsDead}
 
-// About is the host that the decision is about.
+// About returns the role of the host that the decision concerns.
 func (d Decision) About() migration.Role {
 	if d == SourceIsDead {
 		return migration.Source
@@ -39,8 +39,8 @@ type Situation struct {
 	Verdict   migration.Verdict `json:"verdict,omitempty"`
 	Waiting   string            `json:"waiting,omitempty"`
 	Answers   []Answer          `json:"answers"` // of both hosts, asked just now
-	Choices   []Choice          `json:"choices"` // none if nobody is needed
-	Because   []string          `json:"because"` // why this and no other can be decided
+	Choices   []Choice          `json:"choices"` // empty if no decision is needed
+	Because   []string          `json:"because"` // why these are the only choices
 }
 
 // Choice is one thing that a person may decide.
@@ -54,14 +54,14 @@ type Choice struct {
 // ResolveRequest decides.
 type ResolveRequest struct {
 	Decision Decision `json:"decision"`
-	Vouch    string   `json:"vouch"`  // the host's name: the decider's word that what Choice.First asks for is done
+	Vouch    string   `json:"vouch"`  // the host's name, to confirm that Choice.First is done
 	Reason   string   `json:"reason"` // 1 to MaxReason bytes
 }
 
-// MaxReason bounds why something was decided, in bytes.
+// MaxReason limits the length of a decision's reason, in bytes.
 const MaxReason = 500
 
-// Check says what of the request makes no sense whatever the situation.
+// Check validates the request, independently of the situation.
 func (r ResolveRequest) Check() error {
 	switch {
 	case r.Decision != TargetIsDead && r.Decision != TargetIsAlive && r.Decision != SourceIsDead:
@@ -76,7 +76,7 @@ func (r ResolveRequest) Check() error {
 	return nil
 }
 
-// Resolution is a decision as the record has it.
+// Resolution is a recorded decision.
 type Resolution struct {
 	Decision Decision        `json:"decision"`
 	Host     string          `json:"host"` // vouched for

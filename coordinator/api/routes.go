@@ -14,11 +14,11 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Need is what a caller must be to use a route.
+// Need is the role or level that a route requires.
 type Need string
 
 const (
-	NeedMember   Need = "member"   // anyone with a certificate or a listed key, but holders of a token
+	NeedMember   Need = "member"   // anyone with a certificate or a listed key; not token holders
 	NeedMover    Need = "mover"    // an operator of that level, or a higher one
 	NeedOperator Need = "operator" // likewise
 	NeedAdmin    Need = "admin"
@@ -27,7 +27,7 @@ const (
 	NeedJoin     Need = "join"  // the holder of a token
 )
 
-// Admits says whether p may use routes with that need.
+// Admits reports whether p may use routes with that need.
 func (n Need) Admits(p pki.Principal) bool {
 	switch n {
 	case NeedMember:
@@ -107,7 +107,7 @@ type (
 	}
 )
 
-// Routes is the whole API: every call, and who may make it. A path that is not here does not exist.
+// Routes lists every call of the API and who may make it.
 var Routes = []Route{
 	plain("GET /v1/cluster", NeedMember, func(ctx context.Context, c Coordinator) (ClusterStatus, error) { return c.Cluster(ctx) }),
 	route("POST /v1/overview", NeedMember, func(r *http.Request, c Coordinator, in OverviewQuery) (Overview, error) {
@@ -363,8 +363,7 @@ func (p pieces) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// NewHandler answers what NewClient asks, by c. authorize says whether the caller that ctx carries may use a route, before
-// anything of the request is read.
+// NewHandler serves the API from c. It calls authorize with the caller's context before it reads the request.
 func NewHandler(c Coordinator, authorize func(ctx context.Context, need Need) error) http.Handler {
 	mux := http.NewServeMux()
 	for _, r := range Routes {

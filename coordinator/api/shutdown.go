@@ -2,17 +2,17 @@ package api
 
 import "context"
 
-// ShutdownLabel lets a host have itself drained if its value is "yes". A source decides what its trees are on their
-// targets, so a host's own word is not enough.
+// ShutdownLabel set to "yes" allows a host to request its own drain. That needs an operator's consent, because a
+// source controls what its trees run on their targets.
 const ShutdownLabel = "drover/drain-at-shutdown"
 
-// ShutdownStep is what a host says of its shutdown.
+// ShutdownStep is a host's report about its shutdown.
 type ShutdownStep string
 
 const (
-	ShutdownBegins ShutdownStep = "begins" // it is to be cordoned and drained
-	ShutdownLate   ShutdownStep = "late"   // its time is over: the drain is to be cancelled
-	ShutdownOver   ShutdownStep = "over"   // it runs again: the drain is to be cancelled, and its cordon lifted
+	ShutdownBegins ShutdownStep = "begins" // cordon and drain the host
+	ShutdownLate   ShutdownStep = "late"   // time is up; cancel the drain
+	ShutdownOver   ShutdownStep = "over"   // the host is back; cancel the drain and lift the cordon
 )
 
 type shutdownCall struct {

@@ -8,34 +8,34 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// What a group does to those after it when one of its workloads does not work.
+// Values of Group.OnFailure, which apply when one of the group's workloads fails.
 const (
-	GroupStop     = "stop" // they are not begun
+	GroupStop     = "stop" // do not start the later groups
 	GroupContinue = "continue"
 )
 
 // Bounds of a group.
 const (
-	GroupWithin    = 5 * time.Minute // if it does not say
+	GroupWithin    = 5 * time.Minute // the default
 	MaxGroupWithin = 24 * time.Hour
 )
 
-// Group is a part of a site: workloads that are recovered, or drilled, side by side. The groups of a site go in order:
-// the next one begins when all workloads of the one before work.
+// Group is a set of a site's workloads that are recovered or drilled in parallel. A group starts when all workloads of
+// the previous one work.
 type Group struct {
 	Name      string        `json:"name"`
 	Workloads []GroupMember `json:"workloads"`
 	Within    time.Duration `json:"within_ns,omitempty"`  // for all of it to work; 0 is GroupWithin
-	OnFailure string        `json:"on_failure,omitempty"` // GroupStop if it does not say
+	OnFailure string        `json:"on_failure,omitempty"` // default GroupStop
 }
 
 // GroupMember is a workload of a group.
 type GroupMember struct {
 	Workload string            `json:"workload"`
-	Probes   []workerapi.Probe `json:"probes,omitempty"` // none: those of its protection
+	Probes   []workerapi.Probe `json:"probes,omitempty"` // defaults to the probes of its protection
 }
 
-// Limit returns how long the group has.
+// Limit returns the group's time limit.
 func (g Group) Limit() time.Duration {
 	if g.Within == 0 {
 		return GroupWithin
@@ -43,7 +43,7 @@ func (g Group) Limit() time.Duration {
 	return g.Within
 }
 
-// CheckSite says what makes no sense in a site's groups, whatever the workloads.
+// CheckSite validates a site's groups, independently of the workloads' state.
 func CheckSite(groups []Group) error {
 	groupOf, named, count := map[string]string{}, map[string]bool{}, 0
 	for _, g := range groups {
@@ -94,15 +94,15 @@ func Members(groups []Group) (names []string) {
 	return names
 }
 
-// RecoverCheck asks what a recovery of workloads would come to.
+// RecoverCheck asks for a forecast of a recovery.
 type RecoverCheck struct {
 	Workloads []string  `json:"workloads"`
-	Off       []string  `json:"off,omitempty"`  // hosts that are said to be off
+	Off       []string  `json:"off,omitempty"`  // hosts that the caller declares off
 	Point     time.Time `json:"point,omitzero"` // as in RecoverOptions
 	To        string    `json:"to,omitempty"`
 }
 
-// RecoverForecast says what a recovery of one workload would come to.
+// RecoverForecast is the predicted outcome of recovering one workload.
 type RecoverForecast struct {
 	Workload string    `json:"workload"`
 	From     string    `json:"from,omitempty"`

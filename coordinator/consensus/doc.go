@@ -1,11 +1,11 @@
-// Package consensus replicates the record: a Raft node whose log is on disk and whose peers are reached over links that the
-// caller gives (SSH channels in the daemon, buffers in memory in tests).
+// Package consensus replicates the record with Raft. The log is on disk, and the caller supplies the connections to the
+// peers: SSH channels in the daemon, in-memory pipes in tests.
 //
-// It decides nothing and knows no migration: a command goes in by Propose, the record comes out by Read and Fresh, and Changed
-// says when to look again. Start at node.go; fsm.go is the adapter between Raft and the record.
+// It makes no decisions and knows nothing of migrations. Propose submits a command, Read and Fresh read the record, and
+// Changed signals updates. Start with node.go; fsm.go adapts the record to Raft.
 //
-// A node that went on with less than it had acknowledged could vote a verdict away. So everything on its disk has a checksum (store.go,
-// snapshots.go), all of it is read before anything starts, and what is torn, changed or gone is an error that names the file (verify.go):
-// the node is then taken out of the cluster and joins it again, by another one's record. What bbolt keeps beside the values (the list of free
-// pages) has no checksum and is not trusted: each start copies the values into a fresh file.
+// A node that lost acknowledged entries could overturn a verdict with its vote. Everything on disk therefore has a
+// checksum (store.go, snapshots.go) and is verified at startup (verify.go). Truncated, changed or missing data is an
+// error that names the file; the node must then be removed and join again. bbolt's free list has no checksum, so each
+// start copies the values into a new file.
 package consensus

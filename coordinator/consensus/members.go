@@ -8,13 +8,13 @@ import (
 	"drover/internal/errs"
 )
 
-// Server is a member of the consensus.
+// Server is a Raft member.
 type Server struct {
 	Peer
 	Voter bool
 }
 
-// Servers are the members as this node's newest configuration has them.
+// Servers returns the members in this node's latest configuration.
 func (n *Node) Servers() []Server {
 	f := n.raft.GetConfiguration()
 	if f.Error() != nil {
@@ -28,7 +28,8 @@ func (n *Node) Servers() []Server {
 	return servers
 }
 
-// AddListener adds a member that gets the log and has no vote: a member that is not there yet then costs no majority.
+// AddListener adds a member that receives the log but has no vote, so it does not count towards the majority while it
+// starts.
 func (n *Node) AddListener(ctx context.Context, p Peer) error {
 	return n.member("add", p, wait(ctx, n.raft.AddNonvoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)))
 }

@@ -22,20 +22,20 @@ import (
 	"drover/internal/errs"
 )
 
-// Config is what a node needs.
+// Config configures a Node.
 type Config struct {
 	Self     Peer
 	Dir      string       // the log and the snapshots; made 0700
 	Listener net.Listener // of the other coordinators' connections; the node closes it
-	// Dial reaches another coordinator; it must have checked that the other is who it should be.
+	// Dial connects to another coordinator. It must verify the peer's identity.
 	Dial func(ctx context.Context, p Peer) (net.Conn, error)
 	Log  *slog.Logger
-	// Heartbeat is how long a follower waits for a sign of its leader before it stands for election; 0 is 500 ms, so that a
-	// dead leader is replaced within 3 s even if a first election ends without a winner.
+	// Heartbeat is how long a follower waits for its leader before it starts an election. The default of 500 ms
+	// replaces a dead leader within 3 s, even if the first election has no winner.
 	Heartbeat time.Duration
 }
 
-// Node is one coordinator's part in the consensus. All methods may be called from several goroutines.
+// Node is one coordinator's Raft node. It is safe for concurrent use.
 type Node struct {
 	self      Peer
 	raft      *raft.Raft
@@ -45,8 +45,8 @@ type Node struct {
 	lock      *os.File
 
 	asking  sync.Mutex
-	closing bool           // no further questions whether this node leads
-	asked   sync.WaitGroup // those that Raft has yet to answer
+	closing bool           // refuse further leadership checks
+	asked   sync.WaitGroup // pending leadership checks
 
 	fresh atomic.Uint64 // the term in which a barrier has passed: the record holds all that earlier leaders acknowledged
 }
@@ -62,7 +62,8 @@ const (
 	answersWithin  = 5 * time.Second // for Raft, before it is shut down
 )
 
-// Open starts a node from what its directory holds, all of which it has read and found whole: else it fails and says which file is not. A new node takes part once a leader has added it or Found was called.
+// Open verifies the node's directory and starts the node. If a file is damaged, the error names it. A new node takes
+// part once a leader adds it or Found is called.
 func Open(cfg Config) (*Node, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, errs.New(errs.Failed, "make the record's directory: %w", err)
@@ -169,7 +170,7 @@ type advertised struct {
 
 func (a advertised) LocalAddr() raft.ServerAddress { return a.self }
 
-// Close stops the node. If it leads it hands the lead over first, as far as somebody takes it at once; the others go on.
+// Close stops the node. A leader first makes a brief attempt to transfer its leadership.
 func (n *Node) Close() error {
 	if n.Leads() && len(n.Servers()) > 1 {
 		ctx, cancel := context.WithTimeout(context.Background(), handOver)
@@ -181,7 +182,8 @@ func (n *Node) Close() error {
 	return errors.Join(err, n.transport.Close(), n.store.Close(), n.lock.Close())
 }
 
-// Found makes this node a cluster of one and writes the first command. On a node that has a record already it changes nothing.
+// Found bootstraps a single-node cluster and writes the first command. It does nothing if the node already has a
+// record.
 func (n *Node) Found(ctx context.Context, f record.Found) error {
 	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.self.Name), Address: n.self.raft()}}}
 	if err := n.raft.BootstrapCluster(only).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
@@ -210,9 +212,10 @@ func (n *Node) cluster() (name string) {
 	return name
 }
 
-// Propose puts a change into the log in by's name and returns the log index at which the record took it, or the error with
-// which it refused. errs.Unavailable means that this node does not lead, or stopped to while the change was under way: it
-// may then still take effect. Changes are compare-and-set, so that the caller can look at the record and decide again.
+// Propose appends a change on behalf of by and returns its log index, or the error with which the record refused it.
+//
+// errs.Unavailable means that this node is not the leader or lost leadership meanwhile, in which case the change may
+// still take effect. Changes are compare-and-set, so the caller can read the record and decide again.
 func (n *Node) Propose(ctx context.Context, by string, change record.Change) (uint64, error) {
 	c, err := record.NewCommand(rand.Text(), time.Now(), by, n.format(), change)
 	if err != nil {
@@ -227,7 +230,7 @@ func (n *Node) format() (f int) {
 	return f
 }
 
-// ProposeCommand is Propose for a command that is ready: proposed twice, it acts once.
+// ProposeCommand is like Propose for an encoded command. A command proposed twice takes effect once.
 func (n *Node) ProposeCommand(ctx context.Context, c record.Command) (uint64, error) {
 	if err := n.Outdated(); err != nil {
 		return 0, err
@@ -246,23 +249,23 @@ func (n *Node) ProposeCommand(ctx context.Context, c record.Command) (uint64, er
 	return f.Index(), nil
 }
 
-// Read calls f with the record as this node has it, which may be behind the leader's. f must keep no reference to the state's
-// maps; values in them may be kept.
+// Read calls f with this node's copy of the record, which may lag behind the leader's. f may retain values from the
+// state's maps, but not the maps.
 func (n *Node) Read(f func(*record.State)) {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	f(n.fsm.state)
 }
 
-// View is a copy of the record as this node has it.
+// View returns a snapshot of this node's record.
 func (n *Node) View() *record.State {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	return n.fsm.state.Clone()
 }
 
-// Fresh returns once this node has proven that it leads and that its record holds everything that was acknowledged before the
-// call, by any leader: a Read that follows is linearizable.
+// Fresh verifies that this node is the leader and has applied everything that any leader acknowledged before the call.
+// A following Read is linearizable.
 func (n *Node) Fresh(ctx context.Context) error {
 	if err := n.Outdated(); err != nil {
 		return err
@@ -276,8 +279,8 @@ func (n *Node) Fresh(ctx context.Context) error {
 	return n.notLeader(n.verify(ctx))
 }
 
-// verify returns once a majority has confirmed that this node leads. Raft never answers a question that it had not yet taken up when it was shut down:
-// Close waits for those.
+// verify returns once a majority has confirmed that this node leads. Raft never answers a question that it had not yet
+// taken up when it was shut down: Close waits for those.
 func (n *Node) verify(ctx context.Context) error {
 	n.asking.Lock()
 	if n.closing {
@@ -299,7 +302,8 @@ func (n *Node) verify(ctx context.Context) error {
 	}
 }
 
-// answered returns once Raft has answered all questions whether this node leads. A leader that has lost the others steps down soon, and then does so.
+// answered returns once Raft has answered all questions whether this node leads. A leader that has lost the others
+// steps down soon, and then does so.
 func (n *Node) answered() {
 	n.asking.Lock()
 	n.closing = true
@@ -315,34 +319,35 @@ func (n *Node) answered() {
 	}
 }
 
-// Outdated returns why this node must stop: its log has a command that only a newer release knows. It is nil while that is not so.
+// Outdated returns an error if the log contains a command from a newer release. The node must then stop.
 func (n *Node) Outdated() error {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	return n.fsm.outdated
 }
 
-// Stopped is closed once Outdated returns an error.
+// Stopped returns a channel that is closed once Outdated returns an error.
 func (n *Node) Stopped() <-chan struct{} { return n.fsm.stopped }
 
-// Changed is closed at the record's next change.
+// Changed returns a channel that is closed at the record's next change.
 func (n *Node) Changed() <-chan struct{} {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	return n.fsm.changed.Next()
 }
 
-// Leads says whether this node thinks that it leads.
+// Leads reports whether this node thinks that it leads.
 func (n *Node) Leads() bool { return n.raft.State() == raft.Leader }
 
-// Leader is who leads as far as this node knows; an empty Peer if it knows nobody.
+// Leader returns the leader that this node knows, or the zero Peer.
 func (n *Node) Leader() Peer {
 	address, _ := n.raft.LeaderWithID()
 	return leaderSeen(n.raft.State(), address)
 }
 
-// leaderSeen returns who leads for a node in this state whose Raft names that address. A candidate knows nobody: its Raft may name a leader that has
-// stopped, if that one's last heartbeat came just as it handed over the lead, and does so until another is elected.
+// leaderSeen returns who leads for a node in this state whose Raft names that address. A candidate knows nobody: its
+// Raft may name a leader that has stopped, if that one's last heartbeat came just as it handed over the lead, and does
+// so until another is elected.
 func leaderSeen(state raft.RaftState, address raft.ServerAddress) Peer {
 	if state == raft.Candidate {
 		return Peer{}
@@ -350,8 +355,8 @@ func leaderSeen(state raft.RaftState, address raft.ServerAddress) Peer {
 	return peerOf(address)
 }
 
-// Leadership tells of this node's becoming leader (true) and ceasing to be (false). Only the newest is kept: a true after a
-// true means that leadership was lost in between.
+// Leadership returns a channel that receives true when this node becomes leader and false when it steps down. It keeps
+// only the latest value, so two trues in a row mean that leadership was lost in between.
 func (n *Node) Leadership() <-chan bool { return n.raft.LeaderCh() }
 
 // LastContact returns when this node last heard from a leader, voted for a candidate, or gave up the lead.
@@ -363,10 +368,10 @@ func (n *Node) Generation() uint64 { return n.fsm.generation.Load() }
 // HasLog reports whether this node has any entry or snapshot.
 func (n *Node) HasLog() bool { return n.raft.LastIndex() > 0 }
 
-// Term is the current term.
+// Term returns the current term.
 func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 
-// Applied is the index of the last entry that the record has in it.
+// Applied returns the index of the last applied entry.
 func (n *Node) Applied() uint64 { return n.raft.AppliedIndex() }
 
 // notLeader turns what Raft says into what a caller can act on.

@@ -16,8 +16,8 @@ import (
 	"drover/internal/durable"
 )
 
-// snapshots are Raft's own on files, each with a checksum over its description too: that says which entries it stands for and who the members
-// are, and Raft's checksum covers only the state. A snapshot without one was not finished.
+// snapshots are Raft's own on files, each with a checksum over its description too: that says which entries it stands
+// for and who the members are, and Raft's checksum covers only the state. A snapshot without one was not finished.
 type snapshots struct {
 	*raft.FileSnapshotStore
 	dir string
@@ -51,7 +51,7 @@ type sealingSink struct {
 	dir string
 }
 
-// Close implements raft.SnapshotSink. Raft drops the entries that the snapshot stands for only after it.
+// Close implements raft.SnapshotSink. Raft compacts the log only after it returns.
 func (s *sealingSink) Close() error {
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
@@ -72,8 +72,8 @@ func sumOf(file string) (string, error) {
 	return hex.EncodeToString(sum[:]) + "\n", nil
 }
 
-// verify reads every snapshot and says up to which entry the newest stands. One that was not finished is removed; one that is damaged is an
-// error even if an older one is whole, since nobody knows what else that disk has lost.
+// verify reads every snapshot and says up to which entry the newest stands. One that was not finished is removed; one
+// that is damaged is an error even if an older one is whole, since nobody knows what else that disk has lost.
 func (s *snapshots) verify() (newest uint64, name string, err error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {

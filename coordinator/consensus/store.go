@@ -11,9 +11,10 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// store is Raft's log and what a node must not forget (its term, its vote), in one file. Every value carries a checksum over its key and
-// itself, and the log's bounds are written in the transaction that moves them: a byte that has changed anywhere, and an entry that is
-// missing at either end, are found when the file is opened (verify.go) and, for what changes later, when it is read.
+// store is Raft's log and what a node must not forget (its term, its vote), in one file. Every value carries a checksum
+// over its key and itself, and the log's bounds are written in the transaction that moves them: a byte that has changed
+// anywhere, and an entry that is missing at either end, are found when the file is opened (verify.go) and, for what
+// changes later, when it is read.
 //
 // It is a raft.LogStore without gaps and a raft.StableStore. Its methods may be called from several goroutines.
 type store struct {
@@ -49,7 +50,7 @@ func openStore(path string) (*store, error) {
 
 func (s *store) Close() error { return s.db.Close() }
 
-// IsMonotonic says that the log has no gaps: Raft then empties it before it goes on after a snapshot from elsewhere.
+// IsMonotonic tells Raft that the log allows no gaps, so Raft clears it after installing a snapshot.
 func (s *store) IsMonotonic() bool { return true }
 
 // sealed puts a checksum before a value, open takes it off.
@@ -71,7 +72,8 @@ func unsealed(key, raw []byte) ([]byte, error) {
 
 func indexKey(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
 
-// encodeEntry is an entry without its index, which is its key: term, kind, when it was appended, the extensions' length, them, the data.
+// encodeEntry is an entry without its index, which is its key: term, kind, when it was appended, the extensions'
+// length, them, the data.
 func encodeEntry(l *raft.Log) []byte {
 	b := binary.BigEndian.AppendUint64(nil, l.Term)
 	b = append(b, byte(l.Type))
@@ -163,8 +165,9 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// closeGap empties a log that the new entries do not follow: Raft has taken a snapshot from elsewhere, which stands for all before them,
-// and was stopped before it had emptied the log for it. Without that snapshot the next start misses what is before them (verify.go).
+// closeGap empties a log that the new entries do not follow: Raft has taken a snapshot from elsewhere, which stands for
+// all before them, and was stopped before it had emptied the log for it. Without that snapshot the next start misses
+// what is before them (verify.go).
 func closeGap(tx *bbolt.Tx, logs []*raft.Log) error {
 	last, _ := tx.Bucket(logBucket).Cursor().Last()
 	if last == nil || len(logs) == 0 || logs[0].Index <= binary.BigEndian.Uint64(last)+1 {

@@ -14,13 +14,14 @@ import (
 	"drover/internal/errs"
 )
 
-// Peer is a coordinator as the others reach it.
+// Peer is a coordinator's name and address.
 type Peer struct {
 	Name    string
 	Address string // host:port
 }
 
-// Raft knows an address only, and a link needs the name too, to check the peer's certificate: so Raft's address is both.
+// Raft knows an address only, and a link needs the name too, to check the peer's certificate: so Raft's address is
+// both.
 func (p Peer) raft() raft.ServerAddress { return raft.ServerAddress(p.Name + "@" + p.Address) }
 
 func peerOf(a raft.ServerAddress) Peer {
@@ -28,8 +29,8 @@ func peerOf(a raft.ServerAddress) Peer {
 	return Peer{name, address}
 }
 
-// streams carries Raft's messages over links. Raft's transport does not close the connections it has accepted, nor all of
-// those that it has made: streams remembers both.
+// streams carries Raft's messages over links. Raft's transport does not close the connections it has accepted, nor all
+// of those that it has made: streams remembers both.
 type streams struct {
 	net.Listener
 	dial func(ctx context.Context, p Peer) (net.Conn, error)

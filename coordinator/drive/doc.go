@@ -1,9 +1,10 @@
-// Package drive carries migrations from ADMITTED to their end. Only the leader does, and only from what the record says: a new
-// leader's drivers ask both hosts how they stand and go on from there.
+// Package drive takes migrations from ADMITTED to their end. It runs only on the leader and relies only on the record:
+// after a change of leader, the drivers query both hosts and continue.
 //
-// Deciding and acting are apart. Next (next.go) looks at a View — the record, what both hosts last said, the time — and says
-// what is to be done; it is pure, and the whole protocol from the coordinator's side. driver.go does it, one call a host at a
-// time, and feeds what comes back into the View. Set (set.go) keeps one driver for each migration that is under way.
+// Deciding is separate from acting. Next (next.go) is a pure function from a View (the record, both hosts' last reports
+// and the time) to actions, and contains the coordinator's whole side of the protocol. driver.go executes the actions,
+// one call per host at a time, and feeds the results into the View. Set (set.go) runs one driver per active migration.
 //
-// The package never touches a tree, and never decides by a local timer: what a deadline ends, it ends by an entry in the log.
+// The package never touches a tree. No local timer decides an outcome: a deadline takes effect only through a log
+// entry.
 package drive

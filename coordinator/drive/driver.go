@@ -17,7 +17,7 @@ import (
 type Log interface {
 	// Read calls f with the record; f keeps no reference to its maps.
 	Read(f func(*record.State))
-	// Changed is closed at the record's next change.
+	// Changed returns a channel that is closed at the record's next change.
 	Changed() <-chan struct{}
 	// Propose puts a change into the log; an error of kind Conflict means that the record has moved on.
 	Propose(ctx context.Context, by string, change record.Change) (uint64, error)
@@ -26,7 +26,7 @@ type Log interface {
 // Hosts reaches workers.
 type Hosts interface {
 	Worker(h record.Host) workerapi.Worker
-	// Boot is the boot id that the host last said, "" if it has said nothing to this leader.
+	// Boot returns the host's last reported boot id, or "" if it has not reported to this leader.
 	Boot(name string) string
 }
 
@@ -36,7 +36,8 @@ const (
 	idle       = time.Second     // boot ids and silence are looked at as often as that
 )
 
-// driver carries one migration to its end. Only run's goroutine touches its fields; calls and watches report by happened.
+// driver carries one migration to its end. Only run's goroutine touches its fields; calls and watches report by
+// happened.
 type driver struct {
 	id       migration.ID
 	log      Log
@@ -57,8 +58,8 @@ type driver struct {
 	work      sync.WaitGroup  // calls and watches
 }
 
-// slot is where calls of one sort go, one at a time: to the source, to the target, to the log. A call that is no longer wanted
-// is cancelled, and the next waits until it has returned: no host gets an abort while an open is on its way.
+// slot is where calls of one sort go, one at a time: to the source, to the target, to the log. A call that is no longer
+// wanted is cancelled, and the next waits until it has returned: no host gets an abort while an open is on its way.
 type slot struct {
 	busy   bool
 	doing  Action
@@ -157,7 +158,8 @@ func (d *driver) act(ctx context.Context) (again time.Time) {
 	return again
 }
 
-// Slot is the name of the slot an action goes to: of those that go to one, only one is done at a time. A look changes nothing and waits for nobody.
+// Slot returns the action's concurrency key: only one action per slot runs at a time. Look is read-only and has its own
+// slot, so it waits for no other action.
 func (a Action) Slot() string {
 	switch a.Do {
 	case Record:
@@ -170,7 +172,7 @@ func (a Action) Slot() string {
 	return string(a.Role)
 }
 
-// Same says whether two actions ask for the same.
+// Same reports whether two actions are equivalent.
 func (a Action) Same(b Action) bool {
 	return a.Do == b.Do && a.Role == b.Role && a.Verdict == b.Verdict && a.Epoch == b.Epoch && a.Limit == b.Limit
 }

@@ -16,9 +16,9 @@ type Verb string
 
 const (
 	Open    Verb = "open"     // open a host's session
-	Look    Verb = "look"     // ask a host how its session stands
+	Look    Verb = "look"     // query a host's session
 	CutOver Verb = "cut over" // tell the source that it may freeze
-	Limit   Verb = "limit"    // tell the source what it may send
+	Limit   Verb = "limit"    // set the source's bandwidth limit
 	Decide  Verb = "decide"   // deliver the verdict
 	Confirm Verb = "confirm"  // end a committed session
 	Record  Verb = "record"   // propose Change
@@ -34,7 +34,7 @@ type Action struct {
 	Change  record.Change
 	Limit   int64         // bytes a second, 0 is none
 	At      time.Time     // wake: when; look: when it was asked
-	Why     reason.Reason // wake, record: what the migration waits for, without a code if for nothing
+	Why     reason.Reason // wake, record: what the migration waits for, if anything
 }
 
 // How long the driver bears with a host that does not answer before the verdict, and with a cut-over that does not end.
@@ -42,13 +42,13 @@ const (
 	patienceCopying = 30 * time.Second // the copy needs no coordinator: a worker may come back
 	patienceFrozen  = 5 * time.Second  // the tree stands still
 	quiet           = 2 * time.Second  // a host that has said nothing for so long is asked
-	// A cut-over that takes ten times as long as expected, and this long, does not end by itself any more: the link died, say, while
-	// the tree was frozen. Nothing is wrong with the tree, so it goes on where it is.
+	// A cut-over that takes ten times as long as expected, and this long, does not end by itself any more: the link
+	// died, say, while the tree was frozen. Nothing is wrong with the tree, so it goes on where it is.
 	leastFreezeLimit = 30 * time.Second
 )
 
-// Next says what is to be done. It is pure: the same view gives the same actions, and an action that is already under way is
-// asked for again until its effect is in the view.
+// Next returns the actions to take now. It is pure, so it keeps returning an action in progress until the view shows
+// its effect.
 func Next(v View) []Action {
 	return append(v.protocol(), v.keepInTouch()...)
 }
@@ -144,8 +144,8 @@ func (v *View) grantNote() string {
 	return "freeze granted"
 }
 
-// toCommit is the way from each phase of the cut-over to COMMIT. What the hosts reached together is recorded together: one entry
-// of the log, one round to the majority, stands between HELD and the verdict.
+// toCommit is the way from each phase of the cut-over to COMMIT. What the hosts reached together is recorded together:
+// one entry of the log, one round to the majority, stands between HELD and the verdict.
 var toCommit = map[migration.Phase][]migration.Event{
 	migration.Frozen: {migration.EvStaged, migration.EvHeld, migration.EvCommit},
 	migration.Staged: {migration.EvHeld, migration.EvCommit},
@@ -194,7 +194,8 @@ func (v *View) tellSource() []Action {
 	return []Action{{Do: Decide, Role: migration.Source, Verdict: migration.Commit, Epoch: v.Migration.Epoch + 1}}
 }
 
-// probation watches the target; once it has lived long enough the source is ended, then the target's images are dropped.
+// probation watches the target; once it has lived long enough the source is ended, then the target's images are
+// dropped.
 func (v *View) probation() []Action {
 	m := v.Migration
 	if proof := v.targetDead(); proof.Code != "" && !m.ProbationOver {
@@ -209,14 +210,16 @@ func (v *View) probation() []Action {
 		}
 		return append(acts, v.probationEnds(end))
 	case !m.ProbationOver && (!v.Target.Lost.IsZero() || v.Target.Asked.Before(end)):
-		// Nobody has asked the target after the end whether it lives: the source stays held until somebody has, and knows.
+		// Nobody has asked the target after the end whether it lives: the source stays held until somebody has, and
+		// knows.
 		acts = append(acts, Action{Do: Look, Role: migration.Target})
 		if !v.Target.Lost.IsZero() {
 			acts = append(acts, v.waitForProof("%s does not answer: the source stays held until %s is known to live there", m.Target, m.Workload)...)
 		}
 		return acts
 	case !m.ProbationOver && v.Target.step() != workerapi.StepReleased:
-		// It answers, and does not say that the tree runs there. A host that has rebooted is known for it only by its next heartbeat.
+		// It answers, and does not say that the tree runs there. A host that has rebooted is known for it only by its
+		// next heartbeat.
 		says := "knows nothing of this migration"
 		if !v.Target.Absent {
 			says = "does not say that the tree lives there: " + v.Target.Session.Error
@@ -258,8 +261,8 @@ func (v *View) undoAbort() []Action {
 	return append(acts, v.waitForHost(open...)...)
 }
 
-// undoCommit brings the source back after RECLAIM, once nothing of the tree is left on the target: a dead root may have left
-// children behind.
+// undoCommit brings the source back after RECLAIM, once nothing of the tree is left on the target: a dead root may have
+// left children behind.
 func (v *View) undoCommit() []Action {
 	reclaim := func(s Side, role migration.Role) []Action {
 		return append(v.waitForHost(s), Action{Do: Decide, Role: role, Verdict: migration.Reclaim, Epoch: v.Migration.Epoch + 2})
@@ -310,8 +313,8 @@ func (v *View) step(s record.Step) Action {
 	return Action{Do: Record, Change: s}
 }
 
-// goBack has the source go on once the target's tree is proved dead. If that tree may have changed files that the source sees too, its memory of
-// before does not fit them any more: then a person decides, and the source stays held.
+// goBack has the source go on once the target's tree is proved dead. If that tree may have changed files that the
+// source sees too, its memory of before does not fit them any more: then a person decides, and the source stays held.
 func (v *View) goBack(proof reason.Reason) []Action {
 	m := v.Migration
 	if len(v.Shared) > 0 && proof.Code != reason.NeverRan {
@@ -323,9 +326,9 @@ func (v *View) goBack(proof reason.Reason) []Action {
 	})}
 }
 
-// blackout is how long no copy of the tree ran: as the target measured it from what the source told it with its last byte,
-// which needs no common clock and leaves out one way over the link; else as this coordinator saw it, the ways of the hosts'
-// answers included.
+// blackout is how long no copy of the tree ran: as the target measured it from what the source told it with its last
+// byte, which needs no common clock and leaves out one way over the link; else as this coordinator saw it, the ways of
+// the hosts' answers included.
 func (v *View) blackout() time.Duration {
 	if measured := v.Target.Session.FrozenFor; measured > 0 {
 		return measured

@@ -11,7 +11,7 @@ import (
 // mostPast bounds what a source is told of past moves.
 const mostPast = 16
 
-// Past is what the record's last moves from one host to another took, beside what was expected of them, the newest first.
+// Past returns the measured and expected times of the latest recorded moves from source to target, newest first.
 func Past(s *record.State, source, target string) []workerapi.PastMove {
 	var moves []record.Migration
 	for _, m := range s.Migrations {

@@ -27,14 +27,14 @@ type Set struct {
 	changed     notify.Signal                         // fires when live changes
 }
 
-// Live is what a driver knows of a migration beyond the record. It dies with the lead.
+// Live is a driver's unreplicated state of a migration. It is lost when the leader changes.
 type Live struct {
 	Source workerapi.SessionState
 	Target workerapi.SessionState
 	Waits  []reason.Reason
 }
 
-// NewSet makes a set without drivers. They propose in by's name.
+// NewSet returns an empty set. Its drivers propose changes on behalf of by.
 func NewSet(log Log, hosts Hosts, by string, l *slog.Logger) *Set {
 	return &Set{
 		log: log, hosts: hosts, by: by, slog: l,
@@ -42,7 +42,8 @@ func NewSet(log Log, hosts Hosts, by string, l *slog.Logger) *Set {
 	}
 }
 
-// Run drives until ctx is done, which must be when this coordinator ceases to lead, and returns when every driver has ended.
+// Run drives migrations until ctx is done and then waits for the drivers. ctx must end when this coordinator loses
+// leadership.
 func (s *Set) Run(ctx context.Context) {
 	var drivers sync.WaitGroup
 	defer drivers.Wait()
@@ -99,15 +100,15 @@ func (s *Set) drive(ctx context.Context, id migration.ID) {
 	}
 }
 
-// Inspected hands over what admission has seen of a tree, so that the driver need not look again. It is called before the
-// migration is in the record.
+// Inspected stores the inventory from admission, so that the driver need not inspect the tree again. Call it before the
+// migration is recorded.
 func (s *Set) Inspected(id migration.ID, inv workerapi.Inventory) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.inventories[id] = &inv
 }
 
-// NotAdmitted takes back what Inspected gave.
+// NotAdmitted discards the inventory stored by Inspected.
 func (s *Set) NotAdmitted(id migration.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,14 +158,14 @@ func (s *Set) end(id migration.ID) {
 	}
 }
 
-// Live is what the driver of id knows, or knew at its end; zero if there is none.
+// Live returns the latest state of id's driver, even after it has ended, or the zero value.
 func (s *Set) Live(id migration.ID) Live {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.live[id]
 }
 
-// Changed is closed when what any driver knows changes next.
+// Changed returns a channel that is closed at the next change of any driver's Live state.
 func (s *Set) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,8 +5,8 @@ import (
 	"drover/internal/migration"
 )
 
-// Stray is what ends, in this order, a session that a host still has of a migration which is over: a request to open one may come so late
-// that the migration has been rolled back without it.
+// Stray returns the actions, in order, that end a leftover session of a finished migration. Such a session arises when
+// the request to open it arrives after the rollback.
 func Stray(m record.Migration) []Action {
 	switch v := m.Verdict(); v {
 	case migration.Abort:

@@ -14,8 +14,8 @@ const (
 	longestTurn  = 30 * time.Second
 )
 
-// Turns lets the moves of plans cut over one at a time on each host: trees that are frozen together share a link and
-// processors, and each stands still for longer. Only speed depends on it. The zero value is ready to use.
+// Turns lets only one move of a plan cut over on each host at a time. Trees that are frozen together share the link and
+// the CPUs, which lengthens every blackout. Safety does not depend on it. The zero value is ready to use.
 type Turns struct {
 	mu     sync.Mutex
 	byHost map[string]*Turn
@@ -28,8 +28,8 @@ type Turn struct {
 	Over      chan struct{} // closed when it ends
 }
 
-// Ask takes or ends a migration's turn, as its phase calls for; ready says that its source asks to freeze. It returns
-// the turn that the migration must wait for, nil if none.
+// Ask acquires or releases a migration's turn according to its phase. ready means that its source asks to freeze. It
+// returns the turn to wait for, or nil.
 func (t *Turns) Ask(m record.Migration, ready bool, pause time.Duration, now time.Time) *Turn {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -9,41 +9,42 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// View is all that the next actions follow from.
+// View is the complete input of Next.
 type View struct {
 	Migration record.Migration
-	Epoch     migration.Epoch // the workload's now
+	Epoch     migration.Epoch // the workload's current epoch
 	Shared    []string        // its volumes whose files every host sees
 	Source    Side
 	Target    Side
 	Now       time.Time
-	Ahead     *Turn // that the migration waits for before it freezes, nil if none
+	Ahead     *Turn // the turn to wait for before the freeze, or nil
 }
 
-// Side is what is known of one host's part.
+// Side is the driver's knowledge of one host's session.
 type Side struct {
 	Host    string
-	Known   bool // Session is what the host said last; false until it has said anything to this driver
+	Known   bool // the host has reported to this driver, so Session is valid
 	Session workerapi.SessionState
-	Seen    time.Time // when it was last said
-	Asked   time.Time // when the newest question was put that it has answered: what is said may have been long on its way
+	Seen    time.Time // when the last report arrived
+	Asked   time.Time // when the latest answered query was sent; a report may have been delayed
 	Absent  bool      // the host answers and has no such session
 	CutOver bool      // source: it has been told to freeze, and has agreed
-	Limited *int64    // source: the limit that it has been told, nil before it was
-	// FrozenAt and ReleasedAt are when the tree stopped on the source and ran on the target, by this coordinator's clock.
+	Limited *int64    // source: the last limit sent to it, or nil
+	// FrozenAt and ReleasedAt are when the tree stopped on the source and ran on the target, by this coordinator's
+	// clock.
 	FrozenAt   time.Time
 	ReleasedAt time.Time
-	Refused    error     // an answer that trying again will not change
+	Refused    error     // a permanent error from the host
 	Lost       time.Time // since when the host has not answered; zero if it does
 	Trouble    error     // why the last call failed, nil if it did not
-	Boot       string    // boot id that the host said last, "" if it has said none to this leader
-	Removed    bool      // the host is no longer in the record: whoever removed it said that it will not come back
-	Fenced     bool      // somebody has vouched that the host is dead, and the record has it
-	Rebooted   bool      // the host has booted since admission: no tree of then lives there
+	Boot       string    // last reported boot id; "" if none reached this leader
+	Removed    bool      // the host was removed from the record and will not return
+	Fenced     bool      // a recorded resolution declares the host dead
+	Rebooted   bool      // the host has rebooted since admission, which killed its trees
 }
 
-// Refresh brings the view up to the record at time now; false if the migration is not in it. boot is the boot id that a host last said,
-// "" if it has said nothing.
+// Refresh updates the view from the record and reports whether the migration is in it. boot returns a host's last
+// reported boot id, or "".
 func (v *View) Refresh(s *record.State, id migration.ID, boot func(host string) string, now time.Time) (known bool) {
 	if v.Migration, known = s.Migrations[id]; !known {
 		return false
@@ -75,8 +76,8 @@ var rank = map[workerapi.Step]int{
 	workerapi.StepReleased: 6, workerapi.StepFailed: 7, workerapi.StepUndone: 8, workerapi.StepDone: 8,
 }
 
-// Answered takes in what came of an action on a host: a state, or nothing but that it was done, or why it failed. of is the host that
-// the answer is about.
+// Answered records the result of an action: a session state, plain success or an error. of is the host that the result
+// is about.
 func (v *View) Answered(a Action, of migration.Role, st *workerapi.SessionState, err error, now time.Time) {
 	s := v.side(of)
 	if a.Do == Look && (err == nil || errs.KindOf(err) == errs.NotFound) && a.At.After(s.Asked) {
@@ -100,11 +101,12 @@ func (v *View) Answered(a Action, of migration.Role, st *workerapi.SessionState,
 	}
 }
 
-// Hear takes in what the host says of its session at time now. A stale word changes no step.
+// Hear records a host's report on its session. A stale report does not change the step.
 func (s *Side) Hear(st workerapi.SessionState, now time.Time) {
 	s.Lost, s.Trouble, s.Absent, s.Seen = time.Time{}, nil, false, now
 	if s.Known && rank[st.Step] < rank[s.Session.Step] {
-		// A source whose worker has restarted is back at frozen, whatever it had sent; that it knows the verdict counts.
+		// A source whose worker has restarted is back at frozen, whatever it had sent; that it knows the verdict
+		// counts.
 		if s.Session.Verdict == migration.Undecided {
 			s.Session.Verdict = st.Verdict
 		}

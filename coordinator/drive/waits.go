@@ -9,8 +9,8 @@ import (
 	"drover/internal/reason"
 )
 
-// wait has the record say what the migration waits for. The time since when is kept by the record, so that the next leader knows it. If the
-// record says it already, the action only carries the reason.
+// wait has the record say what the migration waits for. The time since when is kept by the record, so that the next
+// leader knows it. If the record says it already, the action only carries the reason.
 func (v *View) wait(why reason.Reason) []Action { return v.waitOn("", why) }
 
 // waitOn is wait for a host that does not answer, if one is named.
@@ -73,8 +73,8 @@ func (v *View) waitForQuiet() []Action {
 	return nil
 }
 
-// patienceWith is a wake at the time when a host that does not answer has the migration aborted. It says so once the host has been silent
-// for longer than a hiccup.
+// patienceWith is a wake at the time when a host that does not answer has the migration aborted. It says so once the
+// host has been silent for longer than a hiccup.
 func (v *View) patienceWith(s Side) Action {
 	a := Action{Do: Wake, At: s.Lost.Add(patience(v.Migration.Phase))}
 	if v.Now.Sub(s.Lost) >= quiet {
@@ -95,7 +95,7 @@ func (v *View) probationEnds(end time.Time) Action {
 	return Action{Do: Wake, At: end, Why: why}
 }
 
-// Waits returns what a migration waits for, as its actions say.
+// Waits returns the reasons for waiting that the actions carry.
 func Waits(acts []Action) (all []reason.Reason) {
 	for _, a := range acts {
 		if a.Why.Code != "" {

@@ -1,4 +1,4 @@
-// Package evidence says what the record shows about a migration: who owned the tree when, by which entries of the log, and what
-// the hosts had said when each was proposed; and what it does not show. It is pure: it reads a record.Migration and decides
-// nothing. Start with Of.
+// Package evidence derives what the record proves about a migration: who owned the tree when, by which log entries, and
+// what the hosts had reported at each. It also lists what remains unproven. It is pure and only reads a
+// record.Migration. Start with Of.
 package evidence

@@ -13,7 +13,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Of is the evidence on m. Replicas are left to the caller.
+// Of returns the evidence for m. The caller fills in Replicas.
 func Of(m record.Migration) api.Evidence {
 	c := &inquiry{m: m, Evidence: api.Evidence{
 		Migration: m.ID, Workload: m.Workload, Source: m.Source, Target: m.Target, SourceBoot: m.SourceBoot, TargetBoot: m.TargetBoot,
@@ -55,7 +55,8 @@ func (c *inquiry) wrong(format string, args ...any) {
 	c.Wrong = append(c.Wrong, fmt.Sprintf(format, args...))
 }
 
-// order holds the entries to the protocol: phases by the table, indexes and terms that never fall, epochs and owners by the safety rules.
+// order holds the entries to the protocol: phases by the table, indexes and terms that never fall, epochs and owners by
+// the safety rules.
 func (c *inquiry) order() {
 	old := false
 	for i, t := range c.m.Transitions {

@@ -13,15 +13,15 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Word is what a host has said just now, asked for a migration that may need a person.
+// Word is a host's fresh report on a migration that may need a person's decision.
 type Word struct {
 	api.Answer
-	Early bool // it is silent, and has not been for long enough that this says anything
-	Lives bool // it lists the workload as living there, at the epoch that a commit brings or a later one
-	Files bool // target: it has all files that the tree brought, on its disks
+	Early bool // it is silent, but not for long enough to conclude anything
+	Lives bool // it reports the workload alive at the commit's epoch or later
+	Files bool // target: all of the tree's files are on its disks
 }
 
-// Take takes in what the host says of its session.
+// Take copies a session's state into w.
 func (w *Word) Take(st workerapi.SessionState) {
 	w.Answer.Take(st)
 	w.Files = st.Role == migration.Target && st.Step == workerapi.StepReleased && st.Filling == nil
@@ -30,8 +30,8 @@ func (w *Word) Take(st workerapi.SessionState) {
 // answers says whether the host speaks, of whatever.
 func (w Word) answers() bool { return w.Silent.IsZero() && !w.Removed }
 
-// Assess says what m waits for and what a person may decide, given what both hosts have said just now. It is pure, and the only place
-// where it is judged whether the evidence bears a decision; the record knows only whether the phase does.
+// Assess returns what m waits for and which decisions a person may make, given both hosts' fresh reports. It is pure.
+// Only Assess checks a decision against the evidence; the record checks only the phase.
 func Assess(m record.Migration, w record.Workload, source, target Word) api.Situation {
 	a := &assessment{m: m, spec: w.Spec, source: source, target: target, Situation: api.Situation{
 		Migration: m.ID, Workload: m.Workload, Source: m.Source, Target: m.Target, Epoch: w.Epoch, Owner: w.Owner, Phase: m.Phase,
@@ -191,7 +191,7 @@ func (a *assessment) undoing() {
 	}
 }
 
-// Refusal is why the situation does not bear a decision, "" if it does.
+// Refusal returns why the situation does not allow a decision, or "".
 func Refusal(s api.Situation, d api.Decision) string {
 	if slices.ContainsFunc(s.Choices, func(c api.Choice) bool { return c.Decision == d }) {
 		return ""

@@ -1,6 +1,6 @@
-// Package life decides what the record learns of a workload's life from what hosts say: in heartbeats, and of orders to start a tree.
+// Package life derives changes of a workload's lifecycle state from heartbeats and from the results of start orders.
 //
-// It only decides. The coordinator proposes what comes of it, and the simulator runs the same functions.
+// It is pure. The coordinator proposes the changes, and the simulator runs the same functions.
 package life
 
 import (
@@ -10,10 +10,10 @@ import (
 	"drover/internal/workload"
 )
 
-// Late is how long after a change of the record a host's word may be from before it.
+// Late is how long after a change of the record a host's report may still predate that change.
 const Late = 3 * time.Second
 
-// News returns what the record should learn at time now from what a workload's owner says of it, nil if nothing.
+// News returns the change to the record that the owner's report calls for, or nil.
 func News(w record.Workload, st workload.Status, now time.Time) record.Change {
 	if st.Name != w.Name || w.Migration != "" {
 		return nil
@@ -35,8 +35,9 @@ func News(w record.Workload, st workload.Status, now time.Time) record.Change {
 	return nil
 }
 
-// missed returns the end of a tree whose owner has not heard of the workload's newest epoch. A source that gets its tree back by RECLAIM never hears of
-// it if the tree was lost with its host meanwhile. What was said before the record's last change may be of an earlier tree.
+// missed returns the end of a tree whose owner has not heard of the workload's newest epoch. A source that gets its
+// tree back by RECLAIM never hears of it if the tree was lost with its host meanwhile. What was said before the
+// record's last change may be of an earlier tree.
 func missed(w record.Workload, st workload.Status, now time.Time) record.Change {
 	ended := st.State == workload.Exited || st.State == workload.Lost
 	if ended && st.Epoch < w.Epoch && w.Life == record.Started && now.Sub(w.Since) > Late {
@@ -45,10 +46,11 @@ func missed(w record.Workload, st workload.Status, now time.Time) record.Change 
 	return nil
 }
 
-// Outlived says whether a tree that lives on a host must not: it is of an older epoch than that at which the record has given the workload to another host,
-// or at which it takes it for ended. Epochs only rise: whatever this record does not know yet, that tree must not run. m is the migration under way, if there
-// is one: it decides about the trees of its hosts. Of a tree that went down with its host, or has ended
-// and was recovered, the host's service manager may have started another.
+// Outlived reports whether a host's tree must not run: at a later epoch, the record gave the workload to another host
+// or marked it as ended. Epochs only rise, so the result holds even if this record is behind.
+//
+// m is the active migration, if any, which controls the trees on its two hosts. A tree that was lost with its host, or
+// that exited and was recovered, can also count, because the service manager may have started a new one.
 func Outlived(w record.Workload, m record.Migration, host string, st workload.Status) bool {
 	lives := st.State == workload.Running || st.State == workload.Stopped || st.State == workload.Lost && w.Owner != host
 	if r := w.Recovery; r != nil && r.From == host && r.Epoch > st.Epoch && w.Owner != host {
@@ -58,8 +60,8 @@ func Outlived(w record.Workload, m record.Migration, host string, st workload.St
 	return !takesPart && lives && (w.Owner != host || w.Ended()) && w.Epoch > st.Epoch
 }
 
-// Settled returns how the record goes on once it is known what came of the order to start w's tree. st is what its owner has of it now, when that
-// order can no longer be carried out: a zero Status if there is nothing.
+// Settled returns the change that records the outcome of an order to start w's tree. st is the owner's status once the
+// order can no longer take effect, or the zero Status if it has no tree.
 func Settled(w record.Workload, st workload.Status) record.Change {
 	if st.Name == w.Name && st.Epoch == w.Epoch {
 		if st.State == workload.Exited || st.State == workload.Lost {

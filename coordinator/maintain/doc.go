@@ -1,8 +1,7 @@
-// Package maintain decides what a rolling maintenance does next. It is pure: Next turns a maintenance and facts into a
-// Decision, which the leader carries out. All progress is in the record, so the next leader goes on from there.
+// Package maintain decides the next step of a rolling maintenance. Next is a pure function from a maintenance and facts
+// to a Decision, which the leader executes. All progress is recorded, so a new leader can continue.
 //
-// Hosts go in waves. One ordinary plan drains a wave. Then each host gets an order, whose ID is recorded before the
-// host hears of it. The host decides once for each ID whether the command runs, so the order can be repeated freely.
-// A host that is back and healthy is uncordoned, a second plan brings its workloads back if that was asked for, and the
-// next wave begins.
+// Hosts are processed in waves. An ordinary plan drains a wave. Each host then gets an order, whose ID is recorded
+// before it is sent. A host decides once per ID whether to run the command, so an order is safe to repeat. A host that
+// is back and healthy is uncordoned, a second plan optionally moves its workloads back, and the next wave starts.
 package maintain

@@ -12,11 +12,11 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Facts are what deciding needs to know besides the maintenance.
+// Facts is the input of Next besides the maintenance.
 type Facts struct {
 	Now     time.Time
 	Hosts   map[string]Host // all of the cluster
-	Plan    api.Plan        // that the maintenance began last; zero if there is none
+	Plan    api.Plan        // the maintenance's latest plan; zero if none
 	Quorum  Quorum
 	Owners  map[string]string // of the living workloads that are to return
 	Answers map[string]Answer // by host
@@ -26,20 +26,20 @@ type Facts struct {
 type Host struct {
 	Cordoned  bool
 	CordonFor record.CordonFor
-	Boot      string    // "" unless its worker is heard of, and has been the same for a while
+	Boot      string    // "" unless its worker reports and has been the same for a while
 	Heard     time.Time // its last heartbeat
-	Unfit     string    // why it can move no tree
+	Unfit     string    // why it cannot move trees
 	InUse     string    // see record.State.InUse; only needed once its drain is done
 }
 
-// Answer is what came of giving a host its order the last time.
+// Answer is the result of the last attempt to send a host its order.
 type Answer struct {
 	workerapi.CommandState
 	Order string // its ID
 	Error string
 }
 
-// Decision is what is to be done now.
+// Decision is the output of Next.
 type Decision struct {
 	Step       *record.MaintenanceStep // nil if the record stays as it is
 	Begin      *api.PlanSpec           // to be recorded with Step
@@ -63,7 +63,7 @@ func newDecider(m api.Maintenance, f Facts) *decider {
 	return &decider{Facts: f, m: m, Decision: Decision{Orders: map[string]workerapi.CommandOrder{}}}
 }
 
-// Next decides what a maintenance that has not ended does now.
+// Next decides the next step of an unfinished maintenance.
 func Next(m api.Maintenance, f Facts) Decision {
 	d := newDecider(m, f)
 	d.readWindow()

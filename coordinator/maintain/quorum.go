@@ -15,7 +15,7 @@ type Voter struct {
 	Hosts []string // whose workers run on its machine
 }
 
-// Without says why these hosts must not go down together; "" if that costs no vote, or a majority stays.
+// Without returns why these hosts must not go down together. It returns "" if they run no voter or a majority remains.
 func (q Quorum) Without(hosts ...string) (why string) {
 	left, lost := 0, ""
 	for _, v := range q {

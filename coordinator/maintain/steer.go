@@ -14,7 +14,7 @@ var steersTo = map[api.Steering]api.PlanState{
 	api.SteerResume: api.PlanRunning, api.SteerAgain: api.PlanRunning, api.SteerSkip: api.PlanRunning,
 }
 
-// Steer returns the change that a person's wish makes; nil if the maintenance is so already.
+// Steer returns the change that an operator's instruction requires, or nil if there is none.
 func Steer(m api.Maintenance, how api.Steering, now time.Time) (*record.MaintenanceStep, error) {
 	to, known := steersTo[how]
 	switch {

@@ -1,6 +1,5 @@
-// Package placement chooses a workload's target: Fleet.Choose, a pure function over what the record and the heartbeats
-// say of the hosts. It asks nobody; whether a host's files and CPU fit is the doctor's word, which the caller brings
-// back in as Question.Exclude.
+// Package placement chooses a workload's target. Fleet.Choose is a pure function of the record and the heartbeats. The
+// doctor checks whether a host's files and CPU fit, and the caller passes its refusals in Question.Exclude.
 package placement
 
 import (
@@ -12,22 +11,22 @@ import (
 	"drover/internal/workload"
 )
 
-// Question is what is to be placed.
+// Question describes a workload to place.
 type Question struct {
 	Workload string
 	Memory   int64  // bytes the target should have free; see workload.MemoryNeed
-	Store    int64  // bytes of them that a target's limit for stores concerns, and that may be on its disk
-	Lean     int64  // bytes that will do if the target gives the store back (workload.LeanNeed); 0 if it cannot
+	Store    int64  // the store's part of Memory, which has its own limit and may spill
+	Lean     int64  // bytes needed with workload.LeanNeed; 0 if that is not possible
 	Source   string // the host it is on, "" for a workload that is to be started
-	Version  string // of the source's CRIU, which the target's must equal; "" does not care
+	Version  string // the source's CRIU version, which must match; "" for any
 
 	Rules   api.GroupRules    // of its group
 	Mates   []string          // the host of each other member of the group
 	Tried   []string          // hosts where a move of it was rolled back
-	Exclude map[string]string // by host: why not it, such as the doctor's word
+	Exclude map[string]string // excluded hosts with reasons, such as the doctor's refusals
 }
 
-// Needing returns the question for a tree with that memory. lean says whether its move can do with workload.LeanNeed.
+// Needing returns q with the memory needs of a tree. lean allows workload.LeanNeed.
 func (q Question) Needing(m workload.Memory, lean bool) Question {
 	q.Memory, q.Store = workload.MemoryNeed(m), workload.StoreNeed(m)
 	if lean {
@@ -36,20 +35,20 @@ func (q Question) Needing(m workload.Memory, lean bool) Question {
 	return q
 }
 
-// Host is a host with what its own figures do not say.
+// Host extends a host's own report with the coordinator's bookkeeping.
 type Host struct {
 	*api.Host
 	Workloads int   // that it owns, or that are on their way to it
-	Reserved  int64 // bytes promised to moves that its figures do not know of yet
-	Returning int64 // bytes that moves under way to it are about to give back
+	Reserved  int64 // bytes reserved for moves that its report does not include yet
+	Returning int64 // bytes that its incoming moves are about to free
 	Copies    int   // moves that use its link now
-	Full      bool  // it takes no further move before one of them has ended
+	Full      bool  // it is at its limit of concurrent moves
 }
 
 // Fleet is the hosts to choose from.
 type Fleet struct {
 	hosts []Host      // by name
-	best  []candidate // Choose's, kept for its next call
+	best  []candidate // buffer reused by Choose
 }
 
 // candidate is a host that can take a workload now.
@@ -58,7 +57,7 @@ type candidate struct {
 	use, crowd float64 // crowd is workloads a processor
 }
 
-// NewFleet makes a fleet of hosts, which it refers to and does not change.
+// NewFleet returns a fleet that refers to hosts without modifying them.
 func NewFleet(hosts []api.Host) *Fleet {
 	f := &Fleet{hosts: make([]Host, len(hosts))}
 	for i := range hosts {
@@ -68,10 +67,10 @@ func NewFleet(hosts []api.Host) *Fleet {
 	return f
 }
 
-// Clone returns a fleet to which the caller can add what it knows, without changing f.
+// Clone returns a copy whose bookkeeping is independent of f's.
 func (f *Fleet) Clone() *Fleet { return &Fleet{hosts: slices.Clone(f.hosts)} }
 
-// Host returns the host of that name, for the caller to add what it knows. One that does not exist has no name.
+// Host returns the named host for the caller to update. For an unknown name it returns a host with an empty Name.
 func (f *Fleet) Host(name string) *Host {
 	i, ok := slices.BinarySearchFunc(f.hosts, name, func(h Host, name string) int { return strings.Compare(h.Name, name) })
 	if !ok {
@@ -90,11 +89,12 @@ func (f *Fleet) CountWorkloads(owned func(host string) int) {
 // Choice is the answer to a Question.
 type Choice struct {
 	Now string // the best host that can take the workload now, "" if none can
-	// Soon is a host that is worth waiting for, or "": it is busy with other moves, and Now is none or ranks lower.
+	// Soon is a host that is busy with other moves but worth waiting for, because Now is empty or ranks lower. It may
+	// be "".
 	Soon string
 }
 
-// Choose returns the best host: by rank, and within the best rank by use. The same question always has the same answer.
+// Choose returns the best host by rank and then by utilization. It is deterministic.
 func (f *Fleet) Choose(q Question) (c Choice) {
 	ranks := f.ranking(&q)
 	now, soon, best := lowestRank, lowestRank, f.best[:0]

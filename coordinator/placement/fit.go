@@ -77,14 +77,14 @@ func (h *Host) needs(q *Question) (need, least int64) {
 type Rejection struct {
 	Host string
 	reason.Reason
-	// Passing is true of what time alone may change: a silent host, memory that moves under way have been promised.
+	// Passing is set if the cause may be temporary, such as a silent host or memory reserved for active moves.
 	Passing bool
 }
 
 func (r Rejection) String() string { return r.Host + ": " + r.Text }
 
-// Fit says whether the host can take the workload; ok is false with the reason if not. A cordon is no reason when asked
-// for: it keeps the coordinator from choosing a host, and a person may still name it.
+// Fit reports whether the host can take the workload, and if not, why. It ignores a cordon, which only keeps the
+// coordinator from choosing a host; a user may still name it.
 func (h *Host) Fit(q Question) (r Rejection, ok bool) {
 	named, open := *h, *h.Host
 	open.Cordoned, named.Host = false, &open
@@ -92,7 +92,7 @@ func (h *Host) Fit(q Question) (r Rejection, ok bool) {
 	return Rejection{h.Name, h.why(f, &q), h.passing(f, &q)}, f <= fitsLean
 }
 
-// Fit is Host.Fit for a host of which nothing else is known.
+// Fit calls Host.Fit for a host without bookkeeping.
 func Fit(h api.Host, q Question) (r Rejection, ok bool) { return (&Host{Host: &h}).Fit(q) }
 
 func (h *Host) passing(f fit, q *Question) bool {
@@ -148,8 +148,8 @@ func (h *Host) said(code, text string) reason.Reason {
 // mostExplained is how many hosts WhyNot names.
 const mostExplained = 6
 
-// WhyNot says in one line why hosts cannot take the workload, and whether time alone may change that for any of them.
-// Of many hosts it names one for each kind of reason.
+// WhyNot explains in one line why hosts cannot take the workload, and reports whether any cause is temporary. With many
+// hosts it names one per kind of reason.
 func (f *Fleet) WhyNot(q Question) (text string, passing bool) {
 	var parts []string
 	var count [isSource + 1]int

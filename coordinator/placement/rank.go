@@ -47,7 +47,7 @@ func (r *ranking) of(h *Host) (n rank) {
 	return n
 }
 
-// Crowds says whether the workload would be less apart from its group on a host than where it is.
+// Crowds reports whether moving to host would separate the workload from its group less well than now.
 func (f *Fleet) Crowds(host string, q Question) bool {
 	q.Tried = nil
 	r := f.ranking(&q)

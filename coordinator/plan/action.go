@@ -8,7 +8,8 @@ import (
 	"drover/internal/reason"
 )
 
-// Action is one thing to do: Start, Mark, SetState, Cordon, Abort or Drill; or Wait, which says why nothing is to be done.
+// Action is one thing to do: Start, Mark, SetState, Cordon, Abort or Drill; or Wait, which says why nothing is to be
+// done.
 type Action interface{ action() }
 
 // Start begins the move of an item. When it is admitted the item is recorded as Item with the migration's id.
@@ -19,14 +20,14 @@ type Start struct {
 	Item  api.PlanResult
 }
 
-// Mark records how an item stands. An index one beyond the last adds it; Was is "" then.
+// Mark records an item's status. An Index just past the end appends an item, with Was "".
 type Mark struct {
 	Index int
 	Was   string
 	Item  api.PlanResult
 }
 
-// SetState carries the plan from one state to another; nil Items stay as they are. It is the last action of its Next.
+// SetState changes the plan's state. nil Items are left unchanged. It is always the last action that Next returns.
 type SetState struct {
 	From, To api.PlanState
 	NextRun  time.Time
@@ -42,7 +43,7 @@ type Abort struct {
 	Reason    string
 }
 
-// Drill has the plan's workloads drilled, unless that is under way.
+// Drill starts the plan's drill unless it is already running.
 type Drill struct{}
 
 // Wait says why an item is not moved now. It changes nothing.

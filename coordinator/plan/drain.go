@@ -16,9 +16,9 @@ const (
 	retryAfter  = 10 * time.Second // doubled each time
 )
 
-// Drain is the spec of the plan that a request for a drain asks for.
+// Drain converts a drain request to a plan spec.
 //
-// Without a deadline the drain ends when it has tried all it can; with one it looks again at what could not be moved until
+// Without a deadline, the drain ends when it has tried everything. With one, it retries the remaining workloads until
 // then.
 func Drain(req api.DrainRequest) api.PlanSpec {
 	hosts := req.Hosts()
@@ -38,7 +38,7 @@ func byLinks(maxParallel int, options workerapi.MoveOptions) bool {
 	return maxParallel == 0 && options.Resolved().Bandwidth <= 0
 }
 
-// DrainName is the name of the plan that drains a host: there is one at a time.
+// DrainName returns the name of a host's drain plan. A host has one at a time.
 func DrainName(host string) string { return nameFor("drain", []string{host}) }
 
 // nameFor names the plan that does something to hosts, which are sorted.
@@ -83,8 +83,8 @@ func (d *decision) find() {
 	}
 }
 
-// mayBegin says whether an item is to be looked at. A drain looks at all that is still there, also at what could not be moved
-// before.
+// mayBegin says whether an item is to be looked at. A drain looks at all that is still there, also at what could not be
+// moved before.
 func (d *decision) mayBegin(item api.PlanResult) bool {
 	if !d.isDrain() {
 		return item.State == waiting

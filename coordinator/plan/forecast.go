@@ -16,14 +16,14 @@ import (
 // admission is about what the doctor's look and the opening of both sessions take.
 const admission = 500 * time.Millisecond
 
-// Seen is what the doctor has seen of a workload.
+// Seen is the doctor's result for a workload.
 type Seen struct {
-	Target string // that did not refuse it
+	Target string // a host that accepts it
 	Files  int64  // bytes of volumes that would be carried
 }
 
-// Rehearse says what a plan would do if it began now: where each workload would go, what cannot move and why, and how
-// long it would take. seen is by workload.
+// Rehearse predicts a plan that starts now: each workload's target, what cannot move and why, and the duration. seen is
+// keyed by workload.
 func Rehearse(spec api.PlanSpec, s State, seen map[string]Seen) api.DrainReport {
 	d := newDecision(api.Plan{Spec: withDefaults(spec), Started: s.Now}, s)
 	d.liftLimits()

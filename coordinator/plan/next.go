@@ -11,23 +11,25 @@ import (
 	"drover/internal/reason"
 )
 
-// State is what deciding needs to know besides the plan.
+// State is the input of Next besides the plan.
 type State struct {
 	Now   time.Time
 	Hosts []api.Host
-	// Workloads are at least those of the plan's items and hosts, the other members of their groups, and all that move.
+	// Workloads includes at least those in the plan or on its hosts, the other members of their groups, and all that
+	// are moving.
 	Workloads  []api.Workload
 	Owned      map[string]int  // by host: how many workloads it has, if not all are in Workloads
 	Migrations []api.Migration // all that are not final, and all of this plan; others say how fast the links are
 	Groups     map[string]api.GroupRules
 	Limit      int              // of the fleet; see api.PlanLimit
 	Files      map[string]int64 // by workload: bytes of volumes that it carries, as far as they are known
-	// Refused are moves that the doctor refuses, with its word. To Anywhere: the objection is to the workload itself.
+	// Refused holds the doctor's reason for each refused move. The host Anywhere means that the workload itself is
+	// refused.
 	Refused map[Move]string
-	// Starting are moves whose admission is under way and not yet in the record, with the plan they are for: they count for
-	// the limits, and are not started again.
+	// Starting maps the moves that are being admitted, but are not recorded yet, to their plans. They count towards the
+	// limits and are not started again.
 	Starting map[Move]string
-	// Delayed are moves that could not begin for a reason that may pass.
+	// Delayed holds the moves that failed to start for a temporary reason.
 	Delayed map[Move]Delay
 
 	index *index
@@ -43,13 +45,13 @@ type Delay struct {
 // Move is one workload to one host.
 type Move struct{ Workload, Host string }
 
-// Refusal says whether a move that could not begin because of err is not tried again on the same host. Anything else may pass.
+// Refusal reports whether err rules out another attempt on the same host. All other errors count as temporary.
 func Refusal(err error) bool {
 	kind := errs.KindOf(err)
 	return kind == errs.Refused || kind == errs.Invalid || kind == errs.NotFound
 }
 
-// Next is what the plan is to do now; nil if it waits for something. The same plan and state always give the same actions.
+// Next returns the actions that the plan takes now. It is deterministic.
 func Next(p api.Plan, s State) []Action {
 	if p.Spec.Drill != nil {
 		return nextDrill(p, s.Now)
@@ -93,8 +95,8 @@ func (d *decision) launch() {
 	d.do(SetState{From: d.plan.State, To: api.PlanRunning, Items: items[:min(len(items), maxItems)]})
 }
 
-// settle looks at what became of the items' migrations. Adopting those that no item knows of comes first: a leader may have
-// died after it started one and before it said so.
+// settle looks at what became of the items' migrations. Adopting those that no item knows of comes first: a leader may
+// have died after it started one and before it said so.
 func (d *decision) settle() {
 	for i, item := range d.plan.Items {
 		if m, ok := d.orphan(item); ok {
@@ -130,7 +132,8 @@ func (d *decision) settle() {
 	}
 }
 
-// giveUp skips what waits when nothing new may begin: the deadline has passed, or something failed and the plan stops at that.
+// giveUp skips what waits when nothing new may begin: the deadline has passed, or something failed and the plan stops
+// at that.
 func (d *decision) giveUp() {
 	var why reason.Reason
 	switch first := d.firstFailed(); {

@@ -10,7 +10,8 @@ import (
 	"drover/internal/workload"
 )
 
-// setItem marks an item with a state and the reason for it, unless it stands so already: then it only says the reason again.
+// setItem marks an item with a state and the reason for it, unless it stands so already: then it only says the reason
+// again.
 func (d *decision) setItem(i int, item api.PlanResult, state string, why reason.Reason) {
 	if item.State == state && sameCause(item.Reason, why) {
 		d.wait(i, why)
@@ -146,7 +147,7 @@ func notYetBack(why reason.Reason) reason.Reason {
 	return why
 }
 
-// Waits returns why the items wait, by their index, as the actions say.
+// Waits returns the reasons of the Wait actions, by item index.
 func Waits(actions []Action) map[int]reason.Reason {
 	waits := map[int]reason.Reason{}
 	for _, a := range actions {
@@ -157,7 +158,7 @@ func Waits(actions []Action) map[int]reason.Reason {
 	return waits
 }
 
-// Explain returns a plan of the record with its reasons. waits is why its items wait now, by their index.
+// Explain adds reasons to a recorded plan. waits holds the items' current reasons, by index.
 func Explain(p api.Plan, waits map[int]reason.Reason) api.Plan {
 	switch p.State {
 	case api.PlanScheduled:

@@ -8,8 +8,8 @@ import (
 	"drover/internal/workload"
 )
 
-// Return makes the spec of the plan that brings back to hosts what drains took from them; it has no migrations if there
-// is nothing. stay are the workloads that are left where they are for the sake of their group.
+// Return builds a plan that moves drained workloads back to their hosts. It may have no migrations. stay lists the
+// workloads that their group's rules keep in place.
 func Return(req api.ReturnRequest, s State) (spec api.PlanSpec, stay []api.PlanResult) {
 	hosts := slices.Compact(slices.Sorted(slices.Values(req.Hosts)))
 	spec = api.PlanSpec{

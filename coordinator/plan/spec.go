@@ -28,7 +28,7 @@ const (
 	onFailureMoveBack = "move-back"
 )
 
-// New is the plan that a spec asks for, as it goes into the record: checked, with defaults, scheduled for now or later.
+// New validates a spec, fills in the defaults and returns the scheduled plan for the record.
 func New(spec api.PlanSpec, now time.Time) (api.Plan, error) {
 	if err := Validate(spec); err != nil {
 		return api.Plan{}, err
@@ -70,7 +70,7 @@ func waitingItems(spec api.PlanSpec) []api.PlanResult {
 	return items
 }
 
-// Validate says all that is wrong with a spec. Whether its workloads and hosts exist it cannot know.
+// Validate returns all problems in a spec. It does not check that the workloads and hosts exist.
 func Validate(s api.PlanSpec) error {
 	var wrong []error
 	bad := func(format string, args ...any) { wrong = append(wrong, errs.New(errs.Invalid, format, args...)) }
@@ -159,7 +159,8 @@ func nextTick(cron string, after time.Time) (time.Time, error) {
 	return next, nil
 }
 
-// Active says whether Next may still have something to do for the plan. A cancelled one is active until its last move ended.
+// Active reports whether Next may still have something to do for the plan. A cancelled one is active until its last
+// move ended.
 func Active(p api.Plan) bool {
 	switch p.State {
 	case api.PlanDone, api.PlanFailed, api.PlanCancelled:
@@ -168,8 +169,8 @@ func Active(p api.Plan) bool {
 	return true
 }
 
-// Steer is what a person's wish to pause (PlanPaused), resume (PlanRunning) or cancel (PlanCancelled) makes of a plan. What is
-// so already is a SetState from a state to itself.
+// Steer returns the state change to pause (PlanPaused), resume (PlanRunning) or cancel (PlanCancelled) a plan. If
+// nothing needs to change, From equals To.
 func Steer(p api.Plan, to api.PlanState, now time.Time) (SetState, error) {
 	ended := p.State == api.PlanDone || p.State == api.PlanFailed || p.State == api.PlanCancelled
 	switch {

@@ -11,8 +11,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// PointHosts chooses the hosts that keep the points of a protected workload, by name, with as few changes as possible;
-// and says why if those are too few. A host that has newer points than another, or that has more free disk, is better.
+// PointHosts chooses the hosts that store a workload's points, sorted by name, with as few changes as possible. It
+// prefers hosts with newer points or more free disk. If it finds too few, it also returns the reason.
 func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 	if all := v.keepers(w); len(all) == w.Protection.Copies { // as nearly always: no other host need be looked at
 		return all, reason.Reason{}
@@ -85,7 +85,8 @@ func (v View) mayStay(w record.Workload, h Host) bool {
 	return allowed && !refused && !h.Cordoned && !h.Older && h.Silent < replaceAfter
 }
 
-// heir returns the host that is to get the points which a cordoned host keeps of a workload; ok is false if they stay for now.
+// heir returns the host that is to get the points which a cordoned host keeps of a workload; ok is false if they stay
+// for now.
 func (v View) heir(host string, kept workerapi.KeptPoints) (to workerapi.Peer, ok bool) {
 	w := v.Workloads[kept.Workload]
 	if !v.Hosts[host].Cordoned || w.Migration != "" || w.Life == record.Starting {

@@ -1,5 +1,5 @@
-// Package protect decides which hosts keep the restore points of protected workloads, and which orders follow from
-// that: a pure function over the record and what hosts have said. It owns no state and asks nobody.
+// Package protect decides which hosts store the restore points of protected workloads, and which orders to send. Its
+// functions are pure and depend only on the record and the hosts' reports.
 package protect
 
 import (
@@ -24,38 +24,38 @@ const (
 	settled = 3 * time.Second
 )
 
-// View is what deciding needs to know.
+// View is the input of Next.
 type View struct {
 	Now       time.Time
 	Signer    string // fingerprint of the key that signs permits
 	Workloads map[string]record.Workload
 	Hosts     map[string]Host
-	// Status is what the owners of workloads have said of them at their epoch.
+	// Status holds each owner's report on its workload at the current epoch.
 	Status map[string]workload.Status
 	Told   map[string]Order // by workload: the last order that its owner has taken from this leader
-	// Refused is by workload and host: the host could not restore it.
+	// Refused lists, by workload and host, the hosts that could not restore it.
 	Refused map[string]map[string]Refusal
 }
 
-// Refusal is why the doctor says that a host could not restore a workload.
+// Refusal is the doctor's reason why a host could not restore a workload, and the fix.
 type Refusal struct {
 	Why, Mend string
 }
 
-// Host is a member of the cluster, with what it has said.
+// Host is a cluster member with its last report.
 type Host struct {
 	Name, Address string
 	Cordoned      bool
-	Heard         time.Time     // last; the zero time if this leader never has
-	Silent        time.Duration // for so long, 0 if it is not
-	Older         bool          // its release knows no restore points
+	Heard         time.Time     // last report to this leader, or zero
+	Silent        time.Duration // how long it has been silent, or 0
+	Older         bool          // its release does not support restore points
 	NoHeldOutput  bool          // its release knows no held output
 	DiskFree      int64
-	Full          bool // it keeps points of no further workload
+	Full          bool // it accepts points of no more workloads
 	Points        []workerapi.KeptPoints
 }
 
-// Order is what the owner of a workload was told: which points to take, and who keeps them.
+// Order tells a workload's owner which points to take and where to send them.
 type Order struct {
 	Owner  string
 	Epoch  migration.Epoch
@@ -65,8 +65,8 @@ type Order struct {
 	With   []string         // workloads whose points are of the same instants
 	To     []workerapi.Peer // the point hosts
 	Signer string           // of the permits
-	At     time.Time        // it was told then
-	Until  time.Time        // the permits are good until then
+	At     time.Time        // when it was sent
+	Until  time.Time        // when the permits expire
 }
 
 // same says whether two orders ask for the same.
@@ -88,7 +88,7 @@ func (o Order) Hosts() (names []string) {
 	return names
 }
 
-// Kind says what a host is told.
+// Kind is the type of a Call.
 type Kind string
 
 const (
@@ -98,14 +98,14 @@ const (
 	Move  Kind = "move points" // send those that it keeps to another host
 )
 
-// Call says what a host is told about which workload.
+// Call identifies a request to one host about one workload.
 type Call struct {
 	Do       Kind
 	Host     string
 	Workload string
 }
 
-// Action is a call that is to be made.
+// Action is a Call with its arguments.
 type Action struct {
 	Call
 	Order Order           // of Begin
@@ -113,7 +113,7 @@ type Action struct {
 	Epoch migration.Epoch // of Move: no point is newer
 }
 
-// Early says whether there are hosts that have not had the time to say what they keep to this leader.
+// Early reports whether some hosts have not had time to report their points to this leader.
 func (v View) Early() bool {
 	for _, h := range v.Hosts {
 		if h.Heard.IsZero() && h.Silent == 0 {
@@ -123,8 +123,7 @@ func (v View) Early() bool {
 	return false
 }
 
-// Next returns the orders that are to be given now, and why workloads have fewer point hosts than they should. The same
-// view always gives the same answer.
+// Next returns the orders to send now, and a reason for each workload with too few point hosts. It is deterministic.
 func Next(v View) (actions []Action, short map[string]reason.Reason) {
 	short = map[string]reason.Reason{}
 	for _, name := range slices.Sorted(maps.Keys(v.Workloads)) {
@@ -157,8 +156,8 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 	return actions, short
 }
 
-// recoverable says whether a host that answers keeps points of a workload. So long its service stays pinned: a boot must
-// not start it beside a recovered copy.
+// recoverable says whether a host that answers keeps points of a workload. So long its service stays pinned: a boot
+// must not start it beside a recovered copy.
 func (v View) recoverable(name string) bool {
 	for _, h := range v.Hosts {
 		if h.Silent == 0 && slices.ContainsFunc(h.Points, func(k workerapi.KeptPoints) bool { return k.Workload == name }) {

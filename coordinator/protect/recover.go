@@ -15,12 +15,12 @@ type Proof int
 
 const (
 	Ended   Proof = iota // it has ended: its host has said so, or was removed
-	Vouched              // somebody says that its host is off, and nothing else is known
-	Lives                // its host is heard of, and has not said that it has ended
+	Vouched              // a person declares its host off, and nothing else is known
+	Lives                // its host reports, and has not reported an exit
 )
 
-// ProofOf says what is known of a workload's tree, and refuses if that is nothing. silent says that its owner is not
-// heard of, off names the host that somebody says is off.
+// ProofOf returns what is known about a workload's tree, or an error if nothing is. silent means that the owner does
+// not report. off names the host that the caller declares off.
 func ProofOf(w record.Workload, silent bool, off string) (Proof, error) {
 	switch {
 	case w.Migration != "":
@@ -42,13 +42,11 @@ func ProofOf(w record.Workload, silent bool, off string) (Proof, error) {
 	return Lives, nil
 }
 
-// PointSlack is how much later than its interval a restore point may come: hosts speak once a second, and a point takes
-// time.
+// PointSlack is how late a restore point may be. Hosts report once a second, and taking a point takes time.
 const PointSlack = 10 * time.Second
 
-// SendsPoints refuses to take a workload's owner for switched off that has sent a restore point since it fell silent, a
-// moment ago: it is only cut off from the coordinators. newest is the newest point that hosts have said to keep, nil if
-// there is none.
+// SendsPoints returns an error if a silent owner has recently sent a restore point. It is then not off, only cut off
+// from the coordinators. newest is the newest reported point, or nil.
 func SendsPoints(w record.Workload, newest *api.NewestPoint, silent time.Duration, now time.Time) error {
 	if w.Protection == nil || newest == nil || newest.Epoch != w.Epoch {
 		return nil
@@ -62,8 +60,8 @@ func SendsPoints(w record.Workload, newest *api.NewestPoint, silent time.Duratio
 		WithNext("switch it off, and try again in %s", again.Round(time.Second))
 }
 
-// ChoosePoint returns the restore point that o asks for, on the host that is best for it. points are all that hosts keep
-// of the workload, at least one; room returns how much memory a host has for a tree that comes.
+// ChoosePoint returns the restore point that o selects, on the best host. points lists all of the workload's points and
+// must not be empty. room returns a host's free memory for an incoming tree.
 func ChoosePoint(
 	w record.Workload, points []api.Point, o api.RecoverOptions, room func(host string) int64,
 ) (api.Point, error) {
@@ -105,8 +103,8 @@ func ChoosePoint(
 	return best, nil
 }
 
-// abandoned says whether a point is of a time that somebody wanted undone, by the workload's last recovery. Without such
-// a wish a newer point than the one that it went back to came late, and is the better one.
+// abandoned says whether a point is of a time that somebody wanted undone, by the workload's last recovery. Without
+// such a wish a newer point than the one that it went back to came late, and is the better one.
 func abandoned(w record.Workload, p api.Point) bool {
 	r := w.Recovery.Stands()
 	if r == nil || !r.Asked || p.Epoch >= r.Epoch {

@@ -47,7 +47,7 @@ func (v View) apart(w, other record.Workload) string {
 	return ""
 }
 
-// Apart says of workloads which others should share the instants of their restore points and do not.
+// Apart returns a reason for each workload whose points should be taken together with those of others but are not.
 func (v View) Apart() map[string]reason.Reason {
 	all := map[string]reason.Reason{}
 	for name, w := range v.Workloads {
@@ -68,8 +68,8 @@ func (v View) Apart() map[string]reason.Reason {
 	return all
 }
 
-// OneInstant leaves out the restore points of a workload that should share their instants with others' and do not. others
-// are the points and the records of those. If that leaves none, all stay.
+// OneInstant drops the points that should share their instant with other workloads but do not, unless none would
+// remain. others and workloads hold those workloads' points and records.
 func OneInstant(points, others []api.Point, workloads map[string]record.Workload) []api.Point {
 	shared := slices.DeleteFunc(slices.Clone(points), func(p api.Point) bool {
 		return p.Apart && slices.ContainsFunc(p.With, func(name string) bool {

@@ -39,8 +39,8 @@ func (t TokenNew) apply(s *State, c meta) error {
 	return nil
 }
 
-// useToken is the token as it will be once name has joined with it. A machine whose reply was lost may use its token again,
-// under the same name and with the same key: again is then true.
+// useToken is the token as it will be once name has joined with it. A machine whose reply was lost may use its token
+// again, under the same name and with the same key: again is then true.
 func (s *State) useToken(hash, role, name, key string, now time.Time) (used Token, again bool, err error) {
 	t, ok := s.Tokens[hash]
 	again = t.UsedBy == name && t.UsedKey == key && t.UsedBy != ""
@@ -64,7 +64,7 @@ func (s *State) dropUsedTokens(role, name string) {
 	}
 }
 
-// OperatorSet lists a person with a role; role "" removes them.
+// OperatorSet adds or updates a user. An empty role removes the user.
 type OperatorSet struct {
 	Operator api.Operator `json:"operator"`
 }

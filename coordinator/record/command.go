@@ -11,7 +11,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Type names a command. Names are append-only: the log of a running cluster holds all that ever were.
+// Type names a command. Never remove or change a name, because existing logs contain it.
 type Type string
 
 const (
@@ -61,8 +61,8 @@ const (
 	TypeMaintenanceStep Type = "maintenance-step"
 )
 
-// since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when it meets a type
-// that it does not know.
+// since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when
+// it meets a type that it does not know.
 var since = map[Type]int{
 	TypeWorkloadReturn:  2,
 	TypeWorkloadProtect: 2,
@@ -90,14 +90,14 @@ type Command struct {
 	Time time.Time       `json:"time"` // the proposer's clock
 	By   string          `json:"by,omitempty"`
 	Data json.RawMessage `json:"data"`
-	// Term is the log's own, of the entry that carries the command: who applies it sets it.
+	// Term is the Raft term of the command's entry. The caller of Apply sets it.
 	Term uint64 `json:"-"`
 }
 
-// Change is what a command carries: one of the types below.
+// Change is the payload of a command.
 type Change interface {
 	kind() Type
-	// subject is what the audit trail says it was about.
+	// subject returns the name that the audit trail shows.
 	subject() string
 	// apply checks everything, then changes s; an error means that nothing was changed.
 	apply(s *State, c meta) error
@@ -110,8 +110,8 @@ type meta struct {
 	by          string
 }
 
-// ErrUnknownType is a command that this version of drover does not know. A state machine that met one must stop: to go on
-// would make its record differ from the others'.
+// ErrUnknownType means that this release does not know a command. The state machine must stop, or its record would
+// diverge from the others.
 var ErrUnknownType = errors.New("this coordinator is too old for the record")
 
 // decoders knows every type of command.
@@ -170,8 +170,8 @@ func decode[T Change](data json.RawMessage) (Change, error) {
 	return c, nil
 }
 
-// NewCommand wraps a change for a log of that format (State.Format). It leaves out what the format does not have, and fails with
-// errs.Unavailable if the change makes no sense without it. The id must be unique and the time is the caller's clock.
+// NewCommand encodes a change for a record of the given format (State.Format). It omits newer fields, and returns
+// errs.Unavailable if the change needs them. id must be unique, and at is the caller's time.
 func NewCommand(id string, at time.Time, by string, format int, change Change) (Command, error) {
 	if since[change.kind()] > format {
 		return Command{}, errs.New(errs.Unavailable, "this cluster cannot do that yet (%s): some coordinators run an older release", change.kind()).
@@ -188,8 +188,8 @@ func NewCommand(id string, at time.Time, by string, format int, change Change) (
 	return Command{Type: change.kind(), ID: id, Time: at.UTC(), By: by, Data: data}, nil
 }
 
-// Apply applies the command that stands at index in the log. It either changes the record or returns an error, never both; a
-// command whose id has been applied already changes nothing and succeeds.
+// Apply applies the command at a log index. It either changes the record or returns an error, never both. A command
+// whose id was already applied succeeds without effect.
 func (s *State) Apply(index uint64, c Command) error {
 	dec, ok := decoders[c.Type]
 	if !ok {

@@ -1,15 +1,17 @@
-// Package record is the replicated record: hosts, workloads and who owns them, migrations and their verdicts, plans, tokens,
-// operators, and an audit trail, as a pure state machine.
+// Package record is the replicated state machine. It holds hosts, workloads and their owners, migrations and their
+// verdicts, plans, tokens, operators and an audit trail.
 //
-// State.Apply is the only way to change it. It is deterministic: no clock, no randomness, no order of a map, no I/O; commands
-// carry the time and the ids. Every change is a compare-and-set: a command names what it expects, and one that finds something
-// else changes nothing and is an errs.Conflict. Migrations go from phase to phase by migration.Next alone.
+// Only State.Apply changes it. Apply is deterministic: it uses no clock, randomness, map order or I/O, and commands
+// carry their own time and ids. Every change is a compare-and-set, which returns errs.Conflict and changes nothing if
+// the state is not as expected. Migrations change phase only through migration.Next.
 //
-// Coordinators of different releases apply the same log and must come to the same record. So a record has a format, which rises once all
-// coordinators can read the next one. What was added to commands or to the State after the first release is tagged with the format that it
-// came with (internal/compat), a new type of command stands in since, and an apply that computes more than it did before does so
-// only from State.Format on. docs/compatibility.md has the formats.
+// Coordinators of different releases must compute the same record from the same log. The record therefore has a format,
+// which is raised once all coordinators can read the next one (docs/compatibility.md). When you extend it:
 //
-// The package knows neither Raft nor hosts: coordinator/consensus replicates it, coordinator/drive acts on it.
-// Start at state.go, then command.go, then migrations.go.
+//   - Tag a new field of a command or of State with its format (internal/compat).
+//   - List a new command type in since.
+//   - Make new behaviour of an apply method depend on State.Format.
+//
+// coordinator/consensus replicates the record, and coordinator/drive acts on it. Start with state.go, then command.go
+// and migrations.go.
 package record

@@ -19,7 +19,7 @@ const (
 // here.
 var monthly = retention.Rule{{Count: 24, For: 30 * 24 * time.Hour}}
 
-// DrillPut adds a drill that begins, or takes the place of what was known of one that has not ended.
+// DrillPut adds a new drill or updates an unfinished one.
 type DrillPut struct {
 	Drill api.Drill `json:"drill"`
 }

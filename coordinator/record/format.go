@@ -7,8 +7,8 @@ import (
 	"drover/internal/compat"
 )
 
-// Format raises the record's format, so that what came with it may be written. The leader proposes it once every coordinator has said
-// that it reads the format: one that does not know it stops at this command.
+// Format raises the record's format, which enables its features. The leader proposes it once every coordinator has
+// reported that it reads the format. A coordinator that does not stops at this command.
 type Format struct {
 	To int `json:"to"`
 }

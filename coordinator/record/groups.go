@@ -72,7 +72,7 @@ func (s *State) setGroup(workloads []string, group string) {
 	}
 }
 
-// GroupAllows refuses a move of a workload while as many of its group move as may.
+// GroupAllows returns an error if w's group is at its limit of concurrent moves.
 func (s *State) GroupAllows(w Workload) error {
 	limit := s.Groups[w.Group].Moving
 	if limit == 0 {

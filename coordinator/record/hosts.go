@@ -11,7 +11,7 @@ import (
 	"drover/internal/workload"
 )
 
-// Found makes a cluster of one coordinator. It is the first command of every log and is refused ever after.
+// Found creates a cluster with one coordinator. It is accepted only as the first command.
 type Found struct {
 	Cluster  string        `json:"cluster"`
 	Name     string        `json:"name"`
@@ -119,7 +119,7 @@ func (j HostJoin) apply(s *State, c meta) error {
 	return nil
 }
 
-// HostAddress says that a host is reached elsewhere now.
+// HostAddress changes a host's address.
 type HostAddress struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
@@ -141,7 +141,7 @@ func (a HostAddress) apply(s *State, _ meta) error {
 	return nil
 }
 
-// HostCordon says whether anything new may be placed on a host.
+// HostCordon cordons or uncordons a host.
 type HostCordon struct {
 	Name string `json:"name"`
 	On   bool   `json:"on"`
@@ -166,7 +166,7 @@ func (h HostCordon) apply(s *State, c meta) error {
 	return nil
 }
 
-// HostBandwidth limits what a host's sources send together.
+// HostBandwidth limits a host's total outgoing migration bandwidth.
 type HostBandwidth struct {
 	Name           string `json:"name"`
 	BytesPerSecond int64  `json:"bytes_per_second"` // 0 is no limit
@@ -188,10 +188,11 @@ func (h HostBandwidth) apply(s *State, _ meta) error {
 	return nil
 }
 
-// HostRemove forgets a host that owns nothing, and gets nothing by an undecided migration or by a start that fails elsewhere. It may still have a part in undoing
-// an aborted migration or in ending a committed one: to remove it is to say that it will not come back.
+// HostRemove removes a host. The host must own no workload, and must not be able to get one from an undecided migration
+// or a failed start elsewhere. It may still be part of a decided migration; removing it declares that it will not
+// return.
 //
-// Off says that somebody vouches that the machine is off for good. Then the host may own workloads, which are lost with it.
+// Off declares the machine permanently off. The host may then own workloads, which become lost.
 type HostRemove struct {
 	Name string `json:"name"`
 	Off  bool   `json:"off,omitempty" since:"2,needed"`
@@ -229,7 +230,8 @@ func (r HostRemove) apply(s *State, c meta) error {
 	return nil
 }
 
-// applyOff removes the host with all that it had. Where a migration is open that it takes part in, the tree may yet go on elsewhere, and that is decided first.
+// applyOff removes the host with all that it had. Where a migration is open that it takes part in, the tree may yet go
+// on elsewhere, and that is decided first.
 func (r HostRemove) applyOff(s *State, c meta) error {
 	for _, name := range slices.Sorted(maps.Keys(s.Workloads)) {
 		m := s.Migrations[s.Workloads[name].Migration]

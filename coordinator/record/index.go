@@ -16,7 +16,7 @@ type index struct {
 // Owned returns the names of a host's workloads, sorted. The caller must not change the list.
 func (s *State) Owned(host string) []string { return s.index.owned[host] }
 
-// Protected returns the names of the workloads of which restore points are to be taken, in no order.
+// Protected returns the names of the protected workloads, in no order.
 func (s *State) Protected() iter.Seq[string] { return maps.Keys(s.index.protected) }
 
 // Lost returns the names of the workloads that went down with their hosts, sorted.

@@ -7,17 +7,17 @@ import (
 	"drover/internal/errs"
 )
 
-// ClusterKey is a public key of the cluster's authority. Usually there is one, and the record need not name it; while the cluster
-// changes its key there are two, both trusted, of which one signs.
+// ClusterKey is a public key of the cluster's authority. Normally there is one, which the record need not list. During
+// a rotation two are trusted, and one of them signs.
 type ClusterKey struct {
 	Key   string    `json:"key"` // authorized_keys form
 	Since time.Time `json:"since"`
 	Signs bool      `json:"signs,omitempty"`
 }
 
-// KeyAdd has a new key trusted beside the one that signs.
+// KeyAdd trusts a new key in addition to the signing key.
 type KeyAdd struct {
-	Old string `json:"old"` // that signs: the record learns it here, before a cluster's first change
+	Old string `json:"old"` // the signing key, which the record does not know before the first rotation
 	New string `json:"new"`
 }
 
@@ -41,7 +41,7 @@ func (k KeyAdd) apply(s *State, c meta) error {
 	return nil
 }
 
-// KeySwitch has the newer of two keys sign.
+// KeySwitch makes the newer key the signing key.
 type KeySwitch struct {
 	To string `json:"to"`
 }
@@ -57,7 +57,7 @@ func (k KeySwitch) apply(s *State, c meta) error {
 	return nil
 }
 
-// KeyRetire has a key trusted no more that does not sign: the old one after the switch, or the new one before it.
+// KeyRetire stops trusting the key that does not sign: the old one after the switch, or the new one before it.
 type KeyRetire struct {
 	Key string `json:"key"`
 }
@@ -74,7 +74,7 @@ func (k KeyRetire) apply(s *State, _ meta) error {
 	return nil
 }
 
-// Signing is the key that signs, "" if the record need not name it.
+// Signing returns the signing key, or "" if the record does not list it.
 func (s *State) Signing() string {
 	for _, k := range s.Keys {
 		if k.Signs {

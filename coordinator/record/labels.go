@@ -9,7 +9,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Label changes labels of hosts and workloads: of all that it names, or of none.
+// Label changes labels of hosts and workloads atomically.
 type Label struct {
 	api.LabelRequest
 }

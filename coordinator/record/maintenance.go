@@ -14,12 +14,12 @@ import (
 // maxMaintenances is how many the record keeps. The oldest that has ended makes room.
 const maxMaintenances = 50
 
-// CordonFor says what drover itself has cordoned a host for. It lifts no cordon that a person has set.
+// CordonFor is the reason for a cordon that drover set itself. drover never lifts a cordon that a person set.
 type CordonFor string
 
 const (
 	ForNothing  CordonFor = ""
-	ForDrain    CordonFor = "drain"   // the host is drained now or next, and is as it was
+	ForDrain    CordonFor = "drain"   // the host is being drained or is next, and is still unchanged
 	ForCommand  CordonFor = "command" // a command may have changed it
 	ForShutdown CordonFor = "shutdown"
 )
@@ -46,7 +46,7 @@ func (p MaintenancePut) apply(s *State, c meta) error {
 	return nil
 }
 
-// Outcome returns the maintenances that s would have, the new one last. It does not change s.
+// Outcome returns the maintenances after applying p, with the new one last. It does not change s.
 func (p MaintenancePut) Outcome(s *State) (all []api.Maintenance, err error) {
 	if n := len(p.Spec.Hosts); n == 0 || n > api.MaxMaintained {
 		return nil, errs.New(errs.Invalid, "a maintenance has 1 to %d hosts, not %d", api.MaxMaintained, n)
@@ -85,8 +85,8 @@ func (p MaintenancePut) Outcome(s *State) (all []api.Maintenance, err error) {
 	return append(all, m), nil
 }
 
-// MaintenanceStep changes a maintenance together with the cordons and the plan that go with the change, so that a
-// leader that dies leaves no half of it.
+// MaintenanceStep changes a maintenance, its cordons and its plan atomically, so that a leader's death cannot leave a
+// partial step.
 type MaintenanceStep struct {
 	Name    string                     `json:"name"`
 	Version uint64                     `json:"version"` // as the proposer saw it
@@ -94,7 +94,7 @@ type MaintenanceStep struct {
 	Ended   bool                       `json:"ended,omitempty"`
 	Hosts   map[int]api.MaintainedHost `json:"hosts,omitempty"`   // by index
 	Cordons map[string]CordonFor       `json:"cordons,omitempty"` // by host; ForNothing lifts a maintenance's cordon
-	// Plan begins in the name of who asked for the maintenance.
+	// Plan is started on behalf of the user who requested the maintenance.
 	Plan *api.Plan `json:"plan,omitempty"`
 }
 
@@ -158,7 +158,7 @@ func (s *State) cordonFor(name string, what CordonFor, now time.Time) {
 	s.Hosts[name] = h
 }
 
-// InUse says why a host must not go down: a tree lives there or may come to. It is "" if the host is drained.
+// InUse returns why a host must not go down: it has a tree or may get one. It returns "" for a drained host.
 func (s *State) InUse(host string) string {
 	if !s.Hosts[host].Cordoned {
 		return "somebody has uncordoned it"

@@ -11,7 +11,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// Admit begins a migration, if the workload is where and what the admitter saw, and no other migration of it is under way.
+// Admit starts a migration if the workload is still as the proposer saw it and has no other active migration.
 type Admit struct {
 	Migration  migration.ID          `json:"migration"`
 	Workload   string                `json:"workload"`
@@ -72,7 +72,7 @@ func (a Admit) apply(s *State, c meta) error {
 	return nil
 }
 
-// Step carries a migration through one or more events at once, if it is in phase From and the workload at Epoch.
+// Step applies one or more events to a migration, if it is in phase From and the workload is at Epoch.
 type Step struct {
 	Migration migration.ID       `json:"migration"`
 	From      migration.Phase    `json:"from"`
@@ -85,7 +85,7 @@ type Step struct {
 	Predicted time.Duration      `json:"predicted_ns,omitempty"`   // freeze: the blackout that the source expects
 	Expected  workerapi.Expected `json:"expected,omitzero"`        // freeze: its parts
 	Blackout  time.Duration      `json:"blackout_ns,omitempty"`    // released: as it was measured
-	Answers   []api.Answer       `json:"answers,omitempty"`        // what the proposer had heard of the hosts
+	Answers   []api.Answer       `json:"answers,omitempty"`        // the hosts' reports to the proposer
 
 	Copied api.Copied `json:"copied,omitzero" since:"3"` // freeze: by the rounds so far
 }
@@ -167,7 +167,7 @@ func (t Step) effect(ev migration.Event, m Migration, w Workload) (Migration, Wo
 	return m, w
 }
 
-// Bandwidth changes what a migration may send while it copies.
+// Bandwidth sets a migration's copy bandwidth.
 type Bandwidth struct {
 	Migration      migration.ID `json:"migration"`
 	BytesPerSecond int64        `json:"bytes_per_second"` // 0 is no limit
@@ -212,14 +212,14 @@ func (s *State) forgetOldMigrations() {
 	}
 }
 
-// Note says of a migration that is under way what it waits for, or that its probation is over: from then on the source may be
+// Note records what an active migration waits for, or that its probation is over. After probation the source may be
 // told to end its tree, and RECLAIM is refused.
 type Note struct {
 	Migration     migration.ID    `json:"migration"`
 	Phase         migration.Phase `json:"phase"`
 	Note          string          `json:"note"`
 	ProbationOver bool            `json:"probation_over,omitempty"`
-	Answers       []api.Answer    `json:"answers,omitempty"`        // what the proposer had heard of the hosts when it was over
+	Answers       []api.Answer    `json:"answers,omitempty"`        // the hosts' reports at the end of probation
 	Code          string          `json:"code,omitempty" since:"2"` // of Note
 	Since         time.Time       `json:"since,omitzero" since:"2"` // when that wait began
 }

@@ -30,8 +30,8 @@ func (p PlanPut) apply(s *State, c meta) error {
 	return nil
 }
 
-// PlanItems sets how some items of a plan stand, by their index; one beyond the last is added. Each item changed must still
-// stand as From says.
+// PlanItems updates items of a plan by index. An index just past the end appends. Each item must still be in its From
+// state.
 type PlanItems struct {
 	Name  string     `json:"name"`
 	Items []PlanItem `json:"items"`
@@ -70,10 +70,10 @@ func (p PlanItems) apply(s *State, _ meta) error {
 	return nil
 }
 
-// MaxPlanItems bounds a plan.
+// MaxPlanItems limits the number of items in a plan.
 const MaxPlanItems = 10_000
 
-// PlanState carries a plan from one state to another.
+// PlanState changes a plan's state.
 type PlanState struct {
 	Name    string           `json:"name"`
 	From    api.PlanState    `json:"from"`
@@ -115,7 +115,7 @@ func (p PlanState) apply(s *State, c meta) error {
 	return nil
 }
 
-// PlanEnded says whether a plan in that state moves nothing any more.
+// PlanEnded reports whether a plan in that state moves nothing any more.
 func PlanEnded(p api.PlanState) bool {
 	return p == api.PlanDone || p == api.PlanFailed || p == api.PlanCancelled
 }

@@ -9,7 +9,7 @@ import (
 	"drover/internal/migration"
 )
 
-// WorkloadProtect sets how restore points are taken of a workload. Without a protection none are taken any more.
+// WorkloadProtect sets a workload's protection. nil ends it.
 type WorkloadProtect struct {
 	Name       string          `json:"name"`
 	Protection *api.Protection `json:"protection,omitempty"`
@@ -50,7 +50,8 @@ func (p WorkloadProtect) apply(s *State, c meta) error {
 	return nil
 }
 
-// PointsKey gives a workload the key of its restore points. It keeps that until it is removed: points outlive a protection.
+// PointsKey sets the key that encrypts a workload's restore points. The key stays until the workload is removed,
+// because points outlive a protection.
 type PointsKey struct {
 	Name string        `json:"name"`
 	Key  atrest.Secret `json:"key"`
@@ -74,16 +75,15 @@ func (k PointsKey) apply(s *State, _ meta) error {
 	return nil
 }
 
-// WorkloadRecover gives a workload to a host that keeps a restore point of it, at a new epoch, so that it can be
-// restored there. It is refused while the workload lives, unless By gives their word that its host is off: then the
-// workload is lost with it.
+// WorkloadRecover gives a workload, at a new epoch, to a host that stores one of its restore points. It is refused
+// while the workload is alive, unless the caller declares its host off, which marks the workload as lost.
 type WorkloadRecover struct {
 	Name       string          `json:"name"`
 	Epoch      migration.Epoch `json:"epoch"` // as the proposer saw it
 	To         string          `json:"to"`
 	Point      time.Time       `json:"point"`
 	PointEpoch migration.Epoch `json:"point_epoch"`
-	Asked      bool            `json:"asked,omitempty"`             // for that instant
+	Asked      bool            `json:"asked,omitempty"`             // the caller chose that point
 	Resumed    bool            `json:"resumed,omitempty" since:"3"` // api.Recovery.Resumed
 	Off        string          `json:"off,omitempty"`               // the workload's host
 	Reason     string          `json:"reason,omitempty"`
@@ -149,7 +149,7 @@ func (w Workload) lost(at time.Time) Workload {
 	return w
 }
 
-// Vouched says whether nothing but somebody's word says that the workload's tree has ended: its host has not said so.
+// Vouched reports whether the tree counts as ended only because a person declared its host off.
 func (w Workload) Vouched() bool {
 	return w.Life == Lost && w.Recovery != nil && w.Recovery.Off && w.Recovery.From == w.Owner
 }

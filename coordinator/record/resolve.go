@@ -8,8 +8,8 @@ import (
 	"drover/internal/migration"
 )
 
-// Resolve records what a person says of a host that a migration waits for, and what follows from it, if the migration is in phase From and
-// the workload at Epoch. Whether the host answers is the proposer's to see: the record only knows what its phases allow.
+// Resolve records and applies a person's decision about a host, if the migration is in phase From and the workload is
+// at Epoch. The record checks only that the phase allows it; the proposer must check whether the host answers.
 type Resolve struct {
 	Migration migration.ID    `json:"migration"`
 	From      migration.Phase `json:"from"`
@@ -81,7 +81,8 @@ func reclaimed(r api.Resolution) bool {
 	return r.Decision == api.TargetIsDead && (r.Phase == migration.Committed || r.Phase == migration.Released)
 }
 
-// allows says whether the migration may wait, in its phase and in a record of that format, for what the decision settles.
+// allows says whether the migration may wait, in its phase and in a record of that format, for what the decision
+// settles.
 func (m Migration) allows(d api.Decision, format int) bool {
 	switch d {
 	case api.TargetIsDead:
@@ -94,7 +95,8 @@ func (m Migration) allows(d api.Decision, format int) bool {
 	return false
 }
 
-// reclaimable says whether the source is still held, by all that the record knows: it may have the tree back if the target's is dead.
+// reclaimable says whether the source is still held, by all that the record knows: it may have the tree back if the
+// target's is dead.
 func (m Migration) reclaimable() bool {
 	return m.Phase == migration.Committed || m.Phase == migration.Released && !m.ProbationOver
 }
@@ -104,7 +106,8 @@ func (m Migration) vouched(r migration.Role) bool {
 	return slices.ContainsFunc(m.Resolutions, func(x api.Resolution) bool { return x.Decision != api.TargetIsAlive && x.Decision.About() == r })
 }
 
-// Fenced says whether somebody has vouched that the host of that role is dead. One that answered then is told what becomes of its part.
+// Fenced reports whether a person has declared the host with that role dead. It is false if the host was answering at
+// that time, so that the host is still told the outcome.
 func (m Migration) Fenced(r migration.Role) bool {
 	return m.vouched(r) && !slices.ContainsFunc(m.Resolutions, func(x api.Resolution) bool {
 		return x.Decision.About() == r && slices.ContainsFunc(x.Answers, func(a api.Answer) bool { return a.Role == r && a.Silent.IsZero() && !a.Removed })

@@ -15,8 +15,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// State is the whole record. Values in its maps are never changed in place but replaced, so that a copy of the maps is a
-// consistent view that stays as it was.
+// State is the whole record. Map values are replaced, never modified in place, so a shallow copy of the maps is a
+// consistent snapshot.
 type State struct {
 	Cluster    string                     `json:"cluster"`
 	Index      uint64                     `json:"index"` // of the last command that changed something
@@ -25,18 +25,19 @@ type State struct {
 	Workloads  map[string]Workload        `json:"workloads"`
 	Migrations map[migration.ID]Migration `json:"migrations"`
 	Plans      map[string]api.Plan        `json:"plans"`
-	Tokens     map[string]Token           `json:"tokens"` // by hash; the token itself is nowhere
+	Tokens     map[string]Token           `json:"tokens"` // by hash; the token itself is not stored
 	Operators  map[string]api.Operator    `json:"operators"`
-	Keys       []ClusterKey               `json:"keys,omitempty"` // of the authority, oldest first; none until it was first changed
-	Audit      []Entry                    `json:"audit"`          // the newest maxAudit, oldest first
-	Applied    []string                   `json:"applied"`        // ids of the newest commands: one delivered twice acts once
-	// Retired is the highest epoch of any workload that was removed. New ones begin above it: hosts remember a removed workload's
-	// epoch, and would take another of its name for an order that is out of date.
+	// the authority's keys, oldest first; empty before the first rotation
+	Keys    []ClusterKey `json:"keys,omitempty"`
+	Audit   []Entry      `json:"audit"`   // the newest maxAudit, oldest first
+	Applied []string     `json:"applied"` // ids of the newest commands: one delivered twice acts once
+	// Retired is the highest epoch of any removed workload. New workloads start above it, because hosts remember old
+	// epochs and would reject a reused name as outdated.
 	Retired migration.Epoch `json:"retired,omitempty"`
 	// Groups are those that have rules. The map is replaced, not changed.
 	Groups    map[string]api.GroupRules `json:"groups,omitempty" since:"3"`
 	PlanLimit int                       `json:"plan_limit,omitempty" since:"3"` // see api.PlanLimit
-	// Format is that of the record; 0 stands for the first. Nothing that a coordinator of this format does not know is in the record.
+	// Format is the record's format; 0 means the first. The record contains nothing from a newer format.
 	Format int `json:"format,omitempty" since:"2"`
 	// Drills are those that keptDrills keeps, oldest first.
 	Drills []api.Drill `json:"drills,omitempty" since:"2"`
@@ -62,25 +63,27 @@ type Member struct {
 	Name    string    `json:"name"`
 	Address string    `json:"address"`
 	Joined  time.Time `json:"joined"`
-	Key     string    `json:"key,omitempty" since:"2"` // that it joined with, authorized_keys form; "" of the first one and if an older release let it in
+	// in authorized_keys form; "" for the founder, or if an older release added it
+	Key string `json:"key,omitempty" since:"2"`
 }
 
 // Host is a machine that runs a worker.
 type Host struct {
-	Name      string    `json:"name"`
-	Address   string    `json:"address"`
-	Cordoned  bool      `json:"cordoned,omitempty"`
-	CordonAt  time.Time `json:"cordon_at,omitzero" since:"2"` // when it was cordoned; zero if it is not, or if an older release did it
-	Bandwidth int64     `json:"bandwidth,omitempty"`          // what its sources may send together, bytes a second; 0 is no limit
+	Name     string    `json:"name"`
+	Address  string    `json:"address"`
+	Cordoned bool      `json:"cordoned,omitempty"`
+	CordonAt time.Time `json:"cordon_at,omitzero" since:"2"` // when it was cordoned; zero if it is not, or if an older release did it
+	// total outgoing limit in bytes per second; 0 is unlimited
+	Bandwidth int64     `json:"bandwidth,omitempty"`
 	Joined    time.Time `json:"joined"`
-	Key       string    `json:"key,omitempty"` // that it joined with, authorized_keys form; no other is certified for it again
+	Key       string    `json:"key,omitempty"` // in authorized_keys form; only this key is ever certified for it
 
 	Labels labels.Set `json:"labels,omitempty" since:"3"`
 	// CordonFor is set while the cordon is a maintenance's or a shutdown's.
 	CordonFor CordonFor `json:"cordon_for,omitempty" since:"3"`
 }
 
-// Life is how far a workload's life has come in the record's eyes.
+// Life is a workload's lifecycle state in the record.
 type Life string
 
 const (
@@ -103,32 +106,33 @@ type Workload struct {
 	ExitCode  *int            `json:"exit_code,omitempty"`
 	Signal    int             `json:"signal,omitempty"`
 	ExitedAt  time.Time       `json:"exited_at,omitzero"`
-	// Before is how it stood before its owner was told to start it; nil once it is known whether that has.
+	// Before is the state before a pending start order. It is nil once the order's outcome is known.
 	Before *Tenure `json:"before,omitempty" since:"2"`
-	// First is the epoch that it began at: whatever hosts have of an older one was another workload of its name.
+	// First is the workload's first epoch. Anything older on a host belongs to an earlier workload with the same name.
 	First      migration.Epoch `json:"first,omitempty" since:"2"`
 	Protection *api.Protection `json:"protection,omitempty" since:"2"` // nil if no restore points are taken
 	Recovery   *api.Recovery   `json:"recovery,omitempty" since:"2"`   // the last one, nil if there was none
-	// PointsKey is what its restore points are encrypted by, nil before the first was ordered. No API answer has it.
+	// PointsKey encrypts its restore points. It is nil until the first point is ordered. The API never returns it.
 	PointsKey atrest.Secret `json:"points_key,omitempty" since:"2"`
 	Labels    labels.Set    `json:"labels,omitempty" since:"3"`
 	Group     string        `json:"group,omitempty" since:"3"`
 	// Lease follows from the rest: see leaseFor.
 	Lease *lease.Lease `json:"lease,omitempty" since:"3"`
-	// Drained are the hosts that drains took it from since anything else moved it, the oldest first.
+	// Drained lists the hosts that it was drained from since its last other move, oldest first.
 	Drained []string `json:"drained,omitempty" since:"3"`
 	// Output says which restore points its packets wait for, nil if they may pass without one.
 	Output *HeldOutput `json:"output,omitempty" since:"3"`
 }
 
-// Ended says whether no tree of the workload lives, as far as the record knows.
+// Ended reports whether the record considers the workload exited or lost.
 func (w Workload) Ended() bool { return w.Life == Exited || w.Life == Lost }
 
-// Tenure is who owned a workload that did not live, and how it stood; zero if there was no such workload.
+// Tenure is the previous owner and state of an ended workload that is being started again. It is zero for a new
+// workload.
 type Tenure struct {
 	Owner string `json:"owner,omitempty"`
 	Life  Life   `json:"life,omitempty"`
-	// Spec is what the workload was made from, if it is started from another one.
+	// Spec is the previous spec, if the start uses a different one.
 	Spec *workload.Spec `json:"spec,omitempty" since:"2"`
 	// Recovery is the last one that had succeeded, if the workload is being recovered.
 	Recovery *api.Recovery `json:"recovery,omitempty" since:"2"`
@@ -136,11 +140,12 @@ type Tenure struct {
 
 // Migration is one migration as it is replicated.
 type Migration struct {
-	ID         migration.ID    `json:"id"`
-	Workload   string          `json:"workload"`
-	Source     string          `json:"source"`
-	Target     string          `json:"target"`
-	SourceBoot string          `json:"source_boot,omitempty"` // boot ids at admission: another one proves every tree dead
+	ID       migration.ID `json:"id"`
+	Workload string       `json:"workload"`
+	Source   string       `json:"source"`
+	Target   string       `json:"target"`
+	// boot ids at admission; a changed id proves that the host's trees are dead
+	SourceBoot string          `json:"source_boot,omitempty"`
 	TargetBoot string          `json:"target_boot,omitempty"`
 	Epoch      migration.Epoch `json:"epoch"` // the workload's, at admission
 	Phase      migration.Phase `json:"phase"`
@@ -152,22 +157,23 @@ type Migration struct {
 	NoteSince  time.Time       `json:"note_since,omitzero" since:"2"`
 	// ProbationOver is recorded before the source is told to end its tree.
 	ProbationOver bool                  `json:"probation_over,omitempty"`
-	Passed        *api.Transition       `json:"passed,omitempty"`      // the entry by which it was over
-	Resolutions   []api.Resolution      `json:"resolutions,omitempty"` // what people have said of hosts that could not: each decision at most once
+	Passed        *api.Transition       `json:"passed,omitempty"`      // the entry that ended probation
+	Resolutions   []api.Resolution      `json:"resolutions,omitempty"` // decisions by people, each kind at most once
 	Options       workerapi.MoveOptions `json:"options"`
 	Plan          string                `json:"plan,omitempty"`
 	By            string                `json:"by,omitempty"`
 	Deadline      time.Time             `json:"deadline"`               // for the verdict
 	Predicted     time.Duration         `json:"predicted_ns,omitempty"` // the blackout, when the freeze was granted
-	Expected      workerapi.Expected    `json:"expected,omitzero"`      // its parts: what the next moves learn from
-	Blackout      time.Duration         `json:"blackout_ns,omitempty"`
-	Transitions   []api.Transition      `json:"transitions"`
-	Findings      []workerapi.Finding   `json:"findings,omitempty"`
+	// its components, used to calibrate later predictions
+	Expected    workerapi.Expected  `json:"expected,omitzero"`
+	Blackout    time.Duration       `json:"blackout_ns,omitempty"`
+	Transitions []api.Transition    `json:"transitions"`
+	Findings    []workerapi.Finding `json:"findings,omitempty"`
 
 	Copied api.Copied `json:"copied,omitzero" since:"3"` // until the freeze
 }
 
-// Host is the host of that role.
+// Host returns the host of that role.
 func (m Migration) Host(r migration.Role) string {
 	if r == migration.Source {
 		return m.Source
@@ -175,7 +181,7 @@ func (m Migration) Host(r migration.Role) string {
 	return m.Target
 }
 
-// Boot is the boot id that the host of that role had at admission, "" if it is not recorded.
+// Boot returns the boot id that the host of that role had at admission, "" if it is not recorded.
 func (m Migration) Boot(r migration.Role) string {
 	if r == migration.Source {
 		return m.SourceBoot
@@ -183,16 +189,16 @@ func (m Migration) Boot(r migration.Role) string {
 	return m.TargetBoot
 }
 
-// Rebooted says whether the boot id that the host of that role says, "" if it has said none, proves that it has booted since admission.
+// Rebooted reports whether said, a host's reported boot id or "", proves that it has rebooted since admission.
 func (m Migration) Rebooted(r migration.Role, said string) bool {
 	admitted := m.Boot(r)
 	return admitted != "" && said != "" && said != admitted
 }
 
-// Since is when the migration entered its phase.
+// Since returns when the migration entered its phase.
 func (m Migration) Since() time.Time { return m.Transitions[len(m.Transitions)-1].Time }
 
-// Entered is when the migration entered phase p; the zero time if it never did.
+// Entered returns when the migration entered phase p; the zero time if it never did.
 func (m Migration) Entered(p migration.Phase) time.Time {
 	for _, t := range m.Transitions {
 		if t.Phase == p {
@@ -202,7 +208,8 @@ func (m Migration) Entered(p migration.Phase) time.Time {
 	return time.Time{}
 }
 
-// Verdict is the migration's verdict; unlike Phase.Verdict it still tells Reclaim from Abort once all is rolled back.
+// Verdict returns the migration's verdict. Unlike Phase.Verdict, it distinguishes Reclaim from Abort after the
+// rollback.
 func (m Migration) Verdict() migration.Verdict {
 	if m.Phase == migration.RolledBack && !m.Entered(migration.Reclaimed).IsZero() {
 		return migration.Reclaim
@@ -234,7 +241,7 @@ func (m Migration) Why() reason.Reason {
 // waitsNoMore forgets what the migration waited for.
 func (m *Migration) waitsNoMore() { m.Note, m.NoteCode, m.NoteSince = "", "", time.Time{} }
 
-// Token is what is kept of a joining token.
+// Token is the stored part of a join token.
 type Token struct {
 	Hash    string    `json:"hash"`
 	Role    string    `json:"role"`
@@ -252,7 +259,7 @@ type Entry struct {
 	On    string    `json:"on,omitempty"`
 }
 
-// New is an empty record.
+// New returns an empty record.
 func New() *State {
 	s := &State{}
 	s.fill()
@@ -285,7 +292,7 @@ func (s *State) fill() {
 	}
 }
 
-// Clone is a view of the record that later commands do not change.
+// Clone returns a view of the record that later commands do not change.
 func (s *State) Clone() *State {
 	c := *s
 	c.Members = maps.Clone(s.Members)

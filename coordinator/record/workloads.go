@@ -10,12 +10,12 @@ import (
 	"drover/internal/workload"
 )
 
-// WorkloadAdd names a new workload and gives it to a host, at an epoch that no workload of its name has had. The host is told to start it afterwards. It may
-// take the place of one that was lost with its host.
+// WorkloadAdd records a new workload and its owner, at an epoch that no workload of that name has had. The start order
+// follows. It may replace a lost workload.
 type WorkloadAdd struct {
 	Spec  workload.Spec `json:"spec"`
 	Owner string        `json:"owner"`
-	// Labels are added to those of a lost workload whose place it takes.
+	// Labels are merged with those of the lost workload that it replaces, if any.
 	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
 	Group  string     `json:"group,omitempty" since:"3,needed"`
 }
@@ -55,8 +55,8 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 	return nil
 }
 
-// WorkloadRaise gives a workload that does not live to a host, at a new epoch, so that it can be restored there from images, or
-// the tree continued that a migration left there.
+// WorkloadRaise gives an ended workload to a host at a new epoch, to restore it there or to continue a tree that a
+// migration left there.
 type WorkloadRaise struct {
 	Name  string          `json:"name"`
 	Epoch migration.Epoch `json:"epoch"` // as the proposer saw it
@@ -88,7 +88,7 @@ func (r WorkloadRaise) apply(s *State, c meta) error {
 	return nil
 }
 
-// WorkloadReturn gives a workload back to the owner that it had before WorkloadRaise: the new one was told to start it, and has not.
+// WorkloadReturn gives a workload back to its owner from before WorkloadRaise, because the new owner did not start it.
 type WorkloadReturn struct {
 	Name  string          `json:"name"`
 	Epoch migration.Epoch `json:"epoch"` // at which it was to be started
@@ -116,7 +116,7 @@ func (r WorkloadReturn) apply(s *State, c meta) error {
 	return nil
 }
 
-// WorkloadStarted says that the owner runs it.
+// WorkloadStarted records that the owner has started the tree.
 type WorkloadStarted struct {
 	Name  string          `json:"name"`
 	Epoch migration.Epoch `json:"epoch"`
@@ -145,7 +145,7 @@ func (r WorkloadStarted) apply(s *State, c meta) error {
 	return nil
 }
 
-// WorkloadExited says that the tree has ended on its owner.
+// WorkloadExited records that the tree has ended on its owner.
 type WorkloadExited struct {
 	Name   string          `json:"name"`
 	Epoch  migration.Epoch `json:"epoch"`
@@ -191,7 +191,8 @@ func (r WorkloadRemove) apply(s *State, _ meta) error {
 	return nil
 }
 
-// returns says whether the record knows where a workload goes back to that its host was told to start and has not. Only one such order is under way then.
+// returns says whether the record knows where a workload goes back to that its host was told to start and has not. Only
+// one such order is under way then.
 func (s *State) returns() bool { return s.FormatNow() >= 2 }
 
 // at is the workload, if it is at that epoch.

@@ -5,18 +5,18 @@ import (
 	"math"
 )
 
-// singlePagesAfterFault is how many pages are put in place one by one after a fault.
+// singlePagesAfterFault is how many pages are filled one at a time after a fault.
 const singlePagesAfterFault = 64
 
-// fillRunning fills a process that runs, and answers its faults between the chunks. A second goroutine for the faults would
-// have to be woken and wait for the gate at each, which takes several times as long as to put the page in place.
+// fillRunning fills a running process and serves its faults between chunks. A second goroutine for faults would have to
+// wake up and wait for the gate each time, which takes several times as long as filling the page.
 func (p *pass) fillRunning(ctx context.Context, s *space) error {
 	s.attended.Lock()
 	defer s.attended.Unlock()
 	buf := make([]byte, 64*msgSize)
 	hear := func() (heard bool) {
 		if uffd := s.descriptor(); uffd != nil {
-			_ = control(uffd, func(fd int) error { // if it is closed, the next chunk says so
+			_ = control(uffd, func(fd int) error { // if it is closed, the next chunk reports that
 				heard = p.f.handleEvents(s, fd, buf)
 				return nil
 			})
@@ -34,7 +34,7 @@ func (p *pass) fillRunning(ctx context.Context, s *space) error {
 			singly = singlePagesAfterFault
 		}
 		start, end := uint64(0), uint64(math.MaxUint64)
-		if singly > 0 { // one fault is seldom alone: the next is not to wait for a whole chunk
+		if singly > 0 { // faults come in bursts, and the next one should not wait for a whole chunk
 			start = s.lowest()
 			end = start + pageSize
 		}
@@ -44,7 +44,7 @@ func (p *pass) fillRunning(ctx context.Context, s *space) error {
 	}
 }
 
-// lowest returns the lowest address that is wanted, 0 if none is.
+// lowest returns the lowest unfilled address, or 0 if there is none.
 func (s *space) lowest() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

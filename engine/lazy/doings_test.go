@@ -21,7 +21,7 @@ import (
 	"drover/engine/image"
 )
 
-// TestTheEndMayComeWhileTheTreeIsBusy: the tree drops and asks for memory in the instant when the last page is in place.
+// The tree discards and faults memory just as the last page is filled.
 func TestTheEndMayComeWhileTheTreeIsBusy(t *testing.T) {
 	for range 20 {
 		b := newBed(t, 64)
@@ -126,7 +126,7 @@ int main(int argc, char **argv) {
 
 const treeBase = 0x100000000000
 
-// made makes pages as they are asked for, each a run of its own.
+// made generates pages on demand, one run per page.
 type made struct{ n int }
 
 func (m made) Runs(_, from, to uint64) iter.Seq[Run] {
@@ -216,7 +216,7 @@ func TestATreeMayUnmapWhatIsJustBeingFilled(t *testing.T) {
 	}
 }
 
-// TestAMoveMayShrink: mremap(FIXED) that shrinks.
+// A shrinking mremap with MREMAP_FIXED is followed correctly.
 func TestAMoveMayShrink(t *testing.T) {
 	const chunk = chunkBytes / image.PageSize
 	b, done := filling(t, 100*chunk)

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestAChildOfATreeThatIsKilledSeesNoZeros: a child that is forked between the failure and the kill gets zeros: its userfaultfd is closed at once.
+// A child forked between the failure and the kill must keep its userfaultfd open, or it would read zeros.
 func TestAChildOfATreeThatIsKilledSeesNoZeros(t *testing.T) {
-	f := &Filler{err: errors.New("failed"), vouched: true} // fail is just killing
+	f := &Filler{err: errors.New("failed"), vouched: true} // as while fail is killing the tree
 	fd, _, e := unix.Syscall(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK, 0, 0)
 	if e != 0 {
 		t.Fatal(e)
@@ -24,7 +24,7 @@ func TestAChildOfATreeThatIsKilledSeesNoZeros(t *testing.T) {
 	}
 }
 
-// TestTheLastWordIsSaidAgain: a keeper that stands still while the tree forks, then goes on, never hears that all is in place.
+// A keeper that is stopped while the tree forks must still get packetFilled when it resumes.
 func TestTheLastWordIsSaidAgain(t *testing.T) {
 	b := newBed(t, 64)
 	b.ready()
@@ -37,7 +37,7 @@ func TestTheLastWordIsSaidAgain(t *testing.T) {
 		}
 		<-time.After(100 * time.Microsecond)
 	}
-	b.relay.mu.Lock() // attend stands at its next packet: a stopped keeper
+	b.relay.mu.Lock() // blocks watchFiller at its next packet, like a stopped keeper
 	done := make(chan error, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
@@ -45,7 +45,7 @@ func TestTheLastWordIsSaidAgain(t *testing.T) {
 		_, err := b.filler.Fill(ctx, func(uint64, uint64) { <-time.After(2 * time.Second) })
 		done <- err
 	}()
-	for { // vouched: as many children as fill the socket
+	for { // once vouched, fill the socket as many forked children would
 		b.filler.mu.Lock()
 		v := b.filler.vouched
 		b.filler.mu.Unlock()

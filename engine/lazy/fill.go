@@ -13,22 +13,27 @@ import (
 	"drover/internal/errs"
 )
 
-// eagerWorkers are the goroutines that put pages in place while the tree is held. More do not help: they share a process's
-// page tables and the memory's bandwidth. When it runs there is one.
+// eagerWorkers is the number of goroutines that fill a held tree. More do not help, because they share the page tables
+// and the memory bandwidth. A running tree is filled by one goroutine.
 const eagerWorkers = 2
 
-// Stats are what a Fill has done.
+// Stats summarizes a Fill.
 type Stats struct {
-	Bytes  uint64        `json:"bytes"`  // put in place, those of zeros and of faults included
-	Zeros  uint64        `json:"zeros"`  // bytes of them that are zeros
-	Faults uint64        `json:"faults"` // pages that the tree, or its rebuilding, asked for before they were in place
+	Bytes  uint64        `json:"bytes"`  // bytes filled, including zeros and faulted pages
+	Zeros  uint64        `json:"zeros"`  // bytes filled with zeros
+	Faults uint64        `json:"faults"` // pages that the tree or the restore accessed before they were filled
 	Took   time.Duration `json:"took_ns"`
 }
 
-// Fill waits for the restore, vouches for its memory, and returns when every page that the images leave out is in place and no
-// userfaultfd is left. The restore may be committed, and the tree run, once the engine has the Filler's word, long before Fill
-// returns. It is called once. If it fails before that word the restore must be aborted; afterwards the tree is killed, and is dead when
-// Fill returns. progress, if not nil, is told the bytes done so far and in all, from several goroutines, first when the engine has the word.
+// Fill waits for the restore, vouches for its memory and fills every page that the images omit. It returns when all
+// userfaultfds are closed. The restore may be committed as soon as the Filler has vouched, long before Fill returns.
+// Call Fill once.
+//
+// If Fill fails before it has vouched, the restore must be aborted. If it fails later, it kills the tree before it
+// returns.
+//
+// progress, if not nil, receives the bytes filled and the total. It is called from several goroutines, first when the
+// Filler has vouched.
 func (f *Filler) Fill(ctx context.Context, progress func(done, all uint64)) (Stats, error) {
 	p := &pass{f: f, progress: progress}
 	err := f.await(ctx, func() bool { return f.spaces != nil })
@@ -48,7 +53,7 @@ func (f *Filler) Fill(ctx context.Context, progress func(done, all uint64)) (Sta
 	if err == nil {
 		p.vouched()
 		err = f.awaitRelease(ctx)
-		begin = time.Now() // to wait for the verdict is not to fill
+		begin = time.Now() // waiting for the verdict does not count as filling
 		f.mu.Lock()
 		f.due = true
 		f.mu.Unlock()
@@ -67,12 +72,12 @@ func (f *Filler) Fill(ctx context.Context, progress func(done, all uint64)) (Sta
 	stats := Stats{Bytes: p.all, Zeros: p.zeros.Load(), Took: time.Since(begin)}
 	for _, s := range f.list() {
 		<-s.left
-		stats.Faults += s.faults // nobody adds to it any more
+		stats.Faults += s.faults // no longer written
 	}
 	return stats, nil
 }
 
-// checkComplete makes sure that memory has every page.
+// checkComplete returns an error if the Memory lacks a page.
 func (f *Filler) checkComplete() error {
 	for _, s := range f.list() {
 		s.mu.Lock()
@@ -87,15 +92,15 @@ func (f *Filler) checkComplete() error {
 	return nil
 }
 
-// list is a copy of what there is to fill.
+// list returns a copy of f.spaces.
 func (f *Filler) list() []*space {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return append([]*space(nil), f.spaces...)
 }
 
-// Stands says that the filling has stood still since Stands was called last, or since the release: memory of the tree is wanted, and not
-// one page has come to its place. One goroutine calls it.
+// Stands reports whether filling has stalled: pages remain, and none was filled since the previous call or the release.
+// Call it from one goroutine only.
 func (f *Filler) Stands() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -105,14 +110,14 @@ func (f *Filler) Stands() bool {
 	return stands
 }
 
-// idle says whether nothing is wanted any more. A child that is just being forked has all that its parent has.
+// idle reports whether all pages are filled. If so, a child that is being forked inherits complete memory.
 func (f *Filler) idle() bool {
-	f.mu.Lock() // a child that comes is adopted before or after all have been looked at
+	f.mu.Lock() // keeps a child from being adopted in the middle of the check
 	defer f.mu.Unlock()
 	return f.idleLocked()
 }
 
-// idleLocked is idle for who holds mu.
+// idleLocked is idle with f.mu held.
 func (f *Filler) idleLocked() bool {
 	for _, s := range f.spaces {
 		if !s.idle() {
@@ -122,8 +127,8 @@ func (f *Filler) idleLocked() bool {
 	return true
 }
 
-// finish has the engine let go of the userfaultfds, and then closes them here. Until then who asks for a page that was never written
-// to is answered; afterwards it is the kernel's own zeros again.
+// finish tells the engine to close its userfaultfds and then closes the Filler's. Until then the Filler serves faults
+// on pages that were never written; afterwards the kernel does.
 func (f *Filler) finish(ctx context.Context) error {
 	if err := f.retrySend(ctx, func() error {
 		err := f.shareUffdsLocked()
@@ -147,7 +152,7 @@ func (f *Filler) finish(ctx context.Context) error {
 	}
 	f.filled = true
 	all := f.spaces
-	f.mu.Unlock() // who is just serving a space may want it
+	f.mu.Unlock() // a goroutine that serves a space may need the lock
 	for _, s := range all {
 		s.close()
 	}
@@ -155,7 +160,7 @@ func (f *Filler) finish(ctx context.Context) error {
 	return nil
 }
 
-// pass is one Fill at work.
+// pass holds the state of one Fill.
 type pass struct {
 	f        *Filler
 	all      uint64
@@ -166,8 +171,8 @@ type pass struct {
 	progress func(done, all uint64)
 }
 
-// prepare puts those pages in place that a fork treats in a way of its own: a child's are told from the parent's by nothing that a
-// userfaultfd says.
+// prepare fills the mappings that have fork advice (see image.ForkAdvised). They cannot wait, because a userfaultfd
+// does not report how a child's copy of them differs from the parent's.
 func (p *pass) prepare(ctx context.Context) error {
 	for _, s := range p.f.list() {
 		apart, err := image.ForkAdvised(within(p.f.dir, "."), s.pid)
@@ -186,8 +191,8 @@ func (p *pass) prepare(ctx context.Context) error {
 	return nil
 }
 
-// run puts in place what is wanted of those processes that there are, and gives back what they have once the tree runs: before, memory is
-// cheaper than time.
+// run fills the processes known so far. It frees the source pages only if the tree is running: while the tree is held,
+// time matters more than memory.
 func (p *pass) run(ctx context.Context) error {
 	all, done := p.f.list(), make(chan struct{})
 	g, ctx := errgroup.WithContext(ctx)
@@ -207,7 +212,7 @@ func (p *pass) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// each puts in place what is wanted of processes, one after the other.
+// each fills the processes one after the other.
 func (p *pass) each(ctx context.Context, all []*space) error {
 	for _, s := range all {
 		var err error
@@ -223,7 +228,7 @@ func (p *pass) each(ctx context.Context, all []*space) error {
 	return nil
 }
 
-// awaitRelease waits until the tree has been released, if it is to be, or there is nobody who would.
+// awaitRelease waits until the tree is released or the engine is gone. An eager Filler does not wait.
 func (f *Filler) awaitRelease(ctx context.Context) error {
 	for {
 		f.mu.Lock()
@@ -240,10 +245,10 @@ func (f *Filler) awaitRelease(ctx context.Context) error {
 	}
 }
 
-// giveBackEvery is how often a helper looks for what can be given back.
+// giveBackEvery is the interval at which source pages are freed.
 const giveBackEvery = 5 * time.Millisecond
 
-// giveBack gives back what is in place, if memory is scarce, until done is closed.
+// giveBack calls spare periodically until done is closed.
 func (p *pass) giveBack(done <-chan struct{}) {
 	spares, ok := p.f.memory.(Sparing)
 	if !ok {
@@ -260,7 +265,7 @@ func (p *pass) giveBack(done <-chan struct{}) {
 	}
 }
 
-// within puts in place what is wanted in [start, end).
+// within fills the missing pages in [start, end).
 func (p *pass) within(ctx context.Context, s *space, start, end uint64) error {
 	for {
 		if more, err := p.chunk(ctx, s, start, end, pause); err != nil || !more {
@@ -269,14 +274,14 @@ func (p *pass) within(ctx context.Context, s *space, start, end uint64) error {
 	}
 }
 
-// chunk puts one chunk in place, and says whether there was one. busy is as for space.put.
+// chunk fills one chunk and reports whether there was one to fill. See space.put for busy.
 func (p *pass) chunk(ctx context.Context, s *space, start, end uint64, busy func(context.Context) error) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
 	p.f.mu.Lock()
 	if err = p.f.err; err == nil {
-		_ = p.f.shareUffdsLocked() // else before the end
+		_ = p.f.shareUffdsLocked() // finish retries
 	}
 	p.f.mu.Unlock()
 	if err != nil {
@@ -296,7 +301,7 @@ func (p *pass) chunk(ctx context.Context, s *space, start, end uint64, busy func
 	return true, nil
 }
 
-// vouched begins to tell.
+// vouched starts the progress reports.
 func (p *pass) vouched() {
 	p.tells = true
 	p.tell(p.done.Load())
@@ -304,6 +309,6 @@ func (p *pass) vouched() {
 
 func (p *pass) tell(done uint64) {
 	if p.tells && p.progress != nil {
-		p.progress(min(done, p.all), p.all) // children come in addition
+		p.progress(min(done, p.all), p.all) // forked children can push done above the total
 	}
 }

@@ -16,49 +16,50 @@ import (
 	"drover/internal/notify"
 )
 
-// Config says what a Filler fills.
+// Config configures a Filler.
 type Config struct {
-	// Memory is where the pages are. It is called once, when the engine has come and the images are complete.
+	// Memory returns the source of the pages. It is called once, when the engine has connected and the images are
+	// complete.
 	Memory func() (Memory, error)
-	// Kill ends every process of the tree and returns nil when none is left. It is called if memory that the Filler has vouched
-	// for cannot be put in place, again and again until it succeeds.
+	// Kill kills every process of the tree and returns nil when none is left. If filling fails after the Filler has
+	// vouched, Kill is retried until it succeeds.
 	Kill func() error
-	// Eager fills from the hold on, with all that the machine gives. Else nothing but what is asked for is put in place before the tree has
-	// been released, so that the release is not held up, and then what the tree asks for goes first.
+	// Eager fills at full speed as soon as the restore is held. By default only faults are served until the release, so
+	// as not to delay it, and faults have priority afterwards.
 	Eager bool
-	// Scarce says, when so many bytes are still to be put in place, whether the machine needs what Sparing memory can give back meanwhile. A
-	// program that asks for pages waits longer then. nil is always.
+	// Scarce reports whether the host is short of memory, given the bytes left to fill. If so, a Sparing memory frees
+	// its pages during the fill, which slows down faults. nil means always.
 	Scarce func(left uint64) bool
 }
 
-// Filler fills the memory of one tree that is restored lazily. Listen makes one, Close ends it whatever became of it.
+// Filler fills the memory of one lazily restored tree. Create it with Listen and always Close it.
 type Filler struct {
 	dir      *os.File
 	config   Config
 	listener *net.UnixListener
 	serving  sync.WaitGroup
-	placed   atomic.Uint64 // bytes, those of faults and of children included
+	placed   atomic.Uint64 // bytes filled, including faults and forked children
 
 	mu       sync.Mutex
 	memory   Memory
 	engine   *net.UnixConn
 	criu     *net.UnixConn
-	spaces   []*space      // the images' processes first; nil until the engine has come
-	unheld   []*space      // of which the engine has no copy yet
-	missing  int           // of them, userfaultfds that have not come
-	changed  notify.Signal // fires whenever one of these changes
+	spaces   []*space      // processes from the images first; nil until the engine connects
+	unheld   []*space      // spaces whose userfaultfd the engine does not have yet
+	missing  int           // number of userfaultfds that CRIU has yet to send
+	changed  notify.Signal // fires when the guarded state changes
 	err      error         // why the memory cannot be filled
 	rebuilt  bool          // the restore is held
-	vouched  bool          // the engine may release the tree: no userfaultfd may be let go of before its page is in place
+	vouched  bool          // the tree may be released, so a userfaultfd must stay open until it is filled
 	released bool          // the tree runs, or is about to
-	due      bool          // what is wanted is to be put in place from now on
+	due      bool          // background filling has started
 	filled   bool
 	closed   bool
-	stood    uint64 // placed, when Stands was called last
+	stood    uint64 // value of placed at the last call of Stands
 }
 
-// Listen waits for a lazy restore in dir, the images' directory, in the background. It may be called before the images are
-// there; once the engine comes they must be. There is one Filler a directory; an earlier one's socket is replaced.
+// Listen starts to wait, in the background, for a lazy restore in the image directory dir. The images need not exist
+// until the engine connects. A directory has one Filler: Listen replaces the socket of an earlier one.
 func Listen(dir string, c Config) (*Filler, error) {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -74,8 +75,8 @@ func Listen(dir string, c Config) (*Filler, error) {
 	return f, nil
 }
 
-// Close gives up what has not been filled: the engine's Commit refuses then, and a tree that was vouched for is killed. After a
-// Fill that returned nil it loses nothing.
+// Close abandons any unfilled memory: the engine's Commit then fails, and a tree that was vouched for is killed. After
+// a successful Fill it only frees resources.
 func (f *Filler) Close() {
 	f.mu.Lock()
 	if f.closed {
@@ -94,7 +95,7 @@ func (f *Filler) Close() {
 	f.dir.Close()
 }
 
-// Dismiss says that nobody will restore: a Filler whose engine has not come fails. Another goes on.
+// Dismiss makes the Filler fail if no engine has connected yet. Call it when no restore will follow.
 func (f *Filler) Dismiss() {
 	f.mu.Lock()
 	come := f.engine != nil || f.vouched
@@ -104,9 +105,11 @@ func (f *Filler) Dismiss() {
 	}
 }
 
-// fail remembers why the memory cannot be filled; the first reason is kept. Before the Filler has vouched, what waits for a page is
-// let go on, with zeros, and the engine takes what CRIU still sends: the restore then comes to its hold, where it can only be
-// aborted, instead of waiting until its time is up. Afterwards the tree is killed first: it may run.
+// fail records the first reason why the memory cannot be filled, and closes the userfaultfds.
+//
+// If the Filler has not vouched yet, blocked faults resolve to zeros and the engine drains CRIU's connection. The
+// restore then reaches its hold, where it can only be aborted, instead of timing out. If the Filler has vouched, the
+// tree may be running, so fail kills it first.
 func (f *Filler) fail(err error) {
 	f.mu.Lock()
 	if f.err != nil || f.filled {
@@ -118,10 +121,10 @@ func (f *Filler) fail(err error) {
 	f.changed.Broadcast()
 	f.mu.Unlock()
 	for vouched && f.config.Kill() != nil {
-		<-time.After(killRetryDelay) // whoever asks for a page waits: nothing else may be done
+		<-time.After(killRetryDelay) // faults stay blocked; retrying is the only safe option
 	}
 	f.mu.Lock()
-	all := f.spaces // also those that were forked meanwhile
+	all := f.spaces // includes children forked meanwhile
 	f.mu.Unlock()
 	for _, s := range all {
 		s.close()
@@ -131,10 +134,10 @@ func (f *Filler) fail(err error) {
 	f.hangUpLocked()
 }
 
-// killRetryDelay is the pause after a tree could not be killed.
+// killRetryDelay is the pause after a failed attempt to kill the tree.
 const killRetryDelay = 100 * time.Millisecond
 
-// failWith is fail that says which the first reason was.
+// failWith calls fail and returns the first recorded error.
 func (f *Filler) failWith(err error) error {
 	f.fail(err)
 	f.mu.Lock()
@@ -142,7 +145,7 @@ func (f *Filler) failWith(err error) error {
 	return f.err
 }
 
-// hangUpLocked ends the conversation. The caller holds mu.
+// hangUpLocked closes the connections to the engine and to CRIU.
 func (f *Filler) hangUpLocked() {
 	for _, c := range []*net.UnixConn{f.engine, f.criu} {
 		if c != nil {
@@ -151,11 +154,10 @@ func (f *Filler) hangUpLocked() {
 	}
 }
 
-// arriveTime bounds how long a restore may take from when the engine has come to its hold.
+// arriveTime limits the time from the engine's connection to the restore's hold.
 const arriveTime = 2 * time.Minute
 
-// await waits until something is so, which is asked with mu held: that the engine has come, or that the restore is held and the
-// userfaultfd of every process has come.
+// await waits until ready returns true. It calls ready with f.mu held.
 func (f *Filler) await(ctx context.Context, ready func() bool) error {
 	var late <-chan time.Time
 	for {
@@ -182,7 +184,7 @@ func (f *Filler) await(ctx context.Context, ready func() bool) error {
 	}
 }
 
-// readSpaces finds in the images what they leave out of each process's memory.
+// readSpaces returns a space for each process, with the pages that the images omit.
 func readSpaces(dir string) (spaces []*space, err error) {
 	all, err := image.Spaces(dir)
 	if err != nil {
@@ -205,7 +207,8 @@ func readSpaces(dir string) (spaces []*space, err error) {
 	return spaces, nil
 }
 
-// Wanted lists, rising, the pages of a process that a lazy dump in dir has left out. pid is as in the tree's own pid namespace.
+// Wanted returns, in address order, the pages of a process that the lazy dump in dir omits. pid is in the tree's pid
+// namespace.
 func Wanted(dir string, pid uint64) ([]image.Entry, error) {
 	_, entries, err := image.ReadPagemap(dir, image.Space{Kind: image.Process, ID: pid})
 	if err != nil {

@@ -5,16 +5,17 @@ import (
 	"sync/atomic"
 )
 
-// maxAhead is by how many bytes the filling may run ahead of the giving back. workload.LeanMargin allows for it.
+// maxAhead limits the bytes that are filled but whose source pages are not freed yet. workload.LeanMargin allows for
+// it.
 const maxAhead = 32 << 20
 
-// giving is how far a pass has given back.
+// giving tracks how far a pass has freed its source pages.
 type giving struct {
 	mu   sync.Mutex
-	upTo atomic.Uint64 // Filler.placed when the last giving back that has ended began
+	upTo atomic.Uint64 // Filler.placed at the start of the last completed spare
 }
 
-// spare gives back what is in place, if memory is scarce.
+// spare frees the source of the filled pages if memory is scarce.
 func (p *pass) spare(m Sparing) {
 	p.given.mu.Lock()
 	defer p.given.mu.Unlock()
@@ -25,7 +26,8 @@ func (p *pass) spare(m Sparing) {
 	p.given.upTo.Store(placed)
 }
 
-// keepUp has the filler give back itself if its helper has fallen behind: the host may have no room for both copies.
+// keepUp frees source pages on the filling goroutine if giveBack has fallen behind. The host may not have enough memory
+// for both copies.
 func (p *pass) keepUp() {
 	if m, ok := p.f.memory.(Sparing); ok && !p.f.config.Eager && p.f.placed.Load() > p.given.upTo.Load()+maxAhead {
 		p.spare(m)

@@ -21,19 +21,19 @@ import (
 	"drover/internal/sealed"
 )
 
-// Extent is pages that follow each other in a process and in a file of pages.
+// Extent is a run of pages that are contiguous both in a process and in the page file.
 type Extent struct {
 	Addr   uint64
 	Pages  uint64
-	Offset uint64 // in the file, in bytes, a multiple of image.PageSize; Zeros if all are zeros
+	Offset uint64 // byte offset in the file, a multiple of image.PageSize; or Zeros
 }
 
-// Zeros is the Offset of pages that stand in no file.
+// Zeros is the Offset of zero pages, which are not stored.
 const Zeros = math.MaxUint64
 
 func (e Extent) end() uint64 { return e.Addr + e.Pages*pageSize }
 
-// clip is what of an extent, which reaches into [from, to), lies there.
+// clip returns the part of e in [from, to). The two must overlap.
 func (e Extent) clip(from, to uint64) Extent {
 	from, to = max(from, e.Addr), min(to, e.end())
 	if e.Offset != Zeros {
@@ -42,10 +42,11 @@ func (e Extent) clip(from, to uint64) Extent {
 	return Extent{from, (to - from) / pageSize, e.Offset}
 }
 
-// Index says where in a file of pages the memory of each process stands, by its pid in the tree's own pid namespace. Addresses rise.
+// Index locates each process's memory in the page file. Keys are pids in the tree's pid namespace, and extents are
+// sorted by address.
 type Index map[uint64][]Extent
 
-// Add notes pages that follow those noted before of the process.
+// Add appends an extent, which must lie above the process's earlier extents.
 func (x Index) Add(pid uint64, e Extent) {
 	all := x[pid]
 	if n := len(all); n > 0 && all[n-1].end() == e.Addr {
@@ -61,7 +62,7 @@ func (x Index) Add(pid uint64, e Extent) {
 	x[pid] = append(all, e)
 }
 
-// at cuts an extent in two at an offset.
+// at splits e at a file offset.
 func (e Extent) at(offset uint64) (before, beyond Extent) {
 	if e.Offset == Zeros || e.Offset >= offset {
 		return Extent{}, e
@@ -70,7 +71,7 @@ func (e Extent) at(offset uint64) (before, beyond Extent) {
 	return e.clip(e.Addr, cut), e.clip(cut, e.end())
 }
 
-// within yields what of [from, to) of a process it knows, rising.
+// within yields a process's extents in [from, to), in address order.
 func (x Index) within(pid, from, to uint64) iter.Seq[Extent] {
 	all := x[pid]
 	first, _ := slices.BinarySearchFunc(all, from, func(e Extent, addr uint64) int { return cmp.Compare(e.end(), addr+1) })
@@ -83,15 +84,15 @@ func (x Index) within(pid, from, to uint64) iter.Seq[Extent] {
 	}
 }
 
-// The form of an index between two processes of one drover on one host: words of 64 bits in the host's order, first the magic
-// number, then for each process its pid, how many extents, and the extents.
+// An encoded index passes only between processes of the same drover on one host. It consists of 64-bit words in host
+// byte order: the magic number, then for each process its pid, the number of extents and the extents.
 const (
 	indexMagic = 0x64726f7665723031 // "drover01"
 	keyMagic   = 0x64726f766572306b // "drover0k"
-	mostExtent = 1 << 28            // of one process: 1 TiB of single pages
+	mostExtent = 1 << 28            // per process: 1 TiB of single pages
 )
 
-// WriteIndex writes an index to f from where that stands.
+// WriteIndex encodes an index at f's current position.
 func WriteIndex(f io.Writer, x Index) error {
 	w := bufio.NewWriterSize(f, 32<<10)
 	var b []byte
@@ -100,7 +101,7 @@ func WriteIndex(f io.Writer, x Index) error {
 		for _, n := range words {
 			b = binary.NativeEndian.AppendUint64(b, n)
 		}
-		_, _ = w.Write(b) // Flush says it
+		_, _ = w.Write(b) // Flush reports the error
 	}
 	put(indexMagic)
 	for pid, all := range x {
@@ -112,7 +113,7 @@ func WriteIndex(f io.Writer, x Index) error {
 	return w.Flush()
 }
 
-// WriteKey has a reader of the index that follows take the file of pages for one that is encrypted by the key. Without one it writes nothing.
+// WriteKey writes the key of an encrypted page file. Call it before WriteIndex. An empty key writes nothing.
 func WriteKey(f io.Writer, key atrest.Secret) error {
 	if len(key) == 0 {
 		return nil
@@ -121,7 +122,7 @@ func WriteKey(f io.Writer, key atrest.Secret) error {
 	return err
 }
 
-// readKey reads what WriteKey has written; nil if that was nothing.
+// readKey reads the output of WriteKey. It returns nil if there is no key.
 func readKey(r *bufio.Reader) (*atrest.Key, error) {
 	head, err := r.Peek(8 + atrest.SecretSize)
 	if len(head) < 8 || binary.NativeEndian.Uint64(head) != keyMagic {
@@ -135,15 +136,15 @@ func readKey(r *bufio.Reader) (*atrest.Key, error) {
 	return key, err
 }
 
-// Files are a tree's memory in files, which may be given to another process.
+// Files holds a tree's memory in files that can be passed to another process.
 type Files struct {
-	Pages *os.File // offsets up to its size
-	// Spilled and Seals are of a sealed.Pages, with the offsets beyond that; nil if there are none.
+	Pages *os.File // serves the offsets below its size
+	// Spilled and Seals form a sealed.Pages that serves the higher offsets. They are nil if nothing was spilled.
 	Spilled, Seals *os.File
 	Index          *os.File // read from its beginning; see WriteKey and WriteIndex
 }
 
-// FileMemory is Memory in files. One of pages is mapped, unless it is encrypted.
+// FileMemory implements Memory on Files. It maps the page file unless that is encrypted.
 type FileMemory struct {
 	index   Index
 	file    *os.File
@@ -153,13 +154,13 @@ type FileMemory struct {
 	uses    uses
 
 	mu    sync.Mutex // guards spare, and the counts in uses
-	spare []stretch  // what nobody wants and has not been given back
+	spare []stretch  // pages that are no longer needed but not freed yet
 }
 
 var _ Sparing = (*FileMemory)(nil)
 
-// OpenMemory opens the memory in files, of which the index may be closed then. What the others hold must not change until Close, but by
-// GiveBack, which makes holes in the pages if they are open for writing.
+// OpenMemory opens the memory in f. The caller may close f.Index afterwards, and must not change the other files until
+// Close. GiveBack punches holes in f.Pages if that is open for writing.
 func OpenMemory(f Files) (*FileMemory, error) {
 	m := &FileMemory{file: f.Pages}
 	if err := m.open(f); err != nil {
@@ -205,7 +206,7 @@ func (m *FileMemory) open(f Files) error {
 	return nil
 }
 
-// encrypted are pages that are decrypted when they are put in place.
+// encrypted decrypts pages as they are filled.
 type encrypted struct{ file *atrest.File }
 
 // Read implements SealedPages.
@@ -266,7 +267,7 @@ func (m *FileMemory) Runs(pid, from, to uint64) iter.Seq[Run] {
 	}
 }
 
-// run is an extent that is not partly in the one file and partly in the other.
+// run converts an extent to a Run. The extent must not span both files.
 func (m *FileMemory) run(e Extent) Run {
 	switch all := m.uses.bytes(); {
 	case e.Offset == Zeros:
@@ -280,7 +281,7 @@ func (m *FileMemory) run(e Extent) Run {
 	}
 }
 
-// Close lets go of the files, and closes none.
+// Close releases the mappings. It does not close the files.
 func (m *FileMemory) Close() error {
 	var err error
 	if m.spilled != nil {

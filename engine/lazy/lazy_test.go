@@ -24,11 +24,11 @@ import (
 	"drover/internal/errs"
 )
 
-// The tests play CRIU: they register memory of their own process, say that it is that of process 1, and let a Filler fill it.
+// The tests act as CRIU: they register their own memory as that of process 1 and let a Filler fill it.
 
 const pid = 1
 
-// pages are the contents of pages from an address on; one without contents is zeros, and a missing one is nil.
+// pages holds page contents from an address on. An empty entry is a zero page, and nil is a missing page.
 type pages struct {
 	from uint64
 	all  [][]byte
@@ -50,7 +50,7 @@ func (p *pages) Runs(_, from, to uint64) iter.Seq[Run] {
 	}
 }
 
-// bed is a restore of n pages that has come to its hold.
+// bed is a held restore of n pages.
 type bed struct {
 	testing.TB
 	killed atomic.Int32
@@ -76,7 +76,7 @@ func (b *bed) fillMemory() {
 	}
 }
 
-// bedWith is a bed of n pages that are filled in from the memory that is made for it.
+// bedWith returns a bed of n pages that are filled from the given memory.
 func bedWith(t testing.TB, n int, memory func(*bed) Memory) *bed {
 	t.Helper()
 	if err := Available(); err != nil {
@@ -88,7 +88,7 @@ func bedWith(t testing.TB, n int, memory func(*bed) Memory) *bed {
 	b := &bed{TB: t, dir: dir}
 	b.mem, err = unix.Mmap(-1, 0, n*image.PageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	must(t, err)
-	t.Cleanup(func() { unix.Munmap(b.mem) }) // after the filler is closed: an event would wait for it
+	t.Cleanup(func() { unix.Munmap(b.mem) }) // after the filler is closed, or the event would block
 	b.memory = &pages{from: b.addr(0)}
 	w, err := image.NewPagemapWriter(dir.Name(), image.Space{Kind: image.Process, ID: pid}, 1)
 	must(t, err)
@@ -145,7 +145,7 @@ func (b *bed) register(from, to int) int {
 	return int(fd)
 }
 
-// send says on CRIU's connection that process id has this userfaultfd, which is closed here.
+// send sends a process's userfaultfd on CRIU's connection and closes the local copy.
 func (b *bed) send(id int32, fd int) {
 	b.Helper()
 	b.say(id)
@@ -180,7 +180,7 @@ func (b *bed) wantContent(page int) {
 	}
 }
 
-// wantFailure fills, and fails unless that fails with these words and the engine hears nothing of a success.
+// wantFailure checks that Fill fails with that text and that the engine sees no success.
 func (b *bed) wantFailure(says string) {
 	b.Helper()
 	if _, err := b.fill(); err == nil || !strings.Contains(err.Error(), says) {
@@ -275,7 +275,7 @@ func TestWhatWouldLoseAPageFails(t *testing.T) {
 		{"an early fault on a page that nobody has", "is missing", func(b *bed) {
 			b.memory.all[3] = nil
 			b.ready()
-			b.touch(3) // it is not left waiting, though not for its page
+			b.touch(3) // the fault does not block, although it does not get its page
 		}},
 		{"a process that the images do not have", "no memory of it", func(b *bed) { b.send(2, b.register(0, 8)) }},
 		{"a process that comes twice", "twice", func(b *bed) {
@@ -301,7 +301,8 @@ func TestWhatWouldLoseAPageFails(t *testing.T) {
 	}
 }
 
-// touch lets the kernel read a page, which waits until it is there. The Go runtime could not stop a goroutine that waited so.
+// touch faults a page from inside a system call. The Go runtime could not preempt a goroutine blocked in a user-mode
+// fault.
 func (b *bed) touch(page int) {
 	fd, err := unix.MemfdCreate("touch", unix.MFD_CLOEXEC)
 	if err != nil {
@@ -314,7 +315,7 @@ func (b *bed) touch(page int) {
 	}
 }
 
-// failed is closed when the filler knows that something is wrong.
+// failed returns a channel that is closed when the filler has failed.
 func (b *bed) failed() <-chan struct{} {
 	known := make(chan struct{})
 	go func() {
@@ -378,7 +379,7 @@ func TestOnlyRootIsListenedTo(t *testing.T) {
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatalf("the socket is %v, %v", info.Mode(), err)
 	}
-	must(t, os.Chmod(path, 0o666)) // so that the peer's name is all that counts
+	must(t, os.Chmod(path, 0o666)) // so that only the peer's credentials decide
 	exe, err := os.ReadFile("/proc/self/exe")
 	must(t, err)
 	binary := filepath.Join(dir, "stranger")
@@ -392,7 +393,7 @@ func TestOnlyRootIsListenedTo(t *testing.T) {
 	}
 }
 
-// TestWhatFailsAfterTheWordKillsTheTree: it may run by then.
+// After the filler has vouched, the tree may be running, so a failure must kill it.
 func TestWhatFailsAfterTheWordKillsTheTree(t *testing.T) {
 	for _, c := range []struct {
 		name, says string
@@ -422,7 +423,7 @@ func TestWhatFailsAfterTheWordKillsTheTree(t *testing.T) {
 	}
 }
 
-// paced has pages slowly, so that other things happen meanwhile.
+// paced supplies pages slowly, so that other events can happen during the fill.
 type paced struct{ *pages }
 
 func (p paced) Runs(pid, from, to uint64) iter.Seq[Run] {
@@ -432,7 +433,7 @@ func (p paced) Runs(pid, from, to uint64) iter.Seq[Run] {
 	return p.pages.Runs(pid, from, to)
 }
 
-// filling is a bed of n pages that come slowly and are being filled in, of a tree that may run; done has how that ended, once.
+// filling starts a slow fill of n pages for a released tree. done receives its result.
 func filling(t *testing.T, n int) (b *bed, done <-chan error) {
 	t.Helper()
 	b = bedWith(t, n, func(b *bed) Memory {
@@ -448,7 +449,7 @@ func filling(t *testing.T, n int) (b *bed, done <-chan error) {
 	return b, ended
 }
 
-// move moves had pages to where has of them have room, and maps the hole that they leave anew.
+// move remaps had pages to a new size of has pages, and maps the hole that they leave again.
 func (b *bed) move(from, to, had, has int) {
 	b.Helper()
 	_, _, e := unix.Syscall6(unix.SYS_MREMAP, uintptr(b.addr(from)), uintptr(had)*image.PageSize, uintptr(has)*image.PageSize,

@@ -5,38 +5,39 @@ import (
 	"sync"
 )
 
-// Memory is where a Filler takes pages from. Its methods are called from several goroutines at once, from Listen until Close.
+// Memory supplies a Filler with pages. Its methods are called concurrently, from Listen until Close.
 type Memory interface {
-	// Runs yields the pages of [from, to) of the process that is pid in the tree's own pid namespace, in rising order and
-	// without overlaps. It may yield others before, after and beyond, which are passed over. from and to are multiples of
-	// image.PageSize. A page of the range that it does not yield is taken for lost, and Fill fails.
+	// Runs yields a process's pages in [from, to), in address order and without overlaps. pid is in the tree's pid
+	// namespace; from and to are multiples of image.PageSize. Pages outside the range are ignored. A page missing from
+	// the range makes Fill fail.
 	//
-	// It is called for every few pages, so that finding from should be quick. The longer the runs, the faster the filling.
+	// Runs is called every few pages, so it should find from quickly. Longer runs fill faster.
 	Runs(pid, from, to uint64) iter.Seq[Run]
 }
 
-// Known is Config.Memory for memory that is there already.
+// Known returns a Config.Memory function for memory that is already open.
 func Known(m Memory) func() (Memory, error) { return func() (Memory, error) { return m, nil } }
 
-// Run is some pages that follow each other, in the process and where they are: Data, or Sealed, or Zero.
+// Run is a sequence of pages that are contiguous both in the process and in storage. One of Data, Sealed and Zero is
+// set.
 type Run struct {
 	Addr uint64
-	// Data has a multiple of image.PageSize bytes, which must not change before the next run is asked for.
+	// Data holds whole pages. It must not change until the next run is requested.
 	Data   []byte
 	Sealed Sealed
-	Zero   uint64 // so many pages of zeros
+	Zero   uint64 // number of zero pages
 }
 
-// Sealed are pages that are read only when they are put in place.
+// Sealed refers to encrypted pages, which are read only when they are filled.
 type Sealed struct {
 	In    SealedPages
 	First uint32
 	Pages uint64
 }
 
-// SealedPages are encrypted on a disk. Several goroutines may read them.
+// SealedPages reads pages that are encrypted on disk. It is safe for concurrent use.
 type SealedPages interface {
-	// Read fills buf with pages, from that one on.
+	// Read fills buf with pages, starting at page number first.
 	Read(first uint32, buf []byte) error
 }
 
@@ -44,7 +45,7 @@ func (r Run) pages() uint64 { return uint64(len(r.Data))/pageSize + r.Sealed.Pag
 
 func (r Run) end() uint64 { return r.Addr + r.pages()*pageSize }
 
-// clip is what of a run lies in [from, to); a run of no pages if nothing does.
+// clip returns the part of r in [from, to), which may be empty.
 func (r Run) clip(from, to uint64) Run {
 	from, to = max(from, r.Addr), min(to, r.end())
 	if from >= to {
@@ -60,7 +61,7 @@ func (r Run) clip(from, to uint64) Run {
 	}
 }
 
-// put copies a run, of at most a chunk if it is sealed, to an address in the process of a userfaultfd; see putPages.
+// put copies r to addr through a userfaultfd, like putPages. A sealed run must not exceed chunkBytes.
 func (r Run) put(fd int, addr uint64) (done uint64, err error) {
 	switch {
 	case r.Data != nil:
@@ -78,10 +79,10 @@ func (r Run) put(fd int, addr uint64) (done uint64, err error) {
 	}
 }
 
-// opened has buffers for sealed pages.
+// opened pools the buffers for decrypted pages.
 var opened = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
 
-// each calls f with the runs of exactly [from, to) of a process; errMissing names a page that memory does not have.
+// each calls f with runs that cover exactly [from, to) of a process. It returns errMissing if m lacks a page.
 func each(m Memory, pid, from, to uint64, f func(Run) error) error {
 	for r := range m.Runs(pid, from, to) {
 		if r = r.clip(from, to); r.pages() == 0 {

@@ -16,7 +16,7 @@ import (
 	"drover/internal/fdpass"
 )
 
-// accept waits for the engine, and reads its conversation to the end.
+// accept waits for the engine and serves its connection until it ends.
 func (f *Filler) accept() {
 	for {
 		c, err := f.listener.AcceptUnix()
@@ -28,7 +28,7 @@ func (f *Filler) accept() {
 			c.Close()
 			continue
 		}
-		f.listener.Close() // there is one restore
+		f.listener.Close() // a Filler serves only one restore
 		if err := f.serveEngine(c); err != nil {
 			f.fail(err)
 		}
@@ -36,7 +36,7 @@ func (f *Filler) accept() {
 	}
 }
 
-// serveEngine reads what the engine says: CRIU's connection, then nothing until it goes.
+// serveEngine opens the memory and handles the engine's packets until it disconnects.
 func (f *Filler) serveEngine(c *net.UnixConn) error {
 	memory, err := f.config.Memory()
 	var spaces []*space
@@ -46,7 +46,7 @@ func (f *Filler) serveEngine(c *net.UnixConn) error {
 	f.mu.Lock()
 	if f.err != nil || err != nil {
 		f.mu.Unlock()
-		c.Close() // nobody fills: the restore comes to nothing
+		c.Close() // makes the restore fail
 		return err
 	}
 	f.engine, f.memory, f.spaces, f.missing = c, memory, spaces, len(spaces)
@@ -73,7 +73,8 @@ func (f *Filler) serveEngine(c *net.UnixConn) error {
 	}
 }
 
-// onEngineGone notes that the engine has hung up. A tree that was vouched for is filled nevertheless: it may run.
+// onEngineGone handles the engine's disconnection. If the Filler has vouched, the tree may be running, so filling
+// continues.
 func (f *Filler) onEngineGone() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -86,10 +87,10 @@ func (f *Filler) onEngineGone() error {
 	return nil
 }
 
-// vouch hands all userfaultfds to the engine and says that the tree may be released.
+// vouch sends all userfaultfds to the engine and allows it to release the tree.
 func (f *Filler) vouch(ctx context.Context) error {
 	f.mu.Lock()
-	f.vouched, f.unheld = true, slices.Clone(f.spaces) // a child that is forked from here on is handed over as it comes
+	f.vouched, f.unheld = true, slices.Clone(f.spaces) // adopt adds children forked from now on
 	f.mu.Unlock()
 	return f.retrySend(ctx, func() error {
 		if f.engine == nil {
@@ -103,7 +104,7 @@ func (f *Filler) vouch(ctx context.Context) error {
 	})
 }
 
-// shareUffdsLocked gives the engine copies of the userfaultfds that it does not have. The caller holds mu.
+// shareUffdsLocked sends the engine the userfaultfds that it does not have yet.
 func (f *Filler) shareUffdsLocked() error {
 	for len(f.unheld) > 0 && f.engine != nil {
 		uffd := f.unheld[0].descriptor()
@@ -117,7 +118,7 @@ func (f *Filler) shareUffdsLocked() error {
 	return nil
 }
 
-// retrySend calls say, which holds mu meanwhile, until the engine has taken what it says. An engine that is gone needs not be told.
+// retrySend calls send, with f.mu held, until it no longer returns unix.EAGAIN.
 func (f *Filler) retrySend(ctx context.Context, send func() error) error {
 	for {
 		f.mu.Lock()
@@ -137,10 +138,10 @@ func (f *Filler) retrySend(ctx context.Context, send func() error) error {
 	}
 }
 
-// sendRetryDelay is the pause after an engine did not read, as when it was stopped.
+// sendRetryDelay is the pause when the engine is not reading, for example because it is stopped.
 const sendRetryDelay = 2 * time.Millisecond
 
-// sendLocked sends the engine a packet, if it is there; unix.EAGAIN says that it is not reading. The caller holds mu.
+// sendLocked sends a packet to the engine, if it is connected. It returns unix.EAGAIN if the engine is not reading.
 func (f *Filler) sendLocked(packet ...byte) error { return f.sendWithLocked(nil, packet...) }
 
 func (f *Filler) sendWithLocked(fds []int, packet ...byte) error {
@@ -150,12 +151,12 @@ func (f *Filler) sendWithLocked(fds []int, packet ...byte) error {
 	if errors.Is(fdpass.TrySend(f.engine, packet, fds...), unix.EAGAIN) {
 		return unix.EAGAIN
 	}
-	return nil // or it has gone, which converse hears too
+	return nil // any other error means the engine is gone, which serveEngine notices too
 }
 
-// acceptCRIU begins to listen to CRIU, once.
+// acceptCRIU starts to read CRIU's connection. It refuses a second one.
 func (f *Filler) acceptCRIU(file *os.File) bool {
-	conn, err := net.FileConn(file) // which has a descriptor of its own
+	conn, err := net.FileConn(file) // duplicates the descriptor
 	if err != nil {
 		return false
 	}
@@ -176,23 +177,23 @@ func (f *Filler) acceptCRIU(file *os.File) bool {
 	return true
 }
 
-// What CRIU says on its connection (criu/uffd.c): numbers of 32 bits in the host's order.
+// CRIU sends 32-bit numbers in host byte order (criu/uffd.c).
 const (
 	restoreFinished = 0x52535446 // LAZY_PAGES_RESTORE_FINISHED: the tree is about to run
-	maxPid          = 1 << 22    // Linux has no more
-	// letGoTime is how long CRIU may take from there until it has let go of the tree, in which the engine's word is waited for: one that was
-	// stopped does not say it.
+	maxPid          = 1 << 22    // the limit of Linux
+	// letGoTime is how long CRIU gets to detach from the tree after restoreFinished. Filling then starts even without
+	// packetRuns, which a stopped engine would never send.
 	letGoTime = time.Second
 )
 
-// listen reads pids and userfaultfds from CRIU until it goes or says that it has finished.
+// listen reads pids and userfaultfds until CRIU disconnects or sends restoreFinished.
 func (f *Filler) listen(c *net.UnixConn) error {
 	var b [4]byte
 	for {
 		if _, err := io.ReadFull(c, b[:]); err != nil {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			if f.vouched { // what is held, or runs, is filled
+			if f.vouched { // the tree is held or running, so filling continues
 				return nil
 			}
 			return errors.New("CRIU abandoned the restore")
@@ -228,7 +229,7 @@ func (f *Filler) listen(c *net.UnixConn) error {
 	}
 }
 
-// begin takes a process's userfaultfd and answers what it says from now on.
+// begin registers a process's userfaultfd and starts to serve it.
 func (f *Filler) begin(pid uint64, uffd *os.File) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -251,7 +252,7 @@ func (f *Filler) begin(pid uint64, uffd *os.File) error {
 	return nil
 }
 
-// receiveFile reads one byte with a descriptor beside it, nil if there is none.
+// receiveFile reads one byte and the descriptor sent with it, or nil.
 func receiveFile(c *net.UnixConn) (what byte, file *os.File, err error) {
 	packet, files, err := receiveInto(c, make([]byte, 1))
 	if err != nil {
@@ -266,7 +267,7 @@ func receiveFile(c *net.UnixConn) (what byte, file *os.File, err error) {
 	return packet[0], files[0], nil
 }
 
-// receivePacket reads one packet with the descriptors beside it, at most one of which is ever sent.
+// receivePacket reads one packet and its descriptors. The protocol sends at most one per packet.
 func receivePacket(c *net.UnixConn) (packet []byte, files []*os.File, err error) {
 	return receiveInto(c, make([]byte, 32))
 }
@@ -282,7 +283,7 @@ func receiveInto(c *net.UnixConn, b []byte) (packet []byte, files []*os.File, er
 	return p.Data, p.Files(), nil
 }
 
-// isUserfaultfd says whether a descriptor is what CRIU sends: anything else is not to be read from.
+// isUserfaultfd reports whether f is a userfaultfd. The Filler must not read from anything else.
 func isUserfaultfd(f *os.File) bool {
 	if f == nil {
 		return false

@@ -17,51 +17,55 @@ import (
 	"drover/internal/fdpass"
 )
 
-// The conversation has three parts. CRIU connects to criuSocket in its working directory and sends every process's pid and
-// userfaultfd (criu/uffd.c). The engine, which listens there, passes that connection on to the Filler, which listens on Socket,
-// and keeps a copy: CRIU says a last word when the tree is released, and kills the tree if nobody has the other end then. The
-// Filler hands copies of the userfaultfds to the engine and says that it vouches for the memory; without that word the engine
-// commits nothing. Its next word is that all is in place. If it goes without having said that, a tree that was released is killed.
+// The protocol has three parties:
+//
+//  1. CRIU connects to criuSocket in its working directory and sends each process's pid and userfaultfd (criu/uffd.c).
+//  2. The engine accepts that connection and passes it to the Filler, which listens on Socket. The engine keeps a copy,
+//     because CRIU sends a last message at the release and kills the tree if the other end is closed.
+//  3. The Filler sends copies of the userfaultfds to the engine, then packetVouched, without which the engine does not
+//     commit, and finally packetFilled. If it disconnects before that, the engine kills a released tree.
 const (
-	// Socket is the name in the images' directory under which a Filler listens.
+	// Socket is the name of the Filler's socket in the image directory.
 	Socket = "fill.socket"
 
 	criuSocket = "lazy-pages.socket" // LAZY_PAGES_SOCK_NAME in criu/uffd.c
 )
 
-// The packets between engine and Filler begin with one of these.
+// The first byte of a packet between engine and Filler. Each comment names the sender.
 const (
-	packetCRIU    = 'C' // engine: with CRIU's connection beside it
-	packetRebuilt = 'R' // engine: the restore is held: every mapping stands where it belongs
-	packetRuns    = 'G' // engine: the tree has been released, or what came of that is known
-	packetHeld    = 'U' // Filler: with a userfaultfd beside it, to be held until all is in place
-	packetVouched = 'V' // Filler: every page is here, and every userfaultfd has been handed over
-	packetFilled  = 'F' // Filler: all is in place; the engine lets go of the userfaultfds and hangs up
+	packetCRIU    = 'C' // engine: carries CRIU's connection
+	packetRebuilt = 'R' // engine: the restore is held, and every mapping is at its final address
+	packetRuns    = 'G' // engine: the release has succeeded or failed
+	packetHeld    = 'U' // Filler: carries a userfaultfd to keep open until packetFilled
+	packetVouched = 'V' // Filler: it has every page and has sent every userfaultfd
+	packetFilled  = 'F' // Filler: done; the engine closes the userfaultfds and disconnects
 )
 
-// Relay is the engine's end: it connects one restore's CRIU with the Filler that listens in the images' directory, and guards the
-// tree against the Filler's death.
+// Relay is the engine's side of a lazy restore. It connects CRIU to the Filler and keeps the tree from reading wrong
+// memory if the Filler dies.
 type Relay struct {
 	images   *os.File
 	kill     func() error
 	filler   *net.UnixConn
 	listener *net.UnixListener
-	done     chan struct{} // closed when nobody listens for CRIU any more
-	over     chan struct{} // closed when the Filler has been heard to its end
+	done     chan struct{} // closed when forwardCRIU returns
+	over     chan struct{} // closed when watchFiller returns
 
 	mu       sync.Mutex
-	criu     *net.UnixConn // the copy that CRIU's last word goes to
-	held     []*os.File    // userfaultfds, until all is in place
+	criu     *net.UnixConn // kept open for CRIU's last message
+	held     []*os.File    // userfaultfds, kept open until the memory is filled
 	vouched  bool
 	released bool // the tree may run
 	filled   bool
-	lost     error // why it will not be filled
+	lost     error // why the memory will not be filled
 	closed   bool
 }
 
-// NewRelay connects to the Filler and waits for CRIU in the background. images stays the caller's and must be open until Close.
-// kill ends every process of the tree and returns nil when none is left; it is called when a Filler is lost that a released tree
-// still needs, again and again until it succeeds. errs.Invalid if no Filler listens there.
+// NewRelay connects to the Filler and waits for CRIU in the background. It returns errs.Invalid if no Filler is
+// listening. The caller keeps images open until Close.
+//
+// kill must kill every process of the tree and return nil when none is left. If the Filler is lost while a released
+// tree needs it, kill is retried until it succeeds.
 func NewRelay(images *os.File, kill func() error) (*Relay, error) {
 	filler, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Net: "unixpacket", Name: within(images, Socket)})
 	if err != nil {
@@ -81,7 +85,7 @@ func NewRelay(images *os.File, kill func() error) (*Relay, error) {
 	return r, nil
 }
 
-// forwardCRIU passes the connection of CRIU on to the Filler.
+// forwardCRIU passes CRIU's connection to the Filler.
 func (r *Relay) forwardCRIU(l *net.UnixListener) {
 	defer close(r.done)
 	c := r.awaitCRIU(l)
@@ -93,7 +97,7 @@ func (r *Relay) forwardCRIU(l *net.UnixListener) {
 	}
 }
 
-// awaitCRIU waits for CRIU; nil if all is over.
+// awaitCRIU accepts CRIU's connection. It returns nil if the Relay is closed first.
 func (r *Relay) awaitCRIU(l *net.UnixListener) *net.UnixConn {
 	defer removeIn(r.images, criuSocket)
 	defer l.Close()
@@ -109,7 +113,7 @@ func (r *Relay) awaitCRIU(l *net.UnixListener) *net.UnixConn {
 	}
 }
 
-// watchFiller hears the Filler to its end.
+// watchFiller handles the Filler's packets until it finishes or disconnects.
 func (r *Relay) watchFiller() {
 	defer close(r.over)
 	for {
@@ -134,7 +138,7 @@ func (r *Relay) watchFiller() {
 	}
 }
 
-// closeUffdsLocked closes the userfaultfds. The caller holds mu.
+// closeUffdsLocked closes the userfaultfds.
 func (r *Relay) closeUffdsLocked() {
 	for _, f := range r.held {
 		f.Close()
@@ -142,16 +146,16 @@ func (r *Relay) closeUffdsLocked() {
 	r.held = nil
 }
 
-// onFillerGone does what the loss of the Filler demands: a tree that may run is killed while whoever asks for a page still waits for it.
-// Before the release CRIU's connection is read in its place: else processes would wait for ever for userfaultfds that are still on
-// the way, and the restore would not come to its hold.
+// onFillerGone handles the loss of the Filler. It kills a released tree while the tree's faults are still blocked.
+// Before the release it drains CRIU's connection instead. Otherwise userfaultfds queued in the socket would block their
+// processes forever, and the restore would never reach its hold.
 func (r *Relay) onFillerGone() {
 	r.mu.Lock()
 	r.lost = errors.New("the filler exited before the tree's memory was filled")
 	released, criu := r.released, r.criu
 	r.mu.Unlock()
 	for released && r.kill() != nil {
-		<-time.After(killRetryDelay) // nothing else may be done
+		<-time.After(killRetryDelay) // retrying is the only safe option
 	}
 	r.mu.Lock()
 	r.closeUffdsLocked()
@@ -162,7 +166,7 @@ func (r *Relay) onFillerGone() {
 	}
 }
 
-// Rebuilt tells the Filler that the restore is held, from when on it may put pages in place: before, CRIU still moves mappings about.
+// Rebuilt tells the Filler that the restore is held, so that it may fill pages. Until then CRIU still moves mappings.
 func (r *Relay) Rebuilt() error {
 	if _, err := r.filler.Write([]byte{packetRebuilt}); err != nil {
 		return fmt.Errorf("notify the filler: %w", err)
@@ -170,14 +174,14 @@ func (r *Relay) Rebuilt() error {
 	return nil
 }
 
-// Runs tells the Filler that CRIU has let go of the tree, whatever became of it: from now on all else is put in place. Before, the Filler
-// would stand in CRIU's way, which still changes the processes' mappings.
+// Runs tells the Filler that CRIU has detached from the tree, successfully or not, so that background filling can
+// start. Earlier filling would slow down CRIU, which still changes the mappings.
 func (r *Relay) Runs() {
-	_, _ = r.filler.Write([]byte{packetRuns}) // a Filler that is gone has done what it could
+	_, _ = r.filler.Write([]byte{packetRuns}) // a Filler that is gone needs no notice
 }
 
-// Release says why the tree must not run, nil if it may: its memory is in place, or the Filler has vouched for it. From then on the
-// tree is killed if the Filler is lost. It does not wait. An error that is engine.ErrLost's is final.
+// Release returns nil if the tree may run, that is, if its memory is filled or vouched for. From then on the tree is
+// killed if the Filler is lost. Release does not block. An error that wraps engine.ErrLost is final.
 func (r *Relay) Release() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -194,7 +198,7 @@ func (r *Relay) Release() error {
 	return nil
 }
 
-// discard reads what CRIU sends, for nobody, until it ends.
+// discard drains CRIU's connection and closes the descriptors that arrive.
 func discard(c *net.UnixConn) {
 	for {
 		_, file, err := receiveFile(c)
@@ -207,7 +211,7 @@ func discard(c *net.UnixConn) {
 	}
 }
 
-// keep takes CRIU's connection, unless all is over.
+// keep stores CRIU's connection. It returns false if the Relay is closed.
 func (r *Relay) keep(c *net.UnixConn) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -223,19 +227,19 @@ func (r *Relay) pass(c *net.UnixConn) error {
 		return err
 	}
 	defer f.Close()
-	fd := int(f.Fd()) // which makes it a blocking one, here as well
+	fd := int(f.Fd()) // switches the socket to blocking mode, for c too
 	err = fdpass.Send(r.filler, []byte{packetCRIU}, fd)
 	return errors.Join(err, unix.SetNonblock(fd, true))
 }
 
-// Close ends the conversation with CRIU, which has ended, and with a Filler unless a released tree still needs it.
-// The error is always nil.
+// Close closes the connection to CRIU, which must have exited, and the one to the Filler unless a released tree still
+// needs it. It always returns nil.
 func (r *Relay) Close() error {
 	r.listener.Close()
 	r.mu.Lock()
 	r.closed = true
 	released := r.released
-	if r.criu != nil { // it comes no more
+	if r.criu != nil { // keep no longer sets it
 		r.criu.Close()
 	}
 	r.mu.Unlock()
@@ -247,8 +251,8 @@ func (r *Relay) Close() error {
 	return nil
 }
 
-// listenIn binds a unix socket in an open directory, whose path may be longer than a socket's may, for root alone. What was left
-// there under the name is replaced. The file is the caller's to remove (removeIn).
+// listenIn binds a root-only Unix socket in dir and replaces any old one. The path of dir may exceed the limit for
+// socket paths. The caller removes the socket with removeIn.
 func listenIn(dir *os.File, name, network string) (*net.UnixListener, error) {
 	removeIn(dir, name)
 	path := within(dir, name)
@@ -266,14 +270,14 @@ func listenIn(dir *os.File, name, network string) (*net.UnixListener, error) {
 }
 
 func removeIn(dir *os.File, name string) {
-	_ = unix.Unlinkat(int(dir.Fd()), name, 0) // a directory that has been removed has no socket either
+	_ = unix.Unlinkat(int(dir.Fd()), name, 0) // the directory may already be gone
 }
 
 func within(dir *os.File, name string) string {
 	return filepath.Join(fmt.Sprintf("/proc/self/fd/%d", dir.Fd()), name)
 }
 
-// fromRoot fails unless the other end is root's.
+// fromRoot returns an error unless the peer is root.
 func fromRoot(c *net.UnixConn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// serve answers one process until its userfaultfd is closed. It reads at once whatever comes: a process that forks, or moves or
-// unmaps memory, stands until the event has been read.
+// serve handles a process's events until its userfaultfd is closed. It reads them promptly, because a process that
+// forks, remaps or unmaps is blocked until the event is read.
 func (f *Filler) serve(s *space, uffd *os.File) {
 	defer close(s.left)
 	raw, err := uffd.SyscallConn()
@@ -22,7 +22,8 @@ func (f *Filler) serve(s *space, uffd *os.File) {
 	}
 }
 
-// handleEvents reads what a process says, if anything, and acts on it before anybody else does something to its memory.
+// handleEvents reads and handles pending messages and reports whether there were any. It holds the gate, so no other
+// goroutine fills pages meanwhile.
 func (f *Filler) handleEvents(s *space, fd int, buf []byte) (heard bool) {
 	s.gate.Lock()
 	defer s.gate.Unlock()
@@ -34,8 +35,8 @@ func (f *Filler) handleEvents(s *space, fd int, buf []byte) (heard bool) {
 		f.failLater(fmt.Errorf("read the userfaultfd of process %d: %w", s.pid, err))
 		return false
 	}
-	// Whoever's event was read goes on already: a page that is put in place now is not in the child of a fork, say. So events are
-	// acted on first, in their order.
+	// A thread resumes as soon as its event is read. A page filled now is not in a forked child, for example. So handle
+	// the events first, in order, and then the faults.
 	for _, faults := range []bool{false, true} {
 		for b := buf[:n-n%msgSize]; len(b) > 0; b = b[msgSize:] {
 			if (b[0] == eventPagefault) != faults {
@@ -49,7 +50,7 @@ func (f *Filler) handleEvents(s *space, fd int, buf []byte) (heard bool) {
 	return true
 }
 
-// failLater is fail for who holds a gate, or is itself waited for.
+// failLater calls fail asynchronously, for callers that hold a gate or that fail would wait for.
 func (f *Filler) failLater(err error) { go f.fail(err) }
 
 // react acts on one message. The caller holds the gate.
@@ -64,7 +65,7 @@ func (f *Filler) react(s *space, fd int, msg []byte) error {
 	case eventPagefault:
 		return f.answer(s, fd, arg(1)&^(pageSize-1))
 	case eventFork:
-		child := int(binary.NativeEndian.Uint32(msg[8:])) // which came with the message, as open as its parent's
+		child := int(binary.NativeEndian.Uint32(msg[8:])) // a new descriptor, with the flags of the parent's
 		unix.CloseOnExec(child)
 		return f.adopt(s, os.NewFile(uintptr(child), "userfaultfd"))
 	case eventRemap:
@@ -79,7 +80,7 @@ func (f *Filler) react(s *space, fd int, msg []byte) error {
 	return fmt.Errorf("unknown userfaultfd event %#x", msg[0])
 }
 
-// answer puts the page of a fault in place: ours if the images leave it out, zeros if the process never wrote to it. The caller
+// answer serves a fault: from Memory if the images omit the page, with zeros if the process never wrote it. The caller
 // holds the gate.
 func (f *Filler) answer(s *space, fd int, addr uint64) error {
 	s.mu.Lock()
@@ -103,9 +104,9 @@ func (f *Filler) answer(s *space, fd int, addr uint64) error {
 			spares.Done(s.pid, w.from, w.from+pageSize)
 		}
 		return nil
-	case errors.Is(err, unix.EEXIST) && !ours: // put meanwhile: who waits needs only be told
+	case errors.Is(err, unix.EEXIST) && !ours: // filled meanwhile; just wake the thread
 		return wake(fd, addr)
-	case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.ENOENT): // an event waits to be read: who waits asks again
+	case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.ENOENT): // an event is pending; the thread will fault again
 		return wake(fd, addr)
 	case errors.Is(err, unix.ESRCH):
 		return nil
@@ -113,16 +114,16 @@ func (f *Filler) answer(s *space, fd int, addr uint64) error {
 	return explain(err, addr)
 }
 
-// adopt takes a child that a process has just forked.
+// adopt starts to serve a newly forked child.
 func (f *Filler) adopt(parent *space, uffd *os.File) error {
 	child := parent.fork(uffd, f.memory)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case f.filled || f.err != nil && !f.vouched: // all that its parent has it has; or it never runs
+	case f.filled || f.err != nil && !f.vouched: // its memory is complete, or it will never run
 		uffd.Close()
 		return nil
-	case f.err != nil: // it is being killed, and must not see zeros before
+	case f.err != nil: // it is being killed and must not read zeros until then
 		f.spaces = append(f.spaces, child)
 		return nil
 	}
@@ -130,7 +131,7 @@ func (f *Filler) adopt(parent *space, uffd *os.File) error {
 	f.serving.Go(func() { f.serve(child, uffd) })
 	if f.vouched {
 		f.unheld = append(f.unheld, child)
-		_ = f.shareUffdsLocked() // else with the next chunk
+		_ = f.shareUffdsLocked() // the next chunk retries
 	}
 	return nil
 }

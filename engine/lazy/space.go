@@ -14,26 +14,26 @@ import (
 
 const (
 	pageSize = image.PageSize
-	// chunkBytes are put in place in one go: what a fault waits for at most.
+	// chunkBytes is the amount filled in one step. A fault waits for at most one chunk.
 	chunkBytes = 64 << 10
 )
 
-// space is the memory of one process: one of the images, or one that those have forked since.
+// space is the memory of a restored process, or of a child forked since the restore.
 type space struct {
-	pid    uint64 // that Memory has its pages by: of the process of the images that it descends from
+	pid    uint64 // key in Memory; a forked child uses its restored ancestor's pid
 	forked bool
 
-	// gate is held shared while pages are put in place, and alone while it is read what the process says. A process that drops or
-	// moves memory, or forks, stands until that has been read: nobody puts a page where it no longer belongs.
+	// gate is read-locked to fill pages and write-locked to read events. A process that unmaps, remaps or forks is
+	// blocked until its event is read, so no page is filled at an outdated address.
 	gate sync.RWMutex
-	// attended is held while the goroutine that fills the space reads what the process says, too.
+	// attended is held while the filling goroutine also reads the events. It pauses serve.
 	attended sync.Mutex
 
 	mu     sync.Mutex // guards what follows
 	wants  wants
-	uffd   *os.File      // nil until it has come, and when all is in place
-	left   chan struct{} // closed when nobody reads the userfaultfd any more, and it is closed
-	faults uint64        // pages that were asked for
+	uffd   *os.File      // nil before CRIU sends it and after the fill
+	left   chan struct{} // closed when the userfaultfd is closed and serve has returned
+	faults uint64        // number of page faults
 }
 
 func newSpace(pid uint64, w wants) *space {
@@ -52,25 +52,25 @@ func (s *space) close() {
 	s.uffd = nil
 	s.mu.Unlock()
 	if uffd != nil {
-		uffd.Close() // waits for who reads it, who may need mu
+		uffd.Close() // waits for readers, which may need mu
 	}
 }
 
-// idle says whether nothing of it is wanted.
+// idle reports whether all of the space is filled.
 func (s *space) idle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.wants) == 0
 }
 
-// errBusy says that the process is just doing something to its memory, which must be read first.
+// errBusy means that the process is changing its mappings. The event must be read first.
 var errBusy = errors.New("the process changes its memory")
 
-// errEnded says that the process has ended, or runs another program: nothing of this memory is wanted any more.
+// errEnded means that the process has exited or called execve, so it no longer needs this memory.
 var errEnded = errors.New("the process has ended")
 
-// put puts the next chunk of [addr, end) in place; done is 0 when nothing of it is wanted. busy is called before
-// another try when the process has something to say first.
+// put fills the next chunk of [addr, end). done is 0 if nothing is left there. While an event is pending, put calls
+// busy and retries.
 func (s *space) put(ctx context.Context, m Memory, addr, end uint64, busy func(context.Context) error) (done, zeros uint64, err error) {
 	for {
 		done, zeros, err = s.tryPut(m, addr, end)
@@ -133,11 +133,11 @@ func (s *space) tryPut(m Memory, addr, end uint64) (done, zeros uint64, err erro
 	return at - one.addr, zeros, err
 }
 
-// putRun puts a run in place at addr, and says how far it came.
+// putRun fills a run at addr and returns the number of bytes done.
 func (s *space) putRun(fd int, r Run, addr uint64) (done uint64, err error) {
 	all := r.pages() * pageSize
 	again := false
-	most := all // halves where a chunk reaches over the end of a mapping, which the kernel does not take
+	most := all // halved when a chunk crosses the end of a mapping, which the kernel rejects
 	for done < all {
 		try := r.clip(r.Addr+done, r.Addr+min(done+most, all))
 		n, err := try.put(fd, addr+done)
@@ -147,10 +147,10 @@ func (s *space) putRun(fd int, r Run, addr uint64) (done uint64, err error) {
 			most, again = all, false
 		case errors.Is(err, unix.ENOENT) && try.pages() > 1:
 			most = max(pageSize, try.pages()/2*pageSize)
-		case errors.Is(err, unix.ENOENT) && !again: // unmapped just now? Then its event is not read yet: EAGAIN
+		case errors.Is(err, unix.ENOENT) && !again: // if it was just unmapped, the retry returns EAGAIN
 			again = true
 			continue
-		case errors.Is(err, unix.ENOENT) && s.forked: // its parent did not give it that mapping (MADV_DONTFORK)
+		case errors.Is(err, unix.ENOENT) && s.forked: // the child did not inherit the mapping (MADV_DONTFORK)
 			done += pageSize
 			again = false
 		case errors.Is(err, unix.EAGAIN):
@@ -162,7 +162,7 @@ func (s *space) putRun(fd int, r Run, addr uint64) (done uint64, err error) {
 	return done, nil
 }
 
-// fork is the memory of a child that the process has just made: it has what is in place here, and lacks what is wanted here.
+// fork returns the space of a new child, which lacks the same pages as its parent.
 func (s *space) fork(uffd *os.File, m Memory) *space {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -4,26 +4,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sparing is Memory that can give back to the kernel, while others are still put in place, what nobody wants any more: so that the
-// copy and the tree together are little more than the tree.
+// Sparing is a Memory that can free pages during the fill, so that source and tree together need little more memory
+// than the tree alone.
 type Sparing interface {
 	Memory
-	// Done says that the pages of [from, to) of a process are in place. They are not asked for again, but as often as Again was called
-	// for them.
+	// Done marks a process's pages in [from, to) as filled. A page is requested once, plus once per call of Again.
 	Done(pid, from, to uint64)
-	// Again says that the pages of [from, to), which are wanted still, will be wanted once more: a child has been forked.
+	// Again announces that the unfilled pages in [from, to) will be requested once more, for a forked child.
 	Again(pid, from, to uint64)
-	// GiveBack gives back what has become free. It takes about as long as putting it in place did. One goroutine at a time calls it.
+	// GiveBack returns unneeded pages to the kernel. That takes about as long as filling them. Calls must not overlap.
 	GiveBack()
 }
 
-// uses counts, by page of a file of pages, how often it is still wanted. A page may stand for many of a tree.
+// uses holds a reference count for each page of the page file. One stored page can serve many pages of a tree.
 type uses []uint32
 
-// bytes is the size of the file.
+// bytes returns the size of the file.
 func (u uses) bytes() uint64 { return uint64(len(u)) * pageSize }
 
-// add counts the pages of an extent, as far as they stand in the file.
+// add increments the counts of the extent's pages that are in the file.
 func (u uses) add(e Extent) {
 	e, _ = e.at(u.bytes())
 	for n := range e.Pages {
@@ -31,7 +30,7 @@ func (u uses) add(e Extent) {
 	}
 }
 
-// release takes one use of n pages from first and calls f for each run of those that have no other.
+// release decrements the counts of n pages starting at first, and calls f for each run that reaches zero.
 func (u uses) release(first, n uint64, f func(first, n uint64)) {
 	run := uint64(0)
 	for i := first; i < first+n; i++ {
@@ -74,14 +73,14 @@ func (m *FileMemory) Again(pid, from, to uint64) {
 	}
 }
 
-// stretch is n pages of a file from first.
+// stretch is a range of n pages of a file.
 type stretch struct{ first, n uint64 }
 
 func (s stretch) end() uint64 { return s.first + s.n }
 
 // GiveBack implements Sparing.
 func (m *FileMemory) GiveBack() {
-	if m.pages == nil { // none, or encrypted: these are a restore point, which stays
+	if m.pages == nil { // empty, or an encrypted restore point, which must be kept
 		return
 	}
 	m.mu.Lock()
@@ -89,7 +88,7 @@ func (m *FileMemory) GiveBack() {
 	m.spare = nil
 	m.mu.Unlock()
 	for _, s := range spare {
-		// What cannot be given back now goes with the file.
+		// On failure the pages are freed later, with the file.
 		_ = unix.Fallocate(int(m.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(s.first*pageSize), int64(s.n*pageSize))
 	}
 }

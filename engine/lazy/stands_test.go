@@ -7,16 +7,16 @@ import (
 	"testing"
 )
 
-// stuck is memory that gives nothing once it is shut, as a disk that hangs.
+// stuck is a Memory that blocks once it is shut, like a hung disk.
 type stuck struct {
 	Memory
 	calls   atomic.Int32
-	hangs   chan struct{} // has one for everybody who waits
+	hangs   chan struct{} // one token per blocked caller
 	resumes chan struct{}
 }
 
 func (m *stuck) Runs(pid, from, to uint64) iter.Seq[Run] {
-	if m.calls.Add(1) > 2 { // the first looks whether all is there
+	if m.calls.Add(1) > 2 { // the first call is checkComplete's
 		m.hangs <- struct{}{}
 		<-m.resumes
 	}
@@ -32,7 +32,7 @@ func TestAFillingStandsStillWhenPagesAreWantedAndNoneComes(t *testing.T) {
 	})
 	stands := func(want bool, when string) {
 		t.Helper()
-		b.filler.Stands() // from now on
+		b.filler.Stands() // sets the baseline
 		if b.filler.Stands() != want {
 			t.Errorf("%s it stands still: %t", when, !want)
 		}

@@ -30,7 +30,7 @@ const (
 
 	msgSize = 32
 
-	// those that CRIU asks for (NEED_UFFD_API_FEATURES in criu/uffd.c): fork, remap, remove, unmap
+	// The features that CRIU requests (NEED_UFFD_API_FEATURES in criu/uffd.c): fork, remap, remove, unmap.
 	criuFeatures = 1<<1 | 1<<2 | 1<<3 | 1<<6
 )
 
@@ -41,8 +41,7 @@ func ioctl(fd int, request uintptr, arg unsafe.Pointer) error {
 	return nil
 }
 
-// putPages copies data to addr in the process of a userfaultfd and returns how many bytes have got there; fewer than all only
-// with the error that stopped it.
+// putPages copies data to addr through a userfaultfd and returns the bytes copied. A short count comes with an error.
 func putPages(fd int, addr uint64, data []byte) (done uint64, err error) {
 	for done < uint64(len(data)) {
 		arg := struct {
@@ -56,7 +55,7 @@ func putPages(fd int, addr uint64, data []byte) (done uint64, err error) {
 		switch {
 		case err == nil:
 			return uint64(len(data)), nil
-		case arg.copied > 0: // EAGAIN, but some way along: the next try says what is in the way
+		case arg.copied > 0: // partial copy (EAGAIN); the retry reports the cause
 			done += uint64(arg.copied)
 		default:
 			return done, err
@@ -65,7 +64,7 @@ func putPages(fd int, addr uint64, data []byte) (done uint64, err error) {
 	return done, nil
 }
 
-// putZeros is putPages with n bytes of zeros.
+// putZeros is like putPages, with n bytes of zeros.
 func putZeros(fd int, addr, n uint64) (done uint64, err error) {
 	for done < n {
 		arg := struct {
@@ -85,20 +84,20 @@ func putZeros(fd int, addr, n uint64) (done uint64, err error) {
 	return done, nil
 }
 
-// wake lets go on who waits for the page at addr, which is there.
+// wake resumes the threads that wait for the page at addr.
 func wake(fd int, addr uint64) error {
 	arg := [2]uint64{addr, image.PageSize}
 	return ioctl(fd, uffdioWake, unsafe.Pointer(&arg))
 }
 
-// Available says why this host cannot fill a tree's memory, nil if it can: it makes a userfaultfd as CRIU does and puts a page
-// and a page of zeros through it.
+// Available returns an error if this host cannot fill memory lazily. It creates a userfaultfd as CRIU does and fills
+// one data page and one zero page through it.
 func Available() error {
 	mem, err := unix.Mmap(-1, 0, 2*image.PageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		return fmt.Errorf("map memory: %w", err)
 	}
-	defer unix.Munmap(mem) // after the userfaultfd is closed: it would wait until its event has been read
+	defer unix.Munmap(mem) // must run after the userfaultfd is closed, or it blocks on its own event
 	fd, _, e := unix.Syscall(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK, 0, 0)
 	switch {
 	case e == unix.ENOSYS:
@@ -137,7 +136,7 @@ func tryPut(fd int, mem []byte) error {
 	return nil
 }
 
-// control calls g with the descriptor of a file that stays open meanwhile.
+// control calls g with the file's descriptor and keeps the file open during the call.
 func control(file *os.File, g func(fd int) error) error {
 	raw, err := file.SyscallConn()
 	if err != nil {
@@ -154,7 +153,7 @@ func errMissing(addr uint64) error {
 	return fmt.Errorf("page %#x is missing from the copied memory", addr)
 }
 
-// explain says what an ioctl on a userfaultfd failed with.
+// explain adds the likely cause to the error of a userfaultfd ioctl.
 func explain(err error, addr uint64) error {
 	switch {
 	case err == nil:

@@ -5,17 +5,17 @@ import (
 	"sort"
 )
 
-// want is memory of a process that is not in place yet: [addr, end). What belongs there stood at from when the process was dumped.
+// want is an unfilled range [addr, end) of a process. from is the address that it had at the dump.
 type want struct{ addr, end, from uint64 }
 
-// part is what of a want lies in [addr, end), which it reaches into.
+// part returns the part of w in [addr, end). The two must overlap.
 func (w want) part(addr, end uint64) want {
 	addr = max(addr, w.addr)
 	return want{addr, min(end, w.end), w.from + addr - w.addr}
 }
 
-// wants are all of a process, by rising address and without overlaps. Each fault splits one, so they are kept in short
-// lists, none of them empty.
+// wants holds a process's unfilled ranges, sorted and without overlaps. Every fault splits a range, so they are stored
+// in short, non-empty lists to keep insertion cheap.
 type wants [][]want
 
 // mostListed is the length at which a list is split.
@@ -38,7 +38,7 @@ func (w wants) page(addr uint64) (one want, ok bool) {
 	return want{}, false
 }
 
-// take removes and returns the first bytes that are wanted in [addr, end), at most so many.
+// take removes and returns the first unfilled range in [addr, end), limited to most bytes.
 func (w *wants) take(addr, end, most uint64) (one want, ok bool) {
 	list, i := w.first(addr)
 	if addr >= end || list == len(*w) || (*w)[list][i].addr >= end {
@@ -58,7 +58,7 @@ func (w *wants) take(addr, end, most uint64) (one want, ok bool) {
 	return one, true
 }
 
-// put adds a want where there is none.
+// put inserts a range, which must not overlap another.
 func (w *wants) put(one want) {
 	switch list, i := w.first(one.addr); {
 	case one.addr >= one.end:
@@ -83,7 +83,7 @@ func (w *wants) set(list int, to []want) {
 	}
 }
 
-// cut removes and returns what is wanted in [addr, end).
+// cut removes and returns the unfilled ranges in [addr, end).
 func (w *wants) cut(addr, end uint64) (out []want) {
 	for {
 		one, ok := w.take(addr, end, end-addr)
@@ -99,7 +99,7 @@ func (w wants) all() []want { return slices.Concat(w...) }
 
 func (w wants) clone() wants { return slices.Collect(slices.Chunk(w.all(), mostListed/2)) }
 
-// move has the process's memory of [addr, addr+n) at to from now on. What was wanted there has been unmapped.
+// move applies an mremap of [addr, addr+n) to the address to. It drops the ranges that were at the destination.
 func (w *wants) move(addr, to, n uint64) {
 	moved := w.cut(addr, addr+n)
 	w.cut(to, to+n)
@@ -108,7 +108,7 @@ func (w *wants) move(addr, to, n uint64) {
 	}
 }
 
-// bytes is how much is wanted.
+// bytes returns the total size of the ranges.
 func (w wants) bytes() (n uint64) {
 	for _, one := range w.all() {
 		n += one.end - one.addr

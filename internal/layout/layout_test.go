@@ -1,4 +1,4 @@
-// Package layout holds the shape of the source tree: who may import whom, and how every package introduces itself.
+// Package layout tests the structure of the source tree: the allowed imports, and that every package has a comment.
 package layout
 
 import (
@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// forbidden lists imports that would bend the architecture: a package below the first path may not import one below the second.
+// forbidden lists imports that would bend the architecture: a package below the first path may not import one below the
+// second.
 var forbidden = []struct{ from, to, why string }{
 	{"internal", "drover/cmd", "leaves know nobody"},
 	{"internal", "drover/coordinator", "leaves know nobody"},

@@ -1,9 +1,10 @@
 package reason
 
-// waits begins the codes of what goes on by itself once what it waits for is there. Every other code says what is wrong.
+// waits begins the codes of what goes on by itself once what it waits for is there. Every other code says what is
+// wrong.
 const waits = "waits-"
 
-// The codes. One that was released keeps its name and its meaning.
+// The reason codes. A released code never changes its name or meaning.
 const (
 	HostSilent      = "host-silent"
 	HostDoubled     = "host-doubled"

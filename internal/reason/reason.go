@@ -1,5 +1,5 @@
-// Package reason holds the value that says why something waits or was refused. Whoever decides that writes one Reason; every view reads
-// it, and none decides again. The codes and their meanings are one table, in codes.go.
+// Package reason describes why something waits or was refused. The code that makes the decision creates one Reason, and
+// all views display it without deciding again. codes.go lists the codes and their meanings.
 package reason
 
 import (
@@ -23,16 +23,16 @@ func New(code, format string, args ...any) Reason {
 	return Reason{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
-// WithCommand adds what helps.
+// WithCommand adds the command that fixes the problem.
 func (r Reason) WithCommand(format string, args ...any) Reason {
 	r.Command = fmt.Sprintf(format, args...)
 	return r
 }
 
-// Waits says whether something goes on by itself once what it waits for is there.
+// Waits reports whether the reason describes a wait that ends without intervention.
 func (r Reason) Waits() bool { return strings.HasPrefix(r.Code, waits) }
 
-// Find returns the first reason with that code, a reason without a code if there is none.
+// Find returns the first reason with that code, or the zero Reason.
 func Find(all []Reason, code string) Reason {
 	if i := slices.IndexFunc(all, func(r Reason) bool { return r.Code == code }); i >= 0 {
 		return all[i]

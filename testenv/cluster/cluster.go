@@ -1,7 +1,7 @@
-// Package cluster makes a drover cluster on the hosts of a test bed the way its users make one: with the drover program, its
-// own verbs and nothing else. The demo, the tests on real hosts and the benchmarks stand on it.
+// Package cluster sets up a drover cluster on test hosts as a user would, using only the drover program. The demo, the
+// end-to-end tests and the benchmarks use it.
 //
-// Start with New; a Member is one daemon on one host.
+// Start with New. A Member is one daemon on one host.
 package cluster
 
 import (
@@ -31,14 +31,14 @@ const (
 // Options say what a cluster consists of.
 type Options struct {
 	Drover       string   // path of the drover program on this machine
-	Coordinators []string // names of hosts, which New makes; the operator's verbs run on the first
-	Workers      []string // likewise; other than the coordinators'
+	Coordinators []string // hosts to create; operator commands run on the first
+	Workers      []string // hosts to create, distinct from Coordinators
 	Args         []string // added to every worker's command line
 	Under        []string // put before every worker's command line, as setpriv and its options; see Member.Under
-	With         []string // programs that all hosts have besides: see rootfs.Extras
+	With         []string // extra programs for all hosts; see rootfs.Extras
 	Systemd      bool     // the workers' hosts run systemd, and the workers are units of it, without Args and Under
 
-	Progress func(step string) // is told what New begins to do; may be nil
+	Progress func(step string) // called before each step of New; may be nil
 }
 
 // Cluster is a running cluster. Its bed belongs to the caller, who ends everything by closing it.
@@ -58,7 +58,7 @@ type Member struct {
 	unit   string // its name if it is a unit of systemd, which has no Daemon
 }
 
-// New makes the hosts and starts the cluster on them; it returns when every worker is up in the eyes of the coordinators.
+// New creates the hosts, starts the cluster and waits until the coordinators see every worker as up.
 func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
 	c := &Cluster{Bed: bed, options: o}
 	for _, name := range o.Coordinators {
@@ -144,8 +144,8 @@ func (c *Cluster) found(ctx context.Context) error {
 	return c.await(ctx, "a leader", func() (bool, error) { _, err := c.Leader(ctx); return err == nil, err })
 }
 
-// join makes a host a member and starts its daemon. Where no coordinator leads it asks again, as it is told to: on a machine that
-// is too slow for its elections that may be so at any time.
+// join makes a host a member and starts its daemon. Where no coordinator leads it asks again, as it is told to: on a
+// machine that is too slow for its elections that may be so at any time.
 func (c *Cluster) join(ctx context.Context, m *Member, role, port string) error {
 	c.progress("%s joins as a %s", m.Name, role)
 	err := c.await(ctx, m.Name+" to join", func() (bool, error) {
@@ -179,7 +179,7 @@ func isUnavailable(err error) bool {
 	return errors.As(err, &exit) && exit.ExitCode() == errs.Unavailable.ExitCode()
 }
 
-// Drover runs one of the operator's verbs on the first coordinator's host and returns what it printed.
+// Drover runs a drover command on the first coordinator's host and returns its output.
 func (c *Cluster) Drover(ctx context.Context, args ...string) (string, error) {
 	cmd, said := c.command(ctx, args...)
 	out, err := cmd.Output()
@@ -197,7 +197,7 @@ func (c *Cluster) command(ctx context.Context, args ...string) (*exec.Cmd, *byte
 	return cmd, said
 }
 
-// JSON runs a verb with --json and decodes what it printed.
+// JSON runs a drover command with --json and decodes its output.
 func (c *Cluster) JSON(ctx context.Context, v any, args ...string) error {
 	out, err := c.Drover(ctx, append(args, "--json")...)
 	if err != nil {
@@ -209,7 +209,7 @@ func (c *Cluster) JSON(ctx context.Context, v any, args ...string) error {
 	return nil
 }
 
-// Leader is the coordinator that leads now.
+// Leader returns the coordinator that leads now.
 func (c *Cluster) Leader(ctx context.Context) (*Member, error) {
 	var s api.ClusterStatus
 	if err := c.JSON(ctx, &s, "status"); err != nil {
@@ -223,7 +223,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Member, error) {
 	return nil, fmt.Errorf("no leader: %+v", s)
 }
 
-// Workload is a workload as the cluster has it.
+// Workload returns the cluster's view of a workload.
 func (c *Cluster) Workload(ctx context.Context, name string) (api.Workload, error) {
 	var w []api.Workload
 	if err := c.JSON(ctx, &w, "workloads"); err != nil {
@@ -260,8 +260,8 @@ func (m *Member) at(port string) string {
 	return ip + ":" + port
 }
 
-// await returns f's error when f says true: that there is nothing to wait for. What it was waiting for and f's last error are in
-// the error if it never does.
+// await returns f's error when f says true: that there is nothing to wait for. What it was waiting for and f's last
+// error are in the error if it never does.
 func (c *Cluster) await(ctx context.Context, what string, f func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()

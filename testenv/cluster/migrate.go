@@ -11,8 +11,8 @@ import (
 	"drover/coordinator/api"
 )
 
-// Migrate moves a workload with `drover migrate` and returns the migration's record as it was last seen; on tells of every
-// change and may be nil. A migration that was rolled back is an error, with the record.
+// Migrate runs `drover migrate` and returns the migration's last state. on, if not nil, receives every change. After a
+// rollback it returns both the state and an error.
 func (c *Cluster) Migrate(ctx context.Context, on func(api.Migration), workload, to string, args ...string) (api.Migration, error) {
 	return c.follow(ctx, on, append([]string{"migrate", workload, "--to", to}, args...)...)
 }

@@ -1,8 +1,9 @@
-// Command demo shows drover at work on real hosts of one machine: three coordinators, three workers, a redis of 200 MB with an
-// address of its own, and a client on a host of its own that counts over one connection without pause. The redis moves from
-// host to host, a leader is killed in the middle of a move, a host is drained, a restore fails and is rolled back; a PostgreSQL
-// moves while clients change its tables, and the demo says what the first client saw. At last the redis' host dies, and the redis
-// is recovered on another one. It needs root and takes about three minutes; it removes everything it made.
+// Command demo shows drover on test hosts: three coordinators, three workers, a 200 MB Redis with its own address, and
+// a client on another host that counts continuously over one connection.
+//
+// The demo moves Redis between hosts, kills the leader during a move, drains a host and rolls back a failed restore. It
+// moves PostgreSQL under writes and prints what the first client saw. Finally it kills Redis's host and recovers Redis
+// on another. It needs root, takes about three minutes and removes everything that it created.
 package main
 
 import (

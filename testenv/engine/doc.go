@@ -1,6 +1,6 @@
-// Package engine holds the real engine to its contract: drover/engine/criu on a test host, with the suite of engine/enginetest.
+// Package engine runs the suite of engine/enginetest against drover/engine/criu on a test host.
 //
-// The test builds itself, static, puts itself on a host and runs there (inside_test.go); the trees it dumps are the same binary
-// again, under another name (victim_test.go). What is measured for the documents stands in bench_test.go. It never dumps
-// anything of the machine it runs on.
+// The test binary builds a static copy of itself and runs it on the host (inside_test.go). The trees that it dumps are
+// the same binary under another name (victim_test.go), never the machine's own processes. bench_test.go has the
+// measurements for the documentation.
 package engine

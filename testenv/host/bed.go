@@ -18,14 +18,14 @@ import (
 	"drover/testenv/rootfs"
 )
 
-// Bed is a set of hosts on one network segment. Its methods may be called from several goroutines.
+// Bed is a set of hosts on one network segment. It is safe for concurrent use.
 type Bed struct {
 	ID string // its name, the pid of its owner and a number: "demo-4711.1"
 
 	dir     string
 	cgroup  group
 	segment *segment
-	unlock  func() // says to others that the owner lives
+	unlock  func() // releases the lock that marks the owner as alive
 	unuse   func() // lets the root file system be rebuilt
 
 	mu     sync.Mutex
@@ -38,7 +38,7 @@ var bedsMade atomic.Int64
 
 var properName = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,29}[a-z0-9])?$`)
 
-// ValidName returns an error if name can name no bed or host; what is "bed" or "host".
+// ValidName checks the name of a bed or host. what is "bed" or "host".
 func ValidName(what, name string) error {
 	if !properName.MatchString(name) {
 		return errs.New(errs.Invalid, "%q cannot name a %s", name, what).
@@ -47,11 +47,11 @@ func ValidName(what, name string) error {
 	return nil
 }
 
-// NewBed makes an empty bed; the caller closes it. It first removes what beds of dead processes left. Any number of beds can be
-// open at once, each with its own segment, so that addresses need not differ between them.
+// NewBed returns an empty bed, which the caller closes. It first removes the beds of dead processes. Each bed has its
+// own segment, so concurrent beds can use the same addresses.
 func NewBed(ctx context.Context, name string) (*Bed, error) { return newBed(ctx, name, false) }
 
-// NewBedAlone is NewBed for a bed that people find by its name: it fails if another open bed has it.
+// NewBedAlone is like NewBed, but fails if an open bed has the same name. Use it for beds that users look up by name.
 func NewBedAlone(ctx context.Context, name string) (*Bed, error) { return newBed(ctx, name, true) }
 
 func newBed(ctx context.Context, name string, alone bool) (_ *Bed, err error) {
@@ -136,7 +136,7 @@ func (b *Bed) Hosts() []*Host {
 	return slices.Clone(b.hosts)
 }
 
-// Link is the cable of the host with that name; it panics if there is none, which is a mistake in the test.
+// Link returns the named host's link. It panics if there is no such host.
 func (b *Bed) Link(name string) *Link {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -155,8 +155,8 @@ func (b *Bed) named(name string) *Host {
 	return b.hosts[i]
 }
 
-// Close ends the bed: every process, namespace, cgroup, mount, link and file of it is gone when it returns. It may be called
-// twice.
+// Close ends the bed: every process, namespace, cgroup, mount, link and file of it is gone when it returns. It may be
+// called twice.
 func (b *Bed) Close() error {
 	b.mu.Lock()
 	if b.closed {

@@ -27,8 +27,8 @@ const (
 	readyFd = 4 // written once when the host is up
 )
 
-// boot runs as the first process of new mount, pid, uts, ipc and network namespaces, in the host's cgroup. It builds the host's
-// view of the world and becomes its pid 1.
+// boot runs as the first process of new mount, pid, uts, ipc and network namespaces, in the host's cgroup. It builds
+// the host's view of the world and becomes its pid 1.
 func boot() error {
 	if err := unix.CloseRange(readyFd+1, ^uint(0), unix.CLOSE_RANGE_CLOEXEC); err != nil {
 		return fmt.Errorf("close inherited descriptors: %w", err)
@@ -63,7 +63,8 @@ func boot() error {
 	return syscall.Exec("/proc/self/exe", []string{pid1Name, p.Name}, []string{"PATH=" + Path})
 }
 
-// enterCgroupNamespace makes the host's cgroup the root of what it sees. The owner moves this process into a leaf of it later.
+// enterCgroupNamespace makes the host's cgroup the root of what it sees. The owner moves this process into a leaf of it
+// later.
 func enterCgroupNamespace(plan) error {
 	return unix.Unshare(unix.CLONE_NEWCGROUP)
 }
@@ -105,7 +106,8 @@ func mountSystem(plan) error {
 	return os.MkdirAll("run/lock", 0o1777)
 }
 
-// Disk is a folder of the machine's own disk in every host, whose root is an overlay: databases lie on the like.
+// Disk is a directory in every host that is on the machine's real disk instead of the overlay root. Use it for
+// databases.
 const Disk = "/disk"
 
 func mountDisk(p plan) error {
@@ -118,7 +120,8 @@ func mountDisk(p plan) error {
 	return unix.Mount(from, to, "", unix.MS_BIND, "")
 }
 
-// giveBootID puts an id of this boot over the machine's: what has the host's memory tells by it that the host went down.
+// giveBootID puts an id of this boot over the machine's: what has the host's memory tells by it that the host went
+// down.
 func giveBootID(p plan) error {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // it never fails
@@ -166,7 +169,8 @@ func changeRoot(plan) error {
 }
 
 func nameHost(p plan) error {
-	// As long as on every other host: a tree that happens to have it open when it is dumped is not restored beside one of another size.
+	// As long as on every other host: a tree that happens to have it open when it is dumped is not restored beside one
+	// of another size.
 	if err := os.WriteFile("/etc/hostname", fmt.Appendf(nil, "%-15s\n", p.Name), 0o644); err != nil {
 		return err
 	}
@@ -177,8 +181,8 @@ func nameHost(p plan) error {
 	return unix.Sethostname([]byte(p.Name))
 }
 
-// chooseFirstPid keeps the pids of a bed's hosts apart, so that a tree that lived in one host's pid namespace finds its pids
-// free on another, as it mostly would on real hosts.
+// chooseFirstPid keeps the pids of a bed's hosts apart, so that a tree that lived in one host's pid namespace finds its
+// pids free on another, as it mostly would on real hosts.
 func chooseFirstPid(p plan) error {
 	if p.FirstPid == 0 {
 		return nil

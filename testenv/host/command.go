@@ -11,10 +11,12 @@ import (
 	"drover/internal/errs"
 )
 
-// Command is a command that runs in the host when it is started, as root in /, with the caller's standard input, output and error
-// as set on the Cmd and no other descriptor. It ends when ctx does. Its Env is the host's own; add to it, do not replace it.
-// Cmd.Process is a stand-in outside the host that passes signals on and ends as the command ends; ExtraFiles and Dir have no
-// effect inside. What the test will dump should be started with Start: a command's files may lie outside the host.
+// Command returns a command that runs in the host, as root in /, until ctx ends. It inherits only the Cmd's standard
+// input, output and error. Env holds the host's environment; append to it instead of replacing it. ExtraFiles and Dir
+// have no effect.
+//
+// Cmd.Process is a proxy outside the host that forwards signals and the exit status. Use Start for a process that will
+// be dumped, because a command's open files may be outside the host.
 func (h *Host) Command(ctx context.Context, argv ...string) *exec.Cmd {
 	return h.doorway(ctx, errand{Argv: argv})
 }

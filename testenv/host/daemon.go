@@ -16,8 +16,8 @@ import (
 	"drover/internal/errs"
 )
 
-// Daemon is a program that a host was told to run until it is stopped. It has a session of its own, /dev/null as standard
-// input, and its output in a file of the host, so that it can be dumped.
+// Daemon is a background program on a host. So that it can be dumped, it has its own session, reads /dev/null and
+// writes to a file on the host.
 type Daemon struct {
 	Name string
 	Pid  int // as the host sees it
@@ -29,8 +29,8 @@ type Daemon struct {
 	how     error
 }
 
-// Start runs a program in the host until it ends, is stopped or the host goes down; env is added to the host's environment. Its
-// output is appended to /var/log/NAME.log in the host. ctx bounds only the start.
+// Start runs a program in the host until it ends, is stopped or the host goes down; env is added to the host's
+// environment. Its output is appended to /var/log/NAME.log in the host. ctx bounds only the start.
 func (h *Host) Start(ctx context.Context, name string, argv []string, env ...string) (*Daemon, error) {
 	d := &Daemon{Name: name, host: h, ended: make(chan struct{})}
 	failed := func(err error) (*Daemon, error) {
@@ -70,10 +70,10 @@ func (h *Host) Start(ctx context.Context, name string, argv []string, env ...str
 	return d, nil
 }
 
-// Ended is closed when the program has ended.
+// Ended returns a channel that is closed when the program has ended.
 func (d *Daemon) Ended() <-chan struct{} { return d.ended }
 
-// Wait returns when the program has ended, with how: nil for exit code 0, an *exec.ExitError otherwise.
+// Wait waits for the program to exit. It returns nil for exit code 0 and an *exec.ExitError otherwise.
 func (d *Daemon) Wait(ctx context.Context) error {
 	select {
 	case <-d.ended:
@@ -83,7 +83,7 @@ func (d *Daemon) Wait(ctx context.Context) error {
 	}
 }
 
-// Signal sends the program a signal. One that has ended is no error.
+// Signal sends the program a signal. It succeeds if the program has already exited.
 func (d *Daemon) Signal(s unix.Signal) error {
 	if err := d.process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return errs.New(errs.Failed, "signal %s on host %s: %w", d.Name, d.host.Name, err)
@@ -104,7 +104,7 @@ func (d *Daemon) Kill(ctx context.Context) error {
 	}
 }
 
-// Stop asks the program to end (SIGTERM) and returns how it did, as Wait does.
+// Stop sends SIGTERM and returns the result of Wait.
 func (d *Daemon) Stop(ctx context.Context) error {
 	if err := d.Signal(unix.SIGTERM); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (d *Daemon) Stop(ctx context.Context) error {
 	return d.Wait(ctx)
 }
 
-// Log is what the program has written.
+// Log returns what the program has written.
 func (d *Daemon) Log() string {
 	text, err := os.ReadFile(d.host.Path(d.logFile()))
 	if err != nil {

@@ -1,15 +1,15 @@
-// Package host runs real hosts on one machine, for tests and by hand.
+// Package host runs several Linux hosts on one machine, for tests and manual use.
 //
-// A Bed is a set of hosts on one Ethernet segment. A Host has its own mount, pid, uts, ipc, network and cgroup namespaces, its
-// own writable layer over the test bed's root file system, its own cgroup v2 subtree and a pid 1: one that only reaps, or systemd
-// (Options.Systemd). Nothing in it knows that it is a test: what runs there runs as on any Debian machine. A Link is a host's cable:
-// it can be slowed, cut and healed.
+// A Bed is a set of hosts on one Ethernet segment. A Host has its own mount, pid, uts, ipc, network and cgroup
+// namespaces, a writable layer over the shared root file system, and a cgroup v2 subtree. Its pid 1 is a minimal reaper
+// or systemd (Options.Systemd). To programs it looks like any Debian machine. A Link is a host's network connection,
+// which can be slowed, cut and healed.
 //
-// Everything belongs to the process that made the bed. When that process dies, however it dies, its hosts die with it; what is
-// left then (empty cgroups, files) is removed by the next NewBed or by Sweep.
+// The hosts die with the process that created the bed, however it exits. The next NewBed or Sweep removes the remaining
+// cgroups and files. The package never touches the machine's own network, mounts or processes.
 //
-// A host's pid 1 and the doorway into it are this very binary, started again under another name: a program or test that imports
-// the package needs to do nothing for that, see reexec.go.
+// A host's pid 1 and the helper that enters a host are this same binary under another name. Importing the package is
+// enough to set that up; see reexec.go.
 //
-// It never touches the machine's own network, mounts or processes. Start reading with Bed, then Host, then boot.go.
+// Start with Bed, then Host, then boot.go.
 package host

@@ -9,13 +9,13 @@ import (
 	"drover/internal/errs"
 )
 
-// Path is where the machine finds a file of a host that is up, its /run and /tmp included. An absolute symbolic link on the way
-// would lead out of the host: give paths without (/run, not /var/run).
+// Path returns the machine's path to a file of a running host, including its /run and /tmp. p must not contain absolute
+// symlinks, which would lead out of the host: use /run, not /var/run.
 func (h *Host) Path(p string) string {
 	return filepath.Join(fmt.Sprintf("/proc/%d/root", h.Pid()), p)
 }
 
-// Install copies a program of the machine into the host, executable, with the folders above it.
+// Install copies an executable from the machine into the host and creates its parent directories.
 func (h *Host) Install(program, at string) error {
 	from, err := os.Open(program)
 	if err != nil {

@@ -21,10 +21,10 @@ type Listed struct {
 	Alive bool     // its owner lives
 }
 
-// Name is what the bed's owner called it.
+// Name returns the name that was passed to NewBed.
 func (l Listed) Name() string { return l.ID[:max(0, strings.LastIndexByte(l.ID, '-'))] }
 
-// List is every bed of this test bed folder.
+// List returns all beds in the test bed's directory.
 func List() ([]Listed, error) {
 	beds, err := bedsDir()
 	if err != nil {
@@ -61,8 +61,8 @@ func held(lock string) bool {
 	return false
 }
 
-// Find is a host of a bed that another process owns; the bed's name may be given without its owner's pid. Such a host can be
-// entered, paused and resumed; it has no cable to change and only its owner can end it.
+// Find returns a host of another process's bed. The bed's name may omit the owner's pid. The caller can enter, pause
+// and resume the host, but cannot change its link or kill it.
 func Find(bed, name string) (*Host, error) {
 	l, err := find(bed)
 	if err != nil {

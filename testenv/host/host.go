@@ -24,12 +24,12 @@ const Path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 type Options struct {
 	Address  string   // of eth0, with its prefix: "10.77.0.1/24"; "" for none
 	FirstPid int      // where its pids start; 0 for a range of its own in the bed
-	With     []string // programs that hosts have not by default: see rootfs.Extras
+	With     []string // extra programs; see rootfs.Extras
 	Systemd  bool     // its first process is systemd; see systemd.go
 }
 
-// Host is one host of a bed. It is up from Bed.Host or Boot until Kill. Its methods may be called from several goroutines, but
-// not while it boots or is being killed.
+// Host is one host of a bed. It is up from Bed.Host or Boot until Kill. It is safe for concurrent use, but not while it
+// boots or is being killed.
 type Host struct {
 	Name    string
 	Options Options
@@ -42,7 +42,7 @@ type Host struct {
 
 	mu   sync.Mutex
 	pid  int      // of pid 1 as the machine sees it; 0 when it is down
-	life *os.File // the end of the host when closed
+	life *os.File // closing it ends the host
 	gone chan struct{}
 }
 
@@ -58,8 +58,8 @@ func newHost(b *Bed, name string, index int, o Options) *Host {
 	return h
 }
 
-// Boot starts a host that was killed, with the disk it had: what it wrote outside /run, /tmp and /dev is there again. Its cable
-// is as new: no shape, not cut.
+// Boot restarts a killed host. Its files outside /run, /tmp and /dev are preserved. Its link is reset: unshaped and not
+// cut.
 func (h *Host) Boot(ctx context.Context) error {
 	if h.Up() {
 		return errs.New(errs.Conflict, "boot host %s: it is up", h.Name)
@@ -192,7 +192,7 @@ func (h *Host) console() string { return filepath.Join(h.dir, "console.log") }
 // pidFile holds the machine's pid of the host's pid 1, for other processes that want to enter; see Find.
 func (h *Host) pidFile() string { return filepath.Join(h.dir, "pid") }
 
-// Up says whether the host runs (or is paused).
+// Up reports whether the host runs (or is paused).
 func (h *Host) Up() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -207,8 +207,8 @@ func (h *Host) Up() bool {
 	}
 }
 
-// Kill cuts the host's power: all its processes end at once, its memory and its cable are gone, its disk stays. A host that is
-// down is no error.
+// Kill simulates a power cut: the host loses its processes, memory and link, and keeps its disk. It succeeds if the
+// host is already down.
 func (h *Host) Kill(ctx context.Context) error {
 	h.mu.Lock()
 	pid, life, gone := h.pid, h.life, h.gone
@@ -238,12 +238,12 @@ func (h *Host) Pause(ctx context.Context) error { return h.cgroup.freeze(ctx, tr
 // Resume ends a Pause.
 func (h *Host) Resume(ctx context.Context) error { return h.cgroup.freeze(ctx, false) }
 
-// Pid is the host's pid 1 as the machine sees it, 0 when it is down.
+// Pid returns the host's pid 1 as the machine sees it, 0 when it is down.
 func (h *Host) Pid() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.pid
 }
 
-// Link is the host's cable.
+// Link returns the host's network link.
 func (h *Host) Link() *Link { return h.link }

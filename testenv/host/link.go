@@ -14,8 +14,8 @@ import (
 	"drover/internal/errs"
 )
 
-// Link is a host's cable: a veth whose one end is the host's eth0. The other end is in the segment's bridge, or, while the link
-// has a shape, in a bridge of its own that a relay joins to the segment's. eth0 itself never changes.
+// Link is the veth pair of a host's eth0. The outer end is in the segment's bridge. While the link is shaped, it is in
+// a separate bridge that a relay connects to the segment. eth0 itself never changes.
 type Link struct {
 	host    *Host
 	index   int
@@ -114,8 +114,8 @@ func (l *Link) unplug() error {
 	return errors.Join(err, l.removeDetour())
 }
 
-// Set gives the link a shape, in both directions, or takes it away (Shape{}). Frames on their way when a link gets its first
-// shape or loses its last are lost, as in a change of cables; a change from shape to shape loses none.
+// Set shapes the link in both directions; Shape{} turns shaping off. Turning it on or off loses the frames in flight.
+// Changing from one shape to another loses none.
 func (l *Link) Set(s Shape) error {
 	if err := s.check(); err != nil {
 		return err

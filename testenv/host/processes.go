@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Processes are the machine's pids of the host's processes whose command line, with spaces between the words, matches. A caller signals
-// them from outside, with nothing started in the host.
+// Processes returns the machine's pids of the host's processes whose space-separated command line matches. The caller
+// can signal them without starting anything in the host.
 func (h *Host) Processes(commandLine *regexp.Regexp) (pids []int) {
 	for _, pid := range h.pids() {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))

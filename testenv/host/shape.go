@@ -12,11 +12,11 @@ const (
 	Gbit int64 = 1000 * Mbit
 )
 
-// Shape is what a link does to what crosses it, in each direction. The zero Shape does nothing.
+// Shape sets a link's rate, delay and loss in each direction. The zero Shape has no effect.
 type Shape struct {
 	Rate  int64         // bits per second as Ethernet counts them, gaps between frames included; 0 is no limit
 	Delay time.Duration // added to every frame, on top of the time that Rate costs; two shaped links on a way add up
-	Loss  float64       // the part of frames that is lost, 0 to 1, drawn for each by itself
+	Loss  float64       // independent probability of losing each frame, 0 to 1
 }
 
 func (s Shape) check() error {
@@ -26,11 +26,12 @@ func (s Shape) check() error {
 	return nil
 }
 
-// queueTime is how much traffic, in time, waits for its turn before more is dropped, as in a switch with a buffer of that size.
+// queueTime is how much traffic, in time, waits for its turn before more is dropped, as in a switch with a buffer of
+// that size.
 const queueTime = 40 * time.Millisecond
 
-// batches says whether frames may cross many at a time. A lossy link draws for each frame; on a slow one 64 KiB would be a lump
-// of noticeable length.
+// batches says whether frames may cross many at a time. A lossy link draws for each frame; on a slow one 64 KiB would
+// be a lump of noticeable length.
 func (s Shape) batches() bool {
 	return s.Loss == 0 && (s.Rate == 0 || s.Rate >= 200*Mbit)
 }
@@ -46,8 +47,8 @@ func (s Shape) airtime(frame []byte) time.Duration {
 // perFrame is what Ethernet adds to each frame: checksum, preamble and gap.
 const perFrame = 4 + 8 + 12
 
-// wireBytes is what the frame is worth on a cable. Behind a virtio-net header that announces a batch, it is as many frames as the
-// network card would have made of it, each with a copy of the protocol headers.
+// wireBytes is what the frame is worth on a cable. Behind a virtio-net header that announces a batch, it is as many
+// frames as the network card would have made of it, each with a copy of the protocol headers.
 func wireBytes(frame []byte) int {
 	header, data := frame[:headerSize], frame[headerSize:]
 	protocols := int(header[2]) | int(header[3])<<8

@@ -18,15 +18,15 @@ import (
 	"drover/internal/errs"
 )
 
-// Snapshot is what exists on a bed's hosts that a careless program could leave behind: one line a thing, such as
-// "alpha: process 1203 redis-server" or "beta: address 10.77.0.50/24 on eth0".
+// Snapshot lists the resources on a bed's hosts that a program could leak, one per line, such as "alpha: process 1203
+// redis-server" or "beta: address 10.77.0.50/24 on eth0".
 type Snapshot map[string]bool
 
 // filesWatched are the folders whose files a snapshot lists by path.
 var filesWatched = []string{"/run", "/var/lib", "/var/tmp", "/tmp", "/dev/shm", "/dev/net", "/root"}
 
-// Snapshot looks at every host that is up: processes with the number of their descriptors, cgroups, mounts, network namespaces
-// with their links, addresses and routes, nftables rules, files of filesWatched.
+// Snapshot looks at every host that is up: processes with the number of their descriptors, cgroups, mounts, network
+// namespaces with their links, addresses and routes, nftables rules, files of filesWatched.
 func (b *Bed) Snapshot(ctx context.Context) (Snapshot, error) {
 	s := Snapshot{}
 	for _, h := range b.Hosts() {
@@ -61,8 +61,8 @@ func (s Snapshot) Diff(earlier Snapshot) []string {
 	return diff
 }
 
-// NothingLeft returns nil as soon as the bed looks as in the earlier snapshot; when ctx ends first, the error lists the
-// differences. Lines that expected says yes to do not count; nil expects none.
+// NothingLeft waits until the bed matches the earlier snapshot. If ctx ends first, the error lists the differences.
+// expected, if not nil, selects differences to ignore.
 func (b *Bed) NothingLeft(ctx context.Context, earlier Snapshot, expected func(line string) bool) error {
 	var diff []string
 	for {
@@ -157,7 +157,8 @@ func (h *Host) seeMounts(_ context.Context, see func(string, ...any)) error {
 	return nil
 }
 
-// seeNetwork looks into every network namespace that a process of the host is in. One that only a mount keeps is seen as a mount.
+// seeNetwork looks into every network namespace that a process of the host is in. One that only a mount keeps is seen
+// as a mount.
 func (h *Host) seeNetwork(_ context.Context, see func(string, ...any)) error {
 	seen := map[string]bool{}
 	for _, pid := range append([]int{h.Pid()}, h.pids()...) {

@@ -10,8 +10,8 @@ import (
 	"drover/internal/errs"
 )
 
-// Dial connects from the host's network to a numeric address. The connection is the caller's and outlives nothing of the host:
-// when the host goes down, it goes silent.
+// Dial connects from the host's network to a numeric address. The caller closes the connection, which goes silent if
+// the host goes down.
 func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	var conn net.Conn
 	err := h.inNetwork(func() (err error) {
@@ -50,8 +50,8 @@ func (h *Host) ListenPacket(ctx context.Context, network, address string) (net.P
 	return conn, nil
 }
 
-// inNetwork runs f on a thread in the host's network namespace; sockets that f makes belong there for good. A numeric address
-// keeps the net package on that thread.
+// inNetwork runs f on a thread in the host's network namespace; sockets that f makes belong there for good. A numeric
+// address keeps the net package on that thread.
 func (h *Host) inNetwork(f func() error) error {
 	return onOwnThread(func() error {
 		ns, err := netns.GetFromPid(h.Pid())

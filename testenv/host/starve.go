@@ -19,8 +19,9 @@ type Starved struct {
 // starvedBytes is less than any process needs for its next page: what it has when it is starved is not counted.
 const starvedBytes = 64 << 10
 
-// Starve puts a process of the host (a machine's pid), and those that it will start, into a memory cgroup that is full. The caller ends
-// it with Feed. The machine's memory controller is looked for in cgroup v1: a v2 group with processes cannot be given one.
+// Starve puts a process of the host (a machine's pid), and those that it will start, into a memory cgroup that is full.
+// The caller ends it with Feed. The machine's memory controller is looked for in cgroup v1: a v2 group with processes
+// cannot be given one.
 func (h *Host) Starve(pid int) (*Starved, error) {
 	home, err := memoryGroup(os.Getpid())
 	if err != nil {
@@ -39,7 +40,7 @@ func (h *Host) Starve(pid int) (*Starved, error) {
 	return s, nil
 }
 
-// Feed ends it: whoever is left has memory as before. It may be called twice.
+// Feed undoes Starve for the surviving processes. It is idempotent.
 func (s *Starved) Feed() {
 	_ = s.group.write("memory.limit_in_bytes", "-1")
 	left, _ := os.ReadFile(filepath.Join(string(s.group), "cgroup.procs"))

@@ -16,7 +16,8 @@ import (
 // closeTimeout bounds the end of a bed; the kernel ends a thousand processes well within it.
 const closeTimeout = 30 * time.Second
 
-// A bed's folder holds a lock that its owner keeps as long as it lives: the kernel lets go of it however the owner dies.
+// A bed's folder holds a lock that its owner keeps as long as it lives: the kernel lets go of it however the owner
+// dies.
 
 // claim makes a bed's folder and takes its lock. It refuses if alone is set and an open bed has the same name.
 func claim(id string, alone bool) (dir string, unlock func(), err error) {
@@ -48,7 +49,7 @@ func claim(id string, alone bool) (dir string, unlock func(), err error) {
 	return dir, func() { lock.Close() }, nil
 }
 
-// Sweep removes what beds left whose owner died without closing them.
+// Sweep removes the beds whose owners died without closing them.
 func Sweep(ctx context.Context) error {
 	beds, err := bedsDir()
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// becomeSystemd makes this process systemd, once the owner has plugged the host's cable in. Systemd knows nothing of the life
-// pipe: the kernel kills it, and with it the host, when the owner dies.
+// becomeSystemd makes this process systemd, once the owner has plugged the host's cable in. Systemd knows nothing of
+// the life pipe: the kernel kills it, and with it the host, when the owner dies.
 func becomeSystemd() error {
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
 		return err
@@ -39,8 +39,8 @@ func becomeSystemd() error {
 	return syscall.Exec("/usr/lib/systemd/systemd", []string{"systemd"}, []string{"PATH=" + Path, "LANG=C.UTF-8", "container=drover-testbed"})
 }
 
-// protectMachine keeps systemd from changing what the host shares with the machine: it raises two limits itself, and units of its
-// own set kernel parameters, load modules and mount the kernel's debugging file systems.
+// protectMachine keeps systemd from changing what the host shares with the machine: it raises two limits itself, and
+// units of its own set kernel parameters, load modules and mount the kernel's debugging file systems.
 func protectMachine() error {
 	for _, limit := range []string{"/proc/sys/fs/file-max", "/proc/sys/fs/nr_open"} {
 		if err := unix.Mount(limit, limit, "", unix.MS_BIND, ""); err != nil {
@@ -65,8 +65,8 @@ func protectMachine() error {
 	return nil
 }
 
-// startNothingByItself disables, before a host's first boot, the services and timers that Debian's packages have enabled: tests
-// start those that they want, and the others' ports are free.
+// startNothingByItself disables, before a host's first boot, the services and timers that Debian's packages have
+// enabled: tests start those that they want, and the others' ports are free.
 func startNothingByItself() error {
 	if id, err := os.ReadFile("/etc/machine-id"); err == nil && len(id) > 1 {
 		return nil // it has booted before: what is enabled now was enabled on purpose
@@ -101,7 +101,8 @@ func (h *Host) startSystemd(ctx context.Context) error {
 	}
 }
 
-// Journal is the end of what systemd and its units have logged since the host's boot; "" on a host without systemd.
+// Journal returns the end of what systemd and its units have logged since the host's boot; "" on a host without
+// systemd.
 func (h *Host) Journal() string {
 	if !h.Options.Systemd {
 		return ""

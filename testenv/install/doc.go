@@ -1,3 +1,2 @@
-// Package install tests what users install, the way they do: the Debian package, on hosts that run systemd and have nothing
-// of drover's, by the words of docs/operations.md.
+// Package install tests the Debian package by following docs/operations.md on clean hosts with systemd.
 package install

@@ -1,7 +1,7 @@
-// Package mutations breaks the protocol on purpose, one rule after the other, and sees that it is noticed: by the simulator, or by the test that the
-// list names. A breakage is a change to the text of a production file, applied by the go command's -overlay: no copy of the tree is made,
-// and no file of it touched.
+// Package mutations breaks each rule of the protocol on purpose and checks that the simulator or a named test notices.
+// A breakage is a text edit of a production file, applied with the go command's -overlay, so no file is copied or
+// changed.
 //
-// `make mutations` prints who caught what, and after how many schedules. The list itself is tried with every test: its texts must stand in the
-// files, so that it does not rot.
+// `make mutations` prints what caught each breakage and after how many schedules. The ordinary test run only checks
+// that the edits still match the source.
 package mutations

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Count is clients that count in a server's tables and know what it has acknowledged. One whose connection breaks
-// comes back, and goes on after the last number that the server has.
+// Count is a set of clients that count in a server's tables and remember what it acknowledged. After a broken
+// connection, a client reconnects and continues from the server's last number.
 type Count struct {
 	server  *Server
 	pace    time.Duration
@@ -40,7 +40,7 @@ const tables = `create table numbers (client int, number int, padding text);
 	create index by_number on numbers (client, number);
 	create table latest (client int primary key, number int)`
 
-// Count lets so many clients begin, each with one transaction in that time.
+// Count starts that many clients, each with one transaction per pace.
 func (s *Server) Count(ctx context.Context, clients int, pace time.Duration) (*Count, error) {
 	if err := s.answers(ctx); err != nil {
 		return nil, err
@@ -155,10 +155,9 @@ func (c *Count) Mark() {
 	}
 }
 
-// Verify waits until each client is told of a further transaction, and compares what the clients know with what the
-// server has: each number that was acknowledged once, and none that was not asked for. If the server was reclaimed it
-// may have forgotten what it acknowledged after Mark, and the clients hang up: their connections have gone on without
-// it.
+// Verify waits for one more acknowledgement per client and then checks the server: it must have each acknowledged
+// number once, and none that was never sent. If reclaimed is set, it may have lost those after Mark, and the clients
+// reconnect first, because their connections are ahead of it.
 func (c *Count) Verify(ctx context.Context, reclaimed bool) error {
 	least := make([]int, len(c.clients))
 	for i, one := range c.clients {
@@ -182,8 +181,8 @@ func (c *Count) Verify(ctx context.Context, reclaimed bool) error {
 	return c.compare(ctx, c.server, least)
 }
 
-// Recovered compares what a server has that was started on the same files when the clients' server had died with its
-// host. The clients have ended. After a reclaim it may have forgotten what was acknowledged after Mark.
+// Recovered checks a server that was started on the same files after the original died with its host. The clients must
+// have stopped. If reclaimed is set, it may have lost what was acknowledged after Mark.
 func (c *Count) Recovered(ctx context.Context, s *Server, reclaimed bool) error {
 	if err := s.answers(ctx); err != nil {
 		return err

@@ -1,9 +1,8 @@
-// Package pgload is what the demo, the tests and the benchmarks do to a PostgreSQL that moves: make one with tables
-// on a disk, let clients work on it over the network, and compare afterwards what the server has with what its
-// clients were told.
+// Package pgload sets up PostgreSQL for the demo, the tests and the benchmarks, puts it under load over the network,
+// and checks its data against what the clients were told.
 //
-// Server.Begin lets pgbench work on it as fast as it can, as long as no connection breaks. Server.Count has clients
-// that come back after a failure and still know what was acknowledged.
+// Server.Begin runs pgbench, which needs its connections to survive. Server.Count runs clients that reconnect after a
+// failure and remember what was acknowledged.
 package pgload
 
 import (
@@ -27,7 +26,7 @@ import (
 // programs is where Debian puts PostgreSQL's programs.
 const programs = "/usr/lib/postgresql/17/bin/"
 
-// Server is a PostgreSQL.
+// Server describes a PostgreSQL server.
 type Server struct {
 	Name    string
 	Dir     string // has its files
@@ -47,7 +46,7 @@ func (s *Server) command() []string {
 // asPostgres are the words before a command that root starts and that runs as PostgreSQL's user.
 var asPostgres = []string{"setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"}
 
-// Command is the server's command line for root.
+// Command returns the server's command line for root.
 func (s *Server) Command() []string { return slices.Concat(asPostgres, s.command()) }
 
 // Start makes the server, a workload of c on one of its workers, and returns once clients can use pgbench's tables.
@@ -69,8 +68,8 @@ func (s *Server) Start(ctx context.Context, c *cluster.Cluster, on *cluster.Memb
 	return s.fill(ctx)
 }
 
-// StartAlone is Start without drover, in an IPC namespace of its own, without which CRIU dumps no System V memory. It
-// returns the process id.
+// StartAlone starts the server without drover and returns its pid. It uses a separate IPC namespace, which CRIU needs
+// to dump System V memory.
 func (s *Server) StartAlone(ctx context.Context, on *host.Host) (pid int, err error) {
 	if err := s.Create(ctx, on); err != nil {
 		return 0, err
@@ -86,7 +85,7 @@ func (s *Server) StartAlone(ctx context.Context, on *host.Host) (pid int, err er
 	return d.Pid, s.fill(ctx)
 }
 
-// Create makes its files: an empty database with checksums, and with a small log if it has no tables of pgbench's.
+// Create initializes an empty database with checksums. If Scale is 0, it uses a small WAL.
 func (s *Server) Create(ctx context.Context, on *host.Host) error {
 	segment, settings := 16, ""
 	if s.Scale == 0 {
@@ -133,14 +132,14 @@ func (s *Server) Warm(ctx context.Context) error {
 	return err
 }
 
-// Check lets PostgreSQL's own tool look at every page of its tables and indexes. Each has a checksum.
+// Check verifies all tables and indexes, and thereby their page checksums, with pg_amcheck.
 func (s *Server) Check(ctx context.Context) error {
 	_, err := s.Client.Run(ctx, programs+"pg_amcheck", "-h", s.Address, "-U", "postgres",
 		"--install-missing", "--heapallindexed", "postgres")
 	return err
 }
 
-// CheckFiles shuts the server down, which is on that host, and lets PostgreSQL's own tool look at the checksums of its files.
+// CheckFiles shuts down the server on that host and verifies the checksums of its files with PostgreSQL's own tool.
 func (s *Server) CheckFiles(ctx context.Context, on *host.Host) error {
 	first := commandLine(s.command())
 	for _, pid := range on.Processes(first) {
@@ -172,7 +171,7 @@ func signal(pid int, s unix.Signal) error {
 	return nil
 }
 
-// Query returns what psql prints, bare.
+// Query runs a query with psql and returns the unformatted result.
 func (s *Server) Query(ctx context.Context, query string) (string, error) {
 	out, err := s.Client.Run(ctx, programs+"psql", "-h", s.Address, "-U", "postgres", "-XAtqc", query)
 	return strings.TrimSpace(out), err
@@ -182,7 +181,7 @@ func (s *Server) pgbench() []string {
 	return []string{programs + "pgbench", "-h", s.Address, "-U", "postgres"}
 }
 
-// Work is pgbench at work: banking transactions, each over three tables and a history.
+// Work is a running pgbench. Each transaction updates three tables and a history.
 type Work struct {
 	server *Server
 	log    string // on the client
@@ -196,8 +195,8 @@ type Seen struct {
 	Longest      time.Duration // that one took
 }
 
-// Begin lets so many clients work until End, each over one connection; at most rate transactions a second, 0 for as
-// many as go.
+// Begin runs pgbench with that many clients, one connection each, until End. rate limits the transactions per second; 0
+// means unlimited.
 func (s *Server) Begin(ctx context.Context, clients, rate int) *Work {
 	w := &Work{server: s, log: "/tmp/" + s.Name + "-work", ended: make(chan error, 1)}
 	argv := append(s.pgbench(), "-n", "-c", strconv.Itoa(clients), "-T", "86400", "-l", "--log-prefix="+w.log)
@@ -214,8 +213,8 @@ func (s *Server) Begin(ctx context.Context, clients, rate int) *Work {
 
 var processed = regexp.MustCompile(`number of transactions actually processed: (\d+)`)
 
-// End lets each client end its transaction, and compares: each transaction that they were told of is in the history
-// once, and nothing else is; the three tables agree with it.
+// End lets the clients finish. It checks that the history has exactly the acknowledged transactions, and that the three
+// tables agree with it.
 func (w *Work) End(ctx context.Context) (seen Seen, err error) {
 	for _, pid := range w.server.Client.Processes(commandLine(append(w.server.pgbench(), "-n"))) {
 		if err := signal(pid, unix.SIGALRM); err != nil { // pgbench's own clock: its time is up
@@ -246,8 +245,8 @@ const balance = `select count(*), sum(delta) = (select sum(abalance) from pgbenc
 	and sum(delta) = (select sum(tbalance) from pgbench_tellers)
 	and sum(delta) = (select sum(bbalance) from pgbench_branches) from pgbench_history`
 
-// WentBack is End for a server that was recovered as it was at an instant, which has reset the clients' connections. It
-// returns how many transactions they were told of by then, and fails if the server has fewer or a part of one.
+// WentBack replaces End after a recovery to an earlier time, which resets the connections. It returns the number of
+// transactions acknowledged by that time, and fails if the server has fewer or a partial one.
 func (w *Work) WentBack(ctx context.Context, to time.Time) (told int, err error) {
 	select {
 	case <-w.ended: //nolint:errcheck // its connections have broken

@@ -6,8 +6,7 @@ import (
 	"strconv"
 )
 
-// Documents are JSON as shops keep it: orders with a customer and items, about 1000 bytes each. General compressors make a fifth
-// to a quarter of them.
+// Documents are JSON orders with a customer and items, about 1000 bytes each. They compress to 20 to 25%.
 var Documents = Values{Key: "order", Size: 1000, Make: document}
 
 var (

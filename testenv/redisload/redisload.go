@@ -1,8 +1,8 @@
-// Package redisload is what the demo, the tests and the benchmarks do to a redis that moves: fill it, write to it at a set
-// rate, and count over one connection without pause, noticing every request that was lost or repeated and the longest gap.
+// Package redisload generates Redis load for the demo, the tests and the benchmarks. It fills a server, writes at a set
+// rate, or counts over one connection to detect lost and repeated requests and the longest gap.
 //
-// It speaks the protocol by hand (RESP, redis.io/docs/reference/protocol-spec), over connections it is given: a client library
-// would reconnect, and hide what is to be seen.
+// It speaks RESP (redis.io/docs/reference/protocol-spec) directly on the caller's connections, because a client library
+// would reconnect and hide failures.
 package redisload
 
 import (
@@ -25,8 +25,8 @@ const answerWithin = 3 * time.Minute
 // Seen is what a Counter has seen.
 type Seen struct {
 	Requests   int           // answered
-	Lost       int           // counts that were skipped: a request whose effect came twice shows as one, too
-	Repeated   int           // counts that came again: what had been counted was forgotten
+	Lost       int           // skipped counts, including those from a request applied twice
+	Repeated   int           // repeated counts, which mean that the server lost increments
 	LongestGap time.Duration // between two answers
 	GapAt      time.Time     // when the longest gap ended
 }
@@ -43,11 +43,11 @@ type Counter struct {
 	err  error
 }
 
-// Count begins counting at key over conn, which it closes at the end, without pause.
+// Count starts to increment key as fast as possible. It closes conn when it stops.
 func Count(conn net.Conn, key string) *Counter { return CountEvery(conn, key, 0) }
 
-// CountEvery is Count with one request in that time: it finds gaps that are longer and leaves the processors to others. A request
-// that is late makes the next ones late, not more.
+// CountEvery is like Count with one request per interval, which uses less CPU but misses shorter gaps. It does not
+// catch up after a late request.
 func CountEvery(conn net.Conn, key string, every time.Duration) *Counter {
 	c := &Counter{conn: conn, every: every, stop: make(chan struct{}), done: make(chan struct{})}
 	go c.run(key)
@@ -96,14 +96,14 @@ func (c *Counter) note(last, n int64, gap time.Duration, now time.Time) {
 	}
 }
 
-// Seen is what it has seen so far; the error is how the connection ended, nil while it lives.
+// Seen returns the results so far, and the error that ended the connection, if any.
 func (c *Counter) Seen() (Seen, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.seen, c.err
 }
 
-// Next is Seen after one more answer has come: a gap that is under way now is in it.
+// Next waits for a new answer and returns Seen, so the result includes a gap in progress.
 func (c *Counter) Next(ctx context.Context) (Seen, error) {
 	before, err := c.Seen()
 	tick := time.NewTicker(time.Millisecond)
@@ -162,7 +162,7 @@ func encode(b []byte, args ...string) []byte {
 	return b
 }
 
-// Values are what redis is filled with.
+// Values describes the data to store in Redis.
 type Values struct {
 	Key      string                    // keys are KEY:0, KEY:1, …
 	Size     int                       // of one value, in bytes
@@ -194,21 +194,21 @@ func Fill(ctx context.Context, conn net.Conn, bytes int64) (keys int, err error)
 	return records.Fill(ctx, conn, bytes)
 }
 
-// Write sets random ones of Fill's keys, rate a second, until ctx is done, which is no error.
+// Write overwrites random keys of Fill, rate times per second. It returns nil when ctx is done.
 func Write(ctx context.Context, conn net.Conn, keys, rate int) error {
 	return records.Write(ctx, conn, keys, rate)
 }
 
-// Count is how many values hold that many bytes, at least one.
+// Count returns how many values hold that many bytes, at least one.
 func (v Values) Count(bytes int64) int { return max(1, int(bytes/int64(v.Size))) }
 
-// Fill is the function Fill with these values.
+// Fill works like the function Fill, with these values.
 func (v Values) Fill(ctx context.Context, conn net.Conn, bytes int64) (keys int, err error) {
 	keys = v.Count(bytes)
 	return keys, v.write(ctx, conn, keys, func(i int) int { return i })
 }
 
-// Write is the function Write with these values.
+// Write works like the function Write, with these values.
 func (v Values) Write(ctx context.Context, conn net.Conn, keys, rate int) error {
 	n := max(1, min(batch, rate/25)) // no burst holds more than a twenty-fifth of a second's writes
 	tick := time.NewTicker(time.Second * time.Duration(n) / time.Duration(rate))

@@ -1,5 +1,5 @@
-// Package release builds the programs of drover's releases from this repository's history, so that tests can run them beside those of the
-// present source. Start with Build.
+// Package release builds the programs of drover's releases from this repository's history, so that tests can run them
+// beside those of the present source. Start with Build.
 package release
 
 import (
@@ -17,7 +17,7 @@ import (
 	"drover/testenv/rootfs"
 )
 
-// Commits are drover's releases, the oldest first. docs/compatibility.md says what a new one takes besides its line here.
+// Commits lists drover's releases, oldest first. docs/compatibility.md has the other steps for a new release.
 var Commits = []string{
 	"7af9d65c71b4bf1c8239663b1288332a3fa7f60f",
 }
@@ -25,8 +25,9 @@ var Commits = []string{
 // Drover is the package of the drover program.
 const Drover = "cmd/drover"
 
-// Build returns the path of a static program: the package pkg, as "cmd/drover", built from the source of a release. If the release does not
-// have that package, the present source's is built with the release's code. Each program is built once and kept in the test bed's folder.
+// Build builds a static binary of pkg, such as "cmd/drover", from a release's source and returns its path. If the
+// release lacks pkg, it builds the current pkg against the release's code. Binaries are cached in the test bed's
+// directory.
 func Build(ctx context.Context, commit, pkg string) (program string, err error) {
 	bed, err := rootfs.Testbed()
 	if err != nil {

@@ -16,9 +16,9 @@ import (
 	"drover/internal/errs"
 )
 
-// Build makes the root file system unless it is there already, and returns its path. It installs the host tools it needs
-// through apt, takes about a minute, and may be interrupted: what is half built is never taken for whole. Several builds at
-// once wait for each other, and a rebuild waits until no bed uses the old one.
+// Build creates the root file system if necessary and returns its path. It installs the tools that it needs with apt,
+// takes about a minute and is safe to interrupt. Concurrent builds wait for each other, and a rebuild waits until no
+// bed uses the old one.
 func Build(ctx context.Context, log io.Writer) (string, error) {
 	if err := requireDebian(); err != nil {
 		return "", err
@@ -121,8 +121,8 @@ func addTools(ctx context.Context, fresh string) error {
 	return nil
 }
 
-// replace puts the fresh root file system in the old one's place. The stamp goes first and comes last, so that a crash between
-// leaves nothing that looks built.
+// replace puts the fresh root file system in the old one's place. The stamp goes first and comes last, so that a crash
+// between leaves nothing that looks built.
 func replace(bed, dir, fresh string) error {
 	if err := os.RemoveAll(stampFile(bed)); err != nil {
 		return errs.New(errs.Failed, "remove the old stamp: %w", err)
@@ -142,8 +142,8 @@ func replace(bed, dir, fresh string) error {
 // lockFile is locked shared by those who use the root file system, and exclusively by the one who replaces it.
 func lockFile(bed string) string { return filepath.Join(bed, "rootfs.lock") }
 
-// Lock waits until it has the lock of a file, which it makes if there is none. how is unix.LOCK_SH or unix.LOCK_EX. The lock is released by
-// unlock or with the process.
+// Lock locks a file, creating it if necessary. how is unix.LOCK_SH or unix.LOCK_EX. The lock lasts until unlock or
+// process exit.
 func Lock(ctx context.Context, log io.Writer, file string, how int) (unlock func(), err error) {
 	f, err := os.OpenFile(file, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {

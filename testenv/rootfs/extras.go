@@ -19,8 +19,9 @@ import (
 	"drover/internal/errs"
 )
 
-// extras are programs that few hosts need. Each is a layer over the root file system, built when a host first asks for it. A host
-// with several stacks them in this order. Every host with any has the first one, so that hosts with and without systemd share the others.
+// extras are programs that few hosts need. Each is a layer over the root file system, built when a host first asks for
+// it. A host with several stacks them in this order. Every host with any has the first one, so that hosts with and
+// without systemd share the others.
 var extras = []struct {
 	name     string
 	packages []string
@@ -46,7 +47,7 @@ func Extras() []string {
 	return names
 }
 
-// ValidExtras returns an error if one of the names is no extra.
+// ValidExtras returns an error if a name is not in Extras.
 func ValidExtras(with []string) error {
 	for _, name := range with {
 		if !slices.Contains(Extras(), name) {
@@ -56,8 +57,9 @@ func ValidExtras(with []string) error {
 	return nil
 }
 
-// Layers returns the folders that make up the root file system with the extras, the uppermost first, as overlay's lowerdir wants
-// them. It builds the missing ones, which takes a few seconds each. The caller keeps the root file system from being rebuilt (Use).
+// Layers returns the folders that make up the root file system with the extras, the uppermost first, as overlay's
+// lowerdir wants them. It builds the missing ones, which takes a few seconds each. The caller keeps the root file
+// system from being rebuilt (Use).
 func Layers(ctx context.Context, log io.Writer, with ...string) ([]string, error) {
 	if err := ValidExtras(with); err != nil {
 		return nil, err
@@ -128,7 +130,8 @@ func buildLayer(ctx context.Context, log io.Writer, bed, dir string, below, pack
 	return nil
 }
 
-// overlayScript mounts the layers, with an empty one on top and an empty /dev, where nobody else sees it, and runs the command.
+// overlayScript mounts the layers, with an empty one on top and an empty /dev, where nobody else sees it, and runs the
+// command.
 const overlayScript = `set -e
 mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" root
 mount -t tmpfs dev root/dev

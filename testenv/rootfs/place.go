@@ -11,7 +11,7 @@ import (
 // TestbedEnv names the environment variable that moves the test bed's folder away from .testbed in the module's root.
 const TestbedEnv = "DROVER_TESTBED"
 
-// Testbed is the folder, absolute, that holds everything the test bed makes: root file systems, tools, running beds.
+// Testbed returns the absolute path of the directory for root file systems, tools and running beds.
 func Testbed() (string, error) {
 	if dir := os.Getenv(TestbedEnv); dir != "" {
 		return filepath.Abs(dir)
@@ -24,7 +24,7 @@ func Testbed() (string, error) {
 	return filepath.Join(root, ".testbed"), nil
 }
 
-// ModuleRoot is the root of drover's source tree, which the working directory is in.
+// ModuleRoot returns the root of drover's source tree, which the working directory is in.
 func ModuleRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -40,7 +40,7 @@ func ModuleRoot() (string, error) {
 	}
 }
 
-// Dir is the built root file system. It fails if there is none or if it was built by another recipe than this one.
+// Dir returns the built root file system. It fails if there is none or if it was built by another recipe than this one.
 func Dir() (string, error) {
 	bed, err := Testbed()
 	if err != nil {

@@ -35,8 +35,8 @@ var leftOut = []string{
 	"/usr/lib/*/libLLVM*", "/usr/lib/*/libz3*", "/usr/lib/postgresql/*/lib/llvmjit*", "/usr/lib/postgresql/*/lib/bitcode/*",
 }
 
-// Recipe identifies everything that decides what the root file system contains; it changes when any of it does. The mirror is
-// not part of it, nor is the day: packages of one suite are taken to be equal.
+// Recipe returns a hash of everything that determines the root file system's content. It excludes the mirror and the
+// date: packages of one suite count as equal.
 func Recipe() string {
 	h := sha256.New()
 	fmt.Fprintln(h, suite, criuSuite, packages, leftOut)
@@ -47,7 +47,8 @@ func Recipe() string {
 	return fmt.Sprintf("%x\n", h.Sum(nil))
 }
 
-// bootstrapArgs are mmdebstrap's arguments to build at dir; the apt sources come on standard input, apt's preferences from a file.
+// bootstrapArgs are mmdebstrap's arguments to build at dir; the apt sources come on standard input, apt's preferences
+// from a file.
 func bootstrapArgs(dir, preferencesFile string) []string {
 	return append(commonArgs(packages), "--variant=minbase",
 		"--setup-hook=mkdir -p \"$1/etc/apt/preferences.d\"",
@@ -68,8 +69,8 @@ func commonArgs(packages []string) []string {
 	return args
 }
 
-// sources are the apt sources for a mirror. The forky Release file may be past its date on a mirror, which says nothing about
-// its packages: those are checked by their signatures all the same.
+// sources are the apt sources for a mirror. The forky Release file may be past its date on a mirror, which says nothing
+// about its packages: those are checked by their signatures all the same.
 func sources(mirror string) string {
 	return fmt.Sprintf("deb %s %s main\ndeb [check-valid-until=no] %s %s main\n", mirror, suite, mirror, criuSuite)
 }

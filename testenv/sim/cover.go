@@ -141,7 +141,7 @@ func (w *world) end() {
 	}
 }
 
-// Add adds what another has counted.
+// Add adds o's counts to c.
 func (c *Coverage) Add(o *Coverage) {
 	c.Schedules += o.Schedules
 	for i := range c.cells {
@@ -163,7 +163,7 @@ func (c *Coverage) Add(o *Coverage) {
 	}
 }
 
-// Print writes the tables: every phase by every failure, every op by how it was broken off.
+// Print writes two tables: phases by failure, and ops by kind of interruption.
 func (c *Coverage) Print(out io.Writer) {
 	fmt.Fprintf(out, "%d schedules; migrations ended: %d DONE, %d aborted, %d reclaimed\n\n", c.Schedules, c.ends[0], c.ends[1], c.ends[2])
 	t := tabwriter.NewWriter(out, 0, 0, 1, ' ', tabwriter.AlignRight)

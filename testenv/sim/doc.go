@@ -1,21 +1,21 @@
-// Package sim runs migrations on a model of a cluster, one schedule after the other: which message arrives, comes late, twice or never, which
-// worker, keeper, CRIU, filler, host or leader dies between or within which two steps, whose clock jumps, which record of a journal is torn.
-// A schedule follows from its seed alone, or from a tape of choices, to the last step.
+// Package sim runs migrations on a simulated cluster under many schedules. A schedule decides which messages are late,
+// duplicated or lost, which worker, keeper, CRIU, filler, host or leader dies at which step, which clock jumps and
+// which journal record is torn. A seed or a tape of choices determines it completely.
 //
-// What it runs is what production runs: record.State.Apply, drive.Next with View.Answered and Hear, the session's programs of
-// worker/session/rules, journal.Parse. What it models is what those act on: the network (net.go), the coordinators' log and leaders (leader.go), a
-// worker that carries programs out op by op (worker.go), and a host with its keeper, CRIU and tree (host.go, acts.go). After every op it
-// holds what can be seen to internal/safety (check.go). When chaos is over everything is mended, and every migration must end.
+// The decisions are production code: record.State.Apply, drive.Next with View.Answered and Hear, the programs of
+// worker/session/rules, and journal.Parse. Their environment is a model: the network (net.go), the log and the leaders
+// (leader.go), a worker that executes ops (worker.go), and a host with keeper, CRIU and tree (host.go, acts.go).
+// check.go applies internal/safety after every op. At the end all faults are fixed, and every migration must finish.
 //
-// In some schedules the workload is protected. Which hosts take and keep its restore points is protect.Next's decision, whether and from what it is recovered
-// protect.ProofOf's, SendsPoints' and ChoosePoint's, and which trees must not run life.Outlived's. The points on the hosts are a model (points.go), and so are
-// the people who vouch for hosts (recoveries.go).
+// Some schedules protect the workload. They also run protect.Next, ProofOf, SendsPoints and ChoosePoint, and
+// life.Outlived. The stored points (points.go) and the people who declare hosts off (recoveries.go) are modelled.
 //
-// All choices go through choices.draw, where 0 is what happens when nothing goes wrong; so a failing tape is shrunk (shrink.go) by setting
-// choices to 0 and leaving some out, until what is left is a short trace. Tapes in testdata are replayed as tests.
+// All choices go through choices.draw, where 0 means no fault. shrink.go minimizes a failing tape by zeroing and
+// removing choices. The tapes in testdata are replayed as tests.
 //
-// The log is one ordered list. A leader that was deposed still acts on the record as it last saw it, and may have a proposal taken or dropped, but
-// appends nothing once the next leads: that is Raft's promise, and is not tried here but by coordinator's tests on real Raft.
+// The log is one ordered list. A deposed leader still acts on its stale record, and its pending proposal may be
+// accepted or dropped, but it appends nothing once its successor leads. Raft guarantees that, and the coordinator's
+// tests check it with real Raft.
 //
 // Start with world.go.
 package sim

@@ -16,7 +16,7 @@ type Failure struct {
 	Trace []string // what happened
 }
 
-// String is the failure as it is kept in testdata: what was broken, the tape, and what happened.
+// String formats the failure as in testdata: the violation, the tape and the trace.
 func (f *Failure) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %v (%d choices)\ntape:", f.Seed, f.Err, len(f.Tape))
@@ -29,7 +29,7 @@ func (f *Failure) String() string {
 	return b.String()
 }
 
-// Run tries schedules of the seeds from first on, on all processors, until n have been tried or one fails: the failure is then shrunk.
+// Run tries n seeds starting at first, on all CPUs. It stops at a failure and shrinks it.
 func Run(first uint64, n int) (*Coverage, *Failure) {
 	var next atomic.Uint64
 	var failed atomic.Pointer[Failure]
@@ -76,7 +76,7 @@ func try(seed uint64, cover *Coverage) *Failure {
 	return &Failure{Seed: seed, Tape: w.tape, Err: err}
 }
 
-// Replay runs the schedule of a tape, and says what happened.
+// Replay runs a tape and returns its trace.
 func Replay(tape []uint16) (trace []string, err error) {
 	w := newWorld(byTape(tape), &Coverage{}, true)
 	err = w.run()

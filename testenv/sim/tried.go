@@ -53,7 +53,7 @@ func (c *Coverage) printTried(out io.Writer) {
 	t.Flush()
 }
 
-// NeverTried lists what no protected workload has met.
+// NeverTried lists the recovery situations that no schedule reached.
 func (c *Coverage) NeverTried() (all []string) {
 	for a, n := range c.tried {
 		if n == 0 {

@@ -1,5 +1,5 @@
-// Package victims holds the programs that tests move; see vital for what they have in common. Its tests run each undisturbed: a
-// victim that finds fault with a quiet machine would find fault with every migration.
+// Package victims holds the programs that tests move; vital has their shared code. The tests here run each program
+// without a migration, to rule out false alarms.
 package victims
 
 import (

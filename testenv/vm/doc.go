@@ -1,11 +1,10 @@
-// Package vm boots small virtual machines whose kernel has what the development machines' kernels may lack: soft-dirty page
-// tracking, and with it CRIU's own pre-dump.
+// Package vm boots small virtual machines with soft-dirty page tracking, which CRIU's pre-dump needs and a development
+// machine may lack.
 //
-// A machine runs Debian's cloud kernel under QEMU's software emulation, on a throw-away copy of the test hosts' root file system.
-// It has no network. Its pid 1 is the guest program, which carries out what comes through a virtio port. Emulation makes it some
-// ten times slower than the machine it runs on: times measured in it say nothing about hardware, only how ways of doing the same
-// compare (BenchmarkCompareEmulated, `make bench-report-vm`).
-// The test bed runs in it too: a cluster on namespaces of one machine.
+// A machine runs Debian's cloud kernel under QEMU's software emulation, on a disposable copy of the test hosts' root
+// file system. It needs no KVM and has no network. Its pid 1 is the guest program, which executes requests from a
+// virtio port. The test bed can run a cluster inside it.
 //
-// It never needs KVM and never touches the machine's network. Start with Boot.
+// Emulation is about ten times slower, so use its timings only to compare methods (BenchmarkCompareEmulated, `make
+// bench-report-vm`). Start with Boot.
 package vm

@@ -18,7 +18,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Machine is a running virtual machine. Its methods may be called from several goroutines; it does one thing at a time.
+// Machine is a running virtual machine. It is safe for concurrent use; it does one thing at a time.
 type Machine struct {
 	dir  string
 	qemu *exec.Cmd
@@ -29,7 +29,7 @@ type Machine struct {
 	in   *json.Decoder
 }
 
-// Request is what goes into the machine through its port, as JSON.
+// Request is a JSON message to the guest.
 type Request struct {
 	Argv []string    // a command to run, or
 	Path string      // a file to write
@@ -37,13 +37,14 @@ type Request struct {
 	Data []byte      // of the file
 }
 
-// Answer is what comes back.
+// Answer is the guest's reply.
 type Answer struct {
 	Out, Err string // of the command
 	Failed   string // why it failed, "" if it did not
 }
 
-// Boot starts a machine with that much memory and returns when it answers. The caller closes it. Build output goes to log.
+// Boot starts a machine with that much memory and returns when it answers. The caller closes it. Build output goes to
+// log.
 func Boot(ctx context.Context, log io.Writer, megabytes int) (*Machine, error) {
 	p, err := build(ctx, log)
 	if err != nil {
@@ -75,8 +76,8 @@ func (m *Machine) start(ctx context.Context, p parts, megabytes int) error {
 		return err
 	}
 	defer listener.Close()
-	// cx16 is left out because the emulation of cmpxchg16b has corrupted guests; huge pages, because one dirty byte would make 512
-	// pages dirty. It has one processor because guests with two have crashed under load.
+	// cx16 is left out because the emulation of cmpxchg16b has corrupted guests; huge pages, because one dirty byte
+	// would make 512 pages dirty. It has one processor because guests with two have crashed under load.
 	m.qemu = exec.Command("qemu-system-x86_64",
 		"-accel", "tcg,thread=multi,tb-size=128", "-cpu", "max,-cx16", "-smp", "1", "-m", fmt.Sprint(megabytes),
 		"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-serial", "file:"+m.console(),
@@ -115,8 +116,8 @@ func (m *Machine) greet(ctx context.Context) error {
 	return nil
 }
 
-// Run runs a command in the machine and returns its standard output. A context that ends is the end of the machine too: what
-// still runs in it cannot be stopped otherwise.
+// Run runs a command in the machine and returns its standard output. If ctx ends, Run kills the machine, because there
+// is no other way to stop the command.
 func (m *Machine) Run(ctx context.Context, argv ...string) (string, error) {
 	a, err := m.ask(ctx, Request{Argv: argv})
 	if err == nil && a.Failed != "" {
@@ -125,7 +126,7 @@ func (m *Machine) Run(ctx context.Context, argv ...string) (string, error) {
 	return a.Out, err
 }
 
-// Install copies a file of the machine outside, executable.
+// Install copies an executable into the machine.
 func (m *Machine) Install(ctx context.Context, file, at string) error {
 	data, err := os.ReadFile(file)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"drover/internal/durable"
 )
 
-// Ledger is a directory in which a tree writes a record of each beat before it beats: whoever hears the beat knows that the record is on the disk. The
-// records go round in files that are overwritten in place, as a database's log does.
+// Ledger is a directory in which a tree syncs a record before each beat, so a received beat proves that its record is
+// on disk. The files form a ring that is overwritten in place, like a database's log.
 type Ledger string
 
 const (
@@ -27,7 +27,7 @@ func (l Ledger) file(n uint64) string {
 	return filepath.Join(string(l), fmt.Sprintf("%02d", n/perFile%ledgerFiles))
 }
 
-// Write returns when the nth record is on the disk.
+// Write writes and syncs record n.
 func (l Ledger) Write(n uint64) error {
 	_, err := os.Lstat(l.file(n))
 	fresh := errors.Is(err, fs.ErrNotExist)
@@ -43,7 +43,7 @@ func (l Ledger) Write(n uint64) error {
 	return durable.Sync(string(l))
 }
 
-// Holds returns nil if all records up to the nth are there, but for those in whose place there is a later one.
+// Holds checks that all records up to n are present, except those overwritten by later ones.
 func (l Ledger) Holds(n uint64) error {
 	const all = ledgerFiles * perFile
 	for want := max(n, all) - all + 1; want <= n; want++ {

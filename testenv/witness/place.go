@@ -16,7 +16,7 @@ import (
 	"drover/internal/safety"
 )
 
-// Place is where a workload's volume goes on one host, with what the host had there before the workload came.
+// Place is a volume's location on one host, with the files that the host had there before the workload arrived.
 type Place struct {
 	Host string
 	own  listing // nil as long as it is not known
@@ -28,17 +28,17 @@ type listing map[string]string
 // drovers are the names that drover uses for what it sets aside, beside a volume and in it.
 const drovers = ".drover-*"
 
-// Furnish takes what is in the directory for the host's own. The workload is not there.
+// Furnish records the content of dir as the host's own files. The workload must be elsewhere.
 func (p *Place) Furnish(dir string) (err error) {
 	p.own, err = list(dir)
 	return err
 }
 
-// Furnished says whether it is known what the host's own files are.
+// Furnished reports whether the host's own files have been recorded.
 func (p *Place) Furnished() bool { return p.own != nil }
 
-// Look says how a disk keeps the promises: dir is the volume's place on it, and synced the newest record that the workload is known to have written
-// there. what tells what is wrong, for people.
+// Look inspects the volume at dir for the safety rules. synced is the newest record that the workload is known to have
+// written there. what describes any problems.
 func (p *Place) Look(dir string, synced uint64) (d safety.Disk, what string, err error) {
 	d = safety.Disk{Host: p.Host}
 	var wrong []string

@@ -10,9 +10,9 @@ import (
 	"drover/internal/notify"
 )
 
-// Trace is what was seen of one tree, in the order in which it came: runs of beats, and notes of what was done to it meanwhile. It is
-// judged afterwards, by who had the right to run the tree: unlike a Witness it can tell a tree that was reclaimed, and goes on where it had been
-// frozen, from one that runs twice. Its methods may be called from several goroutines at once.
+// Trace records a tree's beats and the test's notes in order, to be judged later against the sequence of owners. Unlike
+// a Witness, it can distinguish a reclaimed tree, which resumes from its freeze, from two running copies. It is safe
+// for concurrent use.
 type Trace struct {
 	mu   sync.Mutex
 	runs []run
@@ -29,7 +29,7 @@ type run struct {
 	at          time.Time // of a note
 }
 
-// See takes in a beat.
+// See records a beat.
 func (t *Trace) See(b Beat) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -70,7 +70,7 @@ func (t *Trace) Heard(host string) uint64 {
 	return t.by[host]
 }
 
-// Alive returns nil once a beat that is seen after since has come from the host. When ctx ends first, the silence is an error.
+// Alive waits for a beat from host that arrives after since. It returns an error if ctx ends first.
 func (t *Trace) Alive(ctx context.Context, host string, since time.Time) error {
 	for {
 		t.mu.Lock()
@@ -90,16 +90,16 @@ func (t *Trace) Alive(ctx context.Context, host string, since time.Time) error {
 	}
 }
 
-// Tenure is the right of one host to run the tree, until the next one's begins.
+// Tenure is a period in which one host may run the tree.
 type Tenure struct {
 	Host string
-	// Reclaimed says that the host had it before and has it back from one whose copy is proved dead: the tree goes on where it had been
-	// frozen here, so that its counter may go back.
+	// Reclaimed is set if the host got the tree back from a dead target. The tree resumes from its freeze, so its
+	// counter may go back.
 	Reclaimed bool
 }
 
-// Judge returns nil if the trace is one of a tree that was run by the hosts of the tenures, in that order, and by one of them at a time.
-// A tenure may be without a beat: it was short, or the network lost them.
+// Judge checks that the hosts ran the tree in the order of the tenures, one at a time. A tenure may have no beats, if
+// it was short or the network lost them.
 func (t *Trace) Judge(tenures ...Tenure) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,8 +1,8 @@
-// Package witness judges from outside whether a tree kept drover's promises: the tree beats (testenv/victims/heart), into a file that all hosts
-// share and over the network to here, and a Witness holds what it sees to the rules: two writers at once, a counter that goes back or comes twice, and a
-// gap at the end each are a failure, told with the beats that led there.
+// Package witness checks drover's guarantees from outside a tree. The tree (testenv/victims/heart) sends beats to a
+// shared file and over the network. Two concurrent writers, a counter that goes back or repeats, and silence at the end
+// are failures, which are reported with the preceding beats.
 //
-// Listen takes beats from a network, ReadFrom those of a file; Err is what was wrong, Gap the longest silence, as a client would have felt it.
+// Listen reads beats from the network, and Read from a file. Err returns the first violation.
 package witness
 
 import (
@@ -26,7 +26,7 @@ type Beat struct {
 	Seen  time.Time     // by the witness; zero in a file
 }
 
-// String is a beat as it is written and sent: one line.
+// String encodes a beat as one line.
 func (b Beat) String() string { return fmt.Sprintf("%s %d %d", b.Host, b.Count, b.Clock.Nanoseconds()) }
 
 // Parse reads a line that String wrote.
@@ -42,9 +42,9 @@ func Parse(line string) (b Beat, err error) {
 // kept is how many beats before a failure are told with it.
 const kept = 12
 
-// Witness follows the beats of one tree. Its methods may be called from several goroutines at once.
+// Witness follows the beats of one tree. It is safe for concurrent use.
 type Witness struct {
-	// InOrder says that beats are seen in the order in which they were made, as in a file: one that is missing is a failure then.
+	// InOrder is set if beats arrive in order, as in a file. A missing beat is then a failure.
 	InOrder bool
 
 	mu    sync.Mutex
@@ -54,7 +54,7 @@ type Witness struct {
 	err   error
 }
 
-// See takes in a beat.
+// See records and checks a beat.
 func (w *Witness) See(b Beat) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -73,8 +73,8 @@ func (w *Witness) See(b Beat) {
 	}
 }
 
-// judge is what is wrong with a beat after those before it. A packet may be overtaken by another of the same writer, and by no other: a tree that
-// moves stands still for longer than a packet takes.
+// judge is what is wrong with a beat after those before it. A packet may be overtaken by another of the same writer,
+// and by no other: a tree that moves stands still for longer than a packet takes.
 func (w *Witness) judge(b Beat) error {
 	for host, other := range w.high {
 		if host != b.Host && other.Count >= b.Count && w.last.Host != b.Host {
@@ -93,21 +93,21 @@ func (w *Witness) judge(b Beat) error {
 	return nil
 }
 
-// Err is the first rule that was broken, nil if none was.
+// Err returns the first rule that was broken, nil if none was.
 func (w *Witness) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.err
 }
 
-// Last is the newest beat.
+// Last returns the newest beat.
 func (w *Witness) Last() Beat {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.last
 }
 
-// End is Err, and a failure if the tree has not beaten within limit before now: then it does not live any more.
+// End returns Err, or an error if the last beat is older than limit, which means that the tree is dead.
 func (w *Witness) End(now time.Time, limit time.Duration) error {
 	if err := w.Err(); err != nil {
 		return err
@@ -144,7 +144,7 @@ func Listen(conn net.PacketConn, see func(Beat)) error {
 	}
 }
 
-// Read takes the beats of a file that all hosts share. A last line without an end is being written.
+// Read reads the beats in a shared file. It ignores an unfinished last line.
 func (w *Witness) Read(file io.Reader) error {
 	r := bufio.NewReader(file)
 	for {

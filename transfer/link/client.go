@@ -13,15 +13,15 @@ import (
 	"drover/internal/pki"
 )
 
-// DialFunc makes the connection that SSH runs on. Tests put connections in memory here.
+// DialFunc opens the connection that SSH runs on. Tests use in-memory connections.
 type DialFunc func(ctx context.Context, address string) (net.Conn, error)
 
-// DialTCP is the usual DialFunc.
+// DialTCP is the default DialFunc.
 func DialTCP(ctx context.Context, address string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
 
-// handshakeTimeout bounds making a connection, TCP included.
+// handshakeTimeout limits connection setup, including TCP.
 const handshakeTimeout = 10 * time.Second
 
 // client is one authenticated connection to a host.
@@ -32,8 +32,8 @@ type client struct {
 	ended chan struct{} // closed when the connection is lost or closed
 }
 
-// connect makes a connection to address and makes sure that host answers there: a principal as in "worker:alpha", or a
-// role alone, "coordinator", if any host of it will do.
+// connect dials address and verifies that the peer is host. host is a principal such as "worker:alpha", or a role such
+// as "coordinator" to accept any host with that role.
 func connect(ctx context.Context, dial DialFunc, cred Credentials, address, host string, every time.Duration) (*client, error) {
 	if cred.err != nil {
 		return nil, cred.err
@@ -93,7 +93,7 @@ func validHost(host string) error {
 	return nil
 }
 
-// identify says which host a certificate proves.
+// identify verifies a host certificate and returns its principal.
 func identify(key ssh.PublicKey, cred Credentials, want string) (pki.Principal, error) {
 	cert, ok := key.(*ssh.Certificate)
 	if !ok {
@@ -130,7 +130,7 @@ func handshakeError(ctx context.Context, err, distrust error, host, address stri
 	return errs.New(errs.Unavailable, "reach %s at %s: %w", host, address, err)
 }
 
-// open opens a channel. When ctx ends first, a channel that is opened nevertheless is closed.
+// open opens a channel. If ctx ends first, a channel that opens later is closed.
 func (c *client) open(ctx context.Context, channelType string, done func()) (*Conn, error) {
 	type opened struct {
 		conn *Conn
@@ -159,7 +159,7 @@ func (c *client) open(ctx context.Context, channelType string, done func()) (*Co
 	}
 }
 
-// openError tells a refusal, which says something about the caller, from a connection that broke (nil).
+// openError returns an error if the peer refused the channel or the context ended, and nil if the connection broke.
 func openError(err error, peer pki.Principal, channelType string) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err

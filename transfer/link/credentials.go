@@ -7,7 +7,7 @@ import (
 	"drover/internal/pki"
 )
 
-// Credentials are what a client shows of itself and by what it knows the hosts it calls.
+// Credentials define how a client authenticates itself and which hosts it trusts.
 type Credentials struct {
 	user string
 	auth []ssh.AuthMethod
@@ -17,7 +17,7 @@ type Credentials struct {
 	known   map[string]string // see Knowing
 }
 
-// AsDaemon shows the identity's user certificate.
+// AsDaemon authenticates with the identity's user certificate.
 func AsDaemon(id *pki.Identity) Credentials {
 	if err := id.Valid(); err != nil {
 		return Credentials{err: err}
@@ -36,12 +36,12 @@ func (c Credentials) Knowing(keys map[string]string) Credentials {
 	return c
 }
 
-// AsLapsed shows the plain key of a worker whose certificates have expired, with which it can renew them.
+// AsLapsed authenticates with the bare key of a worker whose certificates have expired, so that it can renew them.
 func AsLapsed(id *pki.Identity) Credentials {
 	return Credentials{user: id.Principal().String(), auth: []ssh.AuthMethod{ssh.PublicKeys(id.Signer)}, trusted: id.Trust.Has}
 }
 
-// AsSource shows the certificate of one transfer, which is for the identity's key.
+// AsSource authenticates with a transfer certificate issued for the identity's key.
 func AsSource(id *pki.Identity, permit *ssh.Certificate) Credentials {
 	t, err := pki.CheckTransfer(permit, id.Trust)
 	if err != nil {
@@ -54,7 +54,7 @@ func AsSource(id *pki.Identity, permit *ssh.Certificate) Credentials {
 	return Credentials{user: id.Principal().String(), auth: []ssh.AuthMethod{ssh.PublicKeys(signer)}, trusted: id.Trust.Has}
 }
 
-// AsJoiner shows a token's secret, once the host has proved that it is a host of the token's cluster.
+// AsJoiner authenticates with a token's secret, after the host has proved that it belongs to the token's cluster.
 func AsJoiner(t pki.Token) Credentials {
 	return Credentials{
 		user:    joinUser,

@@ -1,9 +1,8 @@
-// Command phaul moves a process tree with go-criu's package phaul, so that drover can be measured beside it. It runs on the
-// source and starts itself on the target over an SSH connection that is there already; CRIU's pages go through a forwarded socket
-// of the same connection.
+// Command phaul moves a process tree with go-criu's phaul package, as a baseline for drover. It runs on the source and
+// starts itself on the target over an existing SSH connection, which also forwards CRIU's pages.
 //
-// It says, on standard output, as testenv/bench/byhand.sh does: begun, dumped and restored, each with the time in nanoseconds, and
-// of each round the pages that it wrote. /run/images is there on both hosts and empty.
+// Like testenv/bench/byhand.sh, it prints begun, dumped and restored with times in nanoseconds, and the pages of each
+// round. /run/images must exist and be empty on both hosts.
 package main
 
 import (

@@ -102,7 +102,7 @@ func (s *source) pagesToTarget() (int, error) {
 	return fd, s.peer.Call("Target.Accept", None{}, &None{})
 }
 
-// DumpCopyRestore is the last step: the tree stands still from here on, and is dead when this returns nil.
+// DumpCopyRestore freezes the tree and finishes the move. On success the source's tree is dead.
 func (s *source) DumpCopyRestore(c *criu.Criu, cfg phaul.Config, last string) error {
 	dir, err := os.Open(final)
 	if err != nil {
@@ -120,7 +120,7 @@ func (s *source) DumpCopyRestore(c *criu.Criu, cfg phaul.Config, last string) er
 	return err
 }
 
-// PostDump copies what the dump wrote beside the pages, and has the target restore, while CRIU holds the tree.
+// PostDump copies the remaining images and restores on the target while CRIU holds the tree.
 func (s *source) PostDump() error {
 	copies := fmt.Sprintf("set -eo pipefail; tar -C / -cf - %s %s | zstd -1 -q -c | ssh -S %s root@%s 'zstd -d -q -c | tar -C / -xf -'",
 		strings.TrimPrefix(final, "/"), strings.TrimPrefix(s.log, "/"), s.ssh, s.target)

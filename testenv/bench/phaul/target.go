@@ -15,10 +15,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// None is what calls carry that carry nothing.
+// None is an empty RPC argument or result.
 type None struct{}
 
-// Target is what the source calls, one after the other.
+// Target is the RPC service on the target. The source calls its methods sequentially.
 type Target struct {
 	listener int
 	server   *phaul.Server
@@ -58,13 +58,13 @@ func (t *Target) Accept(None, *None) error {
 	return err
 }
 
-// StartIter has CRIU take the pages of one round.
+// StartIter starts CRIU's page server for one round.
 func (t *Target) StartIter(None, *None) error { return t.server.StartIter() }
 
 // StopIter ends the round.
 func (t *Target) StopIter(None, *None) error { return t.server.StopIter() }
 
-// Restore rebuilds the tree from the pages and from what the final dump wrote beside them, and says when it ran.
+// Restore restores the tree from the pages and the final images, and returns the time at which it resumed.
 func (t *Target) Restore(address string, at *int64) error {
 	last := t.server.LastImagesDir()
 	written, err := filepath.Glob(final + "/*.img")

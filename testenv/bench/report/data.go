@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Report is all that stands under docs/benchmarks.
+// Report holds the data behind docs/benchmarks.
 type Report struct {
 	Data
 	// Emulated is the comparison in a virtual machine whose kernel has soft-dirty; nil if there is none.
@@ -19,18 +19,19 @@ type Data struct {
 	Command string    `json:"command"` // repeats it; several lines if it was made in parts
 	Date    time.Time `json:"date"`    // when it began
 	Took    Millis    `json:"took_ms"` // all of it
-	// Best is the method that the figures to reach are judged by: what drover chooses by itself, unless something else was asked for.
+	// Best is the method that is compared with the goals. It is drover's default unless another was requested.
 	Best string `json:"best"`
 	// LeftOut says, in a sentence each, what was not measured and why.
 	LeftOut []string `json:"left_out,omitempty"`
 	Links   []Link   `json:"links"`
-	// Loop is how many bytes of a redis a second a bare loop on all processors reads, digests and compresses with s2.
+	// Loop is the throughput, in bytes per second, of a bare loop on all CPUs that reads, digests and s2-compresses
+	// Redis memory.
 	Loop float64 `json:"loop,omitempty"`
 	Runs []Run   `json:"runs"`
 }
 
-// And is a comparison that was made in parts, d before more: with the commands, time and runs of both, and else what the later
-// part says. A machine may have no hour to be quiet for.
+// And merges a later partial comparison into d, for machines that are never quiet for long. Commands, time and runs are
+// combined; all other fields come from more.
 func (d Data) And(more Data) Data {
 	if !slices.Contains(strings.Split(d.Command, "\n"), more.Command) {
 		more.Command = d.Command + "\n" + more.Command
@@ -61,7 +62,7 @@ type Link struct {
 	Rate    int64   `json:"rate"` // bits a second asked for; 0 is no limit
 	Delay   Millis  `json:"delay_ms"`
 	Shaped  bool    `json:"shaped,omitempty"` // by a relay; else it is as fast as the machine makes it
-	Carried float64 `json:"carried"`          // bits of one TCP connection a second that it was seen to carry, with nothing else going on
+	Carried float64 `json:"carried"`          // measured bits per second of one TCP connection on the idle link
 }
 
 // Case is what is moved, and over which link: the runs of a case differ in method only.
@@ -83,11 +84,11 @@ const (
 type Run struct {
 	Case
 	Method string `json:"method"`           // one of those above, or "drover" and the tracker
-	Failed string `json:"failed,omitempty"` // why it did not get through; nothing else counts then
+	Failed string `json:"failed,omitempty"` // why it failed; the other fields are then invalid
 
 	Blackout  Millis `json:"blackout_ms"`            // from the freeze to the first instruction on the other host
 	Predicted Millis `json:"predicted_ms,omitempty"` // the blackout, when the freeze was granted; 0 if nobody predicts
-	Gap       Millis `json:"gap_ms"`                 // the longest that the program's client (dirtier: itself) saw nothing happen
+	Gap       Millis `json:"gap_ms"`                 // longest pause seen by the client, or by dirtier itself
 	Total     Millis `json:"total_ms"`               // from the command to the first instruction on the other host
 	Wire      int64  `json:"wire"`                   // bytes that the source's network card sent meanwhile
 	Memory    int64  `json:"memory"`                 // bytes: drover's worker on the source at its peak; else the images there
@@ -95,7 +96,8 @@ type Run struct {
 
 	OpsBefore float64 `json:"ops_before"` // the program's operations a second before the move
 	OpsDuring float64 `json:"ops_during"` // and while it was copied; 0 if it was not copied while it ran
-	// OpsFilling is that while its memory was filled in on the other host, from its first operation there on; 0 if that was over too soon to say.
+	// OpsFilling is the rate from the first operation on the target until its memory was filled, or 0 if that was too
+	// short to measure.
 	OpsFilling float64 `json:"ops_filling,omitempty"`
 
 	Codec  string            `json:"codec,omitempty"`
@@ -103,8 +105,8 @@ type Run struct {
 	Phases map[string]Millis `json:"phases,omitempty"` // when each began, from the admission on
 }
 
-// Round is one pass over the tree's memory; Final is the one in the freeze. Of methods other than drover only the pages are known,
-// and not the final pass.
+// Round is one pass over the tree's memory; Final marks the one during the freeze. Other methods than drover report
+// only Pages, and no final pass.
 type Round struct {
 	Final bool   `json:"final,omitempty"`
 	Pages uint64 `json:"pages"`          // sent
@@ -115,13 +117,13 @@ type Round struct {
 // Millis is a time in milliseconds.
 type Millis float64
 
-// InMillis is a duration as Millis, to the microsecond.
+// InMillis converts a duration, with microsecond precision.
 func InMillis(d time.Duration) Millis { return Millis(d.Microseconds()) / 1000 }
 
-// SlowDown is the part of its operations that the program lost while it was copied, 0 to 1; ok is false if that is not known.
+// SlowDown returns the fraction of throughput lost during the copy. ok is false if it is unknown.
 func (r Run) SlowDown() (part float64, ok bool) { return lost(r.OpsBefore, r.OpsDuring) }
 
-// SlowDownFilling is the part that it lost while its memory was filled in.
+// SlowDownFilling returns the fraction of throughput lost during the fill.
 func (r Run) SlowDownFilling() (part float64, ok bool) { return lost(r.OpsBefore, r.OpsFilling) }
 
 func lost(before, then float64) (part float64, ok bool) {
@@ -131,7 +133,8 @@ func lost(before, then float64) (part float64, ok bool) {
 	return max(0, 1-then/before), true
 }
 
-// PredictionError is by which part the blackout was longer (above 0) or shorter than predicted; ok is false if nobody predicted.
+// PredictionError returns the blackout's relative deviation from the prediction, positive if it was longer. ok is false
+// without a prediction.
 func (r Run) PredictionError() (part float64, ok bool) {
 	if r.Predicted == 0 {
 		return 0, false
@@ -139,7 +142,7 @@ func (r Run) PredictionError() (part float64, ok bool) {
 	return float64(r.Blackout/r.Predicted) - 1, true
 }
 
-// FirstRound is the first pass over a tree that runs.
+// FirstRound returns the first pass over a tree that runs.
 func (r Run) FirstRound() (Round, bool) {
 	if len(r.Rounds) == 0 || r.Rounds[0].Final {
 		return Round{}, false
@@ -147,7 +150,7 @@ func (r Run) FirstRound() (Round, bool) {
 	return r.Rounds[0], true
 }
 
-// Copying is how many rounds were made while the tree ran.
+// Copying returns how many rounds were made while the tree ran.
 func (r Run) Copying() int {
 	n := 0
 	for _, round := range r.Rounds {

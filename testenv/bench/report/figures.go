@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Names of links that figures speak of.
+// Names of the links that the goals refer to.
 const (
 	Unlimited      = "unlimited"
 	TenGigabit     = "10 Gbit/s"
@@ -15,10 +15,10 @@ const (
 	GigabitCut     = "1 Gbit/s, 1 ms, cut for 5 s" // in the first round
 )
 
-// Busy is the redis whose client asks it without pause: what its moves cost it can be counted.
+// Busy is a Redis under constant requests, so that its slowdown can be measured.
 const Busy = "redis, asked without pause"
 
-// Repeated is a program whose pages are zero, one half, and all alike, the other.
+// Repeated is a program with half zero pages and half identical pages.
 const Repeated = "zero and repeated pages"
 
 // Verdicts on a figure.

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Moves is every move, for people: of each case by each method the blackouts in the order in which they were measured, their median and the
-// worst of them, and how far the predictions were off.
+// Moves formats the runs by case and method: the blackouts in measured order, their median and maximum, and the
+// prediction errors.
 func Moves(runs []Run) string {
 	var b strings.Builder
 	for _, s := range grouped(runs) {

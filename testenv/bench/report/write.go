@@ -17,8 +17,7 @@ const (
 	pageFile     = "README.md"
 )
 
-// Write makes the folder hold the data and everything made of it; pictures of an earlier report that this data is not enough for
-// are removed.
+// Write writes the data and the rendered files to dir. It removes old plots that the new data cannot produce.
 func Write(dir string, r Report) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("make the report's folder: %w", err)
@@ -51,7 +50,7 @@ func Write(dir string, r Report) error {
 	return nil
 }
 
-// Read is the report that Write wrote; where there is none, an empty one.
+// Read loads the report in dir, or returns an empty one if there is none.
 func Read(dir string) (r Report, err error) {
 	d, err := readData(filepath.Join(dir, dataFile))
 	if err != nil {
@@ -93,7 +92,7 @@ func Render(r Report) map[string]string {
 	return files
 }
 
-// Duration is the time as the standard library has it.
+// Duration converts m to a time.Duration.
 func (m Millis) Duration() time.Duration {
 	return time.Duration(float64(m) * float64(time.Millisecond))
 }

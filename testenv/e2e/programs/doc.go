@@ -1,3 +1,3 @@
-// Package programs holds end-to-end tests: the drover program as its users run it, on real hosts, with programs that people
-// run. Nothing of drover is called directly, only its verbs. There is one cluster a test file; start with bed_test.go.
+// Package programs tests drover end to end with real-world programs on test hosts. It uses only drover's commands. Each
+// test file has its own cluster. Start with bed_test.go.
 package programs

@@ -1,3 +1,3 @@
-// Package recovery kills hosts of protected workloads, or cuts them off, and holds what drover recover brings back to
-// what docs/recovery.md promises.
+// Package recovery kills or isolates the hosts of protected workloads and checks `drover recover` against the
+// guarantees in docs/recovery.md.
 package recovery

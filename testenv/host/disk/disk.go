@@ -17,10 +17,11 @@ import (
 
 const blockSize = 4096
 
-// image is a disk's content: its blocks by their numbers. A block that is missing is zeros. A block is never changed, but replaced.
+// image is a disk's content: its blocks by their numbers. A block that is missing is zeros. A block is never changed,
+// but replaced.
 type image map[int64]*[blockSize]byte
 
-// Disk is a disk that remembers. Its methods may be called from several goroutines.
+// Disk is an in-memory block device that records its history. It is safe for concurrent use.
 type Disk struct {
 	size int64
 
@@ -38,7 +39,7 @@ type change struct {
 
 const flushed = -1
 
-// Instant is a moment in a disk's life: how many changes it had had since Begin.
+// Instant is a position in a disk's history: the number of changes since Begin.
 type Instant int
 
 // New makes a disk with an empty ext4 file system.
@@ -69,7 +70,7 @@ func New(ctx context.Context, size int64) (*Disk, error) {
 	return d, nil
 }
 
-// Begin forgets the instants before now.
+// Begin discards the history so far.
 func (d *Disk) Begin() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -105,8 +106,8 @@ func (d *Disk) catchUpLocked() {
 	}
 }
 
-// Cut returns the disk as it is found after a power cut at that instant. What was flushed is there. Of the blocks that were written after the last
-// flush each is there or not, as drawn: a disk writes them in an order of its own.
+// Cut returns the disk as a power cut at that instant would leave it. Flushed blocks survive. Each later write survives
+// at random, because disks reorder writes.
 func (d *Disk) Cut(at Instant, draws *rand.Rand) *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()

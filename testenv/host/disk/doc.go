@@ -1,10 +1,9 @@
-// Package disk gives test hosts a disk whose power can be cut. A Disk is a block device with an ext4 file system in memory. It notes every write
-// and every flush, so that a test can ask, for each instant that is over, what a power cut would have left: all that was flushed, and of what was
-// written later whatever the disk had got to.
+// Package disk simulates power cuts for test hosts. A Disk is an in-memory block device with an ext4 file system. It
+// records every write and flush, so a test can reconstruct the disk after a power cut at any past instant.
 //
-// The kernel reaches the disk through a loop device over a FUSE file. Nothing of that is seen in the machine's file system, and it goes when the
-// disk is unmounted, at the latest with its host. The file is served by a process of its own: a process that waits for a disk which it serves itself
-// cannot be killed.
+// The kernel reaches the disk through a loop device on a FUSE file. Neither appears in the machine's file system, and
+// both go away at unmount or with the host. A separate process serves the file, because a process that blocks on its
+// own FUSE file cannot be killed.
 //
-// Start with New and Disk.Mount; Disk.Cut makes the disk that is found after a power cut.
+// Start with New, Disk.Mount and Disk.Cut.
 package disk

@@ -1,5 +1,5 @@
-// Package hosttest gives tests a bed of hosts that ends with the test. It fails the test where the host package returns an error,
-// and never skips. Start with Bed.
+// Package hosttest gives tests a bed of hosts that ends with the test. It fails the test where the host package returns
+// an error, and never skips. Start with Bed.
 package hosttest
 
 import (
@@ -16,8 +16,8 @@ import (
 	"drover/testenv/rootfs"
 )
 
-// Bed opens a bed with the named hosts at 10.77.0.1/24, 10.77.0.2/24, … and closes it when the test ends. It fails the test if
-// the bed does not close cleanly. A test that failed says what the hosts' logs say.
+// Bed opens a bed with the named hosts at 10.77.0.1/24, 10.77.0.2/24 and so on, and closes it when the test ends. An
+// error in closing fails the test. A failed test prints the hosts' logs.
 func Bed(t testing.TB, names ...string) *host.Bed {
 	t.Helper()
 	bed, err := host.NewBed(t.Context(), "test")
@@ -81,10 +81,11 @@ func Install(t testing.TB, pkg, at string, on ...*host.Host) {
 	}
 }
 
-// ProgramsEnv names a folder that holds this module's programs, for tests on a machine that has no Go to build them with.
+// ProgramsEnv names a folder that holds this module's programs, for tests on a machine that has no Go to build them
+// with.
 const ProgramsEnv = "DROVER_PROGRAMS"
 
-// Build builds a program of this module, static, and returns its path; it goes with the test.
+// Build builds a static binary from this module and returns its path. It is removed when the test ends.
 func Build(t testing.TB, pkg string) string {
 	t.Helper()
 	if dir := os.Getenv(ProgramsEnv); dir != "" {
@@ -104,7 +105,7 @@ func Build(t testing.TB, pkg string) string {
 	return out
 }
 
-// Commit is what this module's source is, for reports: its commit, and whether it was changed since.
+// Commit returns the current git commit for reports, marked if the tree is dirty.
 func Commit(t testing.TB) string {
 	t.Helper()
 	said, err := exec.CommandContext(t.Context(), "git", "describe", "--always", "--dirty").Output()
@@ -114,11 +115,11 @@ func Commit(t testing.TB) string {
 	return strings.TrimSpace(string(said))
 }
 
-// Patience bounds every wait of a test on hosts. It says only that something will never come: the machine may be slow and busy,
-// and how fast things are is for benchmarks.
+// Patience is the timeout of every wait in tests on hosts. It is generous, because it only detects hangs and the
+// machine may be slow. Benchmarks measure speed.
 const Patience = 3 * time.Minute
 
-// Eventually returns when the condition holds and fails the test if it never does; what says what was waited for.
+// Eventually waits until holds returns true, and fails the test after Patience. what describes the condition.
 func Eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(Patience)

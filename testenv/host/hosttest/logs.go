@@ -13,8 +13,8 @@ import (
 	"drover/testenv/host"
 )
 
-// told are the folders with a host's logs, and how much of the end of each log is told, in bytes: of a daemon some hundred lines,
-// of CRIU's wordy ones the last few.
+// told are the folders with a host's logs, and how much of the end of each log is told, in bytes: of a daemon some
+// hundred lines, of CRIU's wordy ones the last few.
 var told = []struct {
 	top  string
 	tail int64
@@ -23,8 +23,8 @@ var told = []struct {
 	{"/run/drover", 4 << 10},
 }
 
-// TellIfFailed has the test, if it fails, print the end of every log on the bed's hosts before they go: of daemons, keepers and
-// CRIU. Call it when the test has seen to the bed's end, before it adds clean-up of its own.
+// TellIfFailed prints the end of the daemon, keeper and CRIU logs on all hosts if the test fails. Call it after
+// registering the bed's cleanup and before the test's own.
 func TellIfFailed(t testing.TB, bed *host.Bed) {
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -1,5 +1,5 @@
-// Command contents prints, as JSON, what the code that it is built with reads from stored state. Tests build it with the code of several
-// releases and compare what they print. It changes nothing, and uses only what every release has.
+// Command contents prints stored state as JSON. Tests build it against several releases and compare the output. It
+// changes nothing and uses only APIs that every release has.
 //
 //	contents record [-until INDEX] /var/lib/drover-coordinator/record
 //	contents journal /var/lib/drover/journal

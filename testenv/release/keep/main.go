@@ -1,5 +1,5 @@
-// Command keep makes the test data in testenv/release/kept: it has the programs of a release run a small cluster on test hosts (life.go) and
-// keeps what they have stored.
+// Command keep generates the test data in testenv/release/kept. It runs a small cluster of one release on test hosts
+// (life.go) and archives its stored state.
 //
 //	go run ./testenv/release/keep COMMIT
 package main
@@ -89,8 +89,8 @@ func run(ctx context.Context, args []string) (err error) {
 	return k.live(ctx)
 }
 
-// keep writes an archive of what lies at those paths of a host, with what the release reads from one of them; kind is an argument of
-// testenv/release/contents, or "" for none.
+// keep writes an archive of what lies at those paths of a host, with what the release reads from one of them; kind is
+// an argument of testenv/release/contents, or "" for none.
 func (k *keeper) keep(ctx context.Context, archive string, h *host.Host, kind, at string, paths ...string) error {
 	contents := map[string]string{}
 	for _, p := range paths {

@@ -1,5 +1,5 @@
-// Package kept holds what the programs of each release have stored, for tests of the present source that open it. README.md says how it is made.
-// Start with Each.
+// Package kept holds stored state from each release, to test that the current source can read it. README.md explains
+// how it is generated. Start with Each.
 package kept
 
 import (
@@ -26,7 +26,7 @@ var all embed.FS
 // Suffix ends the names of archives.
 const Suffix = ".tar.zst"
 
-// Each runs a test with what each release has kept under that name, in a directory of its own.
+// Each runs test once per release, with the named archive unpacked in a new directory.
 func Each(t *testing.T, name string, test func(t *testing.T, dir string)) {
 	t.Helper()
 	for _, commit := range release.Commits {
@@ -34,7 +34,7 @@ func Each(t *testing.T, name string, test func(t *testing.T, dir string)) {
 	}
 }
 
-// Unpack returns a directory of the test with what a release has kept under that name.
+// Unpack extracts a release's named archive into a temporary directory.
 func Unpack(t *testing.T, commit, name string) (dir string) {
 	t.Helper()
 	f, err := all.Open("testdata/" + commit[:7] + "/" + name + Suffix)
@@ -87,7 +87,7 @@ func write(path string, mode fs.FileMode, content io.Reader) error {
 	return errors.Join(err, f.Close())
 }
 
-// Pack writes an archive of directories and files, each below its name in the archive. It leaves out what is neither of the two.
+// Pack archives directories and regular files under the given names. It skips other file types.
 func Pack(archive string, contents map[string]string) (err error) {
 	f, err := os.Create(archive)
 	if err != nil {

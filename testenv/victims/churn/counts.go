@@ -16,7 +16,7 @@ type counts struct {
 	Pages, Written, Changes, Forks, Faults uint64
 }
 
-// Report is what the first process says for all.
+// Report holds the totals that the first process prints.
 type Report struct {
 	Processes int    `json:"processes"`
 	Pages     uint64 `json:"pages"` // that hold something, at the last change

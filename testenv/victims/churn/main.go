@@ -1,6 +1,6 @@
-// Command churn is a tree of processes that change the layout of their memory all the time: they map, unmap, move, grow, protect, replace and
-// forget it, fork, and write to it, at a set rate, from the program and from the kernel. Each keeps account of what every page must hold,
-// and checks it. It says how it goes, on standard output, the first process for all:
+// Command churn is a process tree that keeps changing its memory layout. At a set rate it maps, unmaps, moves, grows,
+// protects, replaces and discards memory, forks, and writes from user space and through the kernel. Each process checks
+// the expected content of every page. The first process prints the totals:
 //
 //	{"processes":3,"pages":4096,"written":120000,"changes":8000,"forks":310,"faults":0}
 package main

@@ -1,8 +1,8 @@
 // Command counter is a tree of processes and threads that counts together and checks itself.
 //
-// Every process runs threads that rewrite pages of their own and check each page's mark before. Every beat goes from the root down
-// the tree through pipes and comes back up through sockets, numbered, so that a lost or repeated message is seen. The root says
-// how it goes, on standard output and in a status file:
+// Every process runs threads that rewrite pages of their own and check each page's mark before. Every beat goes from
+// the root down the tree through pipes and comes back up through sockets, numbered, so that a lost or repeated message
+// is seen. The root reports the status on standard output and in a status file:
 //
 //	{"beat":120,"processes":7,"threads":28,"steps":33412,"faults":0}
 //
@@ -19,7 +19,7 @@ import (
 	"drover/testenv/witness"
 )
 
-// Report is what the tree says about itself.
+// Report is the tree's status line.
 type Report struct {
 	Beat      uint64 `json:"beat"`
 	Processes int    `json:"processes"`

@@ -1,5 +1,5 @@
-// Command dirtier has a set amount of memory and rewrites pages of a part of it, drawn at random, at a set rate. It checks each
-// page's mark before it writes it, and all pages now and then. It says how it goes, on standard output:
+// Command dirtier has a set amount of memory and rewrites pages of a part of it, drawn at random, at a set rate. It
+// checks each page's mark before it writes it, and all pages now and then. It prints its status:
 //
 //	{"pages":65536,"written":120000,"checked":185536,"faults":0,"longest_gap_ms":3.1,"gap_ms":1.2}
 package main
@@ -12,7 +12,7 @@ import (
 	"drover/testenv/victims/vital"
 )
 
-// Report is what dirtier says about itself. A gap is between two of its turns: how long it stood still.
+// Report is dirtier's status line. A gap is the pause between two iterations.
 type Report struct {
 	Pages      int     `json:"pages"`
 	Written    uint64  `json:"written"`

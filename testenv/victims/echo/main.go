@@ -1,14 +1,14 @@
-// Command echo is a TCP service whose connections remember, and a client that finds out whether they forgot.
+// Command echo is a TCP server with per-connection state, and a client that detects the loss of that state.
 //
 //	echo serve -listen 10.77.0.50:7000
 //	echo call -to 10.77.0.50:7000 -for 10s
 //
-// The client numbers its requests; the server answers each with that number and with how many it has served on this connection.
-// The client says what it saw, now and then and at the end, on standard output:
+// The client numbers its requests. The server answers with that number and its request count for the connection. The
+// client prints its results periodically and at the end:
 //
 //	{"requests":1200,"answers":1200,"lost":0,"repeated":0,"longest_gap_ms":3.2}
 //
-// It listens with plain TCP: criu cannot dump an MPTCP socket, which is what Go listens with otherwise.
+// The server uses plain TCP, because CRIU cannot dump Go's default MPTCP socket.
 //
 //go:debug multipathtcp=0
 package main

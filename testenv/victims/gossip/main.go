@@ -1,9 +1,9 @@
-// Command gossip counts, tells others its count in datagrams, and remembers the highest count that each has told it. When it finds itself on another host,
-// by a file that differs from host to host, it says what it knew just before:
+// Command gossip counts, sends its count to peers in datagrams and remembers the highest count from each. When a
+// per-host file shows that it has moved, it prints its state from just before:
 //
 //	{"host":"beta","count":812,"heard":{"web":790}}
 //
-// Of programs that are taken back to one instant none has heard of a higher count than the other has.
+// If several instances are restored to the same instant, none may have heard a count higher than its peer's own.
 package main
 
 import (
@@ -19,7 +19,7 @@ import (
 	"drover/testenv/victims/vital"
 )
 
-// Report is what it knew when it came to a host.
+// Report is the program's state on arrival at a host.
 type Report struct {
 	Host  string            `json:"host"`
 	Count uint64            `json:"count"`

@@ -1,6 +1,6 @@
-// Command heart beats, for testenv/witness: each beat is a line with the host's name, a counter and the monotonic clock, appended to a file that hosts
-// share (-file) and sent to a witness (-to), whichever are given. The host's name is read at every beat from -host, a file that differs from host to
-// host: nothing in the program's memory says where it runs.
+// Command heart emits beats for testenv/witness. A beat is a line with the host's name, a counter and the monotonic
+// clock. It is appended to a shared file (-file), sent to a witness (-to), or both. Each beat reads the name from a
+// per-host file (-host), so the name never moves with the program's memory.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command needy has things that take a capability to give back: those that its arguments name, see things. It says "ready" when it has
-// them and counts into a file from then on, /data/said, so that one can see that it goes on.
+// Command needy acquires resources that need a capability to restore. Its arguments select them; see things. It prints
+// "ready" and then counts into /data/said to show that it is running.
 package main
 
 import (

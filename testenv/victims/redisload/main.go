@@ -1,14 +1,14 @@
-// Command redisload is the loads of package redisload as a program that runs on a host, and what they saw:
+// Command redisload runs the loads of package redisload on a host:
 //
 //	redisload count -to ADDRESS -for 10s        INCR over one connection without pause
 //	redisload fill  -to ADDRESS -size 200M      writes that much, once
 //	redisload write -to ADDRESS -rate 5000      rewrites values at that rate, over one connection
 //
-// Each reports on standard output, now and then and at the end:
+// Each prints its results periodically and at the end:
 //
 //	{"requests":52210,"lost":0,"repeated":0,"longest_gap_ms":2.9}
 //
-// A connection that breaks is the end, with exit code 1: nothing is ever tried again.
+// It never retries. A broken connection ends it with exit code 1.
 package main
 
 import (
@@ -23,7 +23,7 @@ import (
 	"drover/testenv/victims/vital"
 )
 
-// Report is what a load saw; lost and repeated are redisload.Seen's.
+// Report holds a load's results. See redisload.Seen for Lost and Repeated.
 type Report struct {
 	Requests   int     `json:"requests"`
 	Lost       int     `json:"lost"`

@@ -1,7 +1,6 @@
-// Command segments is processes that each write to pages of their own in one segment of System V memory, and compare
-// them byte for byte with what they wrote last. Two more segments are attached by nobody but for a moment; one of them
-// ends within a page, and has something behind its end. It needs an IPC namespace of its own to be moved. The parent
-// says how it goes:
+// Command segments runs processes that write and verify their own pages of one System V segment. Two more segments are
+// attached only briefly; one of them ends within a page and has data past its end. It needs its own IPC namespace to be
+// moved. The parent prints the status:
 //
 //	{"rounds":5120,"faults":0}
 package main

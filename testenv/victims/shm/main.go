@@ -1,5 +1,5 @@
-// Command shm is two processes that play ping-pong through shared memory, on every page of it. Each checks what the other wrote.
-// The parent says how it goes, on standard output:
+// Command shm is two processes that play ping-pong through shared memory, on every page of it. Each checks what the
+// other wrote. The parent reports the status on standard output:
 //
 //	{"rounds":5120,"pages":256,"faults":0,"longest_gap_ms":1.4}
 package main

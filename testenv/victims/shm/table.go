@@ -8,8 +8,8 @@ import (
 	"drover/testenv/victims/vital"
 )
 
-// table is the shared memory: each page holds a ball that parent and child hit in turn. A ball at 2n waits for the parent's n+1st
-// stroke, one at 2n+1 for the child's answer.
+// table is the shared memory: each page holds a ball that parent and child hit in turn. A ball at 2n waits for the
+// parent's n+1st stroke, one at 2n+1 for the child's answer.
 type table struct {
 	memory []byte
 	rounds uint64
@@ -23,7 +23,7 @@ func (t *table) ball(i int) *atomic.Uint64 {
 	return (*atomic.Uint64)(unsafe.Pointer(&t.memory[i*vital.PageSize]))
 }
 
-// Report is what the parent says.
+// Report is the parent's status line.
 type Report struct {
 	Rounds     uint64  `json:"rounds"` // strokes that were answered, on all pages together
 	Pages      int     `json:"pages"`
@@ -35,8 +35,8 @@ func (t *table) report() Report {
 	return Report{Rounds: t.rounds, Pages: t.balls(), Faults: t.faults, LongestGap: t.gap.LongestMS()}
 }
 
-// patience is how long the parent waits for an answer before the child counts as lost. It outlasts any freeze, because a freeze
-// stops both.
+// patience is how long the parent waits for an answer before the child counts as lost. It outlasts any freeze, because
+// a freeze stops both.
 const patience = 10 * time.Second
 
 // serve plays the parent's part, page by page.
@@ -69,7 +69,8 @@ func (t *table) serve(lasts time.Duration, say vital.Every) error {
 // pause is between two looks at a ball.
 const pause = 50 * time.Microsecond
 
-// answer plays the child's part until it is killed. The parent hits one ball after the other, so it looks at one after the other.
+// answer plays the child's part until it is killed. The parent hits one ball after the other, so it looks at one after
+// the other.
 func (t *table) answer() error {
 	for stroke := uint64(0); ; stroke++ {
 		for i := range t.balls() {

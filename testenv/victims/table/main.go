@@ -1,6 +1,6 @@
-// Command table writes to files as a database does, and knows in memory what they must hold: by writes, through memory, past the page cache, to
-// a file that has lost its name, and to a log. It checks each page before it writes it, and all pages now and then. It says how it goes, on standard
-// output:
+// Command table writes files as a database does: with write calls, through mappings, with direct I/O, to a deleted file
+// and to a log. It keeps the expected content in memory, and checks each page before a write and all pages
+// periodically. It prints its status:
 //
 //	{"pages":65536,"written":120000,"checked":185536,"sweeps":3,"faults":0,"longest_gap_ms":3.1}
 package main
@@ -22,7 +22,7 @@ import (
 
 const page = 8 << 10
 
-// Report is what table says about itself.
+// Report is table's status line.
 type Report struct {
 	Pages      int     `json:"pages"`
 	Written    uint64  `json:"written"`

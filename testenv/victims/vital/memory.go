@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PageSize is that of the machines drover runs on.
+// PageSize is the page size of the machines that drover runs on.
 const PageSize = 4096
 
-// Pages is memory in which every page proves that it is the right one and of the right time: it holds a mark made of who wrote
-// it, which page it is and how often it was written.
+// Pages is memory that detects misplaced and stale pages. Each page holds a mark derived from its owner, its index and
+// its write count.
 type Pages struct {
 	owner  uint64
 	memory []byte
@@ -33,10 +33,10 @@ func NewPages(n int, owner uint64) (*Pages, error) {
 	return p, nil
 }
 
-// Len is the number of pages.
+// Len returns the number of pages.
 func (p *Pages) Len() int { return len(p.writes) }
 
-// Write gives the page a new mark, and new contents on the whole of it.
+// Write rewrites the whole page with a new mark.
 func (p *Pages) Write(i int) {
 	p.writes[i]++
 	page := p.memory[i*PageSize : (i+1)*PageSize]
@@ -51,7 +51,7 @@ func (p *Pages) Write(i int) {
 	binary.LittleEndian.PutUint64(page[PageSize-8:], p.mark(i))
 }
 
-// Check says what is wrong with the page, nil if nothing.
+// Check returns an error if the page has the wrong mark.
 func (p *Pages) Check(i int) error {
 	page := p.memory[i*PageSize : (i+1)*PageSize]
 	first, last := binary.LittleEndian.Uint64(page), binary.LittleEndian.Uint64(page[PageSize-8:])
@@ -93,5 +93,5 @@ func (s *Size) Set(text string) error {
 
 func (s *Size) String() string { return strconv.FormatInt(int64(*s), 10) }
 
-// Pages is the size in whole pages.
+// Pages returns the size in whole pages.
 func (s Size) Pages() int { return int((int64(s) + PageSize - 1) / PageSize) }

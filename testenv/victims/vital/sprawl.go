@@ -7,8 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sprawl gives the program an address space like a large runtime's, for as long as it lives: so many mappings, by turns a page, of which every
-// other one is written to, and what is reserved up to the next; and so much address space besides that is only reserved.
+// Sprawl permanently gives the program an address space like that of a large runtime. It creates that many mappings,
+// alternating single pages and reserved gaps, and writes to every other page. It also reserves the given amount of
+// extra address space.
 func Sprawl(mappings int, reserved Size) error {
 	const apart = 4 << 20
 	if reserved > 0 {

@@ -1,7 +1,7 @@
-// Package vital holds what the victims share: how long they run, how they report, how they notice that time stood still.
+// Package vital holds the victims' shared code for run time, reports and pause detection.
 //
-// Victims are programs for drover to move. Each checks itself without pause, so that one wrong byte, one lost or repeated message
-// or one stale page is a fault it reports, and says what it saw as one line of JSON.
+// Victims are programs for drover to move. Each checks itself continuously for wrong bytes, stale pages and lost or
+// repeated messages, and reports its status as a line of JSON.
 package vital
 
 import (
@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Until is a context that ends after the time (0 is never) or with SIGINT or SIGTERM.
+// Until returns a context that ends after the time (0 is never) or with SIGINT or SIGTERM.
 func Until(d time.Duration) (context.Context, context.CancelFunc) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, unix.SIGTERM)
 	if d == 0 {
@@ -48,15 +48,15 @@ func Exit(err error, faults uint64) {
 	os.Exit(0)
 }
 
-// Gap finds the longest time between two signs of life, by the wall clock: CRIU gives a restored tree a time namespace in which its
-// monotonic clock goes on where it stood at the dump. It is used by one goroutine.
+// Gap measures the longest time between two beats. It uses the wall clock, because CRIU's time namespace hides the
+// pause from the monotonic clock. It is not safe for concurrent use.
 type Gap struct {
 	last    time.Time
 	longest time.Duration
 	recent  time.Duration
 }
 
-// Beat is a sign of life.
+// Beat records a sign of life.
 func (g *Gap) Beat() {
 	now := time.Now().Round(0) // without the monotonic reading
 	if !g.last.IsZero() {
@@ -65,23 +65,23 @@ func (g *Gap) Beat() {
 	g.last = now
 }
 
-// LongestMS is the longest time between two beats so far, in milliseconds.
+// LongestMS returns the longest time between two beats so far, in milliseconds.
 func (g *Gap) LongestMS() float64 { return float64(g.longest.Microseconds()) / 1000 }
 
-// RecentMS is the longest time between two beats since it was last asked, in milliseconds.
+// RecentMS returns the longest time between two beats since it was last asked, in milliseconds.
 func (g *Gap) RecentMS() float64 {
 	recent := g.recent
 	g.recent = 0
 	return float64(recent.Microseconds()) / 1000
 }
 
-// Every calls f now and then while it is called often: at most once a period. A period of 0 is never.
+// Every limits an action to once per Period. A Period of 0 disables it.
 type Every struct {
 	Period time.Duration
 	next   time.Time
 }
 
-// Do calls f if it is time.
+// Do calls f if Period has passed since it last did.
 func (e *Every) Do(f func()) {
 	if e.Period == 0 || time.Now().Before(e.next) {
 		return

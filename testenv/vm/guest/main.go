@@ -1,5 +1,4 @@
-// Command guest is the first process of a test's virtual machine: it finds the disk, makes it the root, and carries out what comes
-// through the machine's virtio port.
+// Command guest is pid 1 of a test VM. It mounts the disk as the root and executes requests from the virtio port.
 package main
 
 import (
@@ -29,8 +28,8 @@ func main() {
 	os.Exit(1)
 }
 
-// begin is pid 1's work: it sets the machine up, and from then on reaps. Serving is a child's work, because a process that reaps
-// whatever ends cannot also wait for its own.
+// begin is pid 1's work: it sets the machine up, and from then on reaps. Serving is a child's work, because a process
+// that reaps whatever ends cannot also wait for its own.
 func begin() error {
 	for _, step := range []struct {
 		does string

@@ -1,5 +1,5 @@
-// Command httpd is a web server as people write them in Go, with nothing done for drover's sake: it counts its requests, and Go
-// makes it listen for multipath TCP.
+// Command httpd is an ordinary Go web server that counts its requests. It makes no allowance for drover, so it listens
+// with Go's default, multipath TCP.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command nameserver answers every question for an IPv4 address with one address, by UDP and TCP; or it asks a name server, again and again, as a
-// program that has read resolv.conf once, and looks up its own host name.
+// Command nameserver answers every IPv4 DNS query with one address, over UDP and TCP. In client mode it queries
+// repeatedly, like a program that has read resolv.conf once, and looks up its own host name.
 package main
 
 import (
