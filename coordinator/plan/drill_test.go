@@ -41,7 +41,7 @@ func TestWhatAPlanThatDrillsCannotAskFor(t *testing.T) {
 		"no cron expression": {Drill: drill(api.DrillRequest{Host: "a"})},
 		"not five fields":    {Drill: drill(api.DrillRequest{Host: "a"}), Cron: "weekly"},
 		"cannot move":        {Drill: drill(api.DrillRequest{Host: "a"}), Cron: "0 3 * * 0", Drain: "a"},
-		"exactly one of":  {Drill: drill(api.DrillRequest{}), Cron: "0 3 * * 0"},
+		"exactly one of":     {Drill: drill(api.DrillRequest{}), Cron: "0 3 * * 0"},
 		"newest points":      {Drill: drill(api.DrillRequest{Host: "a", Point: time.Unix(1, 0)}), Cron: "0 3 * * 0"},
 	} {
 		s.Name = "p"
