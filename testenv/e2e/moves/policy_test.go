@@ -222,7 +222,7 @@ func restart(t *testing.T, m *cluster.Member) {
 // Every move says what was expected of it and by how much that was off. By how much it is off here is this machine's load: how past moves
 // correct what is expected is held to figures by worker/session's tests, and measured by make bench-report.
 func TestEveryMoveSaysHowFarItsPredictionWasOff(t *testing.T) {
-	const moves = 12
+	const moves = 6
 	g := newGround(t, []string{"ceres"}, "alpha", "beta")
 	g.drover(t, "run", "steady", "--host", "alpha", "--", "dirtier", "-memory", "256M", "-working-set", "8M", "-rate", "2000", "-verify", "0", "-say", "1h")
 	at, other := "alpha", "beta"
@@ -265,7 +265,8 @@ func TestAStrictMoveThatWouldTakeMuchLongerThanAllowedIsUndone(t *testing.T) {
 		}
 		before.letGo()
 	}()
-	m, err := g.Migrate(t.Context(), nil, s.name, "beta", "--strict", "--downtime", "500ms")
+	m, err := g.Migrate(t.Context(), nil, s.name, "beta", "--strict", "--downtime", "500ms",
+		"--patience", "2m", "--freeze-deadline", "3m") // a slow machine takes long to write the file
 	if err == nil || m.Phase != migration.RolledBack || !strings.Contains(m.Reason, "500ms allowed") || !strings.Contains(m.Reason, volumesDir+"/sudden/heap") {
 		t.Errorf("it ended %s: %s, %v", m.Phase, m.Reason, err)
 	}

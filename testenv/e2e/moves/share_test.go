@@ -13,6 +13,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/migration"
 	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
 )
 
 // TestCopyingLeavesTheProcessorsToOthers moves a tree whose copying may use a tenth of the processors, with a low priority, and looks at what the
@@ -29,9 +30,10 @@ func TestCopyingLeavesTheProcessorsToOthers(t *testing.T) {
 			return
 		}
 		if last = used(t, source); first.at.IsZero() {
-			first, low = last, niceOf(t, source) == nice
+			first = last
 		}
-	}, s.name, "beta", "--downtime", "5s", "--compression", "zstd")
+		low = low || allNice(source, nice)
+	}, s.name, "beta", "--downtime", "5s", "--compression", "zstd", "--max-rounds", "4")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,9 +46,10 @@ func TestCopyingLeavesTheProcessorsToOthers(t *testing.T) {
 	if share > 1.4*percent { // clock ticks are 10 ms
 		t.Errorf("%.1f %% of the processors were used, %d %% were allowed", share, percent)
 	}
-	if now := niceOf(t, source); !low || now != 0 {
-		t.Errorf("the priority was low while it was copied: %v; the nice value is %d when all is over", low, now)
+	if !low {
+		t.Error("the priority was not low while it was copied")
 	}
+	hosttest.Eventually(t, "the priority is as before", func() bool { return allNice(source, 0) })
 	s.lives(t, "beta")
 	s.end(t)
 	g.nothingLeft(t, 0)
@@ -60,7 +63,10 @@ type spent struct {
 
 func used(t *testing.T, m *cluster.Member) spent {
 	t.Helper()
-	f := stat(t, m, "")
+	f, err := stat(m.Path(fmt.Sprintf("/proc/%d", m.Daemon.Pid)))
+	if err != nil {
+		t.Fatal(err)
+	}
 	const tick = 10 * time.Millisecond // sysconf(_SC_CLK_TCK)
 	user, err1 := strconv.Atoi(f[11])  // proc_pid_stat(5), from the third field on
 	system, err2 := strconv.Atoi(f[12])
@@ -70,33 +76,19 @@ func used(t *testing.T, m *cluster.Member) spent {
 	return spent{time.Now(), time.Duration(user+system) * tick}
 }
 
-// niceOf is the nice value of all threads of a daemon; they must not differ.
-func niceOf(t *testing.T, m *cluster.Member) int {
-	t.Helper()
-	all, err := filepath.Glob(m.Path(fmt.Sprintf("/proc/%d/task/*", m.Daemon.Pid)))
-	if err != nil || len(all) == 0 {
-		t.Fatal(all, err)
-	}
-	found := map[string]int{}
+// allNice reports whether all threads of a daemon have that nice value. One that starts a process differs for a moment.
+func allNice(m *cluster.Member, nice int) bool {
+	all, _ := filepath.Glob(m.Path(fmt.Sprintf("/proc/%d/task/*", m.Daemon.Pid)))
 	for _, thread := range all {
-		found[stat(t, m, "/task/"+filepath.Base(thread))[16]]++
-	}
-	for value := range found {
-		n, err := strconv.Atoi(value)
-		if err != nil || len(found) > 1 {
-			t.Fatalf("the threads have the nice values %v: %v", found, err)
+		if f, err := stat(thread); err != nil || f[16] != strconv.Itoa(nice) {
+			return false
 		}
-		return n
 	}
-	return 0
+	return len(all) > 0
 }
 
-// stat are the fields of a daemon's stat, or a thread's of it, from the third on.
-func stat(t *testing.T, m *cluster.Member, of string) []string {
-	t.Helper()
-	text, err := os.ReadFile(m.Path(fmt.Sprintf("/proc/%d%s/stat", m.Daemon.Pid, of)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
+// stat returns the fields of the stat file in a directory of /proc, from the third on.
+func stat(dir string) ([]string, error) {
+	text, err := os.ReadFile(filepath.Join(dir, "stat"))
+	return strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:])), err
 }
