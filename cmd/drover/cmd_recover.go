@@ -17,7 +17,7 @@ import (
 var pageRecover = page{
 	use:   "recover [WORKLOAD|PLAN.yaml]",
 	short: "restart the workloads of a dead host from restore points",
-	long: `Restarts a lost workload from a restore point (see drover protect), on a host that stores the point. Work done after the point is lost, and connections are closed.
+	long: `Restarts a lost workload from a restore point (see drover protect), on a host that stores the point. Work done after the point is lost, and connections are closed unless the workload has --hold-output.
 
 The old tree must be known to have ended. A rebooted host reports that itself, but a silent host may still be running. Power it off or isolate it permanently, then confirm that with --off and --reason. Both are recorded with your name. If the host is in fact running, two copies run until it reconnects and stops its tree. --off is refused for a host that answers.
 

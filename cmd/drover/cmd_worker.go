@@ -17,7 +17,7 @@ var pageWorker = page{
 	short: "run the worker daemon",
 	long: `Runs this host's worker until SIGTERM or ctrl-C. The worker starts, dumps, transfers and restores process trees for the coordinators. It needs root, cgroup v2 and CRIU 4.2 or later. Set it up first with drover join.
 
-Each tree has a keeper process that outlives the worker. You can restart or upgrade the worker at any time, even during a migration.
+Each tree has a keeper process that outlives the worker. You can restart or upgrade the worker at any time, even during a migration. Workloads protected with --auto fail over if it stays down for longer than their lease.
 
 The configuration is /etc/drover/worker.yaml or --config. Every key is also a flag and an environment variable (log.level is DROVER_LOG_LEVEL). drover config sample worker describes the keys.
 

@@ -1,0 +1,128 @@
+// Package docs tests the form of the manual. cmd/drover tests its generated sections, and testenv/install runs its
+// commands.
+package docs
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf8"
+)
+
+const (
+	index     = "docs/README.md"
+	maxLine   = 120
+	pathWords = 5000 // half an hour of technical reading
+)
+
+var (
+	repository = os.DirFS("..")
+
+	fenced      = regexp.MustCompile("(?ms)^```.*?^```$")
+	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	link        = regexp.MustCompile(`\]\(([^):\s]+)\)`) // without a colon, so not a URL
+	citation    = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
+	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
+)
+
+func read(t *testing.T, file string) string {
+	t.Helper()
+	text, err := fs.ReadFile(repository, file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func glob(t *testing.T, patterns ...string) (files []string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		found, err := fs.Glob(repository, pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("nothing matches %s: %v", pattern, err)
+		}
+		files = append(files, found...)
+	}
+	return files
+}
+
+// links returns the targets of the links in text, which is part of page, relative to the repository.
+func links(page, text string) (targets []string) {
+	for _, m := range link.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
+		if strings.HasPrefix(m[1], "#") {
+			targets = append(targets, page+m[1])
+		} else {
+			targets = append(targets, path.Join(path.Dir(page), m[1]))
+		}
+	}
+	return targets
+}
+
+// exists reports whether a target, FILE or FILE#ANCHOR, exists. Anchors derive from headings as on GitHub.
+func exists(t *testing.T, target string) bool {
+	t.Helper()
+	file, anchor, _ := strings.Cut(target, "#")
+	if _, err := fs.Stat(repository, file); err != nil || anchor == "" {
+		return err == nil
+	}
+	headings := heading.FindAllStringSubmatch(fenced.ReplaceAllString(read(t, file), ""), -1)
+	return slices.ContainsFunc(headings, func(m []string) bool {
+		return strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-") == anchor
+	})
+}
+
+func TestLinksLeadToPagesAndHeadings(t *testing.T) {
+	for _, page := range glob(t, "README.md", "docs/*.md", "docs/*/*.md") {
+		for _, target := range links(page, read(t, page)) {
+			if !exists(t, target) {
+				t.Errorf("%s links to %s, which does not exist", page, target)
+			}
+		}
+	}
+}
+
+func TestPagesCitedInCodeExist(t *testing.T) {
+	check := func(file string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(file) != ".go" {
+			return err
+		}
+		for _, target := range citation.FindAllString(read(t, file), -1) {
+			if !exists(t, target) {
+				t.Errorf("%s cites %s, which does not exist", file, target)
+			}
+		}
+		return nil
+	}
+	for dir := range strings.FieldsSeq("cmd configs coordinator engine internal testenv transfer worker") {
+		if err := fs.WalkDir(repository, dir, check); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// Markdown cannot wrap table rows, and commands must stay as they are typed.
+func TestProseIsWrapped(t *testing.T) {
+	for _, page := range glob(t, "README.md", "docs/*.md") {
+		for line := range strings.SplitSeq(fenced.ReplaceAllString(read(t, page), ""), "\n") {
+			prose := !strings.HasPrefix(line, "|") && !strings.HasPrefix(line, "    ")
+			if prose && utf8.RuneCountInString(line) > maxLine {
+				t.Errorf("%s has a line of more than %d characters: %s", page, maxLine, line)
+			}
+		}
+	}
+}
+
+func TestTheReadingPathIsShort(t *testing.T) {
+	parts, _, _ := strings.Cut(read(t, index), "\n## 3. Reference\n")
+	words := 0
+	for _, page := range links(index, parts) {
+		words += len(strings.Fields(strings.ReplaceAll(read(t, page), "|", " ")))
+	}
+	if words == 0 || words > pathWords {
+		t.Errorf("parts 1 and 2 have %d words, want 1 to %d: move detail to a reference page", words, pathWords)
+	}
+}
