@@ -144,7 +144,7 @@ func outdated(s *record.State, hb api.Heartbeat) map[string]migration.Epoch {
 func (c *Coordinator) learn(ctx context.Context, host string, news []record.Change) {
 	for _, change := range news {
 		if _, err := c.node.Propose(ctx, pki.Worker(host).String(), change); err != nil {
-			c.log.Info("a heartbeat's news was not recorded", "host", host, "error", err)
+			c.log.Info("could not record a change from a heartbeat", "host", host, "error", err)
 		}
 	}
 }

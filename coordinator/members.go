@@ -43,7 +43,7 @@ func (c *Coordinator) Join(ctx context.Context, req api.JoinRequest) (api.JoinRe
 		}
 		_, err = c.node.Propose(ctx, by(ctx), record.MemberJoin{Name: req.Name, Address: req.Address, Token: hash, Key: text})
 		if err == nil {
-			err = c.node.AddListener(ctx, consensus.Peer{Name: req.Name, Address: req.Address})
+			err = c.node.AddNonvoter(ctx, consensus.Peer{Name: req.Name, Address: req.Address})
 		}
 	default:
 		err = errs.New(errs.Invalid, "%s cannot join as a %q", req.Name, req.Role).WithNext("join as a worker or a coordinator")

@@ -135,7 +135,7 @@ func (o RecoverOptions) Check() error {
 		return errs.New(errs.Invalid, "how do you know that %s is off? The reason stays in the record", o.Off).
 			WithNext("--reason TEXT")
 	case o.Off == "" && o.Reason != "":
-		return errs.New(errs.Invalid, "a reason is for the word that a host is off").WithNext("--off HOST")
+		return errs.New(errs.Invalid, "--reason is only valid with --off").WithNext("--off HOST")
 	case len(o.Reason) > MaxReason:
 		return errs.New(errs.Invalid, "a reason of %d bytes is too long: at most %d", len(o.Reason), MaxReason)
 	}

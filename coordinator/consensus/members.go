@@ -28,9 +28,9 @@ func (n *Node) Servers() []Server {
 	return servers
 }
 
-// AddListener adds a member that receives the log but has no vote, so it does not count towards the majority while it
+// AddNonvoter adds a member that receives the log but has no vote, so it does not count towards the majority while it
 // starts.
-func (n *Node) AddListener(ctx context.Context, p Peer) error {
+func (n *Node) AddNonvoter(ctx context.Context, p Peer) error {
 	return n.member("add", p, wait(ctx, n.raft.AddNonvoter(raft.ServerID(p.Name), p.raft(), 0, enqueueTimeout)))
 }
 

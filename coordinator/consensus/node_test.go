@@ -110,7 +110,7 @@ func TestANewMemberGetsASnapshotAndThenAVote(t *testing.T) {
 		c1 := l.open("c1", l.t.TempDir())
 		defer c1.Close()
 		l.found(c1, 20)
-		if err := c1.AddListener(l.t.Context(), Peer{"c2", "c2:1"}); err != nil {
+		if err := c1.AddNonvoter(l.t.Context(), Peer{"c2", "c2:1"}); err != nil {
 			t.Fatal(err)
 		}
 		l.token(c1, "c2 is not up and costs no majority")

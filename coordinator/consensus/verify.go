@@ -82,7 +82,7 @@ func guarded(f func() error) (err error) {
 	return f()
 }
 
-var errPages = errors.New("its pages do not hang together")
+var errPages = errors.New("its page structure is inconsistent")
 
 // openFile opens a bbolt file to read it. It may be damaged.
 func openFile(path string) (db *bbolt.DB, err error) {

@@ -251,7 +251,7 @@ func (d *dump) giveUp(cause error) error {
 	d.s.kill()
 	if err := d.release(); err != nil {
 		d.engine.log.Error("a dump that failed could not be undone", "pid", d.tree.Pid, "error", err)
-		return errs.New(errs.KindOf(cause), "%w; undoing it failed too: %s", cause, err.Error()).WithNext("look at the tree: it may be frozen, or deaf to its connections")
+		return errs.New(errs.KindOf(cause), "%w; undoing it failed too: %s", cause, err.Error()).WithNext("look at the tree: it may be frozen, or its connections may be blocked")
 	}
 	return cause
 }
@@ -271,7 +271,7 @@ func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
 		stats = d.s.dumpStats()
 		defer d.s.close() // the tree does not wait for CRIU's end
 	} else {
-		d.engine.log.Warn("CRIU did not carry the verdict out, which is done without it", "pid", d.tree.Pid, "final", d.final, "error", err)
+		d.engine.log.Warn("CRIU did not apply the verdict; applying it without CRIU", "pid", d.tree.Pid, "final", d.final, "error", err)
 		d.s.kill()
 		if err := d.applyFinal(ctx); err != nil {
 			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
