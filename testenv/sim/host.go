@@ -197,7 +197,7 @@ func (h *host) workerStarts() {
 	h.worker = true
 	h.lives++
 	h.w.say(h.name, "the worker starts, boot %d", h.boot)
-	h.meetAgain()
+	h.reconcile()
 	h.seen = 0
 	records, err := h.load()
 	if err == nil {
@@ -228,8 +228,8 @@ func (h *host) load() ([]journal.Record, error) {
 	return got.Records, err
 }
 
-// meetAgain is worker/workloads' look at what became of the workload meanwhile.
-func (h *host) meetAgain() {
+// reconcile is worker/workloads' look at what became of the workload meanwhile.
+func (h *host) reconcile() {
 	p := &h.place
 	switch {
 	case p.state == gone || p.state == "" || p.state == exited:

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -144,7 +145,7 @@ func (t *target) recordExit(code *int, signal int) {
 	t.mu.Lock()
 	t.filling = tree.Filling{Over: true} // nobody waits for its memory any more
 	t.mu.Unlock()
-	t.log.Warn("released tree ended in probation", "signal", signal, "code", code)
+	t.log.Warn("released tree ended in probation", "signal", signal, "code", *cmp.Or(code, new(-1)))
 	t.event("the tree's root has ended", func(st *rules.Session) { st.Passed(code, signal) })
 }
 
