@@ -77,7 +77,7 @@ func findSubject(s *record.State, text string) (api.Subject, error) {
 			WithNext("use one of %s", strings.Join(kinds, ", "))
 	}
 	return api.Subject{}, errs.New(errs.NotFound, "nothing is called %.100q", text).
-		WithNext("drover top lists what there is")
+		WithNext("drover top lists the names, and docs/reasons.md the codes")
 }
 
 // explainer builds an explanation. It has a method for each kind, which adds a thing's causes and returns its state.
@@ -191,6 +191,14 @@ func (e *explainer) host(_ context.Context, name string) (string, error) {
 			e.add(api.KindPlan, p.Spec.Name, p.Reasons...)
 			e.add(api.KindWorkload, item.Workload, item.Reasons...)
 		})
+	fenced := e.l.presence.fenced(name)
+	e.c.node.Read(func(s *record.State) {
+		for _, of := range fenced {
+			if w, ok := s.Workloads[of]; ok && w.Owner != name {
+				e.add(api.KindWorkload, of, whyCopyLeft(of, name))
+			}
+		}
+	})
 	if h.Cordoned {
 		return h.State + ", cordoned", nil
 	}

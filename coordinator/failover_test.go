@@ -59,6 +59,9 @@ func TestAWorkloadIsRecoveredOnceItsLeaseHasRunOut(t *testing.T) {
 		sent := c.confirmLease()
 		c.burns(alpha)
 		c.waitFor("it says why it waits", func() bool { return c.why(reason.WaitsForExpiry).Code != "" })
+		if next := c.awaitCause("alpha", reason.HostSilent).Command; !strings.HasPrefix(next, "wait for the leases") {
+			t.Errorf("the operator is told: %s", next)
+		}
 		if r := c.failedOver(); !r.Expired || r.Off || r.Time.Sub(sent) < lease.Default+lease.FreezeWithin {
 			t.Errorf("last claimed at %s, it was recovered so: %+v", sent, r)
 		}

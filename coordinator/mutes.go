@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -9,6 +10,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/pki"
+	"drover/internal/reason"
 )
 
 const (
@@ -45,6 +47,8 @@ func (c *Coordinator) Mute(ctx context.Context, req api.MuteRequest) (api.Health
 		err = c.setMute(ctx, l, req)
 	} else if old, ok := c.mutes()[req.Code]; ok {
 		_, err = c.node.Propose(ctx, by(ctx), record.MuteEnd{Code: req.Code, Index: old.Index})
+	} else if !slices.ContainsFunc(reason.Codes, func(k struct{ Code, Meaning string }) bool { return k.Code == req.Code }) {
+		err = errs.New(errs.Invalid, "%.100q is not a reason code", req.Code).WithNext("drover health lists the mutes")
 	}
 	if err != nil {
 		return api.Health{}, err

@@ -179,6 +179,9 @@ func TestWhatOnlyPeopleNeedToKnowHasReasonsToo(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.leaveCopy()
 		c.awaitCause("redis", reason.CopyLeft)
+		c.awaitCause("alpha", reason.CopyLeft)
+		_, err := c.any().Mute(t.Context(), api.MuteRequest{Code: "copy-lft"})
+		wantKind(t, "unmute a misspelled code", err, errs.Invalid)
 		must(c.any().Protect(t.Context(), "redis", everyMinute()))(t)
 		for _, state := range []api.DrillState{api.DrillFailed, api.DrillInterrupted, api.DrillPassed} {
 			result := api.DrillResult{DrillReport: workerapi.DrillReport{Workload: "redis"}, State: state}

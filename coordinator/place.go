@@ -36,7 +36,7 @@ func (c *Coordinator) chooseTarget(l *lead, w record.Workload, refused map[plan.
 	host, not := plan.Suggest(l.workloadNow(w, time.Now()), s)
 	if host == "" {
 		return "", errs.New(errs.Refused, "%s can move nowhere: %s", w.Name, not).
-			WithNext("mend one of them, or let another host join; drover doctor %s --to HOST says all that the doctor finds there", w.Name)
+			WithNext("fix one of them, or let another host join; drover doctor %s --to HOST says all that the doctor finds there", w.Name)
 	}
 	return host, nil
 }

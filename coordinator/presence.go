@@ -182,6 +182,18 @@ func (p *presence) status(host, name string) (workload.Status, bool) {
 	return workload.Status{}, false
 }
 
+// fenced returns the workloads of which a host has reported a fenced tree.
+func (p *presence) fenced(host string) (names []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, name := range p.said[host].names {
+		if st := p.trees[name][host]; st != nil && st.State == workload.Fenced {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // copies are what hosts other than its owner have said that they have of a workload, by host.
 func (p *presence) copies(name, owner string) (out []api.Copy) {
 	p.mu.Lock()

@@ -48,23 +48,37 @@ func (c *Coordinator) hostShown(l *lead, h record.Host, now time.Time) api.Host 
 	return out
 }
 
+// whyCopyLeft says that a host has a fenced copy of another host's workload.
+func whyCopyLeft(name, host string) reason.Reason {
+	return reason.New(reason.CopyLeft, "a stopped copy of %s uses memory on %s, and keeps it from moving there", name, host).
+		WithCommand("once it is not needed: drover rm %s --host %s", name, host)
+}
+
 // whyHostSilent says that a host is not heard of, what is at stake there, and what helps.
 func (l *lead) whyHostSilent(s *record.State, host string) reason.Reason {
-	there, pointed, moving := 0, false, migration.ID("")
+	there, leased, pointed, moving := 0, 0, false, migration.ID("")
 	for _, has := range s.Owned(host) {
 		if w := s.Workloads[has]; !w.Ended() {
 			there, pointed = there+1, pointed || l.presence.newestPoint(w) != nil
 			moving = cmp.Or(moving, w.Migration)
+			if w.Lease != nil && w.Lease.Confirmed {
+				leased++
+			}
 		}
 	}
 	why := l.presence.whySilent(host)
 	if there > 0 {
-		why.Text += fmt.Sprintf(", which has %d of the workloads", there)
+		why.Text += fmt.Sprintf("; workloads there: %d", there)
+	}
+	if leased > 0 {
+		why.Text += fmt.Sprintf(", with automatic failover: %d", leased)
 	}
 	switch {
 	case why.Code != reason.HostSilent:
 	case moving != "":
 		why.Command = resolveFirst(moving)
+	case pointed && leased == there:
+		why.Command = "wait for the leases to run out; " + seeWorker
 	case pointed:
 		return why.WithCommand("%s; if the machine is off for good: drover recover --host %s --off %[2]s --reason TEXT",
 			seeWorker, host)
@@ -125,9 +139,7 @@ func (l *lead) workloadShown(w record.Workload, drills map[string]reason.Reason,
 		takenForDead := r != nil && r.From == left.Host && l.presence.of(left.Host).At.Before(r.Time)
 		switch {
 		case left.State == workload.Fenced:
-			out.Reasons = append(out.Reasons,
-				reason.New(reason.CopyLeft, "a stopped copy of %s still uses memory on %s", w.Name, left.Host).
-					WithCommand("once it is not needed: drover rm %s --host %s", w.Name, left.Host))
+			out.Reasons = append(out.Reasons, whyCopyLeft(w.Name, left.Host))
 		case !ended(left.State) && (takenForDead || l.presence.silent(left.Host, now)):
 			out.Copies[i].State = workload.Silent // what its host said last is out of date
 		}

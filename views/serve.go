@@ -22,7 +22,7 @@ func Listen(address string, onlyLoopback bool) (net.Listener, error) {
 	ip, badIP := netip.ParseAddr(host)
 	if _, badPort := strconv.ParseUint(port, 10, 16); err != nil || badPort != nil || badIP != nil && host != "" {
 		return nil, errs.New(errs.Invalid, "--listen %q is not an IP address with a port", address).
-			WithNext("write it as 127.0.0.1:7280")
+			WithNext("write it as 127.0.0.1:PORT")
 	}
 	if onlyLoopback && !ip.IsLoopback() {
 		return nil, errs.New(errs.Invalid, "--listen %s is not on loopback, and the page is not encrypted", address).

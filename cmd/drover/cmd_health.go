@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/configs"
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
 	"drover/internal/errs"
@@ -72,9 +73,9 @@ func (a *app) cmdMute() *cobra.Command {
 		return a.mute(ctx, c, req)
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-		d, err := time.ParseDuration(args[1])
+		d, err := configs.ParseDuration(args[1])
 		if err != nil || d == 0 {
-			return badUse(cmd, "%q is not a duration such as 30m or 48h", args[1])
+			return badUse(cmd, "%q is not a duration such as 30m or 2d", args[1])
 		}
 		req = api.MuteRequest{Code: args[0], For: d}
 		return req.Check()
