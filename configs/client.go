@@ -11,7 +11,7 @@ import (
 	"drover/internal/migration"
 )
 
-// Client configures the operator's verbs.
+// Client configures the commands that an operator runs.
 type Client struct {
 	Coordinators []string `yaml:"coordinators" port:"7201" help:"host:port of the coordinators, tried in this order"`
 	Authority    string   `yaml:"authority" help:"public key of the cluster's certificate authority, as printed by drover cluster init"`
@@ -19,7 +19,7 @@ type Client struct {
 	Migrate      Migrate  `yaml:"migrate"`
 }
 
-// Migrate is what `drover migrate` and `drover drain` ask for where no flag says otherwise.
+// Migrate holds the defaults of `drover migrate` and `drover drain`. Flags override them.
 type Migrate struct {
 	Policy      string        `yaml:"policy" words:"gentle,fast,must-move" help:"gentle, fast or must-move; sets the defaults of other keys"`
 	Downtime    time.Duration `yaml:"downtime" help:"blackout budget; the tree is frozen once the prediction fits it"`
@@ -32,7 +32,7 @@ type Migrate struct {
 	Tracker     string        `yaml:"tracker" words:",wp,softdirty,hash" help:"wp, softdirty or hash (default: the best available)"`
 }
 
-// DefaultClient is what an operator's verbs do that were told nothing.
+// DefaultClient returns the default client configuration.
 func DefaultClient() Client {
 	return Client{
 		Coordinators: []string{},
@@ -45,7 +45,7 @@ func DefaultClient() Client {
 	}
 }
 
-// Validate says everything that is impossible about c. A client that knows no cluster yet is possible.
+// Validate reports all invalid values in c. A client that has no cluster configured yet is valid.
 func (c Client) Validate() error {
 	var p Problems
 	p.addresses("coordinators", c.Coordinators)
@@ -75,10 +75,10 @@ func (c Client) Validate() error {
 	return p.err()
 }
 
-// SharedClientFile is the configuration of operators who have none of their own.
+// SharedClientFile is the configuration file for operators who do not have their own.
 const SharedClientFile = "/etc/drover/client.yaml"
 
-// ClientFile is where the operator's own configuration is looked for when nothing else is said.
+// ClientFile returns the default path of the operator's own configuration file.
 func ClientFile() (string, error) {
 	dir, err := os.UserConfigDir()
 	if err != nil {

@@ -12,12 +12,12 @@ type Coordinator struct {
 	Log       Log    `yaml:"log"`
 }
 
-// DefaultCoordinator is what a coordinator does that was told nothing.
+// DefaultCoordinator returns the default coordinator configuration.
 func DefaultCoordinator() Coordinator {
 	return Coordinator{Listen: ":7201", StateDir: "/var/lib/drover-coordinator", Log: defaultLog}
 }
 
-// Validate says everything that is impossible about c.
+// Validate reports all invalid values in c.
 func (c Coordinator) Validate() error {
 	var p Problems
 	p.name("name", c.Name)
@@ -31,17 +31,19 @@ func (c Coordinator) Validate() error {
 // Witness reports whether this coordinator never leads.
 func (c Coordinator) Witness() bool { return c.Duty == "witness" }
 
-// HostName is the name this coordinator goes by.
+// HostName returns this coordinator's name in the cluster.
 func (c Coordinator) HostName() string { return hostName(c.Name) }
 
-// Address is where the others reach this coordinator.
+// Address returns the address at which other members reach this coordinator.
 func (c Coordinator) Address() string { return advertised(c.Advertise, c.Listen) }
 
-// IdentityDir holds the coordinator's key and certificates.
+// IdentityDir returns the directory of the coordinator's key and certificates.
 func (c Coordinator) IdentityDir() string { return filepath.Join(c.StateDir, "identity") }
 
-// AuthorityFile holds the cluster's authority: whoever can read it is the cluster.
+// AuthorityFile returns the path of the private key of the cluster's certificate authority. Anyone who can read it has
+// full control of the cluster.
 func (c Coordinator) AuthorityFile() string { return filepath.Join(c.StateDir, "authority") }
 
-// FoundingFile holds what `drover cluster init` decided, until the record has it.
+// FoundingFile returns the path of the file that holds the settings of `drover cluster init` until they are in the
+// record.
 func (c Coordinator) FoundingFile() string { return filepath.Join(c.StateDir, "founding.json") }

@@ -45,7 +45,7 @@ func ParseDuration(s string) (time.Duration, error) {
 		if !known && len(name) > 2 {
 			unit, known = spans[strings.TrimSuffix(name, "s")]
 		}
-		if part[2] == "M" { // a month, for some
+		if part[2] == "M" { // some read this as a month
 			known = false
 		}
 		if err != nil || !known {

@@ -15,8 +15,8 @@ import (
 type field struct {
 	key   string // dotted, as in log.level
 	help  string
-	port  string   // that an address has which names none; "" for what is no address
-	words []string // that the leaf can have, if only those
+	port  string   // default port of an address; "" if the field is not an address
+	words []string // the allowed values, if they are restricted
 	value reflect.Value
 }
 
@@ -94,7 +94,7 @@ func (f field) set(v any) error {
 	return nil
 }
 
-// addresses gives each address that names no port the field's.
+// addresses adds the field's default port to each address that has none.
 func (f field) addresses(list []string) []string {
 	if f.port == "" {
 		return list

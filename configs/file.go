@@ -21,7 +21,7 @@ import (
 // maxFile bounds a configuration file, in bytes.
 const maxFile = 1 << 20
 
-// read is what a file says: by key, scalars as text and lists of text, and the line of each.
+// read is a parsed file: the values by key (scalars as text, or lists of text) and the line of each.
 type read struct {
 	values map[string]any
 	lines  map[string]int
@@ -54,10 +54,10 @@ func readFile(file string, leaves []field) (read, error) {
 	return out, r.problems.err()
 }
 
-// seeSample is what to do about a file that makes no sense.
+// seeSample is the advice for a file that cannot be parsed.
 const seeSample = "`drover config sample KIND` (worker, coordinator or client) shows every key and what it means"
 
-// isText says what is wrong with a file before anybody tries to make sense of it.
+// isText returns an error if a file is empty or is not text. It runs before parsing.
 func isText(file string, text []byte) error {
 	if len(bytes.TrimSpace(text)) == 0 {
 		return errs.New(errs.Invalid, "configuration %s is empty", file).WithNext(seeSample)
@@ -136,7 +136,7 @@ func (r *reader) entry(key string, at, value *yaml.Node) {
 	r.leaf(r.leaves[i], value)
 }
 
-// leaf takes what the file says if the leaf can have it; what it is then is set once all sources have been heard.
+// leaf checks the file's value for a leaf and stores it. The leaf itself is set later, once all sources are merged.
 func (r *reader) leaf(f field, n *yaml.Node) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
@@ -188,7 +188,7 @@ func (r *reader) near(key string) string {
 	return ", did you mean " + best + "?"
 }
 
-// distance is Levenshtein's.
+// distance returns the Levenshtein distance.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

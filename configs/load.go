@@ -13,22 +13,22 @@ import (
 	"drover/internal/errs"
 )
 
-// LoadWorker is a worker's configuration from file ("" is none), the environment and flags (nil is none), later ones
-// overruling earlier ones. Errors name the key and where its value stands.
+// LoadWorker loads a worker's configuration from file, the environment and flags; later sources override earlier ones.
+// file may be "" and flags nil. Errors name the key and where its value was set.
 func LoadWorker(file string, flags *pflag.FlagSet) (Worker, error) {
 	c := DefaultWorker()
 	err := load(&c, file, flags)
 	return c, err
 }
 
-// LoadCoordinator is LoadWorker for a coordinator.
+// LoadCoordinator is like LoadWorker, for a coordinator.
 func LoadCoordinator(file string, flags *pflag.FlagSet) (Coordinator, error) {
 	c := DefaultCoordinator()
 	err := load(&c, file, flags)
 	return c, err
 }
 
-// LoadClient is LoadWorker for the operator's verbs.
+// LoadClient is like LoadWorker, for an operator's commands.
 func LoadClient(file string, flags *pflag.FlagSet) (Client, error) {
 	c := DefaultClient()
 	err := load(&c, file, flags)
@@ -70,7 +70,7 @@ func load(cfg validated, file string, flags *pflag.FlagSet) error {
 	return wrap(file, p.err())
 }
 
-// sources stacks them as viper does: a flag that was given, then the environment, then the file.
+// sources merges the sources with viper, in order of precedence: flags that were given, the environment, the file.
 func sources(leaves []field, said read, flags *pflag.FlagSet) (*viper.Viper, error) {
 	v := viper.New()
 	v.SetEnvPrefix("DROVER")

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// notYAML are the faults of pasted and hand-typed files that a YAML parser does not name.
+// notYAML lists mistakes in pasted and hand-typed files that the YAML parser does not explain.
 var notYAML = []struct {
 	line *regexp.Regexp
 	is   string
@@ -16,7 +16,7 @@ var notYAML = []struct {
 	{regexp.MustCompile("^[^#]*[\u00a0\u202f]"), "has a no-break space: write a plain one"},
 }
 
-// WhyNotYAML says what is wrong with a text for which the parser has returned err.
+// WhyNotYAML explains what is wrong with a text for which the parser has returned err.
 func WhyNotYAML(text []byte, err error) string {
 	said, syntax := strings.CutPrefix(err.Error(), "yaml: ")
 	if !syntax || strings.HasPrefix(said, "unmarshal errors") { // it is YAML

@@ -22,13 +22,13 @@ func (p Problem) Error() string {
 	switch {
 	case p.Origin == "":
 		return p.Key + ": " + p.What
-	case p.Key == "": // the whole of it
+	case p.Key == "": // about the whole configuration
 		return p.Origin + ": " + p.What
 	}
 	return fmt.Sprintf("%s (%s): %s", p.Key, p.Origin, p.What)
 }
 
-// Problems are all that is wrong, on one line.
+// Problems lists everything that is wrong with a configuration. It prints as one line.
 type Problems []Problem
 
 func (p Problems) Error() string {
@@ -89,7 +89,7 @@ func (p *Problems) directory(key, value string) {
 	}
 }
 
-// words checks the leaves of cfg, a pointer, that can have certain words only.
+// words checks the leaves that allow only certain values. cfg is a pointer.
 func (p *Problems) words(cfg any) {
 	for _, f := range fields(cfg) {
 		if value := f.value.String(); f.words != nil && !slices.Contains(f.words, value) {

@@ -14,10 +14,10 @@ import (
 //go:embed worker.yaml coordinator.yaml client.yaml
 var samples embed.FS
 
-// Kinds are the configurations there are.
+// Kinds lists the kinds of configuration.
 var Kinds = []string{"worker", "coordinator", "client"}
 
-// Sample is the commented sample file of a kind; its values are the defaults.
+// Sample returns the commented sample file of a kind. Its values are the defaults.
 func Sample(kind string) ([]byte, error) {
 	text, err := samples.ReadFile(kind + ".yaml")
 	if err != nil {
@@ -26,10 +26,12 @@ func Sample(kind string) ([]byte, error) {
 	return text, nil
 }
 
-// Write writes cfg, a pointer to one of this package's configurations, to a new file, mode 0600: each value that is not the
-// default, with its meaning. by says who wrote it. A file that exists is left as it is and an errs.Conflict error.
+// Write writes cfg, a pointer to one of this package's configurations, to a new file with mode 0600. It writes only the
+// values that differ from the defaults, each with its meaning. by names the author. If the file exists, Write leaves it
+// unchanged and returns errs.Conflict.
 func Write(file, by string, cfg validated) error {
-	// Others may look into it: a coordinator is not root, and what is secret is in files of mode 0600.
+	// Other users may read the directory, because a coordinator does not run as root. Secrets are in files of mode
+	// 0600.
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil { //nolint:gosec // see above
 		return errs.New(errs.Failed, "write configuration: %w", err)
 	}
@@ -68,7 +70,7 @@ func render(by string, cfg validated) string {
 	return b.String()
 }
 
-// yaml is the leaf's value as it stands in a file.
+// yaml formats the leaf's value for a file.
 func (f field) yaml() string {
 	switch v := f.value.Interface().(type) {
 	case string:
@@ -83,7 +85,7 @@ func (f field) yaml() string {
 	return fmt.Sprint(f.value.Interface())
 }
 
-// defaultsOf is the kind of a configuration and its leaves as they are by default.
+// defaultsOf returns the kind of a configuration, and its leaves with their default values.
 func defaultsOf(cfg validated) (kind string, leaves []field) {
 	switch cfg.(type) {
 	case *Worker:

@@ -50,7 +50,7 @@ func ParseSize(s string) (Size, error) {
 	return Size(n * bytes), nil
 }
 
-// String is the shortest exact form.
+// String returns the shortest exact form.
 func (s Size) String() string {
 	for i := 3; i >= 0 && s > 0; i-- {
 		if unit := Size(units[i].bytes); s%unit == 0 {
@@ -65,7 +65,7 @@ func (s Size) String() string {
 	return strconv.FormatInt(int64(s), 10)
 }
 
-// Set and Type make a Size a flag's value.
+// Set implements pflag.Value.
 func (s *Size) Set(text string) (err error) {
 	v, err := ParseSize(text)
 	if err == nil {
@@ -74,5 +74,5 @@ func (s *Size) Set(text string) (err error) {
 	return err
 }
 
-// Type is how a flag's help names the value.
+// Type returns the name of the value in a flag's help.
 func (s *Size) Type() string { return "size" }

@@ -38,7 +38,7 @@ const leastOutput = 1 << 20
 // mostNice is the lowest priority there is: setpriority(2).
 const mostNice = 19
 
-// DefaultWorker is what a worker does that was told nothing.
+// DefaultWorker returns the default worker configuration.
 func DefaultWorker() Worker {
 	return Worker{
 		Listen:       ":7202",
@@ -52,7 +52,7 @@ func DefaultWorker() Worker {
 	}
 }
 
-// Validate says everything that is impossible about c.
+// Validate reports all invalid values in c.
 func (c Worker) Validate() error {
 	var p Problems
 	p.name("name", c.Name)
@@ -98,16 +98,16 @@ func (c Worker) Validate() error {
 	return p.err()
 }
 
-// HostName is the name this worker goes by.
+// HostName returns this worker's name in the cluster.
 func (c Worker) HostName() string { return hostName(c.Name) }
 
-// Address is where the others reach this worker.
+// Address returns the address at which other members reach this worker.
 func (c Worker) Address() string { return advertised(c.Advertise, c.Listen) }
 
-// IdentityDir holds the worker's key and certificates.
+// IdentityDir returns the directory of the worker's key and certificates.
 func (c Worker) IdentityDir() string { return filepath.Join(c.StateDir, "identity") }
 
-// hostName is name, or the machine's own name as far as it can name a host: its first label in small letters.
+// hostName returns name if it is set. Otherwise it derives one from the machine's name: the first label, in lower case.
 func hostName(name string) string {
 	if name != "" {
 		return name
@@ -123,7 +123,8 @@ func hostName(name string) string {
 	return first
 }
 
-// advertised is the address to tell others: what was said, else listen's own, with the machine's name for "all addresses".
+// advertised returns the address to give to other members: said if it is set, else listen. A wildcard host in listen is
+// replaced by the machine's name.
 func advertised(said, listen string) string {
 	if said != "" {
 		return said
