@@ -179,7 +179,7 @@ type Host struct {
 	LastSeen  time.Time           `json:"last_seen,omitzero"`
 	Facts     workerapi.HostFacts `json:"facts"`
 	Labels    labels.Set          `json:"labels,omitempty" since:"3"`
-	// Reasons say why the host is silent or takes nothing new.
+	// Reasons explain why the host is silent or accepts no new workloads.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 	// DrainsNext is the number of waves until a maintenance drains the host; 1 is the next wave.
 	DrainsNext int `json:"drains_next,omitempty" since:"3"`

@@ -9,20 +9,20 @@ import (
 	"drover/internal/reason"
 )
 
-// Watcher is the part of Coordinator that views read. Members may read, movers may mute.
+// Watcher is the part of Coordinator that views use. Any member may read; muting needs the level mover.
 type Watcher interface {
-	// Overview is cheap enough for every second: all callers share one look at the fleet. While nobody leads it has
-	// only Time, Cluster and Health.
+	// Overview returns a summary of the fleet. It is cheap enough to call every second, because all callers share one
+	// cached snapshot. Without a leader, only Time, Cluster and Health are set.
 	Overview(ctx context.Context, q OverviewQuery) (Overview, error)
-	// Health says what is wrong now, with every problem. It is answered while nobody leads, too.
+	// Health returns all current problems. It works without a leader.
 	Health(ctx context.Context) (Health, error)
-	// Mute keeps the present problems of a code out of the status for a time, or ends that.
+	// Mute excludes the current problems with a code from the health status for a time, or ends such a mute.
 	Mute(ctx context.Context, req MuteRequest) (Health, error)
-	// Explain says why the thing called NAME or KIND/NAME is as it is.
+	// Explain returns the state of a subject and the reasons for it. name has the form NAME or KIND/NAME.
 	Explain(ctx context.Context, name string) (Explanation, error)
 }
 
-// Kind is a kind of thing that has reasons.
+// Kind is the type of a Subject.
 type Kind string
 
 const (
@@ -36,22 +36,22 @@ const (
 	KindGroup       Kind = "group"
 )
 
-// Subject names a thing that has reasons.
+// Subject identifies what a reason is about, such as a host, a workload or a plan.
 type Subject struct {
 	Kind Kind   `json:"kind"`
 	Name string `json:"name"`
 }
 
-// String returns the subject as drover explain takes it.
+// String returns KIND/NAME, the form that `drover explain` accepts.
 func (s Subject) String() string { return string(s.Kind) + "/" + s.Name }
 
-// Severity says how bad something is.
+// Severity grades a problem.
 type Severity string
 
 const (
 	HealthOK      Severity = "ok"
-	HealthWarning Severity = "warning" // nothing is down, but a promise is not kept or a further fault would hurt
-	HealthError   Severity = "error"   // a workload is down or may be, or nothing can be decided
+	HealthWarning Severity = "warning" // nothing is down, but a guarantee is not met or one more fault would do harm
+	HealthError   Severity = "error"   // a workload is or may be down, or the cluster cannot make decisions
 )
 
 // Rank returns 0 for ok, 1 for a warning and 2 for anything worse.
@@ -65,15 +65,15 @@ func (s Severity) Rank() int {
 	return 2
 }
 
-// Health is what is wrong now.
+// Health lists the cluster's current problems, grouped by reason code.
 type Health struct {
 	Status Severity `json:"status"` // the worst of the checks that are not muted
 	Checks []Check  `json:"checks"` // the worst first, muted ones last
-	// Partial says that problems may be missing: nobody leads, or a new leader has yet to hear from some hosts.
+	// Partial is set if problems may be missing: there is no leader, or some hosts have not reported to a new one yet.
 	Partial bool `json:"partial,omitempty"`
 }
 
-// Check is all problems of one code.
+// Check groups all problems with the same reason code.
 type Check struct {
 	Code     string    `json:"code"`
 	Severity Severity  `json:"severity"` // the worst of its problems
@@ -82,7 +82,7 @@ type Check struct {
 	Problems []Problem `json:"problems"`
 }
 
-// Problem is a reason that somebody should look at, and whose it is.
+// Problem is a reason that needs a person's attention, with its subject.
 type Problem struct {
 	Subject
 	Severity Severity `json:"severity"`
@@ -105,7 +105,7 @@ type MuteRequest struct {
 	For  time.Duration `json:"for_ns"` // 0 ends the mute
 }
 
-// Check refuses a request that makes no sense.
+// Check validates the duration.
 func (r MuteRequest) Check() error {
 	if r.For != 0 && (r.For < time.Second || r.For > MaxMute) {
 		return errs.New(errs.Invalid, "a code can be muted for 1s to 720h, not for %s", r.For)
@@ -113,15 +113,15 @@ func (r MuteRequest) Check() error {
 	return nil
 }
 
-// Explanation says how a thing stands, and why.
+// Explanation describes a subject's state and its causes.
 type Explanation struct {
 	Subject
-	State  string  `json:"state"`          // for people
-	Causes []Cause `json:"causes"`         // its own reasons first, then those of what it waits for
-	More   int     `json:"more,omitempty"` // causes that are left out, because enough of their codes are listed
+	State  string  `json:"state"`          // human-readable
+	Causes []Cause `json:"causes"`         // the subject's reasons, then those of subjects that it waits for
+	More   int     `json:"more,omitempty"` // number of causes omitted because enough with the same code are listed
 }
 
-// Cause is a reason, and whose it is.
+// Cause is a reason with its subject.
 type Cause struct {
 	Subject
 	reason.Reason

@@ -15,13 +15,14 @@ const (
 	AllRows     = -1
 )
 
-// OverviewQuery chooses the rows of an overview. Its totals and the counts of its health are always the whole fleet's.
+// OverviewQuery selects the rows of an overview. The totals and the health counts always cover the whole fleet.
 type OverviewQuery struct {
-	// Rows bounds each list, and the problems of each check. 0 is DefaultRows. AllRows costs too much for every second.
+	// Rows limits each list, and the problems of each check. 0 means DefaultRows. AllRows is too expensive to request
+	// every second.
 	Rows int `json:"rows,omitempty"`
-	// Offset is how many of the hosts and of the workloads that match are skipped.
+	// Offset is the number of matching hosts, and of matching workloads, to skip.
 	Offset int `json:"offset,omitempty"`
-	// Match keeps the rows in which the name of a host, a workload or a plan contains it.
+	// Match keeps the rows whose host, workload or plan name contains this string.
 	Match     string `json:"match,omitempty"`
 	Host      string `json:"host,omitempty"`      // keeps that host, its workloads, and moves from and to it
 	Protected bool   `json:"protected,omitempty"` // keeps only the protected ones of the workloads
@@ -42,14 +43,14 @@ type Overview struct {
 	Cluster ClusterStatus `json:"cluster"`
 	Health  Health        `json:"health"`
 	Totals  Totals        `json:"totals"`
-	// Hosts and Workloads have those with a reason first, and are otherwise by name.
+	// Hosts and Workloads list the rows that have a reason first, and are otherwise sorted by name.
 	Hosts     []HostRow     `json:"hosts"`
 	Workloads []WorkloadRow `json:"workloads"`
-	// Moves and Plans have those that have not ended first, and otherwise the newest.
+	// Moves and Plans list the unfinished ones first, and are otherwise sorted newest first.
 	Moves []MoveRow    `json:"moves"`
 	Plans []PlanRow    `json:"plans"`
 	Audit []AuditEntry `json:"audit,omitempty"` // what people did, newest first
-	// Matched counts the rows that match the query, of which the lists may have only some.
+	// Matched counts all rows that match the query. The lists may hold fewer.
 	Matched RowCounts `json:"matched"`
 }
 
@@ -69,12 +70,12 @@ type Totals struct {
 	Protected int                     `json:"protected"`
 	Moves     map[migration.Phase]int `json:"moves"`
 	Plans     map[PlanState]int       `json:"plans"`
-	// PauseMedian and PauseWorst are of the moves that are done.
+	// PauseMedian and PauseWorst are the median and the longest blackout of the completed moves.
 	PauseMedian time.Duration `json:"pause_median_ns"`
 	PauseWorst  time.Duration `json:"pause_worst_ns"`
 }
 
-// HostRow is a Host in short.
+// HostRow summarises a Host.
 type HostRow struct {
 	Name        string          `json:"name"`
 	State       string          `json:"state"`
@@ -92,14 +93,15 @@ type HostRow struct {
 	Reasons     []reason.Reason `json:"reasons,omitempty"`
 }
 
-// WorkloadRow is a Workload in short.
+// WorkloadRow summarises a Workload.
 type WorkloadRow struct {
 	Name      string         `json:"name"`
 	Host      string         `json:"host"`
 	State     workload.State `json:"state"`
 	Memory    int64          `json:"memory,omitempty"`
 	Migration migration.ID   `json:"migration,omitempty"` // the one under way
-	// Every is 0 unless it is protected. Point is the instant of its newest restore point, PointPause what that cost.
+	// Every is the interval between restore points, or 0 if the workload is not protected. Point is the time of the
+	// newest point, and PointPause how long that point paused the tree.
 	Every      time.Duration   `json:"every_ns,omitempty"`
 	Point      time.Time       `json:"point,omitzero"`
 	PointPause time.Duration   `json:"point_pause_ns,omitempty"`
@@ -107,7 +109,7 @@ type WorkloadRow struct {
 	Reasons    []reason.Reason `json:"reasons,omitempty"`
 }
 
-// MoveRow is a Migration in short.
+// MoveRow summarises a Migration.
 type MoveRow struct {
 	ID       migration.ID    `json:"id"`
 	Workload string          `json:"workload"`
@@ -127,7 +129,7 @@ type MoveRow struct {
 	Reasons  []reason.Reason `json:"reasons,omitempty"`
 }
 
-// PlanRow is a Plan or a Maintenance in short. The items of a maintenance are its hosts.
+// PlanRow summarises a Plan or a Maintenance. The items of a maintenance are its hosts.
 type PlanRow struct {
 	Name    string    `json:"name"`
 	Kind    Kind      `json:"kind"` // KindPlan or KindMaintenance
@@ -144,7 +146,7 @@ type PlanRow struct {
 	Done    int       `json:"done"`
 	Moving  int       `json:"moving"`
 	Failed  int       `json:"failed"` // or skipped, or moved back
-	// Reasons are its own, and then the first of each code among its items'.
+	// Reasons lists the plan's own reasons, followed by the first reason of each code from its items.
 	Reasons []reason.Reason `json:"reasons,omitempty"`
 }
 

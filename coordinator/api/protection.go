@@ -29,9 +29,11 @@ type Protection struct {
 	Copies int `json:"copies"`
 	// With lists workloads on the same host that share this protection and get their points at the same instants.
 	With []string `json:"with,omitempty" since:"2"`
-	// HoldOutput has its packets wait until a point that covers them is on all hosts that keep its points.
+	// HoldOutput delays the workload's outgoing packets until all its point hosts have a restore point that covers
+	// them.
 	HoldOutput bool `json:"hold_output,omitempty" since:"3,needed"`
-	// Lease is how long the workload runs without the coordinators. With one it is recovered automatically.
+	// Lease is how long the workload may run without contact to the coordinators. A workload with a lease is recovered
+	// automatically.
 	Lease time.Duration `json:"lease_ns,omitempty" since:"3,needed"`
 	// Since is when the workload was first protected. Requests leave it unset.
 	Since   time.Time `json:"since,omitzero"`
@@ -158,7 +160,7 @@ type Recovery struct {
 	Expired bool `json:"lease_expired,omitempty" since:"3"`
 	// Failed is set if To did not restore the workload. From then owns it again.
 	Failed bool `json:"failed,omitempty"`
-	// Resumed says that the point covered all that clients had seen, so their connections were restored.
+	// Resumed is set if the point covered all output that clients had seen, so their connections were restored.
 	Resumed bool `json:"resumed,omitempty" since:"3"`
 	// Before is the last recovery that had succeeded, if this one failed.
 	Before *Recovery `json:"before,omitempty"`

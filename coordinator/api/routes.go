@@ -18,9 +18,9 @@ import (
 type Need string
 
 const (
-	NeedMember   Need = "member"   // anyone with a certificate or a listed key; not token holders
-	NeedMover    Need = "mover"    // an operator of that level, or a higher one
-	NeedOperator Need = "operator" // likewise
+	NeedMember   Need = "member"   // a worker, a coordinator or any operator, viewers included; not token holders
+	NeedMover    Need = "mover"    // an operator with the level mover or higher
+	NeedOperator Need = "operator" // an operator with the level operator or higher
 	NeedAdmin    Need = "admin"
 	NeedWorker   Need = "worker"
 	NeedRenew    Need = "renew" // a worker, or one whose certificates have expired
@@ -48,7 +48,8 @@ func (n Need) Admits(p pki.Principal) bool {
 	return false
 }
 
-// maxBody returns how many bytes a request may have. Who may only look, or is not in yet, has little to say.
+// maxBody returns the size limit of a request, in bytes. It is lower for routes that viewers, token holders or workers
+// with expired certificates can call, because those need only small requests.
 func (n Need) maxBody() int64 {
 	switch n {
 	case NeedMember, NeedRenew, NeedJoin:
@@ -64,7 +65,7 @@ type Route struct {
 	serve   func(mux *http.ServeMux, pattern string, c Coordinator)
 }
 
-// Bodies of the calls whose arguments are more than a path.
+// Request bodies of the calls that have arguments besides the path.
 type (
 	stopCall struct {
 		Signal int           `json:"signal"`
@@ -307,14 +308,14 @@ func plain[Out any](pattern string, need Need, f func(ctx context.Context, c Coo
 	return route(pattern, need, func(r *http.Request, c Coordinator, _ rpc.None) (Out, error) { return f(r.Context(), c) })
 }
 
-// list is a route whose answer grows with the fleet.
+// list returns a route whose reply is a list that grows with the fleet.
 func list[T any](pattern string, need Need, f func(ctx context.Context, c Coordinator) ([]T, error)) Route {
 	return Route{pattern, need, func(mux *http.ServeMux, pattern string, c Coordinator) {
 		rpc.HandleList(mux, pattern, func(r *http.Request) ([]T, error) { return f(r.Context(), c) })
 	}}
 }
 
-// named is a route about something that has a name; the name is checked before it is used.
+// named returns a route with a {name} in its path. It validates the name before it calls f.
 func named[In, Out any](pattern string, need Need, f func(ctx context.Context, c Coordinator, name string, in In) (Out, error)) Route {
 	return route(pattern, need, func(r *http.Request, c Coordinator, in In) (Out, error) {
 		name := r.PathValue("name")
@@ -325,7 +326,7 @@ func named[In, Out any](pattern string, need Need, f func(ctx context.Context, c
 	})
 }
 
-// moved is a route about a migration.
+// moved returns a route with a migration's {id} in its path. It validates the ID before it calls f.
 func moved[In, Out any](pattern string, need Need, f func(ctx context.Context, c Coordinator, id migration.ID, in In) (Out, error)) Route {
 	return route(pattern, need, func(r *http.Request, c Coordinator, in In) (Out, error) {
 		id := migration.ID(r.PathValue("id"))
@@ -342,7 +343,7 @@ func stream[In, T any](pattern string, need Need, f func(r *http.Request, c Coor
 	}}
 }
 
-// serveLogs sends the output in pieces, each a value of a stream: a copy that breaks off does so with its error.
+// serveLogs streams a workload's output in chunks, so that a copy that fails midway can still report its error.
 func serveLogs(mux *http.ServeMux, pattern string, c Coordinator) {
 	rpc.HandleStream(mux, pattern, func(r *http.Request, opts workerapi.LogOptions, send func([]byte) error) error {
 		name := r.PathValue("name")
@@ -353,7 +354,7 @@ func serveLogs(mux *http.ServeMux, pattern string, c Coordinator) {
 	})
 }
 
-// pieces is an io.Writer whose writes go out as values of a stream.
+// pieces is an io.Writer that sends each write as one value of a stream.
 type pieces func([]byte) error
 
 func (p pieces) Write(b []byte) (int, error) {
