@@ -7,10 +7,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLog lets Raft, which logs by hclog, write to slog. Raft calls much a warning or an error that heals by itself (a
-// peer that does not answer, an election): its levels go one step down.
+// raftLog adapts slog to hclog, which Raft uses. It lowers Raft's levels by one step, because Raft logs many transient
+// events (an unreachable peer, an election) as warnings or errors.
 type raftLog struct {
-	hclog.Logger // what is not below does nothing
+	hclog.Logger // methods not overridden below do nothing
 	log          *slog.Logger
 	name         string
 }

@@ -44,7 +44,7 @@ func (n *Node) Expel(ctx context.Context, p Peer) error {
 	return n.member("remove", p, wait(ctx, n.raft.RemoveServer(raft.ServerID(p.Name), 0, enqueueTimeout)))
 }
 
-// HandOverTo brings a voter up to date and gives it the lead.
+// HandOverTo brings a voter up to date and transfers the leadership to it.
 func (n *Node) HandOverTo(ctx context.Context, p Peer) error {
 	return n.member("hand the lead to", p, wait(ctx, n.raft.LeadershipTransferToServer(raft.ServerID(p.Name), p.raft())))
 }

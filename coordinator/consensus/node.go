@@ -162,7 +162,7 @@ func raftConfig(cfg Config) *raft.Config {
 	return c
 }
 
-// advertised gives the transport the address that the others know instead of the one its listener has.
+// advertised is a transport that reports the advertised address instead of the listener's.
 type advertised struct {
 	*raft.NetworkTransport
 	self raft.ServerAddress
@@ -224,7 +224,7 @@ func (n *Node) Propose(ctx context.Context, by string, change record.Change) (ui
 	return n.ProposeCommand(ctx, c)
 }
 
-// format returns the record's format. It only rises: what was written for an older one is understood.
+// format returns the record's format. It only rises, and commands encoded for an older format stay valid.
 func (n *Node) format() (f int) {
 	n.Read(func(s *record.State) { f = s.FormatNow() })
 	return f
@@ -279,8 +279,8 @@ func (n *Node) Fresh(ctx context.Context) error {
 	return n.notLeader(n.verify(ctx))
 }
 
-// verify returns once a majority has confirmed that this node leads. Raft never answers a question that it had not yet
-// taken up when it was shut down: Close waits for those.
+// verify waits until a majority confirms that this node is the leader. Raft never answers a check that is still queued
+// at shutdown, so Close waits for pending checks.
 func (n *Node) verify(ctx context.Context) error {
 	n.asking.Lock()
 	if n.closing {
@@ -302,8 +302,8 @@ func (n *Node) verify(ctx context.Context) error {
 	}
 }
 
-// answered returns once Raft has answered all questions whether this node leads. A leader that has lost the others
-// steps down soon, and then does so.
+// answered waits until Raft has answered all pending leadership checks. A leader that has lost its majority soon steps
+// down, which answers them.
 func (n *Node) answered() {
 	n.asking.Lock()
 	n.closing = true
@@ -345,9 +345,9 @@ func (n *Node) Leader() Peer {
 	return leaderSeen(n.raft.State(), address)
 }
 
-// leaderSeen returns who leads for a node in this state whose Raft names that address. A candidate knows nobody: its
-// Raft may name a leader that has stopped, if that one's last heartbeat came just as it handed over the lead, and does
-// so until another is elected.
+// leaderSeen returns the leader, given this node's state and the leader's address according to Raft. It returns none
+// for a candidate: if a leader's last heartbeat arrives just as it transfers the leadership, Raft keeps naming that
+// leader, even after it has stopped, until another is elected.
 func leaderSeen(state raft.RaftState, address raft.ServerAddress) Peer {
 	if state == raft.Candidate {
 		return Peer{}
@@ -374,7 +374,7 @@ func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 // Applied returns the index of the last applied entry.
 func (n *Node) Applied() uint64 { return n.raft.AppliedIndex() }
 
-// notLeader turns what Raft says into what a caller can act on.
+// notLeader converts a Raft error into one that callers can act on.
 func (n *Node) notLeader(err error) error {
 	switch {
 	case err == nil:

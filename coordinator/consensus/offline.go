@@ -12,7 +12,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Offline is the directory of a node that does not run. No node can start from it until Close.
+// Offline is the directory of a stopped node. No node can start from it until Close.
 type Offline struct {
 	// State has all entries of the log, also those that no majority has acknowledged.
 	State *record.State
@@ -82,8 +82,8 @@ func (o *Offline) replay() error {
 	return errors.Join(err, f.outdated)
 }
 
-// Refound stores State as the record of a cluster whose only member is self. State.Index must be beyond Index. The
-// snapshot is what counts: after a crash the directory has the old cluster or the new one.
+// Refound stores State as the record of a cluster whose only member is self. State.Index must be greater than Index.
+// Writing the snapshot is the commit point: after a crash the directory has either the old cluster or the new one.
 func (o *Offline) Refound(self Peer) error {
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(self.Name), Address: self.raft()}}}
 	_, addresses := raft.NewInmemTransport("") // only encodes them

@@ -16,8 +16,9 @@ import (
 	"drover/internal/durable"
 )
 
-// snapshots are Raft's own on files, each with a checksum over its description too: that says which entries it stands
-// for and who the members are, and Raft's checksum covers only the state. A snapshot without one was not finished.
+// snapshots is Raft's file snapshot store, with an extra checksum over each snapshot's metadata. The metadata names the
+// entries that the snapshot covers and the members, and Raft's own checksum covers only the state. A snapshot without
+// the extra checksum is incomplete.
 type snapshots struct {
 	*raft.FileSnapshotStore
 	dir string
@@ -45,7 +46,7 @@ func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Co
 	return &sealingSink{sink, filepath.Join(s.dir, sink.ID())}, nil
 }
 
-// sealingSink seals a snapshot when it is whole.
+// sealingSink writes the metadata's checksum when a snapshot is complete.
 type sealingSink struct {
 	raft.SnapshotSink
 	dir string
@@ -72,8 +73,8 @@ func sumOf(file string) (string, error) {
 	return hex.EncodeToString(sum[:]) + "\n", nil
 }
 
-// verify reads every snapshot and says up to which entry the newest stands. One that was not finished is removed; one
-// that is damaged is an error even if an older one is whole, since nobody knows what else that disk has lost.
+// verify reads every snapshot and returns the last index that the newest covers. It removes incomplete snapshots. A
+// damaged one is an error even if an older one is intact, because the disk may have lost other data too.
 func (s *snapshots) verify() (newest uint64, name string, err error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {

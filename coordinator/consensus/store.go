@@ -11,12 +11,11 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// store is Raft's log and what a node must not forget (its term, its vote), in one file. Every value carries a checksum
-// over its key and itself, and the log's bounds are written in the transaction that moves them: a byte that has changed
-// anywhere, and an entry that is missing at either end, are found when the file is opened (verify.go) and, for what
-// changes later, when it is read.
+// store keeps Raft's log and the node's term and vote in one file. Each value has a checksum over key and value, and
+// the log's bounds are written in the transaction that changes them. A changed byte, or an entry missing at either end,
+// is therefore detected when the file is opened (verify.go). Later damage is detected on read.
 //
-// It is a raft.LogStore without gaps and a raft.StableStore. Its methods may be called from several goroutines.
+// It implements raft.LogStore, without gaps, and raft.StableStore. It is safe for concurrent use.
 type store struct {
 	db   *bbolt.DB
 	path string
@@ -53,7 +52,7 @@ func (s *store) Close() error { return s.db.Close() }
 // IsMonotonic tells Raft that the log allows no gaps, so Raft clears it after installing a snapshot.
 func (s *store) IsMonotonic() bool { return true }
 
-// sealed puts a checksum before a value, open takes it off.
+// sealed prefixes a value with its checksum. open verifies and removes it.
 func sealed(key, value []byte) []byte {
 	sum := crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value)
 	return append(binary.BigEndian.AppendUint32(nil, sum), value...)
@@ -72,8 +71,8 @@ func unsealed(key, raw []byte) ([]byte, error) {
 
 func indexKey(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
 
-// encodeEntry is an entry without its index, which is its key: term, kind, when it was appended, the extensions'
-// length, them, the data.
+// encodeEntry encodes an entry's term, type, append time, length of the extensions, extensions and data. The index is
+// omitted, because it is the key.
 func encodeEntry(l *raft.Log) []byte {
 	b := binary.BigEndian.AppendUint64(nil, l.Term)
 	b = append(b, byte(l.Type))
@@ -165,9 +164,9 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// closeGap empties a log that the new entries do not follow: Raft has taken a snapshot from elsewhere, which stands for
-// all before them, and was stopped before it had emptied the log for it. Without that snapshot the next start misses
-// what is before them (verify.go).
+// closeGap empties the log if the new entries would leave a gap. That happens if Raft installed a snapshot that covers
+// all earlier entries, and stopped before it cleared the log. If there is no such snapshot, the next start detects the
+// missing entries (verify.go).
 func closeGap(tx *bbolt.Tx, logs []*raft.Log) error {
 	last, _ := tx.Bucket(logBucket).Cursor().Last()
 	if last == nil || len(logs) == 0 || logs[0].Index <= binary.BigEndian.Uint64(last)+1 {
@@ -202,7 +201,7 @@ func (s *store) DeleteRange(first, last uint64) error {
 func writeBounds(tx *bbolt.Tx) error {
 	c := tx.Bucket(logBucket).Cursor()
 	first, _ := c.First()
-	if first == nil { // and Last would search for ever: it goes from one page that was emptied to the next, in a circle
+	if first == nil { // do not call Last: it would loop forever over the emptied pages
 		return tx.Bucket(stableBucket).Delete(boundsKey)
 	}
 	last, _ := c.Last()

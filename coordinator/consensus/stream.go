@@ -20,8 +20,8 @@ type Peer struct {
 	Address string // host:port
 }
 
-// Raft knows an address only, and a link needs the name too, to check the peer's certificate: so Raft's address is
-// both.
+// A Raft address holds both name and address: Raft knows only addresses, and a link needs the name to check the peer's
+// certificate.
 func (p Peer) raft() raft.ServerAddress { return raft.ServerAddress(p.Name + "@" + p.Address) }
 
 func peerOf(a raft.ServerAddress) Peer {
@@ -29,8 +29,8 @@ func peerOf(a raft.ServerAddress) Peer {
 	return Peer{name, address}
 }
 
-// streams carries Raft's messages over links. Raft's transport does not close the connections it has accepted, nor all
-// of those that it has made: streams remembers both.
+// streams carries Raft's messages over links. It tracks all connections, because Raft's transport closes none that it
+// accepted and only some that it dialled.
 type streams struct {
 	net.Listener
 	dial func(ctx context.Context, p Peer) (net.Conn, error)

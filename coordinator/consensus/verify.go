@@ -19,11 +19,12 @@ import (
 // logFile is the store's name in the record's directory.
 const logFile = "raft.db"
 
-// begunMark stands beside the record's directory once a record was begun there: a directory that is empty afterwards has been lost.
+// begunMark returns the path of a marker file beside the record's directory, created when a record is begun there. If
+// the marker exists and the directory is empty, the record was lost.
 func begunMark(dir string) string { return filepath.Clean(dir) + ".begun" }
 
-// verify reads all that a node would start from, every entry and every snapshot, and refuses what is torn, changed, or not there. A node
-// that went on with less than it had acknowledged could vote a verdict away.
+// verify reads every entry and snapshot that a node would start from, and refuses torn, changed or missing data. A node
+// that had lost acknowledged entries could overturn a verdict with its vote.
 func verify(dir string, snapshots *snapshots) error {
 	file := filepath.Join(dir, logFile)
 	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
@@ -46,13 +47,13 @@ func verify(dir string, snapshots *snapshots) error {
 	return nil
 }
 
-// damaged says which file cannot be loaded and how the node gets its record again.
+// damaged returns an error that names the unreadable file and explains how the node gets its record back.
 func damaged(dir, file string, err error) error {
 	return errs.New(errs.Failed, "the record is damaged and was not loaded: %s: %w", file, err).
 		WithNext("take this coordinator out (drover cluster remove, by way of another one), remove %s with all that lies beside it, and join again with a new token: the others have the record", dir)
 }
 
-// verifyStore holds the file to its checksums, the log to its bounds, and says what they are: 0 and 0 if it is empty.
+// verifyStore verifies the file's checksums and the log's bounds. It returns the bounds, or 0 and 0 for an empty log.
 func verifyStore(file string) (first, last uint64, err error) {
 	if err := verifyPages(file); err != nil {
 		return 0, 0, err
@@ -70,8 +71,8 @@ func verifyStore(file string) (first, last uint64, err error) {
 	return first, last, errors.Join(err, db.Close())
 }
 
-// guarded runs f on a file whose pages may be damaged. What leads from page to page has no checksum: there bbolt panics, or reads beyond the
-// file.
+// guarded runs f on a file that may be damaged, and turns a panic or a fault into an error. The links between pages
+// have no checksum, so bbolt may panic or read past the end of the file.
 func guarded(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -90,8 +91,8 @@ func openFile(path string) (db *bbolt.DB, err error) {
 	return db, err
 }
 
-// renew copies what has been verified into a file of its own that takes the old one's place: of the old one, the list of free pages would be
-// used too, which has no checksum either, and which only a write would find wrong.
+// renew copies the verified data into a new file that replaces the old one. This discards the old list of free pages,
+// which has no checksum, and whose damage only a write would reveal.
 func renew(path string) error {
 	old, err := openFile(path)
 	if err != nil {
@@ -211,7 +212,8 @@ func verifyCounts(log *bbolt.Bucket) error {
 	return err
 }
 
-// A bbolt file begins with two pages that take turns in describing it; each is a page head of 16 bytes and then this, in the machine's order.
+// A bbolt file begins with two meta pages, which are written alternately. Each has a 16-byte page header followed by
+// these fields, in native byte order.
 const (
 	metaAt       = 16
 	metaPageSize = metaAt + 8
@@ -220,8 +222,8 @@ const (
 	metaEnd      = metaSum + 8
 )
 
-// verifyPages looks at the file before it is mapped. bbolt goes back to the older of the two descriptions if one is damaged, and would have
-// forgotten the last transaction; and it reads beyond the end of a file that was cut off.
+// verifyPages checks the meta pages and the file's size before the file is mapped. If a meta page is damaged, bbolt
+// falls back to the other one and may lose the last transaction. It also reads past the end of a truncated file.
 func verifyPages(file string) error {
 	f, err := os.Open(file)
 	if err != nil {

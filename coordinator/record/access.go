@@ -30,7 +30,7 @@ func (t TokenNew) apply(s *State, c meta) error {
 	if _, ok := s.Tokens[t.Hash]; ok {
 		return conflict("this token exists already")
 	}
-	for hash, old := range s.Tokens { // those long expired are of no use, not even to say that they were used
+	for hash, old := range s.Tokens { // forget long-expired tokens, even used ones
 		if c.time.Sub(old.Expires) > 24*time.Hour {
 			delete(s.Tokens, hash)
 		}
@@ -39,8 +39,8 @@ func (t TokenNew) apply(s *State, c meta) error {
 	return nil
 }
 
-// useToken is the token as it will be once name has joined with it. A machine whose reply was lost may use its token
-// again, under the same name and with the same key: again is then true.
+// useToken returns the token as it will be once name has joined with it. A machine whose reply was lost may reuse its
+// token with the same name and key; again is then true.
 func (s *State) useToken(hash, role, name, key string, now time.Time) (used Token, again bool, err error) {
 	t, ok := s.Tokens[hash]
 	again = t.UsedBy == name && t.UsedKey == key && t.UsedBy != ""

@@ -52,8 +52,8 @@ func (p DrillPut) apply(s *State, c meta) error {
 	return nil
 }
 
-// keptDrills returns the drills that are still wanted: a drill is if it is one of the last or monthly ones of any of
-// its workloads. If they have too many results together, the oldest go.
+// keptDrills returns the drills to keep: those among the latest or the monthly drills of any of their workloads. If
+// they have too many results in total, it drops the oldest.
 func keptDrills(all []api.Drill, now time.Time) []api.Drill {
 	drilled := map[string][]time.Time{} // by workload, the newest last
 	for _, d := range all {

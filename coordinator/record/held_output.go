@@ -9,14 +9,14 @@ import (
 	"drover/internal/migration"
 )
 
-// HeldOutput says which hosts must have a restore point before the owner releases the packets that it covers. The
-// record has it before the owner is told, and loses it before the owner lets output pass. So the newest point on such a
-// host covers all that clients have seen.
+// HeldOutput names the hosts that must store a restore point before the owner releases the packets that it covers. It
+// is recorded before the owner gets the order, and removed before the owner stops holding output. So the newest point
+// on such a host covers everything that clients have seen.
 type HeldOutput struct {
 	Epoch migration.Epoch `json:"epoch"`
 	// Order numbers the newest order to the owner. Each point has the number of the order that it was taken under.
 	Order uint64 `json:"order"`
-	// Since is, by host, the first of the orders that have named it without a break.
+	// Since maps each host to the first order of the unbroken series of orders that name it.
 	Since map[string]uint64 `json:"since"`
 }
 
@@ -34,7 +34,7 @@ func (h *HeldOutput) Covers(p api.Point) bool {
 	return named && p.Resume != "" && p.Epoch == h.Epoch && since <= p.Hold && p.Hold <= h.Order
 }
 
-// holdsOutputAt reports whether the workload's owner keeps to an order to hold its output that was given at an epoch.
+// holdsOutputAt reports whether the owner still obeys an order from that epoch to hold the workload's output.
 func (w Workload) holdsOutputAt(epoch migration.Epoch) bool {
 	return w.Protection != nil && w.Protection.HoldOutput && w.Epoch == epoch && w.Migration == "" && w.Life != Exited
 }

@@ -230,8 +230,8 @@ func (r HostRemove) apply(s *State, c meta) error {
 	return nil
 }
 
-// applyOff removes the host with all that it had. Where a migration is open that it takes part in, the tree may yet go
-// on elsewhere, and that is decided first.
+// applyOff removes the host and marks its workloads as lost. It refuses while the host is in a migration whose tree may
+// still survive elsewhere; that must be decided first.
 func (r HostRemove) applyOff(s *State, c meta) error {
 	for _, name := range slices.Sorted(maps.Keys(s.Workloads)) {
 		m := s.Migrations[s.Workloads[name].Migration]

@@ -9,8 +9,8 @@ import (
 // Auto says whether the workload is to be recovered without a person.
 func (w Workload) Auto() bool { return w.Protection != nil && w.Protection.Lease > 0 }
 
-// leaseFor returns the lease that w has from now on. Another epoch or length makes another lease, which its host has
-// yet to confirm. A migration's source keeps its lease until the verdict; the target gets one when all is done.
+// leaseFor returns the lease that w has from now on. A new epoch or length gives a new lease, which its host must
+// confirm. A migration's source keeps its lease until the verdict, and the target gets one when the migration ends.
 func (s *State) leaseFor(w Workload) *lease.Lease {
 	switch l := w.Lease; {
 	case !w.Auto() || w.Life != Started:
@@ -67,7 +67,7 @@ func (r LeaseReissue) apply(s *State, _ meta) error {
 	return s.changeLease(r.Name, r.ID, func(l *lease.Lease) { l.ID = s.nextLeaseID() })
 }
 
-// Expiry is a leader's word that a lease has run out, and that it will not grant it again.
+// Expiry is a leader's statement that a lease has expired and that it will not grant it again.
 type Expiry struct {
 	ID   uint64 `json:"id"`
 	Term uint64 `json:"term"` // in any other term another leader may have granted it

@@ -193,7 +193,7 @@ func (s *State) HostsOut() map[string]string {
 	return out
 }
 
-// sparesHostsOut refuses a change that would let a tree come to a host that may go down at any moment.
+// sparesHostsOut refuses a change that would bring a tree to a host that a maintenance may take down at any moment.
 func (s *State) sparesHostsOut(change Change) error {
 	var host string
 	switch c := change.(type) {

@@ -138,7 +138,7 @@ func (t Step) apply(s *State, c meta) error {
 	return nil
 }
 
-// transition is an entry of the log as a migration remembers it; w is the workload as the entry leaves it.
+// transition returns a migration's record of one log entry. w is the workload after that entry.
 func (c meta) transition(to migration.Phase, w Workload, note string, answers []api.Answer) api.Transition {
 	answers = slices.Clone(answers[:min(len(answers), api.MaxAnswers)])
 	for i := range answers {
@@ -147,7 +147,7 @@ func (c meta) transition(to migration.Phase, w Workload, note string, answers []
 	return api.Transition{Phase: to, Time: c.time, Index: c.index, Term: c.term, By: c.by, Note: note, Owner: w.Owner, Epoch: w.Epoch, Answers: answers}
 }
 
-// effect is what an event changes besides the phase. Ownership changes here and nowhere else in a migration.
+// effect applies what an event changes besides the phase. It is the only place where a migration changes ownership.
 func (t Step) effect(ev migration.Event, m Migration, w Workload) (Migration, Workload) {
 	switch ev {
 	case migration.EvCommit:

@@ -7,14 +7,14 @@ import (
 	"drover/coordinator/api"
 )
 
-// Mute keeps known problems of one code out of the cluster's health.
+// Mute excludes known problems with one code from the cluster's health status.
 type Mute struct {
 	api.Mute
 	Extent map[string]int `json:"extent"` // how bad each subject's problems were
 	Index  uint64         `json:"index"`  // of the command that set it
 }
 
-// Holds reports whether the mute has not run out, and no subject is worse than it was.
+// Holds reports whether the mute has not expired and no subject has become worse.
 func (m Mute) Holds(extent map[string]int, now time.Time) bool {
 	for subject, bad := range extent {
 		if bad > m.Extent[subject] {

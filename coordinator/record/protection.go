@@ -87,7 +87,7 @@ type WorkloadRecover struct {
 	Resumed    bool            `json:"resumed,omitempty" since:"3"` // api.Recovery.Resumed
 	Off        string          `json:"off,omitempty"`               // the workload's host
 	Reason     string          `json:"reason,omitempty"`
-	// Expiry proves, in the place of anybody's word, that the tree has stopped.
+	// Expiry proves that the tree has stopped, so that nobody has to declare its host off.
 	Expiry *Expiry `json:"expiry,omitempty" since:"3,needed"`
 }
 
@@ -137,13 +137,13 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 	return nil
 }
 
-// failed returns a recovery that did not come about.
+// failed returns the recovery marked as failed.
 func failed(r api.Recovery, before *Tenure) *api.Recovery {
 	r.Failed, r.Before = true, before.Recovery
 	return &r
 }
 
-// lost returns a workload that went down with its host.
+// lost returns the workload marked as lost with its host.
 func (w Workload) lost(at time.Time) Workload {
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Lost, at, nil, 0, time.Time{}, nil
 	return w

@@ -12,16 +12,17 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The lost majority may have gone on for long. A rebuilt record skips more indexes and epochs than it can have used.
+// The lost majority may have kept running for a long time. A rebuilt record skips more indexes and epochs than that
+// majority can have used.
 const (
 	skippedIndexes = 1 << 32
 	skippedEpochs  = 100_000
 )
 
-// TypeRebuild stands in the audit trail alone: a rebuild is no command of the log.
+// TypeRebuild appears only in the audit trail, because a rebuild is not a command in the log.
 const TypeRebuild Type = "rebuild"
 
-// Rebuilt says how the coordinators were last replaced by one of them.
+// Rebuilt describes the last rebuild, in which one coordinator replaced all others.
 type Rebuilt struct {
 	Generation uint64    `json:"generation"` // see internal/generation
 	Time       time.Time `json:"time"`
@@ -49,9 +50,9 @@ type rebuilder struct {
 	notes   []string
 }
 
-// Rebuild makes s the record of a cluster with one coordinator. s may lack decisions, and may have some that were
-// never made, so what the hosts have done counts. Hosts without a survey are removed. It returns the changes, for
-// people. After an error s must be discarded.
+// Rebuild turns s into the record of a cluster with one coordinator. s may lack decisions, or contain some that were
+// never committed, so the hosts' surveys take precedence. Hosts without a survey are removed. It returns a
+// human-readable list of the changes. After an error s must be discarded.
 func (s *State) Rebuild(self string, how Rebuilt, surveys map[string]workerapi.Survey) ([]string, error) {
 	s.Index += skippedIndexes
 	r := &rebuilder{State: s, c: meta{index: s.Index, time: how.Time, by: how.By}, surveys: surveys}
@@ -110,7 +111,7 @@ func (r *rebuilder) collect() {
 	}
 }
 
-// lives maps the states in which a host has the workload itself, and not a copy that was left or is to come.
+// lives maps a host's workload states to the record's. It omits the states of leftover and incoming copies.
 var lives = map[workload.State]Life{
 	workload.Starting: Starting, workload.Running: Started, workload.Stopped: Started, workload.Migrating: Started,
 	workload.HeldState: Started, workload.Exited: Exited, workload.Lost: Lost,
@@ -178,7 +179,7 @@ func (r *rebuilder) correct(name string, open *move) error {
 	return nil
 }
 
-// lose returns a workload whose newest tree no remaining host has.
+// lose marks a workload as lost because no remaining host has its newest tree.
 func (r *rebuilder) lose(w Workload) Workload {
 	w.Epoch = max(w.Epoch, r.points[w.Name]) + skippedEpochs
 	if w.Ended() {

@@ -65,7 +65,7 @@ func (r Resolve) apply(s *State, c meta) error {
 	return nil
 }
 
-// events are what the decision carries the migration through, none if it only ends a wait.
+// events returns the events that the decision triggers, or none if it only ends a wait.
 func (r Resolve) events(m Migration) []migration.Event {
 	switch {
 	case r.Decision == api.TargetIsDead && m.reclaimable():
@@ -81,8 +81,7 @@ func reclaimed(r api.Resolution) bool {
 	return r.Decision == api.TargetIsDead && (r.Phase == migration.Committed || r.Phase == migration.Released)
 }
 
-// allows says whether the migration may wait, in its phase and in a record of that format, for what the decision
-// settles.
+// allows reports whether a decision applies to the migration's phase, in a record of that format.
 func (m Migration) allows(d api.Decision, format int) bool {
 	switch d {
 	case api.TargetIsDead:
@@ -95,13 +94,13 @@ func (m Migration) allows(d api.Decision, format int) bool {
 	return false
 }
 
-// reclaimable says whether the source is still held, by all that the record knows: it may have the tree back if the
-// target's is dead.
+// reclaimable reports whether the source is still held according to the record, and so can get the workload back if the
+// target's tree is dead.
 func (m Migration) reclaimable() bool {
 	return m.Phase == migration.Committed || m.Phase == migration.Released && !m.ProbationOver
 }
 
-// vouched says whether somebody has vouched that what the host of that role has of the tree is dead.
+// vouched reports whether a person has declared the copy on the host with that role dead.
 func (m Migration) vouched(r migration.Role) bool {
 	return slices.ContainsFunc(m.Resolutions, func(x api.Resolution) bool { return x.Decision != api.TargetIsAlive && x.Decision.About() == r })
 }

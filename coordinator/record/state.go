@@ -116,7 +116,7 @@ type Workload struct {
 	PointsKey atrest.Secret `json:"points_key,omitempty" since:"2"`
 	Labels    labels.Set    `json:"labels,omitempty" since:"3"`
 	Group     string        `json:"group,omitempty" since:"3"`
-	// Lease follows from the rest: see leaseFor.
+	// Lease is derived from the other fields; see leaseFor.
 	Lease *lease.Lease `json:"lease,omitempty" since:"3"`
 	// Drained lists the hosts that it was drained from since its last other move, oldest first.
 	Drained []string `json:"drained,omitempty" since:"3"`

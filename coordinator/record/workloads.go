@@ -191,11 +191,11 @@ func (r WorkloadRemove) apply(s *State, _ meta) error {
 	return nil
 }
 
-// returns says whether the record knows where a workload goes back to that its host was told to start and has not. Only
-// one such order is under way then.
+// returns reports whether the record's format stores the previous owner, to which a workload returns if its start
+// fails. In that case only one start order is pending at a time.
 func (s *State) returns() bool { return s.FormatNow() >= 2 }
 
-// at is the workload, if it is at that epoch.
+// at returns the workload if it is at that epoch.
 func (s *State) at(name string, epoch migration.Epoch) (Workload, error) {
 	w, ok := s.Workloads[name]
 	if !ok {
@@ -207,7 +207,7 @@ func (s *State) at(name string, epoch migration.Epoch) (Workload, error) {
 	return w, nil
 }
 
-// idle is the workload, if it is at that epoch and not being migrated.
+// idle returns the workload if it is at that epoch and not being migrated.
 func (s *State) idle(name string, epoch migration.Epoch) (Workload, error) {
 	w, err := s.at(name, epoch)
 	if err == nil && w.Migration != "" {
