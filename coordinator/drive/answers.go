@@ -5,8 +5,8 @@ import (
 	"drover/internal/migration"
 )
 
-// answers are what both hosts had said when a change was proposed: the evidence that the record keeps beside it. A host that has
-// neither answered nor failed to is left out.
+// answers returns both hosts' latest reports, which the record stores as evidence with a proposed change. It omits a
+// host that has neither answered nor failed.
 func (v *View) answers() (all []api.Answer) {
 	for _, role := range []migration.Role{migration.Source, migration.Target} {
 		s := v.side(role)

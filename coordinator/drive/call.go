@@ -21,7 +21,7 @@ var limits = map[Verb]time.Duration{
 	Record:  10 * time.Second,
 }
 
-// answer is what a call brought.
+// answer is the result of a call.
 type answer struct {
 	role  migration.Role // of the host that it is about
 	state *workerapi.SessionState
@@ -29,7 +29,7 @@ type answer struct {
 	err   error
 }
 
-// start does a in its slot.
+// start executes action a in its slot.
 func (d *driver) start(ctx context.Context, s *slot, a Action) {
 	if a.Do == Look {
 		a.At = time.Now()
@@ -57,7 +57,7 @@ func (d *driver) report(ctx context.Context, f func()) {
 	}
 }
 
-// finish takes in what came of a.
+// finish processes the result of action a.
 func (d *driver) finish(ctx context.Context, s *slot, a Action, got answer, unwanted bool) {
 	s.busy = false
 	side, now := d.view.side(got.role), time.Now()
@@ -85,13 +85,13 @@ func (d *driver) finish(ctx context.Context, s *slot, a Action, got answer, unwa
 	}
 }
 
-// hear takes in a session's state.
+// hear processes a session's state.
 func (d *driver) hear(ctx context.Context, role migration.Role, st workerapi.SessionState) {
 	d.view.side(role).Hear(st, time.Now())
 	d.heard(ctx, role, st)
 }
 
-// heard tells who watches, and sees that the session is watched.
+// heard publishes a session's progress, and starts watching the session if necessary.
 func (d *driver) heard(ctx context.Context, role migration.Role, st workerapi.SessionState) {
 	d.progress(st)
 	if !d.watching[role] && !over(st.Step) {
@@ -102,8 +102,8 @@ func (d *driver) heard(ctx context.Context, role migration.Role, st workerapi.Se
 
 func over(s workerapi.Step) bool { return s == workerapi.StepDone || s == workerapi.StepUndone }
 
-// watch follows a session's events until the stream breaks off or the session ends, then asks once how it stands.
-// hear starts it again when there is more to come.
+// watch follows a session's events until the stream breaks or the session ends, and then queries its state once. hear
+// restarts it if the session is still active.
 func (d *driver) watch(ctx context.Context, role migration.Role) {
 	w := d.worker(role)
 	err := w.Watch(ctx, d.id, 0, func(e workerapi.Event) error {
@@ -114,7 +114,7 @@ func (d *driver) watch(ctx context.Context, role migration.Role) {
 		return
 	}
 	d.slog.Debug("watch ended", "migration", d.id, "role", role, "error", err)
-	select { // a host that ends streams at once is not asked in a circle
+	select { // avoids a busy loop if the host ends streams at once
 	case <-time.After(firstRetry):
 	case <-ctx.Done():
 		return
@@ -145,7 +145,7 @@ func (d *driver) host(role migration.Role) (h record.Host) {
 	return h
 }
 
-// call is what a does, ready to run in another goroutine.
+// call returns a function that executes action a, to be run in another goroutine.
 func (d *driver) call(a Action) func(context.Context) answer {
 	if a.Do == Record {
 		return func(ctx context.Context) answer {
@@ -175,7 +175,7 @@ func (d *driver) call(a Action) func(context.Context) answer {
 	return func(ctx context.Context) answer { return state(w.Session(ctx, d.id)) }
 }
 
-// open looks at the tree, unless admission has, and opens a session with what it found.
+// open returns a call that opens a session. The call first inspects the tree, unless admission has done so.
 func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer {
 	m, spec, inv := d.view.Migration, d.workload.Spec, d.inventory
 	protected := d.workload.Protection != nil
@@ -188,7 +188,7 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 			if err != nil {
 				return answer{role: migration.Source, err: err}
 			}
-			found.Spec = spec // what the target mounts is not for the source to say
+			found.Spec = spec // the source must not decide what the target mounts
 			inv = &found
 		}
 		told := *inv

@@ -36,8 +36,8 @@ const (
 	idle       = time.Second     // boot ids and silence are looked at as often as that
 )
 
-// driver carries one migration to its end. Only run's goroutine touches its fields; calls and watches report by
-// happened.
+// driver takes one migration to its end. Only run's goroutine touches its fields; calls and watches report through the
+// channel happened.
 type driver struct {
 	id       migration.ID
 	log      Log
@@ -45,8 +45,8 @@ type driver struct {
 	by       string // in whose name it proposes
 	slog     *slog.Logger
 	turns    *Turns
-	progress func(workerapi.SessionState) // tells who watches; called from run's goroutine
-	waiting  func([]reason.Reason)        // the same, of what the migration waits for
+	progress func(workerapi.SessionState) // publishes progress; called from run's goroutine
+	waiting  func([]reason.Reason)        // likewise, for the reasons to wait
 
 	view      View
 	workload  record.Workload
@@ -58,8 +58,8 @@ type driver struct {
 	work      sync.WaitGroup  // calls and watches
 }
 
-// slot is where calls of one sort go, one at a time: to the source, to the target, to the log. A call that is no longer
-// wanted is cancelled, and the next waits until it has returned: no host gets an abort while an open is on its way.
+// slot serialises the calls to one destination: the source, the target or the log. A call that is no longer wanted is
+// cancelled, and the next waits until it returns. So a host never gets an abort while an open is in flight.
 type slot struct {
 	busy   bool
 	doing  Action
@@ -115,7 +115,7 @@ func (d *driver) refresh() (known bool) {
 	return known
 }
 
-// act starts what next asks for and is not under way, and says when to decide again.
+// act starts the wanted actions that are not running yet, and returns when to decide again.
 func (d *driver) act(ctx context.Context) (again time.Time) {
 	again = d.view.Now.Add(idle)
 	wanted, acts := map[string]Action{}, Next(d.view)

@@ -37,13 +37,13 @@ type Action struct {
 	Why     reason.Reason // wake, record: what the migration waits for, if anything
 }
 
-// How long the driver bears with a host that does not answer before the verdict, and with a cut-over that does not end.
+// Timeouts for a host that does not answer before the verdict, and for a cut-over that does not end.
 const (
 	patienceCopying = 30 * time.Second // the copy needs no coordinator: a worker may come back
 	patienceFrozen  = 5 * time.Second  // the tree stands still
 	quiet           = 2 * time.Second  // a host that has said nothing for so long is asked
-	// A cut-over that takes ten times as long as expected, and this long, does not end by itself any more: the link
-	// died, say, while the tree was frozen. Nothing is wrong with the tree, so it goes on where it is.
+	// A cut-over counts as stuck once it has taken ten times the expected time, and at least this long. For example,
+	// the link may have died during the freeze. The tree is intact, so it resumes on the source.
 	leastFreezeLimit = 30 * time.Second
 )
 
@@ -72,7 +72,8 @@ func (v *View) protocol() []Action {
 	return nil
 }
 
-// forward goes on towards the verdict. Nothing here waits for a poll: each line follows from an event of a host.
+// forward returns the next actions towards the verdict. It never waits for a poll: each step follows from a host's
+// event.
 func (v *View) forward() []Action {
 	m := v.Migration
 	if m.Phase == migration.Admitted {
@@ -96,7 +97,7 @@ func (v *View) forward() []Action {
 	}
 	if source < rank[workerapi.StepFrozen] {
 		if v.Source.CutOver {
-			return nil // it has agreed; its next word is that it is frozen
+			return nil // it has agreed, and will report when it is frozen
 		}
 		return []Action{{Do: CutOver, Role: migration.Source, Epoch: m.Epoch}}
 	}
@@ -106,7 +107,7 @@ func (v *View) forward() []Action {
 	return []Action{v.step(record.Step{Events: toCommit[m.Phase], Note: v.digestNote()})}
 }
 
-// grant lets a source freeze that has asked to, once it is its turn.
+// grant allows a source that has asked to freeze to do so, once it is its turn.
 func (v *View) grant() Action {
 	if v.Ahead != nil {
 		why := reason.New(reason.WaitsForTurn, "migration %s cuts over first: one tree at a time stands still on a host", v.Ahead.Migration)
@@ -116,7 +117,7 @@ func (v *View) grant() Action {
 	p := v.Source.Session.Progress
 	step := record.Step{Events: []migration.Event{migration.EvFreeze}, Note: v.grantNote(), Predicted: p.BlackoutGuess, Expected: p.Expected}
 	for _, r := range p.Rounds {
-		if p.Limit == 0 { // else it says nothing of the link
+		if p.Limit == 0 { // a limited rate does not show the link's speed
 			step.Copied.Bytes += api.Sent(r.PagesSent, r.WireBytes)
 			step.Copied.Took += r.Took
 		}
@@ -124,7 +125,7 @@ func (v *View) grant() Action {
 	return v.step(step)
 }
 
-// limit tells a source that copies of a limit that was changed meanwhile.
+// limit sends a changed bandwidth limit to a source that is copying.
 func (v *View) limit() []Action {
 	wanted, has := max(0, v.Migration.Options.Bandwidth), v.Source.Session.Progress.Bandwidth
 	if v.Source.Limited != nil {
@@ -136,7 +137,8 @@ func (v *View) limit() []Action {
 	return []Action{{Do: Limit, Role: migration.Source, Limit: wanted}}
 }
 
-// grantNote says that the freeze was granted and, if the blackout will be longer than asked for, why it was asked for.
+// grantNote returns the note for a granted freeze. If the blackout will exceed the budget, the note says why the source
+// freezes anyway.
 func (v *View) grantNote() string {
 	if note := v.Source.Session.Progress.Note; note != "" {
 		return "freeze granted, " + note
@@ -144,8 +146,8 @@ func (v *View) grantNote() string {
 	return "freeze granted"
 }
 
-// toCommit is the way from each phase of the cut-over to COMMIT. What the hosts reached together is recorded together:
-// one entry of the log, one round to the majority, stands between HELD and the verdict.
+// toCommit lists the events from each phase of the cut-over to COMMIT. They are recorded in one log entry, so the
+// verdict follows HELD after one round trip to the majority.
 var toCommit = map[migration.Phase][]migration.Event{
 	migration.Frozen: {migration.EvStaged, migration.EvHeld, migration.EvCommit},
 	migration.Staged: {migration.EvHeld, migration.EvCommit},
@@ -210,16 +212,16 @@ func (v *View) probation() []Action {
 		}
 		return append(acts, v.probationEnds(end))
 	case !m.ProbationOver && (!v.Target.Lost.IsZero() || v.Target.Asked.Before(end)):
-		// Nobody has asked the target after the end whether it lives: the source stays held until somebody has, and
-		// knows.
+		// The target has not confirmed that the tree is alive since probation ended. The source stays held until it
+		// does.
 		acts = append(acts, Action{Do: Look, Role: migration.Target})
 		if !v.Target.Lost.IsZero() {
 			acts = append(acts, v.waitForProof("%s does not answer: the source stays held until %s is known to live there", m.Target, m.Workload)...)
 		}
 		return acts
 	case !m.ProbationOver && v.Target.step() != workerapi.StepReleased:
-		// It answers, and does not say that the tree runs there. A host that has rebooted is known for it only by its
-		// next heartbeat.
+		// The target answers, but does not report a running tree. If it has rebooted, only its next heartbeat shows
+		// that.
 		says := "knows nothing of this migration"
 		if !v.Target.Absent {
 			says = "does not say that the tree lives there: " + v.Target.Session.Error
@@ -245,7 +247,8 @@ func (v *View) probation() []Action {
 	return []Action{v.step(record.Step{Events: []migration.Event{migration.EvConfirm}})}
 }
 
-// undoAbort has both hosts undo, at once: before COMMIT no code of the tree has run on the target.
+// undoAbort rolls both hosts back in parallel. That is safe because the tree cannot have run on the target before
+// COMMIT.
 func (v *View) undoAbort() []Action {
 	var acts []Action
 	var open []Side
@@ -276,7 +279,7 @@ func (v *View) undoCommit() []Action {
 	return []Action{v.step(record.Step{Events: []migration.Event{migration.EvUndone}})}
 }
 
-// keepInTouch looks at hosts that have been quiet: a host that died says nothing on its open stream either.
+// keepInTouch queries hosts that have been quiet, because the open stream of a dead host shows no error.
 func (v *View) keepInTouch() []Action {
 	if v.Migration.Phase.Final() {
 		return nil
@@ -296,7 +299,7 @@ func (v *View) keepInTouch() []Action {
 	return acts
 }
 
-// unknown asks the hosts of which nothing is known how they stand: a new leader's first question.
+// unknown queries the hosts whose state is unknown. A new leader does this first.
 func (v *View) unknown() []Action {
 	var acts []Action
 	for _, role := range []migration.Role{migration.Source, migration.Target} {
@@ -307,14 +310,14 @@ func (v *View) unknown() []Action {
 	return acts
 }
 
-// step is the action that proposes s from where the migration stands now.
+// step returns the action that proposes s from the migration's current phase.
 func (v *View) step(s record.Step) Action {
 	s.Migration, s.From, s.Epoch, s.Answers = v.Migration.ID, v.Migration.Phase, v.Epoch, v.answers()
 	return Action{Do: Record, Change: s}
 }
 
-// goBack has the source go on once the target's tree is proved dead. If that tree may have changed files that the
-// source sees too, its memory of before does not fit them any more: then a person decides, and the source stays held.
+// goBack resumes the source once the target's tree is proven dead. If that tree may have changed shared files, the
+// source's memory no longer matches them. Then the source stays held until a person decides.
 func (v *View) goBack(proof reason.Reason) []Action {
 	m := v.Migration
 	if len(v.Shared) > 0 && proof.Code != reason.NeverRan {
@@ -326,9 +329,9 @@ func (v *View) goBack(proof reason.Reason) []Action {
 	})}
 }
 
-// blackout is how long no copy of the tree ran: as the target measured it from what the source told it with its last
-// byte, which needs no common clock and leaves out one way over the link; else as this coordinator saw it, the ways of
-// the hosts' answers included.
+// blackout returns how long no copy of the tree ran. It prefers the target's measurement, based on a duration that the
+// source sends with its last byte. That needs no common clock, but omits one trip over the link. Otherwise it uses this
+// coordinator's clock, which includes the latency of the hosts' replies.
 func (v *View) blackout() time.Duration {
 	if measured := v.Target.Session.FrozenFor; measured > 0 {
 		return measured

@@ -10,7 +10,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// hopeless says why an undecided migration cannot go on; it has no code if it can.
+// hopeless returns why an undecided migration cannot continue, or the zero Reason if it can.
 func (v *View) hopeless() reason.Reason {
 	m := v.Migration
 	if !v.Now.Before(m.Deadline) {
@@ -35,7 +35,7 @@ func (v *View) hopeless() reason.Reason {
 	return reason.Reason{}
 }
 
-// givenUp says why a host will not do its part before the verdict; it has no code if it may.
+// givenUp returns why a host cannot do its part before the verdict, or the zero Reason if it still can.
 func (v *View) givenUp(s Side) reason.Reason {
 	phase := v.Migration.Phase
 	switch {
@@ -57,7 +57,7 @@ func (v *View) givenUp(s Side) reason.Reason {
 	return reason.Reason{}
 }
 
-// freezeLimit is how long after the freeze a verdict must be there, else it is ABORT.
+// freezeLimit returns the time allowed from the freeze to the verdict. After that the verdict is ABORT.
 func freezeLimit(m record.Migration) time.Duration {
 	if asked := m.Options.FreezeDeadline; asked > 0 {
 		return asked
@@ -65,8 +65,8 @@ func freezeLimit(m record.Migration) time.Duration {
 	return max(leastFreezeLimit, 10*m.Predicted)
 }
 
-// freezeEnds is when a cut-over has taken too long, zero if it cannot have. All is done that may take long once the target is held; and
-// a leader that comes late asks how things stand before it gives up what may be complete.
+// freezeEnds returns the cut-over's deadline. It returns zero before the freeze and once the target is held, when all
+// slow steps are done. A new leader gets extra time to query the hosts, so that it does not abort a complete cut-over.
 func (v *View) freezeEnds() time.Time {
 	frozen := v.Migration.Entered(migration.Frozen)
 	switch {
@@ -78,7 +78,7 @@ func (v *View) freezeEnds() time.Time {
 	return frozen.Add(freezeLimit(v.Migration))
 }
 
-// wakeForPatience makes sure that hopeless is asked again when it can next change by time alone.
+// wakeForPatience schedules a wake-up for each timeout that could change the result of hopeless.
 func (v *View) wakeForPatience() []Action {
 	m := v.Migration
 	at := m.Deadline
@@ -101,8 +101,8 @@ func patience(p migration.Phase) time.Duration {
 	return patienceFrozen
 }
 
-// targetDead is the proof that no code of the tree runs on the target or ever will; it has no code if there is none. That the target does
-// not answer is none. A tree that ended with exit code 0 is none either: it has done its work, and the source would do it again.
+// targetDead returns the proof that the tree does not and will not run on the target, or the zero Reason. A silent
+// target is no proof. Nor is exit code 0: the tree has finished its work, and the source would repeat it.
 func (v *View) targetDead() reason.Reason {
 	t, host := v.Target, v.Migration.Target
 	switch {

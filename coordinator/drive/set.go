@@ -145,7 +145,7 @@ func (s *Set) noteWaits(id migration.ID, waits []reason.Reason) {
 	s.changed.Broadcast()
 }
 
-// keepEnded is of how many ended migrations the last progress is kept, for those who look when all is over.
+// keepEnded is the number of ended migrations whose last progress is kept for later queries.
 const keepEnded = 100
 
 func (s *Set) end(id migration.ID) {

@@ -61,7 +61,8 @@ func (t *Turns) Ask(m record.Migration, ready bool, pause time.Duration, now tim
 	return nil
 }
 
-// mayWait says whether a migration waits for its turn until then. A strict one does not: its quiet moment may pass.
+// mayWait reports whether a migration can wait for its turn until then. One with a strict downtime never waits, because
+// it might miss its quiet moment.
 func mayWait(m record.Migration, until time.Time) bool {
 	strict := m.Options.DowntimeStrict != nil && *m.Options.DowntimeStrict
 	return m.Phase == migration.Copying && m.Plan != "" && !strict && until.Add(longestTurn).Before(m.Deadline)

@@ -105,8 +105,8 @@ func (v *View) Answered(a Action, of migration.Role, st *workerapi.SessionState,
 func (s *Side) Hear(st workerapi.SessionState, now time.Time) {
 	s.Lost, s.Trouble, s.Absent, s.Seen = time.Time{}, nil, false, now
 	if s.Known && rank[st.Step] < rank[s.Session.Step] {
-		// A source whose worker has restarted is back at frozen, whatever it had sent; that it knows the verdict
-		// counts.
+		// After a restart of its worker, a source reports the step frozen again, whatever it had sent. Take only the
+		// verdict from such a report.
 		if s.Session.Verdict == migration.Undecided {
 			s.Session.Verdict = st.Verdict
 		}
@@ -124,7 +124,7 @@ func (s *Side) Hear(st workerapi.SessionState, now time.Time) {
 	}
 }
 
-// fail takes in that a call to the host failed.
+// fail records that a call to the host failed.
 func (s *Side) fail(err error, now time.Time) {
 	s.Trouble = err
 	switch errs.KindOf(err) {
@@ -134,7 +134,7 @@ func (s *Side) fail(err error, now time.Time) {
 		}
 	case errs.NotFound:
 		s.Lost, s.Absent, s.Seen = time.Time{}, true, now
-	default: // it answers, but of its session it has said nothing
+	default: // the host answers, but did not report on its session
 		s.Lost = time.Time{}
 	}
 }

@@ -9,11 +9,11 @@ import (
 	"drover/internal/reason"
 )
 
-// wait has the record say what the migration waits for. The time since when is kept by the record, so that the next
-// leader knows it. If the record says it already, the action only carries the reason.
+// wait records what the migration waits for. The record also keeps the start time, for the next leader. If the reason
+// is already recorded, the action only carries it.
 func (v *View) wait(why reason.Reason) []Action { return v.waitOn("", why) }
 
-// waitOn is wait for a host that does not answer, if one is named.
+// waitOn is like wait. It also names the host that does not answer, if any.
 func (v *View) waitOn(silent string, why reason.Reason) []Action {
 	m, note := v.Migration, why.Text
 	switch {
@@ -37,7 +37,8 @@ func (v *View) waitOn(silent string, why reason.Reason) []Action {
 	return []Action{{Do: Record, Change: change, Why: why}}
 }
 
-// waitForHost waits for a host in trouble: the first of them, for two notes would take each other's place for ever.
+// waitForHost waits for the first host whose calls fail. It notes only one, because two notes would keep replacing each
+// other.
 func (v *View) waitForHost(sides ...Side) []Action {
 	for _, s := range sides {
 		if s.Trouble == nil || !s.Lost.IsZero() && v.Now.Sub(s.Lost) < patienceFrozen {
@@ -65,7 +66,7 @@ func (s *Side) silent() string {
 	return s.Host
 }
 
-// waitForQuiet passes on why a source that copies does not ask to freeze.
+// waitForQuiet passes on the source's reason for not asking to freeze yet.
 func (v *View) waitForQuiet() []Action {
 	if why := v.Source.Session.Progress.Waits; why.Code != "" {
 		return []Action{{Do: Wake, At: v.Now.Add(idle), Why: why}}
@@ -73,8 +74,8 @@ func (v *View) waitForQuiet() []Action {
 	return nil
 }
 
-// patienceWith is a wake at the time when a host that does not answer has the migration aborted. It says so once the
-// host has been silent for longer than a hiccup.
+// patienceWith returns a wake-up for the time at which a silent host causes an abort. The action has a reason once the
+// silence has lasted for the duration quiet.
 func (v *View) patienceWith(s Side) Action {
 	a := Action{Do: Wake, At: s.Lost.Add(patience(v.Migration.Phase))}
 	if v.Now.Sub(s.Lost) >= quiet {
@@ -84,7 +85,7 @@ func (v *View) patienceWith(s Side) Action {
 	return a
 }
 
-// seeWorker is what to do about a host that does not answer.
+// seeWorker is the advice for a host that does not answer.
 const seeWorker = "see that its worker runs and can be reached"
 
 // probationEnds is a wake at the end of probation.

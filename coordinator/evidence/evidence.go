@@ -29,7 +29,7 @@ func Of(m record.Migration) api.Evidence {
 	return c.Evidence
 }
 
-// entries are all entries of the log about m, in their order.
+// entries returns all log entries about m, in order.
 func entries(m record.Migration) []api.Transition {
 	all := slices.Clone(m.Transitions)
 	if m.Passed != nil {
@@ -39,7 +39,7 @@ func entries(m record.Migration) []api.Transition {
 	return all
 }
 
-// inquiry gathers what follows from one migration's entries.
+// inquiry collects the conclusions from one migration's entries.
 type inquiry struct {
 	m record.Migration
 	api.Evidence
@@ -55,8 +55,8 @@ func (c *inquiry) wrong(format string, args ...any) {
 	c.Wrong = append(c.Wrong, fmt.Sprintf(format, args...))
 }
 
-// order holds the entries to the protocol: phases by the table, indexes and terms that never fall, epochs and owners by
-// the safety rules.
+// order checks the entries against the protocol: phases follow the table, indexes and terms never fall, and epochs and
+// owners obey the safety rules.
 func (c *inquiry) order() {
 	old := false
 	for i, t := range c.m.Transitions {
@@ -124,7 +124,7 @@ func name(v migration.Verdict) string {
 	return map[migration.Verdict]string{migration.Commit: "COMMIT", migration.Abort: "ABORT", migration.Reclaim: "RECLAIM"}[v]
 }
 
-// entry is the entry by which the migration entered p.
+// entry returns the transition by which the migration entered p.
 func (c *inquiry) entry(p migration.Phase) (api.Transition, bool) {
 	for _, t := range c.m.Transitions {
 		if t.Phase == p {
@@ -134,7 +134,7 @@ func (c *inquiry) entry(p migration.Phase) (api.Transition, bool) {
 	return api.Transition{}, false
 }
 
-// answer is what the host of that role had said when t was proposed.
+// answer returns the report of the host with that role at the time when t was proposed.
 func answer(t api.Transition, role migration.Role) (api.Answer, bool) {
 	for _, a := range t.Answers {
 		if a.Role == role {

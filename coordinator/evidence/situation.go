@@ -27,7 +27,7 @@ func (w *Word) Take(st workerapi.SessionState) {
 	w.Files = st.Role == migration.Target && st.Step == workerapi.StepReleased && st.Filling == nil
 }
 
-// answers says whether the host speaks, of whatever.
+// answers reports whether the host is a member and responds at all.
 func (w Word) answers() bool { return w.Silent.IsZero() && !w.Removed }
 
 // Assess returns what m waits for and which decisions a person may make, given both hosts' fresh reports. It is pure.
@@ -69,7 +69,7 @@ func (a *assessment) may(d api.Decision, host, first, then string) {
 	a.Choices = append(a.Choices, api.Choice{Decision: d, Host: host, First: first, Then: then})
 }
 
-// speaks says whether a host can say itself how it stands, and why nobody else may.
+// speaks reports whether a host's state can be known without a person's decision. If so, it notes why.
 func (a *assessment) speaks(w Word, boot string) bool {
 	switch {
 	case w.Removed:
@@ -95,7 +95,8 @@ func stepOf(w Word) string {
 	return fmt.Sprintf("its session is %q", w.Step)
 }
 
-// undetermined is after COMMIT while the source is still held: everything hangs on whether the target's tree lives.
+// undetermined assesses a migration after COMMIT with the source still held. The outcome depends on whether the
+// target's tree is alive.
 func (a *assessment) undetermined() {
 	m := a.m
 	ran := "may have run"
@@ -130,7 +131,8 @@ func (a *assessment) alive(first string) {
 	a.may(api.TargetIsAlive, a.m.Target, first, fmt.Sprintf("%s ends its held tree, and %s's is the only one. If it does not live, it is lost", a.m.Source, a.m.Target))
 }
 
-// unfit is after COMMIT, when the target's tree is proved dead and the source's may not fit what that has left.
+// unfit assesses a migration after COMMIT whose tree is proven dead on the target. The source's copy may not match what
+// that tree left behind.
 func (a *assessment) unfit() {
 	m := a.m
 	a.because("%s", m.Note)
@@ -146,7 +148,7 @@ func (a *assessment) unfit() {
 	a.giveUp()
 }
 
-// giveUp has the source's copy ended, if the target has all files that came with the tree.
+// giveUp offers the choice to end the source's copy, if the target has all files that moved with the tree.
 func (a *assessment) giveUp() {
 	m := a.m
 	if carried := a.spec.Carried(); len(carried) > 0 && !a.target.Files {
@@ -157,7 +159,7 @@ func (a *assessment) giveUp() {
 		"%s ends its held tree, and %s has exited, on %s. The files stay as they are: remove the workload and run it anew, and its program recovers from them as after any crash", m.Source, m.Workload, m.Target))
 }
 
-// ending is after probation: the source is to end its tree, then the target to drop its images.
+// ending assesses a migration after probation: the source must end its tree, and then the target must drop its images.
 func (a *assessment) ending() {
 	m := a.m
 	if !m.Fenced(migration.Source) && a.source.Step != workerapi.StepDone && !a.source.Absent && !a.speaks(a.source, "") {
@@ -172,7 +174,7 @@ func (a *assessment) ending() {
 	}
 }
 
-// undoing is after ABORT and RECLAIM: both hosts are to undo their part.
+// undoing assesses a migration after ABORT or RECLAIM: both hosts must roll back.
 func (a *assessment) undoing() {
 	m := a.m
 	if !m.Fenced(migration.Source) && a.source.Step != workerapi.StepUndone && !a.source.Absent && !a.speaks(a.source, "") {

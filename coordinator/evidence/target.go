@@ -44,7 +44,7 @@ func (c *inquiry) target() {
 	}
 }
 
-// complete looks at what COMMIT rested on.
+// complete checks the reports on which COMMIT was based.
 func (c *inquiry) complete(commit api.Transition) {
 	target, ok := answer(commit, migration.Target)
 	if !ok {
@@ -86,7 +86,7 @@ func (c *inquiry) ran(released api.Transition) {
 func (c *inquiry) lived(passed api.Transition) {
 	a, ok := answer(passed, migration.Target)
 	switch {
-	case slices.ContainsFunc(c.m.Resolutions, func(r api.Resolution) bool { return r.Decision == api.TargetIsAlive }): // words says whose
+	case slices.ContainsFunc(c.m.Resolutions, func(r api.Resolution) bool { return r.Decision == api.TargetIsAlive }): // see inquiry.words
 	case !ok:
 		c.lacks("what %s had said when probation was over", c.m.Target)
 	case a.Alive:
@@ -111,7 +111,7 @@ func (c *inquiry) end() {
 		host := c.m.Host(role)
 		a, ok := answer(last, role)
 		switch {
-		case c.m.Fenced(role): // words says by whom
+		case c.m.Fenced(role): // see inquiry.words
 		case !ok:
 			c.lacks("what %s had said when it ended", host)
 		case a.Removed:
@@ -130,7 +130,7 @@ func (c *inquiry) end() {
 	}
 }
 
-// words are the decisions that rest on nothing but a person's word.
+// words lists the decisions that rest only on a person's statement.
 func (c *inquiry) words() {
 	for _, r := range c.m.Resolutions {
 		text := fmt.Sprintf("%s vouched that the %s, %s, at index %d, term %d, %s: %s", r.By, strings.ReplaceAll(string(r.Decision), "-", " "), r.Host, r.Index, r.Term, at(r.Time), r.Reason)

@@ -9,8 +9,8 @@ import (
 	"drover/internal/errs"
 )
 
-// NewEnough refuses a restore point if a much newer one is on a host that does not answer. Only a person may give that
-// one up. newest is the newest that any host has said to keep, nil if there is none.
+// NewEnough refuses a restore point if a much newer one is on an unreachable host. Only a person may give that one up.
+// newest is the newest point that any host has reported, or nil.
 func NewEnough(w record.Workload, p api.Point, newest *api.NewestPoint) error {
 	if r := w.Recovery.Stands(); newest == nil || r != nil && r.Asked && newest.Epoch < r.Epoch {
 		return nil

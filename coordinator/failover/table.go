@@ -1,5 +1,5 @@
-// Package failover decides, for one leader, which leases are granted and which have run out. It reads no clock and asks
-// nobody; the simulator runs it too.
+// Package failover decides, for one leader, which leases are granted and which have expired. It reads no clock and does
+// no I/O, so the simulator runs it too.
 package failover
 
 import (
@@ -9,8 +9,8 @@ import (
 	"drover/internal/lease"
 )
 
-// Table is what one leader knows of leases. Its times are by that leader's monotonic clock. The caller serialises all
-// calls, and reads the clock after it has got its turn.
+// Table is one leader's state of the leases. Its times are from that leader's monotonic clock. The caller serialises
+// all calls, and reads the clock after it has taken its lock.
 type Table struct {
 	term    uint64
 	since   time.Time
@@ -24,7 +24,8 @@ func NewTable(term uint64, now time.Time) *Table {
 	return &Table{term: term, since: now, granted: map[string]time.Time{}, revoked: map[string]uint64{}}
 }
 
-// Leads says whether the leader was still the newest when it asked the voters. terms are their answers, its own too.
+// Leads reports whether a majority of the voters was still in this leader's term. terms are their replies, including
+// the leader's own.
 func (t *Table) Leads(terms []uint64, voters int) bool {
 	agree := 0
 	for _, term := range terms {
@@ -35,8 +36,8 @@ func (t *Table) Leads(terms []uint64, voters int) bool {
 	return agree > voters/2
 }
 
-// Answer returns the answer to a host's claim. The caller has found that it leads since the claim came, and has read w
-// after that.
+// Answer grants, releases or denies a host's claim. The caller must verify its leadership after the claim arrived, and
+// read w after that.
 func (t *Table) Answer(w record.Workload, host string, c lease.Claim, now time.Time) lease.Answer {
 	switch {
 	case w.Owner != host || w.Epoch != c.Epoch || w.Life == record.Lost:
@@ -50,7 +51,7 @@ func (t *Table) Answer(w record.Workload, host string, c lease.Claim, now time.T
 	return lease.Answer{ID: w.Lease.ID, For: w.Lease.For}
 }
 
-// Confirmation returns what the record should learn from a claim that was granted, nil if nothing.
+// Confirmation returns the change to record for a granted claim, or nil.
 func Confirmation(w record.Workload, c lease.Claim, watchdog time.Duration) record.Change {
 	if l := w.Lease; c.Holds == l.ID && (!l.Confirmed || l.Watchdog != watchdog) {
 		return record.LeaseConfirm{Name: w.Name, ID: l.ID, Watchdog: watchdog}
@@ -66,7 +67,8 @@ func (t *Table) Granted(name string) time.Time {
 	return t.since
 }
 
-// Due returns when a workload's tree has surely stopped, unless its lease is renewed. ok is false if no lease says so.
+// Due returns the time by which a workload's tree has certainly stopped, unless its lease is renewed. ok is false if it
+// has no confirmed lease.
 func (t *Table) Due(w record.Workload) (at time.Time, ok bool) {
 	if w.Lease == nil || !w.Lease.Confirmed {
 		return at, false
@@ -74,7 +76,8 @@ func (t *Table) Due(w record.Workload) (at time.Time, ok bool) {
 	return t.Granted(w.Name).Add(w.Lease.Wait()), true
 }
 
-// Revoke returns the proof that a workload's lease has run out, nil if it has not. The lease is granted no more.
+// Revoke returns the proof that a workload's lease has expired, or nil if it has not. A revoked lease is never granted
+// again.
 func (t *Table) Revoke(w record.Workload, now time.Time) *record.Expiry {
 	if due, ok := t.Due(w); !ok || now.Before(due) {
 		return nil

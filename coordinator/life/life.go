@@ -27,7 +27,7 @@ func News(w record.Workload, st workload.Status, now time.Time) record.Change {
 			return exited(w, st)
 		}
 	case workload.Running, workload.Stopped:
-		// A tree that lives at its owner's epoch is the workload's, whatever the record has been told before.
+		// A living tree at its owner's epoch is the workload's tree, whatever was recorded before.
 		if w.Life == record.Starting || w.Life != record.Started && now.Sub(w.Since) > Late {
 			return started(w, st)
 		}
@@ -35,9 +35,9 @@ func News(w record.Workload, st workload.Status, now time.Time) record.Change {
 	return nil
 }
 
-// missed returns the end of a tree whose owner has not heard of the workload's newest epoch. A source that gets its
-// tree back by RECLAIM never hears of it if the tree was lost with its host meanwhile. What was said before the
-// record's last change may be of an earlier tree.
+// missed returns the exit of a tree whose owner never learned the workload's newest epoch. That happens after RECLAIM
+// if the source's tree was lost with its host meanwhile. A report from around the record's last change is ignored,
+// because it may describe an earlier tree.
 func missed(w record.Workload, st workload.Status, now time.Time) record.Change {
 	ended := st.State == workload.Exited || st.State == workload.Lost
 	if ended && st.Epoch < w.Epoch && w.Life == record.Started && now.Sub(w.Since) > Late {

@@ -68,7 +68,7 @@ func (d *decider) awaitCommand(i int) (awaited string) {
 		d.leave(i, api.StepFailed, reason.New(reason.CommandFailed, "%s", commandFailure(d.m.Spec, *h)).
 			WithCommand("%s", againOrSkip(d.m.Spec.Name)))
 	case answer.Phase != workerapi.CommandExited && answer.Phase != workerapi.CommandKilled:
-		// The order may reach the host much later than it was recorded: what held then must still hold.
+		// The order may reach the host long after it was recorded, so its preconditions must still hold.
 		withdraw := d.m.State != api.PlanRunning || d.closed || d.Quorum.Without(h.Name) != "" || !d.Hosts[h.Name].Cordoned
 		d.Orders[h.Name] = workerapi.CommandOrder{
 			ID: h.Order, Command: d.m.Spec.Command, Boot: h.Boot, By: d.m.By, Withdraw: withdraw,

@@ -116,7 +116,7 @@ func (d *decider) readWindow() {
 	}
 }
 
-// mayBegin says whether something new may begin, and notes why not. late is closed or closing.
+// mayBegin reports whether new work may start, and otherwise notes why. late is d.closed or d.closing.
 func (d *decider) mayBegin(late bool) bool {
 	switch {
 	case d.m.State == api.PlanPaused:
@@ -176,7 +176,7 @@ func (d *decider) leave(i int, to api.HostStep, why reason.Reason) {
 	}
 }
 
-// fail stops the maintenance for a cause after whose mending the host can go on.
+// fail stops the maintenance for a cause that can be fixed, after which the host can continue.
 func (d *decider) fail(i int, code, format string, args ...any) {
 	d.leave(i, api.StepFailed, reason.New(code, format, args...).
 		WithCommand("mend that, then: drover maintenance resume %s; with --skip it goes on without the host", d.m.Spec.Name))

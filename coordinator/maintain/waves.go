@@ -99,8 +99,8 @@ func DrainsNext(all []api.Maintenance) map[string]int {
 	return next
 }
 
-// cordonAhead cordons the next wave while this one runs its command, and lifts the cordons that are not needed any
-// more. During a drain the next wave stays open, as the last resort for what fits nowhere else.
+// cordonAhead cordons the next wave while this one runs its command, and lifts cordons that are no longer needed.
+// During a drain the next wave stays open, as a last resort for workloads that fit nowhere else.
 func (d *decider) cordonAhead() {
 	var ahead []int
 	if d.m.State == api.PlanRunning && !d.closing && len(d.at(api.StepDraining)) == 0 {
@@ -225,7 +225,8 @@ func (d *decider) beginReturn() {
 	}
 }
 
-// noteMoved remembers what the wave's drain has taken from its hosts. A workload has one home: the first that it left.
+// noteMoved notes the workloads that the wave's drain moved off each host. A workload returns only to the first host
+// that it left.
 func (d *decider) noteMoved(wave []int) {
 	known := map[string]bool{}
 	for _, h := range d.m.Hosts {

@@ -1,5 +1,5 @@
-// Package overview condenses the fleet for those who watch it: short rows, totals, and the problems among all reasons.
-// It is pure, and it writes no reason of its own: it only judges how bad each one is.
+// Package overview summarises the fleet for views: short rows, totals, and the reasons that count as problems. It is
+// pure. It creates no reasons, and only grades their severity.
 //
 // Start at fleet.go, then severity.go.
 package overview

@@ -15,7 +15,7 @@ import (
 	"drover/internal/workload"
 )
 
-// Source is the record, and what joins each thing of it with what only the leader knows.
+// Source is the input of New: the record, and functions that add the leader's unreplicated state to its entries.
 type Source struct {
 	Now          time.Time
 	Record       *record.State
@@ -27,7 +27,7 @@ type Source struct {
 	Groups       []api.WorkloadGroup
 }
 
-// Fleet is one look at everything. Nobody changes it, so any number of queries can share it.
+// Fleet is a snapshot of the whole fleet. It is immutable, so any number of queries can share it.
 type Fleet struct {
 	Time     time.Time
 	Partial  bool // see api.Health
@@ -41,7 +41,7 @@ type Fleet struct {
 	audit     []record.Entry
 }
 
-// New looks at everything once.
+// New takes a snapshot of the fleet.
 func New(s Source) *Fleet {
 	f := &Fleet{Time: s.Now, audit: s.Record.Audit, totals: api.Totals{
 		Hosts: map[string]int{}, Workloads: map[workload.State]int{}, Moves: map[migration.Phase]int{},
@@ -187,7 +187,7 @@ func sortWorstFirst[T any](rows []T, now time.Time, reasons func(*T) []reason.Re
 	copy(rows, slices.Concat(byRank[2], byRank[1], byRank[0]))
 }
 
-// Health returns all that is wrong with the coordinators and the fleet.
+// Health returns all problems of the coordinators and the fleet.
 func (f *Fleet) Health(cluster api.ClusterStatus, mutes map[string]record.Mute) api.Health {
 	h := Health(append(ClusterProblems(cluster, f.Time), f.Problems...), mutes, f.Time)
 	h.Partial = f.Partial

@@ -9,7 +9,7 @@ import (
 	"drover/coordinator/record"
 )
 
-// Health sorts problems into checks. A mute counts while it has not run out and covers every problem of its code.
+// Health groups problems into checks. A mute applies if it has not expired and covers every problem with its code.
 func Health(all []api.Problem, mutes map[string]record.Mute, now time.Time) api.Health {
 	byCode := map[string][]api.Problem{}
 	for _, p := range all {
@@ -44,7 +44,7 @@ func Extent(all []api.Problem, code string) map[string]int {
 	return extent
 }
 
-// Leaderless returns the overview of a cluster that nobody leads: nothing is known of its fleet.
+// Leaderless returns the overview of a cluster without a leader, whose fleet is unknown.
 func Leaderless(s api.ClusterStatus, now time.Time) api.Overview {
 	return (&Fleet{Time: now, Partial: true}).Overview(s, nil, api.OverviewQuery{})
 }

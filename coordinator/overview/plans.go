@@ -40,7 +40,7 @@ func (f *Fleet) addPlans(s Source) {
 	})
 }
 
-// PlanRow returns a plan in short, without an estimate of its end.
+// PlanRow summarises a plan, without an estimate of its end.
 func PlanRow(p api.Plan) api.PlanRow {
 	row := api.PlanRow{
 		Name: p.Spec.Name, Kind: api.KindPlan, Drains: p.Spec.Drained(), Drills: p.Spec.Drill != nil, State: p.State,
@@ -72,8 +72,8 @@ func itemReason(item *api.PlanResult) reason.Reason {
 	return why
 }
 
-// Outstanding reports whether a plan still wants an item moved, or has lately failed to move it and nobody has dealt
-// with that: the workload has neither moved nor ended since, and its drained host is still cordoned.
+// Outstanding reports whether a plan has yet to move an item, or recently failed to and the failure is unresolved.
+// Unresolved means that the workload has neither moved nor ended since, and its drained host is still cordoned.
 func Outstanding(s *record.State, p *api.Plan, item *api.PlanResult, now time.Time) bool {
 	w, ok := s.Workloads[item.Workload]
 	switch {
@@ -183,7 +183,7 @@ func MaintenanceReasons(m api.Maintenance) (all []reason.Reason) {
 	return append(all, m.Reasons...)
 }
 
-// MaintenanceRow returns a maintenance in short. Without a window, its end is estimated from the hosts that are done.
+// MaintenanceRow summarises a maintenance. Without a window, its end is estimated from the hosts that are done.
 func MaintenanceRow(m api.Maintenance, now time.Time) api.PlanRow {
 	row := api.PlanRow{
 		Name: m.Spec.Name, Kind: api.KindMaintenance, State: m.State, By: m.By, Created: m.Created, Started: m.Created,

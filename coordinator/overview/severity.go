@@ -8,7 +8,7 @@ import (
 	"drover/internal/reason"
 )
 
-// severities has the codes that are not judged by default. By default a wait is ok, and any other reason a warning.
+// severities lists the exceptions to the default, by which a wait is ok and any other reason is a warning.
 var severities = map[string]struct {
 	is    api.Severity
 	after time.Duration // it is ok until it has lasted so long, and while it has a known end
@@ -32,7 +32,7 @@ var severities = map[string]struct {
 	reason.WaitsForMembers:  {api.HealthWarning, 10 * time.Minute},
 }
 
-// harmless are the codes of what somebody has chosen, or of what is over.
+// harmless lists the codes that describe a deliberate choice or a past event.
 var harmless = []string{
 	reason.HostCordoned, reason.HostSkipped, reason.PlanPaused, reason.PlanCancelled, reason.PlanStopped,
 	reason.AskedFor, reason.WorkloadExited, reason.WorkloadStopped, reason.CopyLeft, reason.MoveRefused,
@@ -53,7 +53,7 @@ func SeverityOf(r reason.Reason, now time.Time) api.Severity {
 	return rule.is
 }
 
-// problems returns those of a thing's reasons that are not ok.
+// problems returns those of a subject's reasons that are not ok.
 func problems(kind api.Kind, name string, reasons []reason.Reason, now time.Time) (all []api.Problem) {
 	for _, r := range reasons {
 		if is := SeverityOf(r, now); is != api.HealthOK {

@@ -9,16 +9,17 @@ import (
 	"drover/internal/reason"
 )
 
-// fit says whether a host can take a workload, the best answer first. It costs no words: thousands of hosts are asked.
+// fit classifies whether a host can take a workload; the best result comes first. It is a number, not a text, because
+// thousands of hosts may be checked.
 type fit int
 
 const (
 	fits fit = iota
 	fitsLean
-	// What passes within moments.
+	// Causes that clear within moments.
 	promised
 	isUnheard
-	// What may last.
+	// Causes that may last.
 	memoryShort
 	storesShort
 	refused

@@ -11,7 +11,7 @@ import (
 	"drover/internal/migration"
 )
 
-// decision is the work of one Next: the plan as it will be once the actions so far are done, and what is counted.
+// decision is the working state of one call of Next: the plan with the actions so far applied, and the counters.
 type decision struct {
 	plan    api.Plan
 	s       State
@@ -30,7 +30,7 @@ type decision struct {
 	awaited  map[Concern]bool
 }
 
-// index finds the things of a State.
+// index holds lookup tables for a State.
 type index struct {
 	hosts      *placement.Fleet
 	workloads  map[string]*api.Workload
@@ -158,7 +158,7 @@ func (d *decision) start(i int, item api.PlanResult, w *api.Workload, to string)
 	d.do(Start{Index: i, Was: was, To: to, Item: item})
 }
 
-// orphan is a migration of this run that moves the item and that the item does not know of.
+// orphan returns a migration of this run that moves the item but is not recorded in it.
 func (d *decision) orphan(item api.PlanResult) (*api.Migration, bool) {
 	m, ok := d.latest[item.Workload]
 	known, has := d.migrations[item.Migration]
@@ -184,7 +184,8 @@ func (d *decision) anyToMoveBack() bool {
 	return slices.ContainsFunc(d.plan.Items, func(i api.PlanResult) bool { return i.State == moved && i.From != "" })
 }
 
-// cannot is the state of an item that cannot be moved: a drain looks at it again, another plan has failed at it.
+// cannot returns the state for an item that cannot be moved: skipped in a drain, which retries it, and otherwise
+// failed.
 func (d *decision) cannot() string {
 	if d.isDrain() {
 		return skipped
@@ -192,8 +193,8 @@ func (d *decision) cannot() string {
 	return failed
 }
 
-// onHosts lists the workloads of the hosts that are drained, the largest first: what is hard to place is placed while
-// there is room, and what takes longest does not begin last.
+// onHosts lists the workloads of the drained hosts, largest first. So those that are hard to place go while there is
+// room, and the slowest do not start last.
 func (d *decision) onHosts() (on []*api.Workload) {
 	for host := range d.drained {
 		on = append(on, d.byOwner[host]...)

@@ -33,7 +33,8 @@ func Drain(req api.DrainRequest) api.PlanSpec {
 	return spec
 }
 
-// byLinks says whether the links set a plan's pace. Who limits what each move sends counts on their number too.
+// byLinks reports whether the links set a plan's pace. A user who limits each move's bandwidth also relies on a fixed
+// number of moves.
 func byLinks(maxParallel int, options workerapi.MoveOptions) bool {
 	return maxParallel == 0 && options.Resolved().Bandwidth <= 0
 }
@@ -83,15 +84,15 @@ func (d *decision) find() {
 	}
 }
 
-// mayBegin says whether an item is to be looked at. A drain looks at all that is still there, also at what could not be
-// moved before.
+// mayBegin reports whether to consider an item. A drain considers every workload that is still on its hosts, including
+// those that could not be moved before.
 func (d *decision) mayBegin(item api.PlanResult) bool {
 	if !d.isDrain() {
 		return item.State == waiting
 	}
 	w, known := d.workloads[item.Workload]
 	if !known || !d.drained[w.Owner] {
-		return item.State == waiting // gone or elsewhere by another's hand: beginItem says so
+		return item.State == waiting // gone, or moved by someone else: beginItem reports that
 	}
 	return item.State != moving && (item.State != failed || d.mayRetry(item) && !d.s.Now.Before(d.retryAt(item)))
 }

@@ -74,7 +74,8 @@ func speeds(byHost map[string][]sample) map[string]float64 {
 	return found
 }
 
-// into returns how fast a host receives. What it has received is only a lower bound: its sources served others too.
+// into returns how fast a host receives. The measured rate is only a lower bound, because its sources were also sending
+// to other hosts.
 func (l links) into(host string) float64 {
 	return max(l.in[host], cmp.Or(l.out[host], l.usual, assumedSpeed))
 }

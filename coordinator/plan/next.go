@@ -95,8 +95,8 @@ func (d *decision) launch() {
 	d.do(SetState{From: d.plan.State, To: api.PlanRunning, Items: items[:min(len(items), maxItems)]})
 }
 
-// settle looks at what became of the items' migrations. Adopting those that no item knows of comes first: a leader may
-// have died after it started one and before it said so.
+// settle updates the items from the outcome of their migrations. It first adopts migrations that no item refers to,
+// because a leader may have died between starting one and recording that in the plan.
 func (d *decision) settle() {
 	for i, item := range d.plan.Items {
 		if m, ok := d.orphan(item); ok {

@@ -49,7 +49,8 @@ func (d *decision) target(item api.PlanResult, w *api.Workload) (to string, why 
 	return "", noHost(text), passing
 }
 
-// hangs says whether a host is full of moves that have had their verdict long ago. It is not worth waiting for.
+// hangs reports whether a host is at its limit with moves that were decided long ago. Such a host is not worth waiting
+// for.
 func (d *decision) hangs(host string) bool {
 	h := d.fleet.Host(host)
 	return h.Full && h.Returning == 0

@@ -10,8 +10,7 @@ import (
 	"drover/internal/workload"
 )
 
-// setItem marks an item with a state and the reason for it, unless it stands so already: then it only says the reason
-// again.
+// setItem marks an item with a state and a reason. If the item already has both, it only repeats the reason in a Wait.
 func (d *decision) setItem(i int, item api.PlanResult, state string, why reason.Reason) {
 	if item.State == state && sameCause(item.Reason, why) {
 		d.wait(i, why)
@@ -48,7 +47,7 @@ func (d *decision) as(item api.PlanResult, state string, why reason.Reason) api.
 	return item
 }
 
-// since returns the reason with the time since when it is in the record, if it is.
+// since returns the reason with the start time that the record has for it, if any.
 func since(item api.PlanResult, why reason.Reason) reason.Reason {
 	if before := reason.Find(item.Reasons, why.Code); why.Code != "" && !before.Since.IsZero() {
 		why.Since = before.Since
@@ -93,7 +92,7 @@ func (d *decision) moves(w *api.Workload) reason.Reason {
 	return why
 }
 
-// because returns why with the time and the next step that the workload itself gives.
+// because returns why with the start time and the command of the workload's first reason.
 func because(w *api.Workload, why reason.Reason) reason.Reason {
 	if len(w.Reasons) > 0 {
 		why.Since, why.Command = w.Reasons[0].Since, w.Reasons[0].Command
@@ -101,7 +100,7 @@ func because(w *api.Workload, why reason.Reason) reason.Reason {
 	return why
 }
 
-// gone says why there is no tree to move, as far as anybody knows; it has no code if there is one.
+// gone returns why there is no tree to move, as far as is known, or the zero Reason if there is one.
 func gone(w *api.Workload) reason.Reason {
 	switch w.Status.State {
 	case workload.Exited:

@@ -85,8 +85,7 @@ func (v View) mayStay(w record.Workload, h Host) bool {
 	return allowed && !refused && !h.Cordoned && !h.Older && h.Silent < replaceAfter
 }
 
-// heir returns the host that is to get the points which a cordoned host keeps of a workload; ok is false if they stay
-// for now.
+// heir returns the host that should receive a workload's points from a cordoned host. ok is false if they stay for now.
 func (v View) heir(host string, kept workerapi.KeptPoints) (to workerapi.Peer, ok bool) {
 	w := v.Workloads[kept.Workload]
 	if !v.Hosts[host].Cordoned || w.Migration != "" || w.Life == record.Starting {

@@ -20,7 +20,7 @@ import (
 const (
 	// replaceAfter is how long a point host may be silent before another host takes its place.
 	replaceAfter = time.Minute
-	// settled is how long after an order a host's word may be from before it.
+	// settled is how long after an order a host's report may still predate it.
 	settled = 3 * time.Second
 )
 
@@ -156,8 +156,8 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 	return actions, short
 }
 
-// recoverable says whether a host that answers keeps points of a workload. So long its service stays pinned: a boot
-// must not start it beside a recovered copy.
+// recoverable reports whether a responding host stores points of a workload. As long as one does, the workload's
+// service stays pinned, so that a boot cannot start it beside a recovered copy.
 func (v View) recoverable(name string) bool {
 	for _, h := range v.Hosts {
 		if h.Silent == 0 && slices.ContainsFunc(h.Points, func(k workerapi.KeptPoints) bool { return k.Workload == name }) {
@@ -184,8 +184,8 @@ func (v View) order(w record.Workload, hosts []Host) Order {
 	return o
 }
 
-// due says whether the owner of a workload has yet to be told an order: it is another one than before, its permits run
-// out, or the owner's worker was restarted.
+// due reports whether an order must be sent to a workload's owner: it has changed, its permits expire soon, or the
+// owner's worker was restarted.
 func (v View) due(w record.Workload, order Order) bool {
 	owner, st := v.Hosts[w.Owner], v.Status[w.Name]
 	if owner.Heard.IsZero() || owner.Silent > 0 || st.State != workload.Running || len(order.To) == 0 {
@@ -199,8 +199,8 @@ func (v View) due(w record.Workload, order Order) bool {
 	return !order.same(told) || forgotten || told.Until.Sub(v.Now) < told.Until.Sub(told.At)/3
 }
 
-// useless says whether nobody will want the points that a host keeps of a workload. Those of one that is lost, or may
-// be, are its last.
+// useless reports whether a host's points of a workload are no longer needed. Those of a workload that is or may be
+// lost are always needed.
 func (v View) useless(host string, kept workerapi.KeptPoints) bool {
 	w, known := v.Workloads[kept.Workload]
 	if !known || kept.Epoch < w.First {
@@ -222,8 +222,8 @@ func (v View) useless(host string, kept workerapi.KeptPoints) bool {
 	return v.hasNewer(w, told, kept) && v.Now.Sub(kept.Newest) > longest(w.Protection.Keep)
 }
 
-// hasNewer says whether a point host that is heard of has a newer point than those, of the tree that runs now: one that
-// is silent may be gone, and an earlier tree's may be of a time that a recovery has undone.
+// hasNewer reports whether a responding point host has a newer point of the current tree than the given ones. A silent
+// host may be gone, and an earlier tree's point may hold changes that a recovery has undone.
 func (v View) hasNewer(w record.Workload, told Order, than workerapi.KeptPoints) bool {
 	return slices.ContainsFunc(told.To, func(p workerapi.Peer) bool {
 		h := v.Hosts[p.Host]

@@ -103,8 +103,8 @@ func ChoosePoint(
 	return best, nil
 }
 
-// abandoned says whether a point is of a time that somebody wanted undone, by the workload's last recovery. Without
-// such a wish a newer point than the one that it went back to came late, and is the better one.
+// abandoned reports whether a point holds changes that a user gave up on purpose in the workload's last recovery. If
+// the user did not ask for an older point, a newer one merely arrived late and is preferable.
 func abandoned(w record.Workload, p api.Point) bool {
 	r := w.Recovery.Stands()
 	if r == nil || !r.Asked || p.Epoch >= r.Epoch {
