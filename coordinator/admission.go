@@ -11,14 +11,15 @@ import (
 	"drover/internal/pki"
 )
 
-// repeatWithin is how long a machine that has joined may use its token again, because the answer was lost. After that a token that was
-// read somewhere lets nobody in.
+// repeatWithin is how long a machine that has joined may reuse its token, in case the reply was lost. After that, a
+// leaked token is useless.
 const repeatWithin = 15 * time.Minute
 
-// hangUpAfter is how long the connections of somebody who was removed last. Only a coordinator can make new calls in that time.
+// hangUpAfter is how long the connections of a removed member or user stay open. Only a coordinator can make new calls
+// in that time.
 const hangUpAfter = time.Second
 
-// holderOf returns whose plain key this is.
+// holderOf returns the operator or host that owns a plain key, one that comes without a certificate.
 func (c *Coordinator) holderOf(key ssh.PublicKey) (p pki.Principal, ok bool) {
 	c.awaitRecord()
 	text := pki.Format(key)
@@ -38,7 +39,7 @@ func (c *Coordinator) holderOf(key ssh.PublicKey) (p pki.Principal, ok bool) {
 	return p, ok
 }
 
-// joinerOf returns what the holder of a token may become.
+// joinerOf returns the principal of a token's holder. Its level is the role that the holder may join with.
 func (c *Coordinator) joinerOf(secret string) (p pki.Principal, ok bool) {
 	c.awaitRecord()
 	hash := pki.HashSecret(secret)
@@ -53,7 +54,7 @@ func (c *Coordinator) joinerOf(secret string) (p pki.Principal, ok bool) {
 	return p, ok
 }
 
-// mayRepeat says whether the machine that has used a token is a member by it, and has joined just now.
+// mayRepeat reports whether a used token may be used again: the machine that used it is a member and joined recently.
 func mayRepeat(s *record.State, t record.Token) bool {
 	key, joined := s.Members[t.UsedBy].Key, s.Members[t.UsedBy].Joined
 	if t.Role == pki.RoleWorker {
@@ -62,8 +63,8 @@ func mayRepeat(s *record.State, t record.Token) bool {
 	return time.Since(joined) < repeatWithin && (key == "" || key == t.UsedKey)
 }
 
-// removed says whether the record no longer knows somebody who was admitted: the name, the key that was shown, or what the person may do. A
-// member that joined a cluster of the first release may have no key in the record.
+// removed reports whether the record no longer has an authenticated peer's name, key or role. A member that joined a
+// cluster of the first release may have no key in the record.
 func (c *Coordinator) removed(p pki.Principal, key ssh.PublicKey) (gone bool) {
 	text := pki.Format(key)
 	c.node.Read(func(s *record.State) {
@@ -84,7 +85,7 @@ func (c *Coordinator) removed(p pki.Principal, key ssh.PublicKey) (gone bool) {
 	return gone
 }
 
-// stillMay refuses a person for whom another coordinator passes a call on, if the record has given them another role since.
+// stillMay refuses a call forwarded by another coordinator if the operator's role has changed since.
 func (c *Coordinator) stillMay(p pki.Principal) (err error) {
 	if p.Role != pki.RoleOperator {
 		return nil
@@ -97,8 +98,9 @@ func (c *Coordinator) stillMay(p pki.Principal) (err error) {
 	return err
 }
 
-// hangUp closes the connections of all whom the record no longer knows, until ctx is done. It leaves them a moment for answers that are on their way:
-// who changes their own key is told that it was done, and a coordinator may pass on the answer to its own removal.
+// hangUp closes the connections of removed members and users, until ctx is done. It waits briefly for replies in
+// flight: users who change their own key get the confirmation, and a coordinator can forward the reply to its own
+// removal.
 func (c *Coordinator) hangUp(ctx context.Context) error {
 	for {
 		changed := c.node.Changed()

@@ -2,13 +2,13 @@ package coordinator
 
 import "sync"
 
-// claims are the workloads or migrations with which somebody is busy, as one leader knows it. Its zero value has none.
+// claims is a set of names, of workloads or migrations, that this leader is working on. The zero value is empty.
 type claims struct {
 	mu sync.Mutex
 	of map[string]bool
 }
 
-// take claims a name until release is called; free is false if somebody has it.
+// take claims a name until release is called. free is false if the name is already claimed.
 func (c *claims) take(name string) (release func(), free bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -80,7 +80,7 @@ type Coordinator struct {
 // authorizing it. On a follower, calls return errs.Unavailable.
 func (c *Coordinator) API() api.Coordinator { return service{c} }
 
-// service is a Coordinator as its API has it, where Run is another word.
+// service adapts a Coordinator to api.Coordinator, whose Run method has another meaning.
 type service struct{ *Coordinator }
 
 func (s service) Run(ctx context.Context, req api.RunRequest) (api.Workload, error) {
@@ -220,15 +220,15 @@ func (c *Coordinator) shutdown() (err error) {
 }
 
 const (
-	// recordWithin is how long somebody who wants in is kept waiting while this coordinator has no record yet: one that
-	// has just started learns from the others, or founds the cluster, within an election or two.
+	// recordWithin is how long a connecting peer waits while this coordinator has no record yet. A new coordinator gets
+	// the record from the others, or founds the cluster, within an election or two.
 	recordWithin = 3 * time.Second
 	// tokenWithin is how long the holder of a token that is not known here is kept waiting: another coordinator may
 	// have made it a moment ago.
 	tokenWithin = time.Second
 )
 
-// await returns once the record here is as known wants it, or is not for too long.
+// await waits until known returns true for the local record, or within has passed.
 func (c *Coordinator) await(within time.Duration, known func(*record.State) bool) {
 	late := time.NewTimer(within)
 	defer late.Stop()
@@ -247,8 +247,7 @@ func (c *Coordinator) await(within time.Duration, known func(*record.State) bool
 	}
 }
 
-// awaitRecord returns once this coordinator knows anything, or does not for too long: before that it would refuse
-// everybody.
+// awaitRecord waits for a limited time until this coordinator has a record. Without one it would refuse every peer.
 func (c *Coordinator) awaitRecord() {
 	c.await(recordWithin, func(s *record.State) bool { return s.Cluster != "" })
 }

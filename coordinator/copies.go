@@ -13,7 +13,7 @@ import (
 
 func ended(s workload.State) bool { return s == workload.Exited || s == workload.Lost }
 
-// statusOn returns what a host has of a workload, by its own word of this moment; errs.NotFound if it has nothing.
+// statusOn asks a host for its current status of a workload. It returns errs.NotFound if the host has none.
 func (c *Coordinator) statusOn(ctx context.Context, host, name string) (workload.Status, error) {
 	h, err := c.hostRecord(host)
 	if err != nil {
@@ -31,7 +31,7 @@ func (c *Coordinator) statusOn(ctx context.Context, host, name string) (workload
 	return workload.Status{}, errs.New(errs.NotFound, "host %s has nothing of %s", host, name).WithNext("drover show %s says where it is", name)
 }
 
-// stateOn returns the state of what a host has of a workload; see statusOn.
+// stateOn is like statusOn, but returns only the state.
 func (c *Coordinator) stateOn(ctx context.Context, host, name string) (workload.State, error) {
 	st, err := c.statusOn(ctx, host, name)
 	return st.State, err
@@ -68,12 +68,13 @@ func (c *Coordinator) Continue(ctx context.Context, name string, o api.ContinueO
 	return out, err
 }
 
-// takeBack gives a workload to a host that has a fenced tree of it, and lets that run: a migration has left it there,
-// or the host was taken for dead. There is one owner at every instant: the tree of the present one must have ended, by
-// its host's word or, if that is silent for good, by the caller's; then the record moves the workload at a new epoch,
-// by which the old owner's tree could not be continued any more; only then does the fenced one run. If that is refused,
-// the workload is again whose it was. It is the record that decides if somebody else does something about the workload
-// at the same time.
+// takeBack gives a workload to a host that has a fenced tree of it, and resumes that tree. The tree was left by a
+// migration, or fenced because the host was presumed dead.
+//
+// The order of the steps keeps one owner at all times. First the current owner's tree must have ended, as reported by
+// its host or, if that is permanently silent, as declared by the caller. Then the record moves the workload at a new
+// epoch, so the old tree cannot be continued. Only then does the fenced tree run. If the host refuses, the previous
+// owner gets the workload back. The record decides between concurrent changes to the workload.
 func (c *Coordinator) takeBack(ctx context.Context, w record.Workload, o api.ContinueOptions) (api.Workload, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -108,8 +109,7 @@ func (c *Coordinator) takeBack(ctx context.Context, w record.Workload, o api.Con
 	return c.order(ctx, l, w, "continue", func(host workerapi.Worker) (workload.Status, error) { return host.Continue(ctx, w.Name, w.Epoch) })
 }
 
-// recordOwnerExit returns once it is in the record that a workload's tree has ended on its owner, and refuses if it has
-// not, or if that cannot be known.
+// recordOwnerExit records that a workload's tree has ended on its owner. It refuses if the tree is or may be alive.
 func (c *Coordinator) recordOwnerExit(ctx context.Context, l *lead, w record.Workload, o api.ContinueOptions) error {
 	_, err := c.awake(l, w.Owner)
 	var state workload.State

@@ -29,7 +29,7 @@ func (c *Coordinator) Drill(ctx context.Context, req api.DrillRequest, tell func
 	return c.drill(ctx, "", req, tell)
 }
 
-// drill is Drill for a plan, "" if it is of none.
+// drill implements Drill. It also takes the name of the plan that started the drill, or "".
 func (c *Coordinator) drill(
 	ctx context.Context, plan string, req api.DrillRequest, tell func(api.DrillProgress) error,
 ) error {
@@ -71,7 +71,7 @@ func (c *Coordinator) drill(
 	return ctx.Err()
 }
 
-// toDrill returns the workloads that a drill is of. Whatever makes it pointless is said here, before anything begins.
+// toDrill returns the workloads to drill. It refuses a pointless drill before anything starts.
 func (c *Coordinator) toDrill(l *lead, req api.DrillRequest) (all []record.Workload, err error) {
 	for _, host := range []string{req.Host, req.To} {
 		if host == "" {
@@ -163,8 +163,8 @@ func (d *drill) run(ctx context.Context, workloads []record.Workload) {
 	d.now.Ended = time.Now().UTC()
 }
 
-// together drills workloads side by side, as far as hosts have room, and returns when each has ended. Their results
-// begin at first. g is the site's group that they are, nil if they are none.
+// together drills workloads in parallel, as far as hosts have room, and waits for all. Their results start at index
+// first. g is their group in a site, or nil.
 func (d *drill) together(ctx context.Context, first int, workloads []record.Workload, g *api.Group) {
 	var work sync.WaitGroup
 	for i, w := range workloads {
@@ -211,7 +211,7 @@ func (d *drill) result(i int) api.DrillResult {
 	return d.now.Results[i]
 }
 
-// say notes how a workload does, and tells who asked. If nobody listens any more, the drill ends.
+// say stores a workload's result and sends it to the caller. The drill ends if the caller is gone.
 func (d *drill) say(i int, r api.DrillResult) {
 	r.DrillReport = brief(r.DrillReport)
 	d.mu.Lock()
@@ -242,8 +242,8 @@ func (d *drill) one(ctx context.Context, i int, w record.Workload, p api.Probing
 	return err
 }
 
-// choose returns the restore point that a recovery of the workload would take. Those on its own host are none, for they
-// would be lost with it.
+// choose returns the restore point that a recovery would use. It skips points on the workload's own host, which would
+// be lost with that host.
 func (d *drill) choose(ctx context.Context, w record.Workload, to string) (api.Point, error) {
 	o := api.RecoverOptions{Point: d.req.Point, To: to}
 	point, err := d.c.choosePoint(ctx, d.l, w, o)
@@ -259,8 +259,8 @@ func (d *drill) choose(ctx context.Context, w record.Workload, to string) (api.P
 	return d.c.choosePoint(ctx, d.l, w, o)
 }
 
-// awaitRoom returns once a host has room for a workload's drill. What other drills have is waited for, other memory
-// only for a while.
+// awaitRoom waits until a host has room for a workload's drill. It waits without limit while other drills run there,
+// and otherwise for roomWithin.
 func (d *drill) awaitRoom(
 	ctx context.Context, i int, w record.Workload, p api.Point, r api.DrillResult,
 ) (leave func(), err error) {

@@ -10,15 +10,15 @@ import (
 // drillsAtOnce is how many workloads are restored side by side on one host.
 const drillsAtOnce = 4
 
-// drillRooms is what drills take of the hosts that they run on, as one leader knows it. Its zero value has none.
+// drillRooms tracks the slots and memory that this leader's drills use on each host. The zero value is ready to use.
 type drillRooms struct {
 	mu     sync.Mutex
 	count  map[string]int   // by host
 	memory map[string]int64 // by host: bytes
 }
 
-// enter has a drill that needs so much memory run on a host until leave is called. Without room there it says why, and
-// whether other drills have it.
+// enter reserves a slot and need bytes on a host until leave is called. If there is no room it returns the reason, and
+// whether other drills run there.
 func (r *drillRooms) enter(h api.Host, workload string, need int64) (leave func(), why string, others bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// dryLook is how often the hosts of a dry run are asked how it stands. A worker that nobody asks for two seconds
-	// asks for a verdict by itself. The leader that runs the dry run answers that it is under way; any other does not
-	// know it, and the worker undoes it.
+	// dryLook is the interval for polling the hosts of a dry run. A worker that is not polled for two seconds asks for
+	// a verdict itself. The leader that runs the dry run replies that it is in progress. Any other leader does not know
+	// it, and the worker rolls back.
 	dryLook = 250 * time.Millisecond
 	// dryCall bounds one call of a dry run to a worker.
 	dryCall = 30 * time.Second
@@ -134,7 +134,7 @@ func (d *dryRun) open(ctx context.Context, w workerapi.Worker, req workerapi.Ope
 	return err
 }
 
-// look asks a host how its part stands; one that cannot go on ends the dry run with its reason.
+// look queries a host's session. A session that cannot continue ends the dry run with its reason.
 func (d *dryRun) look(ctx context.Context, w workerapi.Worker) (workerapi.SessionState, error) {
 	ctx, cancel := context.WithTimeout(ctx, dryCall)
 	defer cancel()

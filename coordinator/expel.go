@@ -53,7 +53,7 @@ func (c *Coordinator) expel(ctx context.Context, name string) error {
 	return err
 }
 
-// mayExpel refuses what would leave the cluster without a majority that answers.
+// mayExpel refuses a removal that would leave the cluster without a responding majority.
 func (c *Coordinator) mayExpel(ctx context.Context, name string) error {
 	known := false
 	c.node.Read(func(s *record.State) { _, known = s.Members[name] })
@@ -82,7 +82,7 @@ func (c *Coordinator) mayExpel(ctx context.Context, name string) error {
 	return nil
 }
 
-// askSuccessor hands the lead over, and has whoever takes it go on in the caller's name.
+// askSuccessor transfers the leadership, and asks the new leader to finish the removal on the caller's behalf.
 func (c *Coordinator) askSuccessor(ctx context.Context, name string) (api.ClusterStatus, error) {
 	heir, ok := c.successor(ctx, name)
 	if !ok {

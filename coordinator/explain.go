@@ -18,7 +18,7 @@ import (
 // causesOfACode is how many causes with one code an explanation lists.
 const causesOfACode = 5
 
-// Explain collects the reasons of one thing, and those of the things that it waits for. It asks no host.
+// Explain collects the reasons of one subject, and of the subjects that it waits for. It queries no host.
 func (c *Coordinator) Explain(ctx context.Context, name string) (api.Explanation, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -38,7 +38,7 @@ func (c *Coordinator) Explain(ctx context.Context, name string) (api.Explanation
 	return e.out, err
 }
 
-// findSubject returns what NAME or KIND/NAME stands for. Workloads, hosts and migrations go before other things.
+// findSubject resolves NAME or KIND/NAME. Workloads, hosts and migrations take precedence over other kinds.
 func findSubject(s *record.State, text string) (api.Subject, error) {
 	kind, name, given := strings.Cut(text, "/")
 	if !given {
@@ -80,7 +80,7 @@ func findSubject(s *record.State, text string) (api.Subject, error) {
 		WithNext("drover top lists the names, and docs/reasons.md the codes")
 }
 
-// explainer builds an explanation. It has a method for each kind, which adds a thing's causes and returns its state.
+// explainer builds an explanation. It has a method for each kind, which adds a subject's causes and returns its state.
 type explainer struct {
 	c      *Coordinator
 	l      *lead

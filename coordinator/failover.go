@@ -22,13 +22,13 @@ import (
 
 const (
 	failoverTick = 500 * time.Millisecond
-	// heardWithin is how recent the heartbeat of a host must be that is to take a workload over.
+	// heardWithin is the maximum age of the last heartbeat of a host that is to take a workload over.
 	heardWithin = 3 * time.Second
 	// A recovery that fails is tried again after firstRetry, then after twice as long each time, up to lastRetry.
 	firstRetry, lastRetry = time.Second, time.Minute
 )
 
-// attempt is how the automatic recovery of one workload stands.
+// attempt is the state of one workload's automatic recovery.
 type attempt struct {
 	running   bool
 	notBefore time.Time
@@ -91,7 +91,7 @@ func (l *lead) casualties(auto []record.Workload) (found []casualty, next time.T
 		switch ls.progress[w.Name] = a; {
 		case a.running:
 		case overdue && !l.hearsPointHost(w, now):
-			// It may be this leader that is cut off. The owner gets as long to come back as after an election.
+			// This leader may be the one that is cut off. Give the owner as much time to return as after an election.
 			a.delay(now, w.Lease.Wait(), noHeir(w))
 		case now.Before(a.notBefore):
 		default:
@@ -103,7 +103,7 @@ func (l *lead) casualties(auto []record.Workload) (found []casualty, next time.T
 	return found, next
 }
 
-// hearsPointHost says whether a host has just spoken that keeps a restore point of w and is not its owner.
+// hearsPointHost reports whether a host other than the owner stores a restore point of w and has reported recently.
 func (l *lead) hearsPointHost(w record.Workload, now time.Time) bool {
 	return slices.ContainsFunc(l.presence.pointHosts(w.Name), func(host string) bool {
 		return host != w.Owner && now.Sub(l.presence.of(host).At) < heardWithin
@@ -139,7 +139,8 @@ func (c *Coordinator) attemptFailover(ctx context.Context, l *lead, w casualty) 
 		w.Name, err).WithCommand("%s", cmp.Or(errs.NextOf(err), "drover points "+w.Name)))
 }
 
-// failOver brings a workload back. After a recovery that failed it prefers the old tree, if that has turned up frozen.
+// failOver recovers a workload. After a failed recovery it prefers the old tree, if its host has reported that as
+// fenced.
 func (c *Coordinator) failOver(ctx context.Context, l *lead, w casualty) error {
 	left, _ := l.presence.status(w.Owner, w.Name)
 	switch r := w.Recovery; {

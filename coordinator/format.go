@@ -44,8 +44,8 @@ func (c *Coordinator) raiseFormatOnce(ctx context.Context) error {
 	return nil
 }
 
-// commonFormat returns the newest format that every coordinator reads, and the names of those that read less than another. One that does not
-// answer may run any release: nothing is common then.
+// commonFormat returns the newest format that every coordinator reads, and the coordinators that lag behind another. It
+// returns format 0 if one does not answer, because that one may run any release.
 func commonFormat(members []api.CoordinatorState) (format int, older []string) {
 	newest, all := compat.First, compat.Format
 	for _, m := range members {

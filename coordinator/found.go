@@ -6,8 +6,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// asInPoints returns the inventory as a restore point has the tree. A point holds only the programs and the root that
-// have come along before: the host that restores it must have the others.
+// asInPoints adjusts an inventory to what a restore point contains. A point has only the programs and the root that an
+// earlier move copied. The host that restores it must have the rest.
 func asInPoints(inv workerapi.Inventory) workerapi.Inventory {
 	if !inv.OwnRoot {
 		inv.Root = nil

@@ -37,7 +37,7 @@ func (c *Coordinator) Groups(context.Context) (all []api.WorkloadGroup, err erro
 	return all, nil
 }
 
-// notApart says which living members of a group share a place that its rule would have them not share.
+// notApart returns a reason for each failure domain that living members of a group share against its rule.
 func notApart(s *record.State, g api.WorkloadGroup) (all []reason.Reason) {
 	places := map[string][]string{}
 	for _, m := range g.Members {

@@ -11,7 +11,7 @@ import (
 	"drover/internal/workload"
 )
 
-// Bounds of what one host may say of itself. Everybody who asks for the hosts or the workloads gets it, in one answer.
+// Limits on a host's report. They matter because one reply lists the reports of all hosts or workloads.
 const (
 	maxFacts   = 1 << 20 // bytes, as JSON
 	maxAddress = 255
@@ -19,8 +19,8 @@ const (
 	maxState   = 64
 )
 
-// bounded returns a heartbeat as it may be kept: without long texts, and of workloads that the record does not know only how they are. It refuses
-// what no worker says.
+// bounded validates a heartbeat and returns a copy that is safe to keep. It truncates long texts, and keeps only name,
+// epoch and state of workloads that the record does not know.
 func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, error) {
 	if err := validAddress(hb.Facts.Address); err != nil {
 		return hb, err
@@ -63,7 +63,7 @@ func short(s string) string {
 	return strings.ToValidUTF8(s[:maxText], "") + "…"
 }
 
-// validAddress refuses what is no address of a daemon.
+// validAddress checks a daemon's address.
 func validAddress(address string) error {
 	if _, port, err := net.SplitHostPort(address); err != nil || port == "" || len(address) > maxAddress {
 		return errs.New(errs.Invalid, "address %.100q is not of the form host:port", address)

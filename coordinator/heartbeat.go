@@ -31,7 +31,7 @@ func (c *Coordinator) Heartbeat(ctx context.Context, hb api.Heartbeat) (api.Hear
 	return reply, err
 }
 
-// hearPulse does the same for a host's pulse. It waits for nothing: the pulses of other hosts stand behind it.
+// hearPulse is like Heartbeat, for a pulse. It never blocks, because other hosts' pulses are queued behind it.
 func (c *Coordinator) hearPulse(l *lead, host string, p api.Pulse) (api.PulseReply, error) {
 	last := l.presence.of(host)
 	if p.Base != 0 && p.Base != last.pulse {
@@ -66,8 +66,8 @@ func (c *Coordinator) bound(hb api.Heartbeat) (_ api.Heartbeat, err error) {
 	return hb, err
 }
 
-// hearHost takes in a heartbeat that is within its bounds. news is what of it must outlive the leader: the end of a
-// tree and a new address only if the host's word is settled.
+// hearHost processes a validated heartbeat. news are the changes to record. They include a tree's exit or a new address
+// only if the reporting worker is settled (see speakers.hear).
 func (c *Coordinator) hearHost(l *lead, hb api.Heartbeat, pulse uint64) (reply api.HeartbeatReply, news []record.Change, err error) {
 	name, now := hb.Facts.Name, time.Now()
 	host, err := c.hostRecord(name)
@@ -101,8 +101,7 @@ func (c *Coordinator) hearHost(l *lead, hb api.Heartbeat, pulse uint64) (reply a
 	return reply, news[:min(len(news), len(reply.Epochs)+1)], nil // also if it names a workload many times
 }
 
-// expected returns what the record expects of a host, and its workloads of which nobody knows whether they have
-// started.
+// expected returns the reply to a heartbeat, and the host's workloads whose start has an unknown outcome.
 func expected(s *record.State, hb api.Heartbeat) (reply api.HeartbeatReply, starting []record.Workload) {
 	name := hb.Facts.Name
 	reply = api.HeartbeatReply{
@@ -139,8 +138,8 @@ func outdated(s *record.State, hb api.Heartbeat) map[string]migration.Epoch {
 	return found
 }
 
-// learn records a heartbeat's news. A refusal means that the record has moved on: the next heartbeat tells again what
-// is still so.
+// learn records the changes from a heartbeat. A refusal means that the record has changed meanwhile; the next heartbeat
+// repeats whatever is still true.
 func (c *Coordinator) learn(ctx context.Context, host string, news []record.Change) {
 	for _, change := range news {
 		if _, err := c.node.Propose(ctx, pki.Worker(host).String(), change); err != nil {

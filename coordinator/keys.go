@@ -18,8 +18,8 @@ import (
 	"drover/internal/rpc"
 )
 
-// keyring is the private keys of the cluster's authority that this coordinator holds: usually one, and while the
-// cluster changes its key the new one too. Which of them signs, and which are trusted, the record says.
+// keyring holds this coordinator's private keys of the cluster's authority: usually one, and two during a key rotation.
+// The record says which one signs and which are trusted.
 type keyring struct {
 	save func(now, next *pki.Authority) error // nil keeps them nowhere
 
@@ -27,7 +27,8 @@ type keyring struct {
 	now, next *pki.Authority // next is nil unless there is a new one
 }
 
-// holder is the key with that public half, nil if it is not here; "" is the one that there was before any change.
+// holder returns the authority with that public key, or nil if this coordinator lacks it. "" selects the key from
+// before the first rotation.
 func (k *keyring) holder(public string) *pki.Authority {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -39,7 +40,7 @@ func (k *keyring) holder(public string) *pki.Authority {
 	return nil
 }
 
-// fingerprints are those of all keys that are here.
+// fingerprints returns the fingerprints of all keys in the ring.
 func (k *keyring) fingerprints() (all []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -51,14 +52,14 @@ func (k *keyring) fingerprints() (all []string) {
 	return all
 }
 
-// take keeps a key that will sign later.
+// take stores a new key that will sign later.
 func (k *keyring) take(next *pki.Authority) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.put(k.now, next)
 }
 
-// promote drops the key that signed before, once that public half's signs.
+// promote replaces the old key with the new one, if public names the new one.
 func (k *keyring) promote(public string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -78,7 +79,7 @@ func (k *keyring) put(now, next *pki.Authority) error {
 	return nil
 }
 
-// authority is the cluster's, as it signs now.
+// authority returns the authority that signs now.
 func (c *Coordinator) authority() (*pki.Authority, error) {
 	var signs string
 	c.node.Read(func(s *record.State) { signs = s.Signing() })
@@ -89,7 +90,7 @@ func (c *Coordinator) authority() (*pki.Authority, error) {
 		WithNext("take it out and join it again: drover cluster remove %s", c.cfg.Name)
 }
 
-// trusted is what everybody in the cluster is to trust; nil while the record need not say.
+// trusted returns the trusted keys and the signing key. Both are nil before the first rotation.
 func trusted(s *record.State) (trust pki.Trust, signing ssh.PublicKey) {
 	for _, k := range s.Keys {
 		key, err := pki.ParsePublicKey(k.Key)
@@ -104,7 +105,8 @@ func trusted(s *record.State) (trust pki.Trust, signing ssh.PublicKey) {
 	return trust, signing
 }
 
-// followKeys has this coordinator trust, show and hold what the record says, until ctx is done.
+// followKeys keeps this coordinator's trusted keys, certificates and private keys in line with the record, until ctx is
+// done.
 func (c *Coordinator) followKeys(ctx context.Context) error {
 	for {
 		changed := c.node.Changed()
@@ -124,7 +126,7 @@ func (c *Coordinator) followKeys(ctx context.Context) error {
 	}
 }
 
-// keyPath takes a new key of the authority from another coordinator, which leads.
+// keyPath is the route on which the leader delivers a new key of the authority.
 const keyPath = "/v1/self/key"
 
 type newKey struct {
@@ -187,7 +189,7 @@ func (c *Coordinator) RotateKeys(ctx context.Context, step string, force bool) (
 	return c.Cluster(ctx)
 }
 
-// distribute makes a key and gives it to every coordinator. Until the record names it, it means nothing.
+// distribute creates a key and sends it to every coordinator. The key has no effect until it is in the record.
 func (c *Coordinator) distribute(ctx context.Context) (record.Change, error) {
 	now, err := c.authority()
 	if err != nil {
@@ -220,7 +222,7 @@ func (c *Coordinator) distribute(ctx context.Context) (record.Change, error) {
 	return change, c.keys.take(next)
 }
 
-// allReady refuses a step while somebody stands in its way whom the step would cut off.
+// allReady refuses a rotation step that would lock a member out, unless force is set.
 func (c *Coordinator) allReady(ctx context.Context, l *lead, key string, force bool) error {
 	for _, k := range c.keyStates(l, c.members(ctx)) {
 		if k.Key == key && len(k.Waiting) > 0 && !force {
@@ -231,7 +233,7 @@ func (c *Coordinator) allReady(ctx context.Context, l *lead, key string, force b
 	return nil
 }
 
-// transfersOver refuses while a migration copies by a certificate of the old key.
+// transfersOver refuses while a migration still copies with a certificate signed by the old key.
 func (c *Coordinator) transfersOver(since time.Time, force bool) error {
 	for _, m := range sorted(c.node.View().Migrations) {
 		if !m.Phase.Decided() && m.Transitions[0].Time.Before(since) && !force {
@@ -242,8 +244,9 @@ func (c *Coordinator) transfersOver(since time.Time, force bool) error {
 	return nil
 }
 
-// keyStates are the keys of the record, and for whom the one that does not sign must wait: until all trust a new one,
-// and all coordinators hold it, or nobody is certified by an old one.
+// keyStates returns the record's keys. For the key that does not sign, it lists the members that block the next step. A
+// new key needs all members to trust it and all coordinators to hold it. An old key must have signed no member's
+// current certificates.
 func (c *Coordinator) keyStates(l *lead, members []api.CoordinatorState) (out []api.ClusterKey) {
 	var keys []record.ClusterKey
 	c.node.Read(func(s *record.State) { keys = slices.Clone(s.Keys) })

@@ -9,19 +9,20 @@ import (
 )
 
 const (
-	// longSilent is the silence of a host after which one that takes no connection is not waited for.
+	// longSilent is how long a host must be silent before a failure to connect to it counts as its answer.
 	longSilent = 10 * time.Second
-	// connectWithin is how long it may take to take one of several connections, of which one begins each knockEvery:
-	// packets get lost.
+	// connectWithin is the time limit for connecting to a silent host. A new attempt starts every knockEvery, because
+	// packets may be lost.
 	connectWithin = 500 * time.Millisecond
 	knockEvery    = 100 * time.Millisecond
-	// A host that has fallen silent is tried each second for a while: whoever recovers its workloads need not wait then.
+	// A host that has fallen silent is probed every second for a while, so that a recovery of its workloads need not
+	// wait for a probe.
 	knockAgain = time.Second
 	knockFor   = time.Hour
 	knockHolds = 2 * time.Second
 )
 
-// knocks has when each silent host was last found to take no connection.
+// knocks records when connecting to each silent host last failed.
 type knocks struct {
 	mu     sync.Mutex
 	closed map[string]time.Time // by host
@@ -36,14 +37,14 @@ func (k *knocks) note(host string, at time.Time) {
 	k.closed[host] = at
 }
 
-// justClosed says whether a host has taken no connection a moment ago.
+// justClosed reports whether connecting to a host failed a moment ago.
 func (k *knocks) justClosed(host string, now time.Time) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return now.Sub(k.closed[host]) < knockHolds
 }
 
-// knockAtSilent tries hosts that have fallen silent, until ctx is done.
+// knockAtSilent probes hosts that have fallen silent, until ctx is done.
 func (c *Coordinator) knockAtSilent(ctx context.Context, l *lead) {
 	tick := time.NewTicker(knockAgain)
 	defer tick.Stop()
@@ -65,8 +66,8 @@ func (c *Coordinator) knockAtSilent(ctx context.Context, l *lead) {
 	}
 }
 
-// fallenSilent returns the hosts with protected workloads that have been silent for long, or will have been while
-// a try holds, but not for too long.
+// fallenSilent returns the hosts to probe: those with protected workloads that will have been silent for longSilent
+// before a probe's result expires. It omits hosts silent for more than knockFor.
 func (c *Coordinator) fallenSilent(l *lead, now time.Time) (all []record.Host) {
 	c.node.Read(func(s *record.State) {
 		for name, h := range s.Hosts {
@@ -85,8 +86,8 @@ func (c *Coordinator) fallenSilent(l *lead, now time.Time) (all []record.Host) {
 	return all
 }
 
-// hostAnswers asks a silent host whether it lives. It waits for the answer as long as for anybody's, if the host has been
-// heard of lately or takes a connection.
+// hostAnswers asks a silent host whether it is alive. It waits for the full timeout only if the host reported recently
+// or accepts a connection.
 func (c *Coordinator) hostAnswers(ctx context.Context, l *lead, h record.Host) bool {
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
@@ -104,7 +105,7 @@ func (c *Coordinator) hostAnswers(ctx context.Context, l *lead, h record.Host) b
 	return !unsure(err)
 }
 
-// takesConnections says whether somebody takes one of several connections in time.
+// takesConnections reports whether any of several attempts to connect to address succeeds in time.
 func (c *Coordinator) takesConnections(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, connectWithin)
 	defer cancel()

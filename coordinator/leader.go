@@ -14,7 +14,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// lead is one time of leading: what only the leader knows and does. It begins empty and ends with its ctx.
+// lead holds the state that only the leader has, for one period of leadership. It starts empty and ends with its ctx.
 type lead struct {
 	ctx      context.Context
 	presence *presence
@@ -23,7 +23,7 @@ type lead struct {
 	dryRuns  claims // workloads of which a dry run is under way
 	dryIDs   claims // the migration IDs of those dry runs
 	starts   claims // workloads of which a tree is being started, restored or continued, or is asked for because of that
-	// planWaits holds why the items of each plan wait, a map[int]reason.Reason by the plan's name, as its last decision says.
+	// planWaits maps a plan's name to a map[int]reason.Reason: why each item waits, as of the plan's last decision.
 	planWaits   sync.Map
 	protections protections
 	placements  chan struct{} // see placing
@@ -37,7 +37,7 @@ type lead struct {
 	drainsNext       atomic.Value // see foresee
 }
 
-// leading is this time's lead, errs.Unavailable if this coordinator does not lead.
+// leading returns the current lead, or errs.Unavailable if this coordinator is not the leader.
 func (c *Coordinator) leading() (*lead, error) {
 	if l := c.lead.Load(); l != nil {
 		return l, nil
@@ -45,7 +45,7 @@ func (c *Coordinator) leading() (*lead, error) {
 	return nil, c.noLeader()
 }
 
-// leadWhenElected establishes the leader's work when this coordinator is elected and revokes it when it is not any more.
+// leadWhenElected starts the leader's tasks when this coordinator is elected, and stops them when it steps down.
 func (c *Coordinator) leadWhenElected(ctx context.Context) error {
 	elected := false
 	for {
@@ -72,7 +72,7 @@ func (c *Coordinator) leadWhenElected(ctx context.Context) error {
 	}
 }
 
-// serveTerm leads until ctx is done. Every loop starts from the record as it is once all that earlier leaders wrote is in it.
+// serveTerm runs the leader's tasks until ctx is done. They start once the record has all entries of earlier leaders.
 func (c *Coordinator) serveTerm(ctx context.Context) {
 	if c.cfg.Witness {
 		c.passLeadOn(ctx)

@@ -120,8 +120,8 @@ func (c *Coordinator) checkMajorities(ctx context.Context, l *lead) {
 	}
 }
 
-// askTerms asks the voters whether they are still in this leader's term. Raft's own check will not do: it also counts
-// answers that were already under way, and those of a leader that was paused may be older than a lease.
+// askTerms asks the voters whether they are still in this leader's term. Raft's own check is not enough: it also counts
+// replies that were already in flight, which may be older than a lease if the leader was paused.
 func (c *Coordinator) askTerms(ctx context.Context, l *lead) bool {
 	servers, voters := c.node.Servers(), 0
 	answers := make(chan uint64, len(servers))
@@ -178,7 +178,7 @@ func (l *lead) leaseReasons(w record.Workload, now time.Time) []reason.Reason {
 	return []reason.Reason{why}
 }
 
-// mayLease refuses a lease for a workload whose host knows none.
+// mayLease refuses a lease if the workload's host does not support leases.
 func (l *lead) mayLease(w record.Workload) error {
 	if said := l.presence.of(w.Owner); w.Auto() && !said.At.IsZero() && said.Facts.Format < 3 {
 		return errs.New(errs.Unavailable, "host %s runs an older release, which knows no leases", w.Owner).

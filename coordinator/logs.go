@@ -49,7 +49,8 @@ func (c *Coordinator) Logs(ctx context.Context, name string, opts workerapi.LogO
 	return c.worker(h).Logs(ctx, name, opts, w)
 }
 
-// logFollower copies a workload's output from whichever host has the workload. It needs no leader: a coordinator that leads no longer goes on.
+// logFollower copies a workload's output from whichever host has the workload. It continues if this coordinator loses
+// the leadership.
 type logFollower struct {
 	c      *Coordinator
 	out    io.Writer
@@ -100,8 +101,8 @@ func (f *logFollower) run(ctx context.Context) error {
 	}
 }
 
-// displaced says whether the workload has another owner than the one that is asked, or was recovered there. A recovery may still fail until its tree
-// is known to run.
+// displaced reports whether the workload has a new owner, or was recovered on the same host. A recovery counts only
+// once its tree is known to run, because it may still fail.
 func (f *logFollower) displaced(now record.Workload) bool {
 	return now.Before == nil && (now.Owner != f.on.Owner || f.recovered(now))
 }
@@ -144,7 +145,7 @@ func (f *logFollower) copy(ctx context.Context) (answered bool, err error) {
 	return answered, err
 }
 
-// got passes a piece on and keeps where it ended.
+// got forwards a piece and notes the offset of its end.
 func (f *logFollower) got(p workerapi.Piece) error {
 	if err := f.write(p); err != nil {
 		return err
@@ -171,7 +172,7 @@ func (f *logFollower) note(format string, args ...any) error {
 	return f.write(workerapi.Piece{Data: fmt.Appendf(nil, format, args...)})
 }
 
-// moveTo makes the workload's present owner the one that is asked, from the right place on.
+// moveTo switches to the workload's current owner, and chooses the offset at which to continue.
 func (f *logFollower) moveTo(ctx context.Context, now record.Workload) error {
 	before, recovered := f.on, f.recovered(now)
 	f.on = now
@@ -211,8 +212,8 @@ func (c *Coordinator) movedBy(w record.Workload) (by record.Migration) {
 	return by
 }
 
-// copyRest copies what the host that the workload has left still has of its output. The tree stands still there. If that fails, nothing is lost: the
-// target has it, too.
+// copyRest copies the remaining output from the host that the workload has left, where the tree no longer runs. A
+// failure loses nothing, because the target has that output too.
 func (f *logFollower) copyRest(ctx context.Context, on record.Workload) {
 	h, err := f.c.hostRecord(on.Owner)
 	if err != nil || len(f.opts.From) == 0 {
@@ -227,7 +228,8 @@ func (f *logFollower) copyRest(ctx context.Context, on record.Workload) {
 	}
 }
 
-// over says whether nothing is to come after a stream that ended with err, and what to return then: the tree has ended where it was, or the host refuses.
+// over reports whether following is finished after a stream ended with err, and the error to return. It is finished if
+// the tree has ended on that host, or the host refuses.
 func (f *logFollower) over(ctx context.Context, now record.Workload, err error) (bool, error) {
 	if err != nil {
 		return !f.begun || errs.KindOf(err) != errs.Unavailable, err
@@ -242,7 +244,8 @@ func (f *logFollower) over(ctx context.Context, now record.Workload, err error) 
 	return over, nil
 }
 
-// wait returns when it is time to ask again. Whoever hears no notes is told by an error that no host answers.
+// wait waits until the next attempt. If no host has answered for too long, it sends a note, or returns an error to a
+// reader that takes no notes.
 func (f *logFollower) wait(ctx context.Context, now record.Workload, err error) error {
 	changed := f.c.node.Changed()
 	if !f.warned && time.Since(f.heard) > logSilence {
@@ -267,7 +270,7 @@ func (f *logFollower) wait(ctx context.Context, now record.Workload, err error) 
 	return nil
 }
 
-// copyPlain copies from a host whose release does not say where output belongs: nobody can go on from there on another host.
+// copyPlain copies from a host whose release sends no offsets. Such output cannot be resumed on another host.
 func (f *logFollower) copyPlain(ctx context.Context) error {
 	again := func(host string) error {
 		return f.note("%s is on %s, and %s runs an older release, whose output cannot be followed over a move: repeat the command", f.on.Name, f.on.Owner, host)
@@ -289,7 +292,7 @@ func (f *logFollower) copyPlain(ctx context.Context) error {
 	return err
 }
 
-// unplaced passes on output of which nobody knows where it belongs.
+// unplaced forwards output whose offset is unknown.
 type unplaced struct{ *logFollower }
 
 func (u unplaced) Write(b []byte) (int, error) {

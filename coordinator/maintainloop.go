@@ -22,8 +22,8 @@ const (
 	ordersAtOnce    = 32
 )
 
-// runMaintenances carries out what the maintenances call for, until ctx is done. It takes one after the other, so that
-// each sees which coordinators' machines the others have taken.
+// runMaintenances executes the maintenances' decisions until ctx is done. It handles them one at a time, so that each
+// sees which coordinators' machines the others are taking down.
 func (c *Coordinator) runMaintenances(ctx context.Context, l *lead) {
 	ctx = link.WithPeer(ctx, pki.Coordinator(c.cfg.Name))
 	answers := map[string]map[string]maintain.Answer{} // by maintenance and host

@@ -103,7 +103,7 @@ func (c *Coordinator) Renew(ctx context.Context, text string) (api.RenewReply, e
 		return api.RenewReply{}, errs.New(errs.Invalid, "certify %s: its key: %w", p, err)
 	}
 	p = pki.Worker(h.Name)
-	if pki.Format(key) != h.Key { // who stole the key of a host that has joined anew could go on for ever
+	if pki.Format(key) != h.Key { // else a stolen key could still be renewed after its host has rejoined
 		return api.RenewReply{}, errs.New(errs.Forbidden, "%s joined with another key", p).WithNext("join it again, with a new token")
 	}
 	ca, err := c.authority()
@@ -118,7 +118,7 @@ func (c *Coordinator) Renew(ctx context.Context, text string) (api.RenewReply, e
 	return api.RenewReply{HostCert: pki.Format(host), UserCert: pki.Format(user)}, nil
 }
 
-// renewOwn is how a coordinator renews its certificates: it holds the authority.
+// renewOwn renews this coordinator's certificates with its own copy of the authority.
 func (c *Coordinator) renewOwn(_ context.Context, id *pki.Identity) (*pki.Identity, error) {
 	ca, err := c.authority()
 	if err != nil {
@@ -127,7 +127,7 @@ func (c *Coordinator) renewOwn(_ context.Context, id *pki.Identity) (*pki.Identi
 	return ca.Renew(id)
 }
 
-// addresses are where the coordinators are reached.
+// addresses returns the coordinators' addresses.
 func (c *Coordinator) addresses() (out []string) {
 	c.node.Read(func(s *record.State) {
 		for _, m := range sorted(s.Members) {
@@ -184,7 +184,7 @@ func (c *Coordinator) answers(ctx context.Context, p consensus.Peer) bool {
 	return err == nil
 }
 
-// askPeer asks another coordinator how it stands itself.
+// askPeer asks another coordinator for its own state.
 func (c *Coordinator) askPeer(ctx context.Context, p consensus.Peer) (st api.ClusterStatus, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

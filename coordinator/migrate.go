@@ -26,7 +26,7 @@ func (c *Coordinator) Migrate(ctx context.Context, req api.MigrateRequest) (api.
 	return c.migrateIf(ctx, req, func(workerapi.Inventory) error { return nil })
 }
 
-// migrateIf is Migrate for a caller who has the last word, once the doctor has seen the tree.
+// migrateIf is like Migrate, but lets agrees veto the move after the doctor has inspected the tree.
 func (c *Coordinator) migrateIf(ctx context.Context, req api.MigrateRequest, agrees func(workerapi.Inventory) error) (api.Migration, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -52,7 +52,7 @@ func (c *Coordinator) migrateIf(ctx context.Context, req api.MigrateRequest, agr
 	return c.admit(ctx, l, w, req, seen)
 }
 
-// movable is the workload, if the record does not speak against moving it there.
+// movable returns the workload, or an error if the record rules out moving it to that host.
 func (c *Coordinator) movable(name, to string) (record.Workload, error) {
 	w, err := c.workloadRecord(name)
 	if err != nil {
@@ -87,8 +87,8 @@ type examination struct {
 	targetBoot string
 }
 
-// examine has the source look at the tree and the target judge it; "anywhere" goes on to the next best host while the
-// doctor speaks against one.
+// examine has the source inspect the tree and the target judge it. For "anywhere" it tries the next best host as long
+// as the doctor refuses.
 func (c *Coordinator) examine(ctx context.Context, l *lead, w record.Workload, to string) (examination, error) {
 	inv, err := c.inspect(ctx, l, w)
 	if err != nil {
@@ -127,7 +127,7 @@ func (c *Coordinator) inspect(ctx context.Context, l *lead, w record.Workload) (
 	if err != nil {
 		return inv, errs.New(errs.KindOf(err), "look at %s on %s: %w", w.Name, w.Owner, err)
 	}
-	inv.Spec = w.Spec.WithFound(inv.FoundDirs()) // what the target mounts is not for the source to say
+	inv.Spec = w.Spec.WithFound(inv.FoundDirs()) // the source must not decide what the target mounts
 	return inv, inv.Spec.CheckFound()
 }
 
@@ -154,7 +154,7 @@ func (c *Coordinator) judge(ctx context.Context, l *lead, w record.Workload, to 
 	return seen, nil
 }
 
-// notLookedAt warns of what a target of the first release does not look at.
+// notLookedAt warns of the checks that a target of the first release skips.
 func notLookedAt(inv workerapi.Inventory, target workerapi.HostFacts) []workerapi.Finding {
 	if target.Format > 0 {
 		return nil
@@ -176,7 +176,7 @@ func notLookedAt(inv workerapi.Inventory, target workerapi.HostFacts) []workerap
 	return []workerapi.Finding{{Check: "files", Host: target.Name, Verdict: workerapi.Go, Grade: workerapi.Warning, Detail: detail, Mend: "upgrade it, or compare them by hand"}}
 }
 
-// facts returns what the host last said of itself or, if this leader has not heard of it yet, what it says now.
+// facts returns the host's last reported facts, or asks the host if it has not reported to this leader yet.
 func (c *Coordinator) facts(ctx context.Context, l *lead, host string) (workerapi.HostFacts, error) {
 	if said := l.presence.of(host).Facts; said.Boot != "" {
 		return said, nil
@@ -192,8 +192,8 @@ func (c *Coordinator) facts(ctx context.Context, l *lead, host string) (workerap
 	return facts, nil
 }
 
-// refusal returns the error that the findings amount to, nil if there is no NO-GO among them. It is errs.Timeout while
-// the doctor has only not seen everything yet.
+// refusal returns the error for the findings, or nil if none is NO-GO. It returns errs.Timeout if the only objection is
+// that the doctor has not finished.
 func (e examination) refusal(workload string) error {
 	no, next := e.objections()
 	switch {
@@ -224,7 +224,7 @@ func (e examination) objections() (all, mend string) {
 	return strings.Join(no, "; "), mend
 }
 
-// unfinished says whether nothing speaks against the move but that the doctor has not seen everything yet.
+// unfinished reports whether the only objection to the move is that the doctor has not finished its checks.
 func (e examination) unfinished() bool {
 	found := false
 	for _, f := range e.findings {
@@ -270,7 +270,7 @@ func (c *Coordinator) admit(ctx context.Context, l *lead, w record.Workload, req
 	return c.Migration(ctx, id)
 }
 
-// newMigrationID is the workload's name, so that people know what it is about, and enough chance to be unique.
+// newMigrationID returns the workload's name, for readability, with a random suffix that makes it unique.
 func newMigrationID(workload string) migration.ID {
 	if len(workload) > 48 {
 		workload = workload[:48]

@@ -12,14 +12,14 @@ import (
 	"drover/coordinator/record"
 )
 
-// A look at the fleet is reused for reuseFactor times as long as it took. So looking takes 2 % of a core however many
-// watch, and a small fleet is seen as it is now. No look is reused for longer than maxReuse.
+// A snapshot of the fleet is reused for reuseFactor times as long as it took to compute, and at most for maxReuse. So
+// snapshots take 2 % of a core however many clients watch, and a small fleet's snapshot is always current.
 const (
 	reuseFactor = 50
 	maxReuse    = 5 * time.Second
 )
 
-// reused holds a value that is expensive to compute, by that rule.
+// reused caches an expensive value; see reuseFactor.
 type reused[T any] struct {
 	flight singleflight.Group
 	last   atomic.Pointer[expiring[T]]
@@ -50,7 +50,7 @@ type watching struct {
 	refusals refusals
 }
 
-// forget makes the next caller look again.
+// forget drops the cached value, so that the next caller computes it again.
 func (w *watching) forget() {
 	w.cluster.last.Store(nil)
 	w.fleet.last.Store(nil)
@@ -77,7 +77,7 @@ func (c *Coordinator) Overview(ctx context.Context, q api.OverviewQuery) (api.Ov
 	return fleet.Overview(cluster, c.mutes(), q), nil
 }
 
-// Health returns all that is wrong now.
+// Health returns all current problems.
 func (c *Coordinator) Health(ctx context.Context) (api.Health, error) {
 	l := c.lead.Load()
 	if l == nil {

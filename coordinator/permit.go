@@ -11,7 +11,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// permitting is a worker that, when it is opened as a source, is given the certificate with which it may send the pages.
+// permitting wraps a worker. When it opens a source's session, it adds the certificate for sending the pages.
 type permitting struct {
 	workerapi.Worker
 	c *Coordinator
@@ -26,7 +26,7 @@ func (p permitting) Open(ctx context.Context, req workerapi.OpenRequest) (st wor
 	return p.Worker.Open(ctx, req)
 }
 
-// permit certifies the source of one migration for its transfer, until that must have been decided.
+// permit issues the source's transfer certificate for one migration. It is valid until the migration's deadline.
 func (c *Coordinator) permit(req workerapi.OpenRequest) (string, error) {
 	until := req.Options.Deadline // of a dry run, which the record does not know
 	if until == 0 {

@@ -44,7 +44,7 @@ type planner struct {
 	drills   claims                              // plans that drill now
 }
 
-// refusal is the doctor's word against one move.
+// refusal is the doctor's objection to one move.
 type refusal struct {
 	why string
 	at  time.Time
@@ -83,8 +83,8 @@ func newPlanner(c *Coordinator, l *lead) *planner {
 	}
 }
 
-// turn lets the plans decide that are due, all from one look at the record, and does what they call for. It returns how
-// long the deciding took.
+// turn runs the plans that are due, all on one snapshot of the record, and executes their actions. It returns the time
+// spent deciding.
 func (p *planner) turn(ctx context.Context, tick bool) (took time.Duration) {
 	begun := time.Now()
 	due, state := p.look(tick)
@@ -106,7 +106,7 @@ func (p *planner) turn(ctx context.Context, tick bool) (took time.Duration) {
 
 // look returns the plans that are due, and what they need to know.
 func (p *planner) look(tick bool) (due []api.Plan, state plan.State) {
-	// Before the record is looked at: what is admitted meanwhile stands in both then, and not in neither.
+	// Do this before reading the record, so that a move admitted meanwhile is seen twice rather than not at all.
 	p.mu.Lock()
 	if len(p.waker.plans) == 0 {
 		clear(p.files)
@@ -140,8 +140,8 @@ func (p *planner) look(tick bool) (due []api.Plan, state plan.State) {
 	return due, state
 }
 
-// advance does what one plan calls for, and adds the moves that it begins to starting. A change that the record refuses
-// ends it: the next decision sees why. Admissions take the doctor's time and go on side by side.
+// advance executes one plan's actions, and adds the moves that it starts to starting. It stops at a change that the
+// record refuses; the next decision sees the cause. Admissions wait for the doctor, so they run in parallel.
 func (p *planner) advance(ctx context.Context, pl api.Plan, actions []plan.Action, starting map[plan.Move]string) error {
 	name := pl.Spec.Name
 	if err := p.mark(ctx, name, actions); err != nil || p.steered(pl) {
@@ -201,8 +201,8 @@ func (p *planner) begin(name string, m plan.Move) {
 	p.starting[m] = name
 }
 
-// settle ends an admission. What the doctor refuses is remembered, so that the plan can try elsewhere or give the item up; what may pass
-// is tried again a little later.
+// settle ends an admission. It remembers a refusal by the doctor, so that the plan can try another host or give the
+// item up. Temporary failures are retried a little later.
 func (p *planner) settle(name string, m plan.Move, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -281,8 +281,8 @@ func (p *planner) start(ctx context.Context, pl api.Plan, a plan.Start) {
 // errHeavier sends a move back to its plan, which began it without knowing of its volumes.
 var errHeavier = errors.New("its volumes are large")
 
-// weigh notes how many bytes of volumes a workload carries: only the doctor finds that out. Many such copies on one link
-// might all miss their deadline, so a plan that goes by the links decides again, once.
+// weigh notes the size of a workload's volumes, which only the doctor measures. Many large copies on one link might all
+// miss their deadline, so a plan with ByLinks decides again, once.
 func (p *planner) weigh(pl api.Plan, workload string, bytes int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -303,8 +303,8 @@ func caller(pl api.Plan) pki.Principal {
 	return p
 }
 
-// known returns the refusals of a plan that are not yet forgotten. Those of a workload go together, so that its search
-// through many hosts comes to an end; only a plan with a deadline repeats a long one.
+// known returns a plan's unexpired refusals. A workload's refusals expire together, so that its search through many
+// hosts terminates. Only a plan with a deadline repeats a long search.
 func (p *planner) known(pl api.Plan) map[plan.Move]string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

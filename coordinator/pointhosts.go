@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// opinionHolds is how long the doctor's word on a host counts. What he objects to may pass or be mended: then he is
-	// asked again after refusalHolds, and each time after twice as long.
+	// opinionHolds is how long the doctor's result for a host stays valid. An objection may be temporary or get fixed,
+	// so the doctor is asked again after refusalHolds, and then at doubling intervals.
 	opinionHolds = 10 * time.Minute
 	refusalHolds = 5 * time.Second
-	// unreadWithin is how long the doctor may take to compare files before a host is chosen without.
+	// unreadWithin is how long the doctor may compare files before a host is chosen without that comparison.
 	unreadWithin = 15 * time.Second
 	unreadAgain  = 200 * time.Millisecond
 )
@@ -30,7 +30,7 @@ type candidate struct {
 	epoch          migration.Epoch
 }
 
-// opinion is what the doctor has said of a candidate.
+// opinion is the doctor's result for a candidate.
 type opinion struct {
 	until    time.Time
 	refusal  protect.Refusal // zero if the host can restore the tree
@@ -71,7 +71,7 @@ func (p *protections) missesLocked(of candidate, o opinion) bool {
 	return o.refusal != (protect.Refusal{}) && p.short[of.workload].Code != ""
 }
 
-// askAgain returns the hosts of which the doctor is to be asked again, because too few can keep a workload's points.
+// askAgain returns the hosts that the doctor should check again, because a workload has too few point hosts.
 func (p *protections) askAgain(now time.Time) (all []candidate) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -83,7 +83,7 @@ func (p *protections) askAgain(now time.Time) (all []candidate) {
 	return all
 }
 
-// examineAgain asks the doctor about a host to which he has objected.
+// examineAgain asks the doctor again about a host that it has refused.
 func (c *Coordinator) examineAgain(ctx context.Context, l *lead, of candidate) {
 	ctx, cancel := context.WithTimeout(ctx, tellWithin)
 	defer cancel()
@@ -121,8 +121,8 @@ func (c *Coordinator) findPointHosts(ctx context.Context, l *lead, w record.Work
 	}
 }
 
-// cannotRestore asks the doctor about the hosts that an order names and that have no points of the tree yet. It says
-// whether he objects to one.
+// cannotRestore asks the doctor about the hosts in an order that have no points of the tree yet. It reports whether the
+// doctor refuses any.
 func (c *Coordinator) cannotRestore(ctx context.Context, l *lead, a protect.Action) bool {
 	w, err := c.workloadRecord(a.Workload)
 	if err != nil || w.Epoch != a.Order.Epoch {
@@ -145,8 +145,8 @@ func (c *Coordinator) cannotRestore(ctx context.Context, l *lead, a protect.Acti
 	return refused
 }
 
-// examinePointHosts asks the doctor about hosts of which he has not spoken lately. refused says whether he objects to
-// one of those.
+// examinePointHosts asks the doctor about the hosts that have no recent result. refused is true if it refuses one of
+// them.
 func (c *Coordinator) examinePointHosts(
 	ctx context.Context, l *lead, w record.Workload, hosts []string,
 ) (refused bool, err error) {
@@ -174,7 +174,7 @@ func (c *Coordinator) examinePointHosts(
 	return refused, nil
 }
 
-// examinePointHost returns what the doctor objects to restoring a workload on a host, as he would to moving it there.
+// examinePointHost returns the doctor's objection to restoring a workload on a host. The checks are those of a move.
 func (c *Coordinator) examinePointHost(
 	ctx context.Context, l *lead, w record.Workload, host string,
 ) (none protect.Refusal, err error) {

@@ -34,8 +34,8 @@ func (p *presence) takingPoints() (names []string) {
 	return names
 }
 
-// newestPoint returns the newest restore point of a workload that is any use if its host dies, nil if no host has said
-// to keep one.
+// newestPoint returns a workload's newest restore point that would survive the loss of its host, or nil if no host has
+// reported one.
 func (p *presence) newestPoint(w record.Workload) *api.NewestPoint {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,8 +114,8 @@ func (l *lead) pointReasons(
 	return append(apart, late)
 }
 
-// orRecover adds to why a workload is lost, or may be, that it can be brought back from a restore point, if there is
-// one.
+// orRecover adds the command for a recovery to the reason of a workload that is or may be lost, if it has a restore
+// point.
 func (l *lead) orRecover(w record.Workload, why reason.Reason) reason.Reason {
 	if l.presence.newestPoint(w) == nil || why.Code == reason.HostDoubled {
 		return why

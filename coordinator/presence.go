@@ -18,14 +18,15 @@ import (
 // silence is how long a host may say nothing before it counts as silent.
 const silence = 5 * time.Second
 
-// presence is what hosts have said to this leader. It is not replicated: a new leader hears all of it again within a second.
+// presence holds the hosts' reports to this leader. It is not replicated: a new leader receives all of it again within
+// a second.
 type presence struct {
-	since time.Time // the lead began then: nobody is silent for what came before
+	since time.Time // start of the leadership; silence is counted from then
 	mu    sync.Mutex
 	said  map[string]word // by host
-	// trees are what hosts have said of a workload, by its name and by host: so that nobody looks through all that all hosts have said.
+	// trees indexes the reported statuses by workload and host, to avoid scanning all reports.
 	trees map[string]map[string]*workload.Status
-	// points are what hosts have said of the restore points that they keep, likewise.
+	// points indexes the reported restore points in the same way.
 	points   map[string]map[string]workerapi.KeptPoints
 	speakers map[string]*speakers // by host
 	// taking are the workloads of which a host has said that it takes points, or pins their services; by host.
@@ -34,7 +35,7 @@ type presence struct {
 	strays map[stray]bool
 }
 
-// word is what a host has said of itself.
+// word is a host's latest report.
 type word struct {
 	Facts workerapi.HostFacts
 	At    time.Time // of its last heartbeat
@@ -50,8 +51,8 @@ func newPresence(now time.Time) *presence {
 		taking: map[string][]string{}}
 }
 
-// hear takes in a heartbeat, in place of all that the host has said before. It refuses it if two machines speak for the host. settled says whether
-// the host's word may end a tree.
+// hear replaces a host's report with a heartbeat. It refuses the heartbeat if two machines report under the host's
+// name. settled is true if the report is trusted enough to record a tree's exit.
 func (p *presence) hear(hb api.Heartbeat, pulse uint64, at time.Time) (settled bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,7 +87,7 @@ func (p *presence) hear(hb api.Heartbeat, pulse uint64, at time.Time) (settled b
 	return settled, nil
 }
 
-// doubled says whether two machines speak for a host.
+// doubled reports whether two machines report under a host's name.
 func (p *presence) doubled(host string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,7 +95,7 @@ func (p *presence) doubled(host string) bool {
 	return s != nil && s.distrust() > 0
 }
 
-// boot returns the boot id of a host that has been the only one to speak under its name for a while, else "".
+// boot returns a host's boot id if only one machine has reported under its name for a while, and otherwise "".
 func (p *presence) boot(host string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -104,7 +105,7 @@ func (p *presence) boot(host string) string {
 	return ""
 }
 
-// note takes in what a host said of one workload in another answer, until its next heartbeat.
+// note stores a workload's status from the reply to another call, until the host's next heartbeat.
 func (p *presence) note(host string, st workload.Status) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -154,7 +155,7 @@ func (p *presence) forgetPointsLocked(host string) {
 	}
 }
 
-// silent says whether the host should have been heard of and was not, or cannot be believed.
+// silent reports whether the host's heartbeat is overdue, or cannot be trusted.
 func (p *presence) silent(host string, now time.Time) bool { return p.silentFor(host, now) > 0 }
 
 // silentFor returns how long a host has been silent, 0 if it is not.
@@ -194,7 +195,7 @@ func (p *presence) fenced(host string) (names []string) {
 	return names
 }
 
-// copies are what hosts other than its owner have said that they have of a workload, by host.
+// copies returns what hosts other than the owner have reported of a workload, by host.
 func (p *presence) copies(name, owner string) (out []api.Copy) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -280,7 +281,7 @@ func (l *lead) statusNow(w record.Workload, now time.Time) (st workload.Status, 
 	return st, why
 }
 
-// awake is the worker of a host, errs.Unavailable if the host has been silent.
+// awake returns a host's worker, or errs.Unavailable if the host is silent.
 func (c *Coordinator) awake(l *lead, host string) (workerapi.Worker, error) {
 	h, err := c.hostRecord(host)
 	if err != nil {

@@ -46,7 +46,7 @@ func (c *Coordinator) Probe(ctx context.Context, name string, p api.Probing) (re
 	return report, err
 }
 
-// probingOf returns what a workload is asked: what somebody asks for, else what its protection says.
+// probingOf returns the probes for a workload: the requested ones, or else those of its protection.
 func probingOf(w record.Workload, asked api.Probing) api.Probing {
 	if len(asked.Probes) == 0 && w.Protection != nil {
 		asked.Probes = w.Protection.Probes

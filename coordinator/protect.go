@@ -89,7 +89,7 @@ func (c *Coordinator) Unprotect(ctx context.Context, name string) (api.Workload,
 	return c.Workload(ctx, name)
 }
 
-// protections is what the leader has told hosts about restore points, and what came of it.
+// protections holds the leader's orders about restore points, and their results.
 type protections struct {
 	mu     sync.Mutex
 	told   map[string]protect.Order   // by workload
@@ -100,11 +100,11 @@ type protections struct {
 	busy   claims
 	// stay are the cordoned hosts whose points need not or cannot go elsewhere.
 	stay map[string]bool
-	// opinions is what the doctor has said of hosts that were to keep points.
+	// opinions holds the doctor's results for the candidate point hosts.
 	opinions map[candidate]opinion
 }
 
-// reasons says what is wrong with the protection of a workload.
+// reasons returns the problems of a workload's protection.
 func (p *protections) reasons(name string) (all []reason.Reason) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -219,8 +219,7 @@ func (c *Coordinator) anyPoints(l *lead) (some bool) {
 	return some || l.presence.anyPoints()
 }
 
-// nextOrders returns what hosts are to be told now. It is nothing until every host had the time to say what it has to
-// this leader.
+// nextOrders returns the orders to send now. It returns none until every host has had time to report to this leader.
 func (c *Coordinator) nextOrders(l *lead) []protect.Action {
 	now := time.Now()
 	view := c.protectView(l, now)
@@ -262,8 +261,8 @@ func sinceWhen(before, all map[string]reason.Reason, now time.Time) map[string]r
 	return all
 }
 
-// protectView returns what deciding about restore points rests on. It has only the workloads that are protected, or of
-// whose points a host has spoken or was told.
+// protectView returns the input for decisions about restore points. It has only the workloads that are protected, or
+// whose points appear in a report or an order.
 func (c *Coordinator) protectView(l *lead, now time.Time) protect.View {
 	v := protect.View{Now: now, Workloads: map[string]record.Workload{}, Status: map[string]workload.Status{}}
 	if ca, err := c.authority(); err == nil {
@@ -387,7 +386,7 @@ func (c *Coordinator) carryOut(ctx context.Context, l *lead, a protect.Action) e
 	return c.worker(h).DropPoints(ctx, a.Workload)
 }
 
-// pointsKey returns what the restore points of a workload are encrypted by. The first time it makes it.
+// pointsKey returns the key that encrypts a workload's restore points, and creates it on first use.
 func (c *Coordinator) pointsKey(ctx context.Context, name string) (atrest.Secret, error) {
 	w, err := c.workloadRecord(name)
 	if err != nil || w.PointsKey != nil {
@@ -398,7 +397,7 @@ func (c *Coordinator) pointsKey(ctx context.Context, name string) (atrest.Secret
 	return key, err
 }
 
-// pointsOrder is a workload's protection as its owner is told it, with the permit for each point host.
+// pointsOrder returns a workload's protection as an order for its owner, with the permit for each point host.
 func (c *Coordinator) pointsOrder(owner record.Host, a protect.Action) (workerapi.Protection, error) {
 	out := workerapi.Protection{Epoch: a.Order.Epoch, Every: a.Order.Every, Keep: a.Order.Keep, With: a.Order.With}
 	for _, to := range a.Order.To {
@@ -411,7 +410,7 @@ func (c *Coordinator) pointsOrder(owner record.Host, a protect.Action) (workerap
 	return out, nil
 }
 
-// permitPoints returns a host with the permit for another one to send it restore points of a workload.
+// permitPoints returns a point host with the permit that another host needs to send it a workload's restore points.
 func (c *Coordinator) permitPoints(
 	from record.Host, name string, epoch migration.Epoch, to workerapi.Peer, direction string, ttl time.Duration,
 ) (workerapi.PointHost, error) {

@@ -41,7 +41,7 @@ func (c *Coordinator) Cluster(ctx context.Context) (api.ClusterStatus, error) {
 	return out, nil
 }
 
-// members are the coordinators, as each says of itself.
+// members returns each coordinator's own report of its state.
 func (c *Coordinator) members(ctx context.Context) (out []api.CoordinatorState) {
 	for _, s := range c.node.Servers() {
 		st := c.self()
@@ -58,7 +58,7 @@ func (c *Coordinator) members(ctx context.Context) (out []api.CoordinatorState) 
 	return out
 }
 
-// self is what this coordinator says of itself.
+// self returns this coordinator's state.
 func (c *Coordinator) self() api.CoordinatorState {
 	id := c.certs.Identity()
 	return api.CoordinatorState{
@@ -67,7 +67,7 @@ func (c *Coordinator) self() api.CoordinatorState {
 	}
 }
 
-// underWay are the migrations that have not ended, by the record as it is here.
+// underWay returns the unfinished migrations in the local record.
 func (c *Coordinator) underWay() (out []api.UnderWay) {
 	c.node.Read(func(s *record.State) {
 		for _, m := range sorted(s.Migrations) {
@@ -108,8 +108,8 @@ func (c *Coordinator) Workloads(ctx context.Context) ([]api.Workload, error) {
 	return out, nil
 }
 
-// seenBy returns a workload as the caller may see it: its environment, which may hold secrets, is for those who may
-// start workloads.
+// seenBy returns a workload as the caller may see it. Only users who may start workloads see its environment, which may
+// hold secrets.
 func seenBy(ctx context.Context, w api.Workload) api.Workload {
 	if p, ok := link.PeerFrom(ctx); ok && !api.NeedOperator.Admits(p) {
 		w.Spec.Env, w.Status.Spec.Env = nil, nil
@@ -170,8 +170,8 @@ func (c *Coordinator) WatchMigration(ctx context.Context, id migration.ID, f fun
 		}, f)
 }
 
-// watch calls f with what look finds, at once and whenever it finds something else after one of two signals, until look
-// says that it is the last.
+// watch calls f with the result of look: at once, and then whenever the result has changed after either signal. It
+// returns when look reports the last result.
 func watch[T any](ctx context.Context, c *Coordinator, signals func(*lead) (a, b <-chan struct{}), look func() (T, bool, error), f func(T) error) error {
 	l, err := c.leading()
 	if err != nil {
@@ -232,9 +232,8 @@ func (c *Coordinator) Verdict(ctx context.Context, id migration.ID) (api.Verdict
 	return out, nil
 }
 
-// movedOn says whether a migration that gave its workload back to the source is over, and the record has given it to
-// somebody else or at another epoch since: a source that comes back late, with the tree still held, must not act on the
-// old verdict any more.
+// movedOn reports whether a migration ended with the workload on the source, and the owner or the epoch has changed
+// since. A source that returns late with the tree still held must not act on the old verdict.
 func (c *Coordinator) movedOn(m record.Migration) bool {
 	epoch := m.Epoch
 	switch {
@@ -297,7 +296,7 @@ func (c *Coordinator) migrationRecord(id migration.ID) (m record.Migration, err 
 	return m, err
 }
 
-// sorted are a map's values in the order of its keys.
+// sorted returns a map's values in the order of its keys.
 func sorted[K cmp.Ordered, V any](m map[K]V) []V {
 	out := make([]V, 0, len(m))
 	for _, k := range slices.Sorted(maps.Keys(m)) {

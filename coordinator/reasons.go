@@ -13,10 +13,10 @@ import (
 	"drover/internal/workload"
 )
 
-// seeWorker is what to do about a host that says nothing.
+// seeWorker is the advice for a silent host.
 const seeWorker = "see that its worker runs: systemctl status drover-worker"
 
-// wayOut is what to do about a host that says nothing, and may never do so again.
+// wayOut returns the advice for a silent host that may never return.
 func wayOut(host string) string {
 	return seeWorker + "; if the machine is off for good: drover host rm " + host + " --off"
 }
@@ -33,7 +33,7 @@ func (p *presence) whySilent(host string) reason.Reason {
 	return why
 }
 
-// hostReasons says why a host is silent or takes nothing new.
+// hostReasons returns why a host is silent or accepts no new workloads.
 func (l *lead) hostReasons(h record.Host, now time.Time) (why []reason.Reason) {
 	if l.presence.silent(h.Name, now) {
 		why = append(why, l.presence.whySilent(h.Name))
@@ -86,7 +86,7 @@ func lost(w record.Workload) reason.Reason {
 	return why
 }
 
-// takenForDead says that a workload's tree was stopped because somebody had vouched, wrongly, that its host was off.
+// takenForDead returns the reason for a tree that was stopped because its host was wrongly declared off.
 func takenForDead(w record.Workload) reason.Reason {
 	return reason.New(reason.WorkloadFenced, "host %s was taken for dead, and has stopped its tree of %s since", w.Owner, w.Name).
 		WithCommand("drover continue %s lets it go on", w.Name)
@@ -154,7 +154,7 @@ func (c *Coordinator) fleetReasons(l *lead, now time.Time) (all []reason.Reason)
 	return all
 }
 
-// leaderless says why nobody leads all of the coordinators, of which some are silent.
+// leaderless returns the reason why the coordinators have no leader, given those that are silent.
 func leaderless(all int, silent []string) reason.Reason {
 	up, majority := all-len(silent), all/2+1
 	if up >= majority {

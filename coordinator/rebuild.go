@@ -30,7 +30,7 @@ const (
 	rebuildFormat = 3
 )
 
-// RebuildOptions are an admin's word on which Rebuild acts.
+// RebuildOptions are an admin's instructions for Rebuild.
 type RebuildOptions struct {
 	Off    []string // coordinators and hosts that are switched off
 	Reason string
@@ -170,7 +170,7 @@ func (r rebuild) checkCoordinators(ctx context.Context) (running []record.Member
 	return running, unvouched("coordinators", missing)
 }
 
-// survey asks all hosts what they have. With a generation they refuse older coordinators from then on.
+// survey asks all hosts what they have. If generation is not 0, they refuse older coordinators from then on.
 func (r rebuild) survey(ctx context.Context, generation uint64) (map[string]workerapi.Survey, error) {
 	var mu sync.Mutex
 	var calls errgroup.Group
@@ -189,7 +189,7 @@ func (r rebuild) survey(ctx context.Context, generation uint64) (map[string]work
 			case err != nil, silent && off:
 			case silent:
 				missing[name] = true
-			case off && !coordinates: // else the word may be about the coordinator of that name
+			case off && !coordinates: // else --off may mean the coordinator of that name
 				return errs.New(errs.Refused, "host %s is not off: it answers", name).WithNext("leave out --off %s", name)
 			default:
 				all[name] = s

@@ -79,8 +79,8 @@ func (c *Coordinator) Recover(ctx context.Context, name string, o api.RecoverOpt
 	return out, err
 }
 
-// mayRecover returns the restore point that a workload is to be recovered from, and refuses if that may not be done.
-// vouched says that nothing but the caller's word says that its host is off.
+// mayRecover returns the restore point to recover a workload from, or an error if it must not be recovered. vouched is
+// true if the only evidence that its host is off is the caller's declaration.
 func (c *Coordinator) mayRecover(
 	ctx context.Context, l *lead, w record.Workload, o api.RecoverOptions,
 ) (point api.Point, vouched bool, err error) {
@@ -96,12 +96,12 @@ func (c *Coordinator) mayRecover(
 		}
 	}
 	gone := w
-	gone.Life, gone.Recovery = record.Lost, nil // whose word that rests on has been looked at
+	gone.Life, gone.Recovery = record.Lost, nil // the evidence for the loss is already checked
 	return point, vouched, c.noOther(ctx, l, gone, point.Host)
 }
 
-// cede has the owner of an adopted workload that has ended keep its service manager from starting it, before it is
-// restored on another host.
+// cede asks the owner of an ended, adopted workload to stop its service manager from starting it. It runs before the
+// workload is restored on another host.
 func (c *Coordinator) cede(ctx context.Context, l *lead, w record.Workload, to string) error {
 	if w.Spec.Kind != workload.Adopt || w.Owner == to {
 		return nil
@@ -117,8 +117,8 @@ func (c *Coordinator) cede(ctx context.Context, l *lead, w record.Workload, to s
 	return nil
 }
 
-// addressSilent refuses if a host still hears a workload's address. The restore looks too, but by then the workload has
-// been taken from its owner, which fences a tree that is well.
+// addressSilent refuses if another machine still answers at a workload's address. The restore checks that too, but by
+// then the workload has been taken from its owner, which fences a healthy tree.
 func (c *Coordinator) addressSilent(ctx context.Context, l *lead, w record.Workload, from string) error {
 	host, err := c.awake(l, from)
 	if err != nil || w.Spec.Address == "" {
@@ -143,7 +143,7 @@ func notOff(w record.Workload, host, holder string) error {
 			"machine, give that one another", host)
 }
 
-// recovered says whether a workload runs since it was brought back as o asks for.
+// recovered reports whether a workload is running after a recovery that matches o.
 func (l *lead) recovered(w record.Workload, o api.RecoverOptions) bool {
 	r := w.Recovery
 	if r == nil || w.Life != record.Started || w.Epoch != r.Epoch || w.Migration != "" ||
@@ -155,9 +155,8 @@ func (l *lead) recovered(w record.Workload, o api.RecoverOptions) bool {
 		(o.Point.IsZero() || later >= 0 && later < time.Second)
 }
 
-// isGone returns once nothing of a workload can run on its owner, and refuses if that is not known: its host must have
-// said that the tree has ended, or the caller vouches that the host is off. vouched says that nothing but this word is
-// known.
+// isGone returns nil if the workload cannot be running on its owner: the host has reported the tree's end, or the
+// caller declares the host off. vouched is true if that declaration is the only evidence.
 func (c *Coordinator) isGone(
 	ctx context.Context, l *lead, w record.Workload, o api.RecoverOptions,
 ) (vouched bool, err error) {
@@ -182,7 +181,7 @@ func (c *Coordinator) isGone(
 	return true, protect.SendsPoints(w, l.presence.newestPoint(w), l.presence.silentFor(w.Owner, now), now)
 }
 
-// fallsSilent waits until a host counts as silent, or is heard of once more: it may have died just now.
+// fallsSilent waits until a host counts as silent or reports again, because it may have died a moment ago.
 func (l *lead) fallsSilent(ctx context.Context, host string) bool {
 	for last := l.presence.of(host).At; l.presence.of(host).At.Equal(last); {
 		if l.presence.silent(host, time.Now()) {

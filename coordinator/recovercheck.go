@@ -52,8 +52,8 @@ func (c *Coordinator) CheckRecover(ctx context.Context, req api.RecoverCheck) ([
 	return out, ctx.Err()
 }
 
-// forecast says from where and to where a workload would be recovered, and returns why that would fail. taken is what
-// those before it have taken of the hosts' memory.
+// forecast fills in from where and to where a workload would be recovered, and returns why that would fail. taken is
+// the memory that earlier workloads use on each host.
 func (c *Coordinator) forecast(
 	ctx context.Context, l *lead, w record.Workload, o api.RecoverOptions, taken map[string]int64, f *api.RecoverForecast,
 ) error {

@@ -14,9 +14,8 @@ import (
 	"drover/transfer/link"
 )
 
-// A follower passes its hosts' pulses on in batches, one at a time: however many hosts it has, the leader has one call
-// of it to answer. While a leader is elected it holds the pulses, so that no host has cause to look for another
-// coordinator.
+// A follower forwards its hosts' pulses in batches, one batch at a time, so the leader has only one call per follower
+// to answer. During an election the follower holds the pulses, so that its hosts do not switch to another coordinator.
 const (
 	relayPath  = "/v1/self/pulses"
 	relayEvery = 50 * time.Millisecond

@@ -79,8 +79,8 @@ func (c *Coordinator) removeLost(ctx context.Context, l *lead, w record.Workload
 	return stays, err
 }
 
-// giveServicesBack has the hosts that an adopted workload has left forget it: they keep its service from being started
-// there. One that does not answer is asked again by rm with its name.
+// giveServicesBack makes the former hosts of an adopted workload forget it, so that they stop blocking its service. A
+// host that does not answer needs a later `drover rm --host`.
 func (c *Coordinator) giveServicesBack(ctx context.Context, l *lead, w record.Workload, stays *api.Removal) error {
 	var hosts []record.Host
 	c.node.Read(func(s *record.State) {
@@ -119,9 +119,9 @@ func keep(r *api.Removal, host string, s workload.Spec) {
 	}
 }
 
-// removeCopies removes what hosts that do not own a workload have of it; a tree that still lives there only with force.
-// owners is what the owner has. A host that does not answer keeps what it has: should it come back, rm with its name
-// removes that without a record too.
+// removeCopies removes a workload's remains from the hosts that do not own it. A living tree needs force. owners is the
+// owner's status. A host that does not answer keeps its remains; `drover rm --host` removes them later, even if the
+// record no longer has the workload.
 func (c *Coordinator) removeCopies(ctx context.Context, l *lead, w record.Workload, owners workload.Status, force bool) (stays api.Removal, err error) {
 	var copies []workload.Status
 	var on []string
@@ -156,16 +156,16 @@ func (c *Coordinator) removeCopies(ctx context.Context, l *lead, w record.Worklo
 	return stays, nil
 }
 
-// mayBeLast says whether what a host has in a workload's volumes may be the newest that there is. Where a tree has
-// ended it may: no other host has got those files since. What a tree has left behind that moved away is older than the
-// owner's, if that has any.
+// mayBeLast reports whether a host's volume files may be the newest that exist. They may if the tree ended there,
+// because no other host has received them since. Files left by a tree that moved away are older than the owner's, if
+// the owner has any.
 func mayBeLast(left, owners workload.Status) bool {
 	return left.State != workload.Fenced || owners.Epoch < left.Epoch
 }
 
-// removeNamed removes what a host has of a workload that is another host's, or that the record does not know. While the
-// workload lives elsewhere a fenced copy is of no more use than for looking at; otherwise it may be the last that there
-// is, and goes only by force.
+// removeNamed removes one host's remains of a workload that another host owns, or that the record does not know. While
+// the workload is alive elsewhere, a fenced copy is only useful for inspection. Otherwise it may be the last copy, and
+// removing it needs force.
 func (c *Coordinator) removeNamed(ctx context.Context, l *lead, name string, o api.RemoveOptions) (stays api.Removal, err error) {
 	w, err := c.workloadRecord(name)
 	switch {

@@ -47,8 +47,7 @@ func (c *Coordinator) RemoveHost(ctx context.Context, name string, o api.RemoveH
 	return out, nil
 }
 
-// mayBeOff refuses to take a host for switched off that has been heard of, or answers now, or may yet say what came of
-// an order to start a workload.
+// mayBeOff is like isOff, and also refuses while the outcome of a start order on the host is pending.
 func (c *Coordinator) mayBeOff(ctx context.Context, l *lead, name string) error {
 	if err := c.node.Fresh(ctx); err != nil {
 		return err
@@ -70,7 +69,7 @@ func (c *Coordinator) mayBeOff(ctx context.Context, l *lead, name string) error 
 	return nil
 }
 
-// isOff refuses to take a host for switched off that has been heard of, or answers now.
+// isOff refuses to treat a host as switched off if it has reported recently or answers now.
 func (c *Coordinator) isOff(ctx context.Context, l *lead, name string) error {
 	h, err := c.hostRecord(name)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"drover/transfer/link"
 )
 
-// replacedPath takes a replacement from another coordinator.
+// replacedPath is the route on which a coordinator receives a replacement.
 const replacedPath = "/v1/replaced"
 
 // replacement tells a coordinator that those of a newer generation have taken its place.

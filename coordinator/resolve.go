@@ -39,8 +39,7 @@ func (c *Coordinator) Situation(ctx context.Context, id migration.ID) (api.Situa
 	return evidence.Assess(m, w, source, target), ctx.Err()
 }
 
-// wordOf asks a host how its session of m stands. That it does not answer counts only if its heartbeats have ceased
-// too.
+// wordOf queries a host's session of m. A missing answer counts only if the host's heartbeats have stopped too.
 func (c *Coordinator) wordOf(ctx context.Context, l *lead, m record.Migration, role migration.Role) evidence.Word {
 	name := m.Host(role)
 	said := l.presence.of(name)

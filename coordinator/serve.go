@@ -16,7 +16,7 @@ import (
 	"drover/transfer/link"
 )
 
-// callerHeader says on whose behalf a coordinator passes a call on. It means something only from a coordinator.
+// callerHeader names the user on whose behalf a coordinator forwards a call. It is trusted only from a coordinator.
 const callerHeader = "Drover-Caller"
 
 func (c *Coordinator) serveAPI(ctx context.Context) error {
@@ -79,7 +79,7 @@ func (c *Coordinator) Handler() http.Handler {
 	})
 }
 
-// selfPath answers other coordinators, about the one that is asked.
+// selfPath is the route on which a coordinator reports its own state to the others.
 const selfPath = "/v1/self"
 
 func (c *Coordinator) serveSelf(w http.ResponseWriter, caller pki.Principal) {
@@ -92,7 +92,7 @@ func (c *Coordinator) serveSelf(w http.ResponseWriter, caller pki.Principal) {
 	_ = json.NewEncoder(w).Encode(self) // a coordinator that hung up asks again
 }
 
-// callerOf is who the request is for: the peer, or whom a coordinator names that passes it on.
+// callerOf returns the request's caller: the peer, or the principal named by a forwarding coordinator.
 func callerOf(r *http.Request) (caller pki.Principal, forwarded bool, err error) {
 	peer, ok := link.PeerFrom(r.Context())
 	if !ok {
@@ -125,7 +125,7 @@ func (c *Coordinator) forward(caller pki.Principal, name, address string) http.H
 	}
 }
 
-// noLeader says that nobody leads, as far as this coordinator knows, and whom it knows of.
+// noLeader returns the error for having no known leader. It lists the known coordinators.
 func (c *Coordinator) noLeader() error {
 	var others []string
 	for _, s := range c.node.Servers() {
@@ -148,7 +148,7 @@ func authorize(ctx context.Context, need api.Need) error {
 	return err
 }
 
-// by is who asks, for the record's audit trail.
+// by returns the caller's name for the audit trail.
 func by(ctx context.Context) string {
 	p, _ := link.PeerFrom(ctx)
 	return p.String()

@@ -212,7 +212,7 @@ func slowReasons(m record.Migration, p workerapi.Progress) (all []reason.Reason)
 // refusalLasts is for how long a leader remembers why it has refused a move.
 const refusalLasts = time.Hour
 
-// refusals are the moves that people have asked for in vain. The record has no trace of them.
+// refusals remembers the moves that users requested and that were refused. They are not in the record.
 type refusals struct {
 	mu   sync.Mutex
 	last map[string]refusedMove // by workload

@@ -8,19 +8,22 @@ import (
 )
 
 const (
-	// settledAfter is how long one worker must have been the only one to speak for its host before its word ends a tree.
+	// settledAfter is how long a worker must be the only one to report for its host before its report of a tree's exit
+	// is recorded.
 	settledAfter = 4 * time.Second
-	// aloneAfter is how long after two machines have spoken for one host the one that is left is believed again: the one that was believed
-	// before, and any other, which may be the copy while the host itself lives without a network.
+	// aloneAfter and strangerAfter are how long the remaining machine is distrusted after two have reported for one
+	// host. aloneAfter applies if it was trusted before. Any other needs strangerAfter, because it may be the clone
+	// while the real host runs without a network.
 	aloneAfter, strangerAfter = 30 * time.Second, 10 * time.Minute
 )
 
-// speakers tells apart the workers that speak for one host. A worker that is started again takes the place of the one before it, which then
-// says nothing more. Two that take turns are two machines: somebody has booted a copy of the host, and neither is believed.
+// speakers distinguishes the workers that report for one host. A restarted worker replaces its predecessor, which then
+// stays silent. Two workers that alternate are two machines: someone has booted a clone of the host, and neither is
+// trusted.
 type speakers struct {
 	now      speaker
-	since    time.Time             // it is the only one since then
-	last     time.Time             // it spoke then
+	since    time.Time             // since when it has been the only one
+	last     time.Time             // its last report
 	before   map[speaker]time.Time // others, and when they spoke last
 	returns  int                   // how often one of them spoke again
 	believed string                // boot id of the last that was settled
@@ -32,7 +35,7 @@ type speaker struct {
 	started time.Time
 }
 
-// hear takes in that a worker with these facts has spoken. settled says whether it has been the only one for a while.
+// hear records a report by the worker with these facts. settled is true if it has been the only one for a while.
 func (s *speakers) hear(f workerapi.HostFacts, at time.Time) (settled bool) {
 	who := speaker{f.Boot, f.Started.UTC()}
 	if s.before == nil {
@@ -63,8 +66,8 @@ func (s *speakers) hear(f workerapi.HostFacts, at time.Time) (settled bool) {
 	return settled
 }
 
-// distrust returns how long the worker that spoke last must be the only one before it is believed; 0 if there is no doubt. The last word of a worker
-// that has ended may come late: that looks like two returns.
+// distrust returns how long the latest worker must be the only one before it is trusted, or 0 if there is no doubt. It
+// tolerates two returns, which one late report of an ended worker can cause.
 func (s *speakers) distrust() time.Duration {
 	switch {
 	case s.returns < 3:
@@ -75,7 +78,7 @@ func (s *speakers) distrust() time.Duration {
 	return strangerAfter
 }
 
-// twoMachines says what is wrong with a host for which two machines speak.
+// twoMachines returns the reason for a host under whose name two machines report.
 func twoMachines(host string) reason.Reason {
 	return reason.New(reason.HostDoubled, "two machines speak as host %s: one is a copy of the other, and neither is believed", host).
 		WithCommand("turn the copy off; to keep it as a host of its own, remove its state directory and join it under another name")

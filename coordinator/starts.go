@@ -16,13 +16,14 @@ import (
 )
 
 const (
-	// settleWithin bounds how long a caller is kept waiting for what became of an order that failed.
+	// settleWithin limits how long a caller waits for the outcome of an order that returned an error.
 	settleWithin = 10 * time.Second
 	// settleLimit bounds one question in the background: a host may be in the middle of a long restore.
 	settleLimit = 90 * time.Second
 )
 
-// starting claims a workload for an order to start, restore or continue its tree. Two at once would each take the other's end for its own.
+// starting claims a workload for an order to start, restore or continue its tree. Two concurrent orders would mistake
+// each other's outcome for their own.
 func (l *lead) starting(name string) (release func(), err error) {
 	release, free := l.starts.take(name)
 	if !free {
@@ -32,8 +33,9 @@ func (l *lead) starting(name string) (release func(), err error) {
 	return release, nil
 }
 
-// claimAddress claims the address of a workload that is about to start until release is called. It refuses one that
-// another living workload has. Of the addresses of machines the record does not know: the workload's host asks its network.
+// claimAddress claims the address of a workload that is about to start, until release is called. It refuses an address
+// that another living workload has. The record does not know the addresses of machines; the workload's host checks
+// those on its network.
 func (c *Coordinator) claimAddress(l *lead, spec workload.Spec) (release func(), err error) {
 	address, err := netip.ParsePrefix(spec.Address)
 	if err != nil { // it has none
@@ -58,7 +60,7 @@ func (c *Coordinator) claimAddress(l *lead, spec workload.Spec) (release func(),
 	return release, nil
 }
 
-// give gives a workload to a host in the record, at an epoch by which no older tree of it can run any more, and returns it as it is then.
+// give records a workload's new owner, at an epoch at which no older tree can run, and returns the updated workload.
 func (c *Coordinator) give(ctx context.Context, name string, change record.Change) (record.Workload, error) {
 	if _, err := c.node.Propose(ctx, by(ctx), change); err != nil {
 		return record.Workload{}, err
@@ -70,7 +72,8 @@ func (c *Coordinator) give(ctx context.Context, name string, change record.Chang
 	return w, err
 }
 
-// order has the host that was given a workload start, restore or continue its tree, and records what came of it. The caller has claimed the workload.
+// order tells a workload's new owner to start, restore or continue its tree, and records the outcome. The caller has
+// claimed the workload.
 func (c *Coordinator) order(ctx context.Context, l *lead, w record.Workload, what string, do func(workerapi.Worker) (workload.Status, error)) (api.Workload, error) {
 	h, err := c.hostRecord(w.Owner)
 	if err != nil {
@@ -99,7 +102,8 @@ func (c *Coordinator) order(ctx context.Context, l *lead, w record.Workload, wha
 	return api.Workload{}, errs.New(errs.KindOf(failed), "%s %s on %s: %w", what, w.Name, w.Owner, failed)
 }
 
-// settle finds out what became of the order to start w's tree at its epoch, and records it. refused says that its host has answered that it did not.
+// settle finds and records the outcome of the order to start w's tree at its epoch. refused is true if the host has
+// replied that it did not start the tree.
 func (c *Coordinator) settle(ctx context.Context, w record.Workload, refused bool) (lives bool, err error) {
 	h, err := c.hostRecord(w.Owner)
 	if err != nil {
@@ -107,7 +111,7 @@ func (c *Coordinator) settle(ctx context.Context, w record.Workload, refused boo
 	}
 	st, err := c.worker(h).Withdraw(ctx, w.Name, w.Epoch)
 	switch {
-	case refused && errors.Is(err, rpc.ErrUnknownCall): // its word must do
+	case refused && errors.Is(err, rpc.ErrUnknownCall): // an older release: rely on its refusal
 		st = workload.Status{}
 	case err != nil:
 		return false, errs.New(errs.KindOf(err), "ask host %s what became of %s: %w", w.Owner, w.Name, err)
@@ -117,7 +121,7 @@ func (c *Coordinator) settle(ctx context.Context, w record.Workload, refused boo
 	return lives, c.propose(ctx, change)
 }
 
-// propose records what was seen of a workload. If the record has moved on meanwhile, somebody else has seen it too.
+// propose records an observed change of a workload. A conflict means that another observer has recorded it already.
 func (c *Coordinator) propose(ctx context.Context, change record.Change) error {
 	_, err := c.node.Propose(ctx, by(ctx), change)
 	if errs.KindOf(err) == errs.Conflict {
@@ -126,8 +130,8 @@ func (c *Coordinator) propose(ctx context.Context, change record.Change) error {
 	return err
 }
 
-// settleStarts finds out what became of orders of which nobody has heard: the answer was lost, or the leader that had given them has gone. owned are
-// workloads of a host that has just been heard of.
+// settleStarts finds the outcome of start orders whose reply was lost or whose leader is gone. owned are workloads of a
+// host that has just reported.
 func (c *Coordinator) settleStarts(l *lead, owned []record.Workload) {
 	for _, w := range owned {
 		if w.Life != record.Starting || w.Before == nil { // in a record of the first release it waits for somebody to say
@@ -154,8 +158,8 @@ func (c *Coordinator) settleStarts(l *lead, owned []record.Workload) {
 	}
 }
 
-// noOther refuses to start a tree of a workload on a host while another one lives anywhere, by the hosts' own word of this moment: the record may have
-// been told otherwise. Of hosts that do not answer it knows no more than the record.
+// noOther refuses to start a workload's tree while another one is alive anywhere. It asks the hosts, because the record
+// may be wrong. For hosts that do not answer it relies on the record.
 func (c *Coordinator) noOther(ctx context.Context, l *lead, w record.Workload, target string) error {
 	_, removed := c.hostRecord(w.Owner)
 	silent := l.presence.silent(w.Owner, time.Now())

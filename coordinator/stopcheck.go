@@ -54,8 +54,8 @@ func (c *Coordinator) CheckStop(ctx context.Context, req api.StopCheck) (api.Sto
 	return report, nil
 }
 
-// mayRunAgain names the services and containers of a host whose trees have ended: no drain moves what has been
-// restarted.
+// mayRunAgain returns a reason for each service or container on a host whose tree has ended. Its manager may have
+// restarted it, and a drain does not move the new tree.
 func mayRunAgain(s *record.State, host string) (all []reason.Reason) {
 	for _, name := range slices.Sorted(slices.Values(s.Owned(host))) {
 		if w := s.Workloads[name]; w.Ended() && w.Spec.Supervised() {
@@ -66,7 +66,8 @@ func mayRunAgain(s *record.State, host string) (all []reason.Reason) {
 	return all
 }
 
-// inUse says which workloads live on a host, and whose newest restore point it keeps with no host but those that stop.
+// inUse returns reasons for the workloads that are alive on a host, and for those whose newest restore point exists
+// only on hosts that are stopping.
 func (l *lead) inUse(s *record.State, host string, stopping []string) (all []reason.Reason) {
 	var living, points []string
 	for _, name := range s.Owned(host) {

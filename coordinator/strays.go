@@ -13,7 +13,8 @@ import (
 // strayLimit bounds the ending of one stray session.
 const strayLimit = 90 * time.Second
 
-// endStrays ends sessions that a host still has of migrations that are over. A migration that the record does not know is no verdict, and is left alone.
+// endStrays ends a host's leftover sessions of finished migrations. It ignores a migration that the record does not
+// know, because that is not a verdict.
 func (c *Coordinator) endStrays(l *lead, host record.Host, sessions []workerapi.SessionState) {
 	for _, st := range sessions {
 		if st.Step == workerapi.StepDone || st.Step == workerapi.StepUndone {
@@ -53,7 +54,7 @@ func endStray(ctx context.Context, w workerapi.Worker, m record.Migration) (err 
 	return nil
 }
 
-// claim takes the ending of a host's stray session; false if somebody is at it.
+// claim claims the task of ending a host's stray session. It returns false if that is already in progress.
 func (p *presence) claim(host string, id migration.ID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

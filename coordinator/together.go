@@ -40,7 +40,8 @@ func (c *Coordinator) mayShare(ctx context.Context, l *lead, w record.Workload, 
 	return nil
 }
 
-// ofOneInstant leaves out points of which it is not known that the workloads that were to share their instant do.
+// ofOneInstant drops the points that should share their instant with other workloads but are not known to; see
+// protect.OneInstant.
 func (c *Coordinator) ofOneInstant(ctx context.Context, l *lead, points []api.Point) []api.Point {
 	var others []record.Workload
 	for _, p := range points {
@@ -58,8 +59,8 @@ func (c *Coordinator) ofOneInstant(ctx context.Context, l *lead, points []api.Po
 	return protect.OneInstant(points, theirs.Points, c.node.View().Workloads) // one that is recovered meanwhile says to what
 }
 
-// notBackAt returns the workloads that have a restore point of the same instant, and have not gone back to it. last is
-// the recovery before this one: if it was to the same instant, those that went back then have run on since.
+// notBackAt returns the workloads that have a restore point of the same instant but were not recovered from it. last is
+// the previous recovery. If that used the same instant, the workloads recovered then have run on since, and count too.
 func (c *Coordinator) notBackAt(p api.Point, last *api.Recovery) (names []string) {
 	if last != nil && last.Point.Equal(p.Time) {
 		return p.With

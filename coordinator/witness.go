@@ -8,8 +8,8 @@ import (
 	"drover/internal/errs"
 )
 
-// passLeadOn has an elected witness hand the lead over. It must stand for election all the same: the other survivors
-// may lack entries that it has, and could then not get its vote.
+// passLeadOn makes an elected witness transfer the leadership. A witness must still stand for election, because the
+// other survivors may lack entries that it has, and could then not get its vote.
 func (c *Coordinator) passLeadOn(ctx context.Context) {
 	for warned := false; ; warned = true {
 		if err := c.handOver(ctx); err != nil && !warned && ctx.Err() == nil {

@@ -12,7 +12,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// run names the workload in the record first, so that its name and owner are one host's, then has the host start it.
+// run first records the workload, which reserves its name and owner, and then tells the host to start it.
 func (c *Coordinator) run(ctx context.Context, req api.RunRequest) (api.Workload, error) {
 	l, err := c.leading()
 	if err != nil {
@@ -60,13 +60,14 @@ func (c *Coordinator) run(ctx context.Context, req api.RunRequest) (api.Workload
 	return c.order(ctx, l, w, "start", func(host workerapi.Worker) (workload.Status, error) { return host.Start(ctx, req.Spec, w.Epoch) })
 }
 
-// unsure says whether a failed call may have had its effect.
+// unsure reports whether a failed call may have taken effect.
 func unsure(err error) bool {
 	k := errs.KindOf(err)
 	return k == errs.Unavailable || k == errs.Timeout || k == errs.Aborted
 }
 
-// current is the workload with its host's word of this moment, or of the last heartbeat if it does not answer.
+// current returns a workload with a fresh status from its host, or with the last heartbeat's if the host does not
+// answer.
 func (c *Coordinator) current(ctx context.Context, l *lead, name string) (api.Workload, error) {
 	w, err := c.workloadRecord(name)
 	if err != nil {
@@ -89,7 +90,7 @@ func (c *Coordinator) current(ctx context.Context, l *lead, name string) (api.Wo
 	return out, nil
 }
 
-// owner is a workload that is not being migrated, and its host.
+// owner returns a workload and its host's worker. It refuses a workload that is being migrated.
 func (c *Coordinator) owner(name, what string) (record.Workload, workerapi.Worker, error) {
 	if _, err := c.leading(); err != nil {
 		return record.Workload{}, nil, err
