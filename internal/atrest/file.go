@@ -181,7 +181,7 @@ func (f *File) read(first int64, buf []byte) error {
 	return nil
 }
 
-// number says which block it is, so that no other one can stand in its place.
+// number encodes a block's number, which is authenticated with the block so that no other block can replace it.
 func number(block int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(block)) }
 
 // WriteAt implements io.WriterAt for whole blocks. Only the file's last block may be partial.

@@ -55,7 +55,8 @@ func NewKey(s Secret) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Every block of a file is encrypted under a nonce of its own. Random ones of the usual 12 bytes would meet after some days of a point each second.
+	// Every block gets its own random nonce. With the usual 12 bytes, nonces would collide after some days of one
+	// restore point per second.
 	aead, err := cipher.NewGCMWithNonceSize(block, nonceSize)
 	if err != nil {
 		return nil, err

@@ -66,7 +66,8 @@ func NewKey() (key [KeySize]byte) {
 	return key
 }
 
-// What AES encrypts under the key differs for each use of it. GCM encrypts its nonce with a counter behind it, and so does stretching the key.
+// Each use of the key encrypts different AES blocks. GCM encrypts its nonce followed by a counter, and so does key
+// stretching.
 var (
 	wholeNonce    = [12]byte{0: 1}
 	productsNonce = [12]byte{0: 2}

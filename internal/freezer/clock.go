@@ -27,7 +27,7 @@ var offset = sync.OnceValue(func() time.Duration {
 	return time.Duration(s)*time.Second + time.Duration(ns)
 })
 
-// The longest time between two looks at a lease, and the time between two at one that has ended.
+// lookEvery is the longest interval between two checks of a lease, and lookLapsed the interval once it has expired.
 const lookEvery, lookLapsed = 500 * time.Millisecond, 20 * time.Millisecond
 
 // Await sleeps until Enforce is next due for any of the cgroups. Unlike Go's timers it counts a suspend.

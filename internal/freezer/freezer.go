@@ -49,7 +49,7 @@ func (a attr) remove(cgroup string) error {
 	return nil
 }
 
-// Left returns how long a cgroup's lease lasts yet: not more than 0 if it has ended.
+// Left returns the time left on a cgroup's lease. It is 0 or negative if the lease has expired.
 func Left(cgroup string) (left time.Duration, leased bool) {
 	until, err := strconv.ParseInt(deadline.get(cgroup), 10, 64)
 	return time.Duration(until) - Now(), err == nil
@@ -108,13 +108,13 @@ func Enforce(cgroup string) error {
 	return unlessGone(err)
 }
 
-// pause freezes a cgroup for its lease. One that is frozen already stays the business of whoever did that.
+// pause freezes a cgroup whose lease has expired. It leaves an already frozen cgroup to whoever froze it.
 func pause(cgroup string) error {
 	state, err := os.ReadFile(filepath.Join(cgroup, "cgroup.freeze"))
 	if err == nil && strings.TrimSpace(string(state)) == "1" || inDump(cgroup) {
 		return nil
 	}
-	// The first mark is for a crash in between, the second for a renewal that has removed the first.
+	// Set the mark before the freeze in case of a crash, and again after it in case a renewal has removed it.
 	return errors.Join(paused.set(cgroup, "1"), write(cgroup, "1"), paused.set(cgroup, "1"))
 }
 
@@ -131,9 +131,9 @@ func resumeLocked(cgroup string) error {
 	return err
 }
 
-// BeginDump tells that CRIU has stopped all of the tree with that root, and is about to run its own code there. That
-// code must not be frozen: CRIU would hang, and killing it then kills the tree. So Enforce leaves the tree to CRIU until
-// EndDump, or until CRIU lets go. It returns false if the lease has ended: the dump must not go on.
+// BeginDump notes that CRIU has stopped the whole tree with that root, and is about to run its own code in it. That
+// code must not be frozen: CRIU would hang, and killing it would then kill the tree. So Enforce leaves the tree alone
+// until EndDump, or until CRIU detaches. BeginDump returns false if the lease has expired; the dump must then stop.
 func BeginDump(cgroup string, root int) bool {
 	if deadline.get(cgroup) == "" {
 		return true

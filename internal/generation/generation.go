@@ -21,7 +21,7 @@ import (
 
 const header = "Drover-Generation"
 
-// Stamp puts a generation on a request or an answer.
+// Stamp adds a generation to a request or a reply.
 func Stamp(h http.Header, n uint64) {
 	if n > 0 {
 		h.Set(header, strconv.FormatUint(n, 10))
@@ -40,7 +40,7 @@ type transport func(*http.Request) (*http.Response, error)
 
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) { return t(r) }
 
-// Stamped returns a client whose requests are of a generation.
+// Stamped returns a client that adds a generation to its requests.
 func Stamped(c *http.Client, n uint64) *http.Client {
 	if n == 0 {
 		return c
@@ -64,7 +64,7 @@ func Load(file string) (n uint64, err error) {
 	return n, nil
 }
 
-// Save returns when a generation is in a file that survives a power cut.
+// Save writes a generation to a file, durably.
 func Save(file string, n uint64) error {
 	if err := durable.Replace(file, []byte(strconv.FormatUint(n, 10)+"\n")); err != nil {
 		return errs.New(errs.Failed, "store the coordinators' generation: %w", err)
@@ -165,7 +165,7 @@ func (g *Gate) Handler(next http.Handler) http.Handler {
 	})
 }
 
-// Client returns a client for which the answer of an older generation is errs.Unavailable.
+// Client returns a client that turns a reply from an older generation into errs.Unavailable.
 func (g *Gate) Client(c *http.Client) *http.Client {
 	return &http.Client{CheckRedirect: c.CheckRedirect, Transport: transport(func(r *http.Request) (*http.Response, error) {
 		resp, err := c.Transport.RoundTrip(r)

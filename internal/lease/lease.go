@@ -1,8 +1,8 @@
-// Package lease holds what hosts and coordinators agree on about leases: the messages, the times, and what a host does
-// with an answer. It is pure, and the simulator runs it.
+// Package lease defines what hosts and coordinators share about leases: the messages, the timing, and how a host
+// applies an answer. It is pure, and the simulator runs it.
 //
-// A host counts a lease from before it asked, the leader from after it was asked. So the host's ends first, however
-// long a message takes. coordinator/failover is the leader's side, worker/leases the host's.
+// A host counts a lease from before it sent the request, and the leader from after it received it. So the lease ends on
+// the host first, however long a message takes. coordinator/failover is the leader's side, worker/leases the host's.
 package lease
 
 import (
@@ -23,7 +23,7 @@ const (
 // FreezeWithin is how long a host has to freeze a tree whose lease has ended.
 const FreezeWithin = 250 * time.Millisecond
 
-// Check refuses a length that no lease can have.
+// Check validates a lease's length.
 func Check(length time.Duration) error {
 	if length < Min || length > Max {
 		return errs.New(errs.Invalid, "a lease of %s is not possible: it can last 2s to 5m", length)
@@ -39,7 +39,7 @@ type Lease struct {
 	ID    uint64          `json:"id"` // no other lease of the workload has had it
 	Epoch migration.Epoch `json:"epoch"`
 	For   time.Duration   `json:"for_ns"`
-	// Confirmed says that the host enforces it. Only then does its end prove anything.
+	// Confirmed is set once the host enforces the lease. Only then does its expiry prove that the tree has stopped.
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Watchdog is the timeout of the host's watchdog, 0 if it uses none.
 	Watchdog time.Duration `json:"watchdog_ns,omitempty"`
@@ -84,7 +84,7 @@ type Held struct {
 	Until time.Duration   `json:"until_ns"` // by CLOCK_BOOTTIME, which goes on while the machine is suspended
 }
 
-// After returns what a host holds once it has the answer to a claim. sent is its clock before it sent the claim.
+// After returns the host's lease after the answer to a claim. sent is the host's clock before it sent the claim.
 func (h Held) After(c Claim, a Answer, sent time.Duration) Held {
 	switch {
 	case a.Released:

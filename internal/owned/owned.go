@@ -17,7 +17,7 @@ import (
 	"drover/internal/errs"
 )
 
-// writers are the bits by which others than a file's owner may write.
+// writers are the mode bits that let users other than the owner write.
 const writers = 0o022
 
 // Open opens a directory that this user owns and no one else can write. The caller closes it. Open returns
@@ -65,7 +65,7 @@ func Tree(dir string, opaque ...string) error {
 		if err == nil {
 			info, err = d.Info()
 		}
-		if errors.Is(err, fs.ErrNotExist) { // somebody of this user's works in there
+		if errors.Is(err, fs.ErrNotExist) { // removed meanwhile by another process of this user
 			return nil
 		}
 		if err == nil {

@@ -53,14 +53,14 @@ func Reachable(dir string) error {
 	}
 }
 
-// walk goes from directory to directory.
+// walk resolves a path one directory at a time.
 type walk struct {
 	fd    int
 	stat  unix.Stat_t
 	at    string   // the path of fd
-	left  []string // names that are still to be gone through
-	links int      // that were followed
-	open  bool     // others have a say in what is found here
+	left  []string // path components still to resolve
+	links int      // symlinks followed so far
+	open  bool     // other users can influence what is found here
 }
 
 func newWalk(path string) (*walk, error) {
@@ -85,7 +85,7 @@ func (w *walk) begin() error {
 	return w.enter(fd, "/")
 }
 
-// enter makes fd the directory that is gone on from.
+// enter makes fd the walk's current directory.
 func (w *walk) enter(fd int, path string) error {
 	if w.fd >= 0 {
 		unix.Close(w.fd)
@@ -94,7 +94,7 @@ func (w *walk) enter(fd int, path string) error {
 	return unix.Fstat(fd, &w.stat)
 }
 
-// step goes through one name.
+// step resolves one path component.
 func (w *walk) step() error {
 	name := w.left[0]
 	w.left = w.left[1:]
@@ -144,7 +144,7 @@ func (w *walk) follow(link int, path string) error {
 	return nil
 }
 
-// othersMayReplace says whether others than root and this process's user can put something else in the place of an entry of a directory.
+// othersMayReplace reports whether a user other than root and this process's user can replace an entry of a directory.
 func othersMayReplace(dir, entry *unix.Stat_t) bool {
 	if !trusted(dir.Uid) {
 		return true

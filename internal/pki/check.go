@@ -24,7 +24,7 @@ func checkUser(cert *ssh.Certificate, trust Trust, at time.Time) (Principal, err
 		return Principal{}, errs.New(errs.Forbidden, "certificate %q has %d principals, not 1", cert.KeyId, len(cert.ValidPrincipals))
 	}
 	p, err := ParsePrincipal(cert.ValidPrincipals[0])
-	if err == nil && p.Role == RoleTransfer { // it is somebody only together with what it is bound to: see CheckTransfer
+	if err == nil && p.Role == RoleTransfer { // valid only with its transfer: see CheckTransfer
 		err = errs.New(errs.Forbidden, "certificate %q is bound to no transfer", cert.KeyId)
 	}
 	return p, err
@@ -55,7 +55,7 @@ func answersTo(principal, want string) bool {
 	return (role == RoleWorker || role == RoleCoordinator) && strings.HasPrefix(principal, role+":")
 }
 
-// check knows the critical options of that name and no other.
+// check verifies a certificate. It accepts only the named critical options.
 func check(cert *ssh.Certificate, kind uint32, trust Trust, at time.Time, options ...string) error {
 	if cert.CertType != kind {
 		return errs.New(errs.Forbidden, "certificate %q is of the wrong kind: host and user certificates are not interchangeable", cert.KeyId)
@@ -64,7 +64,7 @@ func check(cert *ssh.Certificate, kind uint32, trust Trust, at time.Time, option
 		return errs.New(errs.Forbidden, "certificate %q was signed by %s, not by this cluster's authority %s",
 			cert.KeyId, ssh.FingerprintSHA256(cert.SignatureKey), strings.Join(trust.Fingerprints(), " or "))
 	}
-	// x/crypto/ssh takes a certificate without principals as one for everybody.
+	// x/crypto/ssh treats a certificate without principals as valid for every principal.
 	if len(cert.ValidPrincipals) == 0 {
 		return errs.New(errs.Forbidden, "certificate %q names no principal", cert.KeyId)
 	}

@@ -20,7 +20,7 @@ func (id *Identity) Due() time.Time {
 	return end.Add(-end.Sub(begin) / 3)
 }
 
-// span is when all of the identity's certificates are good.
+// span returns the period in which all of the identity's certificates are valid.
 func (id *Identity) span() (begin, end time.Time) {
 	for _, cert := range []*ssh.Certificate{id.UserCert, id.HostCert} {
 		if cert == nil {

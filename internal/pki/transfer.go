@@ -36,8 +36,8 @@ type Transfer struct {
 	Direction string          `json:"direction"`
 }
 
-// options are the certificate's critical options. SSH has whoever does not know one of them refuse the certificate, so that it opens
-// no other door.
+// options returns the certificate's critical options. SSH requires a verifier to reject unknown ones, so the
+// certificate is useless for anything else.
 func (t Transfer) options() map[string]string {
 	return map[string]string{
 		"migration@drover": string(t.Migration),
@@ -69,7 +69,7 @@ func (t Transfer) Valid() error {
 	return nil
 }
 
-// principal is who shows a transfer's certificate.
+// principal returns the principal of a transfer's certificate.
 func (t Transfer) principal() Principal { return Principal{Role: RoleTransfer, Name: t.Source} }
 
 // SignTransfer certifies the source's key for one transfer.

@@ -1,7 +1,6 @@
 package reason
 
-// waits begins the codes of what goes on by itself once what it waits for is there. Every other code says what is
-// wrong.
+// waits is the prefix of the codes for waits that end without intervention. All other codes describe a problem.
 const waits = "waits-"
 
 // The reason codes. A released code never changes its name or meaning.
@@ -18,7 +17,7 @@ const (
 	HostInUse       = "host-in-use"
 	PointsApart     = "points-apart"
 
-	// What only people need to know: no decision reads these.
+	// Codes that are only displayed; no decision depends on them.
 	HostUnfit          = "host-unfit"
 	CertificateExpires = "certificate-expires"
 	WorkloadStopped    = "workload-stopped"

@@ -9,7 +9,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Bounds of a list as a whole. Each of its values is bounded by MaxBody.
+// Limits of a whole list. Each of its values is limited by MaxBody.
 const (
 	maxListBytes  = 1 << 30
 	maxListValues = 1 << 20
@@ -32,7 +32,7 @@ func List[T any](ctx context.Context, c *http.Client, path string) ([]T, error) 
 	case first != json.Delim('['):
 		return nil, errs.New(errs.Failed, "the answer to %s is not a list", path)
 	}
-	var each []*T // values may be large: a list of them is dear to grow
+	var each []*T // pointers, because growing a slice of large values is expensive
 	for ; dec.More(); body.left = MaxBody {
 		if len(each) == maxListValues || dec.InputOffset() > maxListBytes {
 			return nil, errs.New(errs.Failed, "the answer to %s has more than %d values or %d bytes", path, maxListValues, maxListBytes)
@@ -42,7 +42,7 @@ func List[T any](ctx context.Context, c *http.Client, path string) ([]T, error) 
 			return nil, transport(ctx, err)
 		}
 	}
-	if _, err := dec.Token(); err != nil { // a list that breaks off is not a shorter one
+	if _, err := dec.Token(); err != nil { // a truncated list is an error
 		return nil, transport(ctx, err)
 	}
 	all := make([]T, len(each))
@@ -77,6 +77,6 @@ func HandleList[T any](mux *http.ServeMux, pattern string, f func(r *http.Reques
 			}
 		}
 		_ = out.WriteByte(']')
-		_ = out.Flush() // who hung up hears nothing
+		_ = out.Flush() // fails only if the client hung up
 	})
 }

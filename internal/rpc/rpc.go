@@ -176,7 +176,7 @@ func send(ctx context.Context, c *http.Client, method, path string, in any) (*ht
 	return nil, we.err()
 }
 
-// transport says that the peer, not the request, is at fault, unless the caller's own ctx ended the call.
+// transport returns an error that blames the peer rather than the request, unless the caller's ctx ended the call.
 func transport(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -203,7 +203,7 @@ func toWire(err error) *wireError {
 func WriteError(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(errs.KindOf(err).HTTPStatus())
-	_ = json.NewEncoder(w).Encode(toWire(err)) // who hung up hears nothing
+	_ = json.NewEncoder(w).Encode(toWire(err)) // fails only if the client hung up
 }
 
 // None is the request or reply of a call that has none.
@@ -224,7 +224,7 @@ func Handle[In, Out any](mux *http.ServeMux, pattern string, f func(r *http.Requ
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(out) // who hung up hears nothing
+		_ = json.NewEncoder(w).Encode(out) // fails only if the client hung up
 	})
 }
 

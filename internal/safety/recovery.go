@@ -21,11 +21,11 @@ func ProvenDead(copies []Copy, from string, vouched bool) error {
 	return nil
 }
 
-// OneRunsBut is like OneRuns, but ignores the hosts in wrongly. These were wrongly declared off and have not reported
-// since.
+// OneRunsBut is like OneRuns, but ignores the hosts listed in the argument wrongly: those that were declared off by
+// mistake and have not reported since.
 func OneRunsBut(copies []Copy, wrongly []string) error { return OneRuns(but(copies, wrongly)) }
 
-// OwnerRunsBut is like OwnerRuns, but ignores the hosts in wrongly.
+// OwnerRunsBut is like OwnerRuns, but ignores the same hosts as OneRunsBut.
 func OwnerRunsBut(copies []Copy, owner string, wrongly []string) error {
 	return OwnerRuns(but(copies, wrongly), owner)
 }
@@ -38,8 +38,8 @@ func Yields(copies []Copy, heard, owner string) error {
 	return nil
 }
 
-// NotBefore checks that a recovery starts from a point at least as new as known, the newest complete point on a
-// responding host at the time of the order. Both are sequence numbers.
+// NotBefore checks that a recovery did not use an outdated restore point. from is the point that it used. known is the
+// newest complete point that a responding host had when the recovery was ordered. Both are sequence numbers.
 func NotBefore(from, known int) error {
 	if from < known {
 		return fmt.Errorf("it was started from point %d, and point %d was known", from, known)
@@ -47,8 +47,8 @@ func NotBefore(from, known int) error {
 	return nil
 }
 
-// PointKept checks that an action of drover did not remove the last usable point. before and now are the points before
-// and after it. Losses from a host failure do not count.
+// PointKept checks that drover did not remove the last usable restore point. before and now list the points before and
+// after one action of drover. A point lost in a host failure is not a violation.
 func PointKept(before, now []Point) error {
 	if at := usable(before); at != nil && usable(now) == nil {
 		return fmt.Errorf("the last whole restore point was removed, on %s", at.Host)
@@ -56,8 +56,8 @@ func PointKept(before, now []Point) error {
 	return nil
 }
 
-// Recovered checks that, after all faults are fixed, a protected workload is alive if a host has a complete point.
-// ended means that it finished by itself.
+// Recovered checks that a protected workload has a copy once all faults are fixed, provided that a reachable host has a
+// complete restore point. ended is true if the workload exited by itself, in which case it needs no copy.
 func Recovered(copies []Copy, points []Point, ended bool) error {
 	if at := usable(points); at != nil && len(copies) == 0 && !ended {
 		return fmt.Errorf("it is lost, and %s has a whole restore point", at.Host)
@@ -65,7 +65,7 @@ func Recovered(copies []Copy, points []Point, ended bool) error {
 	return nil
 }
 
-// usable returns a point from which the workload can be started, nil if there is none.
+// usable returns a complete point on a reachable host, or nil.
 func usable(points []Point) *Point {
 	for i := range points {
 		if points[i].Whole && points[i].Lives {
@@ -75,7 +75,7 @@ func usable(points []Point) *Point {
 	return nil
 }
 
-// but returns the copies that are not on some hosts.
+// but returns the copies without those on the given hosts.
 func but(copies []Copy, hosts []string) []Copy {
 	if len(hosts) == 0 {
 		return copies

@@ -20,12 +20,13 @@ import (
 // PageSize is the size of a page, in bytes.
 const PageSize = 4096
 
-// Each write of a page is AES-256-GCM under the file's key and a nonce that counts the writes: none comes twice under one key, and what
-// a page's place held before says nothing of what it holds now. A page that the disk gives back changed is not opened.
+// Each page write is encrypted with AES-256-GCM, using the file's key and the write counter as the nonce. So no nonce
+// repeats under one key, and a page's old content reveals nothing about its new content. A page that the disk has
+// corrupted fails to decrypt.
 //
-// What opens the pages stands in a table in memory, another file without a name, so that a second process can be given both: one page
-// with the magic number, how many pages there may be, and the key; then for each page the count of its last write, 0 for none, and its
-// tag. Numbers are of 64 bits, in the host's order.
+// The data for decrypting is in a table in memory. The table is another unnamed file, so that both can be passed to a
+// second process. Its first page holds the magic number, the capacity in pages and the key. Then follow, for each page,
+// the counter of its last write (0 for none) and its tag. Numbers have 64 bits, in native byte order.
 const (
 	magic    = 0x64726f7665723032 // "drover02"
 	keySize  = 32

@@ -28,7 +28,8 @@ func AddressHolder(s Spec, err error) string {
 	return ""
 }
 
-// addressTaken begins every release's refusal: a coordinator knows it by that.
+// addressTaken returns the prefix of the error's text. It is the same in every release, because coordinators recognise
+// the error by it.
 func addressTaken(s Spec) string {
 	p, _ := netip.ParsePrefix(s.Address) // the spec is valid
 	return "address " + p.Addr().String() + " of workload " + s.Name + " is taken: "

@@ -11,12 +11,13 @@ import (
 // MostFound limits the discovered volumes of one workload.
 const MostFound = 32
 
-// parents are the directories in which programs have directories of their own, inner ones first.
+// parents lists the directories in which programs have their own subdirectories, inner ones first.
 var parents = []string{
 	"/run/lock", "/run", "/var/lib", "/var/log", "/var/cache", "/var/spool", "/var/www", "/srv", "/opt",
 }
 
-// hostNames are the names in these that are the host's or hold files of many programs, whoever has a file open there.
+// hostNames lists the subdirectories of parents that belong to the host or to many programs, regardless of who has a
+// file open there.
 var hostNames = []string{
 	"apt", "containerd", "containers", "credentials", "cron", "dbus", "debconf", "docker", "dpkg", "journal", "kubelet",
 	"libvirt", "lock", "log", "lxc", "machines", "mail", "misc", "mount", "netns", "private", "rpm", "screen", "shm",

@@ -2,8 +2,8 @@ package workload
 
 import "drover/internal/errs"
 
-// MayHoldOutput refuses a workload whose packets cannot wait for restore points: they must have a network namespace
-// of drover's to themselves, and an address that moves.
+// MayHoldOutput returns an error if the workload's packets cannot be held for restore points. Holding needs a network
+// namespace that drover created for the workload, and an address that moves with it.
 func (s Spec) MayHoldOutput() error {
 	if s.Kind == Run && s.Address != "" {
 		return nil

@@ -10,8 +10,8 @@ type Limits struct {
 	CPUWeight int     `json:"cpu_weight,omitempty"` // against other workloads, which have 100
 }
 
-// Bounds of Limits. Drover's own code sets the tree up in its cgroup, and needs some memory and threads for that. The
-// others are the kernel's.
+// Bounds of Limits. The minimums for memory and threads let drover's own code set the tree up in its cgroup. The other
+// bounds are the kernel's.
 const (
 	leastMemory         = 16 << 20
 	leastCPU, mostCPU   = 0.01, 8192
