@@ -1,5 +1,6 @@
-// Package views holds what the long-running clients of a cluster share: the page (web), the exporter (metrics) and the
-// notifier (notify). They use an operator's key and the coordinators' ordinary API, and decide no reason themselves.
+// Package views holds the code shared by a cluster's long-running clients: the page (web), the exporter (metrics) and
+// the notifier (notify). They use an operator's key and the coordinators' ordinary API, and only display the reasons
+// that they get.
 //
 // Start with Cluster.
 package views
@@ -50,8 +51,8 @@ type answer struct {
 	err      error
 }
 
-// Overview returns the first answer of a coordinator that knows a leader. Failing that, it returns the answer of one
-// that knows none, which has no rows.
+// Overview returns the first reply from a coordinator that knows a leader. If none does, it returns a reply without
+// rows from one that has no leader.
 func (c *Cluster) Overview(ctx context.Context, q api.OverviewQuery) (api.Overview, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -70,7 +71,7 @@ func (c *Cluster) Overview(ctx context.Context, q api.OverviewQuery) (api.Overvi
 				c.prefer(a.from, a.overview.Cluster.Coordinators)
 				return a.overview, nil
 			}
-			// A refusal says more than a coordinator that cannot be reached.
+			// Prefer a refusal to a connection error, because it is more informative.
 			if open--; best.from == "" || a.err == nil || best.err != nil && Transient(best.err) {
 				best = a
 			}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Seen tells what is new in a series of snapshots. It maps a key to when a snapshot last had it.
+// Seen detects what is new in a series of snapshots. It maps each key to the time of the last snapshot that had it.
 type Seen map[string]time.Time
 
 // Add notes a key, and reports whether it is new.

@@ -119,7 +119,7 @@ func (d *detector) next(s views.Snapshot, now time.Time) (events []Event) {
 		}
 	}
 	if s.Cluster.Leader == "" {
-		return events // what such a snapshot lacks is unknown, not gone
+		return events // without a leader, a missing problem may still exist
 	}
 	if !s.Health.Partial {
 		events = append(events, d.resolve(present, now)...)

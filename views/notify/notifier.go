@@ -32,7 +32,7 @@ type Options struct {
 	StateFile string        // "" keeps nothing over a restart
 }
 
-// Check refuses options that make no sense.
+// Check validates the options.
 func (o Options) Check() error {
 	for _, want := range o.Only {
 		if !slices.ContainsFunc(Types, func(typ string) bool { return matches(typ, want) }) {

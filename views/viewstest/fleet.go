@@ -20,7 +20,7 @@ import (
 
 const ada = "operator:ada:admin"
 
-// Fleet answers the calls that views read with. It must not be changed while it is asked.
+// Fleet implements the read calls that views use. It must not be changed during a call.
 type Fleet struct {
 	api.Coordinator // nil: any other call is a mistake
 
@@ -28,8 +28,8 @@ type Fleet struct {
 	text string
 }
 
-// New returns a fleet of at least 4 hosts with 10 workloads each. Text stands wherever users or their programs can
-// choose the words.
+// New returns a fleet of at least 4 hosts with 10 workloads each. It puts text into every field whose content users or
+// their programs can choose.
 func New(hosts int, text string) *Fleet {
 	now := time.Now()
 	f := &Fleet{text: text, All: api.Overview{

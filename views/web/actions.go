@@ -17,7 +17,8 @@ import (
 // actWithin bounds an action, which may wait for the doctor.
 const actWithin = 2 * time.Minute
 
-// action is something that --control allows. None ends a workload or vouches for a host: those take the command line.
+// action is an operation that --control allows. No action ends a workload or declares a host off; those need the
+// command line.
 type action struct {
 	Name, Verb, Effect string
 	kind               api.Kind // of what it acts on; "" is a code
@@ -25,7 +26,7 @@ type action struct {
 	do func(context.Context, order) (string, error)
 }
 
-// order is what an action acts with.
+// order holds an action's arguments.
 type order struct {
 	api.Coordinator
 	name, to string
@@ -92,7 +93,7 @@ func abort(ctx context.Context, o order) (string, error) {
 	return "", err
 }
 
-// question is an action before it is confirmed.
+// question is an action that awaits confirmation.
 type question struct {
 	action
 	Back    string
