@@ -57,8 +57,8 @@ func (a *Agent) leaseFence(st workload.Status) (network.TimedFence, error) {
 	return f, nil
 }
 
-// endFenced ends a fenced tree of an older epoch, which stands in the way of a recovery on this host. The coordinators
-// let only automatic recoveries come so far.
+// endFenced kills a fenced tree of an older epoch, which would block a recovery on this host. The coordinators allow
+// only automatic recoveries to get this far.
 func (a *Agent) endFenced(ctx context.Context, name string, epoch migration.Epoch) error {
 	if st := a.workloads.Brief(name); st.State != workload.Fenced || st.Epoch >= epoch {
 		return nil

@@ -49,7 +49,7 @@ func (w warded) Mute(link string, names []string) (io.Closer, error) {
 	return w.a.workloads.Mute(link, names)
 }
 
-// notOwned returns the workloads whose trees may send from here, although the record does not give them to this host.
+// notOwned returns the workloads that can send packets from this host although the record does not assign them to it.
 func notOwned(here []workload.Status, reply coordinatorapi.HeartbeatReply) (names []string) {
 	for _, st := range here {
 		_, owned := reply.Epochs[st.Name]

@@ -7,7 +7,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// handler serves the API to the coordinators of the newest generation, and a survey to any.
+// handler serves the API to coordinators of the newest generation, and the survey to those of any generation.
 func (a *Agent) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", a.generation.Handler(workerapi.NewHandler(a)))

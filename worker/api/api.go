@@ -69,7 +69,7 @@ type Worker interface {
 	MovePoints(ctx context.Context, name string, m PointsMove) error
 	// Cede stops the service manager from starting an exited workload. It refuses if the service is running again.
 	Cede(ctx context.Context, name string) error
-	// Holder names the machine that answers at once at a workload's address, "" if none does.
+	// Holder returns the machine that answers a short probe for a workload's address, or "" if none does.
 	Holder(ctx context.Context, name string, at Address) (string, error)
 	// Drill restores a workload from a point that this host keeps, in a network of its own and with copies of its
 	// files, and removes it again.

@@ -16,7 +16,7 @@ type DrillRequest struct {
 	Probes []Probe `json:"probes,omitempty"`
 	// Within is the time limit for all probes to pass; 0 is 30 s.
 	Within time.Duration `json:"within_ns,omitempty"`
-	Key    atrest.Secret `json:"key,omitempty" since:"2"` // of the point; see Protection
+	Key    atrest.Secret `json:"key,omitempty" since:"2"` // decrypts the point; see Protection
 }
 
 // Probe finds out whether a workload works. Exactly one of its fields is set.

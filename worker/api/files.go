@@ -5,7 +5,7 @@ type Root struct {
 	Bytes int64 `json:"bytes"` // disk usage
 }
 
-// Wanted is what a target asks its source for, beyond volumes and output.
+// Wanted lists what a target requests from its source besides volumes and output.
 type Wanted struct {
 	Programs []string `json:"programs,omitempty"` // paths that differ or are missing there
 	Root     bool     `json:"root,omitempty"`

@@ -22,8 +22,8 @@ type Protection struct {
 	// With lists other local workloads whose restore points are always taken together with this one's, at the same
 	// instant.
 	With []string `json:"with,omitempty" since:"2,needed"`
-	// Hold, unless 0, has the workload's packets wait until all of To have a point that covers them. It numbers the
-	// order: a later one with other hosts has a higher number.
+	// Hold, if not 0, delays the workload's packets until all hosts in To have a point that covers them. It is the
+	// order's number; a later order with other hosts has a higher one.
 	Hold uint64 `json:"hold,omitempty" since:"3,needed"`
 }
 

@@ -5,12 +5,12 @@ import (
 	"drover/internal/workload"
 )
 
-// SurveyPath takes a SurveyRequest by POST from a coordinator of any generation, and answers with a Survey.
+// SurveyPath is the route to which a coordinator of any generation posts a SurveyRequest. The reply is a Survey.
 const SurveyPath = "/v1/survey"
 
 // SurveyRequest asks what a host has, for `drover cluster rebuild`.
 type SurveyRequest struct {
-	// Generation, unless 0, first has the host refuse all coordinators of older ones, for good.
+	// Generation, if not 0, first makes the host permanently refuse coordinators of older generations.
 	Generation uint64 `json:"generation,omitempty"`
 }
 
@@ -35,5 +35,5 @@ type Part struct {
 	Verdict   migration.Verdict `json:"verdict,omitempty"`
 }
 
-// Open reports whether the host has anything left to do. The zero Part has not.
+// Open reports whether the host has anything left to do. It is false for the zero Part.
 func (p Part) Open() bool { return p.Step != "" && p.Step != StepDone && p.Step != StepUndone }

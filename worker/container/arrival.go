@@ -96,7 +96,7 @@ func (a *Arrival) Close() {
 	a.store.Close()
 }
 
-// External maps what Container.External has left out to this host. cgroup is the container's.
+// External maps the external mounts from Container.External to this host's paths. cgroup is the container's cgroup.
 func (a *Arrival) External(cgroup string) (all []string) {
 	for destination, source := range a.c.provided(a.cfg, cgroup) {
 		all = append(all, "mnt["+mountKey(destination)+"]:"+source)
@@ -199,8 +199,8 @@ func (a *Arrival) placeLog() error {
 	return errors.Join(err, to.Close(), os.Remove(staged), os.Link(a.c.Log, staged))
 }
 
-// ShareShm mounts the running container's /dev/shm in the place of the empty one that its manager has made, where
-// containers that join it later look for it.
+// ShareShm mounts the running container's /dev/shm over the empty one that its manager created. Containers that join
+// this one later look for it there.
 func (c Container) ShareShm() error {
 	cfg, err := c.config()
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"drover/internal/durable"
 )
 
-// podman has no option that refuses a start. But each start begins by removing the files of the last conmon, and fails
-// if one cannot be removed (removeConmonFiles in libpod/container_internal.go). So a directory that is not empty takes
-// the place of one that nobody opens by its name. It lasts over a reboot, and goes with the container.
+// podman has no option to refuse a start. But each start first removes the previous conmon's files, and fails if it
+// cannot (removeConmonFiles in libpod/container_internal.go). So Bar replaces one of these files, which nobody opens by
+// name, with a non-empty directory. That survives a reboot, and is removed with the container.
 const (
 	barName = "winsz"
 	barText = "drover moves this container, and keeps podman from starting a second copy until the move is over.\n" +

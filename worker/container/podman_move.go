@@ -139,8 +139,8 @@ func writeRecords(archive string, files map[string][]byte) (err error) {
 	return errors.Join(err, out.Close(), os.WriteFile(archive, b.Bytes(), 0o600))
 }
 
-// nameImage sees that the name of the container's image is known here, or podman would pull it. A name that this host
-// has for another image stays that image's; the container goes by the id.
+// nameImage makes sure that the name of the container's image exists here, because podman would otherwise pull it. If
+// another local image has that name, it keeps the name and the container uses the image's id.
 func (p podman) nameImage(ctx context.Context, c Container, r Records) error {
 	var named struct{ ID, RootfsImageID, RootfsImageName string }
 	var all map[string]json.RawMessage
@@ -214,7 +214,7 @@ func (p podman) Import(ctx context.Context, c Container, r Records, dir standin.
 	return arrive(c, cfg, conn, req, cmd.Process.Pid, r.Streams)
 }
 
-// noteForRearm notes what the container gets once its move is over.
+// noteForRearm saves the health check interval and the restart policy, which Rearm applies after the move.
 func noteForRearm(c Container, r Records) error {
 	var config struct {
 		Healthcheck struct {

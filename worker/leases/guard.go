@@ -13,8 +13,8 @@ import (
 	"drover/internal/freezer"
 )
 
-// Guard enforces the leases in dir until there are none, or ctx is done. It feeds the watchdog, which may be nil, as
-// long as it succeeds, and switches it off at the end.
+// Guard enforces the leases in dir until there are none or ctx is done. It feeds the watchdog as long as enforcing
+// succeeds, and switches it off at the end. watchdog may be nil.
 func Guard(ctx context.Context, dir string, watchdog *os.File) {
 	for ctx.Err() == nil {
 		all, unread := store(dir).load()
@@ -38,7 +38,8 @@ func (s store) enforce(all map[string]entry) (cgroups []string, err error) {
 		}
 		group := e.Fence.Cgroup
 		if _, leased := freezer.Left(group); !leased && freezer.SetLease(group, e.Until) == nil {
-			// A service manager has made the cgroup anew. Or the worker has just dropped the lease: the file says so first.
+			// Either a service manager has recreated the cgroup, or the worker has just dropped the lease. In the
+			// second case the lease's file already shows that.
 			if now, _ := s.read(name); now.ID == 0 {
 				dropStale(group)
 			}
@@ -48,14 +49,14 @@ func (s store) enforce(all map[string]entry) (cgroups []string, err error) {
 	return cgroups, err
 }
 
-// dropStale takes back a lease that enforce has put on a cgroup by mistake. The worker may have the lock just now.
+// dropStale removes a lease that enforce has set on a cgroup by mistake. It retries while the worker holds the lock.
 func dropStale(group string) {
 	for errors.Is(freezer.DropLease(group), unix.EWOULDBLOCK) {
 		<-time.After(time.Millisecond)
 	}
 }
 
-// guardLock is locked as long as a guard lives. It holds the timeout of that guard's watchdog.
+// guardLock is locked while a guard runs. It contains the timeout of that guard's watchdog.
 func (s store) guardLock() string { return filepath.Join(string(s), "guard.lock") }
 
 func (s store) watchdogTimeout() time.Duration {

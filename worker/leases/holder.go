@@ -79,7 +79,7 @@ func Open(cfg Config) (*Holder, error) {
 	return h, err
 }
 
-// Offer names the workloads for which the record has leases. It is a hint: only the answer to a claim counts.
+// Offer tells the holder which workloads have leases in the record. It is only a hint: the answer to a claim decides.
 func (h *Holder) Offer(names []string) {
 	if before := h.offered.Swap(&names); !slices.Equal(*before, names) {
 		select {
@@ -89,7 +89,7 @@ func (h *Holder) Offer(names []string) {
 	}
 }
 
-// Run renews the leases until ctx is done. They run out then, unless another worker goes on in time.
+// Run renews the leases until ctx is done. They then expire, unless another worker takes over in time.
 func (h *Holder) Run(ctx context.Context) {
 	var beside sync.WaitGroup
 	defer beside.Wait()
@@ -188,7 +188,7 @@ func (h *Holder) apply(c lease.Claim, a lease.Answer, sent time.Duration) error 
 	return nil
 }
 
-// setUp has a new lease enforced. What it leaves after an error has the ID 0, and is taken down in the next round.
+// setUp starts enforcing a new lease. After an error it leaves an entry with ID 0, which the next round takes down.
 func (h *Holder) setUp(name string, held lease.Held) (err error) {
 	st := h.cfg.Tree(name)
 	if !leasable(st) || st.Epoch != held.Epoch {
@@ -210,7 +210,8 @@ func (h *Holder) setUp(name string, held lease.Held) (err error) {
 	return h.extend(name, e)
 }
 
-// extend moves a lease's end. Its ID is claimed only once all have the new end, which may be an earlier one.
+// extend sets a lease's new end, which may be earlier than the old one. The lease's ID is claimed only after the fence
+// and the freezer have the new end.
 func (h *Holder) extend(name string, e entry) error {
 	if err := e.Fence.Extend(e.Until); err != nil {
 		return err
@@ -221,7 +222,7 @@ func (h *Holder) extend(name string, e entry) error {
 	return errors.Join(freezer.Enforce(e.Fence.Cgroup), h.put(name, e))
 }
 
-// takeDown lets a tree run without a lease, and leaves nothing of that.
+// takeDown lets a tree run without a lease, and removes all traces of the lease.
 func (h *Holder) takeDown(name string) error {
 	e := h.all[name]
 	e.Held = lease.Held{}

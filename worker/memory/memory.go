@@ -21,9 +21,9 @@ const (
 	mostWalked = 32 << 30
 )
 
-// Of measures the memory of a tree's processes. Those that have ended have none. Shared memory counts once, whether or
-// not a process has touched it, if one has it mapped. Of a tree that is too large to be walked, private pages count for
-// each process.
+// Of measures the memory of a tree's processes, ignoring those that have ended. Shared memory counts once if any
+// process has it mapped, touched or not. If the tree is too large to walk, private pages shared since a fork count once
+// per process.
 func Of(pids []int) workload.Memory {
 	var private, largest, resident int64
 	shared := map[string]int64{} // by device and inode

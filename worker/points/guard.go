@@ -368,8 +368,8 @@ var errApart = errors.New("a host does not have the newest point")
 // dialTime is how long a host may take to be reached: the others wait for it.
 const dialTime = 5 * time.Second
 
-// offer tells every host what comes, and returns those that take it. lacking says why others do not. It fails if there
-// are none, and with errAll if one does not have the last point.
+// offer announces a point to every host, and returns those that accept it. lacking explains why the others do not. It
+// fails if none accepts, and with errAll if one lacks the previous point.
 func (g *Guard) offer(ctx context.Context, w *guarded, order workerapi.Protection) (all []*sending, lacking, err error) {
 	what := offer{
 		Workload: w.name, Epoch: order.Epoch, Source: g.cfg.Host, Base: w.base, Keep: order.Keep, With: order.With, Key: order.Key,

@@ -48,7 +48,7 @@ func (k *kept) resumableLocked(all []workerapi.Point) []workerapi.Point {
 	return all
 }
 
-// Resolve returns the directory for Use that a Point.Resume stands for now. It returns any other path as it is.
+// Resolve converts a Point.Resume into the current directory to pass to Use. It returns any other path unchanged.
 func (s *Store) Resolve(name, path string) (dir string, resume bool, err error) {
 	if path != filepath.Join(s.dir, name, resumeName) {
 		return path, false, nil
@@ -60,7 +60,7 @@ func (s *Store) Resolve(name, path string) (dir string, resume bool, err error) 
 	return all[0].Dir, true, nil
 }
 
-// HasNewest reports whether a directory that Use has returned has the newest point of a workload.
+// HasNewest reports whether a directory returned by Use holds the workload's newest point.
 func (s *Store) HasNewest(name, dir string) bool {
 	k := s.of(name)
 	s.mu.Lock()

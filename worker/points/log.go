@@ -42,7 +42,7 @@ type changesState struct {
 	changes
 }
 
-// shared returns how many of the changes lead to the newest point that is not apart; 0 if none does. Store.mu is held.
+// shared returns the number of changes up to the newest point that is not apart, or 0. The caller holds Store.mu.
 func (k *kept) shared() int {
 	n := len(k.log)
 	for n > 0 && k.log[n-1].Apart {

@@ -375,8 +375,8 @@ func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func()
 	return side.dir, s.releases(k, side), nil
 }
 
-// leads returns how many changes lead to the point that Points says is in dir: 0 if that is a side's own. Store.mu is
-// held.
+// leads returns the number of changes up to the point that Points lists at dir, or 0 if that is a side's own point. The
+// caller holds Store.mu.
 func (k *kept) leads(dir string) int {
 	if dir == k.sides[k.base].dir {
 		return 0
@@ -387,7 +387,7 @@ func (k *kept) leads(dir string) int {
 	return k.shared()
 }
 
-// holds returns the side that the point in dir is on, and whether it is there already. Store.mu is held.
+// holds returns the side for the point in dir, and whether the side already has that point. The caller holds Store.mu.
 func (k *kept) holds(dir string) (*side, bool) {
 	if dir == k.sides[k.base].dir {
 		return &k.sides[k.base], k.sides[k.base].point != nil

@@ -41,8 +41,8 @@ func isCopy(file string) bool {
 // store is the open directory of a tree's copies.
 type store struct{ dir *os.File }
 
-// openStore opens the store in an output directory; fs.ErrNotExist if there is none. The tree's user may write the
-// output directory: what that user has put there under the store's name is no store.
+// openStore opens the store in an output directory, or returns fs.ErrNotExist. The tree's user can write to the output
+// directory, so anything that user created under the store's name counts as missing.
 func openStore(output string) (store, error) {
 	dir, err := os.OpenFile(filepath.Join(output, Dir), os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {

@@ -16,7 +16,7 @@ import (
 	"drover/worker/mounts"
 )
 
-// MostBytes is the size of the largest file that comes along.
+// MostBytes is the size limit for a file that is copied with a tree.
 const MostBytes = 4 << 30
 
 var (
@@ -59,8 +59,8 @@ func Bound(seen mounts.Table) map[string]string {
 	return names
 }
 
-// Detached is the path that the kernel gives for a file that was mounted and is not any more. A copy becomes so when
-// the host replaces or removes the file that it covers.
+// Detached is the path that the kernel shows for a file that is no longer mounted. That happens to a copy when the host
+// replaces or removes the file that it covers.
 const Detached = "/"
 
 // Nameless is a program that a tree uses and that no path leads to.
@@ -71,7 +71,7 @@ type Nameless struct {
 	written       bool
 }
 
-// Use is what a tree has open or mapped, apart from files that their paths lead to.
+// Use lists what a tree has open or mapped, except files that their paths still lead to.
 type Use struct {
 	Nameless map[string]*Nameless // by image.ExternalFile
 	InStore  []string             // names of copies that it has open in the store

@@ -28,8 +28,8 @@ func Of(s workload.Spec, pid int) (paths []string, err error) {
 	return Common(s, tree, host), nil
 }
 
-// Common lists the mounts of a tree that lead to what the host has at the same path. What the host has unmounted since
-// is the tree's own if it is in memory, as the tree alone has it then.
+// Common lists the tree's mounts that show what the host has at the same path. An in-memory file system that the host
+// has since unmounted counts as the tree's own, because only the tree still has it.
 func Common(s workload.Spec, tree, host mounts.Table) (paths []string) {
 	known := map[device]bool{}
 	var rest []*mountinfo.Info

@@ -22,9 +22,9 @@ type containers struct {
 	unit string
 }
 
-// What the drop-ins of a container's unit have besides. A monitor exits with 137 when its container is killed. The tree
-// outlives a monitor that dies, and gets a new one on the target. A cgroup that
-// hands controllers to the container's cannot have a process itself.
+// Extra lines for the drop-ins of a container's unit. SuccessExitStatus: a monitor exits with 137 when its container is
+// killed. KillMode: the tree must survive a monitor that dies; it gets a new one on the target. DelegateSubgroup: a
+// cgroup that delegates controllers to the container's cgroup cannot contain a process itself.
 const (
 	monitorDisarmed  = "SuccessExitStatus=137\nKillMode=process\n"
 	monitorTakesOver = "DelegateSubgroup=runtime\n"
@@ -45,7 +45,7 @@ func (c containers) Disarm(ctx context.Context, id string) error {
 	return systemd{monitor: true}.Disarm(ctx, c.unit)
 }
 
-// Rearm implements Manager. The unit first takes over a container that has come.
+// Rearm implements Manager. If the container has moved here, its unit takes it over first.
 func (c containers) Rearm(ctx context.Context, id string) (State, error) {
 	restart, err := c.Manager.Rearm(ctx, id)
 	if err != nil || c.unit == "" {
@@ -65,8 +65,8 @@ func (c containers) Rearm(ctx context.Context, id string) (State, error) {
 	return systemd{}.Rearm(ctx, c.unit)
 }
 
-// awaitMonitor returns when systemd has seen the end of a container that has ended. Its monitor cleans up first, and an
-// armed unit would take that late end for a failure.
+// awaitMonitor waits until systemd has noticed that a container has ended. The monitor exits late because it cleans up
+// first, and an armed unit would treat that exit as a failure.
 func (c containers) awaitMonitor(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
 	defer cancel()
@@ -112,8 +112,8 @@ func (c containers) handOver(ctx context.Context, found container.Container) err
 	return s.TakeOver(ctx, c.unit, found.Monitor)
 }
 
-// holdControllers keeps systemd from switching off the controllers below a unit's cgroup when it starts the unit: the
-// container would lose its limits. The kernel refuses that while a child hands them on.
+// holdControllers stops systemd from disabling the controllers below a unit's cgroup when it starts the unit, which
+// would remove the container's limits. It enables them in a child cgroup, so that the kernel refuses to disable them.
 func holdControllers(group string) (release func(), err error) {
 	mount, err := cgroup.Mount()
 	if err != nil {
@@ -128,7 +128,7 @@ func holdControllers(group string) (release func(), err error) {
 	for name := range strings.FieldsSeq(string(on)) {
 		err = errors.Join(err, os.WriteFile(filepath.Join(child, file), []byte("+"+name), 0))
 	}
-	return func() { _ = os.Remove(child) }, err // else it goes with the unit's
+	return func() { _ = os.Remove(child) }, err // else it is removed with the unit's cgroup
 }
 
 // Start implements Manager.

@@ -25,8 +25,8 @@ func dirsOf(service map[string]any) (dirs []string) {
 	return dirs
 }
 
-// writePidFile writes the PIDFile= of a service that has come without it: commands like `nginx -s reload` read it.
-// Only files below /run are written, and none that is there: it may say more than the pid.
+// writePidFile writes the PIDFile= of a service that arrived without it, because commands like `nginx -s reload` read
+// it. It writes only below /run, and never replaces a file, which may hold more than the pid.
 func writePidFile(path string, pid int) error {
 	if !strings.HasPrefix(path, "/run/") {
 		return nil

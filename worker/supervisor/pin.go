@@ -12,7 +12,7 @@ import (
 	"drover/internal/errs"
 )
 
-// pinned is a drop-in that lets a unit start only while a file in /run exists, which no boot keeps.
+// pinned is a drop-in that lets a unit start only while a file in /run exists. A reboot removes that file.
 const pinned = `# drover keeps restore points of this service. If this host goes down, the service may be recovered on another one,
 # so the next boot does not start it here. drover recover WORKLOAD brings it back from its newest point.
 # To start it here from its files: drover rm WORKLOAD, or, if drover is gone, remove this file and run

@@ -25,7 +25,7 @@ type Service struct {
 	Unit string `json:"unit,omitempty"`
 }
 
-// Systemd returns the service of systemd that goes by that name, with or without its ".service"; none for "".
+// Systemd returns the systemd service with that name, which may omit ".service". For "" it returns the zero Service.
 func Systemd(unit string) Service {
 	if unit == "" {
 		return Service{}
@@ -45,7 +45,7 @@ type Manager interface {
 	Disarm(ctx context.Context, name string) error
 	// Rearm undoes Disarm. If the service runs, the manager supervises it as before.
 	Rearm(ctx context.Context, name string) (State, error)
-	// Pin keeps the service from being started once the host has booted again. Until then nothing changes.
+	// Pin prevents the service from starting after the host's next boot. It has no effect until then.
 	Pin(ctx context.Context, name string) error
 	// Unpin undoes Pin.
 	Unpin(ctx context.Context, name string) error

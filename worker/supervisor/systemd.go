@@ -22,8 +22,8 @@ import (
 
 const systemdName = "systemd"
 
-// units is where an administrator's own unit files lie: a drop-in there holds over a reboot, and for units whose file
-// lies there too, which `systemctl mask` refuses.
+// units is the directory of the administrator's unit files. A drop-in there survives a reboot. It also works for units
+// whose own file is there, which `systemctl mask` refuses.
 const units = "/etc/systemd/system"
 
 // systemd is the host's first process. It is asked over D-Bus, not by systemctl: the connection needs no bus daemon,
@@ -51,10 +51,10 @@ func Booted() bool {
 // dropIn returns the path of the file that disarms a unit.
 func dropIn(unit string) string { return filepath.Join(units, unit+".d", "zz-drover.conf") }
 
-// disarmed is the content of a drop-in. The assertion fails for as long as the file is there, so that every start is
-// refused with the file's name. Nothing runs when the tree ends: a command like `redis-cli shutdown` would end the tree
-// that has moved. Killed by SIGKILL, which is how a tree ends that has moved, the unit has not failed. OnSuccess=
-// cannot be emptied. (systemd.unit(5), systemd.service(5))
+// disarmed is the drop-in that disarms a unit. Its assertion fails as long as the file exists, so every start is
+// refused with the file's name. No command runs when the tree ends, because one like `redis-cli shutdown` would stop
+// the tree that has moved. Death by SIGKILL, which is how a moved tree ends here, does not count as a failure.
+// OnSuccess= cannot be cleared. (systemd.unit(5), systemd.service(5))
 const disarmed = `# drover has adopted this service, and moves it or has moved it to another host: a start here would make a second copy.
 # drover removes this file when the service is this host's again. By hand: drover rm WORKLOAD, or, if drover is gone,
 # remove the file and run systemctl daemon-reload.
@@ -73,7 +73,7 @@ ExecStop=
 ExecStopPost=
 `
 
-// watchdogLine keeps the time that a service had to answer its watchdog in, in microseconds.
+// watchdogLine saves the service's original watchdog timeout in the drop-in, in microseconds.
 const watchdogLine = "# watchdog: %d\n"
 
 // Disarm implements Manager.
@@ -126,7 +126,7 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 	if i := strings.LastIndex(string(b), "# watchdog: "); i >= 0 {
 		_, _ = fmt.Sscanf(string(b[i:]), watchdogLine, &watchdog)
 	}
-	if u.main != 0 && watchdog != 0 { // while the file still knows it
+	if u.main != 0 && watchdog != 0 { // before the file with the old value is removed
 		if err := setWatchdog(ctx, c, unit, u.main, watchdog); err != nil {
 			return State{}, err
 		}
@@ -135,7 +135,7 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 		return State{}, err
 	}
 	_ = os.Remove(filepath.Dir(path)) // unless others have a drop-in there
-	_ = os.Remove(pidFile(unit))      // without which a drop-in that systemd still has refuses every start
+	_ = os.Remove(pidFile(unit))      // so that a takeover drop-in that is still loaded refuses every start
 	wanted := u.refused
 	if slices.Contains(u.dropIns, path) {
 		if err := c.ReloadContext(ctx); err != nil {
@@ -225,7 +225,7 @@ type unit struct {
 	group    string
 	restart  string
 	watchdog uint64 // µs, 0 if there is none
-	refused  bool   // its last start was, by an assertion
+	refused  bool   // an assertion refused its last start
 	dropIns  []string
 	started  []string // units that are started when it ends
 	triggers []string // sockets, timers and the like that start it
@@ -234,7 +234,7 @@ type unit struct {
 	command  string   // commandLineOf
 	env      []string // variablesOf
 	envFiles []string // envFilesOf
-	source   string   // the file that a generator has made it of
+	source   string   // the file that it was generated from
 	requires []string
 	bound    []string // units with which it ends
 	pidFile  string

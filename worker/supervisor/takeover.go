@@ -15,9 +15,9 @@ import (
 	"drover/internal/errs"
 )
 
-// takesOver is the content of a drop-in with which a start of the unit starts nothing: systemd reads from a file which
-// process is the service's. That file is not root's, so that systemd takes only a process that is in the unit's cgroup.
-// Whatever fails, KillMode= spares the tree. (systemd.service(5))
+// takesOver is the drop-in that makes systemd supervise a tree that is already running. Starting the unit then runs
+// only /bin/true, and systemd reads the main pid from a PID file. Root does not own that file, so systemd accepts only
+// a process in the unit's cgroup. KillMode= keeps the tree alive if anything fails. (systemd.service(5))
 const takesOver = `# drover has brought this service from another host, and is handing it to systemd. It removes this file at once.
 [Unit]
 ConditionPathExists=
@@ -48,8 +48,8 @@ func pidFile(unit string) string { return filepath.Join("/run", "drover-"+unit+"
 // nobody is the uid for files that should not belong to root.
 const nobody = 65534
 
-// takeOverTime bounds how long systemd may take to start a unit that starts nothing; what it requires may have to start
-// first.
+// takeOverTime limits how long systemd may take to start a unit with the takesOver drop-in. The unit runs no program,
+// but its dependencies may have to start first.
 const takeOverTime = 30 * time.Second
 
 // TakeOver implements Manager.
@@ -68,7 +68,7 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 	case u.main != 0:
 		return errs.New(errs.Conflict, "it runs as process %d", u.main).WithNext("see `systemctl status %s`", name)
 	}
-	_ = writePidFile(u.pidFile, root) // systemd itself needs none: it looks after the tree all the same
+	_ = writePidFile(u.pidFile, root) // optional: systemd supervises the tree without it
 	file := pidFile(name)
 	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -88,7 +88,7 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
 	defer cancel()
 	ended := make(chan string, 1)
-	mode := cmp.Or(s.ifMonitor("ignore-dependencies"), "replace") // a container has its image, networks and volumes
+	mode := cmp.Or(s.ifMonitor("ignore-dependencies"), "replace") // image, networks and volumes exist already
 	if _, err := c.StartUnitContext(ctx, name, mode, ended); err != nil {
 		return err
 	}

@@ -117,8 +117,8 @@ func open(i *mountinfo.Info) (o Opened, ok bool) {
 	return o, true
 }
 
-// plain lists the mounts about which nothing is unusual: each is all of a tmpfs that is mounted once, not shared with
-// other namespaces, not hidden, and made by options that are known. One that the host has, too, is the host's.
+// plain lists the ordinary tmpfs mounts: each shows a whole tmpfs that is mounted once, is neither shared with other
+// namespaces nor hidden, and has only known options. It omits those that the host has too.
 func plain(t, host mounts.Table) (found []*mountinfo.Info) {
 	for _, i := range t {
 		if i.FSType != "tmpfs" || i.Root != "/" || i.Optional != "" {
@@ -147,8 +147,7 @@ func plain(t, host mounts.Table) (found []*mountinfo.Info) {
 	return found
 }
 
-// known returns the options by which a tmpfs like the one that shows these can be made. ok is false if there is one
-// among them that is not understood.
+// known converts a tmpfs's options from mountinfo into options that recreate it. ok is false if one is unknown.
 func known(shown string) (options string, ok bool) {
 	var all []string
 	for _, o := range strings.Split(shown, ",") {

@@ -63,8 +63,8 @@ func (o *heldOutput) open(netns string) (_ *plug.Plug, err error) {
 	return o.plug, err
 }
 
-// HoldOutput sets whether a workload's output waits for restore points. Holding begins with a later point, and ends at
-// once.
+// HoldOutput sets whether a workload's output waits for restore points. Turning it on takes effect with a later point;
+// turning it off takes effect at once.
 func (h *Host) HoldOutput(ctx context.Context, name string, hold bool) error {
 	e, unknown := h.known(name)
 	if unknown != nil {

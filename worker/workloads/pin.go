@@ -6,8 +6,8 @@ import (
 	"drover/internal/workload"
 )
 
-// pin keeps the next boot from starting the service of a workload that is about to have restore points. By then the
-// workload may have been recovered on another host, and nobody here knows.
+// pin stops the next boot from starting the service of a workload that is about to get restore points. By that boot the
+// workload may have been recovered on another host, without this host knowing.
 func (h *Host) pin(ctx context.Context, e *entry) error {
 	done, err := e.take(ctx)
 	if err != nil {

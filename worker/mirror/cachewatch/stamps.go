@@ -73,7 +73,7 @@ func (s *Stamps) Close() {
 	release()
 }
 
-// Take returns the numbers of the inodes that were stamped since the last call, and whether these are all.
+// Take returns the numbers of the inodes whose ctime was set since the last call, and whether the set is complete.
 func (s *Stamps) Take() (inodes map[uint64]bool, complete bool) {
 	l := s.listener
 	l.mu.Lock()
