@@ -10,8 +10,8 @@ import (
 	"drover/testenv/rootfs"
 )
 
-// Build builds the drover program of the source tree that the working directory is in, and returns its path. Call cleanup when
-// the hosts have it.
+// Build builds drover from the source tree that contains the working directory, and returns the program's path. Call
+// cleanup once the hosts have their copies.
 func Build(ctx context.Context) (program string, cleanup func(), err error) {
 	root, err := rootfs.ModuleRoot()
 	if err != nil {

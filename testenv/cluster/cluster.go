@@ -41,7 +41,7 @@ type Options struct {
 	Progress func(step string) // called before each step of New; may be nil
 }
 
-// Cluster is a running cluster. Its bed belongs to the caller, who ends everything by closing it.
+// Cluster is a running cluster. The caller owns its test bed, and ends everything by closing that.
 type Cluster struct {
 	Bed          *host.Bed
 	Coordinators []*Member
@@ -131,7 +131,7 @@ func (c *Cluster) progress(format string, args ...any) {
 	}
 }
 
-// found makes the cluster of one coordinator.
+// found creates the cluster with its first coordinator.
 func (c *Cluster) found(ctx context.Context) error {
 	first := c.Coordinators[0]
 	c.progress("found the cluster on %s", first.Name)
@@ -144,8 +144,8 @@ func (c *Cluster) found(ctx context.Context) error {
 	return c.await(ctx, "a leader", func() (bool, error) { _, err := c.Leader(ctx); return err == nil, err })
 }
 
-// join makes a host a member and starts its daemon. Where no coordinator leads it asks again, as it is told to: on a
-// machine that is too slow for its elections that may be so at any time.
+// join makes a host a member and starts its daemon. It retries while there is no leader, as the error advises. On a
+// machine that is too slow for the election timeouts, that can happen at any time.
 func (c *Cluster) join(ctx context.Context, m *Member, role, port string) error {
 	c.progress("%s joins as a %s", m.Name, role)
 	err := c.await(ctx, m.Name+" to join", func() (bool, error) {
@@ -173,7 +173,7 @@ func (c *Cluster) joinOnce(ctx context.Context, m *Member, role, port string) er
 	return nil
 }
 
-// isUnavailable says whether a verb of drover's has ended because nobody could be asked.
+// isUnavailable reports whether a drover command failed because the cluster was unavailable.
 func isUnavailable(err error) bool {
 	var exit *exec.ExitError
 	return errors.As(err, &exit) && exit.ExitCode() == errs.Unavailable.ExitCode()
@@ -189,7 +189,7 @@ func (c *Cluster) Drover(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// command is one of the operator's verbs, not started, and where its standard error goes.
+// command returns a drover command that is not started yet, and the buffer for its standard error.
 func (c *Cluster) command(ctx context.Context, args ...string) (*exec.Cmd, *bytes.Buffer) {
 	cmd := c.Coordinators[0].Command(ctx, append([]string{program}, args...)...)
 	said := new(bytes.Buffer)
@@ -260,8 +260,8 @@ func (m *Member) at(port string) string {
 	return ip + ":" + port
 }
 
-// await returns f's error when f says true: that there is nothing to wait for. What it was waiting for and f's last
-// error are in the error if it never does.
+// await polls f until it returns true, and then returns f's error. On timeout, the error includes what and f's last
+// error.
 func (c *Cluster) await(ctx context.Context, what string, f func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()
@@ -280,7 +280,7 @@ func (c *Cluster) await(ctx context.Context, what string, f func() (bool, error)
 	}
 }
 
-// logs is the end of every daemon's log.
+// logs returns the end of every daemon's log.
 func (c *Cluster) logs() string {
 	var b strings.Builder
 	for _, m := range slices.Concat(c.Coordinators, c.Workers) {

@@ -17,7 +17,7 @@ func (c *Cluster) Migrate(ctx context.Context, on func(api.Migration), workload,
 	return c.follow(ctx, on, append([]string{"migrate", workload, "--to", to}, args...)...)
 }
 
-// follow runs a verb that prints a migration's record again and again.
+// follow runs a command that prints a migration's record repeatedly.
 func (c *Cluster) follow(ctx context.Context, on func(api.Migration), args ...string) (api.Migration, error) {
 	cmd, said := c.command(ctx, append(args, "--json")...)
 	var m api.Migration

@@ -9,12 +9,12 @@ import (
 	"drover/configs"
 )
 
-// operatorDir holds, on the coordinators' hosts, what root's `drover` finds the cluster with. `drover cluster init` makes it on
+// operatorDir holds root's client configuration and key on the coordinators' hosts. `drover cluster init` creates it on
 // the first of them.
 const operatorDir = "/root/.config/drover"
 
-// equipOperator lets `drover` be used as it is on every coordinator's host: with the administrator's key, and a configuration that
-// names all coordinators.
+// equipOperator sets up `drover` on every coordinator's host, with the administrator's key and a configuration that
+// lists all coordinators.
 func (c *Cluster) equipOperator() error {
 	first := c.Coordinators[0].Path(operatorDir)
 	client, err := configs.LoadClient(filepath.Join(first, "client.yaml"), nil)

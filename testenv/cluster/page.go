@@ -9,8 +9,8 @@ import (
 	"regexp"
 )
 
-// Page runs drover web on the operator's host, and passes the connections of l on to it, as ssh -L does. It returns the
-// page's address at l. The caller closes l; the program ends with the bed.
+// Page starts `drover web` on the first coordinator's host and forwards the connections that l accepts to it, like ssh
+// -L. It returns the page's URL at l's address. The caller closes l. `drover web` runs until the test bed is closed.
 func (c *Cluster) Page(ctx context.Context, l net.Listener, args ...string) (string, error) {
 	h := c.Coordinators[0]
 	_, port, _ := net.SplitHostPort(l.Addr().String())
@@ -41,7 +41,7 @@ func (c *Cluster) Page(ctx context.Context, l net.Listener, args ...string) (str
 	return "http://" + l.Addr().String() + u.Path, nil
 }
 
-// forward joins a connection to an address on the member's host, until either side hangs up.
+// forward relays a connection to an address on the member's host, until either side closes it.
 func (m *Member) forward(ctx context.Context, near net.Conn, address string) {
 	defer near.Close()
 	far, err := m.Dial(ctx, "tcp", address)

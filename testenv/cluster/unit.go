@@ -8,10 +8,10 @@ import (
 	"drover/internal/errs"
 )
 
-// workerUnit is what a worker is called on a host with systemd.
+// workerUnit is the name of the worker's systemd unit.
 const workerUnit = "drover-worker.service"
 
-// installUnit makes the worker a unit of its host's systemd, as docs/operations.md tells to.
+// installUnit installs the worker as a systemd unit, as docs/operations.md describes.
 func (m *Member) installUnit() error {
 	if len(m.Under) > 0 || len(m.argv) > 2 {
 		return errs.New(errs.Invalid, "the worker of %s runs as a unit: it takes no Args and no Under", m.Name)
@@ -20,7 +20,7 @@ func (m *Member) installUnit() error {
 	return os.WriteFile(m.Path("/etc/systemd/system/"+m.unit), systemd.WorkerUnit, 0o644)
 }
 
-// restartUnit returns when the worker serves.
+// restartUnit restarts the worker's unit and waits until the worker serves.
 func (m *Member) restartUnit(ctx context.Context) error {
 	_, err := m.Run(ctx, "sh", "-c", "systemctl daemon-reload && systemctl -q enable "+m.unit+" && systemctl restart "+m.unit)
 	return err

@@ -64,8 +64,8 @@ func apt(ctx context.Context, args ...string) (string, error) {
 	return string(out), nil
 }
 
-// mirror is where this machine's own apt sources get Debian from. An address is never written into a file of the repository:
-// each machine has its own.
+// mirror returns the Debian mirror in this machine's apt sources. The repository never names a mirror, because each
+// machine has its own.
 func mirror(ctx context.Context) (string, error) {
 	const format = "$(REPO_URI)\n"
 	query := []string{"indextargets", "--format", format, "Created-By: Packages", "Origin: Debian", "Label: Debian"}

@@ -40,7 +40,7 @@ func Build(ctx context.Context, log io.Writer) (string, error) {
 		return "", err
 	}
 	defer unlock()
-	if built(bed) { // by the one we waited for
+	if built(bed) { // another process built it while we waited
 		return dir, nil
 	}
 	started := time.Now()
@@ -121,8 +121,8 @@ func addTools(ctx context.Context, fresh string) error {
 	return nil
 }
 
-// replace puts the fresh root file system in the old one's place. The stamp goes first and comes last, so that a crash
-// between leaves nothing that looks built.
+// replace replaces the old root file system with the fresh one. It removes the stamp first and writes it last, so that
+// a crash in between leaves nothing that looks complete.
 func replace(bed, dir, fresh string) error {
 	if err := os.RemoveAll(stampFile(bed)); err != nil {
 		return errs.New(errs.Failed, "remove the old stamp: %w", err)
@@ -139,7 +139,7 @@ func replace(bed, dir, fresh string) error {
 	return nil
 }
 
-// lockFile is locked shared by those who use the root file system, and exclusively by the one who replaces it.
+// lockFile returns the path of the root file system's lock. Users lock it shared, and a rebuild locks it exclusively.
 func lockFile(bed string) string { return filepath.Join(bed, "rootfs.lock") }
 
 // Lock locks a file, creating it if necessary. how is unix.LOCK_SH or unix.LOCK_EX. The lock lasts until unlock or

@@ -19,9 +19,9 @@ import (
 	"drover/internal/errs"
 )
 
-// extras are programs that few hosts need. Each is a layer over the root file system, built when a host first asks for
-// it. A host with several stacks them in this order. Every host with any has the first one, so that hosts with and
-// without systemd share the others.
+// extras lists programs that only some test hosts need. Each entry becomes an overlay layer on the root file system,
+// built on first use. Layers are stacked in this order. The first one is added whenever any other is, so that hosts
+// with and without systemd can share the remaining layers.
 var extras = []struct {
 	name     string
 	packages []string
@@ -38,7 +38,7 @@ var extras = []struct {
 	{"watching", []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}}, // for testenv/e2e/watching
 }
 
-// Extras lists what Layers can add.
+// Extras returns the names of the extras that Layers accepts.
 func Extras() []string {
 	var names []string
 	for _, e := range extras {
@@ -57,9 +57,9 @@ func ValidExtras(with []string) error {
 	return nil
 }
 
-// Layers returns the folders that make up the root file system with the extras, the uppermost first, as overlay's
-// lowerdir wants them. It builds the missing ones, which takes a few seconds each. The caller keeps the root file
-// system from being rebuilt (Use).
+// Layers returns the directories that make up the root file system with the named extras, uppermost first, as overlay's
+// lowerdir expects. It builds missing layers, which takes a few seconds each. The caller must hold the lock from Use,
+// so that the root file system is not rebuilt meanwhile.
 func Layers(ctx context.Context, log io.Writer, with ...string) ([]string, error) {
 	if err := ValidExtras(with); err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func Layers(ctx context.Context, log io.Writer, with ...string) ([]string, error
 		if i > 0 && !slices.Contains(with, e.name) {
 			continue
 		}
-		// What apt installs depends on what is there: a layer belongs to those below it.
+		// What apt installs depends on the layers below, so a layer's hash includes theirs.
 		recipe = fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, recipe, e.packages)))
 		name += e.name + "-"
 		dir := filepath.Join(layersDir(bed), name+recipe[:12])
@@ -95,7 +95,7 @@ func Layers(ctx context.Context, log io.Writer, with ...string) ([]string, error
 
 func layersDir(bed string) string { return filepath.Join(bed, "layers") }
 
-// buildLayer makes dir, which holds what installing the packages changes in the layers below, unless it is there.
+// buildLayer creates dir unless it exists. It holds the changes from installing the packages over the layers below.
 func buildLayer(ctx context.Context, log io.Writer, bed, dir string, below, packages []string) error {
 	exists := func() bool { _, err := os.Stat(dir); return err == nil }
 	if exists() {
@@ -106,7 +106,7 @@ func buildLayer(ctx context.Context, log io.Writer, bed, dir string, below, pack
 		return err
 	}
 	defer unlock()
-	if exists() { // built by the one we waited for
+	if exists() { // another process built it while we waited
 		return nil
 	}
 	if err := Install(ctx, log, "mmdebstrap"); err != nil {
@@ -116,7 +116,7 @@ func buildLayer(ctx context.Context, log io.Writer, bed, dir string, below, pack
 	if err != nil {
 		return err
 	}
-	scratch := filepath.Join(layersDir(bed), "building") // one at a time: what a killed build has left goes now
+	scratch := filepath.Join(layersDir(bed), "building") // a fixed name, so a killed build's leftovers get removed
 	defer os.RemoveAll(scratch)
 	fmt.Fprintf(log, "adding %s to the test hosts' programs, once\n", strings.Join(packages, ", "))
 	started := time.Now()
@@ -130,15 +130,15 @@ func buildLayer(ctx context.Context, log io.Writer, bed, dir string, below, pack
 	return nil
 }
 
-// overlayScript mounts the layers, with an empty one on top and an empty /dev, where nobody else sees it, and runs the
-// command.
+// overlayScript mounts the layers with an empty upper layer and an empty /dev, and then runs the command. It runs in a
+// private mount namespace.
 const overlayScript = `set -e
 mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" root
 mount -t tmpfs dev root/dev
 shift
 exec "$@"`
 
-// installOver installs the packages over the layers below; what changes is in scratch/upper.
+// installOver installs the packages over the layers below, and leaves the changes in scratch/upper.
 func installOver(ctx context.Context, mirror, scratch string, below, packages []string) error {
 	if err := os.RemoveAll(scratch); err != nil {
 		return errs.New(errs.Failed, "remove a build that was killed: %w", err)
@@ -148,7 +148,7 @@ func installOver(ctx context.Context, mirror, scratch string, below, packages []
 			return errs.New(errs.Failed, "make a folder to build in: %w", err)
 		}
 	}
-	runtime.LockOSThread() // whose end is what Pdeathsig waits for
+	runtime.LockOSThread() // Pdeathsig fires when the thread that started the child ends
 	defer runtime.UnlockOSThread()
 	cmd := exec.CommandContext(ctx, "sh", "-c", overlayScript, "sh", strings.Join(below, ":"), "mmdebstrap")
 	cmd.Args = append(cmd.Args, installArgs(filepath.Join(scratch, "root"), packages)...)

@@ -8,7 +8,8 @@ import (
 	"drover/internal/errs"
 )
 
-// TestbedEnv names the environment variable that moves the test bed's folder away from .testbed in the module's root.
+// TestbedEnv names the environment variable that overrides the test bed's directory. The default is .testbed in the
+// module's root.
 const TestbedEnv = "DROVER_TESTBED"
 
 // Testbed returns the absolute path of the directory for root file systems, tools and running beds.

@@ -29,7 +29,7 @@ var packages = []string{
 	"redis-server", "nginx-light", "postgresql", "python3-minimal", "nodejs", "openssh-client", "openssh-server", "zstd",
 }
 
-// left out: documents nobody reads in a test, and the compiler that postgres uses only for its optional JIT (160 MB).
+// leftOut excludes documentation, and the compiler that postgres needs only for its optional JIT (160 MB).
 var leftOut = []string{
 	"/usr/share/doc/*", "/usr/share/man/*", "/usr/share/info/*", "/usr/share/locale/*",
 	"/usr/lib/*/libLLVM*", "/usr/lib/*/libz3*", "/usr/lib/postgresql/*/lib/llvmjit*", "/usr/lib/postgresql/*/lib/bitcode/*",
@@ -69,8 +69,8 @@ func commonArgs(packages []string) []string {
 	return args
 }
 
-// sources are the apt sources for a mirror. The forky Release file may be past its date on a mirror, which says nothing
-// about its packages: those are checked by their signatures all the same.
+// sources returns the apt sources for a mirror. A mirror's Release file for forky may have expired. That does not
+// affect its packages, whose signatures are still checked.
 func sources(mirror string) string {
 	return fmt.Sprintf("deb %s %s main\ndeb [check-valid-until=no] %s %s main\n", mirror, suite, mirror, criuSuite)
 }
