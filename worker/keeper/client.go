@@ -88,7 +88,7 @@ func (c *Client) connect(ctx context.Context) (conn *net.UnixConn, format int, e
 	}
 	if err != nil {
 		conn.Close()
-		return nil, 0, errs.New(errs.Unavailable, "the keeper in %s does not greet: %w", c.Dir, err)
+		return nil, 0, errs.New(errs.Unavailable, "the keeper in %s sent no greeting: %w", c.Dir, err)
 	}
 	_ = conn.SetReadDeadline(time.Time{})
 	return conn, max(g.Format, compat.First), nil

@@ -202,7 +202,7 @@ func (k *keeper) doHold(cl *call, r request) (any, error) {
 		select {
 		case <-ended:
 		default:
-			return nil, errs.New(errs.Conflict, "the hold of %s has not been ended: it cannot be forgotten", k.config.Workload)
+			return nil, errs.New(errs.Conflict, "the hold of %s is still active: commit or abort it first", k.config.Workload)
 		}
 		k.mu.Lock()
 		defer k.mu.Unlock()

@@ -53,7 +53,7 @@ func (k *keeper) do(cl *call, r request, files []*os.File) (any, error) {
 	case opQuit:
 		return nil, k.mayHold() // exiting would undo an active hold
 	}
-	return nil, errs.New(errs.Invalid, "this keeper knows no %q", r.Op)
+	return nil, errs.New(errs.Invalid, "this keeper does not support the operation %q", r.Op)
 }
 
 func body[T any](r request) (T, error) {

@@ -164,7 +164,7 @@ func send(c *net.UnixConn, v any, files ...*os.File) error {
 		return err
 	}
 	if len(b) > maxPacket {
-		return errs.New(errs.Invalid, "a message of %d bytes is more than a keeper takes (%d)", len(b), maxPacket)
+		return errs.New(errs.Invalid, "a message of %d bytes exceeds the keeper's limit (%d)", len(b), maxPacket)
 	}
 	return fdpass.SendFiles(c, b, files...)
 }

@@ -132,7 +132,7 @@ func Gone(ctx context.Context, dir Dir) error {
 		}
 		select {
 		case <-ctx.Done():
-			return errs.New(errs.Timeout, "the keeper in %s does not end", dir)
+			return errs.New(errs.Timeout, "the keeper in %s did not exit", dir)
 		case <-time.After(5 * time.Millisecond):
 		}
 	}

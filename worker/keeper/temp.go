@@ -27,7 +27,7 @@ func sweepTemp(images *os.File, log *slog.Logger) {
 		return
 	}
 	if err := unix.Rmdir(dir); err != nil && err != unix.ENOENT {
-		log.Warn("CRIU's temporary directory is left", "dir", dir, "error", err)
+		log.Warn("cannot remove CRIU's temporary directory", "dir", dir, "error", err)
 	}
 }
 
@@ -59,7 +59,7 @@ func sweepUnnamed(tmp, proc string, works func() ([]int, error), log *slog.Logge
 	}
 	for _, dir := range left {
 		if err := unix.Rmdir(dir); err != nil && err != unix.ENOENT && err != unix.ENOTDIR {
-			log.Warn("CRIU's temporary directory is left", "dir", dir, "error", err)
+			log.Warn("cannot remove CRIU's temporary directory", "dir", dir, "error", err)
 		}
 	}
 }

@@ -25,14 +25,14 @@ func (c *Client) noteDump(images string) error {
 		err = errors.Join(c.forgetDump(), os.Symlink(images, c.Dir.dump()))
 	}
 	if err != nil {
-		return errs.New(errs.Failed, "note where the dump's images are: %w", err)
+		return errs.New(errs.Failed, "record the path of the dump's images: %w", err)
 	}
 	return nil
 }
 
 func (c *Client) forgetDump() error {
 	if err := os.Remove(c.Dir.dump()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return errs.New(errs.Failed, "forget where the dump's images are: %w", err)
+		return errs.New(errs.Failed, "remove the recorded path of the dump's images: %w", err)
 	}
 	return nil
 }

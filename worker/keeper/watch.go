@@ -56,7 +56,7 @@ func (w *watcher) watch(pid int, birth uint64) error {
 	}
 	born, _, err := Birth(pid)
 	if err == nil && birth != 0 && birth != born {
-		err = errs.New(errs.NotFound, "process %d is not the one it was: its pid has been used again", pid)
+		err = errs.New(errs.NotFound, "process %d is a different process now: its pid was reused", pid)
 	}
 	if err != nil {
 		unix.Close(fd)
@@ -172,7 +172,7 @@ func (s State) String() string {
 	case !s.Exited:
 		return fmt.Sprintf("pid %d runs", s.Pid)
 	case !s.Known:
-		return fmt.Sprintf("pid %d ended, nobody saw how", s.Pid)
+		return fmt.Sprintf("pid %d ended with an unknown exit status", s.Pid)
 	}
 	return fmt.Sprintf("pid %d ended with code %d, signal %d", s.Pid, s.Code, s.Signal)
 }

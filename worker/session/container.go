@@ -28,7 +28,7 @@ func (s *source) sendImage(ctx context.Context) error {
 	return s.aboutContainer(ctx, askImage, func(c tree.SourceContainer, conn io.ReadWriter) error {
 		sent, err := c.SendImage(ctx, readWriter{conn, transfer.Limit(ctx, conn, s.out.limiter)})
 		if sent {
-			s.publish("its image has come along", func(*workerapi.SessionState) {})
+			s.publish("the container's image was sent to the target", func(*workerapi.SessionState) {})
 		}
 		return err
 	})

@@ -30,7 +30,7 @@ type memory struct {
 func (t *target) beginFill(ctx context.Context, store *transfer.Store) (*memory, error) {
 	switch err := t.reservation.Fills(ctx); {
 	case errs.KindOf(err) == errs.Unavailable:
-		t.log.Info("memory goes through images", "reason", err)
+		t.log.Info("cannot use a filler; restoring memory from CRIU's image files", "reason", err)
 		return nil, nil
 	case err != nil:
 		return nil, err
@@ -181,7 +181,7 @@ func (t *target) watchFilling(ctx context.Context) {
 	for {
 		f, err := t.lookFilling()
 		if lasts := still.Look(f.Beats, time.Now()); err == nil && !f.Over && lasts >= t.host.stillFor(tree.StillFor) {
-			err = errs.New(errs.Failed, "the filler stands still: not one page in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
+			err = errs.New(errs.Failed, "the filler stands still: no page filled in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
 		}
 		switch {
 		case err != nil && fillerGone(err):

@@ -110,7 +110,7 @@ func (in *incoming) Open(s transfer.Space) (transfer.PageWriter, error) {
 // Place writes pages of shared memory ahead of the freeze.
 func (in *incoming) Place(s transfer.Space, addr uint64, content []transfer.Content) error {
 	if image.SpaceKind(s.Kind) != image.Shmem {
-		return errs.New(errs.Invalid, "pages of space %s are to be placed, which no processes share", s)
+		return errs.New(errs.Invalid, "cannot place pages of space %s early: it is not shared memory", s)
 	}
 	return in.shared.Place(s.ID, addr, content)
 }

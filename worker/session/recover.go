@@ -93,7 +93,7 @@ func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 		s.setUnavailable(err)
 		if text := err.Error(); text != said && r.ctx.Err() == nil {
 			said = text
-			s.log.Error("a migration cannot be taken up yet: nothing is decided for it, and it is tried again", "error", err, "next", errs.NextOf(err))
+			s.log.Error("a migration cannot be taken up yet after the restart; leaving it undecided and retrying", "error", err, "next", errs.NextOf(err))
 		}
 		tried()
 		return false
@@ -125,7 +125,7 @@ func (r *Registry) takeUpFound(s *session, p *rules.Past, lent tree.SourceTree, 
 
 // setUnavailable records why the session cannot be recovered yet.
 func (s *session) setUnavailable(err error) {
-	why := errs.New(errs.Unavailable, "migration %s of %s cannot be taken up on %s yet: %w", s.req.Migration, s.req.Spec.Name, s.host.cfg.Host, err)
+	why := errs.New(errs.Unavailable, "migration %s of %s cannot be recovered on %s yet: %w", s.req.Migration, s.req.Spec.Name, s.host.cfg.Host, err)
 	if why.Next == "" {
 		why = why.WithNext("see the worker's log on %s: the migration continues once this is fixed", s.host.cfg.Host)
 	}
@@ -167,7 +167,7 @@ func (s *session) takeUp(ctx context.Context, p *rules.Past, lent tree.SourceTre
 			s.failed = s.why(up.Why)
 		}
 	})
-	s.takenUp = "taken up after a restart"
+	s.takenUp = "recovered after a worker restart"
 	defer func() { s.takenUp = "" }()
 	switch {
 	case !found.Tree:
@@ -208,7 +208,7 @@ func resumeSource(ctx context.Context, s *session, lent tree.SourceTree, p *rule
 	s.log.Error("cannot recover a tree; retrying", "error", err)
 	s.update(func(*rules.Session) {
 		why := cmp.Or(s.failed, err)
-		s.failed = errs.New(errs.KindOf(why), "%w; taking it up has failed and is tried again: %w", why, err).WithNext("see the worker's log on %s", s.host.cfg.Host)
+		s.failed = errs.New(errs.KindOf(why), "%w; recovery has failed and is tried again: %w", why, err).WithNext("see the worker's log on %s", s.host.cfg.Host)
 	})
 	s.tryAll(ctx, rules.Program{rules.TellFailed})
 	go src.resumeAgain(s.host.ctx, p, program)

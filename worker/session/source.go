@@ -75,7 +75,7 @@ func newSource(s *session) *source {
 // lend borrows the tree.
 func (s *source) lend(ctx context.Context) (err error) {
 	if s.lent, err = s.host.cfg.Trees.Lend(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration); err != nil {
-		return errs.New(errs.KindOf(err), "lend the tree: %w", err)
+		return errs.New(errs.KindOf(err), "acquire the tree for the migration: %w", err)
 	}
 	if l, ok := s.lent.(tree.Extensible); ok {
 		return l.AddFound(ctx, s.req.Spec.Found())
@@ -228,8 +228,8 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 
 // doing describes ops in error messages.
 var doing = map[rules.Op]string{
-	rules.AnswerNo: "resume the tree", rules.Unfence: "show the tree's address again", rules.Thaw: "thaw the tree", rules.Return: "return the tree",
-	rules.EndTree: "end the tree's hold", rules.Kill: "kill the tree", rules.Freeze: "keep the tree frozen", rules.Fence: "keep the tree's address hidden",
+	rules.AnswerNo: "resume the tree", rules.Unfence: "unfence the tree's address", rules.Thaw: "thaw the tree", rules.Return: "return the tree",
+	rules.EndTree: "end the tree's hold", rules.Kill: "kill the tree", rules.Freeze: "keep the tree frozen", rules.Fence: "keep the tree's address fenced",
 	rules.Leave: "leave the tree",
 }
 
@@ -266,7 +266,7 @@ func (s *source) freeze(ctx context.Context) error {
 		if !errors.Is(err, engine.ErrMoment) || !s.lazy() || try == freezeTries { // a full dump may have mapped pages already
 			return err
 		}
-		s.publish(fmt.Sprintf("frozen %d times in vain: %s", try, err), func(*workerapi.SessionState) {})
+		s.publish(fmt.Sprintf("freeze attempt %d failed, retrying: %s", try, err), func(*workerapi.SessionState) {})
 		if err := s.early.wait(ctx); err != nil { // the stream has one writer at a time
 			return err
 		}
@@ -367,9 +367,9 @@ func (s *source) stopCopying() {
 // limit sets the migration's own limit.
 func (s *source) limit(bytesPerSecond int64) {
 	s.host.bandwidth.limit(s.req.Migration, bytesPerSecond)
-	note := "it has no limit of its own"
+	note := "the migration has no bandwidth limit of its own"
 	if bytesPerSecond > 0 {
-		note = fmt.Sprintf("its own limit is %d bytes a second", bytesPerSecond)
+		note = fmt.Sprintf("the migration's own bandwidth limit is %d bytes a second", bytesPerSecond)
 	}
 	s.publish(note, func(st *workerapi.SessionState) { st.Progress.Bandwidth = bytesPerSecond })
 }

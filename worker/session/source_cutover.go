@@ -14,7 +14,7 @@ import (
 const sendsWithin = time.Minute
 
 // errLate cancels a cut-over that has exceeded its strict deadline.
-var errLate = errors.New("the tree has stood still for too long")
+var errLate = errors.New("the tree has been frozen for too long")
 
 // cost is the time taken to send one part of a frozen tree.
 type cost struct {
@@ -45,7 +45,7 @@ func (s *source) cutOver(ctx context.Context) error {
 		return nil
 	case errors.Is(err, errLate) || errors.Is(why, errLate):
 		s.early.end() // lets it record its cost
-		return errs.New(errs.Refused, "the cut-over of %s was called off: it would take much longer than the %s allowed; the costliest part was %s, with %s until then",
+		return errs.New(errs.Refused, "the cut-over of %s was called off: it would take much longer than the %s allowed; the slowest part was %s, at %s so far",
 			s.req.Spec.Name, s.limits.Downtime, s.costly.what, s.costly.took.Round(time.Millisecond)).
 			WithNext("allow more with --downtime, leave out --strict, or move it when it writes less")
 	case errs.KindOf(why) == errs.Timeout:
@@ -80,7 +80,7 @@ func (s *source) watchSending(ctx context.Context) {
 			beats = now.AckedBytes + 1
 		}
 		if still.Look(beats, time.Now()) >= within {
-			s.callOff(errs.New(errs.Timeout, "%s has taken nothing of the frozen tree for %s", s.req.Target.Host, within).WithNext("see that the hosts reach each other"))
+			s.callOff(errs.New(errs.Timeout, "%s has taken nothing of the frozen tree for %s", s.req.Target.Host, within).WithNext("check the network between the two hosts"))
 			return
 		}
 	}

@@ -47,7 +47,7 @@ func (s *source) ask(ctx context.Context) {
 		if err != nil {
 			s.log.Warn("the target has not said which files it has", "error", err)
 		} else if has > 0 {
-			s.publish(fmt.Sprintf("%s has %d MB of the files from before", s.req.Target.Host, has/1e6), func(*workerapi.SessionState) {})
+			s.publish(fmt.Sprintf("%s already has %d MB of the files", s.req.Target.Host, has/1e6), func(*workerapi.SessionState) {})
 		}
 	}()
 }

@@ -47,7 +47,7 @@ func (s *source) checkStranded() error {
 	case fresh > 0 && s.lazy() && s.drains <= gateTries:
 		return errs.New(errs.Failed, "connections are opening or closing (%d): %w", fresh, engine.ErrMoment)
 	}
-	s.log.Warn("connections have not finished opening or closing in time, and break", "connections", all)
+	s.log.Warn("connections did not finish opening or closing in time and will break", "connections", all)
 	s.publishProgress(func(p *workerapi.Progress) { p.Stranded = all })
 	return nil
 }

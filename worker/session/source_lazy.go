@@ -79,7 +79,7 @@ func (s *source) sendChanges(ctx context.Context) error {
 	defer func() {
 		what := "the scan for changed memory"
 		if m := s.changed.Most(); m.Pages > 0 {
-			what = fmt.Sprintf("%d MiB that process %d had changed in %s", m.Pages*image.PageSize>>20, m.Pid, cmp.Or(m.Name, "memory of its own"))
+			what = fmt.Sprintf("%d MiB that process %d had changed in %s", m.Pages*image.PageSize>>20, m.Pid, cmp.Or(m.Name, "anonymous memory"))
 		}
 		s.spent(what, time.Since(begun))
 	}()

@@ -190,11 +190,11 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 		if !errors.Is(err, engine.ErrNotLazy) {
 			return hold, err
 		}
-		s.log.Warn("the memory goes through CRIU after all", "reason", err)
+		s.log.Warn("lazy dump refused; falling back to a full CRIU dump", "reason", err)
 		s.whole = true
 	}
 	begun := time.Now()
-	defer func() { s.spent("its memory, which goes through CRIU", time.Since(begun)) }()
+	defer func() { s.spent("CRIU's dump of its memory", time.Since(begun)) }()
 	ours, theirs, err := socketPair()
 	if err != nil {
 		return nil, err

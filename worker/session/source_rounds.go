@@ -94,7 +94,7 @@ func (s *source) tooLong(state cutover.State, expected cutover.Prediction) error
 		tried = fmt.Sprintf(" and %s of waiting for a quiet moment", state.Waited.Round(time.Second))
 	}
 	if state.Throttle > 0 {
-		tried += fmt.Sprintf(", at last without %d %% of its time", state.Throttle)
+		tried += fmt.Sprintf(", ending with the CPU throttled by %d %%,", state.Throttle)
 	}
 	return errs.New(errs.Refused, "after %d rounds%s a cut-over of %s would take %s, at best %s, more than the %s allowed%s",
 		p.Round, tried, s.req.Spec.Name, p.BlackoutGuess.Round(time.Millisecond), state.Best.Round(time.Millisecond), s.limits.Downtime, s.culprit(expected)).
@@ -107,9 +107,9 @@ func (s *source) overBudget(state cutover.State, expected cutover.Prediction) st
 	if guess <= s.limits.Downtime {
 		return ""
 	}
-	tried := "the rounds could not make it less"
+	tried := "further rounds did not shorten it"
 	if state.Throttle > 0 {
-		tried = fmt.Sprintf("taking %d %% of its time from the tree did not help enough", state.Throttle)
+		tried = fmt.Sprintf("throttling the tree's CPU by %d %% did not help enough", state.Throttle)
 	}
 	return fmt.Sprintf("over the budget: %s expected, %s asked for%s; %s", guess.Round(time.Millisecond), s.limits.Downtime, s.culprit(expected), tried)
 }
@@ -135,7 +135,7 @@ func (s *source) mayThrottle() (err error) {
 		return nil
 	}
 	if s.throttle, err = s.lent.Throttle(); err != nil {
-		return errs.New(errs.KindOf(err), "prepare to slow %s down: %w", s.req.Spec.Name, err)
+		return errs.New(errs.KindOf(err), "prepare to throttle %s: %w", s.req.Spec.Name, err)
 	}
 	return nil
 }
@@ -152,9 +152,9 @@ func (s *source) setThrottle(percent int) error {
 		s.slowed = true
 	}
 	if err := s.throttle.Set(percent); err != nil {
-		return errs.New(errs.KindOf(err), "slow %s down: %w", s.req.Spec.Name, err)
+		return errs.New(errs.KindOf(err), "throttle %s: %w", s.req.Spec.Name, err)
 	}
-	s.publish(fmt.Sprintf("taking %d %% of its time from the tree, by %s", percent, s.throttle.How()), func(st *workerapi.SessionState) { st.Progress.Throttle = percent })
+	s.publish(fmt.Sprintf("taking %d %% of its time away: throttling the tree's CPU using %s", percent, s.throttle.How()), func(st *workerapi.SessionState) { st.Progress.Throttle = percent })
 	return nil
 }
 
@@ -166,7 +166,7 @@ func (s *source) unthrottle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
 	if err := s.throttle.End(ctx); err != nil {
-		return errs.New(errs.KindOf(err), "let %s run as fast as before: %w", s.req.Spec.Name, err)
+		return errs.New(errs.KindOf(err), "remove the CPU throttle of %s: %w", s.req.Spec.Name, err)
 	}
 	s.slowed = false
 	s.publishProgress(func(p *workerapi.Progress) { p.Throttle = 0 })

@@ -65,7 +65,7 @@ func (t *target) reserve(ctx context.Context) (err error) {
 	}
 	if t.reservation, err = t.host.cfg.Trees.Reserve(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration); err != nil {
 		t.host.memory.Release(t.req.Migration)
-		return errs.New(errs.KindOf(err), "make a place for the tree: %w", err)
+		return errs.New(errs.KindOf(err), "make a reservation for the tree: %w", err)
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (t *target) decided() {
 // other; the stream protocol determines which replaces which.
 func (t *target) servePages(ctx context.Context, conn net.Conn) error {
 	if st := t.state(); st.Step != workerapi.StepOpen {
-		return errs.New(errs.Conflict, "migration %s of %s takes pages while it is open; it is %s", st.Migration, st.Workload, st.Step)
+		return errs.New(errs.Conflict, "migration %s of %s accepts pages only while it is open; it is %s", st.Migration, st.Workload, st.Step)
 	}
 	ch := &channel{conn, make(chan error, 1)}
 	for next := t.channels; ; {
@@ -261,7 +261,7 @@ func (t *target) restore(ctx context.Context) error {
 	begun := time.Now()
 	select {
 	case err := <-t.ahead.ended: // it failed to start, so retry; a later death shows only below
-		t.log.Warn("no engine could be started ahead", "error", err)
+		t.log.Warn("cannot start the engine ahead of the restore; retrying", "error", err)
 		t.ahead.end()
 		t.ahead = t.restoreAhead(ctx)
 	default:

@@ -24,7 +24,7 @@ func (t *target) reserveMemory() error {
 	if err == nil || !t.req.Options.MayBeLean(t.req.Inventory.Engine) || !account.ReserveLean(id, name, m) {
 		return err
 	}
-	t.log.Info("memory is short: the store will be given back while the tree is filled in", "reserved", workload.LeanNeed(m))
+	t.log.Info("memory is short: the page store will be freed as the tree's memory is filled", "reserved", workload.LeanNeed(m))
 	t.lean = &leanRoom{spare: workload.LeanMargin(m) / 2, widen: func(bytes int64) error { return account.Widen(id, bytes) }}
 	return nil
 }

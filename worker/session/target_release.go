@@ -118,7 +118,7 @@ func (t *target) probation(ctx context.Context) {
 		}
 		alive, err := t.seeAlive(ctx)
 		if err != nil {
-			t.log.Error("rest of the tree not killed", "error", err)
+			t.log.Error("cannot kill the tree's remaining processes", "error", err)
 		} else if !alive {
 			return
 		}

@@ -41,16 +41,16 @@ func (s *source) supply(ctx context.Context) error {
 	}
 	for _, path := range w.Programs {
 		if !slices.ContainsFunc(s.req.Inventory.Files, func(f workerapi.File) bool { return f.Program && f.Path == path }) {
-			return errs.New(errs.Forbidden, "%s asks for %q, which is no program of the tree", s.req.Target.Host, path)
+			return errs.New(errs.Forbidden, "%s asks for %q, which is not one of the tree's programs", s.req.Target.Host, path)
 		}
 	}
 	switch {
 	case w.Root && s.req.Inventory.Root == nil:
-		return errs.New(errs.Forbidden, "%s asks for a root that does not move", s.req.Target.Host)
+		return errs.New(errs.Forbidden, "%s asks for a root file system that is not part of the move", s.req.Target.Host)
 	case w.Root:
-		s.publish("its root file system comes along", func(*workerapi.SessionState) {})
+		s.publish("sending the tree's root file system too", func(*workerapi.SessionState) {})
 	case len(w.Programs) > 0:
-		s.publish(fmt.Sprintf("%d of its programs and libraries come along", len(w.Programs)), func(*workerapi.SessionState) {})
+		s.publish(fmt.Sprintf("sending %d of the tree's programs and libraries too", len(w.Programs)), func(*workerapi.SessionState) {})
 	}
 	return supplier.Supply(ctx, w)
 }

@@ -132,8 +132,8 @@ func (s State) Waits(l Limits, now time.Time) reason.Reason {
 	if !s.settled || s.Waited >= l.Patience {
 		return reason.Reason{}
 	}
-	why := reason.New(reason.WaitsForQuiet, "it writes too much now: it would stand still for longer than %s", l.Downtime).
-		WithCommand("if that lasts, move it when it writes less, or allow more with --downtime")
+	why := reason.New(reason.WaitsForQuiet, "it writes too much now: it would be paused for longer than %s", l.Downtime).
+		WithCommand("if this continues, move it when it writes less, or raise --downtime")
 	why.Since, why.Until = now.Add(-s.Waited), now.Add(l.Patience-s.Waited)
 	return why
 }

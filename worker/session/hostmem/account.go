@@ -100,14 +100,14 @@ func (a *Account) Reserved() int64 {
 func (a *Account) measure() (all workload.Room, err error) {
 	free, err := a.cfg.Free()
 	if err != nil {
-		return all, errs.New(errs.Failed, "look at the memory of %s: %w", a.cfg.Host, err)
+		return all, errs.New(errs.Failed, "measure the free memory of %s: %w", a.cfg.Host, err)
 	}
 	a.mu.Lock()
 	all = a.withoutCacheLocked(free)
 	a.mu.Unlock()
 	if a.cfg.Stores.Spill != "" {
 		if all.Spill, err = a.cfg.Stores.SpillFree(); err != nil {
-			return all, errs.New(errs.Failed, "look at the disk of %s: %w", a.cfg.Stores.Spill, err)
+			return all, errs.New(errs.Failed, "measure the free disk space of %s: %w", a.cfg.Stores.Spill, err)
 		}
 	}
 	return all, nil

@@ -111,7 +111,7 @@ func (a *Account) mayCache(e *Entry, bytes, more int64) error {
 	}
 	free, err := a.cfg.Free()
 	if err != nil {
-		return errs.New(errs.Failed, "look at the memory of %s: %w", a.cfg.Host, err)
+		return errs.New(errs.Failed, "measure the free memory of %s: %w", a.cfg.Host, err)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -126,7 +126,7 @@ func (a *Account) mayCache(e *Entry, bytes, more int64) error {
 		}
 	}
 	if free-more < reserve || a.cfg.Stores.Memory > 0 && bytes > stores {
-		return errs.New(errs.Refused, "%d MiB cannot be kept: %s has %d MiB of memory left", bytes>>20, a.cfg.Host, max(free, 0)>>20)
+		return errs.New(errs.Refused, "%d MiB cannot be cached: %s has %d MiB of memory left", bytes>>20, a.cfg.Host, max(free, 0)>>20)
 	}
 	return nil
 }
@@ -204,7 +204,7 @@ func (a *Account) Discard(pages *transfer.Kept) {
 	}
 	a.work.Go(func() {
 		if err := pages.Close(); err != nil {
-			a.cfg.Log.Warn("pages are not freed", "error", err)
+			a.cfg.Log.Warn("cannot free cached pages", "error", err)
 		}
 	})
 }

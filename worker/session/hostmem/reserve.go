@@ -30,10 +30,10 @@ func (a *Account) Reserve(id migration.ID, name string, m workload.Memory) error
 	need := workload.MemoryNeed(m)
 	switch {
 	case room.Memory < workload.TreeNeed(m) || a.cfg.Stores.Spill == "" && room.Memory < need:
-		return errs.New(errs.Refused, "%s has %d MiB of memory free and %d MiB of it promised: the tree needs %d MiB, in its store and as itself",
+		return errs.New(errs.Refused, "%s has %d MiB of memory free and %d MiB of it reserved: the tree needs %d MiB, in its store and as itself",
 			a.cfg.Host, all.Memory>>20, (all.Memory-room.Memory)>>20, need>>20).WithNext("choose another host or free memory on %s", a.cfg.Host)
 	case a.cfg.Stores.Spill == "":
-		return errs.New(errs.Refused, "stores may take %d MiB of the memory of %s, and %d MiB are left: the tree's needs %d MiB",
+		return errs.New(errs.Refused, "stores may take %d MiB of the memory of %s, and %d MiB are left: this tree's store needs %d MiB",
 			all.Store>>20, a.cfg.Host, max(room.Store, 0)>>20, workload.StoreNeed(m)>>20).
 			WithNext("wait for other moves to %s, raise its store_memory, or let stores spill to a disk (store_spill)", a.cfg.Host)
 	}

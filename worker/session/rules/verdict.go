@@ -44,10 +44,10 @@ func (s *Session) Decide(v migration.Verdict, epoch migration.Epoch) (Program, e
 
 func (s *Session) rule(v migration.Verdict, epoch migration.Epoch) (act, error) {
 	if v != migration.Commit && v != migration.Abort && v != migration.Reclaim {
-		return nothing, errs.New(errs.Invalid, "%q is no verdict on migration %s", string(v), s.Migration)
+		return nothing, errs.New(errs.Invalid, "%q is not a valid verdict on migration %s", string(v), s.Migration)
 	}
 	if want := Brings(v, s.Epoch); epoch != want {
-		return nothing, errs.New(errs.Conflict, "verdict %s on migration %s came with epoch %s where it brings %s", v, s.Migration, epoch, want)
+		return nothing, errs.New(errs.Conflict, "verdict %s on migration %s came with epoch %s, expected %s", v, s.Migration, epoch, want)
 	}
 	switch {
 	case s.Verdict == v && s.Ruled:
@@ -82,7 +82,7 @@ func (s *Session) ruleCommit() (act, error) {
 // Confirm returns the program that ends a committed session. It is empty if the session has ended.
 func (s *Session) Confirm(epoch migration.Epoch) (Program, error) {
 	if want := Brings(migration.Commit, s.Epoch); epoch != want {
-		return nil, errs.New(errs.Conflict, "confirmation of migration %s came with epoch %s where it is %s", s.Migration, epoch, want)
+		return nil, errs.New(errs.Conflict, "confirmation of migration %s came with epoch %s, expected %s", s.Migration, epoch, want)
 	}
 	switch {
 	case s.Step == workerapi.StepDone:
@@ -113,7 +113,7 @@ func (s *Session) CutOver(epoch migration.Epoch) error {
 	case s.DryRun:
 		return errs.New(errs.Conflict, "%s is a dry run: nothing is frozen in it", s.Migration)
 	case epoch != s.Epoch:
-		return errs.New(errs.Conflict, "cut-over of migration %s came with epoch %s where it is %s", s.Migration, epoch, s.Epoch)
+		return errs.New(errs.Conflict, "cut-over of migration %s came with epoch %s, expected %s", s.Migration, epoch, s.Epoch)
 	case s.Verdict != migration.Undecided && s.Verdict != migration.Commit:
 		return errs.New(errs.Conflict, "migration %s of %s has had the verdict %s", s.Migration, s.Workload, s.Verdict)
 	}

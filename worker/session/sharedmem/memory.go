@@ -262,7 +262,7 @@ func (m *Memory) Finish(dir string) error {
 // clear frees a piece's memory.
 func (p *piece) clear() error {
 	if err := p.file.Truncate(0); err != nil {
-		return errs.New(errs.Failed, "give back shared memory %d: %w", p.id, err)
+		return errs.New(errs.Failed, "free shared memory %d: %w", p.id, err)
 	}
 	return nil
 }
