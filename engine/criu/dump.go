@@ -330,8 +330,8 @@ func (d *dump) abort(ctx context.Context) error {
 // release undoes what CRIU did not.
 func (d *dump) release() error {
 	if d.lock == "" && d.network == "" && !d.open {
-		d.engine.log.Error("CRIU's log does not name the nft table by which it has locked the tree's connections: if it got so far, they stay locked",
-			"pid", d.tree.Pid, "log", filepath.Join(d.s.images.Name(), dumpLog), "next", "nft list tables; what is named "+lockPrefix+"… and no other dump's can be deleted")
+		d.engine.log.Error("CRIU's log does not name its nft lock table: if CRIU locked the tree's connections, they stay locked",
+			"pid", d.tree.Pid, "log", filepath.Join(d.s.images.Name(), dumpLog), "next", "run nft list tables and delete the tables named "+lockPrefix+"… that no other dump uses")
 	}
 	return release(d.tree, d.lock)
 }

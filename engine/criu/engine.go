@@ -89,7 +89,7 @@ func (e *Engine) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 	_ = s.leave(undoTime) // else it is killed, and its child goes on
 	if s.kill(); s.cutShort {
 		return none, errs.New(errs.KindOf(err), "%w; its child had not ended %s later and was killed", err, finishTime).
-			WithNext("look at the tree: a process of it may have died")
+			WithNext("check the tree: one of its processes may have died")
 	}
 	return none, err
 }
@@ -191,7 +191,7 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 	case v.GetMajorNumber() == 4 && v.GetMinorNumber() == 2 && v.GetSublevel() < 1:
 		f.Missing = append(f.Missing, "CRIU 4.2.1 or later: 4.2.0 can fail on programs with threads, and on kernels with 5-level paging")
 	case v.GetMajorNumber() > 4 || v.GetMinorNumber() > newestTried:
-		f.Missing = append(f.Missing, fmt.Sprintf("a CRIU that drover was tried with: %s is newer than 4.%d", f.Version, newestTried))
+		f.Missing = append(f.Missing, fmt.Sprintf("a CRIU version that drover was tested with: %s is newer than 4.%d", f.Version, newestTried))
 	}
 	if !killsCgroups(f.Kernel) && f.Unfit == "" {
 		f.Unfit = fmt.Sprintf("Linux %s is too old: drover moves trees from and to hosts with Linux 5.14 or later", f.Kernel)
@@ -203,7 +203,7 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 		f.LazyPages = true
 	}
 	if wp != nil {
-		f.Missing = append(f.Missing, fmt.Sprintf("the wp tracker (%v): rounds use another", wp))
+		f.Missing = append(f.Missing, fmt.Sprintf("the wp tracker (%v): rounds use another tracker", wp))
 	}
 	if !f.SoftDirty {
 		f.Missing = append(f.Missing, "soft-dirty page tracking (CONFIG_MEM_SOFT_DIRTY): CRIU's own pre-dump does not work, rounds use another tracker")

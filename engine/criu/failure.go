@@ -23,10 +23,10 @@ const maxLog = 1 << 20
 func failure(what string, images *os.File, logFile string, resp *rpc.CriuResp, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errs.New(errs.Timeout, "%s: CRIU did not finish: %w", what, err).
-			WithNext("see whether the disk that it works on answers, and try again; the tree was not changed")
+			WithNext("check that the disk it uses responds, and try again; the tree was not changed")
 	}
 	if errors.Is(err, context.Canceled) {
-		return errs.New(errs.Aborted, "%s: given up: %w", what, err)
+		return errs.New(errs.Aborted, "%s: cancelled: %w", what, err)
 	}
 	log := readTail(inDir(images, logFile))
 	c := Explain(log)
@@ -41,7 +41,7 @@ func failure(what string, images *os.File, logFile string, resp *rpc.CriuResp, e
 		why = lastErrors("Error (): " + resp.GetCrErrmsg())
 	}
 	if err == nil && why == "" {
-		why = fmt.Sprintf("errno %d and no word of why", resp.GetCrErrno())
+		why = fmt.Sprintf("errno %d with no error message", resp.GetCrErrno())
 	}
 	switch {
 	case err == nil:

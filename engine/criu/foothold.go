@@ -54,6 +54,6 @@ func makeFoothold(ctx context.Context, i *inject.Injector, pid int, at uint64) e
 }
 
 func noFoothold(pid int, why error) error {
-	return errs.New(errs.Refused, "dump pid %d: its first executable memory is shared and read-only, where CRIU cannot begin, and it cannot be given other: %w: %w",
+	return errs.New(errs.Refused, "dump pid %d: its first executable memory is shared and read-only, so CRIU cannot inject code there, and no private page could be added: %w: %w",
 		pid, engine.ErrUnsupported, why).WithNext("%s", engine.SharedCodeMend)
 }

@@ -84,7 +84,7 @@ func (l *lateStandIn) serve(s *standIn, pid int) {
 			err = l.attach(ctx, s, pid, pidfd)
 		}
 		if err != nil && ctx.Err() == nil {
-			l.log.Error("CRIU has got no stand-in, and its dump fails at "+firstPagesImage, "error", err)
+			l.log.Error("cannot intercept CRIU's page scans; its dump will fail at "+firstPagesImage, "error", err)
 		}
 		_, _ = unix.FcntlInt(l.leased.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // it may have run out
 	}()

@@ -79,7 +79,7 @@ func (l *launcher) start(cmd *exec.Cmd, stderr *os.File) error {
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("the container's runtime does not wait for it any more: %w", err)
+		return fmt.Errorf("the container's runtime is no longer waiting for the restore: %w", err)
 	case started.Pid <= 0:
 		return errors.New(started.Ended)
 	}

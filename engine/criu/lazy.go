@@ -35,7 +35,7 @@ func (s *swrk) lazyPages(ctx context.Context) error {
 // mayLazy refuses what CRIU would only find out in the middle.
 func mayLazy(what string) error {
 	if err := lazy.Available(); err != nil {
-		return errs.New(errs.Refused, "%s: %w: %w", what, engine.ErrNotLazy, err).WithNext("ask without Lazy: Features.LazyPages says what an engine can")
+		return errs.New(errs.Refused, "%s: %w: %w", what, engine.ErrNotLazy, err).WithNext("retry without Lazy: Features.LazyPages reports whether an engine supports it")
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 		d.s.beside = append(d.s.beside, d.left)
 	}
 	if err := raiseLimit(pid); err != nil {
-		d.engine.log.Debug("CRIU may lack descriptors", "error", err)
+		d.engine.log.Debug("cannot raise CRIU's file descriptor limit", "error", err)
 	}
 	return usePages, nil
 }

@@ -89,7 +89,7 @@ func (n *namespaces) lookFrozen() {
 func (n *namespaces) describe(dir string) error {
 	<-n.read
 	if errors.Is(n.err, errSystemV) {
-		return errs.New(errs.Failed, "pid %d has made one just now: %w: %w", n.pid, n.err, engine.ErrMoment)
+		return errs.New(errs.Failed, "pid %d has just created an IPC object: %w: %w", n.pid, n.err, engine.ErrMoment)
 	}
 	if n.err != nil {
 		return errs.New(errs.Failed, "describe the UTS and IPC namespaces of pid %d: %w", n.pid, n.err)

@@ -33,13 +33,13 @@ func mayLeave(t engine.Tree, o engine.Options, unseen bool) error {
 		pages = append(pages, anonymousPages(pid))
 	}
 	unlimited := mayExceedLimits()
-	limit, why := descriptors(unlimited), "it may have no more than %d"
+	limit, why := descriptors(unlimited), "its limit is %d"
 	if o.TCPEstablished && netnsOf(t.Pid) == "" && limit > fdSetSize {
 		limit, why = fdSetSize, "it cannot lock the connections of a tree in the host's network namespace with more than %d"
 	}
 	if need := pipeDescriptors(pages, pipeCapacity(unlimited)); need > limit {
-		return errs.New(errs.Refused, "dump pid %d: to leave its memory to drover, CRIU needs about %d descriptors, and "+why+": %w", t.Pid, need, limit, engine.ErrNotLazy).
-			WithNext("ask without Lazy")
+		return errs.New(errs.Refused, "dump pid %d: for a lazy dump, CRIU needs about %d descriptors, and "+why+": %w", t.Pid, need, limit, engine.ErrNotLazy).
+			WithNext("retry without Lazy")
 	}
 	return nil
 }

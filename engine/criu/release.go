@@ -132,7 +132,7 @@ func openTables(netns string) (c *nftables.Conn, done func(), err error) {
 		opts = append(opts, nftables.WithNetNSFd(int(ns.Fd())))
 	}
 	if c, done, err = nft.Open(opts...); err != nil {
-		return nil, nil, fmt.Errorf("speak to nftables: %w", err)
+		return nil, nil, fmt.Errorf("connect to nftables: %w", err)
 	}
 	return c, done, nil
 }

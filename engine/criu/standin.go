@@ -83,7 +83,7 @@ func scanFilter() []unix.SockFilter {
 // listen puts the filter on the calling thread, for good, and on whatever is started from it.
 func listen() (*os.File, error) {
 	if auditArch == 0 {
-		return nil, errors.New("not made for this machine")
+		return nil, errors.New("this CPU architecture is not supported")
 	}
 	filter := scanFilter()
 	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}

@@ -126,7 +126,7 @@ func startFrom(prepare []func() error, rest forked, path string, images *os.File
 // keepDescriptors keeps from CRIU what this process was left by its own parent. Go's own descriptors are marked already.
 func keepDescriptors() error {
 	if err := unix.CloseRange(3, math.MaxInt32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
-		return fmt.Errorf("keep descriptors from criu: %w", err)
+		return fmt.Errorf("mark descriptors close-on-exec before starting criu: %w", err)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (e *Engine) newUnseen(req engine.DumpRequest) *unseen {
 	if filters > 0 && !u.ownFilter {
 		var err error
 		if u.late, err = e.newLateStandIn(inDir(req.Images, ".")); err != nil {
-			e.log.Info("CRIU is shown all memory of a tree with a seccomp filter", "pid", req.Tree.Pid, "reason", err)
+			e.log.Info("cannot hide memory from CRIU: the tree has a seccomp filter", "pid", req.Tree.Pid, "reason", err)
 			return nil
 		}
 	}
@@ -208,7 +208,7 @@ func (u *unseen) space(pagemap *os.File, told uint64) (*unseenSpace, error) {
 	name, ok := strings.CutPrefix(strings.TrimSuffix(link, "/pagemap"), "/proc/")
 	pid, err := strconv.Atoi(name)
 	if !ok || err != nil {
-		return nil, fmt.Errorf("%s is no process's", link)
+		return nil, fmt.Errorf("%s is not the pagemap of a process", link)
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()

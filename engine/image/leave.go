@@ -34,7 +34,7 @@ func AddLazy(dir string, pid uint64, left []Range) error {
 		}
 	}
 	if lost, _ := parted(left, joined(dumped)); len(lost) > 0 {
-		return bad(PagemapName(space), "page %#x was left out of a mapping that a lazy dump has", lost[0].Start)
+		return bad(PagemapName(space), "page %#x was left out, but a lazy dump must include its mapping", lost[0].Start)
 	}
 	for i, e := range entries {
 		known = append(known, Range{e.Addr, e.End()})

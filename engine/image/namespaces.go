@@ -69,12 +69,12 @@ func partFromRoot(dir string) (uts, ipc uint64, err error) {
 		entry, _ := parse(b)
 		ids, ok := entry.message(rootIDs)
 		if !ok {
-			return bad(name, "it does not say in which namespaces CRIU stood")
+			return bad(name, "it does not record CRIU's own namespaces")
 		}
 		uts, _ = ids.one(idOfUTS)
 		ipc, _ = ids.one(idOfIPC)
 		if uts == 0 || ipc == 0 {
-			return bad(name, "it does not say in which UTS and IPC namespaces CRIU stood")
+			return bad(name, "it does not record CRIU's own UTS and IPC namespaces")
 		}
 		record, err := withOtherIDs(b, rootIDs, uts+ipc) // which neither has: both are above 0
 		content = append(binary.LittleEndian.AppendUint32(content, uint32(len(record))), record...)

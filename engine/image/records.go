@@ -56,7 +56,7 @@ func decode(r io.Reader, name string, magic, most uint32, f func(record []byte) 
 		first, err = word(r)
 	}
 	if err != nil || first != magic {
-		return bad(name, "it begins like no image of CRIU 4.2 of that name")
+		return bad(name, "its magic number is not that of a CRIU 4.2 image of that name")
 	}
 	var buf []byte
 	for {

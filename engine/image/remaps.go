@@ -48,7 +48,7 @@ func LinkRemaps(dir string) (paths []string, err error) {
 		return nil
 	})
 	if err == nil && len(paths) != len(linked) {
-		err = bad(filesImage, "it names %d of %d files that are open under a name that is gone", len(paths), len(linked))
+		err = bad(filesImage, "it names %d of %d open files whose name was unlinked", len(paths), len(linked))
 	}
 	return paths, err
 }

@@ -91,7 +91,7 @@ func readState(dir string, pid int) (TaskState, error) {
 		return nil
 	})
 	if err == nil && state == 0 {
-		err = bad(name, "it says no state")
+		err = bad(name, "it has no task state")
 	}
 	return TaskState(state), err
 }

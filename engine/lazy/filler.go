@@ -165,7 +165,7 @@ func (f *Filler) await(ctx context.Context, ready func() bool) error {
 		changed, err := f.changed.Next(), f.err
 		waits := !ready()
 		if f.filled {
-			err = errs.New(errs.Conflict, "it has been filled")
+			err = errs.New(errs.Conflict, "the memory has already been filled")
 		}
 		if f.spaces != nil && late == nil {
 			late = time.After(arriveTime)

@@ -240,7 +240,7 @@ func (f *Filler) begin(pid uint64, uffd *os.File) error {
 	case i < 0:
 		return errors.New("the images have no memory of it")
 	case f.spaces[i].descriptor() != nil:
-		return errors.New("it was sent twice")
+		return errors.New("CRIU sent it twice")
 	}
 	s := f.spaces[i]
 	s.mu.Lock()

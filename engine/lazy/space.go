@@ -64,7 +64,7 @@ func (s *space) idle() bool {
 }
 
 // errBusy means that the process is changing its mappings. The event must be read first.
-var errBusy = errors.New("the process changes its memory")
+var errBusy = errors.New("the process is changing its mappings")
 
 // errEnded means that the process has exited or called execve, so it no longer needs this memory.
 var errEnded = errors.New("the process has ended")

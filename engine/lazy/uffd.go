@@ -161,7 +161,7 @@ func explain(err error, addr uint64) error {
 	case errors.Is(err, unix.ENOENT):
 		return fmt.Errorf("page %#x has no place: CRIU did not register its mapping: %w", addr, err)
 	case errors.Is(err, unix.EEXIST):
-		return fmt.Errorf("page %#x is there already, and not by drover: %w", addr, err)
+		return fmt.Errorf("page %#x is there already, but drover did not fill it: %w", addr, err)
 	case errors.Is(err, unix.ESRCH):
 		return fmt.Errorf("the process ended: %w", err)
 	}

@@ -66,5 +66,5 @@ func (f *falling) fall(why error) {
 	if f.fell != "" {
 		f.fell += "; "
 	}
-	f.fell += fmt.Sprintf("%s failed, %s began anew: %s", failed, f.Name(), why)
+	f.fell += fmt.Sprintf("%s failed, restarted with %s: %s", failed, f.Name(), why)
 }

@@ -149,7 +149,7 @@ func (w *watch) emitChanges(ctx context.Context, maps []mapping, r *reader, st *
 }
 
 // errDirect means that a device may write to a process's page at any time after it was protected.
-var errDirect = errors.New("it has a file open for direct I/O (O_DIRECT): what a device writes into its memory is not noted")
+var errDirect = errors.New("it has a file open for direct I/O (O_DIRECT): DMA writes to its memory cannot be tracked")
 
 // usesDirectIO reports whether a process has a file open with O_DIRECT.
 func usesDirectIO(pid int) bool {

@@ -176,7 +176,7 @@ func (w *wpTracker) scanProcess(ctx context.Context, pid int, r *reader, pass *p
 
 // fallBackToHash hashes a process from now on instead of watching it.
 func (w *wpTracker) fallBackToHash(pid int, why error) {
-	w.log.Warn("writes of a process cannot be watched: it is hashed", "pid", pid, "error", why)
+	w.log.Warn("cannot track a process's writes; hashing its pages instead", "pid", pid, "error", why)
 	w.refused[pid] = why
 }
 

@@ -167,7 +167,7 @@ func iterate(prog *os.File, pid int) (all []mapping, err error) {
 		for b := buf[:n]; len(b) >= mappingSize; b = b[mappingSize:] {
 			m := mapping{binary.NativeEndian.Uint64(b), binary.NativeEndian.Uint64(b[8:]), binary.NativeEndian.Uint64(b[16:])}
 			if len(all) > 0 && m.start < all[len(all)-1].end {
-				return nil, errors.New("the kernel repeats itself")
+				return nil, errors.New("the kernel listed overlapping or unordered mappings")
 			}
 			all = append(all, m)
 		}

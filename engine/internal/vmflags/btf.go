@@ -46,7 +46,7 @@ func readTypes(b []byte) (*types, error) {
 	const header = 24
 	order := binary.NativeEndian
 	if len(b) < header || order.Uint16(b) != 0xeb9f {
-		return nil, errors.New("it is no BTF")
+		return nil, errors.New("the data is not in BTF format")
 	}
 	start := uint64(order.Uint32(b[4:]))
 	part := func(at int) ([]byte, error) {
@@ -69,7 +69,7 @@ func readTypes(b []byte) (*types, error) {
 			size = btfType(entries[at:]).follow()
 		}
 		if size < 0 || len(entries)-at < headSize+size {
-			return nil, fmt.Errorf("type %d is torn, or of a kind that is not known", len(t.at)+1)
+			return nil, fmt.Errorf("type %d is truncated or of an unknown kind", len(t.at)+1)
 		}
 		t.at = append(t.at, uint32(at))
 		at += headSize + size

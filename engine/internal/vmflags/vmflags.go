@@ -57,7 +57,7 @@ func (r *Reader) Account(pid int) ([]byte, error) {
 		}
 		start, end, ok := addresses(string(line))
 		if !ok || len(all) == 0 || all[0].start != start || all[0].end != end {
-			return nil, fmt.Errorf("the flags of pid %d are of other mappings", pid)
+			return nil, fmt.Errorf("the flags read for pid %d do not match its mappings", pid)
 		}
 		out = append(out, "VmFlags: "...)
 		for left := all[0].flags; left != 0; left &= left - 1 {

@@ -249,7 +249,7 @@ func (t *thread) stopAgain() error {
 	for signal := 0; ; {
 		if !t.runs {
 			if err := unix.PtraceCont(t.tid, signal); err != nil { // it stops before its next instruction
-				return fmt.Errorf("lead thread %d out of a call: %w", t.tid, err)
+				return fmt.Errorf("resume thread %d to stop it again: %w", t.tid, err)
 			}
 		}
 		ws, err := t.wait(stepWithin)
