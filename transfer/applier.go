@@ -59,7 +59,7 @@ func (a *applier) hello(h hello, begun bool) error {
 		a.limits = a.target.Limits().filled()
 	}
 	if want := a.limits; want.Migration != "" && (string(want.Migration) != h.Migration || uint64(want.Epoch) != h.Epoch) {
-		return errs.New(errs.Conflict, "the stream is of %q, epoch %d; expected is %q, epoch %d: %w", clip(h.Migration), h.Epoch, want.Migration, want.Epoch, ErrProtocol)
+		return errs.New(errs.Conflict, "the stream is for %q, epoch %d; expected %q, epoch %d: %w", clip(h.Migration), h.Epoch, want.Migration, want.Epoch, ErrProtocol)
 	}
 	// A source that missed the answer to its greeting starts over. That is safe while no frame has arrived.
 	again := !h.Resume && a.greeted && !begun && a.state.applied == 0
@@ -98,7 +98,7 @@ func (a *applier) reserve() (*Store, error) {
 // frame applies a frame. answer is true if the source is waiting for STATE.
 func (a *applier) frame(f *received) (answer bool, err error) {
 	if a.file != nil && f.kind != fData && f.kind != fClose || a.file == nil && (f.kind == fData || f.kind == fClose) {
-		return false, protocol("%s, with a file open: %t", f.kind, a.file != nil)
+		return false, protocol("unexpected %s frame (file open: %t)", f.kind, a.file != nil)
 	}
 	switch f.kind {
 	case fPut:
@@ -153,14 +153,14 @@ func (a *applier) put(b []byte, sums []Digest) error {
 		n += pages
 	}
 	if a.digest.ofAll(sums) != r.sum {
-		return errs.New(errs.Failed, "the %d pages of a PUT have another digest: %w", len(sums), ErrCorrupt)
+		return errs.New(errs.Failed, "the %d pages of a PUT do not match its digest: %w", len(sums), ErrCorrupt)
 	}
 	return nil
 }
 
 func (a *applier) round(b []byte) error {
 	if len(b) != 4 || a.final || binary.LittleEndian.Uint32(b) != a.state.rounds+1 {
-		return protocol("a round ends after %d", a.state.rounds)
+		return protocol("unexpected or malformed ROUND after round %d", a.state.rounds)
 	}
 	a.state.rounds++
 	a.result.Rounds++
@@ -169,14 +169,14 @@ func (a *applier) round(b []byte) error {
 
 func (a *applier) openSpace(b []byte) error {
 	if len(b) != spaceSize {
-		return protocol("SPACE of %d bytes", len(b))
+		return protocol("SPACE has an invalid length of %d bytes", len(b))
 	}
 	s := decodeSpace(b)
 	if a.opened[s] {
 		return protocol("space %s comes a second time", s)
 	}
 	if len(a.opened) >= a.limits.Spaces {
-		return errs.New(errs.Refused, "space %s: this host takes %d: %w", s, a.limits.Spaces, ErrTooLarge)
+		return errs.New(errs.Refused, "space %s: this host accepts at most %d spaces: %w", s, a.limits.Spaces, ErrTooLarge)
 	}
 	if err := a.closeSpace(); err != nil {
 		return err
@@ -249,7 +249,7 @@ func (a *applier) mapEntry(e entry) error {
 	}
 	a.above = e.addr + uint64(e.pages)*PageSize
 	if a.result.Pages += uint64(e.pages); a.result.Pages > a.limits.Pages {
-		return errs.New(errs.Refused, "this host takes %d pages: %w", a.limits.Pages, ErrTooLarge)
+		return errs.New(errs.Refused, "this host accepts at most %d pages: %w", a.limits.Pages, ErrTooLarge)
 	}
 	var err error
 	if e.slots == nil {
@@ -295,7 +295,7 @@ func (a *applier) openFile(b []byte) error {
 		return protocol("FILE is garbled")
 	}
 	if a.result.Files >= a.limits.Files {
-		return errs.New(errs.Refused, "this host takes %d files: %w", a.limits.Files, ErrTooLarge)
+		return errs.New(errs.Refused, "this host accepts at most %d files: %w", a.limits.Files, ErrTooLarge)
 	}
 	kind, meta := string(b[1:1+b[0]]), bytes.Clone(b[1+b[0]:])
 	w, err := a.target.File(kind, meta)
@@ -310,7 +310,7 @@ func (a *applier) openFile(b []byte) error {
 func (a *applier) data(b []byte) error {
 	f := a.file
 	if a.result.FileBytes += uint64(len(b)); a.result.FileBytes > a.limits.FileBytes {
-		return errs.New(errs.Refused, "this host takes %d bytes of files: %w", a.limits.FileBytes, ErrTooLarge)
+		return errs.New(errs.Refused, "this host accepts at most %d bytes of files: %w", a.limits.FileBytes, ErrTooLarge)
 	}
 	f.size += uint64(len(b))
 	f.sum.Write(b)
@@ -322,13 +322,13 @@ func (a *applier) data(b []byte) error {
 
 func (a *applier) closeFile(b []byte) error {
 	if len(b) != 8+sha256.Size {
-		return protocol("CLOSE of %d bytes", len(b))
+		return protocol("CLOSE has an invalid length of %d bytes", len(b))
 	}
 	f := a.file
 	var sum [32]byte
 	f.sum.Sum(sum[:0])
 	if f.size != binary.LittleEndian.Uint64(b) || sum != [32]byte(b[8:]) {
-		return errs.New(errs.Failed, "file of kind %q has another digest: %w", f.kind, ErrCorrupt)
+		return errs.New(errs.Failed, "file of kind %q does not match its digest: %w", f.kind, ErrCorrupt)
 	}
 	a.sum.file(f.kind, f.meta, f.size, sum)
 	a.file = nil
@@ -340,7 +340,7 @@ func (a *applier) closeFile(b []byte) error {
 
 func (a *applier) end(b []byte) error {
 	if len(b) != 32 {
-		return protocol("END of %d bytes", len(b))
+		return protocol("END has an invalid length of %d bytes", len(b))
 	}
 	if err := a.closeSpace(); err != nil {
 		return err

@@ -58,7 +58,7 @@ func (b *block) hash(d *digester) {
 // pages queues a call that carries pages.
 func (s *Sender) pages(i item, data []byte) error {
 	if len(data) == 0 || len(data)%PageSize != 0 || len(data) > MaxRun*PageSize || i.addr%PageSize != 0 {
-		return errs.New(errs.Invalid, "%d bytes at %#x of space %s are no run of 1 to %d pages: %w", len(data), i.addr, i.space, MaxRun, ErrMisuse)
+		return errs.New(errs.Invalid, "%d bytes at %#x of space %s are not a run of 1 to %d pages: %w", len(data), i.addr, i.space, MaxRun, ErrMisuse)
 	}
 	i.n = uint64(len(data) / PageSize)
 	return s.add(i, data)

@@ -32,7 +32,7 @@ func ParseCodec(name string) (Codec, error) {
 			return c, nil
 		}
 	}
-	return None, errs.New(errs.Invalid, "compression %q: it is none, s2 or zstd", name)
+	return None, errs.New(errs.Invalid, "unknown compression %q: use none, s2 or zstd", name)
 }
 
 // packing is a codec with a compression level. Higher levels are slower and decompress the same way.

@@ -163,7 +163,7 @@ func readFrame(r io.Reader, fromTarget bool) (*frame, error) {
 	case !ok || row.Target != fromTarget:
 		return nil, protocol("%s is not expected from this side", f.kind)
 	case f.raw > row.Max || size > f.raw:
-		return nil, errs.New(errs.Failed, "%s of %d bytes, %d unpacked, may have %d: %w", f.kind, size, f.raw, row.Max, ErrTooLarge)
+		return nil, errs.New(errs.Failed, "%s of %d bytes, %d unpacked, exceeds the maximum of %d: %w", f.kind, size, f.raw, row.Max, ErrTooLarge)
 	case !f.codec.known() || f.codec == None && size != f.raw:
 		return nil, protocol("%s is packed in an unknown way (%d)", f.kind, f.codec)
 	}

@@ -41,7 +41,7 @@ func (h have) encode() []byte {
 func decodeHave(b []byte) (h have, err error) {
 	const each = len(Digest{})
 	if len(b) < haveHead || (len(b)-haveHead)%each != 0 {
-		return h, protocol("HAVE of %d bytes", len(b))
+		return h, protocol("HAVE has an invalid length of %d bytes", len(b))
 	}
 	h.left, h.room = binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
 	n := (len(b) - haveHead) / each

@@ -150,7 +150,7 @@ func (o *outbox) applyState(s state) error {
 		return nil
 	}
 	if s.applied > o.given || s.rounds < o.state.rounds {
-		return protocol("the target has applied %d frames of %d to %d and %d rounds of %d", s.applied, o.acked, o.given, s.rounds, o.state.rounds)
+		return protocol("the target reports %d frames applied (expected %d to %d) and %d rounds (expected at least %d)", s.applied, o.acked, o.given, s.rounds, o.state.rounds)
 	}
 	n, acked, waited := int(s.applied-o.acked), 0, 0
 	for i := range o.frames[:n] {

@@ -66,7 +66,7 @@ func newKey() []byte {
 
 func newDigester(key []byte) (*digester, error) {
 	if len(key) != keySize {
-		return nil, protocol("a digest key of %d bytes", len(key))
+		return nil, protocol("invalid digest key length of %d bytes", len(key))
 	}
 	block, err := aes.NewCipher(key)
 	if err != nil {

@@ -105,7 +105,7 @@ type putReader struct {
 func readPut(b []byte) (r putReader, err error) {
 	const tail = 4 + len(r.sum)
 	if len(b) < tail {
-		return r, protocol("PUT of %d bytes", len(b))
+		return r, protocol("PUT has an invalid length of %d bytes", len(b))
 	}
 	end := len(b) - tail
 	entries := int64(binary.LittleEndian.Uint32(b[end:]))
@@ -149,7 +149,7 @@ func (r *putReader) page() (p put, ok bool, err error) {
 	}
 	n := bits.OnesCount8(p.mask) * pieceSize
 	if r.next < 1 || r.next > math.MaxUint32 || n > len(r.pieces) {
-		return p, false, protocol("PUT has for slot %d pieces %#x and %d bytes left", r.next, p.mask, len(r.pieces))
+		return p, false, protocol("PUT is too short for slot %d: pieces %#x, %d bytes left", r.next, p.mask, len(r.pieces))
 	}
 	p.slot, p.pieces, r.pieces = uint32(r.next), r.pieces[:n], r.pieces[n:]
 	r.next++

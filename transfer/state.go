@@ -53,7 +53,7 @@ func (s state) encode() []byte {
 
 func decodeState(b []byte) (s state, err error) {
 	if len(b) != stateSize {
-		return s, protocol("STATE of %d bytes", len(b))
+		return s, protocol("STATE has an invalid length of %d bytes", len(b))
 	}
 	s.applied = binary.LittleEndian.Uint64(b)
 	s.rounds = binary.LittleEndian.Uint32(b[8:])

@@ -207,7 +207,7 @@ func (s *Store) grow(slot uint32) error {
 	}
 	s.edge = slot - 1
 	if err := s.file.Truncate(int64(slot) * PageSize); err != nil { // nothing has been written beyond
-		return errs.New(errs.Failed, "end a store's memory at %d pages: %w", s.edge, err)
+		return errs.New(errs.Failed, "truncate a store's memory to %d pages: %w", s.edge, err)
 	}
 	return nil
 }

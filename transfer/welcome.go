@@ -18,13 +18,13 @@ func (r *Receiver) welcome(rw io.ReadWriteCloser) (lane int, told state, err err
 	}
 	var h hello
 	if f.kind != fHello || f.codec != None {
-		return 0, told, protocol("the stream begins with %s", f.kind)
+		return 0, told, protocol("the stream begins with %s, not HELLO", f.kind)
 	}
 	if err := json.Unmarshal(f.body, &h); err != nil {
 		return 0, told, protocol("HELLO is garbled (%v)", err)
 	}
 	if h.Lane < 0 || h.Lane >= maxLanes {
-		return 0, told, protocol("lane %d of %d", h.Lane, maxLanes)
+		return 0, told, protocol("lane %d is out of range: a stream has at most %d", h.Lane, maxLanes)
 	}
 	if told, err = r.greeted(h); err != nil {
 		return 0, told, err

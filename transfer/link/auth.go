@@ -87,7 +87,7 @@ func (s *Server) admitPlain(key ssh.PublicKey) (*ssh.Permissions, error) {
 			return admit(admission{peer: peer, key: key}), nil
 		}
 	}
-	return nil, errs.New(errs.Forbidden, "nobody is known by the key %s", ssh.FingerprintSHA256(key))
+	return nil, errs.New(errs.Forbidden, "no operator has the key %s", ssh.FingerprintSHA256(key))
 }
 
 func (s *Server) admitToken(meta ssh.ConnMetadata, secret []byte) (*ssh.Permissions, error) {

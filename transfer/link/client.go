@@ -74,7 +74,7 @@ func connect(ctx context.Context, dial DialFunc, cred Credentials, address, host
 	go ssh.DiscardRequests(requests)
 	go func() {
 		for ch := range channels {
-			_ = ch.Reject(ssh.Prohibited, "a client serves nothing")
+			_ = ch.Reject(ssh.Prohibited, "a client accepts no channels")
 		}
 		conn.Close()
 		close(c.ended)
@@ -97,7 +97,7 @@ func validHost(host string) error {
 func identify(key ssh.PublicKey, cred Credentials, want string) (pki.Principal, error) {
 	cert, ok := key.(*ssh.Certificate)
 	if !ok {
-		return pki.Principal{}, errs.New(errs.Forbidden, "it shows no certificate")
+		return pki.Principal{}, errs.New(errs.Forbidden, "it presented no certificate")
 	}
 	if !cred.trusted(cert.SignatureKey) {
 		return pki.Principal{}, errs.New(errs.Forbidden, "its certificate is of another cluster (authority %s)", ssh.FingerprintSHA256(cert.SignatureKey)).

@@ -76,7 +76,7 @@ func personalKeys(keyFile string) (all []ssh.Signer, err error) {
 	case agentErr != nil:
 		return nil, agentErr
 	}
-	return nil, errs.New(errs.Forbidden, "you have no SSH key to show: there is none in ~/.ssh, and no SSH agent holds one").
+	return nil, errs.New(errs.Forbidden, "you have no SSH key to authenticate with: there is none in ~/.ssh, and no SSH agent holds one").
 		WithNext("ssh-keygen -t ed25519, and have an admin list the public key: drover operator set; or name another key's file as identity")
 }
 
@@ -131,7 +131,7 @@ func agentSigners() ([]ssh.Signer, error) {
 func withAgent(f func(agent.ExtendedAgent) error) error {
 	path := os.Getenv("SSH_AUTH_SOCK")
 	if path == "" {
-		return errs.New(errs.Forbidden, "no key to show: SSH_AUTH_SOCK is not set").WithNext("start ssh-agent and ssh-add your key, or name its file")
+		return errs.New(errs.Forbidden, "no key to authenticate with: SSH_AUTH_SOCK is not set").WithNext("start ssh-agent and ssh-add your key, or name its file")
 	}
 	conn, err := net.Dial("unix", path)
 	if err != nil {

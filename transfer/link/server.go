@@ -135,7 +135,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		leave, crowded := s.handshakes.enter(raw.RemoteAddr(), func() { raw.Close() })
 		if crowded && time.Since(grumbled) > time.Minute {
 			grumbled = time.Now()
-			s.log.Warn("too many connections wait to be authenticated; those that wait longest are closed", slog.String("newest", raw.RemoteAddr().String()))
+			s.log.Warn("too many unauthenticated connections; closing the oldest", slog.String("newest", raw.RemoteAddr().String()))
 		}
 		all.Go(func() { s.serve(ctx, raw, leave) })
 	}

@@ -25,7 +25,7 @@ func (s *session) run(channels <-chan ssh.NewChannel, requests <-chan *ssh.Reque
 	defer close(done)
 	go ssh.DiscardRequests(requests)
 	go keepAlive(s.conn, s.under, s.server.options.KeepAlive, done, func(silent time.Duration) {
-		log.Warn("a peer is silent, its connection is closed", slog.Duration("silent", silent))
+		log.Warn("closing the connection of an unresponsive peer", slog.Duration("silent", silent))
 	})
 	for request := range channels {
 		reason, why := s.dispatch(request)

@@ -44,7 +44,7 @@ func (s *Server) addSession(ses *session) (crowded string) {
 		most = s.options.MaxWorkers
 	}
 	if s.byRole[role] >= most {
-		return fmt.Sprintf("there are %d connections already of the role %s", most, role)
+		return fmt.Sprintf("there are already %d connections with the role %s", most, role)
 	}
 	ses.share = &share{}
 	if who, counted := sharing(ses.who.peer); counted {
