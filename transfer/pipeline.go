@@ -5,7 +5,7 @@ import "context"
 const (
 	// blocks is how many blocks of MaxRun pages a sender fills, hashes and plans at once.
 	blocks = 6
-	// blockItems bounds the calls that one block holds.
+	// blockItems is the maximum number of Sender calls batched in one block.
 	blockItems = MaxRun
 )
 
@@ -67,7 +67,7 @@ func (l *pipeline) flush(ctx context.Context) error {
 	return l.hashing.put(ctx, b)
 }
 
-// planned plans a block that has been hashed.
+// planned passes a hashed block to the planner, which turns it into frames, and then recycles the block.
 func (l *pipeline) planned(b *block) error {
 	err := l.plan.block(b)
 	b.reset()

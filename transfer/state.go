@@ -9,9 +9,9 @@ import (
 
 const version = 5
 
-// InPlace is the one feature bit that the stream itself reads. If both ends have it, a changed page overwrites the slot
-// that only its address holds. The store then stays as small as the tree and in the order of its addresses, which keeps
-// the map short that the freeze waits for.
+// InPlace is the only feature bit that this package interprets. If both ends set it, a changed page overwrites its old
+// slot, unless another address shares that slot. The store then stays as small as the tree and sorted by address. That
+// keeps the final page map short, which matters because it is sent while the tree is frozen.
 const InPlace = 64
 
 // hello is the payload of HELLO.
@@ -29,13 +29,13 @@ const stateSize = 8 + 4 + 4 + 1 + 32
 
 // state is the payload of STATE.
 type state struct {
-	applied uint64 // source's frames applied, HELLO not counted
-	rounds  uint32 // ended
-	slots   uint32 // that the sender may use: numbers 1 to slots
+	applied uint64 // number of the source's frames applied, excluding HELLO
+	rounds  uint32 // number of completed rounds
+	slots   uint32 // the sender may use slots 1 to this number
 	staged  bool
 	// features holds the bits of HELLO that the target supports. A source that requests none gets none.
 	features uint8
-	root     [32]byte // once staged
+	root     [32]byte // root digest; valid once staged is set
 }
 
 func (s state) encode() []byte {

@@ -8,10 +8,11 @@ import (
 	"drover/engine/image"
 )
 
-// hasSamePath says whether an external resource of a dump is a mount that the tree has of its host.
+// hasSamePath reports whether an external resource of a dump is a mount that the tree shares with its host.
 func hasSamePath(external string) bool { return strings.Contains(external, "]:"+engine.SamePath) }
 
-// samePaths maps the mounts in the images that a tree has of its host to the same paths of this host, but those that the caller maps itself.
+// samePaths returns CRIU's external mappings for the mounts that the dumped tree shared with its host. Each maps to the
+// same path on this host. Mounts that the caller already lists in mapped are skipped.
 func samePaths(images string, mapped []string) (external []string, err error) {
 	keys, err := image.MountKeys(images, engine.SamePath)
 	for _, key := range keys {

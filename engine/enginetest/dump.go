@@ -94,7 +94,8 @@ func dumpKeepsStopped(b *bench) {
 	b.wantRunning()
 }
 
-// dumpClosedTCP ends such dumps in every way that leaves a tree. Its processes find out if a connection between them breaks.
+// dumpClosedTCP checks that the tree runs on after a dump with ClosedTCP is committed, aborted or loses its engine. The
+// tree's processes notice if a connection between them breaks.
 func dumpClosedTCP(b *bench) {
 	req := b.request(migration.Running)
 	req.Options.TCPEstablished, req.Options.ClosedTCP = true, true
@@ -121,7 +122,7 @@ func dumpClosedTCP(b *bench) {
 	}
 }
 
-// socketPair are the two ends of a connected stream socket, closed with the test.
+// socketPair returns the two ends of a connected stream socket. They are closed when the test ends.
 func (b *bench) socketPair() (server, client *os.File) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -208,7 +209,7 @@ func dumpStuck(b *bench) {
 	}
 	b.wantRunning()
 	b.images = b.newImages()
-	b.abort(b.dump(migration.Dead)) // nothing of the attempt is in the way
+	b.abort(b.dump(migration.Dead)) // the failed attempt must not block a new dump
 	b.wantRunning()
 }
 

@@ -73,8 +73,8 @@ func (f *Filler) serveEngine(c *net.UnixConn) error {
 	}
 }
 
-// onEngineGone handles the engine's disconnection. If the Filler has vouched, the tree may be running, so filling
-// continues.
+// onEngineGone handles the engine's disconnection. Once vouch has allowed the release, the tree may be running, so
+// filling continues. Before that, the restore fails.
 func (f *Filler) onEngineGone() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -87,7 +87,7 @@ func (f *Filler) onEngineGone() error {
 	return nil
 }
 
-// vouch sends all userfaultfds to the engine and allows it to release the tree.
+// vouch tells the engine that it may let the tree run, and sends it a copy of every userfaultfd.
 func (f *Filler) vouch(ctx context.Context) error {
 	f.mu.Lock()
 	f.vouched, f.unheld = true, slices.Clone(f.spaces) // adopt adds children forked from now on

@@ -13,9 +13,9 @@ import (
 type Tracker interface {
 	// Name returns "hash", "softdirty" or "wp".
 	Name() string
-	// Round emits every page that may have changed since the previous Round, or all pages the first time. Runs have at
-	// most 256 pages, and data is valid only during the call. Round follows new and exited processes. It stops at
-	// emit's first error and returns it.
+	// Round calls emit for every page that may have changed since the previous Round, or for all pages the first time.
+	// Each call passes up to 256 consecutive pages, and data is valid only during the call. Round handles processes
+	// that started or exited since. It stops at emit's first error and returns it.
 	Round(ctx context.Context, emit func(s image.Space, addr uint64, data []byte) error) (RoundStats, error)
 	// Parent returns the last round's image directory for engine.DumpRequest.Parent, or "" if there is none.
 	Parent() string
@@ -30,9 +30,9 @@ type Tracker interface {
 // therefore leaves little for the blackout.
 type Exact interface {
 	Tracker
-	// Changed returns the pages that the frozen tree changed since the last Round. The caller must keep every thread
-	// stopped from before the call until it has read those pages, by cgroup.freeze or by CRIU's stop (from
-	// query-ext-files on).
+	// Changed returns the pages that the tree changed between the last Round and the freeze. The caller must keep every
+	// thread stopped from before the call until it has read those pages. Either cgroup.freeze does that, or CRIU, which
+	// has stopped the tree by the time it sends its query-ext-files notification.
 	//
 	// Changed has no side effects: it can be repeated and does not affect later rounds. It takes a few milliseconds per
 	// GiB. After an error, or before the first Round, every page counts as changed.
@@ -41,7 +41,7 @@ type Exact interface {
 
 // RoundStats summarizes a round.
 type RoundStats struct {
-	Tracker   string        `json:"tracker"`            // "hash", if all of wp's processes had to be hashed
+	Tracker   string        `json:"tracker"`            // its name; "hash" if wp fell back to hashing every process
 	Scanned   uint64        `json:"scanned"`            // pages examined
 	Emitted   uint64        `json:"emitted"`            // pages emitted
 	Again     uint64        `json:"again,omitempty"`    // additional pages emitted a second time; see Exact

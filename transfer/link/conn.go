@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// chunk is the size of a Conn's four buffers, two each way: two of SSH's largest packets.
+	// chunk is the size of each of a Conn's four buffers (two per direction). It fits two maximum-size SSH packets.
 	chunk = 64 << 10
 	// linger is how long a closed Conn keeps sending buffered data.
 	linger = 5 * time.Second

@@ -13,8 +13,8 @@ import (
 	"drover/worker/session/rules"
 )
 
-// copyRounds makes rounds, reports when it is ready to freeze, and continues until CutOver allows that. It always
-// removes the throttle, so afterwards only the dump freezes the tree and only a verdict thaws it.
+// copyRounds runs pre-copy rounds, reports when the tree is ready to freeze, and continues until CutOver permits the
+// freeze. It always removes the throttle, so afterwards only the dump freezes the tree and only a verdict thaws it.
 func (s *source) copyRounds(ctx context.Context) (err error) {
 	defer func() {
 		if undo := s.unthrottle(ctx); undo != nil && err == nil {
@@ -42,7 +42,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 		if do == cutover.GiveUp {
 			return s.tooLong(next, expected)
 		}
-		if do == cutover.Freeze && recordsDue { // as late as possible; one more round catches up
+		if do == cutover.Freeze && recordsDue { // send the container's records last, then catch up with one more round
 			if err := s.sendRecords(ctx); err != nil {
 				return err
 			}
@@ -129,7 +129,7 @@ func (s *source) mayThrottle() (err error) {
 	if s.limits.Throttle == 0 {
 		return nil
 	}
-	if s.tracker.Name() == "softdirty" { // CRIU makes its rounds, and refuses a tree frozen by a pulse
+	if s.tracker.Name() == "softdirty" { // its rounds are CRIU pre-dumps, which fail while a throttle freezes the tree
 		s.limits.Throttle = 0
 		s.publish("the tree cannot be slowed down: the softdirty tracker needs it unfrozen", func(*workerapi.SessionState) {})
 		return nil

@@ -9,11 +9,12 @@ import (
 // widenBy is the step by which a lean reservation grows, in bytes.
 const widenBy = 32 << 20
 
-// leanRoom tracks a memory reservation that is too small for both the tree and its store. The filler frees only the
-// store pages that it places itself, so the reservation must grow for pages that go through images.
+// leanRoom tracks a lean reservation: one too small to hold the tree and its page store at once. That works because the
+// filler frees each store page as it copies it into the tree. Pages that CRIU restores from image files are not freed
+// that way, so the reservation must grow for them.
 type leanRoom struct {
 	mu    sync.Mutex
-	spare int64 // bytes that may go through images before it grows
+	spare int64 // bytes left for pages in image files before the reservation must grow
 	widen func(bytes int64) error
 }
 
@@ -29,15 +30,15 @@ func (t *target) reserveMemory() error {
 	return nil
 }
 
-// imaged accounts for bytes that go through images, and grows the reservation as needed. It does nothing on nil. An
-// error fails the move before the verdict.
+// imaged accounts for bytes written to CRIU's image files, and grows the reservation as needed. It does nothing on a
+// nil receiver. An error fails the move before the verdict.
 func (l *leanRoom) imaged(bytes int) error {
 	if l == nil {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.spare -= 2 * int64(bytes); l.spare < 0; l.spare += widenBy { // in the store and in an image
+	for l.spare -= 2 * int64(bytes); l.spare < 0; l.spare += widenBy { // counted twice: store and image file
 		if err := l.widen(widenBy); err != nil {
 			return err
 		}
