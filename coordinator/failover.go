@@ -145,7 +145,7 @@ func (c *Coordinator) failOver(ctx context.Context, l *lead, w casualty) error {
 	left, _ := l.presence.status(w.Owner, w.Name)
 	switch r := w.Recovery; {
 	case w.Migration != "":
-		return c.abandonMigration(ctx, w)
+		return c.abandonMigration(ctx, l, w)
 	case w.Vouched() && w.Recovery.Epoch+1 == w.Epoch:
 		return errs.New(errs.Refused, "%s vouched that host %s was off, and that recovery failed", r.By, w.Owner).
 			WithNext("drover recover %s", w.Name)
@@ -235,8 +235,8 @@ func (c *Coordinator) failoverPoint(ctx context.Context, l *lead, w casualty) (a
 }
 
 // abandonMigration ends a migration whose source has lost its lease. The recovery follows when the target has rolled
-// back, so it always returns an error.
-func (c *Coordinator) abandonMigration(ctx context.Context, w casualty) error {
+// back, so it always returns an error. It does not wait for a silent target, whose copy cannot run without COMMIT.
+func (c *Coordinator) abandonMigration(ctx context.Context, l *lead, w casualty) error {
 	m, err := c.migrationRecord(w.Migration)
 	if err != nil {
 		return err
@@ -248,10 +248,16 @@ func (c *Coordinator) abandonMigration(ctx context.Context, w casualty) error {
 			Reason: why, Code: reason.HostSilent, Next: seeWorker,
 		})
 	}
-	if w.expiry != nil && err == nil {
-		err = c.propose(ctx, record.Resolve{
-			Migration: m.ID, From: migration.Aborted, Epoch: w.Epoch, Decision: api.SourceIsDead, Host: m.Source, Reason: why,
-		})
+	giveUp := func(d api.Decision) {
+		if w.expiry != nil && err == nil && !m.Fenced(d.About()) {
+			err = c.propose(ctx, record.Resolve{
+				Migration: m.ID, From: migration.Aborted, Epoch: w.Epoch, Decision: d, Host: m.Host(d.About()), Reason: why,
+			})
+		}
+	}
+	giveUp(api.SourceIsDead)
+	if l.presence.silent(m.Target, time.Now()) {
+		giveUp(api.TargetIsDead)
 	}
 	if err != nil {
 		return err

@@ -8,9 +8,11 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/lease"
+	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/reason"
 	"drover/transfer/link"
+	workerapi "drover/worker/api"
 )
 
 // auto protects redis on alpha with a lease. The fake workers claim none: the tests do that for them.
@@ -68,6 +70,19 @@ func TestAWorkloadIsRecoveredOnceItsLeaseHasRunOut(t *testing.T) {
 		if a := must(c.claimAt(c.leader(), "alpha", 0))(t); a != (lease.Answer{}) {
 			t.Errorf("the old host got %+v", a)
 		}
+	})
+}
+
+func TestAFailoverDoesNotWaitForTheLostTargetOfAMigration(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, _ := c.auto()
+		gamma := c.addHost("gamma")
+		alpha.copyFor = time.Hour
+		c.confirmLease()
+		c.reaches(c.migrate("redis", "gamma", workerapi.MoveOptions{}).ID, migration.Copying)
+		c.burns(alpha)
+		c.burns(gamma)
+		c.failedOver()
 	})
 }
 

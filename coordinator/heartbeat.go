@@ -97,7 +97,7 @@ func (c *Coordinator) hearHost(l *lead, hb api.Heartbeat, pulse uint64) (reply a
 	if len(news) == 0 { // else the record may be about to learn of the start
 		c.settleStarts(l, starting)
 	}
-	c.endStrays(l, host, hb.Sessions)
+	c.endStrays(l, host, hb)
 	return reply, news[:min(len(news), len(reply.Epochs)+1)], nil // also if it names a workload many times
 }
 

@@ -107,6 +107,8 @@ func (r rebuild) run(ctx context.Context, self consensus.Peer) (RebuildReport, e
 		// It may stop before it has answered. These are no majority, and the new leader tells them again.
 		_ = tellReplaced(ctx, r.pool, m, how.Generation)
 	}
+	// A host that has answered is not off, even if the coordinator of its name is. It must answer again.
+	r.Off = slices.DeleteFunc(slices.Clone(r.Off), func(name string) bool { _, on := surveys[name]; return on })
 	if surveys, err = r.survey(ctx, how.Generation); err == nil {
 		report.Changes, err = r.old.State.Rebuild(r.self, how, surveys)
 	}

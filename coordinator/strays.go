@@ -2,33 +2,40 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/coordinator/drive"
 	"drover/coordinator/record"
 	"drover/internal/migration"
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 
 // strayLimit bounds the ending of one stray session.
 const strayLimit = 90 * time.Second
 
-// endStrays ends a host's leftover sessions of finished migrations. It ignores a migration that the record does not
-// know, because that is not a verdict.
-func (c *Coordinator) endStrays(l *lead, host record.Host, sessions []workerapi.SessionState) {
-	for _, st := range sessions {
+// endStrays ends a host's sessions of migrations that are over. A migration that the record does not know has no
+// verdict, and is left alone. So is a source that would resume a tree although the workload has moved on.
+func (c *Coordinator) endStrays(l *lead, host record.Host, hb api.Heartbeat) {
+	for _, st := range hb.Sessions {
 		if st.Step == workerapi.StepDone || st.Step == workerapi.StepUndone {
 			continue
 		}
 		m, err := c.migrationRecord(st.Migration)
-		if err != nil || !m.Phase.Final() || host.Name == m.Source && c.movedOn(m) || !l.presence.claim(host.Name, m.ID) {
+		if err != nil || !m.Phase.Final() {
+			continue
+		}
+		resumes := host.Name == m.Source && c.wouldResume(m, hb.Workloads)
+		if resumes && c.movedOn(m) || !l.presence.claim(host.Name, m.ID) {
 			continue
 		}
 		go func() { // ends with the lead
 			defer l.presence.release(host.Name, m.ID)
 			ctx, cancel := context.WithTimeout(l.ctx, strayLimit)
 			defer cancel()
-			if c.node.Fresh(ctx) != nil || host.Name == m.Source && c.movedOn(m) { // a leader that was deposed must not thaw what was given away since
+			if c.node.Fresh(ctx) != nil || resumes && c.movedOn(m) { // a leader that was deposed must not thaw what was given away since
 				return
 			}
 			if err := endStray(ctx, c.worker(host), m); err != nil {
@@ -38,6 +45,20 @@ func (c *Coordinator) endStrays(l *lead, host record.Host, sessions []workerapi.
 			c.log.Info("a stray session was ended", "migration", m.ID, "host", host.Name, "verdict", m.Verdict())
 		}()
 	}
+}
+
+// wouldResume reports whether ending m's session on its source could start a tree there, or announce its address.
+func (c *Coordinator) wouldResume(m record.Migration, trees []workload.Status) bool {
+	i := slices.IndexFunc(trees, func(st workload.Status) bool { return st.Name == m.Workload })
+	if i < 0 { // a heartbeat keeps only some of the trees that the record does not know
+		_, err := c.workloadRecord(m.Workload)
+		return err != nil
+	}
+	st := trees[i]
+	if st.State == workload.Lost { // its service would be started again
+		return st.Spec.Kind == workload.Adopt
+	}
+	return st.Migration == m.ID && !st.Abandoned
 }
 
 func endStray(ctx context.Context, w workerapi.Worker, m record.Migration) (err error) {

@@ -56,6 +56,9 @@ func Outlived(w record.Workload, m record.Migration, host string, st workload.St
 	if r := w.Recovery; r != nil && r.From == host && r.Epoch > st.Epoch && w.Owner != host {
 		lives = lives || st.State == workload.Exited && st.Spec.Kind == workload.Adopt
 	}
+	if st.State == workload.Migrating || st.State == workload.HeldState { // the source of a migration that is over
+		lives = st.Migration != w.Migration
+	}
 	takesPart := host == m.Source || host == m.Target
 	return !takesPart && lives && (w.Owner != host || w.Ended()) && w.Epoch > st.Epoch
 }

@@ -107,6 +107,8 @@ func TestWhichTreesMustNotRun(t *testing.T) {
 		{"of the source", of(record.Started, nil), record.Migration{ID: "m", Source: "b", Target: "a"}, "b", said(workload.Running, 2), false},
 		{"that went down with its host, whose service manager may start another", of(record.Started, nil), record.Migration{}, "b", said(workload.Lost, 2), true},
 		{"that went down with its host, and nobody has the workload", of(record.Lost, nil), record.Migration{}, "a", said(workload.Lost, 2), false},
+		{"of a source that was given up", of(record.Started, nil), record.Migration{}, "b", workload.Status{State: workload.HeldState, Epoch: 2, Migration: "m"}, true},
+		{"of a source that has yet to hear RECLAIM", of(record.Started, nil), record.Migration{}, "a", workload.Status{State: workload.HeldState, Epoch: 1, Migration: "m"}, false},
 		{"that the record does not know yet", of(record.Started, nil), record.Migration{}, "b", said(workload.Running, 4), false},
 	} {
 		if got := Outlived(c.w, c.m, c.host, c.st); got != c.want {

@@ -72,6 +72,9 @@ func (m *move) age() int {
 func (r *rebuilder) overtaken(m *move) bool {
 	name := m.Spec.Name
 	most := map[string]migration.Epoch{m.Target: m.Epoch + 1, m.Source: m.Epoch + 2}
+	if m.heard(migration.Abort) { // which gives no epoch
+		most = nil
+	}
 	if host, st := r.newestTree(name); st.Epoch > max(m.Epoch, most[host]) || r.points[name] > max(m.Epoch, st.Epoch) {
 		return true
 	}

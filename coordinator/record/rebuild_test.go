@@ -48,6 +48,7 @@ func TestARebuildFollowsTheHostsWhateverTheRecordSaw(t *testing.T) {
 		{"the target has finished", "held 1 staged", "running 2", "b 2 started", migration.Released},
 		{"the target is off", "held 1 staged commit", "off", "a 3 started", migration.Reclaimed},
 		{"shared files, the target is off", "held 1 staged", "off", "b 2 started", migration.Committed},
+		{"it was aborted, then recovered on the target", "migrating 1 open", "running 2 undone abort", "b 2 started", ""},
 		{"it has gone on without its source", "held 1 staged", "running 7", "b 7 started", ""},
 	} {
 		for i, saw := range [][]Change{nil, {admit("m")}, {admit("m"), commit}, {admit("m"), abort}} {

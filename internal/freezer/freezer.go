@@ -55,7 +55,8 @@ func Left(cgroup string) (left time.Duration, leased bool) {
 	return time.Duration(until) - Now(), err == nil
 }
 
-func lapsed(cgroup string) bool {
+// Lapsed reports whether a cgroup has a lease that has ended.
+func Lapsed(cgroup string) bool {
 	left, leased := Left(cgroup)
 	return leased && left <= 0
 }
@@ -96,10 +97,10 @@ func DropLease(cgroup string) error {
 // another process. Any number of processes may call it at any time.
 func Enforce(cgroup string) error {
 	var err error
-	if lapsed(cgroup) {
+	if Lapsed(cgroup) {
 		err = pause(cgroup)
 	}
-	if !lapsed(cgroup) && paused.get(cgroup) != "" {
+	if !Lapsed(cgroup) && paused.get(cgroup) != "" {
 		err = locked(cgroup, unix.LOCK_NB, func() error { return resumeLocked(cgroup) })
 	}
 	if errors.Is(err, unix.EWOULDBLOCK) { // the next call thaws it
@@ -120,12 +121,12 @@ func pause(cgroup string) error {
 
 // resumeLocked thaws a cgroup that only its lease kept frozen, if that allows it now.
 func resumeLocked(cgroup string) error {
-	if lapsed(cgroup) || held.get(cgroup) != "" || paused.get(cgroup) == "" {
+	if Lapsed(cgroup) || held.get(cgroup) != "" || paused.get(cgroup) == "" {
 		return nil
 	}
 	// The second write is for a late pause whose marks were just removed.
 	err := errors.Join(write(cgroup, "0"), paused.remove(cgroup), write(cgroup, "0"))
-	if lapsed(cgroup) {
+	if Lapsed(cgroup) {
 		return pause(cgroup)
 	}
 	return err
@@ -138,7 +139,7 @@ func BeginDump(cgroup string, root int) bool {
 	if deadline.get(cgroup) == "" {
 		return true
 	}
-	return dumping.set(cgroup, traced(strconv.Itoa(root))) == nil && !lapsed(cgroup)
+	return dumping.set(cgroup, traced(strconv.Itoa(root))) == nil && !Lapsed(cgroup)
 }
 
 // EndDump ends what BeginDump began. It may be repeated.

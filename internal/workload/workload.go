@@ -134,6 +134,10 @@ type Status struct {
 	Pinned bool `json:"pinned,omitempty" since:"3"`
 	// OutputHeld says that its packets wait for restore points.
 	OutputHeld bool `json:"output_held,omitempty" since:"3"`
+	// Abandoned is set for a migration's source whose workload has moved on, once a rollback would only fence it.
+	Abandoned bool `json:"abandoned,omitempty" since:"3"`
+	// Restartable is set if the tree has ended and its service manager is free to start another.
+	Restartable bool `json:"restartable,omitempty" since:"3"`
 	// Notes are the host's remarks on a workload that it has just started.
 	Notes []string `json:"notes,omitempty" since:"2"`
 }

@@ -42,6 +42,12 @@ func (g Group) Populated() bool {
 	return err == nil && v == "1"
 }
 
+// Empty reports whether the group is known to have no process. Unlike !Populated, it is false after a read error.
+func (g Group) Empty() bool {
+	v, err := g.event("populated")
+	return gone(err) == nil && v != "1"
+}
+
 // Pids lists the processes of the group and of the groups below it, in no order. A group that is gone has none. A
 // process that the caller's pid namespace cannot see is listed as 0.
 func (g Group) Pids() ([]int, error) {

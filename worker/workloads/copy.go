@@ -17,6 +17,9 @@ func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoc
 	if err != nil {
 		return err
 	}
+	if err := h.killAbandoned(ctx, e, epoch); err != nil {
+		return err
+	}
 	exit, err := h.killCopy(ctx, e, epoch)
 	if err != nil {
 		return err

@@ -41,7 +41,7 @@ func (h *Host) whileThawed(ctx context.Context, e *entry) (context.Context, func
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	check := func() {
-		if left, leased := freezer.Left(group); leased && left <= 0 || h.record(e).State == workload.Fenced {
+		if freezer.Lapsed(group) || h.record(e).State == workload.Fenced {
 			cancel(errFrozen)
 		}
 	}

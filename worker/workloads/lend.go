@@ -32,6 +32,11 @@ type lent struct {
 	now    func() time.Time
 }
 
+// isLent reports whether a migration has r's tree as its source.
+func (r record) isLent() bool {
+	return r.Role == migration.Source && (r.State == workload.Migrating || r.State == workload.HeldState)
+}
+
 // Lend implements tree.Host. It is idempotent for the same migration.
 func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
 	if err := id.Valid(); err != nil {
@@ -247,8 +252,15 @@ func (l *lent) showState(_ context.Context, s workload.State) error {
 	return nil
 }
 
-func (l *lent) Fence(ctx context.Context) error   { return l.h.fence(ctx, l.rec.Spec) }
-func (l *lent) Unfence(ctx context.Context) error { return l.h.unfence(ctx, l.rec.Spec) }
+func (l *lent) Fence(ctx context.Context) error { return l.h.fence(ctx, l.rec.Spec) }
+
+// Unfence implements tree.SourceTree. An abandoned tree stays fenced, because its address is another host's by now.
+func (l *lent) Unfence(ctx context.Context) error {
+	if l.h.record(l.e).isAbandoned() {
+		return nil
+	}
+	return l.h.unfence(ctx, l.rec.Spec)
+}
 
 // Return implements tree.SourceTree. Any hold must have been ended, or the tree would run while CRIU is still attached.
 func (l *lent) Return(ctx context.Context, epoch migration.Epoch) error {
@@ -257,19 +269,27 @@ func (l *lent) Return(ctx context.Context, epoch migration.Epoch) error {
 		if err := r.notOlder(epoch); err != nil {
 			return err
 		}
+		abandoned := r.isAbandoned()
 		r.Epoch, r.State = epoch, r.Before
-		r.Service.returns()
+		if !abandoned {
+			r.Service.returns()
+		}
 		r.dropAdded()
 		s, err := l.client.State(ctx)
 		if err == nil && s.Exited && s.Pid == r.Pid || err != nil && gonePid(r.Pid) {
 			r.ended(s)
 			return l.h.clearAfter(ctx, *r)
 		}
-		if err := l.h.unfence(ctx, r.Spec); err != nil {
+		if err := l.Unfence(ctx); err != nil {
 			return err
 		}
 		if err := l.client.Undo(ctx, r.tree()); err != nil {
 			return err
+		}
+		if abandoned {
+			if err := l.group().Freeze(ctx); err != nil {
+				return err
+			}
 		}
 		l.h.sweepPrograms(ctx, *r)
 		return l.client.Forget(ctx)
@@ -390,8 +410,7 @@ func (h *Host) Parts(ctx context.Context) (all []tree.Part) {
 	h.mu.Lock()
 	var records []record
 	for _, e := range h.all {
-		lent := e.rec.Role == migration.Source && (e.rec.State == workload.Migrating || e.rec.State == workload.HeldState)
-		if lent || e.rec.Role == migration.Target && e.rec.State == reserved {
+		if e.rec.isLent() || e.rec.Role == migration.Target && e.rec.State == reserved {
 			records = append(records, e.rec)
 		}
 	}

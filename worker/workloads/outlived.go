@@ -11,7 +11,7 @@ import (
 
 // Outlived fences a tree whose workload was given to another host at epoch, while this host was presumed dead. It
 // freezes the processes and blocks the address. If the tree has exited, its service is stopped and disarmed instead. A
-// tree at epoch or later, or in a migration, is left alone.
+// migration's source is abandoned. A tree at epoch or later is left alone.
 func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch) error {
 	e, err := h.known(name)
 	if err != nil {
@@ -25,6 +25,9 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	r := h.record(e)
 	if r.Epoch < epoch && (r.State == workload.Lost || r.State == workload.Exited) {
 		return h.endSuccessor(ctx, e, r)
+	}
+	if r.Epoch < epoch && r.isLent() {
+		return h.abandon(ctx, e, r)
 	}
 	if r.Epoch >= epoch || r.State != workload.Running && r.State != workload.Stopped {
 		return nil

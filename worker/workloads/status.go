@@ -50,12 +50,13 @@ func (h *Host) status(e *entry) workload.Status {
 		s.ExitCode = &r.ExitCode
 	}
 	if !r.alive() {
-		s.Migration = ""
+		s.Migration, s.Restartable = "", r.Service.Name != "" && (!r.Service.Disarmed || r.Service.Returns)
 		return s
 	}
 	s.Pid, s.Cgroup, s.Trouble, s.TroubleSince = r.Pid, r.Place.Cgroup, trouble, ailing
 	s.Pinned = r.Service.Pinned
 	s.OutputHeld = r.OutputHeld
+	s.Abandoned = r.isAbandoned() && !r.isOnlyHeld()
 	resident := int64(0)
 	pids, _ := cgroup.Group(r.Place.Cgroup).Pids()
 	for _, pid := range pids {

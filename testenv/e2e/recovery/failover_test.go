@@ -184,8 +184,9 @@ func (f *field) failures(t testing.TB) []failure {
 		hosttest.Eventually(t, "somebody leads", func() bool { m, _ = f.Leader(ctx); return m != nil })
 		return m
 	}
+	next := func(m member) member { return f.Workers[(slices.Index(f.Workers, m)+1)%len(f.Workers)] }
 	move := func(m member, args ...string) {
-		to := f.Workers[(slices.Index(f.Workers, m)+1)%len(f.Workers)].Name
+		to := next(m).Name
 		_, _ = f.Drover(ctx, "rm", name, "--host", to) // a fenced tree, if there is one
 		if _, err := f.Drover(ctx, append([]string{"migrate", name, "--to", to}, args...)...); err != nil {
 			fmt.Println(err)
@@ -208,19 +209,11 @@ func (f *field) failures(t testing.TB) []failure {
 		{"migration", false, false, func(m member) func() { move(m); return func() {} }},
 		{"source is cut off while it copies", true, true, func(m member) func() {
 			move(m, "--detach", "--bandwidth", "100KiB")
-			return both(cut(m), func() { // a source that was given up keeps its tree until somebody removes it
-				hosttest.Eventually(t, "the migration has left nothing on "+m.Name, func() bool {
-					<-time.After(500 * time.Millisecond)
-					if w, _ := f.Workload(ctx, name); w.Migration != "" {
-						_, _ = f.Drover(ctx, "abort", string(w.Migration))
-						return false
-					} else if w.Owner == m.Name {
-						return true
-					}
-					_, err := f.Drover(ctx, "rm", name, "--host", m.Name)
-					return err == nil
-				})
-			})
+			return cut(m)
+		}},
+		{"source and target die while it copies", true, false, func(m member) func() {
+			move(m, "--detach", "--bandwidth", "100KiB")
+			return both(strike(false)(m), strike(false)(next(m)))
 		}},
 		{"source dies while it copies", true, false, func(m member) func() {
 			move(m, "--detach", "--bandwidth", "100KiB")
