@@ -32,6 +32,9 @@ func (c *Coordinator) Drain(ctx context.Context, req api.DrainRequest) (report a
 			WithNext("drain fewer hosts at a time")
 	}
 	report, err = c.beginOrRehearse(ctx, l, spec, s, req.DryRun)
+	if err == nil && !req.DryRun && req.At.IsZero() && req.Cron == "" {
+		err = c.takeOverCordons(ctx, hosts)
+	}
 	report.Host, report.Also = spec.Drain, spec.DrainAlso
 	for _, host := range hosts {
 		if why := c.drainedUnheard(l, host); why.Code != "" {
@@ -39,6 +42,18 @@ func (c *Coordinator) Drain(ctx context.Context, req api.DrainRequest) (report a
 		}
 	}
 	return report, err
+}
+
+// takeOverCordons makes the cordons that a maintenance has set in advance the operator's, so that it does not lift them.
+func (c *Coordinator) takeOverCordons(ctx context.Context, hosts []string) error {
+	for _, host := range hosts {
+		if h, _ := c.hostRecord(host); h.CordonFor == record.ForDrain {
+			if _, err := c.Cordon(ctx, host, true); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // leadingHosts is leading for a call that names hosts, all of which must exist.

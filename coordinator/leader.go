@@ -34,6 +34,7 @@ type lead struct {
 	leases      *leases
 
 	maintenanceWaits sync.Map     // a waitsAt by the maintenance's name
+	voterBoots       sync.Map     // the last boot id of each coordinator, for when it answers late
 	drainsNext       atomic.Value // see foresee
 }
 

@@ -41,7 +41,7 @@ func (c *Coordinator) Maintain(ctx context.Context, spec api.MaintenanceSpec, dr
 		return api.Maintenance{}, err
 	}
 	forecast := maintain.Forecast(all[len(all)-1], q)
-	if c.node.Read(func(s *record.State) { err = drainable(s, forecast) }); err != nil {
+	if c.node.Read(func(s *record.State) { err = l.drainable(s, forecast) }); err != nil {
 		return api.Maintenance{}, err
 	}
 	if dryRun {
@@ -90,10 +90,10 @@ func (c *Coordinator) maintainable(ctx context.Context, l *lead, spec api.Mainte
 }
 
 // drainable refuses a maintenance whose drains are known to leave something behind.
-func drainable(s *record.State, forecast api.Maintenance) error {
+func (l *lead) drainable(s *record.State, forecast api.Maintenance) error {
 	oneWave, living := len(forecast.Hosts) == len(s.Hosts), false
 	for _, h := range forecast.Hosts {
-		if again := mayRunAgain(s, h.Name); len(again) > 0 {
+		if again := l.mayRunAgain(s, h.Name); len(again) > 0 {
 			return errs.New(errs.Refused, "%s cannot be maintained: %s", h.Name, again[0].Text).WithNext("%s", again[0].Command)
 		}
 		oneWave = oneWave && h.Wave == forecast.Hosts[0].Wave

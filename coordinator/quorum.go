@@ -24,10 +24,14 @@ func (c *Coordinator) quorum(ctx context.Context, l *lead) (q maintain.Quorum) {
 			st, err := c.askPeer(ctx, server.Peer)
 			v.Up, said = err == nil && st.Leader != "" && st.Index+maxBehind >= applied, st.Coordinators
 		}
+		if len(said) == 1 && said[0].Boot != "" {
+			l.voterBoots.Store(server.Name, said[0].Boot)
+		}
+		boot, _ := l.voterBoots.Load(server.Name)
 		c.node.Read(func(s *record.State) {
 			out := s.HostsOut()
 			for name, h := range s.Hosts {
-				sameKernel := len(said) == 1 && said[0].Boot != "" && said[0].Boot == l.presence.of(name).Facts.Boot
+				sameKernel := boot == l.presence.of(name).Facts.Boot
 				if sameKernel || machineOf(h.Address) == machineOf(server.Address) {
 					v.Hosts, v.Up = append(v.Hosts, name), v.Up && out[name] == ""
 				}

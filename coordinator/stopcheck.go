@@ -56,9 +56,10 @@ func (c *Coordinator) CheckStop(ctx context.Context, req api.StopCheck) (api.Sto
 
 // mayRunAgain returns a reason for each service or container on a host whose tree has ended. Its manager may have
 // restarted it, and a drain does not move the new tree.
-func mayRunAgain(s *record.State, host string) (all []reason.Reason) {
+func (l *lead) mayRunAgain(s *record.State, host string) (all []reason.Reason) {
 	for _, name := range slices.Sorted(slices.Values(s.Owned(host))) {
-		if w := s.Workloads[name]; w.Ended() && w.Spec.Supervised() {
+		said, _ := l.presence.status(host, name) // only the host knows the unit of a tree that was adopted by pid
+		if w := s.Workloads[name]; w.Ended() && (w.Spec.Supervised() || said.Restartable) {
 			all = append(all, reason.New(reason.HostInUse, "%s has ended on %s, and systemd or podman may have started it again", name, host).
 				WithCommand("%s", w.Spec.AdoptAgain()))
 		}
@@ -75,7 +76,7 @@ func (l *lead) inUse(s *record.State, host string, stopping []string) (all []rea
 			living = append(living, name)
 		}
 	}
-	all = mayRunAgain(s, host)
+	all = l.mayRunAgain(s, host)
 	stays := func(other string) bool {
 		return !slices.Contains(stopping, other) && !l.presence.silent(other, time.Now())
 	}

@@ -132,6 +132,8 @@ type MaintainedHost struct {
 	Wave  int       `json:"wave,omitempty"`
 	// Moved lists the drained workloads that have yet to return.
 	Moved []string `json:"moved,omitempty"`
+	// Ran is set if an earlier order may have run, before the operator asked for another.
+	Ran bool `json:"ran,omitempty"`
 	// Order is the ID of the order to run the command; "" means that it has certainly not run. Boot is the host's boot
 	// id at that time.
 	Order   string                 `json:"order,omitempty"`
@@ -150,7 +152,7 @@ const (
 	SteerPause  Steering = "pause"
 	SteerCancel Steering = "cancel"
 	SteerResume Steering = "resume" // hosts that failed go on where they were; no command runs a second time
-	SteerAgain  Steering = "again"  // resume, and hosts that failed begin anew
+	SteerAgain  Steering = "again"  // resume; hosts whose command failed begin anew, or else those that are late
 	SteerSkip   Steering = "skip"   // resume without the hosts that failed
 )
 

@@ -59,8 +59,9 @@ func (d *decider) awaitCommand(i int) (awaited string) {
 	}
 	switch h.Command = answer.CommandState; {
 	case answer.Phase == workerapi.CommandWithdrawn:
-		d.reset(i)
-		d.cordon(i, record.ForNothing)
+		if d.reset(i); !h.Ran { // else it is not known to be healthy
+			d.cordon(i, record.ForNothing)
+		}
 	case answer.Phase == workerapi.CommandRefused:
 		h.Order, h.Command = "", workerapi.CommandState{}
 		d.fail(i, reason.CommandFailed, "%s has refused the command: %s", h.Name, answer.Output)

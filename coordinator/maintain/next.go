@@ -160,7 +160,7 @@ func (d *decider) move(i int, to api.HostStep) {
 
 // reset has a host wait for its turn again.
 func (d *decider) reset(i int) {
-	d.m.Hosts[i] = api.MaintainedHost{Name: d.m.Hosts[i].Name, Moved: d.m.Hosts[i].Moved}
+	d.m.Hosts[i] = api.MaintainedHost{Name: d.m.Hosts[i].Name, Moved: d.m.Hosts[i].Moved, Ran: d.m.Hosts[i].Ran}
 	d.move(i, api.StepWaiting)
 }
 

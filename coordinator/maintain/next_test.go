@@ -213,6 +213,26 @@ func TestAFailedCommandRunsAgainOnlyIfSomebodySaysSo(t *testing.T) {
 	w.ends(api.PlanDone, reason.CommandFailed, "2c 1 1 1")
 }
 
+func TestAgainSparesAHostThatWasOnlyLate(t *testing.T) {
+	w := newModel(t, 7, api.MaintenanceSpec{AtOnce: 2})
+	w.hosts["h0"].exit, w.hosts["h3"].stays = 100, true
+	w.ends(api.PlanFailed, reason.CommandFailed, "1c 0 0 1c 0 0 0")
+	w.hosts["h0"].exit, w.hosts["h3"].boots = 0, 1
+	w.steer(api.SteerAgain)
+	w.ends(api.PlanDone, "", "2 1 1 1 1 1 1")
+}
+
+func TestAHostStaysCordonedIfItsSecondOrderIsWithdrawn(t *testing.T) {
+	w := newModel(t, 4, api.MaintenanceSpec{})
+	w.hosts["h0"].exit = 100
+	w.ends(api.PlanFailed, reason.CommandFailed, "1c 0 0 0")
+	w.steer(api.SteerAgain)
+	w.reaches(0, api.StepRunning)
+	w.steer(api.SteerCancel)
+	w.until("ends", func() bool { return !w.m().Ended.IsZero() })
+	w.stands("1c 0 0 0")
+}
+
 func TestANewMaintenanceTakesOverFromOneThatFailed(t *testing.T) {
 	w := newModel(t, 3, api.MaintenanceSpec{})
 	w.hosts["h0"].exit = 127

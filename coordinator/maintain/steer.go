@@ -1,6 +1,7 @@
 package maintain
 
 import (
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -28,7 +29,14 @@ func Steer(m api.Maintenance, how api.Steering, now time.Time) (*record.Maintena
 	}
 	d := newDecider(m, Facts{Now: now})
 	if d.setState(to); to == api.PlanRunning {
-		for _, i := range d.at(api.StepFailed) {
+		failed := d.at(api.StepFailed)
+		commandFailed := func(i int) bool { return commandFailure(m.Spec, m.Hosts[i]) != "" }
+		some := slices.ContainsFunc(failed, commandFailed)
+		for _, i := range failed {
+			how := how
+			if how == api.SteerAgain && some && !commandFailed(i) { // this host was only late
+				how = api.SteerResume
+			}
 			if err := d.resume(i, how); err != nil {
 				return nil, err
 			}
@@ -51,6 +59,7 @@ func (d *decider) resume(i int, how api.Steering) error {
 	case why.Code == reason.ReturnFailed:
 		d.move(i, api.StepBack)
 	case how == api.SteerAgain || h.Order == "":
+		h.Ran = h.Ran || h.Order != ""
 		d.reset(i)
 	case failure != "":
 		return errs.New(errs.Conflict, "%s, and it is not run twice unasked", failure).WithNext("%s", againOrSkip(d.m.Spec.Name))

@@ -34,7 +34,7 @@ func (a *Agent) objectToCommand() error {
 		if w.State != workload.Exited && w.State != workload.Lost && w.State != workload.Fenced {
 			return errs.New(errs.Conflict, "workload %s is %s there", w.Name, w.State)
 		}
-		if w.State == workload.Exited && w.Spec.Supervised() {
+		if w.Restartable || w.State == workload.Exited && w.Spec.Supervised() {
 			return errs.New(errs.Conflict, "systemd or podman may have started %s again: %s", w.Name, w.Spec.AdoptAgain())
 		}
 	}
