@@ -15,21 +15,23 @@ import (
 	"drover/engine/internal/vmflags"
 )
 
-// accounts give CRIU what it wants of the kernel's account of a process's mappings (smaps): where they are, and their flags. The kernel looks at
-// every page for the rest, while the tree stands still. CRIU is started in a mount namespace of its own, in which a file lies over the smaps of
-// each process with much memory. When the tree stands still, drover writes the file.
+// accounts replaces /proc/PID/smaps for CRIU with a file that is cheaper to produce. CRIU needs only the addresses and
+// flags of the mappings, but the kernel visits every page to compute the other fields, while the tree is frozen. So
+// CRIU starts in its own mount namespace, where a file is mounted over the smaps of each large process. drover writes
+// those files once the tree is frozen.
 type accounts struct {
 	files map[int]*os.File // by pid
 }
 
-// flags returns the reader of mappings' flags. The first call takes 10 ms and more, and is made while the tree runs.
+// flags returns the reader of mapping flags. The first call takes 10 ms or more, so it is made before the freeze.
 var flags = sync.OnceValues(vmflags.New)
 
-// muchMemory is from where on it pays, in bytes.
+// muchMemory is the resident size, in bytes, above which replacing a process's smaps pays off.
 const muchMemory = 16 << 20
 
-// newAccounts returns nil if CRIU is to read the kernel's accounts: none is long, the kernel has no other way, or the tree has no mount namespace of its own,
-// which CRIU would then describe.
+// newAccounts selects the processes whose smaps are replaced. It returns nil if CRIU should read the real files: no
+// process is large, the kernel offers no other way to read the flags, or the tree has no mount namespace of its own. In
+// the last case, CRIU in a new namespace would dump the host's as the tree's.
 func newAccounts(t engine.Tree) *accounts {
 	a := &accounts{files: map[int]*os.File{}}
 	own := namespaceOf(os.Getpid(), "mnt")
@@ -50,13 +52,15 @@ func newAccounts(t engine.Tree) *accounts {
 	return a
 }
 
-// place is a directory of every host. A file system in memory lies over it while the files are made, in CRIU's mount namespace alone.
+// place is a directory that exists on every host. A tmpfs is mounted on it while the files are created, only in CRIU's
+// mount namespace.
 const place = "/run"
 
-// prepare is for the thread from which CRIU is started. Where it cannot do all that it should, CRIU reads the kernel's accounts.
+// prepare mounts the replacement files. It must run on the thread that starts CRIU. If a file cannot be mounted, CRIU
+// reads the real smaps of that process.
 func (a *accounts) prepare() error {
 	mounted := unix.Unshare(unix.CLONE_NEWNS) == nil &&
-		unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "") == nil && // else the namespace of this process would have the files, too
+		unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "") == nil && // do not propagate mounts to this process
 		unix.Mount("drover", place, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=700") == nil
 	for pid := range a.files {
 		if mounted {
@@ -69,10 +73,10 @@ func (a *accounts) prepare() error {
 	if !mounted {
 		return nil
 	}
-	return unix.Unmount(place, unix.MNT_DETACH) // what lies over smaps stays
+	return unix.Unmount(place, unix.MNT_DETACH) // the mounts over smaps stay
 }
 
-// cover puts a file over a process's smaps, and returns it. Nil means that it is not there.
+// cover mounts an empty file over a process's smaps and returns it, or nil on failure.
 func cover(pid int) *os.File {
 	smaps := filepath.Join("/proc", strconv.Itoa(pid), "smaps")
 	f, err := os.OpenFile(filepath.Join(place, strconv.Itoa(pid)), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
@@ -86,7 +90,7 @@ func cover(pid int) *os.File {
 	return f
 }
 
-// write writes them, when the tree stands still.
+// write fills the replacement files. The tree must be frozen.
 func (a *accounts) write() error {
 	for pid, file := range a.files {
 		account, err := accountOf(pid)
@@ -103,7 +107,8 @@ func (a *accounts) write() error {
 	return nil
 }
 
-// accountOf is the kernel's account where there is no other: of a flag that is not known.
+// accountOf returns the smaps text of a process. It falls back to the real file if vmflags fails, for example on an
+// unknown flag.
 func accountOf(pid int) ([]byte, error) {
 	if r, err := flags(); err == nil {
 		if account, err := r.Account(pid); err == nil {

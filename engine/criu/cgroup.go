@@ -15,8 +15,8 @@ import (
 	"drover/internal/freezer"
 )
 
-// setFrozen writes cgroup.freeze. The kernel lets no task of the group run user code from the write on, whether or not all
-// have come to rest (Documentation/admin-guide/cgroup-v2.rst).
+// setFrozen freezes or thaws a cgroup through cgroup.freeze. After a freeze, no task of the group runs user code, even
+// if some have not stopped yet (Documentation/admin-guide/cgroup-v2.rst).
 func setFrozen(cgroup string, on bool) error {
 	set := freezer.Release
 	if on {
@@ -58,7 +58,7 @@ func kill(ctx context.Context, cgroup string) error {
 	}
 }
 
-// isFrozen says whether somebody has asked for a cgroup to be frozen.
+// isFrozen reports whether a freeze of the cgroup has been requested.
 func isFrozen(cgroup string) bool {
 	f, err := os.Open(filepath.Join(cgroup, "cgroup.freeze"))
 	if err != nil {
@@ -82,7 +82,7 @@ func moveHere(pid int, from string) error {
 			path = strings.TrimSpace(p)
 		}
 	}
-	root := from // the mount that from lies in begins at the topmost directory that is a cgroup
+	root := from // walk up to the root of the cgroup mount
 	for isCgroup(filepath.Dir(root)) {
 		root = filepath.Dir(root)
 	}

@@ -67,7 +67,7 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	return h, nil
 }
 
-// start starts CRIU with what takes the pages, which usePages puts into the request.
+// start starts CRIU and sets up the destination of the pages. usePages adds that destination to the request.
 func (d *dump) start(req engine.DumpRequest) (usePages func(*rpc.CriuOpts), err error) {
 	prepare := []func() error{goFirst}
 	if d.network != "" {
@@ -103,7 +103,8 @@ func (d *dump) start(req engine.DumpRequest) (usePages func(*rpc.CriuOpts), err 
 	return func(opts *rpc.CriuOpts) { setPages(opts, req.Pages) }, nil
 }
 
-// mayDump refuses what CRIU would only find out after ten seconds, or not name.
+// mayDump checks that the tree exists, is not frozen and has enough lease left. CRIU would take ten seconds to notice
+// these problems, or would not name them.
 func mayDump(t engine.Tree) error {
 	if _, err := os.Stat(fmt.Sprintf("/proc/%d", t.Pid)); err != nil || t.Pid <= 0 {
 		return errs.New(errs.NotFound, "dump pid %d: %w", t.Pid, engine.ErrGone).WithNext("see `drover show` for how it ended")
@@ -117,7 +118,7 @@ func mayDump(t engine.Tree) error {
 	return nil
 }
 
-// leastLease is how long a tree's lease must last for a dump to begin. The freeze at its end would make CRIU hang.
+// leastLease is the remaining lease that a dump needs to start. The freeze at the lease's end would make CRIU hang.
 const leastLease = 500 * time.Millisecond
 
 func leaseEnds(t engine.Tree) error {
@@ -125,27 +126,28 @@ func leaseEnds(t engine.Tree) error {
 		WithNext("see that this host reaches the coordinators")
 }
 
-// dump is one dump, from its request to its end.
+// dump is the state of one dump, from the request until the hold ends.
 type dump struct {
 	engine   *Engine
 	s        *swrk
 	tree     engine.Tree
 	final    migration.FinalState
 	pages    *os.File    // CRIU's end of the page connection, nil if pages go into the images directory
-	left     *unseen     // nil if CRIU is shown all memory
-	joined   *namespaces // nil if CRIU describes the tree's UTS and IPC namespaces
-	accounts *accounts   // nil if CRIU reads the kernel's
+	left     *unseen     // nil if no memory is hidden from CRIU
+	joined   *namespaces // nil if CRIU dumps the tree's UTS and IPC namespaces itself
+	accounts *accounts   // nil if CRIU reads the real smaps
 	frozen   time.Time
 
-	// network is the path of the tree's network namespace if CRIU stands in it, else "". drover locks it then, unless open is set.
+	// network is the path of the tree's network namespace if CRIU runs in it, else "". drover then locks that
+	// namespace, unless open or quiet is set.
 	network string
 	open    bool   // neither CRIU nor drover locks connections (engine.Options.ClosedTCP)
-	quiet   bool   // the caller does (engine.Options.QuietTCP)
+	quiet   bool   // the caller blocks the traffic (engine.Options.QuietTCP)
 	lock    string // CRIU's lock table, "" if its log does not name it
 }
 
-// toHold brings the dump to its hold, or leaves the tree running. moving ends if CRIU gets no further. atFreeze may go on when CRIU has
-// finished, for as long as ctx lasts.
+// toHold runs the dump up to its hold. On failure it leaves the tree running. The context moving ends if CRIU makes no
+// progress. atFreeze may keep running after CRIU has finished, until ctx ends.
 func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, atFreeze func(context.Context) error) error {
 	var refused error
 	looked := func() error { return nil } // waits for atFreeze
@@ -157,7 +159,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, atFreeze 
 	defer freezer.EndDump(d.tree.Cgroup)
 	resp, err := d.s.talk(moving, &rpc.CriuReq{Type: rpc.CriuReqType_DUMP.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
-		case "query-ext-files": // sent in every dump, when all is frozen and the network locked and nothing has been read yet
+		case "query-ext-files": // sent in every dump, after the freeze and network lock, before any reading
 			d.frozen = time.Now()
 			if !freezer.BeginDump(d.tree.Cgroup, d.tree.Pid) {
 				refused = leaseEnds(d.tree)
@@ -205,11 +207,11 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, atFreeze 
 	held := err == nil && resp.GetType() == rpc.CriuReqType_NOTIFY
 	switch {
 	case held && d.tree.Cgroup != "" && !d.untouched():
-		// from here on neither CRIU's death nor ours lets the tree run
+		// From here on, the tree stays frozen even if CRIU or this process dies.
 		if err = setFrozen(d.tree.Cgroup, true); err == nil {
 			return nil
 		}
-		_ = d.s.answer(false) // who cannot be told has ended, and that ends the dump too
+		_ = d.s.answer(false) // this fails only if CRIU has exited, which also ends the dump
 		err = errs.New(errs.Failed, "hold pid %d: %w", d.tree.Pid, err)
 	case held:
 		return nil
@@ -221,11 +223,12 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, atFreeze 
 	return d.giveUp(err)
 }
 
-// untouched reports whether the tree may run as soon as CRIU lets go of it, even if CRIU dies: it is to run, and its connections were left alone. Its
-// cgroup is not frozen then, which would have it wait until CRIU has written its figures.
+// untouched reports whether the tree may run as soon as CRIU detaches or dies: its final state is running, and its
+// connections were not changed. Its cgroup is then not frozen, because the tree would have to wait until CRIU has
+// written its statistics.
 func (d *dump) untouched() bool { return d.open && d.final == migration.Running }
 
-// unlock takes drover's own lock off the tree's network, once CRIU has put its sockets right.
+// unlock removes drover's own network lock. Call it after CRIU has taken the sockets out of repair mode.
 func (d *dump) unlock() error {
 	if d.network == "" || d.open || d.quiet {
 		return nil
@@ -233,12 +236,12 @@ func (d *dump) unlock() error {
 	return removeLocks(d.network, d.lock)
 }
 
-// undoTime is how long CRIU may take to undo a dump that failed or was given up.
+// undoTime is how long CRIU may take to roll back a failed or cancelled dump.
 const undoTime = 5 * time.Second
 
-// giveUp ends a dump that failed with cause and leaves the tree running. CRIU undoes everything by itself if it gets the time,
-// also when the caller has run out of it: killed in the wrong moment, it would leave a process with the parasite's registers,
-// which dies of them (SIGSEGV). What else a killed CRIU leaves, release undoes.
+// giveUp ends a dump that failed with cause, and leaves the tree running. It gives CRIU time to roll back, even if the
+// caller's deadline has passed. Killing CRIU at the wrong moment would leave a process with the registers of CRIU's
+// parasite code, and it would crash with SIGSEGV. If CRIU must be killed, release undoes everything else.
 func (d *dump) giveUp(cause error) error {
 	defer d.s.kill()
 	takeNone(d.pages)
@@ -246,7 +249,7 @@ func (d *dump) giveUp(cause error) error {
 		return errors.Join(cause, d.unlock())
 	}
 	if d.tree.Cgroup != "" {
-		_ = setFrozen(d.tree.Cgroup, true) // so that no read of the program meets a socket in repair mode; release reports what fails
+		_ = setFrozen(d.tree.Cgroup, true) // keep the tree from reading sockets in repair mode; release reports errors
 	}
 	d.s.kill()
 	if err := d.release(); err != nil {
@@ -256,14 +259,14 @@ func (d *dump) giveUp(cause error) error {
 	return cause
 }
 
-// takeNone has a CRIU that waits for somebody to take its pages wait no longer. pages may be nil.
+// takeNone shuts down the page socket, to unblock a CRIU that waits to send pages. pages may be nil.
 func takeNone(pages *os.File) {
 	if pages != nil {
 		_ = unix.Shutdown(int(pages.Fd()), unix.SHUT_RDWR) // it may be closed at the other end
 	}
 }
 
-// commit follows CRIU to the final state. The verdict stands: if CRIU dies on the way, drover goes the rest of it.
+// commit waits for CRIU to apply the final state. The verdict is final: if CRIU dies meanwhile, drover applies it.
 func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
 	stats := engine.Stats{}
 	resp, err := d.s.result(ctx, true)
@@ -277,7 +280,7 @@ func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
 			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
 		}
 	}
-	if d.untouched() && stats.Frozen > 0 { // it has run since CRIU let go of it
+	if d.untouched() && stats.Frozen > 0 { // the tree has been running since CRIU detached
 		stats.Frozen += stats.Freezing
 		return stats, nil
 	}
@@ -287,16 +290,16 @@ func (d *dump) commit(ctx context.Context) (engine.Stats, error) {
 			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
 		}
 	}
-	if d.tree.Cgroup != "" { // an empty one too: what is put into a frozen cgroup stands
+	if d.tree.Cgroup != "" { // thaw an empty cgroup too, or a process added later would freeze
 		err := setFrozen(d.tree.Cgroup, false)
-		if err != nil && (d.final != migration.Dead || isCgroup(d.tree.Cgroup)) { // else who made it, systemd perhaps, has removed it with the tree
+		if err != nil && (d.final != migration.Dead || isCgroup(d.tree.Cgroup)) { // else its creator, such as systemd, removed it with the tree
 			return stats, errs.New(errs.Failed, "leave pid %d %s: %w", d.tree.Pid, d.final, err)
 		}
 	}
 	return stats, nil
 }
 
-// applyFinal does what CRIU does at the end of a dump, on a tree that its cgroup keeps frozen.
+// applyFinal applies the final state without CRIU. The tree's cgroup is still frozen when it is called.
 func (d *dump) applyFinal(ctx context.Context) error {
 	switch d.final {
 	case migration.Dead:
@@ -308,10 +311,10 @@ func (d *dump) applyFinal(ctx context.Context) error {
 	}
 }
 
-// abort lets the tree run on.
+// abort rolls the dump back and resumes the tree.
 func (d *dump) abort(ctx context.Context) error {
 	if !d.s.ended() && d.s.answer(false) == nil {
-		// the result says "failed", as asked; only a conversation that breaks needs more
+		// CRIU reports a failure, as expected. Only a broken connection needs the cleanup below.
 		if _, err := d.s.result(ctx, false); err == nil {
 			go d.s.close() // nobody waits for CRIU's end
 			if err := d.unlock(); err != nil {
@@ -327,7 +330,7 @@ func (d *dump) abort(ctx context.Context) error {
 	return d.release()
 }
 
-// release undoes what CRIU did not.
+// release undoes what CRIU left behind: repair mode, the network lock and the frozen cgroup.
 func (d *dump) release() error {
 	if d.lock == "" && d.network == "" && !d.open {
 		d.engine.log.Error("CRIU's log does not name its nft lock table: if CRIU locked the tree's connections, they stay locked",

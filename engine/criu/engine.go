@@ -26,7 +26,7 @@ const defaultTimeout = 60 * time.Second
 
 // Config configures an Engine.
 type Config struct {
-	Path string       // of the criu program; "" looks for criu in PATH
+	Path string       // path of the criu program; "" looks for criu in PATH
 	Log  *slog.Logger // nil discards
 	// Injector starts an injector (inject.Start). If it is nil, processes that need an injection before a dump are
 	// refused.
@@ -96,19 +96,20 @@ func (e *Engine) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 
 const (
 	preDumpLog = "pre-dump.log"
-	// finishTime is how long the child that makes a pre-dump may take when it is not wanted any more, or CRIU was killed. Killed while threads of
-	// the tree run its code, some 100 ms for each GiB, it would take a process along. It holds no network and no socket: there is nothing to undo.
+	// finishTime is how long CRIU's pre-dump child may keep running after a cancellation or after CRIU was killed.
+	// Threads of the tree run the child's injected code for about 100 ms per GiB, and killing the child then would kill
+	// their process too. The child locks no network and changes no socket, so there is nothing to undo.
 	finishTime = time.Minute
 )
 
 // goOn answers every notification with "true".
 func goOn(*rpc.CriuNotify) (ok, hold bool) { return true, false }
 
-// logInfo is pr_info (criu/include/log.h), which names what errors are about. One level more writes some twenty lines for each MiB of
-// memory, in the freeze.
+// logInfo is CRIU's log level pr_info (criu/include/log.h), which gives errors their context. The next level writes
+// about twenty lines per MiB of memory, during the freeze.
 const logInfo = 3
 
-// options are those that every request has.
+// options returns the CRIU options common to all requests, and removes an old log file.
 func options(o engine.Options, images *os.File, logFile string) *rpc.CriuOpts {
 	_ = os.Remove(inDir(images, logFile)) // a failure must not be explained by an earlier attempt's log
 	opts := &rpc.CriuOpts{
@@ -123,7 +124,7 @@ func options(o engine.Options, images *os.File, logFile string) *rpc.CriuOpts {
 		External:          append(slices.Clone(o.External), outletNames(o.Outlets)...),
 		NetworkLock:       rpc.CriuNetworkLockMethod_NFTABLES.Enum(),
 		ManageCgroups:     ptr(true),
-		ManageCgroupsMode: rpc.CriuCgMode_IGNORE.Enum(), // the tree's cgroup is drover's business on both hosts
+		ManageCgroupsMode: rpc.CriuCgMode_IGNORE.Enum(), // drover manages the tree's cgroup on both hosts
 		ExtUnixSk:         ptr(true),
 	}
 	if o.ClosedTCP {
@@ -139,7 +140,8 @@ func options(o engine.Options, images *os.File, logFile string) *rpc.CriuOpts {
 	return opts
 }
 
-// pagesFile are start's files for a dump whose pages go to a connected socket, setPages is what tells CRIU.
+// pagesFile returns the extra descriptors for CRIU if a dump sends its pages to a connected socket. setPages adds the
+// matching option.
 func pagesFile(pages *os.File) []*os.File {
 	if pages == nil {
 		return nil
@@ -214,14 +216,14 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 // newestTried is the newest minor version of CRIU 4 that drover's tests run with.
 const newestTried = 2
 
-// killsCgroups says whether a kernel of that release has cgroup.kill.
+// killsCgroups reports whether a kernel of that release has cgroup.kill.
 func killsCgroups(release string) bool {
 	var major, minor int
 	n, _ := fmt.Sscanf(release, "%d.%d", &major, &minor)
 	return n < 2 || major > 5 || major == 5 && minor >= 14
 }
 
-// whyNoAnswer says why CRIU has not answered a question that holds no tree.
+// whyNoAnswer explains why CRIU did not answer a query that involves no tree.
 func (s *swrk) whyNoAnswer(resp *rpc.CriuResp, err error) string {
 	switch {
 	case err == nil:
@@ -243,8 +245,9 @@ func kernelRelease() string {
 	return unix.ByteSliceToString(u.Release[:])
 }
 
-// softDirty says whether the kernel marks written pages in bit 55 of /proc/PID/pagemap (Documentation/admin-guide/mm/pagemap.rst)
-// by looking at a page that was just written: fresh pages are soft-dirty wherever the kernel knows of it.
+// softDirty reports whether the kernel marks written pages in bit 55 of /proc/PID/pagemap
+// (Documentation/admin-guide/mm/pagemap.rst). It tests a page that it has just written, because new pages are
+// soft-dirty on every kernel with that feature.
 func softDirty() bool {
 	b, err := unix.Mmap(-1, 0, os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
@@ -255,12 +258,12 @@ func softDirty() bool {
 	return pagemapBit(b, 55)
 }
 
-// inDir is the path at which this process reaches a file in an open directory.
+// inDir returns the path through which this process reaches a file in an open directory.
 func inDir(dir *os.File, name string) string {
 	return filepath.Join(fmt.Sprintf("/proc/self/fd/%d", dir.Fd()), name)
 }
 
-// netnsOf is the path of a process's network namespace, "" if it is the caller's own.
+// netnsOf returns the path of a process's network namespace, or "" if it is the caller's own.
 func netnsOf(pid int) string {
 	path := fmt.Sprintf("/proc/%d/ns/net", pid)
 	theirs, err := os.Readlink(path)

@@ -16,8 +16,7 @@ type Cause struct {
 	Next string // what to do
 }
 
-// signature is one failure that CRIU's log tells in words of its own. Placeholders $1, $2 in why and next stand for the
-// expression's groups.
+// signature recognises one known failure in CRIU's log. $1 and $2 in why and next expand to the groups of expr.
 type signature struct {
 	name string
 	expr *regexp.Regexp
@@ -47,7 +46,7 @@ func Explain(log string) *Cause {
 	return nil
 }
 
-// errorLines keeps of a log what tells of a failure and is not the consequence of another.
+// errorLines returns the log's error lines, except those that only follow from an earlier error.
 func errorLines(log string) string {
 	var b strings.Builder
 	for line := range strings.Lines(log) {
@@ -63,11 +62,11 @@ func sig(name, expr string, kind errs.Kind, is error, why, next string) signatur
 	return signature{name, regexp.MustCompile(expr), kind, is, why, next}
 }
 
-// catalogue is every failure drover can explain. The expressions match the format strings of CRIU 4.1 and 4.2; each has a real
-// log line in explain_test.go.
+// catalogue lists every failure that drover can explain. The expressions match the format strings of CRIU 4.1 and 4.2.
+// Each has a real log line in explain_test.go.
 var catalogue = []signature{
-	// what a tree may not have
-	sig("io_uring", `anon_inode:\[io_uring\]|send_fds failed \(-22\)`, // the kernel passes every descriptor on but an io_uring's
+	// unsupported features of a tree
+	sig("io_uring", `anon_inode:\[io_uring\]|send_fds failed \(-22\)`, // only io_uring descriptors cannot be passed on
 		errs.Refused, engine.ErrUnsupported,
 		"it has an io_uring, which CRIU cannot dump", "start it with `drover run`, without --io-uring, or where io_uring_setup is refused otherwise (sysctl kernel.io_uring_disabled=2, a seccomp filter); programs fall back to epoll"),
 	sig("userfaultfd", `anon_inode:\[userfaultfd\]`, errs.Refused, engine.ErrUnsupported,
@@ -119,7 +118,7 @@ var catalogue = []signature{
 	sig("gone", `Can't (?:find|open) (?:task|proc).*No such (?:process|file)|No such process|/proc/(\d+).*No such file or directory|Unable to open /proc/`, errs.NotFound, engine.ErrGone,
 		"the tree, or one of its processes, ended meanwhile", "see `drover show` for how it ended"),
 
-	// what a target must have
+	// requirements of the target
 	sig("build id", `File /?(\S+) has bad build-ID`, errs.Refused, engine.ErrConflict,
 		"/$1 differs here from the one the tree runs with (another build-id)", "install the same package version on both hosts (`dpkg -S FILE` names it)"),
 	sig("size", `File /?(\S+) has bad size (\d+) \(expect (\d+)\)`, errs.Refused, engine.ErrConflict,

@@ -16,10 +16,11 @@ import (
 	"drover/internal/errs"
 )
 
-// maxLog bounds how much of the end of a log is read; the cause of a failure stands near the end.
+// maxLog limits how much of a log is read, from its end, where the cause of a failure is.
 const maxLog = 1 << 20
 
-// failure makes the error of an operation that CRIU did not finish: from its log if that says why, else from its answer.
+// failure builds the error for an operation that CRIU did not finish. It takes the cause from CRIU's log if possible,
+// and otherwise from its response.
 func failure(what string, images *os.File, logFile string, resp *rpc.CriuResp, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errs.New(errs.Timeout, "%s: CRIU did not finish: %w", what, err).
@@ -52,10 +53,11 @@ func failure(what string, images *os.File, logFile string, resp *rpc.CriuResp, e
 	return errs.New(errs.Failed, "%s: CRIU: %s: %w", what, why, err).WithNext("%s", unexplained)
 }
 
-// unexplained is the next step of a failure that is not in the catalogue. It names no log: that goes with the images, before a person can look.
+// unexplained is the advice for a failure that is not in the catalogue. It does not mention the log, which is deleted
+// with the images before anyone can read it.
 const unexplained = "look at the tree with `drover doctor`; if that finds nothing, search for these words at https://github.com/checkpoint-restore/criu/issues"
 
-// full says whether a directory's file system has no room left.
+// full reports whether a directory's file system has no space left.
 func full(dir *os.File) bool {
 	var fs unix.Statfs_t
 	return unix.Fstatfs(int(dir.Fd()), &fs) == nil && fs.Blocks > 0 && fs.Bavail == 0
@@ -76,11 +78,11 @@ func readTail(path string) string {
 	return b.String()
 }
 
-// mostErrors is how many of a log's errors a message quotes: the first tells what failed, those after it of what.
+// mostErrors is how many errors of a log a message quotes. The first says what failed, and the others add context.
 const mostErrors = 3
 
-// lastErrors are the texts of the log's last errors that are not mere consequences, at most mostErrors, without CRIU's time stamps and source
-// lines.
+// lastErrors returns the log's last errors, at most mostErrors, without CRIU's time stamps and source locations. It
+// skips those that only follow from an earlier error.
 func lastErrors(log string) string {
 	var last []string
 	for line := range strings.Lines(log) {
@@ -98,7 +100,7 @@ func lastErrors(log string) string {
 	return strings.Join(last[max(0, len(last)-mostErrors):], "; ")
 }
 
-// isConsequence says whether an error line tells only that something failed before it.
+// isConsequence reports whether an error line only repeats that something failed earlier.
 func isConsequence(text string) bool {
 	for _, s := range []string{"Dumping FAILED", "Restoring FAILED", "RLIMIT_NOFILE for self", "exited, status=", "killed by signal", "Pre-dumping FAILED", "Can't wait or bad status"} {
 		if strings.Contains(text, s) {
@@ -110,14 +112,14 @@ func isConsequence(text string) bool {
 
 var runIDLine = regexp.MustCompile(`CRIU run id = ([0-9a-f-]{36})`)
 
-// runID is the id by which CRIU names what a dump leaves outside the tree, "" if its log does not say.
+// runID returns CRIU's run id from its log, or "". CRIU uses it to name what a dump leaves outside the tree.
 func runID(images *os.File, logFile string) string {
 	f, err := os.Open(inDir(images, logFile))
 	if err != nil {
 		return ""
 	}
 	defer f.Close()
-	head := make([]byte, 16<<10) // it stands in the first lines, once for the process and once for the request
+	head := make([]byte, 16<<10) // the id is in the first lines, once for the process and once for the request
 	n, _ := io.ReadFull(f, head)
 	all := runIDLine.FindAllSubmatch(head[:n], -1)
 	if len(all) == 0 {

@@ -18,11 +18,12 @@ import (
 	"drover/internal/iouring"
 )
 
-// The kernel lets nobody suspend or read the seccomp filters of others who has one himself, as a CRIU with a stand-in has (check_ptrace_options and
-// seccomp_get_filter in Linux). The filter that drover itself puts on trees (internal/iouring) need be neither: it refuses no call that CRIU has
-// a tree make, and drover writes its image. So CRIU is told that it is suspended, and that there is nothing to read.
+// A process with a seccomp filter may not suspend or read the filters of others (check_ptrace_options and
+// seccomp_get_filter in Linux), and a CRIU with a standIn has a filter. drover's own filter on trees (internal/iouring)
+// needs neither: it allows every call that CRIU makes inside a tree, and drover writes its image. So CRIU is told that
+// the filter is suspended and that there is none to read.
 
-// mostFilters returns how many seccomp filters the thread of a tree has that has most.
+// mostFilters returns the largest number of seccomp filters on any thread of a tree.
 func mostFilters(t engine.Tree) (most int) {
 	for _, pid := range proc.OfTree(t) {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
@@ -34,7 +35,8 @@ func mostFilters(t engine.Tree) (most int) {
 	return most
 }
 
-// filtersIn returns the number of filters in a thread's status (proc_pid_status(5)). Strict mode, and a kernel that does not count, is too many.
+// filtersIn returns the number of filters in a thread's status (proc_pid_status(5)). It returns math.MaxInt for strict
+// mode, or if the kernel does not report the number.
 func filtersIn(status []byte) int {
 	value := func(key string) string {
 		_, rest, _ := bytes.Cut(status, []byte("\n"+key+":\t"))
@@ -51,8 +53,9 @@ func filtersIn(status []byte) int {
 	return n
 }
 
-// hideFilters has the calling thread, and the CRIU that is started from it, told that a filter is suspended (ptrace_suspend_seccomp in
-// compel/src/lib/ptrace.c), and that a thread has none (collect_filter in criu/seccomp.c).
+// hideFilters installs a seccomp filter on the calling thread, which a CRIU started from it inherits. The filter fakes
+// two ptrace results: suspending seccomp succeeds (ptrace_suspend_seccomp in compel/src/lib/ptrace.c), and a thread has
+// no filter to read (collect_filter in criu/seccomp.c).
 func hideFilters() error {
 	const load, equal, end = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
 	const request, data = 16, 16 + 3*8 // the lower halves of args[0] and args[3]
@@ -63,7 +66,7 @@ func hideFilters() error {
 		{Code: equal, K: unix.PTRACE_SECCOMP_GET_FILTER, Jt: 4},
 		{Code: equal, K: unix.PTRACE_SETOPTIONS, Jf: 4},
 		{Code: load, K: data},
-		{Code: equal, K: unix.PTRACE_O_SUSPEND_SECCOMP | unix.PTRACE_O_TRACESYSGOOD, Jf: 2}, // the second is set before
+		{Code: equal, K: unix.PTRACE_O_SUSPEND_SECCOMP | unix.PTRACE_O_TRACESYSGOOD, Jf: 2}, // CRIU sets both options
 		{Code: end, K: unix.SECCOMP_RET_ERRNO},
 		{Code: end, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOENT)},
 		{Code: end, K: unix.SECCOMP_RET_ALLOW},
@@ -75,7 +78,8 @@ func hideFilters() error {
 	return nil
 }
 
-// onlyOwnFilter refuses a frozen tree that has got a filter of its own since CRIU was started. CRIU would run code in it as if there were none.
+// onlyOwnFilter fails if the frozen tree has added a seccomp filter since CRIU was started. CRIU would run code in the
+// tree without suspending that filter.
 func onlyOwnFilter(t engine.Tree) error {
 	if mostFilters(t) <= 1 {
 		return nil

@@ -12,8 +12,8 @@ import (
 	"drover/internal/errs"
 )
 
-// makeFootholds gives the processes of a running tree that CRIU could not enter (inject.NeedsFoothold) a page where it can. Each needs
-// that once: its children and its copies on other hosts have the page too.
+// makeFootholds adds a page for CRIU's injected code to each process of a running tree that has no suitable one
+// (inject.NeedsFoothold). A process needs this only once: its children and its copies on other hosts inherit the page.
 func (e *Engine) makeFootholds(ctx context.Context, t engine.Tree) (err error) {
 	var injector *inject.Injector
 	defer func() {

@@ -9,17 +9,17 @@ import (
 	"drover/internal/migration"
 )
 
-// hold is what a held dump and a held restore have in common: CRIU waits for the answer to its last notification.
+// hold implements engine.Hold for dumps and restores. In both, CRIU is waiting for the answer to its last notification.
 type hold struct {
 	s    *swrk
 	pid  int
 	lost chan struct{}
 
-	// committed carries on when CRIU has heard "true", aborted does all of an abort. Both are called with mu held; aborted may
-	// be called again if it failed.
+	// committed finishes a commit after CRIU was answered "true". aborted performs the whole abort, and may be called
+	// again if it failed. Both are called with mu held.
 	committed func(ctx context.Context) (engine.Stats, error)
 	aborted   func(ctx context.Context) error
-	ready     func() error // called before CRIU hears "true"; its error refuses the commit, which is no verdict; nil if nothing is to be done
+	ready     func() error // optional; runs before CRIU gets "true"; an error refuses the commit but decides nothing
 
 	mu      sync.Mutex
 	decided migration.Verdict // Commit or Abort
@@ -27,7 +27,7 @@ type hold struct {
 	err     error
 }
 
-// newHold begins to watch CRIU: Lost is closed if it ends before a verdict.
+// newHold returns a hold and starts watching CRIU. Lost is closed if CRIU exits before a verdict.
 func newHold(s *swrk, pid int, stats engine.Stats) *hold {
 	h := &hold{s: s, pid: pid, stats: stats, lost: make(chan struct{})}
 	go func() {
@@ -66,7 +66,7 @@ func (h *hold) Commit(ctx context.Context) (engine.Stats, error) {
 			return h.stats, errs.New(errs.Conflict, "commit pid %d: %w", h.pid, err).WithNext("abort it")
 		}
 	}
-	if h.s.ended() || h.s.answer(true) != nil { // it has not heard the verdict, and none was given
+	if h.s.ended() || h.s.answer(true) != nil { // CRIU did not get the answer, so the hold stays undecided
 		return h.stats, errs.New(errs.Failed, "commit pid %d: %w", h.pid, engine.ErrLost)
 	}
 	h.decided = migration.Commit

@@ -13,20 +13,21 @@ import (
 	"drover/engine/track/inject"
 )
 
-// lateStandIn gives CRIU its stand-in in the middle of a dump. CRIU must suspend and read the seccomp filters of a tree,
-// and can do that only while it has no filter itself. Then it opens their image, before it asks for any page
-// (cr_dump_tasks in criu/cr-dump.c). A lease on that file makes it wait there, and an injector puts the filter on it.
+// lateStandIn attaches a standIn to CRIU in the middle of a dump. CRIU must suspend and read the tree's seccomp
+// filters, which works only while it has no filter itself. It then opens their image, before it scans any pages
+// (cr_dump_tasks in criu/cr-dump.c). A file lease on that image blocks CRIU there, while an injector installs the
+// stand-in's filter in it.
 //
-// Until then a directory has the name of the first image of pages. So a CRIU that goes on without a stand-in fails, and
-// does not copy all of the tree's memory.
+// Until then, a directory occupies the name of the first page image. A CRIU that continues without a stand-in therefore
+// fails instead of copying all of the tree's memory.
 type lateStandIn struct {
 	log      *slog.Logger
 	injector *inject.Injector
 	images   *os.Root
 	leased   *os.File
-	opens    chan os.Signal // the kernel's word that a lease of this process is in somebody's way
-	stop     func()         // ends the wait for CRIU, and returns when that is over
-	blocks   bool           // the directory is there
+	opens    chan os.Signal // SIGIO: another process waits for a file lease of this one
+	stop     func()         // cancels the wait for CRIU, and returns once it has ended
+	blocks   bool           // the blocking directory exists
 	once     sync.Once
 }
 
@@ -35,7 +36,7 @@ const filtersImage, firstPagesImage = "seccomp.img", "pages-1.img"
 // SparesFiltered reports whether this host can hide a tree's memory from CRIU even if the tree has seccomp filters.
 func SparesFiltered() bool { return inject.Supported && mayStandIn() == nil }
 
-// newLateStandIn prepares one for a dump into images. The caller closes it.
+// newLateStandIn prepares a lateStandIn for a dump into images. The caller closes it.
 func (e *Engine) newLateStandIn(images string) (_ *lateStandIn, err error) {
 	if e.injector == nil || !inject.Supported {
 		return nil, inject.ErrMachine
@@ -48,7 +49,7 @@ func (e *Engine) newLateStandIn(images string) (_ *lateStandIn, err error) {
 	if l.leased, err = l.images.OpenFile(filtersImage, os.O_RDONLY|os.O_CREATE, 0o600); err == nil {
 		_, err = unix.FcntlInt(l.leased.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
 	}
-	if err == nil { // the lease names the calling thread, and the signal reaches only a process
+	if err == nil { // the lease's owner is the calling thread, but the signal needs a process
 		_, err = unix.FcntlInt(l.leased.Fd(), unix.F_SETOWN, os.Getpid())
 	}
 	if err == nil {
@@ -62,7 +63,7 @@ func (e *Engine) newLateStandIn(images string) (_ *lateStandIn, err error) {
 		}})
 	}
 	if err == nil {
-		err = l.injector.Await(context.Background()) // or the frozen tree would wait for its start
+		err = l.injector.Await(context.Background()) // otherwise the frozen tree would wait for the injector to start
 	}
 	if err != nil {
 		l.close()
@@ -71,7 +72,7 @@ func (e *Engine) newLateStandIn(images string) (_ *lateStandIn, err error) {
 	return l, nil
 }
 
-// serve has s answer a CRIU from the moment at which that has read the tree's filters.
+// serve attaches s to CRIU in the background, once CRIU has read the tree's filters.
 func (l *lateStandIn) serve(s *standIn, pid int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
@@ -86,11 +87,11 @@ func (l *lateStandIn) serve(s *standIn, pid int) {
 		if err != nil && ctx.Err() == nil {
 			l.log.Error("cannot intercept CRIU's page scans; its dump will fail at "+firstPagesImage, "error", err)
 		}
-		_, _ = unix.FcntlInt(l.leased.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // it may have run out
+		_, _ = unix.FcntlInt(l.leased.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // the lease may have expired
 	}()
 }
 
-// attach waits until CRIU opens the leased file, and puts the filter of s on it.
+// attach waits until CRIU opens the leased file, and then installs the filter of s in CRIU.
 func (l *lateStandIn) attach(ctx context.Context, s *standIn, pid, pidfd int) (err error) {
 	for lease := unix.F_RDLCK; lease != unix.F_UNLCK; {
 		select {

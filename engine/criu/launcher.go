@@ -17,9 +17,9 @@ import (
 	"drover/internal/fdpass"
 )
 
-// A restored tree ends up as a child of the nearest subreaper above its CRIU. For a container that must be its monitor.
-// So a launcher, a process below the monitor, starts CRIU for the engine (engine.Launcher). The engine drives that CRIU
-// as any other. This file has both ends of their socket.
+// A restored tree becomes a child of the nearest subreaper above its CRIU. For a container, that must be its monitor.
+// So a launcher, a descendant of the monitor, starts CRIU for the engine (engine.Launcher). The engine drives that CRIU
+// like any other. This file implements both ends of their socket.
 
 // launchOrder asks a launcher to start CRIU. It comes with descriptors: the network namespace, standard error, and
 // CRIU's own from 3 up.
@@ -28,8 +28,8 @@ type launchOrder struct {
 	Cgroup    string
 }
 
-// launchNote is any other message. The launcher names CRIU's pid, and later says how it ended. The engine names the
-// tree's pid once the tree was released.
+// launchNote is every message other than a launchOrder. The launcher sends CRIU's pid, and later how CRIU exited. The
+// engine sends the tree's pid once the tree is released.
 type launchNote struct {
 	Pid   int    `json:",omitempty"`
 	Ended string `json:",omitempty"`
@@ -42,7 +42,7 @@ const (
 	launchTime = 20 * time.Second
 )
 
-// launcher is the engine's end.
+// launcher is the engine's end of the socket.
 type launcher struct {
 	conn   *net.UnixConn
 	cgroup string
@@ -61,7 +61,7 @@ func newLauncher(socket *os.File, cgroup string) (*launcher, error) {
 	return &launcher{conn: c, cgroup: cgroup}, nil
 }
 
-// start has cmd started in the calling thread's network namespace, and sets cmd.Process.
+// start asks the launcher to start cmd in the calling thread's network namespace, and sets cmd.Process.
 func (l *launcher) start(cmd *exec.Cmd, stderr *os.File) error {
 	network, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
@@ -90,13 +90,14 @@ func (l *launcher) start(cmd *exec.Cmd, stderr *os.File) error {
 	return l.conn.SetReadDeadline(time.Time{})
 }
 
-// wait returns how CRIU has ended. It kills a CRIU whose launcher has died: nobody would take the tree over.
+// wait waits for CRIU and returns how it exited. It kills CRIU if the launcher dies, because no process would adopt the
+// tree.
 func (l *launcher) wait() string {
 	defer unix.Close(l.pidfd)
 	said := make(chan string, 1)
 	go func() {
 		note := launchNote{Ended: "the process that started it has died"}
-		_, _ = receiveLaunch(l.conn, &note) // the note says it
+		_, _ = receiveLaunch(l.conn, &note) // on failure the default text stays
 		said <- note.Ended
 	}()
 	watched := []unix.PollFd{{Fd: int32(l.pidfd), Events: unix.POLLIN}, {Fd: -1, Events: unix.POLLRDHUP}}
@@ -117,7 +118,7 @@ func (l *launcher) wait() string {
 	}
 }
 
-// released tells the launcher that the tree runs. A nil launcher needs no telling.
+// released tells the launcher that the tree runs. It does nothing if l is nil.
 func (l *launcher) released(pid int) error {
 	if l == nil {
 		return nil
@@ -146,7 +147,7 @@ func Launch(ctx context.Context, conn *net.UnixConn) (pid int, err error) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = cmd.Wait() // ProcessState says it
+		_ = cmd.Wait() // ProcessState has the result
 		how := cmd.ProcessState.String()
 		if ctx.Err() != nil {
 			how = context.Cause(ctx).Error()

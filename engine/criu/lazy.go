@@ -17,11 +17,11 @@ import (
 	"drover/internal/errs"
 )
 
-// lazyPages says why memory cannot be left to drover here, nil if it can.
+// lazyPages returns nil if lazy dumps and restores work on this host, and otherwise the reason.
 func (s *swrk) lazyPages(ctx context.Context) error {
 	resp, err := s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_FEATURE_CHECK.Enum(), KeepOpen: ptr(true), Features: &rpc.CriuFeatures{LazyPages: ptr(true)}}, goOn)
 	if err := lazy.Available(); err != nil {
-		return err // which says more than CRIU does
+		return err // more specific than CRIU's answer
 	}
 	if err != nil {
 		return errors.New("CRIU could not be asked whether it restores lazily: " + s.whyNoAnswer(resp, err))
@@ -32,7 +32,7 @@ func (s *swrk) lazyPages(ctx context.Context) error {
 	return nil
 }
 
-// mayLazy refuses what CRIU would only find out in the middle.
+// mayLazy fails early if this host lacks lazy pages. CRIU would notice only in the middle of the operation.
 func mayLazy(what string) error {
 	if err := lazy.Available(); err != nil {
 		return errs.New(errs.Refused, "%s: %w: %w", what, engine.ErrNotLazy, err).WithNext("retry without Lazy: Features.LazyPages reports whether an engine supports it")
@@ -40,9 +40,9 @@ func mayLazy(what string) error {
 	return nil
 }
 
-// startLazy starts CRIU for a dump that leaves memory out. Where CRIU is not shown that memory, nothing of it remains for CRIU to leave out,
-// and the dump is a plain one. Asked to be lazy, it would copy 16 bytes for each page of address space in the freeze, memory or not
-// (__parasite_dump_pages_seized in criu/mem.c): 1.2 GiB for 300 GiB that are only reserved.
+// startLazy starts CRIU for a dump that omits memory. If all of that memory is hidden from CRIU (see unseen), it
+// requests a plain dump. In its own lazy mode, CRIU would copy 16 bytes per page of address space during the freeze,
+// populated or not (__parasite_dump_pages_seized in criu/mem.c): 1.2 GiB for a reservation of 300 GiB.
 func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePages func(*rpc.CriuOpts), err error) {
 	if err := mayLazy(fmt.Sprintf("dump pid %d", d.tree.Pid)); err != nil {
 		return nil, err
@@ -78,11 +78,11 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 	return usePages, nil
 }
 
-// startServed starts CRIU for a dump that it is shown memory of and leaves it out itself. Such a dump ends in a page server of CRIU's own
-// (cr_lazy_mem_dump in criu/cr-dump.c), after the verdict and whatever it is: it would hand out what was left out, and waits to be told
-// that nobody wants more. drover reads the tree itself and wants none, so that the word which ends the server lies in its socket from
-// the start. The socket is inherited, and no port is opened; CRIU takes it (ps-socket) from its configuration alone, which it reads
-// after the request.
+// startServed starts CRIU for a dump in which CRIU sees the memory and omits it itself. After either verdict, such a
+// dump runs CRIU's own page server (cr_lazy_mem_dump in criu/cr-dump.c), which offers the omitted pages until it is
+// told to close. drover reads the pages from the tree instead, so it queues the close command in the server's socket in
+// advance. CRIU inherits that socket, so no port is opened. It accepts the option (ps-socket) only from a configuration
+// file, which it reads after the request.
 func (d *dump) startServed(req engine.DumpRequest, prepare []func() error) (usePages func(*rpc.CriuOpts), err error) {
 	if err := mayLeave(d.tree, req.Options, d.left != nil); err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (d *dump) startServed(req engine.DumpRequest, prepare []func() error) (useP
 		ours.Close()
 		return nil, d.engine.startFailed(err)
 	}
-	d.s.beside = append(d.s.beside, ours) // the server answers, and its answer must have somewhere to go
+	d.s.beside = append(d.s.beside, ours) // keep it open for the server's reply
 	return func(opts *rpc.CriuOpts) {
 		opts.LazyPages = ptr(true)
 		opts.ConfigFile = ptr(fmt.Sprintf("/proc/self/fd/%d", firstFD+1))
@@ -115,7 +115,7 @@ const (
 	psMessage = 32     // struct page_server_iov of CRIU 4.2
 )
 
-// endedServer is a connection to CRIU's page server on which all has been said already.
+// endedServer returns a socket pair for CRIU's page server, with the close command already queued.
 func endedServer() (ours, theirs *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -130,7 +130,7 @@ func endedServer() (ours, theirs *os.File, err error) {
 	return ours, theirs, nil
 }
 
-// configuration is a file of CRIU's options, in memory.
+// configuration returns a memfd that holds a CRIU configuration file.
 func configuration(text string) (*os.File, error) {
 	fd, err := unix.MemfdCreate("criu.conf", unix.MFD_CLOEXEC)
 	if err != nil {

@@ -17,9 +17,10 @@ import (
 	"drover/internal/errs"
 )
 
-// namespaces are the UTS and IPC namespaces of a tree in which CRIU is started. It takes them for its own then, and does not describe them:
-// while the tree stands still it would start a process for each and wait for both. drover reads what they hold, and puts it
-// into the images (image.AddNamespaces), which are those that CRIU writes from outside.
+// namespaces holds a tree's UTS and IPC namespaces, so that CRIU can start inside them. CRIU then treats them as its
+// own and does not dump them. Otherwise it would fork a process for each and wait for both, during the freeze. drover
+// reads their content and adds it to the images (image.AddNamespaces), which then match those that CRIU writes from
+// outside.
 type namespaces struct {
 	uts, ipc *os.File
 	pid      int
@@ -28,8 +29,8 @@ type namespaces struct {
 	err      error
 }
 
-// joinable returns the UTS and IPC namespaces of a tree if CRIU can be started in them, else nil: the tree has others than this process, System V
-// IPC, which only CRIU describes, or processes in several.
+// joinable returns a tree's UTS and IPC namespaces if CRIU can start in them. It returns nil if the tree shares one
+// with this process, has processes in different ones, or has System V IPC objects, which only CRIU can dump.
 func joinable(t engine.Tree) *namespaces {
 	n := &namespaces{pid: t.Pid, read: make(chan struct{})}
 	for kind, file := range map[string]**os.File{"uts": &n.uts, "ipc": &n.ipc} {
@@ -41,7 +42,7 @@ func joinable(t engine.Tree) *namespaces {
 			n.Close()
 			return nil
 		}
-		*file, _ = os.Open(fmt.Sprintf("/proc/%d/ns/%s", t.Pid, kind)) // entering nil fails
+		*file, _ = os.Open(fmt.Sprintf("/proc/%d/ns/%s", t.Pid, kind)) // if this fails, so does enter
 	}
 	if n.look(); n.err != nil {
 		n.Close()
@@ -50,7 +51,7 @@ func joinable(t engine.Tree) *namespaces {
 	return n
 }
 
-// namespaceOf names the namespace of that kind of a process, "" if it has ended.
+// namespaceOf returns the name of a process's namespace of that kind, or "" if the process has exited.
 func namespaceOf(pid int, kind string) string {
 	name, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/%s", pid, kind))
 	return name
@@ -59,7 +60,7 @@ func namespaceOf(pid int, kind string) string {
 // Close closes the namespace descriptors. It may be called again.
 func (n *namespaces) Close() error { return errors.Join(n.uts.Close(), n.ipc.Close()) }
 
-// enter puts the calling thread into them.
+// enter moves the calling thread into the namespaces.
 func (n *namespaces) enter() error {
 	for _, ns := range []*os.File{n.uts, n.ipc} {
 		if err := unix.Setns(int(ns.Fd()), 0); err != nil {
@@ -69,7 +70,7 @@ func (n *namespaces) enter() error {
 	return nil
 }
 
-// look reads what they hold.
+// look reads the content of the namespaces into n.content, and sets n.err.
 func (n *namespaces) look() {
 	n.err = onDoomedThread([]func() error{n.enter, func() (err error) {
 		n.content, err = readNamespaces()
@@ -77,7 +78,7 @@ func (n *namespaces) look() {
 	}})
 }
 
-// lookFrozen looks in the background, when the tree stands still.
+// lookFrozen runs look in the background. The tree must be frozen.
 func (n *namespaces) lookFrozen() {
 	go func() {
 		defer close(n.read)
@@ -85,7 +86,8 @@ func (n *namespaces) lookFrozen() {
 	}()
 }
 
-// describe puts them into the images in dir. What the tree has done since joinable has looked may rule that out; the next dump sees it.
+// describe adds the namespaces to the images in dir. It fails if the tree has created an IPC object since joinable
+// checked. The next dump then leaves the namespaces to CRIU.
 func (n *namespaces) describe(dir string) error {
 	<-n.read
 	if errors.Is(n.err, errSystemV) {
@@ -99,7 +101,8 @@ func (n *namespaces) describe(dir string) error {
 
 var errSystemV = errors.New("there are System V shared memory, semaphores or message queues")
 
-// ipcSettings are the files below /proc/sys that CRIU reads of an IPC namespace (ipc_sysctl_req in criu/ipc_ns.c), by their field in its image.
+// ipcSettings are the files below /proc/sys that CRIU reads for an IPC namespace (ipc_sysctl_req in criu/ipc_ns.c),
+// with their field numbers in its image.
 var ipcSettings = []struct {
 	field int32
 	file  string
@@ -110,7 +113,8 @@ var ipcSettings = []struct {
 	{16, "kernel/sem_next_id"}, {17, "kernel/shm_next_id"},
 }
 
-// readNamespaces reads those of the calling thread. It fails with errSystemV if there is System V IPC.
+// readNamespaces reads the calling thread's UTS and IPC namespaces. It fails with errSystemV if they contain System V
+// IPC objects.
 func readNamespaces() (n image.Namespaces, err error) {
 	for _, kind := range []string{"shm", "sem", "msg"} {
 		list, err := os.ReadFile("/proc/sysvipc/" + kind)
@@ -132,7 +136,7 @@ func readNamespaces() (n image.Namespaces, err error) {
 			return n, err
 		}
 		for value := range strings.FieldsSeq(string(text)) {
-			if value == "-1" { // a next id that nobody has set, and that cannot be set to this
+			if value == "-1" { // an unset next id; -1 cannot be written back
 				continue
 			}
 			v, err := strconv.ParseUint(value, 10, 64)

@@ -15,11 +15,13 @@ import (
 	"drover/engine/internal/proc"
 )
 
-// Where a tree's network namespace is its caller's on either host, CRIU is started in it. It then neither describes it nor makes it
-// anew, which took two looks through the connection tracker's whole table at each dump; and the lock of the namespace is drover's, one transaction
-// where CRIU starts libnftables over for each of five rules and loads all tables each time.
+// If the engine's caller provides the tree's network namespace on both hosts, CRIU is started inside it. CRIU then
+// neither dumps nor recreates the namespace, which saves two scans of the whole conntrack table per dump. drover also
+// locks the namespace itself, in one transaction. CRIU would restart libnftables and load all tables for each of five
+// rules.
 
-// ownNetwork is the path of the tree's network namespace, if CRIU is told that it is external and all of the tree is in it, else "".
+// ownNetwork returns the path of the tree's network namespace if the options mark it as external and the whole tree is
+// in it. Otherwise it returns "".
 func ownNetwork(t engine.Tree, o engine.Options) string {
 	path := netnsOf(t.Pid)
 	name, err := os.Readlink(path)
@@ -34,12 +36,13 @@ func ownNetwork(t engine.Tree, o engine.Options) string {
 	return path
 }
 
-// isOf says whether an external resource is the network namespace of that name: "net[4026532000]:key", "net:[4026532000]".
+// isOf reports whether an external resource, such as "net[4026532000]:key", refers to the network namespace of that
+// name, such as "net:[4026532000]".
 func isOf(external, name string) bool {
 	return strings.HasPrefix(external, strings.Replace(name, ":", "", 1)+":")
 }
 
-// inherited is the network namespace among what a restore inherits, nil if there is none.
+// inherited returns the network namespace among the files that a restore inherits, or nil.
 func inherited(files map[string]*os.File) *os.File {
 	for _, f := range files {
 		if kind, err := unix.IoctlRetInt(int(f.Fd()), unix.NS_GET_NSTYPE); err == nil && kind == unix.CLONE_NEWNET {
@@ -49,7 +52,7 @@ func inherited(files map[string]*os.File) *os.File {
 	return nil
 }
 
-// enter puts the calling thread into a network namespace.
+// enter returns a function that moves the calling thread into a network namespace.
 func enter(ns *os.File) func() error {
 	return func() error {
 		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
@@ -59,7 +62,7 @@ func enter(ns *os.File) func() error {
 	}
 }
 
-// duplicate is a descriptor of one's own for an open file.
+// duplicate returns a new descriptor for an open file.
 func duplicate(f *os.File) (*os.File, error) {
 	fd, err := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
@@ -68,17 +71,20 @@ func duplicate(f *os.File) (*os.File, error) {
 	return os.NewFile(uintptr(fd), f.Name()), nil
 }
 
-// pathOf is where this process finds a file that it has open.
+// pathOf returns the /proc path of a file that this process has open.
 func pathOf(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
 
-// mark is on the packets with which CRIU puts half-closed connections into their state (SOCCR_MARK in soccr/soccr.h).
+// mark is the firewall mark of the packets with which CRIU restores half-closed connections (SOCCR_MARK in
+// soccr/soccr.h).
 const mark = 0xc114
 
-// lockNetwork locks a network namespace as CRIU would (nftables_lock_network_internal in criu/net.c): nothing comes in and no TCP goes out, over
-// loopback neither, but for CRIU's own packets. The lock of an earlier dump is taken over.
+// lockNetwork locks a network namespace as CRIU would (nftables_lock_network_internal in criu/net.c). It drops all
+// incoming packets and all outgoing TCP, including on loopback, except CRIU's own packets. It replaces the lock of an
+// earlier dump.
 //
-// A frozen tree sends nothing; only the kernel does for its connections. One whose dump was refused goes on a moment before it is unlocked:
-// a dropped datagram would fail its call with EPERM, where a connection tries again by itself.
+// Other outgoing traffic passes. A frozen tree sends nothing, and only the kernel sends for its connections. But after
+// a refused dump, the tree resumes shortly before the unlock. A dropped datagram would then fail the send with EPERM,
+// whereas TCP retransmits.
 func lockNetwork(netns string) error {
 	c, done, err := openTables(netns)
 	if err != nil {
@@ -86,7 +92,7 @@ func lockNetwork(netns string) error {
 	}
 	defer done()
 	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: ownLock}
-	c.AddTable(table) // what is not there could not be deleted
+	c.AddTable(table) // so that the deletion cannot fail
 	c.DelTable(table)
 	c.AddTable(table)
 	drop := nftables.ChainPolicyDrop

@@ -11,7 +11,7 @@ import (
 	"drover/internal/errs"
 )
 
-// outletNames are the outlets as CRIU's --external wants them. It dumps such a socket without its other end.
+// outletNames returns the outlets in the format of CRIU's --external. CRIU dumps such a socket without its peer.
 func outletNames(outlets []engine.Outlet) (names []string) {
 	for _, o := range outlets {
 		names = append(names, fmt.Sprintf("unix[%d]", o.Inode))
@@ -19,12 +19,13 @@ func outletNames(outlets []engine.Outlet) (names []string) {
 	return names
 }
 
-// connectOutlets connects the outlets of a tree anew, to the services of this host. The sockets go by the keys of CRIU's --inherit-fd.
+// connectOutlets reconnects a tree's outlets to the services of this host. The result is keyed as CRIU's --inherit-fd
+// expects.
 func connectOutlets(outlets []engine.Outlet) (sockets map[string]*os.File, err error) {
 	sockets = map[string]*os.File{}
 	for _, o := range outlets {
 		if o.Greeting == "" {
-			// CRIU connects a datagram socket by its peer's path. With an inherited one its restore never ends.
+			// CRIU connects a datagram socket by its peer's path. With an inherited one, the restore would hang.
 			continue
 		}
 		s, err := connectOutlet(o)

@@ -11,11 +11,11 @@ import (
 	"drover/engine/internal/proc"
 )
 
-// stillFor is how long a dump or a restore may go on without getting any further. How long it takes in all follows from the tree and the disk, and
-// has no bound: 16 GiB on an ordinary disk take minutes.
+// stillFor is how long a dump or restore may run without progress. The total time has no limit, because it depends on
+// the tree and the disk: 16 GiB take minutes on an ordinary disk.
 const stillFor = 60 * time.Second
 
-// stillError is why a context ended whose work did not get any further.
+// stillError is the cause of a context that was cancelled for lack of progress.
 type stillError struct{ lasted time.Duration }
 
 func (e stillError) Error() string { return fmt.Sprintf("it got no further for %s", e.lasted) }
@@ -23,7 +23,8 @@ func (e stillError) Error() string { return fmt.Sprintf("it got no further for %
 // Is makes the error match context.DeadlineExceeded.
 func (e stillError) Is(target error) bool { return target == context.DeadlineExceeded }
 
-// whileMoving returns a context that ends when moved has returned the same for that long, 0 for stillFor. cancel ends the watching.
+// whileMoving returns a context that ends when the progress counter moved has not changed for within. A within of 0
+// means stillFor. cancel stops the polling.
 func whileMoving(ctx context.Context, within time.Duration, moved func() uint64) (_ context.Context, cancel func()) {
 	if within <= 0 {
 		within = stillFor
@@ -50,7 +51,8 @@ func whileMoving(ctx context.Context, within time.Duration, moved func() uint64)
 	return ctx, func() { end(nil) }
 }
 
-// moved adds up what grows while CRIU works: its processor time and that of the processes it makes, and the images.
+// moved returns a progress counter for CRIU: the sum of its CPU time, the CPU time of the processes in cgroup, and the
+// size of the images.
 func (s *swrk) moved(cgroup string) func() uint64 {
 	return func() (sum uint64) {
 		sum = ticks(s.cmd.Process.Pid)
@@ -67,7 +69,7 @@ func (s *swrk) moved(cgroup string) func() uint64 {
 	}
 }
 
-// ticks is the processor time that a process has used, 0 for one that is gone.
+// ticks returns the CPU time of a process in clock ticks, or 0 if it is gone.
 func ticks(pid int) uint64 {
 	b, _ := os.ReadFile(filepath.Join("/proc", fmt.Sprint(pid), "stat"))
 	_, rest, _ := strings.Cut(string(b), ") ")

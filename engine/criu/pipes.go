@@ -12,18 +12,18 @@ import (
 	"drover/internal/errs"
 )
 
-// In a lazy dump CRIU keeps all memory that it is shown in pipes until the verdict (criu/page-pipe.c), and so two descriptors for every
-// few MiB.
+// In a lazy dump, CRIU keeps all memory that is not hidden from it in pipes until the verdict (criu/page-pipe.c). That
+// takes two descriptors for every few MiB.
 const (
-	pipePages = 1024 // in a pipe: PIPE_MAX_SIZE, rounded up as the kernel does; less where CAP_SYS_RESOURCE is missing
-	// fdSetSize is the first number of a descriptor that libnftables cannot wait for: it uses select(2), and CRIU dies of it. Each
-	// connection of a tree in CRIU's own network namespace is locked through it, amid the dump.
+	pipePages = 1024 // per pipe: PIPE_MAX_SIZE, rounded up as the kernel does; fewer without CAP_SYS_RESOURCE
+	// fdSetSize is the lowest descriptor number that libnftables cannot handle: it uses select(2), and CRIU crashes. In
+	// the middle of a dump, CRIU uses libnftables to lock each connection of a tree in CRIU's own network namespace.
 	fdSetSize = 1024
-	otherFDs  = 64 // of CRIU's own, about
+	otherFDs  = 64 // roughly how many CRIU needs for other purposes
 )
 
-// mayLeave refuses the lazy dump of a tree that CRIU has not the descriptors for. unseen says that it is shown no memory but that of
-// processes which have locked some.
+// mayLeave refuses a lazy dump for which CRIU would need too many descriptors. If unseen is true, CRIU sees only the
+// memory of processes that have locked memory.
 func mayLeave(t engine.Tree, o engine.Options, unseen bool) error {
 	var pages []uint64
 	for _, pid := range proc.OfTree(t) {
@@ -44,17 +44,17 @@ func mayLeave(t engine.Tree, o engine.Options, unseen bool) error {
 	return nil
 }
 
-// pipeDescriptors is how many descriptors CRIU needs for processes with so many pages each; a tenth more than now, since they may
-// grow until they are frozen.
+// pipeDescriptors returns how many descriptors CRIU needs, given each process's page count. It adds a tenth, because
+// the processes may grow before the freeze.
 func pipeDescriptors(pages []uint64, capacity uint64) uint64 {
 	need := uint64(otherFDs)
 	for _, n := range pages {
-		need += 2 * ((n+n/10)/capacity + 2) // memory left out and other memory have pipes of their own
+		need += 2 * ((n+n/10)/capacity + 2) // omitted memory and other memory use separate pipes
 	}
 	return need
 }
 
-// pipeCapacity is how many pages CRIU gets into a pipe.
+// pipeCapacity returns how many pages fit into one of CRIU's pipes.
 func pipeCapacity(unlimited bool) uint64 {
 	if unlimited {
 		return pipePages
@@ -62,8 +62,8 @@ func pipeCapacity(unlimited bool) uint64 {
 	return min(pipePages, max(1, readNumber("/proc/sys/fs/pipe-max-size")/4096))
 }
 
-// raiseLimit lets CRIU's process have as many descriptors as it may: it tries for more, and without CAP_SYS_RESOURCE is left with
-// the soft limit, to which Go resets what it starts.
+// raiseLimit raises a process's soft descriptor limit to the hard limit. Go resets the soft limit of its children, and
+// CRIU's own attempt to raise it fails without CAP_SYS_RESOURCE.
 func raiseLimit(pid int) error {
 	var r unix.Rlimit
 	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &r); err != nil {
@@ -73,7 +73,7 @@ func raiseLimit(pid int) error {
 	return unix.Prlimit(pid, unix.RLIMIT_NOFILE, &r, nil)
 }
 
-// descriptors is how many CRIU may have once its limit has been raised.
+// descriptors returns how many descriptors CRIU may open once its limit is raised.
 func descriptors(unlimited bool) uint64 {
 	if unlimited {
 		return readNumber("/proc/sys/fs/nr_open")
@@ -89,7 +89,7 @@ func readNumber(path string) uint64 {
 	return n
 }
 
-// anonymousPages is how many pages a process has that are no file's, resident or swapped; 0 if it has gone.
+// anonymousPages returns the number of a process's anonymous pages, resident or swapped, or 0 if it is gone.
 func anonymousPages(pid int) (pages uint64) {
 	for _, name := range []string{"RssAnon", "VmSwap"} {
 		kib, _ := statusNumber(pid, name)
@@ -98,7 +98,7 @@ func anonymousPages(pid int) (pages uint64) {
 	return pages
 }
 
-// mayExceedLimits says whether this process, and so CRIU, has CAP_SYS_RESOURCE.
+// mayExceedLimits reports whether this process, and therefore CRIU, has CAP_SYS_RESOURCE.
 func mayExceedLimits() bool {
 	head := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var data [2]unix.CapUserData

@@ -19,9 +19,9 @@ import (
 	"drover/internal/nft"
 )
 
-// release lets a tree run that CRIU let go of without undoing its work, as when it was killed: sockets leave repair mode, the
-// network is unlocked, the cgroup thawed, in this order, so that no read meets a socket in repair mode (EPERM). lock is the dump's
-// own, as removeLocks takes it. A tree that is gone needs nothing.
+// release lets a tree run that CRIU let go of without undoing its work, as when it was killed: sockets leave repair
+// mode, the network is unlocked, the cgroup thawed, in this order, so that no read meets a socket in repair mode
+// (EPERM). lock is the dump's own, as removeLocks takes it. A tree that is gone needs nothing.
 func release(t engine.Tree, lock string) error {
 	var failed []error
 	for _, pid := range proc.OfTree(t) {
@@ -104,7 +104,8 @@ func Unrepair(pid int) error {
 		}
 		if on, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR); err == nil && on == 1 {
 			failed = errors.Join(failed, unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 0),
-				// which has cleared this one: without it a server that is restarted could not take its port again for a minute
+				// which has cleared this one: without it a server that is restarted could not take its port again for a
+				// minute
 				unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1))
 		}
 		unix.Close(fd)
@@ -112,8 +113,9 @@ func Unrepair(pid int) error {
 	return failed
 }
 
-// lockPrefix begins the names of the nft tables that CRIU locks connections with; the rest is the dump's run id, cut off at the
-// 31 characters that CRIU has for "inet CRIU-…" (criu/netfilter.c). A successful dump leaves its table, and so does a killed CRIU.
+// lockPrefix begins the names of the nft tables that CRIU locks connections with; the rest is the dump's run id, cut
+// off at the 31 characters that CRIU has for "inet CRIU-…" (criu/netfilter.c). A successful dump leaves its table, and
+// so does a killed CRIU.
 const (
 	lockPrefix  = "CRIU-"
 	longestLock = 31 - len("inet ")
@@ -137,8 +139,9 @@ func openTables(netns string) (c *nftables.Conn, done func(), err error) {
 	return c, done, nil
 }
 
-// removeLocks deletes the lock of that name, "" for none, and drover's own, which stands only where one tree has the namespace to itself. Whose
-// the others are nobody can say: of dumps that go on beside this one, of trees that are stopped.
+// removeLocks deletes the lock of that name, "" for none, and drover's own, which stands only where one tree has the
+// namespace to itself. Whose the others are nobody can say: of dumps that go on beside this one, of trees that are
+// stopped.
 func removeLocks(netns, lock string) error {
 	c, done, err := openTables(netns)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -193,7 +196,8 @@ func (e *Engine) Continue(ctx context.Context, t engine.Tree, keepStopped []int)
 	return nil
 }
 
-// signalAll sends a signal to every process of a tree but those in spare, which are pids in the tree's own pid namespace.
+// signalAll sends a signal to every process of a tree but those in spare, which are pids in the tree's own pid
+// namespace.
 func signalAll(t engine.Tree, sig unix.Signal, spare []int) error {
 	for _, pid := range proc.OfTree(t) {
 		if slices.Contains(spare, proc.InnerPid(pid)) {

@@ -57,7 +57,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 		return nil, err
 	}
 	if r.relay != nil {
-		_ = r.relay.Rebuilt() // a Filler that is gone does not vouch either
+		_ = r.relay.Rebuilt() // if the Filler is gone, the commit is refused
 	}
 	h := newHold(r.s, r.pid, engine.Stats{Restore: time.Since(begin)})
 	h.committed, h.aborted = r.commit, r.abort
@@ -65,21 +65,21 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	return h, nil
 }
 
-// kernelNotes is where CRIU notes what it has found out of the kernel (criu/kerndat.c).
+// kernelNotes is CRIU's cache of detected kernel features (criu/kerndat.c).
 const kernelNotes = "/run/criu.kdat"
 
-// noteKernel has CRIU find out what the kernel can do, unless it has noted that since the host was started. It tries TCP over loopback for it, and would
-// wait for ever in a network that is locked.
+// noteKernel makes CRIU detect the kernel's features, unless it has cached them since boot. The detection uses TCP over
+// loopback, so it would hang in a locked network namespace.
 func (e *Engine) noteKernel(ctx context.Context) {
 	if _, err := os.Stat(kernelNotes); err == nil {
 		return
 	}
-	if _, err := e.Probe(ctx); err != nil { // the restore says why
+	if _, err := e.Probe(ctx); err != nil { // the restore reports the cause
 		e.log.Warn("CRIU could not find out what the kernel can do", "error", err)
 	}
 }
 
-// mayRestore looks at what can be known to be wrong before anything is made.
+// mayRestore checks the request before anything is created, and thaws its cgroup.
 func mayRestore(req engine.RestoreRequest) error {
 	if req.Cgroup == "" {
 		return errs.New(errs.Invalid, "a restore needs a cgroup of its own, so that a half-restored tree can be swept")
@@ -87,15 +87,15 @@ func mayRestore(req engine.RestoreRequest) error {
 	if there := proc.InCgroup(req.Cgroup); len(there) > 0 && req.Inherit[engine.Launcher] == nil {
 		return errs.New(errs.Conflict, "restore into %s: pid %d is in it: %w", req.Cgroup, there[0], engine.ErrConflict).WithNext("give the restore an empty cgroup")
 	}
-	if err := setFrozen(req.Cgroup, false); err != nil { // or CRIU would stand as soon as it is started there
+	if err := setFrozen(req.Cgroup, false); err != nil { // otherwise CRIU would freeze as soon as it is moved there
 		return errs.New(errs.Failed, "restore into %s: %w", req.Cgroup, err)
 	}
 	return nil
 }
 
-// startRestore starts CRIU in the tree's cgroup, where its children are to be born. Not by CLONE_INTO_CGROUP: Linux 6.18 kills what is
-// born that way into a cgroup that has ever been killed (kill_seq). Moving a process costs a grace period of the kernel's, 10 ms and
-// more.
+// startRestore starts CRIU and moves it into the tree's cgroup, so that its children are created there. The move costs
+// a kernel grace period, 10 ms or more. CLONE_INTO_CGROUP would avoid that, but Linux 6.18 kills a process created that
+// way in a cgroup that has ever been killed (kill_seq).
 func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.InheritFd, error) {
 	outlets, err := connectOutlets(req.Options.Outlets)
 	if err != nil {
@@ -143,27 +143,28 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 	return r, inherit, nil
 }
 
-// restore is one restore, from its request to its end.
+// restore is the state of one restore, from the request until the hold ends.
 type restore struct {
 	engine *Engine
 	s      *swrk
 	cgroup string
 	pid    int
-	relay  *lazy.Relay // of a lazy one, else nil
-	memory *segments   // from ready on
-	// samePaths map the tree's mounts of its host to this one's (engine.SamePath), from ready on.
+	relay  *lazy.Relay // nil unless the restore is lazy
+	memory *segments   // set by ready
+	// samePaths maps the mounts that the tree shared with its old host to this host (engine.SamePath). ready sets it.
 	samePaths []string
-	// network is the namespace that the tree is restored in, if it is the caller's, else nil. It is locked until the hold ends.
+	// network is the namespace that the caller provided for the tree, or nil. It is locked until the hold ends.
 	network *os.File
 }
 
-// giveUp ends a CRIU that has been asked for nothing.
+// giveUp kills a CRIU that has not been sent a request yet, and unlocks the network.
 func (r *restore) giveUp() {
 	r.s.kill()
 	r.leaveNetwork()
 }
 
-// mayRun says why the tree must not run. If it may, its network is unlocked, as CRIU unlocks it at its answer: before sockets leave repair mode.
+// mayRun returns an error if the tree must not run yet. Otherwise it unlocks the network. As in CRIU, that happens
+// before the sockets leave repair mode.
 func (r *restore) mayRun() error {
 	if r.relay != nil {
 		if err := r.relay.Release(); err != nil {
@@ -176,7 +177,7 @@ func (r *restore) mayRun() error {
 	return removeLocks(pathOf(r.network), "")
 }
 
-// leaveNetwork leaves the namespace as it was. It may be called again.
+// leaveNetwork unlocks and closes the network namespace. It is idempotent.
 func (r *restore) leaveNetwork() {
 	if r.network == nil {
 		return
@@ -187,7 +188,7 @@ func (r *restore) leaveNetwork() {
 	r.network = nil
 }
 
-// ready waits until the images are there, looks at them, and finds who fills the memory that they leave out.
+// ready waits for the images and checks them. For a lazy restore, it also sets up the relay to the filler.
 func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err error) {
 	if req.AtReady != nil {
 		if req.Lazy, err = req.AtReady(ctx); err != nil {
@@ -219,14 +220,14 @@ func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err er
 	return nil
 }
 
-// killTree ends the tree, and CRIU if that is still about to let go of it: it would wait for ever for what is dead.
+// killTree kills the tree and CRIU. A CRIU that is still releasing the tree would wait forever for the dead tasks.
 func (r *restore) killTree() error {
 	err := kill(context.Background(), r.cgroup)
 	_ = r.s.cmd.Process.Kill() // it may have ended
 	return err
 }
 
-// toHold brings the restore to its hold, or leaves nothing.
+// toHold runs the restore up to its hold. On failure it leaves no process behind.
 func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 	var unfilled error
 	defer r.memory.giveUp()
@@ -234,7 +235,7 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		switch n.GetScript() {
 		case "setup-namespaces":
 			r.pid = int(n.GetPid())
-		case "post-setup-namespaces": // they are complete, and the root's children are still to be made
+		case "post-setup-namespaces": // the namespaces are complete, but the root has no children yet
 			r.memory.begin(ctx, r.pid)
 		case "post-restore": // rebuilt, network still locked, no instruction has run
 			r.pid = int(n.GetPid())
@@ -256,7 +257,8 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 	return err
 }
 
-// leaveCgroup begins to move CRIU out of the tree's cgroup, which the verdict need not wait for. The closer waits for it.
+// leaveCgroup moves CRIU out of the tree's cgroup in the background, so that the verdict need not wait. Closing the
+// result waits for the move.
 func (r *restore) leaveCgroup() io.Closer {
 	moved := make(closer)
 	go func() {
@@ -268,7 +270,7 @@ func (r *restore) leaveCgroup() io.Closer {
 	return moved
 }
 
-// closer waits, when it is closed, for somebody else to have closed it.
+// closer is a channel whose Close method waits until another goroutine closes the channel.
 type closer chan struct{}
 
 func (c closer) Close() error {
@@ -276,7 +278,7 @@ func (c closer) Close() error {
 	return nil
 }
 
-// sweep ends CRIU and whatever it has made.
+// sweep kills CRIU and every process that it created, and unlocks the network.
 func (r *restore) sweep(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -286,8 +288,8 @@ func (r *restore) sweep(ctx context.Context) error {
 	return err
 }
 
-// commit follows CRIU until the tree runs, or is left stopped. A tree that CRIU does not release whole is killed: half of it
-// may run, and the caller must be able to say that nothing does.
+// commit waits until CRIU has released the tree, running or stopped. If CRIU does not finish, commit kills the tree:
+// part of it may be running, and the caller must know that nothing is.
 func (r *restore) commit(ctx context.Context) (engine.Stats, error) {
 	if r.relay != nil {
 		defer r.relay.Runs()
@@ -310,10 +312,10 @@ func (r *restore) commit(ctx context.Context) (engine.Stats, error) {
 	return engine.Stats{}, err
 }
 
-// abort leaves nothing of the tree.
+// abort kills the restored tree.
 func (r *restore) abort(ctx context.Context) error {
 	if !r.s.ended() && r.s.answer(false) == nil {
-		_, _ = r.s.result(ctx, false) // what it says does not matter: the sweep makes sure
+		_, _ = r.s.result(ctx, false) // the result does not matter, because sweep follows
 	}
 	if err := r.sweep(context.WithoutCancel(ctx)); err != nil {
 		return errs.New(errs.Failed, "remove the restored pid %d: %w", r.pid, err)

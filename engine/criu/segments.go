@@ -17,17 +17,17 @@ import (
 	"drover/internal/errs"
 )
 
-// segments is System V memory whose content a restore is given in files. CRIU makes the segments empty, when it makes
-// the tree's IPC namespace, and rebuilds the processes while they are filled.
+// segments fills System V shared memory from files that the caller gives to a restore. CRIU creates the segments empty,
+// with the tree's IPC namespace, and rebuilds the processes while they are being filled.
 type segments struct {
-	files  map[uint64]*os.File // the caller's; by the segments' ids
+	files  map[uint64]*os.File // by segment id; the caller owns them
 	copied atomic.Uint64       // in bytes
 	stop   context.CancelFunc
-	ended  func() error // waits until they are filled, nil before it is begun
+	ended  func() error // waits until the segments are filled; nil before begin
 }
 
-// newSegments has the images in dir leave out what is found in files, which have the keys of
-// engine.RestoreRequest.Inherit.
+// newSegments changes the images in dir so that CRIU creates the segments empty, and looks up their content in files,
+// which is keyed like engine.RestoreRequest.Inherit.
 func newSegments(dir string, files map[string]*os.File) (*segments, error) {
 	names, err := image.LeaveSegments(dir)
 	if err != nil {
@@ -42,7 +42,7 @@ func newSegments(dir string, files map[string]*os.File) (*segments, error) {
 	return s, nil
 }
 
-// begin begins to fill the segments of the IPC namespace that a process is in.
+// begin starts filling the segments in the IPC namespace of pid, in the background.
 func (s *segments) begin(ctx context.Context, pid int) {
 	if len(s.files) == 0 {
 		return
@@ -53,7 +53,7 @@ func (s *segments) begin(ctx context.Context, pid int) {
 	s.ended = sync.OnceValue(func() error { return <-ended })
 }
 
-// end waits until the segments are filled, and says why they are not.
+// end waits until the segments are filled, and returns the error if that failed.
 func (s *segments) end() error {
 	if s.ended == nil {
 		if len(s.files) > 0 {
@@ -64,7 +64,7 @@ func (s *segments) end() error {
 	return s.ended()
 }
 
-// giveUp fills no more, and waits for the end of that.
+// giveUp cancels the filling and waits for it to stop.
 func (s *segments) giveUp() {
 	if s.ended != nil {
 		s.stop()
@@ -86,7 +86,7 @@ func (s *segments) fill(ctx context.Context, pid int) error {
 	return nil
 }
 
-// openSegment opens the file in memory that a segment is, of the IPC namespace that a process is in.
+// openSegment opens the memory file that backs a segment in the IPC namespace of pid.
 func openSegment(pid, id int) (file *os.File, err error) {
 	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/ipc", pid))
 	if err != nil {
@@ -109,11 +109,12 @@ func openSegment(pid, id int) (file *os.File, err error) {
 }
 
 const (
-	fillBlock = 256 << 10 // is copied at a time: it stays in a processor's cache
-	fillers   = 4         // copy at a time
+	fillBlock = 256 << 10 // bytes per copy; small enough to stay in a CPU cache
+	fillers   = 4         // number of concurrent copies
 )
 
-// copy copies the pages of a file in memory to another, and takes them from the first: only a few are there twice.
+// copy moves the pages of one memory file to another. It frees each block in the source, so that little memory is held
+// twice.
 func (s *segments) copy(ctx context.Context, to, from *os.File) error {
 	pages, err := track.Pages(from)
 	if err != nil {

@@ -11,16 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// standIn answers two kinds of system calls of a CRIU in the kernel's place (seccomp user notification, Linux 5.5):
-// PAGEMAP_SCAN, by which it asks what pages a process has, and lseek with SEEK_DATA, by which it asks what pages a file
-// has. CRIU stands still for each answer. A stand-in that is closed before CRIU has asked its last fails the call, and
-// so the dump.
+// standIn answers two of CRIU's system calls instead of the kernel, using seccomp user notification (Linux 5.5):
+// PAGEMAP_SCAN, which lists a process's pages, and lseek with SEEK_DATA, which finds a file's pages. CRIU blocks until
+// each call is answered. Closing the stand-in before CRIU's last call fails that call, and with it the dump.
 type standIn struct {
-	// answer is called from one goroutine. It returns how many regions it has written to where CRIU wants them; not ok lets the
-	// kernel answer.
+	// answer handles a PAGEMAP_SCAN, and returns how many regions it wrote to CRIU's buffer. If ok is false, the kernel
+	// handles the call. It is called from one goroutine.
 	answer func(scanCall) (regions int, ok bool)
-	// empty reports whether CRIU, or a child of it, is to be told that a file has no pages. It is called from the same
-	// goroutine, and the file is closed after the call. nil lets the kernel answer.
+	// empty reports whether CRIU, or a child of it, should be told that a file has no pages. It is called from the same
+	// goroutine, and the file is closed afterwards. If empty is nil, the kernel handles the call.
 	empty func(file *os.File) bool
 
 	listener *os.File
@@ -30,8 +29,8 @@ type standIn struct {
 // scanCall is a PAGEMAP_SCAN that waits for its answer.
 type scanCall struct {
 	memory   *os.File // CRIU's
-	argument int64    // where its struct pm_scan_arg is
-	pagemap  *os.File // what it scans, as CRIU has it open
+	argument int64    // the address of its struct pm_scan_arg
+	pagemap  *os.File // a copy of CRIU's descriptor of the scanned pagemap
 }
 
 // Layouts of include/uapi/linux/seccomp.h.
@@ -58,11 +57,11 @@ const (
 	pagemapScan     = 0xc0606610 // PAGEMAP_SCAN (include/uapi/linux/fs.h)
 )
 
-// auditArch is how seccomp calls the machines that drover is built for; 0 is none.
+// auditArch is seccomp's identifier of this architecture, or 0 if it is not supported.
 var auditArch = map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
 
-// scanFilter asks for PAGEMAP_SCAN and SEEK_DATA and lets all else pass. Offsets are those of struct seccomp_data on a
-// little-endian machine.
+// scanFilter returns a seccomp filter that intercepts PAGEMAP_SCAN and SEEK_DATA and allows everything else. The
+// offsets are those of struct seccomp_data on a little-endian machine.
 func scanFilter() []unix.SockFilter {
 	const load, equal, end = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
 	return []unix.SockFilter{
@@ -80,7 +79,7 @@ func scanFilter() []unix.SockFilter {
 	}
 }
 
-// listen puts the filter on the calling thread, for good, and on whatever is started from it.
+// listen installs scanFilter permanently on the calling thread and its future children, and returns the listener.
 func listen() (*os.File, error) {
 	if auditArch == 0 {
 		return nil, errors.New("this CPU architecture is not supported")
@@ -93,15 +92,15 @@ func listen() (*os.File, error) {
 		return nil, fmt.Errorf("listen to system calls (seccomp): %w", e)
 	}
 	unix.CloseOnExec(int(fd))
-	if err := unix.SetNonblock(int(fd), true); err != nil { // it can then be waited for and closed at once
+	if err := unix.SetNonblock(int(fd), true); err != nil { // so that Close can interrupt a wait
 		unix.Close(int(fd))
 		return nil, err
 	}
 	return os.NewFile(fd, "seccomp"), nil
 }
 
-// mayStandIn says why there can be no stand-in on this host, nil if there can. A kernel that has no PAGEMAP_SCAN is not asked by it: CRIU reads
-// the pagemaps there, and sees all.
+// mayStandIn returns nil if a stand-in works on this host, and otherwise the reason. Without PAGEMAP_SCAN in the
+// kernel, CRIU reads the pagemaps directly, so nothing can be hidden from it.
 var mayStandIn = sync.OnceValue(func() error {
 	if err := mayScan(); err != nil {
 		return err
@@ -115,13 +114,14 @@ var mayStandIn = sync.OnceValue(func() error {
 	}})
 })
 
-// prepare has the calling thread's calls answered, and those of what is started from it, once serve is called.
+// prepare intercepts the calls of the calling thread and its future children. They are answered once serve is called.
 func (s *standIn) prepare() (err error) {
 	s.listener, err = listen()
 	return err
 }
 
-// serve answers the process, which a prepared thread has started, until the stand-in is closed or nobody is left who could call.
+// serve answers the calls of pid, which a prepared thread has started, in the background. It stops when the stand-in is
+// closed or no process uses the filter any more.
 func (s *standIn) serve(pid int) {
 	s.pid = pid
 	go s.work()
@@ -147,7 +147,7 @@ func (s *standIn) work() {
 			return
 		}
 		resp := s.respond(raw, n)
-		err = raw.Control(func(fd uintptr) { // a caller that has been killed does not hear it
+		err = raw.Control(func(fd uintptr) { // this fails harmlessly if the caller was killed
 			_, _, _ = unix.Syscall(unix.SYS_IOCTL, fd, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&resp)))
 		})
 	}
@@ -155,7 +155,7 @@ func (s *standIn) work() {
 
 var errNoCaller = errors.New("no process uses the seccomp filter any more")
 
-// next waits for a call.
+// next waits for the next intercepted call.
 func (s *standIn) next(raw rawReader, n *seccompNotif) error {
 	var failed error
 	err := raw.Read(func(fd uintptr) bool {
@@ -169,7 +169,7 @@ func (s *standIn) next(raw rawReader, n *seccompNotif) error {
 			}
 			return failed != nil
 		}
-		*n = seccompNotif{} // as the kernel wants it
+		*n = seccompNotif{} // the kernel requires a zeroed struct
 		if _, _, e := unix.Syscall(unix.SYS_IOCTL, fd, unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(n))); e != 0 {
 			return false // the caller was killed, or a signal came
 		}
@@ -183,10 +183,10 @@ type rawReader interface {
 	Control(func(fd uintptr)) error
 }
 
-// respond opens what a call is about and has it answered, by the kernel if by nobody else.
+// respond returns the response to one intercepted call. By default, it lets the kernel handle the call.
 func (s *standIn) respond(raw rawReader, n seccompNotif) seccompResp {
 	kernels := seccompResp{id: n.id, flags: seccompContinue}
-	asksForFile := n.nr == unix.SYS_LSEEK // as a child of CRIU's does about System V memory (dump_ipc_shm in criu/ipc_ns.c)
+	asksForFile := n.nr == unix.SYS_LSEEK // also from a child of CRIU, for System V memory (dump_ipc_shm, criu/ipc_ns.c)
 	if int(n.pid) != s.pid && !asksForFile || asksForFile && s.empty == nil {
 		return kernels
 	}
@@ -200,7 +200,7 @@ func (s *standIn) respond(raw rawReader, n seccompNotif) seccompResp {
 		return kernels
 	}
 	defer file.Close()
-	// What still waits has not died meanwhile: the memory and the file are its own, whoever has its number later.
+	// Guard against pid reuse: if the call is still pending, memory and file belong to the caller.
 	waits := false
 	err = raw.Control(func(fd uintptr) {
 		_, _, e := unix.Syscall(unix.SYS_IOCTL, fd, seccompIsValid, uintptr(unsafe.Pointer(&n.id)))

@@ -25,43 +25,45 @@ import (
 // maxMessage bounds one message from CRIU; error texts are the largest and stay below 4 KiB.
 const maxMessage = 64 << 10
 
-// swrk is one `criu swrk` process and the conversation with it: one request, notifications with an answer each, one result
-// (criu/cr-service.c). It is used by one goroutine at a time but for kill and gone.
+// swrk is one `criu swrk` process and its RPC connection (criu/cr-service.c). An exchange is one request, notifications
+// that each need an answer, and one result. Only kill and gone are safe for concurrent use.
 type swrk struct {
 	cmd  *exec.Cmd
 	conn *net.UnixConn
-	gone chan struct{} // closed when the process has been reaped; how it ended is then in how
+	gone chan struct{} // closed once the process is reaped and how is set
 	how  string
 
-	message [maxMessage]byte // receive's
+	message [maxMessage]byte // buffer for receive
 
 	images     *os.File    // a descriptor of our own for the images directory, nil without one
-	stderr     *os.File    // what it says before it has opened its log
-	beside     []io.Closer // what must stay open as long as the process lives
+	stderr     *os.File    // CRIU's output from before it opened its log
+	beside     []io.Closer // kept open while the process lives
 	closeFiles sync.Once
 
 	forked   forked
-	workers  *os.File // at its end once the process and all that it has forked have ended; nil without patience
-	cutShort bool     // what it has forked was killed after patience; known once gone is closed
+	workers  *os.File // pipe that reaches EOF when CRIU and all its children have exited; nil without patience
+	cutShort bool     // its children were killed when patience ran out; valid once gone is closed
 }
 
-// forked says what becomes of what CRIU has forked when CRIU has ended before it. The zero value has it killed: it would wait for CRIU.
+// forked says what happens to CRIU's children if they outlive it. The zero value kills them, because they would wait
+// for CRIU forever.
 type forked struct {
-	lives    bool          // it is a restored tree
-	patience time.Duration // for as long it may work on before it is killed
-	by       *launcher     // starts CRIU, and so inherits what lives on; nil if this process does
+	lives    bool          // the children are a restored tree, and are not killed
+	patience time.Duration // how long they may keep running before they are killed
+	by       *launcher     // starts CRIU and so inherits the survivors; nil if this process does
 }
 
-// firstFD is the number that the first of start's files has in CRIU's process; the socket is 3.
+// firstFD is the descriptor number, in CRIU, of the first file passed to start. The RPC socket is 3.
 const firstFD = 4
 
-// start runs CRIU with files as descriptors from firstFD up and nothing else of this process. It does nothing until it is sent
-// a request. images, if not nil, stays open until kill or close, whatever the caller does with it.
+// start starts CRIU, which then waits for a request. CRIU gets files as descriptors from firstFD up, and inherits no
+// others. images, if not nil, is duplicated and stays open until kill or close.
 func start(path string, images *os.File, files ...*os.File) (*swrk, error) {
 	return startFrom(nil, forked{}, path, images, files...)
 }
 
-// startFrom is start from a thread that is prepared first, which nothing undoes: what it has become CRIU is, too.
+// startFrom starts CRIU like start, but from a thread that first runs prepare. CRIU inherits that thread's state, such
+// as namespaces and seccomp filters. The changes are not undone; the thread is discarded.
 func startFrom(prepare []func() error, rest forked, path string, images *os.File, files ...*os.File) (_ *swrk, err error) {
 	s := &swrk{gone: make(chan struct{}), forked: rest}
 	defer func() {
@@ -89,7 +91,8 @@ func startFrom(prepare []func() error, rest forked, path string, images *os.File
 		return nil, fmt.Errorf("create a file for criu's standard error: %w", err)
 	}
 	s.stderr = os.NewFile(uintptr(fd), "criu-stderr")
-	// A request cannot clear what CRIU has read in its configuration files (leave-running, lazy-pages), and its environment may name more.
+	// Skip CRIU's configuration files, because a request cannot clear their options (leave-running, lazy-pages). The
+	// environment is replaced too, because it may name more files.
 	s.cmd = exec.Command(path, "--no-default-config", "swrk", "3")
 	s.cmd.Stderr = s.stderr
 	s.cmd.ExtraFiles = append([]*os.File{theirs}, files...)
@@ -117,13 +120,14 @@ func startFrom(prepare []func() error, rest forked, path string, images *os.File
 	}
 	go func() {
 		s.how = s.wait()
-		_ = s.conn.CloseRead() // what it has sent can still be read; what it has forked holds its end open, and would be waited for
+		_ = s.conn.CloseRead() // its children keep the socket open, so force EOF; queued messages stay readable
 		close(s.gone)
 	}()
 	return s, nil
 }
 
-// keepDescriptors keeps from CRIU what this process was left by its own parent. Go's own descriptors are marked already.
+// keepDescriptors marks the descriptors that this process inherited as close-on-exec, so that CRIU does not get them.
+// Go's own descriptors are marked already.
 func keepDescriptors() error {
 	if err := unix.CloseRange(3, math.MaxInt32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
 		return fmt.Errorf("mark descriptors close-on-exec before starting criu: %w", err)
@@ -139,7 +143,7 @@ func (s *swrk) begin() error {
 	return s.cmd.Start()
 }
 
-// wait returns how the process has ended.
+// wait waits for the process and returns how it exited.
 func (s *swrk) wait() string {
 	if s.forked.by != nil {
 		return s.forked.by.wait()
@@ -147,11 +151,12 @@ func (s *swrk) wait() string {
 	if !s.forked.lives {
 		s.endGroup()
 	}
-	_ = s.cmd.Wait() // ProcessState says it
+	_ = s.cmd.Wait() // ProcessState has the result
 	return s.cmd.ProcessState.String()
 }
 
-// endGroup waits until the process has ended, and ends what is left of its process group before anybody else can have that number.
+// endGroup waits for the process to exit, and kills the rest of its process group. It does not reap the process, so the
+// group id cannot have been reused.
 func (s *swrk) endGroup() {
 	pid := s.cmd.Process.Pid
 	for {
@@ -164,18 +169,19 @@ func (s *swrk) endGroup() {
 		_, err := s.workers.Read(make([]byte, 1))
 		s.cutShort = !errors.Is(err, io.EOF)
 	}
-	_ = unix.Kill(-pid, unix.SIGKILL) // its own zombie is in it
+	_ = unix.Kill(-pid, unix.SIGKILL) // the group still contains CRIU's zombie
 }
 
-// onDoomedThread calls each of steps, until one fails, on a thread that ends with the last. The process's first thread would not: Go parks it
-// for ever instead, and the whole process would seem to have what it has become (a filter, the tree's network namespace).
+// onDoomedThread runs steps in order, until one fails, on a thread that exits afterwards. It avoids the main thread,
+// which Go parks forever instead of ending it. The whole process would then appear to have that thread's state, such as
+// a seccomp filter or the tree's network namespace.
 func onDoomedThread(steps []func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // and never let go
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		if unix.Gettid() == unix.Getpid() {
 			defer runtime.UnlockOSThread()
-			done <- onDoomedThread(steps) // elsewhere: who waits here keeps this thread
+			done <- onDoomedThread(steps) // runs on another thread, since this goroutine occupies the main one
 			return
 		}
 		for _, step := range steps {
@@ -189,7 +195,7 @@ func onDoomedThread(steps []func() error) error {
 	return <-done
 }
 
-// connect makes the socket of the conversation and returns CRIU's end.
+// connect creates the RPC socket and returns CRIU's end.
 func (s *swrk) connect() (theirs *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -206,7 +212,7 @@ func (s *swrk) connect() (theirs *os.File, err error) {
 	return theirs, nil
 }
 
-// release closes what this process holds of the conversation.
+// release closes this process's end of the connection and all related files.
 func (s *swrk) release() {
 	s.closeFiles.Do(func() {
 		if s.conn != nil {
@@ -239,7 +245,7 @@ func (s *swrk) send(req *rpc.CriuReq) error {
 	return nil
 }
 
-// lost says how CRIU has ended, or why it cannot be talked to if that is not known.
+// lost returns engine.ErrLost with how CRIU exited or, if that is unknown, with err.
 func (s *swrk) lost(err error) error {
 	if how := s.end(); how != nil {
 		err = how
@@ -247,7 +253,8 @@ func (s *swrk) lost(err error) error {
 	return fmt.Errorf("%w: %v", engine.ErrLost, err) //nolint:errorlint // it is lost, whatever else its end may look like
 }
 
-// answer answers a notification. False is how an abort is said: a socket that closes means "go on" to parts of CRIU.
+// answer answers a notification. An abort must be sent as false, because parts of CRIU treat a closed socket as "go
+// on".
 func (s *swrk) answer(ok bool) error {
 	return s.send(&rpc.CriuReq{Type: rpc.CriuReqType_NOTIFY.Enum(), NotifySuccess: ptr(ok)})
 }
@@ -278,14 +285,14 @@ func (s *swrk) read(ctx context.Context, b []byte) (int, error) {
 		if !errors.Is(err, os.ErrDeadlineExceeded) || ctx.Err() != nil {
 			return n, err
 		}
-		_ = s.conn.SetReadDeadline(time.Time{}) // that of an earlier context; if it cannot be set, the next read says why
-		if ctx.Err() != nil {                   // done between the two, and its deadline undone
+		_ = s.conn.SetReadDeadline(time.Time{}) // left by an earlier context; on failure the next read reports it
+		if ctx.Err() != nil {                   // ctx ended just now, and its deadline may have been cleared
 			return 0, ctx.Err()
 		}
 	}
 }
 
-// ended says whether the process has ended.
+// ended reports whether the process has exited.
 func (s *swrk) ended() bool {
 	select {
 	case <-s.gone:
@@ -295,7 +302,8 @@ func (s *swrk) ended() bool {
 	}
 }
 
-// end waits a moment for the process whose socket has closed and says how it ended and what it said before it had a log.
+// end waits up to a second for the process to exit after its socket has closed. It returns how it exited, with its
+// standard error, or nil if it is still running.
 func (s *swrk) end() error {
 	select {
 	case <-s.gone:
@@ -311,8 +319,8 @@ func (s *swrk) end() error {
 	return errors.New(how)
 }
 
-// talk sends a request and receives until the result. Each notification goes to on, which returns the answer, or hold to
-// return at once with the notification unanswered.
+// talk sends a request and returns its result. It passes each notification to on and sends ok as the answer. If on
+// returns hold, talk instead returns that notification unanswered.
 func (s *swrk) talk(ctx context.Context, req *rpc.CriuReq, on func(*rpc.CriuNotify) (ok, hold bool)) (*rpc.CriuResp, error) {
 	if err := s.send(req); err != nil {
 		return nil, err
@@ -320,7 +328,7 @@ func (s *swrk) talk(ctx context.Context, req *rpc.CriuReq, on func(*rpc.CriuNoti
 	return s.listen(ctx, on)
 }
 
-// listen is talk after the request has been sent.
+// listen receives notifications and the result like talk, for a request that was already sent.
 func (s *swrk) listen(ctx context.Context, on func(*rpc.CriuNotify) (ok, hold bool)) (*rpc.CriuResp, error) {
 	for {
 		resp, err := s.receive(ctx)
@@ -340,15 +348,16 @@ func (s *swrk) listen(ctx context.Context, on func(*rpc.CriuNotify) (ok, hold bo
 	}
 }
 
-// result waits for the result that follows the answer to a held notification; what CRIU asks on the way gets the same answer.
-// A verdict is carried out whatever becomes of ctx, which only counts for its values.
+// result waits for the result after a held notification was answered. It answers further notifications with ok. It
+// ignores the cancellation of ctx, because a verdict must be carried out.
 func (s *swrk) result(ctx context.Context, ok bool) (*rpc.CriuResp, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), defaultTimeout)
 	defer cancel()
 	return s.listen(ctx, func(*rpc.CriuNotify) (bool, bool) { return ok, false })
 }
 
-// leave lets CRIU undo its work and end by itself, refusing all it asks; false means that it has not within the time.
+// leave lets CRIU roll back and exit, by answering every notification with false. It reports whether CRIU exited by
+// itself in time.
 func (s *swrk) leave(within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
@@ -361,17 +370,17 @@ func (s *swrk) leave(within time.Duration) bool {
 			return false
 		}
 		if resp.GetType() == rpc.CriuReqType_NOTIFY {
-			_ = s.answer(false) // if it cannot be heard, the next receive says why
+			_ = s.answer(false) // if this fails, the next receive reports why
 		}
 	}
 }
 
-// exited says whether the process has ended by itself, with whatever code, and not by a signal.
+// exited reports whether the process has exited with any code, as opposed to running or killed by a signal.
 func (s *swrk) exited() bool {
 	return s.ended() && s.cmd.ProcessState.Exited()
 }
 
-// close ends the conversation and waits for the process, killing it if it does not go by itself within a second.
+// close closes the connection and waits for the process. It kills the process if it has not exited within a second.
 func (s *swrk) close() {
 	s.conn.Close()
 	select {
@@ -381,7 +390,7 @@ func (s *swrk) close() {
 	s.kill()
 }
 
-// kill ends the process at once, if it has not ended, and waits for it, and for what it has forked as long as that may work on.
+// kill kills the process and waits for it. It also waits for CRIU's children, for up to forked.patience.
 func (s *swrk) kill() {
 	s.conn.Close()
 	_ = s.cmd.Process.Kill() // it may have ended
@@ -389,5 +398,5 @@ func (s *swrk) kill() {
 	s.release()
 }
 
-// ptr is v where CRIU's messages want a pointer.
+// ptr returns a pointer to v, for the optional fields of CRIU's messages.
 func ptr[T any](v T) *T { return &v }

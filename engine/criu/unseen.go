@@ -20,31 +20,31 @@ import (
 	"drover/internal/errs"
 )
 
-// unseen is the memory that CRIU is not shown in a lazy dump. Shown it, CRIU maps every page into pipes for a page
-// server that nobody asks (criu/page-pipe.c): 60 to 120 ms a GiB in the freeze, and two descriptors for every few MiB.
-// So its question for the pages of a process is answered as if its private anonymous mappings had none. drover looks
-// for them meanwhile, and puts them into the pagemaps when CRIU has written those. The images are then those of a lazy
-// dump that has seen all. unseenShared does the same for memory that processes share.
+// unseen hides private anonymous memory from CRIU in a lazy dump. Otherwise CRIU would map every page into pipes for a
+// page server that is never used (criu/page-pipe.c). That costs 60 to 120 ms per GiB during the freeze, and two
+// descriptors for every few MiB. So CRIU's page scans are answered as if those mappings had no pages. drover scans them
+// itself meanwhile, and adds the pages to the pagemaps that CRIU wrote. The resulting images match those of CRIU's own
+// lazy dump. unseenShared does the same for shared memory.
 type unseen struct {
 	standIn
 	tree engine.Tree
 
-	// ownFilter says that threads of the tree have drover's seccomp filter, which CRIU is not shown either.
+	// ownFilter is true if the tree's threads have only drover's seccomp filter, which is also hidden from CRIU.
 	ownFilter bool
-	// late is nil unless they have other filters.
+	// late is set only if they have other filters.
 	late *lateStandIn
 
 	mu     sync.Mutex
 	spaces map[int]*unseenSpace // by pid on this host
-	shared *unseenShared        // nil if memory that processes share is shown
+	shared *unseenShared        // nil if shared memory is not hidden
 }
 
-// unseenSpace is one process's.
+// unseenSpace is the address space of one process, split into hidden and shown memory.
 type unseenSpace struct {
 	inner uint64        // its pid in the tree's own namespace
-	may   []image.Range // private anonymous memory, which is not shown; rises
-	shown []image.Range // all other private memory; rises
-	end   uint64        // of the last mapping
+	may   []image.Range // private anonymous memory, which is hidden; sorted
+	shown []image.Range // all other private memory; sorted
+	end   uint64        // end of the last mapping
 
 	looked chan struct{} // closed when pages and err are known
 	pages  []image.Range
@@ -70,8 +70,8 @@ const (
 	regionsPerLook = 1 << 12
 )
 
-// newUnseen returns nil where CRIU must be shown all: the kernel has no stand-ins, or the tree has seccomp filters and
-// there can be no lateStandIn. The caller closes it.
+// newUnseen prepares to hide memory from CRIU. It returns nil if that is impossible: the kernel does not support a
+// standIn, or the tree has seccomp filters and a lateStandIn cannot be set up. The caller closes the result.
 func (e *Engine) newUnseen(req engine.DumpRequest) *unseen {
 	if mayStandIn() != nil {
 		return nil
@@ -118,8 +118,9 @@ func (u *unseen) Close() error {
 	return u.standIn.Close()
 }
 
-// scanned answers a scan as the kernel would, without the pages that are not shown, and goes on to the end of the process's memory: CRIU
-// notes how far an answer reaches (pmc_fill in criu/pagemap-cache.c), and need not ask again for each mapping that follows.
+// scanned answers a PAGEMAP_SCAN as the kernel would, but without the hidden pages. It scans on to the end of the
+// address space. CRIU remembers how far an answer reaches (pmc_fill in criu/pagemap-cache.c), so it need not ask again
+// for each later mapping.
 func (u *unseen) scanned(c scanCall) (int, bool) {
 	var arg scanArg
 	if _, err := c.memory.ReadAt(bytesOf(&arg, 1), c.argument); err != nil || !arg.forDump() {
@@ -143,7 +144,7 @@ func (u *unseen) scanned(c scanCall) (int, bool) {
 	return len(found), err == nil
 }
 
-// scan asks the kernel about what is shown from where a question begins on, and says how far its answer reaches.
+// scan lists the pages of the shown ranges from asked.start on, and returns the address that it reached.
 func (s *unseenSpace) scan(pagemap *os.File, asked scanArg) (found []scanRegion, to uint64, err error) {
 	found = make([]scanRegion, 0, asked.vecLen)
 	for _, m := range s.shown {
@@ -165,7 +166,7 @@ func (s *unseenSpace) scan(pagemap *os.File, asked scanArg) (found []scanRegion,
 	return found, s.end, nil
 }
 
-// scan asks the kernel.
+// scan makes one PAGEMAP_SCAN call.
 func scan(pagemap *os.File, arg *scanArg, into []scanRegion) ([]scanRegion, error) {
 	var pins runtime.Pinner // on a stack, the regions could move before the kernel writes them
 	defer pins.Unpin()
@@ -178,7 +179,7 @@ func scan(pagemap *os.File, arg *scanArg, into []scanRegion) ([]scanRegion, erro
 	return into[:n], nil
 }
 
-// mayScan is nil if the kernel knows PAGEMAP_SCAN (Linux 6.7).
+// mayScan returns nil if the kernel supports PAGEMAP_SCAN (Linux 6.7).
 func mayScan() error {
 	pagemap, err := os.Open("/proc/self/pagemap")
 	if err != nil {
@@ -192,14 +193,15 @@ func mayScan() error {
 	return nil
 }
 
-// forDump says whether CRIU asks which pages it should dump (pmc_fill in criu/pagemap-cache.c). It also asks where guards are.
+// forDump reports whether this is CRIU's scan for pages to dump (pmc_fill in criu/pagemap-cache.c). CRIU also scans for
+// guard pages.
 func (a scanArg) forDump() bool {
 	return a.size == uint64(unsafe.Sizeof(a)) && a.inverted == pageIsZero|pageIsFile && a.mask == a.inverted &&
 		a.anyOf == pageIsPresent|pageIsSwapped && a.vecLen > 0 && a.vecLen <= mostRegions
 }
 
-// space is that of the process whose pagemap is open. Its pages are looked for from the first time on; told are the categories that CRIU
-// asks to be told, which the kernel knows.
+// space returns the unseenSpace of the process that pagemap belongs to. The first call for a process starts the scan of
+// its hidden pages. told is the set of page categories that CRIU requested, so the kernel supports them.
 func (u *unseen) space(pagemap *os.File, told uint64) (*unseenSpace, error) {
 	link, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", pagemap.Fd()))
 	if err != nil {
@@ -235,8 +237,9 @@ func (u *unseen) space(pagemap *os.File, told uint64) (*unseenSpace, error) {
 	return s, nil
 }
 
-// look finds the pages that are not shown: those that CRIU would ask for, in all mappings that are not. CRIU also leaves out pages of files
-// (PAGE_IS_FILE), for which the kernel looks at each page's descriptor. Private anonymous memory has none.
+// look lists the pages that CRIU would have found in the hidden mappings. Unlike CRIU, it does not exclude file pages
+// (PAGE_IS_FILE): that test makes the kernel read each page's descriptor, and private anonymous memory has no such
+// pages.
 func (s *unseenSpace) look(pagemap *os.File, told uint64) error {
 	found := make([]scanRegion, regionsPerLook)
 	for _, m := range s.may {
@@ -261,8 +264,9 @@ func (s *unseenSpace) look(pagemap *os.File, told uint64) error {
 	return nil
 }
 
-// part parts the memory of a process into what a lazy dump leaves out (vma_entry_can_be_lazy in criu/include/vma.h) and what is shown.
-// Which mappings are locked is in no file that is cheap to read: a process that has locked any is shown whole.
+// part splits a process's memory into what a lazy dump omits (vma_entry_can_be_lazy in criu/include/vma.h) and what
+// CRIU is shown. There is no cheap way to tell which mappings are locked, so nothing is hidden of a process with locked
+// memory.
 func (s *unseenSpace) part(pid int) error {
 	if hasLocked(pid) {
 		return nil
@@ -276,7 +280,7 @@ func (s *unseenSpace) part(pid int) error {
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() { // address perms offset device inode name
 		line := strings.Fields(lines.Text())
-		if len(line) < 5 || len(line) > 5 && line[5] == "[vsyscall]" { // which is where no address of a program may be
+		if len(line) < 5 || len(line) > 5 && line[5] == "[vsyscall]" { // outside the user address space
 			continue
 		}
 		from, to, _ := strings.Cut(line[0], "-")
@@ -287,14 +291,14 @@ func (s *unseenSpace) part(pid int) error {
 		}
 		s.end = end
 		if !strings.HasSuffix(line[1], "p") {
-			continue // all its pages are a file's, which CRIU does not ask for; a scan would look at each, in each process
+			continue // shared: CRIU skips these file pages, and a scan would visit each in every process
 		}
 		into := &s.may
 		if line[4] != "0" || len(line) > 5 && isKernels(line[5]) {
 			into = &s.shown
 		}
 		if n := len(*into); n > 0 && (*into)[n-1].End == start {
-			(*into)[n-1].End = end // whatever divides them
+			(*into)[n-1].End = end // merge adjacent mappings
 		} else {
 			*into = append(*into, image.Range{Start: start, End: end})
 		}
@@ -302,16 +306,16 @@ func (s *unseenSpace) part(pid int) error {
 	return lines.Err()
 }
 
-// hasLocked says whether a process has locked memory, or may have.
+// hasLocked reports whether a process has locked memory. It returns true if that is unknown.
 func hasLocked(pid int) bool {
 	kib, err := statusNumber(pid, "VmLck")
 	return err != nil || kib > 0
 }
 
-// isKernels says whether a mapping of that name is the kernel's own.
+// isKernels reports whether a mapping of that name is provided by the kernel, such as [vdso].
 func isKernels(name string) bool { return strings.HasPrefix(name, "[v") || name == "[uprobes]" }
 
-// statusNumber is a number of KiB in a process's status, 0 if it is not there.
+// statusNumber returns a size in KiB from /proc/PID/status, or 0 if the field is missing.
 func statusNumber(pid int, name string) (kib uint64, err error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -325,7 +329,7 @@ func statusNumber(pid int, name string) (kib uint64, err error) {
 	return 0, nil
 }
 
-// describe puts what was not shown into the pagemaps of a finished dump, whose images are in dir.
+// describe adds the hidden pages and drover's seccomp filter to the images of the finished dump in dir.
 func (u *unseen) describe(dir string) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -346,7 +350,7 @@ func (u *unseen) describe(dir string) error {
 	return nil
 }
 
-// bytesOf are the bytes of n values from v on.
+// bytesOf returns the memory of n values starting at v, without copying it.
 func bytesOf[T any](v *T, n int) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(v)), n*int(unsafe.Sizeof(*v)))
 }

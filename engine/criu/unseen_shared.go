@@ -12,9 +12,8 @@ import (
 	"drover/internal/errs"
 )
 
-// unseenShared is memory that processes of a tree share, and that CRIU is not shown in a lazy dump. CRIU asks with
-// SEEK_DATA which pages a piece of it has (do_dump_one_shmem in criu/shmem.c), and writes none if it is told that there
-// are none.
+// unseenShared hides a tree's shared memory from CRIU in a lazy dump. CRIU finds the pages of each piece with SEEK_DATA
+// (do_dump_one_shmem in criu/shmem.c), and writes none if it is told that there are none.
 type unseenShared struct {
 	tree engine.Tree
 
@@ -25,7 +24,7 @@ type unseenShared struct {
 	hidden []*hiddenPiece
 }
 
-// hiddenPiece is a piece of shared memory that CRIU was not shown.
+// hiddenPiece is a piece of shared memory that was hidden from CRIU.
 type hiddenPiece struct {
 	inode  uint64
 	looked chan struct{} // closed when pages and err are known
@@ -33,8 +32,8 @@ type hiddenPiece struct {
 	err    error
 }
 
-// memoryDevice returns the device of the kernel's own mount for files in memory, 0 if it cannot be known. A file on
-// another one, such as a tmpfs, may be a deleted file, whose pages CRIU asks for likewise.
+// memoryDevice returns the device of the kernel's internal mount for memory files, or 0 if it is unknown. A file on
+// another device, such as a tmpfs, may be a deleted file, which CRIU also scans with SEEK_DATA.
 var memoryDevice = sync.OnceValue(func() uint64 {
 	fd, err := unix.MemfdCreate("device", unix.MFD_CLOEXEC)
 	if err != nil {
@@ -48,15 +47,15 @@ var memoryDevice = sync.OnceValue(func() uint64 {
 	return st.Dev
 })
 
-// hide reports whether a file that CRIU dumps is a piece of memory that can be read from the tree later, and looks for
-// its pages then. Of one that ends within a page the processes may have written behind its end, which only they and
-// CRIU see.
+// hide reports whether a file that CRIU dumps is shared memory that can be read from the tree later. If so, it starts
+// listing the file's pages. A file that ends within a page is not hidden: the processes may have written past its end,
+// and only they and CRIU can see that data.
 func (u *unseenShared) hide(file *os.File) bool {
 	var st unix.Stat_t
 	if unix.Fstat(int(file.Fd()), &st) != nil || st.Dev != memoryDevice() || st.Size%image.PageSize != 0 {
 		return false
 	}
-	if !u.found { // the tree stands still
+	if !u.found { // the tree is frozen
 		u.mapped, u.found = track.FindShared(u.tree), true
 	}
 	own, err := u.mapped.Open(st.Dev, st.Ino)
@@ -75,7 +74,7 @@ func (u *unseenShared) hide(file *os.File) bool {
 	return true
 }
 
-// describe puts what was not shown into the pagemaps of a finished dump, whose images are in dir.
+// describe adds the hidden pages to the pagemaps of the finished dump in dir.
 func (u *unseenShared) describe(dir string) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
