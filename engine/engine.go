@@ -62,9 +62,9 @@ type Hold interface {
 	Lost() <-chan struct{}
 }
 
-// Tree names a tree of this host.
+// Tree identifies a process tree on this host.
 type Tree struct {
-	Pid int // of its root, as this host sees it
+	Pid int // the root's pid on this host
 	// Cgroup is the absolute path of a cgroup v2 directory that holds the tree and nothing else.
 	Cgroup string
 	// Lock names the network lock of a tree that a dump left stopped, or is "". Only that dump knows the name, and only
@@ -139,14 +139,15 @@ type Options struct {
 	// SamePath plus its own path is restored from that path on the restoring host. The images include it only if the
 	// tree uses something in it.
 	External []string `json:"external,omitempty"`
-	// Root is the tree's root directory on this host, a mount point, for trees with a mount namespace of their own; else "".
+	// Root is the tree's root directory on this host, which is a mount point. It is "" unless the tree has its own
+	// mount namespace.
 	Root string `json:"root,omitempty"`
 }
 
 // Outlet is a connected unix socket of a tree whose other end is a service of the host, such as its journal.
 type Outlet struct {
-	Inode uint32 `json:"inode"` // of the tree's end
-	Path  string `json:"path"`  // that the service listens on
+	Inode uint32 `json:"inode"` // inode of the tree's end
+	Path  string `json:"path"`  // the path that the service listens on
 	// Greeting is the first data to send on a new stream connection. It is "" for a datagram socket.
 	Greeting string `json:"greeting,omitempty"`
 }
@@ -175,9 +176,9 @@ type DumpRequest struct {
 	Images     *os.File // an open, empty directory; the engine does not close it
 	Parent     string   // as for PreDumpRequest; "" unless rounds were made by PreDump
 
-	// Pages is a connected stream socket on which the engine speaks CRIU's page-server protocol as the client (image.ServePages
-	// is the other end). The engine closes its own copies before Dump returns; the caller closes this one. nil writes the pages
-	// into Images.
+	// Pages is a connected stream socket on which the engine speaks CRIU's page-server protocol as the client
+	// (image.ServePages is the other end). The engine closes its own copies before Dump returns; the caller closes this
+	// one. nil writes the pages into Images.
 	Pages *os.File
 
 	// Lazy omits private anonymous memory from the images. Its pagemap entries have image.PELazy without

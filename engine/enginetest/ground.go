@@ -49,7 +49,7 @@ type Process struct {
 	Stopped bool   // by a signal, every thread
 }
 
-// patience bounds every wait for something that must come.
+// patience limits every wait for an expected event.
 const patience = 20 * time.Second
 
 // bench is one test's tree and engine.
@@ -67,7 +67,7 @@ func newBench(t *testing.T, g Ground) *bench {
 	return b
 }
 
-// newImages is an empty directory that goes with the test.
+// newImages returns an empty directory that is removed when the test ends.
 func (b *bench) newImages() *os.File {
 	b.Helper()
 	d, err := os.Open(b.TempDir())
@@ -113,7 +113,7 @@ func (b *bench) abort(h engine.Hold) {
 	}
 }
 
-// dumpDead takes the tree away and leaves its images.
+// dumpDead dumps the tree with the final state dead, so that only its images remain.
 func (b *bench) dumpDead() {
 	b.Helper()
 	b.commit(b.dump(migration.Dead))
@@ -143,7 +143,7 @@ func (b *bench) eventually(what string, holds func() bool) {
 	}
 }
 
-// wantRunning fails unless every process works, but those in stopped, which stand.
+// wantRunning fails unless every process makes progress, except those in stopped, which must be stopped.
 func (b *bench) wantRunning(stopped ...int) {
 	b.Helper()
 	before := b.s.Look(b)
@@ -204,7 +204,7 @@ func (b *bench) wantGone() {
 	b.eventually("nothing is left of the tree", func() bool { return len(b.s.Look(b)) == 0 })
 }
 
-// child is the pid of a process of the tree that is not its root, the same one every time.
+// child returns the pid of a process of the tree other than the root, always the same one.
 func (b *bench) child() int {
 	b.Helper()
 	highest := 0

@@ -17,7 +17,8 @@ import (
 	"drover/internal/migration"
 )
 
-// forLazy is a case for engines that can leave memory to drover. Others must refuse, and change nothing.
+// forLazy runs test if the engine supports lazy pages. Otherwise it checks that the engine refuses lazy requests and
+// changes nothing.
 func forLazy(test func(*bench)) func(*bench) {
 	return func(b *bench) {
 		f, err := b.e.Probe(b.ctx())
@@ -70,7 +71,7 @@ func (b *bench) lazyDump(final migration.FinalState) (engine.Hold, error) {
 	return b.e.Dump(b.ctx(), req)
 }
 
-// mustLazyDump also reads what the images leave out, from the held tree.
+// mustLazyDump makes a lazy dump and reads the omitted memory from the held tree.
 func (b *bench) mustLazyDump(final migration.FinalState) (engine.Hold, *carried) {
 	b.Helper()
 	h, err := b.lazyDump(final)
@@ -104,7 +105,7 @@ func (b *bench) carry() *carried {
 	return c
 }
 
-// lazyDead takes the tree away and leaves its images and its memory.
+// lazyDead dumps the tree lazily with the final state dead, and returns its memory.
 func (b *bench) lazyDead() *carried {
 	b.Helper()
 	h, memory := b.mustLazyDump(migration.Dead)
@@ -219,7 +220,7 @@ func lazyDumpLost(b *bench) {
 	b.lazyMove(migration.Running)
 }
 
-// lazyMove takes the tree away and back.
+// lazyMove dumps the tree lazily and restores it.
 func (b *bench) lazyMove(final migration.FinalState) {
 	b.Helper()
 	h, f := b.lazyRestore(final, b.lazyDead())
@@ -235,7 +236,7 @@ func lazyRestoreRunning(b *bench) {
 		b.wantRunning()
 		b.images = b.newImages()
 	}
-	b.dumpDead() // what was filled is dumped as any other memory is
+	b.dumpDead() // filled memory can be dumped like any other
 	b.commit(b.restore(migration.Running))
 	b.wantRunning()
 }
@@ -265,8 +266,8 @@ func lazyCommitUnfilled(b *bench) {
 		b.Errorf("commit before the memory is there: %v", err)
 	}
 	b.wantStill()
-	b.fill(f) // a refused commit was no verdict
-	f.Close() // nor is its filler needed any more
+	b.fill(f) // the refused commit did not decide the hold
+	f.Close() // the filler is no longer needed
 	b.commit(h)
 	b.wantRunning()
 }

@@ -123,7 +123,7 @@ func restoreBadImages(b *bench) {
 // cut shortens a file.
 func cut(dir, name string, to int64) error { return os.Truncate(filepath.Join(dir, name), to) }
 
-// copyImages is the images again, to be spoiled.
+// copyImages returns a copy of the images that a test may corrupt.
 func (b *bench) copyImages() *os.File {
 	d := b.newImages()
 	if err := os.CopyFS(d.Name(), os.DirFS(b.images.Name())); err != nil {

@@ -28,10 +28,12 @@ const (
 
 func (p *proc) space() image.Space { return image.Space{Kind: image.Process, ID: uint64(p.Pid)} }
 
-// dirOf is the path of an open directory, its own or, where it was opened by a process that sees another path, through it.
+// dirOf returns a path to an open directory through its descriptor, which also works if another process opened it under
+// a different path.
 func dirOf(d *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", d.Fd()) }
 
-// writeMemory sends the memory to pages, or writes it into images; with a parent, pages not written since are holes.
+// writeMemory sends the memory to pages, or writes it into images. With a parent, pages unchanged since then become
+// holes.
 func (tr *tree) writeMemory(ctx context.Context, images, pages *os.File, parent string) (stats engine.Stats, err error) {
 	dir := dirOf(images)
 	if parent != "" {
@@ -100,7 +102,7 @@ func (f *files) Close() error {
 	return f.w.Close()
 }
 
-// writeRest writes everything but memory, the inventory last, as CRIU does.
+// writeRest writes all images except the memory. Like CRIU, it writes the inventory last.
 func (tr *tree) writeRest(images *os.File) error {
 	dir := dirOf(images)
 	var failed []error
@@ -143,7 +145,7 @@ func writeImages(dir, name string, records [][]byte, magic ...uint32) error {
 	return os.WriteFile(filepath.Join(dir, name), b, 0o600)
 }
 
-// message is a protobuf message of varint fields, given as pairs of number and value.
+// message encodes a protobuf message of varint fields, given as pairs of number and value.
 func message(pairs ...uint64) (b []byte) {
 	for i := 0; i < len(pairs); i += 2 {
 		b = protowire.AppendVarint(protowire.AppendTag(b, protowire.Number(pairs[i]), protowire.VarintType), pairs[i+1])

@@ -69,8 +69,8 @@ func (t *mountTable) holder(file string) int {
 	}
 }
 
-// add makes a mount after a model, or gives the key to the one that is there. Field numbers are those of
-// images/mnt.proto.
+// add adds an external mount that is a copy of model. If a mount already exists at that path, it only sets its key.
+// Field numbers are those of images/mnt.proto.
 func (t *mountTable) add(a AddedMount, model mount) {
 	if i, ok := t.at[a.At]; ok {
 		t.list[i].record = withText(t.list[i].record, 18, a.Key)
@@ -82,7 +82,7 @@ func (t *mountTable) add(a AddedMount, model mount) {
 	t.last++
 	record := withNumber(withNumber(model.record, 2, t.last), 4, parent.id)
 	record = withNumber(withNumber(withNumber(record, 5, flags), 10, 0), 11, 0)
-	record = withText(record, 6, "/added-"+strconv.FormatUint(t.last, 10)) // so that it is no bind mount of another
+	record = withText(record, 6, "/added-"+strconv.FormatUint(t.last, 10)) // so that it is not a bind mount
 	t.at[a.At] = len(t.list)
 	t.list = append(t.list, mount{id: t.last, record: withText(withText(record, 7, a.At), 18, a.Key)})
 }

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// perProcess are the images that every living process has, with their magic numbers (criu/include/magic.h). CRIU crashes in the
-// half-built process if one is missing.
+// perProcess lists the images that every live process has, with their magic numbers (criu/include/magic.h). If one is
+// missing, CRIU crashes in the half-built process.
 var perProcess = map[string]uint32{"mm": 0x57492820, "ids": 0x54432030, "fs": 0x51403912}
 
 // Check verifies that dir holds a complete dump for CRIU 4.2: an inventory, the images of each process, a pagemap for
@@ -82,7 +82,7 @@ func checkSpace(dir string, s Space, lazy bool) (pagesID uint32, err error) {
 	var want uint64
 	for _, e := range entries {
 		switch {
-		case lazy && e.Flags&PELazy != 0 && e.Flags&PEPresent != 0: // which CRIU would pass over
+		case lazy && e.Flags&PELazy != 0 && e.Flags&PEPresent != 0: // CRIU would skip such a page
 			return 0, bad(PagemapName(s), "page %#x was not left to a lazy restore", e.Addr)
 		case e.Flags&PEPresent != 0:
 			want += e.Pages * PageSize

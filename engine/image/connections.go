@@ -61,7 +61,7 @@ func Connections(dir string) (all []Connection, err error) {
 	return all, err
 }
 
-// address reads an address of a socket: words as the kernel has them in memory, and a port.
+// address decodes a socket address from two fields: the IP address as words in the kernel's byte order, and the port.
 func address(s fields, words, port protowire.Number) (netip.AddrPort, bool) {
 	var b []byte
 	for w := range s.numbers(words) {

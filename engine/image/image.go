@@ -1,12 +1,12 @@
-// Package image reads and writes CRIU's image files and speaks the server's side of its page-server protocol.
+// Package image reads and writes CRIU's image files and implements the server side of its page-server protocol.
 //
-// Formats are those of CRIU 4.2 (criu/include/magic.h, criu/page-xfer.c, images/*.proto). Everything read is bounded: an
-// image or a peer can make a call fail, not make it allocate without limit.
+// Formats are those of CRIU 4.2 (criu/include/magic.h, criu/page-xfer.c, images/*.proto). All reads are bounded: a bad
+// image or peer can make a call fail, but cannot make it allocate without limit.
 package image
 
 import "fmt"
 
-// PageSize is the only page size drover moves: x86-64's and arm64's usual one.
+// PageSize is the only page size that drover supports. It is the usual one on x86-64 and arm64.
 const PageSize = 4096
 
 // SpaceKind is the type of an address space.
@@ -37,8 +37,8 @@ const (
 	PEPresent uint32 = 1 << 2 // data follows
 )
 
-// PageSink receives what a dump sends through the page-server protocol, in order. Calls come from one goroutine. An error
-// from any of them ends the dump and leaves the tree running.
+// PageSink receives what a dump sends through the page-server protocol, in order. Calls come from one goroutine. An
+// error from any of them ends the dump and leaves the tree running.
 type PageSink interface {
 	// Open begins a space; Run and Hole calls until the next Open belong to it.
 	Open(s Space) error

@@ -38,7 +38,7 @@ func AddLazy(dir string, pid uint64, left []Range) error {
 	}
 	for i, e := range entries {
 		known = append(known, Range{e.Addr, e.End()})
-		if e.Flags&PEPresent != 0 { // a lazy restore is not to take it for left out
+		if e.Flags&PEPresent != 0 { // otherwise a lazy restore would treat it as omitted
 			entries[i].Flags &^= PELazy
 		}
 	}
@@ -51,7 +51,7 @@ func AddLazy(dir string, pid uint64, left []Range) error {
 	return replacePagemap(dir, space, id, entries)
 }
 
-// joined are ranges in order, each as long as it can be.
+// joined sorts ranges and merges those that touch or overlap.
 func joined(all []Range) (rising []Range) {
 	for _, r := range slices.SortedFunc(slices.Values(all), func(a, b Range) int { return cmp.Compare(a.Start, b.Start) }) {
 		if n := len(rising); n > 0 && r.Start <= rising[n-1].End {
@@ -63,7 +63,7 @@ func joined(all []Range) (rising []Range) {
 	return rising
 }
 
-// parted parts ranges into what lies within others and what does not. Both rise and do not overlap.
+// parted splits all into the parts inside and outside others. Both lists must be sorted and free of overlaps.
 func parted(all, others []Range) (within, without []Range) {
 	i := 0
 	for _, r := range all {
@@ -87,7 +87,7 @@ func parted(all, others []Range) (within, without []Range) {
 	return within, without
 }
 
-// replacePagemap writes the pagemap of a space anew, all at once: its pages file stays as it is.
+// replacePagemap atomically replaces the pagemap of a space. It does not change the page file.
 func replacePagemap(dir string, s Space, pagesID uint32, entries []Entry) error {
 	path := filepath.Join(dir, PagemapName(s))
 	f, err := create(path + ".new")

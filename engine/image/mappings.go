@@ -8,21 +8,22 @@ import (
 
 const magicMM = 0x57492820
 
-// maxMM bounds an mm image: it has one record with every mapping in it, some 60 bytes each, and Linux allows 65,530 by default.
+// maxMM limits the size of an mm image. Its single record holds every mapping, at about 60 bytes each, and Linux allows
+// 65,530 mappings by default.
 const maxMM = 64 << 20
 
 // Range is the address range [Start, End).
 type Range struct{ Start, End uint64 }
 
-// mapping is one of a process's, as its mm image has it (images/mm.proto, images/vma.proto).
+// mapping is a memory mapping of a process, as recorded in its mm image (images/mm.proto, images/vma.proto).
 type mapping struct {
 	Range
-	prot   uint64 // of mmap
-	flags  uint64 // of mmap, as parse_vmflags in criu/proc_parse.c finds them
+	prot   uint64 // mmap's PROT_ bits
+	flags  uint64 // mmap's MAP_ bits, as set by parse_vmflags in criu/proc_parse.c
 	status uint64 // criu/include/image.h
-	advice uint64 // a bit for each number of madvise
-	file   uint64 // of a mapped file, the number of its description
-	access uint64 // by which it is open
+	advice uint64 // one bit for each madvise value
+	file   uint64 // for a mapped file, the id of its file description
+	access uint64 // the flags with which that file is open
 }
 
 const (
@@ -34,13 +35,13 @@ const (
 	vmaMemfd       = 1 << 14
 )
 
-// lazy says whether a lazy dump leaves the pages out (vma_entry_can_be_lazy in criu/include/vma.h).
+// lazy reports whether a lazy dump omits the mapping's pages (vma_entry_can_be_lazy in criu/include/vma.h).
 func (m mapping) lazy() bool {
 	const private = unix.MAP_ANONYMOUS | unix.MAP_PRIVATE
 	return m.flags&private == private && m.flags&(unix.MAP_LOCKED|unix.MAP_HUGETLB) == 0 && m.status&vmaKernels == 0
 }
 
-// dumped says whether a dump has the pages (generate_vma_iovs in criu/mem.c).
+// dumped reports whether a dump includes the mapping's pages (generate_vma_iovs in criu/mem.c).
 func (m mapping) dumped() bool {
 	private := m.status&vmaRegular != 0 && m.status&(vmaAnonPrivate|vmaFilePrivate) != 0 || m.status&vmaAIORing != 0
 	return private && m.flags&unix.MAP_DROPPABLE == 0

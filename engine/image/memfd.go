@@ -27,7 +27,7 @@ const (
 // Memfd describes a memory file in the images: a memfd or the backing file of an anonymous shared mapping. CRIU treats
 // both alike.
 type Memfd struct {
-	ID       uint64 // of its Space
+	ID       uint64 // the ID of its Space
 	Name     string
 	Size     int64
 	Mode     uint32
@@ -39,7 +39,7 @@ type Memfd struct {
 
 // OpenFile is an open file description.
 type OpenFile struct {
-	Flags int // of open, without O_CLOEXEC
+	Flags int // open(2) flags, without O_CLOEXEC
 	Pos   int64
 	Owned bool // a process gets signals for it
 }
@@ -99,8 +99,8 @@ func eachMemfd(dir string, f func(record []byte, entry fields) error) error {
 // MemfdKey returns the key in engine.RestoreRequest.Inherit that supplies the named memory file.
 func MemfdKey(name string) string { return "/memfd:" + name }
 
-// openMemfds returns by which descriptions files in memory are open, by the number that the images have for the file. A
-// file that is mapped has a description as well, without flags, which no process has.
+// openMemfds returns the open file descriptions of each memory file, keyed by the file's inode id in the images. It
+// skips the flagless description that CRIU records for a mapping, which no process holds.
 func openMemfds(dir string) (map[uint64][]OpenFile, error) {
 	type description struct {
 		OpenFile
@@ -201,7 +201,7 @@ func ReadOnlyMemfds(dir string) (map[uint64]bool, error) {
 	return readOnly, nil
 }
 
-// replace writes a file anew, all at once.
+// replace replaces a file atomically.
 func replace(path string, content []byte) error {
 	err := os.WriteFile(path+".new", content, 0o600)
 	if err == nil {

@@ -14,10 +14,10 @@ const (
 	mountImages = "mountpoints-*.img"
 )
 
-// mount is what a mnt_entry (images/mnt.proto) says.
+// mount is a decoded mnt_entry (images/mnt.proto).
 type mount struct {
 	id, parent, device uint64
-	key                string // of an external mount
+	key                string // set for an external mount
 	record             []byte
 }
 
@@ -51,7 +51,7 @@ func DropMounts(dir, prefix string) error {
 	return nil
 }
 
-// dropMounts writes an image of mounts anew, with those that keep picks and all above them.
+// dropMounts rewrites a mount image with only the mounts that keep selects and their ancestors.
 func dropMounts(path string, list []mount, keep func(mount) bool) error {
 	byID, kept := map[uint64]mount{}, map[uint64]bool{}
 	for _, m := range list {
@@ -113,7 +113,7 @@ func readMounts(dir, name string) (list []mount, err error) {
 	return list, err
 }
 
-// usedMounts returns the numbers of the mounts that files, sockets and watches of the tree are in.
+// usedMounts returns the ids of the mounts that contain files, sockets or watches of the tree.
 func usedMounts(dir string) (used map[uint64]bool, err error) {
 	used = map[uint64]bool{}
 	signed := func(f fields, num protowire.Number) {

@@ -46,7 +46,7 @@ func AddNamespaces(dir string, n Namespaces) error {
 	for _, s := range n.IPC {
 		settings = protowire.AppendVarint(protowire.AppendTag(settings, protowire.Number(s.Field), protowire.VarintType), s.Value)
 	}
-	// CRIU writes no image of objects of System V IPC that are not there.
+	// CRIU writes no images for System V IPC objects if there are none.
 	return errors.Join(
 		replace(filepath.Join(dir, fmt.Sprintf("utsns-%d.img", uts)), single(magicUTS, names)),
 		replace(filepath.Join(dir, fmt.Sprintf("ipcns-var-%d.img", ipc)), single(magicIPC, settings)),
@@ -61,7 +61,8 @@ func single(magic uint32, record []byte) (content []byte) {
 	return append(content, record...)
 }
 
-// partFromRoot has the inventory say that CRIU stood in UTS and IPC namespaces of its own, and returns the numbers of the tree's.
+// partFromRoot rewrites the inventory as if CRIU had run in UTS and IPC namespaces other than the tree's. It returns
+// the ids of the tree's.
 func partFromRoot(dir string) (uts, ipc uint64, err error) {
 	const name, rootIDs = "inventory.img", 3
 	var content []byte
@@ -76,7 +77,7 @@ func partFromRoot(dir string) (uts, ipc uint64, err error) {
 		if uts == 0 || ipc == 0 {
 			return bad(name, "it does not record CRIU's own UTS and IPC namespaces")
 		}
-		record, err := withOtherIDs(b, rootIDs, uts+ipc) // which neither has: both are above 0
+		record, err := withOtherIDs(b, rootIDs, uts+ipc) // a new id, since both are above 0
 		content = append(binary.LittleEndian.AppendUint32(content, uint32(len(record))), record...)
 		return err
 	})
@@ -87,7 +88,7 @@ func partFromRoot(dir string) (uts, ipc uint64, err error) {
 	return uts, ipc, replace(filepath.Join(dir, name), append(head, content...))
 }
 
-// withOtherIDs returns an inventory's entry that has another number for the UTS and IPC namespaces in its field of ids.
+// withOtherIDs returns an inventory entry in which the given field has id for both the UTS and the IPC namespace.
 func withOtherIDs(entry []byte, field protowire.Number, id uint64) (out []byte, err error) {
 	for len(entry) > 0 {
 		num, typ, n := protowire.ConsumeField(entry)

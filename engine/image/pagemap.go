@@ -40,7 +40,8 @@ type entry struct {
 	flags uint32
 }
 
-// NewPagemapWriter makes the two files of a space in dir, 0600. pagesID is unique in the directory and above 0.
+// NewPagemapWriter creates the pagemap and the page file of a space in dir, with mode 0600. pagesID must be unique in
+// the directory and above 0.
 func NewPagemapWriter(dir string, s Space, pagesID uint32) (*PagemapWriter, error) {
 	e, err := create(filepath.Join(dir, PagemapName(s)))
 	if err != nil {
@@ -57,7 +58,7 @@ func create(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 }
 
-// Run appends pages that are present; data has a multiple of PageSize bytes. Addresses rise from call to call.
+// Run appends present pages. data must be a multiple of PageSize long, and addresses must increase from call to call.
 func (w *PagemapWriter) Run(addr uint64, flags uint32, data []byte) error {
 	if err := w.add(addr, flags, uint64(len(data)/PageSize)); err != nil {
 		return err
@@ -94,7 +95,7 @@ func newEntryWriter(f *os.File, pagesID uint32) entryWriter {
 	return w
 }
 
-// add joins an entry to the last one where they meet.
+// add appends an entry, or merges it into the previous one if they are adjacent and have the same flags.
 func (w *entryWriter) add(addr uint64, flags uint32, n uint64) error {
 	if w.last.pages > 0 && addr < w.last.addr+w.last.pages*PageSize {
 		return fmt.Errorf("page %#x after %#x: %w", addr, w.last.addr, ErrOrder)
@@ -108,7 +109,8 @@ func (w *entryWriter) add(addr uint64, flags uint32, n uint64) error {
 	return nil
 }
 
-// flush writes the entry that no more can join: vaddr 1, the old 32-bit count 2 (required, 0), flags 4, count 5.
+// flush writes the pending entry. Its fields are vaddr (1), the old 32-bit count (2; required, always 0), flags (4) and
+// count (5).
 func (w *entryWriter) flush() {
 	if w.last.pages > 0 {
 		w.record(1, w.last.addr, 2, 0, 4, uint64(w.last.flags), 5, w.last.pages)
@@ -126,7 +128,7 @@ func (w *entryWriter) record(fields ...uint64) {
 	w.ew.Write(b)
 }
 
-// close writes what is left; the first error of any write comes back here.
+// close writes the remaining data and returns the first write error.
 func (w *entryWriter) close() error {
 	w.flush()
 	return errors.Join(w.ew.Flush(), w.entries.Close())

@@ -8,8 +8,8 @@ import (
 	"io"
 )
 
-// Commands of CRIU's page-server protocol (criu/page-xfer.c), the low 16 bits of a header's first word; the high 16 bits are
-// the pagemap entry's flags.
+// Commands of CRIU's page-server protocol (criu/page-xfer.c). A command is the low 16 bits of a header's first word.
+// The high 16 bits are the pagemap entry's flags.
 const (
 	psAdd        = 1 // nr pages of data follow
 	psHole       = 2 // the pages are in the parent
@@ -62,7 +62,7 @@ type pageServer struct {
 	open      bool
 }
 
-// command serves one command and says whether it was the last.
+// command serves one command and reports whether it was the last.
 func (s *pageServer) command() (bool, error) {
 	var h [psHeader]byte
 	if _, err := io.ReadFull(s.r, h[:]); err != nil {
@@ -124,7 +124,7 @@ func (s *pageServer) openSpace(op uint32, dst uint64) error {
 	return nil
 }
 
-// answer says whether a space has a parent, in a little-endian number of size bytes.
+// answer tells the client whether a space has a parent, as a little-endian number of size bytes.
 func (s *pageServer) answer(sp Space, size int) error {
 	b := make([]byte, size)
 	if s.hasParent(sp) {
@@ -149,8 +149,8 @@ func (s *pageServer) runs(addr uint64, flags uint32, n uint64) error {
 	return nil
 }
 
-// space decodes a destination: the id in the high bits, the kind in the low byte (criu/page-xfer.c encode_pm). There is no
-// process 0, but the first System V segment of an IPC namespace has the id 0.
+// space decodes a destination: the id in the high bits, the kind in the low byte (criu/page-xfer.c encode_pm). There is
+// no process 0, but the first System V segment of an IPC namespace has the id 0.
 func space(dst uint64) (Space, error) {
 	sp := Space{Kind: SpaceKind(dst & 0xff), ID: dst >> 8}
 	known := sp.Kind == Process && sp.ID > 0 || sp.Kind == Shmem

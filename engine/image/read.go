@@ -20,7 +20,7 @@ type Entry struct {
 // End returns the first address after the run.
 func (e Entry) End() uint64 { return e.Addr + e.Pages*PageSize }
 
-// maxParents bounds a chain of parent images; rounds are far fewer.
+// maxParents limits a chain of parent images. A migration has far fewer rounds.
 const maxParents = 256
 
 // ReadPagemap returns the ID of a space's page file and its pagemap entries, sorted and without overlaps.
@@ -33,7 +33,7 @@ func ReadPagemap(dir string, s Space) (pagesID uint32, entries []Entry, err erro
 	return pagesID, entries, err
 }
 
-// pagemapDecoder takes the records of a pagemap: a head with the number of the pages file, then entries.
+// pagemapDecoder returns a handler for a pagemap's records: first a header with the page file's ID, then the entries.
 func pagemapDecoder(name string, pagesID *uint32, entries *[]Entry) func([]byte) error {
 	var f fields
 	return func(b []byte) error {
@@ -155,7 +155,7 @@ func openLevels(dir string, s Space) (ls levels, err error) {
 	return ls, bad(PagemapName(s), "more than %d parents", maxParents)
 }
 
-// read emits the pages of [e.Addr, e.End()) as level i has them, from its parents where it says so.
+// read emits the pages of want from level i, and follows entries that refer to a parent image.
 func (ls levels) read(i int, want Entry, buf []byte, emit func(uint64, []byte) error) error {
 	if i >= len(ls) {
 		return bad(ls[len(ls)-1].name, "page %#x is said to be in a parent that lacks it", want.Addr)

@@ -57,11 +57,11 @@ func Rebind(dir string, r Rebinding) error {
 	return errors.Join(replace(all[0], mounts), replace(filepath.Join(dir, filesImage), files))
 }
 
-// rebinder is one call of Rebind.
+// rebinder is the state of one call of Rebind.
 type rebinder struct {
 	Rebinding
 	at      map[string]mount  // the mounts that stay, by their mount points
-	dropped map[uint64]uint64 // the parents of those that go
+	dropped map[uint64]uint64 // the parent id of each removed mount
 	covers  map[string]uint64 // the new ones, by their mount points
 }
 
@@ -110,7 +110,7 @@ func (b *rebinder) files(dir string) ([]byte, error) {
 	return rewriteFiles(dir, remapped, b.file)
 }
 
-// rewriteFiles returns an image of files in which change has had each regular one, but those with an id in skip.
+// rewriteFiles returns the files image with change applied to each regular file whose id is not in skip.
 func rewriteFiles(dir string, skip map[uint64]bool, change func(record []byte) ([]byte, error)) ([]byte, error) {
 	out := imageHead(magicFiles)
 	err := eachRecord(dir, filesImage, magicFiles, func(record []byte) error {
@@ -132,7 +132,7 @@ func rewriteFiles(dir string, skip map[uint64]bool, change func(record []byte) (
 	return out, err
 }
 
-// file returns what becomes of a reg_file_entry (images/regfile.proto).
+// file returns the rewritten reg_file_entry (images/regfile.proto).
 func (b *rebinder) file(record []byte) ([]byte, error) {
 	f, _ := parse(record)
 	in := func(mount uint64) []byte { return withNumber(record, 7, protowire.EncodeZigZag(int64(mount))) }
@@ -153,7 +153,8 @@ func (b *rebinder) file(record []byte) ([]byte, error) {
 	return withNumber(withText(in(b.at[path.Dir(b.Dir)].id), 6, path.Join(b.Dir, c.Name)), 9, 0), nil
 }
 
-// remappedFiles returns the descriptions whose names lead to other files, or to none: CRIU brings those back itself.
+// remappedFiles returns the ids of file descriptions whose paths are deleted or now name another file. CRIU restores
+// those itself.
 func remappedFiles(dir string) (map[uint64]bool, error) {
 	ids := map[uint64]bool{}
 	if _, err := os.Stat(filepath.Join(dir, remapsImage)); errors.Is(err, os.ErrNotExist) {

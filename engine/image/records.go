@@ -26,17 +26,18 @@ const (
 // maxRecord bounds one record of an image read here; CRIU's own are below 100 KiB.
 const maxRecord = 1 << 20
 
-// bad is an engine.ErrBadImage that says what is wrong with which file.
+// bad returns an engine.ErrBadImage that names the file and the problem.
 func bad(name, format string, args ...any) error {
 	return fmt.Errorf("image %s: %s: %w", name, fmt.Sprintf(format, args...), engine.ErrBadImage)
 }
 
-// eachRecord opens dir/name, checks its magic numbers and hands its length-prefixed records to f, each valid during the call.
+// eachRecord opens dir/name, checks its magic numbers and calls f for each length-prefixed record. A record is valid
+// only during the call.
 func eachRecord(dir, name string, magic uint32, f func(record []byte) error) error {
 	return eachRecordOf(dir, name, magic, maxRecord, f)
 }
 
-// eachRecordOf is eachRecord with a bound of its own on a record.
+// eachRecordOf works like eachRecord, but limits each record to most bytes.
 func eachRecordOf(dir, name string, magic, most uint32, f func(record []byte) error) error {
 	file, err := os.Open(filepath.Join(dir, name))
 	if errors.Is(err, os.ErrNotExist) {
@@ -49,7 +50,7 @@ func eachRecordOf(dir, name string, magic, most uint32, f func(record []byte) er
 	return decode(bufio.NewReader(file), name, magic, most, f)
 }
 
-// decode is eachRecordOf on an open image.
+// decode works like eachRecordOf on an open image.
 func decode(r io.Reader, name string, magic, most uint32, f func(record []byte) error) error {
 	first, err := word(r)
 	if err == nil && (first == magicCommon || first == magicService) && magic != magicInventory { // the inventory alone has one magic
@@ -82,7 +83,7 @@ func decode(r io.Reader, name string, magic, most uint32, f func(record []byte) 
 	}
 }
 
-// word reads a little-endian number of 32 bits; io.EOF means that there was none at all.
+// word reads a 32-bit little-endian number. It returns io.EOF only if no byte was left.
 func word(r io.Reader) (uint32, error) {
 	var b [4]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
@@ -91,20 +92,20 @@ func word(r io.Reader) (uint32, error) {
 	return binary.LittleEndian.Uint32(b[:]), nil
 }
 
-// fields are a protobuf message's varint and bytes fields, in its order: an image of many mappings has as many messages, which are read in
-// the freeze.
+// fields holds the varint and bytes fields of a protobuf message, in wire order. It must be cheap: an image has one
+// message per mapping, and these are read during the freeze.
 type fields []field
 
 type field struct {
 	num    protowire.Number
 	number uint64
-	bytes  []byte // nil of a varint
+	bytes  []byte // nil for a varint
 }
 
-// parse takes a message apart. What it does not know it skips.
+// parse decodes a protobuf message. It skips fields of other wire types.
 func parse(b []byte) (fields, bool) { return parseInto(nil, b) }
 
-// parseInto is parse that uses the memory of fields that are needed no more.
+// parseInto works like parse, but reuses the memory of all.
 func parseInto(all fields, b []byte) (fields, bool) {
 	all = all[:0]
 	for len(b) > 0 {
@@ -132,7 +133,7 @@ func parseInto(all fields, b []byte) (fields, bool) {
 	return all, true
 }
 
-// numbers are the values of a varint field, which may be repeated.
+// numbers yields the values of a varint field, which may be repeated.
 func (f fields) numbers(num protowire.Number) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for _, one := range f {
@@ -143,7 +144,7 @@ func (f fields) numbers(num protowire.Number) iter.Seq[uint64] {
 	}
 }
 
-// strings are the values of a field of bytes (text, a message), which may be repeated.
+// strings yields the values of a bytes field (text or a message), which may be repeated.
 func (f fields) strings(num protowire.Number) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for _, one := range f {
@@ -154,7 +155,7 @@ func (f fields) strings(num protowire.Number) iter.Seq[[]byte] {
 	}
 }
 
-// one is the only value of a field.
+// one returns the last value of a varint field.
 func (f fields) one(num protowire.Number) (v uint64, has bool) {
 	for n := range f.numbers(num) {
 		v, has = n, true
@@ -162,7 +163,7 @@ func (f fields) one(num protowire.Number) (v uint64, has bool) {
 	return v, has
 }
 
-// message is the only value of a field that is a message itself.
+// message decodes the last value of a field that is itself a message.
 func (f fields) message(num protowire.Number) (fields, bool) {
 	var last []byte
 	for b := range f.strings(num) {

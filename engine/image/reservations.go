@@ -9,10 +9,12 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// smallReservation is the size below which a reservation is left to CRIU: mapping it as memory costs nothing that matters.
+// smallReservation is the size below which reserved address space is left to CRIU, because mapping it as memory is
+// cheap.
 const smallReservation = 1 << 20
 
-// Statuses that change how CRIU restores a mapping (criu/include/image.h). CRIU sets vmaNoWrite itself while it restores.
+// Statuses that change how CRIU restores a mapping (criu/include/image.h). CRIU sets vmaNoWrite itself while it
+// restores.
 const vmaNoWrite = 1 << 29
 
 // MapReservations rewrites the images in dir so that CRIU restores reserved address space as empty private mappings
@@ -63,12 +65,13 @@ func mapReservations(dir string, pid uint64) error {
 	return rewriteMappings(dir, pid, func(start uint64) bool { return empty[start] })
 }
 
-// reserves says whether the mapping may be address space that is only reserved.
+// reserves reports whether the mapping may be reserved address space: large, private, anonymous and inaccessible.
 func (m mapping) reserves() bool {
 	return m.prot == unix.PROT_NONE && m.status == vmaRegular|vmaAnonPrivate && m.flags&unix.MAP_HUGETLB == 0 && m.End-m.Start >= smallReservation
 }
 
-// rewriteMappings writes a process's mm image anew, with another status for the mappings that which picks by their start.
+// rewriteMappings rewrites a process's mm image, and changes the status of the mappings that which selects by start
+// address.
 func rewriteMappings(dir string, pid uint64, which func(start uint64) bool) error {
 	path := filepath.Join(dir, fmt.Sprintf("mm-%d.img", pid))
 	var out []byte

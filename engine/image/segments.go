@@ -11,13 +11,13 @@ import (
 const (
 	magicSegments  = 0x46283044 // IPCNS_SHM_MAGIC in criu/include/magic.h
 	segmentImages  = "ipcns-shm-*.img"
-	givenSegments  = "segments.json" // which no image of CRIU's is called
-	firstEmptyPage = 1 << 30         // the number of the first pages file that LeaveSegments makes
+	givenSegments  = "segments.json" // not the name of any CRIU image
+	firstEmptyPage = 1 << 30         // ID of the first page file that LeaveSegments creates
 )
 
 // Segment describes a System V shared memory segment in the images.
 type Segment struct {
-	ID   uint64 // in its IPC namespace, and of its Space
+	ID   uint64 // its id in the IPC namespace, and the ID of its Space
 	Size int64
 	Huge bool // it has huge pages
 }

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Of include/uapi/linux/bpf.h.
+// Constants of include/uapi/linux/bpf.h.
 const (
 	progLoad   = 5
 	linkCreate = 28
@@ -62,12 +62,12 @@ func bpf[T any](command uintptr, attr *T) (*os.File, error) {
 	return os.NewFile(fd, "bpf"), nil
 }
 
-// mapping is what the program writes of each.
+// mapping is the record that the BPF program writes for each mapping.
 type mapping struct{ start, end, flags uint64 }
 
 const mappingSize = 24
 
-// program writes start, end and flags of each mapping that it is called for.
+// program returns a BPF program that writes the start, end and flags of each mapping.
 func program(start, end, flags int16) []instruction {
 	const (
 		load, store, move, add = 0x79, 0x7b, 0xbf, 0x07
@@ -96,7 +96,7 @@ func program(start, end, flags int16) []instruction {
 	}
 }
 
-// load gives the kernel the program.
+// load loads the BPF program into the kernel.
 func load() (*os.File, error) {
 	t, err := kernel()
 	if err != nil {
@@ -125,7 +125,7 @@ func load() (*os.File, error) {
 		attach: attachIter, attachTo: iterator,
 	}
 	prog, err := bpf(progLoad, &attr)
-	if err != nil { // again, to hear why
+	if err != nil { // retry with the verifier's log, to learn why
 		attr.logLevel, attr.logSize, attr.log = 1, uint32(len(said)), address(&pins, &said[0])
 		if prog, err = bpf(progLoad, &attr); err != nil {
 			err = fmt.Errorf("%w: %s", err, strings.TrimSpace(unix.ByteSliceToString(said)))
@@ -140,11 +140,11 @@ func address[T any](pins *runtime.Pinner, v *T) uint64 {
 	return uint64(uintptr(unsafe.Pointer(v)))
 }
 
-// iterate runs the program over the mappings of a process, which rise.
+// iterate runs the program over the mappings of a process, and returns them in address order.
 func iterate(prog *os.File, pid int) (all []mapping, err error) {
 	var pins runtime.Pinner
 	defer pins.Unpin()
-	about := taskAbout{process: uint32(pid)} // by thread, the kernel repeats the last part for ever
+	about := taskAbout{process: uint32(pid)} // selected by thread, the kernel would repeat the last part forever
 	link, err := bpf(linkCreate, &linkAttr{prog: uint32(prog.Fd()), attach: attachIter, about: address(&pins, &about), aboutSize: uint32(unsafe.Sizeof(about))})
 	if err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ const (
 type types struct {
 	names   []byte
 	entries []byte
-	at      []uint32 // where in entries each type begins, by its number less one
+	at      []uint32 // offset of each type in entries, indexed by its id minus one
 }
 
 // btfType is an entry: its name, its kind and the number of its members, its size or type, and its members.
@@ -38,10 +38,10 @@ func (t btfType) name() uint32 { return binary.NativeEndian.Uint32(t) }
 func (t btfType) info() uint32 { return binary.NativeEndian.Uint32(t[4:]) }
 func (t btfType) kind() uint32 { return t.info() >> 24 & 0x1f }
 
-// headSize is that of what every entry has.
+// headSize is the size of the header that every entry has.
 const headSize = 12
 
-// readTypes takes BTF apart.
+// readTypes parses BTF data.
 func readTypes(b []byte) (*types, error) {
 	const header = 24
 	order := binary.NativeEndian
@@ -77,7 +77,7 @@ func readTypes(b []byte) (*types, error) {
 	return t, nil
 }
 
-// follow is how many bytes follow the head of a type, below 0 if its kind is not known.
+// follow returns how many bytes follow the type's header, or a negative number for an unknown kind.
 func (t btfType) follow() int {
 	n := int(t.info() & 0xffff)
 	switch t.kind() {
@@ -113,7 +113,7 @@ func (t *types) find(kind uint32, name string) (uint32, error) {
 	return 0, fmt.Errorf("this kernel has no %s", name)
 }
 
-// offset returns where a struct has a member, in bytes; members of unions and structs without a name are its own.
+// offset returns the byte offset of a struct's member. It also searches anonymous structs and unions inside it.
 func (t *types) offset(in uint32, member string) (int16, bool) {
 	if in == 0 || uint64(in) > uint64(len(t.at)) {
 		return 0, false
@@ -125,13 +125,13 @@ func (t *types) offset(in uint32, member string) (int16, bool) {
 	for m := s[headSize : headSize+s.follow()]; len(m) > 0; m = m[12:] {
 		name, of, bits := binary.NativeEndian.Uint32(m), binary.NativeEndian.Uint32(m[4:]), binary.NativeEndian.Uint32(m[8:])
 		if s.info()>>31 != 0 {
-			bits &= 0xffffff // above is the size of a bit field
+			bits &= 0xffffff // the upper bits are the size of a bit field
 		}
 		at := int16(bits / 8)
 		if t.isCalled(name, member) {
 			return at, true
 		}
-		if name == 0 { // C allows no such part to be of the type that it is in
+		if name == 0 { // the recursion ends, because a C type cannot contain itself
 			if below, ok := t.offset(of, member); ok {
 				return at + below, true
 			}

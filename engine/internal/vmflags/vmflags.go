@@ -52,7 +52,7 @@ func (r *Reader) Account(pid int) ([]byte, error) {
 	out := make([]byte, 0, 2*len(maps))
 	for line := range bytes.Lines(maps) {
 		out = append(out, line...)
-		if bytes.HasSuffix(line, []byte(" [vsyscall]\n")) { // a page of the kernel's, in nobody's list
+		if bytes.HasSuffix(line, []byte(" [vsyscall]\n")) { // a kernel page that is in no process's list of mappings
 			continue
 		}
 		start, end, ok := addresses(string(line))
@@ -75,7 +75,7 @@ func (r *Reader) Account(pid int) ([]byte, error) {
 	return out, nil
 }
 
-// addresses reads where the mapping is that a line of maps or smaps begins.
+// addresses parses the address range at the start of a line of maps or smaps.
 func addresses(line string) (start, end uint64, ok bool) {
 	place, _, _ := strings.Cut(line, " ")
 	from, to, both := strings.Cut(place, "-")
@@ -84,7 +84,7 @@ func addresses(line string) (start, end uint64, ok bool) {
 	return start, end, both && err1 == nil && err2 == nil
 }
 
-// samples are pages that have between them every flag that can be had by asking.
+// samples describes test mappings that together have every flag that a process can request.
 var samples = []struct {
 	prot, flags int
 	advice      int
@@ -105,7 +105,7 @@ var samples = []struct {
 	{prot: unix.PROT_NONE, flags: unix.MAP_PRIVATE, advice: unix.MADV_MERGEABLE},
 }
 
-// learn learns the names of flags from pages of this process that nobody else changes.
+// learn finds the name of each flag bit, from test mappings in this process that no other code changes.
 func (r *Reader) learn() error {
 	var pages []uint64
 	for _, s := range samples {
@@ -149,7 +149,8 @@ func (r *Reader) learn() error {
 	return nil
 }
 
-// name notes what the bits of a mapping's flags are called. The kernel names them from the lowest on; some it does not name.
+// name records the names of a mapping's flag bits. The kernel lists them from the lowest bit up, but omits some, so
+// name ignores a mapping whose counts differ.
 func (r *Reader) name(flags uint64, names []string) {
 	if bits.OnesCount64(flags) != len(names) {
 		return
@@ -160,7 +161,8 @@ func (r *Reader) name(flags uint64, names []string) {
 	}
 }
 
-// watch has a page written under the protection by which trackers find changes, for its flag, and returns what ends that.
+// watch registers a page for userfaultfd write protection, as the trackers do, so that it gets that flag. end undoes
+// it.
 func watch(page uint64) (end func()) {
 	const userModeOnly, api, register, version, writeProtect = 1, 0xc018aa3f, 0xc020aa00, 0xaa, 1 << 1
 	fd, _, e := unix.Syscall(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK|userModeOnly, 0, 0)
