@@ -23,7 +23,7 @@ type Config struct {
 	Debug bool   `json:"debug,omitempty"`
 }
 
-// Dir is a keeper's run directory, 0700.
+// Dir is a keeper's run directory, with mode 0700.
 type Dir string
 
 // Root returns the mount point of the tree's root in the keeper's mount namespace.

@@ -28,7 +28,7 @@ func (k *keeper) enforceLease(ctx context.Context) {
 	}
 }
 
-// watchdogFD is the guard's descriptor of the watchdog. The one before it is its lock.
+// watchdogFD is the descriptor on which the guard gets the watchdog. The preceding descriptor is its lock.
 const watchdogFD = 4
 
 // StartGuard starts `drover keeper guard` beside the keepers, for leases.Config.
@@ -48,16 +48,16 @@ func StartGuard(dir string, lock, watchdog *os.File) error {
 	return nil
 }
 
-// guardLeases is `drover keeper guard`. SIGTERM switches the watchdog off, so that a shutdown is not cut short.
+// guardLeases runs `drover keeper guard`. SIGTERM switches the watchdog off, so that a shutdown is not cut short.
 func guardLeases(dir string, hasWatchdog bool) int {
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM)
 	defer stop()
 	runtime.LockOSThread()
-	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, -20) // it works without, only later on a busy host
+	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, -20) // optional: avoids delays on a busy host
 	var watchdog *os.File
 	if hasWatchdog {
 		watchdog = os.NewFile(watchdogFD, "watchdog")
-		_ = unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT) // likewise
+		_ = unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT) // optional too
 	}
 	leases.Guard(ctx, dir, watchdog)
 	return 0

@@ -74,7 +74,7 @@ type answer struct {
 	Body  json.RawMessage `json:"body,omitempty"`
 }
 
-// Bodies.
+// The bodies of requests and answers.
 type (
 	watchBody struct {
 		Pid   int    `json:"pid"`

@@ -126,7 +126,7 @@ func Gone(ctx context.Context, dir Dir) error {
 	}
 	defer f.Close()
 	for {
-		err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) // shared: another caller is no keeper
+		err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) // shared, so that other callers do not see a keeper
 		if !errors.Is(err, unix.EWOULDBLOCK) {
 			return err
 		}

@@ -126,7 +126,7 @@ func howEnded(fd, pid int) (known bool, code, signal int) {
 		if !errors.Is(err, unix.ECHILD) {
 			continue
 		}
-		_, _, gone := Birth(pid) // first: the parent may reap it between the two questions
+		_, _, gone := Birth(pid) // check first: the parent may reap it between the two calls
 		if ws, ok := pidfdExit(fd); ok {
 			return true, exitCode(ws), termSignal(ws)
 		}
