@@ -15,16 +15,16 @@ import (
 	"drover/internal/errs"
 )
 
-// app is what the verbs share.
+// app is the state that all commands share.
 type app struct {
 	in       io.Reader
 	out, err io.Writer
-	terminal bool       // out is one: what is under way can be drawn in place
-	asks     bool       // a person can be asked something, and answer on in
-	width    func() int // of the terminal
+	terminal bool       // out is a terminal, so progress can be redrawn in place
+	asks     bool       // the user can be prompted, and answers on in
+	width    func() int // returns the terminal's width
 
 	args    []string // the command line
-	unknown string   // a verb whose help was asked for, and that there is not
+	unknown string   // an unknown command whose help was requested
 	json    bool     // --json
 	config  string   // --config, "" is the verb's default
 	printer
@@ -56,31 +56,31 @@ func (a *app) run(ctx context.Context, args []string) int {
 	if err == nil {
 		return 0
 	}
-	if errs.KindOf(err) == errs.Invalid && errs.NextOf(err) == "" { // what makes no sense is always explained there
+	if errs.KindOf(err) == errs.Invalid && errs.NextOf(err) == "" { // the help explains every invalid use
 		err = errs.New(errs.Invalid, "%w", err).WithNext("%s --help", cmd.CommandPath())
 	}
 	if errors.Is(err, context.Canceled) {
 		err = errs.New(errs.Failed, "interrupted")
 	}
-	a.json = a.json || slices.Contains(args, "--json") // flags that were not understood may have hidden it
+	a.json = a.json || slices.Contains(args, "--json") // a flag error may have stopped parsing before it
 	a.choosePrinter()
 	a.fail(err)
 	return errs.KindOf(err).ExitCode()
 }
 
-// choosePrinter is run once the flags are known.
+// choosePrinter selects text or JSON output. Call it once the flags are parsed.
 func (a *app) choosePrinter() {
 	if a.json {
 		a.printer = &jsonPrinter{out: a.out, err: a.err}
 	}
 }
 
-// interruptible is ctx until the user or the system asks the process to end.
+// interruptible returns a context that ends when the user or the system asks the process to stop.
 func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 }
 
-// ask makes the RunE of a verb that asks the cluster something and ends: ctrl-C interrupts it.
+// ask returns the RunE of a command that calls the cluster and exits. Ctrl-C interrupts it.
 func (a *app) ask(f func(ctx context.Context, c *cluster, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		ctx, stop := interruptible(cmd.Context())
@@ -89,12 +89,12 @@ func (a *app) ask(f func(ctx context.Context, c *cluster, args []string) error) 
 	}
 }
 
-// askOne is ask for a verb about the one thing that its argument names.
+// askOne works like ask, for a command whose one argument is a name.
 func (a *app) askOne(f func(ctx context.Context, c *cluster, name string) error) func(*cobra.Command, []string) error {
 	return a.ask(func(ctx context.Context, c *cluster, args []string) error { return f(ctx, c, args[0]) })
 }
 
-// steer makes the RunE of a verb that deals with ctrl-C itself.
+// steer returns the RunE of a command that handles ctrl-C itself.
 func (a *app) steer(f func(ctx context.Context, c *cluster, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error { return a.asking(cmd.Context(), cmd, args, f) }
 }

@@ -52,7 +52,7 @@ func (a *app) cmdAbort() *cobra.Command {
 	return cmd
 }
 
-// lastMigrationOf is migrationOf, or the last migration of the workload of that name if it is in none.
+// lastMigrationOf works like migrationOf, but falls back to the workload's last migration if none is in progress.
 func lastMigrationOf(ctx context.Context, c api.Coordinator, name string) (api.Migration, error) {
 	m, notNow := migrationOf(ctx, c, name)
 	if errs.KindOf(notNow) != errs.NotFound || notNow == nil {

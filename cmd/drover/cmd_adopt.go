@@ -82,7 +82,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 	return cmd
 }
 
-// thisHost is the name that this machine's worker goes by.
+// thisHost returns the name of this machine's worker.
 func thisHost() (string, error) {
 	cfg, err := loadIfThere(workerFile, configs.LoadWorker)
 	if err != nil {

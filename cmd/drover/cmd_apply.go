@@ -56,7 +56,7 @@ func (a *app) cmdApply() *cobra.Command {
 	}
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, _ []string) error {
 		if !late && spec.Cron == "" && !spec.StartAt.IsZero() && spec.StartAt.Before(time.Now()) {
-			if _, err := c.Plan(ctx, spec.Name); err != nil { // one that is in the record is only looked at
+			if _, err := c.Plan(ctx, spec.Name); err != nil { // an already recorded plan is only shown
 				return errs.New(errs.Invalid, "plan %s was to start at %s, which has passed", spec.Name, moment(spec.StartAt)).
 					WithNext("change its start_at, or begin it now with --late")
 			}
@@ -106,7 +106,7 @@ func (a *app) followPlan(ctx context.Context, c *cluster, name string) error {
 	}
 }
 
-// planOutcome is nil for a plan that has moved everything, or was cancelled as somebody asked.
+// planOutcome returns nil if a plan moved everything or was cancelled on request, and an error otherwise.
 func planOutcome(p api.Plan) error {
 	left := 0
 	for _, item := range p.Items {

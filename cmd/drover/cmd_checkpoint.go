@@ -69,7 +69,7 @@ func (f *finalState) Set(s string) error { *f = finalState(s); return nil }
 func (f *finalState) String() string     { return string(*f) }
 func (f *finalState) Type() string       { return "state" }
 
-// resolve puts in the default and refuses what the operation cannot end in.
+// resolve applies the default, and refuses a final state that the operation does not support.
 func (f *finalState) resolve(op migration.Operation) error {
 	state, err := migration.FinalState(*f).Resolve(op)
 	if err == nil {

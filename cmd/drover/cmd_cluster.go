@@ -91,7 +91,7 @@ func userName() string {
 	return "admin"
 }
 
-// initView is what a new cluster's maker must know.
+// initView is the output for the user who created a cluster.
 type initView struct {
 	Cluster     string `json:"cluster"`
 	Authority   string `json:"authority"`

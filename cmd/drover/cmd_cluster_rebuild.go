@@ -64,8 +64,8 @@ func (a *app) cmdClusterRebuild() *cobra.Command {
 	return cmd
 }
 
-// stoppedCoordinator loads this machine's coordinator. Root becomes the owner of its state, who must be able to read
-// what is written there.
+// stoppedCoordinator loads the configuration of this machine's coordinator. If run as root, it switches to the user who
+// owns the state directory, so that the daemon can read what is written there.
 func (a *app) stoppedCoordinator(cfg configs.Coordinator) (own coordinator.Config, err error) {
 	identity, err := pki.LoadGenuine(cfg.IdentityDir())
 	if err != nil {

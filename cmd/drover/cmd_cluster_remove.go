@@ -52,7 +52,7 @@ func (a *app) cmdClusterRemove() *cobra.Command {
 	return cmd
 }
 
-// confirm has the person say that they mean it.
+// confirm asks the user to confirm the removal.
 func (a *app) confirm(ctx context.Context, c *cluster, name string) error {
 	status, err := c.Cluster(ctx)
 	if err != nil {
@@ -72,7 +72,7 @@ func (a *app) confirm(ctx context.Context, c *cluster, name string) error {
 	return err
 }
 
-// typed is the line that the person types, in small letters.
+// typed reads a line from the user and returns it in lower case.
 func (a *app) typed(ctx context.Context) (string, error) {
 	lines := make(chan string, 1)
 	go func() {
@@ -96,7 +96,7 @@ func memberNamed(status api.ClusterStatus, name string) (api.CoordinatorState, b
 	return api.CoordinatorState{}, false
 }
 
-// tolerates says how many of so many coordinators may fail.
+// tolerates says how many of n coordinators may fail.
 func tolerates(n int) string {
 	if may := (n - 1) / 2; may > 0 {
 		return fmt.Sprintf("of the %d that remain %d may fail", n, may)

@@ -61,7 +61,7 @@ func (a *app) runCoordinator(ctx context.Context, cfg configs.Coordinator) error
 	if err != nil {
 		return err
 	}
-	if identity.Expired() { // it was down for a day; who has the authority needs nobody to renew
+	if identity.Expired() { // it was down for a day; holding the authority, it can renew itself
 		if identity, err = authority.Renew(identity); err != nil {
 			return err
 		}
@@ -99,7 +99,8 @@ func (a *app) runCoordinator(ctx context.Context, cfg configs.Coordinator) error
 	return c.Run(ctx)
 }
 
-// nextSuffix is where a coordinator keeps the authority's new key while the cluster changes it: beside the one that signs.
+// nextSuffix names the file of the authority's new key during a key change. It is stored beside the current signing
+// key.
 const nextSuffix = ".next"
 
 func loadAuthorities(file string) (now, next *pki.Authority, err error) {
@@ -113,7 +114,7 @@ func loadAuthorities(file string) (now, next *pki.Authority, err error) {
 	return now, next, nil
 }
 
-// saveAuthorities writes the new key before it overwrites the one that signs: a crash between the two loses neither.
+// saveAuthorities writes the new key before it overwrites the signing key, so that a crash in between loses neither.
 func saveAuthorities(file string, now, next *pki.Authority) error {
 	if next != nil {
 		if err := next.Save(file + nextSuffix); err != nil {
@@ -130,7 +131,7 @@ func saveAuthorities(file string, now, next *pki.Authority) error {
 	return nil
 }
 
-// readFounding is what the first coordinator is to put into the record, nil if there is nothing.
+// readFounding returns the initial data that the first coordinator must put into the record, or nil if there is none.
 func readFounding(file string) (*founding, error) {
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -146,8 +147,8 @@ func readFounding(file string) (*founding, error) {
 	return &f, nil
 }
 
-// forgetFounding removes the file once the record has it: were the record lost later, a second cluster of the same name must
-// not come into being by itself.
+// forgetFounding removes the founding file once its data is in the record. Otherwise, losing the record later would
+// silently create a second cluster with the same name.
 func forgetFounding(ctx context.Context, c *coordinator.Coordinator, file string) {
 	for {
 		if st, err := c.Cluster(ctx); err == nil && st.Name != "" {
@@ -162,7 +163,8 @@ func forgetFounding(ctx context.Context, c *coordinator.Coordinator, file string
 	}
 }
 
-// notAMember says how a machine without an identity gets one.
+// notAMember turns the error for a missing identity into one that says the machine has not joined, with how as the
+// advice.
 func notAMember(err error, how string) error {
 	if errs.KindOf(err) == errs.NotFound {
 		return errs.New(errs.NotFound, "this machine has not joined a cluster: %w", err).WithNext("%s", how)

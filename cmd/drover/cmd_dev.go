@@ -37,7 +37,7 @@ drover run web --address 10.0.0.50/24 -- nginx -g 'daemon off;'`,
 	local: true,
 }
 
-// devStart bounds how long the coordinator may take to lead itself.
+// devStart limits how long the coordinator may take to become leader.
 const devStart = 30 * time.Second
 
 func (a *app) cmdDev() *cobra.Command {
@@ -114,8 +114,9 @@ func (d dev) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// own makes the directory, or sees that nobody else has had a hand in what is there: it stands where any user may make one before, with a
-// cluster of theirs in it. What trees write, and what is gone after a boot, is in directories that only this user enters.
+// own creates the directory, or checks that no other user controls an existing one. Any user could have created it
+// first, with their own cluster inside. The trees' files and the run state are in directories that only this user can
+// enter.
 func (d dev) own(w configs.Worker) error {
 	if err := os.MkdirAll(d.dir, 0o700); err != nil {
 		return errs.New(errs.Failed, "dev: make its directory: %w", err)
@@ -131,7 +132,7 @@ func (d dev) own(w configs.Worker) error {
 	return nil
 }
 
-// join makes the worker a member, unless it is one, and returns once the coordinator leads.
+// join joins the worker to the cluster if needed, and returns once the coordinator is leader.
 func (d dev) join(ctx context.Context, w configs.Worker) error {
 	m := member{role: pki.RoleWorker, name: d.name, address: w.Address(), dir: w.IdentityDir()}
 	already, err := m.joined()
@@ -149,7 +150,7 @@ func (d dev) join(ctx context.Context, w configs.Worker) error {
 		select {
 		case <-ctx.Done():
 			return errs.New(errs.Timeout, "the coordinator does not lead after %s: %w", devStart, err)
-		case <-time.After(100 * time.Millisecond): // nothing else tells
+		case <-time.After(100 * time.Millisecond): // there is no event to wait for
 		}
 	}
 	defer c.Close()
@@ -164,7 +165,8 @@ func (d dev) join(ctx context.Context, w configs.Worker) error {
 	return err
 }
 
-// awaitUp returns when the coordinator has heard the worker since then: it can be given work. It ends without an error when dev does.
+// awaitUp waits until the coordinator has heard from the worker after since, so that it can assign work. It returns nil
+// if ctx ends first.
 func (d dev) awaitUp(ctx context.Context, since time.Time) error {
 	client, err := configs.LoadClient(filepath.Join(d.dir, "client.yaml"), nil)
 	if err != nil {
@@ -180,7 +182,8 @@ func (d dev) awaitUp(ctx context.Context, since time.Time) error {
 	})
 }
 
-// awaitHeard is awaitUp that asks hosts. Whoever does not answer once is asked again: trees run here. Only what lasts for devStart is an error.
+// awaitHeard implements awaitUp by polling hosts. It retries after errors, because trees are running here, and fails
+// only if the errors last for devStart.
 func (d dev) awaitHeard(ctx context.Context, since time.Time, hosts func(context.Context) ([]api.Host, error)) error {
 	answered := time.Now()
 	for {
@@ -198,12 +201,12 @@ func (d dev) awaitHeard(ctx context.Context, since time.Time, hosts func(context
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(20 * time.Millisecond): // nothing else tells
+		case <-time.After(20 * time.Millisecond): // there is no event to wait for
 		}
 	}
 }
 
-// devView says how to use it.
+// devView tells the user how to use the dev cluster.
 type devView struct {
 	Config string `json:"config"`
 	Host   string `json:"host"`

@@ -55,7 +55,7 @@ func (a *app) cmdDoctor() *cobra.Command {
 	return cmd
 }
 
-// examine asks the doctor, and goes on while nothing but files that are not read yet speaks against the move.
+// examine calls the doctor, and repeats the call while only unread files stand in the way of the move.
 func (a *app) examine(ctx context.Context, c *cluster, name, to string) (api.DoctorReport, error) {
 	for {
 		report, err := c.Doctor(ctx, name, to)
@@ -67,7 +67,8 @@ func (a *app) examine(ctx context.Context, c *cluster, name, to string) (api.Doc
 	}
 }
 
-// unread says what the doctor has not read yet, "" if that is nothing or something else refuses the move anyway.
+// unread describes what the doctor has not read yet. It returns "" if nothing is left, or if another finding refuses
+// the move anyway.
 func unread(list []workerapi.Finding) (left string) {
 	for _, f := range list {
 		switch {

@@ -67,7 +67,7 @@ func (a *app) cmdDrills() *cobra.Command {
 	return cmd
 }
 
-// drillsOf returns the drills of some workloads, with their results alone.
+// drillsOf returns the drills of the chosen workloads, with only their results.
 func drillsOf(all []api.Drill, chosen func(workload string) bool) []api.Drill {
 	drills := []api.Drill{}
 	for _, d := range all {
@@ -79,7 +79,8 @@ func drillsOf(all []api.Drill, chosen func(workload string) bool) []api.Drill {
 	return drills
 }
 
-// findDrills returns the drill of that ID, or those of a workload; one says which it is.
+// findDrills returns the drill with that ID, or the drills of the workload with that name. one is true in the first
+// case.
 func findDrills(ctx context.Context, c api.Coordinator, name string) (drills []api.Drill, one bool, err error) {
 	all, err := c.Drills(ctx, "")
 	if err != nil || name == "" {

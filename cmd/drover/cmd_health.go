@@ -143,5 +143,5 @@ func healthLine(h api.Health) string {
 	return line
 }
 
-// dayAndZone formats a time that people plan by, in their own zone.
+// dayAndZone formats a scheduled time in the user's time zone.
 func dayAndZone(t time.Time) string { return t.Local().Format("Mon 2006-01-02 15:04:05 MST") }

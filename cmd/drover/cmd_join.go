@@ -91,11 +91,11 @@ func (a *app) cmdJoin() *cobra.Command {
 type joinConfig struct {
 	file  string
 	write func(coordinators []string) error
-	// handOver gives all that was written to the user of the daemon's unit.
+	// handOver makes the user of the daemon's systemd unit the owner of all written files.
 	handOver func() error
 }
 
-// joiner is what this machine is to become, by its configuration and the flags.
+// joiner returns the member that this machine will become, according to its configuration and the flags.
 func (a *app) joiner(cmd *cobra.Command, role string) (m member, c joinConfig, err error) {
 	switch role {
 	case pki.RoleWorker:
@@ -149,7 +149,8 @@ func (a *app) coordinatorJoiner(flags *pflag.FlagSet) (member, joinConfig, error
 	return m, joinConfig{file, write, func() error { return handOver(file, cfg) }}, nil
 }
 
-// joinFile is the configuration to write, and to read if somebody wrote it already ("" if not): that one stays as it is.
+// joinFile returns the path of the configuration. existing is the same path if the file exists, and "" otherwise. An
+// existing file is read, not overwritten.
 func (a *app) joinFile(standard string) (file, existing string) {
 	file = standard
 	if a.config != "" {
@@ -161,7 +162,7 @@ func (a *app) joinFile(standard string) (file, existing string) {
 	return file, existing
 }
 
-// token is the one given, or read.
+// token returns the given join token, or reads one.
 func (a *app) token(cmd *cobra.Command, given string) (string, error) {
 	switch given {
 	case "":

@@ -87,7 +87,7 @@ func (v labelledView) text(w io.Writer) {
 	}
 }
 
-// labelsFlag is --label.
+// labelsFlag is the value of --label.
 type labelsFlag labels.Set
 
 func addLabels(cmd *cobra.Command, to *labels.Set) {

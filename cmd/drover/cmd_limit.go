@@ -55,7 +55,7 @@ func (a *app) cmdHostLimit() *cobra.Command {
 	})
 }
 
-// limiting is a verb about something and a rate, which is checked before anything is asked.
+// limiting builds a command that takes a name and a rate. It checks the rate before calling the cluster.
 func (a *app) limiting(p page, f func(ctx context.Context, c *cluster, name string, rate int64) error) *cobra.Command {
 	cmd := a.command(p, nil)
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {

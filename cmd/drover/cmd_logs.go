@@ -93,7 +93,7 @@ func (j *jsonLines) Write(p []byte) (int, error) {
 	}
 }
 
-// flush prints a last line without an end.
+// flush prints a last line that has no newline.
 func (j *jsonLines) flush() error {
 	if len(j.rest) == 0 {
 		return nil

@@ -222,7 +222,7 @@ func (a *app) followMaintenance(ctx context.Context, c *cluster, name string, un
 	}
 }
 
-// maintenanceOutcome returns why a maintenance that has ended is not done, or nil.
+// maintenanceOutcome returns an error if a maintenance ended without completing.
 func maintenanceOutcome(m api.Maintenance) error {
 	i := slices.IndexFunc(m.Hosts, func(h api.MaintainedHost) bool { return h.Step == api.StepFailed })
 	switch {

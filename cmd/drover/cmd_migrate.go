@@ -94,17 +94,17 @@ func (a *app) cmdMigrate() *cobra.Command {
 	return cmd
 }
 
-// isAt says whether a workload runs on that host and stays there for now: there is nothing to move.
+// isAt reports whether a workload runs on that host and is not leaving it, so that there is nothing to move.
 func isAt(w api.Workload, host string) bool {
 	return w.Owner == host && w.Migration == "" && w.Status.State == workload.Running
 }
 
-// admit asks for a migration. Until it is answered, ctrl-C leaves open whether there is one.
+// admit requests a migration. After ctrl-C during the request, it is unknown whether the migration has started.
 func (a *app) admit(ctx context.Context, c *cluster, req api.MigrateRequest) (api.Migration, error) {
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	m, err := c.Migrate(ctx, req)
-	if errs.KindOf(err) == errs.Timeout { // files are to be read, mostly
+	if errs.KindOf(err) == errs.Timeout { // usually the doctor is still reading files
 		if _, failed := a.examine(ctx, c, req.Workload, req.To); failed == nil {
 			m, err = c.Migrate(ctx, req)
 		}

@@ -105,8 +105,8 @@ func (a *app) cmdProtect() *cobra.Command {
 	return cmd
 }
 
-// keepUnnamed takes the settings that no flag names from the protection that a workload has. If that keeps no older
-// points, it takes the rule of a workload that is to share it.
+// keepUnnamed fills the settings that no flag names from the workload's current protection. If that has no rule for
+// keeping older points, it takes the rule from one of the workloads in p.With.
 func keepUnnamed(ctx context.Context, c *cluster, name string, p *api.Protection, named func(flag string) bool) error {
 	for _, each := range append([]string{name}, p.With...) {
 		w, err := c.Workload(ctx, each)
@@ -153,20 +153,20 @@ func (a *app) cmdUnprotect() *cobra.Command {
 	}))
 }
 
-// lookForPoint is how often a workload is looked at while its first restore point is awaited.
+// lookForPoint is the polling interval while waiting for a workload's first restore point.
 const lookForPoint = 500 * time.Millisecond
 
-// pointed says whether a workload's host has sent a whole restore point, and has confirmed the lease if there is one.
+// pointed reports whether a workload's host has sent a complete restore point and confirmed the lease, if any.
 func pointed(w api.Workload) bool {
 	p := w.Status.Points
 	return p != nil && !p.Newest.IsZero() && (p.Covered || w.Protection == nil || !w.Protection.HoldOutput) &&
 		(w.Lease == nil || w.Lease.Confirmed)
 }
 
-// awaited says whether there is nothing to wait for any more: there is a point, or there will be none.
+// awaited reports whether the wait is over: a restore point exists, or none will come.
 func awaited(w api.Workload) bool { return pointed(w) || noPoint(w) != nil }
 
-// noPoint says why there will be no restore point of a workload.
+// noPoint returns the reason why a workload will get no restore point, or nil.
 func noPoint(w api.Workload) error {
 	why := reason.Find(w.Reasons, reason.PointsRefused)
 	if why.Code == "" {
@@ -183,7 +183,7 @@ func noPoint(w api.Workload) error {
 	return nil
 }
 
-// awaitPoint shows a workload until its first restore point is whole.
+// awaitPoint shows a workload until its first restore point is complete.
 func (a *app) awaitPoint(ctx context.Context, c *cluster, name string) error {
 	var last api.Workload
 	events, ended := watch(ctx, c, func(ctx context.Context, from api.Coordinator, f func(api.Workload) error) error {

@@ -50,7 +50,7 @@ drover recover site.yaml --off alpha --off beta --reason "fire in room 2"`,
 	},
 }
 
-// recoverAtOnce is how many workloads of a host are recovered side by side.
+// recoverAtOnce is how many workloads of a host are recovered concurrently.
 const recoverAtOnce = 8
 
 func (a *app) cmdRecover() *cobra.Command {
@@ -126,8 +126,8 @@ func (a *app) cmdRecover() *cobra.Command {
 	return cmd
 }
 
-// pointTime reads the instant of a restore point. One without a fraction of a second stands for the whole second, as
-// points are listed.
+// pointTime parses the time of a restore point. A time without a fraction covers the whole second, because points are
+// listed by the second.
 func pointTime(text string, now time.Time) (time.Time, error) {
 	t, err := parseSince(text, now)
 	if err == nil && !t.IsZero() && t.Nanosecond() == 0 {
@@ -142,7 +142,7 @@ type recovering struct {
 	sel  selectorFlag
 }
 
-// recoverSeveral recovers all protected workloads that are chosen, and those again that have been.
+// recoverSeveral recovers all selected protected workloads, including those that were recovered before.
 func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, o api.RecoverOptions) error {
 	host, names, without, err := c.protectedOn(ctx, which)
 	if err != nil {
@@ -177,7 +177,7 @@ func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, 
 	return nil
 }
 
-// protectedOn returns the name of a host, its workloads that can be recovered or were, and those that are not protected.
+// protectedOn returns the host's name, its workloads that can be or have been recovered, and its unprotected workloads.
 func (c *cluster) protectedOn(ctx context.Context, which recovering) (host string, names, without []string, err error) {
 	all, err := which.sel.workloads(ctx, c)
 	if err == nil && len(all) == 0 && !which.sel.Empty() {

@@ -93,7 +93,7 @@ func (a *app) cmdResolve() *cobra.Command {
 	return cmd
 }
 
-// vouch has the person read what follows and type the host's name.
+// vouch shows the consequences of a decision and asks the user to confirm it by typing the host's name.
 func (a *app) vouch(ctx context.Context, c api.Coordinator, m api.Migration, d api.Decision) (string, error) {
 	s, err := c.Situation(ctx, m.ID)
 	if err != nil {

@@ -95,7 +95,7 @@ func (a *app) cmdRun() *cobra.Command {
 		if spec.Tmp == "" || spec.Run == "" {
 			return badUse(cmd, "--tmp and --run need a value: host or own")
 		}
-		if spec.Rootfs != "" { // what is there is its /tmp and /run, unless somebody asks
+		if spec.Rootfs != "" { // the rootfs provides /tmp and /run, unless a flag says otherwise
 			spec.Rootfs = withoutSlash(spec.Rootfs)
 			for flag, whose := range map[string]*workload.Whose{"tmp": &spec.Tmp, "run": &spec.Run} {
 				if !cmd.Flags().Changed(flag) {
@@ -146,7 +146,7 @@ func (a *app) cmdRun() *cobra.Command {
 	return cmd
 }
 
-// start starts or adopts a workload. One that is there already, alive, as it was asked for, is what was asked for.
+// start starts or adopts a workload. It also succeeds if a live workload with the same spec already exists.
 func start(ctx context.Context, c api.Coordinator, req api.RunRequest) (api.Workload, error) {
 	w, err := c.Run(ctx, req)
 	if errs.KindOf(err) != errs.Conflict {
@@ -169,8 +169,8 @@ func start(ctx context.Context, c api.Coordinator, req api.RunRequest) (api.Work
 	return w, err
 }
 
-// same compares specs as they stand in the record. A workload that an older release has started has no init, may use io_uring and sees less of its
-// host, and is the one that was asked for.
+// same reports whether the recorded spec matches the requested one. A workload started by an older release still
+// matches, although it has no init, may use io_uring and sees less of its host.
 func same(asked, there workload.Spec) bool {
 	asked.Init = asked.Init && there.Init
 	asked.NoIOUring = asked.NoIOUring && there.NoIOUring

@@ -44,7 +44,7 @@ func (a *app) cmdShow() *cobra.Command {
 	}))
 }
 
-// find looks for what is called name: in all kinds of things, or in the one before a slash.
+// find looks name up among all kinds of objects, or only in the kind given before a slash.
 func find(ctx context.Context, c api.Coordinator, name string) (view, error) {
 	kind, rest, given := strings.Cut(name, "/")
 	if given {
@@ -80,7 +80,7 @@ func find(ctx context.Context, c api.Coordinator, name string) (view, error) {
 		WithNext("drover workloads, drover hosts, drover migrations and drover plans list them")
 }
 
-// lookups are the kinds of things that have names. One that is last is only looked for if no other thing has the name.
+// lookups are the kinds of named objects. A kind marked last is searched only if no other object has the name.
 var lookups = []struct {
 	kind string
 	find func(context.Context, api.Coordinator, string) (view, error)

@@ -57,7 +57,7 @@ func (a *app) cmdHostStopping() *cobra.Command {
 		if _, err := sayShutdown(ctx, c, api.ShutdownLate); err != nil {
 			return err
 		}
-		_ = a.followPlan(ctx, c, name) // however that ends, the time was not enough
+		_ = a.followPlan(ctx, c, name) // whatever the result, the time limit was exceeded
 		return errs.New(errs.Timeout, "%s was not drained within %s", host, limit).WithNext("drover plan show %s", name)
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
@@ -79,7 +79,7 @@ func (a *app) cmdHostStarted() *cobra.Command {
 	}))
 }
 
-// asWorker runs f with the cluster as this machine's worker reaches it. No coordinator is chosen yet.
+// asWorker runs f with a cluster client that uses the identity of this machine's worker. No coordinator is chosen yet.
 func (a *app) asWorker(f func(ctx context.Context, c *cluster, host string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
 		cfg, err := configs.LoadWorker(a.daemonFile(workerFile), cmd.Flags())
@@ -99,7 +99,7 @@ func (a *app) asWorker(f func(ctx context.Context, c *cluster, host string) erro
 	}
 }
 
-// sayShutdown finds a coordinator that knows a leader, and tells it of a step.
+// sayShutdown reports a shutdown step to a coordinator that knows a leader.
 func sayShutdown(ctx context.Context, c *cluster, step api.ShutdownStep) (plan string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderWithin)
 	defer cancel()

@@ -40,7 +40,7 @@ func (a *app) cmdStatus() *cobra.Command {
 	})
 }
 
-// undecided says why a cluster decides nothing.
+// undecided returns an error that explains why the cluster cannot make decisions.
 func undecided(s api.ClusterStatus) error {
 	for _, code := range []string{reason.NoMajority, reason.WaitsForLeader} {
 		if why := reason.Find(s.Reasons, code); why.Code != "" {

@@ -67,7 +67,7 @@ func (a *app) cmdTop() *cobra.Command {
 	return cmd
 }
 
-// runTop draws until the user quits. Keys never wait for the cluster: one request at a time runs beside them.
+// runTop draws until the user quits. Requests run in the background, one at a time, so keys never wait for the cluster.
 func runTop(ctx context.Context, screen tcell.Screen, feed *topFeed, m *topModel) {
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -166,7 +166,7 @@ func (f *topFeed) fetch(ctx context.Context, req topRequest) (answer topAnswer) 
 	return answer
 }
 
-// topDetail returns what explain and show print of a thing.
+// topDetail returns the output of explain and show for an object.
 func topDetail(ctx context.Context, c api.Coordinator, of api.Subject) string {
 	e, err := c.Explain(ctx, of.String())
 	if err != nil {

@@ -26,7 +26,7 @@ func versionOf() versionView {
 	return versionView{version(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
 }
 
-// versionLine is what `drover --version` prints.
+// versionLine returns the output of `drover --version`.
 func versionLine() string {
 	var b strings.Builder
 	versionOf().text(&b)
@@ -36,7 +36,7 @@ func versionLine() string {
 // release is the version that `make` builds; see packaging/version.
 var release string
 
-// version is the release, or else the module's, or the commit it was built from.
+// version returns the release, or else the module's version or the commit of the build.
 func version() string {
 	if release != "" {
 		return release

@@ -51,7 +51,7 @@ func (a *app) watchToEnd(ctx context.Context, c *cluster, m api.Migration) error
 	return f.run(ctx)
 }
 
-// migrationOf is the migration of that id, or the one that the workload of that name is in.
+// migrationOf returns the migration with that ID, or the current migration of the workload with that name.
 func migrationOf(ctx context.Context, c api.Coordinator, name string) (api.Migration, error) {
 	id := migration.ID(name)
 	if err := id.Valid(); err != nil {

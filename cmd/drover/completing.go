@@ -11,13 +11,13 @@ import (
 	"drover/coordinator/api"
 )
 
-// completeWithin bounds how long a shell waits for the cluster's names: somebody has pressed tab.
+// completeWithin limits how long tab completion waits for the cluster.
 const completeWithin = 2 * time.Second
 
 // names lists what a word in a usage line stands for.
 type names func(ctx context.Context, c api.Coordinator) ([]string, error)
 
-// named are the words of usage lines that stand for something the cluster can list.
+// named maps placeholders in usage lines to functions that list their values from the cluster.
 var named = map[string]names{
 	"WORKLOAD":    listed(api.Coordinator.Workloads, func(w api.Workload) string { return w.Name }),
 	"HOST":        listed(api.Coordinator.Hosts, func(h api.Host) string { return h.Name }),
@@ -50,8 +50,8 @@ func listed[T any](list func(api.Coordinator, context.Context) ([]T, error), nam
 	}
 }
 
-// completeNames makes the shell complete the names of workloads, hosts, migrations and plans, wherever a verb's usage line
-// or flags ask for one.
+// completeNames makes the shell complete the names of workloads, hosts, migrations and plans, wherever a verb's usage
+// line or flags ask for one.
 func (a *app) completeNames(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		a.completeNames(c)
@@ -80,12 +80,12 @@ func (a *app) completeNames(cmd *cobra.Command) {
 		hosts := func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 			return a.complete(cmd, "HOST")
 		}
-		_ = cmd.RegisterFlagCompletionFunc(name, hosts) // fails only for a flag that is not there, or has one
+		_ = cmd.RegisterFlagCompletionFunc(name, hosts) // fails only if the flag is unknown or has a completion
 	}
 }
 
-// complete lists what a word such as [WORKLOAD] or WORKLOAD|HOST can be. Other words, PLAN.yaml or COMMAND, are left to the
-// shell, which knows files. A cluster that does not answer has no names.
+// complete lists the values of a placeholder such as [WORKLOAD] or WORKLOAD|HOST. Others, such as PLAN.yaml or COMMAND,
+// are left to the shell's file completion. If the cluster does not answer, the list is empty.
 func (a *app) complete(cmd *cobra.Command, word string) ([]string, cobra.ShellCompDirective) {
 	kinds := strings.Split(strings.Trim(word, "[.]"), "|")
 	if named[kinds[0]] == nil {

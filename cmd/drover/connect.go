@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// answerWithin is how long a coordinator may take to say who leads.
+	// answerWithin is how long a coordinator may take to name the leader.
 	answerWithin = 5 * time.Second
-	// headStart is how long one has before the next is asked as well; one that fails at once has no longer.
+	// headStart is the delay before the next coordinator is asked too. If one fails, the next is asked at once.
 	headStart = 400 * time.Millisecond
 )
 
@@ -27,7 +27,7 @@ const (
 type cluster struct {
 	api.Coordinator
 	cfg       configs.Client
-	addresses []string // the configured ones, then what else the cluster said it has
+	addresses []string // the configured ones, then others that the cluster reported
 	reach     func(address string) api.Coordinator
 	hangUp    func() error
 }
@@ -35,7 +35,7 @@ type cluster struct {
 // Close closes the connection to the cluster.
 func (c *cluster) Close() error { return c.hangUp() }
 
-// clientConfig is the operator's configuration: --config, DROVER_CONFIG, or the one in the home directory.
+// clientConfig loads the operator's configuration from --config, DROVER_CONFIG or the home directory.
 func (a *app) clientConfig(cmd *cobra.Command) (configs.Client, error) {
 	file := a.clientFile()
 	cfg, err := configs.LoadClient(file, cmd.Flags())
@@ -53,8 +53,8 @@ func (a *app) clientConfig(cmd *cobra.Command) (configs.Client, error) {
 	return cfg, nil
 }
 
-// noCluster says that no configuration names a cluster. A machine that is a member of one does not tell its users how
-// to reach it.
+// noCluster returns the error for a configuration that names no cluster. That can also happen on a member, whose
+// membership does not configure its users' clients.
 func noCluster(member bool) error {
 	if member {
 		return errs.New(errs.Invalid, "this machine belongs to a cluster, but no configuration of yours names it").
@@ -64,8 +64,8 @@ func noCluster(member bool) error {
 		WithNext("make a cluster with `drover cluster init`, or name a client.yaml with --config or DROVER_CONFIG")
 }
 
-// connect finds a coordinator that knows who leads. All are asked, each a little after the one before, so that one that
-// is gone costs nothing much.
+// connect finds a coordinator that knows the leader. It asks all of them with staggered starts, so that a dead one
+// causes little delay.
 func connect(ctx context.Context, cfg configs.Client) (*cluster, error) {
 	trust, err := pki.ParseTrust(cfg.Authority)
 	if err != nil {
@@ -90,13 +90,13 @@ func connect(ctx context.Context, cfg configs.Client) (*cluster, error) {
 	return c, nil
 }
 
-// again finds a coordinator anew, after the one that was asked went silent or lost its leader.
+// again finds another coordinator, after the current one stopped answering or lost its leader.
 func (c *cluster) again(ctx context.Context) (api.Coordinator, error) {
 	found, _, err := firstWithLeader(ctx, c.addresses, c.reach)
 	return found, err
 }
 
-// firstWithLeader is the first of the coordinators that answers and knows a leader.
+// firstWithLeader returns the first coordinator that answers and knows a leader.
 func firstWithLeader(ctx context.Context, addresses []string, reach func(address string) api.Coordinator) (api.Coordinator, api.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -127,7 +127,7 @@ func firstWithLeader(ctx context.Context, addresses []string, reach func(address
 		}()
 	}
 	var failed []error
-	var alone api.ClusterStatus // of one that answers and knows no leader
+	var alone api.ClusterStatus // from a coordinator that answers but knows no leader
 	for range addresses {
 		got := <-answers
 		if got.err == nil {
@@ -145,7 +145,7 @@ func firstWithLeader(ctx context.Context, addresses []string, reach func(address
 	return nil, api.ClusterStatus{}, err
 }
 
-// leaderless is that nobody leads, with what one of the coordinators that answer knows nevertheless.
+// leaderless is the error for a cluster without a leader. It carries the status from a coordinator that answered.
 type leaderless struct {
 	error
 	status api.ClusterStatus
@@ -164,7 +164,8 @@ func knowsLeader(ctx context.Context, c api.Coordinator, address string) (api.Cl
 	return status, err
 }
 
-// nobody says why none of them would do. What one refuses is more telling than that another cannot be reached.
+// nobody returns the error for when no coordinator was usable. A refusal takes precedence over an unreachable
+// coordinator.
 func nobody(addresses []string, failed []error) error {
 	said := make([]string, len(failed))
 	kind := errs.Unavailable

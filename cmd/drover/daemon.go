@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// daemonFile is a daemon's configuration: --config, or the standard one if it is there ("" if not).
+// daemonFile returns the path of a daemon's configuration: --config, the standard file if it exists, or "".
 func (a *app) daemonFile(standard string) string {
 	if a.config != "" {
 		return a.config
@@ -33,8 +33,8 @@ func loadIfThere[T any](file string, load func(string, *pflag.FlagSet) (T, error
 	return load(file, nil)
 }
 
-// ready tells systemd, if it asked to be told, that the daemon serves. If systemd cannot be told it will say so itself.
+// ready notifies systemd, if it expects that, that the daemon is serving. If that fails, systemd reports it itself.
 func ready() { _, _ = daemon.SdNotify(false, daemon.SdNotifyReady) }
 
-// stopping tells it that the daemon was asked to end.
+// stopping notifies systemd that the daemon is shutting down.
 func stopping() { _, _ = daemon.SdNotify(false, daemon.SdNotifyStopping) }

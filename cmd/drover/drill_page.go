@@ -22,7 +22,7 @@ var drillPage = template.Must(template.New("drills").Funcs(template.FuncMap{
 	"whole":   func(d api.Drill) string { return drillView(d).whole() },
 }).Parse(drillPageText))
 
-// positive is a duration for people, "" if there was none.
+// positive formats a duration, or returns "" if there was none.
 func positive(d time.Duration) string {
 	if d <= 0 {
 		return ""
@@ -30,8 +30,8 @@ func positive(d time.Duration) string {
 	return span(d)
 }
 
-// writeDrillPage writes drills as one HTML page that needs no other file. Of is the workload or drill that they are of,
-// "" for all.
+// writeDrillPage writes drills as a self-contained HTML page. of names the selected workload or drill, or is "" for
+// all.
 func writeDrillPage(w io.Writer, cluster, of string, drills []api.Drill) error {
 	err := drillPage.Execute(w, struct {
 		Cluster, Of string

@@ -13,7 +13,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// dryRun shows a dry run to its forecast; ctrl-C ends it, and what it has begun is undone.
+// dryRun shows a dry run until its forecast is ready. Ctrl-C cancels it and undoes its work.
 func (a *app) dryRun(ctx context.Context, c *cluster, req api.MigrateRequest) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
@@ -71,7 +71,7 @@ func (v dryRunView) text(w io.Writer) {
 	fmt.Fprintf(w, "\nnothing was changed: %s runs on %s\n", v.Workload, v.Source)
 }
 
-// ends is what the policy would come to.
+// ends describes the outcome that the policy would lead to.
 func (v dryRunView) ends() string {
 	slowed := ""
 	if v.Forecast.Throttle > 0 {
@@ -86,7 +86,7 @@ func (v dryRunView) ends() string {
 	return "would move, but stand still longer than --downtime" + slowed
 }
 
-// dryRunFlags says which flags make no sense beside --dry-run.
+// dryRunFlags refuses flags that conflict with --dry-run.
 func dryRunFlags(detach bool, changed func(string) bool) error {
 	var no []string
 	if detach {

@@ -12,10 +12,11 @@ import (
 	"drover/internal/errs"
 )
 
-// maxEnvFile is more than the kernel takes for a program's environment.
+// maxEnvFile limits an environment file. It exceeds the kernel's limit for a program's environment.
 const maxEnvFile = 4 << 20
 
-// environment returns what a file and then vars set, each variable once. One without a value is taken from drover's own environment.
+// environment merges the variables from file and then vars, each once. A variable without a value is taken from
+// drover's own environment.
 func (a *app) environment(file string, vars []string) ([]string, error) {
 	var all []string
 	if file != "" {
@@ -63,8 +64,8 @@ func (a *app) envText(file string) ([]byte, error) {
 	return text, nil
 }
 
-// parseEnv reads KEY=value lines as systemd and container tools write them: empty lines and comments are skipped, "export" and quotes around a whole
-// value are dropped, and nothing is expanded.
+// parseEnv reads KEY=value lines as systemd and container tools write them: empty lines and comments are skipped,
+// "export" and quotes around a whole value are dropped, and nothing is expanded.
 func parseEnv(file string, text []byte) (all []string, err error) {
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
 	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
@@ -92,7 +93,7 @@ func parseEnv(file string, text []byte) (all []string, err error) {
 	return all, nil
 }
 
-// inDoubleQuotes are the characters that a backslash stands before in double quotes.
+// inDoubleQuotes resolves the backslash escapes that are valid in double quotes.
 var inDoubleQuotes = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\$`, `$`, "\\`", "`")
 
 // unquoted returns a value without the quotes around it, if it has any; ok is false if they do not match.
@@ -110,7 +111,7 @@ func unquoted(value string) (_ string, ok bool) {
 	return inside, true
 }
 
-// lastOfEach keeps the last setting of each variable, in the order in which they come first.
+// lastOfEach keeps the last setting of each variable, in order of first appearance.
 func lastOfEach(all []string) (out []string) {
 	at := map[string]int{}
 	for _, v := range all {

@@ -25,16 +25,16 @@ func (a *app) follow(ctx context.Context, c *cluster, m api.Migration) error {
 	return f.run(ctx)
 }
 
-// following is a migration that somebody watches and may abort.
+// following is a migration that the user watches and may abort.
 type following struct {
 	*app
 	cluster    *cluster
 	last       api.Migration
 	interrupts <-chan os.Signal
-	asked      bool        // to abort, by the first ctrl-C
-	aborting   bool        // the cluster has been asked to and has not answered
-	aborted    chan error  // what the cluster said to that
-	undone     bool        // it has agreed
+	asked      bool        // an abort was offered or requested, after a first ctrl-C
+	aborting   bool        // an abort was sent and is not answered yet
+	aborted    chan error  // the cluster's answer to the abort
+	undone     bool        // the cluster accepted the abort
 	answers    chan string // what the person typed
 }
 
@@ -75,7 +75,8 @@ func (f *following) run(ctx context.Context) error {
 	}
 }
 
-// leave stops watching, but not before the cluster has answered an abort: ctrl-C may come twice at once.
+// leave stops watching. It first waits for the answer to a pending abort, because ctrl-C may be pressed twice in quick
+// succession.
 func (f *following) leave() error {
 	f.answered()
 	f.awaitAnswer()
@@ -86,7 +87,7 @@ func (f *following) leave() error {
 	return errs.New(errs.Failed, "stopped watching: %s %s", f.last.ID, what).WithNext("drover watch %s", f.last.ID)
 }
 
-// heard says what came of the abort.
+// heard reports the result of the abort.
 func (f *following) heard(err error) {
 	f.aborting, f.undone = false, err == nil
 	if err != nil {
@@ -94,10 +95,11 @@ func (f *following) heard(err error) {
 	}
 }
 
-// answerTime is how long a migration that is over waits for the answer to an abort that crossed its end.
+// answerTime is how long to wait for the answer to an abort if the migration has ended meanwhile.
 const answerTime = 5 * time.Second
 
-// awaitAnswer hears what came of an abort that was asked for: why it did not happen may come after the end.
+// awaitAnswer waits for the result of a pending abort. The reason for a refusal may arrive after the migration has
+// ended.
 func (f *following) awaitAnswer() {
 	if !f.aborting {
 		return
@@ -110,7 +112,7 @@ func (f *following) awaitAnswer() {
 	}
 }
 
-// offerAbort asks the person who watches; if nobody does, ctrl-C is the answer.
+// offerAbort asks the user whether to abort. If it cannot prompt, or with --json, it aborts at once.
 func (f *following) offerAbort(ctx context.Context) {
 	if !f.asks || f.json {
 		f.abort(ctx)
@@ -123,7 +125,7 @@ func (f *following) offerAbort(ctx context.Context) {
 	}()
 }
 
-// abort asks for a rollback; how it ends is then seen as any other end.
+// abort requests a rollback. The watch reports the outcome like any other end.
 func (f *following) abort(ctx context.Context) {
 	f.asked, f.aborting = true, true
 	f.say("aborting: %s is rolled back to %s; ctrl-C again stops watching", f.last.Workload, f.last.Source)
@@ -141,7 +143,7 @@ func (f *following) end() error {
 	return outcome(f.last)
 }
 
-// outcome is nil for a migration that has moved its workload.
+// outcome returns nil if the migration moved its workload, and an error otherwise.
 func outcome(m api.Migration) error {
 	if m.Phase != migration.RolledBack {
 		return nil
@@ -182,7 +184,7 @@ func watchPlan(ctx context.Context, c *cluster, name string) (<-chan event[api.P
 // findAgain bounds how long a watcher looks for a coordinator that knows a leader, after it lost one.
 const findAgain = time.Minute
 
-// watch watches until over, through changes of leader.
+// watch streams values from look until over accepts one. It continues across changes of leader.
 func watch[T any](ctx context.Context, c *cluster, look func(context.Context, api.Coordinator, func(T) error) error, over func(T) bool) (<-chan event[T], <-chan error) {
 	events, ended := make(chan event[T]), make(chan error, 1)
 	send := func(e event[T]) error {

@@ -10,7 +10,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// followLogs copies a workload's output to w as it comes, until the workload has ended. If the coordinator is lost, another one goes on from there.
+// followLogs streams a workload's output to w until the workload has ended. If the coordinator is lost, it resumes at
+// the same position with another.
 func (a *app) followLogs(ctx context.Context, c *cluster, name string, opts workerapi.LogOptions, w io.Writer) error {
 	opts.Pieces = true
 	placed := false // so that another coordinator can go on
@@ -44,7 +45,7 @@ func (a *app) followLogs(ctx context.Context, c *cluster, name string, opts work
 		_, err := w.Write(p.Data)
 		return err
 	})
-	if errors.Is(refused, compat.ErrOlder) { // the coordinator's release knows no pieces
+	if errors.Is(refused, compat.ErrOlder) { // the coordinator is too old to support Pieces
 		opts.Pieces = false
 		return c.Logs(ctx, name, opts, w)
 	}
@@ -54,7 +55,7 @@ func (a *app) followLogs(ctx context.Context, c *cluster, name string, opts work
 	return refused
 }
 
-// followed is a piece of output, or the end of all.
+// followed is a piece of output, or the end of the stream.
 type followed struct {
 	workerapi.Piece
 	last bool

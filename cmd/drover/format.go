@@ -18,14 +18,14 @@ func table(w io.Writer, head string, rows [][]string) {
 	t.Flush()
 }
 
-// fact writes one line of a description, if there is something to say.
+// fact writes one line of a description, unless value is empty.
 func fact(w io.Writer, name, value string) {
 	if value != "" {
 		fmt.Fprintf(w, "%-12s %s\n", name, value)
 	}
 }
 
-// bytesOf is a size for people: 0 B, 12.3 MB, 1.2 GB.
+// bytesOf formats a size: 0 B, 12.3 MB, 1.2 GB.
 func bytesOf[N int64 | uint64 | float64](n N) string {
 	v, unit := float64(n), "B"
 	for _, u := range []string{"kB", "MB", "GB", "TB"} {
@@ -40,10 +40,10 @@ func bytesOf[N int64 | uint64 | float64](n N) string {
 	return fmt.Sprintf("%.1f %s", v, unit)
 }
 
-// rateOf is bytes a second for people.
+// rateOf formats a rate in bytes per second.
 func rateOf(bytesPerSecond float64) string { return bytesOf(bytesPerSecond) + "/s" }
 
-// count is a number with its thousands apart.
+// count formats a number with thousands separators.
 func count(n uint64) string {
 	s := fmt.Sprint(n)
 	for i := len(s) - 3; i > 0; i -= 3 {
@@ -52,7 +52,7 @@ func count(n uint64) string {
 	return s
 }
 
-// span is a duration for people: as exact as it matters at its length.
+// span formats a duration, with a precision that suits its length.
 func span(d time.Duration) string {
 	switch {
 	case d < 0:
@@ -80,7 +80,7 @@ func roughly(d time.Duration) string {
 	return fmt.Sprintf("%d days", d/(24*time.Hour))
 }
 
-// since is how long ago t was, or "" if it never was.
+// since formats how long ago t was, or returns "" for the zero time.
 func since(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -88,7 +88,7 @@ func since(t time.Time) string {
 	return span(time.Since(t).Truncate(time.Second)) + " ago"
 }
 
-// until is the day until which something is good, or "" if that is not known.
+// until formats an expiry time, or returns "" for the zero time.
 func until(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -96,7 +96,7 @@ func until(t time.Time) string {
 	return "until " + t.Local().Format("2006-01-02 15:04")
 }
 
-// clock is a time of day for progress, the date with it when it was not today.
+// clock formats a time of day for progress output, with the date if it is not today.
 func clock(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -125,7 +125,7 @@ func orDash(s string) string {
 	return s
 }
 
-// bar is how much of a whole is done.
+// bar draws a progress bar.
 func bar(done, whole uint64, width int) string {
 	filled := 0
 	if whole > 0 {

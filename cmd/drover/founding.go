@@ -15,7 +15,7 @@ import (
 	"drover/internal/workload"
 )
 
-// founding is what the first coordinator is told to put into the record when it starts for the first time.
+// founding is the data that the first coordinator puts into the record at its first start.
 type founding struct {
 	Cluster  string       `json:"cluster"`
 	Operator api.Operator `json:"operator"`
@@ -35,8 +35,8 @@ type newCluster struct {
 func (n newCluster) clientFile() string { return filepath.Join(n.clientDir, "client.yaml") }
 func (n newCluster) keyFile() string    { return filepath.Join(n.clientDir, "operator.key") }
 
-// make writes everything that a first coordinator and its administrator need. It overwrites nothing, and what it made is
-// gone again if it fails.
+// make writes the files for the first coordinator and its administrator. It overwrites nothing, and removes what it
+// created if it fails.
 func (n newCluster) make() (authority string, err error) {
 	if err := n.check(); err != nil {
 		return "", err
@@ -79,7 +79,7 @@ func (n newCluster) make() (authority string, err error) {
 	return authority, n.configurations(made, authority, private)
 }
 
-// check refuses what is there already and what makes no sense, before anything is written.
+// check refuses existing files and invalid settings before anything is written.
 func (n newCluster) check() error {
 	if err := workload.ValidName("cluster", n.name); err != nil {
 		return err
@@ -104,7 +104,7 @@ func (n newCluster) check() error {
 	return nil
 }
 
-// operatorKey is the administrator's public key, and the file of the private one if it was made here.
+// operatorKey returns the administrator's public key, and the private key's file if it generated the pair.
 func (n newCluster) operatorKey(made *undo) (public, privateFile string, err error) {
 	if n.key != "" {
 		public, err := publicKey(n.key)
@@ -143,7 +143,7 @@ func (n newCluster) configurations(made *undo, authority, keyFile string) error 
 	return nil
 }
 
-// publicKey reads a public key: a file's, or the text itself.
+// publicKey parses a public key, given as a file name or as text.
 func publicKey(fileOrText string) (string, error) {
 	text := fileOrText
 	if _, err := pki.ParsePublicKey(text); err != nil {
@@ -161,7 +161,7 @@ func publicKey(fileOrText string) (string, error) {
 	return pki.Format(key), nil
 }
 
-// undo takes back what was made.
+// undo records created paths, so that they can be removed after a failure.
 type undo struct{ paths []string }
 
 func (u *undo) add(path string) { u.paths = append(u.paths, path) }
@@ -172,7 +172,7 @@ func (u *undo) run() {
 	}
 }
 
-// directory makes a directory, 0700, and notes it if it was not there.
+// directory creates a directory with mode 0700, and records it if it is new.
 func (u *undo) directory(dir string) error {
 	if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
 		u.add(dir)
@@ -191,7 +191,7 @@ func writeJSON(file string, v any) error {
 	return writeNew(file, append(b, '\n'))
 }
 
-// writeNew writes a secret to a file that must not exist, and sees that it is on the disk.
+// writeNew writes a secret to a file that must not exist, and syncs it to disk.
 func writeNew(file string, data []byte) error {
 	if err := durable.Create(file, data); err != nil {
 		return errs.New(errs.Failed, "write %s: %w", file, err)

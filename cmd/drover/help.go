@@ -17,16 +17,16 @@ import (
 
 // page is what a verb's help says; the usage and the flags come from the command itself.
 type page struct {
-	use     string // name and arguments: "doctor WORKLOAD"; those in brackets may be left out, the last may be repeated: "[WORKLOAD...]"
+	use     string // "doctor WORKLOAD"; an argument may be optional and the last may repeat: "[WORKLOAD...]"
 	short   string
 	long    string // paragraphs, without line breaks inside; lines that begin with two spaces stay as they are
 	example string
-	exits   exits    // what is not here means what everyExit or clusterExit says
+	exits   exits    // overrides the descriptions in everyExit and clusterExit
 	local   bool     // the verb asks no cluster
 	also    []string // other names of the verb
 }
 
-// exits say when a command ends with a kind's code.
+// exits describes, for each error kind, when a command exits with that kind's code.
 type exits map[errs.Kind]string
 
 const successExit = "success, also if there was nothing left to do"
@@ -87,7 +87,7 @@ func arguments(use string) cobra.PositionalArgs {
 	required, many := 0, strings.Contains(use, "...")
 	for _, f := range strings.Fields(use)[1:] {
 		if f == "--" {
-			return nil // the verb looks itself
+			return nil // the command checks them itself
 		}
 		names = append(names, f)
 		if !strings.HasPrefix(f, "[") {
@@ -105,12 +105,12 @@ func arguments(use string) cobra.PositionalArgs {
 	}
 }
 
-// badUse is an error in how a command was called.
+// badUse returns a usage error.
 func badUse(cmd *cobra.Command, format string, args ...any) error {
 	return errs.New(errs.Invalid, "%s%s", verbs(cmd), fmt.Sprintf(format, args...)).WithNext("%s --help", cmd.CommandPath())
 }
 
-// badFlag says what is wrong with a flag in the words of who typed it, not in those of Go's parsers.
+// badFlag rewords an error of Go's flag parsers for the user.
 func badFlag(err error) string {
 	var bad *pflag.InvalidValueError
 	if !errors.As(err, &bad) {
@@ -128,7 +128,7 @@ func badFlag(err error) string {
 	return fmt.Sprintf("--%s: %s", name, errors.Unwrap(bad))
 }
 
-// writeHelp is `drover help COMMAND`.
+// writeHelp writes the output of `drover help COMMAND`.
 func writeHelp(w io.Writer, cmd *cobra.Command) {
 	fmt.Fprintf(w, "%s - %s\n\nUSAGE\n  %s\n", cmd.CommandPath(), cmd.Short, usage(cmd))
 	if len(cmd.Aliases) > 0 {
@@ -179,7 +179,7 @@ func usage(cmd *cobra.Command) string {
 	return line + " [flags]"
 }
 
-// flagsOf are a verb's own flags and those it shares with the others.
+// flagsOf returns a command's own flags and those that it shares with others.
 func flagsOf(cmd *cobra.Command) (own, general []*pflag.Flag) {
 	cmd.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
 		if _, shared := f.Annotations[connecting]; shared || f.Name == "help" || cmd.PersistentFlags().Lookup(f.Name) != nil {
@@ -211,7 +211,7 @@ func writeFlags(w io.Writer, title string, flags []*pflag.Flag) {
 	}
 }
 
-// flagName is "-f, --follow" or "--tail number".
+// flagName formats a flag as "-f, --follow" or "--tail number".
 func flagName(f *pflag.Flag) string {
 	name := "--" + f.Name
 	if f.Shorthand != "" {

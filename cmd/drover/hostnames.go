@@ -11,10 +11,11 @@ import (
 	"drover/internal/migration"
 )
 
-// hostNames is a coordinator that is asked about hosts as people write them: Beta, beta.lan or beta:7202 for beta. Only such a name costs a call more.
+// hostNames wraps a coordinator to accept other spellings of a host's name: Beta, beta.lan or beta:7202 for beta. Only
+// such a spelling costs an extra call.
 type hostNames struct{ api.Coordinator }
 
-// host returns the name of the one host that is meant by text, else text.
+// host returns the name of the one host that text matches, or else text.
 func (n hostNames) host(ctx context.Context, text string) string {
 	if !strings.ContainsAny(text, ".:") && text == strings.ToLower(text) {
 		return text

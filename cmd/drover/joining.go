@@ -17,17 +17,17 @@ import (
 	"drover/transfer/link"
 )
 
-// pendingKey is the key of a machine that has asked to join and does not know the answer: it asks again with the same one.
+// pendingKey is the file that holds a machine's key while its join request is unanswered. A retry uses the same key.
 const pendingKey = "joining.key"
 
-// member is what a machine wants to become.
+// member describes the role and identity with which a machine joins.
 type member struct {
 	role, name, address string
 	dir                 string // for its identity
 	authorityFile       string // coordinators only
 }
 
-// join becomes it, with a token. Nothing is kept but the identity; a join whose answer was lost can be repeated.
+// join joins the cluster with a token. It stores only the identity. It can be repeated if the answer was lost.
 func (m member) join(ctx context.Context, text string) (api.JoinReply, error) {
 	token, err := pki.ParseToken(text)
 	if err != nil {
@@ -51,7 +51,7 @@ func (m member) join(ctx context.Context, text string) (api.JoinReply, error) {
 	return reply, os.Remove(filepath.Join(m.dir, pendingKey))
 }
 
-// ask asks one coordinator after the other. Only one that could not be reached leaves it to the next.
+// ask sends the join request to each coordinator in turn. It tries the next only if one is unreachable.
 func ask(ctx context.Context, pool *link.Pool, addresses []string, req api.JoinRequest) (reply api.JoinReply, err error) {
 	for _, address := range addresses {
 		reply, err = api.NewClient(pool.HTTP(address, pki.RoleCoordinator)).Join(ctx, req)
@@ -65,8 +65,8 @@ func ask(ctx context.Context, pool *link.Pool, addresses []string, req api.JoinR
 	return reply, err
 }
 
-// key is the one it asked with before or that its expired certificates are for, or a new one that is kept until the answer is
-// known.
+// key returns the key for the join request: that of an earlier attempt, that of the expired certificates, or a new one.
+// It stores the key until the answer is known.
 func (m member) key() (*pki.Key, error) {
 	file := filepath.Join(m.dir, pendingKey)
 	text, err := os.ReadFile(file)
@@ -92,7 +92,8 @@ func (m member) key() (*pki.Key, error) {
 	return key, writeNew(file, text)
 }
 
-// forgetIfRefused drops the key of a join that the cluster has surely refused; after any other failure it may have been taken.
+// forgetIfRefused deletes the pending key if the cluster definitely refused the join. After any other failure, the
+// cluster may have accepted it.
 func (m member) forgetIfRefused(err error) {
 	switch errs.KindOf(err) {
 	case errs.Forbidden, errs.Invalid, errs.Conflict:
@@ -100,7 +101,7 @@ func (m member) forgetIfRefused(err error) {
 	}
 }
 
-// keep checks what the cluster answered and writes it down.
+// keep verifies the cluster's reply and stores it.
 func (m member) keep(token pki.Token, key *pki.Key, reply api.JoinReply) error {
 	id := pki.Identity{Name: m.name, Role: m.role, Signer: key}
 	var err error
@@ -137,7 +138,7 @@ func (m member) keep(token pki.Token, key *pki.Key, reply api.JoinReply) error {
 	return id.Save(m.dir)
 }
 
-// joined says whether the identity is there already and good; that of somebody else is an error.
+// joined reports whether a valid identity already exists. It fails if that identity belongs to another member.
 func (m member) joined() (bool, error) {
 	id, err := pki.LoadIdentity(m.dir)
 	if errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Forbidden { // none, or its certificates have expired

@@ -36,7 +36,7 @@ func (f *leaseFlags) apply(p *api.Protection) error {
 	return lease.Check(f.length)
 }
 
-// keepLease takes from the old protection what --auto and --lease leave open.
+// keepLease copies from the old protection the settings that --auto and --lease do not give.
 func keepLease(p, old *api.Protection, named func(flag string) bool) {
 	if !named("auto") || p.Lease > 0 && !named("lease") {
 		p.Lease = cmp.Or(old.Lease, p.Lease)

@@ -26,7 +26,7 @@ func Main() int {
 	if filepath.Base(os.Args[0]) == standin.Name {
 		return standin.Main(os.Args[1:])
 	}
-	// A keeper may be on its way to becoming a workload's first process: nothing else is set up for it.
+	// A keeper process may become a workload's first process, so skip all other setup.
 	if len(os.Args) > 1 && os.Args[1] == "keeper" {
 		return keeper.Main(os.Args[2:])
 	}

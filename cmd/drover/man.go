@@ -40,7 +40,7 @@ func writeMan(dir string, cmd *cobra.Command) error {
 
 func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
 
-// manPage is a command's help in roff.
+// manPage returns a command's help in roff.
 func manPage(cmd *cobra.Command) []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, ".TH %s 1 \"\" \"drover\"\n.nh\n.ad l\n", strings.ToUpper(manName(cmd)))
@@ -122,7 +122,7 @@ func manText(b *bytes.Buffer, text string) {
 	}
 }
 
-// roff escapes text: what it would take for requests, and hyphens, which are to be copied as such.
+// roff escapes text that roff would read as requests, and hyphens, so that they can be copied from the page.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", "\\(ga", "…", "...").Replace(text)
 	if strings.HasPrefix(text, ".") {

@@ -8,7 +8,8 @@ import (
 	"drover/internal/errs"
 )
 
-// dayTimes and dates are the spellings of a time of day and of a moment, longest first. Those without a zone are in the zone that the reader is told.
+// dayTimes and dates are the accepted layouts of a time of day and of a date with a time, longest first. The caller
+// supplies the zone for layouts without one.
 var (
 	dayTimes = []string{"15:04:05", "15:04", "3:04pm", "3:04 pm", "3pm", "3 pm"}
 	zoned    = []string{time.RFC3339, "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 Z07:00", "2006-01-02 15:04:05 -0700", "2006-01-02T15:04Z07:00",
@@ -16,8 +17,8 @@ var (
 	unzoned = []string{"2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", "2006-01-02 15:04"}
 )
 
-// parseAt reads when something is to begin: a time of day (the next one), "tomorrow" and a time, from now on, or a date and time. What says no zone
-// is in that of now.
+// parseAt parses a start time: a time of day (its next occurrence), "tomorrow" with a time, a duration from now, or a
+// date and time. The default zone is that of now.
 func parseAt(text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if text == "" {
@@ -53,7 +54,8 @@ func parseAt(text string, now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-// parseSince reads a time that has passed: a duration before now, a time of day (the last one), or a date and time; "" is the zero time.
+// parseSince parses a past time: a duration before now, a time of day (its last occurrence), or a date and time. ""
+// gives the zero time.
 func parseSince(text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if text == "" {
@@ -99,7 +101,7 @@ func parseDate(text string, zone *time.Location) (time.Time, error) {
 	return time.Time{}, errs.New(errs.Invalid, "%q is not a date and time such as 2026-01-02T15:04:05Z", text)
 }
 
-// moment is a time to come, for people: in their own zone, and in UTC if that differs.
+// moment formats a future time in the user's zone, and also in UTC if that differs.
 func moment(t time.Time) string {
 	if t.IsZero() {
 		return ""

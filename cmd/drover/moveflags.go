@@ -13,7 +13,7 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// moveFlags are the choices a move leaves to the user. What no flag says comes from the client's configuration.
+// moveFlags are the user's options for a move. Unset flags default to the client's configuration.
 type moveFlags struct {
 	flags       *pflag.FlagSet
 	final       finalState
@@ -43,14 +43,14 @@ func (m *moveFlags) common(flags *pflag.FlagSet) {
 	configs.DurationVar(flags, &m.migrate.Probation, "probation", d.Probation, "how long the source is held after the release")
 }
 
-// single adds those of a verb that moves one workload.
+// single adds the flags of commands that move one workload.
 func (m *moveFlags) single(flags *pflag.FlagSet) {
 	flags.Var(&m.final, "final-state", "final state on the target: running or stopped (default running)")
 	flags.Var(&m.sourceFinal, "source-final-state", "final state on the source: dead, or stopped and fenced (default dead)")
 	configs.DurationVar(flags, &m.migrate.Deadline, "deadline", configs.DefaultClient().Migrate.Deadline, "roll back if no verdict comes within this time")
 }
 
-// check refuses what makes no sense before anything is asked.
+// check refuses invalid flags before the cluster is called.
 func (m *moveFlags) check() error {
 	if err := m.final.resolve(migration.OpRestore); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (m *moveFlags) check() error {
 	return m.options(m.migrate).Check()
 }
 
-// flagError says what is wrong by the flags' names instead of the configuration's keys.
+// flagError rewords an error to name flags instead of configuration keys.
 func flagError(err error) error {
 	var problems configs.Problems
 	if !errors.As(err, &problems) {
@@ -85,7 +85,7 @@ func flagError(err error) error {
 	return errs.New(errs.Invalid, "%s", strings.Join(said, "; "))
 }
 
-// options are what to ask for: flags that were given, else the configuration.
+// options returns the move's options, from the flags that were given and otherwise from the configuration.
 func (m *moveFlags) options(cfg configs.Migrate) workerapi.MoveOptions {
 	o := workerapi.MoveOptions{
 		Policy: migration.Policy(cfg.Policy), FinalState: migration.FinalState(m.final), SourceFinalState: migration.FinalState(m.sourceFinal),
@@ -115,7 +115,8 @@ func (m *moveFlags) options(cfg configs.Migrate) workerapi.MoveOptions {
 	return o
 }
 
-// limitOf is a bandwidth that was asked for: none is not the same as none asked for.
+// limitOf converts a requested bandwidth limit. An explicit 0 becomes workerapi.Unlimited, to distinguish it from
+// unset.
 func limitOf(s configs.Size) int64 {
 	if s == 0 {
 		return workerapi.Unlimited
@@ -123,5 +124,5 @@ func limitOf(s configs.Size) int64 {
 	return int64(s)
 }
 
-// within is a duration flag's check.
+// within reports whether d is between 0 and limit.
 func within(d, limit time.Duration) bool { return d >= 0 && d <= limit }

@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// plain returns text of trees, hosts and people as a terminal may show it: every control character but newline and tab is written out, as \x1b.
-// So are the marks that change the direction of what follows.
+// plain makes text from trees, hosts and users safe for a terminal. It escapes every control character except newline
+// and tab, for example as \x1b. It also escapes marks that change the text direction.
 func plain(s string) string {
 	if strings.IndexFunc(s, controls) < 0 && utf8.ValidString(s) {
 		return s
@@ -37,7 +37,7 @@ func controls(r rune) bool {
 	return r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r))
 }
 
-// plainWriter passes text on as plain does. The text must not be cut within a character.
+// plainWriter filters text through plain. A write must not end in the middle of a character.
 type plainWriter struct{ to io.Writer }
 
 func (w plainWriter) Write(p []byte) (int, error) {
@@ -47,11 +47,11 @@ func (w plainWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// outputWriter passes a tree's output on to a terminal: colours stay, any other control character is written out. What is cut anywhere is put
-// together again.
+// outputWriter writes a tree's output to a terminal. It keeps colours and escapes all other control characters. Writes
+// may be split at any byte.
 type outputWriter struct {
 	to   io.Writer
-	rest string // the beginning of a character, a colour or a line's end
+	rest string // an incomplete character, colour sequence or line ending
 }
 
 var (
@@ -83,7 +83,7 @@ func (w *outputWriter) flush() error {
 }
 
 func (w *outputWriter) pass(s string) error {
-	s = strings.ReplaceAll(s, "\r", "\n") // a line that was to be written over
+	s = strings.ReplaceAll(s, "\r", "\n") // a line that was meant to be overwritten
 	var b strings.Builder
 	done := 0
 	for _, at := range colour.FindAllStringIndex(s, -1) {

@@ -61,8 +61,8 @@ type planOptions struct {
 	FreezeDeadline   *planSpan            `yaml:"freeze_deadline"`
 }
 
-// planSize, planSpan, planTime and planCount read sizes, durations, times and numbers as the configuration and the flags do. A time without a zone is
-// in UTC.
+// planSize, planSpan, planTime and planCount parse sizes, durations, times and numbers like the configuration and the
+// flags. A time without a zone is in UTC.
 type (
 	planSize  configs.Size
 	planSpan  time.Duration
@@ -124,7 +124,8 @@ func (a *app) readPlan(file string) (api.PlanSpec, error) {
 	return p.spec(file)
 }
 
-// decodePlan reads a plan's file, "-" for standard input, strictly. The help of verb shows what such a plan looks like.
+// decodePlan strictly decodes a plan file, or standard input for "-". verb names the command whose help shows the
+// format.
 func (a *app) decodePlan(file, verb string, into any) error {
 	text, err := a.planText(file, verb)
 	if err != nil {
@@ -168,7 +169,7 @@ func (a *app) planText(file, verb string) ([]byte, error) {
 
 var unknownKey = regexp.MustCompile(`field (\S+) not found in type \S+`)
 
-// badPlan says what is wrong in the words of the file, on one line.
+// badPlan rewords a decoding error in terms of the file, on one line.
 func badPlan(file, verb string, content []byte, err error) error {
 	if errors.Is(err, io.EOF) {
 		return errs.New(errs.Invalid, "plan %s is empty", file).WithNext("drover %s --help shows what one looks like", verb)
@@ -188,7 +189,7 @@ func badPlan(file, verb string, content []byte, err error) error {
 		WithNext("drover %s --help shows what a plan looks like", verb)
 }
 
-// spec is the plan as the cluster takes it; what only the cluster can know is checked there.
+// spec converts the file to the cluster's form. The cluster checks what only it can know.
 func (p planFile) spec(file string) (api.PlanSpec, error) {
 	s := api.PlanSpec{
 		Name: p.Name, Parallel: int(p.Parallel), PerSource: int(p.PerSource), PerTarget: int(p.PerTarget), OnFailure: word(p.OnFailure),
@@ -212,10 +213,10 @@ func (p planFile) spec(file string) (api.PlanSpec, error) {
 	return s, nil
 }
 
-// word reads one of a few words, whatever its case.
+// word normalises a keyword: lower case, without surrounding space.
 func word[T ~string](text T) T { return T(strings.ToLower(strings.TrimSpace(string(text)))) }
 
-// check refuses what makes no sense. A time of zero is the default, as if it were not there.
+// check refuses invalid options. A duration of zero means the default.
 func (o planOptions) check() error { return o.options().Check() }
 
 func (o planOptions) options() workerapi.MoveOptions {

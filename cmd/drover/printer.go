@@ -10,31 +10,31 @@ import (
 	"drover/internal/errs"
 )
 
-// view is an answer: it is what --json prints, and it can put itself into words and tables for people.
+// view is a command's result. --json prints it as it is, and text formats it for people.
 type view interface{ text(w io.Writer) }
 
-// moving is a view of something that is under way.
+// moving is a view of an operation in progress.
 type moving interface {
 	view
-	stage() string   // differs when something happened that must be said at once
-	line() string    // how it stands, on one line
+	stage() string   // changes when something must be reported at once
+	line() string    // the current state, on one line
 	block() []string // the same, to be drawn in place
 }
 
-// printer is how a verb answers.
+// printer writes a command's output.
 type printer interface {
 	// show prints an answer.
 	show(v view) error
-	// update says how something under way stands now. It is called often; the printer chooses what to print.
+	// update shows the current state of an operation. It is called often; the printer chooses what to print.
 	update(v moving) error
-	// conclude sums up what update has shown to its end.
+	// conclude prints the summary after the last update.
 	conclude(v view) error
-	// say tells people something that programs need not know.
+	// say prints a note for people, which JSON output omits.
 	say(format string, args ...any)
-	// question puts one to the person who watches; updates wait until answered is called.
+	// question prompts the user. Updates are held back until answered is called.
 	question(text string)
 	answered()
-	// fail says why the command ends without success.
+	// fail prints the error with which the command ends.
 	fail(err error)
 }
 
@@ -58,7 +58,7 @@ func (p *jsonPrinter) fail(err error) {
 	}{oneLine(err.Error()), kind.String(), kind.ExitCode(), errs.NextOf(err)})
 }
 
-// quiet is how long the plain form of progress may say nothing while nothing happens but progress.
+// quiet is the longest gap between progress lines when the stage does not change.
 const quiet = 2 * time.Second
 
 // textPrinter prints for people: tables and sentences; progress in place on a terminal, else in lines.
@@ -98,7 +98,7 @@ func (p *textPrinter) update(v moving) error {
 	return nil
 }
 
-// fitting cuts lines that the terminal would break: the block must be as high as it has lines.
+// fitting truncates lines that the terminal would wrap, so that the block takes one row per line.
 func (p *textPrinter) fitting(block []string) []string {
 	width := 80
 	if p.width != nil {
@@ -114,7 +114,7 @@ func (p *textPrinter) fitting(block []string) []string {
 	return block
 }
 
-// erase goes back to where the block begins.
+// erase returns the escape sequence that goes back to the start of the block.
 func (p *textPrinter) erase() string {
 	if p.drawn == 0 {
 		return ""

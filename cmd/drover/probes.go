@@ -41,7 +41,7 @@ func (p *probeFlags) probing() api.Probing {
 	return out
 }
 
-// shellWords returns the words of a command, or has a shell read it if that takes more than spaces.
+// shellWords splits a command at spaces, or wraps it in a shell if it uses other shell syntax.
 func shellWords(text string) []string {
 	if words := strings.Fields(text); len(words) == 0 || !strings.ContainsAny(text, "|&;<>()$`\\\"'*?[#~=%!{\n") {
 		return words
@@ -58,7 +58,7 @@ func probesText(all []workerapi.Probe) string {
 	return strings.Join(out, "; ")
 }
 
-// probeText is a probe as it was asked for.
+// probeText formats a probe as the user specified it.
 func probeText(p workerapi.Probe) string {
 	if len(p.Command) == 3 && p.Command[0] == "sh" && p.Command[1] == "-c" {
 		return p.Command[2]

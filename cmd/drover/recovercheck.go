@@ -11,7 +11,7 @@ import (
 	"drover/internal/errs"
 )
 
-// checkRecover says what recovering a workload, a host or a site would come to.
+// checkRecover shows the forecast for recovering a workload, a host or a site.
 func (a *app) checkRecover(
 	ctx context.Context, c *cluster, args []string, which recovering, site []api.Group, off offHosts, o api.RecoverOptions,
 ) error {
@@ -62,7 +62,7 @@ func (a *app) checkRecover(
 	return nil
 }
 
-// toRecover returns the workloads of a site, and the hosts of those that run and need not be recovered.
+// toRecover returns the workloads of a site, and the hosts of those that run and need no recovery.
 func (c *cluster) toRecover(
 	ctx context.Context, site []api.Group, off offHosts, o api.RecoverOptions,
 ) (names []string, runsOn map[string]string, err error) {
@@ -91,7 +91,7 @@ func (c *cluster) toRecover(
 	return names, runsOn, nil
 }
 
-// forecastsView is what recoveries would come to.
+// forecastsView shows the forecasts of recoveries.
 type forecastsView []api.RecoverForecast
 
 func (v forecastsView) text(w io.Writer) {

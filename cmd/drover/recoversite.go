@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// askFor bounds one call that asks a probe. A probe's command may take 5 s.
+	// askFor limits one probe call. A probe's command may take 5 s.
 	askFor = 6 * time.Second
-	// tryAgain is how long a workload is let be before it is looked at again.
+	// tryAgain is the pause before a workload is checked again.
 	tryAgain = 500 * time.Millisecond
-	// conflictWithin is how long what contradicts a recovery is taken for passing: somebody else may just have begun one.
+	// conflictWithin is how long a conflict counts as temporary, because another user may just have started a recovery.
 	conflictWithin = 5 * time.Second
 )
 
-// offHosts is somebody's word that hosts are switched off, and how they know.
+// offHosts is the user's statement that hosts are switched off, and how they know.
 type offHosts struct {
 	names  []string
 	reason string
@@ -45,12 +45,14 @@ func (f offHosts) only(o api.RecoverOptions) api.RecoverOptions {
 	return o
 }
 
-// leaves says whether a workload runs and is left as it is: its host is not said to be off, and no older point is asked for.
+// leaves reports whether a running workload is left alone: its host is not declared off, and no older point is
+// requested.
 func (f offHosts) leaves(w api.Workload, o api.RecoverOptions) bool {
 	return runs(w.Status.State) && o.Point.IsZero() && !slices.Contains(f.names, w.Owner)
 }
 
-// know gives the hosts the names that the cluster has for them. One that it does not have may have been removed.
+// know replaces the host names with the cluster's spelling. It keeps unknown names, because the host may have been
+// removed.
 func (f offHosts) know(ctx context.Context, c *cluster) {
 	for i, text := range f.names {
 		f.names[i] = hostNames{c.Coordinator}.host(ctx, text)
@@ -66,13 +68,13 @@ type siteRun struct {
 	slots   chan struct{}      // for recoveries
 
 	mu      sync.Mutex
-	from    api.Coordinator // that answers
+	from    api.Coordinator // the coordinator in use
 	results siteView
 }
 
-// recoverSite recovers the workloads of a site that do not run, and has all of them asked whether they work.
+// recoverSite recovers the workloads of a site that are not running, and probes all of them.
 func (a *app) recoverSite(ctx context.Context, c *cluster, groups []api.Group, off offHosts, o api.RecoverOptions) error {
-	if _, _, err := c.toRecover(ctx, groups, off, o); err != nil { // a name that there is not
+	if _, _, err := c.toRecover(ctx, groups, off, o); err != nil { // an unknown name
 		return err
 	}
 	s := &siteRun{app: a, cluster: c, off: off, options: o, slots: make(chan struct{}, recoverAtOnce), from: c.Coordinator}
@@ -97,8 +99,8 @@ func (a *app) recoverSite(ctx context.Context, c *cluster, groups []api.Group, o
 	return nil
 }
 
-// run recovers the groups in order. A group is over when all of it works, when all of it has ended, or when its time is
-// up. What is being restored then goes on, and is waited for at the end.
+// run recovers the groups in order. A group is finished when all its workloads work, all have ended, or its time is up.
+// Restores still in progress then continue, and run waits for them at the end.
 func (s *siteRun) run(ctx context.Context, groups []api.Group) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -118,7 +120,7 @@ func (s *siteRun) run(ctx context.Context, groups []api.Group) {
 			all.Go(func() { ended <- s.bring(ctx, i, m, until) })
 			first++
 		}
-		works, limit := true, time.After(g.Limit()+askFor) // who is just being asked may answer
+		works, limit := true, time.After(g.Limit()+askFor) // allow a probe in flight to finish
 		for range g.Workloads {
 			select {
 			case one := <-ended:
@@ -136,7 +138,7 @@ func (s *siteRun) run(ctx context.Context, groups []api.Group) {
 	}
 }
 
-// bring recovers one workload if it does not run, and says whether it works.
+// bring recovers one workload if it is not running, and reports whether it works.
 func (s *siteRun) bring(ctx context.Context, i int, m api.GroupMember, until time.Time) bool {
 	began := time.Now()
 	err := s.insist(ctx, i, m, until)
@@ -154,7 +156,7 @@ func (s *siteRun) bring(ctx context.Context, i int, m api.GroupMember, until tim
 	return err == nil
 }
 
-// insist tries until a workload works, its group's time is up, or it fails for a reason that does not pass.
+// insist retries until a workload works, its group's time is up, or it fails permanently.
 func (s *siteRun) insist(ctx context.Context, i int, m api.GroupMember, until time.Time) error {
 	var contradicted time.Time
 	for {
@@ -229,9 +231,9 @@ func (s *siteRun) start(ctx context.Context, i int, w api.Workload, until time.T
 	return err
 }
 
-// ask asks a workload one probe after the other until each has passed, at least once.
+// ask runs a workload's probes in turn, and repeats each until it passes. It makes at least one attempt.
 func (s *siteRun) ask(ctx context.Context, i int, w api.Workload, m api.GroupMember, until time.Time) error {
-	asked := []api.Probing{{Within: askFor}} // whether it runs
+	asked := []api.Probing{{Within: askFor}} // without probes, check only that it runs
 	probes := m.Probes
 	if len(probes) == 0 && w.Protection != nil {
 		probes = w.Protection.Probes
@@ -273,12 +275,12 @@ func (s *siteRun) ask(ctx context.Context, i int, w api.Workload, m api.GroupMem
 	return nil
 }
 
-// runs says whether a workload in that state lives on its host.
+// runs reports whether a workload in that state is alive on its host.
 func runs(s workload.State) bool {
 	return s == workload.Running || s == workload.Migrating || s == workload.HeldState
 }
 
-// down says whether a workload in that state does not answer until somebody does something.
+// down reports whether a workload in that state will not answer without intervention.
 func down(s workload.State) bool {
 	return s == workload.Exited || s == workload.Lost || s == workload.Stopped || s == workload.Fenced
 }
@@ -290,7 +292,7 @@ func pause(ctx context.Context) {
 	}
 }
 
-// coordinator returns the one that is asked.
+// coordinator returns the coordinator in use.
 func (s *siteRun) coordinator() api.Coordinator {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -300,7 +302,7 @@ func (s *siteRun) coordinator() api.Coordinator {
 // findLeader looks for a coordinator that knows who leads.
 func (s *siteRun) findLeader(ctx context.Context) {
 	found, err := s.cluster.again(ctx)
-	if err != nil { // nobody does, yet
+	if err != nil { // there is no leader yet
 		return
 	}
 	s.mu.Lock()
@@ -314,7 +316,7 @@ func (s *siteRun) result(i int) siteResult {
 	return s.results[i]
 }
 
-// set changes a result and shows that.
+// set changes a result and shows the change.
 func (s *siteRun) set(i int, change func(*siteResult)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -34,7 +34,7 @@ var groups = []*cobra.Group{
 	{ID: "self", Title: "This program"},
 }
 
-// newRoot is the whole command line.
+// newRoot builds the command tree.
 func newRoot(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "drover",
@@ -92,7 +92,7 @@ func newRoot(a *app) *cobra.Command {
 	return root
 }
 
-// families makes commands that only hold others, the root among them, say what is missing or unknown.
+// families makes commands that only group others, including the root, print their help or report an unknown subcommand.
 func families(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		families(c)
@@ -107,7 +107,7 @@ func families(cmd *cobra.Command) {
 			return nil
 		}
 		err := errs.New(errs.Invalid, "%sthere is no command %q", verbs(cmd), args[0])
-		if cmd.SuggestionsMinimumDistance = 2; len(args[0]) < 5 { // else every short verb is near
+		if cmd.SuggestionsMinimumDistance = 2; len(args[0]) < 5 { // otherwise every short command would match
 			cmd.SuggestionsMinimumDistance = 1
 		}
 		if near := slices.DeleteFunc(cmd.SuggestionsFor(args[0]), harmful); len(near) > 0 {
@@ -117,12 +117,13 @@ func families(cmd *cobra.Command) {
 	}
 }
 
-// harmful says whether a verb must not be offered for a misspelt one: it ends or forgets something.
+// harmful reports whether a command ends or deletes something, and so must not be suggested for a typo.
 func harmful(verb string) bool {
 	return slices.Contains([]string{"rm", "remove", "stop", "abort"}, verb)
 }
 
-// misspelt returns what is typed where a verb should stand, if cmd has verbs and that is none of them: a flag after it is that verb's.
+// misspelt returns the word in the place of cmd's subcommand if it is not one, and otherwise "". Flags after that word
+// belong to the intended subcommand.
 func misspelt(cmd *cobra.Command, args []string) string {
 	if !cmd.HasSubCommands() {
 		return ""
@@ -143,7 +144,7 @@ func misspelt(cmd *cobra.Command, args []string) string {
 	return ""
 }
 
-// verbs is how an error about a command begins: its verbs, which for the root are none.
+// verbs returns the prefix of an error about a command: its path without "drover", or "" for the root.
 func verbs(cmd *cobra.Command) string {
 	_, path, inner := strings.Cut(cmd.CommandPath(), " ")
 	if !inner {
@@ -152,7 +153,7 @@ func verbs(cmd *cobra.Command) string {
 	return path + ": "
 }
 
-// connectingFlags adds what overrules the client's configuration.
+// connectingFlags adds the flags that override the client's configuration.
 func (a *app) connectingFlags(flags *pflag.FlagSet) {
 	defaults := configs.DefaultClient()
 	all := pflag.NewFlagSet("client", pflag.ContinueOnError)
@@ -164,8 +165,8 @@ func (a *app) connectingFlags(flags *pflag.FlagSet) {
 	}
 }
 
-// clientFile is the client's configuration: --config, DROVER_CONFIG, the one in the home directory or the machine's, whichever is there first ("" if
-// none is: the environment and flags may say enough).
+// clientFile returns the path of the client's configuration. It tries --config, DROVER_CONFIG, the home directory and
+// the machine-wide file, in that order. It returns "" if there is none, since the environment and flags may be enough.
 func (a *app) clientFile() string {
 	if a.config != "" {
 		return a.config
@@ -176,7 +177,7 @@ func (a *app) clientFile() string {
 	if file, err := configs.ClientFile(); err == nil && there(file) {
 		return file
 	}
-	if f, err := os.Open(configs.SharedClientFile); err == nil { // root may keep it to itself
+	if f, err := os.Open(configs.SharedClientFile); err == nil { // it may be readable only by root
 		f.Close()
 		return configs.SharedClientFile
 	}

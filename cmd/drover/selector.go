@@ -13,10 +13,10 @@ import (
 	"drover/internal/labels"
 )
 
-// selectorFlag is -l. If it is given more than once, all must hold.
+// selectorFlag is the value of -l. If the flag is repeated, all selectors must match.
 type selectorFlag struct{ labels.Selector }
 
-// addSelector gives a verb -l, which chooses among what: "hosts" or "workloads".
+// addSelector adds -l to a command. what names the selected objects: "hosts" or "workloads".
 func addSelector(cmd *cobra.Command, s *selectorFlag, what string) {
 	cmd.Flags().VarP(s, "selector", "l", "the "+what+" with these labels, as a=b, a!=b, 'a in (b,c)', a or '!a'")
 }

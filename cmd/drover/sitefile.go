@@ -26,7 +26,7 @@ type siteGroup struct {
 	OnFailure string       `yaml:"on_failure"`
 }
 
-// siteMember is a workload, by its name alone or with what it is asked.
+// siteMember is a workload in a site's plan: a name, optionally with probes.
 type siteMember struct {
 	siteProbes
 	line int
@@ -54,7 +54,7 @@ func (m *siteMember) UnmarshalYAML(n *yaml.Node) error {
 	return n.Decode(&m.siteProbes)
 }
 
-// isPlan says whether an argument names a plan's file: no workload's name has a dot or a slash.
+// isPlan reports whether an argument names a plan file. Workload names contain no dot or slash.
 func isPlan(arg string) bool { return arg == "-" || strings.ContainsAny(arg, "./") }
 
 // readSite reads a site's recovery plan.
@@ -97,7 +97,7 @@ func (a *app) readSite(file string) ([]api.Group, error) {
 	return groups, nil
 }
 
-// probing returns what the workload is asked, as the flags of drover drill say it.
+// probing returns the workload's probes, interpreted like the flags of drover drill.
 func (p siteProbes) probing() api.Probing {
 	given := func(text string) []string {
 		return slices.DeleteFunc([]string{text}, func(s string) bool { return s == "" })

@@ -54,7 +54,7 @@ func (m *topModel) request() topRequest {
 	return topRequest{api.OverviewQuery{Rows: m.rows, Match: m.filter, Protected: topTabs[m.tab].name == "points"}, m.detail}
 }
 
-// update takes in an answer, unless the user has asked for something else meanwhile.
+// update stores an answer, unless the user has requested something else meanwhile.
 func (m *topModel) update(asked topRequest, a topAnswer) {
 	if m.stale = a.err; a.err == nil && asked == m.request() {
 		m.overview, m.detailText = a.overview, a.detail
@@ -104,7 +104,7 @@ func (m *topModel) editFilter(key tcell.Key, r rune) {
 		m.typing, m.filter = false, ""
 	case key == tcell.KeyBackspace, key == tcell.KeyBackspace2:
 		m.filter = m.filter[:max(0, len(m.filter)-1)]
-	case r > ' ' && r < unicode.MaxASCII && len(m.filter) < 64: // as names are
+	case r > ' ' && r < unicode.MaxASCII && len(m.filter) < 64: // the limits of a name
 		m.filter += string(unicode.ToLower(r))
 	}
 }
@@ -189,7 +189,8 @@ func (m *topModel) allLines(width int) (lines []topLine) {
 	return lines[:min(len(lines), m.height)]
 }
 
-// choose marks the line of the cursor. Once the user has moved it, the cursor follows its thing when rows change places.
+// choose highlights the cursor's line. Once the user has moved the cursor, it follows its object when rows are
+// reordered.
 func (m *topModel) choose(lines []topLine) []topLine {
 	var choices []api.Subject
 	var at []int

@@ -201,7 +201,7 @@ func cutEnd(s string, width int) string {
 	return head + "~"
 }
 
-// cutMiddle shortens a name, and keeps its end: that is where the names of a fleet differ.
+// cutMiddle shortens a name but keeps its end, where the names in a fleet differ.
 func cutMiddle(s string, width int) string {
 	whole := uniseg.StringWidth(s)
 	if whole <= width {

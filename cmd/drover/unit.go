@@ -13,12 +13,12 @@ import (
 	"drover/internal/errs"
 )
 
-// unitDirs are where systemd finds units, the first one first.
+// unitDirs are the directories in which systemd looks for units, in order of precedence.
 var unitDirs = []string{
 	"/etc/systemd/system", "/usr/local/lib/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system",
 }
 
-// unit is one of drover's units, as this machine has it.
+// unit is one of drover's systemd units, as installed on this machine.
 type unit struct {
 	name     string // drover-worker or drover-coordinator
 	uid, gid int    // whom it runs as
@@ -50,7 +50,8 @@ func findUnit(daemon string) *unit {
 	return nil
 }
 
-// startWith is how a daemon that has just got its configuration is started: by its unit if that reads this file.
+// startWith returns the command that starts a newly configured daemon. It uses the systemd unit if that reads this
+// file.
 func startWith(daemon, file string) string {
 	if standard := "/etc/drover/" + daemon + ".yaml"; file == standard && findUnit(daemon) != nil {
 		return "systemctl enable --now drover-" + daemon
@@ -58,15 +59,15 @@ func startWith(daemon, file string) string {
 	return "drover " + daemon + " --config " + file
 }
 
-// handOver gives a coordinator's configuration and state directory to the user of its unit. It does nothing where no unit
-// would read them, and for others than root, who have made them for themselves.
+// handOver makes the unit's user the owner of a coordinator's configuration and state directory. It does nothing if no
+// unit would read them, or if the caller is not root and so created them for itself.
 func handOver(file string, cfg configs.Coordinator) error {
 	u := findUnit("coordinator")
 	standard := file == coordinatorFile && cfg.StateDir == configs.DefaultCoordinator().StateDir
 	if os.Geteuid() != 0 || u == nil || !standard {
 		return nil
 	}
-	// That user may have had the directory before: no link that it put there leads elsewhere.
+	// That user may have owned the directory before, so do not follow links out of it.
 	root, err := os.OpenRoot(cfg.StateDir)
 	if err != nil {
 		return errs.New(errs.Failed, "give %s to the user of %s: %w", cfg.StateDir, u.name, err)

@@ -45,7 +45,7 @@ func (v clusterView) fleet(w io.Writer) {
 	}
 }
 
-// older says whose release cannot read what the others could write.
+// older reports members whose release cannot read what the others could write.
 func (v clusterView) older(w io.Writer) {
 	if why := reason.Find(v.Reasons, reason.OlderRelease); why.Code != "" {
 		fmt.Fprintf(w, "\n%s\n", why.Text)
@@ -65,7 +65,7 @@ func (v clusterView) waiting(w io.Writer) {
 	table(w, "WAITING WORKLOAD FROM TO PHASE SINCE AND", rows)
 }
 
-// waitsAs is what a migration that nobody drives does meanwhile.
+// waitsAs describes the state of a migration that no coordinator drives.
 func waitsAs(p migration.Phase) string {
 	switch p {
 	case migration.Admitted, migration.Copying:
@@ -80,7 +80,7 @@ func waitsAs(p migration.Phase) string {
 	return "its tree runs on the source, or is held until that has heard of the verdict"
 }
 
-// keys says how far a change of the cluster's key is, if there is one.
+// keys shows the progress of a change of the cluster's key, if there is one.
 func (v clusterView) keys(w io.Writer) {
 	if len(v.Keys) < 2 {
 		return
@@ -118,11 +118,11 @@ func coordinatorState(c api.CoordinatorState) string {
 	return state
 }
 
-// soon is how long before its end a certificate is worth a warning: a member renews its own when a third of their life is left,
-// so that one that is older has tried in vain.
+// soon is the remaining lifetime below which a certificate gets a warning. A member renews its certificates when a
+// third of their life is left, so by then a renewal has failed.
 const soon = pki.MemberLife / 4
 
-// certificateWarning is what to say of a member's certificates, "" while they are good for long.
+// certificateWarning returns a warning if a member's certificates expire soon, and otherwise "".
 func certificateWarning(end time.Time) string {
 	switch left := time.Until(end); {
 	case end.IsZero() || left > soon:

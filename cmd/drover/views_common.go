@@ -8,7 +8,7 @@ import (
 	"drover/internal/reason"
 )
 
-// doneView says that something was done to something.
+// doneView confirms an action on an object.
 type doneView struct {
 	Done string `json:"done"`
 	Name string `json:"name"`
@@ -16,12 +16,12 @@ type doneView struct {
 
 func (v doneView) text(w io.Writer) { fmt.Fprintf(w, "%s %s\n", v.Done, v.Name) }
 
-// none is what a list says that is empty, for people.
+// none prints the message for an empty list.
 func none(w io.Writer, what, next string) {
 	fmt.Fprintf(w, "no %s; %s\n", what, next)
 }
 
-// because writes the reasons of a thing's state, and below each what helps.
+// because writes the reasons for an object's state, each followed by its advice.
 func because(w io.Writer, reasons []reason.Reason) {
 	for _, r := range reasons {
 		name := "reason"
@@ -36,7 +36,8 @@ func because(w io.Writer, reasons []reason.Reason) {
 	}
 }
 
-// reasonText returns a reason with its times, as far as they are known: "since 12:04:11 (2 min), until 12:05:00: it is being copied".
+// reasonText returns a reason with its times, as far as they are known: "since 12:04:11 (2 min), until 12:05:00: it is
+// being copied".
 func reasonText(r reason.Reason) string {
 	times := ""
 	if !r.Since.IsZero() {

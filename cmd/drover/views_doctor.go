@@ -23,7 +23,7 @@ func (v doctorView) text(w io.Writer) {
 	fmt.Fprintf(w, "%s: %s from %s to %s\n", v.Verdict, v.Workload, v.Source, v.Target)
 }
 
-// verdictOf is the verdict as people read it.
+// verdictOf formats a finding's verdict.
 func verdictOf(f workerapi.Finding) string {
 	if f.Grade == workerapi.Warning {
 		return "WARNING"
@@ -31,7 +31,7 @@ func verdictOf(f workerapi.Finding) string {
 	return f.Verdict
 }
 
-// warn says what the doctor warns of before a move.
+// warn prints the doctor's warnings before a move.
 func (a *app) warn(list []workerapi.Finding) {
 	for _, f := range list {
 		if f.Grade == workerapi.Warning {
@@ -40,7 +40,7 @@ func (a *app) warn(list []workerapi.Finding) {
 	}
 }
 
-// findingText is what was found, and the flag that drover sets or what to do about it.
+// findingText formats a finding, with the flag that drover sets or the advice.
 func findingText(f workerapi.Finding) string {
 	parts := []string{f.Detail}
 	if f.Flag != "" {

@@ -31,7 +31,8 @@ func (v drillsView) text(w io.Writer) {
 	table(w, "ID BEGAN WORKLOAD RESULT HOST LOSS PROMISED RUNS ANSWERS", rows)
 }
 
-// drillRow is how the drill of one workload went: what would have been lost, and the time until it ran and answered.
+// drillRow returns the table row for one workload's drill: what would have been lost, and the time until it ran and
+// answered.
 func drillRow(r api.DrillResult) []string {
 	row := []string{r.Workload, string(r.State), orDash(r.Host), "-", "-", "-", "-"}
 	for i, d := range []time.Duration{r.Age, r.Promised, r.Restored, r.Answered} {
@@ -52,11 +53,11 @@ func (v drillView) count(states ...api.DrillState) (n int) {
 	return n
 }
 
-// isSite says whether the drill was of a site's groups.
+// isSite reports whether the drill covered a site's groups.
 func (v drillView) isSite() bool { return len(v.Results) > 0 && v.Results[0].Group != "" }
 
-// whole says what a recovery of a site would have come to; "" if the drill was not of one. Its groups go one after the
-// other, and the workloads of a group side by side.
+// whole summarises how a real recovery of the site would have gone, or returns "" for other drills. Groups run in
+// sequence, and the workloads of a group in parallel.
 func (v drillView) whole() string {
 	if !v.isSite() || v.count(api.DrillPassed) == 0 {
 		return ""
@@ -134,7 +135,7 @@ func lateText(d api.Drill, r api.DrillResult) string {
 	return fmt.Sprintf("its newest point was late: %s old, and one is promised every %s", span(r.Age), span(r.Promised))
 }
 
-// drillText says what a drill is of.
+// drillText describes what a drill covers.
 func drillText(r api.DrillRequest) string {
 	text := strings.Join(r.Workloads, ", ")
 	if r.Host != "" {
@@ -168,7 +169,7 @@ func probeResult(p workerapi.ProbeResult) string {
 	return text
 }
 
-// drillProgress is a drill under way: what has just changed, and how all workloads do.
+// drillProgress is a drill in progress: the latest change, and the state of all workloads.
 type drillProgress struct {
 	last api.DrillProgress
 	all  []api.DrillResult
@@ -187,7 +188,7 @@ func (v drillProgress) line() string {
 	return time.Now().Format("15:04:05") + "  " + drillLine(v.last.DrillResult)
 }
 
-// drillLine is how the drill of a workload stands, on one line.
+// drillLine formats the state of one workload's drill on one line.
 func drillLine(r api.DrillResult) string {
 	line := r.Workload + "  " + string(r.State)
 	switch {

@@ -80,7 +80,7 @@ func replicaText(e api.Evidence, r api.Replica) string {
 	return fmt.Sprintf("has applied the log up to %d, the verdict's entry among it", r.Index)
 }
 
-// answerText is what a host had said, in words.
+// answerText formats a host's answer.
 func answerText(a api.Answer) string {
 	var said []string
 	add := func(is bool, format string, args ...any) {
@@ -104,7 +104,7 @@ func answerText(a api.Answer) string {
 	return strings.Join(said, ", ")
 }
 
-// exact is a time for evidence: UTC, to the millisecond.
+// exact formats a time for evidence: UTC, to the millisecond.
 func exact(t time.Time) string {
 	if t.IsZero() {
 		return "-"

@@ -41,7 +41,7 @@ func began(m api.Migration) time.Time {
 	return m.Transitions[0].Time
 }
 
-// lasted is how long it took, or has been under way.
+// lasted returns the duration of a migration, or the time so far.
 func lasted(m api.Migration) time.Duration {
 	switch {
 	case len(m.Transitions) == 0:
@@ -102,7 +102,7 @@ func (v migrationView) reasons(w io.Writer) {
 	}
 }
 
-// blackoutText is how long the tree stood still, against what was asked for and what was expected.
+// blackoutText formats the blackout, compared with its budget and its forecast.
 func blackoutText(d api.Downtime) string {
 	text := fmt.Sprintf("blackout %s, within the %s of --downtime", span(d.Measured), span(d.Budget))
 	if d.Missed {
@@ -117,7 +117,7 @@ func blackoutText(d api.Downtime) string {
 	return text + fmt.Sprintf("; %s was predicted (%+.0f%%)", span(d.Predicted), d.Error)
 }
 
-// foundText is what the target had from an earlier visit, "" if that was nothing.
+// foundText describes what the target already had in its page cache, or returns "" if it had nothing.
 func foundText(m api.Migration) string {
 	if m.Progress.PagesKept == 0 {
 		return ""
@@ -125,7 +125,7 @@ func foundText(m api.Migration) string {
 	return fmt.Sprintf("%s of the %s pages that %s had kept of it", count(m.Progress.PagesFound), count(m.Progress.PagesKept), m.Target)
 }
 
-// headline is the migration in one sentence.
+// headline summarises a migration in one sentence.
 func headline(m api.Migration) string {
 	switch m.Phase {
 	case migration.Done:
@@ -147,7 +147,7 @@ func phaseRows(m api.Migration) (rows [][]string) {
 	return rows
 }
 
-// fallbackOf is what the last round said about what could not be tracked as it was meant to be.
+// fallbackOf returns the note of the last round before the freeze on memory that could not be tracked as intended.
 func fallbackOf(rounds []workerapi.Round) string {
 	for _, r := range slices.Backward(rounds) {
 		if !r.Final {
@@ -157,7 +157,7 @@ func fallbackOf(rounds []workerapi.Round) string {
 	return ""
 }
 
-// roundRows are the rounds and, below them, their sum.
+// roundRows returns a table row for each round, and one for their sum.
 func roundRows(rounds []workerapi.Round) (rows [][]string) {
 	var sum workerapi.Round
 	for _, r := range rounds {

@@ -138,7 +138,7 @@ func (v recoveredView) text(w io.Writer) {
 	workloadView(v.Workload).text(w)
 }
 
-// recoveryResult is what came of recovering one of many.
+// recoveryResult is the result for one workload when several are recovered.
 type recoveryResult struct {
 	Name    string    `json:"name"`
 	Host    string    `json:"host,omitempty"`

@@ -21,7 +21,7 @@ func (v migrationProgress) line() string {
 	return strings.Join(append([]string{time.Now().Format("15:04:05"), v.Workload, string(v.Phase)}, v.details()...), "  ")
 }
 
-// details are the figures that are known.
+// details returns the figures that are known so far.
 func (v migrationProgress) details() (parts []string) {
 	p := v.Progress
 	say := func(known bool, format string, args ...any) {

@@ -10,32 +10,32 @@ import (
 	"drover/coordinator/api"
 )
 
-// How far a workload of a site has come.
+// The states of a workload during a site's recovery.
 const (
 	siteWaiting     = "waiting"
 	siteRecovering  = "recovering"
-	siteAsked       = "asked" // whether it works
+	siteAsked       = "asked" // it is being probed
 	siteWorks       = "works"
 	siteFailed      = "failed"
 	siteSkipped     = "not begun"
 	siteInterrupted = "interrupted"
 )
 
-// siteResult is what came of recovering a workload of a site.
+// siteResult is the result of recovering one workload of a site.
 type siteResult struct {
 	Group    string        `json:"group"`
 	Workload string        `json:"workload"`
 	State    string        `json:"state"`
 	Host     string        `json:"host,omitempty"`
-	Point    time.Time     `json:"point,omitzero"`    // that it was recovered from
+	Point    time.Time     `json:"point,omitzero"`    // the restore point that was used
 	Already  bool          `json:"already,omitempty"` // it ran before this command
 	Took     time.Duration `json:"took_ns,omitempty"` // until it worked or failed
-	Waits    string        `json:"waits,omitempty"`   // for what
+	Waits    string        `json:"waits,omitempty"`   // what it is waiting for
 	Error    string        `json:"error,omitempty"`
 	Next     string        `json:"next,omitempty"`
 }
 
-// skip notes that a workload is not begun because a group before it failed, or the command was interrupted.
+// skip records that a workload was not started, because an earlier group failed or the command was interrupted.
 func (r *siteResult) skip(group string) {
 	if r.State = siteInterrupted; group != "" {
 		r.State, r.Error = siteSkipped, "group "+group+" does not work"
@@ -78,7 +78,7 @@ func (v siteView) text(w io.Writer) {
 	}
 }
 
-// siteProgress is a site that is being recovered: what has just changed, and how all of it does.
+// siteProgress is a site's recovery in progress: the latest change, and the state of all workloads.
 type siteProgress struct {
 	last siteResult
 	all  siteView

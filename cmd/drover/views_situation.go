@@ -33,7 +33,7 @@ func (v situationView) text(w io.Writer) {
 	}
 }
 
-// decisionText is a decision in words: "target beta is dead".
+// decisionText formats a decision: "target beta is dead".
 func decisionText(d api.Decision, host string) string {
 	who, is, _ := strings.Cut(string(d), "-is-")
 	return fmt.Sprintf("%s %s is %s", who, host, is)

@@ -32,7 +32,7 @@ func (v workloadsView) text(w io.Writer) {
 		func(i int) labels.Set { return v[i].Labels })
 }
 
-// stateOf is a workload's state, with what makes it more than a word.
+// stateOf formats a workload's state, with the exit code or signal if it has exited.
 func stateOf(l api.Workload) string {
 	s := l.Status
 	switch {
@@ -116,7 +116,7 @@ func findText(f workload.Find) string {
 	return fmt.Sprintf("pid %d", f.Pid)
 }
 
-// quoted is a command as a shell would take it.
+// quoted formats a command with shell quoting.
 func quoted(argv []string) string {
 	words := make([]string, len(argv))
 	for i, word := range argv {
