@@ -19,9 +19,9 @@ import (
 	"drover/internal/nft"
 )
 
-// release lets a tree run that CRIU let go of without undoing its work, as when it was killed: sockets leave repair
-// mode, the network is unlocked, the cgroup thawed, in this order, so that no read meets a socket in repair mode
-// (EPERM). lock is the dump's own, as removeLocks takes it. A tree that is gone needs nothing.
+// release resumes a tree that CRIU left without rolling back, for example because it was killed. It takes the sockets
+// out of repair mode, unlocks the network and thaws the cgroup. In this order, the tree never reads a socket in repair
+// mode (EPERM). lock names the dump's lock table, as for removeLocks. It is not an error if the tree is gone.
 func release(t engine.Tree, lock string) error {
 	var failed []error
 	for _, pid := range proc.OfTree(t) {
@@ -69,7 +69,7 @@ func LockName(images string) string {
 	return lockOf(d)
 }
 
-// lockOf is LockName of a directory that is open.
+// lockOf returns the LockName of an open directory.
 func lockOf(images *os.File) string {
 	id := runID(images, dumpLog)
 	if id == "" {
@@ -104,8 +104,7 @@ func Unrepair(pid int) error {
 		}
 		if on, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR); err == nil && on == 1 {
 			failed = errors.Join(failed, unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 0),
-				// which has cleared this one: without it a server that is restarted could not take its port again for a
-				// minute
+				// Leaving repair mode clears SO_REUSEADDR, which a restarted server needs to bind within a minute.
 				unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1))
 		}
 		unix.Close(fd)
@@ -113,9 +112,9 @@ func Unrepair(pid int) error {
 	return failed
 }
 
-// lockPrefix begins the names of the nft tables that CRIU locks connections with; the rest is the dump's run id, cut
-// off at the 31 characters that CRIU has for "inet CRIU-…" (criu/netfilter.c). A successful dump leaves its table, and
-// so does a killed CRIU.
+// lockPrefix starts the names of the nft tables with which CRIU locks connections. The rest is the dump's run id,
+// truncated because CRIU allows 31 characters for "inet CRIU-…" (criu/netfilter.c). Both a successful dump and a killed
+// CRIU leave the table in place.
 const (
 	lockPrefix  = "CRIU-"
 	longestLock = 31 - len("inet ")
@@ -139,13 +138,12 @@ func openTables(netns string) (c *nftables.Conn, done func(), err error) {
 	return c, done, nil
 }
 
-// removeLocks deletes the lock of that name, "" for none, and drover's own, which stands only where one tree has the
-// namespace to itself. Whose the others are nobody can say: of dumps that go on beside this one, of trees that are
-// stopped.
+// removeLocks deletes the lock table named lock, unless that is "", and drover's own, which exists only in a namespace
+// with a single tree. It keeps all other tables, because they may belong to concurrent dumps or stopped trees.
 func removeLocks(netns, lock string) error {
 	c, done, err := openTables(netns)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it went with its last process
+		return nil // the namespace ended with its last process
 	}
 	if err != nil {
 		return err
@@ -196,7 +194,7 @@ func (e *Engine) Continue(ctx context.Context, t engine.Tree, keepStopped []int)
 	return nil
 }
 
-// signalAll sends a signal to every process of a tree but those in spare, which are pids in the tree's own pid
+// signalAll sends a signal to every process of a tree except those in spare, which are pids in the tree's pid
 // namespace.
 func signalAll(t engine.Tree, sig unix.Signal, spare []int) error {
 	for _, pid := range proc.OfTree(t) {
