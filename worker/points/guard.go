@@ -69,7 +69,7 @@ type guarded struct {
 	said  workload.Points
 	cut   context.CancelFunc // ends the point that is under way; nil between two
 	rests time.Time          // no point is begun before
-	// atOnce says that the order names a host that the last point was not sent to.
+	// atOnce says that the order is for a tree that has come back, or names a host that lacks the last point.
 	atOnce bool
 	// waiting is HeldOutput.Waiting of the last point, nil if that failed.
 	waiting <-chan struct{}
@@ -128,7 +128,7 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	if order.Hold != w.order.Hold {
 		w.atOnce, w.said.Covered = true, false
 	}
-	w.atOnce = w.atOnce || slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool {
+	w.atOnce = w.atOnce || order.Epoch != w.order.Epoch || slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool {
 		return !slices.ContainsFunc(w.order.To, func(had workerapi.PointHost) bool { return had.Host == to.Host })
 	})
 	w.order, w.said.Every = order, order.Every
