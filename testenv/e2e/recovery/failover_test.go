@@ -257,7 +257,7 @@ func BenchmarkDrawnFailures(b *testing.B) {
 		if turns := f.heard.turns(); turns > int(is.Epoch-was.Epoch) {
 			b.Fatalf("two copies were heard: the speaker changed %d times in %d epochs", turns, is.Epoch-was.Epoch)
 		}
-		if is.Epoch != was.Epoch && one.moves && is.Recovery != nil && is.Recovery.Point.Before(was.Newest.Time) {
+		if r := is.Recovery; r != nil && r.Epoch > was.Epoch && r.Point.Before(was.Newest.Time) {
 			b.Fatalf("it was recovered from the point of %s, and one of %s was known", is.Recovery.Point, was.Newest.Time)
 		}
 		must(b, witness.Ledger(f.worker(b, is.Owner).Path(volume)).Holds(f.heard.last(is.Owner, time.Now()).Count))
