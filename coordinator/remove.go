@@ -84,7 +84,7 @@ func (c *Coordinator) removeLost(ctx context.Context, l *lead, w record.Workload
 func (c *Coordinator) giveServicesBack(ctx context.Context, l *lead, w record.Workload, stays *api.Removal) error {
 	var hosts []record.Host
 	c.node.Read(func(s *record.State) {
-		for _, h := range s.Hosts {
+		for _, h := range sorted(s.Hosts) {
 			if h.Name != w.Owner {
 				hosts = append(hosts, h)
 			}
@@ -104,6 +104,9 @@ func (c *Coordinator) giveServicesBack(ctx context.Context, l *lead, w record.Wo
 		default:
 			if err != nil {
 				return errs.New(errs.KindOf(err), "remove %s from %s: %w", w.Name, h.Name, err)
+			}
+			if w.Spec.Find.Unit != "" {
+				stays.Rearmed = append(stays.Rearmed, h.Name)
 			}
 		}
 	}

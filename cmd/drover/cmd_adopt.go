@@ -59,6 +59,9 @@ func (a *app) cmdAdopt() *cobra.Command {
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, _ string) error {
 		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Group: group, Labels: labelled})
+		if errs.KindOf(err) == errs.NotFound && errs.NextOf(err) == "drover hosts" && !cmd.Flags().Changed("host") {
+			return errs.New(errs.NotFound, "%w", err).WithNext("add --host, with the host that runs the tree")
+		}
 		if err != nil {
 			return err
 		}

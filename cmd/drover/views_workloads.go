@@ -147,6 +147,9 @@ func (v removedView) text(w io.Writer) {
 	for _, d := range v.Files {
 		fmt.Fprintf(w, "its files stay on %s in %s\n", d.Host, d.Path)
 	}
+	for _, host := range v.Rearmed {
+		fmt.Fprintf(w, "its unit can start again on %s, also at boot; if it is to run elsewhere, disable it there\n", host)
+	}
 	for _, host := range v.Unheard {
 		fmt.Fprintf(w, "%s could not be asked, and keeps what it has of it; later: drover rm %s --host %s\n", host, v.workload, host)
 	}

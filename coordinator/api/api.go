@@ -240,6 +240,8 @@ type Removal struct {
 	Files []Directory `json:"files,omitempty"` // volume directories that were kept
 	// Unheard lists unreachable hosts that still have remains of the workload.
 	Unheard []string `json:"unheard,omitempty"`
+	// Rearmed lists the earlier hosts of an adopted service, which may start it again.
+	Rearmed []string `json:"rearmed,omitempty" since:"3"`
 }
 
 // Directory is a directory on a host.

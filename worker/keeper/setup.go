@@ -114,12 +114,20 @@ func notExecuted(path string, err error) error {
 	return errs.New(errs.Refused, "cannot execute %s: %w", path, err).WithNext("see that it is an executable for this machine and that its interpreter is in the root")
 }
 
+// tmpHint returns advice for a missing path below /tmp, and "" for others.
+func tmpHint(path string) string {
+	if !strings.HasPrefix(path, "/tmp/") {
+		return ""
+	}
+	return "; a workload has its own /tmp unless it is run with --tmp host"
+}
+
 func enterDir(dir string) error {
 	if dir == "" {
 		dir = "/"
 	}
 	if err := os.Chdir(dir); err != nil {
-		return errs.New(errs.NotFound, "working directory %s cannot be entered: %w", dir, errors.Unwrap(err)).WithNext("the directory must exist inside the root")
+		return errs.New(errs.NotFound, "working directory %s cannot be entered: %w", dir, errors.Unwrap(err)).WithNext("the directory must exist inside the root%s", tmpHint(dir))
 	}
 	return nil
 }
@@ -164,6 +172,9 @@ func lookUp(name, path string) (string, error) {
 		default:
 			return c, nil
 		}
+	}
+	if errors.Is(why, fs.ErrNotExist) && strings.Contains(name, "/") {
+		return "", errs.New(errs.NotFound, "command %s is not there", name).WithNext("it must exist inside the root%s", tmpHint(name))
 	}
 	if errors.Is(why, fs.ErrNotExist) {
 		return "", errs.New(errs.NotFound, "command %s is not there", name).WithNext("it is looked up inside the root, in PATH=%s", path)
