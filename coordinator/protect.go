@@ -66,6 +66,11 @@ func (c *Coordinator) Protect(ctx context.Context, name string, p api.Protection
 		return api.Workload{}, err
 	}
 	if err := c.findPointHosts(ctx, l, w); err != nil {
+		for _, host := range p.To { // a mistyped name is the likelier cause
+			if _, unknown := c.hostRecord(host); unknown != nil {
+				return api.Workload{}, unknown
+			}
+		}
 		return api.Workload{}, err
 	}
 	if err := c.mayShare(ctx, l, w, p); err != nil {

@@ -233,6 +233,15 @@ func (s service) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migra
 	return m, err
 }
 
+// Remove forgets the workload's last refusal when a copy is removed, because that copy is a common cause.
+func (s service) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
+	stays, err := s.Coordinator.Remove(ctx, name, o)
+	if l := s.lead.Load(); l != nil && err == nil {
+		l.watching.refusals.note(record.Workload{Name: name}, nil, time.Now())
+	}
+	return stays, err
+}
+
 func (r *refusals) note(w record.Workload, err error, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

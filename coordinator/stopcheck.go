@@ -90,8 +90,12 @@ func (l *lead) inUse(s *record.State, host string, stopping []string) (all []rea
 		all = append(all, reason.New(reason.HostInUse, "%s would end with %s", listed(living), host).WithCommand("drover drain %s", host))
 	}
 	if len(points) > 0 {
+		next := "drover drain " + host + " moves them, if another host can keep them"
+		if s.Hosts[host].Cordoned && len(l.leavingPoints(host)) == 0 {
+			next = "no other host can keep them: uncordon one, let one join, or drover unprotect " + points[0]
+		}
 		all = append(all, reason.New(reason.HostInUse, "%s keeps restore points of %s, and no host that stays has the newest", host, listed(points)).
-			WithCommand("drover drain %s moves them, if another host can keep them", host))
+			WithCommand("%s", next))
 	}
 	return all
 }
