@@ -68,7 +68,8 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 		return nil, err
 	}
 	// No tracker can attach while the filler is still working on the tree.
-	if err := (&reservation{h: h, e: e}).filled(ctx); ctx.Err() != nil {
+	_ = (&reservation{h: h, e: e}).filled(ctx) // it fails if there is no filler
+	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	if err := h.pin(ctx, e); err != nil {

@@ -59,6 +59,11 @@ func (f *failing) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold
 
 // dieInPoint takes a point as far as the hold of the tree, and kills this worker.
 func (h *Host) dieInPoint(ctx context.Context, s step) error {
+	cancelled, cancel := context.WithCancel(ctx)
+	cancel()
+	if _, err := h.PointsOf(cancelled, s.Name, watching); err == nil {
+		return errors.New("a cancelled call of PointsOf has returned no error")
+	}
 	taken, err := h.PointsOf(ctx, s.Name, watching)
 	if err != nil {
 		return err
