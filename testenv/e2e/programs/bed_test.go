@@ -80,7 +80,10 @@ func newStageOf(t *testing.T, o cluster.Options, programs ...string) *stage {
 		o.Workers = []string{"alpha", "beta"}
 	}
 	bed := hosttest.Bed(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	if _, err := rootfs.Layers(t.Context(), os.Stderr, o.With...); err != nil { // the first time takes minutes
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), hosttest.Patience)
 	defer cancel()
 	c, err := cluster.New(ctx, bed, o)
 	if err != nil {
