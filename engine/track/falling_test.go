@@ -57,7 +57,7 @@ func TestATrackerThatFailsIsFollowedByTheNext(t *testing.T) {
 	}
 	all["wp"].fails = errors.New("it broke")
 	st := round()
-	if _, exact := AsExact(tr); exact || st.Tracker != "hash" || !strings.Contains(st.Fallback, "wp failed, softdirty began anew: it broke; softdirty failed, hash began anew: no memory") {
+	if _, exact := AsExact(tr); exact || st.Tracker != "hash" || !strings.Contains(st.Fallback, "wp failed, restarted with softdirty: it broke; softdirty failed, restarted with hash: no memory") {
 		t.Errorf("%+v", st)
 	}
 	if again := round(); again.Fallback != st.Fallback {

@@ -268,7 +268,7 @@ func TestATrackerThatFailsCostsTheTreeNothing(t *testing.T) {
 		for i := range 6 {
 			st, err := tr.Round(t.Context(), got.take)
 			must(t, err)
-			if failed := i >= wp.good; failed != strings.Contains(st.Fallback, "wp failed, hash began anew: it broke") || failed != (tr.Name() == "hash") {
+			if failed := i >= wp.good; failed != strings.Contains(st.Fallback, "wp failed, restarted with hash: it broke") || failed != (tr.Name() == "hash") {
 				t.Errorf("round %d by %s: %+v", i, tr.Name(), st)
 			}
 			v.works(t)

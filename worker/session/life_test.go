@@ -89,7 +89,7 @@ func TestATreeMovesWholeThoughItsTrackerFails(t *testing.T) {
 	p.opts.Tracker = "softdirty"
 	movesWhole(t, p)
 	moved := p.state(p.source).Progress
-	if r := moved.Rounds[0].Track; moved.Tracker != "model" || r.Tracker != "model" || !strings.Contains(r.Fallback, "softdirty failed, model began anew: it broke") {
+	if r := moved.Rounds[0].Track; moved.Tracker != "model" || r.Tracker != "model" || !strings.Contains(r.Fallback, "softdirty failed, restarted with model: it broke") {
 		t.Errorf("by %s; %+v", moved.Tracker, r)
 	}
 }
