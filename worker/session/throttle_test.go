@@ -82,7 +82,7 @@ func TestASourceThatGivesUpGivesTheTreeItsTimeBack(t *testing.T) {
 	p.opts.DowntimeStrict = new(true)
 	p.open()
 	st := p.await(p.source, workerapi.StepFailed)
-	if !strings.Contains(st.Error, "without 40 % of its time") {
+	if !strings.Contains(st.Error, "the CPU throttled by 40 %") {
 		t.Errorf("it says: %s", st.Error)
 	}
 	if p.tree.Throttled() != 0 {
