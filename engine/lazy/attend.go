@@ -3,6 +3,9 @@ package lazy
 import (
 	"context"
 	"math"
+	"os"
+
+	"golang.org/x/sys/unix"
 )
 
 // singlePagesAfterFault is how many pages are filled one at a time after a fault.
@@ -11,8 +14,7 @@ const singlePagesAfterFault = 64
 // fillRunning fills a running process and serves its faults between chunks. A second goroutine for faults would have to
 // wake up and wait for the gate each time, which takes several times as long as filling the page.
 func (p *pass) fillRunning(ctx context.Context, s *space) error {
-	s.attended.Lock()
-	defer s.attended.Unlock()
+	defer s.attend()()
 	buf := make([]byte, 64*msgSize)
 	hear := func() (heard bool) {
 		if uffd := s.descriptor(); uffd != nil {
@@ -41,6 +43,45 @@ func (p *pass) fillRunning(ctx context.Context, s *space) error {
 		if more, err := p.chunk(ctx, s, start, end, busy); err != nil || !more && s.idle() {
 			return err
 		}
+	}
+}
+
+// attend takes the process's events away from serve until leave is called.
+func (s *space) attend() (leave func()) {
+	s.attended.Lock()
+	s.unpoll()
+	return s.attended.Unlock
+}
+
+// poll waits until the space is unattended, and returns a copy of its userfaultfd that Go's poller watches. It returns
+// nil if the userfaultfd is closed. The copy exists only while serve needs it, because every fault wakes every poller
+// of the userfaultfd, and the faulting thread pays for that.
+func (s *space) poll() (*os.File, error) {
+	s.attended.Lock()
+	defer s.attended.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.uffd == nil {
+		return nil, nil //nolint:nilnil // nothing is left to serve
+	}
+	err := control(s.uffd, func(fd int) error {
+		fd, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
+		if err == nil {
+			s.polled = os.NewFile(uintptr(fd), "userfaultfd")
+		}
+		return err
+	})
+	return s.polled, err
+}
+
+// unpoll closes the copy that poll has made.
+func (s *space) unpoll() {
+	s.mu.Lock()
+	polled := s.polled
+	s.polled = nil
+	s.mu.Unlock()
+	if polled != nil {
+		polled.Close() // waits for serve, which may need mu
 	}
 }
 

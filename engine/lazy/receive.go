@@ -213,10 +213,7 @@ func (f *Filler) listen(c *net.UnixConn) error {
 		case n == 0 || n > maxPid:
 			return fmt.Errorf("CRIU sent %#x in place of a pid", n)
 		}
-		_, file, err := receiveFile(c)
-		if err == nil && !isUserfaultfd(file) {
-			err = errors.New("the descriptor is not a userfaultfd")
-		}
+		file, err := receiveUffd(c)
 		if err == nil {
 			err = f.begin(uint64(n), file)
 		}
@@ -247,55 +244,49 @@ func (f *Filler) begin(pid uint64, uffd *os.File) error {
 	s.uffd = uffd
 	s.mu.Unlock()
 	f.missing--
-	f.serving.Go(func() { f.serve(s, uffd) })
+	f.serving.Go(func() { f.serve(s) })
 	f.changed.Broadcast()
 	return nil
 }
 
 // receiveFile reads one byte and the descriptor sent with it, or nil.
 func receiveFile(c *net.UnixConn) (what byte, file *os.File, err error) {
-	packet, files, err := receiveInto(c, make([]byte, 1))
+	what, fd, err := receiveByte(c)
+	if fd >= 0 {
+		file = os.NewFile(uintptr(fd), "received")
+	}
+	return what, file, err
+}
+
+// receiveUffd reads a userfaultfd from CRIU. It refuses any other descriptor, because the Filler will read from it.
+func receiveUffd(c *net.UnixConn) (*os.File, error) {
+	_, fd, err := receiveByte(c)
 	if err != nil {
-		return 0, nil, err
+		return nil, err
 	}
-	if len(files) == 0 {
-		return packet[0], nil, nil
+	if to, _ := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", fd)); to != "anon_inode:[userfaultfd]" {
+		unix.Close(fd)
+		return nil, errors.New("the descriptor is not a userfaultfd")
 	}
-	for _, f := range files[1:] {
-		f.Close()
-	}
-	return packet[0], files[0], nil
+	return unpolled(fd)
 }
 
-// receivePacket reads one packet and its descriptors. The protocol sends at most one per packet.
-func receivePacket(c *net.UnixConn) (packet []byte, files []*os.File, err error) {
-	return receiveInto(c, make([]byte, 32))
-}
-
-func receiveInto(c *net.UnixConn, b []byte) (packet []byte, files []*os.File, err error) {
-	p, err := fdpass.Receive(c, b, 1)
+// receiveByte reads one byte and the descriptor sent with it, or -1. The protocol sends at most one per packet.
+func receiveByte(c *net.UnixConn) (what byte, fd int, err error) {
+	p, err := fdpass.Receive(c, make([]byte, 1), 1)
 	if err == nil && len(p.Data) == 0 {
 		err = io.EOF
 	}
+	fd = -1
+	for _, got := range p.FDs {
+		if err == nil && fd < 0 {
+			fd = got
+		} else {
+			unix.Close(got)
+		}
+	}
 	if err != nil {
-		return nil, nil, err
+		return 0, -1, err
 	}
-	return p.Data, p.Files(), nil
-}
-
-// isUserfaultfd reports whether f is a userfaultfd. The Filler must not read from anything else.
-func isUserfaultfd(f *os.File) bool {
-	if f == nil {
-		return false
-	}
-	raw, err := f.SyscallConn()
-	if err != nil {
-		return false
-	}
-	is := false
-	err = raw.Control(func(fd uintptr) {
-		to, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", fd))
-		is = err == nil && to == "anon_inode:[userfaultfd]"
-	})
-	return err == nil && is
+	return p.Data[0], fd, nil
 }

@@ -53,7 +53,7 @@ type Relay struct {
 
 	mu       sync.Mutex
 	criu     *net.UnixConn // kept open for CRIU's last message
-	held     []*os.File    // userfaultfds, kept open until the memory is filled
+	held     []int         // userfaultfds, kept open until the memory is filled; as files, each fault would wake Go's poller
 	vouched  bool
 	released bool // the tree may run
 	filled   bool
@@ -117,17 +117,19 @@ func (r *Relay) awaitCRIU(l *net.UnixListener) *net.UnixConn {
 func (r *Relay) watchFiller() {
 	defer close(r.over)
 	for {
-		packet, files, err := receivePacket(r.filler)
+		packet, fd, err := receiveByte(r.filler)
 		r.mu.Lock()
-		r.held = append(r.held, files...)
+		if fd >= 0 {
+			r.held = append(r.held, fd)
+		}
 		switch {
-		case err != nil || len(packet) == 0:
+		case err != nil:
 			r.mu.Unlock()
 			r.onFillerGone()
 			return
-		case packet[0] == packetVouched:
+		case packet == packetVouched:
 			r.vouched = true
-		case packet[0] == packetFilled:
+		case packet == packetFilled:
 			r.filled = true
 			r.closeUffdsLocked()
 			r.mu.Unlock()
@@ -140,8 +142,8 @@ func (r *Relay) watchFiller() {
 
 // closeUffdsLocked closes the userfaultfds.
 func (r *Relay) closeUffdsLocked() {
-	for _, f := range r.held {
-		f.Close()
+	for _, fd := range r.held {
+		unix.Close(fd)
 	}
 	r.held = nil
 }

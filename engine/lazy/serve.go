@@ -11,14 +11,21 @@ import (
 
 // serve handles a process's events until its userfaultfd is closed. It reads them promptly, because a process that
 // forks, remaps or unmaps is blocked until the event is read.
-func (f *Filler) serve(s *space, uffd *os.File) {
+func (f *Filler) serve(s *space) {
 	defer close(s.left)
-	raw, err := uffd.SyscallConn()
 	buf := make([]byte, 64*msgSize)
-	for err == nil {
-		s.attended.Lock()
-		s.attended.Unlock() //nolint:staticcheck // it only waits
-		err = raw.Read(func(fd uintptr) bool { return f.handleEvents(s, int(fd), buf) })
+	for {
+		polled, err := s.poll()
+		if err != nil {
+			f.failLater(fmt.Errorf("watch the userfaultfd of process %d: %w", s.pid, err))
+		}
+		if polled == nil {
+			return
+		}
+		raw, err := polled.SyscallConn()
+		for err == nil { // until attend or close closes it
+			err = raw.Read(func(fd uintptr) bool { return f.handleEvents(s, int(fd), buf) })
+		}
 	}
 }
 
@@ -67,7 +74,11 @@ func (f *Filler) react(s *space, fd int, msg []byte) error {
 	case eventFork:
 		child := int(binary.NativeEndian.Uint32(msg[8:])) // a new descriptor, with the flags of the parent's
 		unix.CloseOnExec(child)
-		return f.adopt(s, os.NewFile(uintptr(child), "userfaultfd"))
+		uffd, err := unpolled(child)
+		if err != nil {
+			return err
+		}
+		return f.adopt(s, uffd)
 	case eventRemap:
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -128,7 +139,7 @@ func (f *Filler) adopt(parent *space, uffd *os.File) error {
 		return nil
 	}
 	f.spaces = append(f.spaces, child)
-	f.serving.Go(func() { f.serve(child, uffd) })
+	f.serving.Go(func() { f.serve(child) })
 	if f.vouched {
 		f.unheld = append(f.unheld, child)
 		_ = f.shareUffdsLocked() // the next chunk retries

@@ -32,6 +32,7 @@ type space struct {
 	mu     sync.Mutex // guards what follows
 	wants  wants
 	uffd   *os.File      // nil before CRIU sends it and after the fill
+	polled *os.File      // serve's copy of uffd; nil while the space is attended
 	left   chan struct{} // closed when the userfaultfd is closed and serve has returned
 	faults uint64        // number of page faults
 }
@@ -54,6 +55,7 @@ func (s *space) close() {
 	if uffd != nil {
 		uffd.Close() // waits for readers, which may need mu
 	}
+	s.unpoll()
 }
 
 // idle reports whether all of the space is filled.

@@ -136,6 +136,17 @@ func tryPut(fd int, mem []byte) error {
 	return nil
 }
 
+// unpolled takes over a new userfaultfd as a file that Go's poller does not watch. os.NewFile hands every non-blocking
+// descriptor to the poller, so the userfaultfd blocks for that moment: nobody else may be reading it yet.
+func unpolled(fd int) (*os.File, error) {
+	err := unix.SetNonblock(fd, false)
+	file := os.NewFile(uintptr(fd), "userfaultfd")
+	if err = errors.Join(err, unix.SetNonblock(fd, true)); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}
+
 // control calls g with the file's descriptor and keeps the file open during the call.
 func control(file *os.File, g func(fd int) error) error {
 	raw, err := file.SyscallConn()
