@@ -57,6 +57,7 @@ type chooser struct {
 	open    int // open lanes
 	writing int // lanes in which a write is under way
 	queued  int // bytes packed and not yet given to a connection
+	keepsUp int // consecutive frames before which the link had no backlog
 	frames  int
 	probes  int
 	plain   int // consecutive frames for which uncompressedWinsLocked was true
@@ -159,6 +160,19 @@ func (c *chooser) lanes(n int) { c.update(func() { c.open += n }) }
 // writes adds n to the number of writes in progress.
 func (c *chooser) writes(n int) { c.update(func() { c.writing += n }) }
 
+// keepingUp is the number of frames without a backlog after which the link is not the bottleneck.
+const keepingUp = 2
+
+// behind records whether the link had a backlog before a frame, and reports whether it may be the bottleneck.
+func (c *chooser) behind(now bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.keepsUp++; now {
+		c.keepsUp = 0
+	}
+	return c.keepsUp < keepingUp
+}
+
 // update applies change and records when the link starts or stops being the bottleneck. It is the bottleneck while all
 // lanes are writing.
 func (c *chooser) update(change func()) {
@@ -205,7 +219,11 @@ func (c *chooser) chooseLocked() {
 	rate, packs := c.rateLocked(), c.packs()
 	way := packNone
 	if len(packs) > 0 && !c.skipCompressionLocked(packs, rate) {
-		way = soonest(packs, &c.costs, rate, c.queued)
+		queued := c.queued
+		if c.keepsUp >= keepingUp { // the frames wait for a CPU, not for the link
+			queued = 0
+		}
+		way = soonest(packs, &c.costs, rate, queued)
 	}
 	c.way.Store(uint32(way))
 }

@@ -136,6 +136,25 @@ func TestWhatASlowLinkHasNotCarriedYetIsTimeToTryHarder(t *testing.T) {
 	}
 }
 
+// Frames also queue up when the sender or the receiver is short of CPU time.
+func TestFramesThatWaitForACPUAreNotCompressedHarder(t *testing.T) {
+	c := newChooser(Zstd, false)
+	c.costs = busyCosts
+	c.link.full, c.link.rate = 300e6, 300e6
+	for range keepingUp {
+		c.behind(false)
+	}
+	c.waiting(16 << 20)
+	if c.now() != packS2 {
+		t.Errorf("the link keeps up, and the way is %v", c.now())
+	}
+	c.behind(true)
+	c.waiting(16 << 20)
+	if c.now().codec() != Zstd {
+		t.Errorf("the link is behind, and the way is %v", c.now())
+	}
+}
+
 // packAll reports n megabytes of heap data to c, each with the given packing and duration.
 func packAll(c *chooser, way packing, took time.Duration, n int) {
 	for range n {

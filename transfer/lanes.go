@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"drover/internal/errs"
 )
 
@@ -173,14 +175,37 @@ func (o *outbox) write(ctx context.Context, lane int, rw io.Writer) error {
 			}
 			continue
 		}
-		o.codec.writes(1)
+		busy := 0
+		if len(frame) > smallFrame && o.codec.behind(o.linkBehind(rw)) {
+			busy = 1
+		}
+		o.codec.writes(busy)
 		_, err = w.Write(frame)
-		o.codec.writes(-1)
+		o.codec.writes(-busy)
 		if err != nil {
 			return lost(err)
 		}
 		o.wrote(n)
 	}
+}
+
+// Backlogged is a connection that knows how many written bytes wait for the network.
+type Backlogged interface {
+	Backlog() (bytes int, known bool)
+}
+
+// leastBacklog is the backlog, in bytes, that delayed acknowledgements do not explain.
+const leastBacklog = 128 << 10
+
+// linkBehind reports whether the link or a bandwidth limit holds the stream up. Frames also queue up when either end is
+// short of CPU time. Compressing harder would make that worse.
+func (o *outbox) linkBehind(rw io.Writer) bool {
+	conn, ok := rw.(Backlogged)
+	if !ok || o.config.Limiter != nil && o.config.Limiter.Limit() != rate.Inf {
+		return true
+	}
+	bytes, known := conn.Backlog()
+	return !known || bytes >= leastBacklog
 }
 
 // dial connects a lane and resumes the stream on it.

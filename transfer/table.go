@@ -105,6 +105,9 @@ type holding struct {
 // hold records that addr now has the content with that digest.
 func (t *pageTable) hold(s Space, addr uint64, sum Digest) (h holding, err error) {
 	c := t.cell(s, addr)
+	if own := *c - 1; *c != unknown && t.sums[own] == sum { // half of a later round's pages have not changed
+		return holding{slot: own, base: own, had: true}, nil
+	}
 	if sum != zeroDigest {
 		var ok bool
 		if h.slot, ok = t.index.find(t.sums, sum); !ok {
