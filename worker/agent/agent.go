@@ -143,6 +143,7 @@ type Agent struct {
 	warden       *quarantine.Warden
 	leases       *leases.Holder
 	upkeep       *upkeep.Runner
+	addresses    network.Prober
 	strangers    map[string]bool
 }
 

@@ -14,7 +14,6 @@ import (
 	"drover/internal/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
-	"drover/worker/network"
 	"drover/worker/points"
 )
 
@@ -67,7 +66,7 @@ func (a *Agent) Points(_ context.Context, name string) ([]workerapi.Point, error
 // DropPoints implements workerapi.Worker.
 func (a *Agent) DropPoints(ctx context.Context, name string) error { return a.kept.Drop(ctx, name) }
 
-// atOnce is how long Holder waits for an answer. The restore checks for longer, in the background.
+// atOnce is how long Holder waits for an answer. The restore waits for later answers to the same probe.
 const atOnce = 20 * time.Millisecond
 
 // Holder implements workerapi.Worker.
@@ -76,7 +75,7 @@ func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (
 	if err != nil {
 		return "", errs.New(errs.Invalid, "the address of %s: %w", name, err)
 	}
-	return network.Holder(ctx, at.Link, address, atOnce)
+	return a.addresses.Glance(ctx, at.Link, address, atOnce)
 }
 
 // MovePoints implements workerapi.Worker.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -22,7 +23,14 @@ const AnswersTake = 200 * time.Millisecond
 
 // WhoHas probes a link's network for an address (RFC 5227, 2.1 and RFC 4862, 5.4.2), without changing any neighbour
 // cache. It returns the MAC addresses that answer within wait. Holders on this host do not answer.
-func WhoHas(ctx context.Context, link string, addr netip.Addr, wait time.Duration) (holders []net.HardwareAddr, err error) {
+func WhoHas(ctx context.Context, link string, addr netip.Addr, wait time.Duration) ([]net.HardwareAddr, error) {
+	return whoHas(ctx, link, addr, wait, math.MaxInt)
+}
+
+// whoHas is WhoHas, but returns as soon as it has found enough holders.
+func whoHas(
+	ctx context.Context, link string, addr netip.Addr, wait time.Duration, enough int,
+) (holders []net.HardwareAddr, err error) {
 	err = withLink(link, func(_ *netlink.Handle, l netlink.Link) error {
 		mac := l.Attrs().HardwareAddr
 		if len(mac) != 6 {
@@ -42,10 +50,11 @@ func WhoHas(ctx context.Context, link string, addr netip.Addr, wait time.Duratio
 		if err := unix.Sendto(int(s.Fd()), question, 0, to); err != nil {
 			return errs.New(errs.Failed, "send on %s: %w", link, err)
 		}
-		return listen(ctx, s, wait, func(frame []byte) {
+		return listen(ctx, s, wait, func(frame []byte) (more bool) {
 			if from := answer(frame, addr); from != nil && !slices.ContainsFunc(holders, func(h net.HardwareAddr) bool { return bytes.Equal(h, from) }) {
 				holders = append(holders, from)
 			}
+			return len(holders) < enough
 		})
 	})
 	if err != nil {
@@ -69,7 +78,7 @@ func Holder(ctx context.Context, link string, address netip.Prefix, wait time.Du
 	if link, err = LinkFor(link, address); err != nil {
 		return "", err
 	}
-	holders, err := WhoHas(ctx, link, address.Addr(), wait)
+	holders, err := whoHas(ctx, link, address.Addr(), wait, 1)
 	if errs.KindOf(err) == errs.Refused { // not an Ethernet link
 		return "", nil
 	}
@@ -94,8 +103,8 @@ func packetSocket(link int, protocol uint16) (*os.File, error) {
 
 func bigEndian(n uint16) uint16 { return n<<8 | n>>8 }
 
-// listen gives every frame that comes in time to f.
-func listen(ctx context.Context, s *os.File, wait time.Duration, f func([]byte)) error {
+// listen gives every frame that comes in time to f, until f returns false.
+func listen(ctx context.Context, s *os.File, wait time.Duration, f func([]byte) bool) error {
 	if err := s.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return errs.New(errs.Failed, "wait for answers: %w", err)
 	}
@@ -110,7 +119,9 @@ func listen(ctx context.Context, s *os.File, wait time.Duration, f func([]byte))
 		case err != nil:
 			return errs.New(errs.Failed, "wait for answers: %w", err)
 		}
-		f(buf[:n])
+		if !f(buf[:n]) {
+			return nil
+		}
 	}
 }
 

@@ -281,7 +281,7 @@ func (h *Host) restore(ctx context.Context, r *record, u *undo, from *checkpoint
 	free := make(chan error, 1)
 	asking, end := context.WithCancel(ctx)
 	defer end()
-	go func() { free <- addressFree(asking, r.Spec) }() // the tree stays fenced until this has finished
+	go func() { free <- h.addressFree(asking, r.Spec) }() // the tree stays fenced until this has finished
 	if err := h.claim(r); err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"drover/worker/keeper"
 	"drover/worker/memory"
 	"drover/worker/mirror"
+	"drover/worker/network"
 )
 
 // Config holds a Host's directories and dependencies.
@@ -44,6 +45,8 @@ type Config struct {
 	Vacant func(ctx context.Context, dir string) error
 	// Fit checks that this host can dump and restore trees. It is called before anything is changed, and may be nil.
 	Fit func() error
+	// Prober finds out whether another machine has a workload's address. Open makes one if it is nil.
+	Prober *network.Prober
 	// OnExit is called, from a goroutine of its own, when a workload has ended that was not being moved.
 	OnExit func(workload.Status)
 	Log    *slog.Logger
@@ -120,6 +123,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	if cfg.Fit == nil {
 		cfg.Fit = func() error { return nil }
+	}
+	if cfg.Prober == nil {
+		cfg.Prober = &network.Prober{}
 	}
 	cfg.dirs = slices.Concat(cfg.dirs, []string{cfg.StateDir, cfg.RunDir})
 	h := &Host{cfg: cfg, store: store{cfg.StateDir}, mount: mount, boot: bootID(), log: cfg.Log, all: map[string]*entry{}, near: cfg.near}

@@ -44,11 +44,11 @@ func prefix(s workload.Spec) netip.Prefix {
 
 // addressFree refuses a workload whose address this host or another machine in its network has already. An adopted tree
 // may use one of this host's own.
-func addressFree(ctx context.Context, s workload.Spec) error {
+func (h *Host) addressFree(ctx context.Context, s workload.Spec) error {
 	if !hasNetNS(s) || s.Link == network.Nowhere {
 		return nil
 	}
-	who, err := network.Holder(ctx, s.Link, prefix(s), network.AnswersTake)
+	who, err := h.cfg.Prober.Holder(ctx, s.Link, prefix(s))
 	if err != nil || who == "" {
 		return err
 	}

@@ -116,7 +116,7 @@ func (h *Host) claim(r *record) error {
 
 // run starts r's command.
 func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
-	if err := addressFree(ctx, r.Spec); err != nil {
+	if err := h.addressFree(ctx, r.Spec); err != nil {
 		return err
 	}
 	image, fromImage := oci.Find(r.Spec.Rootfs)
