@@ -194,6 +194,11 @@ type DumpRequest struct {
 	// engine may still write any of it to the images.
 	LazyShared bool
 
+	// BeforeFreeze, if not nil, runs when the engine is ready to freeze the tree, which still runs untouched. Use it to
+	// copy what the tree wrote while the engine started. It should be brief, because the engine has already inspected
+	// the tree. An error from it ends the dump. A keeper of an earlier release does not call it.
+	BeforeFreeze func(ctx context.Context) error
+
 	// AtFreeze, if not nil, runs while the engine writes the images, with the tree frozen and its network locked. Use
 	// it for a last inspection of the tree, but note that the engine may temporarily change executable memory and
 	// registers.

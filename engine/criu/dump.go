@@ -59,7 +59,7 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	setParent(opts, req.Parent)
 	usePages(opts)
 
-	if err := d.toHold(ctx, moving, opts, req.AtFreeze); err != nil {
+	if err := d.toHold(ctx, moving, opts, req); err != nil {
 		return nil, err
 	}
 	h := newHold(d.s, req.Tree.Pid, engine.Stats{Frozen: time.Since(d.frozen)})
@@ -147,10 +147,10 @@ type dump struct {
 }
 
 // toHold runs the dump up to its hold. On failure it leaves the tree running. The context moving ends if CRIU makes no
-// progress. atFreeze may keep running after CRIU has finished, until ctx ends.
-func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, atFreeze func(context.Context) error) error {
+// progress. req.AtFreeze may keep running after CRIU has finished, until ctx ends.
+func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engine.DumpRequest) error {
 	var refused error
-	looked := func() error { return nil } // waits for atFreeze
+	looked := func() error { return nil } // waits for AtFreeze
 	looking, stop := context.WithCancel(ctx)
 	defer func() {
 		stop()
@@ -159,6 +159,13 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, atFreeze 
 	defer freezer.EndDump(d.tree.Cgroup)
 	resp, err := d.s.talk(moving, &rpc.CriuReq{Type: rpc.CriuReqType_DUMP.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
+		case "pre-dump": // CRIU has not touched the tree yet
+			if req.BeforeFreeze != nil {
+				if refused = req.BeforeFreeze(looking); refused == nil {
+					refused = mayDump(d.tree)
+				}
+			}
+			return refused == nil, false
 		case "query-ext-files": // sent in every dump, after the freeze and network lock, before any reading
 			d.frozen = time.Now()
 			if !freezer.BeginDump(d.tree.Cgroup, d.tree.Pid) {
@@ -178,9 +185,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, atFreeze 
 			if d.joined != nil {
 				d.joined.lookFrozen()
 			}
-			if atFreeze != nil {
+			if req.AtFreeze != nil {
 				ended := make(chan error, 1)
-				go func() { ended <- atFreeze(looking) }()
+				go func() { ended <- req.AtFreeze(looking) }()
 				looked = sync.OnceValue(func() error { return <-ended })
 			}
 			if d.accounts != nil {

@@ -75,10 +75,10 @@ func TestTheFreezesWorkMayGoOnWhenCRIUHasFinished(t *testing.T) {
 	d := &dump{engine: New(Config{}), s: impostor(t, saying(t, notify("query-ext-files"), notify("post-dump")))}
 	moving, cancel := whileMoving(t.Context(), time.Second, func() uint64 { return 0 })
 	defer cancel()
-	err := d.toHold(t.Context(), moving, &rpc.CriuOpts{ImagesDirFd: ptr(int32(-1))}, func(ctx context.Context) error {
+	err := d.toHold(t.Context(), moving, &rpc.CriuOpts{ImagesDirFd: ptr(int32(-1))}, engine.DumpRequest{AtFreeze: func(ctx context.Context) error {
 		<-moving.Done()
 		return ctx.Err()
-	})
+	}})
 	if err != nil {
 		t.Error(err)
 	}

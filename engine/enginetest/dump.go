@@ -156,6 +156,37 @@ func dumpSendsPages(b *bench) {
 	b.wantRunning()
 }
 
+func beforeFreezeRuns(b *bench) {
+	req := b.request(migration.Running)
+	called := 0
+	req.BeforeFreeze = func(context.Context) error {
+		called++
+		b.wantRunning()
+		return nil
+	}
+	h, err := b.e.Dump(b.ctx(), req)
+	if err != nil {
+		b.Fatal(err)
+	}
+	if called != 1 {
+		b.Errorf("called %d times", called)
+	}
+	b.wantStill()
+	b.abort(h)
+	b.wantRunning()
+}
+
+func beforeFreezeEnds(b *bench) {
+	no := errors.New("no")
+	req := b.request(migration.Dead)
+	req.BeforeFreeze = func(context.Context) error { return no }
+	req.AtFreeze = func(context.Context) error { return errors.New("it was frozen") }
+	if _, err := b.e.Dump(b.ctx(), req); !errors.Is(err, no) {
+		b.Errorf("got %v", err)
+	}
+	b.wantRunning()
+}
+
 func atFreezeSeesStill(b *bench) {
 	req := b.request(migration.Running)
 	called := 0

@@ -19,6 +19,8 @@ func Run(t *testing.T, g Ground) {
 		{"a dump keeps stopped what was stopped before", dumpKeepsStopped},
 		{"a dump that leaves connections alone ends like any other", dumpClosedTCP},
 		{"a dump sends its pages to a socket", dumpSendsPages},
+		{"a dump waits before the freeze while the tree runs", beforeFreezeRuns},
+		{"an error before the freeze ends the dump", beforeFreezeEnds},
 		{"a look at the freeze sees a tree that stands", atFreezeSeesStill},
 		{"an error at the freeze aborts the dump", atFreezeAborts},
 		{"a dump whose time is up leaves the tree running", dumpTimesOut},

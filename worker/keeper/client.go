@@ -98,8 +98,11 @@ func (c *Client) call(ctx context.Context, op string, body any, files []*os.File
 	return c.callAsking(ctx, op, body, files, nil, result)
 }
 
-// callAsking makes one call. asked handles the keeper's callback; nil just acknowledges it.
-func (c *Client) callAsking(ctx context.Context, op string, body any, files []*os.File, asked func(context.Context) (any, error), result any) error {
+// callback handles the keeper's callbacks during a call. early is answer.Early.
+type callback func(ctx context.Context, early bool) (any, error)
+
+// callAsking makes one call. asked handles the keeper's callbacks; nil just acknowledges them.
+func (c *Client) callAsking(ctx context.Context, op string, body any, files []*os.File, asked callback, result any) error {
 	conn, format, err := c.connect(ctx)
 	if err != nil {
 		return err
@@ -128,7 +131,8 @@ func (c *Client) callAsking(ctx context.Context, op string, body any, files []*o
 		got, err := receive(conn, &a)
 		closeAll(got)
 		if err == nil && a.Asks {
-			answered = answering(ctx, conn, asked)
+			answered(nil)
+			answered = answering(ctx, conn, asked, a.Early)
 			continue
 		}
 		err = outcome(ctx, op, a, err, result)
@@ -154,12 +158,12 @@ func outcome(ctx context.Context, op string, a answer, err error, result any) er
 
 // answering handles the keeper's callback in the background, because the call may fail meanwhile. end cancels the
 // handler with the call's result and waits for it.
-func answering(ctx context.Context, conn *net.UnixConn, asked func(context.Context) (any, error)) (end func(how error)) {
+func answering(ctx context.Context, conn *net.UnixConn, asked callback, early bool) (end func(how error)) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
-		reply(ctx, conn, asked)
+		reply(ctx, conn, asked, early)
 	}()
 	return func(how error) {
 		cancel(how)
@@ -168,10 +172,10 @@ func answering(ctx context.Context, conn *net.UnixConn, asked func(context.Conte
 }
 
 // reply runs the callback and sends its result.
-func reply(ctx context.Context, conn *net.UnixConn, asked func(context.Context) (any, error)) {
+func reply(ctx context.Context, conn *net.UnixConn, asked callback, early bool) {
 	var said answer
 	if asked != nil {
-		body, err := asked(ctx)
+		body, err := asked(ctx, early)
 		if err == nil {
 			said.Body, err = json.Marshal(body)
 		}

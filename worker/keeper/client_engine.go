@@ -30,14 +30,18 @@ func (c *Client) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 // Dump implements engine.Engine in the keeper. The keeper owns the hold, so it outlives this worker.
 func (c *Client) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
 	files, pages := dumpFiles(req.Images, req.Pages)
-	atFreeze := req.AtFreeze
-	asked := func(ctx context.Context) (any, error) { return nil, atFreeze(ctx) }
+	asked := func(ctx context.Context, early bool) (any, error) {
+		if early {
+			return nil, req.BeforeFreeze(ctx)
+		}
+		return nil, req.AtFreeze(ctx)
+	}
 	if err := c.noteDump(req.Images.Name()); err != nil {
 		return nil, err
 	}
-	req.Images, req.Pages, req.AtFreeze = nil, nil, nil
+	body := dumpBody{Request: wireDump(req), Pages: pages, Ask: req.AtFreeze != nil, Early: req.BeforeFreeze != nil}
 	var h holdAnswer
-	if err := c.callAsking(ctx, opDump, dumpBody{Request: wireDump(req), Pages: pages, Ask: atFreeze != nil}, files, asked, &h); err != nil {
+	if err := c.callAsking(ctx, opDump, body, files, asked, &h); err != nil {
 		if errors.Is(err, engine.ErrLost) { // the keeper died; a living one cleans up itself
 			err = errors.Join(err, c.Undo(context.WithoutCancel(ctx), req.Tree))
 		}
@@ -54,7 +58,7 @@ func (c *Client) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 		keys, files = append(keys, key), append(files, f)
 	}
 	atReady := req.AtReady
-	asked := func(ctx context.Context) (any, error) { return atReady(ctx) }
+	asked := func(ctx context.Context, _ bool) (any, error) { return atReady(ctx) }
 	req.Images, req.Inherit = nil, nil
 	var h holdAnswer
 	if err := c.callAsking(ctx, opRestore, restoreBody{Request: req, Inherit: keys, Ask: atReady != nil}, files, asked, &h); err != nil {

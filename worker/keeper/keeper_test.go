@@ -185,6 +185,18 @@ func TestTheFreezesErrorComesBackToWhoGaveIt(t *testing.T) {
 	}
 }
 
+func TestADumpCallsBackBeforeAndAtTheFreeze(t *testing.T) {
+	_, c := serving(t, &model{})
+	calls := ""
+	note := func(what string) func(context.Context) error {
+		return func(context.Context) error { calls += what; return nil }
+	}
+	_, err := c.Dump(t.Context(), engine.DumpRequest{Images: images(t), BeforeFreeze: note("before, "), AtFreeze: note("at")})
+	if err != nil || calls != "before, at" {
+		t.Errorf("called %q: %v", calls, err)
+	}
+}
+
 // The tree resumes, and stays fenced until the AtFreeze callback has returned.
 func TestADumpThatFailsEndsTheFreezesWork(t *testing.T) {
 	m := &model{breaks: make(chan error)}

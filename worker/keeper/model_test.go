@@ -36,6 +36,11 @@ func (m *model) PreDump(context.Context, engine.PreDumpRequest) (engine.Stats, e
 }
 func (m *model) Dump(ctx context.Context, r engine.DumpRequest) (engine.Hold, error) {
 	m.asked(r.Lazy)
+	if r.BeforeFreeze != nil {
+		if err := r.BeforeFreeze(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if m.wait {
 		close(m.frozen)
 		<-ctx.Done()

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"runtime"
 
 	"drover/engine"
 	"drover/internal/errs"
@@ -113,7 +114,13 @@ func (k *keeper) dump(cl *call, r request, files []*os.File) (any, error) {
 	}
 	req := b.Request.request(images, pages)
 	if b.Ask {
-		req.AtFreeze = func(ctx context.Context) error { return cl.ask(ctx, nil) }
+		req.AtFreeze = func(ctx context.Context) error { return cl.ask(ctx, false, nil) }
+	}
+	if b.Early {
+		req.BeforeFreeze = func(ctx context.Context) error {
+			go runtime.GC() // now, so that none is due while the tree is frozen
+			return cl.ask(ctx, true, nil)
+		}
 	}
 	over, err := k.begin()
 	if err != nil {
@@ -146,7 +153,8 @@ func (k *keeper) restore(cl *call, r request, files []*os.File) (any, error) {
 	}
 	if b.Ask {
 		b.Request.AtReady = func(ctx context.Context) (lazy bool, err error) {
-			err = cl.ask(ctx, &lazy)
+			runtime.GC() // now, so that none is due while the tree is frozen
+			err = cl.ask(ctx, false, &lazy)
 			return lazy, err
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 // The worker opens one connection per call to the keeper's SOCK_SEQPACKET socket. Each message is one packet of JSON,
 // with descriptors attached. The keeper sends a greeting, the worker a request, and the keeper an answer. During a dump
-// or restore the keeper may call back once, and the worker sends "reply". "cancel" cancels the call.
+// or restore the keeper may call back, and the worker sends "reply". "cancel" cancels the call.
 //
 // A disconnect is not a request: running work continues, and a hold that the worker knows of is kept. But a call with
 // an unanswered callback fails, and a hold that the worker never learned of is aborted. The hold of a dump whose final
@@ -67,9 +67,10 @@ type request struct {
 	Body json.RawMessage `json:"body,omitempty"`
 }
 
-// answer ends a call or, with Asks, calls back: at a dump's freeze, or when a restore is ready.
+// answer ends a call or, with Asks, calls back: before or at a dump's freeze, or when a restore is ready.
 type answer struct {
 	Asks  bool            `json:"asks,omitempty"`
+	Early bool            `json:"early,omitempty" since:"3"` // the callback is the one before the freeze
 	Error *wireError      `json:"error,omitempty"`
 	Body  json.RawMessage `json:"body,omitempty"`
 }
@@ -91,7 +92,8 @@ type (
 	dumpBody struct {
 		Request dumpRequest `json:"request"`
 		Pages   bool        `json:"pages"`
-		Ask     bool        `json:"ask"` // call back at the freeze
+		Ask     bool        `json:"ask"`                       // call back at the freeze
+		Early   bool        `json:"early,omitempty" since:"3"` // call back before the freeze
 	}
 	restoreBody struct {
 		Request engine.RestoreRequest `json:"request"`

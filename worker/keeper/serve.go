@@ -159,9 +159,9 @@ func (cl *call) unwanted() bool {
 
 // ask calls the worker back and decodes its answer into reply, unless that is nil. It fails if the worker is gone,
 // which abandons the call.
-func (cl *call) ask(ctx context.Context, reply any) error {
+func (cl *call) ask(ctx context.Context, early bool, reply any) error {
 	gone := errs.New(errs.Aborted, "the worker went away during its call")
-	if err := send(cl.conn, answer{Asks: true}); err != nil {
+	if err := send(cl.conn, answer{Asks: true, Early: early}); err != nil {
 		return gone
 	}
 	select {
