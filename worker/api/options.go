@@ -47,7 +47,7 @@ type policyDefaults struct {
 var policies = map[migration.Policy]policyDefaults{
 	// A quarter of a gigabit is little on today's links, and a GiB still moves within a minute.
 	migration.Gentle:   {strict: true, patience: 30 * time.Second, rounds: 8, bandwidth: 32e6},
-	migration.Fast:     {rounds: 8, bandwidth: Unlimited},
+	migration.Fast:     {rounds: 16, bandwidth: Unlimited},
 	migration.MustMove: {patience: 5 * time.Second, throttle: MaxThrottle, rounds: 16, bandwidth: Unlimited},
 }
 

@@ -20,7 +20,7 @@ func TestAPolicyIsOnlyDefaults(t *testing.T) {
 		patience            time.Duration
 		bandwidth           int64
 	}{
-		{"nothing asked for", api.MoveOptions{}, false, 0, 8, 0, api.Unlimited},
+		{"nothing asked for", api.MoveOptions{}, false, 0, 16, 0, api.Unlimited},
 		{"gentle", api.MoveOptions{Policy: migration.Gentle}, true, 0, 8, 30 * time.Second, 32e6},
 		{"must-move", api.MoveOptions{Policy: migration.MustMove}, false, 80, 16, 5 * time.Second, api.Unlimited},
 		{"gentle, but it may go over", api.MoveOptions{Policy: migration.Gentle, DowntimeStrict: new(false)}, false, 0, 8, 30 * time.Second, 32e6},

@@ -14,9 +14,9 @@ import (
 const mostAsked = 64
 
 // Load returns the runnable threads per CPU, excluding the caller and those in group. It takes the lowest of several
-// readings to ignore bursts, which lasts about 20 ms on a busy host.
+// readings to ignore bursts, which lasts about 100 ms on a busy host.
 func Load(group string) float64 {
-	const readings, apart = 8, 3 * time.Millisecond
+	const readings, apart = 25, 4 * time.Millisecond
 	load := loadNow(group)
 	for i := 1; i < readings && load > 1; i++ {
 		<-time.After(apart)

@@ -35,11 +35,12 @@ type source struct {
 	stance    pace.Stance
 	told      time.Time // when the stance was last sent
 	tracker   track.Tracker
-	rounds    []cutover.Round // the latest finished rounds
-	lookedAt  time.Time       // when the last round began
-	looked    int             // the throttle at that time, in percent
-	throttle  tree.Throttle   // nil unless the user allows it
-	slowed    bool            // the journal records that a throttle may be active
+	rounds    []cutover.Round   // the latest finished rounds
+	caughtUp  []workerapi.Round // the catch-up rounds, until they are published
+	lookedAt  time.Time         // when the last round began
+	looked    int               // the throttle at that time, in percent
+	throttle  tree.Throttle     // nil unless the user allows it
+	slowed    bool              // the journal records that a throttle may be active
 	out       *outgoing
 	hold      engine.Hold             // from the freeze on; nil while the tree runs
 	noted     chan error              // the result of WriteFrozen

@@ -41,7 +41,8 @@ func (s *source) costs() cutover.Costs {
 func (s *source) dumpLazy(ctx context.Context, dir *os.File) (engine.Hold, error) {
 	return s.lent.Engine().Dump(ctx, engine.DumpRequest{
 		Tree: s.lent.Tree(), Options: s.lent.Options(), FinalState: s.final, Images: dir, Lazy: true, LazyShared: true,
-		AtFreeze: func(frozen context.Context) error { return s.atFreeze(ctx, frozen) },
+		BeforeFreeze: s.catchUp,
+		AtFreeze:     func(frozen context.Context) error { return s.atFreeze(ctx, frozen) },
 	})
 }
 

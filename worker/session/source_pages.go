@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -105,14 +106,18 @@ func (s *source) load() float64 {
 	return pace.Load(s.lent.Tree().Cgroup)
 }
 
-// finalRound reports the pass in the freeze.
+// finalRound reports the catch-up rounds and the pass in the freeze.
 func (s *source) finalRound(frozenAt time.Time) {
 	cost := s.out.FinalReport()
 	s.publishProgress(func(p *workerapi.Progress) {
-		p.Rounds = append(p.Rounds[:len(p.Rounds):len(p.Rounds)], workerapi.Round{
-			N: p.Round + 1, Final: true, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(frozenAt),
-		})
-		p.PagesSent, p.PagesFound, p.WireBytes = p.PagesSent+cost.PagesSent, p.PagesFound+cost.PagesFound, p.WireBytes+cost.WireBytes
+		final := workerapi.Round{Final: true, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(frozenAt)}
+		p.Rounds = slices.Clip(p.Rounds)
+		for i, r := range append(s.caughtUp, final) {
+			r.N = p.Round + 1 + i
+			p.Rounds = append(p.Rounds, r)
+			p.PagesSent, p.PagesFound, p.WireBytes = p.PagesSent+r.PagesSent, p.PagesFound+r.PagesFound, p.WireBytes+r.WireBytes
+		}
+		p.Round += len(s.caughtUp)
 	})
 }
 

@@ -22,6 +22,8 @@ type Costs struct {
 	fixed time.Duration // to freeze, write the state that is not memory, agree on the verdict and release
 	page  time.Duration // for each page of the tree, clean or dirty
 	dirty time.Duration // for each page that is read in the freeze
+	// hidden is how long the link can send while CRIU dumps, at no cost to the blackout.
+	hidden time.Duration
 }
 
 // perGiB converts a time for a GiB into one for a page.
@@ -31,7 +33,7 @@ func perGiB(d time.Duration) time.Duration { return d / (1 << 18) }
 // them to hosts that are slower or faster.
 var (
 	// Watched scans and lists every page, and reads only the changed ones.
-	Watched = Costs{Way: wayWatched, fixed: 35 * time.Millisecond, page: perGiB(30 * time.Millisecond), dirty: perGiB(1000 * time.Millisecond)}
+	Watched = Costs{Way: wayWatched, fixed: 45 * time.Millisecond, page: perGiB(25 * time.Millisecond), dirty: perGiB(1000 * time.Millisecond), hidden: 20 * time.Millisecond}
 	// Compared also reads all pages and compares their digests.
 	Compared = Costs{Way: wayCompared, fixed: Watched.fixed, page: Watched.page + perGiB(250*time.Millisecond), dirty: Watched.dirty}
 	// Imaged gets all pages from CRIU, compares them, and restores from images.
@@ -53,6 +55,8 @@ const (
 	defaultRate = 110e6
 	// granting is how long the tree goes on writing after its last round: the leader is asked, and CRIU started.
 	granting = 40 * time.Millisecond
+	// seizing is how long it goes on writing after a catch-up round.
+	seizing = 10 * time.Millisecond
 	// shortRound is how long a round must have sent to show that the link has become slower.
 	shortRound = 100 * time.Millisecond
 	// minSample is the fewest bytes from which a round gives a meaningful link rate.
@@ -142,7 +146,11 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 		last := rounds[n-1]
 		p.DirtyRate = float64(last.Track.Emitted) / max(last.Since, time.Millisecond).Seconds()
 		unthrottled := p.DirtyRate * 100 / float64(100-last.Throttle) // from the end of the throttle to the freeze
-		dirty = min(dirty, p.DirtyRate*last.Took.Seconds()+unthrottled*granting.Seconds())
+		ahead := granting
+		if c.Way != wayImaged && CatchesUp(rounds) {
+			ahead = seizing
+		}
+		dirty = min(dirty, p.DirtyRate*last.Took.Seconds()+unthrottled*ahead.Seconds())
 		read = min(read, dirty+float64(last.Track.Emitted))
 		if last.PagesSent > 0 { // mostly patches against the previous round
 			p.pageWire = last.pageWire() / float64(last.PagesSent)
@@ -154,6 +162,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	p.wire = dirty*p.pageWire + files
 	p.Link = seconds(p.wire / p.Rate)
 	p.Changes = time.Duration(read)*c.dirty + p.Link
+	p.Link = max(0, p.Link-c.hidden)
 	if n := len(rounds); n >= 1 {
 		p.Own += time.Duration(rounds[n-1].Track.Processes) * eachProcess
 		p.Own = time.Duration(float64(p.Own-look)*crowded(rounds)) + look

@@ -53,6 +53,11 @@ func (m model) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, e
 	if err := m.place.step("dump"); err != nil {
 		return nil, err
 	}
+	if req.BeforeFreeze != nil {
+		if err := req.BeforeFreeze(ctx); err != nil {
+			return nil, err
+		}
+	}
 	c.set(Frozen)
 	begun := time.Now()
 	err := func() error {
