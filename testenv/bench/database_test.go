@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"flag"
@@ -21,6 +22,11 @@ import (
 var databaseScript string
 
 var buffers = flag.Int("buffers", 1024, "database: MiB of its buffers, and of the redis; the tables are 4 times that")
+
+var (
+	tables     = flag.Int("tables", 0, "database: MiB of its tables, if they are not 4 times the buffers")
+	onlyDrover = flag.Bool("alone", false, "database: leave out the move by hand")
+)
 
 // BenchmarkDatabase moves a PostgreSQL with warm buffers and tables four times as large under eight clients, and in
 // the same run and over the same link a redis as large as the buffers, and the same PostgreSQL by hand.
@@ -46,6 +52,11 @@ func BenchmarkDatabase(b *testing.B) {
 			b.Fatal(err)
 		}
 		g.forget(b, byDrover)
+		b.ReportMetric(float64(own.Milliseconds()), "ms/database")
+		b.ReportMetric(float64(own)/float64(redis), "×redis")
+		if *onlyDrover {
+			continue
+		}
 		pid, err := byHand.StartAlone(b.Context(), c.Workers[0].Host)
 		if err != nil {
 			b.Fatal(err)
@@ -53,16 +64,14 @@ func BenchmarkDatabase(b *testing.B) {
 		theirs := g.databasePause(b, byHand, func() (time.Duration, error) {
 			return g.databaseByHand(b.Context(), byHand, pid)
 		})
-		b.Logf("redis %s; PostgreSQL %s, to reach: 3 × that and a tenth of by hand; by hand %s", redis, own, theirs)
-		b.ReportMetric(float64(own.Milliseconds()), "ms/database")
-		b.ReportMetric(float64(own)/float64(redis), "×redis")
+		b.Logf("redis %s; PostgreSQL %s, to reach: 2 × that and a tenth of by hand; by hand %s", redis, own, theirs)
 		b.ReportMetric(float64(theirs)/float64(own), "×shorter-than-by-hand")
 	}
 }
 
 func (g *ground) database(name, address string) *pgload.Server {
 	return &pgload.Server{
-		Name: name, Dir: host.Disk + "/" + name, Address: address, Buffers: fmt.Sprintf("%dMB", *buffers), Scale: *buffers / 4,
+		Name: name, Dir: host.Disk + "/" + name, Address: address, Buffers: fmt.Sprintf("%dMB", *buffers), Scale: cmp.Or(*tables, 4**buffers) / 16,
 		Client: g.client,
 	}
 }

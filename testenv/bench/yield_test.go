@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bytes"
 	_ "embed"
 	"fmt"
 	"runtime"
@@ -45,6 +46,10 @@ func kept(b *testing.B, c *cluster.Cluster, processes int, policy migration.Poli
 		_, working := batches(drover("logs", "lookups"), time.Unix(0, 0), time.Now())
 		return working == processes
 	})
+	if processes < runtime.NumCPU() {
+		progress("%d busy processes keep %.0f %% beside a plain copy of memory on the free CPU", processes,
+			100*besideACopy(func() string { return drover("logs", "lookups") }))
+	}
 	for i := range max(1, *repeat) {
 		alone := time.Now()
 		time.Sleep(3 * time.Second)
@@ -72,6 +77,27 @@ func kept(b *testing.B, c *cluster.Cluster, processes int, policy migration.Poli
 			m.Blackout.Round(time.Millisecond), m.Downtime.Predicted.Round(time.Millisecond))
 	}
 	drover("rm", "--force", "lookups")
+}
+
+// besideACopy returns the share of its operations that the program keeps while one thread only copies memory. No move
+// can leave it more.
+func besideACopy(log func() string) float64 {
+	const turns, turn = 4, time.Second
+	from, to := bytes.Repeat([]byte{1}, 256*mib), bytes.Repeat([]byte{2}, 256*mib)
+	var alone, beside float64
+	for range turns {
+		rests := time.Now()
+		time.Sleep(turn)
+		copies := time.Now()
+		for time.Since(copies) < turn {
+			copy(to, from)
+		}
+		ends, said := time.Now(), log()
+		one, _ := batches(said, rests, copies)
+		two, _ := batches(said, copies, ends)
+		alone, beside = alone+one, beside+two
+	}
+	return beside / alone
 }
 
 // batches returns how many lines a second lookups.py has printed in that time, and how many processes have.
