@@ -160,11 +160,7 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 	resp, err := d.s.talk(moving, &rpc.CriuReq{Type: rpc.CriuReqType_DUMP.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
 		case "pre-dump": // CRIU has not touched the tree yet
-			if req.BeforeFreeze != nil {
-				if refused = req.BeforeFreeze(looking); refused == nil {
-					refused = mayDump(d.tree)
-				}
-			}
+			refused = d.beforeFreeze(looking, req.BeforeFreeze)
 			return refused == nil, false
 		case "query-ext-files": // sent in every dump, after the freeze and network lock, before any reading
 			d.frozen = time.Now()
@@ -228,6 +224,23 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 		err = failure(fmt.Sprintf("dump pid %d", d.tree.Pid), d.s.images, dumpLog, resp, err)
 	}
 	return d.giveUp(err)
+}
+
+// beforeFreeze calls f, if it is not nil, and then repeats the checks of the tree, which has run meanwhile.
+func (d *dump) beforeFreeze(ctx context.Context, f func(context.Context) error) error {
+	if f == nil {
+		return nil
+	}
+	if err := f(ctx); err != nil {
+		return err
+	}
+	if err := mayDump(d.tree); err != nil {
+		return err
+	}
+	if d.left != nil && d.left.filters == 0 && mostFilters(d.tree) > 0 {
+		return errs.New(errs.Failed, "pid %d has just installed a seccomp filter: %w", d.tree.Pid, engine.ErrMoment)
+	}
+	return d.engine.makeFootholds(ctx, d.tree)
 }
 
 // untouched reports whether the tree may run as soon as CRIU detaches or dies: its final state is running, and its

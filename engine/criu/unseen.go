@@ -29,6 +29,8 @@ type unseen struct {
 	standIn
 	tree engine.Tree
 
+	// filters is the highest number of seccomp filters that a thread had when the dump was prepared.
+	filters int
 	// ownFilter is true if the tree's threads have only drover's seccomp filter, which is also hidden from CRIU.
 	ownFilter bool
 	// late is set only if they have other filters.
@@ -77,7 +79,7 @@ func (e *Engine) newUnseen(req engine.DumpRequest) *unseen {
 		return nil
 	}
 	filters := mostFilters(req.Tree)
-	u := &unseen{tree: req.Tree, ownFilter: filters == 1 && req.Options.NoRing, spaces: map[int]*unseenSpace{}}
+	u := &unseen{tree: req.Tree, filters: filters, ownFilter: filters == 1 && req.Options.NoRing, spaces: map[int]*unseenSpace{}}
 	if filters > 0 && !u.ownFilter {
 		var err error
 		if u.late, err = e.newLateStandIn(inDir(req.Images, ".")); err != nil {

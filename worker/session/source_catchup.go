@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"drover/engine/track"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 	"drover/worker/session/cutover"
@@ -18,11 +19,15 @@ func (s *source) catchUp(ctx context.Context) error {
 	if !cutover.CatchesUp(s.rounds) {
 		return nil
 	}
+	tracker := s.tracker
+	if exact, ok := track.AsExact(tracker); ok {
+		tracker = exact // no fallback now: another tracker may need another kind of dump
+	}
 	inTime, cancel := context.WithTimeout(ctx, cutover.CatchUpTime)
 	defer cancel()
 	for first := len(s.caughtUp); inTime.Err() == nil && cutover.CatchesUpAgain(s.caughtUp[first:]); {
 		begun := time.Now()
-		stats, err := s.tracker.Round(ctx, s.out.offer) // an interrupted round would make the tracker start over
+		stats, err := tracker.Round(ctx, s.out.offer) // an interrupted round would make the tracker start over
 		if err == nil {
 			err = s.out.drop(stats.Gone)
 		}

@@ -6,8 +6,8 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// CatchUpTime limits the catch-up rounds, which copy memory while CRIU waits to freeze the tree. New connections are
-// held back meanwhile.
+// CatchUpTime is the time after which no further catch-up round starts. These rounds copy memory while CRIU waits to
+// freeze the tree, and new connections are held back meanwhile.
 const CatchUpTime = 200 * time.Millisecond
 
 const (
