@@ -74,8 +74,8 @@ func (s *space) poll() (*os.File, error) {
 	return s.polled, err
 }
 
-// unpoll closes the copy that poll has made.
-func (s *space) unpoll() {
+// unpoll closes the copy that poll has made, and reports whether there was one.
+func (s *space) unpoll() bool {
 	s.mu.Lock()
 	polled := s.polled
 	s.polled = nil
@@ -83,6 +83,7 @@ func (s *space) unpoll() {
 	if polled != nil {
 		polled.Close() // waits for serve, which may need mu
 	}
+	return polled != nil
 }
 
 // lowest returns the lowest unfilled address, or 0 if there is none.

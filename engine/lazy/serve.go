@@ -26,6 +26,10 @@ func (f *Filler) serve(s *space) {
 		for err == nil { // until attend or close closes it
 			err = raw.Read(func(fd uintptr) bool { return f.handleEvents(s, int(fd), buf) })
 		}
+		if s.unpoll() { // it was still open
+			f.failLater(fmt.Errorf("watch the userfaultfd of process %d: %w", s.pid, err))
+			return
+		}
 	}
 }
 
