@@ -21,6 +21,9 @@ import (
 // AnswersTake is how long to wait for the answers to WhoHas in a local network.
 const AnswersTake = 200 * time.Millisecond
 
+// askAgain is the interval at which WhoHas repeats its question, because a frame may be lost.
+const askAgain = 60 * time.Millisecond
+
 // WhoHas probes a link's network for an address (RFC 5227, 2.1 and RFC 4862, 5.4.2), without changing any neighbour
 // cache. It returns the MAC addresses that answer within wait. Holders on this host do not answer.
 func WhoHas(ctx context.Context, link string, addr netip.Addr, wait time.Duration) ([]net.HardwareAddr, error) {
@@ -47,8 +50,19 @@ func whoHas(
 		defer func() { go s.Close() }() // which waits for a grace period of the kernel
 		to := &unix.SockaddrLinklayer{Protocol: bigEndian(protocol), Ifindex: l.Attrs().Index, Halen: 6}
 		copy(to.Addr[:], question[:6])
-		if err := unix.Sendto(int(s.Fd()), question, 0, to); err != nil {
+		raw, err := s.SyscallConn()
+		if err != nil {
+			return err
+		}
+		ask := func() (err error) {
+			closed := raw.Control(func(fd uintptr) { err = unix.Sendto(int(fd), question, 0, to) })
+			return errors.Join(err, closed)
+		}
+		if err := ask(); err != nil {
 			return errs.New(errs.Failed, "send on %s: %w", link, err)
+		}
+		for after := askAgain; after < wait; after += askAgain {
+			defer time.AfterFunc(after, func() { _ = ask() }).Stop() // the first question has gone out
 		}
 		return listen(ctx, s, wait, func(frame []byte) (more bool) {
 			if from := answer(frame, addr); from != nil && !slices.ContainsFunc(holders, func(h net.HardwareAddr) bool { return bytes.Equal(h, from) }) {
