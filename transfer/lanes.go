@@ -176,7 +176,7 @@ func (o *outbox) write(ctx context.Context, lane int, rw io.Writer) error {
 			continue
 		}
 		busy := 0
-		if len(frame) > smallFrame && o.codec.behind(o.linkBehind(rw)) {
+		if len(frame) <= smallFrame || o.codec.behind(o.linkBehind(rw)) {
 			busy = 1
 		}
 		o.codec.writes(busy)

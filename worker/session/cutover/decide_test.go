@@ -213,3 +213,12 @@ func TestOnlyAStrictSourceCallsACutOverOff(t *testing.T) {
 		}
 	}
 }
+
+// The second round reads all memory again and sends little, which says nothing about the link.
+func TestARoundThatMostlyReadsDoesNotLowerTheLinksRate(t *testing.T) {
+	made := rounds(300_000, 300)
+	made[1].Track.Again, made[1].Took = 300_000, 2*time.Second
+	if got, want := Predict(made, 300_000, Watched).Rate, Predict(made[:1], 300_000, Watched).Rate; got != want {
+		t.Errorf("the rate fell from %.0f to %.0f", want, got)
+	}
+}

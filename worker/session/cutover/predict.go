@@ -125,8 +125,10 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	for _, r := range rounds {
 		sent, wire = sent+r.PagesSent, wire+r.pageWire()
 		if sending := r.Took - r.Paced - r.Files.Look - r.Files.Listening; r.WireBytes >= minSample && sending > 0 {
-			// A short round is mostly overhead, so it can only raise the estimate.
-			if rate := float64(r.WireBytes) / sending.Seconds(); !measured || sending >= shortRound || rate > p.Rate {
+			// A short round is mostly overhead, and one that reads much and sends little is bound by the CPUs. Both can
+			// only raise the estimate.
+			reading := time.Duration(r.Track.Emitted+r.Track.Again) * Watched.dirty
+			if rate := float64(r.WireBytes) / sending.Seconds(); !measured || sending >= max(shortRound, 3*reading) || rate > p.Rate {
 				p.Rate, measured = rate, true
 			}
 			if r.Limit > 0 && p.Rate > 0.8*float64(r.Limit) { // this measured the limit, which the freeze lifts
