@@ -66,7 +66,7 @@ func (a *Agent) Points(_ context.Context, name string) ([]workerapi.Point, error
 // DropPoints implements workerapi.Worker.
 func (a *Agent) DropPoints(ctx context.Context, name string) error { return a.kept.Drop(ctx, name) }
 
-// atOnce is how long Holder waits for an answer. The restore waits for later answers to the same probe.
+// atOnce is how long Holder waits for an answer. The restore waits for the full probe that starts with it.
 const atOnce = 20 * time.Millisecond
 
 // Holder implements workerapi.Worker.

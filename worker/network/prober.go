@@ -28,17 +28,18 @@ type probe struct {
 	err    error
 }
 
-// Glance starts a probe and returns what it has found within wait. The probe keeps listening.
+// Glance starts a full probe for a later call of Holder, and returns the result of a short one. The short one is
+// separate so that wait counts from its question, which a busy host may send late.
 func (p *Prober) Glance(ctx context.Context, link string, address netip.Prefix, wait time.Duration) (string, error) {
-	one := p.start(context.WithoutCancel(ctx), probed{link, address})
-	select {
-	case <-one.done:
-		return one.holder, one.err
-	case <-time.After(wait):
-		return "", nil
-	case <-ctx.Done():
-		return "", ctx.Err()
+	p.start(context.WithoutCancel(ctx), probed{link, address})
+	return p.ask(ctx, probed{link, address}, wait)
+}
+
+func (p *Prober) ask(ctx context.Context, what probed, wait time.Duration) (string, error) {
+	if p.holder != nil {
+		return p.holder(ctx, what.link, what.address, wait)
 	}
+	return Holder(ctx, what.link, what.address, wait)
 }
 
 // Holder returns the result of the probe that is listening for the address, or else of a new one.
@@ -58,10 +59,7 @@ func (p *Prober) Holder(ctx context.Context, link string, address netip.Prefix) 
 }
 
 func (p *Prober) start(ctx context.Context, what probed) *probe {
-	one, holder := &probe{done: make(chan struct{})}, p.holder
-	if holder == nil {
-		holder = Holder
-	}
+	one := &probe{done: make(chan struct{})}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.listening == nil {
@@ -70,7 +68,7 @@ func (p *Prober) start(ctx context.Context, what probed) *probe {
 	p.listening[what] = one
 	go func() {
 		defer close(one.done)
-		one.holder, one.err = holder(ctx, what.link, what.address, AnswersTake)
+		one.holder, one.err = p.ask(ctx, what, AnswersTake)
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.listening[what] == one {

@@ -13,7 +13,7 @@ func TestALateAnswerToAGlanceReachesTheRestoreAndNobodyAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var probes atomic.Int32
 		p := &Prober{holder: func(_ context.Context, _ string, _ netip.Prefix, wait time.Duration) (string, error) {
-			first := probes.Add(1) == 1
+			first := wait == AnswersTake && probes.Add(1) == 1
 			if <-time.After(wait); first {
 				return "a slow machine", nil
 			}
@@ -29,5 +29,18 @@ func TestALateAnswerToAGlanceReachesTheRestoreAndNobodyAfterIt(t *testing.T) {
 		if who, err := p.Holder(t.Context(), "eth0", address); who != "" || err != nil || probes.Load() != 2 {
 			t.Errorf("%d probes, and the last found %q: %v", probes.Load(), who, err)
 		}
+	})
+}
+
+func TestAGlanceWaitsForAQuestionThatIsSentLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &Prober{holder: func(context.Context, string, netip.Prefix, time.Duration) (string, error) {
+			<-time.After(AnswersTake / 2) // the host is busy
+			return "a machine", nil
+		}}
+		if who, err := p.Glance(t.Context(), "eth0", netip.MustParsePrefix("10.0.0.5/24"), AnswersTake/10); who == "" || err != nil {
+			t.Errorf("found %q: %v", who, err)
+		}
+		<-time.After(AnswersTake) // the full probe ends
 	})
 }
