@@ -17,7 +17,7 @@ const (
 	maxCorrection = 5
 	// outlier bounds how far a move's ratio may be from the usual one, so that one bad move does not spoil the next
 	// prediction.
-	outlier = 1.4
+	outlier = 1.5
 )
 
 // correction returns the ratio of actual to predicted host time in past moves between the same hosts, which are listed

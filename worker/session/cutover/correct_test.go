@@ -29,7 +29,7 @@ func TestWhatMovesTookCorrectsWhatIsExpected(t *testing.T) {
 		{"all of them did", many(16, move(wayWatched, 200, 400)), 1.9, 2},
 		{"another way says nothing", many(16, move(wayImaged, 200, 400)), 1, 1},
 		{"a small tree says little of a large one", []workerapi.PastMove{move(wayWatched, 20, 100)}, 1, 2.2},
-		{"the newest counts most", append(many(1, move(wayWatched, 200, 200)), many(15, move(wayWatched, 200, 400))...), 1, 1.8},
+		{"the newest counts most", append(many(1, move(wayWatched, 200, 200)), many(15, move(wayWatched, 200, 400))...), 1, 1.75},
 		{"one that was held up is bounded", []workerapi.PastMove{move(wayWatched, 200, 60_000)}, 1, 5},
 		{"one bad move among good ones", append(many(1, move(wayWatched, 200, 800)), many(15, move(wayWatched, 200, 200))...), 1, 1.15},
 		{"a faster host", many(16, move(wayWatched, 200, 80)), 0.4, 0.5},
