@@ -237,7 +237,7 @@ func (d *dump) beforeFreeze(ctx context.Context, f func(context.Context) error) 
 	if err := mayDump(d.tree); err != nil {
 		return err
 	}
-	if d.left != nil && d.left.filters == 0 && mostFilters(d.tree) > 0 {
+	if d.left != nil && d.left.unfiltered() && mostFilters(d.tree) > 0 {
 		return errs.New(errs.Failed, "pid %d has just installed a seccomp filter: %w", d.tree.Pid, engine.ErrMoment)
 	}
 	return d.engine.makeFootholds(ctx, d.tree)

@@ -29,8 +29,6 @@ type unseen struct {
 	standIn
 	tree engine.Tree
 
-	// filters is the highest number of seccomp filters that a thread had when the dump was prepared.
-	filters int
 	// ownFilter is true if the tree's threads have only drover's seccomp filter, which is also hidden from CRIU.
 	ownFilter bool
 	// late is set only if they have other filters.
@@ -79,7 +77,7 @@ func (e *Engine) newUnseen(req engine.DumpRequest) *unseen {
 		return nil
 	}
 	filters := mostFilters(req.Tree)
-	u := &unseen{tree: req.Tree, filters: filters, ownFilter: filters == 1 && req.Options.NoRing, spaces: map[int]*unseenSpace{}}
+	u := &unseen{tree: req.Tree, ownFilter: filters == 1 && req.Options.NoRing, spaces: map[int]*unseenSpace{}}
 	if filters > 0 && !u.ownFilter {
 		var err error
 		if u.late, err = e.newLateStandIn(inDir(req.Images, ".")); err != nil {
@@ -94,6 +92,9 @@ func (e *Engine) newUnseen(req engine.DumpRequest) *unseen {
 	}
 	return u
 }
+
+// unfiltered reports whether the tree had no seccomp filter when the dump was prepared.
+func (u *unseen) unfiltered() bool { return !u.ownFilter && u.late == nil }
 
 // prepare readies the thread that starts CRIU.
 func (u *unseen) prepare() error {
