@@ -19,7 +19,7 @@ var (
 	programs  = flag.String("programs", "", "compare: programs, of redis, dirtier, python, busy (a redis that is asked without pause), repeated (pages)")
 	sizes     = flag.String("sizes", "", "compare: memory of the program, as 64M,1G")
 	loads     = flag.String("loads", "", "compare: redis: writes a second; dirtier: per cent of its memory a second")
-	linkNames = flag.String("links", "", "compare: links, of unlimited, 10g, 10g-busy, 1g, 200m, 1g-cut")
+	linkNames = flag.String("links", "", "compare: links, of unlimited, 10g, 10g-busy, 1g-near, 1g, 200m, 1g-cut")
 	trackers  = flag.String("trackers", "", "compare: drover's trackers, the one to judge by first; else all that work here")
 	repeat    = flag.Int("repeat", 0, "compare: moves of each case by each method; 0: 3, and 20 of the headline by the method to judge by")
 	headline  = flag.Bool("headline", false, "compare: only the 1 GiB redis with 10,000 writes a second over 10 Gbit/s, only by the method to judge by")
@@ -38,6 +38,7 @@ var allLinks = []link{
 	{flag: "unlimited", name: report.Unlimited},
 	{flag: "10g", name: report.TenGigabit, shape: host.Shape{Rate: 10 * host.Gbit}},
 	{flag: "10g-busy", name: report.TenGigabitBusy, shape: host.Shape{Rate: 10 * host.Gbit}, busy: true},
+	{flag: "1g-near", name: report.GigabitNear, shape: host.Shape{Rate: host.Gbit}},
 	{flag: "1g", name: report.Gigabit, shape: host.Shape{Rate: host.Gbit, Delay: time.Millisecond}},
 	{flag: "200m", name: "200 Mbit/s, 30 ms", shape: host.Shape{Rate: 200 * host.Mbit, Delay: 30 * time.Millisecond}},
 	{flag: "1g-cut", name: report.GigabitCut, shape: host.Shape{Rate: host.Gbit, Delay: time.Millisecond}, cut: 5 * time.Second},

@@ -36,7 +36,7 @@ func (g *ground) shape(b *testing.B, s host.Shape) {
 	}
 }
 
-// take joins all hosts by the link. One that is faster than the machine's own is not shaped: a relay would only slow it down.
+// take joins all hosts by the link. One that is faster than the machine's own is not shaped: shaping would only slow it down.
 func (r *roads) take(b *testing.B, name string) {
 	b.Helper()
 	l := linkNamed(name)
@@ -61,6 +61,7 @@ func (r *roads) take(b *testing.B, name string) {
 	}
 	r.known = append(r.known, report.Link{
 		Name: l.name, Rate: l.shape.Rate, Delay: report.InMillis(l.shape.Delay), Shaped: shape != (host.Shape{}), Carried: seen,
+		Bucket: shape != (host.Shape{}) && !r.Workers[0].Link().Relayed(),
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // Link is the veth pair of a host's eth0. The outer end is in the segment's bridge. While the link is shaped, it is in
-// a separate bridge that a relay connects to the segment. eth0 itself never changes.
+// a separate bridge that a shaper connects to the segment. eth0 itself never changes.
 type Link struct {
 	host    *Host
 	index   int
@@ -30,8 +30,15 @@ type Link struct {
 
 // detour is what a shaped link goes through.
 type detour struct {
-	bridge *netlink.Bridge // the cable's own
-	relay  *relay
+	bridge   *netlink.Bridge // the cable's own
+	shaper   shaper
+	rateOnly bool // of the shape that it was built for
+}
+
+// shaper applies a shape to the frames between two bridges: a relay or a bucket.
+type shaper interface {
+	set(Shape) error
+	close() error
 }
 
 // plug connects a host that has just come up.
@@ -115,7 +122,7 @@ func (l *Link) unplug() error {
 }
 
 // Set shapes the link in both directions; Shape{} turns shaping off. Turning it on or off loses the frames in flight.
-// Changing from one shape to another loses none.
+// So does a change between a bucket and a relay.
 func (l *Link) Set(s Shape) error {
 	if err := s.check(); err != nil {
 		return err
@@ -144,57 +151,74 @@ func (l *Link) change(edit func()) error {
 
 // route leads the cable to where its shape and cut want it.
 func (l *Link) route() error {
-	if l.shape == (Shape{}) {
+	if l.shape == (Shape{}) || l.rateOnly != l.shape.rateOnly() {
 		if err := l.removeDetour(); err != nil {
 			return err
 		}
-	} else if l.relay == nil {
+	}
+	if l.shape != (Shape{}) && l.shaper == nil {
 		if err := l.addDetour(); err != nil {
 			return errors.Join(err, l.removeDetour())
 		}
 	}
-	if l.relay != nil {
-		if err := l.relay.set(l.shape); err != nil {
+	if l.shaper != nil {
+		if err := l.shaper.set(l.shape); err != nil {
 			return err
 		}
 	}
 	switch {
 	case l.cut:
 		return l.segment.net.LinkSetNoMaster(l.end)
-	case l.relay != nil:
+	case l.shaper != nil:
 		return l.segment.net.LinkSetMaster(l.end, l.bridge)
 	default:
 		return l.segment.net.LinkSetMaster(l.end, l.segment.bridge)
 	}
 }
 
-// addDetour builds: cable – own bridge – tap – relay – tap – segment's bridge.
+// addDetour builds: cable – own bridge – shaper – segment's bridge.
 func (l *Link) addDetour() (err error) {
 	if l.bridge, err = l.segment.addBridge(fmt.Sprintf("stub%d", l.index)); err != nil {
 		return err
 	}
-	near, err := l.segment.addTap(fmt.Sprintf("near%d", l.index), l.bridge)
+	nearName, farName := fmt.Sprintf("near%d", l.index), fmt.Sprintf("far%d", l.index)
+	if l.rateOnly = l.shape.rateOnly(); l.rateOnly {
+		b, err := l.segment.addBucket(nearName, farName, l.bridge, l.shape)
+		if err == nil {
+			l.shaper = b
+		}
+		if !errors.Is(err, unix.ENOENT) {
+			return err
+		}
+	}
+	near, err := l.segment.addTap(nearName, l.bridge)
 	if err != nil {
 		return err
 	}
-	far, err := l.segment.addTap(fmt.Sprintf("far%d", l.index), l.segment.bridge)
+	far, err := l.segment.addTap(farName, l.segment.bridge)
 	if err != nil {
 		near.Close()
 		return err
 	}
-	l.relay = startRelay(near, far)
+	l.shaper = startRelay(near, far)
 	return nil
 }
 
-func (l *Link) removeDetour() error {
-	if l.relay != nil {
-		l.relay.close() // and with them the taps go
-		l.relay = nil
+func (l *Link) removeDetour() (err error) {
+	if l.shaper != nil {
+		err = l.shaper.close()
 	}
-	if l.bridge == nil {
-		return nil
+	if l.bridge != nil {
+		err = errors.Join(err, l.segment.net.LinkDel(l.bridge))
 	}
-	bridge := l.bridge
-	l.bridge = nil
-	return l.segment.net.LinkDel(bridge)
+	l.detour = detour{}
+	return err
+}
+
+// Relayed reports whether a relay shapes the link.
+func (l *Link) Relayed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, is := l.shaper.(*relay)
+	return is
 }

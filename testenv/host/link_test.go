@@ -103,6 +103,7 @@ func TestShapedLinkHasItsRateAndDelay(t *testing.T) {
 	}{
 		{"none", host.Shape{}, [2]float64{2000, math.Inf(1)}, 0, 2 * time.Millisecond},
 		{"1 Gbit/s, 0.5 ms", host.Shape{Rate: host.Gbit, Delay: 500 * time.Microsecond}, [2]float64{700, 950}, time.Millisecond, time.Millisecond},
+		{"1 Gbit/s", host.Shape{Rate: host.Gbit}, [2]float64{700, 950}, 0, 2 * time.Millisecond},
 		{"50 Mbit/s, 10 ms", host.Shape{Rate: 50 * host.Mbit, Delay: 10 * time.Millisecond}, [2]float64{35, 48}, 20 * time.Millisecond, 3 * time.Millisecond},
 		{"none again", host.Shape{}, [2]float64{2000, math.Inf(1)}, 0, 2 * time.Millisecond},
 	} {

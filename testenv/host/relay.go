@@ -36,11 +36,12 @@ func (r *relay) set(s Shape) error {
 	return nil
 }
 
-// close returns when no frame moves any more.
-func (r *relay) close() {
+// close removes the taps, and returns when no frame moves any more.
+func (r *relay) close() error {
 	r.near.Close()
 	r.far.Close()
 	r.ended.Wait()
+	return nil
 }
 
 // flight is a frame on its way.
@@ -78,7 +79,7 @@ func (r *relay) receive(from tap, flights chan<- flight) {
 		}
 		free = free.Add(shape.airtime(room[:n]))
 		select {
-		case flights <- flight{bytes.Clone(room[:n]), free.Add(shape.Delay)}:
+		case flights <- flight{keep(room[:n]), free.Add(shape.Delay)}:
 		default: // more than any real cable holds
 		}
 	}
@@ -90,7 +91,24 @@ func deliver(flights <-chan flight, to tap) {
 	for f := range flights {
 		sleepUntil(f.due)
 		_, _ = to.Write(f.frame) // a tap that is down or full drops frames, as a network card does
+		if cap(f.frame) == len(batch{}) {
+			batches.Put((*batch)(f.frame[:cap(f.frame)]))
+		}
 	}
+}
+
+// batch has room for the largest frame.
+type batch [headerSize + largestFrame]byte
+
+// batches are reused, because collecting them as garbage would take CPU time from the hosts.
+var batches = sync.Pool{New: func() any { return new(batch) }}
+
+// keep returns a copy of the frame.
+func keep(frame []byte) []byte {
+	if len(frame) < largestFrame/8 {
+		return bytes.Clone(frame)
+	}
+	return append(batches.Get().(*batch)[:0], frame...)
 }
 
 // sleepUntil is exact to some 60 µs, where the runtime's timers round up to a millisecond on an idle processor.

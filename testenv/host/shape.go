@@ -26,6 +26,9 @@ func (s Shape) check() error {
 	return nil
 }
 
+// rateOnly reports whether a bucket can apply the shape. At lower rates its bursts would be noticeable.
+func (s Shape) rateOnly() bool { return s.Delay == 0 && s.Loss == 0 && s.Rate >= Gbit }
+
 // queueTime is how much traffic, in time, waits for its turn before more is dropped, as in a switch with a buffer of
 // that size.
 const queueTime = 40 * time.Millisecond

@@ -61,7 +61,8 @@ type Link struct {
 	Name    string  `json:"name"`
 	Rate    int64   `json:"rate"` // bits a second asked for; 0 is no limit
 	Delay   Millis  `json:"delay_ms"`
-	Shaped  bool    `json:"shaped,omitempty"` // by a relay; else it is as fast as the machine makes it
+	Shaped  bool    `json:"shaped,omitempty"` // else it is as fast as the machine makes it
+	Bucket  bool    `json:"bucket,omitempty"` // shaped by the kernel, not by a relay
 	Carried float64 `json:"carried"`          // measured bits per second of one TCP connection on the idle link
 }
 

@@ -11,6 +11,7 @@ const (
 	Unlimited      = "unlimited"
 	TenGigabit     = "10 Gbit/s"
 	TenGigabitBusy = "10 Gbit/s, busy machine" // two other programs for each processor compute without pause
+	GigabitNear    = "1 Gbit/s"
 	Gigabit        = "1 Gbit/s, 1 ms"
 	GigabitCut     = "1 Gbit/s, 1 ms, cut for 5 s" // in the first round
 )

@@ -98,12 +98,15 @@ func links(b *strings.Builder, all []Link) {
 			delay = millisText(float64(l.Delay))
 		}
 		by := "a relay (docs/testing.md)"
-		if !l.Shaped {
+		switch {
+		case !l.Shaped:
 			by = "nothing: a plain veth"
+		case l.Bucket:
+			by = "the kernel's token bucket filter"
 		}
 		row(b, l.Name, delay, by, bitsText(l.Carried))
 	}
-	b.WriteString("\nWhere the machine's own links carry less than a link's rate, that link is a plain veth: a relay would only make it slower. The coordinators' " +
+	b.WriteString("\nWhere the machine's own links carry less than a link's rate, that link is a plain veth: shaping would only make it slower. The coordinators' " +
 		"cables are like those of the two hosts, each with half of the delay; the client's has no shape.\n\n")
 }
 
