@@ -26,6 +26,9 @@ const (
 	uncompressedMargin = 2
 	plainFrames        = 16
 	compresses         = 15. / 16
+	// reserve is how long the queue should keep the link busy while the packers wait for a CPU. A shorter queue is only
+	// a burst. Compressing it harder would leave the link idle afterwards.
+	reserve = 40 * time.Millisecond
 	// assumedRate is the rate of a link that has not been measured yet, in bytes per second.
 	assumedRate = 250e6
 )
@@ -219,13 +222,20 @@ func (c *chooser) chooseLocked() {
 	rate, packs := c.rateLocked(), c.packs()
 	way := packNone
 	if len(packs) > 0 && !c.skipCompressionLocked(packs, rate) {
-		queued := c.queued
-		if c.keepsUp >= keepingUp { // the frames wait for a CPU, not for the link
-			queued = 0
-		}
-		way = soonest(packs, &c.costs, rate, queued)
+		way = soonest(packs, &c.costs, rate, c.spareLocked(rate))
 	}
 	c.way.Store(uint32(way))
+}
+
+// spareLocked returns how many of the queued bytes leave time to compress harder.
+func (c *chooser) spareLocked(rate float64) int {
+	switch {
+	case c.keepsUp >= keepingUp: // the frames wait for a CPU, not for the link
+		return 0
+	case c.final.Load():
+		return c.queued
+	}
+	return max(0, c.queued-int(rate*reserve.Seconds()))
 }
 
 // skipCompressionLocked reports whether to send uncompressed.

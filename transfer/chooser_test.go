@@ -120,12 +120,16 @@ func TestWhatASlowLinkHasNotCarriedYetIsTimeToTryHarder(t *testing.T) {
 	if c.now() == packZstdMost {
 		t.Fatal("nothing waits, and the hardest way is taken")
 	}
-	c.waiting(4 << 20)
+	c.waiting(3 << 20)
+	if c.now() != packS2 {
+		t.Errorf("only a burst waits, and the way is %v", c.now())
+	}
+	c.waiting(8 << 20)
 	if c.now() != packZstdMost {
 		t.Errorf("much waits, and the way is %v", c.now())
 	}
 	c.costs[packZstdMost].time *= 2
-	c.waiting(4 << 20)
+	c.waiting(8 << 20)
 	if c.now() == packZstdMost {
 		t.Error("what waits is carried sooner than one frame is packed the hardest way, and that is taken")
 	}
@@ -149,7 +153,7 @@ func TestFramesThatWaitForACPUAreNotCompressedHarder(t *testing.T) {
 		t.Errorf("the link keeps up, and the way is %v", c.now())
 	}
 	c.behind(true)
-	c.waiting(16 << 20)
+	c.waiting(16<<20 + int(c.link.rate*reserve.Seconds()))
 	if c.now().codec() != Zstd {
 		t.Errorf("the link is behind, and the way is %v", c.now())
 	}
