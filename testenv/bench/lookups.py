@@ -1,4 +1,5 @@
-"""lookups.py PROCESSES BYTES: looks up records at random as fast as it can, and prints when it has done 2,000 more."""
+"""lookups.py PROCESSES BYTES: looks up records at random as fast as it can, and prints its PID, the time and its
+CPU time after every 2,000."""
 import os, random, sys, time, zlib
 
 processes, size = int(sys.argv[1]), int(sys.argv[2])
@@ -14,4 +15,4 @@ while True:
     for _ in range(2000):
         at = random.randrange(count) * 1024
         zlib.crc32(work, zlib.crc32(view[at:at + 1024]))
-    os.write(1, b"%d %d\n" % (os.getpid(), time.time_ns()))
+    os.write(1, b"%d %d %d\n" % (os.getpid(), time.time_ns(), time.process_time_ns()))

@@ -43,8 +43,7 @@ func kept(b *testing.B, c *cluster.Cluster, processes int, policy migration.Poli
 	}
 	drover("run", "lookups", "--host", "alpha", "--", "python3", "-c", lookupsSource, strconv.Itoa(processes), fmt.Sprint(512*mib))
 	hosttest.Eventually(b, "all processes work", func() bool {
-		_, working := batches(drover("logs", "lookups"), time.Unix(0, 0), time.Now())
-		return working == processes
+		return batches(drover("logs", "lookups"), time.Unix(0, 0), time.Now()).processes == processes
 	})
 	if processes < runtime.NumCPU() {
 		progress("%d busy processes keep %.0f %% beside a plain copy of memory on the free CPU", processes,
@@ -67,10 +66,10 @@ func kept(b *testing.B, c *cluster.Cluster, processes int, policy migration.Poli
 			at[t.Phase] = t.Time
 		}
 		log := drover("logs", "lookups")
-		usual, _ := batches(log, alone, begun)
+		usual := batches(log, alone, begun)
 		share := func(from, to time.Time) string {
-			rate, _ := batches(log, from, to)
-			return fmt.Sprintf("%.0f %% for %.1f s", 100*rate/usual, to.Sub(from).Seconds())
+			w := batches(log, from, to)
+			return fmt.Sprintf("%.0f %% (%.0f %% of their CPU time) for %.1f s", 100*w.rate/usual.rate, 100*w.cpus/usual.cpus, to.Sub(from).Seconds())
 		}
 		progress("%d busy processes, %s: keep %s while copied, %s while filled in; stood still for %s, predicted %s",
 			processes, policy, share(at[migration.Copying], at[migration.Frozen]), share(at[migration.Released], filled),
@@ -93,21 +92,37 @@ func besideACopy(log func() string) float64 {
 			copy(to, from)
 		}
 		ends, said := time.Now(), log()
-		one, _ := batches(said, rests, copies)
-		two, _ := batches(said, copies, ends)
-		alone, beside = alone+one, beside+two
+		alone, beside = alone+batches(said, rests, copies).rate, beside+batches(said, copies, ends).rate
 	}
 	return beside / alone
 }
 
-// batches returns how many lines a second lookups.py has printed in that time, and how many processes have.
-func batches(log string, from, to time.Time) (rate float64, processes int) {
-	n, pids := 0, map[string]bool{}
-	for line := range strings.Lines(log) {
-		pid, text, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if at, _ := strconv.ParseInt(text, 10, 64); at > from.UnixNano() && at <= to.UnixNano() {
-			n, pids[pid] = n+1, true
+// done is what lookups.py did in some time.
+type done struct {
+	rate      float64 // lines a second
+	cpus      float64 // CPU time a second, which varies less with the machine's other guests
+	processes int
+}
+
+// batches reads the work between two times from the log.
+func batches(log string, from, to time.Time) (w done) {
+	type line struct{ at, cpu int64 }
+	first, last := map[int]line{}, map[int]line{}
+	for text := range strings.Lines(log) {
+		var pid int
+		var l line
+		if _, err := fmt.Sscan(text, &pid, &l.at, &l.cpu); err != nil || l.at <= from.UnixNano() || l.at > to.UnixNano() {
+			continue
 		}
+		if _, seen := first[pid]; !seen {
+			first[pid] = l
+		}
+		last[pid] = l
+		w.rate += 1 / to.Sub(from).Seconds()
 	}
-	return float64(n) / to.Sub(from).Seconds(), len(pids)
+	for pid, l := range last {
+		w.cpus += float64(l.cpu-first[pid].cpu) / float64(max(1, l.at-first[pid].at))
+	}
+	w.processes = len(last)
+	return w
 }

@@ -20,10 +20,11 @@ const (
 // CPU limits this process to a share of the machine's CPUs, based on its total CPU time (getrusage(2)). It is safe for
 // concurrent use.
 type CPU struct {
-	cores float64 // the share, in CPUs
-	now   func() (at, used time.Duration)
+	now    func() (at, used time.Duration)
+	adjust func(at, used time.Duration) (cores float64) // returns the next share; nil if the share is fixed
 
 	mu       sync.Mutex
+	cores    float64       // the share, in CPUs
 	at, used time.Duration // the last reading
 	over     time.Duration // CPU time that has been used beyond the share
 }
@@ -33,8 +34,13 @@ func NewCPU(percent int) *CPU {
 	if percent <= 0 || percent >= 100 {
 		return nil
 	}
+	return newCPU(float64(percent)/100*float64(runtime.NumCPU()), clock())
+}
+
+// clock returns a function that reads the time since now, and this process's CPU time.
+func clock() func() (at, used time.Duration) {
 	begun := time.Now()
-	return newCPU(float64(percent)/100*float64(runtime.NumCPU()), func() (at, used time.Duration) { return time.Since(begun), processorTime() })
+	return func() (at, used time.Duration) { return time.Since(begun), processorTime() }
 }
 
 func newCPU(cores float64, now func() (at, used time.Duration)) *CPU {
@@ -51,27 +57,30 @@ func (c *CPU) Wait(ctx context.Context) (waited time.Duration, err error) {
 	}
 	begun := time.Now()
 	for {
-		over := c.owes()
+		over, cores := c.owes()
 		if over <= 0 {
 			return time.Since(begun), ctx.Err()
 		}
 		select {
-		case <-time.After(time.Duration(float64(over) / c.cores)):
+		case <-time.After(min(lookEvery, time.Duration(float64(over)/cores))):
 		case <-ctx.Done():
 			return time.Since(begun), ctx.Err()
 		}
 	}
 }
 
-// owes returns the CPU time used beyond the share, within the caps.
-func (c *CPU) owes() time.Duration {
+// owes returns the CPU time used beyond the share, within the caps, and the share.
+func (c *CPU) owes() (over time.Duration, cores float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	at, used := c.now()
 	share := func(d time.Duration) time.Duration { return time.Duration(float64(d) * c.cores) }
 	c.over = min(max(c.over+used-c.used-share(at-c.at), -share(burst)), share(longest))
 	c.at, c.used = at, used
-	return c.over
+	if c.adjust != nil {
+		c.cores = c.adjust(at, used)
+	}
+	return c.over, c.cores
 }
 
 // processorTime returns this process's user and system CPU time.

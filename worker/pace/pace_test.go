@@ -53,7 +53,7 @@ func TestWhatWasNotUsedIsNotSavedUp(t *testing.T) {
 	c := newCPU(0.5, func() (time.Duration, time.Duration) { return at, used })
 	owes := func(want time.Duration, when string) {
 		t.Helper()
-		if got := c.owes(); got != want {
+		if got, _ := c.owes(); got != want {
 			t.Errorf("%s it owes %s, want %s", when, got, want)
 		}
 	}
@@ -72,11 +72,11 @@ func TestWhatWasUsedWhileNobodyAskedStopsNoCopyForLong(t *testing.T) {
 	var at, used time.Duration
 	c := newCPU(0.5, func() (time.Duration, time.Duration) { return at, used })
 	at, used = time.Hour, time.Hour // trees came, and nobody copied
-	if got, want := c.owes(), longest/2; got != want {
-		t.Errorf("it owes %s, want %s", got, want)
+	if got, _ := c.owes(); got != longest/2 {
+		t.Errorf("it owes %s, want %s", got, longest/2)
 	}
 	at += longest
-	if got := c.owes(); got > 0 {
+	if got, _ := c.owes(); got > 0 {
 		t.Errorf("after %s it owes %s still", longest, got)
 	}
 }
@@ -152,26 +152,6 @@ func TestWithoutANiceValueTheMostUrgentStanceCounts(t *testing.T) {
 		t.Cleanup(n.Take(Stance(s)))
 		if got := niceOf(0); got != want {
 			t.Errorf("stance %d: the nice value is %d, want %d", s, got, want)
-		}
-	}
-}
-
-func TestOnlyWhatOthersWaitForCountsAsTaken(t *testing.T) {
-	for _, c := range []struct {
-		why        string
-		tree, host demand
-		used, want time.Duration
-	}{
-		{"nobody waits", demand{150, 0}, demand{150, 0}, 50, 0},
-		{"the tree waits, and wants little", demand{40, 20}, demand{40, 20}, 150, 0},
-		{"it wants all", demand{150, 20}, demand{150, 20}, 50, 40},
-		{"its neighbours do", demand{}, demand{150, 100}, 50, 50},
-		{"they wait for each other", demand{200, 100}, demand{200, 100}, 0, 0},
-	} {
-		k := taken{cores: 2}
-		k.look(0, 1000, make([]demand, 2))
-		if k.look(100, 1000+c.used, []demand{c.tree, c.host}); k.sum != c.want {
-			t.Errorf("%s: %d taken, want %d", c.why, k.sum, c.want)
 		}
 	}
 }

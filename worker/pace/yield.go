@@ -9,67 +9,118 @@ import (
 	"time"
 )
 
-// The shares of a saturated host's CPUs that copying may use.
+// manners say how far a stance gives way.
+type manners struct {
+	least     float64 // the share of all CPUs that copying may always use
+	tolerance float64 // the part of the time that copying may make a workload wait
+}
+
+var yields = map[Stance]manners{
+	Yielding: {least: 0.05, tolerance: 0.03},
+	Pressing: {least: 0.3, tolerance: 0.15},
+}
+
 const (
-	yieldingShare = 0.08
-	pressingShare = 0.3
+	// lookEvery is how often the governor reads the pressure.
+	lookEvery = 50 * time.Millisecond
+	// bound is how many CPUs a cgroup must have used at some look for its waits to count. One that uses less mostly waits
+	// for requests, and its wait for a CPU says little about the work that it gets done.
+	bound = 0.8
+	// saturated is the part of all CPUs from which every wait of a cgroup counts, even if it waited before.
+	saturated = 0.75
+	// The factors by which the share changes at each look.
+	shrink, grow = 0.6, 1.1
 )
 
-// lookEvery is how often Yield reads the pressure.
-const lookEvery = 50 * time.Millisecond
-
-// Yield returns a CPU that counts only the time taken from these cgroups: what this process uses while they need most
-// of the CPUs and are waiting for them. All moves on a host share that budget. It never waits for a stance that does
-// not yield, or without pressure information (psi=0).
+// Yield returns a CPU whose share shrinks while copying makes one of these cgroups wait, and grows again while it does
+// not. All moves on a host count towards it. It never waits for a stance that does not yield, or without pressure
+// information (psi=0).
 func Yield(s Stance, groups ...string) *CPU {
-	share, yields := map[Stance]float64{Yielding: yieldingShare, Pressing: pressingShare}[s]
-	if !yields {
+	m, ok := yields[s]
+	if !ok {
 		return nil
 	}
-	begun, t := time.Now(), taken{cores: runtime.NumCPU()}
-	return newCPU(share*float64(t.cores), func() (at, used time.Duration) {
-		at = time.Since(begun)
-		if t.groups == nil || at-t.at >= lookEvery {
-			now := make([]demand, len(groups))
-			for i, g := range groups {
-				now[i] = demand{figure(g, "cpu.stat", "usage_usec "), figure(g, "cpu.pressure", "total=")}
-			}
-			t.look(at, processorTime(), now)
+	g := newGovernor(m, runtime.NumCPU(), demands(groups))
+	g.used = processorTime()
+	c := newCPU(g.share, clock())
+	c.adjust = func(at, used time.Duration) float64 {
+		if at-g.at >= lookEvery {
+			g.look(at, used, demands(groups))
 		}
-		return at, t.sum
-	})
+		return g.share
+	}
+	return c
 }
 
-// demand is a cgroup's total CPU time and CPU wait time. The wait time is averaged over the CPUs.
-type demand struct{ ran, waited time.Duration }
+// demand is a reading of a cgroup's need for CPUs.
+type demand struct {
+	ran    time.Duration // its total CPU time
+	waited time.Duration // its total wait for a CPU, averaged over the CPUs that it used
+	lately float64       // the part of the last ten seconds that it waited
+}
 
-// taken adds up the CPU time that was taken from others.
-type taken struct {
-	cores    int
-	at, used time.Duration
+// governor chooses the share of the CPUs for copying. It is pure.
+type governor struct {
+	manners
+	cores float64
+	usual []demand  // before copying began
+	peak  []float64 // the most CPUs that each cgroup has used
+	share float64   // in CPUs
+
+	at, used time.Duration // of the last look
 	groups   []demand
-	sum      time.Duration
 }
 
-// look adds new readings. It ignores groups that need less than three quarters of the CPUs, whose waits are just
-// wake-up latency.
-func (t *taken) look(at, used time.Duration, now []demand) {
-	most := time.Duration(0)
-	for i, before := range t.groups {
-		waited := (now[i].waited - before.waited) * time.Duration(t.cores)
-		if now[i].ran-before.ran+waited >= (at-t.at)*time.Duration(t.cores)*3/4 {
-			most = max(most, waited)
+func newGovernor(m manners, cores int, groups []demand) *governor {
+	return &governor{manners: m, cores: float64(cores), share: float64(cores), usual: groups, peak: make([]float64, len(groups)), groups: groups}
+}
+
+// look adjusts the share to new readings. used is this process's CPU time.
+func (g *governor) look(at, used time.Duration, now []demand) {
+	elapsed := float64(at - g.at)
+	if g.harms(elapsed, now) {
+		g.share = max(g.least*g.cores, shrink*min(g.share, float64(used-g.used)/elapsed))
+	} else {
+		g.share = min(g.cores, grow*g.share)
+	}
+	g.at, g.used, g.groups = at, used, now
+}
+
+// harms reports whether a cgroup that is limited by the CPUs has waited too long since the last look.
+func (g *governor) harms(elapsed float64, now []demand) (harmed bool) {
+	for i, before := range g.groups {
+		ran, waited := float64(now[i].ran-before.ran)/elapsed, float64(now[i].waited-before.waited)/elapsed
+		g.peak[i] = max(g.peak[i], ran)
+		switch {
+		case ran+waited*g.cores >= saturated*g.cores:
+			harmed = harmed || waited > g.tolerance
+		case g.peak[i] >= bound:
+			harmed = harmed || waited > g.usual[i].lately+g.tolerance
 		}
 	}
-	t.sum += min(used-t.used, most)
-	t.at, t.used, t.groups = at, used, now
+	return harmed
 }
 
-// figure returns the microseconds that follow a key in a cgroup's file, 0 if there are none.
-func figure(group, file, key string) time.Duration {
-	b, _ := os.ReadFile(filepath.Join(group, file))
-	_, rest, _ := strings.Cut(string(b), key)
-	value, _, _ := strings.Cut(rest, "\n")
-	n, _ := strconv.ParseInt(value, 10, 64)
-	return time.Duration(n) * time.Microsecond
+func demands(groups []string) []demand {
+	all := make([]demand, len(groups))
+	for i, g := range groups {
+		stat, _ := os.ReadFile(filepath.Join(g, "cpu.stat")) // a missing file reads as no demand
+		pressure, _ := os.ReadFile(filepath.Join(g, "cpu.pressure"))
+		all[i] = demand{
+			ran:    time.Duration(figure(stat, "usage_usec ")) * time.Microsecond,
+			waited: time.Duration(figure(pressure, "total=")) * time.Microsecond,
+			lately: figure(pressure, "avg10=") / 100,
+		}
+	}
+	return all
+}
+
+// figure returns the number after the first occurrence of key, or 0 if there is none.
+func figure(text []byte, key string) float64 {
+	_, rest, _ := strings.Cut(string(text), key)
+	if end := strings.IndexAny(rest, " \n"); end >= 0 {
+		rest = rest[:end]
+	}
+	n, _ := strconv.ParseFloat(rest, 64)
+	return n
 }
