@@ -97,6 +97,8 @@ func (o object) path() string { return fmt.Sprintf("/proc/%d/map_files/%x-%x", o
 
 // hash hashes all pieces. Addresses are file offsets, and the space ID is the inode, as in CRIU.
 func (s Shared) hash(ctx context.Context, pass *pass) error {
+	private := pass.stats.Scanned
+	defer func() { pass.stats.Shared = pass.stats.Scanned - private }()
 	for id, at := range s {
 		f, err := at.open()
 		if err != nil {

@@ -79,9 +79,10 @@ func (s *source) carry(ctx context.Context, look mirror.Look) (cutover.Files, er
 	defer s.host.memory.Repay(s.req.Migration)
 	begun := time.Now()
 	var found mirror.Found
-	var waited time.Duration
+	out := waiter{pacer: &s.pacer}
 	err := s.out.changes(func(w io.Writer) (err error) {
-		found, err = m.Mirror(ctx, look, &waiter{w, &waited, &s.pacer})
+		out.Writer = w
+		found, err = m.Mirror(ctx, look, &out)
 		return err
 	})
 	took := time.Since(begun)
@@ -96,7 +97,7 @@ func (s *source) carry(ctx context.Context, look mirror.Look) (cutover.Files, er
 		s.log.Info("files of the frozen tree sent", "looked", found.Looked, "sent", found.Sent, "took", took, "longest", found.Longest.Path)
 	}
 	return cutover.Files{
-		Sent: found.Sent, Took: took, Look: max(0, took-waited-found.Listening), Listening: found.Listening,
+		Sent: found.Sent, Took: took, Look: max(0, took-out.took-found.Listening), Paced: out.paced, Listening: found.Listening,
 		Longest: found.Longest.Path, LongestTook: found.Longest.Took,
 	}, err
 }
@@ -126,14 +127,15 @@ func (s *source) sameTmpfs() error {
 // waiter paces writes, and adds up how long they take.
 type waiter struct {
 	io.Writer
-	took  *time.Duration
 	pacer *pacer
+	took  time.Duration
+	paced time.Duration // part of took
 }
 
 func (w *waiter) Write(b []byte) (int, error) {
 	begun := time.Now()
-	w.pacer.wait()
+	w.paced += w.pacer.wait()
 	n, err := w.Writer.Write(b)
-	*w.took += time.Since(begun)
+	w.took += time.Since(begun)
 	return n, err
 }

@@ -45,12 +45,15 @@ func (s *source) round(ctx context.Context) error {
 		paced += waited + s.pacer.wait()
 		return err
 	}
+	offering := time.Duration(0)
 	stats, err := s.tracker.Round(ctx, func(sp image.Space, addr uint64, data []byte) error {
+		defer func(since time.Time) { offering += time.Since(since) }(time.Now())
 		if err := keepToShare(); err != nil {
 			return err
 		}
 		return s.out.offer(sp, addr, data)
 	})
+	scanning := time.Since(begun) - offering
 	var cost transfer.RoundReport
 	var files cutover.Files
 	if err == nil {
@@ -76,7 +79,7 @@ func (s *source) round(ctx context.Context) error {
 		N: n, Track: stats, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
 	}})
 	last := &s.rounds[len(s.rounds)-1]
-	last.Load, last.Trip = load, cost.Trip
+	last.Load, last.Trip, last.Scanning = load, cost.Trip, scanning
 	if len(s.rounds) > keptRounds { // a waiting source makes any number of rounds
 		s.rounds = append([]cutover.Round(nil), s.rounds[1:]...)
 	}

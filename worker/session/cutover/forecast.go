@@ -4,7 +4,6 @@ import (
 	"math"
 	"time"
 
-	"drover/engine/track"
 	workerapi "drover/worker/api"
 )
 
@@ -34,11 +33,13 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 		since := last.Took + rest
 		dirty := all * -math.Expm1(-writes*since.Seconds()*float64(100-s.Throttle)/100/all)
 		files := measured.Files
-		files.Sent = int64(float64(files.Sent) * since.Seconds() / max(measured.Since, time.Millisecond).Seconds())
-		wire := dirty*now.pageWire + float64(files.Sent)
-		last = Round{Since: since, Throttle: throttle, Files: files, Load: measured.Load, Trip: measured.Trip, Round: workerapi.Round{
-			N: last.N + 1, Track: track.RoundStats{Scanned: pages, Emitted: uint64(dirty), Mappings: measured.Track.Mappings, Processes: measured.Track.Processes},
-			PagesSent: uint64(dirty), WireBytes: uint64(wire), Took: idle + seconds(wire/now.Rate),
+		longer := since.Seconds() / max(measured.Since, time.Millisecond).Seconds()
+		files.Sent = int64(float64(files.Sent) * longer)
+		wire := dirty*now.pageWire + measured.filesWire()*longer
+		stats := measured.Track
+		stats.Scanned, stats.Emitted, stats.Again = pages, uint64(dirty), 0
+		last = Round{Since: since, Throttle: throttle, Files: files, Load: measured.Load, Trip: measured.Trip, Scanning: measured.Scanning, Round: workerapi.Round{
+			N: last.N + 1, Track: stats, PagesSent: uint64(dirty), WireBytes: uint64(wire), Took: idle + seconds(wire/now.Rate),
 		}}
 		throttle = s.Throttle
 		rounds = append(rounds, last)

@@ -19,9 +19,10 @@ type Costs struct {
 	Way  string
 	Past []workerapi.PastMove // used to calibrate the constants
 
-	fixed time.Duration // to freeze, write the state that is not memory, agree on the verdict and release
-	page  time.Duration // for each page of the tree, clean or dirty
-	dirty time.Duration // for each page that is read in the freeze
+	fixed  time.Duration // to freeze, write the state that is not memory, agree on the verdict and release
+	page   time.Duration // for each page of the tree, clean or dirty
+	dirty  time.Duration // for each page that is read in the freeze
+	shared time.Duration // for each page of shared memory, in addition
 	// hidden is how long the link can send while CRIU dumps, at no cost to the blackout.
 	hidden time.Duration
 }
@@ -32,8 +33,11 @@ func perGiB(d time.Duration) time.Duration { return d / (1 << 18) }
 // Costs by way, as measured with CRIU 4.2 (make bench, two cores that carry both hosts and the load). correction adapts
 // them to hosts that are slower or faster.
 var (
-	// Watched scans and lists every page, and reads only the changed ones.
-	Watched = Costs{Way: wayWatched, fixed: 45 * time.Millisecond, page: perGiB(25 * time.Millisecond), dirty: perGiB(1000 * time.Millisecond), hidden: 20 * time.Millisecond}
+	// Watched scans and lists every page, hashes shared memory, and reads only the changed pages.
+	Watched = Costs{
+		Way: wayWatched, fixed: 45 * time.Millisecond, page: perGiB(25 * time.Millisecond), dirty: perGiB(1000 * time.Millisecond),
+		shared: perGiB(120 * time.Millisecond), hidden: 20 * time.Millisecond,
+	}
 	// Compared also reads all pages and compares their digests.
 	Compared = Costs{Way: wayCompared, fixed: Watched.fixed, page: Watched.page + perGiB(250*time.Millisecond), dirty: Watched.dirty}
 	// Imaged gets all pages from CRIU, compares them, and restores from images.
@@ -69,6 +73,7 @@ type Files struct {
 	Sent      int64         // bytes
 	Took      time.Duration // scanning and sending
 	Look      time.Duration // part of Took not spent waiting for the link
+	Paced     time.Duration // part of Took spent yielding the CPU
 
 	Longest     string        // the file that took longest, as the workload sees it
 	LongestTook time.Duration // part of Took
@@ -80,6 +85,19 @@ func (r Round) pageWire() float64 {
 	return max(float64(r.WireBytes)-float64(r.Files.Sent), least*float64(r.PagesSent))
 }
 
+// filesWire estimates the wire bytes of the round's files.
+func (r Round) filesWire() float64 { return min(float64(r.Files.Sent), float64(r.WireBytes)) }
+
+// sending returns the time in which the round could use the link.
+func (r Round) sending() time.Duration {
+	return r.Took - r.Paced - r.Files.Paced - r.Files.Look - r.Files.Listening
+}
+
+// reading estimates the time that the round needed to read and hash memory.
+func (r Round) reading() time.Duration {
+	return max(r.Scanning, time.Duration(r.Track.Emitted+r.Track.Again)*Watched.dirty)
+}
+
 // Round is a finished round and the conditions it was made under.
 type Round struct {
 	workerapi.Round
@@ -89,8 +107,9 @@ type Round struct {
 	Files    Files
 	Load     float64       // other programs' threads for each CPU, when it began
 	Trip     time.Duration // the shortest round trip to the target so far
+	Scanning time.Duration // part of Took that the tracker spent finding and reading pages
 	Closing  bool          // it did not yield the CPU
-	Paced    time.Duration // part of Took spent yielding the CPU, which the freeze never does
+	Paced    time.Duration // part of Took spent yielding the CPU outside Files, which the freeze never does
 }
 
 // Prediction estimates a cut-over that starts after the rounds so far.
@@ -124,11 +143,10 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	sent, wire, measured := uint64(0), 0.0, false
 	for _, r := range rounds {
 		sent, wire = sent+r.PagesSent, wire+r.pageWire()
-		if sending := r.Took - r.Paced - r.Files.Look - r.Files.Listening; r.WireBytes >= minSample && sending > 0 {
+		if sending := r.sending(); r.WireBytes >= minSample && sending > 0 {
 			// A short round is mostly overhead, and one that reads much and sends little is bound by the CPUs. Both can
 			// only raise the estimate.
-			reading := time.Duration(r.Track.Emitted+r.Track.Again) * Watched.dirty
-			if rate := float64(r.WireBytes) / sending.Seconds(); !measured || sending >= max(shortRound, 3*reading) || rate > p.Rate {
+			if rate := float64(r.WireBytes) / sending.Seconds(); !measured || sending >= max(shortRound, 3*r.reading()) || rate > p.Rate {
 				p.Rate, measured = rate, true
 			}
 			if r.Limit > 0 && p.Rate > 0.8*float64(r.Limit) { // this measured the limit, which the freeze lifts
@@ -140,9 +158,9 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 		p.pageWire = wire / float64(sent)
 	}
 	dirty, read, mappings := float64(pages), float64(pages), uint64(0)
-	files, look := 0.0, time.Duration(0) // changed file bytes, and the time to find them
+	files, look := 0.0, time.Duration(0) // wire bytes of changed files, and the time to find them
 	if n := len(rounds); n >= 1 {
-		mappings, files = rounds[n-1].Track.Mappings, float64(rounds[n-1].Files.Sent)
+		mappings, files = rounds[n-1].Track.Mappings, rounds[n-1].filesWire()
 	}
 	if n := len(rounds); n >= 2 {
 		last := rounds[n-1]
@@ -157,7 +175,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 		if last.PagesSent > 0 { // mostly patches against the previous round
 			p.pageWire = last.pageWire() / float64(last.PagesSent)
 		}
-		files = float64(last.Files.Sent) / max(last.Since, time.Millisecond).Seconds() * (last.Took + granting).Seconds()
+		files = last.filesWire() / max(last.Since, time.Millisecond).Seconds() * (last.Took + granting).Seconds()
 		look = last.Files.Look
 	}
 	p.Own = c.fixed + time.Duration(pages)*c.page + time.Duration(read)*c.dirty + time.Duration(mappings)*eachMapping + look
@@ -166,7 +184,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	p.Changes = time.Duration(read)*c.dirty + p.Link
 	p.Link = max(0, p.Link-c.hidden)
 	if n := len(rounds); n >= 1 {
-		p.Own += time.Duration(rounds[n-1].Track.Processes) * eachProcess
+		p.Own += time.Duration(rounds[n-1].Track.Processes)*eachProcess + time.Duration(rounds[n-1].Track.Shared)*c.shared
 		p.Own = time.Duration(float64(p.Own-look)*crowded(rounds)) + look
 		p.Link += trips * rounds[n-1].Trip
 	}
