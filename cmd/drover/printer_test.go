@@ -74,6 +74,10 @@ func TestProgressSaysOnlyWhatIsKnown(t *testing.T) {
 	if block := strings.Join(migrationProgress(m).block(), "\n"); !strings.Contains(block, "round 2 of at most 8") || !strings.Contains(block, bar(150, 200, 24)) {
 		t.Errorf("got\n%s", block)
 	}
+	m.Progress.Round = 9
+	if block := strings.Join(migrationProgress(m).block(), "\n"); !strings.Contains(block, "round 9") || strings.Contains(block, "at most 8") {
+		t.Errorf("past the limit, got\n%s", block)
+	}
 }
 
 func TestErrorsAreOneLineAndANextStep(t *testing.T) {

@@ -58,7 +58,10 @@ func (v migrationProgress) block() []string {
 	p := v.Progress
 	rounds := "copying has not begun"
 	if p.Round > 0 {
-		rounds = fmt.Sprintf("round %d of at most %d", p.Round, v.Options.MaxRounds)
+		rounds = fmt.Sprintf("round %d", p.Round)
+		if p.Round <= v.Options.MaxRounds { // waiting, throttling and catching up add rounds
+			rounds += fmt.Sprintf(" of at most %d", v.Options.MaxRounds)
+		}
 		if p.Tracker != "" {
 			rounds += fmt.Sprintf(", tracker %s, compression %s", p.Tracker, orDash(p.Compression))
 		}
