@@ -126,6 +126,41 @@ func TestSharedCodeBelowAProgramsOwnIsNoObstacle(t *testing.T) {
 	})
 }
 
+// A tree runs while the caller catches up, so the checks from before CRIU's start may no longer hold.
+func TestATreeThatChangesJustBeforeTheFreezeIsCheckedAgain(t *testing.T) {
+	dump := func(t *testing.T, misfit string) (*misfitTree, engine.Hold, error) {
+		m := startMisfit(t, failureCase{misfit: misfit})
+		m.e = criu.New(criu.Config{Injector: startInjector})
+		h, err := m.e.Dump(t.Context(), engine.DumpRequest{
+			Tree: m.tree, Images: m.images, Lazy: true,
+			BeforeFreeze: func(context.Context) error { m.change(t); return nil },
+		})
+		return m, h, err
+	}
+	onHost(t, func() {
+		t.Run("a seccomp filter puts the dump off", func(t *testing.T) {
+			m, _, err := dump(t, "a filter later")
+			if !errors.Is(err, engine.ErrMoment) || !strings.Contains(err.Error(), "has just installed") || numberInStatus(t, m.tree.Pid, "TracerPid") != 0 {
+				t.Errorf("got %v, want that it is put off and runs on", err)
+			}
+		})
+		t.Run("shared code gets a foothold", func(t *testing.T) {
+			_, h, err := dump(t, "shared code later")
+			must(t, err)
+			must(t, h.Abort(t.Context()))
+		})
+	})
+}
+
+// change makes a misfit take what it takes later, and waits until it has.
+func (m *misfitTree) change(t *testing.T) {
+	must(t, unix.Kill(m.tree.Pid, unix.SIGUSR1))
+	eventually(t, "the misfit has changed", func() bool {
+		b, _ := os.ReadFile(filepath.Join("/run", filepath.Base(m.tree.Cgroup)))
+		return string(b) == "later: <nil>"
+	})
+}
+
 // endOfLog is what CRIU said last, and its errors.
 func endOfLog(dir string) (out string) {
 	text, err := os.ReadFile(filepath.Join(dir, "restore.log"))

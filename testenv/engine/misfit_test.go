@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/signal"
+	"runtime"
 	"time"
 	"unsafe"
 
@@ -100,11 +102,31 @@ var misfits = map[string]func() error{
 		_, err = f.WriteString("twelve bytes")
 		return err
 	},
-	"shared code": func() error { // below its own, as PHP has it
-		return keep(unix.Syscall6(unix.SYS_MMAP, 1<<20, 1<<16, unix.PROT_READ|unix.PROT_EXEC, unix.MAP_SHARED|unix.MAP_ANON|unix.MAP_FIXED_NOREPLACE, ^uintptr(0), 0))
-	},
-	"port":    func() error { return listen("127.0.0.1:7077") },
-	"address": func() error { return listen("10.77.0.1:7078") },
+	"shared code":       mapSharedCode,
+	"shared code later": later(mapSharedCode),
+	"a filter later":    later(forbidUserfaultfd),
+	"port":              func() error { return listen("127.0.0.1:7077") },
+	"address":           func() error { return listen("10.77.0.1:7078") },
+}
+
+// mapSharedCode maps shared code below the program's own, as PHP does.
+func mapSharedCode() error {
+	return keep(unix.Syscall6(unix.SYS_MMAP, 1<<20, 1<<16, unix.PROT_READ|unix.PROT_EXEC, unix.MAP_SHARED|unix.MAP_ANON|unix.MAP_FIXED_NOREPLACE, ^uintptr(0), 0))
+}
+
+// later returns a misfit that calls f at SIGUSR1, and then says so on its file.
+func later(f func() error) func() error {
+	return func() error {
+		told := make(chan os.Signal, 1)
+		signal.Notify(told, unix.SIGUSR1)
+		go func() {
+			<-told
+			runtime.LockOSThread()
+			_ = os.WriteFile(os.Getenv(countersEnv), fmt.Append(nil, "later: ", f()), 0o600) // else the test times out
+			select {}
+		}()
+		return nil
+	}
 }
 
 // held keeps what a misfit holds from being collected.

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"context"
 	"io"
 	"net"
 	"net/netip"
@@ -304,4 +305,38 @@ func TestWhoHasFindsTheHolderAndOnlyTheOneThatMayBeSeen(t *testing.T) {
 			t.Errorf("%v answered, want %v", got, want)
 		}
 	})
+}
+
+func TestWhoHasAsksAgainInCaseAFrameIsLost(t *testing.T) {
+	l := newLAN(t)
+	l.host("alpha", "10.0.0.1/24")
+	l.host("client", "10.0.0.9/24")
+	address := netip.MustParseAddr("10.0.0.50")
+	var heard *os.File
+	l.in("alpha", func() error {
+		return withLink(eth0, func(_ *netlink.Handle, link netlink.Link) (err error) {
+			heard, err = packetSocket(link.Attrs().Index, unix.ETH_P_ARP)
+			return err
+		})
+	})
+	defer heard.Close()
+	asking, stop := context.WithCancel(ctx)
+	defer stop()
+	questions, listened := 0, make(chan error, 1)
+	go func() {
+		defer stop()
+		listened <- listen(ctx, heard, 10*time.Second, func(frame []byte) bool {
+			if len(frame) >= 42 && netip.AddrFrom4([4]byte(frame[38:42])) == address {
+				questions++
+			}
+			return questions < 3
+		})
+	}()
+	l.in("client", func() error {
+		_, _ = WhoHas(asking, eth0, address, 10*time.Second) // it is cancelled
+		return nil
+	})
+	if err := <-listened; err != nil || questions < 3 {
+		t.Errorf("%d questions were heard: %v", questions, err)
+	}
 }

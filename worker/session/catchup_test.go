@@ -18,7 +18,7 @@ func catchingUp(t *testing.T, atDump func(*pair)) (*pair, workerapi.SessionState
 	for range 20 {
 		p := newPair(t)
 		write := func(addr uint64) { p.tree.Write(image.Space{Kind: image.Process, ID: 1}, addr, 150) }
-		p.opts = workerapi.MoveOptions{MaxRounds: 2}
+		p.opts = workerapi.MoveOptions{MaxRounds: 2, Tracker: "wp"}
 		p.world.Before("alpha:round", func() { write(1 << 30) })
 		p.world.Before("alpha:dump", func() { write(2 << 30); atDump(p) })
 		p.open()
@@ -58,10 +58,16 @@ func TestWhatIsWrittenWhileTheEngineStartsIsSentBeforeTheFreeze(t *testing.T) {
 	}
 }
 
+// The dump was prepared for the tracker, so no other one may take over.
 func TestAFailedCatchUpLeavesTheTreeRunning(t *testing.T) {
 	p, st := catchingUp(t, func(p *pair) { p.world.Fail("alpha:round", errors.New("it broke")) })
 	if st.Step != workerapi.StepFailed || !st.FrozenAt.IsZero() {
 		t.Errorf("it is %s, and was frozen at %s", st.Step, st.FrozenAt)
+	}
+	steps := slices.Clone(p.world.Steps())
+	after := slices.DeleteFunc(steps[slices.Index(steps, "alpha:dump"):], func(step string) bool { return step != "alpha:round" })
+	if len(after) != 1 {
+		t.Errorf("%d rounds followed the start of the engine", len(after))
 	}
 	p.abort()
 	p.livesOnlyOn("alpha")

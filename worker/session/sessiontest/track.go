@@ -20,7 +20,7 @@ import (
 )
 
 // Tracker creates a model tracker for session.Config. name is "model", or "softdirty", which fails during its first
-// round and falls back to "model".
+// round and falls back to "model", or "wp", which is a track.Exact and falls back only when a test fails its round.
 func Tracker(_ context.Context, name string, l tree.SourceTree, _ string) (track.Tracker, error) {
 	mine, ok := l.(lent)
 	if !ok {
@@ -35,11 +35,18 @@ func Tracker(_ context.Context, name string, l tree.SourceTree, _ string) (track
 	switch name {
 	case "", "model":
 		return model("model"), nil
+	case "wp":
+		return track.NewFalling([]string{"wp", "model"}, func(name string) track.Tracker { return exact{model(name)} }, nil), nil
 	case "softdirty":
 		return track.NewFalling([]string{"softdirty", "model"}, model, nil), nil
 	}
 	return nil, fmt.Errorf("there is no tracker %q", name)
 }
+
+// exact is a track.Exact that counts every page as changed.
+type exact struct{ track.Tracker }
+
+func (exact) Changed(context.Context) (*track.Changes, error) { return nil, nil } //nolint:nilnil // see track.Changes
 
 type tracker struct {
 	name string
