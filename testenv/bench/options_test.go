@@ -113,6 +113,7 @@ func standing() []study {
 		some(report.Busy, "10g", 0, 256*mib),
 		some("redis", "10g-busy", 5_000, 64*mib),
 		some("redis", "unlimited", 5_000, 256*mib),
+		[]study{{Case: report.Case{Program: "redis", Size: 1024 * mib, Link: report.GigabitNear}, bestOnly: true}},
 		some("redis", "1g", 5_000, 64*mib),
 		[]study{{Case: report.Case{Program: "redis", Size: 1024 * mib, Link: report.Gigabit}, bestOnly: true}},
 		some("redis", "1g-cut", 5_000, 64*mib),

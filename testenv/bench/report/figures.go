@@ -48,7 +48,8 @@ func goals(d Data) []goal {
 	out := headline(best)
 	out = append(out, shorter(all, best, 1<<30, 75), shorter(all, best, 64<<20, 15), growth(all, best))
 	out = append(out, firstRoundBytes(all, best), repeatedPages(best), laterRounds(best))
-	out = append(out, firstRoundRate(d.Loop, best), linkUse(d.Links, best), slowDown(best), sourceMemory(best), cutLink(best))
+	out = append(out, firstRoundRate(d.Loop, best), linkUse(GigabitNear, d.Links, best), linkUse(Gigabit, d.Links, best))
+	out = append(out, slowDown(best), sourceMemory(best), cutLink(best))
 	out = append(out, slowDownFilling(best), prediction(best, false), prediction(best, true))
 	for i := range out {
 		if out[i].verdict == "" {
@@ -202,17 +203,17 @@ func finite(all []float64) (out []float64) {
 }
 
 // linkUse is how much of a link of 1 Gbit/s the first round fills with compressed bytes.
-func linkUse(links []Link, best []series) goal {
-	g := goal{what: "first round of a 1 GiB redis over 1 Gbit/s, in compressed bytes", want: "≥ 95 % of what the link was seen to carry"}
+func linkUse(link string, links []Link, best []series) goal {
+	g := goal{what: "first round of a 1 GiB redis over " + link + ", in compressed bytes", want: "≥ 95 % of what the link was seen to carry"}
 	var carried float64
 	for _, l := range links {
-		if l.Name == Gigabit {
+		if l.Name == link {
 			carried = l.Carried
 		}
 	}
 	var parts []float64
 	for _, s := range find(best, func(s series) bool {
-		return s.Program == "redis" && s.Size == 1<<30 && s.Link == Gigabit && carried > 0
+		return s.Program == "redis" && s.Size == 1<<30 && s.Link == link && carried > 0
 	}) {
 		for _, r := range s.runs {
 			if first, ok := r.FirstRound(); ok && first.Took > 0 {

@@ -78,7 +78,7 @@ func TestGoalsAreJudgedByTheirBounds(t *testing.T) {
 		"later rounds":        {[]Run{withRounds(big, Round{Pages: 100, Wire: 1000}, Round{Pages: 10, Wire: 40}, Round{Final: true, Pages: 10, Wire: 60})}, "bytes of a page in later rounds, redis that is written to", "reached: 50 %"},
 		"no later pages":      {[]Run{withRounds(big, Round{Pages: 100, Wire: 1000}, Round{Final: true})}, "bytes of a page in later rounds, redis that is written to", ""},
 		"only the final pass": {[]Run{withRounds(big, Round{Final: true, Pages: 100, Wire: 1000})}, "bytes of a page in later rounds, redis that is written to", ""},
-		"link half used":      {[]Run{withRounds(redis(gib, 0, Gigabit), Round{Pages: 100, Wire: 62_500_000, Took: 1000})}, "first round of a 1 GiB redis over 1 Gbit/s, in compressed bytes", "missed: 50 %"},
+		"link half used":      {[]Run{withRounds(redis(gib, 0, Gigabit), Round{Pages: 100, Wire: 62_500_000, Took: 1000})}, "first round of a 1 GiB redis over 1 Gbit/s, 1 ms, in compressed bytes", "missed: 50 %"},
 		"repeated pages":      {[]Run{withRounds(Case{Program: Repeated, Size: gib, Link: TenGigabit}, Round{Pages: 1 << 18, Wire: gib / 128})}, "bytes on the wire of zero and repeated pages", "reached: 0.78 %, the interpreter that holds them included"},
 		"first round's rate":  {[]Run{withRounds(redis(gib, 5_000, Unlimited), Round{Pages: 1 << 18, Took: 2000})}, "rate of the first round of a redis, unlimited link", "reached: 50 % of 1 GiB/s"},
 		"slow-down":           {[]Run{{Case: Case{Program: Busy, Size: gib, Link: TenGigabit}, Method: ours, OpsBefore: 100, OpsDuring: 75}}, "slow-down of the program while it is copied", "missed: 25 %"},
