@@ -43,3 +43,23 @@ func TestAPredictionCountsLastingLoadAndDistance(t *testing.T) {
 		t.Errorf("busy: %s, idle: %s", p.Own, idle.Own)
 	}
 }
+
+// A database that saturates its host rewrites all its buffers during a round that yields.
+func TestASourceStopsYieldingBeforeItGivesUpOnRounds(t *testing.T) {
+	limits := Limits{Rounds: 16, Downtime: 300 * time.Millisecond}
+	for name, found := range map[string][]uint64{
+		"the second round finds nearly all": {283_000, 265_000},
+		"rounds shrink, and then stall":     {2_000_000, 600_000, 590_000},
+	} {
+		made := rounds(found...)
+		s, do := State{}.Next(limits, made, Predict(made, found[0], Watched))
+		if do != Again || !s.Closes(limits, made) {
+			t.Errorf("%s: choice %d, closing %t", name, do, s.Closes(limits, made))
+		}
+	}
+	made := rounds(2_000_000, 1_900_000, 1_900_000, 1_900_000)
+	made[2].Closing, made[3].Closing = true, true
+	if _, do := (State{}).Next(limits, made, Predict(made, 2_000_000, Watched)); do != Freeze {
+		t.Errorf("closing rounds do not help either, and the choice is %d", do)
+	}
+}

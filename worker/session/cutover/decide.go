@@ -20,7 +20,7 @@ const (
 	extraTries = 4
 	// negligible is the part of a blackout that is not worth another round.
 	negligible = 3 * time.Millisecond
-	// mostClosing is the most pages (1 GiB) that a round may find for the next one to be a closing round.
+	// mostClosing is the number of pages (1 GiB) above which rounds keep yielding, as long as each halves what is left.
 	mostClosing = 1 << 18
 )
 
@@ -86,7 +86,7 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 		return s, Freeze
 	}
 	if !s.settled {
-		if last.N < l.Rounds && !stalled(rounds) {
+		if last.N < l.Rounds && (!stalled(rounds) || yieldedForSize(l, rounds)) {
 			return s, Again
 		}
 		s = State{settled: true, Best: p.Blackout}
@@ -124,7 +124,18 @@ func (s State) Closes(l Limits, rounds []Round) bool {
 	if s.Throttle > 0 { // the tree is slowed down so that copying catches up
 		return true
 	}
-	return n >= 2 && !s.settled && !l.Gentle && rounds[n-1].Track.Emitted <= mostClosing
+	if n < 2 || s.settled || l.Gentle {
+		return false
+	}
+	last := rounds[n-1]
+	return last.Closing || last.Track.Emitted <= mostClosing || 2*last.Track.Emitted > rounds[n-2].Track.Emitted
+}
+
+// yieldedForSize reports whether the last round yielded only because much was left. If it has stalled, a closing round
+// may still catch up.
+func yieldedForSize(l Limits, rounds []Round) bool {
+	n := len(rounds)
+	return n >= 3 && !l.Gentle && !rounds[n-1].Closing && rounds[n-2].Track.Emitted > mostClosing
 }
 
 // Waits returns the reason to show while the source waits for the tree to write less, and otherwise the zero Reason.

@@ -72,7 +72,9 @@ func travel(t *testing.T, l Limits, pages uint64, writes program) (c State, do C
 		if n > 1 {
 			found = evenly(writes(at)*float64(100-throttle)/100, before, pages)
 		}
-		done = append(done, round(n, found, before, looked, pages))
+		made := round(n, found, before, looked, pages)
+		made.Closing = c.Closes(l, done)
+		done = append(done, made)
 		looked = throttle
 		c, do = c.Next(l, done, Predict(done, pages, costly))
 		if c.Throttle != throttle {

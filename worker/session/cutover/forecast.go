@@ -21,7 +21,9 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 	now, measured, all := Predict(made, pages, c), made[len(made)-1], float64(max(pages, 1))
 	found := min(float64(measured.Track.Emitted)/all, maxFound)
 	writes := -all / max(measured.Since, time.Millisecond).Seconds() * math.Log(1-found)
-	idle := max(0, measured.Took-seconds(float64(measured.WireBytes)/now.Rate)) // an empty round
+	paced := measured.Paced + measured.Files.Paced
+	idle := max(0, measured.Took-paced-seconds(float64(measured.WireBytes)/now.Rate)) // an empty round
+	yielding := float64(paced) / float64(max(measured.Took-paced, time.Millisecond))  // pauses, relative to work
 
 	last := made[0]
 	rounds := []Round{last}
@@ -34,13 +36,18 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 		dirty := all * -math.Expm1(-writes*since.Seconds()*float64(100-s.Throttle)/100/all)
 		files := measured.Files
 		longer := since.Seconds() / max(measured.Since, time.Millisecond).Seconds()
-		files.Sent = int64(float64(files.Sent) * longer)
+		files.Sent, files.Paced = int64(float64(files.Sent)*longer), 0
 		wire := dirty*now.pageWire + measured.filesWire()*longer
 		stats := measured.Track
 		stats.Scanned, stats.Emitted, stats.Again = pages, uint64(dirty), 0
-		last = Round{Since: since, Throttle: throttle, Files: files, Load: measured.Load, Trip: measured.Trip, Scanning: measured.Scanning, Round: workerapi.Round{
+		closing := s.Closes(l, rounds)
+		last = Round{Closing: closing, Since: since, Throttle: throttle, Files: files, Load: measured.Load, Trip: measured.Trip, Scanning: measured.Scanning, Round: workerapi.Round{
 			N: last.N + 1, Track: stats, PagesSent: uint64(dirty), WireBytes: uint64(wire), Took: idle + seconds(wire/now.Rate),
 		}}
+		if !closing {
+			last.Paced = time.Duration(float64(last.Took) * yielding)
+			last.Took += last.Paced
+		}
 		throttle = s.Throttle
 		rounds = append(rounds, last)
 		out.Took += rest + last.Took
