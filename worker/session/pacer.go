@@ -1,23 +1,34 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"sync"
 	"time"
 
+	"drover/internal/migration"
+	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
 	"drover/worker/pace"
 )
 
 // pacer applies a stance to one side of a move. It is safe for concurrent use.
 type pacer struct {
+	late time.Time // from then on it presses instead of yielding
+
 	mu     sync.Mutex
 	stance pace.Stance
 	yield  *pace.CPU
 	lasts  context.Context // cancelled when the stance changes
 	leave  func()          // nil without a stance
+	press  func()          // changes to pace.Pressing; needs mu
 	ended  bool
+}
+
+// lateFor returns when a move that starts now has used half of its deadline. Yielding further could let it fail.
+func lateFor(o workerapi.MoveOptions) time.Time {
+	return time.Now().Add(cmp.Or(o.Deadline, migration.DefaultDeadline) / 2)
 }
 
 // workloadsGroup returns the cgroup of all trees that drover has started or restored. The parent of an adopted tree's
@@ -31,6 +42,13 @@ var workloadsGroup = sync.OnceValue(func() string {
 func (p *pacer) take(nice *pace.Nice, s pace.Stance, group string) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.takeLocked(nice, s, group)
+}
+
+func (p *pacer) takeLocked(nice *pace.Nice, s pace.Stance, group string) (changed bool) {
+	if s == pace.Yielding && time.Now().After(p.late) {
+		s = pace.Pressing
+	}
 	if p.ended || p.leave != nil && p.stance == s {
 		return false
 	}
@@ -41,6 +59,7 @@ func (p *pacer) take(nice *pace.Nice, s pace.Stance, group string) (changed bool
 	end := nice.Take(s)
 	p.stance, p.yield, p.lasts = s, pace.Yield(s, group, workloadsGroup()), lasts
 	p.leave = func() { cancel(); end() }
+	p.press = func() { p.takeLocked(nice, pace.Pressing, group) }
 	return true
 }
 
@@ -56,6 +75,9 @@ func (p *pacer) end() {
 // wait blocks until more may be copied, and returns how long it blocked.
 func (p *pacer) wait() time.Duration {
 	p.mu.Lock()
+	if p.leave != nil && p.stance == pace.Yielding && time.Now().After(p.late) {
+		p.press()
+	}
 	yield, lasts := p.yield, p.lasts
 	p.mu.Unlock()
 	waited, _ := yield.Wait(lasts) // a new stance ends the wait

@@ -55,7 +55,10 @@ type target struct {
 }
 
 func newTarget(s *session) *target {
-	return &target{session: s, final: s.snapshot().Final, channels: make(chan *channel), settled: make(chan struct{}), copied: make(chan struct{})}
+	return &target{
+		session: s, final: s.snapshot().Final, pacer: pacer{late: lateFor(s.req.Options)},
+		channels: make(chan *channel), settled: make(chan struct{}), copied: make(chan struct{}),
+	}
 }
 
 // reserve reserves what the tree will need.

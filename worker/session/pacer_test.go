@@ -1,0 +1,32 @@
+package session
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	workerapi "drover/worker/api"
+	"drover/worker/pace"
+)
+
+func TestAMoveStopsYieldingAfterHalfOfItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, group := pacer{late: lateFor(workerapi.MoveOptions{})}, t.TempDir()
+		defer p.end()
+		want := func(s pace.Stance, when string) {
+			t.Helper()
+			if p.wait(); p.stance != s {
+				t.Errorf("%s the stance is %d, want %d", when, p.stance, s)
+			}
+		}
+		p.take(nil, pace.Yielding, group)
+		time.Sleep(14 * time.Minute)
+		want(pace.Yielding, "early")
+		time.Sleep(2 * time.Minute)
+		want(pace.Pressing, "late in the same round")
+		p.take(nil, pace.Closing, group)
+		want(pace.Closing, "in a closing round")
+		p.take(nil, pace.Yielding, group)
+		want(pace.Pressing, "in a later round")
+	})
+}
