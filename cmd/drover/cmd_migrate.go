@@ -25,8 +25,8 @@ ctrl-C offers to abort and waits for the rollback; without a terminal it aborts 
 
     gentle     send 32 MB/s, rest between rounds, wait up to 30s for a quiet moment,
                and give up if --downtime cannot be met
-    fast       send at full speed, and exceed --downtime if more rounds do not help
-    must-move  allow 16 rounds, wait 5s, throttle the tree by 20, 40, 60 and 80 %,
+    fast       use the CPU time that workloads leave, and exceed --downtime if rounds do not help
+    must-move  take more CPU time, wait 5s, throttle the tree by 20, 40, 60 and 80 %,
                and exceed --downtime if that is not enough
 
 Throttling ends before the freeze or when the move is abandoned.

@@ -34,7 +34,7 @@ func (m *moveFlags) common(flags *pflag.FlagSet) {
 	flags.BoolVar(&m.strict, "strict", false, "give up if --downtime cannot be met; a freeze may overrun it by a quarter (default: set by --policy)")
 	configs.DurationVar(flags, &m.patience, "patience", 0, "time to wait for a quiet moment if --downtime cannot be met (default: set by --policy)")
 	flags.IntVar(&m.throttle, "throttle", 0, "maximum slowdown of a write-heavy tree in percent, up to 80 (default: set by --policy)")
-	flags.IntVar(&m.migrate.MaxRounds, "max-rounds", d.MaxRounds, "maximum number of rounds, 1 to 64 (default: set by --policy)")
+	flags.IntVar(&m.migrate.MaxRounds, "max-rounds", d.MaxRounds, "maximum number of rounds before waiting, throttling or freezing, 1 to 64 (default: set by --policy)")
 	configs.DurationVar(flags, &m.freeze, "freeze-deadline", 0, "roll back if no verdict comes this long after the freeze (default: 10 times the predicted blackout, at least 30s)")
 	flags.StringVar(&m.migrate.Tracker, "tracker", d.Tracker, "how to find changed pages: wp, softdirty or hash (default: the best available)")
 	flags.StringVar(&m.migrate.Compression, "compression", d.Compression, "none, s2 or zstd (default: adapt to the link and the CPUs)")

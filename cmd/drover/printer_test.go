@@ -12,6 +12,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/reason"
 	workerapi "drover/worker/api"
 )
 
@@ -77,6 +78,12 @@ func TestProgressSaysOnlyWhatIsKnown(t *testing.T) {
 	m.Progress.Round = 9
 	if block := strings.Join(migrationProgress(m).block(), "\n"); !strings.Contains(block, "round 9") || strings.Contains(block, "at most 8") {
 		t.Errorf("past the limit, got\n%s", block)
+	}
+	m.Progress.Waits.Code = reason.WaitsForQuiet
+	for _, text := range []string{strings.Join(migrationProgress(m).block(), "\n"), migrationProgress(m).line()} {
+		if !strings.Contains(text, "waiting for a quiet moment") {
+			t.Errorf("while it waits, got\n%s", text)
+		}
 	}
 }
 

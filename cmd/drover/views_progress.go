@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/reason"
 	workerapi "drover/worker/api"
 )
 
@@ -34,6 +35,7 @@ func (v migrationProgress) details() (parts []string) {
 	say(p.WireBytes > 0, "%s sent", bytesOf(p.WireBytes))
 	say(p.Rate > 0, "%s", rateOf(p.Rate))
 	say(p.Limit > 0, "of %s allowed", rateOf(float64(p.Limit)))
+	say(p.Waits.Code == reason.WaitsForQuiet, "waiting for a quiet moment")
 	say(p.Throttle > 0, "slowed down by %d%%", p.Throttle)
 	say(p.BlackoutGuess > 0 && v.Blackout == 0, "blackout ~%s", span(p.BlackoutGuess))
 	say(p.TimeLeft > 0, "~%s left", span(p.TimeLeft))
@@ -65,6 +67,9 @@ func (v migrationProgress) block() []string {
 		if p.Tracker != "" {
 			rounds += fmt.Sprintf(", tracker %s, compression %s", p.Tracker, orDash(p.Compression))
 		}
+	}
+	if p.Waits.Code == reason.WaitsForQuiet {
+		rounds += "; waiting for a quiet moment"
 	}
 	if p.Throttle > 0 {
 		rounds += fmt.Sprintf("; slowed down by %d%%", p.Throttle)

@@ -20,9 +20,9 @@ func TestAMoveStopsYieldingAfterHalfOfItsDeadline(t *testing.T) {
 			}
 		}
 		p.take(nil, pace.Yielding, group)
-		time.Sleep(14 * time.Minute)
+		<-time.After(14 * time.Minute)
 		want(pace.Yielding, "early")
-		time.Sleep(2 * time.Minute)
+		<-time.After(2 * time.Minute)
 		want(pace.Pressing, "late in the same round")
 		p.take(nil, pace.Closing, group)
 		want(pace.Closing, "in a closing round")

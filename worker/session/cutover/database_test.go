@@ -11,12 +11,12 @@ import (
 // databaseRounds are measured rounds of a PostgreSQL with 1 GiB of buffers, beside its clients on two CPUs. The link
 // carries 10 Gbit/s. scanning and filesPaced are estimated. Such moves pause it for half a second to a second.
 func databaseRounds() (all []Round) {
-	const ms = time.Millisecond
+	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	for i, r := range []struct {
 		emitted, wire               uint64
-		took, paced, scanning       time.Duration
+		took, paced, scanning       int
 		files                       int64
-		filesTook, look, filesPaced time.Duration
+		filesTook, look, filesPaced int
 	}{
 		{239435, 300, 121768, 39488, 4000, 1472, 77284, 5611, 62000},
 		{181548, 188, 115666, 49167, 3000, 878, 62575, 4310, 52000},
@@ -28,9 +28,9 @@ func databaseRounds() (all []Round) {
 	} {
 		stats := track.RoundStats{Emitted: r.emitted, Shared: 265_000, Processes: 15, Mappings: 2736}
 		round := Round{
-			Round: workerapi.Round{N: i + 1, Track: stats, PagesSent: r.emitted, WireBytes: r.wire << 20, Took: r.took * ms},
-			Paced: r.paced * ms, Scanning: r.scanning * ms,
-			Files: Files{Sent: r.files << 20, Took: r.filesTook * ms, Look: r.look * ms, Paced: r.filesPaced * ms},
+			Round: workerapi.Round{N: i + 1, Track: stats, PagesSent: r.emitted, WireBytes: r.wire << 20, Took: ms(r.took)},
+			Paced: ms(r.paced), Scanning: ms(r.scanning),
+			Files: Files{Sent: r.files << 20, Took: ms(r.filesTook), Look: ms(r.look), Paced: ms(r.filesPaced)},
 		}
 		if i > 0 {
 			round.Since = all[i-1].Took
