@@ -45,7 +45,7 @@ type RoundStats struct {
 	Scanned   uint64        `json:"scanned"`            // pages examined
 	Emitted   uint64        `json:"emitted"`            // pages emitted
 	Again     uint64        `json:"again,omitempty"`    // additional pages emitted a second time; see Exact
-	Shared    uint64        `json:"shared,omitempty"`   // the scanned pages that are shared memory, which is always hashed
+	Shared    uint64        `json:"-"`                  // the scanned pages that are shared memory, which is always hashed
 	Processes int           `json:"processes"`          // of the tree, at the end of the round
 	Mappings  uint64        `json:"mappings,omitempty"` // in all processes; 0 if unknown
 	Took      time.Duration `json:"took_ns"`
