@@ -79,7 +79,7 @@ func (r *relay) receive(from tap, flights chan<- flight) {
 		}
 		free = free.Add(shape.airtime(room[:n]))
 		select {
-		case flights <- flight{keep(room[:n]), free.Add(shape.Delay)}:
+		case flights <- flight{copyFrame(room[:n]), free.Add(shape.Delay)}:
 		default: // more than any real cable holds
 		}
 	}
@@ -103,8 +103,8 @@ type batch [headerSize + largestFrame]byte
 // batches are reused, because collecting them as garbage would take CPU time from the hosts.
 var batches = sync.Pool{New: func() any { return new(batch) }}
 
-// keep returns a copy of the frame.
-func keep(frame []byte) []byte {
+// copyFrame returns a copy of the frame.
+func copyFrame(frame []byte) []byte {
 	if len(frame) < largestFrame/8 {
 		return bytes.Clone(frame)
 	}

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// manners say how far a stance gives way.
-type manners struct {
+// allowance says how far a stance gives way.
+type allowance struct {
 	least     float64 // the share of all CPUs that copying may always use
 	tolerance float64 // the part of the time that copying may make a workload wait
 }
 
-var yields = map[Stance]manners{
+var yields = map[Stance]allowance{
 	Yielding: {least: 0.05, tolerance: 0.03},
 	Pressing: {least: 0.3, tolerance: 0.15},
 }
@@ -23,9 +23,9 @@ var yields = map[Stance]manners{
 const (
 	// lookEvery is how often the governor reads the pressure.
 	lookEvery = 50 * time.Millisecond
-	// bound is how many CPUs a cgroup must have used at some look for its waits to count. One that uses less mostly waits
-	// for requests, and its wait for a CPU says little about the work that it gets done.
-	bound = 0.8
+	// cpuBound is how many CPUs a cgroup must have used at some look for its waits to count. One that uses less mostly
+	// waits for requests, and its wait for a CPU says little about the work that it gets done.
+	cpuBound = 0.8
 	// saturated is the part of all CPUs from which every wait of a cgroup counts, even if it waited before.
 	saturated = 0.75
 	// The factors by which the share changes at each look.
@@ -61,7 +61,7 @@ type demand struct {
 
 // governor chooses the share of the CPUs for copying. It is pure.
 type governor struct {
-	manners
+	allowance
 	cores float64
 	usual []demand  // before copying began
 	peak  []float64 // the most CPUs that each cgroup has used
@@ -71,8 +71,8 @@ type governor struct {
 	groups   []demand
 }
 
-func newGovernor(m manners, cores int, groups []demand) *governor {
-	return &governor{manners: m, cores: float64(cores), share: float64(cores), usual: groups, peak: make([]float64, len(groups)), groups: groups}
+func newGovernor(m allowance, cores int, groups []demand) *governor {
+	return &governor{allowance: m, cores: float64(cores), share: float64(cores), usual: groups, peak: make([]float64, len(groups)), groups: groups}
 }
 
 // look adjusts the share to new readings. used is this process's CPU time.
@@ -94,7 +94,7 @@ func (g *governor) harms(elapsed float64, now []demand) (harmed bool) {
 		switch {
 		case ran+waited*g.cores >= saturated*g.cores:
 			harmed = harmed || waited > g.tolerance
-		case g.peak[i] >= bound:
+		case g.peak[i] >= cpuBound:
 			harmed = harmed || waited > g.usual[i].lately+g.tolerance
 		}
 	}

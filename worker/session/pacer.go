@@ -15,19 +15,20 @@ import (
 
 // pacer applies a stance to one side of a move. It is safe for concurrent use.
 type pacer struct {
-	late time.Time // from then on it presses instead of yielding
+	pressAt time.Time // from then on it presses instead of yielding
 
 	mu     sync.Mutex
 	stance pace.Stance
+	nice   *pace.Nice
+	group  string
 	yield  *pace.CPU
 	lasts  context.Context // cancelled when the stance changes
 	leave  func()          // nil without a stance
-	press  func()          // changes to pace.Pressing; needs mu
 	ended  bool
 }
 
-// lateFor returns when a move that starts now has used half of its deadline. Yielding further could let it fail.
-func lateFor(o workerapi.MoveOptions) time.Time {
+// halfDeadline returns when a move that starts now has used half of its time. Yielding further could let it fail.
+func halfDeadline(o workerapi.MoveOptions) time.Time {
 	return time.Now().Add(cmp.Or(o.Deadline, migration.DefaultDeadline) / 2)
 }
 
@@ -42,11 +43,12 @@ var workloadsGroup = sync.OnceValue(func() string {
 func (p *pacer) take(nice *pace.Nice, s pace.Stance, group string) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.takeLocked(nice, s, group)
+	p.nice, p.group = nice, group
+	return p.takeLocked(s)
 }
 
-func (p *pacer) takeLocked(nice *pace.Nice, s pace.Stance, group string) (changed bool) {
-	if s == pace.Yielding && time.Now().After(p.late) {
+func (p *pacer) takeLocked(s pace.Stance) (changed bool) {
+	if s == pace.Yielding && time.Now().After(p.pressAt) {
 		s = pace.Pressing
 	}
 	if p.ended || p.leave != nil && p.stance == s {
@@ -56,10 +58,9 @@ func (p *pacer) takeLocked(nice *pace.Nice, s pace.Stance, group string) (change
 		defer p.leave()
 	}
 	lasts, cancel := context.WithCancel(context.Background())
-	end := nice.Take(s)
-	p.stance, p.yield, p.lasts = s, pace.Yield(s, group, workloadsGroup()), lasts
+	end := p.nice.Take(s)
+	p.stance, p.yield, p.lasts = s, pace.Yield(s, p.group, workloadsGroup()), lasts
 	p.leave = func() { cancel(); end() }
-	p.press = func() { p.takeLocked(nice, pace.Pressing, group) }
 	return true
 }
 
@@ -75,8 +76,8 @@ func (p *pacer) end() {
 // wait blocks until more may be copied, and returns how long it blocked.
 func (p *pacer) wait() time.Duration {
 	p.mu.Lock()
-	if p.leave != nil && p.stance == pace.Yielding && time.Now().After(p.late) {
-		p.press()
+	if p.leave != nil {
+		p.takeLocked(p.stance) // pressAt may have passed within the round
 	}
 	yield, lasts := p.yield, p.lasts
 	p.mu.Unlock()

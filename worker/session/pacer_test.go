@@ -11,7 +11,7 @@ import (
 
 func TestAMoveStopsYieldingAfterHalfOfItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, group := pacer{late: lateFor(workerapi.MoveOptions{})}, t.TempDir()
+		p, group := pacer{pressAt: halfDeadline(workerapi.MoveOptions{})}, t.TempDir()
 		defer p.end()
 		want := func(s pace.Stance, when string) {
 			t.Helper()

@@ -68,7 +68,7 @@ type source struct {
 
 func newSource(s *session) *source {
 	return &source{
-		session: s, limits: cutover.LimitsOf(s.req.Options), final: s.snapshot().Final, pacer: pacer{late: lateFor(s.req.Options)},
+		session: s, limits: cutover.LimitsOf(s.req.Options), final: s.snapshot().Final, pacer: pacer{pressAt: halfDeadline(s.req.Options)},
 		still: mirror.Still, mayFreeze: make(chan struct{}), noted: make(chan error, 1), dir: s.host.imagesOf(s.req.Migration),
 	}
 }

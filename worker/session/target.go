@@ -56,7 +56,7 @@ type target struct {
 
 func newTarget(s *session) *target {
 	return &target{
-		session: s, final: s.snapshot().Final, pacer: pacer{late: lateFor(s.req.Options)},
+		session: s, final: s.snapshot().Final, pacer: pacer{pressAt: halfDeadline(s.req.Options)},
 		channels: make(chan *channel), settled: make(chan struct{}), copied: make(chan struct{}),
 	}
 }
