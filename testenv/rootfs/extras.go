@@ -21,12 +21,14 @@ import (
 
 // extras lists programs that only some test hosts need. Each entry becomes an overlay layer on the root file system,
 // built on first use. Layers are stacked in this order. The first one is added whenever any other is, so that hosts
-// with and without systemd can share the remaining layers.
+// with and without systemd can share the remaining layers. A layer is built again for each stack below it, so those
+// that most hosts have come first.
 var extras = []struct {
 	name     string
 	packages []string
 }{
 	{"dbus", []string{"dbus"}},
+	{"podman", []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
 	{"python", []string{"python3"}}, // with its whole library
 	{"php", []string{"php-cli"}},
 	{"java", []string{"default-jdk-headless"}}, // with the compiler: `java Program.java` runs a source file
@@ -34,7 +36,6 @@ var extras = []struct {
 	{"rsync", []string{"rsync"}},
 	{"jq", []string{"jq"}},
 	{"zoo", []string{"apache2", "ffmpeg", "memcached", "prometheus", "python3-pika", "rabbitmq-server"}}, // for TestZoo of testenv/e2e/programs
-	{"podman", []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
 	{"watching", []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}}, // for testenv/e2e/watching
 }
 
