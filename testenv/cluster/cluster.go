@@ -38,6 +38,10 @@ type Options struct {
 	With         []string // extra programs for all hosts; see rootfs.Extras
 	Systemd      bool     // the workers' hosts run systemd, and the workers are units of it, without Args and Under
 
+	// WithOn names extras that single hosts have besides With: {"beta": {rootfs.NewerCRIU}}. To change the CRIU of a
+	// running host, see host.Host.UpgradeCRIU.
+	WithOn map[string][]string
+
 	Progress func(step string) // called before each step of New; may be nil
 }
 
@@ -60,9 +64,14 @@ type Member struct {
 
 // New creates the hosts, starts the cluster and waits until the coordinators see every worker as up.
 func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
+	for name := range o.WithOn {
+		if !slices.Contains(o.Coordinators, name) && !slices.Contains(o.Workers, name) {
+			return nil, errs.New(errs.Invalid, "WithOn names %q, which is no host of the cluster", name)
+		}
+	}
 	c := &Cluster{Bed: bed, options: o}
 	for _, name := range o.Coordinators {
-		m, err := c.addHost(ctx, name, host.Options{With: o.With})
+		m, err := c.addHost(ctx, name, host.Options{})
 		if err != nil {
 			return nil, err
 		}
@@ -70,7 +79,7 @@ func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
 		c.Coordinators = append(c.Coordinators, m)
 	}
 	for _, name := range o.Workers {
-		m, err := c.addHost(ctx, name, host.Options{With: o.With, Systemd: o.Systemd})
+		m, err := c.addHost(ctx, name, host.Options{Systemd: o.Systemd})
 		if err != nil {
 			return nil, err
 		}
@@ -118,6 +127,7 @@ func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
 func (c *Cluster) addHost(ctx context.Context, name string, o host.Options) (*Member, error) {
 	c.progress("start the host %s", name)
 	o.Address = fmt.Sprintf("10.77.0.%d/24", 11+len(c.Coordinators)+len(c.Workers))
+	o.With = slices.Concat(c.options.With, c.options.WithOn[name])
 	h, err := c.Bed.Host(ctx, name, o)
 	if err != nil {
 		return nil, fmt.Errorf("make host %s: %w", name, err)
@@ -253,6 +263,18 @@ func (m *Member) Restart(ctx context.Context) error {
 	}
 	m.Daemon = d
 	return nil
+}
+
+// PowerOn boots a member's host that is down, and its daemon with it. It does not wait until the cluster has heard from
+// the daemon.
+func (m *Member) PowerOn(ctx context.Context) error {
+	if err := m.Boot(ctx); err != nil {
+		return err
+	}
+	if m.unit != "" { // systemd starts it
+		return nil
+	}
+	return m.Restart(ctx)
 }
 
 func (m *Member) at(port string) string {

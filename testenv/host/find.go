@@ -3,9 +3,11 @@ package host
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,7 +19,8 @@ import (
 // Listed is a bed as another process sees it.
 type Listed struct {
 	ID    string
-	Hosts []string // those that are up, or were when their owner died
+	Hosts []string // those that have booted at least once
+	Off   []string // those of Hosts that are off now
 	Alive bool     // its owner lives
 }
 
@@ -43,13 +46,41 @@ func List() ([]Listed, error) {
 		dir := filepath.Dir(lock)
 		l := Listed{ID: filepath.Base(dir), Alive: held(lock)}
 		for _, f := range pidFiles {
-			if filepath.Dir(filepath.Dir(f)) == dir {
-				l.Hosts = append(l.Hosts, filepath.Base(filepath.Dir(f)))
+			if filepath.Dir(filepath.Dir(f)) != dir {
+				continue
+			}
+			name := filepath.Base(filepath.Dir(f))
+			l.Hosts = append(l.Hosts, name)
+			if runningPid(f) == 0 {
+				l.Off = append(l.Off, name)
 			}
 		}
 		all = append(all, l)
 	}
 	return all, nil
+}
+
+// runningPid returns the pid in a host's pid file, or 0 if the host is off. The file outlasts a power cut and a
+// shutdown, and the pid may be reused, so it counts only while that process is in the host's cgroup.
+func runningPid(file string) int {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return 0
+	}
+	pid, err := strconv.Atoi(string(text))
+	if err != nil {
+		return 0
+	}
+	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	if err != nil {
+		return 0
+	}
+	dir := filepath.Dir(file)
+	own := fmt.Sprintf("/%s/%s/", filepath.Base(filepath.Dir(dir)), filepath.Base(dir))
+	if !strings.Contains(strings.ReplaceAll(string(groups), "\n", "/"), own) {
+		return 0
+	}
+	return pid
 }
 
 func held(lock string) bool {
@@ -61,8 +92,8 @@ func held(lock string) bool {
 	return false
 }
 
-// Find returns a host of another process's bed. The bed's name may omit the owner's pid. The caller can enter, pause
-// and resume the host, but cannot change its link or kill it.
+// Find returns a running host of another process's bed. The bed's name may omit the owner's pid. The caller can enter,
+// pause and resume the host, but cannot change its link or kill it.
 func Find(bed, name string) (*Host, error) {
 	l, err := find(bed)
 	if err != nil {
@@ -77,12 +108,14 @@ func Find(bed, name string) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{Name: name, dir: filepath.Join(dir, l.ID, name), cgroup: groups.child(l.ID).child(name)}
-	text, err := os.ReadFile(h.pidFile())
-	if err != nil {
-		return nil, errs.New(errs.NotFound, "bed %s has no host %q that is up; it has %s", l.ID, name, strings.Join(l.Hosts, ", "))
+	if !slices.Contains(l.Hosts, name) {
+		return nil, errs.New(errs.NotFound, "bed %s has no host %q", l.ID, name).WithNext("it has: %s", strings.Join(l.Hosts, ", "))
 	}
-	h.pid, err = strconv.Atoi(string(text))
-	return h, err
+	if h.pid = runningPid(h.pidFile()); h.pid == 0 {
+		return nil, errs.New(errs.Unavailable, "host %s of bed %s is off", name, l.ID).
+			WithNext("switch it on: `go run ./testenv/testbed power %s on %s`", bed, name)
+	}
+	return h, nil
 }
 
 // Down asks the process that owns a bed to close it, and returns when it has.

@@ -2,5 +2,5 @@
 //
 // It owns the recipe: Debian trixie with criu 4.2.1 from forky and the programs the tests move. It never starts anything in the
 // root file system and never changes it after the build: hosts write to a layer of their own. Layers adds programs that few hosts
-// need. Start with Build and Dir.
+// need, and a newer CRIU. Start with Build and Dir.
 package rootfs

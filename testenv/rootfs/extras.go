@@ -23,20 +23,39 @@ import (
 // built on first use. Layers are stacked in this order. The first one is added whenever any other is, so that hosts
 // with and without systemd can share the remaining layers. A layer is built again for each stack below it, so those
 // that most hosts have come first.
-var extras = []struct {
+var extras = []extra{
+	{name: "dbus", packages: []string{"dbus"}},
+	{name: "podman", packages: []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
+	{name: "python", packages: []string{"python3"}}, // with its whole library
+	{name: "php", packages: []string{"php-cli"}},
+	{name: "java", packages: []string{"default-jdk-headless"}}, // with the compiler: `java Program.java` runs a source file
+	{name: "mariadb", packages: []string{"mariadb-server"}},
+	{name: "rsync", packages: []string{"rsync"}},
+	{name: "jq", packages: []string{"jq"}},
+	{name: "zoo", packages: []string{"apache2", "ffmpeg", "memcached", "prometheus", "python3-pika", "rabbitmq-server"}}, // for TestZoo of testenv/e2e/programs
+	{name: "watching", packages: []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}},              // for testenv/e2e/watching
+	{name: "tools", packages: []string{"tmux", "logrotate", "aardvark-dns", "sssd-proxy", "libnss-sss"}},
+	// This one stays last, so that hosts with and without it share all other layers.
+	{name: NewerCRIU, packages: []string{"criu", "libcompel1"}, suite: newerCRIUSuite, args: newerCRIUArgs, check: checkNewerCRIU},
+}
+
+// extra is the recipe of one layer.
+type extra struct {
 	name     string
 	packages []string
-}{
-	{"dbus", []string{"dbus"}},
-	{"podman", []string{"podman", "crun", "libcriu2", "netavark", "runc"}},
-	{"python", []string{"python3"}}, // with its whole library
-	{"php", []string{"php-cli"}},
-	{"java", []string{"default-jdk-headless"}}, // with the compiler: `java Program.java` runs a source file
-	{"mariadb", []string{"mariadb-server"}},
-	{"rsync", []string{"rsync"}},
-	{"jq", []string{"jq"}},
-	{"zoo", []string{"apache2", "ffmpeg", "memcached", "prometheus", "python3-pika", "rabbitmq-server"}}, // for TestZoo of testenv/e2e/programs
-	{"watching", []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}}, // for testenv/e2e/watching
+
+	suite string                      // an apt source besides those of the root file system; may be ""
+	args  []string                    // added to mmdebstrap's
+	check func(layers []string) error // judges the new layer and those below before it is kept; may be nil
+}
+
+// hash identifies the layer. What apt installs depends on the layers below, so it includes their hash.
+func (e extra) hash(below string) string {
+	recipe := fmt.Append(nil, below, e.packages)
+	if e.suite != "" || len(e.args) > 0 {
+		recipe = fmt.Append(recipe, e.suite, e.args)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(recipe))
 }
 
 // Extras returns the names of the extras that Layers accepts.
@@ -82,11 +101,10 @@ func Layers(ctx context.Context, log io.Writer, with ...string) ([]string, error
 		if i > 0 && !slices.Contains(with, e.name) {
 			continue
 		}
-		// What apt installs depends on the layers below, so a layer's hash includes theirs.
-		recipe = fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, recipe, e.packages)))
+		recipe = e.hash(recipe)
 		name += e.name + "-"
 		dir := filepath.Join(layersDir(bed), name+recipe[:12])
-		if err := buildLayer(ctx, log, bed, dir, layers, e.packages); err != nil {
+		if err := buildLayer(ctx, log, bed, dir, layers, e); err != nil {
 			return nil, err
 		}
 		layers = slices.Insert(layers, 0, dir)
@@ -97,7 +115,7 @@ func Layers(ctx context.Context, log io.Writer, with ...string) ([]string, error
 func layersDir(bed string) string { return filepath.Join(bed, "layers") }
 
 // buildLayer creates dir unless it exists. It holds the changes from installing the packages over the layers below.
-func buildLayer(ctx context.Context, log io.Writer, bed, dir string, below, packages []string) error {
+func buildLayer(ctx context.Context, log io.Writer, bed, dir string, below []string, e extra) error {
 	exists := func() bool { _, err := os.Stat(dir); return err == nil }
 	if exists() {
 		return nil
@@ -119,12 +137,18 @@ func buildLayer(ctx context.Context, log io.Writer, bed, dir string, below, pack
 	}
 	scratch := filepath.Join(layersDir(bed), "building") // a fixed name, so a killed build's leftovers get removed
 	defer os.RemoveAll(scratch)
-	fmt.Fprintf(log, "adding %s to the test hosts' programs, once\n", strings.Join(packages, ", "))
+	fmt.Fprintf(log, "adding %s to the test hosts' programs, once\n", strings.Join(e.packages, ", "))
 	started := time.Now()
-	if err := installOver(ctx, from, scratch, below, packages); err != nil {
+	if err := installOver(ctx, from, scratch, below, e); err != nil {
 		return err
 	}
-	if err := os.Rename(filepath.Join(scratch, "upper"), dir); err != nil {
+	upper := filepath.Join(scratch, "upper")
+	if e.check != nil {
+		if err := e.check(append([]string{upper}, below...)); err != nil {
+			return err
+		}
+	}
+	if err := os.Rename(upper, dir); err != nil {
 		return errs.New(errs.Failed, "put the layer in place: %w", err)
 	}
 	fmt.Fprintf(log, "built %s in %s\n", dir, time.Since(started).Round(time.Second))
@@ -140,7 +164,7 @@ shift
 exec "$@"`
 
 // installOver installs the packages over the layers below, and leaves the changes in scratch/upper.
-func installOver(ctx context.Context, mirror, scratch string, below, packages []string) error {
+func installOver(ctx context.Context, mirror, scratch string, below []string, e extra) error {
 	if err := os.RemoveAll(scratch); err != nil {
 		return errs.New(errs.Failed, "remove a build that was killed: %w", err)
 	}
@@ -152,13 +176,18 @@ func installOver(ctx context.Context, mirror, scratch string, below, packages []
 	runtime.LockOSThread() // Pdeathsig fires when the thread that started the child ends
 	defer runtime.UnlockOSThread()
 	cmd := exec.CommandContext(ctx, "sh", "-c", overlayScript, "sh", strings.Join(below, ":"), "mmdebstrap")
-	cmd.Args = append(cmd.Args, installArgs(filepath.Join(scratch, "root"), packages)...)
+	suites := suite
+	if e.suite != "" { // by a hook, because mmdebstrap keeps the sources.list that it finds
+		suites += " and " + e.suite
+		cmd.Args = append(cmd.Args, "--setup-hook=printf %s "+shellQuote(unstableSource(mirror, e.suite))+` >"$1/etc/apt/sources.list.d/`+e.suite+`.list"`)
+	}
+	cmd.Args = slices.Concat(cmd.Args, e.args, installArgs(filepath.Join(scratch, "root"), e.packages))
 	cmd.Dir = scratch
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS, Pdeathsig: unix.SIGTERM}
 	cmd.Stdin = strings.NewReader(sources(mirror))
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return errs.New(errs.Failed, "install %s for test hosts: %w: %s", strings.Join(packages, ", "), err, lastLines(string(out), 8)).
-			WithNext("see that the mirror of this machine's apt sources holds %s", suite)
+		return errs.New(errs.Failed, "install %s for test hosts: %w: %s", strings.Join(e.packages, ", "), err, lastLines(string(out), 8)).
+			WithNext("see that the mirror of this machine's apt sources holds %s", suites)
 	}
 	return nil
 }

@@ -69,10 +69,15 @@ func commonArgs(packages []string) []string {
 	return args
 }
 
-// sources returns the apt sources for a mirror. A mirror's Release file for forky may have expired. That does not
-// affect its packages, whose signatures are still checked.
+// sources returns the apt sources for a mirror.
 func sources(mirror string) string {
-	return fmt.Sprintf("deb %s %s main\ndeb [check-valid-until=no] %s %s main\n", mirror, suite, mirror, criuSuite)
+	return fmt.Sprintf("deb %s %s main\n", mirror, suite) + unstableSource(mirror, criuSuite)
+}
+
+// unstableSource returns the apt source for a suite that Debian has not released. A mirror's Release file for it may
+// have expired. That does not affect its packages, whose signatures are still checked.
+func unstableSource(mirror, suite string) string {
+	return fmt.Sprintf("deb [check-valid-until=no] %s %s main\n", mirror, suite)
 }
 
 func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

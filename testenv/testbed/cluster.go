@@ -30,7 +30,7 @@ type lab struct {
 	drover       string // the program; "" builds it from the source tree
 	coordinators int
 	workers      []string
-	with         []string
+	with         extras
 	systemd      bool
 }
 
@@ -44,7 +44,7 @@ func parseLab(args []string, help io.Writer) (lab, error) {
 	}
 	flags.IntVar(&l.coordinators, "coordinators", 3, "how many coordinators: 1, 3 or 5")
 	flags.StringSliceVar(&l.workers, "workers", []string{"alpha", "beta", "gamma"}, "names of the workers' hosts")
-	flags.StringSliceVar(&l.with, "with", []string{"python"}, "programs that the hosts have besides: "+strings.Join(rootfs.Extras(), ", "))
+	with := withFlag(flags, "python")
 	flags.BoolVar(&l.systemd, "systemd", false, "run systemd on the workers' hosts, and the workers as its units")
 	flags.StringVar(&l.drover, "drover", "", "drover program to run (default: built from the source tree)")
 	if err := flags.Parse(args); err != nil {
@@ -56,7 +56,7 @@ func parseLab(args []string, help io.Writer) (lab, error) {
 	if flags.NArg() != 1 {
 		return l, errs.New(errs.Invalid, "cluster needs one name, not %q", flags.Args()).WithNext("testbed cluster try")
 	}
-	l.name = flags.Arg(0)
+	l.name, l.with = flags.Arg(0), parseExtras(*with)
 	return l, l.check()
 }
 
@@ -70,8 +70,8 @@ func (l lab) check() error {
 	if n := len(l.workers); n == 0 || n > mostWorkers {
 		return errs.New(errs.Invalid, "--workers names %d hosts", n).WithNext("name 1 to %d, as in --workers alpha,beta", mostWorkers)
 	}
-	taken := map[string]bool{}
-	for _, name := range slices.Concat(l.coordinatorHosts(), l.workers) {
+	hosts, taken := slices.Concat(l.coordinatorHosts(), l.workers), map[string]bool{}
+	for _, name := range hosts {
 		if err := host.ValidName("host", name); err != nil {
 			return err
 		}
@@ -81,7 +81,7 @@ func (l lab) check() error {
 		}
 		taken[name] = true
 	}
-	if err := rootfs.ValidExtras(l.with); err != nil {
+	if err := l.with.check(hosts); err != nil {
 		return err
 	}
 	if l.drover != "" {
@@ -139,14 +139,17 @@ func (l lab) run(ctx context.Context) (err error) {
 		program = built
 	}
 	c, err := cluster.New(ctx, bed, cluster.Options{
-		Drover: program, Coordinators: l.coordinatorHosts(), Workers: l.workers, With: l.with, Systemd: l.systemd, Progress: say,
+		Drover: program, Coordinators: l.coordinatorHosts(), Workers: l.workers, Systemd: l.systemd, Progress: say,
+		With: l.with.all, WithOn: l.with.on,
 	})
 	if err != nil {
 		return err
 	}
-	fmt.Print(howTo(c, l.name))
-	<-ctx.Done()
-	return nil
+	var outlets []outlet
+	for _, m := range slices.Concat(c.Coordinators, c.Workers) {
+		outlets = append(outlets, outlet{m.Host, m.PowerOn})
+	}
+	return keepOpen(ctx, bed, outlets, howTo(c, l.name))
 }
 
 // say tells what is being done, for those who wait for it.
@@ -167,8 +170,9 @@ func howTo(c *cluster.Cluster, name string) string {
   %[1]s %[2]s drover run redis --host %[3]s --address 10.77.0.50/24 -- redis-server --protected-mode no
   %[1]s %[3]s bash
   %[1]s %[3]s ip link set eth0 down     # cuts it off; "up" brings it back
+  %[4]s off %[3]s     # cuts its power; "on" boots it
 It stays open until ctrl-C.
-`, exec, first, worker)
+`, exec, first, worker, fmt.Sprintf("%s power %s", calledAs(), name))
 	return b.String()
 }
 

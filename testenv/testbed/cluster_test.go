@@ -38,6 +38,8 @@ func TestBadArgumentsOfALabAreRefusedWithWhatToDo(t *testing.T) {
 		"try --workers alpha,,beta":    `""`,
 		"try --workers al_pha":         `"al_pha"`,
 		"try --with cobol":             `"cobol"`,
+		"try --with delta:tools":       `"delta"`,
+		"try --with ceres:cobol":       `"cobol"`,
 		"try --drover /nowhere/drover": "/nowhere/drover",
 		"try --workers a" + strings.Repeat(",a", 30): "31 hosts",
 	} {

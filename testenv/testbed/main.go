@@ -19,8 +19,10 @@ var verbs = []struct {
 }{
 	{"build", "build [EXTRA…]", "build the hosts' root file system, once, and extras such as mariadb", build},
 	{"cluster", "cluster BED [FLAG…]", "open a bed with a drover cluster and keep it until ctrl-C", openCluster},
-	{"up", "up [--systemd] BED HOST…", "open a bed of bare hosts and keep it until ctrl-C", up},
+	{"up", "up BED HOST… [FLAG…]", "open a bed of bare hosts and keep it until ctrl-C", up},
 	{"exec", "exec BED HOST COMMAND…", "run a command in a host", execute},
+	{"power", "power BED off|on HOST…", "cut the power of hosts, or boot them", power},
+	{"upgrade-criu", "upgrade-criu BED HOST…", "install " + rootfs.NewerCRIU + " on running hosts", upgradeCRIU},
 	{"down", "down BED", "close a bed that another process holds open", down},
 	{"list", "list", "list the beds and their hosts", list},
 	{"sweep", "sweep", "remove what beds of dead processes left", sweep},
