@@ -10,15 +10,14 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"time"
 
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/track"
 )
 
-// churnFor is how long TestTrackersUnderDrawnChurn goes on; churnEnv carries it to the host.
-var churnFor = flag.Duration("churn", 45*time.Second, "how long to draw programs for the trackers; 10m and the like need a -timeout of some minutes more")
+// churned is how many programs TestTrackersUnderDrawnChurn draws; churnEnv carries it to the host.
+var churned = flag.Int("churn", 10, "how many programs to draw for the trackers; hundreds need a longer -timeout")
 
 const churnEnv = "DROVER_ENGINETEST_CHURN"
 
@@ -53,10 +52,11 @@ func TestWhatTrackersHandOverIsTheTreesMemoryByteForByte(t *testing.T) {
 
 func TestTrackersUnderDrawnChurn(t *testing.T) {
 	onHost(t, func() {
-		lasts, err := time.ParseDuration(os.Getenv(churnEnv))
+		programs, err := strconv.Atoi(os.Getenv(churnEnv))
 		must(t, err)
-		total, end := sight{}, time.Now().Add(lasts)
-		for time.Now().Before(end) {
+		var total sight
+		proved := func() bool { return total.differed > 0 && total.same > 0 && total.early > 0 }
+		for n := 0; n < programs || !proved() && n < 100; n++ { // a few programs need not show everything
 			c := churn{
 				seed: rand.Uint64(), rate: 1 << rand.IntN(18), changes: 1 << rand.IntN(12), processes: 1 + rand.IntN(4), threads: rand.IntN(4),
 				memory: strconv.Itoa(1<<rand.IntN(6)) + "M",
@@ -68,7 +68,7 @@ func TestTrackersUnderDrawnChurn(t *testing.T) {
 			total.add(seen)
 		}
 		t.Logf("%+v", total)
-		if total.differed == 0 || total.same == 0 || total.early == 0 {
+		if !proved() {
 			t.Error("nothing was proved")
 		}
 	}, "./testenv/victims/churn")

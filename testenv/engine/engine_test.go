@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"drover/engine/enginetest"
+	"drover/testenv/built"
 	"drover/testenv/host/hosttest"
 )
 
@@ -47,20 +47,25 @@ func onHost(t testing.TB, f func(), programs ...string) {
 	}
 	const at = "/usr/local/bin/enginetest"
 	h := hosttest.Bed(t, "alpha").Hosts()[0]
-	if err := h.Install(buildTests(t), at); err != nil {
+	tests, err := built.Tests(t.Context(), "./testenv/engine")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := h.Install(tests, at); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range programs {
 		hosttest.Install(t, p, "/usr/local/bin/"+filepath.Base(p), h)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute+*churnFor+2**killedFor)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute+time.Duration(*churned+*kills+*injectionKills)*time.Second)
 	defer cancel()
 	argv, ran := []string{at, "-test.v", "-test.run", "^" + t.Name() + "$"}, "--- PASS: "+t.Name()
 	if _, bench := t.(*testing.B); bench {
 		argv, ran = []string{at, "-test.run", "^$", "-test.benchtime", "1x", "-test.bench", "^" + t.Name() + "$"}, t.Name()
 	}
 	cmd := h.Command(ctx, argv...)
-	cmd.Env = append(cmd.Env, insideEnv+"=1", churnEnv+"="+churnFor.String(), fmt.Sprintf("%s=%d", killsEnv, *kills), killedForEnv+"="+killedFor.String())
+	cmd.Env = append(cmd.Env, insideEnv+"=1", fmt.Sprint(churnEnv, "=", *churned), fmt.Sprint(killsEnv, "=", *kills),
+		fmt.Sprint(injectionKillsEnv, "=", *injectionKills))
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("on the host: %v\n%s", err, out)
@@ -69,16 +74,4 @@ func onHost(t testing.TB, f func(), programs ...string) {
 		t.Fatalf("it did not run on the host:\n%s", out)
 	}
 	t.Logf("on the host:\n%s", out)
-}
-
-// buildTests builds this package's tests without libc, because the host may have another.
-func buildTests(t testing.TB) string {
-	t.Helper()
-	out := filepath.Join(t.TempDir(), "enginetest")
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", out, ".")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if said, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build the tests: %v\n%s", err, said)
-	}
-	return out
 }

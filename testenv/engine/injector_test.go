@@ -27,10 +27,10 @@ import (
 // injectsEnv makes this binary the process that injects ("serves"), or one that asks for injections into the processes that it names.
 const injectsEnv = "DROVER_ENGINETEST_INJECTS"
 
-// killedFor is how long TestWhoAsksForInjectionsIsKilled kills; killedForEnv carries it to the host.
-var killedFor = flag.Duration("killed-for", 5*time.Second, "how long to kill those who have system calls injected, each kind; 10m and the like need a -timeout of more than twice that")
+// injectionKills is how often TestWhoAsksForInjectionsIsKilled kills; injectionKillsEnv carries it to the host.
+var injectionKills = flag.Int("injection-kills", 30, "how often to kill those who have system calls injected, each kind")
 
-const killedForEnv = "DROVER_ENGINETEST_KILLED_FOR"
+const injectionKillsEnv = "DROVER_ENGINETEST_INJECTION_KILLS"
 
 func newWP(t engine.Tree) track.Exact { return track.NewWP(t, startInjector, nil) }
 
@@ -138,16 +138,16 @@ const injector = "who injects"
 // anything. When it made them itself, 59 of 141 such kills did harm. To kill the process that makes them still does.
 func TestWhoAsksForInjectionsIsKilled(t *testing.T) {
 	onHost(t, func() {
-		lasts, err := time.ParseDuration(os.Getenv(killedForEnv))
+		kills, err := strconv.Atoi(os.Getenv(injectionKillsEnv))
 		must(t, err)
 		for _, who := range []string{"who asks", injector} {
 			t.Run(who, func(t *testing.T) {
 				n, harmed := 0, 0
-				for end := time.Now().Add(lasts); time.Now().Before(end); {
+				for n < kills {
 					v := startOutside(t, "churn", "-processes", "2", "-threads", "3", "-memory", "4M", "-rate", "2000", "-changes", "100", "-say", "10ms")
 					v.works(t)
 					members, harm := v.pids(), ""
-					for ; harm == "" && time.Now().Before(end); n++ {
+					for ; harm == "" && n < kills; n++ {
 						a := startAsker(t, members)
 						<-time.After(time.Duration(rand.Int64N(int64(2 * time.Millisecond))))
 						a.killed(t, who)

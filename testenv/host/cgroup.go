@@ -150,11 +150,16 @@ func (g group) below() []group {
 }
 
 // pause waits a moment before a condition that the kernel does not announce is looked at again.
-func pause(ctx context.Context) error {
+func pause(ctx context.Context) error { return pauseFor(ctx, 2*time.Millisecond) }
+
+// costlyPause separates two looks that each start a process.
+const costlyPause = 50 * time.Millisecond
+
+func pauseFor(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-time.After(2 * time.Millisecond):
+	case <-time.After(d):
 		return nil
 	}
 }

@@ -38,7 +38,7 @@ func TestCriuMovesVictimsOnAHostsRoot(t *testing.T) {
 		argv []string
 	}{
 		{"a tree of three", []string{"counter", "-say", "20ms", "-status", "/var/lib/status"}},
-		{"50 processes and 400 threads", []string{"counter", "-say", "20ms", "-processes", "50", "-threads", "8", "-pause", "200ms"}},
+		{"50 processes and 400 threads", []string{"counter", "-say", "20ms", "-processes", "50", "-threads", "8", "-pause", "200ms", "-rest", "200ms"}},
 		{"memory that changes", []string{"dirtier", "-say", "20ms", "-memory", "8M", "-working-set", "2M"}},
 		{"memory that is shared", []string{"shm", "-say", "20ms", "-size", "64K"}},
 	} {

@@ -76,7 +76,7 @@ func (b *Bed) NothingLeft(ctx context.Context, earlier Snapshot, expected func(l
 				return nil
 			}
 		}
-		if pause(ctx) != nil {
+		if pauseFor(ctx, costlyPause) != nil {
 			return errs.New(errs.Failed, "bed %s is not as it was: %d differences:\n%s", b.ID, len(diff), strings.Join(diff, "\n"))
 		}
 	}

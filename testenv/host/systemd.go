@@ -95,7 +95,7 @@ func (h *Host) startSystemd(ctx context.Context) error {
 		if state == "running" || state == "degraded" { // degraded: a unit has failed, which is the caller's to judge
 			return nil
 		}
-		if pause(ctx) != nil {
+		if pauseFor(ctx, costlyPause) != nil {
 			return fmt.Errorf("wait for systemd, which is %q: %w", state, err)
 		}
 	}

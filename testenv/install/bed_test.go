@@ -9,48 +9,41 @@ import (
 	"strings"
 	"testing"
 
+	"drover/testenv/built"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/rootfs"
 )
 
-// pkg is the path of the package; TestMain makes it from this source.
-var pkg string
-
-func TestMain(m *testing.M) {
-	code, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		code = 1
-	}
-	os.Exit(code)
-}
-
-func run(m *testing.M) (code int, err error) {
+// debianPackage returns the path of the package, made from this source.
+func debianPackage(t *testing.T) string {
+	t.Helper()
 	root, err := rootfs.ModuleRoot()
 	if err != nil {
-		return 1, err
+		t.Fatal(err)
 	}
-	dir, err := os.MkdirTemp("", "drover-install-")
+	dir, err := built.Once(t.Context(), "package", func(dir string) error {
+		os.RemoveAll(dir) // with the package of an earlier commit
+		if said, err := exec.CommandContext(t.Context(), "make", "-C", root, "deb", "BIN="+dir).CombinedOutput(); err != nil {
+			return fmt.Errorf("make deb: %w\n%s", err, said)
+		}
+		return nil
+	})
 	if err != nil {
-		return 1, err
-	}
-	defer os.RemoveAll(dir)
-	if said, err := exec.Command("make", "-C", root, "deb", "BIN="+dir).CombinedOutput(); err != nil {
-		return 1, fmt.Errorf("make deb: %w\n%s", err, said)
+		t.Fatal(err)
 	}
 	found, _ := filepath.Glob(filepath.Join(dir, "drover_*.deb"))
 	if len(found) != 1 {
-		return 1, fmt.Errorf("make deb made the packages %v", found)
+		t.Fatalf("make deb made the packages %v", found)
 	}
-	pkg = found[0]
-	return m.Run(), nil
+	return found[0]
 }
 
 // bareHosts makes hosts with systemd that know each other by name and let root of the first one in, and puts the package
 // into root's home.
 func bareHosts(t *testing.T, names ...string) map[string]*host.Host {
 	t.Helper()
+	pkg := debianPackage(t)
 	bed, hosts := hosttest.Bed(t), map[string]*host.Host{}
 	var known strings.Builder
 	for i, name := range names {

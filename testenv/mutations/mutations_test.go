@@ -157,10 +157,11 @@ func (b breakage) overlay(dir string) (string, error) {
 	return path, os.WriteFile(path, list, 0o600)
 }
 
-// run runs tests in the module's root; failed says that they did. The overlay is for the programs too that they build.
+// run runs tests in the module's root; failed says that they did. The overlay is for the programs too that they build,
+// which therefore get a folder of their own.
 func run(ctx context.Context, overlay string, args ...string) (said string, failed bool, err error) {
 	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "-vet", "off", "-count", "1"}, args...)...)
-	cmd.Env = append(os.Environ(), "GOFLAGS=-overlay="+overlay)
+	cmd.Env = append(os.Environ(), "GOFLAGS=-trimpath -overlay="+overlay, "DROVER_PROGRAMS="+filepath.Join(filepath.Dir(overlay), "programs"))
 	cmd.Dir = root
 	out, err := cmd.CombinedOutput()
 	said = string(out)

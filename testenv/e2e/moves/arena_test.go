@@ -26,12 +26,13 @@ type arena struct {
 }
 
 // pair is the tree that is struck where its size does not matter.
-var pair = shape{processes: 2, threads: 2, pages: 64, pause: 5 * time.Millisecond}
+var pair = shape{processes: 2, threads: 2, pages: 64, rest: 50 * time.Millisecond}
 
 // newArena makes an arena with a tree of that shape on alpha.
 func newArena(t *testing.T, coordinators []string, tree shape) *arena {
 	t.Helper()
-	g := newGroundOf(t, cluster.Options{Drover: program("drover-halts"), Coordinators: coordinators, Workers: []string{"alpha", "beta"}})
+	tree.pause = *beat
+	g := newGroundOf(t, cluster.Options{Drover: haltingDrover(t), Coordinators: coordinators, Workers: []string{"alpha", "beta"}})
 	a := &arena{ground: g, tree: tree, clean: map[string]map[string]int{}}
 	a.mountDisks(t)
 	a.seen, a.address = a.watch(t, 9000)

@@ -95,7 +95,7 @@ type struckContainer struct {
 
 func newStruckContainer(t *testing.T, quadlet bool) *struckContainer {
 	g := newGroundOf(t, cluster.Options{
-		Drover: program("drover-halts"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"podman"},
+		Drover: haltingDrover(t), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"podman"},
 		Systemd: quadlet,
 	})
 	c := &struckContainer{ground: g, home: g.Workers[0]}

@@ -16,6 +16,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/pki"
 	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
 )
 
 // watch notes every command line of this machine, the hosts' among them, until stop.
@@ -61,7 +62,7 @@ func TestNoSecretIsInALogAnErrorOrAProcessList(t *testing.T) {
 		t.Fatal(err)
 	}
 	secrets["a token"], secrets["a token's secret"] = token.Token, parsed.Secret
-	if err := g.client.Install(program("drover"), "/usr/local/bin/drover"); err != nil {
+	if err := g.client.Install(hosttest.Build(t, "./cmd/drover"), "/usr/local/bin/drover"); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // it joins; the second time the token is refused, under another name

@@ -11,7 +11,7 @@ import (
 )
 
 // heavy is a tree whose memory takes a while to fill in.
-var heavy = shape{processes: 2, threads: 2, pages: 20000, pause: 5 * time.Millisecond}
+var heavy = shape{processes: 2, threads: 2, pages: 20000, pause: 5 * time.Millisecond, rest: time.Second}
 
 // TestATreeThatIsStillFilledIn lets a tree run whose memory is not all in place, for what fills it was stopped as soon as it had vouched for it,
 // and sees that its source is held, whoever dies, until all is there, and brought back when that will never be.

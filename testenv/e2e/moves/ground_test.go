@@ -45,7 +45,7 @@ func newGroundOf(t *testing.T, options cluster.Options) *ground {
 	hosttest.TellIfFailed(t, bed)
 	g := &ground{}
 	if options.Drover == "" {
-		options.Drover = program("drover")
+		options.Drover = hosttest.Build(t, "./cmd/drover")
 	}
 	g.Cluster, err = cluster.New(t.Context(), bed, options)
 	if err != nil {
@@ -53,7 +53,7 @@ func newGroundOf(t *testing.T, options cluster.Options) *ground {
 	}
 	for _, w := range g.Workers {
 		for _, name := range []string{"counter", "echo", "dirtier", "table"} {
-			if err := w.Install(program(name), "/usr/local/bin/"+name); err != nil {
+			if err := w.Install(hosttest.Build(t, "./testenv/victims/"+name), "/usr/local/bin/"+name); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -7,7 +7,7 @@ import (
 
 func TestATreeOf50ProcessesAnd400ThreadsMoves(t *testing.T) {
 	g := newGround(t, []string{"ceres"}, "alpha", "beta")
-	s := g.start(t, "large", "alpha", 0, shape{processes: 50, threads: 8, pages: 4, pause: 50 * time.Millisecond})
+	s := g.start(t, "large", "alpha", 0, shape{processes: 50, threads: 8, pages: 4, pause: 50 * time.Millisecond, rest: 200 * time.Millisecond})
 	m, err := g.Migrate(t.Context(), nil, s.name, "beta")
 	if err != nil {
 		t.Fatal(err)

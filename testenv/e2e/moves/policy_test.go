@@ -251,7 +251,7 @@ func TestEveryMoveSaysHowFarItsPredictionWasOff(t *testing.T) {
 
 // No prediction knows of a file that is written just before the freeze.
 func TestAStrictMoveThatWouldTakeMuchLongerThanAllowedIsUndone(t *testing.T) {
-	g := newGroundOf(t, cluster.Options{Drover: program("drover-halts"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}})
+	g := newGroundOf(t, cluster.Options{Drover: haltingDrover(t), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}})
 	source := g.worker(t, "alpha")
 	s := g.start(t, "sudden", "alpha", 0, small)
 	before := g.halt(t, source, migration.Source, rules.WriteFreeze)

@@ -31,14 +31,14 @@ type service struct {
 
 // shape is how large a service's tree is.
 type shape struct {
-	processes, threads, pages int // threads of each process, pages of each thread
-	pause                     time.Duration
-	witness                   string // address and port that get its heartbeat; "" for none
-	database                  bool   // a PostgreSQL is in the tree
+	processes, threads, pages int           // threads of each process, pages of each thread
+	pause, rest               time.Duration // between two beats; between two steps of a thread
+	witness                   string        // address and port that get its heartbeat; "" for none
+	database                  bool          // a PostgreSQL is in the tree
 }
 
 // small is a tree of some 10 MB, of which a good part is always dirty.
-var small = shape{processes: 3, threads: 2, pages: 64, pause: 5 * time.Millisecond}
+var small = shape{processes: 3, threads: 2, pages: 64, pause: 20 * time.Millisecond, rest: 50 * time.Millisecond}
 
 // report is what the tree says of itself.
 type report struct {
@@ -61,7 +61,8 @@ func (g *ground) start(t *testing.T, name, on string, n int, s shape) *service {
 		hosttest.Run(t, w.Host, "mkdir", "-p", volumesDir+"/"+name)
 	}
 	volume := volumesDir + "/" + name
-	count := fmt.Sprintf("counter -processes %d -threads %d -pages %d -pause %s -say 0 -status %s/status", s.processes, s.threads, s.pages, s.pause, volume)
+	count := fmt.Sprintf("counter -processes %d -threads %d -pages %d -pause %s -rest %s -say 0 -status %s/status",
+		s.processes, s.threads, s.pages, s.pause, s.rest, volume)
 	if s.witness != "" {
 		count += " -witness " + s.witness + " -ledger " + volume
 	}
@@ -190,7 +191,7 @@ func converse(conn net.Conn) *call {
 
 func (c *call) run() error {
 	answer := make([]byte, 16)
-	pace := time.NewTicker(2 * time.Millisecond)
+	pace := time.NewTicker(10 * time.Millisecond)
 	defer pace.Stop()
 	for n := uint64(1); ; n++ {
 		<-pace.C

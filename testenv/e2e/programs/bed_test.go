@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -26,36 +25,16 @@ import (
 // drover is where the program lies on every host.
 const drover = "/usr/local/bin/drover"
 
-// built is the folder of the programs that TestMain builds.
-var built string
-
-func TestMain(m *testing.M) { os.Exit(run(m)) }
-
-func run(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "drover-programs-")
-	if err == nil {
-		defer os.RemoveAll(dir)
-		built = dir
-		err = build("./cmd/drover", "./testenv/victims/counter", "./testenv/victims/shm", "./testenv/victims/segments", "./testenv/victims/dirtier", "./testenv/victims/needy", "./testenv/e2e/programs/httpd", "./testenv/e2e/programs/nameserver")
+// program returns the path of drover, of a victim, or of a program in this package's folder.
+func program(t testing.TB, name string) string {
+	t.Helper()
+	switch name {
+	case "drover":
+		return hosttest.Build(t, "./cmd/drover")
+	case "httpd", "nameserver":
+		return hosttest.Build(t, "./testenv/e2e/programs/"+name)
 	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return m.Run()
-}
-
-func build(packages ...string) error {
-	root, err := rootfs.ModuleRoot()
-	if err != nil {
-		return err
-	}
-	cmd := exec.Command("go", append([]string{"build", "-trimpath", "-o", built}, packages...)...)
-	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build %v: %w\n%s", packages, err, said)
-	}
-	return nil
+	return hosttest.Build(t, "./testenv/victims/"+name)
 }
 
 // stage is a cluster of one coordinator and the workers alpha and beta, and a client on a host of its own.
@@ -75,7 +54,7 @@ func newStage(t *testing.T, programs ...string) *stage {
 // newStageOf is newStage with other workers, of which alpha and beta are the first, or with a program that starts them.
 func newStageOf(t *testing.T, o cluster.Options, programs ...string) *stage {
 	t.Helper()
-	o.Drover, o.Coordinators = filepath.Join(built, "drover"), []string{"ceres"}
+	o.Drover, o.Coordinators = program(t, "drover"), []string{"ceres"}
 	if o.Workers == nil {
 		o.Workers = []string{"alpha", "beta"}
 	}
@@ -96,7 +75,7 @@ func newStageOf(t *testing.T, o cluster.Options, programs ...string) *stage {
 	s := &stage{Cluster: c, alpha: c.Workers[0], beta: c.Workers[1], client: client}
 	for _, p := range programs {
 		for _, m := range c.Workers {
-			if err := m.Install(filepath.Join(built, p), "/usr/local/bin/"+p); err != nil {
+			if err := m.Install(program(t, p), "/usr/local/bin/"+p); err != nil {
 				t.Fatal(err)
 			}
 		}

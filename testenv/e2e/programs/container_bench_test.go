@@ -2,7 +2,6 @@ package programs
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -19,7 +18,7 @@ func BenchmarkContainer(b *testing.B) {
 		moves = 5
 	)
 	c, err := cluster.New(b.Context(), hosttest.Bed(b), cluster.Options{
-		Drover: filepath.Join(built, "drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"podman"},
+		Drover: program(b, "drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, With: []string{"podman"},
 	})
 	if err != nil {
 		b.Fatal(err)

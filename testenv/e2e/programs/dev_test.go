@@ -2,7 +2,6 @@ package programs
 
 import (
 	"context"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -15,7 +14,7 @@ import (
 func TestDevStartsWithoutAComplaint(t *testing.T) {
 	bed := hosttest.Bed(t)
 	h := hosttest.Host(t, bed, "solo")
-	if err := h.Install(filepath.Join(built, "drover"), drover); err != nil {
+	if err := h.Install(program(t, "drover"), drover); err != nil {
 		t.Fatal(err)
 	}
 	s := &stage{Cluster: &cluster.Cluster{Bed: bed, Coordinators: []*cluster.Member{{Host: h}}}}
@@ -44,7 +43,7 @@ func TestDevStartsWithoutAComplaint(t *testing.T) {
 // TestDevDoesNotServeAClusterOfSomebodyElses: who makes its directory before it does would be an administrator, and run commands as root.
 func TestDevDoesNotServeAClusterOfSomebodyElses(t *testing.T) {
 	h := hosttest.Host(t, hosttest.Bed(t), "taken")
-	if err := h.Install(filepath.Join(built, "drover"), drover); err != nil {
+	if err := h.Install(program(t, "drover"), drover); err != nil {
 		t.Fatal(err)
 	}
 	const dir = "/var/tmp/drover-dev"

@@ -170,7 +170,7 @@ func TestEachCapabilityOfTheLeastIsNeeded(t *testing.T) {
 	shown := []string{"fsetid"} // go test ./worker/workloads -run SetGroupID: what fails is silent
 	t.Run("by CRIU", func(t *testing.T) {
 		alpha := hosttest.Bed(t, "alpha").Hosts()[0]
-		if err := alpha.Install(filepath.Join(built, "needy"), "/usr/local/bin/needy"); err != nil {
+		if err := alpha.Install(program(t, "needy"), "/usr/local/bin/needy"); err != nil {
 			t.Fatal(err)
 		}
 		for _, c := range byCRIU {

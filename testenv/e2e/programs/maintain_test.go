@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -20,7 +19,7 @@ import (
 func rebootingStage(t *testing.T, workers ...string) *stage {
 	t.Helper()
 	c, err := cluster.New(t.Context(), hosttest.Bed(t), cluster.Options{
-		Drover: filepath.Join(built, "drover"), Coordinators: []string{"ceres"}, Workers: workers, Systemd: true,
+		Drover: program(t, "drover"), Coordinators: []string{"ceres"}, Workers: workers, Systemd: true,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -86,7 +85,7 @@ func TestNamesResolveInARootWithoutAnySettings(t *testing.T) {
 	s := newStage(t)
 	for _, m := range s.Workers {
 		hosttest.Run(t, m.Host, "sh", "-c", "echo nameserver 127.0.0.53 > /etc/resolv.conf; mkdir -p /srv/bare")
-		if err := m.Install(filepath.Join(built, "nameserver"), "/srv/bare/nameserver"); err != nil {
+		if err := m.Install(program(t, "nameserver"), "/srv/bare/nameserver"); err != nil {
 			t.Fatal(err)
 		}
 		hosttest.Start(t, m.Host, "nameserver", "/srv/bare/nameserver")

@@ -1,7 +1,6 @@
 package programs
 
 import (
-	"path/filepath"
 	"testing"
 
 	"drover/internal/workload"
@@ -12,7 +11,7 @@ import (
 func TestAWorkloadOutlivesTheCrashOfAWorkerThatSystemdStartsAgain(t *testing.T) {
 	bed := hosttest.Bed(t)
 	c, err := cluster.New(t.Context(), bed, cluster.Options{
-		Drover: filepath.Join(built, "drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha"}, Systemd: true,
+		Drover: program(t, "drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha"}, Systemd: true,
 	})
 	if err != nil {
 		t.Fatal(err)

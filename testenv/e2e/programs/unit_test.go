@@ -2,7 +2,6 @@ package programs
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -53,7 +52,7 @@ ExecStart=/bin/sh -c 'echo alarm >> /srv/done'
 func unitStage(t *testing.T) *stage {
 	t.Helper()
 	c, err := cluster.New(t.Context(), hosttest.Bed(t), cluster.Options{
-		Drover: filepath.Join(built, "drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, Systemd: true,
+		Drover: program(t, "drover"), Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta"}, Systemd: true,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 
+	"drover/testenv/built"
 	"drover/testenv/release"
-	"drover/testenv/rootfs"
 )
 
 // version is the programs of a release, or of the present source.
@@ -35,22 +33,15 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) (code int, err error) {
-	root, err := rootfs.ModuleRoot()
-	if err != nil {
-		return 1, err
+	present.name = "drover-present"
+	for pkg, path := range map[string]*string{
+		built.Drover: &present.drover, "./testenv/release/contents": &present.contents,
+		"./testenv/victims/counter": &counter, "./testenv/victims/shm": &shm,
+	} {
+		if *path, err = built.Program(context.Background(), pkg); err != nil {
+			return 1, err
+		}
 	}
-	dir, err := os.MkdirTemp("", "drover-upgrade-")
-	if err != nil {
-		return 1, err
-	}
-	defer os.RemoveAll(dir)
-	build := exec.Command("go", "build", "-trimpath", "-o", dir+"/", "./cmd/drover", "./testenv/release/contents", "./testenv/victims/counter", "./testenv/victims/shm")
-	build.Dir, build.Env = root, append(os.Environ(), "CGO_ENABLED=0")
-	if said, err := build.CombinedOutput(); err != nil {
-		return 1, fmt.Errorf("build what the hosts run: %w\n%s", err, said)
-	}
-	present = version{"drover-present", filepath.Join(dir, "drover"), filepath.Join(dir, "contents")}
-	counter, shm = filepath.Join(dir, "counter"), filepath.Join(dir, "shm")
 	return m.Run(), nil
 }
 

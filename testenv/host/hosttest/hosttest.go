@@ -5,15 +5,13 @@ package hosttest
 import (
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"drover/testenv/built"
 	"drover/testenv/host"
-	"drover/testenv/rootfs"
 )
 
 // Bed opens a bed with the named hosts at 10.77.0.1/24, 10.77.0.2/24 and so on, and closes it when the test ends. An
@@ -83,26 +81,16 @@ func Install(t testing.TB, pkg, at string, on ...*host.Host) {
 
 // ProgramsEnv names a folder that holds this module's programs, for tests on a machine that has no Go to build them
 // with.
-const ProgramsEnv = "DROVER_PROGRAMS"
+const ProgramsEnv = built.DirEnv
 
-// Build builds a static binary from this module and returns its path. It is removed when the test ends.
+// Build returns the path of a static program of this module. Other tests use the same file.
 func Build(t testing.TB, pkg string) string {
 	t.Helper()
-	if dir := os.Getenv(ProgramsEnv); dir != "" {
-		return filepath.Join(dir, filepath.Base(pkg))
-	}
-	root, err := rootfs.ModuleRoot()
+	program, err := built.Program(t.Context(), pkg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := filepath.Join(t.TempDir(), filepath.Base(pkg))
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", out, pkg)
-	cmd.Dir = root
-	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0")
-	if said, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", pkg, err, said)
-	}
-	return out
+	return program
 }
 
 // Commit returns the current git commit for reports, marked if the tree is dirty.
@@ -120,13 +108,17 @@ func Commit(t testing.TB) string {
 const Patience = 3 * time.Minute
 
 // Eventually waits until holds returns true, and fails the test after Patience. what describes the condition.
+//
+// Asking often starts a process. So it rests for a tenth of the time that it has waited, and for twice as long as the
+// question took, but within 5 and 200 ms.
 func Eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(Patience)
-	for !holds() {
-		if time.Now().After(deadline) {
+	began := time.Now()
+	for asked := began; !holds(); asked = time.Now() {
+		waited := time.Since(began)
+		if waited > Patience {
 			t.Fatalf("not within %s: %s", Patience, what)
 		}
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(min(max(waited/10, 2*time.Since(asked), 5*time.Millisecond), 200*time.Millisecond))
 	}
 }

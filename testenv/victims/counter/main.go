@@ -35,7 +35,8 @@ type options struct {
 	fanOut    int
 	threads   int
 	pages     int
-	pause     time.Duration
+	pause     time.Duration // between two beats
+	rest      time.Duration // between two steps of a thread
 }
 
 func main() {
@@ -44,7 +45,8 @@ func main() {
 	flag.IntVar(&o.fanOut, "fan-out", 3, "children of a process")
 	flag.IntVar(&o.threads, "threads", 4, "counting threads in each process")
 	flag.IntVar(&o.pages, "pages", 16, "pages of each thread")
-	flag.DurationVar(&o.pause, "pause", 5*time.Millisecond, "between two steps of a thread, and between two beats")
+	flag.DurationVar(&o.pause, "pause", 5*time.Millisecond, "between two beats")
+	flag.DurationVar(&o.rest, "rest", 50*time.Millisecond, "between two steps of a thread, each of which writes all of its pages")
 	flag.IntVar(&o.index, "index", 0, "set by counter itself for its children")
 	status := flag.String("status", "", "file that always holds the last report")
 	say := flag.Duration("say", time.Second, "how often to report on standard output; 0 is never")

@@ -65,7 +65,7 @@ func (o options) spawn(index int) (*child, error) {
 	defer upIn.Close()
 	cmd := exec.Command("/proc/self/exe",
 		"-index", strconv.Itoa(index), "-processes", strconv.Itoa(o.processes), "-fan-out", strconv.Itoa(o.fanOut),
-		"-threads", strconv.Itoa(o.threads), "-pages", strconv.Itoa(o.pages), "-pause", o.pause.String())
+		"-threads", strconv.Itoa(o.threads), "-pages", strconv.Itoa(o.pages), "-rest", o.rest.String())
 	cmd.Args[0] = "counter"
 	cmd.Stderr = os.Stderr
 	cmd.ExtraFiles = []*os.File{downOut, upIn} // downFd, upFd

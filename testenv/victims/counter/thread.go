@@ -11,7 +11,7 @@ import (
 // thread is an operating system's thread that rewrites its pages, step by step.
 type thread struct {
 	pages *vital.Pages
-	pause time.Duration
+	rest  time.Duration
 
 	mu     sync.Mutex
 	steps  uint64
@@ -24,7 +24,7 @@ func startThread(owner uint64, o options) (*thread, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &thread{pages: pages, pause: o.pause}
+	t := &thread{pages: pages, rest: o.rest}
 	go t.run()
 	return t, nil
 }
@@ -33,7 +33,7 @@ func (t *thread) run() {
 	runtime.LockOSThread()
 	for {
 		t.step()
-		time.Sleep(t.pause)
+		time.Sleep(t.rest)
 	}
 }
 
