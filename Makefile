@@ -7,16 +7,18 @@ VERSION := $(shell packaging/version)
 STATIC  := CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '-s -w -X main.release=$(VERSION)'
 LINT    := v2.15.0
 FUZZTIME ?= 120s
+SEED    := $(shell date +%s)000000
+SUITE_RUN = $(GO) run ./testenv/suite $(if $(PARALLEL),-parallel $(PARALLEL))
 ARCH     = $(shell $(GO) env GOARCH)
 
-# A test's tier follows from what it needs: testenv/vm virtual machines, packages that use the test bed, or whose tests do, root and
-# test hosts, all others nothing.
-tests = $(GO) list -f '{{.ImportPath}} {{.ImportPath}},{{join .Deps ","}},{{join .TestImports ","}},{{join .XTestImports ","}}' ./...
-bed   = drover/testenv/\(host\|rootfs\|cluster\|vm\)
-hosts = $(shell $(tests) | grep '$(bed)' | cut -d' ' -f1 | grep -v /testenv/vm)
-unit  = $(shell $(tests) | grep -v '$(bed)' | cut -d' ' -f1)
+# With one set of flags each package is compiled once for programs, tests and linter, and for all clones.
+export CGO_ENABLED := 0
+export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-.PHONY: help build install deb tarball criu-deb testbed test sim mutations test-unit test-hosts test-vm chaos soak powercut recoveries held-output lost-site drills zoo fuzz bench bench-fleet bench-watching bench-page situations bench-report bench-report-vm demo lab lint clean
+LONG := sim chaos soak powercut repeats recoveries failovers held-output drills situations zoo mutations fuzz test-vm
+
+.PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-sim test-long \
+	$(LONG) lost-site failover-times bench bench-fleet bench-watching bench-page bench-report bench-report-vm demo lab lint apidiff clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -43,16 +45,39 @@ criu-deb: ## a package of CRIU for this machine's release of Debian, in bin/ (ne
 testbed: ## the root file system of the test hosts, once, under .testbed (needs root and Debian)
 	$(GO) run ./testenv/testbed build
 
-test: test-unit test-hosts ## every tier that a build machine has time for
-	@echo "ran the tiers: unit (with sim), hosts. Not run: vm (make test-vm)"
+test: test-unit test-core ## before each commit: the unit tests, a short simulation, and real moves of each kind (needs root)
 
-test-unit: ## tests that run anywhere, with the race detector; the simulator is among them
-	$(GO) test -race -timeout 20m $(filter-out drover/testenv/sim,$(unit))
-	$(GO) test -timeout 10m ./testenv/sim -schedules 50000
+test-unit: ## tests that need no test hosts; a short simulation is among them
+	$(SUITE_RUN) unit
 
-sim: ## a million simulated schedules: prints what was tried, and fails if a promise is broken or anything was not
-	$(GO) test -timeout 60m -count 1 -run Whatever ./testenv/sim -schedules 1000000 -v
-	$(GO) test -timeout 60m -count 1 ./testenv/sim/leasesim -schedules 100000 -v
+test-core: ## the tests on hosts that testenv/suite/core.go lists (needs root)
+	$(GO) run ./testenv/testbed build podman
+	$(SUITE_RUN) core
+
+test-rest: ## all other tests on hosts, once each (needs root)
+	for with in 'podman mariadb' watching jq criu-4.3 tools; do $(GO) run ./testenv/testbed build $$with || exit; done
+	$(SUITE_RUN) rest
+
+test-hosts: test-core test-rest ## real CRIU on real hosts: namespaces on this machine (needs root); PARALLEL=1 runs them in turn
+
+test-race: ## the unit tests of packages that start goroutines, with the race detector
+	$(SUITE_RUN) race
+
+test-sim: ## as many simulated schedules as it takes to try every fault in every phase
+	$(GO) test -timeout 30m -count 1 -run Whatever ./testenv/sim -schedules 200000
+	$(GO) test -timeout 30m -count 1 ./testenv/sim/leasesim -schedules 5000
+
+test-long: ## hours of repetitions; runs the targets that LONG lists in turn, and names those that fail
+	@for part in $(LONG); do $(MAKE) $$part || failed="$$failed $$part"; done; \
+		[ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
+
+sim: ## a million simulated schedules from a new seed, and what they have tried; SEED=1 repeats those of an earlier run
+	$(GO) test -timeout 120m -count 1 -run Whatever ./testenv/sim -schedules 1000000 -seed $(SEED) -v
+	$(GO) test -timeout 60m -count 1 ./testenv/sim/leasesim -schedules 100000 -seed $(SEED) -v
+
+repeats: testbed ## 100 moves in a row, 500 drawn programs for the trackers, and thousands of kills in dumps and injections
+	$(GO) test -timeout 24h -count 1 -run TestMovesInARow -v ./testenv/e2e/moves -args -moves 100
+	$(GO) test -timeout 24h -count 1 -run 'DrawnChurn|IsKilled' -v ./testenv/engine -args -churn 500 -kills 100 -injection-kills 1000
 
 mutations: testbed ## breaks the protocol on purpose, each rule in turn, and fails if a breakage is not caught
 	$(GO) test -timeout 60m -count 1 -run Every ./testenv/mutations -all
@@ -61,29 +86,28 @@ test-hosts: testbed ## real CRIU on real hosts: namespaces on this machine (need
 	$(GO) test -p 1 -timeout 30m $(hosts)
 
 chaos: testbed ## whoever dies, one copy lives: every kill point three times, some hours; CHAOS='-points target.*CRIU -stop 2s' chooses
-	$(GO) test -timeout 24h -run TestKillPoints -v ./testenv/e2e/moves -args -rounds 3 -stop 30s $(CHAOS)
+	$(GO) test -timeout 24h -count 1 -run TestKillPoints -v ./testenv/e2e/moves -args -rounds 3 -stop 30s -beat 5ms $(CHAOS)
 
 soak: testbed ## 500 moves of ten trees between three hosts in a row, under random faults; SOAK='-seed 7' draws those of an earlier one
-	$(GO) test -timeout 24h -run TestMovesUnderRandomFaults -v ./testenv/e2e/moves -args -soak 500 $(SOAK)
+	$(GO) test -timeout 24h -count 1 -run TestMovesUnderRandomFaults -v ./testenv/e2e/moves -args -soak 500 -beat 5ms $(SOAK)
 
 powercut: testbed ## 100 moves between hosts whose disks are looked at as power cuts leave them; POWERCUT='-seed 7 -cuts 100' chooses
-	$(GO) test -timeout 24h -run TestPowerCuts -v ./testenv/e2e/moves -args -powermoves 100 $(POWERCUT)
+	$(GO) test -timeout 24h -count 1 -run TestPowerCuts -v ./testenv/e2e/moves -args -powermoves 100 -beat 5ms $(POWERCUT)
 
 recoveries: testbed ## 200 times the host of a protected workload dies or is cut off, and it is recovered; RECOVERIES='-seed 7' chooses
-	$(GO) test -timeout 24h -run TestAProtectedWorkload -v ./testenv/e2e/recovery -args -recoveries 200 $(RECOVERIES)
+	$(GO) test -timeout 24h -count 1 -run TestAProtectedWorkload -v ./testenv/e2e/recovery -args -recoveries 200 $(RECOVERIES)
 
 held-output: testbed ## what --hold-output costs a redis, and 100 power cuts of its host; HELD='-powercuts 0' only measures
-	$(GO) test -timeout 24h -run TestHeldOutput -v ./testenv/e2e/recovery -args -held-long -powercuts 100 $(HELD)
+	$(GO) test -timeout 24h -count 1 -run TestHeldOutput -v ./testenv/e2e/recovery -args -held-long -powercuts 100 $(HELD)
 
-.PHONY: failovers failover-times
 failovers: testbed ## 500 drawn failures around a workload with --auto, about an hour; FAILOVERS='-seed 7 -failure hang' chooses
-	$(GO) test -timeout 24h -run '^$$' -bench DrawnFailures -benchtime 1x -v ./testenv/e2e/recovery -args -failures 500 $(FAILOVERS)
+	$(GO) test -timeout 24h -count 1 -run '^$$' -bench DrawnFailures -benchtime 1x -v ./testenv/e2e/recovery -args -failures 500 $(FAILOVERS)
 
 failover-times: testbed ## from a host's death to the first answer elsewhere, with leases of 15 s and 2 s
 	$(GO) test -run '^$$' -bench 'Failover$$' -benchtime 1x -v ./testenv/e2e/recovery
 
 lost-site: testbed ## a coordinator that has missed verdicts rebuilds a cluster whose majority is lost
-	$(GO) test -tags sites -run TestASurvivor -v ./testenv/e2e/recovery
+	$(GO) test -run TestASurvivor -v ./testenv/e2e/recovery
 
 drills: testbed ## 30 workloads are drilled together on test hosts, and nothing of that is left or heard
 	$(GO) test -timeout 60m -run 'TestDrills$$' -v ./testenv/e2e/programs -args -drilled 30
@@ -135,11 +159,16 @@ lab: ## a cluster on test hosts to try things on, until ctrl-C (needs root and D
 lint: $(TESTBED)/bin/golangci-lint-$(LINT) ## golangci-lint, built from source once; and that everything compiles for arm64 too
 	$< run ./...
 	GOARCH=arm64 $(GO) vet ./...
+	$< run --build-tags halts ./worker/session
+	GOARCH=riscv64 $(GO) vet ./worker/keeper/pid1
 
 $(TESTBED)/bin/golangci-lint-$(LINT):
 	mkdir -p $(@D)
 	GOBIN=$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT)
 	mv $(@D)/golangci-lint $@
+
+apidiff: ## fails if the exported Go API breaks a program written against the last release
+	$(GO) run ./testenv/release/api
 
 clean: ## remove what was built, the test bed included
 	rm -rf bin $(TESTBED)

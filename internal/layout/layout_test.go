@@ -3,11 +3,13 @@ package layout
 
 import (
 	"go/ast"
+	"go/build/constraint"
 	"go/parser"
 	"go/token"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -113,4 +115,19 @@ func each(t *testing.T, f func(dir, file string, src *ast.File)) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// A file that a tag leaves out of every build rots unseen. Tests choose their size by flags instead.
+func TestEveryFileIsCompiledByTheTestsOrTheLinter(t *testing.T) {
+	builds := [][]string{{"amd64"}, {"arm64"}, {"amd64", "race"}, {"amd64", "halts"}, {"riscv64"}} // the Makefile has them all
+	each(t, func(_, file string, f *ast.File) {
+		for _, group := range f.Comments {
+			rule, err := constraint.Parse(group.List[0].Text)
+			if err == nil && !slices.ContainsFunc(builds, func(tags []string) bool {
+				return rule.Eval(func(tag string) bool { return slices.Contains(tags, tag) })
+			}) {
+				t.Errorf("nothing compiles %s, which needs %s", file, rule)
+			}
+		}
+	})
 }

@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"os"
+	"runtime/debug"
 	"testing"
 )
 
@@ -18,6 +19,7 @@ const enough = 200_000
 const fewest = 20_000
 
 func TestWhateverGoesWrongOneCopyLivesOn(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a schedule leaves nothing but garbage: this saves a third
 	cover, failure := Run(*firstSeed, *schedules)
 	if failure != nil {
 		t.Fatal(failure) // keep it in testdata, once it is mended

@@ -1,5 +1,3 @@
-//go:build sites
-
 package recovery
 
 import (

@@ -15,7 +15,10 @@ import (
 	"drover/internal/workload"
 )
 
-var schedules = flag.Int("schedules", 150, "how many schedules to run")
+var (
+	schedules = flag.Int("schedules", 150, "how many schedules to run")
+	firstSeed = flag.Uint64("seed", 1, "the first one's seed")
+)
 
 const (
 	name = "db"
@@ -26,7 +29,7 @@ var lengths = []time.Duration{2 * time.Second, 4 * time.Second, 15 * time.Second
 
 func TestNeverTwoCopiesAndNoneLost(t *testing.T) {
 	tried := map[string]int{}
-	for seed := range uint64(*schedules) {
+	for seed := *firstSeed; seed < *firstSeed+uint64(*schedules); seed++ {
 		w := newWorld(t, seed, tried)
 		if err := w.run(); err != nil {
 			t.Fatalf("seed %d: %v\n%s", seed, err, strings.Join(w.trace, "\n"))

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+
+	"drover/internal/errs"
+)
+
+// runUnits runs the packages with `go test`.
+func runUnits(ctx context.Context, r *results, packages []goPackage, race bool) error {
+	cmd := exec.CommandContext(ctx, "go", "test", "-json", "-count", "1", "-vet", "off", "-timeout", "20m", "-ldflags", "-w")
+	if race {
+		cmd.Args = append(cmd.Args, "-race")
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
+	}
+	for _, p := range packages {
+		cmd.Args = append(cmd.Args, p.ImportPath)
+	}
+	cmd.Stderr = os.Stderr
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that it removes its files
+	events, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	unread := count(r, events)
+	_, _ = io.Copy(io.Discard, events) // it could not end otherwise
+	if err := cmd.Wait(); unread != nil || err != nil && len(r.failed) == 0 {
+		return errs.New(errs.Failed, "go test: %w", errors.Join(unread, err))
+	}
+	return ctx.Err()
+}
+
+// event is a line of `go test -json`.
+type event struct {
+	Action, Package, Test, Output string
+	ImportPath, FailedBuild       string
+	Elapsed                       float64
+}
+
+// count reads the events of `go test -json` to their end.
+func count(r *results, events io.Reader) error {
+	type key struct{ pkg, test string }
+	said, blamed := map[key][]string{}, map[string]bool{}
+	for dec := json.NewDecoder(events); dec.More(); {
+		var e event
+		if err := dec.Decode(&e); err != nil {
+			return err
+		}
+		test, _, sub := strings.Cut(e.Test, "/")
+		k, name := key{e.Package + e.ImportPath, test}, strings.TrimSpace(shortName(e.Package)+" "+e.Test)
+		switch {
+		case e.Output != "":
+			said[k] = append(said[k], e.Output)
+		case e.Action == "pass" && test == "":
+			r.ok(name, e.Elapsed)
+		case e.Action == "pass" && !sub:
+			r.pass(name, e.Elapsed)
+			delete(said, k)
+		case test != "" && (e.Action == "skip" || e.Action == "fail" && !sub):
+			r.fail(name, e.Elapsed, strings.Join(said[k], ""))
+			delete(said, k)
+			blamed[e.Package] = true
+		case e.Action == "fail" && test == "": // also after a crash or a timeout, whose test never ends
+			var rest []string
+			for of, lines := range said {
+				if of.pkg == e.FailedBuild || of.pkg == e.Package && (of.test != "" || !blamed[e.Package]) {
+					rest = append(rest, lines...)
+				}
+			}
+			if len(rest) > 0 || !blamed[e.Package] {
+				r.fail(name, e.Elapsed, strings.Join(rest, ""))
+			}
+		}
+	}
+	return nil
+}
