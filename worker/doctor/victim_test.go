@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -279,6 +280,9 @@ func stateOf(pid int) string {
 // change how it is started.
 func victim(t *testing.T, what string, change ...func(*exec.Cmd)) (engine.Tree, string) {
 	t.Helper()
+	// Pdeathsig comes when the thread that started the victim ends, and the doctor ends the threads with which it enters namespaces.
+	runtime.LockOSThread()
+	t.Cleanup(runtime.UnlockOSThread)
 	dir := t.TempDir()
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Dir = dir

@@ -1,7 +1,7 @@
 package workloads
 
 import (
-	"slices"
+	"os"
 	"strings"
 	"testing"
 
@@ -44,19 +44,11 @@ func TestKernelThreadsAreKnownFromProcesses(t *testing.T) {
 	if two, ok := ps[2]; ok && two.Comm == "kthreadd" && (!two.Kernel || two.Parent != 0) {
 		t.Errorf("kthreadd is %+v", two)
 	}
-	own := slices.Collect(func(yield func(stat.Process) bool) {
-		for _, p := range ps {
-			if p.Comm == "workloads.test" && !yield(p) {
-				return
-			}
-		}
-	})
-	if len(own) == 0 {
+	own, listed := ps[os.Getpid()]
+	if !listed {
 		t.Error("the test itself is not among the processes")
 	}
-	for _, p := range own {
-		if p.Kernel {
-			t.Errorf("the test is taken for a kernel thread: %+v", p)
-		}
+	if own.Kernel {
+		t.Errorf("the test is taken for a kernel thread: %+v", own)
 	}
 }
