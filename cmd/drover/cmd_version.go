@@ -8,11 +8,14 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"drover/internal/releases"
 )
 
 var pageVersion = page{
 	use: "version", short: "print the version", local: true,
-	long:    `Prints the drover version, the Go version and the platform.`,
+	long: `Prints the drover version, the Go version and the platform. The version is the number of the release, followed by the
+time and the ID of the commit that it was built from.`,
 	example: `drover version --json`,
 }
 
@@ -23,7 +26,7 @@ func (a *app) cmdVersion() *cobra.Command {
 }
 
 func versionOf() versionView {
-	return versionView{version(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+	return versionView{version(), releases.Current, releases.Commit(version()), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
 }
 
 // versionLine returns the output of `drover --version`.
@@ -36,28 +39,22 @@ func versionLine() string {
 // release is the version that `make` builds; see packaging/version.
 var release string
 
-// version returns the release, or else the module's version or the commit of the build.
+// version returns the release's number with the commit of the build, if that is known.
 func version() string {
 	if release != "" {
 		return release
 	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return "unknown"
+		return releases.Current
 	}
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
-	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" {
-			return s.Value[:min(12, len(s.Value))]
-		}
-	}
-	return "devel"
+	return releases.Version(info.Settings)
 }
 
 type versionView struct {
 	Version  string `json:"version"`
+	Release  string `json:"release"`
+	Commit   string `json:"commit,omitempty"`
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 }

@@ -3,13 +3,16 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/compat"
 	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/reason"
+	"drover/internal/releases"
 )
 
 type (
@@ -26,13 +29,24 @@ func (v clusterView) text(w io.Writer) {
 	fmt.Fprintf(w, "cluster %s: %s leads, term %d, index %d\n\n", v.Name, leader, v.Term, v.Index)
 	var rows [][]string
 	for _, c := range v.Coordinators {
-		rows = append(rows, []string{c.Name, c.Address, orDash(until(c.CertificateUntil)), coordinatorState(c) + certificateWarning(c.CertificateUntil)})
+		rows = append(rows, []string{c.Name, c.Address, orDash(until(c.CertificateUntil)), coordinatorState(c) + v.olderRelease(c) + certificateWarning(c.CertificateUntil)})
 	}
 	table(w, "COORDINATOR ADDRESS CERTIFICATE STATE", rows)
 	v.older(w)
 	v.keys(w)
 	v.waiting(w)
 	v.fleet(w)
+}
+
+// olderRelease names the release of a coordinator that reads an older format than another one does.
+func (v clusterView) olderRelease(c api.CoordinatorState) string {
+	format := max(c.Reads, compat.First)
+	numbers := releases.WithFormat(format)
+	behind := slices.ContainsFunc(v.Coordinators, func(other api.CoordinatorState) bool { return other.Reads > format })
+	if !c.Healthy || !behind || len(numbers) == 0 {
+		return ""
+	}
+	return ", runs " + strings.Join(numbers, " or ")
 }
 
 // fleet says which hosts are silent, and which workloads are lost.

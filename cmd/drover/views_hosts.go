@@ -6,6 +6,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/labels"
+	"drover/internal/releases"
 	workerapi "drover/worker/api"
 )
 
@@ -32,16 +33,34 @@ func (v hostsView) text(w io.Writer) {
 		none(w, "hosts", "drover token new --role worker lets one join")
 		return
 	}
+	head, mixed := "NAME STATE ADDRESS FREE CPUS LOAD CRIU KERNEL", v.mixed()
+	if mixed {
+		head += " DROVER"
+	}
 	var rows [][]string
 	for _, h := range v {
 		f := h.Facts
-		rows = append(rows, []string{
+		row := []string{
 			h.Name, hostState(h), h.Address, memoryOf(f), fmt.Sprint(f.CPUs),
 			fmt.Sprintf("%.2f", f.Load1), orDash(f.Engine.Version), orDash(f.Engine.Kernel),
-		})
+		}
+		if mixed {
+			row = append(row, orDash(releases.Readable(f.Version)))
+		}
+		rows = append(rows, row)
 	}
-	labelledTable(w, "NAME STATE ADDRESS FREE CPUS LOAD CRIU KERNEL", rows,
-		func(i int) labels.Set { return v[i].Labels })
+	labelledTable(w, head, rows, func(i int) labels.Set { return v[i].Labels })
+}
+
+// mixed reports whether the hosts run different versions of drover.
+func (v hostsView) mixed() bool {
+	versions := map[string]bool{}
+	for _, h := range v {
+		if h.Facts.Version != "" {
+			versions[releases.Readable(h.Facts.Version)] = true
+		}
+	}
+	return len(versions) > 1
 }
 
 func hostState(h api.Host) string {
@@ -93,7 +112,7 @@ func (v hostView) text(w io.Writer) {
 		fact(w, "missing", missing)
 	}
 	fact(w, "certificate", until(f.CertificateUntil))
-	fact(w, "drover", f.Version)
+	fact(w, "drover", releases.Readable(f.Version))
 	fact(w, "worker since", clock(f.Started))
 	fact(w, "joined", clock(h.Joined))
 }

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"drover/coordinator/api"
+	"drover/internal/compat"
+	"drover/internal/releases"
+	workerapi "drover/worker/api"
+)
+
+func TestTheVersionHasTheReleaseAndTheCommit(t *testing.T) {
+	if v := versionOf(); !strings.HasPrefix(v.Version, releases.Current) || v.Release != releases.Current {
+		t.Errorf("a plain build says %+v", v)
+	}
+	defer func(was string) { release = was }(release)
+	release = releases.Current + "+20261226.090500.gae23504"
+	if v := versionOf(); v.Version != release || v.Release != releases.Current || v.Commit != "ae23504" {
+		t.Errorf("a build by make says %+v", v)
+	}
+}
+
+func TestOlderMembersAreShownWithTheirRelease(t *testing.T) {
+	host := func(version string) api.Host {
+		return api.Host{Name: "alpha", Facts: workerapi.HostFacts{Version: version, CPUs: 1}}
+	}
+	second, present := host("0.0.0+20261226.055940.g3783d0c"), host(releases.Current)
+	var mixed, same, one, status strings.Builder
+	hostsView{second, present}.text(&mixed)
+	hostsView{second, second, host("")}.text(&same)
+	hostView(second).text(&one)
+	if !strings.Contains(mixed.String(), "0.2.0") || !strings.Contains(one.String(), "0.2.0") || strings.Contains(same.String(), "DROVER") {
+		t.Errorf("hosts are shown as\n%s\n%s\n%s", &mixed, &same, &one)
+	}
+	var v clusterView
+	v.Coordinators = []api.CoordinatorState{{Name: "old", Healthy: true}, {Name: "new", Healthy: true, Reads: compat.Format}, {Name: "silent"}}
+	if v.text(&status); strings.Count(status.String(), ", runs ") != 1 || !strings.Contains(status.String(), "0.1.0") {
+		t.Errorf("coordinators are shown as\n%s", &status)
+	}
+}
