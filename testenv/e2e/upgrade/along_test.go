@@ -4,11 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"drover/internal/compat"
 	"drover/testenv/host/hosttest"
 )
 
-// keepsWhatWouldBeLeft fails the test unless trees stay on alpha whose directory or program beta, of the old release,
-// would not take. It returns a function that moves them once beta is upgraded.
+// keepsWhatWouldBeLeft fails the test unless trees stay on alpha whose directory or program beta, of the first release,
+// would not take. It returns a function that moves them once beta is upgraded. A later release must take them at once.
 func (f *fleet) keepsWhatWouldBeLeft(t *testing.T) (moves func()) {
 	t.Helper()
 	alpha, beta := f.member("alpha").Host, f.member("beta").Host
@@ -18,12 +19,7 @@ func (f *fleet) keepsWhatWouldBeLeft(t *testing.T) (moves func()) {
 	f.ask(t, present, "run", "own", "--host", "alpha", "--", "/opt/own/sleep", "9999")
 	hosttest.Eventually(t, "it has opened its file", func() bool { return f.ask(t, present, "logs", "diary") != "" })
 	why := map[string]string{"diary": "older release", "own": "/opt/own/sleep"}
-	for name, words := range why {
-		if _, err := f.try(t, present, "migrate", name, "--to", "beta"); err == nil || !strings.Contains(err.Error(), words) {
-			t.Errorf("the move of %s to an older host ends with %v", name, err)
-		}
-	}
-	return func() {
+	moves = func() {
 		t.Helper()
 		for name := range why {
 			f.move(t, f.old, name, "beta")
@@ -32,4 +28,14 @@ func (f *fleet) keepsWhatWouldBeLeft(t *testing.T) (moves func()) {
 			t.Errorf("beta has %q", got)
 		}
 	}
+	if f.format > compat.First {
+		moves()
+		return func() {}
+	}
+	for name, words := range why {
+		if _, err := f.try(t, present, "migrate", name, "--to", "beta"); err == nil || !strings.Contains(err.Error(), words) {
+			t.Errorf("the move of %s to an older host ends with %v", name, err)
+		}
+	}
+	return moves
 }

@@ -26,6 +26,7 @@ const (
 type fleet struct {
 	*cluster.Cluster
 	old    version
+	format int // the newest that old reads
 	client *host.Host
 	runs   map[string]version // what each member runs
 	trees  map[string]*witness.Witness
@@ -33,10 +34,10 @@ type fleet struct {
 }
 
 // newFleet makes a cluster of a release, with the tree a on alpha and b on beta.
-func newFleet(t *testing.T, old version) *fleet {
+func newFleet(t *testing.T, old version, format int) *fleet {
 	t.Helper()
 	bed := hosttest.Bed(t)
-	f := &fleet{old: old, runs: map[string]version{}, trees: map[string]*witness.Witness{}, begun: time.Now()}
+	f := &fleet{old: old, format: format, runs: map[string]version{}, trees: map[string]*witness.Witness{}, begun: time.Now()}
 	var err error
 	f.Cluster, err = cluster.New(t.Context(), bed, cluster.Options{Drover: old.drover, Coordinators: []string{"ceres", "pallas", "vesta"}, Workers: []string{"alpha", "beta"}})
 	if err != nil {

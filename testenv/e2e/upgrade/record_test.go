@@ -15,7 +15,6 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
-	"drover/internal/compat"
 	"drover/testenv/cluster"
 	"drover/testenv/release"
 	"drover/testenv/release/kept"
@@ -52,14 +51,14 @@ func replayed(t *testing.T, dir string) (text string, s record.State) {
 	return text, s
 }
 
-// sameToAll fails the test unless both versions read the same record from a stopped coordinator's disk. Once its format has risen the old one
-// must refuse it.
+// sameToAll fails the test unless both versions read the same record from a stopped coordinator's disk. Once its format has risen above
+// the old one's, that must refuse it.
 func (f *fleet) sameToAll(t *testing.T, m *cluster.Member) {
 	t.Helper()
 	now, s := replayed(t, m.Path(recordDir))
 	then, err := recorded(t, f.old, m.Path(recordDir), all)
 	switch {
-	case s.FormatNow() > compat.First:
+	case s.FormatNow() > f.format:
 		if err == nil || !strings.Contains(err.Error(), "too old") {
 			t.Errorf("%s reads a record of format %d: %v", f.old.name, s.Format, err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/compat"
+	"drover/internal/releases"
 	"drover/internal/workload"
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
@@ -15,13 +16,13 @@ import (
 
 // each runs a test with every release that the present one must work together with.
 func each(t *testing.T, test func(t *testing.T, f *fleet)) {
-	for _, commit := range release.Commits {
+	for i, commit := range release.Commits {
 		t.Run(commit[:7], func(t *testing.T) {
 			old, err := released(t.Context(), commit)
 			if err != nil {
 				t.Fatal(err)
 			}
-			test(t, newFleet(t, old))
+			test(t, newFleet(t, old, releases.Earlier[i].Format))
 		})
 	}
 }
@@ -40,15 +41,21 @@ func TestCoordinatorsAreUpgradedFirst(t *testing.T) {
 		f.ledBy(t, present)
 		f.serves(t)
 		f.drains(t, f.old, "alpha")
-		if now := f.status(t).Format; now != compat.First {
+		if now := f.status(t).Format; now != f.format {
 			t.Errorf("the record has format %d, which vesta cannot read", now)
 		}
-		if said := f.ask(t, present, "status"); !strings.Contains(said, "vesta: an older release") {
-			t.Errorf("drover status does not say which coordinator is older:\n%s", said)
+		behind := f.format < compat.Format
+		if said := f.ask(t, present, "status"); strings.Contains(said, "vesta: an older release") != behind {
+			t.Errorf("vesta reads format %d, and drover status says:\n%s", f.format, said)
 		}
 		f.restart(t, "vesta", present)
 		f.rises(t)
-		f.shutsOutTheOld(t)
+		if behind {
+			f.shutsOutTheOld(t)
+		} else {
+			f.restart(t, "pallas", f.old) // the way back stays open
+			f.restart(t, "pallas", present)
+		}
 
 		f.restart(t, "alpha", present)
 		moves := f.keepsWhatWouldBeLeft(t)
@@ -70,6 +77,9 @@ func TestWorkersAreUpgradedFirst(t *testing.T) {
 		f.serves(t)
 		f.move(t, present, "a", "beta")
 		f.move(t, f.old, "b", "alpha")
+		if f.format > compat.First {
+			f.drills(t, "a", "b")
+		}
 		f.restart(t, "alpha", f.old) // back to the old release, and on, with keepers of the present one
 		f.move(t, present, "b", "beta")
 		f.restart(t, "alpha", present)
@@ -225,4 +235,16 @@ func (f *fleet) shutsOutTheOld(t *testing.T) {
 	}
 	f.lives(t)
 	f.restart(t, back.Name, present)
+}
+
+// drills fails the test unless the trees can be restored from points that the other worker has stored.
+func (f *fleet) drills(t *testing.T, trees ...string) {
+	t.Helper()
+	for _, tree := range trees {
+		f.ask(t, present, "protect", tree, "--every", "1h")
+		f.ask(t, present, "drill", tree)
+		f.ask(t, present, "unprotect", tree)
+	}
+	f.lives(t)
+	f.stage(t, "each release restored a point of the other")
 }

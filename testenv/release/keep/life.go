@@ -41,6 +41,8 @@ func (k *keeper) live(ctx context.Context) error {
 		{"people, tokens and hosts", k.people},
 		{"workloads", k.workloads},
 		{"migrations", k.migrations},
+		{"labels, groups and a maintenance", k.unlessFirst(k.fleet)},
+		{"restore points", k.unlessFirst(k.points)},
 		{"a host that is lost", k.lostHost},
 		{"plans", k.plans},
 		{"the authority's key", k.keys},
@@ -69,11 +71,11 @@ func (k *keeper) people(ctx context.Context) error {
 }
 
 func (k *keeper) workloads(ctx context.Context) error {
-	for _, w := range k.Workers {
-		for _, program := range []string{"still", "dirtier"} {
-			if err := w.Install(filepath.Join(k.scratch, program), "/usr/local/bin/"+program); err != nil {
-				return err
-			}
+	withFiles := ""
+	if !k.first() {
+		withFiles = small + " --volume /srv/restored:/data"
+		if err := fillVolume(ctx, k.Workers[0], "/srv/restored"); err != nil {
+			return err
 		}
 	}
 	err := k.sh(ctx, `
@@ -81,7 +83,7 @@ func (k *keeper) workloads(ctx context.Context) error {
 		drover run ended --host alpha -- false
 		drover run removed --host alpha -- sleep infinity
 		drover rm removed --force
-		drover run restored --host alpha -- still
+		drover run restored --host alpha`+withFiles+` -- still
 		drover checkpoint restored --dir /var/tmp/checkpoint --final-state dead
 		drover restore restored --host alpha --dir /var/tmp/checkpoint`)
 	if err != nil {
@@ -111,8 +113,8 @@ func (k *keeper) migrations(ctx context.Context) error {
 	if err := k.reaches(ctx, "walker", migration.Released); err != nil {
 		return err
 	}
-	// It dies on the target while the source is still held, and is taken back.
-	if _, err := k.Workers[1].Run(ctx, "sh", "-c", "kill -9 $(cat $(find /sys/fs/cgroup/drover/walker -name cgroup.procs))"); err != nil {
+	// It dies on the target while the source is still held, and is taken back. Its init may take the rest along first.
+	if _, err := k.Workers[1].Run(ctx, "sh", "-c", "kill -9 $(cat $(find /sys/fs/cgroup/drover/walker -name cgroup.procs)) || true"); err != nil {
 		return err
 	}
 	return k.reaches(ctx, "walker", migration.RolledBack)
@@ -129,10 +131,19 @@ func (k *keeper) lostHost(ctx context.Context) error {
 	if err := k.Workers[2].Kill(ctx); err != nil {
 		return err
 	}
-	return k.sh(ctx, `
+	if err := k.unlessFirst(k.notified)(ctx); err != nil {
+		return err
+	}
+	err := k.sh(ctx, `
 		drover abort walker --detach
-		until drover resolve walker --target-is-dead --vouch gamma --reason 'its power was cut'; do sleep 1; done
-		until drover host rm gamma; do sleep 1; done`)
+		until drover resolve walker --target-is-dead --vouch gamma --reason 'its power was cut'; do sleep 1; done`)
+	if err == nil && !k.first() {
+		err = k.sh(ctx, "until drover recover recovered --off gamma --reason 'its power was cut'; do sleep 1; done")
+	}
+	if err != nil {
+		return err
+	}
+	return k.sh(ctx, "until drover host rm gamma; do sleep 1; done")
 }
 
 func (k *keeper) plans(ctx context.Context) error {
@@ -193,13 +204,16 @@ func (k *keeper) unfinished(ctx context.Context) error {
 		return err
 	}
 	daemons := []*cluster.Member{first, source, target}
-	for _, m := range daemons {
-		err = errors.Join(err, m.Daemon.Kill(ctx))
-	}
+	err = errors.Join( // without a coordinator the tree stays frozen once it is dumped
+		first.Daemon.Kill(ctx),
+		k.holds(ctx, source.Path(workerDir+"/journal"), `"frozen-\w+","step":"freeze","done":true`),
+		source.Daemon.Kill(ctx), target.Daemon.Kill(ctx),
+	)
 	err = errors.Join(err,
 		k.keep(ctx, "coordinator", first.Host, "record", recordDir, coordinatorDir, configDir, clientDir),
-		k.keep(ctx, "source", source.Host, "journal", workerDir+"/journal", workerDir, configDir),
-		k.keep(ctx, "target", target.Host, "journal", workerDir+"/journal", workerDir, configDir),
+		k.keep(ctx, "source", source.Host, "journal", workerDir+"/journal", withoutPoints(source)...),
+		k.keep(ctx, "target", target.Host, "journal", workerDir+"/journal", withoutPoints(target)...),
+		k.unlessFirst(k.lostJournal)(ctx),
 		source.Link().Set(host.Shape{}),
 	)
 	for _, m := range daemons {
@@ -212,6 +226,18 @@ func (k *keeper) unfinished(ctx context.Context) error {
 		for name in walker frozen; do
 			until drover abort $name || [ $? = 4 ]; do sleep 1; done # or it is too late for that
 		done`)
+}
+
+// withoutPoints returns the paths of a worker's configuration and state. Restore points have archives of their own.
+func withoutPoints(worker *cluster.Member) []string {
+	paths := []string{configDir}
+	all, _ := filepath.Glob(worker.Path(workerDir) + "/*") // the pattern is well formed
+	for _, path := range all {
+		if name := filepath.Base(path); name != "points" {
+			paths = append(paths, workerDir+"/"+name)
+		}
+	}
+	return paths
 }
 
 // snapshot has a second coordinator join when the first has dropped the beginning of its log: it gets a snapshot. It goes on alone, so that its

@@ -1,10 +1,11 @@
 // Command keep generates the test data in testenv/release/kept. It runs a small cluster of one release on test hosts
-// (life.go) and archives its stored state.
+// (life.go, features.go) and archives its stored state.
 //
 //	go run ./testenv/release/keep COMMIT
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,11 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/klauspost/compress/zstd"
+
+	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/releases"
 	"drover/testenv/cluster"
 	"drover/testenv/host"
 	"drover/testenv/release"
@@ -40,9 +45,12 @@ func main() {
 // keeper makes the archives of one release.
 type keeper struct {
 	*cluster.Cluster
+	release  releases.Release
+	drover   string // the release's
 	contents string // testenv/release/contents with the release's code
 	dir      string // of the archives
 	scratch  string
+	private  []string // paths of this machine, which no archive may hold
 }
 
 func run(ctx context.Context, args []string) (err error) {
@@ -56,8 +64,11 @@ func run(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	k := keeper{dir: filepath.Join(root, "testenv/release/kept/testdata", commit[:7])}
-	drover, err := release.Build(ctx, commit, release.Drover)
-	if err != nil {
+	var numbered bool
+	if k.release, numbered = releases.At(commit); !numbered {
+		return errs.New(errs.Invalid, "release %.7s has no number", commit).WithNext("add it to Earlier in internal/releases")
+	}
+	if k.drover, err = release.Build(ctx, commit, release.Drover); err != nil {
 		return err
 	}
 	if k.contents, err = release.Build(ctx, commit, "testenv/release/contents"); err != nil {
@@ -77,25 +88,55 @@ func run(ctx context.Context, args []string) (err error) {
 	if err := os.MkdirAll(k.dir, 0o755); err != nil {
 		return err
 	}
+	if err := k.hidePaths(root); err != nil {
+		return err
+	}
+	err = k.in(ctx, cluster.Options{Drover: k.drover, Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta", "gamma"}}, k.live)
+	if err != nil || k.first() {
+		return err
+	}
+	return k.otherClusters(ctx)
+}
+
+// first reports whether the release is the first one, which lacks what features.go uses.
+func (k *keeper) first() bool { return k.release.Format == compat.First }
+
+// hidePaths has the hosts reach the test bed through a link. CRIU's images hold the mount options of a host's root,
+// which name the bed's folders.
+func (k *keeper) hidePaths(root string) error {
+	bed, err := rootfs.Testbed()
+	if err != nil {
+		return err
+	}
+	k.private = []string{root, bed}
+	link := filepath.Join(k.scratch, "bed")
+	return errors.Join(os.Symlink(bed, link), os.Setenv(rootfs.TestbedEnv, link))
+}
+
+// in calls do with a new cluster, whose workers have the programs that the trees run.
+func (k *keeper) in(ctx context.Context, o cluster.Options, do func(context.Context) error) (err error) {
 	bed, err := host.NewBed(ctx, "keep")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, bed.Close()) }()
-	k.Cluster, err = cluster.New(ctx, bed, cluster.Options{Drover: drover, Coordinators: []string{"ceres"}, Workers: []string{"alpha", "beta", "gamma"}})
-	if err != nil {
+	if k.Cluster, err = cluster.New(ctx, bed, o); err != nil {
 		return err
 	}
-	return k.live(ctx)
+	for _, w := range k.Workers {
+		for _, program := range []string{"still", "dirtier"} {
+			if err := w.Install(filepath.Join(k.scratch, program), "/usr/local/bin/"+program); err != nil {
+				return err
+			}
+		}
+	}
+	return do(ctx)
 }
 
 // keep writes an archive of what lies at those paths of a host, with what the release reads from one of them; kind is
 // an argument of testenv/release/contents, or "" for none.
 func (k *keeper) keep(ctx context.Context, archive string, h *host.Host, kind, at string, paths ...string) error {
-	contents := map[string]string{}
-	for _, p := range paths {
-		contents[p[1:]] = h.Path(p)
-	}
+	contents := onHost(h, paths...)
 	if kind != "" {
 		out, err := exec.CommandContext(ctx, k.contents, kind, h.Path(at)).Output()
 		file := filepath.Join(k.scratch, kind+".json")
@@ -107,5 +148,36 @@ func (k *keeper) keep(ctx context.Context, archive string, h *host.Host, kind, a
 		}
 		contents[kind+".json"] = file
 	}
-	return kept.Pack(filepath.Join(k.dir, archive+kept.Suffix), contents)
+	return k.pack(archive, contents)
+}
+
+// onHost returns the contents of an archive that has those paths of a host.
+func onHost(h *host.Host, paths ...string) map[string]string {
+	contents := map[string]string{}
+	for _, p := range paths {
+		contents[p[1:]] = h.Path(p)
+	}
+	return contents
+}
+
+// pack writes an archive, unless it would name a path of this machine.
+func (k *keeper) pack(archive string, contents map[string]string) error {
+	file := filepath.Join(k.dir, archive+kept.Suffix)
+	if err := kept.Pack(file, contents); err != nil {
+		return err
+	}
+	packed, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	plain, err := zstd.DecodeTo(nil, packed)
+	if err != nil {
+		return err
+	}
+	for _, path := range k.private {
+		if bytes.Contains(plain, []byte(path)) {
+			return errors.Join(errs.New(errs.Refused, "the archive %s would name %s", archive, path), os.Remove(file))
+		}
+	}
+	return nil
 }

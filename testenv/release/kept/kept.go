@@ -3,20 +3,15 @@
 package kept
 
 import (
-	"archive/tar"
 	"embed"
-	"errors"
-	"io"
-	"io/fs"
-	"maps"
+	"encoding/json"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"testing"
 
-	"github.com/klauspost/compress/zstd"
-
-	"drover/internal/errs"
+	"drover/internal/releases"
 	"drover/testenv/release"
 )
 
@@ -26,12 +21,43 @@ var all embed.FS
 // Suffix ends the names of archives.
 const Suffix = ".tar.zst"
 
-// Each runs test once per release, with the named archive unpacked in a new directory.
+// since has the archives that older releases lack, with the number of the first release that has each.
+var since = map[string]string{
+	"found": "0.2.0", "points": "0.2.0", "plain-points": "0.2.0", "notify": "0.2.0",
+	"service": "0.2.0", "rebuilt": "0.2.0", "replaced": "0.2.0",
+}
+
+// Each runs test once per release, with the named archive unpacked in a new directory. It leaves out the releases that
+// could not store such data yet.
 func Each(t *testing.T, name string, test func(t *testing.T, dir string)) {
 	t.Helper()
-	for _, commit := range release.Commits {
+	for _, commit := range release.Commits[max(0, numbered(since[name])):] {
 		t.Run(commit[:7], func(t *testing.T) { test(t, Unpack(t, commit, name)) })
 	}
+}
+
+// Beside unpacks another archive of the release that a test in Each runs for.
+func Beside(t *testing.T, name string) (dir string) {
+	t.Helper()
+	return Unpack(t, path.Base(t.Name()), name)
+}
+
+// numbered returns the index of a release in release.Commits, or -1.
+func numbered(number string) int {
+	return slices.IndexFunc(releases.Earlier, func(r releases.Release) bool { return r.Number == number })
+}
+
+// JSON decodes a file of an unpacked archive.
+func JSON[T any](t *testing.T, dir, file string) (v T) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, file))
+	if err == nil {
+		err = json.Unmarshal(text, &v)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v
 }
 
 // Unpack extracts a release's named archive into a temporary directory.
@@ -47,93 +73,4 @@ func Unpack(t *testing.T, commit, name string) (dir string) {
 		t.Fatal(err)
 	}
 	return dir
-}
-
-func unpack(archive io.Reader, dir string) error {
-	z, err := zstd.NewReader(archive, zstd.WithDecoderConcurrency(1))
-	if err != nil {
-		return err
-	}
-	defer z.Close()
-	for r := tar.NewReader(z); ; {
-		h, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		path := filepath.Join(dir, filepath.FromSlash(h.Name))
-		if h.FileInfo().IsDir() {
-			err = os.MkdirAll(path, h.FileInfo().Mode().Perm())
-		} else {
-			err = write(path, h.FileInfo().Mode().Perm(), r)
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-func write(path string, mode fs.FileMode, content io.Reader) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close())
-}
-
-// Pack archives directories and regular files under the given names. It skips other file types.
-func Pack(archive string, contents map[string]string) (err error) {
-	f, err := os.Create(archive)
-	if err != nil {
-		return err
-	}
-	z, err := zstd.NewWriter(f, zstd.WithEncoderLevel(zstd.SpeedBestCompression), zstd.WithWindowSize(8<<20))
-	if err != nil {
-		return errors.Join(err, f.Close())
-	}
-	w := tar.NewWriter(z)
-	for _, name := range slices.Sorted(maps.Keys(contents)) {
-		err = errors.Join(err, add(w, name, contents[name]))
-	}
-	if err = errors.Join(err, w.Close(), z.Close(), f.Close()); err != nil {
-		return errs.New(errs.Failed, "pack %s: %w", archive, err)
-	}
-	return nil
-}
-
-func add(w *tar.Writer, name, from string) error {
-	return filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !d.IsDir() && !d.Type().IsRegular() {
-			return err
-		}
-		info, err := d.Info()
-		if err != nil {
-			return err
-		}
-		rel, err := filepath.Rel(from, path)
-		if err != nil {
-			return err
-		}
-		h := &tar.Header{Name: filepath.ToSlash(filepath.Join(name, rel)), Mode: int64(info.Mode().Perm()), Typeflag: tar.TypeDir}
-		if d.IsDir() {
-			return w.WriteHeader(h)
-		}
-		h.Typeflag, h.Size = tar.TypeReg, info.Size()
-		if err := w.WriteHeader(h); err != nil {
-			return err
-		}
-		content, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		defer content.Close()
-		_, err = io.Copy(w, content)
-		return err
-	})
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -15,7 +16,7 @@ import (
 
 // The sessions in what a release has written must be those that the release's own code read from it.
 func TestTheJournalOfEveryReleaseOpensWhole(t *testing.T) {
-	for _, host := range []string{"source", "target"} {
+	for _, host := range []string{"source", "target", "found"} {
 		t.Run(host, func(t *testing.T) {
 			kept.Each(t, host, func(t *testing.T, dir string) {
 				j, got, err := journal.Open(filepath.Join(dir, "var/lib/drover/journal"))
@@ -52,4 +53,19 @@ func said(t *testing.T, sessions []*Past) string {
 		t.Fatal(err)
 	}
 	return string(text)
+}
+
+func TestAFrozenTreeThatAReleaseFoundWithoutItsJournalIsStillFrozen(t *testing.T) {
+	kept.Each(t, "found", func(t *testing.T, dir string) {
+		j, got, err := journal.Open(filepath.Join(dir, "var/lib/drover/journal"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer j.Close()
+		sessions, err := Replay(got.Records)
+		frozen := func(p *Past) bool { return p.Req.Spec.Name == "frozen" && p.Frozen != nil && p.Over() == "" }
+		if err != nil || !slices.ContainsFunc(sessions, frozen) {
+			t.Errorf("the sessions are %s: %v", said(t, sessions), err)
+		}
+	})
 }
