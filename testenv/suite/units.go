@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
+	"strconv"
 	"strings"
 
 	"drover/internal/errs"
@@ -14,7 +16,8 @@ import (
 
 // runUnits runs the packages with `go test`.
 func runUnits(ctx context.Context, r *results, packages []goPackage, race bool) error {
-	cmd := exec.CommandContext(ctx, "go", "test", "-json", "-count", "1", "-vet", "off", "-timeout", "20m", "-ldflags", "-w")
+	cmd := exec.CommandContext(ctx, "go", "test", "-json", "-count", "1", "-vet", "off", "-timeout", "20m", "-ldflags", "-w",
+		"-p", strconv.Itoa(2*runtime.NumCPU())) // they wait for half of their time
 	if race {
 		cmd.Args = append(cmd.Args, "-race")
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
