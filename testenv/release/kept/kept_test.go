@@ -68,7 +68,7 @@ func written(t *testing.T, at int) map[string][]int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(page), "| data | location | version | since | change |\n|---|---|---|---|---|\n")
+	_, table, _ := strings.Cut(string(page), "| data | location | version | since | commit | change |\n|---|---|---|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	versions, newest, data := map[string][]int{}, map[string]int{}, ""
 	for row := range strings.Lines(table) {
