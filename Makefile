@@ -18,7 +18,7 @@ export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/
 LONG := sim chaos soak powercut repeats recoveries failovers held-output drills situations zoo mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-sim test-long \
-	$(LONG) lost-site failover-times bench bench-fleet bench-watching bench-page bench-report bench-report-vm demo lab lint apidiff clean
+	layers-core layers-rest $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-page bench-report bench-report-vm demo lab lint apidiff clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -45,18 +45,26 @@ criu-deb: ## a package of CRIU for this machine's release of Debian, in bin/ (ne
 testbed: ## the root file system of the test hosts, once, under .testbed (needs root and Debian)
 	$(GO) run ./testenv/testbed build
 
-test: test-unit test-core ## before each commit: the unit tests, a short simulation, and real moves of each kind (needs root)
+# Test hosts are built beside other tests, because that mostly waits for downloads and uses one core.
+test: ## before each commit: the unit tests, a short simulation, and real moves of each kind (needs root)
+	@$(MAKE) --no-print-directory -j2 test-unit layers-core
+	$(SUITE_RUN) core
 
 test-unit: ## tests that need no test hosts; a short simulation is among them
 	$(SUITE_RUN) unit
 
-test-core: ## the tests on hosts that testenv/suite/core.go lists (needs root)
-	$(GO) run ./testenv/testbed build podman
+test-core: layers-core ## the tests on hosts that testenv/suite/core.go lists (needs root)
 	$(SUITE_RUN) core
 
-test-rest: ## all other tests on hosts, once each (needs root)
-	for with in 'podman mariadb' watching jq criu-4.3 tools; do $(GO) run ./testenv/testbed build $$with || exit; done
+test-rest: layers-rest ## all other tests on hosts, once each (needs root)
 	$(SUITE_RUN) rest
+
+# A test would build a missing layer itself, but others would wait for it.
+layers-core:
+	$(GO) run ./testenv/testbed build podman
+
+layers-rest:
+	for with in 'podman mariadb' watching jq criu-4.3 tools; do $(GO) run ./testenv/testbed build $$with || exit; done
 
 test-hosts: test-core test-rest ## real CRIU on real hosts: namespaces on this machine (needs root); PARALLEL=1 runs them in turn
 
