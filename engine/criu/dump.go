@@ -35,14 +35,37 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 	if err := req.Check(); err != nil {
 		return nil, err
 	}
+	for try := 1; ; try++ {
+		d := &dump{engine: e, tree: req.Tree, final: final, pages: req.Pages, network: ownNetwork(req.Tree, req.Options), open: req.Options.ClosedTCP}
+		d.quiet = req.Options.QuietTCP
+		h, err := d.run(ctx, req)
+		// Other callers take part in their dumps, and repeat them themselves.
+		unnoticed := !req.Lazy && req.Pages == nil && req.BeforeFreeze == nil && !d.reading
+		if !errors.Is(err, engine.ErrMoment) || !unnoticed || try == momentTries {
+			return h, err
+		}
+		select {
+		case <-time.After(momentPause):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
+}
+
+// A dump that fails for the moment, before it has read anything, is tried so often, so far apart.
+const momentTries, momentPause = 8, 20 * time.Millisecond
+
+// run makes one attempt.
+func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
 	if err := mayDump(req.Tree); err != nil {
 		return nil, err
 	}
-	if err := e.makeFootholds(ctx, req.Tree); err != nil {
+	if err := d.engine.makeFootholds(ctx, req.Tree); err != nil {
 		return nil, err
 	}
-	d := &dump{engine: e, tree: req.Tree, final: final, pages: req.Pages, network: ownNetwork(req.Tree, req.Options), open: req.Options.ClosedTCP}
-	d.quiet = req.Options.QuietTCP
+	if !d.open && !d.quiet { // a restore point without the events is better than none
+		d.queues = findQueues(req.Tree)
+	}
 	usePages, err := d.start(req)
 	if err != nil {
 		return nil, err
@@ -54,8 +77,8 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 		opts.NetworkLock = rpc.CriuNetworkLockMethod_SKIP.Enum() // d locks it
 	}
 	opts.Pid = ptr(int32(req.Tree.Pid))
-	opts.LeaveRunning = ptr(final == migration.Running)
-	opts.LeaveStopped = ptr(final == migration.Stopped)
+	opts.LeaveRunning = ptr(d.final == migration.Running)
+	opts.LeaveStopped = ptr(d.final == migration.Stopped)
 	setParent(opts, req.Parent)
 	usePages(opts)
 
@@ -137,6 +160,9 @@ type dump struct {
 	joined   *namespaces // nil if CRIU dumps the tree's UTS and IPC namespaces itself
 	accounts *accounts   // nil if CRIU reads the real smaps
 	frozen   time.Time
+	queues   []queue
+	stopped  bool // CRIU has stopped the whole tree
+	reading  bool // and it was let go on from there
 
 	// network is the path of the tree's network namespace if CRIU runs in it, else "". drover then locks that
 	// namespace, unless open or quiet is set.
@@ -157,13 +183,24 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 		_ = looked()
 	}()
 	defer freezer.EndDump(d.tree.Cgroup)
+	thaw := func() error { return nil } // ends holdStill
+	surveyed := make(chan survey, 1)
 	resp, err := d.s.talk(moving, &rpc.CriuReq{Type: rpc.CriuReqType_DUMP.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
 		case "pre-dump": // CRIU has not touched the tree yet
 			refused = d.beforeFreeze(looking, req.BeforeFreeze)
+			if refused == nil && d.needsStill() {
+				d.frozen = time.Now()
+				thaw, refused = holdStill(moving, d.tree.Cgroup)
+			}
 			return refused == nil, false
 		case "query-ext-files": // sent in every dump, after the freeze and network lock, before any reading
-			d.frozen = time.Now()
+			if d.stopped = true; d.frozen.IsZero() {
+				d.frozen = time.Now()
+			}
+			if refused = errors.Join(thaw(), noEventsWait(d.tree, d.queues)); refused != nil {
+				return false, false
+			}
 			if !freezer.BeginDump(d.tree.Cgroup, d.tree.Pid) {
 				refused = leaseEnds(d.tree)
 				return false, false
@@ -181,7 +218,8 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if d.joined != nil {
 				d.joined.lookFrozen()
 			}
-			if req.AtFreeze != nil {
+			go func() { surveyed <- surveyOf(d.tree) }()
+			if d.reading = true; req.AtFreeze != nil {
 				ended := make(chan error, 1)
 				go func() { ended <- req.AtFreeze(looking) }()
 				looked = sync.OnceValue(func() error { return <-ended })
@@ -199,6 +237,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if refused == nil && d.joined != nil {
 				refused = d.joined.describe(inDir(d.s.images, "."))
 			}
+			if refused == nil {
+				refused = amendImages(d.tree.Pid, inDir(d.s.images, "."), <-surveyed)
+			}
 			if refused == nil && slices.ContainsFunc(opts.GetExternal(), hasSamePath) {
 				refused = image.DropMounts(inDir(d.s.images, "."), engine.SamePath)
 			}
@@ -206,6 +247,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 		}
 		return true, false
 	})
+	if failed := thaw(); failed != nil && refused == nil {
+		refused = failed
+	}
 	d.lock = lockOf(d.s.images)
 	held := err == nil && resp.GetType() == rpc.CriuReqType_NOTIFY
 	switch {
@@ -222,8 +266,17 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 		err = refused
 	default:
 		err = failure(fmt.Sprintf("dump pid %d", d.tree.Pid), d.s.images, dumpLog, resp, err)
+		if raced := d.raced(); raced != nil && moving.Err() == nil {
+			err = raced
+		}
 	}
 	return d.giveUp(err)
+}
+
+// needsStill reports whether the tree is restless, or its dump cannot be repeated because its pages leave the host.
+func (d *dump) needsStill() bool {
+	_, restless := d.engine.restless.Load(d.tree)
+	return d.tree.Cgroup != "" && (restless || d.pages != nil)
 }
 
 // beforeFreeze calls f, if it is not nil, and then repeats the checks of the tree, which has run meanwhile.

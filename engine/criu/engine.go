@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
@@ -38,6 +39,7 @@ type Engine struct {
 	path     string
 	log      *slog.Logger
 	injector func() (*inject.Injector, error)
+	restless sync.Map // of engine.Tree; see restless.go
 }
 
 var _ engine.Engine = (*Engine)(nil)

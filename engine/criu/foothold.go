@@ -27,10 +27,7 @@ func (e *Engine) makeFootholds(ctx context.Context, t engine.Tree) (err error) {
 			continue
 		}
 		if injector == nil {
-			if e.injector == nil || !inject.Supported {
-				return noFoothold(pid, inject.ErrMachine)
-			}
-			if injector, err = e.injector(); err != nil {
+			if injector, err = e.startInjector(); err != nil {
 				return noFoothold(pid, err)
 			}
 		}
@@ -39,6 +36,13 @@ func (e *Engine) makeFootholds(ctx context.Context, t engine.Tree) (err error) {
 		}
 	}
 	return nil
+}
+
+func (e *Engine) startInjector() (*inject.Injector, error) {
+	if e.injector == nil || !inject.Supported {
+		return nil, inject.ErrMachine
+	}
+	return e.injector()
 }
 
 func makeFoothold(ctx context.Context, i *inject.Injector, pid int, at uint64) error {

@@ -41,6 +41,11 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 		r.giveUp()
 		return nil, err
 	}
+	semaphores, err := e.giveSemaphores(ctx, r.s.cmd.Process.Pid, r.repairs.Eventfds)
+	if err != nil {
+		r.giveUp()
+		return nil, err
+	}
 	moved := r.s.moved(req.Cgroup)
 	ctx, cancel := whileMoving(ctx, req.Timeout, func() uint64 { return moved() + r.memory.copied.Load() })
 	defer cancel()
@@ -48,7 +53,8 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	opts := options(req.Options, r.s.images, restoreLog)
 	opts.External = append(opts.External, r.samePaths...)
 	opts.LeaveStopped = ptr(final == migration.Stopped)
-	opts.InheritFd = inherit
+	opts.InheritFd = slices.Concat(inherit, semaphores)
+	opts.MntnsCompatMode = ptr(r.repairs.terminal)
 	opts.LazyPages = ptr(req.Lazy)
 	if req.Options.Root != "" {
 		opts.Root = ptr(req.Options.Root)
@@ -145,12 +151,13 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 
 // restore is the state of one restore, from the request until the hold ends.
 type restore struct {
-	engine *Engine
-	s      *swrk
-	cgroup string
-	pid    int
-	relay  *lazy.Relay // nil unless the restore is lazy
-	memory *segments   // set by ready
+	engine  *Engine
+	s       *swrk
+	cgroup  string
+	pid     int
+	relay   *lazy.Relay // nil unless the restore is lazy
+	memory  *segments   // set by ready
+	repairs repairs     // set by ready
 	// samePaths maps the mounts that the tree shared with its old host to this host (engine.SamePath). ready sets it.
 	samePaths []string
 	// network is the namespace that the caller provided for the tree, or nil. It is locked until the hold ends.
@@ -211,6 +218,9 @@ func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err er
 	if r.samePaths, err = samePaths(inDir(r.s.images, "."), req.Options.External); err != nil {
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
+	if r.repairs, err = readRepairs(inDir(r.s.images, ".")); err != nil {
+		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
+	}
 	if req.Lazy {
 		if r.relay, err = lazy.NewRelay(r.s.images, r.killTree); err != nil {
 			return err
@@ -229,7 +239,7 @@ func (r *restore) killTree() error {
 
 // toHold runs the restore up to its hold. On failure it leaves no process behind.
 func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
-	var unfilled error
+	var unfinished error
 	defer r.memory.giveUp()
 	resp, err := r.s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_RESTORE.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
@@ -239,8 +249,10 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 			r.memory.begin(ctx, r.pid)
 		case "post-restore": // rebuilt, network still locked, no instruction has run
 			r.pid = int(n.GetPid())
-			unfilled = r.memory.end()
-			return false, unfilled == nil
+			if unfinished = r.memory.end(); unfinished == nil {
+				unfinished = r.repairs.apply(ctx, r.engine, r.pid)
+			}
+			return false, unfinished == nil
 		}
 		return true, false
 	})
@@ -248,8 +260,8 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		r.s.beside = append(r.s.beside, r.leaveCgroup())
 		return nil
 	}
-	if err = failure("restore", r.s.images, restoreLog, resp, err); unfilled != nil {
-		err = unfilled
+	if err = failure("restore", r.s.images, restoreLog, resp, err); unfinished != nil {
+		err = unfinished
 	}
 	if err := r.sweep(context.WithoutCancel(ctx)); err != nil {
 		r.engine.log.Error("half-restored processes are left", "cgroup", r.cgroup, "error", err)

@@ -174,3 +174,9 @@ func (f fields) message(num protowire.Number) (fields, bool) {
 	}
 	return parse(last)
 }
+
+// number returns the last value of a varint field, or 0.
+func (f fields) number(num protowire.Number) uint64 {
+	v, _ := f.one(num)
+	return v
+}

@@ -77,6 +77,10 @@ func (r request) serve(ctx context.Context, pidfd int) (a answer, fd int) {
 		err = closeIn(ctx, r.Pid, pidfd, *r.Close, &a)
 	case r.Foothold != 0:
 		err = foothold(ctx, r.Pid, pidfd, r.Foothold, &a)
+	case r.Locks != nil:
+		err = lock(ctx, r.Pid, pidfd, r.Locks, &a)
+	case r.Semaphore:
+		err = semaphore(ctx, r.Pid, pidfd, &a)
 	case r.Filter != nil:
 		fd, err = listen(ctx, r.Pid, pidfd, r.Filter, &a)
 	default:

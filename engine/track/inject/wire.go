@@ -25,8 +25,10 @@ type (
 		Foothold uint64 `json:"foothold,omitempty"`
 		// Filter is a seccomp filter to install. Nothing requests only an answer. A request with only Pid set creates a
 		// userfaultfd.
-		Filter  []byte `json:"filter,omitempty"`
-		Nothing bool   `json:"nothing,omitempty"`
+		Filter    []byte `json:"filter,omitempty"`
+		Locks     []Lock `json:"locks,omitempty"`     // to take
+		Semaphore bool   `json:"semaphore,omitempty"` // to create
+		Nothing   bool   `json:"nothing,omitempty"`
 	}
 	answer struct {
 		Number  int           `json:"number"`

@@ -1,0 +1,58 @@
+package criu
+
+import (
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+	"drover/engine/image"
+	"drover/engine/internal/proc"
+)
+
+// members reaches the processes and open files that images name, in a tree that does not run.
+type members struct {
+	pids  map[int]int // on this host, by the pid in the tree's namespace
+	files map[uint64]image.Descriptor
+}
+
+// pidsOf maps the pids of images to those of this host. A launcher may share the tree's cgroup, so it follows the root.
+func pidsOf(root int) map[int]int {
+	pids := map[int]int{}
+	for _, pid := range proc.OfTree(engine.Tree{Pid: root}) {
+		pids[proc.InnerPid(pid)] = pid
+	}
+	return pids
+}
+
+func membersOf(root int, images string) (members, error) {
+	files, err := image.Descriptors(images)
+	return members{pidsOf(root), files}, err
+}
+
+// with calls f with a copy of a descriptor of the open file, unless no process has one. The copy shares the file's
+// state, and closing it releases none of the tree's locks.
+func (m members) with(id uint64, f func(fd int) error) error {
+	d, ok := m.files[id]
+	if !ok {
+		return nil
+	}
+	if err := withCopy(m.pids[d.Pid], d.FD, f); err != nil {
+		return fmt.Errorf("descriptor %d of process %d: %w", d.FD, d.Pid, err)
+	}
+	return nil
+}
+
+func withCopy(pid, number int, f func(fd int) error) error {
+	pidfd, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(pidfd)
+	fd, err := unix.PidfdGetfd(pidfd, number, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	return f(fd)
+}

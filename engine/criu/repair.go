@@ -1,0 +1,106 @@
+package criu
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"drover/engine/image"
+	"drover/engine/track/inject"
+	"drover/internal/errs"
+)
+
+// CRIU restores some kernel state wrongly, without an error. A dump adds to the images what is needed to do better, and
+// a restore repairs the tree while it is held. Locks and timers are also repaired from the images of earlier releases.
+
+// amendImages adds to the images of a tree that is still frozen.
+func amendImages(root int, images string, s survey) error {
+	all, err := image.ReadFragile(images)
+	if err != nil {
+		return err
+	}
+	for i, socket := range all.Sockets {
+		all.Sockets[i].Options, err = s.options[socket.Inode], errors.Join(err, s.failed[socket.Inode])
+	}
+	all.Timers = slices.DeleteFunc(all.Timers, func(t image.Timer) bool { return !needsSecondLook(t) })
+	if err == nil && len(all.Timers)+len(all.FIFOs)+len(s.semaphores) > 0 {
+		err = amendFiles(root, images, all, s)
+	}
+	if err != nil {
+		return errs.New(errs.Failed, "dump pid %d: read the state of its open files: %w", root, err)
+	}
+	return image.WriteFragile(images, all)
+}
+
+func amendFiles(root int, images string, all image.Fragile, s survey) error {
+	m, err := membersOf(root, images)
+	if err != nil {
+		return err
+	}
+	for i, t := range all.Timers {
+		err = errors.Join(err, m.with(t.ID, func(fd int) error { return lookAgain(fd, &all.Timers[i]) }))
+	}
+	for i, e := range all.Eventfds {
+		all.Eventfds[i].Semaphore = inject.Supported && s.semaphores[m.files[e.ID]]
+	}
+	return errors.Join(err, markUnwritten(m, all.FIFOs))
+}
+
+// repairs are what a restored tree needs before it may run.
+type repairs struct {
+	image.Fragile
+	locks  []image.Lock
+	images string
+	// terminal says that CRIU must mount in its older way. The newer one opens the master of a mounted terminal in a
+	// mount that it removes again, and the tree could then never be dumped.
+	terminal bool
+}
+
+func readRepairs(images string) (r repairs, err error) {
+	r.images = images
+	if r.Fragile, err = image.ReadFragile(images); err != nil {
+		return r, err
+	}
+	r.Timers = slices.DeleteFunc(r.Timers, func(t image.Timer) bool { return !restoredWrongly(t) })
+	r.FIFOs = slices.DeleteFunc(r.FIFOs, func(p image.FIFO) bool { return !p.Unwritten })
+	r.Sockets = slices.DeleteFunc(r.Sockets, func(s image.Socket) bool { return len(s.Options) == 0 })
+	r.Eventfds = slices.DeleteFunc(r.Eventfds, func(e image.Eventfd) bool { return !e.Semaphore })
+	if r.terminal, err = image.MountsTerminal(images); err != nil {
+		return r, err
+	}
+	r.locks, err = image.Locks(images)
+	return r, err
+}
+
+// apply repairs the tree, which CRIU has rebuilt and holds.
+func (r repairs) apply(ctx context.Context, e *Engine, root int) error {
+	if len(r.locks) > 0 {
+		if err := e.relock(ctx, pidsOf(root), r.locks); err != nil {
+			return err
+		}
+	}
+	if len(r.Timers)+len(r.FIFOs)+len(r.Sockets)+len(r.Eventfds) == 0 {
+		return nil
+	}
+	m, err := membersOf(root, r.images)
+	for _, t := range r.Timers {
+		err = errors.Join(err, m.with(t.ID, func(fd int) error { return rearm(fd, t) }))
+	}
+	for _, p := range r.FIFOs {
+		err = errors.Join(err, m.with(p.ID, func(fd int) error { return finishFIFO(fd, p) }))
+	}
+	for _, s := range r.Eventfds {
+		err = errors.Join(err, m.with(s.ID, func(fd int) error { return finishSemaphore(fd, s) }))
+	}
+	if err != nil {
+		return errs.New(errs.Failed, "restore: set the state of its open files: %w", err)
+	}
+	warned := false
+	for _, s := range r.Sockets { // another kernel may lack an option, or a congestion control
+		if err := m.with(s.ID, func(fd int) error { return setOptions(fd, s.Options) }); err != nil && !warned {
+			e.log.Warn("a socket has lost options that this kernel refuses", "error", err)
+			warned = true
+		}
+	}
+	return nil
+}

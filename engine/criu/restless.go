@@ -1,0 +1,83 @@
+package criu
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"sync"
+	"time"
+
+	"drover/engine"
+	"drover/engine/internal/proc"
+	"drover/internal/errs"
+)
+
+// CRIU stops a tree's threads one by one, and fails if one ends meanwhile. A tree to which that has happened is
+// restless: from then on its cgroup is frozen while CRIU takes the threads. Other trees are spared the longer pause.
+// CRIU's own --freeze-cgroup would poll every 100 ms, and would thaw a tree whose lease has ended.
+
+// vanished matches CRIU's log if a thread was gone when CRIU came to it.
+var vanished = regexp.MustCompile(`Unable to interrupt task|Unseizable non-zombie|Zombie thread|No such (process|file)`)
+
+// lasting matches causes that look the same but would come again.
+var lasting = regexp.MustCompile(`Timeout reached|Zombies with threads`)
+
+// raced returns an engine.ErrMoment if a dump has failed because a thread ended while CRIU stopped the tree, or nil.
+func (d *dump) raced() error {
+	log := errorLines(readTail(inDir(d.s.images, dumpLog)))
+	if d.stopped || !vanished.MatchString(log) || lasting.MatchString(log) || !onlyCRIUTraces(d.tree, d.s.cmd.Process.Pid) {
+		return nil
+	}
+	d.engine.restless.Store(d.tree, true)
+	return errs.New(errs.Failed, "dump pid %d: one of its threads ended while they were being stopped: %w", d.tree.Pid, engine.ErrMoment).
+		WithNext("try again: they are then stopped all at once")
+}
+
+// onlyCRIUTraces reports whether the tree's root lives and no thread has another tracer.
+func onlyCRIUTraces(t engine.Tree, criu int) bool {
+	root, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", t.Pid))
+	if err != nil || bytes.Contains(root, []byte("\nState:\tZ")) {
+		return false
+	}
+	for _, pid := range proc.OfTree(t) {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
+		for _, path := range threads {
+			status, _ := os.ReadFile(path) // a thread that has ended has no tracer
+			_, rest, _ := bytes.Cut(status, []byte("\nTracerPid:"))
+			var tracer int
+			if _, _ = fmt.Sscan(string(rest), &tracer); tracer != 0 && tracer != criu {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// frozenAtMost limits such a freeze. CRIU waits for a parent in vfork, whose child has to run for that.
+const frozenAtMost = 250 * time.Millisecond
+
+// holdStill freezes a cgroup until thaw is called, or for frozenAtMost. It returns when all threads have stopped.
+func holdStill(ctx context.Context, cgroup string) (thaw func() error, err error) {
+	thaw = sync.OnceValue(func() error { return setFrozen(cgroup, false) })
+	if err := setFrozen(cgroup, true); err != nil {
+		return thaw, err
+	}
+	time.AfterFunc(frozenAtMost, func() { _ = thaw() }) // the caller gets its result
+	ctx, cancel := context.WithTimeout(ctx, frozenAtMost)
+	defer cancel()
+	tick := time.NewTicker(200 * time.Microsecond)
+	defer tick.Stop()
+	for {
+		if events, _ := os.ReadFile(filepath.Join(cgroup, "cgroup.events")); bytes.Contains(events, []byte("frozen 1")) {
+			return thaw, nil
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return thaw, nil // CRIU tries without it
+		}
+	}
+}
