@@ -116,6 +116,8 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 	}
 	if r.asUnit {
 		r.obeysSystemctl(t)
+	} else {
+		s.movesAlike(t, r.name, s.alpha, s.beta)
 	}
 	return fmt.Sprintf("%s | %s | %d | %d to %d | %d", how, asCode(r.found), answers,
 		slices.Min(frozen).Milliseconds(), slices.Max(frozen).Milliseconds(), longest.Milliseconds())

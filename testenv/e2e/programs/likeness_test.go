@@ -1,0 +1,112 @@
+package programs
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"drover/internal/workload"
+	"drover/testenv/cluster"
+	"drover/testenv/host"
+	"drover/testenv/host/hosttest"
+	"drover/testenv/likeness"
+)
+
+var (
+	stateSeeds = flag.Int("states", 2, "how many programs with drawn kinds of state are compared with their copies")
+	stateSeed  = flag.Int("state-seed", 0, "the seed of the first of them; 0 has every kind")
+)
+
+// reset lists the differences that a move may make, each with words of its row in docs/state.md.
+var reset = []struct {
+	difference *regexp.Regexp
+	row        string
+}{
+	{regexp.MustCompile(` coredump_filter was `), "`coredump_filter`"},
+	{regexp.MustCompile(` personality was `), "personality"},
+	{regexp.MustCompile(` flags was "0[23]?300000" and is "0[23]?100000"`), "`O_DIRECTORY`"},
+	{regexp.MustCompile(` is "rw.s /memfd:/dev/zero `), "name of anonymous shared memory"},
+	{regexp.MustCompile(` option SOL_SOCKET (31|59) was `), "`SO_PEERCRED`"},
+	{regexp.MustCompile(` option SOL_SOCKET 15 was "\." and is "01\."`), "`SO_REUSEPORT`"},
+	{regexp.MustCompile(` (address|peer) was "&{@[0-9a-f]{5} `), "automatic name"},
+}
+
+func TestWhatMayDifferIsInTheManual(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/state.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range reset {
+		if !regexp.MustCompile(`(?m)^\|[^|]*` + regexp.QuoteMeta(r.row) + `[^|]*\| reset \|`).Match(page) {
+			t.Errorf("docs/state.md does not say that %q is reset", r.row)
+		}
+	}
+}
+
+func TestACopyIsLikeItsSource(t *testing.T) {
+	s := newStage(t, "sundry")
+	for seed := *stateSeed; seed < *stateSeed+*stateSeeds; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			name := fmt.Sprint("sundry-", seed)
+			s.runSundry(t, name, host.Disk+"/"+name, "-seed", fmt.Sprint(seed))
+			was := s.movesAlike(t, name, s.alpha, s.beta)
+
+			s.do(t, "checkpoint", name, "--dir", "/var/tmp/"+name, "--final-state", "dead")
+			s.awaitState(t, name, workload.Exited)
+			s.do(t, "restore", name, "--host", "beta", "--dir", "/var/tmp/"+name, "--final-state", "stopped")
+			s.awaitState(t, name, workload.Stopped)
+			alike(t, "restored", was, factsOf(t, s.beta, name))
+		})
+	}
+}
+
+// movesAlike moves a workload with both copies left stopped, and compares them. The workload then runs on the target.
+// It returns the facts of the source.
+func (s *stage) movesAlike(t *testing.T, name string, from, to *cluster.Member) likeness.Facts {
+	t.Helper()
+	s.move(t, name, to.Name, "--source-final-state", "stopped", "--final-state", "stopped")
+	was := factsOf(t, from, name)
+	alike(t, "moved", was, factsOf(t, to, name))
+	s.do(t, "rm", name, "--host", from.Name)
+	s.do(t, "continue", name)
+	return was
+}
+
+// factsOf describes a workload's tree on a host, once all of it has stopped.
+func factsOf(t *testing.T, on *cluster.Member, name string) likeness.Facts {
+	t.Helper()
+	var pids []int
+	hosttest.Eventually(t, name+" has stopped on "+on.Name, func() bool {
+		pids = slices.DeleteFunc(on.Processes(regexp.MustCompile(".")), func(pid int) bool {
+			groups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+			return !strings.Contains(string(groups), "/drover/"+name+"\n")
+		})
+		return len(pids) > 0 && !slices.ContainsFunc(pids, func(pid int) bool {
+			status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+			return !strings.Contains(string(status), "State:\tT")
+		})
+	})
+	facts, err := likeness.Of(pids, on.Pid())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return facts
+}
+
+func alike(t *testing.T, how string, was, is likeness.Facts) {
+	t.Helper()
+	t.Logf("%s: %d facts", how, len(was))
+next:
+	for _, d := range is.Since(was) {
+		for _, r := range reset {
+			if r.difference.MatchString(d.String()) {
+				continue next
+			}
+		}
+		t.Errorf("%s: %s", how, d)
+	}
+}

@@ -1,0 +1,121 @@
+package programs
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"drover/internal/workload"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+var stateMoves = flag.Int("state-moves", 3, "how often SQLite's writers move, and a program whose threads end")
+
+// writers are two processes with one connection each to a database in WAL mode. One of them is nearly always in a
+// transaction. When the file "stop" exists, they say how many rows they have committed and how many there are.
+const writers = `
+import os, sqlite3, time
+os.chdir("/srv/ledger")
+connect = lambda: sqlite3.connect("db", timeout=600, isolation_level=None)
+db = connect()
+db.executescript("pragma journal_mode=wal; create table a (pad); create table b (pad)")
+db.close()
+table = "a" if os.fork() else "b"
+db, n = connect(), 0
+while not os.path.exists("stop"):
+    db.execute("begin immediate")
+    db.execute(f"insert into {table} values (zeroblob(3000))")
+    time.sleep(.3)
+    db.execute("commit")
+    n += 1
+    print("wrote", table, flush=True)
+    time.sleep(.11)
+db.close()
+if table == "a":
+    os.wait()
+db = connect()
+lost = n - db.execute(f"select count(*) from {table}").fetchone()[0]
+print(f"table {table} lacks {lost} rows and is", db.execute("pragma integrity_check").fetchone()[0], flush=True)
+`
+
+// writes returns when the writers have committed twice more.
+func (s *stage) writes(t *testing.T) {
+	t.Helper()
+	count := func() int { return strings.Count(s.do(t, "logs", "ledger"), "wrote") }
+	before := count()
+	hosttest.Eventually(t, "the writers go on", func() bool { return count() > before+1 })
+}
+
+func TestSQLiteKeepsItsLocksAndItsRows(t *testing.T) {
+	s := newStageOf(t, cluster.Options{With: []string{"python"}})
+	s.do(t, "run", "ledger", "--host", "alpha", "--volume", "/srv/ledger:/srv/ledger", "--", "python3", "-c", writers)
+	// Each connection has a read lock on byte 128 of the mapped file for as long as it is open.
+	locked := func(on *cluster.Member) {
+		t.Helper()
+		if locks := hosttest.Run(t, on.Host, "cat", "/proc/locks"); strings.Count(locks+"\n", " 128 128\n") != 2 {
+			t.Errorf("the writers lack locks on %s:\n%s", on.Name, locks)
+		}
+	}
+	on, other := s.alpha, s.beta
+	for range *stateMoves {
+		s.writes(t)
+		s.move(t, "ledger", other.Name, "--probation", "50ms")
+		on, other = other, on
+		locked(on)
+	}
+	s.do(t, "protect", "ledger", "--every", "1h")
+	s.do(t, "stop", "ledger", "--signal", "KILL")
+	s.awaitState(t, "ledger", workload.Exited)
+	s.do(t, "recover", "ledger")
+	locked(other)
+	s.writes(t)
+	if err := os.WriteFile(other.Path("/srv/ledger/stop"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitState(t, "ledger", workload.Exited)
+	if said := s.do(t, "logs", "ledger", "--tail", "5"); strings.Count(said, "lacks 0 rows and is ok") != 2 {
+		t.Errorf("the writers say:\n%s", said)
+	}
+}
+
+// runSundry starts that program, and returns when it has set up its state.
+func (s *stage) runSundry(t *testing.T, name, dir string, args ...string) {
+	t.Helper()
+	s.do(t, append([]string{"run", name, "--host", "alpha", "--address", "10.77.0.60/24", "--volume", dir + ":" + dir, "--", "sundry", "-dir", dir}, args...)...)
+	t.Cleanup(func() { s.ask(t, "rm", "--force", name) })
+	hosttest.Eventually(t, "it is ready", func() bool {
+		if s.workload(t, name).Status.State == workload.Exited {
+			t.Fatalf("it has exited: %+v", s.ask(t, "logs", name))
+		}
+		return strings.Contains(s.do(t, "logs", name), "ready")
+	})
+}
+
+func TestAwkwardStates(t *testing.T) {
+	s := newStage(t, "sundry")
+	t.Run("threads that end fail no move and no checkpoint", func(t *testing.T) {
+		s.runSundry(t, "relay", "/disk/relay", "-only", "ending threads")
+		for i := range *stateMoves {
+			s.move(t, "relay", s.Workers[(i+1)%2].Name, "--probation", "50ms", "--policy", "must-move", "--downtime", "20s")
+			s.do(t, "checkpoint", "relay", "--dir", fmt.Sprint("/var/tmp/relay-", i))
+		}
+	})
+	t.Run("a terminal that is mounted moves twice", func(t *testing.T) {
+		s.runSundry(t, "console", "/disk/console", "-only", "console")
+		s.movesAlike(t, "console", s.alpha, s.beta)
+		s.move(t, "console", "alpha")
+	})
+	t.Run("inotify events that are not read are not lost", func(t *testing.T) {
+		s.runSundry(t, "deaf", "/disk/deaf", "-only", "unread event")
+		for _, verb := range [][]string{{"doctor", "deaf", "--to", "beta"}, {"checkpoint", "deaf", "--dir", "/var/tmp/deaf", "--final-state", "dead"}} {
+			if a := s.ask(t, verb...); a.code == 0 || !strings.Contains(a.out+a.complaint, "inotify events") {
+				t.Errorf("%s: %+v", verb[0], a)
+			}
+		}
+		s.do(t, "protect", "deaf", "--every", "1h") // a point without them is better than none
+		s.awaitState(t, "deaf", workload.Running)
+	})
+}

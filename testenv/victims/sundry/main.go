@@ -1,0 +1,71 @@
+// Command sundry sets up kinds of kernel state, as a seed draws them, prints "ready" and then does nothing.
+//
+//	sundry -seed 7 -dir /srv/sundry
+//
+// The seed 0 has every kind.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// kind sets up one kind of state. It draws the values, and gives up the program if a call fails.
+type kind struct {
+	name string
+	make func(*rand.Rand)
+}
+
+func main() {
+	seed := flag.Uint64("seed", 0, "draws the kinds of state and their values")
+	dir := flag.String("dir", ".", "directory for its files")
+	only := flag.String("only", "", "the name of one kind, instead of drawn ones")
+	flag.Parse()
+	runtime.LockOSThread()
+	must(os.Chdir(*dir))
+	draw := rand.New(rand.NewPCG(*seed, 0))
+	all := slices.Concat(files, timers, sockets, memory, process)
+	draw.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	if *only != "" {
+		all = slices.DeleteFunc(append(all, awkward...), func(k kind) bool { return k.name != *only })
+	}
+	for _, k := range all {
+		if *seed == 0 || draw.IntN(2) == 0 {
+			fmt.Println(k.name)
+			k.make(draw)
+		}
+	}
+	fmt.Println("ready")
+	for {
+		_ = unix.Pause() // it is only ever interrupted
+	}
+}
+
+func must(err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "sundry:", err)
+		os.Exit(1)
+	}
+}
+
+func got[T any](v T, err error) T {
+	must(err)
+	return v
+}
+
+func call(number uintptr, args ...uintptr) uintptr {
+	args = append(args, make([]uintptr, 6)...)
+	r, _, errno := unix.Syscall6(number, args[0], args[1], args[2], args[3], args[4], args[5])
+	if errno != 0 {
+		must(errno)
+	}
+	return r
+}
+
+func oneOf[T any](draw *rand.Rand, of ...T) T { return of[draw.IntN(len(of))] }
