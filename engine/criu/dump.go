@@ -66,6 +66,10 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	if !d.open && !d.quiet { // a restore point without the events is better than none
 		d.queues = findQueues(req.Tree)
 	}
+	var err error
+	if d.settings, err = leaseSettings(req.Tree); err != nil {
+		return nil, err
+	}
 	usePages, err := d.start(req)
 	if err != nil {
 		return nil, err
@@ -81,6 +85,10 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	opts.LeaveStopped = ptr(d.final == migration.Stopped)
 	setParent(opts, req.Parent)
 	usePages(opts)
+	if err := d.configure(opts); err != nil {
+		d.s.kill()
+		return nil, err
+	}
 
 	if err := d.toHold(ctx, moving, opts, req); err != nil {
 		return nil, err
@@ -170,6 +178,8 @@ type dump struct {
 	open    bool   // neither CRIU nor drover locks connections (engine.Options.ClosedTCP)
 	quiet   bool   // the caller blocks the traffic (engine.Options.QuietTCP)
 	lock    string // CRIU's lock table, "" if its log does not name it
+
+	settings string // lines for CRIU's configuration file
 }
 
 // toHold runs the dump up to its hold. On failure it leaves the tree running. The context moving ends if CRIU makes no
@@ -292,6 +302,9 @@ func (d *dump) beforeFreeze(ctx context.Context, f func(context.Context) error) 
 	}
 	if d.left != nil && d.left.unfiltered() && mostFilters(d.tree) > 0 {
 		return errs.New(errs.Failed, "pid %d has just installed a seccomp filter: %w", d.tree.Pid, engine.ErrMoment)
+	}
+	if err := d.checkLeases(); err != nil {
+		return err
 	}
 	return d.engine.makeFootholds(ctx, d.tree)
 }

@@ -93,7 +93,7 @@ func (d *dump) startServed(req engine.DumpRequest, prepare []func() error) (useP
 		return nil, errs.New(errs.Failed, "%s: make a socket for CRIU's page server: %w", what, err)
 	}
 	defer theirs.Close()
-	conf, err := configuration(fmt.Sprintf("ps-socket %d\n", firstFD))
+	conf, err := configuration(fmt.Sprintf("ps-socket %d\n", firstFD) + d.settings)
 	if err != nil {
 		ours.Close()
 		return nil, errs.New(errs.Failed, "%s: make a configuration for CRIU: %w", what, err)

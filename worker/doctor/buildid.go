@@ -4,9 +4,10 @@ import (
 	"debug/elf"
 	"encoding/hex"
 	"io"
-	"os"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/filelock"
 )
 
 // buildID returns a mapped file's ELF build-id, or "". Each file is read once.
@@ -14,7 +15,7 @@ func (l *inspection) buildID(link string, st unix.Stat_t) string {
 	id := inode{st.Dev, st.Ino}
 	known, ok := l.identified[id]
 	if !ok {
-		known = readBuildID(link)
+		known = readBuildID(l.opener, link)
 		l.identified[id] = known
 	}
 	return known
@@ -22,8 +23,8 @@ func (l *inspection) buildID(link string, st unix.Stat_t) string {
 
 // readBuildID finds the GNU build-id note by the program headers, as CRIU does. The file may be hostile: little of it
 // is read and it must be a regular one.
-func readBuildID(path string) string {
-	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
+func readBuildID(o *filelock.Opener, path string) string {
+	f, err := o.Open(path)
 	if err != nil {
 		return ""
 	}

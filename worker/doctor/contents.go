@@ -82,28 +82,14 @@ func (l *inspection) open(root, path string) (*os.File, error) {
 		if err != nil {
 			continue
 		}
-		f, id, err := reopen(held)
-		held.Close()
-		if err == nil && id == at.id {
-			return f, nil
+		defer held.Close()
+		var st unix.Stat_t
+		if unix.Fstat(int(held.Fd()), &st) == nil && (inode{st.Dev, st.Ino}) == at.id {
+			f, err := l.opener.Reopen(int(held.Fd()), path)
+			return f.File, err
 		}
-		f.Close()
 	}
 	return nil, errs.New(errs.NotFound, "%s cannot be opened any more", path)
-}
-
-// reopen opens an O_PATH descriptor for reading. It accepts only regular files, because opening others can have side
-// effects.
-func reopen(held *os.File) (*os.File, inode, error) {
-	var st unix.Stat_t
-	if err := unix.Fstat(int(held.Fd()), &st); err != nil {
-		return nil, inode{}, err
-	}
-	if st.Mode&unix.S_IFMT != unix.S_IFREG {
-		return nil, inode{}, errs.New(errs.Invalid, "%s is no regular file", held.Name())
-	}
-	f, err := os.Open("/proc/self/fd/" + strconv.Itoa(int(held.Fd())))
-	return f, inode{st.Dev, st.Ino}, err
 }
 
 // digestFiles hashes the local files that match the source's in everything but possibly content.
@@ -121,8 +107,8 @@ func (p *place) digestFiles(ctx context.Context, inv workerapi.Inventory, r *roo
 			return nil, err
 		}
 		defer held.Close()
-		opened, _, err := reopen(held)
-		return opened, err
+		opened, err := p.opener.Reopen(int(held.Fd()), f.Path)
+		return opened.File, err
 	})
 	for _, f := range files {
 		p.files[f.Path] = *f

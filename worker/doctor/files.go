@@ -39,7 +39,7 @@ func (l *inspection) descriptors(p *process) error {
 		}
 		info := fdinfo(p.pid, fd.Name())
 		if locksIn(info) {
-			l.seen.locks = append(l.seen.locks, p.has(path))
+			l.lock(p, path, info)
 		}
 		l.descriptor(p, fd.Name(), link, path, info)
 	}
@@ -95,7 +95,7 @@ func (l *inspection) opened(p *process, link, path, info string) {
 		l.device(p, path, info, st)
 	case unix.S_IFREG, unix.S_IFDIR, unix.S_IFIFO:
 		flags := flagsIn(info)
-		if isWritable(flags) && st.Mode&unix.S_IFMT == unix.S_IFREG && isSQLite(link, st.Size) {
+		if isWritable(flags) && st.Mode&unix.S_IFMT == unix.S_IFREG && isSQLite(l.opener, link, st.Size) {
 			l.seen.databases = append(l.seen.databases, p.has(path))
 		}
 		l.file(p, link, path, st, opening{writes: isWritable(flags), appends: flags&unix.O_APPEND != 0})

@@ -10,6 +10,7 @@ import (
 	"drover/engine/track/inject"
 	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/filelock"
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -42,8 +43,10 @@ type inspection struct {
 	masters    map[string]bool  // pseudo-terminals whose master the tree has: "/dev/pts/N"
 	ptys       map[string]owner
 	deletedIno map[inode]bool
-	identified map[inode]string // build-ids
-	host, tree mounts.Table     // what this host and the tree have mounted; nil unless the tree sees its host's mounts
+	identified map[inode]string        // build-ids
+	host, tree mounts.Table            // what this host and the tree have mounted; nil unless the tree sees its host's mounts
+	tables     map[uint64]mounts.Table // by mount namespace, as far as they were needed
+	opener     *filelock.Opener        // for every file of the tree that is read
 
 	container *container.Report // nil unless its manager was asked
 }
@@ -73,11 +76,13 @@ func (l *inspection) survey(ctx context.Context, t engine.Tree, epoch migration.
 }
 
 func newInspection(spec workload.Spec) *inspection {
-	return &inspection{
+	l := &inspection{
 		spec: spec, in: map[int]bool{}, files: map[string]workerapi.File{}, links: map[string]link{}, sockets: map[string]heldSocket{},
 		pipes: map[string]pipeEnds{}, peers: map[string]owner{}, masters: map[string]bool{}, ptys: map[string]owner{},
-		deletedIno: map[inode]bool{}, identified: map[inode]string{},
+		deletedIno: map[inode]bool{}, identified: map[inode]string{}, tables: map[uint64]mounts.Table{},
 	}
+	l.opener = filelock.Sparing(l.pids)
+	return l
 }
 
 func (l *inspection) run(ctx context.Context, t engine.Tree) error {
@@ -114,6 +119,7 @@ func (l *inspection) run(ctx context.Context, t engine.Tree) error {
 	}
 	l.lookAtOtherEnds()
 	l.lookAtTerminals()
+	l.lookAtLeases()
 	if l.inv.Weights, err = weigh(ctx, l.spec); err != nil {
 		return err
 	}

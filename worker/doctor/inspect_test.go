@@ -296,10 +296,10 @@ func TestTheBuildIDIsTheOneInTheFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := readBuildID(path), fmt.Sprintf("%x", note[16:]); got != want {
+	if got, want := readBuildID(nil, path), fmt.Sprintf("%x", note[16:]); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got := readBuildID("/etc/passwd"); got != "" {
+	if got := readBuildID(nil, "/etc/passwd"); got != "" {
 		t.Errorf("a text file has build-id %q", got)
 	}
 }

@@ -12,10 +12,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/filelock"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
@@ -54,6 +56,8 @@ type place struct {
 	accounts  hostAccounts
 
 	takesRoot bool // the tree's root comes along
+
+	opener *filelock.Opener // spares the leases of this host's programs
 }
 
 // stateOf returns the state of this host's workload of that name.
@@ -114,6 +118,7 @@ func (p *place) lookAtFiles(ctx context.Context, inv workerapi.Inventory, digest
 		return err
 	}
 	defer r.close()
+	p.opener = filelock.Sparing(sync.OnceValue(filelock.Holders))
 	for _, want := range inv.Files {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -122,7 +127,7 @@ func (p *place) lookAtFiles(ctx context.Context, inv workerapi.Inventory, digest
 		if err != nil {
 			continue // judged as missing
 		}
-		have := lookAtFile(f, want)
+		have := lookAtFile(p.opener, f, want)
 		if want.Origin != nil {
 			have.Origin = r.origin(want.Path)
 		}
@@ -170,7 +175,7 @@ func directories(s workload.Spec) []string {
 }
 
 // lookAtFile gathers the attributes of f that are compared with want.
-func lookAtFile(f *os.File, want workerapi.File) (have workerapi.File) {
+func lookAtFile(o *filelock.Opener, f *os.File, want workerapi.File) (have workerapi.File) {
 	var st unix.Stat_t
 	if unix.Fstat(int(f.Fd()), &st) != nil {
 		return have
@@ -182,7 +187,7 @@ func lookAtFile(f *os.File, want workerapi.File) (have workerapi.File) {
 			have.Unread = st.Size // it may not have to be read at all
 		}
 		if want.BuildID != "" {
-			have.BuildID = readBuildID("/proc/self/fd/" + strconv.Itoa(int(f.Fd())))
+			have.BuildID = readBuildID(o, "/proc/self/fd/"+strconv.Itoa(int(f.Fd())))
 		}
 	}
 	return have

@@ -149,14 +149,15 @@ func (l *inspection) boundUnix(fd int) {
 	if err != nil || !ok || !strings.HasPrefix(a.Name, "/") {
 		return
 	}
-	dir, link := path.Dir(a.Name), proc(l.procs[0].pid, "root")+path.Dir(a.Name)
+	dir, at := path.Dir(a.Name), proc(l.procs[0].pid, "root")+path.Dir(a.Name)
 	var st unix.Stat_t
-	if unix.Stat(link, &st) != nil || l.comesAlong(link, dir) {
+	if unix.Stat(at, &st) != nil || l.comesAlong(at, dir) {
 		return
 	}
 	if _, known := l.files[dir]; !known && len(l.files) < maxFiles {
 		l.files[dir] = workerapi.File{Path: dir, Mode: st.Mode}
 	}
+	l.links[dir] = link{name: at, id: inode{st.Dev, st.Ino}, more: true}
 	if len(l.inv.Sockets) < maxFiles {
 		l.inv.Sockets = append(l.inv.Sockets, a.Name)
 	}

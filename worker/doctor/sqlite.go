@@ -1,21 +1,20 @@
 package doctor
 
 import (
-	"os"
 	"slices"
 
-	"golang.org/x/sys/unix"
+	"drover/internal/filelock"
 )
 
 // sqliteMagic begins every database of SQLite (sqlite.org/fileformat.html).
 const sqliteMagic = "SQLite format 3\x00"
 
 // isSQLite reports whether an open file is a database of SQLite. link leads to it, size is its own.
-func isSQLite(link string, size int64) bool {
+func isSQLite(o *filelock.Opener, link string, size int64) bool {
 	if size == 0 || size%512 != 0 { // it consists of pages
 		return false
 	}
-	f, err := os.OpenFile(link, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	f, err := o.Open(link)
 	if err != nil {
 		return false
 	}

@@ -22,16 +22,17 @@ import (
 
 // comparer finds the blocks of files that the copy does not have. It reads several chunks at once.
 type comparer struct {
-	digests *blocksum.Summer
-	buffers []piece
-	out     writer
-	looked  int64 // bytes that were read
-	sent    int64
-	changes int // data and hole records written
-	room    int // further digests allowed; negative if some were dropped
-	longest File
-	again   bool // the file will be looked at again
-	waiting int  // buffers that have a piece
+	digests  *blocksum.Summer
+	buffers  []piece
+	out      writer
+	looked   int64 // bytes that were read
+	sent     int64
+	changes  int // data and hole records written
+	room     int // further digests allowed; negative if some were dropped
+	longest  File
+	again    bool // the file will be looked at again
+	borrowed bool // the file is a filelock.File that is borrowed
+	waiting  int  // buffers that have a piece
 
 	names     int // that were looked at
 	scanned   error
@@ -66,7 +67,10 @@ const worthMapping = 2 * chunk
 func (c *comparer) file(
 	ctx context.Context, f *atrest.File, size int64, parts []cachewatch.Range, has *content,
 ) (holes []cachewatch.Range, err error) {
-	if size >= worthMapping && f.Plain() && (c.again || len(has.more) > 0) {
+	next := extent
+	if c.borrowed {
+		next = borrowedExtent
+	} else if size >= worthMapping && f.Plain() && (c.again || len(has.more) > 0) {
 		_ = has.mapped.Cover(f.OS(), size) // else it is read
 	}
 	var data, hole int64 // the next extent
@@ -74,7 +78,7 @@ func (c *comparer) file(
 		var end int64
 		for at := part.Start; at < part.End; at = end {
 			if at >= hole {
-				if data, hole, err = f.Extent(at, size, extent); err != nil {
+				if data, hole, err = f.Extent(at, size, next); err != nil {
 					return nil, err
 				}
 			}

@@ -13,6 +13,8 @@
 // times, extended attributes (including ACLs, capabilities and labels), fifos and device nodes are copied; sockets are
 // not. Setting an entry's attributes is called dressing it.
 //
+// A file on which the tree has a write lease is read through the tree's own descriptor (leased.go).
+//
 // The copy is changed in place, so nothing else may use it meanwhile.
 //
 // A source needs 16 bytes of memory per 4 KiB of data, up to MostMemory and what Look.Lend grants; files beyond that

@@ -197,13 +197,14 @@ func (v *volume) met(e *entry, n *node, fresh bool) {
 
 // file carries the blocks of a file that the copy does not have.
 func (v *volume) file(ctx context.Context, e *entry, n *node, fresh bool) error {
-	f, err := reopen(v.dir, e)
+	opened, err := reopen(v.dir, e, v.look.Writers.opener)
+	f := opened.File
 	if f == nil || err != nil {
 		return err // another file has the name by now, which the next pass finds
 	}
 	defer f.Close()
 	if v.following() {
-		if err := statAfterWrites(f, &e.stat); err != nil {
+		if err := statAfterWrites(opened, &e.stat); err != nil {
 			return err
 		}
 	}
@@ -225,7 +226,7 @@ func (v *volume) file(ctx context.Context, e *entry, n *node, fresh bool) error 
 	v.source.kept -= n.content.size()
 	n.content.cut(e.stat.Size)
 	v.out.room = v.source.most - v.source.kept - n.content.size()
-	v.out.again = v.look.When == Running && (n.young || n.written || v.always)
+	v.out.again, v.out.borrowed = v.look.When == Running && (n.young || n.written || v.always), opened.Borrowed
 	begun := time.Now()
 	holes, err := v.out.file(ctx, in, e.stat.Size, v.toRead(f, e.stat.Size, n), &n.content)
 	if n.watch != nil {

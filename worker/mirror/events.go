@@ -71,9 +71,9 @@ func (v *volume) listen(ctx context.Context, all []entry) {
 	watched, dirty := map[*cachewatch.File]func() *os.File{}, int64(0)
 	for id, e := range large {
 		open := func() *os.File {
-			e := e                    // reopen changes it
-			f, _ := reopen(v.dir, &e) // the pass meets the same error
-			return f
+			e := e                                           // reopen changes it
+			f, _ := reopen(v.dir, &e, v.look.Writers.opener) // the pass meets the same error
+			return f.File
 		}
 		if w := ev.watch(id, open); w != nil {
 			watched[w] = open

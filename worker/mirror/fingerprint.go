@@ -102,7 +102,8 @@ func (f *fingerprint) write(n int64, b []byte) {
 
 // content adds a file's blocks that are not all zeros, each with its place.
 func (f *fingerprint) content(ctx context.Context, e *entry) error {
-	file, err := reopen(f.top, e)
+	opened, err := reopen(f.top, e, nil) // no tree runs on these files
+	file := opened.File
 	if err != nil {
 		return err
 	}

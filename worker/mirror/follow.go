@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/filelock"
 	"drover/worker/mirror/cachewatch"
 	"drover/worker/mounts"
 )
@@ -232,9 +233,13 @@ func (v *volume) settled(e *entry) bool {
 
 // statAfterWrites waits for a write that is under way, and then looks at the file. A write sets the ctime when it
 // begins, and the size that it leaves gives no further event.
-func statAfterWrites(f *os.File, st *unix.Stat_t) error {
+func statAfterWrites(f filelock.File, st *unix.Stat_t) error {
 	fd := int(f.Fd())
-	_, _ = unix.Seek(fd, st.Size, unix.SEEK_DATA)   // takes the file's lock on ext4 and btrfs
+	offset := st.Size
+	if f.Borrowed {
+		offset = beyondAll
+	}
+	_, _ = unix.Seek(fd, offset, unix.SEEK_DATA)    // takes the file's lock on ext4 and btrfs
 	_, _ = unix.Pread(fd, make([]byte, 1), st.Size) // and this on XFS
 	return unix.Fstat(fd, st)
 }

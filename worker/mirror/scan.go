@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/filelock"
 )
 
 // entry is a name that a scan has found. A directory comes twice: before what is in it, and after.
@@ -119,22 +121,26 @@ func vanished(err error) error {
 	return err
 }
 
-// reopen opens an entry's file without changing its access time. It returns nil if the file was replaced.
-func reopen(top *os.File, e *entry) (*os.File, error) {
-	fd, err := unix.Openat2(int(top.Fd()), e.path, &unix.OpenHow{
-		Flags: unix.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_CLOEXEC | unix.O_NOATIME, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
+// reopen opens an entry's file through o. It returns no file if that was replaced.
+func reopen(top *os.File, e *entry, o *filelock.Opener) (filelock.File, error) {
+	held, err := unix.Openat2(int(top.Fd()), e.path, &unix.OpenHow{
+		Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
 	})
-	if errors.Is(err, unix.ENXIO) { // a socket, or an overlay's whiteout
-		err = unix.ENOENT
-	}
 	if err != nil {
-		return nil, vanished(err)
+		return filelock.File{}, vanished(err)
 	}
-	f := os.NewFile(uintptr(fd), e.path)
-	was := e.id()
-	if err := unix.Fstat(fd, &e.stat); err != nil || e.id() != was || e.kind() != unix.S_IFREG {
+	defer unix.Close(held)
+	var now entry
+	if err := unix.Fstat(held, &now.stat); err != nil || now.id() != e.id() || now.kind() != unix.S_IFREG {
+		return filelock.File{}, vanished(err)
+	}
+	f, err := o.Reopen(held, e.path)
+	if err != nil {
+		return f, vanished(err)
+	}
+	if err := unix.Fstat(int(f.Fd()), &e.stat); err != nil { // NFS learns the size at the open
 		f.Close()
-		return nil, err
+		return filelock.File{}, err
 	}
 	return f, nil
 }

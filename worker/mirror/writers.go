@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/filelock"
 	"drover/worker/mappings"
 	"drover/worker/stat"
 )
@@ -21,6 +22,8 @@ type Writers struct {
 	aio   []uint64        // those of them that asynchronous writes may still reach
 	watch *Watch          // of file systems where writes through memory leave no time; nil if none is watched
 	lost  bool            // what was written there is not known
+
+	opener *filelock.Opener // spares the leases of the processes
 }
 
 // FindWriters finds those inodes for the processes that list returns. After the first write through a mapping, the
@@ -30,6 +33,9 @@ type Writers struct {
 // For an Again pass the processes are not scanned, and the Source reuses the previous pass's result.
 func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 	w := &Writers{at: time.Now(), files: map[uint64]bool{}, late: map[uint64]bool{}, watch: watch}
+	if w.opener = filelock.SparingFrozen(list); when == Running {
+		w.opener = filelock.Sparing(list)
+	}
 	if watch != nil {
 		w.lost = !watch.closed(w.late) // the kernel may say it a moment after the process has been stopped
 	}
@@ -57,7 +63,7 @@ func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 
 // inherit takes over what was found at processes that have stood still since.
 func (w *Writers) inherit(before *Writers) {
-	w.at, w.files, w.aio = before.at, before.files, before.aio
+	w.at, w.files, w.aio, w.opener = before.at, before.files, before.aio, before.opener
 	for _, inode := range w.aio {
 		w.late[inode] = true
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/filelock"
 	"drover/worker/mounts"
 )
 
@@ -21,6 +22,7 @@ type Prepared struct {
 	plan      Plan
 	spare     map[string]bool // copies that the tree uses here and does not need where it goes
 	originals []original
+	opener    *filelock.Opener
 }
 
 // original is a file that was copied. It stays open, so that no other file gets its inode number before the dump.
@@ -82,6 +84,7 @@ func prepare(ctx context.Context, t Tree, output string, use Use, seen mounts.Ta
 	}
 	defer s.dir.Close()
 	p := &Prepared{plan: Plan{Named: map[string]Cover{}, Nameless: map[string]string{}}, spare: map[string]bool{}}
+	p.opener = filelock.Sparing(func() []int { return t.Pids })
 	if err = p.addNamed(ctx, s, t, seen, paths); err == nil {
 		err = p.addNameless(ctx, s, use)
 	}
@@ -155,7 +158,7 @@ func (p *Prepared) add(ctx context.Context, s store, f *os.File) (string, error)
 	if name := s.find(&o.was); name != "" {
 		return name, nil
 	}
-	name, err := s.add(ctx, f, &o.was)
+	name, err := s.add(ctx, p.opener, f, &o.was)
 	if err != nil {
 		return "", errs.New(errs.KindOf(err), "copy %s into %s: %w", f.Name(), s.dir.Name(), err)
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/filelock"
 )
 
 const (
@@ -95,8 +96,8 @@ func (s store) find(st *unix.Stat_t) string {
 }
 
 // add copies a regular file into the store and returns the copy's name.
-func (s store) add(ctx context.Context, held *os.File, st *unix.Stat_t) (name string, err error) {
-	from, err := os.Open(pathOf(held))
+func (s store) add(ctx context.Context, o *filelock.Opener, held *os.File, st *unix.Stat_t) (name string, err error) {
+	from, err := o.Reopen(int(held.Fd()), held.Name())
 	if err != nil {
 		return "", err
 	}
@@ -109,7 +110,7 @@ func (s store) add(ctx context.Context, held *os.File, st *unix.Stat_t) (name st
 	defer os.Remove(s.path(partFile))
 	sum := sha256.New()
 	fmt.Fprintf(sum, "%q %o %d %d\n", held.Name(), st.Mode, st.Uid, st.Gid)
-	if _, err = io.CopyN(io.MultiWriter(to, sum), from, st.Size); err == nil {
+	if _, err = io.CopyN(io.MultiWriter(to, sum), io.NewSectionReader(from, 0, st.Size), st.Size); err == nil {
 		err = copyAttributes(pathOf(held), pathOf(to), st)
 	}
 	if err := errors.Join(ctx.Err(), err, to.Close()); err != nil {

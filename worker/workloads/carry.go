@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/filelock"
 	"drover/internal/workload"
 	"drover/worker/cgroup"
 	"drover/worker/mappings"
@@ -52,6 +53,10 @@ func (l *lent) Carry(ctx context.Context, f func(tree.CarriedFile, io.Reader) er
 	}
 	c := carrier{seen: l.e.carried, send: f, mapped: mappedFiles(l.group()), now: l.now}
 	l.h.mu.Unlock()
+	c.opener = filelock.Sparing(func() []int {
+		pids, _ := l.group().Pids() // a tree without a cgroup has ended
+		return pids
+	})
 
 	if l.rec.Spec.Kind == workload.Run { // an adopted tree has no output directory
 		output, err := os.OpenRoot(l.h.store.output(l.e.name))
@@ -84,6 +89,7 @@ type carrier struct {
 	mapped map[uint64]bool // inodes mapped writable and shared; their timestamps are unreliable
 	send   func(tree.CarriedFile, io.Reader) error
 	now    func() time.Time
+	opener *filelock.Opener
 }
 
 // volume sends a volume's changes and closes root. A directory follows its content, so that its times are set last.
@@ -193,13 +199,18 @@ func (c carrier) entry(root *os.Root, index int, path string, there map[string]b
 	var content io.Reader = strings.NewReader("")
 	switch {
 	case info.Mode().IsRegular():
-		f, err := root.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+		held, err := root.OpenFile(path, unix.O_PATH|unix.O_NOFOLLOW, 0)
+		if err != nil {
+			return vanished(err)
+		}
+		defer held.Close()
+		f, err := c.opener.Reopen(int(held.Fd()), path)
 		if err != nil {
 			return vanished(err)
 		}
 		defer f.Close()
 		file.Size = info.Size()
-		content = exactly(f, file.Size)
+		content = exactly(io.NewSectionReader(f, 0, file.Size), file.Size)
 	case info.Mode()&fs.ModeSymlink != 0:
 		if file.Link, err = root.Readlink(path); err != nil {
 			return vanished(err)
@@ -227,7 +238,7 @@ func (zeros) Read(b []byte) (int, error) {
 
 // vanished ignores the errors caused by a file disappearing during the scan.
 func vanished(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) || errors.Is(err, filelock.ErrIrregular) {
 		return nil
 	}
 	return err

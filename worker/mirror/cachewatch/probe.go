@@ -17,9 +17,9 @@ const (
 
 // probe changes a scratch file without a name in each way, and fails unless the right event comes.
 func (v *Volume) probe(dir *os.File) error {
-	fd, err := unix.Openat(int(dir.Fd()), ".", unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
+	fd, err := openScratch(dir)
 	if err != nil {
-		return fmt.Errorf("make a scratch file: %w", err)
+		return err
 	}
 	f := os.NewFile(uintptr(fd), "a scratch file")
 	defer f.Close()

@@ -96,9 +96,9 @@ func (s *Stamps) addLocked(inode uint64) {
 
 // probe changes a scratch file without a name in each way, and fails unless it is reported each time.
 func (s *Stamps) probe(dir *os.File) error {
-	fd, err := unix.Openat(int(dir.Fd()), ".", unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
+	fd, err := openScratch(dir)
 	if err != nil {
-		return fmt.Errorf("make a scratch file: %w", err)
+		return err
 	}
 	defer unix.Close(fd)
 	for _, step := range []struct {
