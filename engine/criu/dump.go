@@ -83,6 +83,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	opts.Pid = ptr(int32(req.Tree.Pid))
 	opts.LeaveRunning = ptr(d.final == migration.Running)
 	opts.LeaveStopped = ptr(d.final == migration.Stopped)
+	opts.IrmapScanPaths = watchedPaths(req.Tree)
 	setParent(opts, req.Parent)
 	usePages(opts)
 	if err := d.configure(opts); err != nil {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,13 +19,15 @@ const (
 	majorPTYSlave   = 136
 	majorPTYLast    = 143
 	minorTun        = 200
+	minorOwnTTY     = 0
 	minorPTMX       = 2
 	minorMemoryMem  = 1
 	minorMemoryPort = 4
 )
 
 // device notes a device that a process has open or mapped.
-func (l *inspection) device(p *process, path, info string, st unix.Stat_t) {
+func (l *inspection) device(p *process, link, path, info string, st unix.Stat_t) {
+	l.suspectCovered(p, link, path)
 	major, minor := unix.Major(st.Rdev), unix.Minor(st.Rdev)
 	switch {
 	case major == majorMemory && minor != minorMemoryMem && minor != minorMemoryPort:
@@ -33,8 +36,11 @@ func (l *inspection) device(p *process, path, info string, st unix.Stat_t) {
 		if n := field(info, "tty-index"); len(n) == 1 {
 			l.masters["/dev/pts/"+n[0]] = true
 		}
+	case major == majorTTYAux && minor == minorOwnTTY && isControlling(p, link): // lookAtTerminals judges that one
 	case major >= majorPTYSlave && major <= majorPTYLast:
-		if slave := strings.TrimSuffix(path, deletedMark); l.ptys[slave].comm == "" {
+		if slave, hungUp := strings.CutSuffix(path, deletedMark); hungUp {
+			l.masters[slave] = true // nobody has it any more, and CRIU makes one for a moment
+		} else if l.ptys[slave].comm == "" {
 			l.ptys[slave] = p.has(slave)
 		}
 	case major == majorTTY, major == majorTTYAux:
@@ -42,6 +48,19 @@ func (l *inspection) device(p *process, path, info string, st unix.Stat_t) {
 	default:
 		l.seen.devices = append(l.seen.devices, p.has(path))
 	}
+}
+
+// isControlling reports whether a descriptor of /dev/tty, given by its link in /proc, still stands for the process's
+// controlling terminal. A restore can open no other under that name.
+func isControlling(p *process, link string) bool {
+	number, _ := strconv.Atoi(filepath.Base(link))
+	fd, err := duplicate(p.pid, number)
+	if err != nil {
+		return true // closed meanwhile
+	}
+	defer unix.Close(fd)
+	device, err := unix.IoctlGetUint32(fd, unix.TIOCGDEV)
+	return err == nil && int(device) == p.tty
 }
 
 // lookAtTerminals finds terminals whose master side is outside the tree, and so cannot move.

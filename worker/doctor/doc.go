@@ -6,6 +6,9 @@
 // directory (volumeSight) are plain data, and the judges (judge_*.go) are pure and table-tested. Each finding is GO,
 // possibly with a warning; GO-WITH-FLAG, for which drover sets the flag in Inventory.Options; or NO-GO, with a fix.
 //
+// Some states keep CRIU from dumping a tree, but are normal for a moment. They are findings only if they last
+// (lasting*.go).
+//
 // A check is no guarantee, since the tree may open another file a moment later. The restore then fails while the source
 // is still held, and the migration is rolled back.
 //

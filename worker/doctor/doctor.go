@@ -37,10 +37,17 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if w.Pid == 0 || !alive(w.State) {
 		return workerapi.Inventory{}, errs.New(errs.Conflict, "workload %s on %s is %s: it has no tree to look at", name, facts.Name, w.State).WithNext("drover show %s says how it ended", name)
 	}
+	if lacksMainThread(w.Pid) { // /proc shows nothing of such a process
+		return workerapi.Inventory{}, errs.New(errs.Refused, "workload %s %s", name, endedMainThread.detail).WithNext("%s", endedMainThread.mend)
+	}
 	l, err := lookAndFind(ctx, w, all, facts)
 	if err != nil {
 		return workerapi.Inventory{}, err
 	}
+	if err := l.lasting(ctx); err != nil {
+		return workerapi.Inventory{}, err
+	}
+	l.watches()
 	m := memory.Of(slices.Collect(maps.Keys(l.in)))
 	l.inv.RSS, l.inv.Distinct = m.Apart, m.Distinct
 	if l.inv.OwnMountNS {

@@ -66,7 +66,9 @@ func (l *inspection) descriptor(p *process, fd, link, path, info string) {
 			l.sockets[path] = heldSocket{p.has(""), p.pid, n}
 		}
 	case kind == "pipe":
-		l.pipe(p, path, info)
+		l.pipe(p, fd, path, info)
+	case path == "anon_inode:[pidfd]":
+		l.suspectPidfd(p, fd, info)
 	case kind == "anon_inode":
 		l.anonymous(p, path)
 	case strings.HasPrefix(path, "/"):
@@ -92,7 +94,7 @@ func (l *inspection) opened(p *process, link, path, info string) {
 	}
 	switch st.Mode & unix.S_IFMT {
 	case unix.S_IFCHR, unix.S_IFBLK:
-		l.device(p, path, info, st)
+		l.device(p, link, path, info, st)
 	case unix.S_IFREG, unix.S_IFDIR, unix.S_IFIFO:
 		flags := flagsIn(info)
 		if isWritable(flags) && st.Mode&unix.S_IFMT == unix.S_IFREG && isSQLite(l.opener, link, st.Size) {
@@ -126,7 +128,7 @@ func (l *inspection) mappings(p *process) error {
 			case unix.S_IFREG:
 				l.file(p, link, path, st, opening{mapped: true, writes: m.WritesFile()})
 			case unix.S_IFCHR, unix.S_IFBLK:
-				l.device(p, path, "", st)
+				l.device(p, link, path, "", st)
 			}
 		}
 	})
@@ -148,6 +150,7 @@ func (l *inspection) file(p *process, name, path string, st unix.Stat_t, how ope
 		l.inv.Copies = true
 		return
 	}
+	l.suspectCovered(p, name, path)
 	if gone, ok := strings.CutSuffix(path, deletedMark); ok && !l.exists(p, path, st) {
 		l.lost(p, gone, st)
 		return

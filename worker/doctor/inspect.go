@@ -48,6 +48,10 @@ type inspection struct {
 	tables     map[uint64]mounts.Table // by mount namespace, as far as they were needed
 	opener     *filelock.Opener        // for every file of the tree that is read
 
+	suspects  []suspect
+	suspected map[*hindrance]int
+	uncovered map[onMount]bool // files that suspectCovered has looked at
+
 	container *container.Report // nil unless its manager was asked
 }
 
@@ -80,6 +84,7 @@ func newInspection(spec workload.Spec) *inspection {
 		spec: spec, in: map[int]bool{}, files: map[string]workerapi.File{}, links: map[string]link{}, sockets: map[string]heldSocket{},
 		pipes: map[string]pipeEnds{}, peers: map[string]owner{}, masters: map[string]bool{}, ptys: map[string]owner{},
 		deletedIno: map[inode]bool{}, identified: map[inode]string{}, tables: map[uint64]mounts.Table{},
+		suspected: map[*hindrance]int{}, uncovered: map[onMount]bool{},
 	}
 	l.opener = filelock.Sparing(l.pids)
 	return l
@@ -146,7 +151,7 @@ func (l *inspection) namespaces(root int) {
 	own := func(kind string) bool { return namespace(pid, kind) != namespace("thread-self", kind) }
 	l.inv.OwnPidNS, l.inv.OwnNetNS, l.inv.OwnIPCNS, l.inv.OwnMountNS = own("pid"), own("net"), own("ipc"), own("mnt")
 	for _, p := range l.procs[1:] {
-		for _, kind := range []string{"pid", "user"} {
+		for _, kind := range []string{"pid", "user", "time", "ipc", "uts", "cgroup"} {
 			if ns := namespace(strconv.Itoa(p.pid), kind); ns != 0 && ns != namespace(pid, kind) {
 				l.seen.nested = append(l.seen.nested, owner{p.pid, p.comm, kind})
 			}
@@ -196,6 +201,7 @@ func (l *inspection) process(p *process) error {
 	case !l.in[p.session]:
 		l.seen.foreignLead = true
 	}
+	l.suspectProcess(p)
 	if p.state == "Z" {
 		return nil
 	}

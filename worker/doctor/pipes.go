@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -15,12 +14,14 @@ import (
 type pipeEnds struct {
 	owner
 	reads, writes bool
+	host, fd      int // a descriptor of it, in a process as this host sees it
 }
 
-func (l *inspection) pipe(p *process, name, info string) {
+func (l *inspection) pipe(p *process, fd, name, info string) {
 	ends, known := l.pipes[name]
 	if !known {
-		ends.owner = p.has(name)
+		ends.owner, ends.host = p.has(name), p.pid
+		ends.fd, _ = strconv.Atoi(fd)
 	}
 	mode := flagsIn(info) & unix.O_ACCMODE
 	ends.reads = ends.reads || mode != unix.O_WRONLY
@@ -34,7 +35,7 @@ func (l *inspection) pipe(p *process, name, info string) {
 func (l *inspection) lookAtOtherEnds() {
 	wanted := map[string]owner{}
 	for name, ends := range l.pipes {
-		if ends.reads != ends.writes {
+		if ends.reads != ends.writes && !ends.otherIsClosed() {
 			wanted[name] = ends.owner
 		}
 	}
@@ -44,25 +45,38 @@ func (l *inspection) lookAtOtherEnds() {
 	if len(wanted) == 0 {
 		return
 	}
-	links, _ := filepath.Glob("/proc/[0-9]*/fd/*")
-	for _, link := range links {
-		pid, _ := strconv.Atoi(strings.Split(link, "/")[2])
-		if l.in[pid] {
+	entries, _ := os.ReadDir("/proc")
+	for _, e := range entries {
+		pid, err := strconv.Atoi(e.Name())
+		if err != nil || l.in[pid] || len(wanted) == 0 {
 			continue
 		}
-		name, err := os.Readlink(link)
-		o, ours := wanted[name]
-		if err != nil || !ours {
-			continue
-		}
-		delete(wanted, name)
-		o.what = "process " + strconv.Itoa(pid) + " (" + commOf(pid) + ")"
-		if strings.HasPrefix(name, "pipe:") {
-			l.seen.pipes = append(l.seen.pipes, o)
-		} else {
-			l.seen.unixPeers = append(l.seen.unixPeers, o)
-		}
+		eachDescriptor(pid, func(_, name string) {
+			o, ours := wanted[name]
+			if !ours {
+				return
+			}
+			delete(wanted, name)
+			o.what = "process " + strconv.Itoa(pid) + " (" + commOf(pid) + ")"
+			if strings.HasPrefix(name, "pipe:") {
+				l.seen.pipes = append(l.seen.pipes, o)
+			} else {
+				l.seen.unixPeers = append(l.seen.unixPeers, o)
+			}
+		})
 	}
+}
+
+// otherIsClosed reports whether nobody has the end that the tree lacks, which saves looking through the host for it.
+func (e pipeEnds) otherIsClosed() bool {
+	fd, err := duplicate(e.host, e.fd)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	state := []unix.PollFd{{Fd: int32(fd)}}
+	_, err = unix.Poll(state, 0)
+	return err == nil && state[0].Revents&(unix.POLLHUP|unix.POLLERR) != 0
 }
 
 func commOf(pid int) string {

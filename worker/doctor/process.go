@@ -29,7 +29,8 @@ type process struct {
 	caps                 uint64 // permitted
 	bounds               uint64 // the bounding set
 	kernel               bool
-	shadowStack          bool // of a thread
+	shadowStack          bool     // of a thread
+	blocked, trapped     []string // threads in state D, and with a pending SIGTRAP, as /proc names them
 }
 
 func proc(pid int, name string) string { return fmt.Sprintf("/proc/%d/%s", pid, name) }
@@ -89,6 +90,12 @@ func (p *process) complete() error {
 		}
 		p.tids = append(p.tids, last(field(string(b), "NSpid")))
 		p.shadowStack = p.shadowStack || hasShadowStack(string(b))
+		if isBlocked(string(b)) {
+			p.blocked = append(p.blocked, t.Name())
+		}
+		if hasPendingTrap(string(b)) {
+			p.trapped = append(p.trapped, t.Name())
+		}
 	}
 	slices.Sort(p.tids)
 	return nil

@@ -11,7 +11,7 @@ type seen struct {
 	kernelThread bool
 	strays       []owner // in the tree's cgroup, but not of the tree
 	traced       []owner // what: the tracer
-	nested       []owner // in a pid or user namespace below the root's; what: which
+	nested       []owner // in a namespace below the root's, of a kind that CRIU cannot nest; what: which
 	shm          []owner // SysV shared memory
 	shadowStacks []owner // processes with a shadow stack
 	sharedCode   []owner // first executable mapping is shared and read-only, with no workaround

@@ -81,9 +81,11 @@ func (l *inspection) socket(ctx context.Context, name string, s heldSocket) erro
 	case family == unix.AF_UNIX:
 		l.boundUnix(fd)
 		l.outlet(ctx, name, s.host, fd)
+	case kind == unix.SOCK_RAW: // CRIU dumps it whatever its protocol, and it has no port
 	case family == unix.AF_INET || family == unix.AF_INET6:
 		s.what = protocolNames[protocol]
 		l.internet(s.owner, fd, family, kind, protocol, option(unix.SO_ACCEPTCONN) != 0)
+		l.suspectInternet(s, fd, family, protocol, option(unix.SO_ACCEPTCONN) != 0)
 	}
 	if s.what != "" {
 		l.seen.families = append(l.seen.families, s.owner)
@@ -165,27 +167,34 @@ func (l *inspection) boundUnix(fd int) {
 
 // findPeers finds the other ends of the tree's connected unix sockets.
 func (l *inspection) findPeers() error {
-	ns := ""
-	if l.inv.OwnNetNS {
-		ns = proc(l.procs[0].pid, "ns/net")
-	}
-	err := network.Within(ns, func() error {
-		peers, err := unixPeers()
-		for own, peer := range peers {
-			mine, ok := l.sockets[socketName(own)]
-			other := socketName(peer)
-			outlet := slices.ContainsFunc(l.seen.outlets, func(o engine.Outlet) bool { return o.Inode == own })
-			if _, inTree := l.sockets[other]; ok && !inTree && peer != 0 && !outlet {
-				l.peers[other] = mine.owner
-			}
+	all, err := l.unixSockets()
+	for own, s := range all {
+		mine, ok := l.sockets[socketName(own)]
+		other := socketName(s.peer)
+		outlet := slices.ContainsFunc(l.seen.outlets, func(o engine.Outlet) bool { return o.Inode == own })
+		if _, inTree := l.sockets[other]; ok && !inTree && s.peer != 0 && !outlet {
+			l.peers[other] = mine.owner
 		}
-		return err
-	})
+	}
+	l.suspectUnix(all)
 	switch {
 	case err == nil, errors.Is(err, netlink.ErrDumpInterrupted), errs.KindOf(err) == errs.NotFound:
 		return nil // sockets came or went while they were listed: those of the tree that matter stay
 	}
 	return errs.New(errs.Failed, "list unix sockets: %w", err)
+}
+
+// unixSockets lists the unix sockets of the tree's network namespace.
+func (l *inspection) unixSockets() (all map[uint32]unixSocket, err error) {
+	ns := ""
+	if l.inv.OwnNetNS {
+		ns = proc(l.procs[0].pid, "ns/net")
+	}
+	err = network.Within(ns, func() error {
+		all, err = listUnix()
+		return err
+	})
+	return all, err
 }
 
 func socketName(inode uint32) string { return "socket:[" + strconv.FormatUint(uint64(inode), 10) + "]" }

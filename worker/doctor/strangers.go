@@ -95,12 +95,11 @@ func heldOf(pid int, sockets map[string]string) (paths []string) {
 	if len(sockets) == 0 {
 		return nil
 	}
-	fds, _ := os.ReadDir(proc(pid, "fd")) // one that has ended has none
-	for _, fd := range fds {
-		if name, err := os.Readlink(proc(pid, "fd/"+fd.Name())); err == nil && sockets[name] != "" {
+	eachDescriptor(pid, func(_, name string) {
+		if sockets[name] != "" {
 			paths = append(paths, sockets[name])
 		}
-	}
+	})
 	return paths
 }
 

@@ -27,13 +27,13 @@ func TestUnixSocketsOfAnyTypeAreFoundWithTheirPeers(t *testing.T) {
 			pairs = append(pairs, pair)
 		}
 	}
-	peers, err := unixPeers()
+	peers, err := listUnix()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, p := range pairs {
-		if peers[inode(p[0])] != inode(p[1]) || peers[inode(p[1])] != inode(p[0]) {
-			t.Errorf("pair %d: the peer of %d is %d, not %d", i, inode(p[0]), peers[inode(p[0])], inode(p[1]))
+		if peers[inode(p[0])].peer != inode(p[1]) || peers[inode(p[1])].peer != inode(p[0]) {
+			t.Errorf("pair %d: the peer of %d is %d, not %d", i, inode(p[0]), peers[inode(p[0])].peer, inode(p[1]))
 		}
 	}
 }

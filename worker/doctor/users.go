@@ -3,11 +3,11 @@ package doctor
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"drover/worker/mappings"
@@ -41,8 +41,8 @@ func usersOf(ctx context.Context, dirs []mounts.Place, which func(pid int) bool)
 			continue
 		}
 		v := viewOf(pid, dirs, views)
-		if v == nil {
-			continue // it has ended
+		if v == nil || !v.reaches {
+			continue // it has ended, or has no path to the directories
 		}
 		for i, u := range v.uses(pid) {
 			found[i] = append(found[i], u)
@@ -53,9 +53,10 @@ func usersOf(ctx context.Context, dirs []mounts.Place, which func(pid int) bool)
 
 // view finds directories among the paths of a mount namespace.
 type view struct {
-	mounts mounts.Table
-	dirs   []mounts.Place
-	known  map[string]int // path → index in dirs, or nowhere
+	mounts  mounts.Table
+	dirs    []mounts.Place
+	known   map[string]int // path → index in dirs, or nowhere
+	reaches bool           // one of its mounts shows a part of a directory
 }
 
 const nowhere = -1
@@ -75,7 +76,11 @@ func viewOf(pid int, dirs []mounts.Place, views map[uint64]*view) *view {
 	if err != nil || ns == 0 || len(m) == 0 {
 		return nil
 	}
-	views[ns] = &view{mounts: m, dirs: dirs, known: map[string]int{}}
+	reaches := slices.ContainsFunc(m, func(i *mountinfo.Info) bool {
+		at, ok := m.Place(i.Mountpoint)
+		return ok && slices.ContainsFunc(dirs, at.Overlaps)
+	})
+	views[ns] = &view{mounts: m, dirs: dirs, known: map[string]int{}, reaches: reaches}
 	return views[ns]
 }
 
@@ -112,15 +117,29 @@ func (v *view) uses(pid int) map[int]use {
 		path, _ := os.Readlink(proc(pid, name))
 		note(path, never)
 	}
-	fds, _ := os.ReadDir(proc(pid, "fd"))
-	for _, fd := range fds {
-		path, _ := os.Readlink(filepath.Join(proc(pid, "fd"), fd.Name()))
-		note(path, func() bool {
-			return isWritable(flagsIn(fdinfo(pid, fd.Name())))
-		})
-	}
+	eachDescriptor(pid, func(fd, path string) {
+		note(path, func() bool { return isWritable(flagsIn(fdinfo(pid, fd))) })
+	})
 	_ = mappings.Each(pid, func(m mappings.Mapping) { note(m.Path, m.WritesFile) }) // one that has ended uses nothing
 	return found
+}
+
+// eachDescriptor calls f with the number of each descriptor of a process, and with what it leads to. A host may have
+// millions, so each costs one system call, which looks up one name.
+func eachDescriptor(pid int, f func(fd, path string)) {
+	dir, err := os.Open(proc(pid, "fd"))
+	if err != nil {
+		return // it has ended
+	}
+	defer dir.Close()
+	names, _ := dir.Readdirnames(-1)
+	var path [unix.PathMax]byte
+	at := int(dir.Fd())
+	for _, fd := range names {
+		if n, err := unix.Readlinkat(at, fd, path[:]); err == nil {
+			f(fd, string(path[:n]))
+		}
+	}
 }
 
 // flagsIn returns the flags of open(2) in a descriptor's fdinfo.

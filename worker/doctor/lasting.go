@@ -1,0 +1,65 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// Many states that CRIU cannot dump are normal for a moment, such as a shell in vfork. The survey only suspects them,
+// and they become findings if they are still there after lastsFor.
+const (
+	lastsFor  = 3 * time.Second
+	firstRest = 5 * time.Millisecond
+)
+
+// hindrance is a kind of state that CRIU cannot dump.
+type hindrance struct {
+	check  string
+	detail string // what the process does; owner.what follows it
+	mend   string
+}
+
+// suspect is a hindrance that a process was seen to have.
+type suspect struct {
+	*hindrance
+	owner
+	lasts func() bool // whether it still has the very same
+}
+
+// mostSuspects bounds the suspects of one kind.
+const mostSuspects = 64
+
+func (l *inspection) suspect(h *hindrance, o owner, lasts func() bool) {
+	if l.suspected[h]++; l.suspected[h] <= mostSuspects {
+		l.suspects = append(l.suspects, suspect{h, o, lasts})
+	}
+}
+
+// lasting adds a finding for each kind of hindrance that lasts. It waits only while there is a suspect.
+func (l *inspection) lasting(ctx context.Context) error {
+	l.suspectSessions()
+	end := time.Now().Add(lastsFor)
+	for rest := firstRest; ; rest *= 2 {
+		over := time.Now().After(end)
+		l.suspects = slices.DeleteFunc(l.suspects, func(s suspect) bool { return !s.lasts() })
+		if over || len(l.suspects) == 0 {
+			break
+		}
+		select {
+		case <-time.After(min(rest, lastsFor/10)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	f := &findings{host: l.inv.Host, list: l.inv.Findings}
+	told := map[*hindrance]bool{}
+	for _, s := range l.suspects {
+		if !told[s.hindrance] {
+			f.no(s.check, s.mend, "process %s %s%s", s.owner, s.detail, s.what)
+		}
+		told[s.hindrance] = true
+	}
+	l.inv.Findings = f.list
+	return nil
+}

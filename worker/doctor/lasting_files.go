@@ -1,0 +1,84 @@
+package doctor
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/watches"
+	"drover/worker/programs"
+)
+
+var (
+	coveredFile = &hindrance{"mounts", "uses a file that a later mount covers, which CRIU cannot dump: ",
+		"unmount what covers it, or let the program close it"}
+	threadPidfd = &hindrance{"descriptors", "has a pidfd of a thread, which CRIU cannot dump", "close it before the move"}
+	outerPidfd  = &hindrance{"descriptors", "has a pidfd of a process that stays behind: ",
+		"close it before the move, or adopt the tree's common parent"}
+)
+
+// suspectCovered looks whether a path still leads to the mount on which a process uses a file.
+func (l *inspection) suspectCovered(p *process, link, path string) {
+	id, ok := mountID(link)
+	at := onMount{id, path}
+	if !ok || l.uncovered[at] || strings.HasSuffix(path, deletedMark) {
+		return
+	}
+	l.uncovered[at] = true
+	table := l.tableOf(p)
+	top, found := table.At(path)
+	if !found || top.ID == id || !slices.ContainsFunc(table, func(m *mountinfo.Info) bool { return m.ID == id }) || programs.Bound(table)[path] != "" {
+		return
+	}
+	l.suspect(coveredFile, p.has(path), func() bool {
+		root, _ := os.Readlink(proc(p.pid, "root")) // in a chroot, the table's paths begin elsewhere
+		name, _ := os.Readlink(link)
+		used, _ := mountID(link)
+		reached, _ := mountID(proc(p.pid, "root") + path)
+		return root == "/" && name == path && used == id && reached != id
+	})
+}
+
+// onMount is a path on a mount.
+type onMount struct {
+	mount int
+	path  string
+}
+
+func mountID(path string) (id int, ok bool) {
+	var st unix.Statx_t
+	err := unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC|unix.AT_NO_AUTOMOUNT, unix.STATX_MNT_ID, &st)
+	return int(st.Mnt_id), err == nil && st.Mask&unix.STATX_MNT_ID != 0
+}
+
+// suspectPidfd looks at what a pidfd refers to.
+func (l *inspection) suspectPidfd(p *process, fd, info string) {
+	const ofThread = unix.O_EXCL // PIDFD_THREAD
+	same := func() bool { return fdinfo(p.pid, fd) == info }
+	switch pid := first(field(info, "Pid")); {
+	case flagsIn(info)&ofThread != 0:
+		l.suspect(threadPidfd, p.has(""), same)
+	case pid > 0 && !l.in[pid]: // l.in gains those that were forked during the survey
+		l.suspect(outerPidfd, p.has(strconv.Itoa(pid)+" ("+commOf(pid)+")"), func() bool { return same() && !l.in[pid] })
+	}
+}
+
+// watches refuses a tree that watches a file on overlayfs whose path is not found.
+func (l *inspection) watches() {
+	if l.container != nil && len(l.watchersOfRoot()) > 0 {
+		return // it is refused already
+	}
+	f := &findings{host: l.inv.Host, list: l.inv.Findings}
+	for _, w := range watches.OnOverlays(l.procs[0].pid, l.pids()) {
+		if i := slices.IndexFunc(l.procs, func(p process) bool { return p.pid == w.Pid }); w.Path == "" && i >= 0 {
+			f.no("descriptors", "put what it watches on a volume that is not on overlayfs",
+				"process %s watches a file on overlayfs that CRIU cannot find", l.procs[i].has(""))
+			break
+		}
+	}
+	l.inv.Findings = f.list
+}
