@@ -83,12 +83,16 @@ func (l *inspection) volumes(ctx context.Context, w workload.Status, here []work
 	for _, pid := range pids {
 		l.in[pid] = true
 	}
-	all, err := lookAtVolumes(ctx, l.spec, here, func(pid int) bool { return l.in[pid] })
+	unsearched, theirs := crowded(w.Name, here)
+	all, err := lookAtVolumes(ctx, l.spec, here, func(pid int) bool { return l.in[pid] || theirs[pid] })
 	if err != nil {
 		return err
 	}
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	judgeSourceVolumes(f, all)
+	if len(all) > 0 && len(unsearched) > 0 {
+		f.ok("volumes", "not checked whether these workloads write to its volumes, because they have too many descriptors: %s", some(unsearched))
+	}
 	l.inv.Findings = f.list
 	for _, v := range all {
 		if v.origin != nil {

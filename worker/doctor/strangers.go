@@ -27,8 +27,8 @@ func outside(w workload.Status) func(pid int) bool {
 // strangersIn is like usersOf, but also finds users with no open file in the directory: processes with a socket bound
 // there, and programs known to open files there briefly.
 func strangersIn(ctx context.Context, dirs []string, which func(pid int) bool) ([][]use, error) {
-	if len(dirs) == 0 {
-		return nil, nil
+	if !anyExists(dirs) {
+		return make([][]use, len(dirs)), nil
 	}
 	host, err := mounts.Own()
 	if err != nil {

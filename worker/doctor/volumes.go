@@ -39,6 +39,7 @@ type volumeSight struct {
 func lookAtVolumes(ctx context.Context, spec workload.Spec, here []workload.Status, mine func(pid int) bool) ([]volumeSight, error) {
 	var all []volumeSight
 	var places []mounts.Place
+	var dirs []string
 	m, err := mounts.Own()
 	if err != nil {
 		return nil, err
@@ -67,7 +68,10 @@ func lookAtVolumes(ctx context.Context, spec workload.Spec, here []workload.Stat
 		}
 		info, err := os.Lstat(v.Host)
 		s.notDir = err == nil && !info.IsDir()
-		all, places = append(all, s), append(places, at)
+		all, places, dirs = append(all, s), append(places, at), append(dirs, v.Host)
+	}
+	if !anyExists(dirs) {
+		return all, nil
 	}
 	uses, err := usersOf(ctx, places, func(pid int) bool { return !mine(pid) })
 	if err != nil {
