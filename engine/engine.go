@@ -124,6 +124,9 @@ type Options struct {
 	// QuietTCP says that the caller keeps packets from the tree's sockets during a dump, which then locks no network.
 	// Connections that the tree has not accepted yet are left out.
 	QuietTCP bool `json:"quiet_tcp,omitempty" since:"3,needed"`
+	// WriteLeases is set in a dump of a tree that has write leases on files. An engine finds them by itself; the field
+	// keeps the request from an older one, which would break them.
+	WriteLeases bool `json:"write_leases,omitempty" since:"4,needed"`
 	// ShadowStack is set if a thread has an x86 shadow stack. CRIU fills those during the restore, which therefore
 	// cannot be lazy.
 	ShadowStack bool `json:"shadow_stack,omitempty" since:"2"`
