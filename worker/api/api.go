@@ -435,6 +435,10 @@ type Inventory struct {
 	Root   *Root `json:"root,omitempty" since:"3"` // nil unless the root can be copied
 	// OwnRoot is true if the tree has a private root, which no directory on the target can replace.
 	OwnRoot bool `json:"own_root,omitempty" since:"3,needed"`
+	// MappedLocks and Semaphores keep the tree from an older target, which would lose POSIX locks on files that their
+	// holders map, and cannot restore an eventfd with EFD_SEMAPHORE.
+	MappedLocks bool `json:"locks_on_mapped_files,omitempty" since:"4,needed"`
+	Semaphores  bool `json:"eventfd_semaphores,omitempty" since:"4,needed"`
 	// Mounts lists the host mount points that the tree uses and the target must have too, outermost first.
 	Mounts []string `json:"mounts,omitempty" since:"3,needed"`
 	// Terminals lists the host pseudo-terminals that the tree has open, such as "/dev/pts/3".

@@ -41,6 +41,7 @@ func (l *inspection) descriptors(p *process) error {
 		if locksIn(info) {
 			l.lock(p, path, info)
 		}
+		l.noteFragile(p, path, info)
 		l.descriptor(p, fd.Name(), link, path, info)
 	}
 	return nil
@@ -69,6 +70,8 @@ func (l *inspection) descriptor(p *process, fd, link, path, info string) {
 		l.pipe(p, fd, path, info)
 	case path == "anon_inode:[pidfd]":
 		l.suspectPidfd(p, fd, info)
+	case path == "anon_inode:inotify":
+		l.suspectEvents(p, fd)
 	case kind == "anon_inode":
 		l.anonymous(p, path)
 	case strings.HasPrefix(path, "/"):
@@ -126,6 +129,7 @@ func (l *inspection) mappings(p *process) error {
 			}
 			switch st.Mode & unix.S_IFMT {
 			case unix.S_IFREG:
+				l.noteMapped(p, path)
 				l.file(p, link, path, st, opening{mapped: true, writes: m.WritesFile()})
 			case unix.S_IFCHR, unix.S_IFBLK:
 				l.device(p, link, path, "", st)

@@ -43,6 +43,7 @@ type inspection struct {
 	masters    map[string]bool  // pseudo-terminals whose master the tree has: "/dev/pts/N"
 	ptys       map[string]owner
 	deletedIno map[inode]bool
+	locked     map[lockedFile]bool
 	identified map[inode]string        // build-ids
 	host, tree mounts.Table            // what this host and the tree have mounted; nil unless the tree sees its host's mounts
 	tables     map[uint64]mounts.Table // by mount namespace, as far as they were needed
@@ -83,7 +84,7 @@ func newInspection(spec workload.Spec) *inspection {
 	l := &inspection{
 		spec: spec, in: map[int]bool{}, files: map[string]workerapi.File{}, links: map[string]link{}, sockets: map[string]heldSocket{},
 		pipes: map[string]pipeEnds{}, peers: map[string]owner{}, masters: map[string]bool{}, ptys: map[string]owner{},
-		deletedIno: map[inode]bool{}, identified: map[inode]string{}, tables: map[uint64]mounts.Table{},
+		deletedIno: map[inode]bool{}, locked: map[lockedFile]bool{}, identified: map[inode]string{}, tables: map[uint64]mounts.Table{},
 		suspected: map[*hindrance]int{}, uncovered: map[onMount]bool{},
 	}
 	l.opener = filelock.Sparing(l.pids)

@@ -27,6 +27,7 @@ type seen struct {
 	locks        []owner // file locks held
 	sharedLocks  []owner // exclusive ones that other hosts see; what: the path
 	leases       []owner // that a move would break; what: the path, and why
+	unrepaired   []owner // what: state that this architecture cannot restore
 	deleted      []file  // open or mapped, with no name left
 	unlinked     []file  // open under a name that is gone, while another name is left
 	databases    []owner // of SQLite that are open for writing; what: the path
