@@ -100,13 +100,13 @@ func (f *Filler) list() []*space {
 }
 
 // Stands reports whether filling has stalled: pages remain, and none was filled since the previous call or the release.
-// Call it from one goroutine only.
+// A Filler that keeps trying while the tree changes its mappings has not stalled. Call it from one goroutine only.
 func (f *Filler) Stands() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	placed := f.placed.Load()
-	stands := f.due && placed == f.stood && !f.idleLocked()
-	f.stood = placed
+	steps := f.placed.Load() + f.retries.Load()
+	stands := f.due && steps == f.stood && !f.idleLocked()
+	f.stood = steps
 	return stands
 }
 
@@ -288,7 +288,10 @@ func (p *pass) chunk(ctx context.Context, s *space, start, end uint64, busy func
 		return false, err
 	}
 	p.keepUp()
-	n, zeros, err := s.put(ctx, p.f.memory, start, end, busy)
+	n, zeros, err := s.put(ctx, p.f.memory, start, end, func(ctx context.Context) error {
+		p.f.retries.Add(1)
+		return busy(ctx)
+	})
 	if err != nil {
 		return false, fmt.Errorf("process %d: %w", s.pid, err)
 	}

@@ -39,6 +39,7 @@ type Filler struct {
 	listener *net.UnixListener
 	serving  sync.WaitGroup
 	placed   atomic.Uint64 // bytes filled, including faults and forked children
+	retries  atomic.Uint64 // attempts that had to wait for a change of the tree's mappings
 
 	mu       sync.Mutex
 	memory   Memory
@@ -55,7 +56,7 @@ type Filler struct {
 	due      bool          // background filling has started
 	filled   bool
 	closed   bool
-	stood    uint64 // value of placed at the last call of Stands
+	stood    uint64 // placed plus retries at the last call of Stands
 }
 
 // Listen starts to wait, in the background, for a lazy restore in the image directory dir. The images need not exist

@@ -43,8 +43,11 @@ type Filling struct {
 	Over bool   `json:"over"` // every page is in place
 	// Took is the total duration, set once Over.
 	Took time.Duration `json:"took_ns,omitempty"`
-	// Beats rises every BeatEvery, except while a running tree lacks pages and the filler places none. 0 means unknown.
+	// Beats rises every BeatEvery, except while a running tree lacks pages and the filler is stuck. 0 means unknown.
 	Beats uint64 `json:"-"`
+	// Runnable and CPU are those of tree.Filling.
+	Runnable bool          `json:"-"`
+	CPU      time.Duration `json:"-"`
 }
 
 // ReadFilling returns the latest progress of dir's filler. It fails with errs.Failed if the filler exited early, and
@@ -63,7 +66,10 @@ func ReadFilling(dir Dir) (Filling, error) {
 	if err := readJSON(dir.filling(), &f); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return f, errs.New(errs.Unavailable, "read the filler's progress: %w", err)
 	}
-	f.Beats = readPulse(lock).beats
+	p := readPulse(lock)
+	if f.Beats = p.beats; !ended && overdue(lock) {
+		f.Runnable, f.CPU = activity(p.pid)
+	}
 	if ended && !f.Over {
 		return f, errs.New(errs.Failed, "the filler exited after %d of %d MiB", f.Done>>20, f.All>>20).WithNext("see %s", dir.Log())
 	}

@@ -180,7 +180,7 @@ func (t *target) watchFilling(ctx context.Context) {
 	var still tree.Stillness
 	for {
 		f, err := t.lookFilling()
-		if lasts := still.Look(f.Beats, time.Now()); err == nil && !f.Over && lasts >= t.host.stillFor(tree.StillFor) {
+		if lasts := still.LookAt(f, time.Now()); err == nil && !f.Over && lasts >= t.host.stillFor(tree.StillFor) {
 			err = errs.New(errs.Failed, "the filler stands still: no page filled in %s, after %d of %d MiB", lasts.Round(time.Second), f.Done>>20, f.All>>20)
 		}
 		switch {

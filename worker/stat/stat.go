@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Process is one process, as this host sees it.
@@ -19,6 +20,8 @@ type Process struct {
 	RSS                  int64  // bytes
 	Birth                uint64 // start time in clock ticks since boot; detects pid reuse
 	Kernel               bool   // a kernel thread
+
+	CPU time.Duration // used in user and kernel mode
 }
 
 // Zombie reports whether the process has exited but was not reaped.
@@ -57,6 +60,8 @@ func Parse(line string) (p Process, ok bool) {
 		Kernel: number(9)&kernelThread != 0, Threads: int(number(20)), RSS: number(24) * int64(os.Getpagesize()),
 	}
 	p.Group = int(number(5))
+	const tick = 10 * time.Millisecond // USER_HZ is 100
+	p.CPU = time.Duration(number(14)+number(15)) * tick
 	p.Pid, _ = strconv.Atoi(strings.TrimSpace(line[:open]))
 	var err error
 	p.Birth, err = strconv.ParseUint(f[22-3], 10, 64)

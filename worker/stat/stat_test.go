@@ -6,11 +6,13 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestStatIsReadWhateverAProcessIsCalled(t *testing.T) {
 	p, ok := Parse("42 (a) b (c) T 7 42 41 34816 42 4194304 1 2 3 4 5 6 7 8 20 0 3 0 99 1000 10 18446744073709551615")
 	want := Process{Pid: 42, Parent: 7, Session: 41, Group: 42, Comm: "a) b (c", State: "T", TTY: 34816, Threads: 3, RSS: 10 * int64(os.Getpagesize()), Birth: 99}
+	want.CPU = 110 * time.Millisecond
 	if !ok || p != want {
 		t.Errorf("got %+v, %v", p, ok)
 	}

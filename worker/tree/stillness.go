@@ -14,6 +14,7 @@ type Stillness struct {
 	beats  uint64
 	looked time.Time
 	lasts  time.Duration
+	cpu    time.Duration // at the last call of LookAt
 }
 
 // Look returns how long beats has been unchanged; 0 beats means unknown. Call it about every 50 ms. Longer gaps between
@@ -26,4 +27,14 @@ func (s *Stillness) Look(beats uint64, now time.Time) time.Duration {
 	}
 	s.beats, s.looked = beats, now
 	return s.lasts
+}
+
+// LookAt is Look for a filler. While that is runnable, only the CPU time that it gets counts. So a filler that starves on
+// an overloaded host has not stalled, but one that is stopped, blocked or spinning has.
+func (s *Stillness) LookAt(f Filling, now time.Time) time.Duration {
+	if f.Runnable {
+		s.looked = now.Add(-max(0, f.CPU-s.cpu))
+	}
+	s.cpu = f.CPU
+	return s.Look(f.Beats, now)
 }

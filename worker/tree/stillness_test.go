@@ -33,3 +33,29 @@ func TestOnlyTimeInWhichItWasLookedCountsAsStillness(t *testing.T) {
 		}
 	}
 }
+
+func TestAFillerThatGetsNoCPUHasNotStalled(t *testing.T) {
+	const every = looksApart / 2
+	for _, c := range []struct {
+		what     string
+		runnable bool
+		gets     time.Duration // CPU time between two looks
+		stalls   bool
+	}{
+		{"starved", true, 0, false},
+		{"nearly starved", true, every / 50, false},
+		{"spinning", true, every, true},
+		{"stopped or blocked", false, 0, true},
+	} {
+		var s Stillness
+		var lasts time.Duration
+		f, at := Filling{Beats: 7, Runnable: c.runnable, CPU: time.Minute}, time.Now()
+		for range 2 * StillFor / every {
+			f.CPU, at = f.CPU+c.gets, at.Add(every)
+			lasts = s.LookAt(f, at)
+		}
+		if lasts >= StillFor != c.stalls {
+			t.Errorf("%s: it has stood still for %s", c.what, lasts)
+		}
+	}
+}

@@ -123,9 +123,13 @@ type Filling struct {
 	Done, All uint64        // bytes; All is 0 until the restore is held
 	Over      bool          // every page is in place
 	Took      time.Duration // total duration, set once Over
-	// Beats rises several times a second, except while a running tree lacks pages and the filler places none. 0 means
+	// Beats rises several times a second, except while a running tree lacks pages and the filler is stuck. 0 means
 	// unknown.
 	Beats uint64
+	// Runnable is set if a thread of the filler runs or waits for a CPU, and CPU is the time that the filler has used.
+	// Both are known only while Beats is overdue.
+	Runnable bool
+	CPU      time.Duration
 }
 
 // Memory is the memory of a tree's processes. It is used by one goroutine.

@@ -170,7 +170,7 @@ func (s *reservation) awaitFilling(ctx context.Context, every time.Duration, loo
 			return nil
 		}
 		if err == nil {
-			if enough, err := look(f, still.Look(f.Beats, time.Now())); enough || err != nil {
+			if enough, err := look(f, still.LookAt(f, time.Now())); enough || err != nil {
 				return err
 			}
 		}

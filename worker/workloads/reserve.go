@@ -328,5 +328,5 @@ func (s *reservation) Fill(ctx context.Context, memory lazy.Files, eager bool) (
 // Filling implements tree.Reservation.
 func (s *reservation) Filling() (tree.Filling, error) {
 	f, err := keeper.ReadFilling(s.h.keeperDir(s.e.name))
-	return tree.Filling{Done: f.Done, All: f.All, Over: f.Over, Took: f.Took, Beats: f.Beats}, err
+	return tree.Filling{Done: f.Done, All: f.All, Over: f.Over, Took: f.Took, Beats: f.Beats, Runnable: f.Runnable, CPU: f.CPU}, err
 }

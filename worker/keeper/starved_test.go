@@ -1,0 +1,34 @@
+package keeper
+
+import (
+	"os/exec"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestAProcessThatWantsACPUIsToldFromOneThatIsStopped(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", "while :; do :; done")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
+	becomes := func(want bool) {
+		t.Helper()
+		for end := time.Now().Add(time.Minute); ; <-time.After(5 * time.Millisecond) {
+			runnable, used := activity(cmd.Process.Pid)
+			if runnable == want && used > 0 {
+				return
+			}
+			if time.Now().After(end) {
+				t.Fatalf("it is runnable: %t, and has used %s", runnable, used)
+			}
+		}
+	}
+	becomes(true)
+	if err := cmd.Process.Signal(unix.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	becomes(false)
+}
