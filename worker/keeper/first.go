@@ -15,7 +15,8 @@ import (
 // initFile is the path of the tree's init program. It is on the tree's own tmpfs, so it moves with the tree.
 const initFile = "/dev/drover-init"
 
-// writeInit writes initFile. It returns false if there is no init program for this architecture.
+// writeInit writes initFile and makes the socket that init reads. It returns false if there is no init program for this
+// architecture.
 func writeInit() (bool, error) {
 	program := pid1.Program()
 	if program == nil {
@@ -23,6 +24,9 @@ func writeInit() (bool, error) {
 	}
 	if err := os.WriteFile(initFile, program, 0o755); err != nil { //nolint:gosec // the command's user executes it
 		return false, errs.New(errs.Failed, "write the program of the tree's first process: %w", err)
+	}
+	if err := pid1.ListenForLog("/dev/log"); err != nil {
+		return false, errs.New(errs.Failed, "make the tree's /dev/log: %w", err)
 	}
 	return true, nil
 }
@@ -32,6 +36,9 @@ func startUnderInit(path string, argv, env []string) error {
 	pid, err := syscall.ForkExec(path, argv, &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setsid: true}})
 	if err != nil {
 		return notExecuted(path, err)
+	}
+	if _, err := unix.FcntlInt(pid1.LogFD, unix.F_SETFD, 0); err != nil {
+		return errs.New(errs.Failed, "pass /dev/log to the tree's first process: %w", err)
 	}
 	mask := pid1.Mask()
 	if err := unix.PthreadSigmask(unix.SIG_SETMASK, &mask, nil); err != nil {

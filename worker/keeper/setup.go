@@ -15,12 +15,13 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/iouring"
+	"drover/worker/keeper/pid1"
 )
 
 // Descriptors of the setup stage.
 const (
 	statusFD = 3 // pipe to the keeper: an error as JSON, or EOF after a successful exec
-	planFD   = 4
+	planFD   = pid1.LogFD
 	netFD    = 5 // the tree's network namespace, if it has one of its own
 )
 
@@ -46,7 +47,7 @@ func becomeCommand() error {
 	if err := json.NewDecoder(io.LimitReader(file, maxPacket)).Decode(&p); err != nil {
 		return fmt.Errorf("read the plan: %w", err)
 	}
-	file.Close()
+	defer file.Close() // not earlier: it reserves the number pid1.LogFD
 	unix.CloseOnExec(statusFD)
 	uid, gid, err := IDs(p.Spec.User)
 	if err != nil {

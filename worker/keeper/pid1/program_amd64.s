@@ -6,6 +6,8 @@
 //
 //	BX   the command's pid
 //	R12  a signal, or the status that the command has ended with
+//	R13  what wait4 returned
+//	R14  how many more messages are copied in this turn
 TEXT program<>(SB), NOSPLIT|NOFRAME, $0
 	MOVQ	16(SP), SI
 	XORL	BX, BX
@@ -29,10 +31,41 @@ reap:                                     // wait4(-1, &status, WNOHANG, NULL)
 	MOVL	$1, DX
 	XORL	R10, R10
 	SYSCALL
+	MOVL	AX, R13
+	MOVL	$const_messagesInTurn, R14
 	CMPL	AX, BX
-	JEQ	ended
+	JEQ	message
 	CMPL	AX, $0
 	JGT	reap
+
+message:
+	DECL	R14
+	JLT	copied
+	MOVL	$45, AX                   // recvfrom(LogFD, buffer, size, MSG_DONTWAIT, NULL, NULL)
+	MOVL	$const_LogFD, DI
+	MOVQ	SP, SI
+	SUBQ	$const_messageRoom, SI
+	MOVL	$(const_messageRoom-1), DX
+	MOVL	$0x40, R10
+	XORL	R8, R8
+	XORL	R9, R9
+	SYSCALL
+	CMPQ	AX, $0
+	JLT	copied
+	JEQ	message
+	CMPB	-1(SI)(AX*1), $10         // the sender may end it with a newline or a zero
+	JHI	line
+	DECQ	AX
+line:
+	MOVB	$10, (SI)(AX*1)
+	LEAQ	1(AX), DX                 // write(2, buffer, length)
+	MOVL	$2, DI
+	MOVL	$1, AX
+	SYSCALL
+	JMP	message
+copied:
+	CMPL	R13, BX
+	JEQ	ended
 
 	MOVL	$128, AX                  // rt_sigtimedwait(&signals, NULL, NULL, 8)
 	MOVQ	SP, DI

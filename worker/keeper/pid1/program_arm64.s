@@ -5,6 +5,8 @@
 //
 //	R19  the command's pid
 //	R20  a signal, or the status that the command has ended with
+//	R21  what wait4 returned
+//	R22  how many more messages are copied in this turn
 TEXT program<>(SB), NOSPLIT|NOFRAME, $0
 	MOVD	16(RSP), R1
 	MOVD	$0, R19
@@ -28,10 +30,43 @@ reap:                                     // wait4(-1, &status, WNOHANG, NULL)
 	MOVD	$1, R2
 	MOVD	$0, R3
 	SVC
+	MOVW	R0, R21
+	MOVD	$const_messagesInTurn, R22
 	CMPW	R19, R0
-	BEQ	ended
+	BEQ	message
 	CMPW	$0, R0
 	BGT	reap
+
+message:
+	SUBS	$1, R22, R22
+	BLT	copied
+	MOVD	$207, R8                  // recvfrom(LogFD, buffer, size, MSG_DONTWAIT, NULL, NULL)
+	MOVD	$const_LogFD, R0
+	SUB	$const_messageRoom, RSP, R1
+	MOVD	$(const_messageRoom-1), R2
+	MOVD	$0x40, R3
+	MOVD	$0, R4
+	MOVD	$0, R5
+	SVC
+	CMP	$0, R0
+	BLT	copied
+	BEQ	message
+	SUB	$1, R0, R2                // the sender may end it with a newline or a zero
+	MOVBU	(R1)(R2), R3
+	CMP	$10, R3
+	BLS	line
+	MOVD	R0, R2
+line:
+	MOVD	$10, R3
+	MOVB	R3, (R1)(R2)
+	ADD	$1, R2, R2                // write(2, buffer, length)
+	MOVD	$2, R0
+	MOVD	$64, R8
+	SVC
+	B	message
+copied:
+	CMPW	R19, R21
+	BEQ	ended
 
 	MOVD	$137, R8                  // rt_sigtimedwait(&signals, NULL, NULL, 8)
 	MOVD	RSP, R0

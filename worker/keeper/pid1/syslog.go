@@ -1,0 +1,40 @@
+package pid1
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// LogFD is the descriptor from which the program reads syslog messages. It writes each as a line to standard error.
+// Because the socket and its reader are part of the tree, they move with it and need nothing of a host.
+const LogFD = 4
+
+//nolint:unused // program_GOARCH.s uses them
+const (
+	messageRoom = 8192 // for a message and its newline; longer ones are cut
+	// messagesInTurn keeps a flood of messages from delaying signals. It is more than a socket queues.
+	messagesInTurn = 1024
+)
+
+// ListenForLog replaces LogFD with a datagram socket at path, which is closed on exec. The calling process is to become
+// the program. Each message sends it SIGCHLD, which wakes it and is not forwarded.
+func ListenForLog(path string) error {
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if err := unix.Bind(fd, &unix.SockaddrUnix{Name: path}); err != nil {
+		return err
+	}
+	if err := unix.Chmod(path, 0o666); err != nil {
+		return err
+	}
+	for _, set := range [][2]int{{unix.F_SETSIG, int(unix.SIGCHLD)}, {unix.F_SETOWN, os.Getpid()}, {unix.F_SETFL, unix.O_ASYNC}} {
+		if _, err := unix.FcntlInt(uintptr(fd), set[0], set[1]); err != nil {
+			return err
+		}
+	}
+	return unix.Dup3(fd, LogFD, unix.O_CLOEXEC)
+}
