@@ -87,6 +87,7 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 	if err != nil {
 		return err
 	}
+	dropped := dropReloading(unit, u)
 	path := dropIn(unit)
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		if err := writeDropIn(path, fmt.Sprintf(disarmed, path)+s.ifMonitor(monitorDisarmed)+fmt.Sprintf(watchdogLine, u.watchdog)); err != nil {
@@ -95,7 +96,7 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 	} else if err != nil {
 		return err
 	}
-	if !slices.Contains(u.dropIns, path) {
+	if dropped || !slices.Contains(u.dropIns, path) {
 		if err := c.ReloadContext(ctx); err != nil {
 			return errs.New(errs.Failed, "have systemd read its units again: %w", err).WithNext("see `systemctl daemon-reload`")
 		}
@@ -137,7 +138,7 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 	_ = os.Remove(filepath.Dir(path)) // unless others have a drop-in there
 	_ = os.Remove(pidFile(unit))      // so that a takeover drop-in that is still loaded refuses every start
 	wanted := u.refused
-	if slices.Contains(u.dropIns, path) {
+	if dropReloading(unit, u) || slices.Contains(u.dropIns, path) {
 		if err := c.ReloadContext(ctx); err != nil {
 			return State{}, errs.New(errs.Failed, "have systemd read its units again: %w", err).WithNext("see `systemctl daemon-reload`")
 		}
@@ -241,6 +242,7 @@ type unit struct {
 	slice    string
 	off      bool // no boot starts it
 	exit     Exit
+	reload   reloading
 }
 
 func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
@@ -278,7 +280,7 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	if u.watchdog, _ = service["WatchdogUSec"].(uint64); u.watchdog == math.MaxUint64 {
 		u.watchdog = 0
 	}
-	u.exit = exitOf(service)
+	u.exit, u.reload = exitOf(service), reloadingOf(service)
 	return u, nil
 }
 

@@ -17,7 +17,8 @@ import (
 
 // takesOver is the drop-in that makes systemd supervise a tree that is already running. Starting the unit then runs
 // only /bin/true, and systemd reads the main pid from a PID file. Root does not own that file, so systemd accepts only
-// a process in the unit's cgroup. KillMode= keeps the tree alive if anything fails. (systemd.service(5))
+// a process in the unit's cgroup. KillMode= keeps the tree alive if anything fails. /bin/true gets none of the
+// service's files and terminals, because opening them for it may truncate or reset them. (systemd.service(5))
 const takesOver = `# drover has brought this service from another host, and is handing it to systemd. It removes this file at once.
 [Unit]
 ConditionPathExists=
@@ -33,6 +34,13 @@ ExecCondition=
 ExecStartPre=
 ExecStart=
 ExecStart=+/bin/true
+StandardInput=null
+StandardOutput=null
+StandardError=null
+OpenFile=
+TTYReset=no
+TTYVHangup=no
+TTYVTDisallocate=no
 ExecStartPost=
 ExecReload=
 ExecStop=
@@ -77,6 +85,9 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 		return err
 	}
 	if err := os.Chown(file, nobody, nobody); err != nil {
+		return err
+	}
+	if err := u.reload.keepWorking(name, root); err != nil {
 		return err
 	}
 	if err := writeDropIn(dropIn(name), fmt.Sprintf(takesOver, file)+s.ifMonitor(monitorTakesOver)); err != nil {
