@@ -12,6 +12,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
+	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/reason"
@@ -206,6 +207,9 @@ func TestWhatOnlyPeopleNeedToKnowHasReasonsToo(t *testing.T) {
 	facts.Engine.Unfit = "no criu"
 	l.presence.hear(api.Heartbeat{Facts: facts}, 0, noon)
 	has(new(Coordinator).hostShown(l, record.Host{Name: "beta"}, noon).Reasons, reason.HostUnfit, reason.CertificateExpires)
+	facts.Engine = engine.Features{Version: "4.4.0", Missing: []string{engine.MissingTested}}
+	l.presence.hear(api.Heartbeat{Facts: facts}, 0, noon)
+	has(new(Coordinator).hostShown(l, record.Host{Name: "beta"}, noon).Reasons, reason.EngineUntested, reason.CertificateExpires)
 	slow := workerapi.Progress{Limit: 1e6, Throttle: 20}
 	has(slowReasons(record.Migration{Phase: migration.Copying}, slow), reason.BandwidthLimited, reason.WorkloadThrottled)
 	has(slowReasons(record.Migration{Phase: migration.Done, Blackout: time.Hour}, slow), reason.BlackoutTooLong)

@@ -282,7 +282,7 @@ func (c *Coordinator) protectView(l *lead, now time.Time) protect.View {
 				Name: name, Address: h.Address, Cordoned: h.Cordoned, Heard: said.At,
 				Silent: l.presence.silentFor(name, now), Older: !said.At.IsZero() && said.Facts.Format < 2,
 				DiskFree: said.Facts.DiskFree, Points: said.Facts.Points, Full: said.Facts.PointsFull,
-				NoHeldOutput: !said.At.IsZero() && said.Facts.Format < 3,
+				NoHeldOutput: !said.At.IsZero() && said.Facts.Format < 3, CRIU: said.Facts.Engine.Version,
 			}
 			for _, kept := range said.Facts.Points { // points of a workload that the view lacks are dropped
 				names = append(names, kept.Workload)

@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
+	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/rpc"
 	"drover/internal/workload"
@@ -234,7 +235,13 @@ func (c *Coordinator) choosePoint(
 	if len(all.Points) == 0 {
 		return api.Point{}, noPoints(w, all.Unheard)
 	}
-	return protect.ChoosePoint(w, c.ofOneInstant(ctx, l, all.Points), o, func(host string) int64 { return l.room(c, host) })
+	owners := l.presence.of(w.Owner).Facts.Engine.Version
+	return protect.ChoosePoint(w, c.ofOneInstant(ctx, l, all.Points), o, func(host string) int64 {
+		if engine.Older(l.presence.of(host).Facts.Engine.Version, owners) {
+			return -1 // the last choice: it restores only points from before the owner's upgrade
+		}
+		return l.room(c, host)
+	})
 }
 
 // room returns how much memory a host has for a tree that comes; none if it is to get none.

@@ -43,6 +43,10 @@ func (c *Coordinator) hostShown(l *lead, h record.Host, now time.Time) api.Host 
 			Code: reason.HostUnfit, Text: fmt.Sprintf("host %s can move no workload: %v", h.Name, err),
 			Since: out.Facts.Started, Command: errs.NextOf(err),
 		})
+	} else if criu := out.Facts.Engine; criu.Untested() {
+		out.Reasons = append(out.Reasons, reason.New(reason.EngineUntested,
+			"the drover on host %s was not tested with its CRIU %s, so moves and restore points may fail", h.Name, criu.Version).
+			WithCommand("upgrade drover on %s, or try a checkpoint and its restore there", h.Name))
 	}
 	out.Reasons = append(out.Reasons, certificateReasons("worker", h.Name, out.Facts.CertificateUntil, now)...)
 	return out

@@ -84,7 +84,7 @@ type Features struct {
 	// Missing describes each missing feature and its consequence, for users.
 	Missing []string `json:"missing,omitempty"`
 	// Unfit explains why this host cannot dump or restore at all, or is "". It includes the engine's path and, if
-	// known, its version.
+	// known, its version. It begins with "Linux" if the kernel is the cause.
 	Unfit string `json:"unfit,omitempty"`
 }
 
@@ -93,7 +93,7 @@ func (f Features) Fit() error {
 	if f.Unfit == "" {
 		return nil
 	}
-	return errs.New(errs.Unavailable, "%s", f.Unfit).WithNext("%s", InstallCRIU)
+	return errs.New(errs.Unavailable, "%s", f.Unfit).WithNext("%s", f.Fix())
 }
 
 // InstallCRIU is the advice for an unfit engine.

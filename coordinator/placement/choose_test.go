@@ -84,6 +84,7 @@ func TestChoose(t *testing.T) {
 		{"not on a silent host", []api.Host{host("alpha", gib), host("beta", 9*gib, silent)}, asked{}, "alpha", "beta: it is silent"},
 		{"not where the doctor said no", three, asked{Exclude: map[string]string{"beta": "libc differs", "gamma": "no avx2"}}, "alpha", "beta: libc differs; gamma: no avx2"},
 		{"not with another CRIU", []api.Host{host("alpha", gib), host("beta", 9*gib, older)}, asked{Version: "4.2.1"}, "alpha", "beta: it has CRIU 4.1.1, the source has 4.2.1"},
+		{"with a newer CRIU", []api.Host{host("beta", gib)}, asked{Version: "4.2.0"}, "beta", ""},
 		{"not without CRIU", []api.Host{host("alpha", gib), host("beta", 9*gib, without)}, asked{Version: "4.2.1"}, "alpha", "beta: it has CRIU none, the source has 4.2.1"},
 		{"not before it has looked", []api.Host{host("alpha", gib), host("beta", 9*gib, started)}, asked{Version: "4.2.1"}, "alpha", "beta: it has not said yet which CRIU it has"},
 		{"promised memory is not free", three, asked{Memory: 5 * gib, Reserved: map[string]int64{"beta": 16 * gib, "gamma": 14 * gib}}, "alpha", "beta: 20480 MiB free, but 16384 MiB of it is promised to moves under way; 5120 MiB needed"},

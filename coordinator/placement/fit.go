@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
+	"drover/engine"
 	"drover/internal/reason"
 )
 
@@ -31,7 +32,7 @@ const (
 )
 
 func (h *Host) fit(q *Question) fit {
-	switch engine := &h.Facts.Engine; {
+	switch criu := &h.Facts.Engine; {
 	case h.Name == q.Source:
 		return isSource
 	case len(q.Exclude) > 0 && q.Exclude[h.Name] != "":
@@ -42,9 +43,9 @@ func (h *Host) fit(q *Question) fit {
 		return isSilent
 	case h.Facts.MemoryTotal == 0: // by this leader
 		return isUnheard
-	case q.Version != "" && engine.Engine == "" && engine.Version == "": // its worker has just started
+	case q.Version != "" && criu.Engine == "" && criu.Version == "": // its worker has just started
 		return engineUnknown
-	case q.Version != "" && engine.Version != q.Version:
+	case q.Version != "" && (criu.Version == "" || engine.Older(criu.Version, q.Version)):
 		return engineDiffers
 	}
 	need, least := h.needs(q)
@@ -124,7 +125,8 @@ func (h *Host) why(f fit, q *Question) reason.Reason {
 	case engineUnknown:
 		return reason.New(reason.WaitsForHost, "it has not said yet which CRIU it has")
 	case engineDiffers:
-		return reason.New(reason.EngineDiffers, "it has CRIU %s, the source has %s", cmp.Or(h.Facts.Engine.Version, "none"), q.Version)
+		return reason.New(reason.EngineDiffers, "it has CRIU %s, the source has %s", cmp.Or(h.Facts.Engine.Version, "none"), q.Version).
+			WithCommand("install CRIU %s or later on %s", q.Version, h.Name)
 	case storesShort:
 		s := h.Facts.Stores
 		return reason.New(reason.MemoryShort, "%s free for stores, %s needed", mib(s.Memory+s.Spill), mib(q.Store))

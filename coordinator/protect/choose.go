@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"drover/coordinator/record"
+	"drover/engine"
 	"drover/internal/reason"
 	workerapi "drover/worker/api"
 )
@@ -32,7 +33,7 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 		if w.Protection.HoldOutput && h.NoHeldOutput {
 			why = "runs an older release"
 		}
-		refused, no := v.Refused[w.Name][name]
+		refused, no := v.refusal(w, h)
 		if why == "" && no {
 			why, mend = "could not restore it: "+refused.Why, cmp.Or(mend, refused.Mend)
 		}
@@ -77,12 +78,25 @@ func (v View) keepers(w record.Workload) (all []Host) {
 }
 
 func (v View) mayStay(w record.Workload, h Host) bool {
-	_, refused := v.Refused[w.Name][h.Name]
+	_, refused := v.refusal(w, h)
 	allowed := h.Name != w.Owner && (len(w.Protection.To) == 0 || slices.Contains(w.Protection.To, h.Name))
 	if w.Protection.HoldOutput && (h.Silent > 0 || h.NoHeldOutput) {
 		return false
 	}
 	return allowed && !refused && !h.Cordoned && !h.Older && h.Silent < replaceAfter
+}
+
+// refusal returns why a host could not restore a workload. It compares the versions of CRIU itself, because the doctor
+// is not asked again about a host that has points, and the owner may have been upgraded since.
+func (v View) refusal(w record.Workload, h Host) (why Refusal, refused bool) {
+	if owners := v.Hosts[w.Owner].CRIU; engine.Older(h.CRIU, owners) {
+		return Refusal{
+			Why:  "it has CRIU " + h.CRIU + ", and " + w.Owner + " has " + owners,
+			Mend: "install CRIU " + owners + " or later on " + h.Name,
+		}, true
+	}
+	why, refused = v.Refused[w.Name][h.Name]
+	return why, refused
 }
 
 // heir returns the host that should receive a workload's points from a cordoned host. ok is false if they stay for now.
@@ -98,7 +112,7 @@ func (v View) heir(host string, kept workerapi.KeptPoints) (to workerapi.Peer, o
 	}
 	var fit []Host
 	for _, h := range v.Hosts {
-		if _, refused := v.Refused[w.Name][h.Name]; unfit(h) == "" && !refused && (h.Name != w.Owner || w.Ended()) && (!lives || told.keeps(h.Name)) {
+		if _, refused := v.refusal(w, h); unfit(h) == "" && !refused && (h.Name != w.Owner || w.Ended()) && (!lives || told.keeps(h.Name)) {
 			fit = append(fit, h)
 		}
 	}
@@ -115,7 +129,8 @@ func (v View) heir(host string, kept workerapi.KeptPoints) (to workerapi.Peer, o
 func (v View) Leaving(host string) (all []string) {
 	for _, kept := range v.Hosts[host].Points {
 		others := slices.ContainsFunc(slices.Collect(maps.Values(v.Hosts)), func(h Host) bool {
-			return h.Name != host && unfit(h) == "" && h.Name != v.Workloads[kept.Workload].Owner
+			w := v.Workloads[kept.Workload]
+			return h.Name != host && unfit(h) == "" && h.Name != w.Owner && !engine.Older(h.CRIU, v.Hosts[w.Owner].CRIU)
 		})
 		if others && !v.useless(host, kept) {
 			all = append(all, kept.Workload)

@@ -50,6 +50,7 @@ type Host struct {
 	Silent        time.Duration // how long it has been silent, or 0
 	Older         bool          // its release does not support restore points
 	NoHeldOutput  bool          // its release knows no held output
+	CRIU          string        // its version, "" if unknown
 	DiskFree      int64
 	Full          bool // it accepts points of no more workloads
 	Points        []workerapi.KeptPoints

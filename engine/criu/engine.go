@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/engine/image"
 	"drover/engine/track"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
@@ -194,12 +195,16 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 	switch {
 	case v.GetMajorNumber() == 4 && v.GetMinorNumber() == 2 && v.GetSublevel() < 1:
 		f.Missing = append(f.Missing, "CRIU 4.2.1 or later: 4.2.0 can fail on programs with threads, and on kernels with 5-level paging")
-	case v.GetMajorNumber() > 4 || v.GetMinorNumber() > newestTried:
-		f.Missing = append(f.Missing, fmt.Sprintf("a CRIU version that drover was tested with: %s is newer than 4.%d", f.Version, newestTried))
+	case v.GetMajorNumber() > 4 || v.GetMajorNumber() == 4 && v.GetMinorNumber() > newestTried:
+		f.Missing = append(f.Missing, fmt.Sprintf("%s: %s is newer than 4.%d", engine.MissingTested, f.Version, newestTried))
 	}
 	if !killsCgroups(f.Kernel) && f.Unfit == "" {
 		f.Unfit = fmt.Sprintf("Linux %s is too old: drover moves trees from and to hosts with Linux 5.14 or later", f.Kernel)
 		f.Missing = append(f.Missing, "cgroup.kill, which Linux has since 5.14: trees cannot be moved or checkpointed")
+	}
+	if size := pageBytes(); size != image.PageSize {
+		f.Unfit = fmt.Sprintf("Linux %s has pages of %d KiB here: drover needs pages of 4 KiB", f.Kernel, size>>10)
+		f.Missing = append(f.Missing, "pages of 4 KiB: trees cannot be moved or checkpointed")
 	}
 	if err := s.lazyPages(ctx); err != nil {
 		f.Missing = append(f.Missing, fmt.Sprintf("lazy pages (%v): the memory goes through CRIU's images, and the blackout grows with it", err))
@@ -216,7 +221,10 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 }
 
 // newestTried is the newest minor version of CRIU 4 that drover's tests run with.
-const newestTried = 2
+const newestTried = 3
+
+// pageBytes returns the size of the host's pages; tests replace it.
+var pageBytes = os.Getpagesize
 
 // killsCgroups reports whether a kernel of that release has cgroup.kill.
 func killsCgroups(release string) bool {

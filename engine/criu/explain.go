@@ -158,7 +158,7 @@ var catalogue = []signature{
 
 	// images
 	sig("foreign image", `Magic doesn't match for (\S+)|Image .*version.*mismatch|Not CRIT image|Unknown image`, errs.Invalid, engine.ErrBadImage,
-		"the images are not CRIU's, or another version's", "use the same CRIU version on both hosts"),
+		"the images are not CRIU's, or another version's", "restore them with the CRIU version that wrote them, or a newer one"),
 	sig("torn image", `Unexpected EOF on (\S+)|Corrupted entry|Unexpected end of (?:file|image)|Can't read .*img|Unable to open .*\.img`, errs.Invalid, engine.ErrBadImage,
 		"the images are torn or incomplete", "take them again"),
 

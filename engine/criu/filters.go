@@ -58,6 +58,7 @@ func filtersIn(status []byte) int {
 // no filter to read (collect_filter in criu/seccomp.c).
 func hideFilters() error {
 	const load, equal, end = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
+	const has = unix.BPF_JMP | unix.BPF_JSET | unix.BPF_K
 	const request, data = 16, 16 + 3*8 // the lower halves of args[0] and args[3]
 	filter := []unix.SockFilter{
 		{Code: load, K: 0}, // nr
@@ -66,7 +67,7 @@ func hideFilters() error {
 		{Code: equal, K: unix.PTRACE_SECCOMP_GET_FILTER, Jt: 4},
 		{Code: equal, K: unix.PTRACE_SETOPTIONS, Jf: 4},
 		{Code: load, K: data},
-		{Code: equal, K: unix.PTRACE_O_SUSPEND_SECCOMP | unix.PTRACE_O_TRACESYSGOOD, Jf: 2}, // CRIU sets both options
+		{Code: has, K: unix.PTRACE_O_SUSPEND_SECCOMP, Jf: 2}, // its other options vary, and CRIU also sets them separately
 		{Code: end, K: unix.SECCOMP_RET_ERRNO},
 		{Code: end, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOENT)},
 		{Code: end, K: unix.SECCOMP_RET_ALLOW},

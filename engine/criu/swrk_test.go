@@ -188,23 +188,30 @@ func TestAProgramThatIsNotCRIUCouldNotBeAskedForItsVersion(t *testing.T) {
 	}
 }
 
+// criuOfVersion returns the path of a program that answers only the question for its version.
+func criuOfVersion(t *testing.T, major, minor, sublevel int32) string {
+	t.Helper()
+	resp := &rpc.CriuResp{Type: rpc.CriuReqType_VERSION.Enum(), Success: ptr(true), Version: &rpc.CriuVersion{
+		MajorNumber: ptr(major), MinorNumber: ptr(minor), Sublevel: ptr(sublevel),
+	}}
+	b, err := resp.MarshalVT()
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(t.TempDir(), "criu")
+	script := "#!/bin/sh\ndd bs=64k count=1 <&3 >/dev/null\ndd bs=64k if=" + path + ".answer >&3\n" // a message is one read, one write
+	if err := errors.Join(os.WriteFile(path+".answer", b, 0o600), os.WriteFile(path, []byte(script), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 func TestACRIUThatIsTooOldIsUnfitAndSaysItsVersion(t *testing.T) {
 	for _, c := range []struct {
 		major, minor, sublevel int32
-		fit                    bool
-	}{{3, 17, 1, false}, {4, 1, 1, false}, {4, 2, 0, true}, {5, 0, 0, true}} {
-		resp := &rpc.CriuResp{Type: rpc.CriuReqType_VERSION.Enum(), Success: ptr(true), Version: &rpc.CriuVersion{
-			MajorNumber: ptr(c.major), MinorNumber: ptr(c.minor), Sublevel: ptr(c.sublevel),
-		}}
-		b, err := resp.MarshalVT()
-		if err != nil {
-			t.Fatal(err)
-		}
-		path := filepath.Join(t.TempDir(), "criu")
-		script := "#!/bin/sh\ndd bs=64k count=1 <&3 >/dev/null\ndd bs=64k if=" + path + ".answer >&3\n" // a message is one read, one write
-		if err := errors.Join(os.WriteFile(path+".answer", b, 0o600), os.WriteFile(path, []byte(script), 0o755)); err != nil {
-			t.Fatal(err)
-		}
+		fit, untested          bool
+	}{{3, 17, 1, false, false}, {4, 1, 1, false, false}, {4, 2, 0, true, false}, {4, 3, 0, true, false}, {4, 4, 0, true, true}, {5, 0, 0, true, true}} {
+		path := criuOfVersion(t, c.major, c.minor, c.sublevel)
 		f, err := New(Config{Path: path}).Probe(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -212,6 +219,9 @@ func TestACRIUThatIsTooOldIsUnfitAndSaysItsVersion(t *testing.T) {
 		want := fmt.Sprintf("CRIU %d.%d.%d at %s is too old: drover needs 4.2 or later", c.major, c.minor, c.sublevel, path)
 		if fit := f.Fit(); (fit == nil) != c.fit || !c.fit && fit.Error() != want {
 			t.Errorf("%s: %v", f.Version, fit)
+		}
+		if f.Untested() != c.untested {
+			t.Errorf("%s is untested: %t", f.Version, f.Untested())
 		}
 		if missing := strings.Join(f.Missing, "; "); f.LazyPages || !strings.Contains(missing, "could not be asked whether it restores lazily: it ended") {
 			t.Errorf("it has ended before it was asked for more: %s", missing)
@@ -230,5 +240,17 @@ func TestTheFirstThreadStaysAsItIs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestAHostWithLargerPagesIsUnfit(t *testing.T) {
+	pageBytes = func() int { return 64 << 10 }
+	defer func() { pageBytes = os.Getpagesize }()
+	f, err := New(Config{Path: criuOfVersion(t, 4, 3, 0)}).Probe(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Fit(); err == nil || !strings.Contains(err.Error(), "64 KiB") || f.Fix() == engine.InstallCRIU {
+		t.Errorf("%v; %s", err, f.Fix())
 	}
 }

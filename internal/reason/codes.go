@@ -19,6 +19,7 @@ const (
 
 	// Codes that are only displayed; no decision depends on them.
 	HostUnfit          = "host-unfit"
+	EngineUntested     = "engine-untested"
 	CertificateExpires = "certificate-expires"
 	WorkloadStopped    = "workload-stopped"
 	CopyLeft           = "copy-left"
@@ -113,7 +114,8 @@ var Codes = []struct{ Code, Meaning string }{
 	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
 	{PointsApart, "Workloads that should have restore points of the same instants have them of different ones."},
 
-	{HostUnfit, "The host has no CRIU that drover can use, so no workload can move from or to it."},
+	{HostUnfit, "The host has no CRIU or no kernel that drover can use, so no workload can move from or to it."},
+	{EngineUntested, "The host's CRIU is newer than those that its release of drover was tested with."},
 	{CertificateExpires, "A worker or a coordinator could not renew its certificates, which expire within six hours."},
 	{WorkloadStopped, "All processes of the workload are stopped, and can be continued."},
 	{CopyLeft, "A host that does not own the workload still has a stopped, fenced copy of it."},
@@ -145,7 +147,7 @@ var Codes = []struct{ Code, Meaning string }{
 
 	{AlreadyThere, "The workload is on that host already."},
 	{DoctorRefuses, "The doctor says NO-GO: the host cannot take the workload as it is."},
-	{EngineDiffers, "The host has another version of CRIU than the workload's."},
+	{EngineDiffers, "The host has an older version of CRIU than the workload's host."},
 	{MemoryShort, "The host has too little free memory for the workload."},
 	{NoHostFits, "No host can take the workload, each for a reason of its own."},
 	{NoSuchHost, "No host of that name is in the cluster."},

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 
+	"drover/engine"
 	"drover/engine/criu"
 	"drover/engine/track"
 	workerapi "drover/worker/api"
@@ -29,7 +30,7 @@ func (a *Agent) makeParts() error {
 	if a.workloads == nil {
 		h, err := workloads.Open(context.Background(), workloads.Config{
 			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Look: doctor.Look, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
-			Find: doctor.FindToCopy, Vacant: doctor.Vacant, Prober: &a.addresses,
+			Find: doctor.FindToCopy, Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features,
 			Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
 				return doctor.Wants(ctx, inv, digests)
 			},
@@ -50,6 +51,12 @@ func (a *Agent) makeParts() error {
 // fit checks that the engine can dump and restore trees. It never blocks; callers that need the first probe have waited
 // for it.
 func (a *Agent) fit() error { return a.engine.now().fit() }
+
+// features returns what the installed CRIU can do. It waits for a probe only after a start or an upgrade.
+func (a *Agent) features(ctx context.Context) engine.Features {
+	_ = a.engine.await(ctx) // the caller notices the end of ctx
+	return a.engine.now().Features
+}
 
 // chooseTracker creates the requested tracker, or the best that works here. If that fails later, the next best takes
 // over.

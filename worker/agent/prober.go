@@ -3,9 +3,14 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/errs"
@@ -27,9 +32,10 @@ type prober struct {
 	log    *slog.Logger
 	ctx    context.Context //nolint:containedctx // the worker's life
 	end    context.CancelFunc
-	known  chan struct{} // closed with the first answer
 
 	mu     sync.Mutex
+	known  chan struct{} // closed with the first answer about the installed CRIU
+	stamp  string        // stampOf the CRIU that the last answer is about
 	last   answer
 	asking bool
 }
@@ -65,15 +71,37 @@ func newProber(e engine.Engine, log *slog.Logger) *prober {
 	return p
 }
 
-// now returns the latest answer without blocking, and starts a new probe if that has expired.
+// now returns the latest answer without blocking. It starts a new probe if that has expired, or if CRIU was replaced.
 func (p *prober) now() answer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if !p.asking && p.stamp != "" && p.stamp != stampOf(p.last.Path) {
+		p.known, p.stamp, p.last.until = make(chan struct{}), "", time.Now()
+	}
 	if !p.asking && !p.last.until.IsZero() && !time.Now().Before(p.last.until) {
 		p.asking = true
 		go p.ask()
 	}
 	return p.last
+}
+
+// stampOf returns a text that changes when the CRIU at path is replaced, or "" for no path. It includes every criu in
+// PATH, because path may be a wrapper.
+func stampOf(path string) (stamp string) {
+	if path == "" {
+		return ""
+	}
+	files := []string{path}
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		files = append(files, filepath.Join(dir, "criu"))
+	}
+	for _, file := range files {
+		var st unix.Stat_t
+		if unix.Stat(file, &st) == nil {
+			stamp += fmt.Sprintln(st.Ino, st.Size, st.Mtim)
+		}
+	}
+	return stamp
 }
 
 // soon is like now, but waits up to a second for the first answer, so that the first heartbeat is usually complete.
@@ -84,10 +112,14 @@ func (p *prober) soon(ctx context.Context) answer {
 	return p.now()
 }
 
-// await waits for the first answer, for little more than patience.
+// await waits for the first answer about the installed CRIU, for little more than patience.
 func (p *prober) await(ctx context.Context) error {
+	p.now()
+	p.mu.Lock()
+	known := p.known
+	p.mu.Unlock()
 	select {
-	case <-p.known:
+	case <-known:
 		return nil
 	case <-ctx.Done():
 		return errs.New(errs.KindOf(ctx.Err()), "%w: %w", errNotYet, ctx.Err())
@@ -118,15 +150,23 @@ func (p *prober) ask() {
 }
 
 // keep stores an answer and logs any change in whether trees can move. It ignores an answer that is worse than the
-// last: kernel and CRIU do not lose features under a running worker, so the host was just too busy.
+// last about the same CRIU: features are not lost under a running worker, so the host was just too busy.
 func (p *prober) keep(a answer, over bool) {
 	if p.ctx.Err() != nil { // the probe was cancelled by shutdown
 		return
 	}
 	p.mu.Lock()
 	before := p.last
-	if a.lacks(before) {
-		a = before
+	select {
+	case <-p.known:
+		if a.lacks(before) {
+			a = before
+		}
+	default:
+		close(p.known)
+	}
+	if p.stamp == "" {
+		p.stamp = stampOf(a.Path)
 	}
 	if a.lacks(wanted) {
 		a.until = time.Now().Add(askAgain)
@@ -134,11 +174,8 @@ func (p *prober) keep(a answer, over bool) {
 	p.last, p.asking = a, !over
 	p.mu.Unlock()
 	first := errors.Is(before.err, errNotYet)
-	if first {
-		close(p.known)
-	}
 	switch why := a.fit(); {
-	case why != nil && why.Error() != before.fit().Error(): // running and held trees are not affected
+	case why != nil && (before.fit() == nil || why.Error() != before.fit().Error()): // running and held trees are not affected
 		p.log.Warn("this host can neither checkpoint nor move trees, and takes none", "error", why, "next", errs.NextOf(why))
 	case why == nil && before.fit() != nil && !first:
 		p.log.Info("this host can checkpoint and move trees now", "engine", a.Version)

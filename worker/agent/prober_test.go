@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -195,4 +196,27 @@ func TestACheckpointRightAfterTheStartWaitsForTheFirstAnswer(t *testing.T) {
 			t.Errorf("nobody waits any longer: %v", err)
 		}
 	})
+}
+
+func TestACRIUThatWasReplacedIsAskedAgain(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "criu")
+	e := probed{asked: new(atomic.Int32), probe: func(context.Context) (engine.Features, error) {
+		f := able
+		version, err := os.ReadFile(path)
+		f.Path, f.Version = path, string(version)
+		return f, err
+	}}
+	var p *prober
+	for i, version := range []string{"4.2.1", "4.3.0"} {
+		if err := errors.Join(os.WriteFile(path+".new", []byte(version), 0o600), os.Rename(path+".new", path)); err != nil {
+			t.Fatal(err)
+		}
+		if p == nil {
+			p = newProber(e, slog.New(slog.DiscardHandler))
+			defer p.end()
+		}
+		if err := p.await(t.Context()); err != nil || p.now().Version != version || int(e.asked.Load()) != i+1 {
+			t.Errorf("with %s it says %q after %d probes: %v", version, p.now().Version, e.asked.Load(), err)
+		}
+	}
 }

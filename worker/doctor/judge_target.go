@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"drover/engine"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/pids"
@@ -66,19 +65,7 @@ var neededSince = []struct {
 
 func judgeVersions(f *findings, inv workerapi.Inventory, p place) {
 	source, target := inv.Engine, p.facts.Engine
-	switch {
-	case source.Unfit != "":
-		f.no("criu", engine.InstallCRIU, "on %s: %s", inv.Host, source.Unfit)
-	case target.Unfit != "":
-		f.no("criu", engine.InstallCRIU, "%s", target.Unfit)
-	case target.Version == "":
-		f.no("criu", "install CRIU "+source.Version, "there is no working CRIU here")
-	case source.Version != target.Version:
-		f.no("criu", "install CRIU "+source.Version+" here, or "+target.Version+" on "+inv.Host, "CRIU %s here, %s on %s: images are not compatible between versions",
-			target.Version, source.Version, inv.Host)
-	default:
-		f.ok("criu", "CRIU %s on both", target.Version)
-	}
+	judgeCRIU(f, inv.Host, source, target)
 	if !older(target.Kernel, source.Kernel) {
 		f.ok("kernel", "Linux %s, not older than the source's %s", target.Kernel, source.Kernel)
 		return

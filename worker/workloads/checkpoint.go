@@ -249,6 +249,9 @@ func (h *Host) restoreAs(
 	if err := as(&m); err != nil {
 		return workload.Status{}, err
 	}
+	if err := m.restorableBy(h.cfg.features(ctx)); err != nil {
+		return workload.Status{}, err
+	}
 	if err := h.mayRestore(ctx, e, &old); err != nil {
 		return workload.Status{}, err
 	}

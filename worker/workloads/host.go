@@ -45,6 +45,8 @@ type Config struct {
 	Vacant func(ctx context.Context, dir string) error
 	// Fit checks that this host can dump and restore trees. It is called before anything is changed, and may be nil.
 	Fit func() error
+	// Features returns those of this host's CRIU. It may be nil.
+	Features func(context.Context) engine.Features
 	// Prober finds out whether another machine has a workload's address. Open makes one if it is nil.
 	Prober *network.Prober
 	// OnExit is called, from a goroutine of its own, when a workload has ended that was not being moved.
@@ -99,6 +101,8 @@ type entry struct {
 	keeperYields atomic.Bool
 	output       heldOutput
 	readers      *semaphore.Weighted // see BetweenPoints
+
+	tested atomic.Value // a testedKeeper
 }
 
 // resetCarriedLocked drops the file-copy state and assigns it to migration id ("" for none). The caller holds Host.mu.

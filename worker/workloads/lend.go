@@ -148,7 +148,7 @@ func (h *Host) dumpOptions(ctx context.Context, r record) (engine.Options, error
 	if r.Spec.Kind != workload.Run {
 		return opts, nil
 	}
-	opts.NoRing = r.Spec.NoIOUring
+	opts.NoRing = r.Spec.NoIOUring && h.mayHideFilter(ctx, r)
 	external := []string{"mnt[" + keeper.OutputInside + "]:" + outputKey}
 	for i, v := range r.Place.mounted() {
 		external = append(external, "mnt["+v.Inside+"]:"+volumeKey(i))

@@ -319,6 +319,7 @@ func (t *taker) same(ctx context.Context) (record, error) {
 // round is copied meanwhile.
 func (t *taker) dump(ctx context.Context, r record, dir *checkpointDir, options engine.Options, frozen *time.Time, with *points.Party) (engine.Hold, manifest, error) {
 	m := manifest{Format: 2, Point: true, Spec: r.Spec, Epoch: r.Epoch, Final: migration.Running, Made: time.Now().UTC(), KeepStopped: r.KeepStopped}
+	m.Engine = t.h.cfg.features(ctx).Version
 	if hasFiles(r.Spec) {
 		m.Copies = t.h.copiesOf(r)
 	}
