@@ -1,0 +1,89 @@
+// Package sockets gives the sockets of a rebuilt tree what CRIU leaves out: their segment size, their multicast groups
+// and their multicast options. It works from outside, on duplicates of the tree's descriptors, while the tree is held.
+package sockets
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// socket is a duplicate of an internet socket that process pid has as descriptor number.
+type socket struct {
+	fd, pid, number        int
+	family, kind, protocol int
+}
+
+// each calls f once for every internet socket of the processes. It skips processes and descriptors that go meanwhile.
+func each(pids []int, f func(socket) error) error {
+	seen := map[string]bool{}
+	for _, pid := range pids {
+		if err := eachOf(pid, seen, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func eachOf(pid int, seen map[string]bool, f func(socket) error) error {
+	dir, err := os.Open("/proc/" + strconv.Itoa(pid) + "/fd")
+	if err != nil {
+		return unlessGone(err)
+	}
+	defer dir.Close()
+	names, err := dir.Readdirnames(0)
+	if err != nil {
+		return unlessGone(err)
+	}
+	process, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		return unlessGone(err)
+	}
+	defer unix.Close(process)
+	var link [32]byte
+	for _, name := range names {
+		n, err := unix.Readlinkat(int(dir.Fd()), name, link[:])
+		if err != nil || !strings.HasPrefix(string(link[:n]), "socket:") || seen[string(link[:n])] {
+			continue
+		}
+		seen[string(link[:n])] = true
+		number, _ := strconv.Atoi(name)
+		s, err := duplicate(process, pid, number)
+		if err != nil {
+			if err = unlessGone(err); err != nil {
+				return err
+			}
+			continue
+		}
+		if s.family == unix.AF_INET || s.family == unix.AF_INET6 {
+			err = f(s)
+		}
+		unix.Close(s.fd)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// duplicate takes a duplicate of a descriptor of pid, whose pidfd is process. The caller closes its fd.
+func duplicate(process, pid, number int) (s socket, err error) {
+	s.pid, s.number = pid, number
+	if s.fd, err = unix.PidfdGetfd(process, number, 0); err != nil {
+		return s, err
+	}
+	option := func(name int) int { v, _ := unix.GetsockoptInt(s.fd, unix.SOL_SOCKET, name); return v } // 0 if it is no socket
+	s.family, s.kind, s.protocol = option(unix.SO_DOMAIN), option(unix.SO_TYPE), option(unix.SO_PROTOCOL)
+	return s, nil
+}
+
+func unlessGone(err error) error {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF) {
+		return nil
+	}
+	return err
+}
