@@ -118,6 +118,7 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 		{"a port is taken", nothing, func(p *place) { p.ports = []workerapi.Listener{{Proto: "tcp6", Address: "::", Port: 6379}} }, "ports", "tcp port 6379 is taken here, on ::", "address of its own"},
 		{"an address of the source's", func(i *workerapi.Inventory) { i.Listeners[0].Address = "10.0.0.1" }, nil, "ports", "10.0.0.1, which this host does not have", "all addresses"},
 		{"no link for the address", withAddress, func(p *place) { p.linkErr = "no link of this host has an address in the subnet" }, "address", "no link", "10.0.0.0/24"},
+		{"the source's answer does not arrive", withAddress, func(p *place) { p.unheard = true }, "address", "does not answer from alpha", "same Ethernet segment"},
 		{"the address is the host's own", withAddress, func(p *place) { p.addrs[netip.MustParseAddr("10.0.0.50")] = true }, "address", "this host's own", "take it off"},
 		{"a capability that the worker has not", func(i *workerapi.Inventory) { i.Processes[0].Caps |= setOf("SYS_MODULE") }, nil, "capabilities",
 			"process 700 (redis-server) holds CAP_SYS_MODULE, which", "CapabilityBoundingSet=CAP_SYS_MODULE to"},

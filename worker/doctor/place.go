@@ -47,6 +47,7 @@ type place struct {
 	link     string                    // for the address
 	linkErr  string                    // why there is none
 	holders  []net.HardwareAddr        // who answers for the address
+	unheard  bool                      // the source has the address, but its answer does not arrive
 	unit     supervisor.Offer          // for the tree's service
 	outlets  map[string]bool           // whether each log socket that the tree uses exists here
 	mounts   map[string]layout         // of the inventory's mounts
@@ -242,7 +243,18 @@ func (p *place) lookAtAddress(ctx context.Context, inv workerapi.Inventory) erro
 			p.holders = append(p.holders, h)
 		}
 	}
+	if err == nil && len(p.holders) == 0 && answersFor(inv, address.Addr()) {
+		var heard bool
+		heard, err = network.Reaches(ctx, p.link, address.Addr(), inv.OwnNetNS && inv.Container == nil)
+		p.unheard = !heard
+	}
 	return err
+}
+
+// answersFor reports whether the source answers questions for the tree's address. A tree that a checkpoint has left
+// stopped is behind a lock, which drops neighbour discovery but not ARP.
+func answersFor(inv workerapi.Inventory, address netip.Addr) bool {
+	return inv.MAC != "" && (address.Is4() || len(inv.StoppedPids) == 0)
 }
 
 func parseMAC(s string) net.HardwareAddr {

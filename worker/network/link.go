@@ -157,7 +157,7 @@ func hostLink(name string, address netip.Prefix) (found netlink.Link, err error)
 	}
 	if found == nil {
 		return nil, errs.New(errs.Refused, "no link of this host has an address in the subnet of %s", address).
-			WithNext("give the host an address in %s, or name the link with --link", address.Masked())
+			WithNext("give the host an address in %s, on a link to that network", address.Masked())
 	}
 	return found, nil
 }

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -27,17 +28,48 @@ const askAgain = 60 * time.Millisecond
 // WhoHas probes a link's network for an address (RFC 5227, 2.1 and RFC 4862, 5.4.2), without changing any neighbour
 // cache. It returns the MAC addresses that answer within wait. Holders on this host do not answer.
 func WhoHas(ctx context.Context, link string, addr netip.Addr, wait time.Duration) ([]net.HardwareAddr, error) {
-	return whoHas(ctx, link, addr, wait, math.MaxInt)
+	return whoHas(ctx, link, addr, wait, math.MaxInt, false)
+}
+
+// reachTakes is how long Reaches waits. It is longer than AnswersTake, because here silence is a refusal.
+const reachTakes = 2 * time.Second
+
+// Reaches reports whether another machine's answer for an address arrives on a link. With asGuest it asks from a second
+// MAC address, as a workload's macvlan would: many virtual networks pass only a host's own.
+func Reaches(ctx context.Context, link string, addr netip.Addr, asGuest bool) (bool, error) {
+	holders, err := whoHas(ctx, link, addr, reachTakes, 1, asGuest)
+	return len(holders) > 0, err
+}
+
+// guestMAC returns a locally administered address that differs from host to host and from the host's own.
+func guestMAC(own net.HardwareAddr) net.HardwareAddr {
+	guest := slices.Clone(own)
+	guest[0] = (guest[0] | 2) ^ 4
+	return guest
+}
+
+// receiveFor makes a link accept frames for a MAC address while the socket is open.
+func receiveFor(s syscall.RawConn, link int, mac net.HardwareAddr) (err error) {
+	const unicast = 3 // PACKET_MR_UNICAST
+	request := unix.PacketMreq{Ifindex: int32(link), Type: unicast, Alen: uint16(len(mac))}
+	copy(request.Address[:], mac)
+	closed := s.Control(func(fd uintptr) {
+		err = unix.SetsockoptPacketMreq(int(fd), unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, &request)
+	})
+	return errors.Join(err, closed)
 }
 
 // whoHas is WhoHas, but returns as soon as it has found enough holders.
 func whoHas(
-	ctx context.Context, link string, addr netip.Addr, wait time.Duration, enough int,
+	ctx context.Context, link string, addr netip.Addr, wait time.Duration, enough int, asGuest bool,
 ) (holders []net.HardwareAddr, err error) {
 	err = withLink(link, func(_ *netlink.Handle, l netlink.Link) error {
 		mac := l.Attrs().HardwareAddr
 		if len(mac) != 6 {
 			return errs.New(errs.Refused, "link %s is no Ethernet link", link)
+		}
+		if asGuest {
+			mac = guestMAC(mac)
 		}
 		protocol, question, answer := uint16(unix.ETH_P_ARP), arp(arpRequest, mac, netip.IPv4Unspecified(), addr), arpAnswer
 		if addr.Is6() {
@@ -51,6 +83,9 @@ func whoHas(
 		to := &unix.SockaddrLinklayer{Protocol: bigEndian(protocol), Ifindex: l.Attrs().Index, Halen: 6}
 		copy(to.Addr[:], question[:6])
 		raw, err := s.SyscallConn()
+		if err == nil && asGuest {
+			err = receiveFor(raw, l.Attrs().Index, mac)
+		}
 		if err != nil {
 			return err
 		}
@@ -92,7 +127,7 @@ func Holder(ctx context.Context, link string, address netip.Prefix, wait time.Du
 	if link, err = LinkFor(link, address); err != nil {
 		return "", err
 	}
-	holders, err := whoHas(ctx, link, address.Addr(), wait, 1)
+	holders, err := whoHas(ctx, link, address.Addr(), wait, 1, false)
 	if errs.KindOf(err) == errs.Refused { // not an Ethernet link
 		return "", nil
 	}
