@@ -24,7 +24,7 @@ const (
 // Announce tells the neighbours that the address is here. IPv4 uses gratuitous ARP, as both request and reply because
 // systems differ; IPv6 uses an unsolicited neighbour advertisement. The first is sent before Announce returns, even
 // behind a fence, so call it only if the address may be visible. Two more follow in the background, unless the address
-// is fenced or removed.
+// is fenced or removed. In a workload's own namespace, the link's other addresses are announced with it.
 func Announce(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -35,6 +35,9 @@ func Announce(ctx context.Context, nsPath string, addr netip.Addr) error {
 			s, err := newSender(h, a.LinkIndex, addr)
 			if s != nil {
 				senders = append(senders, s)
+			}
+			if s != nil && nsPath != "" {
+				err = s.addOthers(h, addr)
 			}
 			return err
 		})
@@ -78,10 +81,11 @@ func addressIn(nsPath string, addr netip.Addr) (held bool) {
 	return err == nil && held
 }
 
-// sender announces one address on one link.
+// sender announces addresses on one link.
 type sender struct {
 	socket *os.File
 	link   int
+	mac    net.HardwareAddr
 	frames [][]byte // whole Ethernet frames
 }
 
@@ -100,11 +104,28 @@ func newSender(h *netlink.Handle, index int, addr netip.Addr) (*sender, error) {
 	if err != nil {
 		return nil, errs.New(errs.Failed, "open a packet socket: %w", err)
 	}
-	frames := [][]byte{neighbourAdvertisement(mac, addr)}
+	return &sender{socket: os.NewFile(uintptr(fd), "announce"), link: index, mac: mac, frames: announcement(mac, addr)}, nil
+}
+
+func announcement(mac net.HardwareAddr, addr netip.Addr) (frames [][]byte) {
 	if addr.Is4() {
-		frames = [][]byte{gratuitousARP(arpRequest, mac, addr), gratuitousARP(arpReply, mac, addr)}
+		return [][]byte{gratuitousARP(arpRequest, mac, addr), gratuitousARP(arpReply, mac, addr)}
 	}
-	return &sender{socket: os.NewFile(uintptr(fd), "announce"), link: index, frames: frames}, nil
+	return [][]byte{neighbourAdvertisement(mac, addr)}
+}
+
+// addOthers adds the addresses that the link has besides first.
+func (s *sender) addOthers(h *netlink.Handle, first netip.Addr) error {
+	have, err := list(func() ([]netlink.Addr, error) { return h.AddrList(nil, netlink.FAMILY_ALL) })
+	if err != nil {
+		return errs.New(errs.Failed, "list the addresses of link %d: %w", s.link, err)
+	}
+	for _, a := range have {
+		if addr, ok := netip.AddrFromSlice(a.IP); ok && a.LinkIndex == s.link && addr.Unmap() != first {
+			s.frames = append(s.frames, announcement(s.mac, addr.Unmap())...)
+		}
+	}
+	return nil
 }
 
 func (s *sender) send() error {

@@ -55,15 +55,16 @@ func answer(hook string, addr netip.Addr) []expr.Any {
 	i := icmpOf(addr)
 	if hook == "in" {
 		return slices.Concat(
-			meta(expr.MetaKeyNFPROTO, i.family), network(to(addr), addr.AsSlice()), meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP), neitherSYNNorRST(),
+			meta(expr.MetaKeyNFPROTO, i.family), unlessAny(addr, network(to(addr), addr.AsSlice())),
+			meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP), neitherSYNNorRST(),
 			[]expr.Any{
 				&expr.Limit{Type: expr.LimitTypePkts, Rate: answersASecond, Unit: expr.LimitTimeSecond, Burst: answersAtOnce},
 				&expr.Counter{}, &expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: i.code},
 			})
 	}
 	return slices.Concat(
-		meta(expr.MetaKeyNFPROTO, i.family), network(from(addr), addr.AsSlice()), meta(expr.MetaKeyL4PROTO, i.protocol),
-		transport(0, []byte{i.kind, i.code}), transport(i.quotedProtocol, []byte{unix.IPPROTO_TCP}), transport(i.quotedTo, addr.AsSlice()),
+		meta(expr.MetaKeyNFPROTO, i.family), unlessAny(addr, network(from(addr), addr.AsSlice())), meta(expr.MetaKeyL4PROTO, i.protocol),
+		transport(0, []byte{i.kind, i.code}), transport(i.quotedProtocol, []byte{unix.IPPROTO_TCP}), unlessAny(addr, transport(i.quotedTo, addr.AsSlice())),
 		[]expr.Any{
 			&expr.Immediate{Register: 1, Data: binaryutil.NativeEndian.PutUint32(criuMark)},
 			&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1},

@@ -45,9 +45,7 @@ func TestAFenceIsTheseRules(t *testing.T) {
 			l := newLAN(t)
 			l.host("alpha", w.alpha)
 			for range 2 { // the second finds the first
-				if err := Fence(ctx, l.path("alpha"), w.address.Addr()); err != nil {
-					t.Fatal(err)
-				}
+				l.in("alpha", func() error { return Fence(ctx, "", w.address.Addr()) })
 			}
 			for _, hook := range hooksOf(nftables.TableFamilyINet) {
 				if *hook.priority >= 0 {
@@ -76,7 +74,7 @@ func TestAFenceWhoseKernelCannotAnswerOnlyDrops(t *testing.T) {
 		if err := errs.New(errs.Failed, "as Fence has it: %w", c.Flush()); !lacking(err) {
 			t.Errorf("an expression that the kernel does not know: %v", err)
 		}
-		return raise(ns, addr, kind{})
+		return raise("", addr, kind{})
 	})
 	const want = "meta 3 = 14c10000, accept\nmeta 15 = 02, network 12+4 = 0a000032, count, drop\nmeta 15 = 02, network 16+4 = 0a000032, count, drop\n"
 	for _, chain := range []string{"in", "out", "last"} {

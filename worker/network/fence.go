@@ -23,7 +23,7 @@ import (
 // exists. Segments of existing connections get an ICMP answer (answer.go), so that their senders retry soon.
 //
 // Loopback is blocked too. The fenced tree is not running, and a local client would otherwise get a reset from an
-// incomplete tree.
+// incomplete tree. In a workload's own namespace, so is every other address on the other links (whole.go).
 func Fence(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -72,7 +72,7 @@ func raise(nsPath string, addr netip.Addr, k kind) error {
 	if limit, err = limitBefore(c, nsPath, addr); err != nil {
 		return err
 	}
-	for _, t := range fenceTables(addr) {
+	for _, t := range tablesIn(nsPath, addr) {
 		replaceTable(c, t)
 		for _, hook := range hooksOf(t.Family) {
 			chain := c.AddChain(&nftables.Chain{
@@ -91,6 +91,11 @@ func raise(nsPath string, addr netip.Addr, k kind) error {
 			}
 			for _, match := range matches(t.Family, addr) {
 				c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: append(match, &expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop})})
+			}
+			if nsPath != "" {
+				for _, rule := range rest(t.Family, hook.name, k) {
+					c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: rule})
+				}
 			}
 		}
 	}
@@ -123,7 +128,7 @@ func Unfence(ctx context.Context, nsPath string, addr netip.Addr) error {
 			return err
 		}
 		limit.restore() // first, because the fence stores the old value for a retry
-		for _, t := range fenceTables(addr) {
+		for _, t := range tablesIn(nsPath, addr) {
 			c.AddTable(t) // so that deleting cannot fail
 			c.DelTable(t)
 		}
@@ -146,7 +151,7 @@ func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 			return errs.New(errs.Failed, "open nftables: %w", err)
 		}
 		defer done()
-		standing, err := standing(c, addr)
+		standing, err := standing(c, tablesIn(nsPath, addr))
 		if err != nil {
 			return errs.New(errs.Failed, "look at the fence around %s in %s: %w", addr, where(nsPath), err)
 		}
@@ -171,13 +176,13 @@ func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 // opened is the comment of a rule that lets everything through a fence.
 var opened = userdata.AppendString(nil, userdata.TypeComment, "open")
 
-// standing lists the tables of a fence around the address that are there and have not been opened.
-func standing(c *nftables.Conn, addr netip.Addr) (all []*nftables.Table, err error) {
+// standing lists those of a fence's tables that are there and have not been opened.
+func standing(c *nftables.Conn, tables []*nftables.Table) (all []*nftables.Table, err error) {
 	have, err := c.ListTables()
 	if err != nil {
 		return nil, err
 	}
-	for _, want := range fenceTables(addr) {
+	for _, want := range tables {
 		if !slices.ContainsFunc(have, func(t *nftables.Table) bool { return t.Family == want.Family && t.Name == want.Name }) {
 			continue
 		}
@@ -204,7 +209,7 @@ func Fenced(ctx context.Context, nsPath string, addr netip.Addr) (bool, error) {
 			return errs.New(errs.Failed, "open nftables: %w", err)
 		}
 		defer done()
-		stands, err := standing(c, addr)
+		stands, err := standing(c, fenceTables(addr))
 		if err != nil {
 			return errs.New(errs.Failed, "list nftables in %s: %w", where(nsPath), err)
 		}
@@ -256,6 +261,8 @@ func hooksOf(family nftables.TableFamily) []hook {
 func matches(family nftables.TableFamily, addr netip.Addr) [][]expr.Any {
 	a := addr.AsSlice()
 	switch {
+	case family == nftables.TableFamilyARP && addr.Is6():
+		return nil
 	case family == nftables.TableFamilyARP:
 		return [][]expr.Any{network(14, a), network(24, a)} // the sender's and the target's protocol address
 	case addr.Is4():

@@ -10,6 +10,7 @@ import (
 	"github.com/google/nftables/userdata"
 
 	"drover/internal/errs"
+	"drover/internal/nft"
 )
 
 // icmpLimit is the kernel's minimum interval in ms between ICMP errors to one peer, after a burst of six. It would
@@ -82,4 +83,47 @@ func (l icmpLimit) restore() {
 	if l.was != "" {
 		_ = os.WriteFile(l.file, []byte(l.was), 0)
 	}
+}
+
+// ICMPLimit returns the one sysctl that a fence around addr changes in a workload's namespace, as a file, with the value
+// that it has without the fence.
+func ICMPLimit(nsPath string, addr netip.Addr) (file, value string, err error) {
+	err = within(nsPath, func() error {
+		c, done, err := nft.Open()
+		if err != nil {
+			return errs.New(errs.Failed, "open nftables: %w", err)
+		}
+		defer done()
+		l, err := limitBefore(c, nsPath, addr)
+		if err == nil && l.was == "0" { // a fence may have gone up after the look for it
+			l, err = limitBefore(c, nsPath, addr)
+		}
+		file, value = l.file, l.was
+		return err
+	})
+	return file, value, err
+}
+
+// SetICMPLimit sets the value that the sysctl of ICMPLimit gets when the fence around addr is removed.
+func SetICMPLimit(nsPath string, addr netip.Addr, value string) error {
+	return within(nsPath, func() error {
+		c, done, err := nft.Open()
+		if err != nil {
+			return errs.New(errs.Failed, "open nftables: %w", err)
+		}
+		defer done()
+		l, err := limitBefore(c, nsPath, addr)
+		if err != nil {
+			return err
+		}
+		l.was = value
+		rules, _ := c.GetRules(fenceTables(addr)[0], &nftables.Chain{Name: "in"}) // there may be no fence
+		for _, r := range rules {
+			if new(icmpLimit).recall(r.UserData) {
+				c.ReplaceRule(&nftables.Rule{Table: r.Table, Chain: r.Chain, Handle: r.Handle, Exprs: answer("in", addr), UserData: l.remembered()})
+				return c.Flush()
+			}
+		}
+		return os.WriteFile(l.file, []byte(value), 0)
+	})
 }

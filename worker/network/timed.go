@@ -103,7 +103,11 @@ func (f *TimedFence) hooks() []timedHook {
 	const allow, next = 1, -1 // of a cgroup's program; TCX_NEXT
 	all := []timedHook{{&f.OnCgroup, ebpf.CGroupSKB, ebpf.AttachCGroupInetEgress, unix.BPF_F_ALLOW_MULTI, allow, nil, f.atCgroup}}
 	if f.Address.IsValid() {
-		all = append(all, timedHook{&f.OnLink, ebpf.SchedCLS, ebpf.AttachTCXEgress, unix.BPF_F_BEFORE, next, sentFrom(f.Address), f.atLink})
+		var match asm.Instructions // every frame from its own namespace is the tree's, whatever addresses it has added
+		if f.NetNS == "" {
+			match = sentFrom(f.Address)
+		}
+		all = append(all, timedHook{&f.OnLink, ebpf.SchedCLS, ebpf.AttachTCXEgress, unix.BPF_F_BEFORE, next, match, f.atLink})
 	}
 	return all
 }

@@ -33,8 +33,14 @@ func TestATimedFenceHidesOnlyItsAddressAndOnlyAfterItsDeadline(t *testing.T) {
 			}
 		}
 		unsaved := func() error { return nil }
-		other := TimedFence{Cgroup: group, NetNS: ns, Address: address.Addr().Next()}
-		want("another address is fenced", other.Raise(0, unsaved), true)
+		other := TimedFence{Cgroup: group, Link: eth0, Address: address.Addr().Next()} // as on a link that trees share
+		want("another address is fenced", within(ns, func() error { return other.Raise(0, unsaved) }), true)
+		shared := TimedFence{Cgroup: group, Link: eth0, Address: address.Addr()}
+		want("its address is fenced", within(ns, func() error { return shared.Raise(0, unsaved) }), false)
+		want("that fence is removed", within(ns, shared.Remove), true)
+		own := TimedFence{Cgroup: group, NetNS: ns, Address: address.Addr().Next()}
+		want("a tree's own namespace is fenced as a whole", own.Raise(0, unsaved), false)
+		want("that fence is removed too", own.Remove(), true)
 		f := TimedFence{Cgroup: group, NetNS: ns, Address: address.Addr()}
 		want("before the deadline", f.Raise(math.MaxInt64, unsaved), true)
 		want("after the deadline", f.Extend(1), false)

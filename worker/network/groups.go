@@ -1,0 +1,47 @@
+package network
+
+import (
+	"bytes"
+	"errors"
+	"net"
+	"os"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+)
+
+// allSystems is 224.0.0.1 in /proc/net/igmp. Every link is in that group, and never reports it.
+const allSystems = "\t010000E0"
+
+// ReportGroups makes a workload's namespace tell the switches of its IPv4 multicast groups, within 100 ms. The reports
+// that it sent when it joined them were dropped by the fence, and a switch that snoops may not ask for two minutes.
+func ReportGroups(nsPath string) error {
+	err := within(nsPath, func() error {
+		groups, _ := os.ReadFile("/proc/thread-self/net/igmp") // a kernel without multicast has none
+		if bytes.Count(groups, []byte("\n\t")) == bytes.Count(groups, []byte(allSystems)) {
+			return nil
+		}
+		return withLink(eth0, func(_ *netlink.Handle, link netlink.Link) error {
+			fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_IGMP)
+			if err != nil {
+				return err
+			}
+			defer unix.Close(fd)
+			// A general query (RFC 3376, 4.1). With a time to live of 0 only this namespace gets it.
+			query := []byte{0x11, 1, 0xee, 0xfe, 11: 0}
+			if err := errors.Join(
+				unix.SetsockoptIPMreqn(fd, unix.SOL_IP, unix.IP_MULTICAST_IF, &unix.IPMreqn{Ifindex: int32(link.Attrs().Index)}),
+				unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_MULTICAST_TTL, 0),
+			); err != nil {
+				return err
+			}
+			return unix.Sendto(fd, query, 0, &unix.SockaddrInet4{Addr: [4]byte(net.IPv4allsys.To4())})
+		})
+	})
+	if err != nil {
+		return errs.New(errs.KindOf(err), "report the multicast groups of %s: %w", where(nsPath), err)
+	}
+	return nil
+}
