@@ -150,7 +150,7 @@ func (c *Coordinator) judge(ctx context.Context, l *lead, w record.Workload, to 
 	if err != nil {
 		return seen, errs.New(errs.KindOf(err), "ask host %s whether it can take %s: %w", to, w.Name, err)
 	}
-	seen.findings, seen.judged = slices.Concat(inv.Findings, judged, notLookedAt(inv, here), settingsNotKept(inv, here)), true
+	seen.findings, seen.judged = slices.Concat(inv.Findings, judged, notLookedAt(inv, here), settingsNotKept(inv, here), networkNotKept(inv, here)), true
 	return seen, nil
 }
 

@@ -135,6 +135,8 @@ type Options struct {
 	// NoRing is set if the tree was started with io_uring disabled. The first seccomp filter of its threads is then the
 	// one from internal/iouring.
 	NoRing bool `json:"no_ring,omitempty" since:"3"`
+	// Tuns is set if the tree may have /dev/net/tun open. The engine then dumps it from outside its network namespace.
+	Tuns bool `json:"tuns,omitempty" since:"4,needed"`
 	// External lists CRIU's --external resources: "mnt[/inside]:key" and "net[INODE]:key" for a dump, "mnt[key]:/host"
 	// for a restore.
 	//

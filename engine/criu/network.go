@@ -21,11 +21,11 @@ import (
 // rules.
 
 // ownNetwork returns the path of the tree's network namespace if the options mark it as external and the whole tree is
-// in it. Otherwise it returns "".
+// in it. Otherwise it returns "", and so it does for a tree with tun devices, which CRIU dumps only from outside.
 func ownNetwork(t engine.Tree, o engine.Options) string {
 	path := netnsOf(t.Pid)
 	name, err := os.Readlink(path)
-	if path == "" || err != nil || !slices.ContainsFunc(o.External, func(e string) bool { return isOf(e, name) }) {
+	if path == "" || err != nil || o.Tuns || !slices.ContainsFunc(o.External, func(e string) bool { return isOf(e, name) }) {
 		return ""
 	}
 	for _, pid := range proc.OfTree(t) {

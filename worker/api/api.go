@@ -447,6 +447,10 @@ type Inventory struct {
 	Found []FoundVolume `json:"found,omitempty" since:"3"`
 	// Sockets are the paths of the tree's unix sockets in directories that do not move with it.
 	Sockets []string `json:"sockets,omitempty" since:"3"`
+	// Network outlines the firewall rules, links, addresses and routes that the tree has added to its network namespace, as
+	// a netstate.State in JSON. NetworkSettings names the lesser things that it has set, such as "sysctls".
+	Network         []byte   `json:"network,omitempty" since:"4,needed"`
+	NetworkSettings []string `json:"network_settings,omitempty" since:"4"`
 }
 
 // Memory returns the tree's memory size.

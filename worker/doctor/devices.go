@@ -32,6 +32,7 @@ func (l *inspection) device(p *process, link, path, info string, st unix.Stat_t)
 	switch {
 	case major == majorMemory && minor != minorMemoryMem && minor != minorMemoryPort:
 	case major == majorMisc && minor == minorTun:
+		l.seen.tuns = append(l.seen.tuns, p.has(path))
 	case major == majorTTYAux && minor == minorPTMX:
 		if n := field(info, "tty-index"); len(n) == 1 {
 			l.masters["/dev/pts/"+n[0]] = true

@@ -68,6 +68,9 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if err := l.settings(w); err != nil {
 		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the settings of workload %s: %w", name, err)
 	}
+	if err := l.network(w); err != nil {
+		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the network of workload %s: %w", name, err)
+	}
 	if l.accounts(); l.container != nil {
 		l.asOnHost()
 	}
@@ -119,6 +122,7 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 		return nil, errs.New(errs.KindOf(err), "look whether %s can take workload %s: %w", facts.Name, inv.Workload, err)
 	}
 	first, err := judgeContainer(ctx, inv, facts.Name)
+	first = append(first, judgeOwnNetwork(inv, facts.Name)...)
 	return append(first, judgeTarget(inv, p)...), err
 }
 

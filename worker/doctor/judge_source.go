@@ -50,6 +50,7 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	judgeProcesses(f, inv, s)
 	judgeDescriptors(f, s)
 	o.Outlets = s.outlets
+	o.Tuns = len(s.tuns) > 0
 	judgeTerminals(f, &o, inv, s)
 	judgeConnections(f, &o, inv, s)
 	judgeLostFiles(f, &o, s)

@@ -17,6 +17,7 @@ type seen struct {
 	sharedCode   []owner // first executable mapping is shared and read-only, with no workaround
 	anon         []owner // descriptors and mappings that CRIU cannot dump; what: "io_uring", …
 	devices      []owner // what: the path
+	tuns         []owner // that have /dev/net/tun open
 	families     []owner // sockets of families or protocols that CRIU cannot dump; what: "MPTCP", …
 	terminals    []owner // whose other end is not in the tree; what: the path
 	foreignLead  bool    // the session's leader is outside the tree

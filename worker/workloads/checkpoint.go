@@ -163,7 +163,7 @@ func (h *Host) beginCheckpoint(ctx context.Context, r record, dir *checkpointDir
 	if err := gate.Drain(ctx); err != nil {
 		return nil, m, err
 	}
-	hold, err := dumper{k}.Dump(ctx, req)
+	hold, err := dumper{networker{k, h, r.Spec}}.Dump(ctx, req)
 	if err == nil {
 		err = image.MapReservations(fmt.Sprintf("/proc/self/fd/%d", dir.file.Fd())) // its path may lead elsewhere by now
 	}
@@ -174,6 +174,7 @@ func (h *Host) beginCheckpoint(ctx context.Context, r record, dir *checkpointDir
 		m.Format = 2
 		m.Copies, err = files.last(ctx)
 	}
+	m.noteNetwork(dir.file)
 	return hold, m, err
 }
 

@@ -201,10 +201,11 @@ func (l *lent) Tree() engine.Tree { return l.rec.tree() }
 func (l *lent) Hold() engine.Hold { return l.hold }
 
 func (l *lent) Engine() engine.Engine {
+	d := dumper{networker{l.client, l.h, l.rec.Spec}}
 	if l.rec.Place.Container != nil {
-		return containerDumper{dumper{l.client}, l.rec}
+		return containerDumper{d, l.rec}
 	}
-	return dumper{l.client}
+	return d
 }
 
 func (l *lent) Options() engine.Options {

@@ -34,7 +34,7 @@ const (
 
 // manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.
 type manifest struct {
-	Format      int                  `json:"format"` // 1, and 2 with copies of files
+	Format      int                  `json:"format"` // 1, 2 with copies of files, or networkFormat
 	Spec        workload.Spec        `json:"spec"`
 	Epoch       migration.Epoch      `json:"epoch"`
 	Final       migration.FinalState `json:"final_state"`
@@ -209,7 +209,7 @@ func (d *checkpointDir) manifest() (manifest, error) {
 	}
 	err = json.Unmarshal(b, &m)
 	switch {
-	case err == nil && m.Format > 2:
+	case err == nil && m.Format > networkFormat:
 		return m, errs.New(errs.Refused, "checkpoint %s has format %d, which this release does not know", d.path(), m.Format).
 			WithNext("restore it on a host with the release that wrote it")
 	case err != nil || m.Format < 1 || len(m.Files) > maxImages || !m.copiesFit():

@@ -147,5 +147,6 @@ func (h *Host) unfence(ctx context.Context, s workload.Spec) error {
 		return err
 	}
 	h.home(ctx, s) // not concurrently with Unfence: a half-removed fence may look closed
+	h.reportGroups(s)
 	return network.Unfence(ctx, ns, addr)
 }

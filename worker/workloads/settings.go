@@ -49,7 +49,7 @@ type restorer struct {
 }
 
 func (h *Host) restorer(e engine.Engine, r record) *restorer {
-	return &restorer{Engine: connector{e, h, r}, h: h, rec: r}
+	return &restorer{Engine: connector{networker{e, h, r.Spec}, h, r}, h: h, rec: r}
 }
 
 // Restore implements engine.Engine.

@@ -350,6 +350,7 @@ func (t *taker) dump(ctx context.Context, r record, dir *checkpointDir, options 
 		},
 	})
 	if err == nil {
+		m.noteNetwork(dir.file)
 		err = t.keepsNames(r)
 	}
 	return hold, m, err

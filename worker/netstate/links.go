@@ -1,0 +1,243 @@
+package netstate
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// link is a network interface.
+type link struct {
+	Name  string `json:"name"`
+	Index uint32 `json:"index"`
+	// Kind is "" for a link that drover or a container's manager makes on every host.
+	Kind   string `json:"kind,omitempty"`
+	Flags  uint32 `json:"flags"`
+	MTU    uint32 `json:"mtu"`
+	Queue  uint32 `json:"queue,omitempty"`
+	Alias  string `json:"alias,omitempty"`
+	MAC    []byte `json:"mac,omitempty"`
+	Peer   uint32 `json:"peer,omitempty"`   // the other end of a veth
+	Bridge uint32 `json:"bridge,omitempty"` // that it is a port of
+	Data   []byte `json:"data,omitempty"`   // the settings of its kind
+	Port   []byte `json:"port,omitempty"`   // its settings as a port
+}
+
+const carriedFlags = unix.IFF_UP | unix.IFF_NOARP | unix.IFF_PROMISC | unix.IFF_ALLMULTI | unix.IFF_MULTICAST
+
+// portSettings are those attributes of a bridge's port that can be set.
+var portSettings = []uint16{
+	unix.IFLA_BRPORT_PRIORITY, unix.IFLA_BRPORT_COST, unix.IFLA_BRPORT_MODE, unix.IFLA_BRPORT_GUARD, unix.IFLA_BRPORT_PROTECT,
+	unix.IFLA_BRPORT_FAST_LEAVE, unix.IFLA_BRPORT_LEARNING, unix.IFLA_BRPORT_UNICAST_FLOOD, unix.IFLA_BRPORT_PROXYARP,
+	unix.IFLA_BRPORT_PROXYARP_WIFI, unix.IFLA_BRPORT_MULTICAST_ROUTER, unix.IFLA_BRPORT_MCAST_FLOOD, unix.IFLA_BRPORT_MCAST_TO_UCAST,
+	unix.IFLA_BRPORT_BCAST_FLOOD, unix.IFLA_BRPORT_GROUP_FWD_MASK, unix.IFLA_BRPORT_NEIGH_SUPPRESS, unix.IFLA_BRPORT_ISOLATED,
+	unix.IFLA_BRPORT_LOCKED, unix.IFLA_BRPORT_MAB,
+}
+
+// bridgeSettings picks a bridge's settings. The kernel also lists counts, and features that it lacks, and refuses both.
+func bridgeSettings(data []byte) attributes {
+	return parse(data).upTo(unix.IFLA_BR_MCAST_MLD_VERSION).without(
+		unix.IFLA_BR_VLAN_FILTERING, unix.IFLA_BR_VLAN_PROTOCOL, unix.IFLA_BR_VLAN_DEFAULT_PVID, unix.IFLA_BR_VLAN_STATS_ENABLED,
+		unix.IFLA_BR_MCAST_HASH_ELASTICITY)
+}
+
+// ofHost reports whether the link is one that differs from host to host: the one to the host itself, or a drill's.
+func (l link) ofHost() bool { return strings.HasPrefix(l.Name, "drover-") }
+
+// fallbacks are the links that a tunnel's module puts into every namespace.
+var fallbacks = []string{"tunl0", "sit0", "gre0", "gretap0", "erspan0", "ip_vti0", "ip6_vti0", "ip6tnl0", "ip6gre0"}
+
+// listLinks lists the links, and describes those that cannot be carried.
+func listLinks(c *conn) (links []link, stuck []string, err error) {
+	const skipStatistics = 8 // RTEXT_FILTER_SKIP_STATS
+	all, err := c.dump(unix.RTM_GETLINK, attributes{{unix.IFLA_EXT_MASK, u32(skipStatistics)}}.after(linkHeader(0, 0, 0)))
+	for _, body := range all {
+		header, a := split(body, unix.SizeofIfInfomsg)
+		l := link{
+			Name: a.text(unix.IFLA_IFNAME), Index: native(header[4:]), Kind: a.text(unix.IFLA_LINKINFO, unix.IFLA_INFO_KIND),
+			Flags: native(header[8:]) & carriedFlags, MTU: native(a.get(unix.IFLA_MTU)), Queue: native(a.get(unix.IFLA_TXQLEN)),
+			Alias: a.text(unix.IFLA_IFALIAS), Bridge: native(a.get(unix.IFLA_MASTER)),
+		}
+		if slices.Contains(fallbacks, l.Name) && l.Flags&unix.IFF_UP == 0 {
+			continue
+		}
+		outside := a.get(unix.IFLA_LINK_NETNSID) != nil
+		if l.Name == "lo" || l.ofHost() || outside && strings.HasPrefix(l.Name, "eth") {
+			l.Kind = ""
+		} else {
+			l.MAC, l.Peer = a.get(unix.IFLA_ADDRESS), native(a.get(unix.IFLA_LINK))
+			l.Data, l.Port = a.get(unix.IFLA_LINKINFO, unix.IFLA_INFO_DATA), a.get(unix.IFLA_LINKINFO, unix.IFLA_INFO_SLAVE_DATA)
+			if l.Kind == "" {
+				l.Kind = "device"
+			}
+		}
+		if why := l.whyStuck(a, outside); why != "" {
+			stuck = append(stuck, fmt.Sprintf("link %s (%s)", l.Name, why))
+		}
+		links = append(links, l)
+	}
+	return links, stuck, err
+}
+
+func (l link) whyStuck(a attributes, outside bool) string {
+	switch {
+	case isSet(a.get(unix.IFLA_XDP, unix.IFLA_XDP_ATTACHED)):
+		return "it has an XDP program"
+	case l.Kind == "" && l.Bridge != 0:
+		return "as a port of a bridge it would send past the fence"
+	case l.Kind == "":
+		return ""
+	case outside:
+		return "it leads to another namespace"
+	case l.Kind == "bridge" && isSet(parse(l.Data).get(unix.IFLA_BR_VLAN_FILTERING)):
+		return "it filters VLANs"
+	case !slices.Contains([]string{"bridge", "dummy", "tun", "veth"}, l.Kind):
+		return "of type " + l.Kind
+	}
+	return ""
+}
+
+func (s *State) readLinks(c *conn) (err error) {
+	if s.Links, s.Stuck, err = listLinks(c); err != nil {
+		return fmt.Errorf("list links: %w", err)
+	}
+	const sizeofTcmsg = 20
+	all, err := c.dump(unix.RTM_GETQDISC, make([]byte, sizeofTcmsg))
+	if err != nil && !isUnsupported(err) {
+		return fmt.Errorf("list queueing disciplines: %w", err)
+	}
+	for _, body := range all {
+		if header, a := split(body, sizeofTcmsg); native(header[8:]) != 0 { // the kernel's own have no handle
+			s.stuck("queueing discipline %s of %s", a.text(unix.TCA_KIND), s.link(native(header[4:])).Name)
+		}
+	}
+	return nil
+}
+
+// link returns the link with that index, or the zero link.
+func (s *State) link(index uint32) link {
+	if i := slices.IndexFunc(s.Links, func(l link) bool { return l.Index == index }); i >= 0 {
+		return s.Links[i]
+	}
+	return link{}
+}
+
+func linkHeader(index, flags, change uint32) []byte {
+	return slices.Concat(u32(0), u32(index), u32(flags), u32(change))
+}
+
+// indexes maps the source's indexes of links to the target's, where they differ.
+type indexes map[uint32]uint32
+
+// absent stands for a link that the target does not have.
+const absent = math.MaxInt32
+
+func (m indexes) of(index uint32) uint32 {
+	if to, moved := m[index]; moved {
+		return to
+	}
+	return index
+}
+
+func named(links []link, name string) (link, bool) {
+	if i := slices.IndexFunc(links, func(l link) bool { return l.Name == name }); i >= 0 {
+		return links[i], true
+	}
+	return link{}, false
+}
+
+// makeLinks creates the workload's own links, with their indexes if those are free, and sets all links as they were.
+func makeLinks(c *conn, want []link) (moved indexes, changed bool, err error) {
+	have, _, err := listLinks(c)
+	if err != nil {
+		return nil, false, fmt.Errorf("list links: %w", err)
+	}
+	for _, l := range want {
+		if _, there := named(have, l.Name); there || l.Kind == "" {
+			continue
+		}
+		if err := addLink(c, l, want); err != nil {
+			return nil, false, fmt.Errorf("make %s %s: %w", l.Kind, l.Name, err)
+		}
+		if have, _, err = listLinks(c); err != nil {
+			return nil, false, fmt.Errorf("list links: %w", err)
+		}
+		changed = true
+	}
+	moved = indexes{}
+	for _, l := range want {
+		switch here, there := named(have, l.Name); {
+		case !there && !l.ofHost():
+			return nil, false, fmt.Errorf("there is no link %s here", l.Name)
+		case !there:
+			moved[l.Index] = absent
+		case here.Index != l.Index:
+			moved[l.Index] = here.Index
+		}
+	}
+	for _, l := range want {
+		if here, _ := named(have, l.Name); !l.ofHost() {
+			set, err := setLink(c, l, here, moved)
+			if changed = changed || set; err != nil {
+				return nil, false, fmt.Errorf("set link %s: %w", l.Name, err)
+			}
+		}
+	}
+	return moved, changed, nil
+}
+
+// addLink creates a link, down. all has the other end of a veth.
+func addLink(c *conn, l link, all []link) error {
+	add := func(index func(link) uint32) error {
+		if l.Kind == "tun" {
+			return addTun(l, index(l))
+		}
+		info := attributes{{unix.IFLA_INFO_KIND, cString(l.Kind)}}
+		if i := slices.IndexFunc(all, func(p link) bool { return p.Index == l.Peer }); l.Kind == "veth" && i >= 0 {
+			const peerInfo = 1 // VETH_INFO_PEER
+			peer := attributes{{unix.IFLA_IFNAME, cString(all[i].Name)}}.after(linkHeader(index(all[i]), 0, 0))
+			info = info.nest(unix.IFLA_INFO_DATA, attributes{{peerInfo, peer}})
+		} else if l.Kind == "bridge" {
+			info = info.nest(unix.IFLA_INFO_DATA, bridgeSettings(l.Data))
+		}
+		a := attributes{{unix.IFLA_IFNAME, cString(l.Name)}}.nest(unix.IFLA_LINKINFO, info)
+		return c.do(unix.RTM_NEWLINK, unix.NLM_F_CREATE|unix.NLM_F_EXCL, a.after(linkHeader(index(l), 0, 0)))
+	}
+	if add(func(l link) uint32 { return l.Index }) == nil {
+		return nil
+	}
+	return add(func(link) uint32 { return 0 })
+}
+
+// setLink makes the link here like want, and reports whether it was not.
+func setLink(c *conn, want, here link, moved indexes) (bool, error) {
+	var a attributes
+	if want.MTU < here.MTU || want.MTU > here.MTU && (want.Kind != "" || want.Name == "lo") { // the host's link limits eth0
+		a = a.with(unix.IFLA_MTU, u32(want.MTU))
+	}
+	if want.Queue != here.Queue {
+		a = a.with(unix.IFLA_TXQLEN, u32(want.Queue))
+	}
+	if want.Alias != here.Alias {
+		a = a.with(unix.IFLA_IFALIAS, []byte(want.Alias))
+	}
+	if want.MAC != nil && !bytes.Equal(want.MAC, here.MAC) || want.Kind == "bridge" { // else a bridge takes a port's
+		a = a.with(unix.IFLA_ADDRESS, want.MAC)
+	}
+	if want.Bridge != 0 {
+		a = a.with(unix.IFLA_MASTER, u32(moved.of(want.Bridge)))
+	}
+	if len(a) == 0 && want.Flags == here.Flags {
+		return false, nil
+	}
+	err := c.do(unix.RTM_NEWLINK, 0, a.after(linkHeader(here.Index, want.Flags, carriedFlags)))
+	if err == nil && want.Bridge != 0 {
+		port := attributes{}.nest(unix.IFLA_INFO_SLAVE_DATA, parse(want.Port).only(portSettings...))
+		err = c.do(unix.RTM_NEWLINK, 0, attributes{}.nest(unix.IFLA_LINKINFO, port).after(linkHeader(here.Index, 0, 0)))
+	}
+	return true, err
+}

@@ -1,0 +1,223 @@
+package netstate
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// list is a kind of object that the routing socket lists, adds and deletes. Its messages have consecutive numbers.
+type list struct {
+	name   string
+	add    uint16
+	flags  uint16 // to add one
+	header int    // its size
+	proxy  bool   // ask for the neighbours that are answered for
+	// clean turns a listed object into the request that adds it. It reports false for one that is not carried.
+	clean func(header []byte, a attributes) (attributes, bool)
+	// relink replaces the indexes of its links.
+	relink func(header []byte, a attributes, to func(uint32) uint32) attributes
+}
+
+const (
+	addresses = "addresses"
+	routes    = "routes"
+	rules     = "rules"
+)
+
+// lists are in the order in which they depend on each other.
+var lists = []list{
+	{addresses, unix.RTM_NEWADDR, unix.NLM_F_REPLACE, unix.SizeofIfAddrmsg, false, cleanAddress, relinkHeader},
+	{routes, unix.RTM_NEWROUTE, unix.NLM_F_APPEND, unix.SizeofRtMsg, false, cleanRoute, relinkRoute},
+	{rules, unix.RTM_NEWRULE, 0, unix.SizeofRtMsg, false, cleanRule, func(_ []byte, a attributes, _ func(uint32) uint32) attributes { return a }},
+	{"neighbours", unix.RTM_NEWNEIGH, unix.NLM_F_REPLACE, unix.SizeofNdMsg, false, cleanNeighbour, relinkHeader},
+	{"proxies", unix.RTM_NEWNEIGH, unix.NLM_F_REPLACE, unix.SizeofNdMsg, true, cleanNeighbour, relinkHeader},
+}
+
+func isUnsupported(err error) bool {
+	return errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EPROTONOSUPPORT)
+}
+
+// read lists the objects, except those on a link for which skip is true.
+func (l list) read(c *conn, skip func(index uint32) bool) (objects [][]byte, err error) {
+	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+		request := make([]byte, l.header)
+		if request[0] = family; l.proxy {
+			request[10] = unix.NTF_PROXY
+		}
+		all, err := c.dump(l.add+2, request)
+		if err != nil && !isUnsupported(err) {
+			return nil, fmt.Errorf("list %s: %w", l.name, err)
+		}
+		for _, body := range all {
+			header, a := split(body, l.header)
+			a, carried := l.clean(header, a)
+			a = l.relink(header, a, func(index uint32) uint32 { carried = carried && !skip(index); return index })
+			if carried && header[0] == family { // a kernel without IPv6 lists all families instead
+				objects = append(objects, a.after(header))
+			}
+		}
+	}
+	return objects, nil
+}
+
+func cleanAddress(header []byte, a attributes) (attributes, bool) {
+	flags := native(a.get(unix.IFA_FLAGS)) & (unix.IFA_F_HOMEADDRESS | unix.IFA_F_NOPREFIXROUTE | unix.IFA_F_MANAGETEMPADDR | unix.IFA_F_MCAUTOJOIN)
+	if header[2] = 0; header[0] == unix.AF_INET6 {
+		flags |= unix.IFA_F_NODAD // a socket cannot be bound to an address that is being tried
+	}
+	lifetimes := make([]byte, unix.SizeofIfaCacheinfo)
+	copy(lifetimes[:8], a.get(unix.IFA_CACHEINFO)) // without the times of its creation and last change
+	a = a.only(unix.IFA_ADDRESS, unix.IFA_LOCAL, unix.IFA_LABEL, unix.IFA_BROADCAST, unix.IFA_RT_PRIORITY)
+	return a.with(unix.IFA_FLAGS, u32(flags)).with(unix.IFA_CACHEINFO, lifetimes), native(lifetimes[4:]) > 0
+}
+
+// addressOf returns the local address of an entry of addresses, and the index of its link.
+func addressOf(body []byte) (netip.Addr, uint32) {
+	header, a := split(body, unix.SizeofIfAddrmsg)
+	addr, ok := netip.AddrFromSlice(a.get(unix.IFA_LOCAL))
+	if !ok {
+		addr, _ = netip.AddrFromSlice(a.get(unix.IFA_ADDRESS))
+	}
+	return addr, native(header[4:])
+}
+
+// Offsets in struct rtmsg, and attributes of a route.
+const (
+	routeLength   = 1
+	routeTable    = 4
+	routeProtocol = 5
+	routeFlags    = 8
+	routeNextHop  = 30 // RTA_NH_ID
+)
+
+func cleanRoute(header []byte, a attributes) (attributes, bool) {
+	flags := native(header[routeFlags:])
+	copy(header[routeFlags:], u32(flags&unix.RTNH_F_ONLINK))
+	if cache := a.get(unix.RTA_CACHEINFO); len(cache) >= 12 && int32(native(cache[8:])) > 0 {
+		const ticksASecond = 100
+		a = a.with(unix.RTA_EXPIRES, u32(native(cache[8:])/ticksASecond+1))
+	}
+	// The kernel's routes come with addresses and links. Those to IPv4 subnets are compared, because scripts replace them.
+	comes := header[routeProtocol] == unix.RTPROT_KERNEL && (header[0] != unix.AF_INET || header[routeTable] != unix.RT_TABLE_MAIN)
+	return a.without(unix.RTA_CACHEINFO), !comes && flags&unix.RTM_F_CLONED == 0
+}
+
+func relinkRoute(_ []byte, a attributes, to func(uint32) uint32) attributes {
+	a = slices.Clone(a)
+	for i, one := range a {
+		switch {
+		case one.is(unix.RTA_OIF):
+			a[i].value = u32(to(native(one.value)))
+		case one.is(unix.RTA_MULTIPATH):
+			a[i].value = slices.Clone(one.value)
+			for hop := a[i].value; len(hop) >= unix.SizeofRtNexthop; {
+				hop[2] &= unix.RTNH_F_ONLINK
+				copy(hop[4:], u32(to(native(hop[4:]))))
+				hop = hop[min(max(aligned(int(binary.NativeEndian.Uint16(hop))), unix.SizeofRtNexthop), len(hop)):]
+			}
+		}
+	}
+	return a
+}
+
+func cleanRule(header []byte, a attributes) (attributes, bool) {
+	copy(header[routeFlags:], u32(native(header[routeFlags:])&unix.FIB_RULE_INVERT))
+	return a.with(unix.FRA_PRIORITY, u32(native(a.get(unix.FRA_PRIORITY)))), true // 0 is not listed, and not the default
+}
+
+func cleanNeighbour(header []byte, a attributes) (attributes, bool) {
+	set := binary.NativeEndian.Uint16(header[8:])&unix.NUD_PERMANENT != 0 || header[10]&unix.NTF_PROXY != 0
+	return a.only(unix.NDA_DST, unix.NDA_LLADDR), set
+}
+
+func relinkHeader(header []byte, a attributes, to func(uint32) uint32) attributes {
+	copy(header[4:], u32(to(native(header[4:]))))
+	return a
+}
+
+func (s *State) readRouting(c *conn, own netip.Addr) (err error) {
+	s.Routing = map[string][][]byte{}
+	for _, l := range lists {
+		if s.Routing[l.name], err = l.read(c, func(index uint32) bool { return s.link(index).ofHost() }); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(s.Routing[routes], func(body []byte) bool { _, a := split(body, unix.SizeofRtMsg); return a.get(routeNextHop) != nil }) {
+		s.stuck("routes through next-hop objects")
+	}
+	if own.IsValid() && !slices.ContainsFunc(s.Routing[addresses], func(body []byte) bool {
+		addr, index := addressOf(body)
+		return addr == own && s.link(index).Name == "eth0" && s.link(index).Flags&unix.IFF_UP != 0
+	}) {
+		s.stuck("an eth0 that is down or lacks the address %s", own)
+	}
+	return nil
+}
+
+// setRouting makes every list as it was: it deletes what the workload had deleted, and adds what it had added.
+func setRouting(c *conn, s *State, moved indexes) error {
+	here, _, err := listLinks(c)
+	if err != nil {
+		return fmt.Errorf("list links: %w", err)
+	}
+	for _, l := range lists {
+		have, err := l.read(c, func(index uint32) bool { return (&State{Links: here}).link(index).ofHost() })
+		if err != nil {
+			return err
+		}
+		var want [][]byte
+		for _, body := range s.Routing[l.name] {
+			header, a := split(body, l.header)
+			want = append(want, l.relink(header, a, moved.of).after(header))
+		}
+		if err := l.change(c, have, want); err != nil {
+			return fmt.Errorf("set %s: %w", l.name, err)
+		}
+	}
+	return nil
+}
+
+func (l list) change(c *conn, have, want [][]byte) error {
+	wanted, there := map[string]bool{}, map[string]bool{}
+	for _, body := range want {
+		wanted[l.identity(body)] = true
+	}
+	for _, body := range have {
+		if wanted[l.identity(body)] {
+			there[string(body)] = true
+		} else if err := c.do(l.add+1, 0, body); err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, unix.EADDRNOTAVAIL) {
+			return err
+		}
+	}
+	want = slices.DeleteFunc(want, func(body []byte) bool { return there[string(body)] })
+	for len(want) > 0 { // a route may need one that is listed after it
+		var failed [][]byte
+		var last error
+		for _, body := range want {
+			if err := c.do(l.add, unix.NLM_F_CREATE|l.flags, body); err != nil && !errors.Is(err, unix.EEXIST) {
+				failed, last = append(failed, body), err
+			}
+		}
+		if len(failed) == len(want) {
+			return last
+		}
+		want = failed
+	}
+	return nil
+}
+
+// identity returns what tells an object from the others. An address is changed in place, because deleting it would take
+// routes with it.
+func (l list) identity(body []byte) string {
+	if l.name != addresses {
+		return string(body)
+	}
+	header, a := split(body, l.header)
+	return string(bytes.Join([][]byte{header, a.get(unix.IFA_ADDRESS), a.get(unix.IFA_LOCAL)}, nil))
+}
