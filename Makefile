@@ -64,7 +64,7 @@ layers-core:
 	$(GO) run ./testenv/testbed build podman
 
 layers-rest:
-	for with in 'podman mariadb' watching jq criu-4.3 tools; do $(GO) run ./testenv/testbed build $$with || exit; done
+	for with in 'podman mariadb' python watching jq criu-4.3 tools; do $(GO) run ./testenv/testbed build $$with || exit; done
 
 test-hosts: test-core test-rest ## real CRIU on real hosts: namespaces on this machine (needs root); PARALLEL=1 runs them in turn
 
@@ -83,8 +83,9 @@ sim: ## a million simulated schedules from a new seed, and what they have tried;
 	$(GO) test -timeout 120m -count 1 -run Whatever ./testenv/sim -schedules 1000000 -seed $(SEED) -v
 	$(GO) test -timeout 60m -count 1 ./testenv/sim/leasesim -schedules 100000 -seed $(SEED) -v
 
-repeats: testbed ## 100 moves in a row, 500 drawn programs for the trackers, and thousands of kills in dumps and injections
+repeats: testbed ## 100 moves in a row, drawn programs for the trackers and for kernel state, and thousands of kills in dumps and injections
 	$(GO) test -timeout 24h -count 1 -run TestMovesInARow -v ./testenv/e2e/moves -args -moves 100
+	$(GO) test -timeout 24h -count 1 -run 'LikeItsSource|SQLiteKeeps|Awkward' -v ./testenv/e2e/programs -args -states 100 -state-moves 100
 	$(GO) test -timeout 24h -count 1 -run 'DrawnChurn|IsKilled' -v ./testenv/engine -args -churn 500 -kills 100 -injection-kills 1000
 
 mutations: testbed ## breaks the protocol on purpose, each rule in turn, and fails if a breakage is not caught

@@ -154,6 +154,14 @@ func TestRedisWithAnAddressMayMoveUntilTheTargetDiffers(t *testing.T) {
 	if no := verdict(); no != "" {
 		t.Fatalf("beta is like alpha, but:\n%s", no)
 	}
+	hosttest.Run(t, alpha, "ip", "link", "set", "eth0", "down")
+	if no := verdict(); !strings.Contains(no, "10.77.0.50 does not answer") {
+		t.Errorf("beta cannot hear the address, but the doctor says %q", no)
+	}
+	hosttest.Eventually(t, "the workload may leave a host whose link is down", func() bool {
+		inv = hand[workerapi.Inventory](t, alpha, nil, "inspect", "redis")
+		return verdict() == ""
+	})
 	hosttest.Run(t, beta, "sh", "-c", "truncate -s +1 /usr/bin/redis-check-rdb")
 	if no := verdict(); no != "" {
 		t.Errorf("the program can come along, but:\n%s", no)

@@ -166,7 +166,7 @@ func (l *inspection) address() {
 	if l.inv.OwnNetNS && !l.spec.IsContainer() { // a container's address is in the host's network
 		ns = proc(l.procs[0].pid, "ns/net")
 	}
-	if a, ok := prefixOf(l.spec); ok {
+	if a, ok := prefixOf(l.spec); ok && network.HasCarrier(ns, a.Addr()) { // else the target must not wait for an answer
 		l.inv.MAC = network.HolderMAC(ns, a.Addr()).String()
 	}
 }

@@ -88,6 +88,18 @@ func HolderMAC(nsPath string, address netip.Addr) (mac net.HardwareAddr) {
 	return mac
 }
 
+// HasCarrier reports whether the link that has address in a namespace ("" for the host's) can send and receive.
+func HasCarrier(nsPath string, address netip.Addr) (has bool) {
+	_ = within(nsPath, func() error {
+		return eachAddress(address, func(h *netlink.Handle, a netlink.Addr) error {
+			link, err := h.LinkByIndex(a.LinkIndex)
+			has = has || err == nil && link.Attrs().RawFlags&unix.IFF_LOWER_UP != 0
+			return err
+		})
+	})
+	return has
+}
+
 // eachAddress calls f for each place where the calling thread's network has the address.
 func eachAddress(address netip.Addr, f func(*netlink.Handle, netlink.Addr) error) error {
 	return withHandle(func(h *netlink.Handle) error {
