@@ -194,7 +194,8 @@ func (c *Coordinator) examinePointHost(
 			return none, err
 		}
 		seen.findings = slices.DeleteFunc(seen.findings, func(f workerapi.Finding) bool {
-			return f.Check == "tcp" // connections are closed in a point
+			// A point closes connections and leaves out inotify events, and a source that is recovered holds no lock.
+			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks"
 		})
 		if !seen.unfinished() {
 			why, mend := seen.objections()

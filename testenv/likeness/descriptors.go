@@ -152,5 +152,9 @@ func socketFacts(fd int, facts Facts) {
 	}
 	if peer, err := unix.Getpeername(fd); err == nil {
 		facts["peer"] = fmt.Sprint(peer)
+		if in, ok := peer.(*unix.SockaddrInet4); ok && in.Addr[0] != 127 { // a stopped copy goes on receiving from its clients
+			delete(facts, "bytes to read")
+			delete(facts, "poll")
+		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"drover/engine/track/inject"
 )
 
-var unreadEvents = &hindrance{"descriptors", "does not read its inotify events, which a move would lose",
+var unreadEvents = &hindrance{"inotify", "does not read its inotify events, which a move would lose",
 	"try again when it has read them"}
 
 // suspectEvents looks whether events wait in an inotify queue.

@@ -194,7 +194,8 @@ func TestLocksThatCannotMoveAreNoGo(t *testing.T) {
 		shared, refused bool
 	}{{"lock", true, true}, {"lock", false, false}, {"lease", true, true}, {"lease", false, false}, {"write-only lease", false, true}} {
 		tree, dir := victim(t, c.what)
-		if f, no := find(inspect(t, tree, onVolume(dir, c.shared)).Findings, "locks", workerapi.NoGo); no != c.refused {
+		check := map[bool]string{false: "locks", true: "shared locks"}[c.shared]
+		if f, no := find(inspect(t, tree, onVolume(dir, c.shared)).Findings, check, workerapi.NoGo); no != c.refused {
 			t.Errorf("%+v: got %+v", c, f)
 		}
 	}

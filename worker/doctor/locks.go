@@ -65,7 +65,7 @@ func (l *inspection) lookAtLeases() {
 // judgeLocks refuses the locks and leases that cannot be taken on a target while the source is held.
 func judgeLocks(f *findings, s seen) {
 	if len(s.sharedLocks) > 0 {
-		f.no("locks", "put the file on a volume that moves with the tree, or stop the workload and start it on the other host",
+		f.no("shared locks", "put the file on a volume that moves with the tree, or stop the workload and start it on the other host",
 			"process %s has locked %s, which other hosts see too: the target cannot take that lock while the source is held",
 			s.sharedLocks[0], s.sharedLocks[0].what)
 	}

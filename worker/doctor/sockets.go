@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"path"
 	"slices"
 	"strconv"
@@ -151,7 +152,8 @@ func (l *inspection) boundUnix(fd int) {
 	if err != nil || !ok || !strings.HasPrefix(a.Name, "/") {
 		return
 	}
-	dir, at := path.Dir(a.Name), proc(l.procs[0].pid, "root")+path.Dir(a.Name)
+	dir := inRootOf(l.procs[0].pid, path.Dir(a.Name)) // /var/run/postgresql is in the volume /run/postgresql
+	at := proc(l.procs[0].pid, "root") + dir
 	var st unix.Stat_t
 	if unix.Stat(at, &st) != nil || l.comesAlong(at, dir) {
 		return
@@ -163,6 +165,25 @@ func (l *inspection) boundUnix(fd int) {
 	if len(l.inv.Sockets) < maxFiles {
 		l.inv.Sockets = append(l.inv.Sockets, a.Name)
 	}
+}
+
+// inRootOf returns a path without symbolic links, which it follows as a process would. A path that leads nowhere stays
+// as it is.
+func inRootOf(pid int, name string) string {
+	root, err := unix.Open(proc(pid, "root"), unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return name
+	}
+	defer unix.Close(root)
+	fd, err := unix.Openat2(root, name, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT})
+	if err != nil {
+		return name
+	}
+	defer unix.Close(fd)
+	if to, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(fd)); err == nil {
+		return to
+	}
+	return name
 }
 
 // findPeers finds the other ends of the tree's connected unix sockets.

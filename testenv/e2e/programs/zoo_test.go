@@ -118,6 +118,7 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 		r.obeysSystemctl(t)
 	} else {
 		s.movesAlike(t, r.name, s.alpha, s.beta)
+		s.move(t, r.name, "alpha")
 	}
 	return fmt.Sprintf("%s | %s | %d | %d to %d | %d", how, asCode(r.found), answers,
 		slices.Min(frozen).Milliseconds(), slices.Max(frozen).Milliseconds(), longest.Milliseconds())
