@@ -48,6 +48,9 @@ func Explain(log string) *Cause {
 
 // errorLines returns the log's error lines, except those that only follow from an earlier error.
 func errorLines(log string) string {
+	if _, after, stopped := strings.Cut(log, "Dumping task (pid: "); stopped { // threads that had ended before were no obstacle
+		log = after
+	}
 	var b strings.Builder
 	for line := range strings.Lines(log) {
 		failed := strings.Contains(line, "Error (") || strings.Contains(line, "BUG at") || strings.Contains(line, "Unable to interrupt task")
@@ -105,6 +108,8 @@ var catalogue = []signature{
 		"the main thread of one of its processes has ended while others run", "keep the main thread alive: it can wait for the others instead of calling pthread_exit"),
 	sig("uninterruptible", `Unseizable non-zombie (\d+) found, state D`, errs.Timeout, engine.ErrBusy,
 		"process $1 does not stop: it waits for a disk, or for a child that it has started with vfork", "see what it waits for: `ps -o pid,stat,wchan -p $1`"),
+	sig("freeze timeout", `Timeout reached|Unable to freeze cgroup|Can't freeze`, errs.Timeout, engine.ErrBusy,
+		"its processes could not all be stopped in time", "one may be in an uninterruptible wait (state D): see `ps -eo pid,stat,wchan`"),
 	sig("traced", `Unable to interrupt task: \d+ \(Operation not permitted\)|Unseizable non-zombie (\d+)`, errs.Refused, engine.ErrUnsupported,
 		"one of its processes cannot be traced: a debugger or tracer has it, or the kernel forbids it", "detach gdb or strace, and see /proc/sys/kernel/yama/ptrace_scope"),
 	sig("tmpfs root", `Can't dump tmpfs content|tmpfs.*as a root`, errs.Refused, engine.ErrUnsupported,
@@ -162,9 +167,7 @@ var catalogue = []signature{
 	sig("torn image", `Unexpected EOF on (\S+)|Corrupted entry|Unexpected end of (?:file|image)|Can't read .*img|Unable to open .*\.img`, errs.Invalid, engine.ErrBadImage,
 		"the images are torn or incomplete", "take them again"),
 
-	// time and transport
-	sig("freeze timeout", `Timeout reached|Unable to freeze cgroup|Can't freeze`, errs.Timeout, engine.ErrBusy,
-		"its processes could not all be stopped in time", "one may be in an uninterruptible wait (state D): see `ps -eo pid,stat,wchan`"),
+	// transport
 	sig("page server", `Can't write pages? to socket|page-xfer:.*(?:Broken pipe|Connection reset)`, errs.Unavailable, engine.ErrLost,
 		"the connection to the page server broke", "try again"),
 	sig("permission", `Error \([^)]*\): (.*): Operation not permitted`, errs.Forbidden, engine.ErrConflict,

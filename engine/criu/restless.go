@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,7 +24,7 @@ import (
 var vanished = regexp.MustCompile(`Unable to interrupt task|Unseizable non-zombie|Zombie thread|No such (process|file)`)
 
 // lasting matches causes that look the same but would come again.
-var lasting = regexp.MustCompile(`Timeout reached|Zombies with threads`)
+var lasting = regexp.MustCompile(`found, state D|Zombies with threads`)
 
 // raced returns an engine.ErrMoment if a dump has failed because a thread ended while CRIU stopped the tree, or nil.
 func (d *dump) raced() error {
@@ -31,7 +32,9 @@ func (d *dump) raced() error {
 	if d.stopped || !vanished.MatchString(log) || lasting.MatchString(log) || !onlyCRIUTraces(d.tree, d.s.cmd.Process.Pid) {
 		return nil
 	}
-	d.engine.restless.Store(d.tree, true)
+	if _, was := d.engine.restless.Swap(d.tree, true); was && strings.Contains(log, "Timeout reached") {
+		return nil // the freeze has not helped, and each attempt takes ten seconds
+	}
 	return errs.New(errs.Failed, "dump pid %d: one of its threads ended while they were being stopped: %w", d.tree.Pid, engine.ErrMoment).
 		WithNext("try again: they are then stopped all at once")
 }
@@ -56,17 +59,20 @@ func onlyCRIUTraces(t engine.Tree, criu int) bool {
 	return true
 }
 
-// frozenAtMost limits such a freeze. CRIU waits for a parent in vfork, whose child has to run for that.
-const frozenAtMost = 250 * time.Millisecond
+// Such a freeze lasts at most so long, and so much longer for each thread. CRIU waits for a parent in vfork, whose child
+// has to run for that.
+const frozenAtMost, frozenPerThread = 250 * time.Millisecond, 5 * time.Millisecond
 
-// holdStill freezes a cgroup until thaw is called, or for frozenAtMost. It returns when all threads have stopped.
+// holdStill freezes a cgroup until thaw is called, or that time is over. It returns when all threads have stopped.
 func holdStill(ctx context.Context, cgroup string) (thaw func() error, err error) {
+	threads, _ := os.ReadFile(filepath.Join(cgroup, "cgroup.threads")) // the freeze reports a cgroup that is gone
+	most := frozenAtMost + time.Duration(bytes.Count(threads, []byte("\n")))*frozenPerThread
 	thaw = sync.OnceValue(func() error { return setFrozen(cgroup, false) })
 	if err := setFrozen(cgroup, true); err != nil {
 		return thaw, err
 	}
-	time.AfterFunc(frozenAtMost, func() { _ = thaw() }) // the caller gets its result
-	ctx, cancel := context.WithTimeout(ctx, frozenAtMost)
+	time.AfterFunc(most, func() { _ = thaw() }) // the caller gets its result
+	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	tick := time.NewTicker(200 * time.Microsecond)
 	defer tick.Stop()

@@ -4,9 +4,8 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"drover/engine/track/inject"
+	"drover/internal/watches"
 )
 
 var unreadEvents = &hindrance{"inotify", "does not read its inotify events, which a move would lose",
@@ -15,24 +14,13 @@ var unreadEvents = &hindrance{"inotify", "does not read its inotify events, whic
 // suspectEvents looks whether events wait in an inotify queue.
 func (l *inspection) suspectEvents(p *process, fd string) {
 	number, _ := strconv.Atoi(fd)
-	if waits := func() bool { return hasEvents(p.pid, number) }; waits() {
+	switch waits := func() bool { return watches.Unread(p.pid, number) }; {
+	case !waits():
+	case watches.SeesReads(p.pid, number):
+		l.seen.droppedEvents = append(l.seen.droppedEvents, p.has(""))
+	default:
 		l.suspect(unreadEvents, p.has(""), waits)
 	}
-}
-
-func hasEvents(pid, number int) bool {
-	pidfd, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return false
-	}
-	defer unix.Close(pidfd)
-	fd, err := unix.PidfdGetfd(pidfd, number, 0)
-	if err != nil {
-		return false
-	}
-	defer unix.Close(fd)
-	n, _ := unix.IoctlGetInt(fd, unix.TIOCINQ) // if it was closed meanwhile, it has none
-	return n > 0
 }
 
 // lockedFile is a file on which a process has a POSIX lock.
@@ -66,7 +54,11 @@ func (l *inspection) needsInjection(o owner) {
 	}
 }
 
-func judgeUnrepaired(f *findings, s seen) {
+func judgeFragile(f *findings, s seen) {
+	if len(s.droppedEvents) > 0 {
+		f.warn("inotify", "move it when it has read them, if they matter",
+			"process %s has inotify events that it has not read, and loses them; drover's own reads of its files may be among them", s.droppedEvents[0])
+	}
 	if len(s.unrepaired) > 0 {
 		f.no("descriptors", "stop the workload and start it on the other host",
 			"process %s would lose %s, which drover restores only on x86-64", s.unrepaired[0], s.unrepaired[0].what)

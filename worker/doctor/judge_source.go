@@ -56,7 +56,7 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	judgeLostFiles(f, &o, s)
 	o.GhostLimit = max(o.GhostLimit, judgeOwnPrograms(f, inv, s))
 	judgeDatabases(f, s)
-	judgeUnrepaired(f, s)
+	judgeFragile(f, s)
 	judgeLocks(f, s)
 	if len(s.locks) > 0 {
 		o.FileLocks = true

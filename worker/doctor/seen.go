@@ -35,6 +35,8 @@ type seen struct {
 	connections  []connection
 	caps         uint64 // that the worker here may hand on
 
+	droppedEvents []owner // whose inotify queue has events, and also gets them for reads
+
 	copiesStuck    bool  // it has copies of programs, and they cannot come along
 	largestProgram int64 // bytes, of those with no name left
 }

@@ -108,6 +108,10 @@ func TestAwkwardStates(t *testing.T) {
 		s.movesAlike(t, "console", s.alpha, s.beta)
 		s.move(t, "console", "alpha")
 	})
+	t.Run("events that drover causes are no obstacle", func(t *testing.T) {
+		s.runSundry(t, "nosy", "/disk/nosy", "-only", "watch for reads")
+		s.move(t, "nosy", "beta")
+	})
 	t.Run("inotify events that are not read are not lost", func(t *testing.T) {
 		s.runSundry(t, "deaf", "/disk/deaf", "-only", "unread event")
 		for _, verb := range [][]string{{"doctor", "deaf", "--to", "beta"}, {"checkpoint", "deaf", "--dir", "/var/tmp/deaf", "--final-state", "dead"}} {

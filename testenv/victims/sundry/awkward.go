@@ -21,6 +21,10 @@ var awkward = []kind{
 		got(unix.InotifyAddWatch(got(unix.InotifyInit1(0)), ".", unix.IN_CREATE))
 		create("news", 0)
 	}},
+	{"watch for reads", func(*rand.Rand) {
+		create("read", 0)
+		got(unix.InotifyAddWatch(got(unix.InotifyInit1(0)), "read", unix.IN_OPEN|unix.IN_ACCESS))
+	}},
 	{"console", func(*rand.Rand) {
 		master := got(unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY, 0))
 		must(unix.IoctlSetPointerInt(master, unix.TIOCSPTLCK, 0))
