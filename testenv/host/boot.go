@@ -174,6 +174,11 @@ func nameHost(p plan) error {
 	if err := os.WriteFile("/etc/hostname", fmt.Appendf(nil, "%-15s\n", p.Name), 0o644); err != nil {
 		return err
 	}
+	// Victims ask this link where they are. The doctor would refuse one that it finds with /etc/hostname open.
+	_ = os.Remove("/etc/host-name") // it is there after a reboot
+	if err := os.Symlink(p.Name, "/etc/host-name"); err != nil {
+		return err
+	}
 	hosts := "127.0.0.1 localhost " + p.Name + "\n::1 localhost\n"
 	if err := os.WriteFile("/etc/hosts", []byte(hosts), 0o644); err != nil {
 		return err

@@ -135,7 +135,7 @@ func TestNetworkVictimsLoseNothingOnAQuietHost(t *testing.T) {
 func TestGossipsSayWhatTheyHadHeardWhenTheyComeToAHost(t *testing.T) {
 	gossip, host := hosttest.Build(t, "./testenv/victims/gossip"), filepath.Join(t.TempDir(), "host")
 	come := func(n int) {
-		if err := os.WriteFile(host+".new", fmt.Appendln(nil, n), 0o600); err != nil {
+		if err := os.Symlink(fmt.Sprint(n), host+".new"); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.Rename(host+".new", host); err != nil {

@@ -95,7 +95,7 @@ func TestTreesThatAreTakenBackTogetherDoNotContradictEachOther(t *testing.T) {
 	alpha := sites[0]
 	hosttest.Install(t, "./testenv/victims/gossip", "/usr/local/bin/gossip", alpha.Host)
 	const moment = "/etc/moment" // another "host" each time
-	alpha.sh("echo 0 > " + moment)
+	alpha.sh("ln -s 0 " + moment)
 	names, at := []string{"db", "web"}, []string{"10.77.0.61", "10.77.0.62"}
 	for i, name := range names {
 		alpha.do(step{Do: "start", Epoch: 1, Spec: workload.Spec{Name: name, Kind: workload.Run, Address: at[i] + "/24", Command: []string{
@@ -107,7 +107,7 @@ func TestTreesThatAreTakenBackTogetherDoNotContradictEachOther(t *testing.T) {
 		for _, name := range names {
 			alpha.do(step{Do: "stop", Name: name, Signal: 9})
 		}
-		alpha.sh(fmt.Sprintf("echo %d > %s", n+1, moment))
+		alpha.sh(fmt.Sprintf("ln -sfn %d %s", n+1, moment))
 		said := map[string]knew{}
 		for i, name := range names {
 			alpha.do(step{Do: "restore", Name: name, Dir: took.Kept[i].Dir, Epoch: 1})

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -20,8 +19,8 @@ func (w *witnessed) set(text string) (err error) {
 	return err
 }
 
-// hostFile holds the name of the host: the file is the host's own wherever the tree is, its host name moves along with it.
-const hostFile = "/etc/hostname"
+// hostLink leads to the name of the host: it is the host's own wherever the tree is, its host name moves along with it.
+const hostLink = "/etc/host-name"
 
 // beat tells the witness of the tree's nth beat, by a socket that is closed again: one that stayed open would be bound to an address of
 // the host that it was opened on. That a network loses it is no error.
@@ -29,7 +28,7 @@ func (w witnessed) beat(n uint64) error {
 	if !w.IsValid() {
 		return nil
 	}
-	host, err := os.ReadFile(hostFile)
+	host, err := os.Readlink(hostLink)
 	if err != nil {
 		return fmt.Errorf("look up the host's name: %w", err)
 	}
@@ -42,7 +41,7 @@ func (w witnessed) beat(n uint64) error {
 		return fmt.Errorf("open a socket to the witness: %w", err)
 	}
 	defer unix.Close(fd)
-	line := witness.Beat{Host: strings.TrimSpace(string(host)), Count: n, Clock: time.Duration(now.Nano())}.String()
+	line := witness.Beat{Host: host, Count: n, Clock: time.Duration(now.Nano())}.String()
 	_ = unix.Sendto(fd, []byte(line), 0, &unix.SockaddrInet4{Port: int(w.Port()), Addr: w.Addr().As4()})
 	return nil
 }

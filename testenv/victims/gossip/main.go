@@ -1,5 +1,5 @@
 // Command gossip counts, sends its count to peers in datagrams and remembers the highest count from each. When a
-// per-host file shows that it has moved, it prints its state from just before:
+// per-host link shows that it has moved, it prints its state from just before:
 //
 //	{"host":"beta","count":812,"heard":{"web":790}}
 //
@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strings"
 	"time"
 
 	"drover/testenv/victims/vital"
@@ -35,7 +34,7 @@ type word struct {
 func main() {
 	name := flag.String("name", "", "its own")
 	listen := flag.String("listen", "", "UDP address at which it hears others")
-	host := flag.String("host", "/etc/hostname", "file with the host's name")
+	host := flag.String("host", "/etc/host-name", "symbolic link to the host's name")
 	pause := flag.Duration("pause", 500*time.Microsecond, "between two counts, if it hears nothing")
 	lasts := flag.Duration("for", 0, "how long to count; 0 is until a signal")
 	var to []*net.UDPAddr
@@ -53,13 +52,13 @@ func main() {
 	if err != nil {
 		vital.Exit(err, 0)
 	}
-	g := &gossip{name: *name, file: *host, conn: conn, to: to, now: Report{Heard: map[string]uint64{}}}
+	g := &gossip{name: *name, link: *host, conn: conn, to: to, now: Report{Heard: map[string]uint64{}}}
 	vital.Exit(g.run(*pause, *lasts), 0)
 }
 
 type gossip struct {
 	name string
-	file string
+	link string
 	conn *net.UDPConn
 	to   []*net.UDPAddr
 	now  Report
@@ -98,11 +97,10 @@ func (g *gossip) run(pause, lasts time.Duration) error {
 
 // look says what it knows if the host is another one than before.
 func (g *gossip) look() error {
-	text, err := os.ReadFile(g.file)
+	host, err := os.Readlink(g.link)
 	if err != nil {
 		return err
 	}
-	host := strings.TrimSpace(string(text))
 	if host == g.now.Host {
 		return nil
 	}
