@@ -1,0 +1,146 @@
+package api
+
+import (
+	"cmp"
+
+	"drover/engine"
+	"drover/internal/migration"
+	"drover/internal/workload"
+)
+
+// Inventory is what a tree has and a target must offer. All lists are bounded (10,000 files, 4,096 processes) and
+// Truncated says when one was cut.
+type Inventory struct {
+	Workload   string          `json:"workload"`
+	Host       string          `json:"host"`
+	Spec       workload.Spec   `json:"spec"`
+	Epoch      migration.Epoch `json:"epoch"`
+	Engine     engine.Features `json:"engine"`
+	CPU        CPU             `json:"cpu"`
+	Processes  []Process       `json:"processes"`
+	Files      []File          `json:"files"`     // open or mapped, outside volumes that are carried
+	Listeners  []Listener      `json:"listeners"` // with the host's network only
+	OwnPidNS   bool            `json:"own_pid_ns"`
+	OwnNetNS   bool            `json:"own_net_ns"`
+	OwnIPCNS   bool            `json:"own_ipc_ns"`
+	OwnMountNS bool            `json:"own_mount_ns"`
+	MAC        string          `json:"mac,omitempty"` // that answers for the workload's address now
+	RSS        int64           `json:"rss"`           // workload.Memory.Apart
+	Dirty      int64           `json:"dirty"`         // bytes carried in volumes
+	Options    engine.Options  `json:"options"`
+	Findings   []Finding       `json:"findings"` // the source's own: io_uring, userfaultfd, MPTCP, terminals, …
+	Truncated  bool            `json:"truncated,omitempty"`
+	// StoppedPids are those stopped by a signal before anything began, in the tree's own pid namespace.
+	StoppedPids []int `json:"stopped_pids,omitempty"`
+	// Format is the newest format that the source reads and writes (compat.Format); 0 is the first release, which
+	// compares no file's content.
+	Format int `json:"format,omitempty" since:"2"`
+	// Carried are the directories of the volumes that are carried, by their path on the host.
+	Carried map[string]Origin `json:"carried,omitempty" since:"2"`
+	// Weights is the disk usage in bytes of each copied volume, by host path. Dirty is their sum.
+	Weights  map[string]int64 `json:"weights,omitempty" since:"2"`
+	Distinct int64            `json:"distinct,omitempty" since:"2"` // workload.Memory.Distinct; 0 means equal to RSS
+	// Unit is the systemd service that the tree was adopted from. The target's systemd takes it over.
+	Unit string `json:"unit,omitempty" since:"3"`
+	// Protected says that the workload has restore points: no boot of the target may start its unit. A coordinator sets
+	// it.
+	Protected bool `json:"protected,omitempty" since:"3"`
+	// Container is set if the tree is a container.
+	Container *Container `json:"container,omitempty" since:"3,needed"`
+	// Settings are what was set on the tree; Accounts are the source's names for its users and groups.
+	Settings Settings `json:"settings,omitzero" since:"3"`
+	Accounts Accounts `json:"accounts,omitzero" since:"3"`
+	// Needs are kinds of memory that the tree has, or may have, and that older kernels lack.
+	Needs []string `json:"needs,omitempty" since:"2"`
+	// Nameless are the paths that programs of the tree had before they were replaced or deleted.
+	Nameless []string `json:"nameless,omitempty" since:"3"`
+	// Copies says that the tree cannot move without copies of its programs (package programs).
+	Copies bool  `json:"programs_that_come_along,omitempty" since:"3,needed"`
+	Root   *Root `json:"root,omitempty" since:"3"` // nil unless the root can be copied
+	// OwnRoot is true if the tree has a private root, which no directory on the target can replace.
+	OwnRoot bool `json:"own_root,omitempty" since:"3,needed"`
+	// MappedLocks and Semaphores keep the tree from an older target, which would lose POSIX locks on files that their
+	// holders map, and cannot restore an eventfd with EFD_SEMAPHORE.
+	MappedLocks bool `json:"locks_on_mapped_files,omitempty" since:"4,needed"`
+	Semaphores  bool `json:"eventfd_semaphores,omitempty" since:"4,needed"`
+	// Mounts lists the host mount points that the tree uses and the target must have too, outermost first.
+	Mounts []string `json:"mounts,omitempty" since:"3,needed"`
+	// Terminals lists the host pseudo-terminals that the tree has open, such as "/dev/pts/3".
+	Terminals []string `json:"terminals,omitempty" since:"3"`
+	// Found lists the tree's discovered directories. All other fields treat them as volumes.
+	Found []FoundVolume `json:"found,omitempty" since:"3"`
+	// Sockets are the paths of the tree's unix sockets in directories that do not move with it.
+	Sockets []string `json:"sockets,omitempty" since:"3"`
+	// Network outlines the firewall rules, links, addresses and routes that the tree has added to its network namespace, as
+	// a netstate.State in JSON. NetworkSettings names the lesser things that it has set, such as "sysctls".
+	Network         []byte   `json:"network,omitempty" since:"4,needed"`
+	NetworkSettings []string `json:"network_settings,omitempty" since:"4"`
+}
+
+// Memory returns the tree's memory size.
+func (i Inventory) Memory() workload.Memory {
+	return workload.Memory{Distinct: cmp.Or(i.Distinct, i.RSS), Apart: i.RSS}
+}
+
+// Kinds of memory in Inventory.Needs.
+const (
+	Droppable = "droppable" // mmap's MAP_DROPPABLE
+	Guarded   = "guarded"   // madvise's MADV_GUARD_INSTALL
+)
+
+// CPU describes a host's CPU.
+type CPU struct {
+	Vendor   string   `json:"vendor"`
+	Model    string   `json:"model"`
+	Features []string `json:"features"` // /proc/cpuinfo's flags, sorted
+}
+
+// Process is one process of a tree.
+type Process struct {
+	Pid    int    `json:"pid"`  // in the tree's pid namespace
+	Host   int    `json:"host"` // its pid as the host sees it
+	TIDs   []int  `json:"tids"` // in the tree's pid namespace
+	UID    int    `json:"uid"`
+	State  string `json:"state"` // /proc/PID/stat's letter
+	Comm   string `json:"comm"`
+	Caps   uint64 `json:"caps,omitempty"`   // permitted capabilities, by bit (capabilities(7))
+	Bounds uint64 `json:"bounds,omitempty"` // its bounding set, likewise: what it may gain
+}
+
+// File is one file a tree has open or mapped.
+type File struct {
+	Path    string `json:"path"` // as the tree sees it
+	Size    int64  `json:"size"`
+	Mode    uint32 `json:"mode"`
+	BuildID string `json:"build_id,omitempty"` // hex, mapped ELF files
+	Mapped  bool   `json:"mapped,omitempty"`
+	Append  bool   `json:"append,omitempty"` // open for writing, or mapped shared and writable
+	// Grows is true if the file is only appended to.
+	Grows bool `json:"grows,omitempty" since:"2"`
+	// Digest is the content digest (worker/doctor/digest) of a regular file without a build-id. Unread is how many
+	// bytes remain to be hashed. Both are empty if the file could not be read.
+	Digest string `json:"digest,omitempty" since:"2"`
+	Unread int64  `json:"unread,omitempty" since:"2"`
+	// Program is true if the file is copied when the target's differs. Bound is true if it already is such a copy.
+	Program bool `json:"program,omitempty" since:"3"`
+	Bound   bool `json:"bound,omitempty" since:"3"`
+	// Origin is set for files that other hosts may see too.
+	Origin *Origin `json:"origin,omitempty" since:"2"`
+}
+
+// Origin identifies a file in terms that are the same on every host that mounts its file system.
+type Origin struct {
+	Type   string `json:"type"`   // of the file system
+	Source string `json:"source"` // what is mounted, as in "nas:/export"
+	Inode  uint64 `json:"inode"`
+	// Marks are the inode numbers and times of the last change (ctime) of the file and of the directories above it in
+	// its file system.
+	Marks []string `json:"marks"`
+}
+
+// Listener is a port a tree listens on.
+type Listener struct {
+	Proto   string `json:"proto"` // tcp, tcp6, udp, udp6, mptcp
+	Address string `json:"address"`
+	Port    int    `json:"port"`
+}
