@@ -1,7 +1,6 @@
 package netstate
 
 import (
-	"fmt"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -84,28 +83,4 @@ func (e expression) loadsProtocol(family byte) bool {
 
 func (e expression) loadsMeta(keys ...uint32) bool {
 	return e.name == "meta" && e.get(unix.NFTA_META_DREG) != nil && slices.Contains(keys, big(e.get(unix.NFTA_META_KEY)))
-}
-
-// relinkRule replaces the indexes of the links that a rule compares with iif or oif. It fails if they are in a set, where
-// a wrong one could open a port. A link that is absent has no packets, so its index may stay.
-func relinkRule(rule attributes, moved indexes) (attributes, error) {
-	renumbered := false
-	for _, to := range moved {
-		renumbered = renumbered || to != absent
-	}
-	if !renumbered {
-		return rule, nil
-	}
-	all := expressionsOf(rule)
-	for i := 1; i < len(all); i++ {
-		if !all[i-1].loadsMeta(unix.NFT_META_IIF, unix.NFT_META_OIF) {
-			continue
-		}
-		if all[i].name != "cmp" {
-			return nil, fmt.Errorf("links have other indexes here, and table %s looks them up in a set: use iifname and oifname", rule.text(inTable))
-		}
-		index := moved.of(native(all[i].get(unix.NFTA_CMP_DATA, unix.NFTA_DATA_VALUE)))
-		all[i].attributes = all[i].nest(unix.NFTA_CMP_DATA, attributes{{unix.NFTA_DATA_VALUE, u32(index)}})
-	}
-	return withExpressions(rule, all), nil
 }

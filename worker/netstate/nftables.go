@@ -152,19 +152,18 @@ func setNFTables(c *conn, all []message, moved indexes) error {
 	}
 	edge := []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES}
 	batch := []message{{Type: unix.NFNL_MSG_BATCH_BEGIN, Body: edge}}
+	all, err := relinkFirewall(all, moved)
+	if err != nil {
+		return err
+	}
 	for _, m := range all {
-		header, a := split(m.Body, sizeofNfgenmsg)
 		flags := uint16(unix.NLM_F_CREATE)
 		if m.Type == unix.NFT_MSG_NEWRULE {
-			a, err := relinkRule(a, moved)
-			if err != nil {
-				return err
-			}
-			m.Body, flags = a.after(header), flags|unix.NLM_F_APPEND
+			flags |= unix.NLM_F_APPEND
 		}
 		batch = append(batch, message{nftSubsystem | m.Type, m.Body, flags})
 	}
-	_, err := c.send(append(batch, message{Type: unix.NFNL_MSG_BATCH_END, Body: edge})...)
+	_, err = c.send(append(batch, message{Type: unix.NFNL_MSG_BATCH_END, Body: edge})...)
 	if r := (refusal{}); errors.As(err, &r) && r.index > 0 && r.index <= len(all) {
 		return fmt.Errorf("%s: %w", describe(all[r.index-1]), err)
 	}

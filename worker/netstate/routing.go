@@ -67,14 +67,17 @@ func (l list) read(c *conn, skip func(index uint32) bool) (objects [][]byte, err
 }
 
 func cleanAddress(header []byte, a attributes) (attributes, bool) {
-	flags := native(a.get(unix.IFA_FLAGS)) & (unix.IFA_F_HOMEADDRESS | unix.IFA_F_NOPREFIXROUTE | unix.IFA_F_MANAGETEMPADDR | unix.IFA_F_MCAUTOJOIN)
-	if header[2] = 0; header[0] == unix.AF_INET6 {
+	const madeBy = 11 // IFA_PROTO
+	had := native(a.get(unix.IFA_FLAGS))
+	flags := had & (unix.IFA_F_HOMEADDRESS | unix.IFA_F_NOPREFIXROUTE | unix.IFA_F_MANAGETEMPADDR | unix.IFA_F_MCAUTOJOIN)
+	if header[2] = 0; header[0] == unix.AF_INET6 && had&unix.IFA_F_TENTATIVE == 0 {
 		flags |= unix.IFA_F_NODAD // a socket cannot be bound to an address that is being tried
 	}
 	lifetimes := make([]byte, unix.SizeofIfaCacheinfo)
 	copy(lifetimes[:8], a.get(unix.IFA_CACHEINFO)) // without the times of its creation and last change
-	a = a.only(unix.IFA_ADDRESS, unix.IFA_LOCAL, unix.IFA_LABEL, unix.IFA_BROADCAST, unix.IFA_RT_PRIORITY)
-	return a.with(unix.IFA_FLAGS, u32(flags)).with(unix.IFA_CACHEINFO, lifetimes), native(lifetimes[4:]) > 0
+	a = a.only(unix.IFA_ADDRESS, unix.IFA_LOCAL, unix.IFA_LABEL, unix.IFA_BROADCAST, unix.IFA_RT_PRIORITY, madeBy)
+	usable := native(lifetimes[4:]) > 0 && had&unix.IFA_F_DADFAILED == 0 // behind the fence, nobody would object to a duplicate
+	return a.with(unix.IFA_FLAGS, u32(flags)).with(unix.IFA_CACHEINFO, lifetimes), usable
 }
 
 // addressOf returns the local address of an entry of addresses, and the index of its link.

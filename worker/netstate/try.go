@@ -43,19 +43,26 @@ func (s *State) Try() (missed []string, err error) {
 	return missed, err
 }
 
-// standIns creates veths in place of the links that a target would have.
+// standIns creates veths in place of the links that a target would have. They are numbered as the kernel would
+// number those.
 func standIns(links []link) error {
 	c, err := dial(unix.NETLINK_ROUTE)
 	if err != nil {
 		return err
 	}
 	defer c.close()
+	have, err := c.dump(unix.RTM_GETLINK, linkHeader(0, 0, 0))
+	if err != nil {
+		return fmt.Errorf("list links: %w", err)
+	}
+	last := uint32(len(have))
 	for i, l := range links {
 		if l.Kind != "" || l.Name == "lo" {
 			continue
 		}
 		far := link{Name: fmt.Sprint("drover-far", i), Index: absent - 1 - uint32(i)}
-		l.Kind, l.Peer = "veth", far.Index
+		last++
+		l.Kind, l.Index, l.Peer = "veth", last, far.Index
 		if err := addLink(c, l, []link{far}); err != nil {
 			return fmt.Errorf("make a stand-in for %s: %w", l.Name, err)
 		}
