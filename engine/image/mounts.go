@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -22,7 +23,7 @@ type mount struct {
 }
 
 // DropMounts removes unused external mounts whose keys start with prefix from the images in dir. A mount is unused if
-// it contains no file, socket or watch of the tree, and no other mount.
+// it contains no file, socket or watch of the tree, and no other mount, and does not restrict what it covers.
 func DropMounts(dir, prefix string) error {
 	all, err := filepath.Glob(filepath.Join(dir, mountImages))
 	if err != nil || len(all) == 0 {
@@ -58,7 +59,7 @@ func dropMounts(path string, list []mount, keep func(mount) bool) error {
 		byID[m.id] = m
 	}
 	for _, m := range list {
-		for is := keep(m); is && !kept[m.id]; m, is = byID[m.parent], byID[m.parent].id != 0 {
+		for is := keep(m) || m.restricts(byID[m.parent]); is && !kept[m.id]; m, is = byID[m.parent], byID[m.parent].id != 0 {
 			kept[m.id] = true
 		}
 	}
@@ -72,6 +73,15 @@ func dropMounts(path string, list []mount, keep func(mount) bool) error {
 		}
 	}
 	return replace(path, out)
+}
+
+// restricts reports whether a mount shows what its parent has at that place, but allows less with it.
+func (m mount) restricts(parent mount) bool {
+	const restrictions = unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
+	f, _ := parse(m.record)
+	p, _ := parse(parent.record)
+	return m.device == parent.device && f.number(5)&^p.number(5)&restrictions != 0 &&
+		f.text(6) == filepath.Join(p.text(6), strings.TrimPrefix(f.text(7), p.text(7)))
 }
 
 // MountKeys lists the keys of the external mounts in dir that begin with prefix.

@@ -61,6 +61,9 @@ func (l *inspection) usedMounts() (used []string) {
 	for _, s := range l.inv.Sockets {
 		add(s)
 	}
+	for _, m := range sight.Restricted(l.tree) {
+		add(m)
+	}
 	for _, v := range l.spec.Volumes {
 		add(path.Dir(v.Inside))
 		if v.Found {

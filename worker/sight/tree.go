@@ -1,6 +1,7 @@
 package sight
 
 import (
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,10 +34,14 @@ func Of(s workload.Spec, pid int) (paths []string, err error) {
 func Common(s workload.Spec, tree, host mounts.Table) (paths []string) {
 	known := map[device]bool{}
 	var rest []*mountinfo.Info
+	volumes := slices.DeleteFunc(slices.Clone(tree), func(m *mountinfo.Info) bool { return !isVolume(s, m.Mountpoint) })
 	for _, m := range tree {
 		if m.Mountpoint == "/" || mounts.Below("/dev", m.Mountpoint) || slices.Contains(unseen, m.FSType) || isVolume(s, m.Mountpoint) {
 			known[deviceOf(m)] = true
 			continue
+		}
+		if slices.ContainsFunc(volumes, func(v *mountinfo.Info) bool { return holds(v, m) }) {
+			continue // a bind mount of the tree's, though the host may show the same at that path
 		}
 		at, ok := host.Place(m.Mountpoint)
 		if ok && at == (mounts.Place{Device: strconv.Itoa(m.Major) + ":" + strconv.Itoa(m.Minor), Path: m.Root}) {
@@ -48,6 +53,31 @@ func Common(s workload.Spec, tree, host mounts.Table) (paths []string) {
 	}
 	for _, m := range rest {
 		if !known[deviceOf(m)] { // else it is a bind mount of the tree's, which CRIU makes anew
+			paths = append(paths, m.Mountpoint)
+		}
+	}
+	return paths
+}
+
+// holds reports whether a mount lies in a volume and shows a part of it.
+func holds(volume, m *mountinfo.Info) bool {
+	return mounts.Below(volume.Mountpoint, m.Mountpoint) && deviceOf(m) == deviceOf(volume) && mounts.Below(volume.Root, m.Root)
+}
+
+// Restricted lists where a tree has a directory or file mounted on itself, with restrictions that it would otherwise
+// lack. The images keep such a mount even if nothing in it is in use.
+func Restricted(tree mounts.Table) (paths []string) {
+	byID := map[int]*mountinfo.Info{}
+	for _, m := range tree {
+		byID[m.ID] = m
+	}
+	for _, m := range tree {
+		p := byID[m.Parent]
+		if p == nil || deviceOf(p) != deviceOf(m) || m.Root != path.Join(p.Root, strings.TrimPrefix(m.Mountpoint, p.Mountpoint)) {
+			continue
+		}
+		has, had := strings.Split(m.Options, ","), strings.Split(p.Options, ",")
+		if slices.ContainsFunc([]string{"ro", "nosuid", "nodev", "noexec"}, func(o string) bool { return slices.Contains(has, o) && !slices.Contains(had, o) }) {
 			paths = append(paths, m.Mountpoint)
 		}
 	}
