@@ -63,9 +63,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	if err := d.engine.makeFootholds(ctx, req.Tree); err != nil {
 		return nil, err
 	}
-	if !d.open && !d.quiet { // a restore point without the events is better than none
-		d.queues = findQueues(req.Tree)
-	}
+	d.queues = findQueues(ctx, req.Tree, d.open || d.quiet)
 	var err error
 	if d.settings, err = leaseSettings(req.Tree); err != nil {
 		return nil, err
