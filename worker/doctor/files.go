@@ -38,10 +38,7 @@ func (l *inspection) descriptors(p *process) error {
 			continue // closed meanwhile
 		}
 		info := fdinfo(p.pid, fd.Name())
-		if locksIn(info) {
-			l.lock(p, path, info)
-		}
-		l.noteFragile(p, path, info)
+		l.noteLocks(p, path, info)
 		l.descriptor(p, fd.Name(), link, path, info)
 	}
 	return nil

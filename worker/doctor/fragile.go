@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"strings"
 
-	"drover/engine/track/inject"
 	"drover/internal/watches"
 )
 
@@ -29,8 +28,11 @@ type lockedFile struct {
 	path string
 }
 
-// noteFragile notes what CRIU would lose of a descriptor, and the target's engine has to repair.
-func (l *inspection) noteFragile(p *process, path, info string) {
+// noteLocks notes a descriptor's locks, and what CRIU would lose of it unless the target's engine repairs that.
+func (l *inspection) noteLocks(p *process, path, info string) {
+	if locksIn(info) {
+		l.lock(p, path, info)
+	}
 	if strings.Contains(info, ": POSIX ") {
 		l.locked[lockedFile{p.pid, path}] = true
 	}
@@ -40,7 +42,7 @@ func (l *inspection) noteFragile(p *process, path, info string) {
 	}
 }
 
-// noteMapped is noteFragile for a mapping, after the descriptors of its process.
+// noteMapped is noteLocks for a mapping, after the descriptors of its process.
 func (l *inspection) noteMapped(p *process, path string) {
 	if l.locked[lockedFile{p.pid, path}] {
 		l.inv.MappedLocks = true
@@ -49,7 +51,7 @@ func (l *inspection) noteMapped(p *process, path string) {
 }
 
 func (l *inspection) needsInjection(o owner) {
-	if !inject.Supported {
+	if !l.injects {
 		l.seen.unrepaired = append(l.seen.unrepaired, o)
 	}
 }

@@ -49,6 +49,8 @@ type inspection struct {
 	tables     map[uint64]mounts.Table // by mount namespace, as far as they were needed
 	opener     *filelock.Opener        // for every file of the tree that is read
 
+	injects bool // a restore can make the tree's processes issue calls
+
 	suspects  []suspect
 	suspected map[*hindrance]int
 	uncovered map[onMount]bool // files that suspectCovered has looked at
@@ -85,7 +87,7 @@ func newInspection(spec workload.Spec) *inspection {
 		spec: spec, in: map[int]bool{}, files: map[string]workerapi.File{}, links: map[string]link{}, sockets: map[string]heldSocket{},
 		pipes: map[string]pipeEnds{}, peers: map[string]owner{}, masters: map[string]bool{}, ptys: map[string]owner{},
 		deletedIno: map[inode]bool{}, locked: map[lockedFile]bool{}, identified: map[inode]string{}, tables: map[uint64]mounts.Table{},
-		suspected: map[*hindrance]int{}, uncovered: map[onMount]bool{},
+		suspected: map[*hindrance]int{}, uncovered: map[onMount]bool{}, injects: inject.Supported,
 	}
 	l.opener = filelock.Sparing(l.pids)
 	return l

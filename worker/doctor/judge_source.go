@@ -80,10 +80,7 @@ func judgeProcesses(f *findings, inv workerapi.Inventory, s seen) {
 		f.no("processes", "move its parts as workloads of their own", "the tree has more processes, files or ports than can be looked at (%d, %d, %d)",
 			maxProcesses, maxFiles, maxListeners)
 	}
-	if len(s.strays) > 0 {
-		f.no("processes", "start it in its own pid namespace with `drover run`, or adopt a root that is the parent of all",
-			"not below the tree's root, and would stay behind: %s", who(s.strays))
-	}
+	judgeStrays(f, s)
 	if len(s.traced) > 0 {
 		f.no("processes", "detach the debugger", "%s traces %s", s.traced[0].what, who(s.traced))
 	}
@@ -97,6 +94,13 @@ func judgeProcesses(f *findings, inv workerapi.Inventory, s seen) {
 	if len(s.shm) > 0 && !inv.OwnIPCNS {
 		f.no("shm", "start it with `drover run`, which gives it its own IPC namespace, or under `unshare --ipc`",
 			"process %s has System V shared memory and shares the host's IPC namespace", s.shm[0])
+	}
+}
+
+func judgeStrays(f *findings, s seen) {
+	if len(s.strays) > 0 {
+		f.no("processes", "start it in its own pid namespace with `drover run`, or adopt a root that is the parent of all",
+			"not below the tree's root, and would stay behind: %s", who(s.strays))
 	}
 }
 

@@ -7,13 +7,20 @@ var lostSession = &hindrance{"session", "is in a session that CRIU cannot rebuil
 
 // suspectSessions looks for processes that a restore could not put back into their sessions.
 func (l *inspection) suspectSessions() {
-	pid := misplaced(l.procs)
-	if i := slices.IndexFunc(l.procs, func(p process) bool { return p.pid == pid }); i >= 0 {
-		l.suspect(lostSession, l.procs[i].has(""), func() bool {
+	if p, found := l.inLostSession(); found {
+		l.suspect(lostSession, p.has(""), func() bool {
 			now, _ := treeOf(l.procs[0].pid) // a tree that is gone has no sessions
 			return misplaced(now) != 0
 		})
 	}
+}
+
+func (l *inspection) inLostSession() (*process, bool) {
+	pid := misplaced(l.procs)
+	if i := slices.IndexFunc(l.procs, func(p process) bool { return p.pid == pid }); i >= 0 {
+		return &l.procs[i], true
+	}
+	return nil, false
 }
 
 // misplaced returns a process that CRIU would restore in another session than its own, or 0. procs begin with the root,

@@ -46,13 +46,20 @@ func treeOf(root int) ([]process, error) {
 	if err != nil {
 		return nil, err
 	}
+	var pids []int
+	for _, d := range dirs {
+		if pid, err := strconv.Atoi(d.Name()); err == nil {
+			pids = append(pids, pid)
+		}
+	}
+	return treeAmong(root, pids)
+}
+
+// treeAmong is treeOf for those processes only.
+func treeAmong(root int, pids []int) ([]process, error) {
 	children := map[int][]process{}
 	var found []process
-	for _, d := range dirs {
-		pid, err := strconv.Atoi(d.Name())
-		if err != nil {
-			continue
-		}
+	for _, pid := range pids {
 		st, err := stat.Read(pid)
 		if isGone(err) {
 			continue

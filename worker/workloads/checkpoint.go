@@ -163,7 +163,7 @@ func (h *Host) beginCheckpoint(ctx context.Context, r record, dir *checkpointDir
 	if err := gate.Drain(ctx); err != nil {
 		return nil, m, err
 	}
-	hold, err := dumper{networker{k, h, r.Spec}}.Dump(ctx, req)
+	hold, err := h.dumping(k, r).Dump(ctx, req)
 	if err == nil {
 		err = image.MapReservations(fmt.Sprintf("/proc/self/fd/%d", dir.file.Fd())) // its path may lead elsewhere by now
 	}

@@ -159,15 +159,7 @@ type containerDumper struct {
 
 // Dump implements engine.Engine.
 func (d containerDumper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
-	atFreeze := req.AtFreeze
-	req.AtFreeze = func(ctx context.Context) (err error) {
-		saved := make(chan error, 1)
-		go func() { saved <- d.saveFlows(req.Images) }()
-		if atFreeze != nil {
-			err = atFreeze(ctx)
-		}
-		return errors.Join(err, <-saved, noSessions(req.Tree))
-	}
+	alsoAtFreeze(&req, func() error { return errors.Join(d.saveFlows(req.Images), noSessions(req.Tree)) })
 	return d.Engine.Dump(ctx, req)
 }
 

@@ -37,6 +37,8 @@ type Config struct {
 	// Look finds the options CRIU needs for a tree, and the pids (in its own namespace) that are stopped by a signal.
 	// nil takes the options that are safe for any tree.
 	Look func(ctx context.Context, spec workload.Spec, t engine.Tree) (engine.Options, []int, error)
+	// Frozen checks a tree while it is dumped. held says that it will exist while its copy is restored. It may be nil.
+	Frozen func(spec workload.Spec, t engine.Tree, held bool) error
 	// Wants returns the programs or root that this host lacks for an incoming tree. It may be nil.
 	Wants func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error)
 	// Find discovers the directories to include in w's checkpoints and restore points. Vacant fails if a restore must

@@ -201,7 +201,7 @@ func (l *lent) Tree() engine.Tree { return l.rec.tree() }
 func (l *lent) Hold() engine.Hold { return l.hold }
 
 func (l *lent) Engine() engine.Engine {
-	d := dumper{networker{l.client, l.h, l.rec.Spec}}
+	d := l.h.dumping(l.client, l.rec)
 	if l.rec.Place.Container != nil {
 		return containerDumper{d, l.rec}
 	}

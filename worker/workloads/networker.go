@@ -81,18 +81,7 @@ func (n networker) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hol
 		req.Options.Tuns = req.Options.Tuns || ns.HasTuns()
 	}
 	var found networking
-	atFreeze := req.AtFreeze
-	req.AtFreeze = func(ctx context.Context) (err error) {
-		saved := make(chan error, 1)
-		go func() { saved <- n.save(&found, ns, req) }()
-		if atFreeze != nil {
-			err = atFreeze(ctx)
-		}
-		if unsaved := <-saved; err == nil {
-			err = unsaved
-		}
-		return err
-	}
+	alsoAtFreeze(&req, func() error { return n.save(&found, ns, req) })
 	hold, err := n.Engine.Dump(ctx, req)
 	if err != nil || found.Namespace == nil {
 		return hold, err

@@ -16,18 +16,7 @@ type dumper struct{ engine.Engine }
 // Dump implements engine.Engine. It reads the settings while CRIU writes its images.
 func (d dumper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
 	req.Options.WriteLeases = hasWriteLeases(req.Tree)
-	atFreeze := req.AtFreeze
-	req.AtFreeze = func(ctx context.Context) (err error) {
-		saved := make(chan error, 1)
-		go func() { saved <- saveSettings(cgroup.Group(req.Tree.Cgroup), req.Images) }()
-		if atFreeze != nil {
-			err = atFreeze(ctx)
-		}
-		if unsaved := <-saved; err == nil {
-			err = unsaved
-		}
-		return err
-	}
+	alsoAtFreeze(&req, func() error { return saveSettings(cgroup.Group(req.Tree.Cgroup), req.Images) })
 	return d.Engine.Dump(ctx, req)
 }
 

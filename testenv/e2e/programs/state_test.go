@@ -84,7 +84,13 @@ func TestSQLiteKeepsItsLocksAndItsRows(t *testing.T) {
 // runSundry starts that program, and returns when it has set up its state.
 func (s *stage) runSundry(t *testing.T, name, dir string, args ...string) {
 	t.Helper()
-	s.do(t, append([]string{"run", name, "--host", "alpha", "--address", "10.77.0.60/24", "--volume", dir + ":" + dir, "--", "sundry", "-dir", dir}, args...)...)
+	s.runUntilReady(t, name, append([]string{"--address", "10.77.0.60/24", "--volume", dir + ":" + dir, "--", "sundry", "-dir", dir}, args...)...)
+}
+
+// runUntilReady starts a workload on alpha, and returns when it has printed "ready".
+func (s *stage) runUntilReady(t *testing.T, name string, args ...string) {
+	t.Helper()
+	s.do(t, append([]string{"run", name, "--host", "alpha"}, args...)...)
 	t.Cleanup(func() { s.ask(t, "rm", "--force", name) })
 	hosttest.Eventually(t, "it is ready", func() bool {
 		if s.workload(t, name).Status.State == workload.Exited {
@@ -107,6 +113,25 @@ func TestAwkwardStates(t *testing.T) {
 		s.runSundry(t, "console", "/disk/console", "-only", "console")
 		s.movesAlike(t, "console", s.alpha, s.beta)
 		s.move(t, "console", "alpha")
+	})
+	t.Run("a directory that is mounted on itself stays so", func(t *testing.T) {
+		const binds = "mkdir /disk/binds/d; mount --bind /disk/binds/d /disk/binds/d; mount --bind -o ro /opt /opt; echo ready; exec sleep inf"
+		s.runUntilReady(t, "binds", "--volume", "/disk/binds:/disk/binds", "--", "sh", "-ec", binds)
+		for _, to := range []*cluster.Member{s.beta, s.alpha} {
+			s.move(t, "binds", to.Name, "--probation", "50ms")
+			table := hosttest.Run(t, to.Host, "sh", "-c", "cat /proc/$(head -n 1 /sys/fs/cgroup/drover/binds/cgroup.procs)/mountinfo")
+			if !strings.Contains(table, " /disk/binds/d rw") || !strings.Contains(table, " /opt ro") {
+				t.Fatalf("on %s it has:\n%s", to.Name, table)
+			}
+		}
+	})
+	t.Run("a checkpoint ends no process that it lacks", func(t *testing.T) {
+		s.runUntilReady(t, "joined", "--", "sh", "-c", "echo ready; exec sleep inf")
+		hosttest.Run(t, s.alpha.Host, "sh", "-c", "setsid sleep inf <&- >&- 2>&- & echo $! > /sys/fs/cgroup/drover/joined/cgroup.procs")
+		if a := s.ask(t, "checkpoint", "joined", "--dir", "/var/tmp/joined", "--final-state", "dead"); a.code == 0 || !strings.Contains(a.complaint, "stay behind") {
+			t.Errorf("%+v", a)
+		}
+		s.awaitState(t, "joined", workload.Running)
 	})
 	t.Run("events that drover causes are no obstacle", func(t *testing.T) {
 		s.runSundry(t, "nosy", "/disk/nosy", "-only", "watch for reads")
