@@ -33,6 +33,7 @@ var reset = []struct {
 	{regexp.MustCompile(` option SOL_SOCKET (31|59) was `), "`SO_PEERCRED`"},
 	{regexp.MustCompile(` option SOL_SOCKET 15 was "\." and is "01\."`), "`SO_REUSEPORT`"},
 	{regexp.MustCompile(` (address|peer) was "&{@[0-9a-f]{5} `), "automatic name"},
+	{regexp.MustCompile(`\(\[eventpoll\]\) poll was "0x0" and is "0x1"`), "edge-triggered"},
 }
 
 func TestWhatMayDifferIsInTheManual(t *testing.T) {
@@ -97,11 +98,25 @@ func factsOf(t *testing.T, on *cluster.Member, name string) likeness.Facts {
 	return facts
 }
 
+// Stopping a tree sends its parents SIGCHLD. One copy may have entered its handler, with that handler's mask, while the
+// other was stopped first.
+var (
+	childStopped = regexp.MustCompile(` ShdPnd was "0{11}[01]0000" and is "0{11}[01]0000"`)
+	signalState  = regexp.MustCompile(` (ShdPnd|SigBlk) was `)
+)
+
 func alike(t *testing.T, how string, was, is likeness.Facts) {
 	t.Helper()
 	t.Logf("%s: %d facts", how, len(was))
+	all := is.Since(was)
 next:
-	for _, d := range is.Since(was) {
+	for _, d := range all {
+		if process, _, ok := strings.Cut(d.String(), " thread "); ok && signalState.MatchString(d.String()) &&
+			slices.ContainsFunc(all, func(d likeness.Difference) bool {
+				return strings.HasPrefix(d.String(), process+" ") && childStopped.MatchString(d.String())
+			}) {
+			continue
+		}
 		for _, r := range reset {
 			if r.difference.MatchString(d.String()) {
 				continue next
