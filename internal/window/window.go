@@ -4,9 +4,9 @@ package window
 import (
 	"strings"
 	"time"
-	_ "time/tzdata" // every coordinator that may come to lead must know the zone
 
 	"drover/internal/errs"
+	"drover/internal/wallclock"
 )
 
 // Window is a span of wall-clock time on some days of each week.
@@ -41,8 +41,9 @@ func parse(words []string) (w Window, problem string) {
 		if !several {
 			last = first
 		}
-		a, b := weekday(first), weekday(last)
-		if a < 0 || b < 0 {
+		a, isFirst := wallclock.Weekday(first)
+		b, isLast := wallclock.Weekday(last)
+		if !isFirst || !isLast {
 			return w, "the days are Mon, Tue, Wed, Thu, Fri, Sat and Sun"
 		}
 		for i := range (b-a+7)%7 + 1 {
@@ -58,21 +59,11 @@ func parse(words []string) (w Window, problem string) {
 	case w.to < w.from:
 		w.to += day
 	}
-	var err error
-	if w.zone, err = time.LoadLocation(words[2]); err != nil || strings.HasPrefix(strings.ToLower(words[2]), "local") {
+	var known bool
+	if w.zone, known = wallclock.Zone(words[2]); !known {
 		return w, "there is no such time zone"
 	}
 	return w, ""
-}
-
-// weekday returns the number of a day, -1 if there is none of that name.
-func weekday(name string) int {
-	for d := range time.Weekday(7) {
-		if strings.EqualFold(name, d.String()) || strings.EqualFold(name, d.String()[:3]) {
-			return int(d)
-		}
-	}
-	return -1
 }
 
 // minutes returns how long after midnight a time is, -1 if it is no time.
@@ -87,14 +78,18 @@ func minutes(text string) int {
 	return t.Hour()*60 + t.Minute()
 }
 
-// Next returns the open interval that contains t, or else the next one.
+// Next returns the open interval that contains t, or else the next one. A window is open only while the zone's clocks
+// show a time within it, and at most once for each of its days.
 func (w Window) Next(t time.Time) (opens, closes time.Time) {
 	year, month, today := t.In(w.zone).Date()
 	for d := today - 1; ; d++ {
-		at := func(minutes int) time.Time { return time.Date(year, month, d, 0, minutes, 0, 0, w.zone) }
+		reading := func(minutes int) time.Time { return time.Date(year, month, d, 0, minutes, 0, 0, time.UTC) }
+		if !w.days[reading(0).Weekday()] {
+			continue
+		}
 		// A window within the hour that summer time skips does not open on that day.
-		if opens, closes = at(w.from), at(w.to); w.days[at(day/2).Weekday()] && closes.After(t) && closes.After(opens) {
-			return opens.UTC(), closes.UTC()
+		if opens, closes = wallclock.Span(reading(w.from), reading(w.to), w.zone); closes.After(t) && closes.After(opens) {
+			return opens, closes
 		}
 	}
 }
