@@ -46,9 +46,9 @@ type Lease struct {
 }
 
 // Wait returns how long after the last grant the tree has surely stopped. It allows for two clocks whose rates differ
-// by 2 %.
+// by 2 %. The watchdog's timeout counts twice, because some, such as Intel's iTCO, reset only at the second expiry.
 func (l Lease) Wait() time.Duration {
-	stopped := l.For + FreezeWithin + l.Watchdog
+	stopped := l.For + FreezeWithin + 2*l.Watchdog
 	return stopped + stopped/50
 }
 

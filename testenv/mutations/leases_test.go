@@ -12,7 +12,7 @@ func init() { breakages = append(breakages, leaseBreakages...) }
 var leaseBreakages = []breakage{
 	{"lease: no margin for clocks that drift", []edit{{leaseTerms, "stopped + stopped/50", "stopped"}}, leaseSim},
 	{"lease: no time to freeze", []edit{{leaseTerms, "l.For + FreezeWithin", "l.For"}}, leaseSim},
-	{"lease: the watchdog is not waited for", []edit{{leaseTerms, " + l.Watchdog", ""}}, leaseSim},
+	{"lease: the watchdog's second expiry is not waited for", []edit{{leaseTerms, " + 2*l.Watchdog", " + l.Watchdog"}}, leaseSim},
 	{"lease: a denial releases the tree", []edit{{leaseTerms, "case a.Released:", "case a.ID == 0:"}}, leaseSim},
 	{"lease: a shorter one keeps the old end", []edit{{leaseTerms, "sent + a.For", "max(h.Until, sent+a.For)"}}, leaseSim},
 	{"lease: a deposed leader grants it", []edit{{leaseTable, "agree > voters/2", "agree > 0"}}, leaseSim},

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// watchdogSeconds is the timeout that a watchdog is asked for. The coordinators wait so much longer.
+// watchdogSeconds is the timeout that a watchdog is asked for. The coordinators wait twice that long.
 const watchdogSeconds = 3
 
 // What is written to a watchdog: anything feeds it, and "V" before the close switches it off.

@@ -52,7 +52,7 @@ func (h *host) reset(until time.Duration) {
 
 func (h *host) tick() {
 	if !h.up() {
-		h.excused = h.w.now + lease.FreezeWithin + h.watchdog
+		h.excused = h.w.now + lease.FreezeWithin + 2*h.watchdog
 		return
 	}
 	if h.enforce(); !h.talks() || h.w.now < h.askAt {
@@ -78,7 +78,7 @@ func (h *host) enforce() {
 		h.unfed = 0
 	}
 	switch {
-	case h.watchdog > 0 && h.unfed >= h.watchdog:
+	case h.watchdog > 0 && h.unfed >= 2*h.watchdog: // as an iTCO does
 		h.w.note(h.name, "watchdog fires")
 		h.reset(h.w.now + time.Second)
 	case !able && h.watchdog == 0:

@@ -195,7 +195,7 @@ var faults = []struct {
 }{
 	{"cut", func(_ *world, h *host, until time.Duration) { h.cut = until }},
 	{"cut that heals at the verdict", func(w *world, h *host, _ time.Duration) {
-		h.cut = w.now + w.length + h.watchdog + w.upTo(time.Second) - 5*step
+		h.cut = w.now + w.length + 2*h.watchdog + w.upTo(time.Second) - 5*step
 	}},
 	{"power cut", func(_ *world, h *host, until time.Duration) { h.reset(until) }},
 	{"suspend", func(_ *world, h *host, until time.Duration) { h.asleep = until }},
