@@ -22,6 +22,7 @@ func (c *Coordinator) Drain(ctx context.Context, req api.DrainRequest) (report a
 	if err := cmp.Or(req.Options.Check(), plan.Validate(spec)); err != nil {
 		return report, err
 	}
+	c.node.Read(func(s *record.State) { spec.Name = plan.NameAmong(s.Plans, spec, time.Now()) })
 	s := c.planState(l, scope{hosts: hosts, past: true})
 	workloads := 0
 	for _, host := range hosts {
@@ -126,7 +127,7 @@ func (c *Coordinator) mayReturn(l *lead, hosts []string) (err error) {
 	c.node.Read(func(s *record.State) {
 		for _, p := range sorted(s.Plans) {
 			for _, host := range p.Spec.Drained() {
-				if plan.Active(p) && !p.NextRun.After(time.Now()) && slices.Contains(hosts, host) {
+				if plan.Active(p) && !plan.Pending(p, time.Now()) && slices.Contains(hosts, host) {
 					err = errs.New(errs.Conflict, "plan %s is still draining %s", p.Spec.Name, host).
 						WithNext("wait for it, or drover plan cancel %s", p.Spec.Name)
 				}

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -96,7 +97,7 @@ func (c *Coordinator) apply(ctx context.Context, spec api.PlanSpec) (api.Plan, e
 	if err != nil {
 		return api.Plan{}, err
 	}
-	if err := c.knows(p); err != nil {
+	if err := cmp.Or(plan.CheckFormat(spec, c.format()), c.knows(p)); err != nil {
 		return api.Plan{}, err
 	}
 	if _, err := c.node.Propose(ctx, by(ctx), record.PlanPut{Plan: p}); err != nil {

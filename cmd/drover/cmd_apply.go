@@ -31,7 +31,7 @@ The file is YAML. Unknown keys and invalid values are reported with their line b
     by_links: false           # true, in place of those three: enough to keep the links busy
     on_failure: continue      # or stop, or move-back to reverse the finished moves
     start_at: 2030-01-02 03:04 # UTC, unless it names a zone: 2030-01-02T03:04:05+01:00
-    cron: "0 3 * * 6"         # or repeat on this schedule, in UTC
+    cron: "0 3 * * 6"         # or repeat; UTC, unless it names a zone: 0 3 * * 6 Europe/Paris
     deadline: 30m             # start no move after this time
 
 Options of a move: policy, downtime, strict, patience, throttle, max_rounds, tracker, compression, bandwidth, probation, deadline, freeze_deadline, final_state, source_final_state.

@@ -21,6 +21,8 @@ By default, enough moves run at once to keep the links busy, and each host cuts 
 
 --dry-run prints the targets, the expected duration, the longest pause and the workloads that cannot move. It exits with 0 whatever it finds.
 
+The plan is called drain-HOST. A scheduled drain does not prevent another one: if it has that name, the new plan is drain-now-HOST, drain-once-HOST (--at) or drain-cron-HOST.
+
 ctrl-C stops watching; the drain continues. The hosts stay cordoned until drover uncordon, or drover return, which also moves the workloads back.`,
 	example: `drover drain alpha --dry-run
 drover drain alpha beta --dry-run
@@ -30,7 +32,7 @@ drover drain alpha --cron "0 3 * * 6"`,
 	exits: exits{
 		errs.Failed:      "a workload could not be moved, or watching was interrupted",
 		errs.NotFound:    "there is no such host",
-		errs.Conflict:    "the host is already being drained",
+		errs.Conflict:    "the host is already being drained, or has such a schedule",
 		errs.Unavailable: "the host's worker or the coordinators do not answer",
 	},
 }
@@ -67,6 +69,10 @@ func (a *app) cmdDrain() *cobra.Command {
 		if !req.At.IsZero() {
 			a.say("begins at %s", moment(req.At))
 		}
+		if req.Cron != "" {
+			a.say("repeats at %s", cronText(req.Cron))
+			a.say("begins at %s", nextTick(req.Cron, time.Now()))
+		}
 		if req.DryRun || detach || !req.At.IsZero() || req.Cron != "" {
 			return a.show(drainView(report))
 		}
@@ -77,7 +83,7 @@ func (a *app) cmdDrain() *cobra.Command {
 	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "number of concurrent moves (default: enough to keep the links busy)")
 	flags.BoolVar(&req.DryRun, "dry-run", false, "print what would happen without doing it")
 	flags.StringVar(&at, "at", "", "start time in the local time zone: 15:04, tomorrow 3am, 2030-01-02 15:04 or +90m")
-	flags.StringVar(&req.Cron, "cron", "", "repeat on a schedule: minute hour day month weekday, in UTC")
+	flags.StringVar(&req.Cron, "cron", "", cronUsage)
 	flags.BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")
 	addSelector(cmd, &sel, "hosts")
 	move.common(flags)

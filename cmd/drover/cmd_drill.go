@@ -101,7 +101,7 @@ func (a *app) cmdDrill() *cobra.Command {
 		"use the newest point at or before this time: 14:00, 10m (ago) or 2026-01-02 15:04:05 (default: the newest)")
 	flags.StringVar(&req.To, "to", "",
 		"host to drill on, among those that store the points (default: the one with most free memory)")
-	flags.StringVar(&cron, "cron", "", "repeat on a schedule: minute hour day month weekday, in UTC")
+	flags.StringVar(&cron, "cron", "", cronUsage)
 	flags.StringVar(&name, "name", "", "name of the plan that --cron creates")
 	return cmd
 }

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"time"
 
 	"drover/configs"
 	"drover/internal/errs"
+	"drover/internal/wallclock"
 )
 
 // dayTimes and dates are the accepted layouts of a time of day and of a date with a time, longest first. The caller
@@ -38,11 +40,13 @@ func parseAt(text string, now time.Time) (time.Time, error) {
 		if err != nil {
 			continue
 		}
-		at := time.Date(now.Year(), now.Month(), now.Day()+days, t.Hour(), t.Minute(), t.Second(), 0, now.Location())
-		if !at.After(now) {
-			at = at.AddDate(0, 0, 1)
+		for ; ; days++ {
+			for _, at := range onDay(now, days, t) {
+				if at.After(now) {
+					return at, nil
+				}
+			}
 		}
-		return at, nil
 	}
 	t, err := parseDate(text, now.Location())
 	switch {
@@ -69,17 +73,26 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 		if err != nil {
 			continue
 		}
-		at := time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), 0, now.Location())
-		if at.After(now) {
-			at = at.AddDate(0, 0, -1)
+		for days := 0; ; days-- {
+			for _, at := range slices.Backward(onDay(now, days, t)) {
+				if !at.After(now) {
+					return at, nil
+				}
+			}
 		}
-		return at, nil
 	}
 	t, err := parseDate(text, now.Location())
 	if err != nil || t.After(now) {
 		return t, errs.New(errs.Invalid, "%q is no time that has passed, such as 10m, 15:04 or 2026-01-02 15:04", text)
 	}
 	return t, nil
+}
+
+// onDay returns when the clocks of now's zone show a time of day, first and last, some days from now.
+func onDay(now time.Time, days int, clock time.Time) []time.Time {
+	reading := time.Date(now.Year(), now.Month(), now.Day()+days, clock.Hour(), clock.Minute(), clock.Second(), 0, time.UTC)
+	first, last := wallclock.Shown(reading, now.Location())
+	return []time.Time{first.In(now.Location()), last.In(now.Location())}
 }
 
 // parseDate reads a date with a time of day, in that zone if it names none.
@@ -94,19 +107,23 @@ func parseDate(text string, zone *time.Location) (time.Time, error) {
 		}
 	}
 	for _, layout := range unzoned {
-		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
-			return t, nil
+		if t, err := time.Parse(layout, text); err == nil {
+			first, _ := wallclock.Shown(t, zone)
+			return first.In(zone), nil
 		}
 	}
 	return time.Time{}, errs.New(errs.Invalid, "%q is not a date and time such as 2026-01-02T15:04:05Z", text)
 }
 
 // moment formats a future time in the user's zone, and also in UTC if that differs.
-func moment(t time.Time) string {
+func moment(t time.Time) string { return momentIn(t, time.Local) }
+
+// momentIn is moment for any zone.
+func momentIn(t time.Time, zone *time.Location) string {
 	if t.IsZero() {
 		return ""
 	}
-	local := t.Local()
+	local := t.In(zone)
 	said := local.Format("2006-01-02 15:04:05 MST")
 	if _, offset := local.Zone(); offset != 0 {
 		said += t.UTC().Format(" (15:04:05 UTC)")

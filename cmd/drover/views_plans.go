@@ -21,7 +21,7 @@ func (v plansView) text(w io.Writer) {
 	}
 	var rows [][]string
 	for _, p := range v {
-		next := clock(p.NextRun)
+		next := nextRun(p)
 		rows = append(rows, []string{p.Spec.Name, string(p.State), planProgress(p).states(), orDash(clock(p.Started)), orDash(clock(p.Ended)), orDash(next)})
 	}
 	table(w, "NAME STATE MOVES STARTED ENDED NEXT", rows)
@@ -41,13 +41,13 @@ func (v planView) text(w io.Writer) {
 		fact(w, "limits", planLimits(s))
 		fact(w, "on failure", s.OnFailure)
 	}
-	fact(w, "cron", s.Cron)
+	fact(w, "cron", cronText(s.Cron))
 	if s.Deadline > 0 {
 		fact(w, "deadline", span(s.Deadline))
 	}
 	fact(w, "started", clock(v.Started))
 	fact(w, "ended", clock(v.Ended))
-	fact(w, "next", moment(v.NextRun))
+	fact(w, "next", nextRun(api.Plan(v)))
 	if len(v.Items) > 0 {
 		fmt.Fprintln(w)
 		moves(w, v.Items)

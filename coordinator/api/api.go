@@ -92,7 +92,7 @@ type Coordinator interface {
 	// them. It calls f whenever a result changes, until all have ended or ctx is done. It does not affect the
 	// workloads.
 	Drill(ctx context.Context, req DrillRequest, f func(DrillProgress) error) error
-	// ScheduleDrill records a plan that drills on a cron schedule (five fields, UTC). SteerPlan controls it like any
+	// ScheduleDrill records a plan that drills on a cron schedule (as PlanSpec.Cron). SteerPlan controls it like any
 	// plan.
 	ScheduleDrill(ctx context.Context, plan, cron string, req DrillRequest) (Plan, error)
 	// Migrate admits a migration and returns at once; follow it with WatchMigration. If the doctor refuses the move,

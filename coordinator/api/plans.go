@@ -18,7 +18,7 @@ type PlanSpec struct {
 	PerTarget  int           `json:"per_target"` // default 2
 	OnFailure  string        `json:"on_failure"` // "continue" (default), "stop", "move-back"
 	StartAt    time.Time     `json:"start_at,omitzero"`
-	Cron       string        `json:"cron,omitempty"`        // starts again at each tick; five fields, UTC
+	Cron       string        `json:"cron,omitempty"`        // starts again at each tick; five fields and a zone, by default UTC
 	Deadline   time.Duration `json:"deadline_ns,omitempty"` // from its start; nothing new begins after it
 	// Drain names a host to empty. The plan computes its items at the start, and again as long as workloads remain.
 	Drain string `json:"drain,omitempty"`

@@ -3,6 +3,7 @@ package plan
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,8 +40,36 @@ func byLinks(maxParallel int, options workerapi.MoveOptions) bool {
 	return maxParallel == 0 && options.Resolved().Bandwidth <= 0
 }
 
-// DrainName returns the name of a host's drain plan. A host has one at a time.
+// DrainName returns the usual name of a host's drain plan. See NameAmong for the others.
 func DrainName(host string) string { return nameFor("drain", []string{host}) }
+
+// NameAmong names a new drain. The same hosts can have one drain of each timing: now, once at a later time, and by
+// cron. The first is called drain-HOST, and the others drain-now-HOST, drain-once-HOST and drain-cron-HOST. If a plan
+// is in the new drain's way, NameAmong returns that plan's name, so that the record refuses the drain.
+func NameAmong(plans map[string]api.Plan, drain api.PlanSpec, now time.Time) string {
+	hosts, wanted := drain.Drained(), timing(drain)
+	for _, verb := range []string{"drain", "drain-now", "drain-once", "drain-cron"} {
+		name := nameFor(verb, hosts)
+		p, exists := plans[name]
+		if exists && !over(p) && slices.Equal(p.Spec.Drained(), hosts) && (timing(p.Spec) == wanted || wanted == "now" && !Pending(p, now)) {
+			return name
+		}
+	}
+	if p, exists := plans[nameFor("drain", hosts)]; exists && !over(p) {
+		return nameFor("drain-"+wanted, hosts)
+	}
+	return nameFor("drain", hosts)
+}
+
+func timing(s api.PlanSpec) string {
+	switch {
+	case s.Cron != "":
+		return "cron"
+	case !s.StartAt.IsZero():
+		return "once"
+	}
+	return "now"
+}
 
 // nameFor names the plan that does something to hosts, which are sorted.
 func nameFor(verb string, hosts []string) string {

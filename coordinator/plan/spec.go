@@ -6,9 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/adhocore/gronx"
-
 	"drover/coordinator/api"
+	"drover/internal/cron"
 	"drover/internal/errs"
 	"drover/internal/workload"
 )
@@ -70,7 +69,7 @@ func waitingItems(spec api.PlanSpec) []api.PlanResult {
 	return items
 }
 
-// Validate returns all problems in a spec. It does not check that the workloads and hosts exist.
+// Validate returns the problems in a spec. It does not check that the workloads and hosts exist.
 func Validate(s api.PlanSpec) error {
 	var wrong []error
 	bad := func(format string, args ...any) { wrong = append(wrong, errs.New(errs.Invalid, format, args...)) }
@@ -131,6 +130,9 @@ func Validate(s api.PlanSpec) error {
 		return nil
 	}
 	slices.SortFunc(wrong, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
+	if more := len(wrong) - errs.MaxListed; more > 0 {
+		wrong = append(wrong[:errs.MaxListed], errs.New(errs.Invalid, "and %d more", more))
+	}
 	return errs.New(errs.Invalid, "plan %s: %w", s.Name, errors.Join(wrong...))
 }
 
@@ -146,17 +148,28 @@ func firstRun(s api.PlanSpec, now time.Time) (time.Time, error) {
 	return nextTick(s.Cron, at)
 }
 
-// nextTick is the first tick of a cron expression after a time; five fields, UTC.
-func nextTick(cron string, after time.Time) (time.Time, error) {
-	if len(strings.Fields(cron)) != 5 || !gronx.IsValid(cron) {
-		return time.Time{}, errs.New(errs.Invalid, "cron %q is not five fields of minute, hour, day, month and weekday", cron).
-			WithNext(`write it as in "30 2 * * 6", which is 02:30 UTC on Saturdays`)
-	}
-	next, err := gronx.NextTickAfter(cron, after.UTC(), false)
+// nextTick returns the first tick of a cron expression after a time.
+func nextTick(text string, after time.Time) (time.Time, error) {
+	schedule, err := cron.Parse(text)
 	if err != nil {
-		return time.Time{}, errs.New(errs.Invalid, "cron %q never comes: %w", cron, err)
+		return time.Time{}, err
 	}
-	return next, nil
+	return schedule.Next(after)
+}
+
+// CheckFormat refuses a schedule that a coordinator of that record format cannot read. As leader, it would drop the
+// schedule after one run.
+func CheckFormat(s api.PlanSpec, format int) error {
+	if schedule, err := cron.Parse(s.Cron); err != nil || schedule.Plain || format >= 4 {
+		return nil //nolint:nilerr // Validate reports it
+	}
+	return errs.New(errs.Unavailable, "cron %q is not known to some coordinators, which run an older release", s.Cron).
+		WithNext("upgrade the coordinators that drover status names, or write it without a zone and with weekdays as 0,6")
+}
+
+// Pending reports whether a plan waits for the time of its next run, paused or not.
+func Pending(p api.Plan, now time.Time) bool {
+	return Asleep(p, now) || p.State == api.PlanPaused && !p.NextRun.IsZero() && (p.Spec.Cron != "" || !p.Spec.StartAt.IsZero())
 }
 
 // Active reports whether Next may still have something to do for the plan. A cancelled one is active until its last
@@ -169,16 +182,19 @@ func Active(p api.Plan) bool {
 	return true
 }
 
+func over(p api.Plan) bool {
+	return p.State == api.PlanDone || p.State == api.PlanFailed || p.State == api.PlanCancelled
+}
+
 // Steer returns the state change to pause (PlanPaused), resume (PlanRunning) or cancel (PlanCancelled) a plan. If
 // nothing needs to change, From equals To.
 func Steer(p api.Plan, to api.PlanState, now time.Time) (SetState, error) {
-	ended := p.State == api.PlanDone || p.State == api.PlanFailed || p.State == api.PlanCancelled
 	switch {
 	case to != api.PlanPaused && to != api.PlanRunning && to != api.PlanCancelled:
 		return SetState{}, errs.New(errs.Invalid, "a plan cannot be told to be %s", to).WithNext("pause, resume or cancel it")
 	case to == p.State:
 		return SetState{From: to, To: to, NextRun: p.NextRun}, nil
-	case ended:
+	case over(p):
 		return SetState{}, errs.New(errs.Conflict, "plan %s is %s", p.Spec.Name, p.State).WithNext("apply it again to run it again")
 	case to == api.PlanCancelled:
 		return SetState{From: p.State, To: to}, nil
