@@ -11,6 +11,7 @@ import (
 	"drover/configs"
 	"drover/internal/errs"
 	"drover/internal/pki"
+	"drover/internal/textfile"
 )
 
 var pageJoin = page{
@@ -168,12 +169,13 @@ func (a *app) token(cmd *cobra.Command, given string) (string, error) {
 	case "":
 		return "", badUse(cmd, "--token is missing")
 	case "-":
-		text, err := io.ReadAll(io.LimitReader(a.in, 16<<10))
+		content, err := io.ReadAll(io.LimitReader(a.in, 16<<10))
 		if err != nil {
 			return "", errs.New(errs.Failed, "read the token: %w", err)
 		}
-		word, _, _ := strings.Cut(strings.TrimSpace(string(text)), "\n") // drover token new prints more below it
-		return word, nil
+		text, _ := textfile.Decode(content)                      // what is no text is no token
+		word, _, _ := strings.Cut(strings.TrimSpace(text), "\n") // drover token new prints more below it
+		return strings.TrimSpace(word), nil
 	}
 	return given, nil
 }

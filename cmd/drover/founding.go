@@ -3,9 +3,11 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"drover/configs"
 	"drover/coordinator/api"
@@ -145,21 +147,31 @@ func (n newCluster) configurations(made *undo, authority, keyFile string) error 
 
 // publicKey parses a public key, given as a file name or as text.
 func publicKey(fileOrText string) (string, error) {
-	text := fileOrText
-	if _, err := pki.ParsePublicKey(text); err != nil {
-		b, err := os.ReadFile(fileOrText)
-		if err != nil {
-			return "", errs.New(errs.NotFound, "%q is neither a public key nor the file of one: %w", fileOrText, err).
-				WithNext("use a file as ~/.ssh/id_ed25519.pub")
-		}
-		text = string(b)
+	key, textErr := pki.ImportPublicKey([]byte(fileOrText))
+	if textErr == nil {
+		return pki.Format(key), nil
 	}
-	key, err := pki.ParsePublicKey(text)
+	f, err := os.Open(fileOrText)
+	switch {
+	case err != nil && strings.Contains(fileOrText, "\n"): // not a file's name, and perhaps a secret
+		return "", errs.New(errs.Invalid, "the text given as a public key: %w", textErr)
+	case err != nil:
+		return "", errs.New(errs.NotFound, "%.100q is neither a public key nor the file of one: %w", fileOrText, errors.Unwrap(err)).
+			WithNext("use a file as ~/.ssh/id_ed25519.pub")
+	}
+	defer f.Close()
+	content, err := io.ReadAll(io.LimitReader(f, maxKeyFile))
+	if err == nil {
+		key, err = pki.ImportPublicKey(content)
+	}
 	if err != nil {
-		return "", errs.New(errs.Invalid, "%s: %w", fileOrText, err).WithNext("use the file that ends in .pub")
+		return "", errs.New(errs.Invalid, "public key %s: %w", fileOrText, err)
 	}
 	return pki.Format(key), nil
 }
+
+// maxKeyFile bounds what is read of a public key's file, in bytes.
+const maxKeyFile = 64 << 10
 
 // undo records created paths, so that they can be removed after a failure.
 type undo struct{ paths []string }

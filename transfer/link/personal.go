@@ -2,6 +2,7 @@ package link
 
 import (
 	"errors"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/pki"
+	"drover/internal/textfile"
 )
 
 // AsOperator authenticates with a user's own keys, in the same order as ssh: keyFile if it is not "", the keys of the
@@ -93,12 +95,24 @@ func uniqueKeys(all []ssh.Signer) (out []ssh.Signer) {
 }
 
 func fileSigner(file string) (ssh.Signer, error) {
-	text, err := os.ReadFile(file)
+	f, err := os.Open(file)
 	if err != nil {
 		return nil, err
 	}
-	return ssh.ParsePrivateKey(text)
+	defer f.Close()
+	content, err := io.ReadAll(io.LimitReader(f, maxKeyFile))
+	if err != nil {
+		return nil, err
+	}
+	text, _ := textfile.Decode(content) // what is no text is no key
+	if strings.HasPrefix(text, "PuTTY-User-Key-File") {
+		return nil, errs.New(errs.Invalid, "it is in PuTTY's format").WithNext("puttygen %s -O private-openssh -o ~/.ssh/id_drover", file)
+	}
+	return ssh.ParsePrivateKey([]byte(strings.TrimSpace(text)))
 }
+
+// maxKeyFile bounds what is read of a private key's file, in bytes.
+const maxKeyFile = 64 << 10
 
 func badKey(file string, err error) error {
 	var locked *ssh.PassphraseMissingError
