@@ -206,7 +206,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%q becomes %q becomes %d", text, got, back)
 		}
 	}
-	for _, text := range []string{"", "MB", "-1", "1e30TB", "NaN", "12 PB", "0x10", "100Mb", "1,000", "/s", "5 M B", "1.2.3GB"} {
+	for _, text := range []string{"", "MB", "-1", "1e30TB", "NaN", "12 PB", "0x10", "100Mb", "1,000", "/s", "5 M B", "1.2.3GB", "2.5", "0.5 B", "0.0001kB"} {
 		if got, err := ParseSize(text); err == nil {
 			t.Errorf("%q is read as %d", text, got)
 		}

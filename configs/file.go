@@ -156,7 +156,7 @@ func (r *reader) leaf(f field, n *yaml.Node) {
 		v = n.Value
 	case n.Kind == yaml.SequenceNode:
 		list := []string{}
-		if err := n.Decode(&list); err != nil {
+		if slices.ContainsFunc(n.Content, nested) || n.Decode(&list) != nil {
 			r.problem(f.key, n, "a list of text is expected here")
 			return
 		}
@@ -174,8 +174,16 @@ func (r *reader) leaf(f field, n *yaml.Node) {
 	r.out.values[f.key] = v
 }
 
+// nested reports whether a node holds others. The decoder takes quadratic time to refuse a large mapping.
+func nested(n *yaml.Node) bool {
+	return len(n.Content) > 0 || n.Alias != nil && len(n.Alias.Content) > 0
+}
+
 // near suggests the key that was probably meant.
 func (r *reader) near(key string) string {
+	if len(r.problems) > 10*errs.MaxListed || len(key) > 100 { // this is no configuration with a typo
+		return ""
+	}
 	best, cost := "", 4
 	for _, f := range r.leaves {
 		if d := distance(key, f.key); d < cost {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"drover/internal/textfile"
 )
 
 // notYAML lists mistakes in pasted and hand-typed files that the YAML parser does not explain.
@@ -23,7 +25,8 @@ func WhyNotYAML(text []byte, err error) string {
 		return said
 	}
 	n := 0
-	for line := range strings.Lines(string(text)) {
+	decoded, _ := textfile.Decode(text) // what is no text has no lines
+	for line := range strings.Lines(decoded) {
 		n++
 		for _, fault := range notYAML {
 			if fault.line.MatchString(line) {

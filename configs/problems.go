@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"drover/internal/errs"
 	"drover/internal/workload"
 )
 
@@ -28,7 +29,7 @@ func (p Problem) Error() string {
 	return fmt.Sprintf("%s (%s): %s", p.Key, p.Origin, p.What)
 }
 
-// Problems lists everything that is wrong with a configuration. It prints as one line.
+// Problems lists everything that is wrong with a configuration. It prints as one line, with the first ten.
 type Problems []Problem
 
 func (p Problems) Error() string {
@@ -36,7 +37,7 @@ func (p Problems) Error() string {
 	for i, problem := range p {
 		all[i] = problem.Error()
 	}
-	return strings.Join(all, "; ")
+	return errs.List(all)
 }
 
 func (p Problems) err() error {

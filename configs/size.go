@@ -47,6 +47,9 @@ func ParseSize(s string) (Size, error) {
 	if err != nil || !known || n < 0 || math.IsNaN(n) || n*bytes >= math.MaxInt64 {
 		return 0, fmt.Errorf("%q is not a size such as 512MiB or 2GB", s)
 	}
+	if n > 0 && n*bytes < 1 || bytes == 1 && n != math.Trunc(n) {
+		return 0, fmt.Errorf("%q is a fraction of a byte: give it a unit, as in %sMiB", s, number)
+	}
 	return Size(n * bytes), nil
 }
 

@@ -64,7 +64,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 	}
 	a.json = a.json || slices.Contains(args, "--json") // a flag error may have stopped parsing before it
 	a.choosePrinter()
-	a.fail(err)
+	a.fail(errs.Bounded(err))
 	return errs.KindOf(err).ExitCode()
 }
 

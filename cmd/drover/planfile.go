@@ -17,6 +17,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/textfile"
 	workerapi "drover/worker/api"
 )
 
@@ -71,7 +72,8 @@ type (
 )
 
 func (c *planCount) UnmarshalYAML(n *yaml.Node) error {
-	if n.Decode((*int)(c)) == nil { // also 0x10 and 1_000
+	var exact float64
+	if n.Decode((*int)(c)) == nil && n.Decode(&exact) == nil && exact == float64(*c) { // also 0x10, 1_000 and 2.0
 		return nil
 	}
 	count, err := strconv.Atoi(strings.TrimSpace(n.Value))
@@ -131,15 +133,17 @@ func (a *app) decodePlan(file, verb string, into any) error {
 	if err != nil {
 		return err
 	}
+	doc, err := parsePlan(text)
+	if err != nil {
+		return badPlan(file, verb, text, err)
+	}
+	if found := octals(doc); len(found) > 0 {
+		a.say("warning: plan %s: a leading 0 makes a number octal: %s", file, errs.List(found))
+	}
 	dec := yaml.NewDecoder(bytes.NewReader(text))
 	dec.KnownFields(true)
 	if err := dec.Decode(into); err != nil {
 		return badPlan(file, verb, text, err)
-	}
-	if err := dec.Decode(new(yaml.Node)); err != nil && !errors.Is(err, io.EOF) {
-		return badPlan(file, verb, text, err)
-	} else if err == nil {
-		return errs.New(errs.Invalid, "plan %s holds more than one document", file)
 	}
 	return nil
 }
@@ -164,28 +168,34 @@ func (a *app) planText(file, verb string) ([]byte, error) {
 	case len(text) > maxPlan:
 		return nil, errs.New(errs.Invalid, "plan %s is larger than %d bytes", file, maxPlan)
 	}
+	if decoded, ok := textfile.Decode(text); ok { // else the parser says what is wrong
+		return []byte(decoded), nil
+	}
 	return text, nil
 }
 
-var unknownKey = regexp.MustCompile(`field (\S+) not found in type \S+`)
+var unknownKey = regexp.MustCompile(`field (.+?) not found in type [\w.]+`)
 
 // badPlan rewords a decoding error in terms of the file, on one line.
 func badPlan(file, verb string, content []byte, err error) error {
 	if errors.Is(err, io.EOF) {
 		return errs.New(errs.Invalid, "plan %s is empty", file).WithNext("drover %s --help shows what one looks like", verb)
 	}
-	text := strings.TrimPrefix(configs.WhyNotYAML(content, err), "unmarshal errors:\n  ")
+	text := configs.WhyNotYAML(content, err)
+	if many := new(yaml.TypeError); errors.As(err, &many) {
+		text = errs.List(many.Errors)
+	}
 	text = unknownKey.ReplaceAllString(text, "there is no key $1")
 	for from, to := range map[string]string{
 		"into main.planFile": "as a plan", "into []main.planMove": "as a list of moves", "into main.planMove": "as a move",
 		"into main.siteFile": "as a plan", "into []main.siteGroup": "as a list of groups", "into main.siteGroup": "as a group",
 		"into []main.siteMember": "as a list of workloads", "into main.siteProbes": "as a workload", "into string": "as text",
 		"into main.planOptions": "as options", "into time.Duration": "as a duration such as 5m", "into int": "as a number", "into time.Time": "as a time",
-		"cannot unmarshal !!": "cannot read a ",
+		"cannot unmarshal !!": "cannot read a ", "into bool": "as true or false",
 	} {
 		text = strings.ReplaceAll(text, from, to)
 	}
-	return errs.New(errs.Invalid, "plan %s: %s", file, strings.ReplaceAll(text, "\n  ", "; ")).
+	return errs.New(errs.Invalid, "plan %s: %s", file, text).
 		WithNext("drover %s --help shows what a plan looks like", verb)
 }
 
