@@ -81,6 +81,7 @@ func (v workloadView) text(w io.Writer) {
 	}
 	fact(w, "limits", (*limitsFlag)(&spec.Limits).String())
 	fact(w, "user", spec.User)
+	fact(w, "user name", spec.UserName)
 	fact(w, "directory", spec.Dir)
 	for _, vol := range spec.Volumes {
 		how := "carried"

@@ -29,8 +29,12 @@ type Spec struct {
 	Command []string `json:"command,omitempty"` // kind run: argv, looked up in PATH inside the root
 	Env     []string `json:"env,omitempty"`     // kind run: KEY=value; PATH and HOME are set if absent, nothing else is inherited
 	Dir     string   `json:"dir,omitempty"`     // kind run: working directory inside the root, default "/"
-	User    string   `json:"user,omitempty"`    // kind run: uid[:gid], numeric, default 0:0
+	User    string   `json:"user,omitempty"`    // kind run: USER[:GROUP], default 0:0; see UserName
 	Rootfs  string   `json:"rootfs,omitempty"`  // kind run: directory or OCI image that becomes "/"; default the host's own "/"
+
+	// UserName is User as it was given, if that had a name in it. The host that starts the tree sets it, and replaces
+	// the names in User by their numbers there.
+	UserName string `json:"user_name,omitempty" since:"4"`
 
 	// Address moves with the tree: "10.0.0.50/24" or an IPv6 prefix. Kind run: the tree has a network namespace of its own,
 	// with this address on eth0. Kind adopt: an address that the host holds for the tree. "" means the host's network as it is.
@@ -56,6 +60,12 @@ type Spec struct {
 
 	// Find names an adopted tree: exactly one of its fields is set.
 	Find Find `json:"find,omitzero"`
+}
+
+// Unresolved returns the spec with its user as it was given.
+func (s Spec) Unresolved() Spec {
+	s.User, s.UserName = cmp.Or(s.UserName, s.User), ""
+	return s
 }
 
 // Volume is a host directory that the tree sees at Inside.

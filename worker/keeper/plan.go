@@ -19,6 +19,7 @@ type Launch struct {
 	Output  string        `json:"output"` // host directory with the files stdout and stderr
 	Volumes []Mount       `json:"volumes,omitempty"`
 	Mounts  []string      `json:"mounts,omitempty" since:"3"` // host mounts shown at the same path, outermost first
+	Groups  []int         `json:"groups,omitempty" since:"4"` // supplementary
 }
 
 // Mount is a host directory and where the tree sees it.
@@ -46,7 +47,7 @@ func IDs(user string) (uid, gid int, err error) {
 	uid, err1 := strconv.Atoi(u)
 	gid, err2 := strconv.Atoi(g)
 	if err1 != nil || err2 != nil || uid < 0 || gid < 0 {
-		return 0, 0, errs.New(errs.Invalid, "user %q is not of the form uid[:gid]", user).WithNext("use numbers: user names are not resolved")
+		return 0, 0, errs.New(errs.Invalid, "user %q is not of the form uid[:gid]", user)
 	}
 	if max(uid, gid) >= math.MaxUint32 { // the kernel would truncate 1<<32 to root
 		return 0, 0, errs.New(errs.Invalid, "user %q is out of range", user).WithNext("use numbers below %d", math.MaxUint32)

@@ -92,7 +92,7 @@ func becomeCommand() error {
 	}
 	env := environ(p.Spec.Env)
 	// Look the command up as its user, so that files it may not execute are skipped, as in a shell.
-	if err := dropTo(uid, gid); err != nil {
+	if err := dropTo(uid, gid, p.Groups); err != nil {
 		return err
 	}
 	path, err := lookUp(p.Spec.Command[0], valueOf(env, "PATH"))
@@ -134,9 +134,9 @@ func enterDir(dir string) error {
 }
 
 // dropTo switches from root to the given ids. The uid must change last.
-func dropTo(uid, gid int) error {
-	if err := syscall.Setgroups(nil); err != nil {
-		return fmt.Errorf("drop supplementary groups: %w", err)
+func dropTo(uid, gid int, groups []int) error {
+	if err := syscall.Setgroups(groups); err != nil {
+		return fmt.Errorf("set supplementary groups: %w", err)
 	}
 	if err := syscall.Setgid(gid); err != nil {
 		return fmt.Errorf("become group %d: %w", gid, err)

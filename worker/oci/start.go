@@ -1,11 +1,8 @@
 package oci
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
-	"io"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -16,10 +13,8 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/workload"
+	"drover/worker/accounts"
 )
-
-// mostAccounts bounds what is read of an image's /etc/passwd and /etc/group, in bytes.
-const mostAccounts = 4 << 20
 
 // Complete fills in what a spec leaves open from the configuration of the image that was unpacked in root: command,
 // user, environment and working directory. It makes the image's working directory if that is missing.
@@ -37,7 +32,7 @@ func Complete(s workload.Spec, c v1.ImageConfig, root string) (workload.Spec, er
 	defer unix.Close(fd)
 	s.Env = withDefaults(s.Env, c.Env)
 	if s.User == "" && c.User != "" {
-		u, err := user.GetExecUser(c.User, nil, accounts(fd, "etc/passwd"), accounts(fd, "etc/group"))
+		u, err := user.GetExecUser(c.User, nil, accounts.File(root, "etc/passwd"), accounts.File(root, "etc/group"))
 		if err != nil {
 			return s, errs.New(errs.Invalid, "image %s: %.200s", s.Rootfs, err).WithNext("choose a user with --user UID:GID")
 		}
@@ -62,18 +57,4 @@ func withDefaults(env, defaults []string) []string {
 		key, _, ok := strings.Cut(e, "=")
 		return !ok || key == "" || slices.ContainsFunc(env, func(set string) bool { return strings.HasPrefix(set, key+"=") })
 	}), env...)
-}
-
-// accounts returns the content of a file in a root. One that cannot be read has no accounts.
-func accounts(root int, name string) io.Reader {
-	fd, err := unix.Openat2(root, name, &unix.OpenHow{
-		Flags: unix.O_RDONLY | unix.O_NONBLOCK | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS,
-	})
-	if err != nil {
-		return bytes.NewReader(nil)
-	}
-	f := os.NewFile(uintptr(fd), name)
-	defer f.Close()
-	b, _ := io.ReadAll(io.LimitReader(f, mostAccounts))
-	return bytes.NewReader(b)
 }

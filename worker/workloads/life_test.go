@@ -1,8 +1,11 @@
 package workloads
 
 import (
+	"os"
+	"os/exec"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"drover/internal/workload"
@@ -26,7 +29,9 @@ func TestAFailingStartSaysWhyAndLeavesNothing(t *testing.T) {
 		{"a root that is not there", with(func(s *workload.Spec) { s.Rootfs = "/srv/nowhere" }), "not-found", "/srv/nowhere"},
 		{"a root without the command", with(func(s *workload.Spec) { s.Rootfs = "/srv/empty" }), "not-found", "sleep is not there"},
 		{"a working directory that is not there", with(func(s *workload.Spec) { s.Dir = "/nowhere" }), "not-found", "/nowhere"},
-		{"a user by name", with(func(s *workload.Spec) { s.User = "redis" }), "invalid", "uid[:gid]"},
+		{"a user that is not there", with(func(s *workload.Spec) { s.User = "nosuch" }), "not-found", `no user "nosuch"`},
+		{"a user that the root lacks", with(func(s *workload.Spec) { s.User, s.Rootfs = "root", "/srv/empty" }), "not-found", "of its root"},
+		{"an image that is not there", with(func(s *workload.Spec) { s.Command, s.Rootfs = nil, "/srv/no.tar" }), "not-found", "/srv/no.tar"},
 		{"a volume that is a file", with(func(s *workload.Spec) {
 			s.Volumes = []workload.Volume{{Host: "/srv/file", Inside: "/data"}}
 		}), "refused", "/srv/file"},
@@ -45,6 +50,42 @@ func TestAFailingStartSaysWhyAndLeavesNothing(t *testing.T) {
 	nothingLeft(t, bed, before)
 	if list := alpha.do(step{Do: "list"}).List; len(list) != 0 {
 		t.Errorf("listed after it failed to start: %+v", list)
+	}
+}
+
+func TestACommandThatEndsAtOnceIsNotReportedAsRunning(t *testing.T) {
+	child := exec.CommandContext(t.Context(), "true")
+	if err := child.Run(); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		recorded := make(chan struct{})
+		time.AfterFunc(3*startGrace, func() { close(recorded) }) // a busy worker
+		if endsAtOnce(t.Context(), workload.Status{State: workload.Running, Pid: os.Getpid()}, nil) {
+			t.Error("a living tree has ended")
+		}
+		if !endsAtOnce(t.Context(), workload.Status{State: workload.Running, Pid: child.Process.Pid}, recorded) {
+			t.Error("a tree that is gone runs")
+		}
+	})
+}
+
+func TestAUserByNameKeepsTheNumbersOfItsStart(t *testing.T) {
+	_, sites := newSites(t, "alpha")
+	alpha := sites[0]
+	alpha.sh("echo ada:x:4001:4002::/srv/ada:/bin/sh >> /etc/passwd && echo crew:x:4003:ada >> /etc/group")
+	start := step{Do: "start", Epoch: 1, Spec: workload.Spec{
+		Name: "named", Kind: workload.Run, User: "ada", Volumes: []workload.Volume{{Host: "/srv/ada", Inside: "/srv/ada"}},
+		Command: []string{"sh", "-c", `touch ~/file && echo $USER $(id -u) $(id -G) > /dev/stdout`},
+	}}
+	for range 2 { // a repeated order changes nothing
+		if spec := alpha.do(start).Status.Spec; spec.User != "4001:4002" || spec.UserName != "ada" {
+			t.Errorf("the user is recorded as %q, named %q", spec.User, spec.UserName)
+		}
+	}
+	alpha.do(step{Do: "await-exit", Name: "named"})
+	if got := alpha.do(step{Do: "logs", Name: "named"}).Logs; got != "ada 4001 4002 4003\n" {
+		t.Errorf("it says %q", got)
 	}
 }
 

@@ -11,17 +11,56 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	"drover/worker/accounts"
 	"drover/worker/keeper"
 	"drover/worker/oci"
 )
 
-// Start starts or adopts spec's tree and returns when it runs. Repeating it with the same spec and epoch changes
-// nothing. On an error nothing of it is left.
+// Start starts or adopts spec's tree and returns when it runs, or has ended at once. Repeating it with the same spec
+// and epoch changes nothing. On an error nothing of it is left.
 func (h *Host) Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
+	st, err := h.start(ctx, spec.Unresolved(), epoch)
+	if err != nil || spec.Kind != workload.Run {
+		return st, err
+	}
+	e := h.entry(spec.Name)
+	h.mu.Lock()
+	exit := e.exit
+	h.mu.Unlock()
+	if endsAtOnce(ctx, st, exit) {
+		notes := st.Notes
+		st = h.status(e)
+		st.Notes = notes
+	}
+	return st, nil
+}
+
+const (
+	// startGrace is how long a new tree is watched, so that a command that fails at once is not reported as running.
+	startGrace = 100 * time.Millisecond
+	// recordWithin bounds the wait for an exit to be recorded.
+	recordWithin = 5 * time.Second
+)
+
+// endsAtOnce reports whether a new tree ends within startGrace. exit is closed once its end is recorded.
+func endsAtOnce(ctx context.Context, st workload.Status, exit <-chan struct{}) bool {
+	exits := func(within time.Duration) bool {
+		select {
+		case <-exit:
+			return true
+		case <-time.After(within):
+		case <-ctx.Done():
+		}
+		return false
+	}
+	return st.State == workload.Running && (exits(startGrace) || gonePid(st.Pid) && exits(recordWithin))
+}
+
+func (h *Host) start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
 	if err := spec.Validate(); err != nil {
 		return workload.Status{}, err
 	}
-	if _, _, err := keeper.IDs(spec.User); err != nil {
+	if _, _, err := keeper.IDs(spec.User); err != nil && !accounts.Named(spec.User) {
 		return workload.Status{}, err
 	}
 	e := h.entry(spec.Name)
@@ -66,7 +105,7 @@ func (r record) startable(spec workload.Spec, epoch migration.Epoch) (same bool,
 	}
 	known := r.State != gone && r.State != reserved
 	switch {
-	case known && epoch == r.Epoch && reflect.DeepEqual(r.Spec, spec):
+	case known && epoch == r.Epoch && reflect.DeepEqual(r.Spec.Unresolved(), spec):
 		return true, nil
 	case r.State == reserved:
 		return false, errs.New(errs.Conflict, "workload %s is just moving to this host, with migration %s", spec.Name, r.Migration)
@@ -122,6 +161,9 @@ func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
 	image, fromImage := oci.Find(r.Spec.Rootfs)
 	if fromImage {
 		r.Place.Root = h.store.root(r.Spec.Name)
+	} else if _, err := os.Stat(r.Spec.Rootfs); err != nil && r.Spec.Rootfs != "" {
+		return errs.New(errs.NotFound, "there is no directory or OCI image %s on this host", r.Spec.Rootfs).
+			WithNext("put it there, or choose another --rootfs or --host")
 	} else if len(r.Spec.Command) == 0 {
 		return errs.New(errs.Invalid, "it has no command, and %s is no OCI image on this host", r.Spec.Rootfs).
 			WithNext("put the command after --")
@@ -133,13 +175,21 @@ func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
 		return err
 	}
 	u.add(func(ctx context.Context) error { return h.tearDown(ctx, r.Spec, r.Place, dropOutput) })
-	spec := r.Spec
+	launch := keeper.Launch{Spec: r.Spec, Output: h.store.output(r.Spec.Name)}
 	if fromImage {
-		if spec, err = h.unpackImage(ctx, *r, image); err != nil {
+		if launch.Spec, err = h.unpackImage(ctx, *r, image); err != nil {
 			return err
 		}
 	}
-	k, err := h.make(ctx, spec, &r.Place, false)
+	if err := resolveUser(ctx, r, &launch); err != nil {
+		return err
+	}
+	if r.Spec.UserName != "" { // a worker that dies now may yet find the tree running
+		if err := h.put(h.entry(r.Spec.Name), *r); err != nil {
+			return err
+		}
+	}
+	k, err := h.make(ctx, launch.Spec, &r.Place, false)
 	if err != nil {
 		return err
 	}
@@ -153,7 +203,6 @@ func (h *Host) run(ctx context.Context, r *record, u *undo) (err error) {
 		}
 		defer ns.Close()
 	}
-	launch := keeper.Launch{Spec: spec, Output: h.store.output(r.Spec.Name)}
 	for _, v := range r.Place.mounted() {
 		launch.Volumes = append(launch.Volumes, keeper.Mount{Host: v.At(), Inside: v.Inside})
 	}
