@@ -25,7 +25,7 @@ COMMAND runs under a small init that reaps orphans and forwards signals. The tre
 
 io_uring is disabled (ENOSYS), because a process that uses it cannot move. Programs fall back to other system calls.
 
-Output goes to files on the host; see drover logs. The tree survives a restart of the worker, and its exit status is recorded.
+Output goes to files on the host; see drover logs. The tree survives a restart of the worker, and its exit status is recorded. A command that ends within 0.1 s is shown as exited; that is no failure of drover run.
 
 The tree sees the file systems of its current host, or only --rootfs if given. Its /tmp is private, in memory, and moves with it. Data that it writes belongs in volumes; mark a volume :shared if all hosts already see the same files. See docs/volumes.md.
 
@@ -59,6 +59,12 @@ func (a *app) cmdRun() *cobra.Command {
 		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Group: group, Labels: labelled})
 		if err != nil {
 			return err
+		}
+		if w.Status.State == workload.Exited {
+			a.say("note: it has ended at once; drover logs %s shows its output", spec.Name)
+			if protect.Every > 0 {
+				return errs.New(errs.Failed, "%s has %s, and is not protected", spec.Name, stateOf(w))
+			}
 		}
 		if protect.Every > 0 && (w.Protection == nil || w.Protection.Every != protect.Every || cmd.Flags().Changed("auto")) {
 			notes := w.Status.Notes
@@ -106,8 +112,12 @@ func (a *app) cmdRun() *cobra.Command {
 		if spec.Volumes, err = parseVolumes(volumes); err != nil {
 			return err
 		}
-		if spec.Env, err = a.environment(envFile, vars); err != nil {
+		var warnings []string
+		if spec.Env, warnings, err = a.environment(envFile, vars); err != nil {
 			return err
+		}
+		for _, warning := range warnings {
+			a.say("warning: %s", warning)
 		}
 		if err := auto.apply(&protect); err != nil {
 			return err
@@ -137,7 +147,7 @@ func (a *app) cmdRun() *cobra.Command {
 	flags.BoolVar(&noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
 	flags.StringArrayVar(&vars, "env", nil, "environment variable as KEY=value, or KEY to copy it from your environment (repeatable)")
 	flags.StringVar(&envFile, "env-file", "", "file of KEY=value lines, or - for standard input; --env takes precedence")
-	flags.StringVar(&spec.User, "user", "", "numeric uid[:gid] (default: the image's user, or 0:0)")
+	flags.StringVar(&spec.User, "user", "", "USER[:GROUP], as names or numbers; names are resolved in the tree's root (default: the image's user, or 0:0)")
 	configs.DurationVar(flags, &protect.Every, "protect", 0, "take restore points at this interval, 1s to 24h; see drover protect")
 	flags.Var((*limitsFlag)(&spec.Limits), "limit", "resource limits: any of memory=2GiB,cpu=1.5,pids=500,cpu-weight=200")
 	flags.BoolVar(&noInit, "no-init", false, "run COMMAND as process 1, without drover's init")
@@ -174,7 +184,7 @@ func start(ctx context.Context, c api.Coordinator, req api.RunRequest) (api.Work
 func same(asked, there workload.Spec) bool {
 	asked.Init = asked.Init && there.Init
 	asked.NoIOUring = asked.NoIOUring && there.NoIOUring
-	asked.FindVolumes, there = asked.FindVolumes && there.FindVolumes, there.WithFound(nil)
+	asked.FindVolumes, there = asked.FindVolumes && there.FindVolumes, there.WithFound(nil).Unresolved()
 	if there.Tmp == "" && there.Run == "" {
 		asked.Tmp, asked.Run = "", ""
 	}

@@ -1,15 +1,17 @@
 package main
 
 import (
-	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"regexp"
 	"strings"
-	"unicode/utf8"
+	"unicode"
 
 	"drover/internal/errs"
+	"drover/internal/textfile"
 )
 
 // maxEnvFile limits an environment file. It exceeds the kernel's limit for a program's environment.
@@ -17,28 +19,27 @@ const maxEnvFile = 4 << 20
 
 // environment merges the variables from file and then vars, each once. A variable without a value is taken from
 // drover's own environment.
-func (a *app) environment(file string, vars []string) ([]string, error) {
-	var all []string
+func (a *app) environment(file string, vars []string) (all, warnings []string, err error) {
 	if file != "" {
 		text, err := a.envText(file)
 		if err == nil {
-			all, err = parseEnv(file, text)
+			all, warnings, err = parseEnv(file, text)
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	for _, v := range vars {
 		if !strings.Contains(v, "=") && v != "" {
 			value, set := os.LookupEnv(v)
 			if !set {
-				return nil, errs.New(errs.Invalid, "run: --env %s: drover's own environment has no %s", v, v).WithNext("write --env %s=VALUE, or set it", v)
+				return nil, nil, errs.New(errs.Invalid, "run: --env %s: drover's own environment has no %s", v, v).WithNext("write --env %s=VALUE, or set it", v)
 			}
 			v += "=" + value
 		}
 		all = append(all, v)
 	}
-	return lastOfEach(all), nil
+	return lastOfEach(all), warnings, nil
 }
 
 func (a *app) envText(file string) ([]byte, error) {
@@ -65,33 +66,60 @@ func (a *app) envText(file string) ([]byte, error) {
 }
 
 // parseEnv reads KEY=value lines as systemd and container tools write them: empty lines and comments are skipped,
-// "export" and quotes around a whole value are dropped, and nothing is expanded.
-func parseEnv(file string, text []byte) (all []string, err error) {
-	text = bytes.TrimPrefix(text, []byte("\ufeff"))
-	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
-		return nil, errs.New(errs.Invalid, "the environment file %s is not UTF-8 text", file).WithNext("save it as UTF-8")
+// "export" and quotes around a whole value are dropped, and nothing is expanded. The warnings are about what a shell
+// would read differently. They quote no value, which may be a secret.
+func parseEnv(file string, content []byte) (all, warnings []string, err error) {
+	text, ok := textfile.Decode(content)
+	if !ok {
+		return nil, nil, errs.New(errs.Invalid, "the environment file %s is not UTF-8 text", file).WithNext("save it as UTF-8")
 	}
+	var hashed, curly []string
 	n := 0
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(text) {
 		n++
-		line = strings.TrimSpace(line)
+		line = strings.TrimSpace(strings.TrimPrefix(line, "\ufeff")) // joined files have several
 		if line == "" || line[0] == '#' || line[0] == ';' {
 			continue
 		}
-		key, value, ok := strings.Cut(line, "=")
-		key = strings.TrimSpace(strings.TrimPrefix(key, "export "))
-		value = strings.TrimSpace(value)
-		if !ok || key == "" || strings.ContainsAny(key, " \t\"'") {
-			return nil, errs.New(errs.Invalid, "the environment file %s, line %d is not of the form KEY=value", file, n)
+		key, written, ok := strings.Cut(line, "=")
+		key = strings.TrimSpace(exported.ReplaceAllString(key, ""))
+		if !ok || key == "" || strings.ContainsAny(key, "\"'") || strings.ContainsFunc(key, invisible) {
+			return nil, nil, errs.New(errs.Invalid, "the environment file %s, line %d is not of the form KEY=value", file, n)
 		}
-		if value, ok = unquoted(value); !ok {
-			return nil, errs.New(errs.Invalid, "the environment file %s, line %d: the quotes around the value of %s do not match", file, n, key).
-				WithNext("a value and its quotes stand on one line, with nothing behind them")
+		value, ok := unquoted(quotedThenComment.ReplaceAllString(strings.TrimSpace(written), "$1"))
+		switch where := fmt.Sprintf("%.100s in line %d", key, n); {
+		case !ok:
+			return nil, nil, errs.New(errs.Invalid, "the environment file %s, line %d: the quotes around the value of %s do not match", file, n, key).
+				WithNext("a value and its quotes stand on one line, with at most a # comment behind them")
+		case value != strings.TrimSpace(written): // it is in quotes
+		case looksCommented.MatchString(written):
+			hashed = append(hashed, where)
+		case inCurlyQuotes.MatchString(value):
+			curly = append(curly, where)
 		}
 		all = append(all, key+"="+value)
 	}
-	return all, nil
+	warn := func(where []string, what string) {
+		if len(where) > 0 {
+			warnings = append(warnings, fmt.Sprintf("%s (%s): %s", file, errs.List(where), what))
+		}
+	}
+	warn(hashed, "the # and what follows are part of the value; put the value in quotes, and a comment behind them")
+	warn(curly, `the typographic quotes are part of the value; write " or '`)
+	if len(all) == 0 {
+		warnings = append(warnings, file+" sets no variable")
+	}
+	return all, warnings, nil
 }
+
+var (
+	exported          = regexp.MustCompile(`^export[ \t]+`)
+	quotedThenComment = regexp.MustCompile(`^('[^']*'|"(?:[^"\\]|\\.)*")\s+#.*`)
+	looksCommented    = regexp.MustCompile(`\s#`)
+	inCurlyQuotes     = regexp.MustCompile(`^[“„‘].*[”“’]$`)
+)
+
+func invisible(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) }
 
 // inDoubleQuotes resolves the backslash escapes that are valid in double quotes.
 var inDoubleQuotes = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\$`, `$`, "\\`", "`")
