@@ -216,3 +216,17 @@ func TestWhatTheSourceObjectsToIsSaidOnceForAllHosts(t *testing.T) {
 		}
 	})
 }
+
+func TestALabelThatNoHostHasIsPointedOut(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha")
+		if err := c.any().Label(t.Context(), api.LabelRequest{Hosts: []string{"alpha"}, Set: map[string]string{"rack": "a1"}}); err != nil {
+			t.Fatal(err)
+		}
+		for apart, want := range map[string]int{"rak": 1, "rack": 0, api.ApartByHost: 0, "": 0} {
+			if g := must(c.any().SetGroup(t.Context(), api.GroupChange{Name: "web", Apart: &apart}))(t); len(g.Reasons) != want {
+				t.Errorf("--apart %s: %+v", apart, g.Reasons)
+			}
+		}
+	})
+}

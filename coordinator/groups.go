@@ -60,6 +60,28 @@ func notApart(s *record.State, g api.WorkloadGroup) (all []reason.Reason) {
 	return all
 }
 
+// unknownLabel returns a reason if no host has the label that is to keep a group apart. That is no error, because the
+// hosts may get it later.
+func unknownLabel(s *record.State, g api.WorkloadGroup) []reason.Reason {
+	keys := map[string]bool{}
+	for _, h := range s.Hosts {
+		for key := range h.Labels {
+			keys[key] = true
+		}
+	}
+	if g.Apart == "" || g.Apart == api.ApartByHost || keys[g.Apart] {
+		return nil
+	}
+	known := "they have none"
+	if len(keys) > 0 {
+		known = "they have " + listed(slices.Sorted(maps.Keys(keys)))
+	}
+	return []reason.Reason{
+		reason.New(reason.GroupNotApart, "no host has the label %s (%s), so group %s is only kept on different hosts", g.Apart, known, g.Name).
+			WithCommand("drover label host HOST %s=VALUE, or drover group set %s --apart host", g.Apart, g.Name),
+	}
+}
+
 // SetGroup changes a group. It moves nothing.
 func (c *Coordinator) SetGroup(ctx context.Context, change api.GroupChange) (api.WorkloadGroup, error) {
 	if _, err := c.leading(); err != nil {
@@ -70,6 +92,7 @@ func (c *Coordinator) SetGroup(ctx context.Context, change api.GroupChange) (api
 	}
 	all, err := c.Groups(ctx)
 	if i := slices.IndexFunc(all, func(g api.WorkloadGroup) bool { return g.Name == change.Name }); i >= 0 {
+		c.node.Read(func(s *record.State) { all[i].Reasons = append(unknownLabel(s, all[i]), all[i].Reasons...) })
 		return all[i], nil
 	}
 	return api.WorkloadGroup{Name: change.Name, Members: []api.Grouped{}}, err

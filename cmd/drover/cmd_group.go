@@ -23,7 +23,7 @@ var (
 		use: "set GROUP", short: "set the rules and members of a group",
 		long: `Creates or changes a group of workloads that are replicas of each other. Add members with --add, or with --group of drover run and drover adopt. A workload belongs to at most one group. A new group has no rules, and settings that you omit stay unchanged.
 
---apart applies when drover chooses a host. It prefers a host without a member, and with a label key, a host whose label value no member has. If no such host has room, members share. The rule does not apply to a host that you name, and setting it moves nothing.
+--apart applies when drover chooses a host. It prefers a host without a member, and with a label key, a host whose label value no member has. If no such host has room, members share. The rule does not apply to a host that you name, and setting it moves nothing. If no host has the label, the rule is set and the answer says so.
 
 --moving limits concurrent moves of members, each counted until its probation ends. At the limit, plans wait and drover migrate is refused.`,
 		example: `drover group set front --apart host --moving 1
