@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -22,17 +23,19 @@ import (
 var pageDev = page{
 	use:   "dev",
 	short: "run a coordinator and a worker in one process, to try drover out",
-	long: `Runs a throwaway cluster, with one coordinator and this machine's worker, until ctrl-C. The cluster is created in --dir if needed. The command needs root, listens only on loopback and prints how to connect.
+	long: `Runs a throwaway cluster, with one coordinator and this machine's worker, until ctrl-C. The cluster is created in --dir if needed. The command needs root, listens only on loopback and prints how to connect. In a script, follow drover dev & with drover dev --wait, which returns once the cluster is ready.
 
 Write access to --dir amounts to root access. The directory and the cluster's files in it must therefore belong to you and be writable by nobody else.
 
 Workloads keep running when the command exits, and are found again at its next start. To clean up, stop the workloads, end the command and remove the directory.`,
 	example: `drover dev &
+drover dev --wait
 export DROVER_CONFIG=/var/tmp/drover-dev/client.yaml
 drover run web --address 10.0.0.50/24 -- nginx -g 'daemon off;'`,
 	exits: exits{
 		errs.Refused:     "you are not root, or another user owns or can write to --dir or its contents",
 		errs.Unavailable: "a port is taken, or CRIU is missing or too old",
+		errs.Timeout:     "with --wait: the cluster is not ready",
 	},
 	local: true,
 }
@@ -42,6 +45,7 @@ const devStart = 30 * time.Second
 
 func (a *app) cmdDev() *cobra.Command {
 	var d dev
+	var wait bool
 	cmd := a.command(pageDev, nil)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !filepath.IsAbs(d.dir) || filepath.Clean(d.dir) != d.dir {
@@ -50,6 +54,9 @@ func (a *app) cmdDev() *cobra.Command {
 		ctx, stop := interruptible(cmd.Context())
 		defer stop()
 		d.app = a
+		if wait {
+			return d.wait(ctx)
+		}
 		return d.run(ctx)
 	}
 	cmd.Flags().StringVar(&d.dir, "dir", "/var/tmp/drover-dev", "directory that holds the whole cluster")
@@ -58,6 +65,7 @@ func (a *app) cmdDev() *cobra.Command {
 	cmd.Flags().StringVar(&d.worker, "worker-listen", "127.0.0.1:7202", "listen address of the worker")
 	cmd.Flags().StringVar(&d.criu, "criu", "", "path of criu (default: search PATH)")
 	cmd.Flags().StringVar(&d.level, "log-level", "warn", "debug, info, warn or error")
+	cmd.Flags().BoolVar(&wait, "wait", false, "start nothing; wait up to 30s until the cluster in --dir is ready")
 	return cmd
 }
 
@@ -114,6 +122,19 @@ func (d dev) run(ctx context.Context) error {
 	return g.Wait()
 }
 
+// wait returns once the cluster that another drover dev runs can start workloads.
+func (d dev) wait(ctx context.Context) error {
+	d.name = "" // whatever that has called its host
+	since := time.Now()
+	timed, cancel := context.WithTimeout(ctx, devStart)
+	defer cancel()
+	if err := d.awaitUp(timed, since); err == nil && timed.Err() == nil {
+		return nil
+	}
+	return cmp.Or[error](ctx.Err(), errs.New(errs.Timeout, "the cluster in %s is not ready after %s", d.dir, devStart).
+		WithNext("start it as root with `drover dev --dir %s &`, and see what that prints", d.dir))
+}
+
 // own creates the directory, or checks that no other user controls an existing one. Any user could have created it
 // first, with their own cluster inside. The trees' files and the run state are in directories that only this user can
 // enter.
@@ -168,11 +189,12 @@ func (d dev) join(ctx context.Context, w configs.Worker) error {
 // awaitUp waits until the coordinator has heard from the worker after since, so that it can assign work. It returns nil
 // if ctx ends first.
 func (d dev) awaitUp(ctx context.Context, since time.Time) error {
-	client, err := configs.LoadClient(filepath.Join(d.dir, "client.yaml"), nil)
-	if err != nil {
-		return err
-	}
 	return d.awaitHeard(ctx, since, func(ctx context.Context) ([]api.Host, error) {
+		file := filepath.Join(d.dir, "client.yaml")
+		client, err := configs.LoadClient(file, nil)
+		if err := cmp.Or(err, owned.Above(file), owned.Tree(file)); err != nil { // it may name a stranger's cluster
+			return nil, err
+		}
 		c, err := connect(ctx, client)
 		if err != nil {
 			return nil, err
@@ -189,7 +211,7 @@ func (d dev) awaitHeard(ctx context.Context, since time.Time, hosts func(context
 	for {
 		all, err := hosts(ctx)
 		for _, h := range all {
-			if h.Name == d.name && h.LastSeen.After(since) {
+			if (d.name == "" || h.Name == d.name) && h.LastSeen.After(since) {
 				return nil
 			}
 		}

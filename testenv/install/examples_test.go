@@ -78,6 +78,7 @@ var elsewhere = map[string]string{
 	"drover drill web --point 14:00 --to beta":                                   "coordinator, drill_test.go",
 	"drover drills web --json | jq '.[].results[] | [.began, .answered_ns]'":     "cmd/drover, drill.txtar",
 	"drover drills web --html > web.html":                                        "cmd/drover, drill.txtar",
+	"drover dev --wait":                                                          "testenv/e2e/programs, dev_test.go",
 	"drover dev &":                                                               "testenv/e2e/programs, dev_test.go", "export DROVER_CONFIG=/var/tmp/drover-dev/client.yaml": "testenv/e2e/programs, dev_test.go",
 }
 

@@ -2,6 +2,8 @@ package programs
 
 import (
 	"context"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -38,6 +40,22 @@ func TestDevStartsWithoutAComplaint(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+func TestTheREADMEsFirstCommandsWorkWhenPastedWhole(t *testing.T) {
+	readme, err := os.ReadFile("../../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	block := regexp.MustCompile(`(?m)^    drover dev &.*\n(    .*\n)+`).Find(readme)
+	if block == nil {
+		t.Fatal("the README does not start drover dev")
+	}
+	h := hosttest.Host(t, hosttest.Bed(t), "reader")
+	if err := h.Install(program(t, "drover"), drover); err != nil {
+		t.Fatal(err)
+	}
+	hosttest.Run(t, h, "sh", "-ec", "trap 'kill $!; wait' EXIT\n"+string(block)+"drover rm --force counter")
 }
 
 // TestDevDoesNotServeAClusterOfSomebodyElses: who makes its directory before it does would be an administrator, and run commands as root.
