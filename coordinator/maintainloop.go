@@ -68,6 +68,13 @@ func (c *Coordinator) advanceMaintenance(
 		if err != nil || !m.Ended.IsZero() {
 			return nil
 		}
+		if why := orphaned(c.node, m); why.Code != "" && m.State == api.PlanRunning {
+			c.log.Warn("pausing a former admin's maintenance", "maintenance", name, "by", m.By)
+			if _, err := c.SteerMaintenance(ctx, name, api.SteerPause); err != nil {
+				return answers
+			}
+			continue
+		}
 		l.foresee(c.maintenanceRecords())
 		facts := c.maintenanceFacts(l, m)
 		facts.Quorum, facts.Answers = q, answers

@@ -125,6 +125,9 @@ func (c *Coordinator) SteerMaintenance(ctx context.Context, name string, how api
 			return m, err
 		}
 		if step != nil {
+			if step.State == api.PlanRunning && stillEntitled(c.node, m.By, api.NeedAdmin) != nil {
+				step.By = by(ctx)
+			}
 			if _, err := c.node.Propose(ctx, by(ctx), *step); err != nil && errs.KindOf(err) == errs.Conflict {
 				continue // the leader's loop was first
 			} else if err != nil {
@@ -152,6 +155,10 @@ func (c *Coordinator) Maintenances(ctx context.Context) ([]api.Maintenance, erro
 	for _, m := range c.maintenanceRecords() {
 		if found, ok := l.maintenanceWaits.Load(m.Spec.Name); ok && found.(waitsAt).version == m.Version {
 			m.Reasons = found.(waitsAt).reasons
+		}
+		if why := orphaned(c.node, m); why.Code != "" && m.State == api.PlanPaused {
+			samePause := func(r reason.Reason) bool { return r.Code == why.Code }
+			m.Reasons = append(slices.DeleteFunc(slices.Clone(m.Reasons), samePause), why)
 		}
 		if p, ok := link.PeerFrom(ctx); ok && !api.NeedOperator.Admits(p) { // both may hold secrets
 			m.Spec.Command, m.Hosts = "", slices.Clone(m.Hosts)

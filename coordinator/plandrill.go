@@ -28,7 +28,8 @@ func (c *Coordinator) ScheduleDrill(ctx context.Context, name, cron string, req 
 }
 
 // drill does the drill that a plan calls for, unless it is under way, and records how it went. One that is cancelled
-// ends at once. What a leader that has died leaves open is done again by the next one.
+// ends at once. What a leader that has died leaves open is done again by the next one. The plan fails once its author
+// is no operator any more, because its probes run commands.
 func (p *planner) drill(ctx context.Context, name string) {
 	release, free := p.drills.take(name)
 	if !free {
@@ -39,15 +40,18 @@ func (p *planner) drill(ctx context.Context, name string) {
 	if err != nil || pl.State != api.PlanRunning { // another drill has just ended
 		return
 	}
+	if err := stillEntitled(p.c.node, pl.By, api.NeedOperator); err != nil {
+		why := api.PlanResult{State: string(api.DrillFailed), Reason: err.Error() + "; an operator can schedule it again"}
+		if err := p.do(ctx, pl, plan.SetState{From: pl.State, To: api.PlanFailed, Items: []api.PlanResult{why}}); err != nil {
+			p.c.log.Info("could not end a former operator's plan", "plan", name, "error", err)
+		}
+		return
+	}
 	ctx, cancel := context.WithCancel(link.WithPeer(ctx, caller(pl)))
 	defer cancel()
 	go func() {
-		_ = p.c.WatchPlan(ctx, name, func(now api.Plan) error { // it ends with ctx
-			if record.PlanEnded(now.State) {
-				cancel()
-			}
-			return nil
-		})
+		defer cancel()
+		p.awaitCalledOff(ctx, pl)
 	}()
 	last := map[string]api.PlanResult{}
 	err = p.c.drill(ctx, name, *pl.Spec.Drill, func(r api.DrillProgress) error {
@@ -70,5 +74,20 @@ func (p *planner) drill(ctx context.Context, name string) {
 	}
 	if err != nil {
 		p.c.log.Info("could not record the result of a plan's drill", "plan", name, "error", err)
+	}
+}
+
+// awaitCalledOff returns when a plan has ended or its author is no operator any more, or when ctx is done.
+func (p *planner) awaitCalledOff(ctx context.Context, pl api.Plan) {
+	for ctx.Err() == nil {
+		changed, ended := p.c.node.Changed(), false
+		p.c.node.Read(func(s *record.State) { ended = record.PlanEnded(s.Plans[pl.Spec.Name].State) })
+		if ended || stillEntitled(p.c.node, pl.By, api.NeedOperator) != nil {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -96,6 +97,8 @@ type MaintenanceStep struct {
 	Cordons map[string]CordonFor       `json:"cordons,omitempty"` // by host; ForNothing lifts a maintenance's cordon
 	// Plan is started on behalf of the user who requested the maintenance.
 	Plan *api.Plan `json:"plan,omitempty"`
+	// By is the admin who takes the maintenance over from a former one.
+	By string `json:"by,omitempty" since:"4,needed"`
 }
 
 func (MaintenanceStep) kind() Type { return TypeMaintenanceStep }
@@ -114,7 +117,7 @@ func (p MaintenanceStep) apply(s *State, c meta) error {
 		return conflict("maintenance %s has changed meanwhile", p.Name).WithNext("try again")
 	}
 	m := s.Maintenances[at]
-	m.Hosts = slices.Clone(m.Hosts)
+	m.Hosts, m.By = slices.Clone(m.Hosts), cmp.Or(p.By, m.By)
 	for _, i := range slices.Sorted(maps.Keys(p.Hosts)) {
 		h := p.Hosts[i]
 		if i < 0 || i >= len(m.Hosts) || m.Hosts[i].Name != h.Name {
