@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"drover/configs"
+	"drover/internal/errs"
 	"drover/views"
 	"drover/views/notify"
 )
@@ -20,9 +22,12 @@ var pageNotify = page{
 
 The types of events are ` + strings.Join(notify.Types, ", ") + `.
 
-A command gets the event as JSON on standard input, and in EVENT_ID, EVENT_TYPE, EVENT_CLUSTER, EVENT_SUBJECT, EVENT_SEVERITY, EVENT_CODE, EVENT_TEXT and EVENT_COMMAND. A webhook gets the JSON in a POST, signed by the Standard Webhooks scheme. Each attempt has 30 seconds.`,
+A command gets the event as JSON on standard input, and in EVENT_ID, EVENT_TYPE, EVENT_CLUSTER, EVENT_SUBJECT, EVENT_SEVERITY, EVENT_CODE, EVENT_TEXT and EVENT_COMMAND. A webhook gets the JSON in a POST, signed by the Standard Webhooks scheme. Each attempt has 30 seconds.
+
+Other users can read --webhook with ps. If the address is a secret, give it with --webhook-file or in DROVER_WEBHOOK. The notifier waits as long as a webhook's Retry-After says, up to an hour, and exits with 3 if it answers 410 Gone.`,
 	example: `drover notify --only problem,plan --state notify.json --command 'cat >> events.json'
-drover notify --test --command 'echo "$EVENT_TEXT"'`,
+drover notify --test --command 'printf "%s\n" "$EVENT_TEXT"'`,
+	exits: exits{errs.NotFound: "the webhook is gone"},
 }
 
 type eventView notify.Event
@@ -35,7 +40,10 @@ func (e eventView) text(w io.Writer) {
 }
 
 // receiverFlags say where events go.
-type receiverFlags struct{ command, webhook, secretFile string }
+type receiverFlags struct{ command, webhook, webhookFile, secretFile string }
+
+// webhookVariable has the webhook's address if no flag names a receiver.
+const webhookVariable = "DROVER_WEBHOOK"
 
 func (a *app) cmdNotify() *cobra.Command {
 	var to receiverFlags
@@ -61,6 +69,7 @@ func (a *app) cmdNotify() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&to.command, "command", "", "shell command to run for each event")
 	flags.StringVar(&to.webhook, "webhook", "", "URL to post each event to; needs --secret-file")
+	flags.StringVar(&to.webhookFile, "webhook-file", "", "file with that URL, in place of --webhook")
 	flags.StringVar(&to.secretFile, "secret-file", "", "file with the webhook's signing secret in base64")
 	flags.StringSliceVar(&o.Only, "only", nil, "types of events to send, or their parts before the dot (default: all)")
 	flags.StringVar(&o.StateFile, "state", "", "file that keeps what was sent and what is queued over a restart")
@@ -72,18 +81,26 @@ func (a *app) cmdNotify() *cobra.Command {
 
 // receiver returns the receiver that the flags name. An empty value is an error: it may be an unset shell variable.
 func (a *app) receiver(cmd *cobra.Command, to receiverFlags) (notify.Receiver, error) {
-	runs, posts := cmd.Flags().Changed("command"), cmd.Flags().Changed("webhook")
+	runs, inFlag, inFile := cmd.Flags().Changed("command"), cmd.Flags().Changed("webhook"), cmd.Flags().Changed("webhook-file")
+	posts := inFlag || inFile
+	if !runs && !posts {
+		to.webhook = os.Getenv(webhookVariable)
+		posts = to.webhook != ""
+	}
 	switch {
-	case runs && posts:
-		return nil, badUse(cmd, "give --command or --webhook; run one notifier for each receiver")
+	case runs && posts, inFlag && inFile:
+		return nil, badUse(cmd, "give one of --command, --webhook and --webhook-file; run one notifier for each receiver")
 	case posts != (to.secretFile != ""):
-		return nil, badUse(cmd, "--webhook and --secret-file need each other")
+		return nil, badUse(cmd, "a webhook (--webhook, --webhook-file or %s) and --secret-file need each other", webhookVariable)
 	case runs && strings.TrimSpace(to.command) == "":
 		return nil, badUse(cmd, "--command is empty")
 	case runs:
 		return notify.Command(to.command, a.err), nil
 	case posts:
 		secret, err := notify.ReadSecret(to.secretFile)
+		if err == nil && inFile {
+			to.webhook, err = notify.ReadAddress(to.webhookFile)
+		}
 		if err != nil {
 			return nil, err
 		}

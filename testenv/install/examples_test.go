@@ -17,12 +17,12 @@ import (
 
 // elsewhere are the examples that testdata/examples.txt does not have, and where what they do is tried.
 var elsewhere = map[string]string{
-	"drover web":                                          "testenv/e2e/watching",
-	"drover metrics":                                      "cmd/drover, views.txtar",
-	"drover metrics --listen 127.0.0.1:7290":              "testenv/e2e/watching",
-	"drover metrics --rules > drover.rules.yml":           "cmd/drover, views.txtar",
-	"drover metrics --dashboard > drover.json":            "cmd/drover, views.txtar",
-	`drover notify --test --command 'echo "$EVENT_TEXT"'`: "cmd/drover, views.txtar",
+	"drover web":                                                   "testenv/e2e/watching",
+	"drover metrics":                                               "cmd/drover, views.txtar",
+	"drover metrics --listen 127.0.0.1:7290":                       "testenv/e2e/watching",
+	"drover metrics --rules > drover.rules.yml":                    "cmd/drover, views.txtar",
+	"drover metrics --dashboard > drover.json":                     "cmd/drover, views.txtar",
+	`drover notify --test --command 'printf "%s\n" "$EVENT_TEXT"'`: "cmd/drover, views.txtar",
 
 	"drover notify --only problem,plan --state notify.json --command 'cat >> events.json'": "testenv/e2e/watching",
 

@@ -1,4 +1,5 @@
 # Alert rules for what `drover metrics --listen` exports. Name this file under rule_files in prometheus.yml.
+# They need Prometheus 2.42 or later. For an older one, remove the lines with keep_firing_for.
 groups:
   - name: drover
     rules:

@@ -5,11 +5,14 @@ package notify
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"drover/internal/errs"
 	"drover/views"
@@ -61,7 +64,8 @@ type notifier struct {
 }
 
 // Run delivers events until ctx ends. A slow receiver does not hold up the watching. Events about one subject keep
-// their order, and an event that keeps failing does not block those about other subjects.
+// their order, and an event that keeps failing does not block those about other subjects. Run fails if a
+// webhook answers that it is gone for good.
 func Run(ctx context.Context, o Options) error {
 	n := &notifier{Options: o, wake: make(chan struct{}, 1)}
 	if err := n.state.load(o.StateFile); err != nil {
@@ -70,16 +74,16 @@ func Run(ctx context.Context, o Options) error {
 	if err := n.state.save(o.StateFile); err != nil {
 		return err
 	}
-	var delivering sync.WaitGroup
-	delivering.Go(func() { n.deliverAll(ctx) })
+	delivering, ctx := errgroup.WithContext(ctx)
+	delivering.Go(func() error { return n.deliverAll(ctx) })
 	for ; ctx.Err() == nil; wait(ctx, o.Every) {
 		n.poll(ctx)
 	}
-	delivering.Wait()
+	gone := delivering.Wait()
 	if len(n.state.Queue) > 0 && o.StateFile == "" {
 		o.Log.Warn("dropped undelivered events; --state would keep them", "events", len(n.state.Queue))
 	}
-	return n.state.save(o.StateFile)
+	return errors.Join(gone, n.state.save(o.StateFile))
 }
 
 // poll queues the events of one snapshot. It saves them before any is delivered, so a crash leaves their IDs unchanged.
@@ -129,7 +133,7 @@ func (n *notifier) queueLocked(events []Event) {
 	}
 }
 
-func (n *notifier) deliverAll(ctx context.Context) {
+func (n *notifier) deliverAll(ctx context.Context) error {
 	for backoff := firstBackoff; ctx.Err() == nil; {
 		e, ok := n.head()
 		if !ok {
@@ -139,21 +143,30 @@ func (n *notifier) deliverAll(ctx context.Context) {
 			}
 			continue
 		}
-		switch err := n.Deliver(ctx, e.Event); {
+		err := n.Deliver(ctx, e.Event)
+		var said rejection
+		errors.As(err, &said)
+		switch {
 		case err == nil:
 			n.removeHead()
 			backoff = firstBackoff
 		case ctx.Err() != nil:
+		case said.gone:
+			return errs.New(errs.NotFound, "%w, so it takes no more events", err).
+				WithNext("make a new webhook, and start the notifier with its address")
 		case time.Since(e.Queued) >= n.RetryFor:
 			n.Log.Error("gave up an event", "event", e.ID, "text", e.Text, "error", err)
 			n.removeHead()
+			wait(ctx, said.after)
 		default:
-			n.Log.Warn("delivery failed and will be tried again", "event", e.ID, "error", err)
-			wait(ctx, backoff)
+			delay := max(backoff, said.after)
+			n.Log.Warn("delivery failed and will be tried again", "event", e.ID, "in", delay, "error", err)
+			wait(ctx, delay)
 			backoff = min(2*backoff, maxBackoff)
 			n.postponeHead()
 		}
 	}
+	return nil
 }
 
 func (n *notifier) head() (queued, bool) {

@@ -27,6 +27,8 @@ const (
 	deliverWithin = 30 * time.Second
 	minSecret     = 24 // bytes
 	maxSecretFile = 1024
+	maxAddress    = 8 << 10
+	maxRetryAfter = time.Hour
 )
 
 // Receiver makes one attempt to deliver an event.
@@ -74,18 +76,19 @@ func controlToSpace(r rune) rune {
 }
 
 // Webhook returns a receiver that posts events, signed as the Standard Webhooks specification says. Its errors name
-// only the address's host, because the rest may be a secret.
+// only the address's host, because the rest may be a secret. An event's text is posted as chatText returns it, and
+// unchanged as plain_text.
 func Webhook(address string, secret []byte) (Receiver, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, errs.New(errs.Invalid, "--webhook is not an http:// or https:// address")
+		return nil, errs.New(errs.Invalid, "the webhook's address is not an http:// or https:// URL")
 	}
 	client := &http.Client{
 		Timeout:       deliverWithin,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return func(ctx context.Context, e Event) error {
-		body, err := json.Marshal(e)
+		body, err := json.Marshal(forChat(e))
 		if err != nil {
 			return err
 		}
@@ -103,11 +106,34 @@ func Webhook(address string, secret []byte) (Receiver, error) {
 			return errs.New(errs.Unavailable, "post to the webhook at %s: %w", u.Host, errors.Unwrap(err))
 		}
 		defer resp.Body.Close()
-		if resp.StatusCode/100 != 2 {
-			return errs.New(errs.Failed, "the webhook at %s answered %d %s", u.Host, resp.StatusCode, http.StatusText(resp.StatusCode))
+		if resp.StatusCode/100 == 2 {
+			return nil
 		}
-		return nil
+		return rejection{
+			errs.New(errs.Failed, "the webhook at %s answered %d %s", u.Host, resp.StatusCode, http.StatusText(resp.StatusCode)),
+			resp.StatusCode == http.StatusGone, retryAfter(resp.Header.Get("Retry-After"), time.Now()),
+		}
 	}, nil
+}
+
+// rejection is a receiver's error that also says when to try again.
+type rejection struct {
+	error
+	gone  bool          // never
+	after time.Duration // not before; 0 if the receiver did not say
+}
+
+func (r rejection) Unwrap() error { return r.error }
+
+// retryAfter returns the delay that a Retry-After header asks for, in seconds or as a date. It is at most maxRetryAfter.
+func retryAfter(header string, now time.Time) time.Duration {
+	if seconds, err := strconv.ParseUint(header, 10, 64); err == nil {
+		return time.Duration(min(seconds, uint64(maxRetryAfter/time.Second))) * time.Second
+	}
+	if at, err := http.ParseTime(header); err == nil {
+		return min(max(at.Sub(now), 0), maxRetryAfter)
+	}
+	return 0
 }
 
 func sign(secret []byte, id, timestamp string, body []byte) string {
@@ -133,4 +159,23 @@ func ReadSecret(file string) ([]byte, error) {
 		return nil, errs.New(errs.Invalid, "%s does not hold a secret of at least %d bytes in base64", file, minSecret).WithNext(next)
 	}
 	return secret, nil
+}
+
+// ReadAddress reads a webhook's address from a file. Its errors do not quote the file's contents.
+func ReadAddress(file string) (string, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return "", errs.New(errs.Invalid, "--webhook-file: %w", err)
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxAddress+1))
+	if err != nil {
+		return "", errs.New(errs.Invalid, "--webhook-file: %w", err)
+	}
+	words := strings.Fields(strings.TrimPrefix(string(text), "\ufeff"))
+	if len(words) != 1 || len(text) > maxAddress {
+		return "", errs.New(errs.Invalid, "%s does not hold one address", file).
+			WithNext("put the webhook's URL into it, and nothing else")
+	}
+	return words[0], nil
 }
