@@ -75,6 +75,11 @@ type CoordinatorState struct {
 	Boot string `json:"boot,omitempty" since:"3"`
 	// Witness says that it votes, but never leads.
 	Witness bool `json:"witness,omitempty" since:"3"`
+	// Joining says that it has no vote yet.
+	Joining bool `json:"joining,omitempty" since:"4"`
+	// LogTerm and LogIndex are those of the last entry in its log.
+	LogTerm  uint64 `json:"log_term,omitempty" since:"4"`
+	LogIndex uint64 `json:"log_index,omitempty" since:"4"`
 	// Reasons say what is wrong with it.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"3"`
 }
@@ -118,6 +123,8 @@ type HeartbeatReply struct {
 	Leases []string `json:"leases,omitempty" since:"3"`
 	// Pulses is set if the leader accepts pulses.
 	Pulses bool `json:"pulses,omitempty" since:"3"`
+	// Coordinators are the coordinators' addresses. They are left out if the host has them already.
+	Coordinators []string `json:"coordinators,omitempty" since:"4"`
 }
 
 // VerdictReply is a migration's recorded state.

@@ -130,6 +130,7 @@ type Agent struct {
 	pool         *link.Pool
 	certs        *link.Renewal
 	tracker      func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
+	directory    *uplink.Directory
 	coordinators *uplink.Coordinators
 	journal      *journal.Journal
 	generation   *generation.Gate
@@ -251,6 +252,7 @@ func (a *Agent) imagesDir() string { return filepath.Join(a.cfg.RunDir, "images"
 // wire joins the parts.
 func (a *Agent) wire() {
 	a.pool = link.NewPool(a.cfg.Identity, a.dialing()...)
+	a.directory = uplink.NewDirectory(a.cfg.Name, a.cfg.Coordinators)
 	a.coordinators = a.reach(a.pool)
 	a.certs = &link.Renewal{Own: a.cfg.Identity, Ask: a.renew, Save: a.cfg.SaveIdentity, Pool: a.pool, Log: a.log}
 	a.Registry = session.New(session.Config{
@@ -272,7 +274,7 @@ func (a *Agent) dialing() []link.Option {
 
 // reach returns the coordinators, connected through pool.
 func (a *Agent) reach(pool *link.Pool) *uplink.Coordinators {
-	return uplink.New(a.cfg.Name, a.cfg.Coordinators, func(address string) coordinatorapi.Coordinator {
+	return a.directory.Connect(func(address string) coordinatorapi.Coordinator {
 		return coordinatorapi.NewClient(a.generation.Client(pool.HTTP(address, pki.RoleCoordinator)))
 	})
 }

@@ -146,9 +146,11 @@ func (c *cluster) identity(p pki.Principal) *pki.Identity {
 }
 
 // coordinate starts the coordinator and returns what stops it.
-func (c *cluster) coordinate() (stop func()) {
+func (c *cluster) coordinate() (stop func()) { return c.coordinateAt("c1:7201") }
+
+func (c *cluster) coordinateAt(address string) (stop func()) {
 	c.t.Helper()
-	l, err := c.network.Listen("c1:7201")
+	l, err := c.network.Listen(address)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -55,6 +55,7 @@ func (a *Agent) beatOnce(ctx context.Context, heart *uplink.Heart) error {
 	if err != nil {
 		return err
 	}
+	a.learnAddresses(reply.Coordinators)
 	a.leases.Offer(reply.Leases)
 	a.compare(here, reply.Epochs)
 	for name, epoch := range reply.Outdated {

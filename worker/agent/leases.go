@@ -44,7 +44,7 @@ func (a *Agent) leaseFence(st workload.Status) (network.TimedFence, error) {
 	if err != nil || f.Link == "" {
 		return f, err
 	}
-	for _, coordinator := range a.cfg.Coordinators {
+	for _, coordinator := range a.directory.Usual() {
 		conn, err := net.DialTimeout("udp", coordinator, 200*time.Millisecond) // only looks the route up
 		if err != nil {
 			continue

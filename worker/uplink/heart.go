@@ -39,9 +39,11 @@ func (h *Heart) Beat(ctx context.Context, hb api.Heartbeat) (reply api.Heartbeat
 		reply, err = h.say(ctx, c, hb)
 		return err
 	}
-	if h.To.last.Load() != 0 && rand.N(homeEvery) == 0 && try(h.To.client(h.To.addresses[0]), homeWithin) == nil {
-		h.To.last.Store(0)
-		return reply, asked, nil
+	if rand.N(homeEvery) == 0 {
+		if home := h.To.directory.Usual()[0]; h.To.inTurn()[0] != home && try(h.To.client(home), homeWithin) == nil {
+			h.To.last.Store(home)
+			return reply, asked, nil
+		}
 	}
 	err = h.To.Call(ctx, func(c api.Coordinator) error { return try(c, BeatTimeout) })
 	return reply, asked, err

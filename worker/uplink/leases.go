@@ -16,25 +16,26 @@ func (c *Coordinators) Leases(ctx context.Context, req lease.Request) (lease.Rep
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type result struct {
-		from  int
+		from  string
 		reply lease.Reply
 		err   error
 	}
-	results, first := make(chan result, len(c.addresses)), int(c.last.Load())
+	addresses := c.inTurn()
+	results := make(chan result, len(addresses))
 	var failed []error
-	for asked := 0; len(failed) < len(c.addresses); {
-		if asked < len(c.addresses) {
-			n := (first + asked) % len(c.addresses)
+	for asked := 0; len(failed) < len(addresses); {
+		if asked < len(addresses) {
+			address := addresses[asked]
 			asked++
 			go func() {
-				reply, err := c.client(c.addresses[n]).Leases(ctx, req)
-				results <- result{n, reply, err}
+				reply, err := c.client(address).Leases(ctx, req)
+				results <- result{address, reply, err}
 			}()
 		}
 		select {
 		case r := <-results:
 			if r.err == nil {
-				c.last.Store(int64(r.from))
+				c.last.Store(r.from)
 				return r.reply, nil
 			}
 			failed = append(failed, r.err)

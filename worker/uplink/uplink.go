@@ -5,12 +5,9 @@
 package uplink
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 
 	"drover/coordinator/api"
@@ -19,38 +16,40 @@ import (
 
 // Coordinators calls the coordinators in turn, starting with the one that answered last.
 type Coordinators struct {
-	addresses []string
+	directory *Directory
 	client    func(address string) api.Coordinator
-	last      atomic.Int64 // index of the one that answered last
+	last      atomic.Value // the address that answered last
 }
 
 // New returns the coordinators at these addresses, in an order derived from host.
 func New(host string, addresses []string, client func(address string) api.Coordinator) *Coordinators {
-	rank := func(address string) []byte {
-		sum := sha256.Sum256([]byte(host + " " + address))
-		return sum[:]
-	}
-	addresses = slices.Clone(addresses)
-	slices.SortFunc(addresses, func(a, b string) int { return bytes.Compare(rank(a), rank(b)) })
-	return &Coordinators{addresses: addresses, client: client}
+	return NewDirectory(host, addresses).Connect(client)
+}
+
+// Connect returns the coordinators at the directory's addresses, present and future.
+func (d *Directory) Connect(client func(address string) api.Coordinator) *Coordinators {
+	return &Coordinators{directory: d, client: client}
+}
+
+func (c *Coordinators) inTurn() []string {
+	last, _ := c.last.Load().(string)
+	return c.directory.inTurn(last)
 }
 
 // Call calls f with one coordinator after the other until one answers; an answer may be an error too. It returns
 // errs.Unavailable with all reasons if none does.
 func (c *Coordinators) Call(ctx context.Context, f func(api.Coordinator) error) error {
-	first := int(c.last.Load())
 	var all []error
-	for i := range c.addresses {
-		n := (first + i) % len(c.addresses)
-		err := f(c.client(c.addresses[n]))
+	for _, address := range c.inTurn() {
+		err := f(c.client(address))
 		if !silent(err) {
-			c.last.Store(int64(n))
+			c.last.Store(address)
 			return err
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		all = append(all, fmt.Errorf("%s: %w", c.addresses[n], err))
+		all = append(all, fmt.Errorf("%s: %w", address, err))
 	}
 	return errs.New(errs.Unavailable, "no coordinator answers: %w", errors.Join(all...)).
 		WithNext("see that a majority of the coordinators runs and can be reached from here")

@@ -42,14 +42,14 @@ func (c *coordinator) Pulse(_ context.Context, p api.Pulse) (api.PulseReply, err
 // three returns a heart, and its coordinators in its order.
 func three() (*Heart, []*coordinator) {
 	h, all := &Heart{}, []*coordinator{{}, {}, {}}
-	h.To = New("alpha", []string{"a", "b", "c"}, func(a string) api.Coordinator { return all[slices.Index(h.To.addresses, a)] })
+	h.To = New("alpha", []string{"a", "b", "c"}, func(a string) api.Coordinator { return all[slices.Index(h.To.directory.Usual(), a)] })
 	return h, all
 }
 
 func TestHostsAreSpreadOverTheCoordinators(t *testing.T) {
 	orders := map[string]int{}
 	for i := range 1200 {
-		orders[fmt.Sprint(New(fmt.Sprint("h-", i), []string{"a", "b", "c"}, nil).addresses)]++
+		orders[fmt.Sprint(New(fmt.Sprint("h-", i), []string{"a", "b", "c"}, nil).inTurn())]++
 	}
 	for order, n := range orders {
 		if len(orders) != 6 || n < 150 {
@@ -73,7 +73,7 @@ func TestTheLastCoordinatorThatAnsweredIsAskedFirst(t *testing.T) {
 		t.Errorf("when none answers: %v", err)
 	}
 	all[0].err, all[1].err = nil, nil
-	for i := 0; h.To.last.Load() != 0; i++ {
+	for i := 0; h.To.inTurn()[0] != h.To.directory.Usual()[0]; i++ {
 		if h.Beat(t.Context(), api.Heartbeat{}); i > 100*homeEvery {
 			t.Fatal("it never goes back to its first coordinator")
 		}
