@@ -10,8 +10,13 @@ name: ""
 # Address to listen on. This one SSH port carries all traffic.
 listen: ":7201"
 
-# The host:port where other members reach it. Empty: the host name and the listen port.
+# The host:port where other members reach it. Empty: the host name and the listen port. If it changes, the
+# coordinator tells the others at its next start.
 advertise: ""
+
+# The host:port of the other coordinators, in addition to those in the record. It is needed only if all of them get new
+# addresses at once. It may include this one.
+peers: []
 
 # The record, the certificate authority, and this coordinator's key and certificates. Mode 0700. Use a local disk that
 # honours fsync. Anyone who can read it controls the cluster, so protect backups like a root password.

@@ -23,7 +23,7 @@ const hangUpAfter = time.Second
 func (c *Coordinator) holderOf(key ssh.PublicKey) (p pki.Principal, ok bool) {
 	c.awaitRecord()
 	text := pki.Format(key)
-	c.node.Read(func(s *record.State) {
+	c.node.ReadLatest(func(s *record.State) {
 		for _, op := range s.Operators {
 			if op.Key == text {
 				p, ok = pki.Principal{Role: pki.RoleOperator, Name: op.Name, Level: op.Role}, true
@@ -46,12 +46,20 @@ func (c *Coordinator) joinerOf(secret string) (p pki.Principal, ok bool) {
 	if c.lead.Load() == nil {
 		c.await(tokenWithin, func(s *record.State) bool { return s.Tokens[hash].Hash != "" })
 	}
-	c.node.Read(func(s *record.State) {
+	c.node.ReadLatest(func(s *record.State) {
 		if t, known := s.Tokens[hash]; known && time.Now().Before(t.Expires) && (t.UsedBy == "" || mayRepeat(s, t)) {
 			p, ok = pki.Principal{Role: pki.RoleJoin, Name: hash[:12], Level: t.Role}, true
 		}
 	})
 	return p, ok
+}
+
+// unsureOfPeers says why this coordinator may not know a peer that the cluster knows, or "" if its record is current.
+func (c *Coordinator) unsureOfPeers() string {
+	if c.node.Leader().Name != "" {
+		return ""
+	}
+	return "it has no leader, and its record may be out of date"
 }
 
 // mayRepeat reports whether a used token may be used again: the machine that used it is a member and joined recently.
@@ -67,8 +75,8 @@ func mayRepeat(s *record.State, t record.Token) bool {
 // cluster of the first release may have no key in the record.
 func (c *Coordinator) removed(p pki.Principal, key ssh.PublicKey) (gone bool) {
 	text := pki.Format(key)
-	c.node.Read(func(s *record.State) {
-		if s.Cluster == "" { // it has not got the record yet
+	look := func(s *record.State) {
+		if gone = false; s.Cluster == "" { // it has not got the record yet
 			return
 		}
 		switch p.Role {
@@ -81,7 +89,11 @@ func (c *Coordinator) removed(p pki.Principal, key ssh.PublicKey) (gone bool) {
 			m, in := s.Members[p.Name]
 			gone = !in || m.Key != "" && m.Key != text
 		}
-	})
+	}
+	// A coordinator that the log lacks may have joined meanwhile, and be the leader that brings the rest of it.
+	if c.node.ReadLatest(look); gone && p.Role == pki.RoleCoordinator {
+		c.node.Read(look)
+	}
 	return gone
 }
 

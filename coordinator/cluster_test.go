@@ -1,7 +1,9 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"net"
@@ -111,7 +113,7 @@ func (c *cluster) named(at string) bool {
 // start runs a coordinator from its config, whose gaps it fills.
 func (c *cluster) start(cfg Config) *member {
 	c.t.Helper()
-	cfg.Advertise = cfg.Name + ":7201"
+	cfg.Advertise = cmp.Or(cfg.Advertise, cfg.Name+":7201")
 	cfg.Log = c.log
 	cfg.Dial = c.net.From(cfg.Name)
 	if cfg.DataDir == "" {
@@ -202,6 +204,12 @@ func (h *fakeWorker) connect(c *cluster, id *pki.Identity, coordinators []string
 			return
 		}
 		if h.older && refusesPieces(w, r) {
+			return
+		}
+		if r.URL.Path == workerapi.DirectionsPath {
+			h.world.mu.Lock()
+			defer h.world.mu.Unlock()
+			json.NewDecoder(r.Body).Decode(&h.directions)
 			return
 		}
 		calls.ServeHTTP(w, r)

@@ -30,6 +30,7 @@ type Config struct {
 	Listen    string         // "host:port" to listen at; not needed with Listener
 	Listener  net.Listener   // listened at instead of Listen; Run closes it
 	Advertise string         // "host:port" at which workers and the other coordinators reach it
+	Peers     []string       // "host:port" of other coordinators, in case their recorded addresses are out of date
 	DataDir   string         // the log and snapshots
 	Identity  *pki.Identity  // of the role coordinator, with this name
 	Authority *pki.Authority // the cluster's, which every coordinator holds
@@ -112,7 +113,8 @@ func New(cfg Config) (*Coordinator, error) {
 	}
 	c.pool = link.NewPool(cfg.Identity, link.WithDial(cfg.Dial))
 	c.links = link.NewServer(cfg.Identity, link.Options{
-		Keys: c.holderOf, Token: c.joinerOf, Removed: c.removed, Log: c.log, MaxWorkers: maxWorkerConns,
+		Keys: c.holderOf, Token: c.joinerOf, Removed: c.removed, Unsure: c.unsureOfPeers,
+		Log: c.log, MaxWorkers: maxWorkerConns,
 	})
 	c.certs = &link.Renewal{Own: cfg.Identity, Ask: c.renewOwn, Save: cfg.SaveIdentity, Pool: c.pool, Server: c.links, Log: c.log}
 	c.api = c.links.Listener(link.ChannelAPI, func(pki.Principal) bool { return true })
@@ -178,6 +180,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 	background("serve the API", c.serveAPI)
 	background("pass pulses on", c.relayPulses)
 	background("lead", c.leadWhenElected)
+	background("greet the others", locator{c}.greet)
 	background("read the log", c.awaitOutdated)
 	background("stay a member", c.awaitReplaced)
 	background("renew certificates", func(ctx context.Context) error { c.certs.Run(ctx); return nil })
@@ -235,7 +238,7 @@ func (c *Coordinator) await(within time.Duration, known func(*record.State) bool
 	for {
 		changed := c.node.Changed()
 		ok := false
-		c.node.Read(func(s *record.State) { ok = known(s) })
+		c.node.ReadLatest(func(s *record.State) { ok = known(s) })
 		if ok {
 			return
 		}

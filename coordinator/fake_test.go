@@ -157,6 +157,7 @@ type fakeWorker struct {
 	copied     string                     // boot id of a copy of the host, which speaks too; "" if there is none
 	bandwidth  int64                      // as the last heartbeat's answer said
 	forget     []string                   // likewise
+	directions workerapi.Directions       // the last that it got
 	kept       []workerapi.Kept
 	points     fakePoints
 	drills     fakeDrills

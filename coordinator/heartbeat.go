@@ -27,7 +27,7 @@ func (c *Coordinator) Heartbeat(ctx context.Context, hb api.Heartbeat) (api.Hear
 	}
 	reply, news, err := c.hearHost(l, hb, 0)
 	c.learn(ctx, hb.Facts.Name, news)
-	reply.Pulses = true
+	reply.Pulses, reply.Coordinators = true, l.directions.since(time.Time{})
 	return reply, err
 }
 
@@ -48,6 +48,10 @@ func (c *Coordinator) hearPulse(l *lead, host string, p api.Pulse) (api.PulseRep
 		return api.PulseReply{}, err
 	}
 	reply, news, err := c.hearHost(l, hb, p.ID)
+	if p.Base == 0 { // it has started again, or has missed a reply
+		last.At = time.Time{}
+	}
+	reply.Coordinators = l.directions.since(last.At)
 	if len(news) > 0 {
 		if release, free := l.learning.take(host); free {
 			go func() { // ends with the lead

@@ -32,6 +32,7 @@ type lead struct {
 	knocks      knocks
 	watching    watching
 	leases      *leases
+	directions  directions
 
 	maintenanceWaits sync.Map     // a waitsAt by the maintenance's name
 	voterBoots       sync.Map     // the last boot id of each coordinator, for when it answers late
@@ -89,6 +90,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	}
 	l := &lead{ctx: ctx, placements: make(chan struct{}, 1), presence: newPresence(time.Now())}
 	l.leases = newLeases(term)
+	l.directions.publish(c.addresses())
 	l.drivers = drive.NewSet(c.node, hosts{c, l.presence}, pki.Coordinator(c.cfg.Name).String(), c.log)
 	l.foresee(c.maintenanceRecords())
 	c.lead.Store(l)
@@ -97,7 +99,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	for _, loop := range []func(context.Context, *lead){
 		c.driveMigrations, c.admitMembers, c.raiseFormat, c.runPlans, c.protectWorkloads, c.knockAtSilent,
 		c.runMaintenances, c.removeOldPlans, c.stopReplaced, c.endMutes,
-		c.checkMajorities, c.recoverAutomatically,
+		c.checkMajorities, c.recoverAutomatically, locator{c}.settle, locator{c}.directSilent,
 	} {
 		loops.Go(func() { loop(ctx, l) })
 	}

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/coordinator/api"
@@ -127,13 +128,13 @@ func (c *Coordinator) renewOwn(_ context.Context, id *pki.Identity) (*pki.Identi
 	return ca.Renew(id)
 }
 
-// addresses returns the coordinators' addresses.
+// addresses returns the coordinators' addresses, in the order of their names.
 func (c *Coordinator) addresses() (out []string) {
-	c.node.Read(func(s *record.State) {
-		for _, m := range sorted(s.Members) {
-			out = append(out, m.Address)
-		}
-	})
+	servers := c.node.Servers()
+	slices.SortFunc(servers, func(a, b consensus.Server) int { return strings.Compare(a.Name, b.Name) })
+	for _, s := range servers {
+		out = append(out, s.Address)
+	}
 	return out
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -23,7 +24,7 @@ import (
 func (c *Coordinator) Cluster(ctx context.Context) (api.ClusterStatus, error) {
 	leader := c.node.Leader().Name
 	out := api.ClusterStatus{Leader: leader, Term: c.node.Term(), Index: c.node.Applied()}
-	c.node.Read(func(s *record.State) { out.Name, out.Format, out.PlanLimit = s.Cluster, s.FormatNow(), s.PlanLimit })
+	c.node.ReadLatest(func(s *record.State) { out.Name, out.Format, out.PlanLimit = s.Cluster, s.FormatNow(), s.PlanLimit })
 	out.Coordinators = c.members(ctx)
 	for i, m := range out.Coordinators {
 		out.Coordinators[i].Leader, out.Coordinators[i].Reasons = m.Name == leader, coordinatorReasons(m)
@@ -34,7 +35,7 @@ func (c *Coordinator) Cluster(ctx context.Context) (api.ClusterStatus, error) {
 	if leader == "" {
 		out.UnderWay = c.underWay()
 	}
-	out.Reasons = clusterReasons(out)
+	out.Reasons = locator{c}.explain(clusterReasons(out))
 	if l := c.lead.Load(); l != nil {
 		out.Reasons = append(out.Reasons, c.fleetReasons(l, time.Now())...)
 	}
@@ -42,28 +43,34 @@ func (c *Coordinator) Cluster(ctx context.Context) (api.ClusterStatus, error) {
 }
 
 // members returns each coordinator's own report of its state.
-func (c *Coordinator) members(ctx context.Context) (out []api.CoordinatorState) {
-	for _, s := range c.node.Servers() {
-		st := c.self()
-		if s.Name != c.cfg.Name {
-			said, err := c.askPeer(ctx, s.Peer)
-			st = api.CoordinatorState{Healthy: err == nil}
-			if len(said.Coordinators) == 1 {
-				st = said.Coordinators[0]
+func (c *Coordinator) members(ctx context.Context) []api.CoordinatorState {
+	servers := c.node.Servers()
+	out := make([]api.CoordinatorState, len(servers))
+	var asking sync.WaitGroup // side by side, or a client would give up while most are silent
+	for i, s := range servers {
+		asking.Go(func() {
+			st := c.self()
+			if s.Name != c.cfg.Name {
+				said, err := c.askPeer(ctx, s.Peer)
+				st = api.CoordinatorState{Healthy: err == nil}
+				if len(said.Coordinators) == 1 {
+					st = said.Coordinators[0]
+				}
 			}
-		}
-		st.Name, st.Address = s.Name, s.Address
-		out = append(out, st)
+			st.Name, st.Address, st.Joining = s.Name, s.Address, !s.Voter
+			out[i] = st
+		})
 	}
+	asking.Wait()
 	return out
 }
 
 // self returns this coordinator's state.
 func (c *Coordinator) self() api.CoordinatorState {
-	id := c.certs.Identity()
+	id, end := c.certs.Identity(), c.node.LogEnd()
 	return api.CoordinatorState{
 		Name: c.cfg.Name, Healthy: true, CertificateUntil: id.Expires(), Trusts: id.Trust.Fingerprints(), Holds: c.keys.fingerprints(), SignedBy: ssh.FingerprintSHA256(id.UserCert.SignatureKey),
-		Reads: c.cfg.Reads, Boot: bootID(), Witness: c.cfg.Witness,
+		Reads: c.cfg.Reads, Boot: bootID(), Witness: c.cfg.Witness, Address: c.cfg.Advertise, LogTerm: end.Term, LogIndex: end.Index,
 	}
 }
 

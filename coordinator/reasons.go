@@ -115,14 +115,18 @@ func migrationReasons(m record.Migration, waits []reason.Reason) (all []reason.R
 // clusterReasons says what is not as it should be among the coordinators.
 func clusterReasons(s api.ClusterStatus) (all []reason.Reason) {
 	var silent []string
+	voters := 0
 	for _, c := range s.Coordinators {
-		if !c.Healthy {
+		if !c.Joining {
+			voters++
+		}
+		if !c.Healthy && !c.Joining {
 			silent = append(silent, c.Name)
 		}
 		all = append(all, coordinatorReasons(c)...)
 	}
 	if s.Leader == "" {
-		all = append(all, leaderless(len(s.Coordinators), silent))
+		all = append(all, leaderless(voters, silent))
 	}
 	if _, older := commonFormat(s.Coordinators); len(older) > 0 {
 		all = append(all, reason.New(reason.OlderRelease, "%s: an older release than the others'; what is new can be used once all coordinators are upgraded",

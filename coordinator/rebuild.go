@@ -144,6 +144,16 @@ func (r rebuild) checkCoordinators(ctx context.Context) (running []record.Member
 		return nil, errs.New(errs.Refused, "%s was removed, or its record is of a release that cannot be fenced", r.self).
 			WithNext("bring back a majority of the coordinators")
 	}
+	votes := map[string]bool{}
+	for _, server := range r.old.Servers {
+		if server.Voter {
+			votes[server.Name] = true
+		}
+		if m, ok := s.Members[server.Name]; ok { // the record follows a new address later than Raft does
+			m.Address = server.Address
+			s.Members[m.Name] = m
+		}
+	}
 	var missing []string
 	for _, m := range sorted(s.Members) {
 		if m.Name == r.self {
@@ -156,10 +166,10 @@ func (r rebuild) checkCoordinators(ctx context.Context) (running []record.Member
 		case silent && !slices.Contains(r.Off, m.Name):
 			missing = append(missing, m.Name)
 		case silent:
-		case st.Leader != "" && st.Leader != r.self, 2*(len(running)+2) > len(s.Members):
+		case st.Leader != "" && st.Leader != r.self, r.isMajority(append(running, m), votes):
 			return nil, errs.New(errs.Refused, "the majority is not lost: coordinator %s answers", m.Name).
 				WithNext("start this coordinator again; drover cluster remove takes out a dead one")
-		case st.Index > r.old.Index:
+		case newerLog(st, consensus.Position{Term: r.old.Term, Index: r.old.Index}):
 			return nil, errs.New(errs.Refused, "coordinator %s has a newer record", m.Name).
 				WithNext("start this coordinator again, and rebuild on %s", m.Name)
 		default:
@@ -170,6 +180,26 @@ func (r rebuild) checkCoordinators(ctx context.Context) (running []record.Member
 		return nil, errs.New(errs.Refused, "%s is the only coordinator already", r.self).WithNext("start it")
 	}
 	return running, unvouched("coordinators", missing)
+}
+
+// isMajority reports whether this coordinator and the others have most of the votes.
+func (r rebuild) isMajority(others []record.Member, votes map[string]bool) bool {
+	n := 0
+	for name := range votes {
+		if name == r.self || slices.ContainsFunc(others, func(m record.Member) bool { return m.Name == name }) {
+			n++
+		}
+	}
+	return 2*n > len(votes)
+}
+
+// newerLog reports whether a coordinator's log is more up to date than one that ends at own. An older release tells
+// only what it has applied.
+func newerLog(st api.ClusterStatus, own consensus.Position) bool {
+	if len(st.Coordinators) == 0 || st.Coordinators[0].LogIndex == 0 {
+		return st.Index > own.Index
+	}
+	return consensus.Position{Term: st.Coordinators[0].LogTerm, Index: st.Coordinators[0].LogIndex}.After(own)
 }
 
 // survey asks all hosts what they have. If generation is not 0, they refuse older coordinators from then on.

@@ -79,9 +79,10 @@ func TestWhatIsForCoordinatorsRefusesEverybodyElse(t *testing.T) {
 			continue
 		}
 		for path, serve := range map[string]func(http.ResponseWriter, *http.Request){
-			selfPath:  func(w http.ResponseWriter, _ *http.Request) { c.serveSelf(w, p) },
-			relayPath: func(w http.ResponseWriter, r *http.Request) { c.serveRelay(w, r, p) },
-			keyPath:   func(w http.ResponseWriter, r *http.Request) { c.serveKey(w, r, p) },
+			selfPath:     func(w http.ResponseWriter, _ *http.Request) { c.serveSelf(w, p) },
+			relayPath:    func(w http.ResponseWriter, r *http.Request) { c.serveRelay(w, r, p) },
+			greetingPath: func(w http.ResponseWriter, r *http.Request) { locator{c}.serve(w, r, p) },
+			keyPath:      func(w http.ResponseWriter, r *http.Request) { c.serveKey(w, r, p) },
 		} {
 			got := httptest.NewRecorder()
 			serve(got, httptest.NewRequest(http.MethodPost, path, broken{t}))

@@ -62,6 +62,8 @@ func (c *Coordinator) Handler() http.Handler {
 		switch {
 		case r.URL.Path == selfPath:
 			c.serveSelf(w, caller)
+		case r.URL.Path == greetingPath:
+			locator{c}.serve(w, r, caller)
 		case r.URL.Path == replacedPath:
 			c.serveReplaced(w, r, caller)
 		case r.URL.Path == keyPath:

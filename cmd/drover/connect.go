@@ -13,6 +13,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/pki"
+	"drover/internal/reason"
 	"drover/transfer/link"
 )
 
@@ -140,6 +141,10 @@ func firstWithLeader(ctx context.Context, addresses []string, reach func(address
 	}
 	err := nobody(addresses, failed)
 	if len(alone.Coordinators) > 0 {
+		if errs.KindOf(err) == errs.Unavailable && reason.Find(alone.Reasons, reason.NoMajority).Code != "" {
+			why := undecided(alone)
+			err = errs.New(errs.Unavailable, "the coordinators have no majority, so %w", why)
+		}
 		err = leaderless{err, alone}
 	}
 	return nil, api.ClusterStatus{}, err
@@ -169,7 +174,7 @@ func knowsLeader(ctx context.Context, c api.Coordinator, address string) (api.Cl
 func nobody(addresses []string, failed []error) error {
 	said := make([]string, len(failed))
 	kind := errs.Unavailable
-	next := "see that a majority of the coordinators runs and can be reached from here: drover status says who answers"
+	next := "see that a majority of the coordinators runs and can be reached from here, at the addresses in your configuration: drover status says who answers"
 	for i, err := range failed {
 		said[i] = err.Error()
 		if k := errs.KindOf(err); k != errs.Unavailable {

@@ -126,6 +126,9 @@ func coordinatorState(c api.CoordinatorState) string {
 	if c.Leader {
 		state += ", leads"
 	}
+	if c.Joining {
+		state += ", no vote yet"
+	}
 	if c.Witness {
 		state += ", witness"
 	}

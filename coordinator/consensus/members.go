@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -12,20 +13,34 @@ import (
 type Server struct {
 	Peer
 	Voter bool
+	// Redirected says that Address is not in the configuration yet; see Node.Redirect.
+	Redirected bool
 }
 
-// Servers returns the members in this node's latest configuration.
+// Servers returns the members in this node's latest configuration, at the addresses where it reaches them.
 func (n *Node) Servers() []Server {
 	f := n.raft.GetConfiguration()
 	if f.Error() != nil {
 		return nil
 	}
-	var servers []Server
-	for _, s := range f.Configuration().Servers {
-		p := peerOf(s.Address)
-		servers = append(servers, Server{Peer: p, Voter: s.Suffrage == raft.Voter})
+	servers := serversOf(f.Configuration())
+	for i, s := range servers {
+		n.detours.prune(s.Peer)
+		p := n.detours.follow(s.Peer)
+		servers[i].Peer, servers[i].Redirected = p, p != s.Peer
 	}
 	return servers
+}
+
+func serversOf(c raft.Configuration) (servers []Server) {
+	for _, s := range c.Servers {
+		servers = append(servers, Server{Peer: peerOf(s.Address), Voter: s.Suffrage == raft.Voter})
+	}
+	return servers
+}
+
+func (n *Node) hasNonvoter() bool {
+	return slices.ContainsFunc(n.Servers(), func(s Server) bool { return !s.Voter })
 }
 
 // AddNonvoter adds a member that receives the log but has no vote, so it does not count towards the majority while it

@@ -43,6 +43,8 @@ type Node struct {
 	store     *store
 	fsm       *fsm
 	lock      *os.File
+	detours   detours
+	unapplied atomic.Pointer[logged] // see ReadLatest
 
 	asking  sync.Mutex
 	closing bool           // refuse further leadership checks
@@ -122,7 +124,10 @@ func openNode(cfg Config) (*Node, error) {
 	if err := durable.Write(begunMark(cfg.Dir), nil); err != nil {
 		return nil, errors.Join(errs.New(errs.Failed, "note that a record was begun: %w", err), store.Close())
 	}
-	n := &Node{self: cfg.Self, store: store, fsm: newFSM()}
+	n := &Node{self: cfg.Self, store: store, fsm: newFSM(), detours: detours{byName: map[string]detour{}}}
+	if l, err := replay(store, snapshots); err == nil && l.changed.Index > 0 { // Raft meets the same errors, and reports them
+		n.unapplied.Store(&l)
+	}
 	if err := n.start(cfg, snapshots); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
@@ -135,8 +140,9 @@ func (n *Node) start(cfg Config, snapshots raft.SnapshotStore) error {
 	if err != nil {
 		return err
 	}
+	dial := func(ctx context.Context, p Peer) (net.Conn, error) { return cfg.Dial(ctx, n.detours.follow(p)) }
 	n.transport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: newStreams(cfg.Listener, cfg.Dial), MaxPool: 3, Timeout: streamTimeout, Logger: log,
+		Stream: newStreams(cfg.Listener, dial), MaxPool: 3, Timeout: streamTimeout, Logger: log,
 	})
 	n.raft, err = raft.NewRaft(raftConfig(cfg), n.fsm, cache, n.store, snapshots, advertised{n.transport, cfg.Self.raft()})
 	if err != nil {
@@ -276,7 +282,13 @@ func (n *Node) Fresh(ctx context.Context) error {
 		}
 		n.fresh.Store(term)
 	}
-	return n.notLeader(n.verify(ctx))
+	// Raft's check also counts the answers of members without a vote. Only voters can commit a barrier.
+	if !n.hasNonvoter() {
+		if err := n.verify(ctx); err != nil || !n.hasNonvoter() {
+			return n.notLeader(err)
+		}
+	}
+	return n.notLeader(wait(ctx, n.raft.Barrier(enqueueTimeout)))
 }
 
 // verify waits until a majority confirms that this node is the leader. Raft never answers a check that is still queued

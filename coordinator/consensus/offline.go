@@ -18,6 +18,8 @@ type Offline struct {
 	State *record.State
 	// Index and Term are those of the last entry.
 	Index, Term uint64
+	// Servers are the members in the last configuration.
+	Servers []Server
 
 	lock      *os.File
 	store     *store
@@ -45,42 +47,16 @@ func OpenOffline(dir string, log *slog.Logger) (o *Offline, err error) {
 	if err != nil {
 		return nil, errors.Join(err, o.lock.Close())
 	}
-	if err := o.replay(); err != nil {
+	l, err := replay(o.store, o.snapshots)
+	if err != nil {
 		return nil, errors.Join(errs.New(errs.Failed, "read the record in %s: %w", dir, err), o.Close())
 	}
+	o.State, o.Index, o.Term, o.Servers = l.state, l.end.Index, l.end.Term, l.servers
 	return o, nil
 }
 
 // Close releases the directory.
 func (o *Offline) Close() error { return errors.Join(o.store.Close(), o.lock.Close()) }
-
-func (o *Offline) replay() error {
-	f := newFSM()
-	all, err := o.snapshots.List()
-	if err != nil {
-		return err
-	}
-	if len(all) > 0 {
-		_, r, err := o.snapshots.Open(all[0].ID)
-		if err == nil {
-			err = f.Restore(r)
-		}
-		if err != nil {
-			return err
-		}
-		o.Index, o.Term = all[0].Index, all[0].Term
-	}
-	last, err := o.store.LastIndex()
-	for err == nil && o.Index < last {
-		var entry raft.Log
-		if err = o.store.GetLog(o.Index+1, &entry); err == nil && entry.Type == raft.LogCommand {
-			f.Apply(&entry)
-		}
-		o.Index, o.Term = entry.Index, entry.Term
-	}
-	o.State = f.state
-	return errors.Join(err, f.outdated)
-}
 
 // Refound stores State as the record of a cluster whose only member is self. State.Index must be greater than Index.
 // Writing the snapshot is the commit point: after a crash the directory has either the old cluster or the new one.

@@ -18,6 +18,7 @@ const (
 	TypeFound           Type = "found"
 	TypeMemberJoin      Type = "member-join"
 	TypeMemberRemove    Type = "member-remove"
+	TypeMemberAddress   Type = "member-address"
 	TypeHostJoin        Type = "host-join"
 	TypeHostAddress     Type = "host-address"
 	TypeHostCordon      Type = "host-cordon"
@@ -80,6 +81,7 @@ var since = map[Type]int{
 	TypeMaintenancePut:  3,
 	TypeMaintenanceStep: 3,
 	TypeHostShutdown:    3,
+	TypeMemberAddress:   4,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -119,6 +121,7 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeFound:           decode[Found],
 	TypeMemberJoin:      decode[MemberJoin],
 	TypeMemberRemove:    decode[MemberRemove],
+	TypeMemberAddress:   decode[MemberAddress],
 	TypeHostJoin:        decode[HostJoin],
 	TypeHostAddress:     decode[HostAddress],
 	TypeHostCordon:      decode[HostCordon],

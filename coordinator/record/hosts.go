@@ -70,6 +70,34 @@ func (j MemberJoin) apply(s *State, c meta) error {
 	return nil
 }
 
+// MemberAddress changes a coordinator's address.
+type MemberAddress struct {
+	Name    string `json:"name"`
+	Address string `json:"address"`
+}
+
+func (MemberAddress) kind() Type        { return TypeMemberAddress }
+func (a MemberAddress) subject() string { return a.Name }
+
+// Due reports whether s has another address for the coordinator, and has the format to take this change.
+func (a MemberAddress) Due(s *State) bool {
+	m, ok := s.Members[a.Name]
+	return ok && m.Address != a.Address && s.FormatNow() >= since[a.kind()]
+}
+
+func (a MemberAddress) apply(s *State, _ meta) error {
+	m, ok := s.Members[a.Name]
+	if !ok {
+		return unknown("coordinator", a.Name)
+	}
+	if err := joinable(a.Name, a.Address); err != nil {
+		return err
+	}
+	m.Address = a.Address
+	s.Members[m.Name] = m
+	return nil
+}
+
 // MemberRemove removes a coordinator that is no longer a voter.
 type MemberRemove struct {
 	Name string `json:"name"`

@@ -75,7 +75,11 @@ func (s *Server) admitKey(meta ssh.ConnMetadata, key ssh.PublicKey) (*ssh.Permis
 		return nil, err
 	}
 	if s.removed(a) {
-		return nil, errs.New(errs.Forbidden, "%s was removed from the cluster", a.peer)
+		err := errs.New(errs.Forbidden, "%s was removed from the cluster", a.peer)
+		if a.peer.Role == pki.RoleCoordinator { // a rebuild must not take this server for one that is off
+			return nil, err
+		}
+		return nil, s.refusal(err)
 	}
 	return admit(a), nil
 }
@@ -87,7 +91,7 @@ func (s *Server) admitPlain(key ssh.PublicKey) (*ssh.Permissions, error) {
 			return admit(admission{peer: peer, key: key}), nil
 		}
 	}
-	return nil, errs.New(errs.Forbidden, "no operator has the key %s", ssh.FingerprintSHA256(key))
+	return nil, s.refusal(errs.New(errs.Forbidden, "no operator has the key %s", ssh.FingerprintSHA256(key)))
 }
 
 func (s *Server) admitToken(meta ssh.ConnMetadata, secret []byte) (*ssh.Permissions, error) {
@@ -96,7 +100,17 @@ func (s *Server) admitToken(meta ssh.ConnMetadata, secret []byte) (*ssh.Permissi
 			return admit(admission{peer: peer}), nil
 		}
 	}
-	return nil, errs.New(errs.Forbidden, "no such token")
+	return nil, s.refusal(errs.New(errs.Forbidden, "no such token"))
+}
+
+// refusal adds a banner to err if the server is unsure of it. SSH has no other way to give a client a reason.
+func (s *Server) refusal(err error) error {
+	if s.options.Unsure != nil {
+		if why := s.options.Unsure(); why != "" {
+			return &ssh.BannerError{Err: err, Message: why}
+		}
+	}
+	return err
 }
 
 // removed reports whether an admitted peer has since been removed. Transfers are exempt: they end with their migration.

@@ -51,12 +51,14 @@ func connect(ctx context.Context, dial DialFunc, cred Credentials, address, host
 	under := watch(raw)
 	var peer pki.Principal
 	var distrust error
+	var unsure string // see Options.Unsure
 	conn, channels, requests, err := ssh.NewClientConn(under, address, &ssh.ClientConfig{
 		Config:            algorithms(),
 		ClientVersion:     clientVersion,
 		User:              cred.user,
 		Auth:              cred.auth,
 		HostKeyAlgorithms: []string{ssh.CertAlgoED25519v01},
+		BannerCallback:    func(why string) error { unsure = why; return nil },
 		HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
 			peer, distrust = identify(key, cred, host)
 			return distrust
@@ -68,6 +70,9 @@ func connect(ctx context.Context, dial DialFunc, cred Credentials, address, host
 	}
 	if err != nil {
 		raw.Close()
+		if unsure != "" {
+			return nil, errs.New(errs.Unavailable, "%s at %s cannot tell yet who belongs to the cluster: %.200q", host, address, unsure)
+		}
 		return nil, handshakeError(ctx, err, distrust, host, address)
 	}
 	c := &client{conn: conn, under: under, peer: peer, ended: make(chan struct{})}

@@ -26,6 +26,9 @@ type Options struct {
 	// Removed reports whether a principal or its key has been removed from the cluster. It is called for each
 	// connection, for each channel and by Sweep.
 	Removed func(pki.Principal, ssh.PublicKey) bool
+	// Unsure says why Keys, Token and Removed may be out of date, or returns "". A person, a worker or a token that they
+	// refuse is then told so, and gets errs.Unavailable instead of errs.Forbidden.
+	Unsure func() string
 
 	Log              *slog.Logger  // nil is slog.Default
 	HandshakeTimeout time.Duration // 0 is 10 s
