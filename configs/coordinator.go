@@ -4,18 +4,18 @@ import "path/filepath"
 
 // Coordinator configures one of the cluster's coordinators.
 type Coordinator struct {
-	Name      string   `yaml:"name" help:"name in the cluster (default: the host name)"`
-	Listen    string   `yaml:"listen" help:"address to listen on"`
-	Advertise string   `yaml:"advertise" port:"7201" help:"host:port where other members reach this coordinator (default: the host name and the listen port)"`
-	Peers     []string `yaml:"peers" port:"7201" help:"host:port of the other coordinators, if all have new addresses"`
-	StateDir  string   `yaml:"state_dir" help:"directory for the record, the certificate authority and this coordinator's identity"`
-	Duty      string   `yaml:"duty" words:",full,witness" help:"full, or witness: vote and keep the record, but never lead (default: full)"`
-	Log       Log      `yaml:"log"`
+	Name      string `yaml:"name" help:"name in the cluster (default: the host name)"`
+	Listen    string `yaml:"listen" help:"address to listen on"`
+	Advertise string `yaml:"advertise" port:"7201" help:"host:port where other members reach this coordinator (default: the host name and the listen port)"`
+	Peers     List   `yaml:"peers" port:"7201" help:"host:port of the other coordinators, if all have new addresses"`
+	StateDir  string `yaml:"state_dir" help:"directory for the record, the certificate authority and this coordinator's identity"`
+	Duty      string `yaml:"duty" words:",full,witness" help:"full, or witness: vote and keep the record, but never lead (default: full)"`
+	Log       Log    `yaml:"log"`
 }
 
 // DefaultCoordinator returns the default coordinator configuration.
 func DefaultCoordinator() Coordinator {
-	return Coordinator{Listen: ":7201", Peers: []string{}, StateDir: "/var/lib/drover-coordinator", Log: defaultLog}
+	return Coordinator{Listen: ":7201", StateDir: "/var/lib/drover-coordinator", Log: defaultLog}
 }
 
 // Validate reports all invalid values in c.
@@ -24,7 +24,7 @@ func (c Coordinator) Validate() error {
 	p.name("name", c.Name)
 	p.address("listen", c.Listen, true)
 	p.address("advertise", c.Advertise, c.Advertise == "")
-	p.addresses("peers", c.Peers)
+	p.addresses("peers", c.Peers.Items())
 	p.directory("state_dir", c.StateDir)
 	p.words(&c)
 	return p.err()

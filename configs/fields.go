@@ -48,6 +48,12 @@ func (f field) flag() string { return strings.NewReplacer(".", "-", "_", "-").Re
 
 // set gives the leaf a value from a file (scalars as text, or a list) or from a flag or the environment (all as text).
 func (f field) set(v any) error {
+	if _, ok := f.value.Interface().(List); ok {
+		var items []string
+		err := field{port: f.port, value: reflect.ValueOf(&items).Elem()}.set(v)
+		f.value.SetString(strings.Join(items, ","))
+		return err
+	}
 	if list, ok := v.([]string); ok {
 		if f.value.Kind() != reflect.Slice {
 			return fmt.Errorf("a list stands where one value should")
@@ -120,7 +126,7 @@ func atHome(path string) string {
 // kind is how help names the leaf's type.
 func (f field) kind() string {
 	switch f.value.Interface().(type) {
-	case []string:
+	case []string, List:
 		return "list"
 	case int:
 		return "number"

@@ -75,6 +75,8 @@ func (f field) yaml() string {
 	switch v := f.value.Interface().(type) {
 	case string:
 		return fmt.Sprintf("%q", v)
+	case List:
+		return field{value: reflect.ValueOf(v.Items())}.yaml()
 	case []string:
 		quoted := make([]string, len(v))
 		for i, s := range v {

@@ -145,7 +145,7 @@ func (r rebuild) checkCoordinators(ctx context.Context) (running []record.Member
 			WithNext("bring back a majority of the coordinators")
 	}
 	votes := map[string]bool{}
-	for _, server := range r.old.Servers {
+	for _, server := range r.old.Servers() {
 		if server.Voter {
 			votes[server.Name] = true
 		}

@@ -71,7 +71,7 @@ func (a *app) runCoordinator(ctx context.Context, cfg configs.Coordinator) error
 		return errs.New(errs.Unavailable, "coordinator %s cannot listen at %s: %w", identity.Name, cfg.Listen, err).WithNext("see who has the port: ss -ltnp")
 	}
 	options := coordinator.Config{
-		Name: identity.Name, Listener: l, Advertise: cfg.Address(), DataDir: cfg.StateDir, Witness: cfg.Witness(), Peers: cfg.Peers,
+		Name: identity.Name, Listener: l, Advertise: cfg.Address(), DataDir: cfg.StateDir, Witness: cfg.Witness(), Peers: cfg.Peers.Items(),
 		Identity: identity, Authority: authority, Log: cfg.Log.Logger(a.err),
 		SaveIdentity:  func(id *pki.Identity) error { return id.Save(cfg.IdentityDir()) },
 		NextAuthority: next,

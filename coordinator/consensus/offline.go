@@ -18,12 +18,11 @@ type Offline struct {
 	State *record.State
 	// Index and Term are those of the last entry.
 	Index, Term uint64
-	// Servers are the members in the last configuration.
-	Servers []Server
 
 	lock      *os.File
 	store     *store
 	snapshots *snapshots
+	logged    *logged
 }
 
 // OpenOffline reads the record in a node's directory.
@@ -51,9 +50,12 @@ func OpenOffline(dir string, log *slog.Logger) (o *Offline, err error) {
 	if err != nil {
 		return nil, errors.Join(errs.New(errs.Failed, "read the record in %s: %w", dir, err), o.Close())
 	}
-	o.State, o.Index, o.Term, o.Servers = l.state, l.end.Index, l.end.Term, l.servers
+	o.State, o.Index, o.Term, o.logged = l.state, l.end.Index, l.end.Term, &l
 	return o, nil
 }
+
+// Servers returns the members in the last configuration.
+func (o *Offline) Servers() []Server { return o.logged.servers }
 
 // Close releases the directory.
 func (o *Offline) Close() error { return errors.Join(o.store.Close(), o.lock.Close()) }
