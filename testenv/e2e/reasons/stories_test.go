@@ -1,6 +1,8 @@
 package reasons
 
 import (
+	"fmt"
+	"strings"
 	"time"
 
 	"drover/internal/reason"
@@ -193,6 +195,13 @@ func coordinators(s *scene) {
 	s.beta.Under = []string{"sh", "-c", `exec "$@" --criu /nowhere/criu`, "sh"}
 	s.check(s.beta.Restart(ctx))
 	s.explains("a host has no CRIU", "beta", reason.HostUnfit, "criu", "install")
+	s.until(func() error { // the death of one without a vote costs no majority
+		out, err := s.try("status --json")
+		if strings.Contains(out, `"joining"`) {
+			return fmt.Errorf("not all coordinators have a vote: %s", out)
+		}
+		return err
+	})
 	s.check(s.Coordinators[2].Daemon.Kill(ctx))
 	s.explains("a coordinator is dead", "vesta", reason.CoordinatorSilent, "vesta", "systemctl status drover-coordinator")
 	s.check(s.Coordinators[1].Daemon.Kill(ctx))
