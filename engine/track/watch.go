@@ -205,11 +205,12 @@ func (w *watch) register(group stretch) []query {
 	asked := make([]query, len(group.maps))
 	for i, m := range group.maps {
 		asked[i] = written.of(m)
-		if _, _, err := w.process.next(m.start, m.start+image.PageSize, whether); errors.Is(err, unix.EPERM) {
+		if w.unregistered(m.start) {
 			asked[i] = every.of(m)
 		}
 	}
-	if register(w.uffd.FD, group.start, group.end) == nil {
+	first, last := group.maps[0].start, group.maps[len(group.maps)-1].end
+	if register(w.uffd.FD, w.edge(first, group.start, 0), w.edge(last, group.end, image.PageSize)) == nil {
 		return asked
 	}
 	for i, m := range group.maps {
@@ -218,6 +219,24 @@ func (w *watch) register(group stretch) []query {
 		}
 	}
 	return asked
+}
+
+// edge returns where to end a registration in the gap between a stretch's outermost mapping, at inner, and its
+// neighbour, at outer. Either may have grown into the gap since the mappings were listed, and may still be growing. The
+// page on the stretch's side of an edge begins back bytes before it.
+func (w *watch) edge(inner, outer, back uint64) uint64 {
+	for _, at := range []uint64{inner, (inner/2 + outer/2) &^ (image.PageSize - 1), outer} {
+		if !w.unregistered(at - back) { // the kernel splits neither a hole nor what is registered
+			return at
+		}
+	}
+	return inner
+}
+
+// unregistered reports whether a page is in a mapping that no userfaultfd watches.
+func (w *watch) unregistered(page uint64) bool {
+	_, _, err := w.process.next(page, page+image.PageSize, whether)
+	return errors.Is(err, unix.EPERM)
 }
 
 // protect returns the ranges of a mapping that match, and protects them.
