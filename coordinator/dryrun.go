@@ -61,6 +61,7 @@ func (c *Coordinator) DryRun(ctx context.Context, req api.MigrateRequest, f func
 	defer cancel()
 	defer context.AfterFunc(l.ctx, cancel)()
 	c.log.Info("dry run", "workload", w.Name, "source", w.Owner, "target", seen.target, "by", by(ctx))
+	defer refreshHosts(ctx, c, l, w.Name, w.Owner)
 	defer func() { err = errors.Join(err, d.undo(context.WithoutCancel(ctx))) }()
 	if err = d.run(timed, f); timed.Err() != nil && ctx.Err() == nil && l.ctx.Err() == nil {
 		err = errs.New(errs.Timeout, "the dry run of %s was not over in %s", w.Name, deadline).WithNext("give it more time with --deadline")

@@ -319,6 +319,9 @@ func (h *fakeWorker) Checkpoint(_ context.Context, name, dir string, final migra
 			t.state = workload.Exited
 			h.world.halt(name, h.name)
 		}
+		if err == nil && final == migration.Stopped {
+			t.state = workload.Stopped
+		}
 		return workerapi.CheckpointReport{Dir: dir, Final: final}, err
 	})
 }

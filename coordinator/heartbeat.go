@@ -83,6 +83,7 @@ func (c *Coordinator) hearHost(l *lead, hb api.Heartbeat, pulse uint64) (reply a
 	if err != nil {
 		return reply, nil, err
 	}
+	settleDisputes(c, l, name)
 	if a := hb.Facts.Address; a != "" && a != host.Address && settled {
 		news = append(news, record.HostAddress{Name: name, Address: a})
 	}

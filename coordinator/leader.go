@@ -19,6 +19,7 @@ type lead struct {
 	ctx      context.Context
 	presence *presence
 	learning claims // hosts whose news is being recorded
+	disputes claims // hosts that are being asked again; see settleDisputes
 	drivers  *drive.Set
 	dryRuns  claims // workloads of which a dry run is under way
 	dryIDs   claims // the migration IDs of those dry runs
@@ -91,7 +92,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	l := &lead{ctx: ctx, placements: make(chan struct{}, 1), presence: newPresence(time.Now())}
 	l.leases = newLeases(term)
 	l.directions.publish(c.addresses())
-	l.drivers = drive.NewSet(c.node, hosts{c, l.presence}, pki.Coordinator(c.cfg.Name).String(), c.log)
+	l.drivers = drive.NewSet(refreshingLog{c.node, c, l}, hosts{c, l.presence}, pki.Coordinator(c.cfg.Name).String(), c.log)
 	l.foresee(c.maintenanceRecords())
 	c.lead.Store(l)
 	c.log.Info("leading", "term", c.node.Term())

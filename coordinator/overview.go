@@ -2,6 +2,8 @@ package coordinator
 
 import (
 	"context"
+	"net/http"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -23,25 +25,31 @@ const (
 type reused[T any] struct {
 	flight singleflight.Group
 	last   atomic.Pointer[expiring[T]]
+	age    atomic.Uint64 // raised by forget
 }
 
 type expiring[T any] struct {
 	value T
 	until time.Time
+	age   uint64
 }
 
 func (r *reused[T]) get(compute func() T) T {
-	if last := r.last.Load(); last != nil && time.Now().Before(last.until) {
+	age := r.age.Load()
+	if last := r.last.Load(); last != nil && last.age == age && time.Now().Before(last.until) {
 		return last.value
 	}
-	v, _, _ := r.flight.Do("", func() (any, error) {
+	v, _, _ := r.flight.Do(strconv.FormatUint(age, 10), func() (any, error) {
 		began := time.Now()
 		v := compute()
-		r.last.Store(&expiring[T]{v, time.Now().Add(min(reuseFactor*time.Since(began), maxReuse))})
+		r.last.Store(&expiring[T]{v, time.Now().Add(min(reuseFactor*time.Since(began), maxReuse)), age})
 		return v, nil
 	})
 	return v.(T)
 }
+
+// forget makes the next caller compute the value again, even if it is just being computed.
+func (r *reused[T]) forget() { r.age.Add(1) }
 
 // watching is what a leader keeps for views.
 type watching struct {
@@ -50,10 +58,15 @@ type watching struct {
 	refusals refusals
 }
 
-// forget drops the cached value, so that the next caller computes it again.
+// forget drops the snapshots, so that what a command has reported is in the next one.
 func (w *watching) forget() {
-	w.cluster.last.Store(nil)
-	w.fleet.last.Store(nil)
+	w.cluster.forget()
+	w.fleet.forget()
+}
+
+// mayChange reports whether a request may change what the snapshots show.
+func mayChange(r *http.Request) bool {
+	return r.Method != http.MethodGet && r.URL.Path != "/v1/overview"
 }
 
 // answeredWithoutLeader reports whether a coordinator answers a path by itself while nobody leads.

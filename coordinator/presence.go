@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"drover/coordinator/api"
@@ -33,6 +34,9 @@ type presence struct {
 	taking map[string][]string
 	// strays are the sessions that are just being ended; see endStrays.
 	strays map[stray]bool
+	// answers overrule heartbeats, by host and workload; see answers.go.
+	answers   map[string]map[string]answer
+	questions atomic.Uint64
 }
 
 // word is a host's latest report.
@@ -48,7 +52,7 @@ type word struct {
 func newPresence(now time.Time) *presence {
 	return &presence{since: now, said: map[string]word{}, trees: map[string]map[string]*workload.Status{},
 		points: map[string]map[string]workerapi.KeptPoints{}, speakers: map[string]*speakers{}, strays: map[stray]bool{},
-		taking: map[string][]string{}}
+		taking: map[string][]string{}, answers: map[string]map[string]answer{}}
 }
 
 // hear replaces a host's report with a heartbeat. It refuses the heartbeat if two machines report under the host's
@@ -84,6 +88,7 @@ func (p *presence) hear(hb api.Heartbeat, pulse uint64, at time.Time) (settled b
 		p.points[kept.Workload][host] = kept
 	}
 	p.said[host] = w
+	p.overruleLocked(host)
 	return settled, nil
 }
 
@@ -103,16 +108,6 @@ func (p *presence) boot(host string) string {
 		return s.believed
 	}
 	return ""
-}
-
-// note stores a workload's status from the reply to another call, until the host's next heartbeat.
-func (p *presence) note(host string, st workload.Status) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	w := p.said[host]
-	w.names = append(w.names, st.Name)
-	p.said[host] = w
-	p.noteLocked(host, &st)
 }
 
 func (p *presence) noteLocked(host string, st *workload.Status) {
@@ -136,6 +131,7 @@ func (p *presence) forget(host string) {
 	defer p.mu.Unlock()
 	p.forgetLocked(host)
 	delete(p.speakers, host)
+	delete(p.answers, host)
 }
 
 func (p *presence) forgetLocked(host string) {
@@ -206,13 +202,6 @@ func (p *presence) copies(name, owner string) (out []api.Copy) {
 	}
 	slices.SortFunc(out, func(a, b api.Copy) int { return strings.Compare(a.Host, b.Host) })
 	return out
-}
-
-// drop forgets what a host has said of a workload, until its next heartbeat.
-func (p *presence) drop(host, name string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.dropLocked(host, name)
 }
 
 func (p *presence) dropLocked(host, name string) {

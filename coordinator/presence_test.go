@@ -51,6 +51,7 @@ func TestPresenceAnswersAsIfItLookedThroughAllThatHostsHaveSaid(t *testing.T) {
 					all = append(all, status(fmt.Sprintf("tree-%d", i)))
 				}
 			}
+			p.yield(host, p.nextQuestion())
 			p.hear(api.Heartbeat{Facts: workerapi.HostFacts{Name: host}, Workloads: all}, 0, noon)
 			model[host] = slices.Clone(all)
 		case 2:

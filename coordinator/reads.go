@@ -191,6 +191,9 @@ func watch[T any](ctx context.Context, c *Coordinator, signals func(*lead) (a, b
 		if err != nil {
 			return err
 		}
+		if last {
+			l.watching.forget()
+		}
 		if first || !reflect.DeepEqual(before, now) {
 			if err := f(now); err != nil {
 				return err

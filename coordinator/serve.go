@@ -73,6 +73,9 @@ func (c *Coordinator) Handler() http.Handler {
 		case c.lead.Load() != nil, r.URL.Path == api.PulsePath,
 			leader.Name == "" && answeredWithoutLeader(r.URL.Path): // who asks why nothing works must be told
 			own.ServeHTTP(w, r.WithContext(link.WithPeer(r.Context(), caller)))
+			if l := c.lead.Load(); l != nil && caller.Role == pki.RoleOperator && mayChange(r) {
+				l.watching.forget()
+			}
 		case leader.Name == "" || leader.Name == c.cfg.Name || forwarded:
 			rpc.WriteError(w, c.noLeader())
 		default:

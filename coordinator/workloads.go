@@ -66,28 +66,18 @@ func unsure(err error) bool {
 	return k == errs.Unavailable || k == errs.Timeout || k == errs.Aborted
 }
 
-// current returns a workload with a fresh status from its host, or with the last heartbeat's if the host does not
-// answer.
+// current returns a workload as Workload does, once its host has been asked how it is. Use it for the reply to an order.
 func (c *Coordinator) current(ctx context.Context, l *lead, name string) (api.Workload, error) {
 	w, err := c.workloadRecord(name)
 	if err != nil {
 		return api.Workload{}, err
 	}
-	out := l.workloadNow(w, time.Now())
-	h, err := c.hostRecord(w.Owner)
-	if err != nil {
-		return out, nil //nolint:nilerr // the host has left: what it said last is all there is
+	answered := refresh(ctx, c, l, w.Owner, name)
+	out := l.workloadShown(w, c.failedDrills(), time.Now())
+	if st, ok := l.presence.status(w.Owner, name); answered && ok && st.Epoch == w.Epoch {
+		out.Status = st // with the spec as its host has understood it
 	}
-	said, err := c.worker(h).Workloads(ctx)
-	if err != nil {
-		return out, nil //nolint:nilerr // it does not answer: its last heartbeat stands
-	}
-	for _, st := range said {
-		if st.Name == name && st.Epoch == w.Epoch {
-			out.Status = st
-		}
-	}
-	return out, nil
+	return seenBy(ctx, out), nil
 }
 
 // owner returns a workload and its host's worker. It refuses a workload that is being migrated.
@@ -124,6 +114,9 @@ func (c *Coordinator) Stop(ctx context.Context, name string, signal int, grace t
 	if err != nil {
 		return api.Workload{}, errs.New(errs.KindOf(err), "stop %s on %s: %w", name, w.Owner, err)
 	}
+	if l, err := c.leading(); err == nil {
+		l.presence.note(w.Owner, st)
+	}
 	if ended(st.State) && !w.Ended() { // also if the host has lost it, or missed its newest epoch
 		exited := record.WorkloadExited{Name: name, Epoch: w.Epoch, Code: st.ExitCode, Signal: st.Signal, At: st.Exited, Lost: st.State == workload.Lost}
 		if _, err := c.node.Propose(ctx, by(ctx), exited); err != nil {
@@ -145,6 +138,9 @@ func (c *Coordinator) Checkpoint(ctx context.Context, name, dir string, final mi
 		return workerapi.CheckpointReport{}, err
 	}
 	report, err := host.Checkpoint(ctx, name, dir, final)
+	if l, err := c.leading(); err == nil { // also after a failure: a heartbeat may have seen the tree held
+		refreshHosts(ctx, c, l, name, w.Owner)
+	}
 	if err != nil {
 		return report, errs.New(errs.KindOf(err), "checkpoint %s on %s: %w", name, w.Owner, err)
 	}

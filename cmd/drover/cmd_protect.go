@@ -156,10 +156,12 @@ func (a *app) cmdUnprotect() *cobra.Command {
 // lookForPoint is the polling interval while waiting for a workload's first restore point.
 const lookForPoint = 500 * time.Millisecond
 
-// pointed reports whether a workload's host has sent a complete restore point and confirmed the lease, if any.
+// pointed reports whether a workload has a complete restore point, by the word of its host and of one that keeps it, and
+// whether its host has confirmed the lease, if any.
 func pointed(w api.Workload) bool {
 	p := w.Status.Points
-	return p != nil && !p.Newest.IsZero() && (p.Covered || w.Protection == nil || !w.Protection.HoldOutput) &&
+	return p != nil && !p.Newest.IsZero() && w.Newest != nil &&
+		(p.Covered || w.Protection == nil || !w.Protection.HoldOutput) &&
 		(w.Lease == nil || w.Lease.Confirmed)
 }
 
