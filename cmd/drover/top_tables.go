@@ -98,7 +98,7 @@ func topMoves(o *api.Overview) topTable {
 		case !m.Ended.IsZero():
 			when = ageAt(o, m.Ended) + " ago"
 		case m.Phase == migration.Copying && m.TimeLeft > 0:
-			phase, when = fmt.Sprint("round ", m.Round), roughly(m.TimeLeft)+" left"
+			phase, when = fmt.Sprint("round ", m.Round), roughly(max(m.TimeLeft, time.Second))+" left"
 		}
 		t.add(o, api.KindMigration, string(m.ID), m.Reasons, m.Workload, m.Source+">"+m.Target, phase, when,
 			spanIfKnown(m.Downtime.Predicted), spanIfKnown(m.Downtime.Measured))

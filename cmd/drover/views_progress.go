@@ -38,11 +38,16 @@ func (v migrationProgress) details() (parts []string) {
 	say(p.Waits.Code == reason.WaitsForQuiet, "waiting for a quiet moment")
 	say(p.Throttle > 0, "slowed down by %d%%", p.Throttle)
 	say(p.BlackoutGuess > 0 && v.Blackout == 0, "blackout ~%s", span(p.BlackoutGuess))
-	say(p.TimeLeft > 0, "~%s left", span(p.TimeLeft))
+	say(p.TimeLeft > 0, "%s", roundLeft(p.TimeLeft))
 	say(v.Blackout > 0, "blackout %s", span(v.Blackout))
 	say(v.Filling != nil, "%s", filledText(v.Filling))
 	say(v.Reason != "", "%s", v.Reason)
 	return parts
+}
+
+// roundLeft says when the round ends. It rounds up to seconds, because the estimate is no better than that.
+func roundLeft(d time.Duration) string {
+	return "round ends in ~" + span((d + time.Second - 1).Truncate(time.Second))
 }
 
 // filledText says how much memory is in place on the target.
@@ -74,15 +79,13 @@ func (v migrationProgress) block() []string {
 	if p.Throttle > 0 {
 		rounds += fmt.Sprintf("; slowed down by %d%%", p.Throttle)
 	}
-	guess := "unknown yet"
+	blackout := "  blackout not predicted yet"
 	if p.BlackoutGuess > 0 {
-		guess = "~" + span(p.BlackoutGuess)
+		blackout = "  blackout if cut over now ~" + span(p.BlackoutGuess)
 	}
-	left := "unknown yet"
 	if p.TimeLeft > 0 {
-		left = "~" + span(p.TimeLeft)
+		blackout += "; " + roundLeft(p.TimeLeft)
 	}
-	blackout := fmt.Sprintf("  blackout if cut over now %s   time left %s", guess, left)
 	if v.Blackout > 0 {
 		blackout = "  blackout " + span(v.Blackout)
 	}

@@ -172,7 +172,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{WaitsForMemory, "The workload runs on the target, and its memory is still being put in place there."},
 	{WaitsForFiles, "The workload runs on the target, and its files are still being written to the disks there."},
 	{WaitsForProbation, "The workload runs on the target, and the source keeps its copy held until that has proved to last."},
-	{WaitsForQuiet, "The workload writes so much that it would stand still for longer than its move may take."},
+	{WaitsForQuiet, "The workload would stand still for longer than its move may take, as a rule because it writes so much."},
 	{WaitsForTurn, "A plan, a link or the fleet moves only so many workloads at once, and a host cuts over one at a time."},
 	{WaitsForGroup, "As many of the workload's group are moving as may at once."},
 	{WaitsForDoctor, "The doctor is looking whether the workload can move."},

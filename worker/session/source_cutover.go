@@ -7,6 +7,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/transfer"
+	"drover/worker/session/cutover"
 	"drover/worker/tree"
 )
 
@@ -47,7 +48,7 @@ func (s *source) cutOver(ctx context.Context) error {
 		s.early.end() // lets it record its cost
 		return errs.New(errs.Refused, "the cut-over of %s was called off: it would take much longer than the %s allowed; the slowest part was %s, at %s so far",
 			s.req.Spec.Name, s.limits.Downtime, s.costly.what, s.costly.took.Round(time.Millisecond)).
-			WithNext("allow more with --downtime, leave out --strict, or move it when it writes less")
+			WithNext("%s", cutover.Predict(s.rounds, s.progress().PagesTotal, s.costs()).Advice(s.limits.Downtime))
 	case errs.KindOf(why) == errs.Timeout:
 		return why
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -38,7 +39,8 @@ func (s *source) round(ctx context.Context) error {
 	n, begun := s.progress().Round+1, time.Now()
 	since, throttle := begun.Sub(s.lookedAt), s.looked
 	s.lookedAt, s.looked = begun, s.progress().Throttle
-	reported := s.reporting(n)
+	var stage atomic.Int32 // a roundStage
+	reported := s.reporting(n, &stage)
 	paced := time.Duration(0)
 	keepToShare := func() error {
 		waited, err := s.host.cfg.CPU.Wait(ctx)
@@ -57,12 +59,14 @@ func (s *source) round(ctx context.Context) error {
 	var cost transfer.RoundReport
 	var files cutover.Files
 	if err == nil {
+		stage.Store(int32(readingFiles))
 		files, err = s.carry(ctx, mirror.Look{})
 	}
 	if err == nil {
 		err = s.out.drop(stats.Gone)
 	}
 	if err == nil {
+		stage.Store(int32(draining))
 		cost, err = s.out.EndRound(ctx)
 	}
 	if err == nil {
@@ -125,7 +129,7 @@ func (s *source) finalRound(frozenAt time.Time) {
 }
 
 // reporting publishes the progress of round n periodically until stop is called.
-func (s *source) reporting(n int) (stop func()) {
+func (s *source) reporting(n int, stage *atomic.Int32) (stop func()) {
 	before, ended, done := s.out.Progress(), make(chan struct{}), make(chan struct{})
 	begun := time.Now()
 	go func() {
@@ -135,7 +139,7 @@ func (s *source) reporting(n int) (stop func()) {
 		for {
 			select {
 			case <-again.C:
-				s.report(n, before, time.Since(begun))
+				s.report(n, roundSoFar{stage: roundStage(stage.Load()), before: before, now: s.out.Progress(), elapsed: time.Since(begun)})
 			case <-ended:
 				return
 			}
@@ -144,31 +148,21 @@ func (s *source) reporting(n int) (stop func()) {
 	return func() { close(ended); <-done }
 }
 
-// report publishes the progress of round n. before is the stream's progress at the start of the round.
-func (s *source) report(n int, before transfer.Progress, elapsed time.Duration) {
-	now := s.out.Progress()
-	looked := now.PagesOffered - before.PagesOffered
+// report publishes the progress of round n.
+func (s *source) report(n int, r roundSoFar) {
 	s.publishProgress(func(p *workerapi.Progress) {
 		if p.PagesTotal == 0 { // no round has counted them yet
 			p.PagesTotal = uint64(max(s.req.Inventory.RSS, 0)) / image.PageSize
 		}
-		p.Round, p.PagesSent, p.PagesFound, p.WireBytes, p.Rate = n, now.PagesSent, now.PagesFound, now.WireBytes, now.Rate
-		p.PagesLeft = p.PagesTotal - min(p.PagesTotal, looked)
-		p.TimeLeft = roundTimeLeft(*p, looked, elapsed)
+		r.pages, r.limit = p.PagesTotal, p.Limit
+		if made := len(p.Rounds); made > 0 {
+			r.previous = p.Rounds[made-1].Took
+		} else {
+			r.files = s.req.Inventory.Dirty
+		}
+		p.Round, p.PagesSent, p.PagesFound, p.WireBytes, p.Rate = n, r.now.PagesSent, r.now.PagesFound, r.now.WireBytes, r.now.Rate
+		p.PagesLeft, p.TimeLeft = r.left()
 	})
-}
-
-// roundTimeLeft estimates the rest of a round from its pace so far, or returns 0. The rate on the wire would mislead:
-// cached and compressed pages hardly use it.
-func roundTimeLeft(p workerapi.Progress, looked uint64, elapsed time.Duration) time.Duration {
-	if looked == 0 {
-		return 0
-	}
-	left := time.Duration(float64(elapsed) * float64(p.PagesLeft) / float64(looked))
-	if n := len(p.Rounds); n > 0 { // PagesLeft counts unchanged pages too, which a later round skips
-		return max(0, min(left, p.Rounds[n-1].Took-elapsed))
-	}
-	return left
 }
 
 // publishProgress changes the progress and publishes an event.

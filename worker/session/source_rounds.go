@@ -81,7 +81,10 @@ func (s *source) sayWait(do cutover.Choice, state cutover.State) {
 	if do == cutover.Again {
 		why = state.Waits(s.limits, time.Now().UTC())
 	}
-	if why.Code != s.progress().Waits.Code {
+	if was := s.progress().Waits; why.Text != was.Text {
+		if why.Code == was.Code {
+			why.Since, why.Until = was.Since, was.Until
+		}
 		s.publishProgress(func(p *workerapi.Progress) { p.Waits = why })
 	}
 }
@@ -98,7 +101,7 @@ func (s *source) tooLong(state cutover.State, expected cutover.Prediction) error
 	}
 	return errs.New(errs.Refused, "after %d rounds%s a cut-over of %s would take %s, at best %s, more than the %s allowed%s",
 		p.Round, tried, s.req.Spec.Name, p.BlackoutGuess.Round(time.Millisecond), state.Best.Round(time.Millisecond), s.limits.Downtime, s.culprit(expected)).
-		WithNext("allow more with --downtime, let it be slowed down with --policy must-move, or move it when it writes less (now %.0f pages a second)", p.DirtyRate)
+		WithNext("%s", expected.Advice(s.limits.Downtime))
 }
 
 // overBudget explains why a cut-over is requested although it exceeds the budget. It returns "" within the budget.

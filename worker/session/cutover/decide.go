@@ -71,9 +71,10 @@ type State struct {
 	Throttle int           // the throttle to apply, in percent
 	Best     time.Duration // the shortest blackout predicted since rounds stopped helping, or the throttle was raised
 
-	settled bool // rounds do not help any more
-	rounds  int  // since then, or since the throttle was raised
-	tries   int  // rounds made in vain to reach Best again
+	settled   bool // rounds do not help any more
+	blameless bool // the last prediction would exceed the budget even without writes
+	rounds    int  // since then, or since the throttle was raised
+	tries     int  // rounds made in vain to reach Best again
 }
 
 // Next returns the new state and what to do after the last of rounds. p is their prediction.
@@ -93,7 +94,7 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 	} else {
 		s.Waited += last.Since
 	}
-	s.rounds, s.Best = s.rounds+1, min(s.Best, p.Blackout)
+	s.rounds, s.Best, s.blameless = s.rounds+1, min(s.Best, p.Blackout), p.idle > l.Downtime
 	switch {
 	case s.Waited < l.Patience:
 		return s, Again
@@ -138,13 +139,17 @@ func yieldedForSize(l Limits, rounds []Round) bool {
 	return n >= 3 && !l.Gentle && !rounds[n-1].Closing && rounds[n-2].Track.Emitted > mostClosing
 }
 
-// Waits returns the reason to show while the source waits for the tree to write less, and otherwise the zero Reason.
+// Waits returns the reason to show while the source waits for a quiet moment, and otherwise the zero Reason.
 func (s State) Waits(l Limits, now time.Time) reason.Reason {
 	if !s.settled || s.Waited >= l.Patience {
 		return reason.Reason{}
 	}
 	why := reason.New(reason.WaitsForQuiet, "it writes too much now: it would be paused for longer than %s", l.Downtime).
 		WithCommand("if this continues, move it when it writes less, or raise --downtime")
+	if s.blameless {
+		why = reason.New(reason.WaitsForQuiet, "it would be paused for longer than %s, even if it wrote nothing", l.Downtime).
+			WithCommand("unless its hosts become less busy, raise --downtime; --patience sets how long a move waits")
+	}
 	why.Since, why.Until = now.Add(-s.Waited), now.Add(l.Patience-s.Waited)
 	return why
 }

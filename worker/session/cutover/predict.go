@@ -119,6 +119,7 @@ type Prediction struct {
 	Changes   time.Duration // the part of Blackout caused by the tree's writes
 	DirtyRate float64       // pages a second
 	Rate      float64       // of the link, bytes a second
+	idle      time.Duration // Blackout if the tree wrote nothing
 	wire      float64       // bytes that are sent in the freeze
 	pageWire  float64       // bytes that a dirty page takes on the wire
 
@@ -183,13 +184,16 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	p.Link = seconds(p.wire / p.Rate)
 	p.Changes = time.Duration(read)*c.dirty + p.Link
 	p.Link = max(0, p.Link-c.hidden)
+	reading, sending := float64(time.Duration(read)*c.dirty), p.Link // what the writes cost
 	if n := len(rounds); n >= 1 {
 		p.Own += time.Duration(rounds[n-1].Track.Processes)*eachProcess + time.Duration(rounds[n-1].Track.Shared)*c.shared
 		p.Own = time.Duration(float64(p.Own-look)*crowded(rounds)) + look
+		reading *= crowded(rounds)
 		p.Link += trips * rounds[n-1].Trip
 	}
 	slower := correction(c.Past, c.Way, p.Own)
 	p.Blackout = time.Duration(float64(p.Own)*slower) + p.Link
+	p.idle = p.Blackout - time.Duration(reading*slower) - sending
 	if n := len(rounds); n >= 1 {
 		last := rounds[n-1].Files
 		p.File = last.Longest
