@@ -145,3 +145,36 @@ func TestAPlanEndsAtThePaceOfItsMovesWithoutItsPauses(t *testing.T) {
 		t.Errorf("a plan that is stuck ends at %s", ends)
 	}
 }
+
+func TestAPlanThatWaitsForSomethingElseThanItsMovesHasNoEnd(t *testing.T) {
+	for what, c := range map[string]struct {
+		waits []reason.Reason
+		items []api.PlanResult
+		move  string // the code for which a move under way waits
+	}{
+		"restore points": {waits: []reason.Reason{{Code: reason.WaitsForPoints}}, items: []api.PlanResult{item("w3", "waiting")}},
+		"its deadline":   {items: []api.PlanResult{item("w3", "failed")}},
+		"a quiet moment": {move: reason.WaitsForQuiet},
+		"a host":         {move: reason.WaitsForHost},
+	} {
+		s := source(nil)
+		s.Record.Migrations["w0"] = record.Migration{
+			Workload: "w0", Plan: "p", Phase: migration.Done,
+			Transitions: []api.Transition{{Time: noon.Add(-time.Hour)}, {Time: noon.Add(-time.Minute)}},
+		}
+		if shown := s.Migration; c.move != "" {
+			s.Record.Migrations["w1"] = record.Migration{
+				Workload: "w1", Plan: "p", Phase: migration.Copying, Transitions: []api.Transition{{Time: noon.Add(-time.Minute)}},
+			}
+			s.Migration = func(m record.Migration) api.Migration {
+				out := shown(m)
+				out.Reasons = []reason.Reason{{Code: c.move, Since: noon}}
+				return out
+			}
+		}
+		s.Record.Plans["p"] = api.Plan{Spec: api.PlanSpec{Name: "p"}, State: api.PlanRunning, Items: c.items, Reasons: c.waits}
+		if ends := New(s).plans[0].Ends; !ends.IsZero() {
+			t.Errorf("a plan that waits for %s ends at %s", what, ends)
+		}
+	}
+}

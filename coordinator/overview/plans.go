@@ -108,8 +108,11 @@ func planProblems(s Source, p api.Plan) []api.Problem {
 const moveOverhead = 256 << 20
 
 // planEnds estimates when a running plan ends: what is left goes at the pace of its moves so far. It returns zero
-// before the first move, and while an item is stuck.
+// before the first move, while an item is stuck, and while the plan waits for something other than its moves.
 func (f *Fleet) planEnds(s Source, p api.Plan) time.Time {
+	if len(p.Reasons) > 0 {
+		return time.Time{}
+	}
 	weight := func(name string) float64 {
 		return float64(s.Workload(s.Record.Workloads[name]).Status.RSS + moveOverhead)
 	}
@@ -139,13 +142,16 @@ func (f *Fleet) planEnds(s Source, p api.Plan) time.Time {
 		return time.Time{}
 	}
 	busy, last := union(spans)
-	return later(last, s.Now).Add(time.Duration(float64(busy) * left / done))
+	if ends := later(last, s.Now).Add(time.Duration(float64(busy) * left / done)); ends.After(s.Now) {
+		return ends
+	}
+	return time.Time{} // it should have ended by now
 }
 
 // moveEnds estimates when a move ends that is under way. It returns zero for one that is stuck.
 func moveEnds(s Source, m api.MoveRow) time.Time {
 	for _, r := range m.Reasons {
-		if r.Waits() && SeverityOf(r, s.Now) != api.HealthOK {
+		if r.Code == reason.WaitsForQuiet || r.Code == reason.WaitsForHost || r.Waits() && SeverityOf(r, s.Now) != api.HealthOK {
 			return time.Time{}
 		}
 	}
