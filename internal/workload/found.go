@@ -97,10 +97,10 @@ func (s Spec) AgainWith(dirs []string) string {
 		if s.Kind == Run {
 			dir += ":" + dir
 		}
-		options.WriteString(" --volume " + dir)
+		options.WriteString(" --volume " + ShellWord(dir))
 	}
 	if s.Kind == Run {
 		return "start it again with" + options.String()
 	}
-	return "`drover rm " + s.Name + "`, and adopt it again with" + options.String()
+	return "end it (`drover stop " + s.Name + "`, `drover rm " + s.Name + "`), start it, and adopt it again with" + options.String()
 }

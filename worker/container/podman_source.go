@@ -13,6 +13,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/belongings"
 	"drover/worker/cgroup"
 	"drover/worker/mirror"
 	"drover/worker/mounts"
@@ -75,7 +76,7 @@ func (i podmanContainer) remarks() (found remarks) {
 			"start it with --sdnotify=conmon; in Quadlet, with Notify=healthy or without Notify="},
 		{len(i.Dependencies) > 0, "depends on another container", "start it without --requires, and with namespaces of its own"},
 		{i.State.Paused, "is paused", "podman unpause " + i.Name},
-		{i.Image == "", "has no image", "start it from an image, or use `drover run --rootfs`"},
+		{i.Image == "", "has no image", "start it from an image, or use `drover run NAME --rootfs PATH`"},
 		{!runtime.MatchString(i.OCIRuntime), "is run by " + i.OCIRuntime, "start it with crun or runc"},
 		{i.Config.Tty, "has a terminal", "start it without --tty"},
 		{i.HostConfig.Privileged, "is privileged", "start it without --privileged"},
@@ -227,8 +228,11 @@ func (e *examination) binds() {
 		if info, err := os.Stat(dir); err == nil && !info.IsDir() {
 			dir = filepath.Dir(dir)
 		}
-		e.refuse("adopt it with --volume "+dir+" if all of that is the container's, or with --volume "+dir+
-			":shared if every host has it; or mount it with :ro", "container %s may write this host's %s", e.is.Name, m.Source)
+		fix := "adopt it with --volume " + dir + " if all of that is the container's, or with --volume " + dir + ":shared if every host has it"
+		if belongings.IsSystem(dir) {
+			fix = dir + " belongs to the host and cannot move: give the container a named volume instead"
+		}
+		e.refuse(fix+"; or mount it with :ro", "container %s may write this host's %s", e.is.Name, m.Source)
 	}
 }
 

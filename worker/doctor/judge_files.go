@@ -5,13 +5,13 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/compat"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/belongings"
+	"drover/worker/mounts"
 )
 
 // judgeFiles compares the open and mapped files that do not move with the tree. The first few mismatches each get a
@@ -125,18 +125,31 @@ func compareContent(inv workerapi.Inventory, want, have workerapi.File) comparis
 
 func mendFile(inv workerapi.Inventory, p place, want workerapi.File) string {
 	switch pkg := p.packages[want.Path]; {
-	case want.Append && inv.Spec.SeesMounts() && strings.HasPrefix(want.Path, "/run/"):
-		return "it is open for writing: start the workload with `drover run --run own`, and /run moves with it, or put its directory on a volume"
-	case want.Append && inv.Spec.Kind == workload.Adopt:
-		return fmt.Sprintf("it is open for writing: put its directory on a volume, which moves with the tree: `drover rm %s`, and adopt it again with --volume %s", inv.Workload, path.Dir(want.Path))
 	case want.Append:
-		return "it is open for writing: put its directory on a volume, which moves with the tree"
-	case want.Mode&unix.S_IFMT == unix.S_IFDIR && pkg == "":
+		return "it is open for writing: " + carryWritten(inv, path.Dir(want.Path))
+	case want.Mode&unix.S_IFMT == unix.S_IFDIR && pkg == "" && !belongings.IsSystem(want.Path):
 		return "copy it from " + inv.Host + "; or, for it to move along, " + inv.Spec.AgainWith([]string{want.Path})
 	case pkg != "":
 		return "install the same version of package " + pkg + " on both hosts"
 	}
 	return "copy it from " + inv.Host
+}
+
+// carryWritten says how a file that the tree writes in dir can move with it.
+func carryWritten(inv workerapi.Inventory, dir string) string {
+	spec := inv.Spec
+	spec.Name = inv.Workload
+	for _, own := range []string{"run", "tmp"} {
+		if spec.SeesMounts() && mounts.Below("/"+own, dir) {
+			return fmt.Sprintf("start the workload again with --%s own, and /%[1]s moves with it", own)
+		}
+	}
+	if !belongings.IsSystem(dir) {
+		return "put its directory on a volume, which moves with the tree: " + spec.AgainWith([]string{dir})
+	}
+	own := belongings.OwnDir(dir, spec.Name)
+	return fmt.Sprintf("%s belongs to the host and cannot move. Have the program keep the file in a directory of its own, such as %s, and put that on a volume: %s",
+		dir, own, spec.AgainWith([]string{own}))
 }
 
 func short(id string) string {

@@ -82,3 +82,20 @@ func TestFilesThatAreNotOnAVolumeAreComparedByWhatTheyAreFor(t *testing.T) {
 		}
 	}
 }
+
+func TestNoDirectoryOfTheSystemIsAdvisedAsAVolume(t *testing.T) {
+	for file, volume := range map[string]string{
+		"/var/log/scribe.log": "/var/log/web", "/run/crond.pid": "/run/web", "/dev/shm/queue": "/var/lib/web",
+		"/etc/app.state": "/var/lib/web", "/tmp/x": "/var/lib/web", "/home/ada/notes": "/var/lib/web", "/x": "/var/lib/web",
+		"/run/user/1000/x": "/var/lib/web", "/var/lib/misc/leases": "/var/lib/web", "/usr/local/bin/x": "/var/lib/web",
+		"/var/log/app/app.log": "/var/log/app", "/data/db": "/data",
+	} {
+		inv := workerapi.Inventory{Workload: "web", Spec: workload.Spec{Kind: workload.Adopt}}
+		if got := mendFile(inv, place{}, workerapi.File{Path: file, Append: true}); !strings.HasSuffix(got, " --volume "+volume) {
+			t.Errorf("%s: %q, want a volume %s", file, got, volume)
+		}
+	}
+	if got := nameVolumes(workload.Spec{Name: "web"}, []string{"/data", "/var/lib/dpkg"}); strings.Contains(got, "--volume") {
+		t.Errorf("of the directory of dpkg: %q", got)
+	}
+}

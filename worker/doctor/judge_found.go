@@ -43,8 +43,12 @@ func judgeFound(f *findings, inv workerapi.Inventory, r belongings.Result) {
 
 // nameVolumes tells how directories become volumes of a workload.
 func nameVolumes(s workload.Spec, dirs []string) string {
-	return "if all of that is the workload's, end what else uses it, or " + s.AgainWith(dirs) +
-		"; with --no-find-volumes it takes only the volumes that you name"
+	const onlyNamed = "; with --no-find-volumes it takes only the volumes that you name"
+	if i := slices.IndexFunc(dirs, belongings.IsSystem); i >= 0 {
+		return dirs[i] + " belongs to the host and cannot move: have the program keep its files in a directory of its own, such as " +
+			belongings.OwnDir(dirs[i], s.Name) + onlyNamed
+	}
+	return "if all of that is the workload's, end what else uses it, or " + s.AgainWith(dirs) + onlyNamed
 }
 
 // judgeFoundHere refuses a target on which a volume that was found cannot take its directory's place.

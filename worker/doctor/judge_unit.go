@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/belongings"
 	"drover/worker/supervisor"
@@ -79,23 +80,13 @@ func judgeRemedies(f *findings, all []remedy, service supervisor.Service, name s
 	for _, r := range all {
 		whats, byHand = append(whats, r.what), append(byHand, r.byHand)
 		for _, line := range r.lines {
-			words = append(words, shellWord(line))
+			words = append(words, workload.ShellWord(line))
 		}
 	}
 	command := fmt.Sprintf(`mkdir -p %[1]s && printf '%%s\n' '[Service]' %[2]s >> %[1]s/movable.conf && systemctl daemon-reload && systemctl restart %[3]s`,
-		shellWord("/etc/systemd/system/"+service.Name+".d"), strings.Join(words, " "), shellWord(service.Name))
+		workload.ShellWord("/etc/systemd/system/"+service.Name+".d"), strings.Join(words, " "), workload.ShellWord(service.Name))
 	first := &findings{host: f.host}
 	first.no("unit", fmt.Sprintf("on %s: %s`%s`; then `drover rm %s`, and adopt it again", f.host, strings.Join(byHand, ""), command, name),
 		"%s has what cannot move: %s", service, strings.Join(whats, ", "))
 	f.list = append(first.list, f.list...)
-}
-
-var plainWord = regexp.MustCompile(`^[\w@=./-]+$`)
-
-// shellWord quotes text for a shell, if it needs that.
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
