@@ -136,7 +136,7 @@ func (cfg Config) validate() error {
 	}
 	switch {
 	case cfg.Identity == nil:
-		return errs.New(errs.Invalid, "coordinator %s has no identity", cfg.Name).WithNext("drover cluster init, or join with a token")
+		return errs.New(errs.Invalid, "coordinator %s has no identity", cfg.Name).WithNext("drover cluster init CLUSTER, or join with a token")
 	case cfg.Identity.Principal() != pki.Coordinator(cfg.Name):
 		return errs.New(errs.Invalid, "the identity is %s's, not coordinator %s's", cfg.Identity.Principal(), cfg.Name)
 	case cfg.Authority == nil:

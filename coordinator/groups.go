@@ -51,7 +51,7 @@ func notApart(s *record.State, g api.WorkloadGroup) (all []reason.Reason) {
 		case len(names) < 2:
 		case place == "":
 			all = append(all, reason.New(reason.GroupNotApart, "%s of group %s are on hosts without the label %s", listed(names), g.Name, g.Apart).
-				WithCommand("drover label gives hosts their labels"))
+				WithCommand("for each of those hosts: drover label host HOST %s=VALUE", g.Apart))
 		default:
 			all = append(all, reason.New(reason.GroupNotApart, "%s of group %s share %s %s", listed(names), g.Name, g.Apart, place).
 				WithCommand("drover migrate %s --to anywhere", names[1]))

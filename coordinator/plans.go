@@ -84,7 +84,7 @@ func (c *Coordinator) WatchPlan(ctx context.Context, name string, f func(api.Pla
 func (c *Coordinator) Apply(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
 	if spec.Drill != nil { // that takes another role
 		return api.Plan{}, errs.New(errs.Invalid, "plan %s drills, and moves nothing", spec.Name).
-			WithNext("drover drill --cron makes such a plan")
+			WithNext("drover drill WORKLOAD --name NAME --cron SCHEDULE makes such a plan")
 	}
 	return c.apply(ctx, spec)
 }

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -128,8 +129,12 @@ func (l *lead) orRecover(w record.Workload, why reason.Reason) reason.Reason {
 		return why.WithCommand("see that %s is still off, and say so again: drover recover %s --off %[1]s --reason TEXT",
 			w.Owner, w.Name)
 	}
-	return why.WithCommand(
-		"drover recover %s brings it back from its newest restore point; drover rm %[1]s forgets it, and its points", w.Name)
+	return why.WithCommand("%s", recoverOrForget(w.Name))
+}
+
+// recoverOrForget returns the advice for a workload that has ended and has a restore point.
+func recoverOrForget(name string) string {
+	return fmt.Sprintf("drover recover %s brings it back from its newest restore point; drover rm %[1]s forgets it, and its points", name)
 }
 
 // Points asks the hosts for the restore points of a workload, or of all workloads if name is "".

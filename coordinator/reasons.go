@@ -43,7 +43,8 @@ func (l *lead) hostReasons(h record.Host, now time.Time) (why []reason.Reason) {
 		cordoned.Since = h.CordonAt
 		why = append(why, cordoned)
 		if names := l.leavingPoints(h.Name); len(names) > 0 {
-			leaving := reason.New(reason.WaitsForPoints, "restore points of %s are yet to go from %s to other hosts", listed(names), h.Name)
+			leaving := reason.New(reason.WaitsForPoints, "restore points of %s are yet to go from %s to other hosts", listed(names), h.Name).
+				WithCommand("drover points %s shows where they are", names[0])
 			leaving.Since = h.CordonAt
 			why = append(why, leaving)
 		}
@@ -78,10 +79,12 @@ func unconfirmed(w record.Workload) reason.Reason {
 	return why
 }
 
-// lost says that a workload went down with its host.
+// lost says that a workload went down with its host. The advice leaves out its command, which may hold secrets: reasons
+// also go to webhooks.
 func lost(w record.Workload) reason.Reason {
 	why := reason.New(reason.WorkloadLost, "%s went down with host %s", w.Name, w.Owner).
-		WithCommand("drover restore %s brings it back from a checkpoint, drover run %s starts its program anew, drover rm %s forgets it", w.Name, w.Name, w.Name)
+		WithCommand("drover show %s prints the command that starts it anew; drover restore %[1]s --host HOST --dir DIR brings it "+
+			"back from a checkpoint; drover rm %[1]s forgets it", w.Name)
 	why.Since = w.Since
 	return why
 }

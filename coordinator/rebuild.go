@@ -168,7 +168,7 @@ func (r rebuild) checkCoordinators(ctx context.Context) (running []record.Member
 		case silent:
 		case st.Leader != "" && st.Leader != r.self, r.isMajority(append(running, m), votes):
 			return nil, errs.New(errs.Refused, "the majority is not lost: coordinator %s answers", m.Name).
-				WithNext("start this coordinator again; drover cluster remove takes out a dead one")
+				WithNext("start this coordinator again; drover cluster remove NAME takes out a dead one")
 		case newerLog(st, consensus.Position{Term: r.old.Term, Index: r.old.Index}):
 			return nil, errs.New(errs.Refused, "coordinator %s has a newer record", m.Name).
 				WithNext("start this coordinator again, and rebuild on %s", m.Name)

@@ -258,5 +258,5 @@ func noPoints(w record.Workload, unheard []string) error {
 			w.Name, strings.Join(unheard, ", ")).WithNext(seeWorker)
 	}
 	return errs.New(errs.NotFound, "no host keeps a restore point of %s", w.Name).
-		WithNext("drover restore %s brings it back from a checkpoint, drover run %[1]s starts its program anew", w.Name)
+		WithNext("drover explain %s says what else can be done", w.Name)
 }

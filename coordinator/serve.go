@@ -148,7 +148,7 @@ func authorize(ctx context.Context, need api.Need) error {
 	}
 	err := errs.New(errs.Forbidden, "%s may not do this: it takes a caller of the role %s", p, need)
 	if p.Role == pki.RoleOperator && (need == api.NeedMover || need == api.NeedOperator || need == api.NeedAdmin) {
-		return err.WithNext("ask an admin: drover operator set %s --role %s --key …", p.Name, need)
+		return err.WithNext("ask an admin: drover operator set %s --role %s --key FILE", p.Name, need)
 	}
 	return err
 }

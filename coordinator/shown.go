@@ -128,7 +128,7 @@ func (l *lead) workloadShown(w record.Workload, drills map[string]reason.Reason,
 			out.Reasons[0].Command = resolveFirst(w.Migration)
 		}
 	case out.Status.State == workload.Exited:
-		out.Reasons = append(out.Reasons, whyExited(w, out.Status))
+		out.Reasons = append(out.Reasons, whyExited(w, out.Status, out.Newest != nil))
 	case out.Status.State == workload.Stopped:
 		out.Reasons = append(out.Reasons, reason.New(reason.WorkloadStopped, "%s is stopped on %s", w.Name, w.Owner).
 			WithCommand("drover continue %s", w.Name))
@@ -151,7 +151,8 @@ func (l *lead) workloadShown(w record.Workload, drills map[string]reason.Reason,
 	return out
 }
 
-func whyExited(w record.Workload, st workload.Status) reason.Reason {
+// whyExited says how a workload has ended. pointed is true if it has a restore point, which removing it would delete.
+func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reason {
 	why := reason.New(reason.WorkloadExited, "%s has ended on %s", w.Name, w.Owner).
 		WithCommand("drover logs %s shows its output; drover rm %[1]s forgets it", w.Name)
 	if st.Signal != 0 {
@@ -161,6 +162,8 @@ func whyExited(w record.Workload, st workload.Status) reason.Reason {
 	}
 	if why.Since = st.Exited; w.Spec.Supervised() {
 		why.Command = w.Spec.AdoptAgain()
+	} else if pointed {
+		why.Command = "drover logs " + w.Name + " shows its output; " + recoverOrForget(w.Name)
 	}
 	return why
 }
@@ -204,9 +207,12 @@ func slowReasons(m record.Migration, p workerapi.Progress) (all []reason.Reason)
 	if d := api.NewDowntime(m.Options.Downtime, m.Predicted, m.Blackout); d.Missed && m.Phase == migration.Done {
 		why := reason.New(reason.BlackoutTooLong, "%s was paused for %s, longer than the %s of --downtime", m.Workload,
 			d.Measured.Round(time.Millisecond), d.Budget).WithCommand("drover show %s has the time of each phase", m.ID)
-		why.Text, why.Since = strings.TrimSuffix(why.Text+": "+p.Note, ": "), m.Entered(migration.Frozen)
+		if d.Predicted > 0 {
+			why.Text += fmt.Sprintf("; %s was predicted", d.Predicted.Round(time.Millisecond))
+		}
+		why.Text, why.Since = strings.TrimSuffix(why.Text+"; "+p.Note, "; "), m.Entered(migration.Frozen)
 		if d.Predicted > d.Budget {
-			why.Command = "that was predicted; drover migrate --strict refuses such a move"
+			why.Command += "; --strict refuses a move that is predicted to exceed --downtime"
 		}
 		all = append(all, why)
 	}

@@ -55,7 +55,7 @@ func (a *app) cmdCoordinator() *cobra.Command {
 func (a *app) runCoordinator(ctx context.Context, cfg configs.Coordinator) error {
 	identity, err := pki.LoadGenuine(cfg.IdentityDir())
 	if err != nil {
-		return notAMember(err, "drover cluster init, or drover join --role coordinator")
+		return notAMember(err, "drover cluster init CLUSTER, or drover join --role coordinator --token TOKEN")
 	}
 	authority, next, err := loadAuthorities(cfg.AuthorityFile())
 	if err != nil {

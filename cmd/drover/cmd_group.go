@@ -121,7 +121,7 @@ func (v groupView) text(w io.Writer) { groupsView{api.WorkloadGroup(v)}.text(w) 
 
 func (v groupsView) text(w io.Writer) {
 	if len(v) == 0 {
-		none(w, "groups", "drover group set makes one")
+		none(w, "groups", "drover group set GROUP --add WORKLOAD makes one")
 		return
 	}
 	var rows [][]string

@@ -172,7 +172,7 @@ func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, 
 	if failed := results.failed(); failed > 0 {
 		return errs.New(errs.Failed,
 			"%d of %s of %s could not be recovered", failed, plural(len(results), "workload"), cmp.Or(host, which.sel.String())).
-			WithNext("drover show says more of each")
+			WithNext("drover show WORKLOAD says more of each")
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/reason"
 	"drover/internal/workload"
 )
 
@@ -74,7 +75,7 @@ func find(ctx context.Context, c api.Coordinator, name string) (view, error) {
 	case given && !known:
 		return nil, errs.New(errs.Invalid, "%q is not a known kind of object", kind).WithNext("use workload/, host/, migration/ or plan/")
 	case given:
-		return nil, errs.New(errs.NotFound, "no %s is called %q", kind, name).WithNext("drover %ss lists them", kind)
+		return nil, errs.New(errs.NotFound, "no %s is called %q", kind, name).WithNext("%s lists them", reason.Listing(kind))
 	}
 	return nil, errs.New(errs.NotFound, "no workload, host, migration or plan is called %q", name).
 		WithNext("drover workloads, drover hosts, drover migrations and drover plans list them")

@@ -57,7 +57,7 @@ func (a *app) runWorker(ctx context.Context, cfg configs.Worker) error {
 	}
 	identity, err := pki.LoadGenuine(cfg.IdentityDir())
 	if err != nil {
-		return notAMember(err, "drover join --role worker, with a token of drover token new")
+		return notAMember(err, "drover join --role worker --token TOKEN, with a token of drover token new --role worker")
 	}
 	agent.Version = version()
 	w, err := agent.New(agent.Config{

@@ -59,10 +59,10 @@ func (a *app) clientConfig(cmd *cobra.Command) (configs.Client, error) {
 func noCluster(member bool) error {
 	if member {
 		return errs.New(errs.Invalid, "this machine belongs to a cluster, but no configuration of yours names it").
-			WithNext("copy the client.yaml that `drover cluster init` wrote to %s, and have an admin list your key: drover operator set", configs.SharedClientFile)
+			WithNext("copy the client.yaml that `drover cluster init` wrote to %s, and have an admin list your key: drover operator set NAME --role ROLE --key FILE", configs.SharedClientFile)
 	}
 	return errs.New(errs.Invalid, "no cluster is configured: there is no coordinator to ask").
-		WithNext("make a cluster with `drover cluster init`, or name a client.yaml with --config or DROVER_CONFIG")
+		WithNext("make a cluster with `drover cluster init CLUSTER`, or name a client.yaml with --config or DROVER_CONFIG")
 }
 
 // connect finds a coordinator that knows the leader. It asks all of them with staggered starts, so that a dead one

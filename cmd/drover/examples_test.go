@@ -135,6 +135,15 @@ func TestEveryExampleOfTheHelpMakesSense(t *testing.T) {
 	})
 }
 
+// asksCluster reports whether a verb connects to the cluster.
+func asksCluster(cmd *cobra.Command) (asks bool) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		_, reaches := f.Annotations[connecting]
+		asks = asks || reaches
+	})
+	return asks
+}
+
 // example says what is wrong with a command.
 func example(ts *testscript.TestScript, words []string) error {
 	root := newRoot(&app{})
@@ -145,12 +154,7 @@ func example(ts *testscript.TestScript, words []string) error {
 	if err := cmd.ParseFlags(args); err != nil {
 		return err
 	}
-	asks := false
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		_, reaches := f.Annotations[connecting]
-		asks = asks || reaches
-	})
-	if !asks {
+	if !asksCluster(cmd) {
 		return cmd.ValidateArgs(cmd.Flags().Args())
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) // some go on until they are stopped

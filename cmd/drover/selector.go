@@ -11,6 +11,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/labels"
+	"drover/internal/reason"
 )
 
 // selectorFlag is the value of -l. If the flag is repeated, all selectors must match.
@@ -94,11 +95,13 @@ func (s *selectorFlag) workloadNames(ctx context.Context, c *cluster, typed []st
 // unmatchedView is a list that -l has left empty.
 type unmatchedView string
 
-func (v unmatchedView) text(w io.Writer)           { none(w, string(v), "drover label sets labels") }
+func (v unmatchedView) text(w io.Writer) {
+	none(w, string(v), "drover label --help says how to set labels")
+}
 func (unmatchedView) MarshalJSON() ([]byte, error) { return json.Marshal([]string{}) }
 
 func (s *selectorFlag) matchesNo(kind string) error {
-	return errs.New(errs.NotFound, "no %s matches %s", kind, s).WithNext("drover %ss shows their labels", kind)
+	return errs.New(errs.NotFound, "no %s matches %s", kind, s).WithNext("%s shows their labels", reason.Listing(kind))
 }
 
 // workloadFilter returns a test of a workload's name. Without -l every name passes, also one that was removed.

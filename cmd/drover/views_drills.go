@@ -25,7 +25,7 @@ func (v drillsView) text(w io.Writer) {
 		}
 	}
 	if len(rows) == 0 {
-		none(w, "drills", "drover drill begins one")
+		none(w, "drills", "drover drill WORKLOAD begins one")
 		return
 	}
 	table(w, "ID BEGAN WORKLOAD RESULT HOST LOSS PROMISED RUNS ANSWERS", rows)

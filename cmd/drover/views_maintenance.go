@@ -20,7 +20,7 @@ type (
 
 func (v maintenancesView) text(w io.Writer) {
 	if len(v) == 0 {
-		none(w, "maintenances", "drover maintain begins one")
+		none(w, "maintenances", "drover maintain HOST --do COMMAND begins one")
 		return
 	}
 	var rows [][]string

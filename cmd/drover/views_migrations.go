@@ -20,7 +20,7 @@ type (
 
 func (v migrationsView) text(w io.Writer) {
 	if len(v) == 0 {
-		none(w, "migrations", "drover migrate begins one")
+		none(w, "migrations", "drover migrate WORKLOAD --to HOST begins one")
 		return
 	}
 	var rows [][]string

@@ -16,7 +16,7 @@ type (
 
 func (v plansView) text(w io.Writer) {
 	if len(v) == 0 {
-		none(w, "plans", "drover apply and drover drain make them")
+		none(w, "plans", "drover apply FILE and drover drain HOST make them")
 		return
 	}
 	var rows [][]string

@@ -40,7 +40,7 @@ func (v pointsView) text(w io.Writer) {
 	if len(rows) > 0 {
 		table(w, head, rows)
 	} else {
-		none(w, "restore points", "drover protect has some taken")
+		none(w, "restore points", "drover protect WORKLOAD has some taken")
 	}
 	if len(v.Unheard) > 0 {
 		fmt.Fprintf(w, "not asked, for they do not answer: %s\n", strings.Join(v.Unheard, ", "))

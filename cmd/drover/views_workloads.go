@@ -20,7 +20,7 @@ type (
 
 func (v workloadsView) text(w io.Writer) {
 	if len(v) == 0 {
-		none(w, "workloads", "drover run starts one")
+		none(w, "workloads", "to start one: drover run NAME -- COMMAND")
 		return
 	}
 	var rows [][]string
@@ -52,6 +52,9 @@ func (v workloadView) text(w io.Writer) {
 	fact(w, "host", l.Owner)
 	fact(w, "state", stateOf(l))
 	because(w, l.Reasons)
+	if s.State == workload.Lost && spec.Kind != "" && l.Newest == nil {
+		fact(w, "start anew", startLine(spec, l.Owner))
+	}
 	if spec.Init && s.ExitCode != nil && *s.ExitCode == 0 && s.Exited.Sub(s.Started) < 2*time.Second {
 		fact(w, "note", "its command ended at once, and the tree with it: a daemon must be told to stay in the foreground")
 	}

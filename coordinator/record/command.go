@@ -9,6 +9,7 @@ import (
 
 	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/reason"
 )
 
 // Type names a command. Never remove or change a name, because existing logs contain it.
@@ -229,5 +230,5 @@ func conflict(format string, args ...any) *errs.Error {
 	return errs.New(errs.Conflict, format, args...)
 }
 func unknown(what, name string) *errs.Error {
-	return errs.New(errs.NotFound, "no %s is called %q", what, name).WithNext("drover %ss lists them", what)
+	return errs.New(errs.NotFound, "no %s is called %q", what, name).WithNext("%s lists them", reason.Listing(what))
 }

@@ -29,7 +29,11 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 	}
 	was, again := s.Workloads[a.Spec.Name]
 	if w := was; again && (w.Life != Lost || w.Migration != "") {
-		return conflict("a workload called %s exists already, on %s", w.Name, w.Owner).WithNext("choose another name, or drover rm %s", w.Name)
+		taken := conflict("a workload called %s exists already, on %s", w.Name, w.Owner)
+		if w.Ended() {
+			return taken.WithNext("choose another name, or drover rm %s", w.Name)
+		}
+		return taken.WithNext("choose another name; or end that one: drover stop %s, then drover rm %[1]s", w.Name)
 	}
 	if _, ok := s.Hosts[a.Owner]; !ok {
 		return unknown("host", a.Owner)

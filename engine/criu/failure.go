@@ -55,7 +55,7 @@ func failure(what string, images *os.File, logFile string, resp *rpc.CriuResp, e
 
 // unexplained is the advice for a failure that is not in the catalogue. It does not mention the log, which is deleted
 // with the images before anyone can read it.
-const unexplained = "look at the tree with `drover doctor`; if that finds nothing, search for these words at https://github.com/checkpoint-restore/criu/issues"
+const unexplained = "look at the tree with `drover doctor WORKLOAD --to HOST`; if that finds nothing, search for these words at https://github.com/checkpoint-restore/criu/issues"
 
 // full reports whether a directory's file system has no space left.
 func full(dir *os.File) bool {

@@ -183,7 +183,7 @@ func (e *Engine) Kill(ctx context.Context, t engine.Tree) error {
 // Continue implements engine.Engine.
 func (e *Engine) Continue(ctx context.Context, t engine.Tree, keepStopped []int) error {
 	if len(proc.OfTree(t)) == 0 {
-		return errs.New(errs.NotFound, "continue pid %d: %w", t.Pid, engine.ErrGone).WithNext("see `drover show` for how it ended")
+		return errs.New(errs.NotFound, "continue pid %d: %w", t.Pid, engine.ErrGone).WithNext("see `drover show WORKLOAD` for how it ended")
 	}
 	if err := release(t, t.Lock); err != nil {
 		return err

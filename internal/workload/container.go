@@ -63,5 +63,5 @@ func (s Spec) OnlyMoves(what string) error {
 		return nil
 	}
 	return errs.New(errs.Refused, "workload %s is a container, which can be moved but not %s", s.Name, what).
-		WithNext("start its image with `drover run --rootfs`, if you need that")
+		WithNext("start its image with `drover run NAME --rootfs PATH`, if you need that")
 }

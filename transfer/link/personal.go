@@ -79,7 +79,7 @@ func personalKeys(keyFile string) (all []ssh.Signer, err error) {
 		return nil, agentErr
 	}
 	return nil, errs.New(errs.Forbidden, "you have no SSH key to authenticate with: there is none in ~/.ssh, and no SSH agent holds one").
-		WithNext("ssh-keygen -t ed25519, and have an admin list the public key: drover operator set; or name another key's file as identity")
+		WithNext("ssh-keygen -t ed25519, and have an admin list the public key: drover operator set NAME --role ROLE --key FILE; or name another key's file as identity")
 }
 
 // uniqueKeys removes duplicate keys and keeps the order.

@@ -35,7 +35,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Prometheus gets no metrics from drover.
-          runbook: check that drover metrics --listen runs, and that Prometheus reaches it
+          runbook: check that the exporter runs, and that Prometheus reaches it
 
       # Trends, which no single look at the cluster shows.
       - alert: DroverLeaderUnstable

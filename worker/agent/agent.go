@@ -217,7 +217,7 @@ func (a *Agent) prepare() (err error) {
 		}
 	}
 	if lacks := doctor.Lacking(); len(lacks) > 0 {
-		a.log.Warn("this worker lacks capabilities that trees may need to move: drover doctor says which cannot", "lacks", strings.Join(lacks, ", "))
+		a.log.Warn("this worker lacks capabilities that trees may need to move: drover doctor WORKLOAD --to HOST says which cannot", "lacks", strings.Join(lacks, ", "))
 	}
 	if a.generation, err = generation.Open(filepath.Join(a.cfg.StateDir, "generation")); err != nil {
 		return err

@@ -38,7 +38,7 @@ func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.
 		if req.DryRun && a.workloads.HoldsOutput(req.Spec.Name) { // the record would not know that its output passes
 			return workerapi.SessionState{}, errs.New(errs.Refused,
 				"a dry run would interrupt the restore points that the output of %s waits for", req.Spec.Name).
-				WithNext("drover doctor %s checks it without copying", req.Spec.Name)
+				WithNext("drover doctor %s --to %s checks it without copying", req.Spec.Name, req.Target.Host)
 		}
 		a.guard.Pause(req.Spec.Name)
 	}

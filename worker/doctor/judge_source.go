@@ -92,21 +92,21 @@ func judgeProcesses(f *findings, inv workerapi.Inventory, s seen) {
 		f.no("processes", engine.SharedCodeMend, "its first executable memory is shared and read-only, where CRIU cannot begin: %s", who(s.sharedCode))
 	}
 	if len(s.shm) > 0 && !inv.OwnIPCNS {
-		f.no("shm", "start it with `drover run`, which gives it its own IPC namespace, or under `unshare --ipc`",
+		f.no("shm", "start it with `drover run NAME -- COMMAND`, which gives it its own IPC namespace, or under `unshare --ipc`",
 			"process %s has System V shared memory and shares the host's IPC namespace", s.shm[0])
 	}
 }
 
 func judgeStrays(f *findings, s seen) {
 	if len(s.strays) > 0 {
-		f.no("processes", "start it in its own pid namespace with `drover run`, or adopt a root that is the parent of all",
+		f.no("processes", "start it in its own pid namespace with `drover run NAME -- COMMAND`, or adopt a root that is the parent of all",
 			"not below the tree's root, and would stay behind: %s", who(s.strays))
 	}
 }
 
 // anonymousMends say how to do without what CRIU cannot dump.
 var anonymousMends = map[string]string{
-	"io_uring":    "start it with `drover run`, without --io-uring; else keep it from using io_uring by innodb_use_native_aio=0 for MariaDB, sysctl kernel.io_uring_disabled=2 or a seccomp filter",
+	"io_uring":    "start it with `drover run NAME -- COMMAND`, without --io-uring; else keep it from using io_uring by innodb_use_native_aio=0 for MariaDB, sysctl kernel.io_uring_disabled=2 or a seccomp filter",
 	"userfaultfd": "keep it from using userfaultfd",
 	"perf_event":  "stop profiling it",
 	"kvm-vm":      "move the virtual machine by its own means",
@@ -143,7 +143,7 @@ func judgeTerminals(f *findings, o *engine.Options, inv workerapi.Inventory, s s
 	case len(s.terminals) > 0:
 		f.no("terminal", "start it without one: setsid PROGRAM </dev/null >LOG 2>&1", "process %s uses terminal %s, which shows on this host", s.terminals[0], s.terminals[0].what)
 	case len(s.leadOutside) > 0:
-		f.no("session", "start it with `drover run` or setsid", "the session of %s was begun outside its pid namespace, and has no id there", who(s.leadOutside))
+		f.no("session", "start it with `drover run NAME -- COMMAND` or setsid", "the session of %s was begun outside its pid namespace, and has no id there", who(s.leadOutside))
 	case s.foreignLead && !inv.OwnPidNS:
 		o.ShellJob = true
 		f.flag("terminal", "--shell-job", "the leader of its session is not in the tree")

@@ -153,7 +153,7 @@ func judgePids(f *findings, inv workerapi.Inventory, p place) {
 		taken = append(taken, strconv.Itoa(pid)+" ("+by+")")
 	}
 	slices.Sort(taken)
-	mend := "end those processes, choose another target, or start the tree with `drover run`, which gives it its own pids"
+	mend := "end those processes, choose another target, or start the tree with `drover run NAME -- COMMAND`, which gives it its own pids"
 	if inv.Unit != "" {
 		mend = "choose another target, or give the service pids that are free here: run `echo " + strconv.Itoa(p.roomyPid) +
 			" > " + pids.Counter + " && systemctl restart " + inv.Unit + "` on " + inv.Host + ", then remove and adopt it again"

@@ -123,7 +123,7 @@ func judgeMounts(f *findings, inv workerapi.Inventory, p place) {
 		}
 	}
 	for _, s := range p.sockets {
-		f.no("sockets", "end that program, or start the workload with a directory of its own there: `drover run --run own`, or a volume",
+		f.no("sockets", "end that program, or start the workload with a directory of its own there: `drover run NAME --run own -- COMMAND`, or a volume",
 			"another program here listens at %s, as the workload does", s)
 	}
 }

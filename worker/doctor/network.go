@@ -28,7 +28,7 @@ func (l *inspection) network(w workload.Status) error {
 		l.inv.NetworkSettings = append(l.inv.NetworkSettings, "multicast groups and options")
 	}
 	if len(l.seen.tuns) > 0 && !l.inv.OwnNetNS {
-		f.no(checkNetwork, "start it with `drover run --address`, which gives it a network of its own",
+		f.no(checkNetwork, "start it with `drover run NAME --address ADDRESS -- COMMAND`, which gives it a network of its own",
 			"a tun device in the host's network cannot move: %s", who(l.seen.tuns))
 	}
 	if err != nil || !l.inv.OwnNetNS || l.spec.Kind != workload.Run && l.container == nil { // CRIU dumps any other namespace

@@ -129,7 +129,7 @@ func orRun(inv workerapi.Inventory, want workerapi.File) string {
 	if inv.Spec.Kind != workload.Adopt || !isProgram(want) {
 		return ""
 	}
-	return ", or start the workload with `drover run`: programs come along only with a tree that has mounts of its own"
+	return ", or start the workload with `drover run NAME -- COMMAND`: programs come along only with a tree that has mounts of its own"
 }
 
 // Wants returns the programs or root that this host needs from a tree's source, or nil. It agrees with Judge.

@@ -20,7 +20,7 @@ func takenTerminals(inv workerapi.Inventory) (taken []string) {
 // judgeTakenTerminals refuses a target on which CRIU could not give the tree's terminals their numbers.
 func judgeTakenTerminals(f *findings, taken []string) {
 	if len(taken) > 0 {
-		f.no("terminal", "log out there, or start the tree with `drover run`, which gives it terminals of its own",
+		f.no("terminal", "log out there, or start the tree with `drover run NAME -- COMMAND`, which gives it terminals of its own",
 			"the tree's terminals are taken here: %s", some(taken))
 	}
 }

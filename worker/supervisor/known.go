@@ -105,7 +105,7 @@ func foreign(root int, manager, stop string) error {
 			WithNext("adopt its container, with --container podman:NAME")
 	}
 	return errs.New(errs.Refused, "process %d is looked after by %s, which would start it again when it has moved away", root, manager).
-		WithNext("stop it there (%s), and start its program with `drover run`, or as a service of systemd", stop)
+		WithNext("stop it there (%s), and start its program with `drover run NAME -- COMMAND`, or as a service of systemd", stop)
 }
 
 // ancestors returns the living parents of a process, the nearest first, without the host's init.

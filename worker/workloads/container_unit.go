@@ -54,6 +54,6 @@ func (h *Host) retireUnit(ctx context.Context, r record) {
 	}
 	if err := r.Service.RetireUnit(ctx); err != nil {
 		h.log.Error("the files of a unit stay, although its container has left", "workload", r.Spec.Name, "unit", r.Service.Unit,
-			"error", err, "next", "remove them before `drover rm`, or a boot starts it here")
+			"error", err, "next", "remove them before `drover rm WORKLOAD`, or a boot starts it here")
 	}
 }

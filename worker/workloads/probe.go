@@ -75,7 +75,7 @@ func (h *Host) ask(ctx context.Context, st workload.Status, req workerapi.ProbeR
 			if now, gone := h.Get(ctx, st.Name); gone == nil && dead(now.State) {
 				all = append(all, r)
 				return all, errs.New(errs.Failed, "the tree has %s (code %s, signal %d) before %s had passed", now.State, codeOf(now), now.Signal, p).
-					WithNext("see whether it needs something that this host lacks: drover doctor")
+					WithNext("see whether it needs something that this host lacks: drover doctor WORKLOAD --to HOST")
 			}
 			select {
 			case <-time.After(askEvery):

@@ -22,7 +22,7 @@ var (
 )
 
 func TestExplainGivesTheCauseAndTheNextCommand(t *testing.T) {
-	stories := map[string]func(*scene){"quick": quick}
+	stories := map[string]func(*scene){"quick": quick, "advice": advice}
 	if *all {
 		stories["moves"], stories["plans"], stories["deaths"] = moves, plans, deaths
 		stories["maintenances"], stories["coordinators"] = maintenances, coordinators

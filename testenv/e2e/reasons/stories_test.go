@@ -173,7 +173,7 @@ func deaths(s *scene) {
 	s.prints("show db", "its state is unknown")
 	s.check(s.alpha.Boot(ctx))
 	s.check(s.alpha.Restart(ctx))
-	s.explains("a host has rebooted", "web", reason.WorkloadLost, "went down with host alpha", "drover run web")
+	s.explains("a host has rebooted", "web", reason.WorkloadLost, "went down with host alpha", "drover show web")
 	s.do("uncordon alpha")
 	s.prints("points db", "alpha")
 

@@ -1,0 +1,62 @@
+package main
+
+import "drover/internal/workload"
+
+// startLine returns the command that starts or adopts a lost workload anew on host, where its files are. The environment
+// may hold secrets, and is left to a placeholder.
+func startLine(s workload.Spec, host string) string {
+	words := []string{"drover", string(s.Kind), s.Name}
+	add := func(flag, value string) {
+		if value != "" {
+			words = append(words, "--"+flag, value)
+		}
+	}
+	set := func(flag string, is bool) {
+		if is {
+			words = append(words, "--"+flag)
+		}
+	}
+	add("host", host)
+	add("address", s.Address)
+	add("link", s.Link)
+	for _, v := range s.Named() {
+		text := v.Host
+		if s.Kind == workload.Run {
+			text += ":" + v.Inside
+		}
+		if v.Shared {
+			text += ":shared"
+		}
+		add("volume", text)
+	}
+	set("no-find-volumes", !s.FindVolumes)
+	if s.Kind == workload.Adopt {
+		add("unit", s.Find.Unit)
+		add("cgroup", s.Find.Cgroup)
+		add("container", s.Find.Container)
+		if s.Find.Pid != 0 {
+			add("pid", "PID")
+		}
+		return quoted(words)
+	}
+	add("gateway", s.Gateway)
+	add("rootfs", s.Rootfs)
+	add("dir", s.Dir)
+	add("user", s.User)
+	if s.Tmp != workload.Own || s.Rootfs != "" {
+		add("tmp", string(s.Tmp))
+	}
+	if s.Run != workload.Hosts || s.Rootfs != "" {
+		add("run", string(s.Run))
+	}
+	add("limit", (*limitsFlag)(&s.Limits).String())
+	set("no-init", !s.Init)
+	set("io-uring", !s.NoIOUring)
+	if len(s.Env) > 0 {
+		add("env-file", "FILE")
+	}
+	if len(s.Command) > 0 {
+		words = append(append(words, "--"), s.Command...)
+	}
+	return quoted(words)
+}
