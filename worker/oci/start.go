@@ -13,7 +13,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/workload"
-	"drover/worker/accounts"
+	"drover/worker/internal/accounts"
 )
 
 // Complete fills in what a spec leaves open from the configuration of the image that was unpacked in root: command,

@@ -11,7 +11,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
-	"drover/worker/accounts"
+	"drover/worker/internal/accounts"
 	"drover/worker/keeper"
 	"drover/worker/oci"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"drover/worker/accounts"
+	"drover/worker/internal/accounts"
 	"drover/worker/keeper"
 )
 
