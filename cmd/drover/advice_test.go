@@ -195,7 +195,7 @@ func TestTheCommandThatStartsALostWorkloadAnewHasAllOfItsSpec(t *testing.T) {
 	specs := []workload.Spec{
 		{Kind: workload.Run, Command: []string{"sh", "-c", "echo $HOME; sleep 1"}, Tmp: workload.Own, Run: workload.Hosts, Init: true, NoIOUring: true, FindVolumes: true},
 		{
-			Kind: workload.Run, Env: []string{"A=b"}, Dir: "/data", User: "7:7", Rootfs: "/srv/root", Tmp: workload.Own, Volumes: volumes,
+			Kind: workload.Run, Env: []string{"A=b"}, Dir: "/data", User: "7:7", UserName: "lp", Rootfs: "/srv/root", Tmp: workload.Own, Volumes: volumes,
 			Address: "10.0.0.50/24", Gateway: "10.0.0.1", Link: "eth1", Limits: workload.Limits{Memory: 1<<30 + 4096, CPU: 1.5, Pids: 99, CPUWeight: 7},
 		},
 		{Kind: workload.Adopt, Find: workload.Find{Unit: "postgresql@17-main.service"}, Volumes: volumes, Address: "10.0.0.50/24"},
@@ -218,7 +218,7 @@ func TestTheCommandThatStartsALostWorkloadAnewHasAllOfItsSpec(t *testing.T) {
 			verb, _, _ := newRoot(&app{}).Find([]string{string(spec.Kind)})
 			if err := ty.misuse(ty.fill(suggestion{cmd: verb, words: commands(line)[0][2:]})); err != nil {
 				t.Errorf("%s: %v", line, err)
-			} else if got := <-asked; !same(got.Spec, spec) || !same(spec, got.Spec) || got.Host != "alpha" {
+			} else if got := <-asked; !same(got.Spec, spec.Unresolved()) || !same(spec.Unresolved(), got.Spec) || got.Host != "alpha" {
 				t.Errorf("%s asks for %+v", line, got)
 			}
 		}

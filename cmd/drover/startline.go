@@ -42,7 +42,7 @@ func startLine(s workload.Spec, host string) string {
 	add("gateway", s.Gateway)
 	add("rootfs", s.Rootfs)
 	add("dir", s.Dir)
-	add("user", s.User)
+	add("user", s.Unresolved().User)
 	if s.Tmp != workload.Own || s.Rootfs != "" {
 		add("tmp", string(s.Tmp))
 	}
