@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/pki"
+	"drover/internal/wait"
 )
 
 // repeatWithin is how long a machine that has joined may reuse its token, in case the reply was lost. After that, a
@@ -122,9 +123,7 @@ func (c *Coordinator) hangUp(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		select {
-		case <-time.After(hangUpAfter):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, hangUpAfter) {
 			return nil
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -319,9 +320,7 @@ func (d *drill) restore(
 		if err == nil || errs.KindOf(err) != errs.Conflict || tries == pointTries {
 			return report, err
 		}
-		select {
-		case <-time.After(lookForRoom):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, lookForRoom) {
 			return report, ctx.Err()
 		}
 	}

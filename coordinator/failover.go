@@ -15,6 +15,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/reason"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
@@ -66,7 +67,7 @@ func (c *Coordinator) recoverAutomatically(ctx context.Context, l *lead) {
 		for _, one := range found {
 			work.Go(func() { c.attemptFailover(ctx, l, one) })
 		}
-		pause(ctx, time.Until(next))
+		wait.Sleep(ctx, time.Until(next))
 	}
 }
 
@@ -125,7 +126,7 @@ func (c *Coordinator) attemptFailover(ctx context.Context, l *lead, w casualty) 
 	// If there was no verdict, a host that comes back must be able to thaw its tree.
 	for err != nil && w.expiry != nil && ctx.Err() == nil &&
 		c.propose(ctx, record.LeaseReissue{Name: w.Name, ID: w.expiry.ID}) != nil {
-		pause(ctx, failoverTick)
+		wait.Sleep(ctx, failoverTick)
 	}
 	l.leases.mu.Lock()
 	defer l.leases.mu.Unlock()
@@ -134,7 +135,7 @@ func (c *Coordinator) attemptFailover(ctx context.Context, l *lead, w casualty) 
 		delete(l.leases.progress, w.Name)
 		return
 	}
-	a.running, a.backOff = false, min(max(2*a.backOff, firstRetry), lastRetry)
+	a.running, a.backOff = false, wait.Backoff(a.backOff, firstRetry, lastRetry)
 	a.delay(time.Now(), a.backOff, reason.New(reason.FailoverBlocked, "%s does not run, and could not be recovered yet: %s",
 		w.Name, err).WithCommand("%s", cmp.Or(errs.NextOf(err), "drover points "+w.Name)))
 }

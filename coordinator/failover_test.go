@@ -11,6 +11,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/reason"
+	"drover/internal/wait"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
@@ -91,7 +92,7 @@ func TestALeaseThatWasNotConfirmedProvesNothing(t *testing.T) {
 		alpha, _ := c.auto()
 		must(c.claimAt(c.leader(), "alpha", 0))(t)
 		c.burns(alpha)
-		pause(t.Context(), 2*lease.Default)
+		wait.Sleep(t.Context(), 2*lease.Default)
 		if c.has("alpha", 1, ""); c.why(reason.WaitsForLease).Code == "" {
 			t.Error("it does not say why")
 		}
@@ -127,12 +128,12 @@ func TestALeaseIsRenewedLateIfNoHostCouldTakeOver(t *testing.T) {
 		c.auto()
 		c.confirmLease()
 		c.cut("beta", true)
-		pause(t.Context(), 2*lease.Default)
+		wait.Sleep(t.Context(), 2*lease.Default)
 		if why := c.why(reason.FailoverBlocked); !strings.Contains(why.Text, "frozen") {
 			t.Errorf("it says %+v", why)
 		}
 		c.cut("beta", false)
-		pause(t.Context(), lease.Default/2)
+		wait.Sleep(t.Context(), lease.Default/2)
 		if a := must(c.claimAt(c.leader(), "alpha", 0))(t); a.ID == 0 {
 			t.Errorf("the owner, back soon after the other host, got %+v", a)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
+	"drover/internal/wait"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
@@ -81,7 +82,7 @@ func (f *fleet) measureRest(outside func(func())) {
 	var err error
 	outside(func() { err = pprof.StartCPUProfile(file) })
 	must(0, err)(t)
-	all := processorSeconds(func() { pause(t.Context(), *fleetRest) }) / fleetRest.Seconds()
+	all := processorSeconds(func() { wait.Sleep(t.Context(), *fleetRest) }) / fleetRest.Seconds()
 	outside(func() {
 		pprof.StopCPUProfile()
 		tags, err = exec.Command("go", "tool", "pprof", "-tags", "-unit=ms", path).Output()
@@ -137,7 +138,7 @@ func (f *fleet) measureFailover() {
 	decided := time.Since(began)
 	f.waitFor("all hosts are heard", f.allHeard)
 	heard := time.Since(began)
-	pause(t.Context(), 2*time.Second)
+	wait.Sleep(t.Context(), 2*time.Second)
 	f.waitFor("somebody leads", func() bool { return f.leader() != nil })
 	t.Logf("the leader dies: %d elections, next decision after %.2f s, all hosts heard after %.2f s, %d new connections, %d beats lost",
 		f.leader().node.Term()-term, decided.Seconds(), heard.Seconds(), f.dials.Load()-dials, f.unheard.Load()-unheard)

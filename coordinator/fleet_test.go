@@ -18,6 +18,7 @@ import (
 	"drover/engine"
 	"drover/internal/compat"
 	"drover/internal/pki"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
@@ -147,7 +148,7 @@ func (f *fleet) beat(ctx context.Context, h *modelHost) {
 	heart := uplink.Heart{To: uplink.New(h.id.Name, []string{"c1:7201", "c2:7201", "c3:7201"}, func(address string) api.Coordinator {
 		return api.NewClient(pool.HTTP(address, pki.RoleCoordinator))
 	})}
-	pause(ctx, rand.N(time.Second))
+	wait.Sleep(ctx, rand.N(time.Second))
 	uplink.Pace(ctx, func() error {
 		hb := h.hb
 		hb.Workloads, hb.Facts.Load1 = slices.Clone(hb.Workloads), float64(rand.N(400))/100

@@ -10,6 +10,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/generation"
 	"drover/internal/pki"
+	"drover/internal/wait"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
@@ -83,10 +84,8 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	}
 	term := c.node.Term() // read first: Fresh then shows that no later leader came before this one
 	for ; c.node.Fresh(ctx) != nil || term != c.node.Term(); term = c.node.Term() {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 100*time.Millisecond) {
 			return
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 	l := &lead{ctx: ctx, placements: make(chan struct{}, 1), presence: newPresence(time.Now())}

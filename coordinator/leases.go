@@ -10,6 +10,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/lease"
 	"drover/internal/reason"
+	"drover/internal/wait"
 	"drover/transfer/link"
 )
 
@@ -116,7 +117,7 @@ func (c *Coordinator) checkMajorities(ctx context.Context, l *lead) {
 		for _, answer := range waiting {
 			answer <- leads
 		}
-		pause(ctx, checkEvery)
+		wait.Sleep(ctx, checkEvery)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/pki"
 	"drover/internal/reason"
+	"drover/internal/wait"
 )
 
 const (
@@ -74,7 +75,7 @@ func (c *Coordinator) setMute(ctx context.Context, l *lead, req api.MuteRequest)
 // endMutes removes the mutes that have run out or whose problems have got worse, and their subjects that are fixed.
 func (c *Coordinator) endMutes(ctx context.Context, l *lead) {
 	var seen map[uint64]map[string]time.Time // when each subject last had its problem, by the mute's index
-	for ; ctx.Err() == nil; pause(ctx, checkMutesEvery) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, checkMutesEvery) {
 		mutes := c.mutes()
 		if len(mutes) == 0 {
 			continue

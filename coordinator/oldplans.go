@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/pki"
+	"drover/internal/wait"
 )
 
 // A plan that has ended is kept for plansAtLeast. After that it goes when it is older than plansAtMost, or when the
@@ -23,7 +24,7 @@ const (
 
 // removeOldPlans removes ended plans by that rule, until ctx is done.
 func (c *Coordinator) removeOldPlans(ctx context.Context, _ *lead) {
-	for ; ctx.Err() == nil; pause(ctx, lookAtOldPlans) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, lookAtOldPlans) {
 		var old []string
 		c.node.Read(func(s *record.State) { old = oldPlans(s, time.Now()) })
 		for _, name := range old {

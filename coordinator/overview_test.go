@@ -16,6 +16,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/reason"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -113,7 +114,7 @@ func TestAMuteEndsWhenItGetsWorseRunsOutOrIsFixed(t *testing.T) {
 				c.setQuiet(alpha, true)
 				c.awaitHealth(muted) // it only flaps
 				c.setQuiet(alpha, false)
-				pause(t.Context(), fixedAfter)
+				wait.Sleep(t.Context(), fixedAfter)
 				gone()
 				c.setQuiet(alpha, true)
 			},
@@ -222,8 +223,8 @@ func TestManyViewsShareOneLook(t *testing.T) {
 		looks := 0
 		for range 20 {
 			views.Go(func() {
-				for end := time.Now().Add(10 * time.Second); time.Now().Before(end); pause(t.Context(), 10*time.Millisecond) {
-					r.get(func() int { pause(t.Context(), 20*time.Millisecond); looks++; return looks })
+				for end := time.Now().Add(10 * time.Second); time.Now().Before(end); wait.Sleep(t.Context(), 10*time.Millisecond) {
+					r.get(func() int { wait.Sleep(t.Context(), 20*time.Millisecond); looks++; return looks })
 				}
 			})
 		}

@@ -14,6 +14,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/pki"
 	"drover/internal/reason"
+	"drover/internal/wait"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
@@ -59,10 +60,7 @@ func (c *Coordinator) runPlans(ctx context.Context, l *lead) {
 	for tick := true; ; {
 		changed := c.node.Changed()
 		// Deciding takes half a processor at most, however fast the record changes.
-		select {
-		case <-time.After(min(p.turn(ctx, tick), planTick)):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, min(p.turn(ctx, tick), planTick))
 		tick = false
 		select {
 		case <-ctx.Done():

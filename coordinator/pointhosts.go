@@ -10,6 +10,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -204,9 +205,7 @@ func (c *Coordinator) examinePointHost(
 		if time.Since(begun) > unreadWithin {
 			return none, nil
 		}
-		select {
-		case <-time.After(unreadAgain):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, unreadAgain) {
 			return none, ctx.Err()
 		}
 	}

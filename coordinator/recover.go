@@ -12,6 +12,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/rpc"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -188,9 +189,7 @@ func (l *lead) fallsSilent(ctx context.Context, host string) bool {
 		if l.presence.silent(host, time.Now()) {
 			return true
 		}
-		select {
-		case <-time.After(knockEvery):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, knockEvery) {
 			return false
 		}
 	}

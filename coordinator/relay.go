@@ -11,6 +11,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/pki"
 	"drover/internal/rpc"
+	"drover/internal/wait"
 	"drover/transfer/link"
 )
 
@@ -76,17 +77,9 @@ func (c *Coordinator) Pulse(ctx context.Context, p api.Pulse) (api.PulseReply, e
 				return api.PulseReply{}, err
 			}
 		}
-		pause(ctx, 2*relayEvery)
+		wait.Sleep(ctx, 2*relayEvery)
 	}
 	return api.PulseReply{}, c.noLeader()
-}
-
-// pause waits for d, or until ctx is done.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // relay puts a pulse into the next batch, and waits for its answer.
@@ -118,7 +111,7 @@ func (c *Coordinator) relayPulses(ctx context.Context) error {
 			began := time.Now()
 			batch, full := c.gather(first)
 			if c.sendBatch(ctx, batch); !full {
-				pause(ctx, relayEvery-time.Since(began))
+				wait.Sleep(ctx, relayEvery-time.Since(began))
 			}
 		}
 	}
@@ -147,7 +140,7 @@ func (c *Coordinator) sendBatch(ctx context.Context, batch []relayed) {
 	if leader := c.node.Leader(); leader.Name != "" {
 		go func() {
 			for ctx.Err() == nil && c.node.Leader() == leader {
-				pause(ctx, relayEvery)
+				wait.Sleep(ctx, relayEvery)
 			}
 			cancel()
 		}()

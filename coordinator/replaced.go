@@ -12,6 +12,7 @@ import (
 	"drover/internal/generation"
 	"drover/internal/pki"
 	"drover/internal/rpc"
+	"drover/internal/wait"
 	"drover/transfer/link"
 )
 
@@ -100,10 +101,7 @@ func (c *Coordinator) stopReplaced(ctx context.Context, _ *lead) {
 				if rejoined || c.takesConnections(ctx, m.Address) && tellReplaced(ctx, c.pool, m, rebuilt.Generation) == nil {
 					return
 				}
-				select {
-				case <-ctx.Done():
-				case <-time.After(seekReplacedEvery):
-				}
+				wait.Sleep(ctx, seekReplacedEvery)
 			}
 		})
 	}

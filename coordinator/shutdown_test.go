@@ -9,6 +9,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/labels"
 	"drover/internal/pki"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/transfer/link"
 )
@@ -43,7 +44,7 @@ func TestAHostHasItselfDrainedOnlyIfItIsAllowedTo(t *testing.T) {
 		must(says(api.ShutdownBegins))(t)
 		must(says(api.ShutdownBegins))(t)
 		c.waitFor("it moves", func() bool { return must(c.leader().workloadRecord("db"))(t).Migration != "" })
-		pause(t.Context(), time.Second)
+		wait.Sleep(t.Context(), time.Second)
 		must(says(api.ShutdownLate))(t)
 		stands("out of time", "alpha", true)
 		must(says(api.ShutdownOver))(t)

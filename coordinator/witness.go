@@ -6,6 +6,7 @@ import (
 
 	"drover/coordinator/consensus"
 	"drover/internal/errs"
+	"drover/internal/wait"
 )
 
 // passLeadOn makes an elected witness transfer the leadership. A witness must still stand for election, because the
@@ -15,10 +16,8 @@ func (c *Coordinator) passLeadOn(ctx context.Context) {
 		if err := c.handOver(ctx); err != nil && !warned && ctx.Err() == nil {
 			c.log.Warn("this witness was elected; nothing is decided until another coordinator takes over", "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 100*time.Millisecond) {
 			return
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

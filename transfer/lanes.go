@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 )
 
 const (
@@ -223,7 +224,7 @@ func (o *outbox) dial(ctx context.Context, lane int) (io.ReadWriteCloser, error)
 
 // redial reconnects a lost lane, with backoff.
 func (o *outbox) redial(ctx context.Context, lane int, why error) (io.ReadWriteCloser, error) {
-	for wait := redialWait; ; wait = min(2*wait, redialMost) {
+	for pause := redialWait; ; pause = wait.Backoff(pause, redialWait, redialMost) {
 		rw, err := o.dial(ctx, lane)
 		if err == nil {
 			o.mu.Lock()
@@ -234,9 +235,7 @@ func (o *outbox) redial(ctx context.Context, lane int, why error) (io.ReadWriteC
 		if !errors.Is(err, ErrLost) && errs.KindOf(err) != errs.Unavailable && ctx.Err() == nil {
 			return nil, err
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return nil, errors.Join(context.Cause(ctx), why)
 		}
 	}

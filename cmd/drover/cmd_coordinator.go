@@ -15,6 +15,7 @@ import (
 	"drover/coordinator"
 	"drover/internal/errs"
 	"drover/internal/pki"
+	"drover/internal/wait"
 )
 
 var pageCoordinator = page{
@@ -150,16 +151,12 @@ func readFounding(file string) (*founding, error) {
 // forgetFounding removes the founding file once its data is in the record. Otherwise, losing the record later would
 // silently create a second cluster with the same name.
 func forgetFounding(ctx context.Context, c *coordinator.Coordinator, file string) {
-	for {
-		if st, err := c.Cluster(ctx); err == nil && st.Name != "" {
-			os.Remove(file)
-			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(100 * time.Millisecond):
-		}
+	founded := func() bool {
+		st, err := c.Cluster(ctx)
+		return err == nil && st.Name != ""
+	}
+	if wait.Until(ctx, 100*time.Millisecond, founded) {
+		os.Remove(file)
 	}
 }
 

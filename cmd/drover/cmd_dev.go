@@ -18,6 +18,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/owned"
 	"drover/internal/pki"
+	"drover/internal/wait"
 )
 
 var pageDev = page{
@@ -168,10 +169,8 @@ func (d dev) join(ctx context.Context, w configs.Worker) error {
 	defer cancel()
 	c, err := connect(ctx, client)
 	for ; err != nil; c, err = connect(ctx, client) {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 100*time.Millisecond) { // there is no event to wait for
 			return errs.New(errs.Timeout, "the coordinator does not lead after %s: %w", devStart, err)
-		case <-time.After(100 * time.Millisecond): // there is no event to wait for
 		}
 	}
 	defer c.Close()
@@ -220,10 +219,8 @@ func (d dev) awaitHeard(ctx context.Context, since time.Time, hosts func(context
 		} else if time.Since(answered) > devStart && ctx.Err() == nil {
 			return errs.New(errs.KindOf(err), "the coordinator has not said for %s whether it hears the worker: %w", devStart, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 20*time.Millisecond) { // there is no event to wait for
 			return nil
-		case <-time.After(20 * time.Millisecond): // there is no event to wait for
 		}
 	}
 }

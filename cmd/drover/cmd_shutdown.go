@@ -10,6 +10,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/pki"
+	"drover/internal/wait"
 	"drover/transfer/link"
 )
 
@@ -110,10 +111,8 @@ func sayShutdown(ctx context.Context, c *cluster, step api.ShutdownStep) (plan s
 		if err == nil || errs.KindOf(err) != errs.Unavailable {
 			return plan, err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, time.Second) {
 			return "", err
-		case <-time.After(time.Second):
 		}
 	}
 }

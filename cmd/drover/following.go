@@ -12,6 +12,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 )
 
 // follow shows a migration until its end and returns how it ended, as an error if it did not succeed.
@@ -227,10 +228,8 @@ func watchAll[T any](ctx context.Context, c *cluster, look func(context.Context,
 		} else if errs.KindOf(err) != errs.Unavailable {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 300*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(300 * time.Millisecond):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/rpc"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -177,7 +178,7 @@ func (s *siteRun) insist(ctx context.Context, i int, m api.GroupMember, until ti
 			return err
 		}
 		s.set(i, func(r *siteResult) { r.Waits = oneLine(err.Error()) })
-		pause(ctx)
+		wait.Sleep(ctx, tryAgain)
 		if kind == errs.Unavailable {
 			s.findLeader(ctx)
 		}
@@ -269,7 +270,7 @@ func (s *siteRun) ask(ctx context.Context, i int, w api.Workload, m api.GroupMem
 				return errs.New(errs.Failed, "%s", why).WithNext("%s", report.Next)
 			}
 			s.set(i, func(r *siteResult) { r.Waits = oneLine(why) })
-			pause(ctx)
+			wait.Sleep(ctx, tryAgain)
 		}
 	}
 	return nil
@@ -283,13 +284,6 @@ func runs(s workload.State) bool {
 // down reports whether a workload in that state will not answer without intervention.
 func down(s workload.State) bool {
 	return s == workload.Exited || s == workload.Lost || s == workload.Stopped || s == workload.Fenced
-}
-
-func pause(ctx context.Context) {
-	select {
-	case <-time.After(tryAgain):
-	case <-ctx.Done():
-	}
 }
 
 // coordinator returns the coordinator in use.

@@ -7,6 +7,7 @@ import (
 
 	"drover/coordinator/record"
 	"drover/internal/migration"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
 
@@ -68,7 +69,7 @@ func (d *driver) finish(ctx context.Context, s *slot, a Action, got answer, unwa
 		if unwanted {
 			return
 		}
-		s.pause = min(max(firstRetry, 2*s.pause), longest)
+		s.pause = wait.Backoff(s.pause, firstRetry, longest)
 		s.retry = now.Add(s.pause)
 		if a.Do != Record {
 			d.view.Answered(a, got.role, nil, got.err, now)
@@ -114,9 +115,7 @@ func (d *driver) watch(ctx context.Context, role migration.Role) {
 		return
 	}
 	d.slog.Debug("watch ended", "migration", d.id, "role", role, "error", err)
-	select { // avoids a busy loop if the host ends streams at once
-	case <-time.After(firstRetry):
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, firstRetry) { // avoids a busy loop if the host ends streams at once
 		return
 	}
 	look, cancel := context.WithTimeout(ctx, limits[Look])

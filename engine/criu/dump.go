@@ -19,6 +19,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/freezer"
 	"drover/internal/migration"
+	"drover/internal/wait"
 )
 
 const dumpLog = "dump.log"
@@ -44,9 +45,7 @@ func (e *Engine) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold,
 		if !errors.Is(err, engine.ErrMoment) || !unnoticed || try == momentTries {
 			return h, err
 		}
-		select {
-		case <-time.After(momentPause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, momentPause) {
 			return nil, err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/notify"
+	"drover/internal/wait"
 )
 
 // Config configures a Filler.
@@ -122,7 +123,7 @@ func (f *Filler) fail(err error) {
 	f.changed.Broadcast()
 	f.mu.Unlock()
 	for vouched && f.config.Kill() != nil {
-		<-time.After(killRetryDelay) // faults stay blocked; retrying is the only safe option
+		wait.For(killRetryDelay) // faults stay blocked; retrying is the only safe option
 	}
 	f.mu.Lock()
 	all := f.spaces // includes children forked meanwhile

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/fdpass"
+	"drover/internal/wait"
 )
 
 // accept waits for the engine and serves its connection until it ends.
@@ -130,9 +131,7 @@ func (f *Filler) retrySend(ctx context.Context, send func() error) error {
 		if !errors.Is(err, unix.EAGAIN) {
 			return err
 		}
-		select {
-		case <-time.After(sendRetryDelay):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, sendRetryDelay) {
 			return ctx.Err()
 		}
 	}

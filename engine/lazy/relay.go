@@ -8,13 +8,13 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/fdpass"
+	"drover/internal/wait"
 )
 
 // The protocol has three parties:
@@ -157,7 +157,7 @@ func (r *Relay) onFillerGone() {
 	released, criu := r.released, r.criu
 	r.mu.Unlock()
 	for released && r.kill() != nil {
-		<-time.After(killRetryDelay) // retrying is the only safe option
+		wait.For(killRetryDelay) // retrying is the only safe option
 	}
 	r.mu.Lock()
 	r.closeUffdsLocked()

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/internal/wait"
 )
 
 const (
@@ -179,12 +180,8 @@ func (s *space) fork(uffd *os.File, m Memory) *space {
 }
 
 func pause(ctx context.Context) error {
-	t := time.NewTimer(50 * time.Microsecond)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, 50*time.Microsecond) {
 		return ctx.Err()
 	}
+	return nil
 }

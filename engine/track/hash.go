@@ -16,6 +16,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/internal/proc"
+	"drover/internal/wait"
 )
 
 // maxRun is the longest run emitted, in pages.
@@ -123,7 +124,7 @@ func alive(pid int) bool {
 		if pid <= 0 || unix.Kill(pid, 0) != nil {
 			return false
 		}
-		<-time.After(5 * time.Millisecond)
+		wait.For(5 * time.Millisecond)
 	}
 	return false
 }

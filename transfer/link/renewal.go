@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"drover/internal/pki"
+	"drover/internal/wait"
 )
 
 const (
@@ -39,16 +40,12 @@ type Renewal struct {
 
 // Run renews until ctx is done.
 func (r *Renewal) Run(ctx context.Context) {
-	for wait := time.Until(r.Identity().Due()); ; {
-		t := time.NewTimer(min(max(wait, time.Second), maxRenewalSleep))
-		select {
-		case <-ctx.Done():
-			t.Stop()
+	for pause := time.Until(r.Identity().Due()); ; {
+		if !wait.Sleep(ctx, min(max(pause, time.Second), maxRenewalSleep)) {
 			return
-		case <-t.C:
 		}
 		now := r.Identity()
-		if wait = time.Until(now.Due()); wait > 0 {
+		if pause = time.Until(now.Due()); pause > 0 {
 			continue
 		}
 		next, err := r.Renew(ctx)
@@ -56,11 +53,11 @@ func (r *Renewal) Run(ctx context.Context) {
 			return
 		}
 		if err != nil {
-			wait = time.Until(now.Expires()) / retryPart
+			pause = time.Until(now.Expires()) / retryPart
 			r.Log.Warn("certificates could not be renewed; it is tried again", "expires", now.Expires(), "error", err)
 			continue
 		}
-		wait = time.Until(next.Due())
+		pause = time.Until(next.Due())
 		r.Log.Info("certificates were renewed", "expires", next.Expires())
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/pki"
+	"drover/internal/wait"
 )
 
 // Options configures a Server. The zero value admits only the cluster's certificates. Callbacks are called
@@ -147,7 +148,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 // accept retries temporary errors, such as descriptor exhaustion or an aborted connection. It returns nil, nil when ctx
 // is done.
 func accept(ctx context.Context, l net.Listener, log *slog.Logger) (net.Conn, error) {
-	for wait := 5 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	const first = 5 * time.Millisecond
+	for pause := first; ; pause = wait.Backoff(pause, first, time.Second) {
 		raw, err := l.Accept()
 		switch {
 		case ctx.Err() != nil:
@@ -160,10 +162,8 @@ func accept(ctx context.Context, l net.Listener, log *slog.Logger) (net.Conn, er
 		case errors.Is(err, net.ErrClosed):
 			return nil, errs.New(errs.Failed, "serve at %s: %w", l.Addr(), err)
 		}
-		log.Warn("cannot accept a connection", slog.Any("error", err), slog.Duration("retry_in", wait))
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		log.Warn("cannot accept a connection", slog.Any("error", err), slog.Duration("retry_in", pause))
+		if !wait.Sleep(ctx, pause) {
 			return nil, nil
 		}
 	}

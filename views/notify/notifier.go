@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/views"
 )
 
@@ -76,7 +77,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	delivering, ctx := errgroup.WithContext(ctx)
 	delivering.Go(func() error { return n.deliverAll(ctx) })
-	for ; ctx.Err() == nil; wait(ctx, o.Every) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, o.Every) {
 		n.poll(ctx)
 	}
 	gone := delivering.Wait()
@@ -157,12 +158,12 @@ func (n *notifier) deliverAll(ctx context.Context) error {
 		case time.Since(e.Queued) >= n.RetryFor:
 			n.Log.Error("gave up an event", "event", e.ID, "text", e.Text, "error", err)
 			n.removeHead()
-			wait(ctx, said.after)
+			wait.Sleep(ctx, said.after)
 		default:
 			delay := max(backoff, said.after)
 			n.Log.Warn("delivery failed and will be tried again", "event", e.ID, "in", delay, "error", err)
-			wait(ctx, delay)
-			backoff = min(2*backoff, maxBackoff)
+			wait.Sleep(ctx, delay)
+			backoff = wait.Backoff(backoff, firstBackoff, maxBackoff)
 			n.postponeHead()
 		}
 	}
@@ -197,11 +198,4 @@ func (n *notifier) postponeHead() {
 		}
 	}
 	n.state.Queue = slices.Concat(others, same)
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

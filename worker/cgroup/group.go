@@ -14,6 +14,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/freezer"
+	"drover/internal/wait"
 )
 
 // Group is the absolute path of a cgroup v2 directory.
@@ -163,10 +164,7 @@ func (g Group) Remove(ctx context.Context) error {
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(5 * time.Millisecond):
-		}
+		wait.Sleep(ctx, 5*time.Millisecond)
 	}
 }
 

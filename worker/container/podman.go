@@ -18,6 +18,7 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/worker/container/standin"
 	"drover/worker/pace"
 )
@@ -202,13 +203,9 @@ func lockDir(ctx context.Context, path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	for syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-			dir.Close()
-			return nil, errs.New(errs.Timeout, "an earlier command of podman has not ended").WithNext("see who has %s open", path)
-		}
+	if !wait.Until(ctx, 10*time.Millisecond, func() bool { return syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil }) {
+		dir.Close()
+		return nil, errs.New(errs.Timeout, "an earlier command of podman has not ended").WithNext("see who has %s open", path)
 	}
 	return dir, nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"drover/internal/wait"
 )
 
 // Many states that CRIU cannot dump are normal for a moment, such as a shell in vfork. The survey only suspects them,
@@ -40,15 +42,13 @@ func (l *inspection) suspect(h *hindrance, o owner, lasts func() bool) {
 func (l *inspection) lasting(ctx context.Context) error {
 	l.suspectSessions()
 	end := time.Now().Add(lastsFor)
-	for rest := firstRest; ; rest *= 2 {
+	for rest := firstRest; ; rest = wait.Backoff(rest, firstRest, lastsFor/10) {
 		over := time.Now().After(end)
 		l.suspects = slices.DeleteFunc(l.suspects, func(s suspect) bool { return !s.lasts() })
 		if over || len(l.suspects) == 0 {
 			break
 		}
-		select {
-		case <-time.After(min(rest, lastsFor/10)):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, rest) {
 			return ctx.Err()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/worker/network"
 )
 
@@ -99,9 +100,7 @@ func (g *Gate) Drain(ctx context.Context) error {
 			}
 			break
 		}
-		select {
-		case <-time.After(lookEvery):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, lookEvery) {
 			return ctx.Err()
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"drover/engine/lazy"
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/worker/cgroup"
 	"drover/worker/pace"
 )
@@ -175,7 +176,7 @@ func fill(eager, spilled bool, dir Dir, images, group string) int {
 			break
 		}
 		log.Error("cannot record that filling is complete", "error", failed) // the source stays held meanwhile
-		<-time.After(noteAgain)
+		wait.For(noteAgain)
 	}
 	if err != nil {
 		log.Warn("memory not filled in", "error", err)

@@ -9,6 +9,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/wait"
 )
 
 // begin admits a dump or restore, unless another is running or has an active hold. Queries for the hold block until
@@ -118,7 +119,7 @@ func (k *keeper) abortOnWorkerExit(cl *call, h engine.Hold) {
 	go func() {
 		defer unix.Close(worker)
 		for again := time.Duration(0); endsBefore(worker, ended); again = undoAgain {
-			<-time.After(again)
+			wait.For(again)
 			err := h.Abort(context.Background())
 			k.markEnded(ended, err)
 			k.log.Warn("the worker ended while it held the tree, which runs on", "pid", h.Pid(), "error", err)

@@ -11,6 +11,7 @@ import (
 
 	"drover/engine/lazy"
 	"drover/internal/errs"
+	"drover/internal/wait"
 )
 
 // BeatEvery is the interval of the filler's heartbeat.
@@ -79,8 +80,6 @@ func EndFiller(ctx context.Context, dir Dir) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, fillerEnds)
 	defer cancel()
-	for unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil && ctx.Err() == nil {
-		<-time.After(time.Millisecond)
-	}
+	wait.Until(ctx, time.Millisecond, func() bool { return unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil })
 	return nil
 }

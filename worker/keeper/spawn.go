@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/worker/cgroup"
 	"drover/worker/pace"
 )
@@ -130,10 +131,8 @@ func Gone(ctx context.Context, dir Dir) error {
 		if !errors.Is(err, unix.EWOULDBLOCK) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 5*time.Millisecond) {
 			return errs.New(errs.Timeout, "the keeper in %s did not exit", dir)
-		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/freezer"
+	"drover/internal/wait"
 )
 
 // Guard enforces the leases in dir until there are none or ctx is done. It feeds the watchdog as long as enforcing
@@ -52,7 +53,7 @@ func (s store) enforce(all map[string]entry) (cgroups []string, err error) {
 // dropStale removes a lease that enforce has set on a cgroup by mistake. It retries while the worker holds the lock.
 func dropStale(group string) {
 	for errors.Is(freezer.DropLease(group), unix.EWOULDBLOCK) {
-		<-time.After(time.Millisecond)
+		wait.For(time.Millisecond)
 	}
 }
 

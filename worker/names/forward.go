@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"drover/internal/wait"
 )
 
 // Limits per tree. Programs retry dropped queries.
@@ -58,7 +60,7 @@ func (f *Forwarder) answerDatagrams() {
 			return
 		}
 		if err != nil {
-			<-time.After(calmDown)
+			wait.For(calmDown)
 		}
 		if err != nil || n < headerLength {
 			continue
@@ -136,7 +138,7 @@ func (f *Forwarder) answerConnections() {
 			return
 		}
 		if err != nil { // such as EMFILE, which may pass
-			<-time.After(calmDown)
+			wait.For(calmDown)
 			<-room
 			continue
 		}

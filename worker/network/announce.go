@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 )
 
 // Announcements are repeated, because a neighbour that misses them keeps the old MAC address until its cache entry
@@ -62,7 +63,7 @@ func Announce(ctx context.Context, nsPath string, addr netip.Addr) error {
 func repeat(nsPath string, addr netip.Addr, senders []*sender) {
 	defer closeAll(senders)
 	for range announcements - 1 {
-		<-time.After(announceEvery)
+		wait.For(announceEvery)
 		// Check explicitly, because packet sockets bypass nftables.
 		if fenced, err := Fenced(context.Background(), nsPath, addr); err != nil || fenced || !addressIn(nsPath, addr) {
 			return

@@ -16,6 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 )
 
 // Sender identifies a tree's frames on a host link.
@@ -95,9 +96,7 @@ func Hears(ctx context.Context, name string, within time.Duration) (hears bool, 
 				_, _ = WhoHas(ctx, name, addr.Unmap(), 0) // the answer counts as any frame does
 			}
 		}
-		select {
-		case <-time.After(within):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, within) {
 			return ctx.Err()
 		}
 		after, err := h.LinkByIndex(before.Attrs().Index)

@@ -15,6 +15,7 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/wait"
 )
 
 // A peer answers a repeated handshake with its real sequence numbers, once in 500 ms for each connection
@@ -50,14 +51,14 @@ func ResetPeers(ctx context.Context, nsPath string, all []image.Connection) erro
 		return errs.New(errs.KindOf(err), "tell peers that their connections have ended: %w", err)
 	}
 	for round := 0; round < resetRounds && len(all) > 0; round++ {
-		if round > 0 && !pause(ctx, resetEvery) {
+		if round > 0 && !wait.Sleep(ctx, resetEvery) {
 			return ctx.Err()
 		}
 		for some := range slices.Chunk(all, resetsAtOnce) {
 			for _, c := range some {
 				sockets.send(c)
 			}
-			if !pause(ctx, resetPause) {
+			if !wait.Sleep(ctx, resetPause) {
 				return ctx.Err()
 			}
 		}
@@ -79,15 +80,6 @@ func fromHere(own []net.Addr, all []image.Connection) (from []image.Connection) 
 		}
 	}
 	return from
-}
-
-func pause(ctx context.Context, d time.Duration) (over bool) {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // rawSockets send whole IP packets, and receive none.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/wait"
 )
 
 const (
@@ -61,9 +63,7 @@ func (c *CPU) Wait(ctx context.Context) (waited time.Duration, err error) {
 		if over <= 0 {
 			return time.Since(begun), ctx.Err()
 		}
-		select {
-		case <-time.After(min(lookEvery, time.Duration(float64(over)/cores))):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, min(lookEvery, time.Duration(float64(over)/cores))) {
 			return time.Since(begun), ctx.Err()
 		}
 	}

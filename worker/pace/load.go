@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"strings"
 	"time"
+
+	"drover/internal/wait"
 )
 
 // mostAsked is how many threads of a cgroup Load looks at.
@@ -19,7 +21,7 @@ func Load(group string) float64 {
 	const readings, apart = 25, 4 * time.Millisecond
 	load := loadNow(group)
 	for i := 1; i < readings && load > 1; i++ {
-		<-time.After(apart)
+		wait.For(apart)
 		load = min(load, loadNow(group))
 	}
 	return load

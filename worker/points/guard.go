@@ -13,6 +13,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/pki"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -248,7 +249,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 		if !errors.Is(err, errNotBegun) {
 			w.letGo()
 		}
-		w.retry = min(max(2*w.retry, firstRetry), order.Every)
+		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
 		next = later(begun.Add(w.retry), time.Now().Add(time.Second))
 	}
 	g.mu.Lock()

@@ -9,6 +9,7 @@ import (
 
 	"drover/engine/lazy"
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/transfer"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
@@ -139,9 +140,7 @@ func (t *target) awaitFill(ctx context.Context, m *memory) (filled bool, err err
 		case f.All > 0 && !m.eager:
 			return false, nil
 		}
-		select {
-		case <-time.After(lookHeld):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, lookHeld) {
 			return false, ctx.Err()
 		}
 	}
@@ -201,9 +200,7 @@ func (t *target) watchFilling(ctx context.Context) {
 			t.diary.writeProgress()
 			t.mu.Unlock()
 		}
-		select {
-		case <-time.After(lookRunning):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, lookRunning) {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 )
 
 // imagesOf returns a source's image directory. The leading dot separates it from those of incoming trees, which are
@@ -31,7 +32,7 @@ func removeImages(dir string) error {
 	remove := func() error { return errors.Join(os.RemoveAll(away), os.RemoveAll(dir)) }
 	err := remove()
 	for end := time.Now().Add(writesOn); errors.Is(err, unix.ENOTEMPTY) && time.Now().Before(end); err = remove() {
-		<-time.After(tryAgain)
+		wait.For(tryAgain)
 	}
 	if err != nil {
 		return errs.New(errs.Failed, "remove images: %w", err).WithNext("remove %s and %s by hand: they hold the tree's memory", dir, away)

@@ -9,6 +9,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/journal"
 	"drover/worker/session/rules"
@@ -254,12 +255,7 @@ const againAfter = time.Second
 
 // retry waits for after, and then calls f every againAfter until f returns true or ctx is done.
 func retry(ctx context.Context, after time.Duration, f func() (over bool)) {
-	for {
-		select { // there is no event to wait for
-		case <-ctx.Done():
-			return
-		case <-time.After(after):
-		}
+	for wait.Sleep(ctx, after) { // there is no event to wait for
 		if f() {
 			return
 		}

@@ -14,6 +14,7 @@ import (
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 	"drover/transfer"
 	workerapi "drover/worker/api"
 	"drover/worker/mirror"
@@ -271,9 +272,7 @@ func (s *source) freeze(ctx context.Context) error {
 		if err := s.early.wait(ctx); err != nil { // the stream has one writer at a time
 			return err
 		}
-		select {
-		case <-time.After(freezePause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, freezePause) {
 			return ctx.Err()
 		}
 	}

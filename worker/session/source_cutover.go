@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/transfer"
 	"drover/worker/session/cutover"
 	"drover/worker/tree"
@@ -69,12 +70,7 @@ func (s *source) stopDeadline() bool { return s.late == nil || s.late.Stop() }
 func (s *source) watchSending(ctx context.Context) {
 	var still tree.Stillness
 	within := s.host.stillFor(sendsWithin)
-	for {
-		select {
-		case <-time.After(lookRunning):
-		case <-ctx.Done():
-			return
-		}
+	for wait.Sleep(ctx, lookRunning) {
 		beats := uint64(0)
 		// The target acknowledges only every AckEvery bytes and at the end of the stream.
 		if now := s.out.Progress(); now.WaitingBytes >= transfer.AckEvery || now.WaitingBytes > 0 && s.finishing.Load() {

@@ -9,6 +9,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 	"drover/worker/tree"
@@ -172,9 +173,7 @@ func (t *target) syncFiles(ctx context.Context) {
 		return
 	}
 	for !t.killIncomplete(ctx, errs.New(errs.KindOf(err), "write the files of %s to the disks of %s: %w", t.req.Spec.Name, t.host.cfg.Host, err)) {
-		select {
-		case <-time.After(lookAlive):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, lookAlive) {
 			return
 		}
 	}

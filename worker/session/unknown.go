@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"drover/internal/migration"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 	"drover/worker/tree"
@@ -24,12 +25,7 @@ func (r *Registry) findUnknown() {
 			}
 			r.takeUpUnknown(part)
 		}
-		select {
-		case <-r.ctx.Done():
-			return true
-		case <-time.After(findEvery):
-			return false
-		}
+		return !wait.Sleep(r.ctx, findEvery)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/worker/cgroup"
 	"drover/worker/container"
 	"drover/worker/stat"
@@ -78,10 +79,8 @@ func (c containers) awaitMonitor(ctx context.Context, id string) error {
 		if args, _ := stat.Head(main, "cmdline"); len(args) > 0 && !bytes.Contains(args, []byte(id)) { // it was started again
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 20*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

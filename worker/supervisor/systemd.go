@@ -17,6 +17,7 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/worker/stat"
 )
 
@@ -321,10 +322,8 @@ func setWatchdog(ctx context.Context, c *dbus.Conn, unit string, main int, micro
 		if err != nil || u.watchdog == microseconds || u.main != main {
 			return err
 		}
-		select { // systemd says nothing when it has taken a message
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 10*time.Millisecond) { // systemd says nothing when it has taken a message
 			return ctx.Err()
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 	return errs.New(errs.Refused, "systemd does not change the watchdog of %s", unit).WithNext("restart it without WatchdogSec=")

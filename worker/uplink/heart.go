@@ -7,6 +7,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/wait"
 )
 
 const (
@@ -78,16 +79,13 @@ func Pace(ctx context.Context, beat func() error) {
 		began := time.Now()
 		err := beat()
 		took := time.Since(began)
-		wait := beatEvery - took%beatEvery
+		pause := beatEvery - took%beatEvery
 		if err == nil {
 			backOff = 0
 		} else {
-			backOff = min(max(2*backOff, maxBackOff/4), maxBackOff)
-			wait = beatEvery + rand.N(backOff) - took
+			backOff = wait.Backoff(backOff, maxBackOff/4, maxBackOff)
+			pause = beatEvery + rand.N(backOff) - took
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, pause)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/wait"
 )
 
 // mostCode is how much of a mapping is searched for an instruction, in bytes.
@@ -22,7 +24,7 @@ func findEntry(pid int) (at uint64, err error) {
 		if at, err = entryNow(pid); !errors.Is(err, ErrEntry) {
 			break
 		}
-		<-time.After(time.Millisecond / 2)
+		wait.For(time.Millisecond / 2)
 	}
 	return at, err
 }
