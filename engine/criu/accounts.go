@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/internal/proc"
 	"drover/engine/internal/vmflags"
+	"drover/internal/proc"
 )
 
 // accounts replaces /proc/PID/smaps for CRIU with a file that is cheaper to produce. CRIU needs only the addresses and
@@ -34,12 +34,12 @@ const muchMemory = 16 << 20
 // the last case, CRIU in a new namespace would dump the host's as the tree's.
 func newAccounts(t engine.Tree) *accounts {
 	a := &accounts{files: map[int]*os.File{}}
-	own := namespaceOf(os.Getpid(), "mnt")
-	for _, pid := range proc.OfTree(t) {
-		if namespaceOf(pid, "mnt") == own {
+	own := proc.Namespace(os.Getpid(), "mnt")
+	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
+		if proc.Namespace(pid, "mnt") == own {
 			return nil
 		}
-		if kib, _ := statusNumber(pid, "VmRSS"); kib<<10 > muchMemory {
+		if proc.Status(pid).Bytes("VmRSS") > muchMemory {
 			a.files[pid] = nil
 		}
 	}
@@ -78,7 +78,7 @@ func (a *accounts) prepare() error {
 
 // cover mounts an empty file over a process's smaps and returns it, or nil on failure.
 func cover(pid int) *os.File {
-	smaps := filepath.Join("/proc", strconv.Itoa(pid), "smaps")
+	smaps := proc.Path(pid, "smaps")
 	f, err := os.OpenFile(filepath.Join(place, strconv.Itoa(pid)), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil
@@ -115,7 +115,7 @@ func accountOf(pid int) ([]byte, error) {
 			return account, nil
 		}
 	}
-	return os.ReadFile(fmt.Sprintf("/proc/%d/smaps", pid))
+	return os.ReadFile(proc.Path(pid, "smaps"))
 }
 
 // Close closes the files. It is idempotent.

@@ -9,10 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"drover/internal/freezer"
+	"drover/internal/proc"
 )
 
 // setFrozen freezes or thaws a cgroup through cgroup.freeze. After a freeze, no task of the group runs user code, even
@@ -72,15 +72,9 @@ func isFrozen(cgroup string) bool {
 
 // moveHere moves a process out of a cgroup into this process's own.
 func moveHere(pid int, from string) error {
-	own, err := os.ReadFile("/proc/self/cgroup")
+	path, err := proc.Cgroup("self")
 	if err != nil {
 		return err
-	}
-	var path string
-	for line := range strings.Lines(string(own)) {
-		if p, ok := strings.CutPrefix(line, "0::"); ok {
-			path = strings.TrimSpace(p)
-		}
 	}
 	root := from // walk up to the root of the cgroup mount
 	for isCgroup(filepath.Dir(root)) {

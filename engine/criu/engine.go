@@ -21,6 +21,7 @@ import (
 	"drover/engine/track/inject"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/proc"
 )
 
 // defaultTimeout bounds a pre-dump, and how long CRIU may take to carry a verdict out.
@@ -275,11 +276,8 @@ func inDir(dir *os.File, name string) string {
 
 // netnsOf returns the path of a process's network namespace, or "" if it is the caller's own.
 func netnsOf(pid int) string {
-	path := fmt.Sprintf("/proc/%d/ns/net", pid)
-	theirs, err := os.Readlink(path)
-	own, _ := os.Readlink("/proc/thread-self/ns/net")
-	if err != nil || theirs == own || !strings.HasPrefix(theirs, "net:") {
+	if theirs := proc.Namespace(pid, "net"); !strings.HasPrefix(theirs, "net:") || theirs == proc.Namespace(proc.ThisThread, "net") {
 		return ""
 	}
-	return path
+	return proc.Path(pid, "ns/net")
 }

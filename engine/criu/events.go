@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/internal/proc"
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/watches"
 )
 
@@ -23,11 +23,11 @@ const emptyWithin = 20 * time.Millisecond
 // own reads may have filled, and that the tree does not empty: no dump would ever find it empty. For a restore point
 // it leaves out every queue that the tree does not empty, because a point without the events is better than none.
 func findQueues(ctx context.Context, t engine.Tree, point bool) (all []queue) {
-	eachDescriptor(t, func(pid, fd int, target string) {
-		if target == "anon_inode:inotify" {
-			all = append(all, queue{pid, fd})
+	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) {
+		if d.Object() == "anon_inode:inotify" {
+			all = append(all, queue{d.Pid, d.FD})
 		}
-	})
+	}
 	unread := slices.DeleteFunc(slices.Clone(all), queue.empty)
 	if point {
 		ctx, cancel := context.WithTimeout(ctx, emptyWithin)

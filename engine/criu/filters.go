@@ -4,18 +4,15 @@ import (
 	"bytes"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
-	"strconv"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/engine/internal/proc"
 	"drover/internal/errs"
 	"drover/internal/iouring"
+	"drover/internal/proc"
 )
 
 // A process with a seccomp filter may not suspend or read the filters of others (check_ptrace_options and
@@ -25,32 +22,22 @@ import (
 
 // mostFilters returns the largest number of seccomp filters on any thread of a tree.
 func mostFilters(t engine.Tree) (most int) {
-	for _, pid := range proc.OfTree(t) {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
-		for _, path := range threads {
-			b, _ := os.ReadFile(path) // a thread that has ended has none
-			most = max(most, filtersIn(b))
-		}
+	for status := range proc.ThreadStatuses(proc.Tree(t.Pid, t.Cgroup)) {
+		most = max(most, filtersIn(status))
 	}
 	return most
 }
 
 // filtersIn returns the number of filters in a thread's status (proc_pid_status(5)). It returns math.MaxInt for strict
 // mode, or if the kernel does not report the number.
-func filtersIn(status []byte) int {
-	value := func(key string) string {
-		_, rest, _ := bytes.Cut(status, []byte("\n"+key+":\t"))
-		line, _, _ := bytes.Cut(rest, []byte("\n"))
-		return string(line)
-	}
-	if mode := value("Seccomp"); mode == "" || mode == "0" {
+func filtersIn(status proc.Fields) int {
+	if status.Int("Seccomp") == 0 {
 		return 0
 	}
-	n, err := strconv.Atoi(value("Seccomp_filters"))
-	if err != nil || n == 0 {
-		return math.MaxInt
+	if n := status.Int("Seccomp_filters"); n > 0 {
+		return n
 	}
-	return n
+	return math.MaxInt
 }
 
 // hideFilters installs a seccomp filter on the calling thread, which a CRIU started from it inherits. The filter fakes

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/internal/proc"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // makeFootholds adds a page for CRIU's injected code to each process of a running tree that has no suitable one
@@ -21,7 +21,7 @@ func (e *Engine) makeFootholds(ctx context.Context, t engine.Tree) (err error) {
 			injector.Close()
 		}
 	}()
-	for _, pid := range proc.OfTree(t) {
+	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
 		at, needed := inject.NeedsFoothold(pid)
 		if !needed {
 			continue

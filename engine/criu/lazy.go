@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/internal/proc"
 	"drover/engine/lazy"
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // lazyPages returns nil if lazy dumps and restores work on this host, and otherwise the reason.
@@ -54,7 +54,7 @@ func (d *dump) startLazy(req engine.DumpRequest, prepare []func() error) (usePag
 		}
 	}
 	usePages = func(*rpc.CriuOpts) {}
-	if d.left != nil && !slices.ContainsFunc(proc.OfTree(d.tree), hasLocked) {
+	if d.left != nil && !slices.ContainsFunc(proc.Tree(d.tree.Pid, d.tree.Cgroup), hasLocked) {
 		if d.s, err = startFrom(prepare, forked{}, d.engine.path, req.Images); err != nil {
 			err = d.engine.startFailed(err)
 		}

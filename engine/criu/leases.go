@@ -7,9 +7,9 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 
 	"drover/engine"
-	"drover/engine/internal/proc"
 	"drover/internal/errs"
 	"drover/internal/filelock"
+	"drover/internal/proc"
 )
 
 // CRIU opens each file of a tree again to read its build-id (store_validation_data in criu/files-reg.c). That breaks
@@ -20,7 +20,7 @@ const withoutBuildIDs = "file-validation filesize\n"
 // leaseSettings returns what CRIU's configuration must say to spare the write leases of a tree; "" if it has none. It
 // fails if CRIU would break one anyway.
 func leaseSettings(t engine.Tree) (string, error) {
-	pids := proc.OfTree(t)
+	pids := proc.Tree(t.Pid, t.Cgroup)
 	leases := filelock.Leases(pids)
 	for _, l := range leases {
 		if why := l.Undumpable(pids); why != "" {

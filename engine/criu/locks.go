@@ -3,8 +3,6 @@ package criu
 import (
 	"bytes"
 	"context"
-	"fmt"
-	"os"
 
 	"golang.org/x/sys/unix"
 
@@ -12,6 +10,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // A process loses its POSIX locks on a file when it closes any descriptor of that file. CRIU sets the locks, and then
@@ -53,9 +52,11 @@ func (e *Engine) relock(ctx context.Context, pids map[int]int, all []image.Lock)
 }
 
 // posixLocks counts the POSIX locks that a process holds through a descriptor.
-func posixLocks(pid, fd int) int {
-	info, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", pid, fd)) // then it has none
-	return bytes.Count(info, []byte(": POSIX "))
+func posixLocks(pid, fd int) (n int) {
+	for line := range proc.FDInfoLines(pid, fd) {
+		n += bytes.Count(line, []byte(": POSIX "))
+	}
+	return n
 }
 
 func lockIn(ctx context.Context, i *inject.Injector, pid int, locks []inject.Lock) error {

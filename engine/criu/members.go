@@ -5,9 +5,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine"
 	"drover/engine/image"
-	"drover/engine/internal/proc"
+	"drover/internal/proc"
 )
 
 // members reaches the processes and open files that images name, in a tree that does not run.
@@ -19,7 +18,7 @@ type members struct {
 // pidsOf maps the pids of images to those of this host. A launcher may share the tree's cgroup, so it follows the root.
 func pidsOf(root int) map[int]int {
 	pids := map[int]int{}
-	for _, pid := range proc.OfTree(engine.Tree{Pid: root}) {
+	for _, pid := range proc.Below(root) {
 		pids[proc.InnerPid(pid)] = pid
 	}
 	return pids

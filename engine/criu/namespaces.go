@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -13,8 +12,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/engine/internal/proc"
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // namespaces holds a tree's UTS and IPC namespaces, so that CRIU can start inside them. CRIU then treats them as its
@@ -34,27 +33,18 @@ type namespaces struct {
 func joinable(t engine.Tree) *namespaces {
 	n := &namespaces{pid: t.Pid, read: make(chan struct{})}
 	for kind, file := range map[string]**os.File{"uts": &n.uts, "ipc": &n.ipc} {
-		theirs := namespaceOf(t.Pid, kind)
-		if theirs == "" || theirs == namespaceOf(os.Getpid(), kind) || slices.ContainsFunc(proc.OfTree(t), func(pid int) bool {
-			other := namespaceOf(pid, kind)
-			return other != "" && other != theirs
-		}) {
+		theirs := proc.Namespace(t.Pid, kind)
+		if theirs == "" || theirs == proc.Namespace(os.Getpid(), kind) || !proc.InNamespace(proc.Tree(t.Pid, t.Cgroup), kind, theirs) {
 			n.Close()
 			return nil
 		}
-		*file, _ = os.Open(fmt.Sprintf("/proc/%d/ns/%s", t.Pid, kind)) // if this fails, so does enter
+		*file, _ = os.Open(proc.Path(t.Pid, "ns/"+kind)) // if this fails, so does enter
 	}
 	if n.look(); n.err != nil {
 		n.Close()
 		return nil
 	}
 	return n
-}
-
-// namespaceOf returns the name of a process's namespace of that kind, or "" if the process has exited.
-func namespaceOf(pid int, kind string) string {
-	name, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/%s", pid, kind))
-	return name
 }
 
 // Close closes the namespace descriptors. It may be called again.

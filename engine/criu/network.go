@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/internal/proc"
+	"drover/internal/proc"
 )
 
 // If the engine's caller provides the tree's network namespace on both hosts, CRIU is started inside it. CRIU then
@@ -28,10 +28,8 @@ func ownNetwork(t engine.Tree, o engine.Options) string {
 	if path == "" || err != nil || o.Tuns || !slices.ContainsFunc(o.External, func(e string) bool { return isOf(e, name) }) {
 		return ""
 	}
-	for _, pid := range proc.OfTree(t) {
-		if other, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid)); err == nil && other != name {
-			return ""
-		}
+	if !proc.InNamespace(proc.Tree(t.Pid, t.Cgroup), "net", name) {
+		return ""
 	}
 	return path
 }

@@ -4,11 +4,9 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
-	"drover/engine/internal/proc"
+	"drover/internal/proc"
 )
 
 // stillFor is how long a dump or restore may run without progress. The total time has no limit, because it depends on
@@ -55,9 +53,9 @@ func whileMoving(ctx context.Context, within time.Duration, moved func() uint64)
 // size of the images.
 func (s *swrk) moved(cgroup string) func() uint64 {
 	return func() (sum uint64) {
-		sum = ticks(s.cmd.Process.Pid)
+		sum = cpuTime(s.cmd.Process.Pid)
 		for _, pid := range proc.InCgroup(cgroup) {
-			sum += ticks(pid)
+			sum += cpuTime(pid)
 		}
 		files, _ := os.ReadDir(inDir(s.images, "."))
 		for _, f := range files {
@@ -69,14 +67,8 @@ func (s *swrk) moved(cgroup string) func() uint64 {
 	}
 }
 
-// ticks returns the CPU time of a process in clock ticks, or 0 if it is gone.
-func ticks(pid int) uint64 {
-	b, _ := os.ReadFile(filepath.Join("/proc", fmt.Sprint(pid), "stat"))
-	_, rest, _ := strings.Cut(string(b), ") ")
-	var user, system uint64
-	if f := strings.Fields(rest); len(f) > 12 { // proc_pid_stat(5): utime and stime are the 14th and 15th field
-		_, _ = fmt.Sscan(f[11], &user)
-		_, _ = fmt.Sscan(f[12], &system)
-	}
-	return user + system
+// cpuTime returns the CPU time of a process in nanoseconds, or 0 if it is gone.
+func cpuTime(pid int) uint64 {
+	p, _ := proc.Stat(pid)
+	return uint64(p.CPU)
 }

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/internal/proc"
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // In a lazy dump, CRIU keeps all memory that is not hidden from it in pipes until the verdict (criu/page-pipe.c). That
@@ -26,7 +26,7 @@ const (
 // memory of processes that have locked memory.
 func mayLeave(t engine.Tree, o engine.Options, unseen bool) error {
 	var pages []uint64
-	for _, pid := range proc.OfTree(t) {
+	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
 		if unseen && !hasLocked(pid) {
 			continue
 		}
@@ -90,12 +90,8 @@ func readNumber(path string) uint64 {
 }
 
 // anonymousPages returns the number of a process's anonymous pages, resident or swapped, or 0 if it is gone.
-func anonymousPages(pid int) (pages uint64) {
-	for _, name := range []string{"RssAnon", "VmSwap"} {
-		kib, _ := statusNumber(pid, name)
-		pages += kib / 4
-	}
-	return pages
+func anonymousPages(pid int) uint64 {
+	return uint64(proc.Status(pid).Anonymous()) / 4096
 }
 
 // mayExceedLimits reports whether this process, and therefore CRIU, has CAP_SYS_RESOURCE.

@@ -7,16 +7,15 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/engine/internal/proc"
 	"drover/internal/errs"
 	"drover/internal/nft"
+	"drover/internal/proc"
 )
 
 // release resumes a tree that CRIU left without rolling back, for example because it was killed. It takes the sockets
@@ -24,7 +23,7 @@ import (
 // mode (EPERM). lock names the dump's lock table, as for removeLocks. It is not an error if the tree is gone.
 func release(t engine.Tree, lock string) error {
 	var failed []error
-	for _, pid := range proc.OfTree(t) {
+	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
 		if err := Unrepair(pid); err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, fs.ErrNotExist) {
 			failed = append(failed, fmt.Errorf("sockets may be left in repair mode: %w", err))
 		}
@@ -87,27 +86,23 @@ func Unrepair(pid int) error {
 		return fmt.Errorf("open pid %d: %w", pid, err)
 	}
 	defer unix.Close(pidfd)
-	fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
+	var failed error
+	err = proc.EachDescriptor(pid, func(d proc.Descriptor) error {
+		if !strings.HasPrefix(d.Object(), "socket:") {
+			return nil
+		}
+		if fd, err := unix.PidfdGetfd(pidfd, d.FD, 0); err == nil { // else it was closed meanwhile
+			if on, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR); err == nil && on == 1 {
+				failed = errors.Join(failed, unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 0),
+					// Leaving repair mode clears SO_REUSEADDR, which a restarted server needs to bind within a minute.
+					unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1))
+			}
+			unix.Close(fd)
+		}
+		return nil
+	})
 	if err != nil {
 		return fmt.Errorf("list descriptors of pid %d: %w", pid, err)
-	}
-	var failed error
-	for _, d := range fds {
-		to, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, d.Name()))
-		if err != nil || !strings.HasPrefix(to, "socket:") {
-			continue
-		}
-		n, _ := strconv.Atoi(d.Name())
-		fd, err := unix.PidfdGetfd(pidfd, n, 0)
-		if err != nil {
-			continue // closed meanwhile
-		}
-		if on, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR); err == nil && on == 1 {
-			failed = errors.Join(failed, unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 0),
-				// Leaving repair mode clears SO_REUSEADDR, which a restarted server needs to bind within a minute.
-				unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1))
-		}
-		unix.Close(fd)
 	}
 	return failed
 }
@@ -182,7 +177,7 @@ func (e *Engine) Kill(ctx context.Context, t engine.Tree) error {
 
 // Continue implements engine.Engine.
 func (e *Engine) Continue(ctx context.Context, t engine.Tree, keepStopped []int) error {
-	if len(proc.OfTree(t)) == 0 {
+	if len(proc.Tree(t.Pid, t.Cgroup)) == 0 {
 		return errs.New(errs.NotFound, "continue pid %d: %w", t.Pid, engine.ErrGone).WithNext("see `drover show WORKLOAD` for how it ended")
 	}
 	if err := release(t, t.Lock); err != nil {
@@ -197,7 +192,7 @@ func (e *Engine) Continue(ctx context.Context, t engine.Tree, keepStopped []int)
 // signalAll sends a signal to every process of a tree except those in spare, which are pids in the tree's pid
 // namespace.
 func signalAll(t engine.Tree, sig unix.Signal, spare []int) error {
-	for _, pid := range proc.OfTree(t) {
+	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
 		if slices.Contains(spare, proc.InnerPid(pid)) {
 			continue
 		}

@@ -3,7 +3,6 @@ package criu
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,8 +11,8 @@ import (
 	"time"
 
 	"drover/engine"
-	"drover/engine/internal/proc"
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // CRIU stops a tree's threads one by one, and fails if one ends meanwhile. A tree to which that has happened is
@@ -41,19 +40,12 @@ func (d *dump) raced() error {
 
 // onlyCRIUTraces reports whether the tree's root lives and no thread has another tracer.
 func onlyCRIUTraces(t engine.Tree, criu int) bool {
-	root, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", t.Pid))
-	if err != nil || bytes.Contains(root, []byte("\nState:\tZ")) {
+	if root := proc.Status(t.Pid); root == "" || root.First("State") == "Z" {
 		return false
 	}
-	for _, pid := range proc.OfTree(t) {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
-		for _, path := range threads {
-			status, _ := os.ReadFile(path) // a thread that has ended has no tracer
-			_, rest, _ := bytes.Cut(status, []byte("\nTracerPid:"))
-			var tracer int
-			if _, _ = fmt.Sscan(string(rest), &tracer); tracer != 0 && tracer != criu {
-				return false
-			}
+	for status := range proc.ThreadStatuses(proc.Tree(t.Pid, t.Cgroup)) {
+		if tracer := status.Int("TracerPid"); tracer != 0 && tracer != criu {
+			return false
 		}
 	}
 	return true

@@ -13,10 +13,10 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/engine/internal/proc"
 	"drover/engine/lazy"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/proc"
 )
 
 const restoreLog = "restore.log"

@@ -1,15 +1,14 @@
 package criu
 
 import (
-	"bytes"
-	"fmt"
-	"os"
+	"strconv"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/internal/proc"
 )
 
 // CRIU gets a timerfd wrong in three ways (timerfd_arm in criu/pie/restorer.c):
@@ -50,14 +49,8 @@ func lookAgain(fd int, t *image.Timer) error {
 	return nil // its period is microseconds
 }
 
-func ticksOf(fd int) (ticks uint64, err error) {
-	info, err := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", fd))
-	if err != nil {
-		return 0, err
-	}
-	_, rest, _ := bytes.Cut(info, []byte("\nticks:"))
-	_, err = fmt.Sscan(string(rest), &ticks)
-	return ticks, err
+func ticksOf(fd int) (uint64, error) {
+	return strconv.ParseUint(proc.FDInfo(proc.Self, fd).Value("ticks"), 10, 64)
 }
 
 func expiredPeriodic(t image.Timer) bool {

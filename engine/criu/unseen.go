@@ -1,7 +1,6 @@
 package criu
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"os"
@@ -16,8 +15,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/engine/internal/proc"
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // unseen hides private anonymous memory from CRIU in a lazy dump. Otherwise CRIU would map every page into pipes for a
@@ -220,7 +219,7 @@ func (u *unseen) space(pagemap *os.File, told uint64) (*unseenSpace, error) {
 	if s := u.spaces[pid]; s != nil {
 		return s, nil
 	}
-	if !slices.Contains(proc.OfTree(u.tree), pid) {
+	if !slices.Contains(proc.Tree(u.tree.Pid, u.tree.Cgroup), pid) {
 		return nil, fmt.Errorf("pid %d: %w", pid, engine.ErrGone)
 	}
 	s := &unseenSpace{inner: uint64(proc.InnerPid(pid)), looked: make(chan struct{})}
@@ -274,63 +273,34 @@ func (s *unseenSpace) part(pid int) error {
 	if hasLocked(pid) {
 		return nil
 	}
-	f, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() { // address perms offset device inode name
-		line := strings.Fields(lines.Text())
-		if len(line) < 5 || len(line) > 5 && line[5] == "[vsyscall]" { // outside the user address space
-			continue
+	return proc.EachMapping(pid, func(m proc.Mapping) {
+		if m.Path == "[vsyscall]" { // outside the user address space
+			return
 		}
-		from, to, _ := strings.Cut(line[0], "-")
-		start, err1 := strconv.ParseUint(from, 16, 64)
-		end, err2 := strconv.ParseUint(to, 16, 64)
-		if err := errors.Join(err1, err2); err != nil {
-			return err
-		}
-		s.end = end
-		if !strings.HasSuffix(line[1], "p") {
-			continue // shared: CRIU skips these file pages, and a scan would visit each in every process
+		s.end = m.End
+		if m.Shared() {
+			return // CRIU skips these file pages, and a scan would visit each in every process
 		}
 		into := &s.may
-		if line[4] != "0" || len(line) > 5 && isKernels(line[5]) {
+		if m.Inode != 0 || isKernels(m.Path) {
 			into = &s.shown
 		}
-		if n := len(*into); n > 0 && (*into)[n-1].End == start {
-			(*into)[n-1].End = end // merge adjacent mappings
+		if n := len(*into); n > 0 && (*into)[n-1].End == m.Start {
+			(*into)[n-1].End = m.End // merge adjacent mappings
 		} else {
-			*into = append(*into, image.Range{Start: start, End: end})
+			*into = append(*into, image.Range{Start: m.Start, End: m.End})
 		}
-	}
-	return lines.Err()
+	})
 }
 
 // hasLocked reports whether a process has locked memory. It returns true if that is unknown.
 func hasLocked(pid int) bool {
-	kib, err := statusNumber(pid, "VmLck")
-	return err != nil || kib > 0
+	status, err := proc.ReadStatus(pid)
+	return err != nil || status.Int("VmLck") > 0
 }
 
 // isKernels reports whether a mapping of that name is provided by the kernel, such as [vdso].
 func isKernels(name string) bool { return strings.HasPrefix(name, "[v") || name == "[uprobes]" }
-
-// statusNumber returns a size in KiB from /proc/PID/status, or 0 if the field is missing.
-func statusNumber(pid int, name string) (kib uint64, err error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0, err
-	}
-	for line := range strings.Lines(string(b)) {
-		if key, value, _ := strings.Cut(line, ":"); key == name {
-			return strconv.ParseUint(strings.TrimSuffix(strings.TrimSpace(value), " kB"), 10, 64)
-		}
-	}
-	return 0, nil
-}
 
 // describe adds the hidden pages and drover's seccomp filter to the images of the finished dump in dir.
 func (u *unseen) describe(dir string) error {

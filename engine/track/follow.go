@@ -3,16 +3,12 @@ package track
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
-	"drover/engine/internal/proc"
 	"drover/engine/track/inject"
+	"drover/internal/proc"
 )
 
 // maxListings limits how often a round lists the tree to find processes forked while it attached to others.
@@ -26,7 +22,7 @@ func (w *wpTracker) follow(ctx context.Context, st *RoundStats) (pids []int, err
 		}
 	}
 	for range maxListings {
-		pids = proc.OfTree(w.tree)
+		pids = proc.Tree(w.tree.Pid, w.tree.Cgroup)
 		came := false
 		for _, pid := range pids {
 			if w.watched[pid] != nil || w.refused[pid] != nil {
@@ -74,7 +70,7 @@ func (w *wpTracker) attach(ctx context.Context, pid int, st *RoundStats) (err er
 			w.closeInjector()
 		}
 	}()
-	one, err := attach(ctx, w.injector, pid, func(pid int) bool { return slices.Contains(proc.OfTree(w.tree), pid) })
+	one, err := attach(ctx, w.injector, pid, func(pid int) bool { return slices.Contains(proc.Tree(w.tree.Pid, w.tree.Cgroup), pid) })
 	if err != nil {
 		return err
 	}
@@ -93,25 +89,10 @@ func (w *wpTracker) attach(ctx context.Context, pid int, st *RoundStats) (err er
 
 // lacksOwnMemory reports whether a process shares its parent's address space or has none.
 func lacksOwnMemory(pid int) bool {
-	parent := 0
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
+	status := proc.Status(pid)
+	if status.Value("VmSize") == "" { // zombies and threads of the kernel do not have the line
 		return true
 	}
-	none := true
-	for line := range strings.Lines(string(b)) {
-		key, value, _ := strings.Cut(line, ":")
-		switch key {
-		case "PPid":
-			parent, _ = strconv.Atoi(strings.TrimSpace(value))
-		case "VmSize": // zombies and threads of the kernel do not have the line
-			none = false
-		}
-	}
-	if none || parent == 0 {
-		return none
-	}
-	const kcmpMemory = 1 // KCMP_VM of kcmp(2)
-	order, _, e := unix.Syscall6(unix.SYS_KCMP, uintptr(pid), uintptr(parent), kcmpMemory, 0, 0, 0)
-	return e == 0 && order == 0
+	parent := status.Int("PPid")
+	return parent != 0 && proc.SharesMemory(pid, parent)
 }

@@ -6,16 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/engine/internal/proc"
+	"drover/internal/proc"
 	"drover/internal/wait"
 )
 
@@ -47,7 +45,7 @@ func (h *hashTracker) Round(ctx context.Context, emit func(image.Space, uint64, 
 	out := &outlet{emit: emit}
 	pass := h.hasher.pass(out.hand, &st)
 	shared := Shared{}
-	pids := proc.OfTree(h.tree)
+	pids := proc.Tree(h.tree.Pid, h.tree.Cgroup)
 	for _, pid := range pids {
 		err := hashProcess(ctx, pid, pass, shared)
 		switch {
@@ -131,12 +129,7 @@ func alive(pid int) bool {
 
 // runs reports whether a process has a live thread right now.
 func runs(pid int) bool {
-	tasks, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
-	return slices.ContainsFunc(tasks, func(file string) bool {
-		b, err := os.ReadFile(file)
-		_, state, _ := strings.Cut(string(b), ") ")
-		return err == nil && !strings.HasPrefix(state, "Z") && !strings.HasPrefix(state, "X")
-	})
+	return proc.HasThread(pid, func(t proc.Process) bool { return !t.Zombie() })
 }
 
 // gone reports whether err means that a process has exited.

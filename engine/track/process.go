@@ -1,16 +1,15 @@
 package track
 
 import (
-	"bufio"
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/internal/proc"
 )
 
 // process is another process's memory, open for reading.
@@ -43,15 +42,7 @@ func (p *process) close() {
 
 // pages returns the number of the process's anonymous pages, resident or swapped out.
 func (p *process) pages() uint64 {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid))
-	kilobytes := uint64(0)
-	for line := range strings.Lines(string(b)) {
-		if key, value, _ := strings.Cut(line, ":"); key == "RssAnon" || key == "VmSwap" {
-			n, _ := strconv.ParseUint(strings.TrimSuffix(strings.TrimSpace(value), " kB"), 10, 64)
-			kilobytes += n
-		}
-	}
-	return kilobytes << 10 / image.PageSize
+	return uint64(proc.Status(p.pid).Anonymous()) / image.PageSize
 }
 
 // mapping is a line of /proc/PID/maps.
@@ -59,37 +50,16 @@ type mapping struct {
 	start, end uint64
 	offset     uint64 // in the file, in bytes
 	perm, name string
-	device     string
+	device     uint64
 	inode      uint64
 }
 
-func (p *process) maps() ([]mapping, error) {
-	f, err := os.Open(fmt.Sprintf("/proc/%d/maps", p.pid))
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	var ms []mapping
-	sc := bufio.NewScanner(f)
-	sc.Buffer(nil, 1<<20)
-	for sc.Scan() {
-		var m mapping
-		fields := strings.Fields(sc.Text())
-		if len(fields) < 5 {
-			continue
-		}
-		lo, hi, _ := strings.Cut(fields[0], "-")
-		m.start, _ = strconv.ParseUint(lo, 16, 64)
-		m.end, _ = strconv.ParseUint(hi, 16, 64)
-		m.perm, m.device = fields[1], fields[3]
-		m.offset, _ = strconv.ParseUint(fields[2], 16, 64)
-		m.inode, _ = strconv.ParseUint(fields[4], 10, 64)
-		if len(fields) > 5 {
-			m.name = fields[5]
-		}
-		ms = append(ms, m)
-	}
-	return ms, sc.Err()
+func (p *process) maps() (all []mapping, err error) {
+	err = proc.EachMapping(p.pid, func(m proc.Mapping) {
+		name, _, _ := strings.Cut(m.Path, " ")
+		all = append(all, mapping{m.Start, m.End, m.Offset, m.Perms, name, m.Device, m.Inode})
+	})
+	return all, err
 }
 
 func (m mapping) private() bool { return strings.HasSuffix(m.perm, "p") }

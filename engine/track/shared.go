@@ -16,7 +16,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/engine/internal/proc"
+	"drover/internal/proc"
 )
 
 // Shared lists a tree's shared memory (anonymous mappings, memfds and SysV segments) by backing file. It includes only
@@ -24,10 +24,7 @@ import (
 // is always hashed, each piece once.
 type Shared map[objectID]object
 
-type objectID struct {
-	device string // as in /proc/PID/maps
-	inode  uint64
-}
+type objectID struct{ device, inode uint64 }
 
 // object locates one mapping of a piece.
 type object struct {
@@ -39,7 +36,7 @@ type object struct {
 // FindShared collects a tree's shared memory. It skips processes that exit meanwhile.
 func FindShared(t engine.Tree) Shared {
 	all := Shared{}
-	for _, pid := range proc.OfTree(t) {
+	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
 		if maps, err := (&process{pid: pid}).maps(); err == nil {
 			all.add(pid, maps)
 		}
@@ -73,7 +70,7 @@ func (s Shared) Pieces() (all []Piece) {
 
 // Open opens a piece for reading, as Still does. It returns os.ErrNotExist if the file is not one of the pieces.
 func (s Shared) Open(device, inode uint64) (*os.File, error) {
-	piece, has := s[objectID{fmt.Sprintf("%02x:%02x", unix.Major(device), unix.Minor(device)), inode}]
+	piece, has := s[objectID{device, inode}]
 	if !has {
 		return nil, os.ErrNotExist
 	}

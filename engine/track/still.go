@@ -8,8 +8,8 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/engine/internal/proc"
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // Still reads the memory of a tree that a dump holds frozen. It is not safe for concurrent use.
@@ -25,7 +25,7 @@ type Still struct {
 // OpenStill lists the tree's processes and returns a reader for their memory.
 func OpenStill(t engine.Tree) (*Still, error) {
 	s := &Still{tree: t, pids: map[uint64]int{}}
-	for _, pid := range proc.OfTree(t) {
+	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
 		s.pids[uint64(proc.InnerPid(pid))] = pid
 	}
 	if len(s.pids) == 0 {

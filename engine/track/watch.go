@@ -5,15 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"os"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
-	"drover/engine/internal/proc"
 	"drover/engine/track/inject"
+	"drover/internal/proc"
 )
 
 // The scan queries. They exclude the kernel's zero page, which does not belong to the program. Without `some`, the
@@ -153,16 +151,8 @@ var errDirect = errors.New("it has a file open for direct I/O (O_DIRECT): DMA wr
 
 // usesDirectIO reports whether a process has a file open with O_DIRECT.
 func usesDirectIO(pid int) bool {
-	dir := fmt.Sprintf("/proc/%d/fd", pid)
-	fds, _ := os.ReadDir(dir)
-	for _, fd := range fds {
-		if to, _ := os.Readlink(dir + "/" + fd.Name()); !strings.HasPrefix(to, "/") {
-			continue
-		}
-		info, _ := os.ReadFile(dir + "info/" + fd.Name())
-		_, rest, _ := strings.Cut(string(info), "flags:\t")
-		flags, _, _ := strings.Cut(rest, "\n")
-		if n, _ := strconv.ParseUint(flags, 8, 64); n&unix.O_DIRECT != 0 {
+	for d := range proc.Descriptors(pid) {
+		if strings.HasPrefix(d.Target(), "/") && proc.FDInfo(pid, d.FD).OpenFlags()&unix.O_DIRECT != 0 {
 			return true
 		}
 	}

@@ -14,9 +14,9 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
-	"drover/engine/internal/proc"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // NewWP returns the tracker that has the kernel record writes. It sets up userfaultfd's asynchronous write protection
@@ -183,7 +183,7 @@ func (w *wpTracker) fallBackToHash(pid int, why error) {
 func (w *wpTracker) Changed(ctx context.Context) (*Changes, error) {
 	begin := time.Now()
 	c := &Changes{same: map[image.Space][]span{}, tree: w.tree, hasher: w.hasher, buf: w.buf, stats: RoundStats{Tracker: w.Name()}}
-	pids := proc.OfTree(w.tree)
+	pids := proc.Tree(w.tree.Pid, w.tree.Cgroup)
 	clean := make([][]span, len(pids))
 	var looks errgroup.Group
 	looks.SetLimit(runtime.GOMAXPROCS(0)) // the tree is frozen, so use every core

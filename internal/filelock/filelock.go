@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // Held is what a descriptor holds, as its fdinfo tells.
@@ -42,7 +44,7 @@ func Parse(fdinfo io.Reader) (h Held) {
 type descriptor struct{ pid, fd int }
 
 func (d descriptor) path(dir string) string {
-	return "/proc/" + strconv.Itoa(d.pid) + "/" + dir + "/" + strconv.Itoa(d.fd)
+	return proc.Path(d.pid, dir+"/"+strconv.Itoa(d.fd))
 }
 
 // file identifies an inode.
@@ -58,19 +60,10 @@ func identify(dir int, name string) (id file, regular bool) {
 // openFiles lists the descriptors that the processes have for each regular file.
 func openFiles(pids []int) map[file][]descriptor {
 	all := map[file][]descriptor{}
-	for _, pid := range pids {
-		dir, err := os.Open("/proc/" + strconv.Itoa(pid) + "/fd")
-		if err != nil {
-			continue // it has ended
+	for d := range proc.Descriptors(pids...) {
+		if id, regular := identify(d.Dir, d.Name); regular {
+			all[id] = append(all[id], descriptor{d.Pid, d.FD})
 		}
-		names, _ := dir.Readdirnames(-1)
-		for _, name := range names {
-			if id, regular := identify(int(dir.Fd()), name); regular {
-				fd, _ := strconv.Atoi(name)
-				all[id] = append(all[id], descriptor{pid, fd})
-			}
-		}
-		dir.Close()
 	}
 	return all
 }

@@ -1,13 +1,13 @@
 package filelock
 
 import (
-	"bufio"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // Lease is a write lease that a process holds.
@@ -68,20 +68,13 @@ func (l Lease) Undumpable(pids []int) string {
 }
 
 func hasOwnMounts(pid int) bool {
-	theirs, _ := os.Readlink("/proc/" + strconv.Itoa(pid) + "/ns/mnt")
-	ours, _ := os.Readlink("/proc/thread-self/ns/mnt")
-	return theirs != ours
+	return proc.Namespace(pid, "mnt") != proc.Namespace(proc.ThisThread, "mnt")
 }
 
 func (l Lease) isMappedBy(pid int) bool {
-	maps, err := os.Open("/proc/" + strconv.Itoa(pid) + "/maps")
-	if err != nil {
-		return false
-	}
-	defer maps.Close()
-	end := " " + strings.ReplaceAll(l.Path, "\n", `\012`)
-	for lines := bufio.NewScanner(maps); lines.Scan(); {
-		if strings.HasSuffix(lines.Text(), end) {
+	path := strings.ReplaceAll(l.Path, `\012`, "\n") // maps does not tell the two apart
+	for m := range proc.Mappings(pid) {
+		if m.Path == path {
 			return true
 		}
 	}
@@ -95,11 +88,6 @@ func Holders() (pids []int) {
 	if err == nil && !strings.Contains(string(locks), " LEASE ") {
 		return nil
 	}
-	all, _ := os.ReadDir("/proc") // the list names who took a lease, which a child may have inherited
-	for _, e := range all {
-		if pid, err := strconv.Atoi(e.Name()); err == nil {
-			pids = append(pids, pid)
-		}
-	}
+	pids, _ = proc.All() // the list names who took a lease, which a child may have inherited
 	return pids
 }

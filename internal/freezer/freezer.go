@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // attr is an extended attribute of a cgroup. A cgroup without a lease has none of them.
@@ -139,7 +141,7 @@ func BeginDump(cgroup string, root int) bool {
 	if deadline.get(cgroup) == "" {
 		return true
 	}
-	return dumping.set(cgroup, traced(strconv.Itoa(root))) == nil && !Lapsed(cgroup)
+	return dumping.set(cgroup, traced(root)) == nil && !Lapsed(cgroup)
 }
 
 // EndDump ends what BeginDump began. It may be repeated.
@@ -152,15 +154,14 @@ func EndDump(cgroup string) {
 func inDump(cgroup string) bool {
 	mark := dumping.get(cgroup)
 	root, _, ok := strings.Cut(mark, " ")
-	return ok && mark == traced(root)
+	pid, _ := strconv.Atoi(root)
+	return ok && mark == traced(pid)
 }
 
 // traced returns "PID TRACER", or "-" for a process that has no tracer.
-func traced(pid string) string {
-	status, _ := os.ReadFile("/proc/" + pid + "/status")
-	_, rest, _ := strings.Cut(string(status), "\nTracerPid:\t")
-	if tracer, _, _ := strings.Cut(rest, "\n"); tracer != "" && tracer != "0" {
-		return pid + " " + tracer
+func traced(pid int) string {
+	if tracer := proc.Status(pid).Int("TracerPid"); tracer != 0 {
+		return fmt.Sprintf("%d %d", pid, tracer)
 	}
 	return "-"
 }

@@ -1,13 +1,12 @@
 package watches
 
 import (
-	"bytes"
-	"fmt"
-	"os"
 	"regexp"
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // Unread reports whether events wait in the inotify queue that a process has as that descriptor.
@@ -30,8 +29,7 @@ var maskOfWatch = regexp.MustCompile(` mask:([0-9a-f]+) `)
 
 // SeesReads reports whether such a queue gets events when drover reads the files that it watches.
 func SeesReads(pid, number int) bool {
-	info, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", pid, number)) // if it was closed, it watches nothing
-	for line := range bytes.Lines(info) {
+	for line := range proc.FDInfoLines(pid, number) {
 		if m := maskOfWatch.FindSubmatch(line); m != nil {
 			if mask, _ := strconv.ParseUint(string(m[1]), 16, 32); mask&(unix.IN_OPEN|unix.IN_ACCESS|unix.IN_CLOSE_NOWRITE) != 0 {
 				return true

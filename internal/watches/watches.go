@@ -5,7 +5,6 @@
 package watches
 
 import (
-	"bufio"
 	"cmp"
 	"os"
 	"path"
@@ -15,6 +14,8 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // Watch is a watched file or directory.
@@ -39,7 +40,7 @@ func OnOverlays(root int, pids []int) (all []Watch) {
 		return nil
 	}
 	overlays := overlaysOf(root)
-	s := search{root: proc(root, "root"), wanted: map[inode]int{}, left: mostNames}
+	s := search{root: proc.Path(root, "root"), wanted: map[inode]int{}, left: mostNames}
 	for id, pid := range wanted {
 		if slices.ContainsFunc(overlays, func(m *mountinfo.Info) bool { return deviceOf(m) == id.device }) {
 			s.wanted[id] = pid
@@ -55,29 +56,22 @@ func OnOverlays(root int, pids []int) (all []Watch) {
 	return s.found
 }
 
-func proc(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
-
 func deviceOf(m *mountinfo.Info) uint64 { return unix.Mkdev(uint32(m.Major), uint32(m.Minor)) }
 
 // addWatched adds the inodes that a process watches.
 func addWatched(pid int, to map[inode]int) {
-	fds, _ := os.ReadDir(proc(pid, "fd")) // one that has ended has none
-	for _, fd := range fds {
-		if kind, _ := os.Readlink(proc(pid, "fd/"+fd.Name())); kind != "anon_inode:inotify" && kind != "anon_inode:[fanotify]" {
+	for d := range proc.Descriptors(pid) {
+		if kind := d.Object(); kind != "anon_inode:inotify" && kind != "anon_inode:[fanotify]" {
 			continue
 		}
-		info, err := os.Open(proc(pid, "fdinfo/"+fd.Name()))
-		if err != nil {
-			continue
-		}
-		for lines := bufio.NewScanner(info); lines.Scan(); {
-			number, ok := hexAfter(lines.Text(), " ino:")
-			if device, known := hexAfter(lines.Text(), " sdev:"); ok && known {
+		for b := range proc.FDInfoLines(pid, d.FD) {
+			line := string(b)
+			number, ok := hexAfter(line, " ino:")
+			if device, known := hexAfter(line, " sdev:"); ok && known {
 				const minorBits = 20 // of the kernel's own device numbers
 				to[inode{unix.Mkdev(uint32(device>>minorBits), uint32(device&(1<<minorBits-1))), number}] = pid
 			}
 		}
-		info.Close()
 	}
 }
 
@@ -90,7 +84,7 @@ func hexAfter(line, key string) (uint64, bool) {
 
 // overlaysOf lists a process's mounts of overlays whose handles cannot be opened. Volumes come before the root.
 func overlaysOf(pid int) []*mountinfo.Info {
-	f, err := os.Open(proc(pid, "mountinfo"))
+	f, err := os.Open(proc.Path(pid, "mountinfo"))
 	if err != nil {
 		return nil
 	}

@@ -3,12 +3,11 @@ package cgroup
 import (
 	"io"
 	"os"
-	"path/filepath"
-	"strings"
 
 	"github.com/moby/sys/mountinfo"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // Mount returns the directory where this host's cgroup v2 hierarchy is mounted, alone or beside cgroup v1.
@@ -36,15 +35,9 @@ func mountIn(info io.Reader) (string, error) {
 
 // Of returns a process's cgroup v2 path, relative to the mount point.
 func Of(pid string) (string, error) {
-	b, err := os.ReadFile(filepath.Join("/proc", pid, "cgroup"))
-	if err != nil {
-		return "", err
+	path, err := proc.Cgroup(pid)
+	if err == nil && path == "" {
+		err = errs.New(errs.Refused, "process %s is in no cgroup v2 group", pid)
 	}
-	for line := range strings.Lines(string(b)) {
-		if p, ok := strings.CutPrefix(line, "0::"); ok {
-			// A cgroup that was removed under a zombie is shown with this suffix.
-			return strings.TrimSuffix(strings.TrimSpace(p), " (deleted)"), nil
-		}
-	}
-	return "", errs.New(errs.Refused, "process %s is in no cgroup v2 group", pid)
+	return path, err
 }

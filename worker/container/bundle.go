@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/worker/mounts"
-	"drover/worker/stat"
 )
 
 // config is what drover reads of a bundle's config.json (the OCI runtime specification).
@@ -107,7 +107,7 @@ func (c Container) External() (all []string, err error) {
 	}
 	if path, _ := cfg.namespace("network"); path != "" {
 		var st unix.Stat_t
-		if err := unix.Stat(c.proc("ns/net"), &st); err != nil {
+		if err := unix.Stat(proc.Path(c.Pid, "ns/net"), &st); err != nil {
 			return nil, errs.New(errs.Failed, "look at the network of container %.12s: %w", c.ID, err)
 		}
 		all = append(all, fmt.Sprintf("net[%d]:%s", st.Ino, netKey))
@@ -117,18 +117,15 @@ func (c Container) External() (all []string, err error) {
 
 // NetNS returns the path of the running container's network namespace, "" if it is in the host's.
 func (c Container) NetNS() string {
-	own, _ := os.Readlink("/proc/thread-self/ns/net")
-	if its, _ := os.Readlink(c.proc("ns/net")); its == own {
+	if proc.Namespace(c.Pid, "net") == proc.Namespace(proc.ThisThread, "net") {
 		return ""
 	}
-	return c.proc("ns/net")
+	return proc.Path(c.Pid, "ns/net")
 }
-
-func (c Container) proc(name string) string { return "/proc/" + strconv.Itoa(c.Pid) + "/" + name }
 
 // resolve follows the symbolic links of a path in the running container. It returns "" if nothing is there.
 func (c Container) resolve(path string) string {
-	root, err := os.Open(c.proc("root"))
+	root, err := os.Open(proc.Path(c.Pid, "root"))
 	if err != nil {
 		return ""
 	}
@@ -193,27 +190,24 @@ type Streams [3]string
 // streams finds them at the container's monitor, which has made them in this order. The first process may have closed
 // its own.
 func (c Container) streams() (s Streams, err error) {
-	first, err := stat.Read(c.Pid)
+	first, err := proc.Stat(c.Pid)
 	if err != nil {
 		return s, err
 	}
-	dir := "/proc/" + strconv.Itoa(first.Parent) + "/fd/"
-	fds, err := os.ReadDir(dir)
-	slices.SortStableFunc(fds, func(a, b os.DirEntry) int { return len(a.Name()) - len(b.Name()) })
-	for _, fd := range fds {
-		name, _ := os.Readlink(dir + fd.Name())
-		info, err := fd.Info()
-		switch {
-		case err != nil || !strings.HasPrefix(name, "pipe:"):
-		case info.Mode()&0o200 != 0:
+	err = proc.EachDescriptor(first.Parent, func(d proc.Descriptor) error {
+		var link unix.Stat_t
+		switch name := d.Object(); {
+		case !strings.HasPrefix(name, "pipe:") || unix.Lstat(d.Path(), &link) != nil:
+		case link.Mode&0o200 != 0:
 			s[0] = name
 		case s[1] == "":
 			s[1] = name
 		default:
 			s[2] = name
 		}
-	}
-	if out, _ := os.Readlink(c.proc("fd/1")); s[2] == "" && out != s[1] { // the monitor has closed one that nobody has
+		return nil
+	})
+	if out, _ := os.Readlink(proc.Path(c.Pid, "fd/1")); s[2] == "" && out != s[1] { // the monitor has closed one that nobody has
 		s[1], s[2] = "", s[1]
 	}
 	return s, err

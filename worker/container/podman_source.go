@@ -11,13 +11,13 @@ import (
 	"strings"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/belongings"
 	"drover/worker/cgroup"
 	"drover/worker/mirror"
 	"drover/worker/mounts"
-	"drover/worker/stat"
 )
 
 type podmanVolume struct {
@@ -102,7 +102,7 @@ func (i podmanContainer) remarks() (found remarks) {
 
 // process looks at the container's first process and its monitor.
 func (e *examination) process(context.Context) error {
-	first, err := stat.Read(e.c.Pid)
+	first, err := proc.Stat(e.c.Pid)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"drover/internal/proc"
 	workerapi "drover/worker/api"
 )
 
@@ -59,9 +60,9 @@ func (l *inspection) accounts() {
 	}
 	uids, gids := map[string]bool{}, map[string]bool{}
 	for _, p := range l.inv.Processes {
-		b, _ := os.ReadFile(proc(p.Host, "status")) // it may have ended
+		status := proc.Status(p.Host)
 		for key, ids := range map[string]map[string]bool{"Uid": uids, "Gid": gids, "Groups": gids} {
-			for _, id := range field(string(b), key) {
+			for _, id := range status.Words(key) {
 				ids[id] = true
 			}
 		}

@@ -2,11 +2,11 @@ package doctor
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 
+	"drover/internal/proc"
 	workerapi "drover/worker/api"
 )
 
@@ -110,23 +110,13 @@ func capabilities(set uint64) (names []string) {
 	return names
 }
 
-// capabilitySet parses a hexadecimal set from a status file. A missing key gives the empty set.
-func capabilitySet(status, key string) uint64 {
-	words := field(status, key)
-	if len(words) == 0 {
-		return 0
-	}
-	set, _ := strconv.ParseUint(words[0], 16, 64)
-	return set
-}
-
 // ownCapabilities returns this process's bounding set.
 func ownCapabilities() uint64 {
-	b, err := os.ReadFile("/proc/self/status")
+	status, err := proc.ReadStatus(proc.Self)
 	if err != nil {
 		return ^uint64(0) // unknown: let the restore find out
 	}
-	return capabilitySet(string(b), "CapBnd")
+	return status.Bits("CapBnd")
 }
 
 // judgeCapabilities refuses a tree with capabilities that this worker lacks. CRIU would fail on those that a process

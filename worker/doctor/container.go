@@ -3,13 +3,13 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/container"
@@ -67,13 +67,13 @@ func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.Hos
 // watchersOfRoot lists who watches a file of the container's overlay, which has no file handles that CRIU could open.
 func (l *inspection) watchersOfRoot() (all []owner) {
 	var root unix.Stat_t
-	if unix.Stat(proc(l.procs[0].pid, "root"), &root) != nil {
+	if unix.Stat(proc.Path(l.procs[0].pid, "root"), &root) != nil {
 		return nil // it has ended
 	}
 	device := fmt.Sprintf(" sdev:%x mask:", unix.Major(root.Dev)<<20|unix.Minor(root.Dev))
 	for _, p := range l.procs {
-		fds, _ := os.ReadDir(proc(p.pid, "fd")) // one that has ended has none
-		if slices.ContainsFunc(fds, func(fd os.DirEntry) bool { return strings.Contains(fdinfo(p.pid, fd.Name()), device) }) {
+		fds, _ := proc.DescriptorNames(p.pid) // one that has ended has none
+		if slices.ContainsFunc(fds, func(fd string) bool { return strings.Contains(fdinfo(p.pid, fd), device) }) {
 			all = append(all, p.has(""))
 		}
 	}

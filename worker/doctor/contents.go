@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
 	"drover/worker/mounts"
@@ -71,7 +72,7 @@ func (l *inspection) view() (root string, m mounts.Table, err error) {
 	}
 	pid := l.procs[0].pid
 	m, err = mounts.Of(strconv.Itoa(pid))
-	return proc(pid, "root"), m, err
+	return proc.Path(pid, "root"), m, err
 }
 
 // open opens a file that the tree has open or mapped, and verifies that it is still the same inode.

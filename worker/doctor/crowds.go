@@ -4,6 +4,7 @@ import (
 	"os"
 	"slices"
 
+	"drover/internal/proc"
 	"drover/internal/workload"
 	"drover/worker/cgroup"
 )
@@ -22,7 +23,7 @@ func crowded(name string, here []workload.Status) (names []string, pids map[int]
 		members, _ := cgroup.Group(w.Cgroup).Pids() // one that has ended has none
 		var descriptors int64
 		for _, pid := range members {
-			if info, err := os.Stat(proc(pid, "fd")); err == nil {
+			if info, err := os.Stat(proc.Path(pid, "fd")); err == nil {
 				descriptors += info.Size() // their number since Linux 6.2, and 0 before
 			}
 		}

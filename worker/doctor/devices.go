@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // Device numbers from the kernel's Documentation/admin-guide/devices.txt.
@@ -34,7 +36,7 @@ func (l *inspection) device(p *process, link, path, info string, st unix.Stat_t)
 	case major == majorMisc && minor == minorTun:
 		l.seen.tuns = append(l.seen.tuns, p.has(path))
 	case major == majorTTYAux && minor == minorPTMX:
-		if n := field(info, "tty-index"); len(n) == 1 {
+		if n := proc.Fields(info).Words("tty-index"); len(n) == 1 {
 			l.masters["/dev/pts/"+n[0]] = true
 		}
 	case major == majorTTYAux && minor == minorOwnTTY && isControlling(p, link): // lookAtTerminals judges that one

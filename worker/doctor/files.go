@@ -12,10 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/mappings"
-	"drover/worker/stat"
 	"drover/worker/volumes"
 )
 
@@ -26,28 +25,27 @@ type inode struct{ dev, ino uint64 }
 
 // descriptors looks at what a process has open.
 func (l *inspection) descriptors(p *process) error {
-	dir := proc(p.pid, "fd")
-	fds, err := os.ReadDir(dir)
+	fds, err := proc.DescriptorNames(p.pid)
 	if err != nil {
 		return err
 	}
 	for _, fd := range fds {
-		link := filepath.Join(dir, fd.Name())
+		link := proc.Path(p.pid, "fd/"+fd)
 		path, err := os.Readlink(link)
 		if err != nil {
 			continue // closed meanwhile
 		}
-		info := fdinfo(p.pid, fd.Name())
+		info := fdinfo(p.pid, fd)
 		l.noteLocks(p, path, info)
-		l.descriptor(p, fd.Name(), link, path, info)
+		l.descriptor(p, fd, link, path, info)
 	}
 	return nil
 }
 
 // fdinfo returns what the kernel says of a descriptor, without the end of long lists; "" if it was closed meanwhile.
 func fdinfo(pid int, fd string) string {
-	b, _ := stat.Head(pid, "fdinfo/"+fd)
-	return string(b)
+	number, _ := strconv.Atoi(fd)
+	return string(proc.FDInfo(pid, number))
 }
 
 // locksIn reports whether a descriptor's fdinfo lists a lock.
@@ -107,7 +105,7 @@ func (l *inspection) opened(p *process, link, path, info string) {
 // mappings inspects a process's mapped files. It goes through map_files, which leads to the mapped inode even if the
 // path has changed.
 func (l *inspection) mappings(p *process) error {
-	return mappings.Each(p.pid, func(m mappings.Mapping) {
+	return proc.EachMapping(p.pid, func(m proc.Mapping) {
 		path := m.Path
 		switch {
 		case strings.HasPrefix(path, "/SYSV"):
@@ -119,7 +117,7 @@ func (l *inspection) mappings(p *process) error {
 		case strings.HasPrefix(path, "anon_inode:"):
 			l.anonymous(p, path)
 		case strings.HasPrefix(path, "/"):
-			link := proc(p.pid, "map_files/"+m.Span)
+			link := proc.Path(p.pid, "map_files/"+m.Span())
 			var st unix.Stat_t
 			if unix.Stat(link, &st) != nil {
 				return // unmapped meanwhile
@@ -206,7 +204,7 @@ func unnamed(path string) bool {
 // exists reports whether path really names the file, since a real name may end in " (deleted)".
 func (l *inspection) exists(p *process, path string, st unix.Stat_t) bool {
 	var now unix.Stat_t
-	return unix.Stat(proc(p.pid, "root")+path, &now) == nil && now.Ino == st.Ino && now.Dev == st.Dev
+	return unix.Stat(proc.Path(p.pid, "root")+path, &now) == nil && now.Ino == st.Ino && now.Dev == st.Dev
 }
 
 // lost records an open file whose name was deleted.
@@ -254,11 +252,11 @@ const mqueueMagic = 0x19800202 // linux/magic.h has it only in ipc/mqueue.c
 // onRoot reports whether a file is on the file system of the tree's root, which drover mounts and does not carry.
 func onRoot(link string, root int) bool {
 	var a, b unix.Stat_t
-	return unix.Stat(link, &a) == nil && unix.Stat(proc(root, "root"), &b) == nil && a.Dev == b.Dev
+	return unix.Stat(link, &a) == nil && unix.Stat(proc.Path(root, "root"), &b) == nil && a.Dev == b.Dev
 }
 
 func (l *inspection) workingDirectory(p *process) {
-	link := proc(p.pid, "cwd")
+	link := proc.Path(p.pid, "cwd")
 	path, err := os.Readlink(link)
 	var st unix.Stat_t
 	if err == nil && unix.Stat(link, &st) == nil {

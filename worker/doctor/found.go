@@ -11,11 +11,11 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/belongings"
 	"drover/worker/mounts"
-	"drover/worker/stat"
 	"drover/worker/supervisor"
 )
 
@@ -115,10 +115,10 @@ func (l *inspection) holdings() belongings.Tree {
 			continue
 		}
 		t.Programs, t.Users = append(t.Programs, p.comm), append(t.Users, p.uid)
-		if cwd, err := os.Readlink(proc(p.pid, "cwd")); err == nil {
+		if cwd, err := os.Readlink(proc.Path(p.pid, "cwd")); err == nil {
 			t.Cwds = append(t.Cwds, cwd)
 		}
-		line, _ := stat.Head(p.pid, "cmdline")
+		line, _ := proc.Head(p.pid, "cmdline")
 		words = append(words, strings.Split(string(line), "\x00")...)
 	}
 	for i, word := range words {

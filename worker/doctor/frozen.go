@@ -10,11 +10,10 @@ import (
 	"drover/engine"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
-	"drover/worker/mappings"
-	"drover/worker/stat"
 )
 
 // Frozen fails if a tree that is being dumped has what CRIU dumps without an error, but does not bring back. The tree
@@ -75,17 +74,16 @@ func (l *inspection) seesSharedStorage() bool {
 
 // frozenLocks notes a process's locks and semaphores. It opens none of its files.
 func (l *inspection) frozenLocks(p *process) {
-	status, _ := stat.Head(p.pid, "status") // a zombie has no descriptors either
-	p.parseStatus(string(status))
-	fds, _ := os.ReadDir(proc(p.pid, "fd"))
+	p.parseStatus(proc.StatusHead(p.pid))
+	fds, _ := proc.DescriptorNames(p.pid) // a zombie has none
 	locked := len(l.locked)
 	for _, fd := range fds {
-		path, _ := os.Readlink(proc(p.pid, "fd/"+fd.Name()))
+		path, _ := os.Readlink(proc.Path(p.pid, "fd/"+fd))
 		if strings.HasPrefix(path, "/") || path == "anon_inode:[eventfd]" {
-			l.noteLocks(p, path, fdinfo(p.pid, fd.Name()))
+			l.noteLocks(p, path, fdinfo(p.pid, fd))
 		}
 	}
 	if len(l.locked) > locked && !l.injects {
-		_ = mappings.Each(p.pid, func(m mappings.Mapping) { l.noteMapped(p, m.Path) }) // it fails if the process has ended
+		_ = proc.EachMapping(p.pid, func(m proc.Mapping) { l.noteMapped(p, m.Path) }) // it fails if the process has ended
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/filelock"
 	"drover/internal/migration"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
@@ -46,7 +47,7 @@ type inspection struct {
 	locked     map[lockedFile]bool
 	identified map[inode]string        // build-ids
 	host, tree mounts.Table            // what this host and the tree have mounted; nil unless the tree sees its host's mounts
-	tables     map[uint64]mounts.Table // by mount namespace, as far as they were needed
+	tables     map[string]mounts.Table // by mount namespace, as far as they were needed
 	opener     *filelock.Opener        // for every file of the tree that is read
 
 	injects bool // a restore can make the tree's processes issue calls
@@ -86,7 +87,7 @@ func newInspection(spec workload.Spec) *inspection {
 	l := &inspection{
 		spec: spec, in: map[int]bool{}, files: map[string]workerapi.File{}, links: map[string]link{}, sockets: map[string]heldSocket{},
 		pipes: map[string]pipeEnds{}, peers: map[string]owner{}, masters: map[string]bool{}, ptys: map[string]owner{},
-		deletedIno: map[inode]bool{}, locked: map[lockedFile]bool{}, identified: map[inode]string{}, tables: map[uint64]mounts.Table{},
+		deletedIno: map[inode]bool{}, locked: map[lockedFile]bool{}, identified: map[inode]string{}, tables: map[string]mounts.Table{},
 		suspected: map[*hindrance]int{}, uncovered: map[onMount]bool{}, injects: inject.Supported,
 	}
 	l.opener = filelock.Sparing(l.pids)
@@ -149,13 +150,12 @@ func (l *inspection) run(ctx context.Context, t engine.Tree) error {
 
 // namespaces says which namespaces of the root are its own, not the worker's.
 func (l *inspection) namespaces(root int) {
-	pid := strconv.Itoa(root)
-	// Not "self": that is the first thread, which somebody may have left in another namespace.
-	own := func(kind string) bool { return namespace(pid, kind) != namespace("thread-self", kind) }
+	// Not proc.Self: that is the first thread, which somebody may have left in another namespace.
+	own := func(kind string) bool { return proc.Namespace(root, kind) != proc.Namespace(proc.ThisThread, kind) }
 	l.inv.OwnPidNS, l.inv.OwnNetNS, l.inv.OwnIPCNS, l.inv.OwnMountNS = own("pid"), own("net"), own("ipc"), own("mnt")
 	for _, p := range l.procs[1:] {
 		for _, kind := range []string{"pid", "user", "time", "ipc", "uts", "cgroup"} {
-			if ns := namespace(strconv.Itoa(p.pid), kind); ns != 0 && ns != namespace(pid, kind) {
+			if ns := proc.Namespace(p.pid, kind); ns != "" && ns != proc.Namespace(root, kind) {
 				l.seen.nested = append(l.seen.nested, owner{p.pid, p.comm, kind})
 			}
 		}
@@ -166,7 +166,7 @@ func (l *inspection) namespaces(root int) {
 func (l *inspection) address() {
 	ns := ""
 	if l.inv.OwnNetNS && !l.spec.IsContainer() { // a container's address is in the host's network
-		ns = proc(l.procs[0].pid, "ns/net")
+		ns = proc.Path(l.procs[0].pid, "ns/net")
 	}
 	if a, ok := prefixOf(l.spec); ok && network.HasCarrier(ns, a.Addr()) { // else the target must not wait for an answer
 		l.inv.MAC = network.HolderMAC(ns, a.Addr()).String()

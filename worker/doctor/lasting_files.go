@@ -9,6 +9,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"drover/internal/proc"
 	"drover/internal/watches"
 	"drover/worker/programs"
 )
@@ -35,10 +36,10 @@ func (l *inspection) suspectCovered(p *process, link, path string) {
 		return
 	}
 	l.suspect(coveredFile, p.has(path), func() bool {
-		root, _ := os.Readlink(proc(p.pid, "root")) // in a chroot, the table's paths begin elsewhere
+		root, _ := os.Readlink(proc.Path(p.pid, "root")) // in a chroot, the table's paths begin elsewhere
 		name, _ := os.Readlink(link)
 		used, _ := mountID(link)
-		reached, _ := mountID(proc(p.pid, "root") + path)
+		reached, _ := mountID(proc.Path(p.pid, "root") + path)
 		return root == "/" && name == path && used == id && reached != id
 	})
 }
@@ -59,7 +60,7 @@ func mountID(path string) (id int, ok bool) {
 func (l *inspection) suspectPidfd(p *process, fd, info string) {
 	const ofThread = unix.O_EXCL // PIDFD_THREAD
 	same := func() bool { return fdinfo(p.pid, fd) == info }
-	switch pid := first(field(info, "Pid")); {
+	switch pid := proc.Fields(info).Int("Pid"); {
 	case flagsIn(info)&ofThread != 0:
 		l.suspect(threadPidfd, p.has(""), same)
 	case pid > 0 && !l.in[pid]: // l.in gains those that were forked during the survey

@@ -1,14 +1,11 @@
 package doctor
 
 import (
-	"os"
-	"slices"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
-	"drover/worker/stat"
+	"drover/internal/proc"
 )
 
 var (
@@ -31,13 +28,13 @@ func (l *inspection) suspectProcess(p *process) {
 		return
 	}
 	for _, tid := range p.trapped {
-		l.suspect(pendingTrap, p.has(""), func() bool { return hasPendingTrap(threadStatus(p.pid, tid)) })
+		l.suspect(pendingTrap, p.has(""), func() bool { return hasPendingTrap(proc.ThreadStatus(p.pid, tid)) })
 	}
 	for _, tid := range p.blocked {
 		for _, child := range l.procs {
-			waits := func() bool { return isBlocked(threadStatus(p.pid, tid)) && shareMemory(p.pid, child.pid) }
+			waits := func() bool { return isBlocked(proc.ThreadStatus(p.pid, tid)) && proc.SharesMemory(p.pid, child.pid) }
 			if child.parent == p.pid && waits() {
-				inside := last(field(threadStatus(child.pid, strconv.Itoa(child.pid)), "NSpid"))
+				inside := proc.Status(child.pid).Last("NSpid")
 				l.suspect(inVfork, p.has(strconv.Itoa(inside)), waits)
 			}
 		}
@@ -47,34 +44,19 @@ func (l *inspection) suspectProcess(p *process) {
 	}
 }
 
-// threadStatus returns a thread's status, "" if it has ended.
-func threadStatus(pid int, tid string) string {
-	b, _ := os.ReadFile(proc(pid, "task/"+tid+"/status"))
-	return string(b)
-}
-
 func lacksMainThread(pid int) bool {
-	p, err := stat.Read(pid)
+	p, err := proc.Stat(pid)
 	return err == nil && p.Zombie() && p.Threads > 1
 }
 
 // isBlocked reports whether a thread waits where a tracer cannot interrupt it.
-func isBlocked(status string) bool { return slices.Contains(field(status, "State"), "D") }
+func isBlocked(status proc.Fields) bool { return status.First("State") == "D" }
 
-func hasPendingTrap(status string) bool {
-	return slices.ContainsFunc([]string{"SigPnd", "ShdPnd"}, func(key string) bool {
-		pending, _ := strconv.ParseUint(strings.Join(field(status, key), ""), 16, 64)
-		return pending&(1<<(unix.SIGTRAP-1)) != 0
-	})
-}
-
-func shareMemory(a, b int) bool {
-	const memory = 1 // KCMP_VM
-	order, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(a), uintptr(b), memory, 0, 0, 0)
-	return errno == 0 && order == 0
+func hasPendingTrap(status proc.Fields) bool {
+	return (status.Bits("SigPnd")|status.Bits("ShdPnd"))&(1<<(unix.SIGTRAP-1)) != 0
 }
 
 func hasOtherClock(pid int) bool {
-	own, next := namespace(strconv.Itoa(pid), "time"), namespace(strconv.Itoa(pid), "time_for_children")
-	return own != next && own != 0 && next != 0
+	own, next := proc.Namespace(pid, "time"), proc.Namespace(pid, "time_for_children")
+	return own != next && own != "" && next != ""
 }

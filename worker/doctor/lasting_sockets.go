@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 const acceptMend = "see why the program does not accept its connections, and try again when it has"
@@ -34,7 +36,7 @@ func (l *inspection) suspectInternet(s heldSocket, fd, family, protocol int, lis
 			return
 		}
 		at := addressOf(unix.Getsockname(fd))
-		table := proc(s.host, map[int]string{unix.AF_INET: "net/tcp", unix.AF_INET6: "net/tcp6"}[family])
+		table := proc.Path(s.host, map[int]string{unix.AF_INET: "net/tcp", unix.AF_INET6: "net/tcp6"}[family])
 		waiting := unaccepted(table, at.Port())
 		s.what = at.String()
 		l.suspect(unacceptedTCP, s.owner, func() bool {

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -182,7 +183,9 @@ func TestLookingBreaksNoLease(t *testing.T) {
 	_, warned := find(inv.Findings, "sqlite", workerapi.Go)
 	digested := slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return f.Path == dir+"/leased" && f.Digest != "" })
 	whole := false
-	eachDescriptor(tree.Pid, func(fd, _ string) { whole = whole || strings.Contains(fdinfo(tree.Pid, fd), "LEASE  ACTIVE") })
+	for d := range proc.Descriptors(tree.Pid) {
+		whole = whole || strings.Contains(fdinfo(tree.Pid, d.Name), "LEASE  ACTIVE")
+	}
 	if !whole || !warned || !digested {
 		t.Errorf("lease whole %v; read for SQLite %v, for a digest %v", whole, warned, digested)
 	}

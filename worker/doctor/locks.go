@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"drover/internal/filelock"
+	"drover/internal/proc"
 	"drover/worker/mounts"
 )
 
@@ -14,7 +15,7 @@ import (
 func (l *inspection) lock(p *process, path, info string) {
 	l.seen.locks = append(l.seen.locks, p.has(path))
 	held := filelock.Parse(strings.NewReader(info))
-	if v, _ := volumeOf(l.spec, path); held.Exclusive && locksReachOthers(l.tableOf(p), first(field(info, "mnt_id")), v.Shared) {
+	if v, _ := volumeOf(l.spec, path); held.Exclusive && locksReachOthers(l.tableOf(p), proc.Fields(info).Int("mnt_id"), v.Shared) {
 		l.seen.sharedLocks = append(l.seen.sharedLocks, p.has(path))
 	}
 }
@@ -35,7 +36,7 @@ func locksReachOthers(t mounts.Table, mount int, vouched bool) bool {
 
 // tableOf returns the mounts of a process's namespace, nil if it has ended.
 func (l *inspection) tableOf(p *process) mounts.Table {
-	ns := namespace(strconv.Itoa(p.pid), "mnt")
+	ns := proc.Namespace(p.pid, "mnt")
 	if l.tables[ns] == nil {
 		l.tables[ns], _ = mounts.Of(strconv.Itoa(p.pid))
 	}

@@ -3,13 +3,13 @@ package doctor
 import (
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
 	"drover/worker/mounts"
@@ -181,12 +181,9 @@ func (p *place) socketsOf(name string) map[string]bool {
 			continue
 		}
 		pids, _ := cgroup.Group(w.Cgroup).Pids()
-		for _, pid := range pids {
-			fds, _ := filepath.Glob(proc(pid, "fd/*"))
-			for _, fd := range fds {
-				if to, err := os.Readlink(fd); err == nil {
-					all[to] = true
-				}
+		for d := range proc.Descriptors(pids...) {
+			if object := d.Object(); object != "" {
+				all[object] = true
 			}
 		}
 	}

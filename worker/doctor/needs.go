@@ -1,15 +1,12 @@
 package doctor
 
 import (
-	"bufio"
 	"cmp"
 	"context"
-	"io"
-	"os"
 	"slices"
-	"strings"
 
 	"drover/engine/track"
+	"drover/internal/proc"
 	workerapi "drover/worker/api"
 )
 
@@ -56,21 +53,5 @@ func (l *inspection) needs(ctx context.Context) error {
 
 // hasDroppable reports whether a process has a mapping with MAP_DROPPABLE.
 func hasDroppable(pid int) (bool, error) {
-	f, err := os.Open(proc(pid, "smaps"))
-	if err != nil {
-		return false, err
-	}
-	defer f.Close()
-	return flagged(f, "dp")
-}
-
-// flagged reports whether a mapping in a file like /proc/PID/smaps has a flag.
-func flagged(smaps io.Reader, flag string) (bool, error) {
-	lines := bufio.NewScanner(smaps)
-	for lines.Scan() {
-		if flags, ok := strings.CutPrefix(lines.Text(), "VmFlags:"); ok && slices.Contains(strings.Fields(flags), flag) {
-			return true, nil
-		}
-	}
-	return false, lines.Err()
+	return proc.HasVMFlag(pid, "dp")
 }

@@ -8,30 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/proc"
 	workerapi "drover/worker/api"
 )
-
-// Two mappings of a python3 with glibc 2.41, as Linux 6.18 tells of them.
-const (
-	ordinary = `7f1c2a600000-7f1c2a700000 rw-p 00000000 00:00 0
-Size:               1024 kB
-Rss:                 996 kB
-VmFlags: rd wr mr mw me ac
-`
-	droppable = `7f1c2a7f9000-7f1c2a7fa000 rw-p 00000000 00:00 0
-Size:                  4 kB
-Rss:                   4 kB
-VmFlags: rd wr mr mw me nr wf dd dp
-`
-)
-
-func TestAKindOfMemoryIsReadFromItsFlags(t *testing.T) {
-	for smaps, want := range map[string]bool{"": false, ordinary: false, ordinary + droppable: true, strings.ReplaceAll(droppable, " dp", " dpx"): false} {
-		if got, err := flagged(strings.NewReader(smaps), "dp"); got != want || err != nil {
-			t.Errorf("%v, %v of\n%s", got, err, smaps)
-		}
-	}
-}
 
 func TestAShadowStackIsReadFromAThreadsStatus(t *testing.T) {
 	for status, want := range map[string]bool{
@@ -39,7 +18,7 @@ func TestAShadowStackIsReadFromAThreadsStatus(t *testing.T) {
 		"Threads:\t1\nx86_Thread_features:\t\nx86_Thread_features_locked:\tshstk \n":                 false,
 		"Threads:\t1\n": false,
 	} {
-		if got := hasShadowStack(status); got != want {
+		if got := hasShadowStack(proc.Fields(status)); got != want {
 			t.Errorf("%v of %q", got, status)
 		}
 	}

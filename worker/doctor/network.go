@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/netstate"
@@ -38,7 +39,7 @@ func (l *inspection) network(w workload.Status) error {
 	if address, ok := prefixOf(l.spec); ok && l.container == nil {
 		own = address.Addr()
 	}
-	ns := proc(w.Pid, "ns/net")
+	ns := proc.Path(w.Pid, "ns/net")
 	s, err := netstate.Read(ns, own, pids)
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/worker/stat"
+	"drover/internal/proc"
 )
 
 // pipeEnds says which ends of a pipe the tree has.
@@ -45,16 +45,16 @@ func (l *inspection) lookAtOtherEnds() {
 	if len(wanted) == 0 {
 		return
 	}
-	entries, _ := os.ReadDir("/proc")
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil || l.in[pid] || len(wanted) == 0 {
+	pids, _ := proc.All()
+	for _, pid := range pids {
+		if l.in[pid] || len(wanted) == 0 {
 			continue
 		}
-		eachDescriptor(pid, func(_, name string) {
+		for d := range proc.Descriptors(pid) {
+			name := d.Object()
 			o, ours := wanted[name]
 			if !ours {
-				return
+				continue
 			}
 			delete(wanted, name)
 			o.what = "process " + strconv.Itoa(pid) + " (" + commOf(pid) + ")"
@@ -63,7 +63,7 @@ func (l *inspection) lookAtOtherEnds() {
 			} else {
 				l.seen.unixPeers = append(l.seen.unixPeers, o)
 			}
-		})
+		}
 	}
 }
 
@@ -80,12 +80,12 @@ func (e pipeEnds) otherIsClosed() bool {
 }
 
 func commOf(pid int) string {
-	b, _ := os.ReadFile(proc(pid, "comm"))
+	b, _ := os.ReadFile(proc.Path(pid, "comm"))
 	return strings.TrimSpace(string(b))
 }
 
 // isProcess reports whether a pid is that of a process which is not a zombie.
 func isProcess(pid int) bool {
-	p, err := stat.Read(pid)
+	p, err := proc.Stat(pid)
 	return err == nil && !p.Zombie()
 }

@@ -2,16 +2,12 @@ package doctor
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
-	"drover/worker/stat"
+	"drover/internal/proc"
 )
 
 // process is what /proc says of one process.
@@ -29,11 +25,9 @@ type process struct {
 	caps                 uint64 // permitted
 	bounds               uint64 // the bounding set
 	kernel               bool
-	shadowStack          bool     // of a thread
-	blocked, trapped     []string // threads in state D, and with a pending SIGTRAP, as /proc names them
+	shadowStack          bool  // of a thread
+	blocked, trapped     []int // threads in state D, and with a pending SIGTRAP, as this host sees them
 }
-
-func proc(pid int, name string) string { return fmt.Sprintf("/proc/%d/%s", pid, name) }
 
 // isGone reports whether an error means that a process ended while it was looked at.
 func isGone(err error) bool {
@@ -42,15 +36,9 @@ func isGone(err error) bool {
 
 // treeOf returns a root followed by its descendants, or nothing if the root is gone.
 func treeOf(root int) ([]process, error) {
-	dirs, err := os.ReadDir("/proc")
+	pids, err := proc.All()
 	if err != nil {
 		return nil, err
-	}
-	var pids []int
-	for _, d := range dirs {
-		if pid, err := strconv.Atoi(d.Name()); err == nil {
-			pids = append(pids, pid)
-		}
 	}
 	return treeAmong(root, pids)
 }
@@ -60,7 +48,7 @@ func treeAmong(root int, pids []int) ([]process, error) {
 	children := map[int][]process{}
 	var found []process
 	for _, pid := range pids {
-		st, err := stat.Read(pid)
+		st, err := proc.Stat(pid)
 		if isGone(err) {
 			continue
 		}
@@ -81,73 +69,43 @@ func treeAmong(root int, pids []int) ([]process, error) {
 
 // complete reads the fields that stat lacks. If the process has exited, the error satisfies isGone.
 func (p *process) complete() error {
-	b, err := os.ReadFile(proc(p.pid, "status"))
+	status, err := proc.ReadStatus(p.pid)
 	if err != nil {
 		return err
 	}
-	p.parseStatus(string(b))
-	tasks, err := os.ReadDir(proc(p.pid, "task"))
+	p.parseStatus(status)
+	tids, err := proc.Threads(p.pid)
 	if err != nil {
 		return err
 	}
-	for _, t := range tasks {
-		b, err := os.ReadFile(proc(p.pid, "task/"+t.Name()+"/status"))
-		if err != nil {
+	for _, tid := range tids {
+		status := proc.ThreadStatus(p.pid, tid)
+		if status == "" {
 			continue // a thread that ended
 		}
-		p.tids = append(p.tids, last(field(string(b), "NSpid")))
-		p.shadowStack = p.shadowStack || hasShadowStack(string(b))
-		if isBlocked(string(b)) {
-			p.blocked = append(p.blocked, t.Name())
+		p.tids = append(p.tids, status.Last("NSpid"))
+		p.shadowStack = p.shadowStack || hasShadowStack(status)
+		if isBlocked(status) {
+			p.blocked = append(p.blocked, tid)
 		}
-		if hasPendingTrap(string(b)) {
-			p.trapped = append(p.trapped, t.Name())
+		if hasPendingTrap(status) {
+			p.trapped = append(p.trapped, tid)
 		}
 	}
 	slices.Sort(p.tids)
 	return nil
 }
 
-func (p *process) parseStatus(text string) {
-	p.inside = last(field(text, "NSpid"))
-	p.sessionInside = last(field(text, "NSsid"))
-	p.uid = first(field(text, "Uid"))
-	p.tracer = first(field(text, "TracerPid"))
-	p.caps, p.bounds = capabilitySet(text, "CapPrm"), capabilitySet(text, "CapBnd")
-	p.rss = int64(first(field(text, "VmRSS"))) << 10
+func (p *process) parseStatus(status proc.Fields) {
+	p.inside = status.Last("NSpid")
+	p.sessionInside = status.Last("NSsid")
+	p.uid = status.Int("Uid")
+	p.tracer = status.Int("TracerPid")
+	p.caps, p.bounds = status.Bits("CapPrm"), status.Bits("CapBnd")
+	p.rss = status.Bytes("VmRSS")
 }
 
 // hasShadowStack reads a thread's status (Documentation/arch/x86/shstk.rst in Linux).
-func hasShadowStack(status string) bool {
-	return slices.Contains(field(status, "x86_Thread_features"), "shstk")
-}
-
-// field returns the words after "key:" in text.
-func field(text, key string) []string {
-	for line := range strings.Lines(text) {
-		if k, rest, ok := strings.Cut(line, ":"); ok && k == key {
-			return strings.Fields(rest)
-		}
-	}
-	return nil
-}
-
-func first(words []string) int { return number(words, 0) }
-func last(words []string) int  { return number(words, len(words)-1) }
-
-func number(words []string, i int) int {
-	if i < 0 || i >= len(words) {
-		return 0
-	}
-	n, _ := strconv.Atoi(words[i])
-	return n
-}
-
-// namespace returns the inode of a process's namespace of that kind, or 0 if unknown.
-func namespace(pid string, kind string) uint64 {
-	var st unix.Stat_t
-	if unix.Stat("/proc/"+pid+"/ns/"+kind, &st) != nil {
-		return 0
-	}
-	return st.Ino
+func hasShadowStack(status proc.Fields) bool {
+	return slices.Contains(status.Words("x86_Thread_features"), "shstk")
 }

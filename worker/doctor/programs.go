@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
@@ -34,7 +35,7 @@ func (l *inspection) programs() error {
 	}
 	for path := range bound { // it may not be running just now
 		var st unix.Stat_t
-		if link := proc(t.Pid, "root") + path; unix.Stat(link, &st) == nil {
+		if link := proc.Path(t.Pid, "root") + path; unix.Stat(link, &st) == nil {
 			l.keep(link, path, st, opening{mapped: true})
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/criu"
+	"drover/internal/proc"
 )
 
 // On some hosts, a tree with a seccomp filter of its own is shown to CRIU with all of its address space, used or not.
@@ -31,8 +32,8 @@ func (l *inspection) reservations() {
 	}
 	var all []reservation
 	for _, p := range l.procs {
-		b, _ := os.ReadFile(proc(p.pid, "status")) // one that has ended has nothing
-		r := reservation{p.has(""), int64(first(field(string(b), "VmSize"))) << 10, first(field(string(b), "Seccomp_filters"))}
+		status := proc.Status(p.pid)
+		r := reservation{p.has(""), status.Bytes("VmSize"), status.Int("Seccomp_filters")}
 		if l.spec.NoIOUring {
 			r.filters--
 		}

@@ -16,6 +16,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/network"
 )
@@ -153,7 +154,7 @@ func (l *inspection) boundUnix(fd int) {
 		return
 	}
 	dir := inRootOf(l.procs[0].pid, path.Dir(a.Name)) // /var/run/postgresql is in the volume /run/postgresql
-	at := proc(l.procs[0].pid, "root") + dir
+	at := proc.Path(l.procs[0].pid, "root") + dir
 	var st unix.Stat_t
 	if unix.Stat(at, &st) != nil || l.comesAlong(at, dir) {
 		return
@@ -170,7 +171,7 @@ func (l *inspection) boundUnix(fd int) {
 // inRootOf returns a path without symbolic links, which it follows as a process would. A path that leads nowhere stays
 // as it is.
 func inRootOf(pid int, name string) string {
-	root, err := unix.Open(proc(pid, "root"), unix.O_PATH|unix.O_CLOEXEC, 0)
+	root, err := unix.Open(proc.Path(pid, "root"), unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return name
 	}
@@ -209,7 +210,7 @@ func (l *inspection) findPeers() error {
 func (l *inspection) unixSockets() (all map[uint32]unixSocket, err error) {
 	ns := ""
 	if l.inv.OwnNetNS {
-		ns = proc(l.procs[0].pid, "ns/net")
+		ns = proc.Path(l.procs[0].pid, "ns/net")
 	}
 	err = network.Within(ns, func() error {
 		all, err = listUnix()

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	"drover/worker/belongings"
 	"drover/worker/cgroup"
@@ -52,10 +53,10 @@ func strangersIn(ctx context.Context, dirs []string, which func(pid int) bool) (
 	if err != nil {
 		return nil, err
 	}
-	bound := map[uint64]map[string]string{} // by network namespace
+	bound := map[string]map[string]string{} // by network namespace
 	for _, pid := range pids {
-		ns := namespace(strconv.Itoa(pid), "net")
-		if ns != 0 && bound[ns] == nil {
+		ns := proc.Namespace(pid, "net")
+		if ns != "" && bound[ns] == nil {
 			bound[ns] = socketsIn(pid, dirs)
 		}
 		comm, sockets := commOf(pid), heldOf(pid, bound[ns])
@@ -72,7 +73,7 @@ func strangersIn(ctx context.Context, dirs []string, which func(pid int) bool) (
 // socketsIn returns the paths of the unix sockets in these directories, by "socket:[inode]", that the network namespace
 // of a process has; nil if the process has ended.
 func socketsIn(pid int, dirs []string) map[string]string {
-	b, err := os.ReadFile(proc(pid, "net/unix"))
+	b, err := os.ReadFile(proc.Path(pid, "net/unix"))
 	if err != nil {
 		return nil
 	}
@@ -95,17 +96,17 @@ func heldOf(pid int, sockets map[string]string) (paths []string) {
 	if len(sockets) == 0 {
 		return nil
 	}
-	eachDescriptor(pid, func(_, name string) {
-		if sockets[name] != "" {
-			paths = append(paths, sockets[name])
+	for d := range proc.Descriptors(pid) {
+		if path := sockets[d.Object()]; path != "" {
+			paths = append(paths, path)
 		}
-	})
+	}
 	return paths
 }
 
 // seesOurs reports whether a process has this host's directory at that path.
 func seesOurs(pid int, dir string) bool {
 	ours, err1 := os.Stat(dir)
-	its, err2 := os.Stat(proc(pid, "root") + dir)
+	its, err2 := os.Stat(proc.Path(pid, "root") + dir)
 	return err1 == nil && err2 == nil && os.SameFile(ours, its)
 }

@@ -3,6 +3,8 @@ package doctor
 import (
 	"os"
 	"slices"
+
+	"drover/internal/proc"
 )
 
 // tails reports each `tail --follow` that waits for inotify. After a dump its poll(2) returns EINTR, also on the
@@ -13,9 +15,9 @@ func (l *inspection) tails() {
 		if p.comm != "tail" {
 			continue
 		}
-		fds, _ := os.ReadDir(proc(p.pid, "fd")) // one that has ended has none
-		if !slices.ContainsFunc(fds, func(fd os.DirEntry) bool {
-			kind, _ := os.Readlink(proc(p.pid, "fd/"+fd.Name()))
+		fds, _ := proc.DescriptorNames(p.pid) // one that has ended has none
+		if !slices.ContainsFunc(fds, func(fd string) bool {
+			kind, _ := os.Readlink(proc.Path(p.pid, "fd/"+fd))
 			return kind == "anon_inode:inotify"
 		}) {
 			continue

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"drover/worker/mappings"
+	"drover/internal/proc"
 	"drover/worker/mounts"
 )
 
@@ -27,17 +27,16 @@ func usersOf(ctx context.Context, dirs []mounts.Place, which func(pid int) bool)
 	if len(dirs) == 0 {
 		return found, nil
 	}
-	entries, err := os.ReadDir("/proc")
+	pids, err := proc.All()
 	if err != nil {
 		return nil, err
 	}
-	views := map[uint64]*view{}
-	for _, e := range entries {
+	views := map[string]*view{}
+	for _, pid := range pids {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil || !which(pid) {
+		if !which(pid) {
 			continue
 		}
 		v := viewOf(pid, dirs, views)
@@ -63,17 +62,17 @@ const nowhere = -1
 
 // viewOf returns the view of a process's mount namespace, nil if the process is gone. Links in /proc show paths as this
 // thread would see them; those of another namespace begin at the root of that.
-func viewOf(pid int, dirs []mounts.Place, views map[uint64]*view) *view {
-	ns := namespace(strconv.Itoa(pid), "mnt")
+func viewOf(pid int, dirs []mounts.Place, views map[string]*view) *view {
+	ns := proc.Namespace(pid, "mnt")
 	if v, ok := views[ns]; ok {
 		return v
 	}
 	from := strconv.Itoa(pid)
-	if ns == namespace("thread-self", "mnt") {
+	if ns == proc.Namespace(proc.ThisThread, "mnt") {
 		from = "thread-self" // a process may be in a chroot
 	}
 	m, err := mounts.Of(from)
-	if err != nil || ns == 0 || len(m) == 0 {
+	if err != nil || ns == "" || len(m) == 0 {
 		return nil
 	}
 	reaches := slices.ContainsFunc(m, func(i *mountinfo.Info) bool {
@@ -114,38 +113,19 @@ func (v *view) uses(pid int) map[int]use {
 	}
 	never := func() bool { return false }
 	for _, name := range []string{"cwd", "root"} {
-		path, _ := os.Readlink(proc(pid, name))
+		path, _ := os.Readlink(proc.Path(pid, name))
 		note(path, never)
 	}
-	eachDescriptor(pid, func(fd, path string) {
-		note(path, func() bool { return isWritable(flagsIn(fdinfo(pid, fd))) })
-	})
-	_ = mappings.Each(pid, func(m mappings.Mapping) { note(m.Path, m.WritesFile) }) // one that has ended uses nothing
+	for d := range proc.Descriptors(pid) {
+		note(d.Target(), func() bool { return isWritable(proc.FDInfo(pid, d.FD).OpenFlags()) })
+	}
+	_ = proc.EachMapping(pid, func(m proc.Mapping) { note(m.Path, m.WritesFile) }) // one that has ended uses nothing
 	return found
-}
-
-// eachDescriptor calls f with the number of each descriptor of a process, and with what it leads to. A host may have
-// millions, so each costs one system call, which looks up one name.
-func eachDescriptor(pid int, f func(fd, path string)) {
-	dir, err := os.Open(proc(pid, "fd"))
-	if err != nil {
-		return // it has ended
-	}
-	defer dir.Close()
-	names, _ := dir.Readdirnames(-1)
-	var path [unix.PathMax]byte
-	at := int(dir.Fd())
-	for _, fd := range names {
-		if n, err := unix.Readlinkat(at, fd, path[:]); err == nil {
-			f(fd, string(path[:n]))
-		}
-	}
 }
 
 // flagsIn returns the flags of open(2) in a descriptor's fdinfo.
 func flagsIn(info string) int {
-	flags, _ := strconv.ParseUint(strings.Join(field(info, "flags"), ""), 8, 32)
-	return int(flags)
+	return proc.Fields(info).OpenFlags()
 }
 
 func isWritable(flags int) bool { return flags&unix.O_ACCMODE != unix.O_RDONLY }

@@ -20,11 +20,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
 	"drover/worker/keeper"
-	"drover/worker/stat"
 )
 
 // A victim is this test binary, started again as a tree to look at. It does what its argument says, makes a file to say that
@@ -272,7 +272,7 @@ func waitFor(ok func() bool) error {
 }
 
 func stateOf(pid int) string {
-	p, _ := stat.Read(pid)
+	p, _ := proc.Stat(pid)
 	return p.State
 }
 

@@ -3,13 +3,11 @@ package inflight
 import (
 	"context"
 	"io"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/wait"
 	"drover/worker/network"
 )
@@ -150,15 +148,9 @@ func (g *Gate) sockets() (all []socket, err error) {
 // inodesOf returns the inodes of the sockets that these processes have.
 func inodesOf(pids []int) map[uint32]bool {
 	inodes := map[uint32]bool{}
-	for _, pid := range pids {
-		dir := "/proc/" + strconv.Itoa(pid) + "/fd/"
-		fds, _ := os.ReadDir(dir) // a process that has ended has none
-		for _, fd := range fds {
-			link, _ := os.Readlink(dir + fd.Name())
-			if rest, ok := strings.CutPrefix(link, "socket:["); ok {
-				n, _ := strconv.ParseUint(strings.TrimSuffix(rest, "]"), 10, 32)
-				inodes[uint32(n)] = true
-			}
+	for d := range proc.Descriptors(pids...) {
+		if inode, is := proc.SocketInode(d.Object()); is {
+			inodes[uint32(inode)] = true
 		}
 	}
 	return inodes

@@ -4,12 +4,12 @@ import (
 	"context"
 	"os"
 	"os/signal"
-	"path/filepath"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // reapOrphans reaps the zombies that the keeper inherits as a subreaper: orphans of a restored tree in the host's pid
@@ -49,19 +49,8 @@ func reapOrphans(ctx context.Context, root func() int) {
 
 // zombieChildren lists the keeper's dead children.
 func zombieChildren() []int {
-	lists, _ := filepath.Glob("/proc/self/task/*/children")
-	var dead []int
-	for _, l := range lists {
-		b, _ := os.ReadFile(l)
-		for f := range strings.FieldsSeq(string(b)) {
-			pid, err := strconv.Atoi(f)
-			if err != nil {
-				continue
-			}
-			if _, zombie, err := Birth(pid); err == nil && zombie {
-				dead = append(dead, pid)
-			}
-		}
-	}
-	return dead
+	return slices.DeleteFunc(proc.Children(proc.Self), func(pid int) bool {
+		_, zombie, err := Birth(pid)
+		return err != nil || !zombie
+	})
 }

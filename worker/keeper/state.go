@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/worker/stat"
+	"drover/internal/proc"
 )
 
 // State is what a keeper knows of its tree. It is written to the keeper's directory whenever it changes.
@@ -33,7 +33,7 @@ func ReadState(dir Dir) (State, error) {
 
 // Birth returns a process's start time in clock ticks since boot, and whether it is a zombie.
 func Birth(pid int) (birth uint64, zombie bool, err error) {
-	p, err := stat.Read(pid)
+	p, err := proc.Stat(pid)
 	if err != nil {
 		return 0, false, errs.New(errs.NotFound, "there is no process %d: %w", pid, err)
 	}

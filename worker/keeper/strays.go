@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/worker/cgroup"
-	"drover/worker/stat"
 )
 
 // EndStrays kills CRIU processes that have outlived their tree and keeper. If its keeper is killed during a release,
@@ -85,11 +85,11 @@ func endHolders(pids []int, dir string) (failed error) {
 func ofKeepers(pids []int) map[int]bool {
 	kept := map[int]bool{}
 	for _, pid := range pids {
-		p, err := stat.Read(pid)
+		p, err := proc.Stat(pid)
 		if err != nil {
 			continue // it has ended
 		}
-		if leader, err := stat.Read(p.Session); err == nil && slices.Contains(pids, leader.Parent) {
+		if leader, err := proc.Stat(p.Session); err == nil && slices.Contains(pids, leader.Parent) {
 			kept[pid], kept[leader.Parent] = true, true
 		}
 	}
@@ -98,13 +98,8 @@ func ofKeepers(pids []int) map[int]bool {
 
 // hasOpen reports whether the process has the file open.
 func hasOpen(pid int, want os.FileInfo) bool {
-	dir := fmt.Sprintf("/proc/%d/fd", pid)
-	fds, err := os.ReadDir(dir)
-	if err != nil {
-		return false // it is exiting
-	}
-	for _, fd := range fds {
-		if is, err := os.Stat(dir + "/" + fd.Name()); err == nil && os.SameFile(is, want) {
+	for d := range proc.Descriptors(pid) {
+		if is, err := os.Stat(d.Path()); err == nil && os.SameFile(is, want) {
 			return true
 		}
 	}

@@ -2,14 +2,9 @@
 package memory
 
 import (
-	"bufio"
-	"fmt"
-	"os"
-	"strconv"
-	"strings"
-
 	"golang.org/x/sys/unix"
 
+	"drover/internal/proc"
 	"drover/internal/workload"
 )
 
@@ -26,11 +21,11 @@ const (
 // per process.
 func Of(pids []int) workload.Memory {
 	var private, largest, resident int64
-	shared := map[string]int64{} // by device and inode
+	shared := map[[2]uint64]int64{} // by device and inode
 	for _, pid := range pids {
-		s := kilobytes(pid, "status", "VmRSS", "RssAnon", "VmSwap")
-		own := s["RssAnon"] + s["VmSwap"]
-		private, largest, resident = private+own, max(largest, own), resident+s["VmRSS"]
+		s := proc.Status(pid)
+		own := s.Anonymous()
+		private, largest, resident = private+own, max(largest, own), resident+s.Bytes("VmRSS")
 		addShared(pid, shared)
 	}
 	all := int64(0)
@@ -47,57 +42,28 @@ func Of(pids []int) workload.Memory {
 // proportional adds up private memory, of which each page counts once in all the processes that share it.
 func proportional(pids []int) (bytes int64) {
 	for _, pid := range pids {
-		p := kilobytes(pid, "smaps_rollup", "Pss_Anon", "SwapPss")
-		bytes += p["Pss_Anon"] + p["SwapPss"]
+		p := proc.MemoryTotals(pid)
+		bytes += p.Bytes("Pss_Anon") + p.Bytes("SwapPss")
 	}
 	return bytes
 }
 
-// kilobytes reads lines like "VmRSS:  12 kB" of a file of a process, as bytes.
-func kilobytes(pid int, file string, keys ...string) map[string]int64 {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file)) // one that has ended has nothing
-	found := map[string]int64{}
-	for line := range strings.Lines(string(b)) {
-		key, value, _ := strings.Cut(line, ":")
-		for _, k := range keys {
-			if k == key {
-				n, _ := strconv.ParseInt(strings.TrimSuffix(strings.TrimSpace(value), " kB"), 10, 64)
-				found[k] = n << 10
-			}
-		}
-	}
-	return found
-}
-
 // addShared adds the pieces of shared memory that a process has mapped, with their size.
-func addShared(pid int, sizes map[string]int64) {
-	f, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
-	if err != nil {
-		return
-	}
-	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan(); { // address perms offset device inode name
-		if _, perms, _ := strings.Cut(lines.Text(), " "); len(perms) < 4 || perms[3] != 's' {
-			continue
-		}
-		m := strings.Fields(lines.Text())
-		if len(m) < 5 || m[4] == "0" {
-			continue
-		}
-		id := m[3] + " " + m[4]
-		if _, known := sizes[id]; known {
-			continue
+func addShared(pid int, sizes map[[2]uint64]int64) {
+	_ = proc.EachSharedMapping(pid, func(m proc.Mapping) { // one that has ended has none
+		id := [2]uint64{m.Device, m.Inode}
+		if _, known := sizes[id]; known || m.Inode == 0 {
+			return
 		}
 		var fs unix.Statfs_t
 		var st unix.Stat_t
-		from, to, _ := strings.Cut(m[0], "-")
-		path := fmt.Sprintf("/proc/%d/map_files/%s-%s", pid, strings.TrimLeft(from, "0"), strings.TrimLeft(to, "0"))
+		path := proc.Path(pid, "map_files/"+m.Span())
 		if unix.Statfs(path, &fs) != nil || unix.Stat(path, &st) != nil {
-			continue // it was unmapped meanwhile
+			return // it was unmapped meanwhile
 		}
 		sizes[id] = 0
 		if fs.Type == unix.TMPFS_MAGIC { // else a file's, which is not the tree's own
 			sizes[id] = st.Blocks * 512
 		}
-	}
+	})
 }

@@ -3,12 +3,10 @@ package mirror
 import (
 	"errors"
 	"io/fs"
-	"os"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 
-	"drover/worker/mappings"
+	"drover/internal/proc"
 )
 
 // Layer is the Volume.About, on both sides, of an overlay's upper directory. The copy is valid only over the same lower
@@ -68,14 +66,11 @@ func (w *Writers) InLayer(upper string, pids []int) {
 		}
 	}
 	for _, pid := range pids {
-		_ = mappings.EachShared(pid, func(m mappings.Mapping) { add(m.Inode, m.Path) }) // one that has ended writes nothing
-		dir := "/proc/" + strconv.Itoa(pid) + "/fd/"
-		fds, _ := os.ReadDir(dir)
-		for _, fd := range fds {
+		_ = proc.EachSharedMapping(pid, func(m proc.Mapping) { add(m.Inode, m.Path) }) // one that has ended writes nothing
+		for d := range proc.Descriptors(pid) {
 			var st unix.Stat_t
-			if unix.Stat(dir+fd.Name(), &st) == nil && w.files[st.Ino] {
-				path, _ := os.Readlink(dir + fd.Name())
-				add(st.Ino, path)
+			if unix.Fstatat(d.Dir, d.Name, &st, 0) == nil && w.files[st.Ino] {
+				add(st.Ino, d.Target())
 			}
 		}
 	}

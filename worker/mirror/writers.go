@@ -1,16 +1,13 @@
 package mirror
 
 import (
-	"os"
-	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/filelock"
-	"drover/worker/mappings"
-	"drover/worker/stat"
+	"drover/internal/proc"
 )
 
 // Writers is the set of inodes that programs may write without changing their timestamps.
@@ -44,7 +41,7 @@ func FindWriters(when When, watch *Watch, list func() []int) *Writers {
 	}
 	for _, pid := range list() {
 		asynchronous := false
-		_ = mappings.EachShared(pid, func(m mappings.Mapping) {
+		_ = proc.EachSharedMapping(pid, func(m proc.Mapping) {
 			asynchronous = asynchronous || strings.HasPrefix(m.Path, "/[aio]")
 			// On a watched file system one that is only read may have been written before.
 			if m.Inode != 0 && (m.WritesFile() || w.watches(m.Device)) {
@@ -73,13 +70,11 @@ func (w *Writers) watches(device uint64) bool { return w.watch != nil && w.watch
 
 // direct notes the files that a process has open for direct writes.
 func (w *Writers) direct(pid int, asynchronous bool) {
-	proc := "/proc/" + strconv.Itoa(pid)
-	fds, _ := os.ReadDir(proc + "/fdinfo")
-	for _, fd := range fds {
+	for d := range proc.Descriptors(pid) {
 		var st unix.Stat_t
-		flags := flagsOf(pid, fd.Name())
+		flags := proc.FDInfo(pid, d.FD).OpenFlags()
 		writes := flags&unix.O_DIRECT != 0 && flags&unix.O_ACCMODE != unix.O_RDONLY
-		if writes && unix.Stat(proc+"/fd/"+fd.Name(), &st) == nil {
+		if writes && unix.Fstatat(d.Dir, d.Name, &st, 0) == nil {
 			w.files[st.Ino] = true
 			if asynchronous {
 				w.late[st.Ino], w.aio = true, append(w.aio, st.Ino)
@@ -91,24 +86,13 @@ func (w *Writers) direct(pid int, asynchronous bool) {
 // mappable notes the files on watched file systems that a process has open so that it could map them to write them, and
 // may have done so.
 func (w *Writers) mappable(pid int) {
-	proc := "/proc/" + strconv.Itoa(pid)
-	fds, _ := os.ReadDir(proc + "/fd")
-	for _, fd := range fds {
+	for d := range proc.Descriptors(pid) {
 		var st unix.Stat_t
-		if unix.Stat(proc+"/fd/"+fd.Name(), &st) != nil || !w.watches(st.Dev) {
+		if unix.Fstatat(d.Dir, d.Name, &st, 0) != nil || !w.watches(st.Dev) {
 			continue
 		}
-		if flagsOf(pid, fd.Name())&unix.O_ACCMODE == unix.O_RDWR {
+		if proc.FDInfo(pid, d.FD).OpenFlags()&unix.O_ACCMODE == unix.O_RDWR {
 			w.files[st.Ino] = true
 		}
 	}
-}
-
-// flagsOf returns a descriptor's open flags, or 0 if it is closed.
-func flagsOf(pid int, fd string) uint64 {
-	info, _ := stat.Head(pid, "fdinfo/"+fd)
-	_, rest, _ := strings.Cut(string(info), "flags:")
-	line, _, _ := strings.Cut(rest, "\n")
-	flags, _ := strconv.ParseUint(strings.TrimSpace(line), 8, 64)
-	return flags
 }

@@ -2,8 +2,6 @@ package netstate
 
 import (
 	"errors"
-	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/worker/network"
 	"drover/worker/sockets"
 )
@@ -49,12 +48,12 @@ func (s *State) readQueues(nsPath string, pids []int) error {
 	}
 	tree := sockets.NewTree(pids)
 	for _, pid := range pids {
-		fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid)) // one that has ended has none
-		for _, e := range fds {
-			if info, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, e.Name())); !strings.Contains(string(info), "\niff:") {
+		fds, _ := proc.DescriptorNames(pid) // one that has ended has none
+		for _, fd := range fds {
+			number, _ := strconv.Atoi(fd)
+			if !strings.Contains(string(proc.FDInfo(pid, number)), "\niff:") {
 				continue
 			}
-			number, _ := strconv.Atoi(e.Name())
 			q := queue{Descriptor: sockets.DescriptorOf(pid, number)}
 			err := tree.With(q.Descriptor, func(fd, _ int) error { return q.read(fd, ns) })
 			if err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, unix.EBADF) {

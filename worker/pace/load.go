@@ -1,14 +1,15 @@
 package pace
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 	"time"
 
+	"drover/internal/proc"
 	"drover/internal/wait"
 )
 
@@ -39,8 +40,8 @@ func loadNow(group string) float64 {
 	}
 	threads := strings.Fields(string(b))
 	for i, step := 0, 1+len(threads)/mostAsked; i < len(threads); i += step {
-		stat, _ := os.ReadFile("/proc/" + threads[i] + "/task/" + threads[i] + "/stat") // it may have ended
-		if bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" R")) {
+		tid, _ := strconv.Atoi(threads[i])
+		if t, _ := proc.ThreadStat(tid, tid); t.State == "R" { // it may have ended
 			running -= step
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // MostNice is the lowest priority there is: setpriority(2).
@@ -118,11 +119,9 @@ func (p priority) setAll() {
 	}
 	threads.priority = p
 	for range 2 {
-		all, _ := os.ReadDir("/proc/self/task")
-		for _, t := range all {
-			if id, err := strconv.Atoi(t.Name()); err == nil {
-				_ = p.set(id) // it may have ended
-			}
+		all, _ := proc.Threads(proc.Self)
+		for _, id := range all {
+			_ = p.set(id) // it may have ended
 		}
 	}
 	// With autogroup a nice value counts only within a session (sched(7)). A shell's session is not ours to change.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"drover/worker/stat"
+	"drover/internal/proc"
 )
 
 // Counter holds the last pid that the kernel assigned. The next process gets the next free one.
@@ -29,19 +29,17 @@ type Host struct {
 func Read() (Host, error) {
 	last, err1 := number(Counter)
 	end, err2 := number("/proc/sys/kernel/pid_max")
-	entries, err3 := os.ReadDir("/proc")
+	all, err3 := proc.All()
 	h := Host{used: map[int]string{}, last: last, end: end}
-	for _, e := range entries {
-		if pid, err := strconv.Atoi(e.Name()); err == nil {
-			h.note(pid)
-		}
+	for _, pid := range all {
+		h.note(pid)
 	}
 	return h, errors.Join(err1, err2, err3)
 }
 
 // note adds the pids that a process keeps in use. Those of its session and group outlast their leaders.
 func (h Host) note(pid int) {
-	p, err := stat.Read(pid)
+	p, err := proc.Stat(pid)
 	if err != nil {
 		return
 	}
@@ -50,11 +48,9 @@ func (h Host) note(pid int) {
 			h.used[id] = "session or group of " + p.Comm
 		}
 	}
-	tasks, _ := os.ReadDir("/proc/" + strconv.Itoa(pid) + "/task")
-	for _, t := range tasks {
-		if tid, err := strconv.Atoi(t.Name()); err == nil {
-			h.used[tid] = p.Comm
-		}
+	tids, _ := proc.Threads(pid)
+	for _, tid := range tids {
+		h.used[tid] = p.Comm
 	}
 }
 

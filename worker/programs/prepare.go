@@ -14,6 +14,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/filelock"
+	"drover/internal/proc"
 	"drover/worker/mounts"
 )
 
@@ -107,7 +108,7 @@ func prepare(ctx context.Context, t Tree, output string, use Use, seen mounts.Ta
 
 // addNamed plans copies of what the tree sees at the paths.
 func (p *Prepared) addNamed(ctx context.Context, s store, t Tree, seen mounts.Table, paths []string) error {
-	root, err := unix.Open(proc(t.Pid, "root"), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	root, err := unix.Open(proc.Path(t.Pid, "root"), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}

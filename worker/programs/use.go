@@ -5,14 +5,13 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/internal/proc"
 	"drover/internal/workload"
-	"drover/worker/mappings"
 	"drover/worker/mounts"
 )
 
@@ -37,15 +36,9 @@ type Tree struct {
 	Pids []int // all of them
 }
 
-func proc(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
-
 // OneNamespace reports whether all processes share their mounts. Programs are copied only for such trees.
 func (t Tree) OneNamespace() bool {
-	first, _ := os.Readlink(proc(t.Pid, "ns/mnt"))
-	return !slices.ContainsFunc(t.Pids, func(pid int) bool {
-		ns, err := os.Readlink(proc(pid, "ns/mnt"))
-		return err == nil && ns != first
-	})
+	return proc.InNamespace(t.Pids, "mnt", proc.Namespace(t.Pid, "mnt"))
 }
 
 // Bound returns the names of the copies that are mounted for a tree, by the paths that they cover.
@@ -81,16 +74,14 @@ type Use struct {
 func (t Tree) Use() Use {
 	u := Use{Nameless: map[string]*Nameless{}}
 	for _, pid := range t.Pids {
-		_ = mappings.Each(pid, func(m mappings.Mapping) {
+		_ = proc.EachMapping(pid, func(m proc.Mapping) {
 			if m.Inode != 0 {
-				u.note(t.Spec, proc(pid, "map_files/"+m.Span), m.Path)
+				u.note(t.Spec, proc.Path(pid, "map_files/"+m.Span()), m.Path)
 			}
 		})
-		fds, _ := os.ReadDir(proc(pid, "fd"))
-		for _, fd := range fds {
-			link := proc(pid, "fd/"+fd.Name())
-			if file, err := os.Readlink(link); err == nil {
-				u.note(t.Spec, link, file)
+		for d := range proc.Descriptors(pid) {
+			if file := d.Target(); file != "" {
+				u.note(t.Spec, d.Path(), file)
 			}
 		}
 	}

@@ -1,13 +1,12 @@
 package settings
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
+	"drover/internal/proc"
 	"drover/worker/cgroup"
 )
 
@@ -23,11 +22,10 @@ func Around(g cgroup.Group, root int) (left []string) {
 		}
 		return nil // a group that has just been removed has no limits
 	})
-	usual := strings.Split(content(procDir(1), "cgroup")+"\n"+content(procDir(os.Getpid()), "cgroup"), "\n")
-	for line := range strings.SplitSeq(content(procDir(root), "cgroup"), "\n") {
-		f := strings.SplitN(line, ":", 3)
-		if len(f) == 3 && f[1] != "" && !strings.HasPrefix(f[1], "name=") && !slices.Contains(usual, line) {
-			left = append(left, fmt.Sprintf("whatever cgroup v1 sets in %s:%s", f[1], f[2]))
+	usual := append(proc.CgroupsV1(1), proc.CgroupsV1(os.Getpid())...)
+	for _, group := range proc.CgroupsV1(root) {
+		if !slices.Contains(usual, group) {
+			left = append(left, "whatever cgroup v1 sets in "+group)
 		}
 	}
 	return left

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"drover/internal/proc"
 	"drover/worker/cgroup"
 )
 
@@ -18,8 +19,7 @@ func outgrows(g cgroup.Group, l Limits, pids []int) int64 {
 	}
 	var private int64
 	for _, pid := range pids {
-		status := content(procDir(pid), "status")
-		private += (figure(status, "RssAnon:") + figure(status, "VmSwap:")) << 10
+		private += proc.Status(pid).Anonymous()
 	}
 	stat := content(string(g), "memory.stat")
 	need := private
@@ -44,20 +44,13 @@ func (l Limits) withRoom(bytes int64) (raised Limits, note string) {
 	return raised, fmt.Sprintf("memory.max=%d was raised to %d: the rebuilt tree takes that much more", limit, limit+bytes)
 }
 
-// words returns what follows a key in a text with one key a line.
-func words(text, key string) []string {
+// figure returns the number that follows a key in a text with one key a line, 0 if there is none.
+func figure(text, key string) (n int64) {
 	for line := range strings.Lines(text) {
 		if rest, ok := strings.CutPrefix(line, key); ok {
-			return strings.Fields(rest)
+			n, _ = strconv.ParseInt(strings.TrimSpace(rest), 10, 64)
+			break
 		}
-	}
-	return nil
-}
-
-// figure returns the number that follows a key, 0 if there is none.
-func figure(text, key string) (n int64) {
-	if w := words(text, key); len(w) > 0 {
-		n, _ = strconv.ParseInt(w[0], 10, 64)
 	}
 	return n
 }

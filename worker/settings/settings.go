@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/worker/cgroup"
 )
 
@@ -57,7 +58,7 @@ func (s *Settings) Apply(g cgroup.Group, root int) (missed []string, err error) 
 	if err != nil {
 		return nil, err
 	}
-	criu := int(figure(content(procDir(root), "status"), "PPid:")) // it may not have left the cgroup yet
+	criu := proc.Status(root).Int("PPid") // it may not have left the cgroup yet
 	pids = slices.DeleteFunc(pids, func(pid int) bool { return pid == criu })
 	if s == nil {
 		return nil, dropInheritedScore(pids)

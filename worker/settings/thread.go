@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
-	"os"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 )
 
 // Thread holds one thread's settings. The zero value means all defaults.
@@ -56,9 +56,9 @@ func ended(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(
 func threadsOf(pids []int) iter.Seq[threadID] {
 	return func(yield func(threadID) bool) {
 		for _, pid := range pids {
-			tasks, _ := os.ReadDir(procDir(pid) + "/task") // a process that has ended has none
-			for _, t := range tasks {
-				if tid, err := strconv.Atoi(t.Name()); err == nil && !yield(threadID{pid, tid}) {
+			tids, _ := proc.Threads(pid) // a process that has ended has none
+			for _, tid := range tids {
+				if !yield(threadID{pid, tid}) {
 					return
 				}
 			}
@@ -67,11 +67,8 @@ func threadsOf(pids []int) iter.Seq[threadID] {
 }
 
 // inside returns the thread's id in its own pid namespace, which a restore keeps; 0 if it has ended.
-func (id threadID) inside() (tid int) {
-	if ids := words(content(procDir(id.tid), "status"), "NSpid:"); len(ids) > 0 {
-		tid, _ = strconv.Atoi(ids[len(ids)-1])
-	}
-	return tid
+func (id threadID) inside() int {
+	return proc.Status(id.tid).Last("NSpid")
 }
 
 // read returns the thread's settings. usual are the CPUs of one that is not bound.

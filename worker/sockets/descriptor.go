@@ -2,11 +2,10 @@ package sockets
 
 import (
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // Descriptor names a descriptor of a tree by what a restore keeps.
@@ -19,14 +18,8 @@ type Descriptor struct {
 func DescriptorOf(pid, fd int) Descriptor { return Descriptor{inside(pid), fd} }
 
 // inside returns a process's pid in its own namespace, or 0 if it has ended.
-func inside(pid int) (inner int) {
-	b, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
-	_, rest, _ := strings.Cut(string(b), "\nNSpid:")
-	line, _, _ := strings.Cut(rest, "\n")
-	if ids := strings.Fields(line); len(ids) > 0 {
-		inner, _ = strconv.Atoi(ids[len(ids)-1])
-	}
-	return inner
+func inside(pid int) int {
+	return proc.Status(pid).Last("NSpid")
 }
 
 // Tree finds the descriptors of a tree.

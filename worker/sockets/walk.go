@@ -5,11 +5,11 @@ package sockets
 import (
 	"errors"
 	"io/fs"
-	"os"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // socket is a duplicate of an internet socket that process pid has as descriptor number.
@@ -30,12 +30,13 @@ func each(pids []int, f func(socket) error) error {
 }
 
 func eachOf(pid int, seen map[string]bool, f func(socket) error) error {
-	dir, err := os.Open("/proc/" + strconv.Itoa(pid) + "/fd")
-	if err != nil {
-		return unlessGone(err)
-	}
-	defer dir.Close()
-	names, err := dir.Readdirnames(0)
+	var numbers []int
+	err := proc.EachDescriptor(pid, func(d proc.Descriptor) error {
+		if object := d.Object(); strings.HasPrefix(object, "socket:") && !seen[object] {
+			seen[object], numbers = true, append(numbers, d.FD)
+		}
+		return nil
+	})
 	if err != nil {
 		return unlessGone(err)
 	}
@@ -44,14 +45,7 @@ func eachOf(pid int, seen map[string]bool, f func(socket) error) error {
 		return unlessGone(err)
 	}
 	defer unix.Close(process)
-	var link [32]byte
-	for _, name := range names {
-		n, err := unix.Readlinkat(int(dir.Fd()), name, link[:])
-		if err != nil || !strings.HasPrefix(string(link[:n]), "socket:") || seen[string(link[:n])] {
-			continue
-		}
-		seen[string(link[:n])] = true
-		number, _ := strconv.Atoi(name)
+	for _, number := range numbers {
 		s, err := duplicate(process, pid, number)
 		if err != nil {
 			if err = unlessGone(err); err != nil {

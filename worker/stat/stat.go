@@ -1,69 +1,18 @@
-// Package stat parses /proc/PID/stat (proc_pid_stat(5), fs/proc/array.c).
+// Package stat forwards to internal/proc, which reads /proc.
+//
+// Deprecated: drover no longer uses it.
 package stat
 
-import (
-	"fmt"
-	"os"
-	"strconv"
-	"strings"
-	"time"
-)
+import "drover/internal/proc"
 
 // Process is one process, as this host sees it.
-type Process struct {
-	Pid, Parent, Session int
-	Group                int    // process group
-	Comm                 string // its program's name, cut to 15 bytes; any byte may be in it
-	State                string // one letter: R, S, D, T, t, Z, X, …
-	TTY                  int    // device number of the controlling terminal, 0 if none
-	Threads              int
-	RSS                  int64  // bytes
-	Birth                uint64 // start time in clock ticks since boot; detects pid reuse
-	Kernel               bool   // a kernel thread
-
-	CPU time.Duration // used in user and kernel mode
-}
-
-// Zombie reports whether the process has exited but was not reaped.
-func (p Process) Zombie() bool { return p.State == "Z" || p.State == "X" }
+type Process = proc.Process
 
 // Read reads a process's stat. A missing process gives fs.ErrNotExist, or ESRCH while it is exiting.
-func Read(pid int) (Process, error) {
-	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	if err != nil {
-		return Process{}, err
-	}
-	p, ok := Parse(string(b))
-	if !ok {
-		return Process{}, fmt.Errorf("cannot understand /proc/%d/stat", pid)
-	}
-	return p, nil
-}
+func Read(pid int) (Process, error) { return proc.Stat(pid) }
 
-// Parse parses a stat line. The name is in parentheses and may contain some, so the last one ends it.
-func Parse(line string) (p Process, ok bool) {
-	open, end := strings.IndexByte(line, '('), strings.LastIndexByte(line, ')')
-	if open < 0 || end < open {
-		return p, false
-	}
-	f := strings.Fields(line[end+1:]) // from field 3
-	if len(f) < 22 {
-		return p, false
-	}
-	number := func(field int) int64 {
-		n, _ := strconv.ParseInt(f[field-3], 10, 64)
-		return n
-	}
-	const kernelThread = 0x00200000 // PF_KTHREAD in linux/sched.h
-	p = Process{
-		Comm: line[open+1 : end], State: f[0], Parent: int(number(4)), Session: int(number(6)), TTY: int(number(7)),
-		Kernel: number(9)&kernelThread != 0, Threads: int(number(20)), RSS: number(24) * int64(os.Getpagesize()),
-	}
-	p.Group = int(number(5))
-	const tick = 10 * time.Millisecond // USER_HZ is 100
-	p.CPU = time.Duration(number(14)+number(15)) * tick
-	p.Pid, _ = strconv.Atoi(strings.TrimSpace(line[:open]))
-	var err error
-	p.Birth, err = strconv.ParseUint(f[22-3], 10, 64)
-	return p, p.Pid > 0 && err == nil
-}
+// Parse parses a stat line.
+func Parse(line string) (p Process, ok bool) { return proc.ParseStat(line) }
+
+// Head reads the first 16 KiB of a file in /proc/PID.
+func Head(pid int, file string) ([]byte, error) { return proc.Head(pid, file) }

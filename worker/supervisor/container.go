@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/wait"
 	"drover/worker/cgroup"
 	"drover/worker/container"
-	"drover/worker/stat"
 )
 
 // containers adapts a container manager to Manager. The service name is the container's id. A container's unit, if any,
@@ -76,7 +76,7 @@ func (c containers) awaitMonitor(ctx context.Context, id string) error {
 		if err != nil || main == 0 {
 			return err
 		}
-		if args, _ := stat.Head(main, "cmdline"); len(args) > 0 && !bytes.Contains(args, []byte(id)) { // it was started again
+		if args, _ := proc.Head(main, "cmdline"); len(args) > 0 && !bytes.Contains(args, []byte(id)) { // it was started again
 			return nil
 		}
 		if !wait.Sleep(ctx, 20*time.Millisecond) {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"drover/worker/stat"
+	"drover/internal/proc"
 )
 
 // JournalStream is where systemd's journal takes the output of services.
@@ -17,7 +17,7 @@ const JournalStream = "/run/systemd/journal/stdout"
 func JournalGreeting(ctx context.Context, pid int) string {
 	const info = 6 | 3<<3 // syslog(3): LOG_INFO, LOG_DAEMON
 	identifier, unit, priority, prefix, console := "", "", int32(info), true, false
-	if p, err := stat.Read(pid); err == nil {
+	if p, err := proc.Stat(pid); err == nil {
 		identifier = p.Comm
 	}
 	if c, err := connect(ctx); err == nil {

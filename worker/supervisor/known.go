@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	"drover/worker/cgroup"
-	"drover/worker/stat"
 )
 
 // others lists the managers that drover cannot disarm, by the name of their supervising process.
@@ -64,7 +64,7 @@ func Of(ctx context.Context, root int) (Watch, error) {
 	if err != nil {
 		return Watch{}, err
 	}
-	if p, err := stat.Read(root); err == nil && p.Comm == "conmon" { // the main process of a container's unit
+	if p, err := proc.Stat(root); err == nil && p.Comm == "conmon" { // the main process of a container's unit
 		return Watch{}, foreign(root, workload.Podman, "")
 	}
 	for _, p := range line {
@@ -109,13 +109,13 @@ func foreign(root int, manager, stop string) error {
 }
 
 // ancestors returns the living parents of a process, the nearest first, without the host's init.
-func ancestors(pid int) (line []stat.Process, err error) {
-	p, err := stat.Read(pid)
+func ancestors(pid int) (line []proc.Process, err error) {
+	p, err := proc.Stat(pid)
 	if err != nil {
 		return nil, errs.New(errs.NotFound, "look at process %d: %w", pid, err)
 	}
 	for p.Parent > 1 && len(line) < 1000 {
-		if p, err = stat.Read(p.Parent); err != nil { // it has just ended
+		if p, err = proc.Stat(p.Parent); err != nil { // it has just ended
 			return line, nil //nolint:nilerr // and looks after nobody
 		}
 		line = append(line, p)
@@ -124,9 +124,9 @@ func ancestors(pid int) (line []stat.Process, err error) {
 }
 
 // names returns what a process may be known by: its own name, and for a script its file's.
-func names(p stat.Process) []string {
+func names(p proc.Process) []string {
 	all := []string{p.Comm}
-	b, _ := stat.Head(p.Pid, "cmdline")
+	b, _ := proc.Head(p.Pid, "cmdline")
 	if len(b) == 0 { // it has ended, or is becoming another program
 		return all
 	}
@@ -138,7 +138,7 @@ func names(p stat.Process) []string {
 }
 
 // isKeeper reports whether a process is drover's keeper, which has rebuilt the tree.
-func isKeeper(p stat.Process) bool {
+func isKeeper(p proc.Process) bool {
 	all := names(p)
 	return len(all) == 3 && all[1] == "drover" && all[2] == "keeper"
 }

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/worker/stat"
+	"drover/internal/proc"
 )
 
 func TestAServiceIsStartedAgainAsItsManagerWould(t *testing.T) {
@@ -117,7 +117,7 @@ func TestALongCommandLineIsNotReadWhole(t *testing.T) {
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	got := names(stat.Process{Pid: child.Process.Pid, Comm: "sh"})
+	got := names(proc.Process{Pid: child.Process.Pid, Comm: "sh"})
 	runtime.ReadMemStats(&after)
 	if want := []string{"sh", "sh", "-c"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

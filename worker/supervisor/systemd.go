@@ -17,8 +17,8 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/wait"
-	"drover/worker/stat"
 )
 
 const systemdName = "systemd"
@@ -348,7 +348,7 @@ func within(pid, root int) bool {
 		if pid == root {
 			return true
 		}
-		p, err := stat.Read(pid)
+		p, err := proc.Stat(pid)
 		if err != nil {
 			return false
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"drover/internal/proc"
 	"drover/worker/mounts"
 )
 
@@ -67,7 +68,6 @@ func Own(root int, pids []int, lent ...string) (all []Opened, err error) {
 
 // Used returns the bytes used by a tree's own tmpfs mounts. root is its first process.
 func Used(root int) (bytes int64) {
-	proc := "/proc/" + strconv.Itoa(root)
 	table, err := mounts.Of(strconv.Itoa(root))
 	host, errHost := mounts.Own()
 	if err != nil || errHost != nil {
@@ -75,7 +75,7 @@ func Used(root int) (bytes int64) {
 	}
 	for _, i := range plain(table, host) {
 		var fs unix.Statfs_t
-		if unix.Statfs(proc+"/root"+i.Mountpoint, &fs) == nil && fs.Type == unix.TMPFS_MAGIC {
+		if unix.Statfs(proc.Path(root, "root"+i.Mountpoint), &fs) == nil && fs.Type == unix.TMPFS_MAGIC {
 			bytes += used(fs)
 		}
 	}
@@ -87,15 +87,8 @@ func used(fs unix.Statfs_t) int64 { return int64(fs.Blocks-fs.Bfree) * fs.Bsize 
 
 // sameMounts reports whether all processes see the mounts that the first one sees.
 func sameMounts(root int, pids []int) bool {
-	of := func(pid int) string {
-		ns, _ := os.Readlink("/proc/" + strconv.Itoa(pid) + "/ns/mnt") // "" for one that has ended
-		return ns
-	}
-	first := of(root)
-	return first != "" && !slices.ContainsFunc(pids, func(pid int) bool {
-		ns := of(pid)
-		return ns != "" && ns != first
-	})
+	first := proc.Namespace(root, "mnt")
+	return first != "" && proc.InNamespace(pids, "mnt", first)
 }
 
 // open opens what is mounted, unless that is another one by now or the paths begin elsewhere.

@@ -11,11 +11,12 @@ import (
 	"math/bits"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // Reader generates smaps text. It is safe for concurrent use.
@@ -55,7 +56,7 @@ func (r *Reader) Account(pid int) ([]byte, error) {
 		if bytes.HasSuffix(line, []byte(" [vsyscall]\n")) { // a kernel page that is in no process's list of mappings
 			continue
 		}
-		start, end, ok := addresses(string(line))
+		start, end, ok := proc.ParseSpan(string(line))
 		if !ok || len(all) == 0 || all[0].start != start || all[0].end != end {
 			return nil, fmt.Errorf("the flags read for pid %d do not match its mappings", pid)
 		}
@@ -73,15 +74,6 @@ func (r *Reader) Account(pid int) ([]byte, error) {
 		return nil, fmt.Errorf("pid %d has mappings that are not listed", pid)
 	}
 	return out, nil
-}
-
-// addresses parses the address range at the start of a line of maps or smaps.
-func addresses(line string) (start, end uint64, ok bool) {
-	place, _, _ := strings.Cut(line, " ")
-	from, to, both := strings.Cut(place, "-")
-	start, err1 := strconv.ParseUint(from, 16, 64)
-	end, err2 := strconv.ParseUint(to, 16, 64)
-	return start, end, both && err1 == nil && err2 == nil
 }
 
 // samples describes test mappings that together have every flag that a process can request.
@@ -132,7 +124,7 @@ func (r *Reader) learn() error {
 	}
 	var now mapping
 	for line := range strings.Lines(string(smaps)) {
-		if start, end, ok := addresses(line); ok {
+		if start, end, ok := proc.ParseSpan(line); ok {
 			now = mapping{}
 			kernels := strings.HasSuffix(line, " [vdso]\n") || strings.Contains(line, " [vvar")
 			if kernels || slices.ContainsFunc(pages, func(page uint64) bool { return start <= page && page < end }) {

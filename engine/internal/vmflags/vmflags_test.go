@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"drover/internal/proc"
 )
 
 // stranger has mappings with flags of every kind, says so and waits.
@@ -58,7 +60,7 @@ func TestAccountsAreTheKernels(t *testing.T) {
 	var want bytes.Buffer
 	vsyscall := false
 	for line := range strings.Lines(string(smaps)) {
-		_, _, begins := addresses(line)
+		_, _, begins := proc.ParseSpan(line)
 		if begins {
 			vsyscall = strings.HasSuffix(line, " [vsyscall]\n")
 		}

@@ -1,16 +1,16 @@
 package inject
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"strings"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/proc"
 	"drover/internal/wait"
 )
 
@@ -30,33 +30,25 @@ func findEntry(pid int) (at uint64, err error) {
 }
 
 func entryNow(pid int) (uint64, error) {
-	maps, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
+	var all []code
+	err := proc.EachMapping(pid, func(m proc.Mapping) {
+		switch {
+		case !m.Executable() || m.Path == "[vsyscall]":
+		case m.Path == "[vdso]":
+			all = slices.Insert(all, 0, code{m.Start, m.End})
+		default:
+			all = append(all, code{m.Start, m.End})
+		}
+	})
 	if err != nil {
 		return 0, errors.Join(unix.ESRCH, err)
 	}
-	defer maps.Close()
 	mem, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
 	if err != nil {
 		return 0, err
 	}
 	defer mem.Close()
-	var others []code
-	for lines := bufio.NewScanner(maps); lines.Scan(); {
-		var c code
-		var perm string
-		if n, _ := fmt.Sscanf(lines.Text(), "%x-%x %s", &c.start, &c.end, &perm); n < 3 || !strings.Contains(perm, "x") {
-			continue
-		}
-		switch {
-		case strings.HasSuffix(lines.Text(), "[vdso]"):
-			if at, ok := c.entry(mem); ok {
-				return at, nil
-			}
-		case !strings.HasSuffix(lines.Text(), "[vsyscall]"):
-			others = append(others, c)
-		}
-	}
-	for _, c := range others {
+	for _, c := range all {
 		if at, ok := c.entry(mem); ok {
 			return at, nil
 		}

@@ -1,14 +1,14 @@
 package inject
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
+	"iter"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // footholdSize is the size of the mapping that Foothold creates.
@@ -18,31 +18,21 @@ const footholdSize = 4096
 // system calls there with ptrace, which the kernel refuses for a shared read-only mapping such as PHP's JIT buffer. at
 // is a free address below that mapping, or 0 if there is none. A process that has exited needs no foothold.
 func NeedsFoothold(pid int) (at uint64, needed bool) {
-	f, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
-	if err != nil {
-		return 0, false
-	}
-	defer f.Close()
-	return findFoothold(f)
+	return findFoothold(proc.Mappings(pid))
 }
 
 // lowest is the lowest address that every program may map (vm.mmap_min_addr).
 const lowest = 1 << 16
 
-func findFoothold(maps io.Reader) (at uint64, needed bool) {
+func findFoothold(maps iter.Seq[proc.Mapping]) (at uint64, needed bool) {
 	end := uint64(lowest)
-	for lines := bufio.NewScanner(maps); lines.Scan(); {
-		var m code
-		var perm string
-		if n, _ := fmt.Sscanf(lines.Text(), "%x-%x %s", &m.start, &m.end, &perm); n < 3 || len(perm) < 4 {
-			continue
+	for m := range maps {
+		if m.Start >= end+3*footholdSize { // a page stays free on either side
+			at = m.Start - 2*footholdSize
 		}
-		if m.start >= end+3*footholdSize { // a page stays free on either side
-			at = m.start - 2*footholdSize
-		}
-		end = m.end
-		if perm[2] == 'x' {
-			return at, perm[3] == 's' && perm[1] != 'w'
+		end = m.End
+		if m.Executable() {
+			return at, m.Shared() && !m.WritesFile()
 		}
 	}
 	return 0, false

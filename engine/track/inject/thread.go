@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"strconv"
-	"strings"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // include/uapi/linux/ptrace.h
@@ -83,13 +83,13 @@ func (t *thread) seize() error {
 	err := ptrace(unix.PTRACE_SEIZE, t.tid, 0, unix.PTRACE_O_TRACESYSGOOD|ptraceSuspendSeccomp)
 	// suspending filters needs CAP_SYS_ADMIN and a kernel with CRIU's options
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL) {
-		if statusNumber(t.tid, "Seccomp:") != 0 {
+		if proc.Status(t.tid).Int("Seccomp") != 0 {
 			return fmt.Errorf("trace thread %d: %w", t.tid, ErrSeccomp)
 		}
 		err = ptrace(unix.PTRACE_SEIZE, t.tid, 0, unix.PTRACE_O_TRACESYSGOOD)
 	}
 	if err != nil {
-		if by := statusNumber(t.tid, "TracerPid:"); by != 0 {
+		if by := proc.Status(t.tid).Int("TracerPid"); by != 0 {
 			return fmt.Errorf("trace thread %d, which pid %d traces: %w", t.tid, by, err)
 		}
 		return fmt.Errorf("trace thread %d: %w", t.tid, err)
@@ -352,16 +352,4 @@ func ptrace(request, tid int, addr, data uintptr) error {
 		return e
 	}
 	return nil
-}
-
-// statusNumber returns a numeric field of /proc/PID/status, or 0 if it is missing.
-func statusNumber(tid int, key string) uint64 {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", tid))
-	for line := range strings.Lines(string(b)) {
-		if rest, ok := strings.CutPrefix(line, key); ok {
-			n, _ := strconv.ParseUint(strings.TrimSpace(rest), 10, 64)
-			return n
-		}
-	}
-	return 0
 }

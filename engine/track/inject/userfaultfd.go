@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // userModeOnly is UFFD_USER_MODE_ONLY, which lets an unprivileged process create a userfaultfd. The flag suppresses
@@ -89,9 +90,9 @@ func inThread(ctx context.Context, pid, pidfd int, f func(*thread) error, stoppe
 	if err != nil {
 		return fmt.Errorf("look for a system call instruction in pid %d: %w", pid, err)
 	}
-	threads, err := threadsOf(pid)
+	threads, err := proc.Threads(pid)
 	if err != nil {
-		return err
+		return fmt.Errorf("list threads: %w", errors.Join(err, unix.ESRCH))
 	}
 	for _, tid := range threads[:min(len(threads), maxThreads)] {
 		if err := ctx.Err(); err != nil {
@@ -103,18 +104,4 @@ func inThread(ctx context.Context, pid, pidfd int, f func(*thread) error, stoppe
 		}
 	}
 	return fmt.Errorf("stop a thread of pid %d: %w", pid, err)
-}
-
-// threadsOf lists the threads, the leader first.
-func threadsOf(pid int) (tids []int, err error) {
-	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
-	if err != nil {
-		return nil, fmt.Errorf("list threads: %w", errors.Join(err, unix.ESRCH))
-	}
-	for _, e := range entries {
-		if tid, err := strconv.Atoi(e.Name()); err == nil {
-			tids = append(tids, tid)
-		}
-	}
-	return tids, nil
 }

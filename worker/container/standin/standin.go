@@ -23,7 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/criu"
-	"drover/worker/stat"
+	"drover/internal/proc"
 )
 
 // Name is the name under which drover's program is the stand-in.
@@ -77,7 +77,7 @@ func serve(dir Dir, args []string) error {
 
 // restore returns when drover has rebuilt and released the tree.
 func restore(dir Dir, runtime client, opts *rpc.CriuOpts) (*rpc.CriuRestoreResp, error) {
-	parent, err := stat.Read(os.Getppid())
+	parent, err := proc.Stat(os.Getppid())
 	if err != nil {
 		return nil, err
 	}

@@ -5,8 +5,6 @@ import (
 	"os/exec"
 	"slices"
 	"testing"
-
-	"drover/engine"
 )
 
 func TestATreeIsItsRootAndAllBelow(t *testing.T) {
@@ -18,7 +16,7 @@ func TestATreeIsItsRootAndAllBelow(t *testing.T) {
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
-	pids := OfTree(engine.Tree{Pid: os.Getpid()})
+	pids := Tree(os.Getpid(), "")
 	if pids[0] != os.Getpid() || !slices.Contains(pids, child.Process.Pid) {
 		t.Errorf("got %v, want %d first and %d among them", pids, os.Getpid(), child.Process.Pid)
 	}
@@ -26,7 +24,7 @@ func TestATreeIsItsRootAndAllBelow(t *testing.T) {
 	if err := child.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	if pids := OfTree(engine.Tree{Pid: child.Process.Pid}); len(pids) != 0 {
+	if pids := Tree(child.Process.Pid, ""); len(pids) != 0 {
 		t.Errorf("a dead tree has %v", pids)
 	}
 }
@@ -41,7 +39,7 @@ func TestATreeIsWhatItsCgroupHolds(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	pids := OfTree(engine.Tree{Pid: 1, Cgroup: dir})
+	pids := Tree(1, dir)
 	slices.Sort(pids)
 	if !slices.Equal(pids, []int{12, 13, 14}) {
 		t.Errorf("got %v", pids)

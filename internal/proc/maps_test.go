@@ -1,4 +1,4 @@
-package mappings
+package proc
 
 import (
 	"io"
@@ -31,10 +31,10 @@ func TestAProcessesMappingsAreFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	found := 0
-	err = Each(os.Getpid(), func(m Mapping) {
+	err = EachMapping(os.Getpid(), func(m Mapping) {
 		if m.Path == path && m.Inode == st.Ino && m.WritesFile() {
 			found++
-			if _, err := os.Lstat("/proc/self/map_files/" + m.Span); err != nil {
+			if _, err := os.Lstat("/proc/self/map_files/" + m.Span()); err != nil {
 				t.Error(err)
 			}
 		}
@@ -70,17 +70,40 @@ func TestManyAndLongLinesTakeLittleMemory(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	seen, most := 0, uint64(0)
-	err := each(&many{n: lines, line: line}, func(m Mapping) {
+	err := scan(&many{n: lines, line: line}, parsed(func(m Mapping) bool {
 		if seen++; seen%100 == 0 {
 			runtime.GC()
 			runtime.ReadMemStats(&after)
 			most = max(most, after.HeapAlloc)
 		}
-	})
+		return true
+	}))
 	if err != nil || seen != lines {
 		t.Errorf("%d of %d lines, %v", seen, lines, err)
 	}
 	if grown := int64(most) - int64(before.HeapAlloc); grown > 4<<20 {
 		t.Errorf("%d KiB are held", grown>>10)
+	}
+}
+
+// Two mappings of a python3 with glibc 2.41, as Linux 6.18 tells of them.
+const (
+	ordinary = `7f1c2a600000-7f1c2a700000 rw-p 00000000 00:00 0
+Size:               1024 kB
+Rss:                 996 kB
+VmFlags: rd wr mr mw me ac
+`
+	droppable = `7f1c2a7f9000-7f1c2a7fa000 rw-p 00000000 00:00 0
+Size:                  4 kB
+Rss:                   4 kB
+VmFlags: rd wr mr mw me nr wf dd dp
+`
+)
+
+func TestAKindOfMemoryIsReadFromItsFlags(t *testing.T) {
+	for smaps, want := range map[string]bool{"": false, ordinary: false, ordinary + droppable: true, strings.ReplaceAll(droppable, " dp", " dpx"): false} {
+		if got, err := flagged(strings.NewReader(smaps), "dp"); got != want || err != nil {
+			t.Errorf("%v, %v of\n%s", got, err, smaps)
+		}
 	}
 }

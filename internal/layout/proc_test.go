@@ -1,0 +1,104 @@
+package layout
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// procFile matches the ways to name a file that internal/proc reads. Opening one descriptor's link or a namespace is
+// not reading, and is not matched.
+var procFile = func() *regexp.Regexp {
+	const names = `(stat|status|maps|smaps|smaps_rollup|cgroup|fd|fdinfo(/[^"]*)?|task(/[^"]*)?)"`
+	return regexp.MustCompile(`"/proc/[^/"]+/` + names + `|"/proc/" \+ .*"/` + names + `|Join\("/proc", .*"` + names +
+		`|proc\.(Path|Head)\([^,]+, "` + names + `|ReadDir\("/proc"\)`)
+}()
+
+// readProcThemselves lists the files and packages that may name such a file.
+var readProcThemselves = []string{
+	"internal/proc",
+	"engine/internal/vmflags",              // it writes smaps, from the bytes of maps
+	"engine/criu/accounts.go",              // it hands smaps to CRIU unparsed
+	"worker/doctor/crowds.go",              // it takes the size of the directory fd
+	"worker/session/sessiontest/engine.go", // it names a descriptor of its own
+	"worker/workloads",
+}
+
+func TestOnlyOnePackageReadsProcesses(t *testing.T) {
+	eachNode(t, readProcThemselves, func(at token.Position, n ast.Node) {
+		switch n := n.(type) {
+		case *ast.ImportSpec:
+			if n.Path.Value == `"drover/worker/stat"` || n.Path.Value == `"drover/worker/mappings"` {
+				t.Errorf("%s imports the deprecated %s: use internal/proc", at, n.Path.Value)
+			}
+		case *ast.CallExpr, *ast.BinaryExpr:
+			if text := types.ExprString(n.(ast.Expr)); procFile.MatchString(text) {
+				t.Errorf("%s has %s: read it with internal/proc", at, text)
+			}
+		}
+	})
+}
+
+func TestOnlyOnePackageSleeps(t *testing.T) {
+	eachNode(t, []string{"internal/wait", "worker/workloads"}, func(at token.Position, n ast.Node) {
+		var list []ast.Stmt
+		switch n := n.(type) {
+		case *ast.BlockStmt:
+			list = n.List
+		case *ast.CaseClause:
+			list = n.Body
+		case *ast.CommClause:
+			list = n.Body
+		}
+		if slices.ContainsFunc(list, onlySleeps) {
+			t.Errorf("%s: this block sleeps by hand: use internal/wait", at)
+		}
+	})
+}
+
+// onlySleeps reports whether a statement waits for time.After, and besides at most for the end of a context.
+func onlySleeps(s ast.Stmt) bool {
+	text := func(s ast.Stmt) string {
+		if e, ok := s.(*ast.ExprStmt); ok {
+			return types.ExprString(e.X)
+		}
+		return ""
+	}
+	choice, ok := s.(*ast.SelectStmt)
+	if !ok {
+		return strings.HasPrefix(text(s), "<-time.After(")
+	}
+	sleeps := false
+	for _, c := range choice.Body.List {
+		if comm := c.(*ast.CommClause).Comm; onlySleeps(comm) {
+			sleeps = true
+		} else if !strings.HasSuffix(text(comm), "ctx.Done()") {
+			return false
+		}
+	}
+	return sleeps
+}
+
+// eachNode calls f with the syntax of the product, which is all but tests and testenv, except below those paths.
+func eachNode(t *testing.T, except []string, f func(token.Position, ast.Node)) {
+	t.Helper()
+	each(t, func(_, file string, _ *ast.File) {
+		if strings.HasSuffix(file, "_test.go") || below(file, "testenv") || slices.ContainsFunc(except, func(e string) bool { return below(file, e) }) {
+			return
+		}
+		set := token.NewFileSet()
+		src, err := parser.ParseFile(set, filepath.Join("..", "..", file), nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for n := range ast.Preorder(src) {
+			f(set.Position(n.Pos()), n)
+		}
+	})
+}

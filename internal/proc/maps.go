@@ -1,0 +1,120 @@
+package proc
+
+import (
+	"bytes"
+	"io"
+	"iter"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// ScanSlice limits the pages per PAGEMAP_SCAN while CRIU dumps a process. A scan holds the mmap lock, which blocks
+// CRIU's parasite in mmap(2) and mprotect(2).
+const ScanSlice = 8192
+
+// Mapping is a line of /proc/PID/maps. A process may have tens of thousands, with long names.
+type Mapping struct {
+	Start, End uint64
+	Perms      string // "rw-s"
+	Offset     uint64 // in the file, in bytes
+	Device     uint64 // the file's, as stat(2) has it
+	Inode      uint64 // 0 for memory without a file
+	Path       string // "" for anonymous memory, in brackets for the kernel's own mappings
+}
+
+// Shared reports whether others who map the file see what is written to that memory.
+func (m Mapping) Shared() bool { return len(m.Perms) == 4 && m.Perms[3] == 's' }
+
+// WritesFile reports whether writes to the mapping reach the file.
+func (m Mapping) WritesFile() bool { return m.Shared() && m.Perms[1] == 'w' }
+
+// Executable reports whether the mapping may hold code.
+func (m Mapping) Executable() bool { return strings.Contains(m.Perms, "x") }
+
+// Span returns the address range, as map_files names it.
+func (m Mapping) Span() string {
+	b := strconv.AppendUint(make([]byte, 0, 33), m.Start, 16)
+	return string(strconv.AppendUint(append(b, '-'), m.End, 16))
+}
+
+// EachMapping calls f with each mapping of a process.
+func EachMapping(pid int, f func(Mapping)) error {
+	return eachLine(Path(pid, "maps"), parsed(func(m Mapping) bool { f(m); return true }))
+}
+
+// EachSharedMapping calls f with each shared mapping of a process. It does not parse the others.
+func EachSharedMapping(pid int, f func(Mapping)) error {
+	parse := parsed(func(m Mapping) bool { f(m); return true })
+	return eachLine(Path(pid, "maps"), func(line []byte) bool {
+		_, perms, _ := bytes.Cut(line, []byte(" "))
+		return len(perms) < 4 || perms[3] != 's' || parse(line)
+	})
+}
+
+// Mappings yields the mappings of a process. It reads no further than its caller asks.
+func Mappings(pid int) iter.Seq[Mapping] {
+	return func(yield func(Mapping) bool) { _ = eachLine(Path(pid, "maps"), parsed(yield)) }
+}
+
+// ParseMappings yields the mappings in a text like /proc/PID/maps.
+func ParseMappings(maps io.Reader) iter.Seq[Mapping] {
+	return func(yield func(Mapping) bool) { _ = scan(maps, parsed(yield)) }
+}
+
+// parsed turns a function of mappings into one of lines.
+func parsed(f func(Mapping) bool) func(line []byte) bool {
+	return func(line []byte) bool {
+		m, ok := parseMapping(string(line))
+		return !ok || f(m)
+	}
+}
+
+// parseMapping parses a line: address perms offset device inode path.
+func parseMapping(line string) (m Mapping, ok bool) {
+	var f [5]string
+	for i := range f {
+		f[i], line, _ = strings.Cut(line, " ")
+	}
+	m.Start, m.End, ok = ParseSpan(f[0])
+	major, minor, _ := strings.Cut(f[3], ":")
+	high, _ := strconv.ParseUint(major, 16, 32)
+	low, _ := strconv.ParseUint(minor, 16, 32)
+	m.Perms, m.Device = f[1], unix.Mkdev(uint32(high), uint32(low))
+	m.Offset, _ = strconv.ParseUint(f[2], 16, 64)
+	m.Inode, _ = strconv.ParseUint(f[4], 10, 64)
+	m.Path = strings.ReplaceAll(strings.TrimLeft(line, " "), `\012`, "\n")
+	return m, ok && f[4] != ""
+}
+
+// ParseSpan parses the address range at the start of a line of maps or smaps.
+func ParseSpan(line string) (start, end uint64, ok bool) {
+	span, _, _ := strings.Cut(line, " ")
+	from, to, both := strings.Cut(span, "-")
+	start, err1 := strconv.ParseUint(from, 16, 64)
+	end, err2 := strconv.ParseUint(to, 16, 64)
+	return start, end, both && err1 == nil && err2 == nil
+}
+
+// HasVMFlag reports whether a process has a mapping with that flag among the VmFlags of its smaps. The kernel visits
+// every page for it.
+func HasVMFlag(pid int, flag string) (bool, error) {
+	smaps, err := os.Open(Path(pid, "smaps"))
+	if err != nil {
+		return false, err
+	}
+	defer smaps.Close()
+	return flagged(smaps, flag)
+}
+
+func flagged(smaps io.Reader, flag string) (has bool, err error) {
+	err = scan(smaps, func(line []byte) bool {
+		flags, ok := bytes.CutPrefix(line, []byte("VmFlags:"))
+		has = ok && slices.Contains(strings.Fields(string(flags)), flag)
+		return !has
+	})
+	return has, err
+}

@@ -1,0 +1,54 @@
+package proc
+
+import (
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Namespace returns the name of a process's namespace of a kind, such as "net:[4026531840]"; "" if it has ended.
+func Namespace(pid int, kind string) string {
+	name, _ := os.Readlink(Path(pid, "ns/"+kind))
+	return name
+}
+
+// InNamespace reports whether all processes that still live are in the namespace of that kind and name.
+func InNamespace(pids []int, kind, name string) bool {
+	return !slices.ContainsFunc(pids, func(pid int) bool {
+		other := Namespace(pid, kind)
+		return other != "" && other != name
+	})
+}
+
+// SharesMemory reports whether two processes have one address space, as they have during vfork(2).
+func SharesMemory(a, b int) bool {
+	const memory = 1 // KCMP_VM of kcmp(2)
+	order, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(a), uintptr(b), memory, 0, 0, 0)
+	return errno == 0 && order == 0
+}
+
+// Cgroup returns the cgroup v2 path of a process that is named as in /proc, relative to the mount point. It returns ""
+// if the process is in none.
+func Cgroup(process string) (string, error) {
+	text, err := read("/proc/"+process+"/cgroup", whole)
+	for line := range strings.Lines(text) {
+		if path, ok := strings.CutPrefix(line, "0::"); ok {
+			// A cgroup that was removed under a zombie is shown with this suffix.
+			return strings.TrimSuffix(strings.TrimSpace(path), " (deleted)"), nil
+		}
+	}
+	return "", err
+}
+
+// CgroupsV1 lists a process's cgroups in the hierarchies of cgroup v1 that have controllers, as "controllers:path".
+func CgroupsV1(pid int) (all []string) {
+	text, _ := read(Path(pid, "cgroup"), whole)
+	for line := range strings.SplitSeq(text, "\n") {
+		if _, group, ok := strings.Cut(line, ":"); ok && !strings.HasPrefix(group, ":") && !strings.HasPrefix(group, "name=") {
+			all = append(all, group)
+		}
+	}
+	return all
+}
