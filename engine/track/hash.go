@@ -116,7 +116,7 @@ func (o *outlet) hand(sp image.Space, addr uint64, data []byte) error {
 // to have no memory and only a zombie thread.
 func alive(pid int) bool {
 	for range 20 {
-		if runs(pid) {
+		if proc.HasThread(pid, func(t proc.Process) bool { return !t.Zombie() }) {
 			return true
 		}
 		if pid <= 0 || unix.Kill(pid, 0) != nil {
@@ -125,11 +125,6 @@ func alive(pid int) bool {
 		wait.For(5 * time.Millisecond)
 	}
 	return false
-}
-
-// runs reports whether a process has a live thread right now.
-func runs(pid int) bool {
-	return proc.HasThread(pid, func(t proc.Process) bool { return !t.Zombie() })
 }
 
 // gone reports whether err means that a process has exited.

@@ -1,13 +1,12 @@
 package freezer
 
 import (
-	"fmt"
-	"os"
-	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // Now returns the kernel's own CLOCK_BOOTTIME, as BPF programs see it. Nobody can set it, and it goes on while the
@@ -19,13 +18,7 @@ func Now() time.Duration {
 }
 
 // offset returns what this process's time namespace adds to the clock.
-var offset = sync.OnceValue(func() time.Duration {
-	text, _ := os.ReadFile("/proc/self/timens_offsets")
-	_, line, _ := strings.Cut(string(text), "boottime")
-	var s, ns int64
-	_, _ = fmt.Sscan(line, &s, &ns) // a kernel without time namespaces adds nothing
-	return time.Duration(s)*time.Second + time.Duration(ns)
-})
+var offset = sync.OnceValue(func() time.Duration { return proc.ClockOffset(proc.Self, "boottime") })
 
 // lookEvery is the longest interval between two checks of a lease, and lookLapsed the interval once it has expired.
 const lookEvery, lookLapsed = 500 * time.Millisecond, 20 * time.Millisecond

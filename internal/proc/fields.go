@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Fields is the text of a file with a "key: value" on each line: status, fdinfo or smaps_rollup. A missing key has the
+// Fields is the text of a file with a "key: value" on each line, such as status or fdinfo. A missing key has the
 // value "", or 0.
 type Fields string
 
@@ -41,6 +41,12 @@ func ThreadStatuses(pids []int) iter.Seq[Fields] {
 
 // MemoryTotals returns a process's smaps_rollup. The kernel visits every page for it.
 func MemoryTotals(pid int) Fields { return fields(Path(pid, "smaps_rollup"), whole) }
+
+// HostMemory reads /proc/meminfo (proc_meminfo(5)).
+func HostMemory() (Fields, error) {
+	text, err := read("/proc/meminfo", whole)
+	return Fields(text), err
+}
 
 // InnerPid returns a process's pid in its own namespace, which CRIU's images use. It returns pid if the process has
 // ended.

@@ -1,9 +1,11 @@
 package proc
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -20,6 +22,16 @@ func InNamespace(pids []int, kind, name string) bool {
 		other := Namespace(pid, kind)
 		return other != "" && other != name
 	})
+}
+
+// ClockOffset returns what a process's time namespace adds to the clock "monotonic" or "boottime"
+// (time_namespaces(7)).
+func ClockOffset(pid int, clock string) time.Duration {
+	text, _ := read(Path(pid, "timens_offsets"), whole)
+	_, line, _ := strings.Cut(text, clock)
+	var s, ns int64
+	_, _ = fmt.Sscan(line, &s, &ns) // a kernel without time namespaces adds nothing
+	return time.Duration(s)*time.Second + time.Duration(ns)
 }
 
 // SharesMemory reports whether two processes have one address space, as they have during vfork(2).

@@ -1,8 +1,6 @@
 package agent
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"os"
 	"runtime"
@@ -14,6 +12,7 @@ import (
 
 	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/sealed"
 	workerapi "drover/worker/api"
 )
@@ -106,29 +105,12 @@ func (a *Agent) limited(free int64) int64 {
 
 // memory returns MemTotal and MemAvailable in bytes.
 func memory() (total, available int64, err error) {
-	raw, err := os.ReadFile("/proc/meminfo")
+	info, err := proc.HostMemory()
 	if err != nil {
 		return 0, 0, errs.New(errs.Failed, "look at the memory: %w", err)
 	}
-	found := 0
-	for lines := bufio.NewScanner(bytes.NewReader(raw)); lines.Scan(); {
-		fields := strings.Fields(lines.Text())
-		if len(fields) < 2 {
-			continue
-		}
-		kib, err := strconv.ParseInt(fields[1], 10, 64)
-		if err != nil {
-			continue
-		}
-		switch fields[0] {
-		case "MemTotal:":
-			total, found = kib<<10, found+1
-		case "MemAvailable:":
-			available, found = kib<<10, found+1
-		}
-	}
-	if found != 2 {
+	if info.Value("MemTotal") == "" || info.Value("MemAvailable") == "" {
 		return 0, 0, errs.New(errs.Failed, "look at the memory: /proc/meminfo has no MemTotal and MemAvailable")
 	}
-	return total, available, nil
+	return info.Bytes("MemTotal"), info.Bytes("MemAvailable"), nil
 }

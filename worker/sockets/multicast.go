@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"unsafe"
 
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/worker/network"
 )
 
@@ -40,7 +40,7 @@ func ReadMulticast(pids []int) (all Multicast, err error) {
 		if s.kind == unix.SOCK_STREAM {
 			return nil
 		}
-		ns, _ := os.Readlink(netNS(s.pid))
+		ns := proc.Namespace(s.pid, "net")
 		if _, known := byNetwork[ns]; !known {
 			byNetwork[ns] = candidates(s.pid)
 		}
@@ -55,8 +55,6 @@ func ReadMulticast(pids []int) (all Multicast, err error) {
 	}
 	return all, nil
 }
-
-func netNS(pid int) string { return fmt.Sprintf("/proc/%d/ns/net", pid) }
 
 // readCaster reads a socket. One of another family or kind refuses some of the questions, and has no such state.
 func readCaster(fd int, groups []candidate) caster {
@@ -130,7 +128,7 @@ func (c caster) setWayOut(fd, pid int) error {
 		}
 	} else {
 		i := slices.IndexFunc(c.Groups, func(g group) bool { return g.Address.Is4() })
-		if i < 0 || network.Within(netNS(pid), func() error { _, err := netlink.RouteGet(c.Groups[i].Address.AsSlice()); return err }) == nil {
+		if i < 0 || network.Within(proc.Path(pid, "ns/net"), func() error { _, err := netlink.RouteGet(c.Groups[i].Address.AsSlice()); return err }) == nil {
 			return nil
 		}
 		link = c.Groups[i].Link

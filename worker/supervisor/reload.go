@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"time"
+
+	"drover/internal/proc"
 )
 
 // A service of Type=notify-reload confirms a reload with the time of its monotonic clock, and systemd ignores a time
@@ -48,7 +48,7 @@ func reloadingOf(service map[string]any) (r reloading) {
 
 // keepWorking writes reloadsBySignal if the unit needs it for the tree of root.
 func (r reloading) keepWorking(unit string, root int) error {
-	if r.signal == 0 || clockOffset(root) >= clockOffset(1) {
+	if r.signal == 0 || proc.ClockOffset(root, "monotonic") >= proc.ClockOffset(1, "monotonic") {
 		return nil
 	}
 	path := reloadDropIn(unit)
@@ -68,13 +68,4 @@ func dropReloading(name string, u unit) bool {
 	}
 	_ = os.Remove(filepath.Dir(path)) // unless others have a drop-in there
 	return true
-}
-
-// clockOffset returns what a process's time namespace adds to the monotonic clock (time_namespaces(7)).
-func clockOffset(pid int) time.Duration {
-	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/timens_offsets") // a kernel without it adds nothing
-	var clock string
-	var s, ns int64
-	_, _ = fmt.Sscan(string(text), &clock, &s, &ns) // the monotonic clock comes first
-	return time.Duration(s)*time.Second + time.Duration(ns)
 }
