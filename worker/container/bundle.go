@@ -196,8 +196,9 @@ func (c Container) streams() (s Streams, err error) {
 	}
 	err = proc.EachDescriptor(first.Parent, func(d proc.Descriptor) error {
 		var link unix.Stat_t
+		open := unix.Lstat(d.Path(), &link) == nil
 		switch name := d.Object(); {
-		case !strings.HasPrefix(name, "pipe:") || unix.Lstat(d.Path(), &link) != nil:
+		case !open || !strings.HasPrefix(name, "pipe:"):
 		case link.Mode&0o200 != 0:
 			s[0] = name
 		case s[1] == "":
