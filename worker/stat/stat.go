@@ -6,13 +6,22 @@ package stat
 import "drover/internal/proc"
 
 // Process is one process, as this host sees it.
-type Process = proc.Process
+type Process proc.Process
+
+// Zombie reports whether the process has exited but was not reaped.
+func (p Process) Zombie() bool { return proc.Process(p).Zombie() }
 
 // Read reads a process's stat. A missing process gives fs.ErrNotExist, or ESRCH while it is exiting.
-func Read(pid int) (Process, error) { return proc.Stat(pid) }
+func Read(pid int) (Process, error) {
+	p, err := proc.Stat(pid)
+	return Process(p), err
+}
 
 // Parse parses a stat line.
-func Parse(line string) (p Process, ok bool) { return proc.ParseStat(line) }
+func Parse(line string) (Process, bool) {
+	p, ok := proc.ParseStat(line)
+	return Process(p), ok
+}
 
 // Head reads the first 16 KiB of a file in /proc/PID.
 func Head(pid int, file string) ([]byte, error) { return proc.Head(pid, file) }
