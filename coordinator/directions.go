@@ -12,6 +12,7 @@ import (
 	"drover/internal/generation"
 	"drover/internal/pki"
 	"drover/internal/rpc"
+	"drover/internal/wait"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
@@ -46,7 +47,7 @@ func (d *directions) since(answered time.Time) []string {
 
 // directSilent tells silent hosts where the coordinators are, until ctx is done. They may know only old addresses.
 func (lo locator) directSilent(ctx context.Context, l *lead) {
-	for c := lo.c; ctx.Err() == nil; pause(ctx, directEvery) {
+	for c := lo.c; ctx.Err() == nil; wait.Sleep(ctx, directEvery) {
 		// In the coordinator's own pool, a call to a host that comes back would wait for an attempt from here.
 		pool := link.NewPool(c.certs.Identity(), link.WithDial(c.cfg.Dial))
 		told := workerapi.Directions{Coordinators: c.addresses()}

@@ -13,6 +13,7 @@ import (
 	"drover/internal/pki"
 	"drover/internal/reason"
 	"drover/internal/rpc"
+	"drover/internal/wait"
 )
 
 const (
@@ -44,7 +45,7 @@ func (lo locator) greet(ctx context.Context) error {
 	defer calls.Wait()
 	var calling claims
 	var hearsay, warned sync.Map // addresses that others named; refusals that were logged
-	for ; ctx.Err() == nil; pause(ctx, greetEvery) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, greetEvery) {
 		moved := lo.moved()
 		if !moved && lo.c.node.Leader().Name != "" {
 			hearsay.Clear()
@@ -134,7 +135,7 @@ func (lo locator) redirect(ctx context.Context, from, to consensus.Peer) error {
 // settle writes new addresses into Raft's configuration and the record, and publishes them to the hosts. It does so as
 // leader, until ctx is done.
 func (lo locator) settle(ctx context.Context, l *lead) {
-	for ; ctx.Err() == nil; pause(ctx, greetEvery) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, greetEvery) {
 		l.directions.publish(lo.c.addresses())
 		if err := lo.settleOnce(ctx); err != nil && ctx.Err() == nil {
 			lo.c.log.Info("a coordinator's new address was not recorded yet", "error", err)
