@@ -13,7 +13,6 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -119,7 +118,7 @@ func (c *Coordinator) toDrill(l *lead, req api.DrillRequest) (all []record.Workl
 
 // noDrill says why a workload cannot be drilled, "" if it can: its copy would write to files that others use.
 func noDrill(w record.Workload) string {
-	if w.Spec.Kind == workload.Adopt {
+	if !w.Spec.Traits().Sandboxed {
 		return "it was adopted, and a drill would write to the files of the host"
 	}
 	for _, v := range w.Spec.Volumes {

@@ -105,7 +105,7 @@ func (c *Coordinator) mayRecover(
 // cede asks the owner of an ended, adopted workload to stop its service manager from starting it. It runs before the
 // workload is restored on another host.
 func (c *Coordinator) cede(ctx context.Context, l *lead, w record.Workload, to string) error {
-	if w.Spec.Kind != workload.Adopt || w.Owner == to {
+	if !w.Spec.Traits().Restarts || w.Owner == to {
 		return nil
 	}
 	if owner, silent := c.awake(l, w.Owner); silent == nil {
@@ -128,9 +128,14 @@ func (c *Coordinator) addressSilent(ctx context.Context, l *lead, w record.Workl
 	}
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
-	// A host of an earlier release cannot be asked.
-	holder, _ := host.Holder(ctx, w.Name, workerapi.Address{Address: w.Spec.Address, Link: w.Spec.Link})
-	if holder != "" && holder != workload.ThisHost {
+	holder, err := host.Holder(ctx, w.Name, workerapi.Address{Address: w.Spec.Address, Link: w.Spec.Link})
+	switch {
+	case errors.Is(err, rpc.ErrUnknownCall), errs.KindOf(err) == errs.Refused: // an earlier release, or a link without ARP
+		c.log.Warn("only the operator's word says that nobody has the address", "workload", w.Name, "error", err)
+	case err != nil:
+		return errs.New(errs.KindOf(err), "ask %s whether %s still answers at its address: %w", from, w.Name, err).
+			WithNext("repeat the command, or choose another host with --to")
+	case holder != "" && holder != workload.ThisHost:
 		return notOff(w, w.Owner, holder)
 	}
 	return nil

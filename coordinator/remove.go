@@ -56,7 +56,7 @@ func (c *Coordinator) Remove(ctx context.Context, name string, o api.RemoveOptio
 		return stays, errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
 	}
 	keep(&stays, w.Owner, owners.Spec)
-	if o.Host == "" && w.Spec.Kind == workload.Adopt {
+	if o.Host == "" && w.Spec.Traits().Restarts {
 		if err := c.giveServicesBack(ctx, l, w, &stays); err != nil {
 			return stays, err
 		}
@@ -69,7 +69,7 @@ func (c *Coordinator) Remove(ctx context.Context, name string, o api.RemoveOptio
 // removeLost forgets a workload whose owner is no member any more, and what other hosts have of it.
 func (c *Coordinator) removeLost(ctx context.Context, l *lead, w record.Workload, o api.RemoveOptions) (api.Removal, error) {
 	stays, err := c.removeCopies(ctx, l, w, workload.Status{}, o.Force)
-	if err == nil && w.Spec.Kind == workload.Adopt {
+	if err == nil && w.Spec.Traits().Restarts {
 		err = c.giveServicesBack(ctx, l, w, &stays)
 	}
 	if err != nil {
@@ -105,7 +105,7 @@ func (c *Coordinator) giveServicesBack(ctx context.Context, l *lead, w record.Wo
 			if err != nil {
 				return errs.New(errs.KindOf(err), "remove %s from %s: %w", w.Name, h.Name, err)
 			}
-			if w.Spec.Find.Unit != "" {
+			if t := w.Spec.Traits(); t.Supervised && !t.Imported {
 				stays.Rearmed = append(stays.Rearmed, h.Name)
 			}
 		}

@@ -56,7 +56,7 @@ func (c *Coordinator) wouldResume(m record.Migration, trees []workload.Status) b
 	}
 	st := trees[i]
 	if st.State == workload.Lost { // its service would be started again
-		return st.Spec.Kind == workload.Adopt
+		return st.Spec.Traits().Restarts
 	}
 	return st.Migration == m.ID && !st.Abandoned
 }

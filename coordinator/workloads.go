@@ -24,7 +24,7 @@ func (c *Coordinator) run(ctx context.Context, req api.RunRequest) (api.Workload
 	placed := l.placing(req)
 	defer placed()
 	if req.Host == "" {
-		if req.Spec.Kind == workload.Adopt {
+		if !req.Spec.Traits().Sandboxed {
 			return api.Workload{}, errs.New(errs.Invalid, "workload %s is adopted: say on which host it is", req.Spec.Name).WithNext("--host HOST")
 		}
 		if req.Host, err = c.place(l, req); err != nil {

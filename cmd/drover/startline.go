@@ -21,7 +21,7 @@ func startLine(s workload.Spec, host string) string {
 	add("link", s.Link)
 	for _, v := range s.Named() {
 		text := v.Host
-		if s.Kind == workload.Run {
+		if s.Traits().Sandboxed {
 			text += ":" + v.Inside
 		}
 		if v.Shared {
@@ -30,7 +30,7 @@ func startLine(s workload.Spec, host string) string {
 		add("volume", text)
 	}
 	set("no-find-volumes", !s.FindVolumes)
-	if s.Kind == workload.Adopt {
+	if !s.Traits().Sandboxed {
 		add("unit", s.Find.Unit)
 		add("cgroup", s.Find.Cgroup)
 		add("container", s.Find.Container)

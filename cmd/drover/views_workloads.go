@@ -71,9 +71,7 @@ func (v workloadView) text(w io.Writer) {
 	fact(w, "drained from", strings.Join(l.Drained, ", "))
 	fact(w, "migration", string(l.Migration))
 	fact(w, "epoch", l.Epoch.String())
-	if spec.Kind == workload.Adopt {
-		fact(w, "adopted", findText(spec.Find))
-	}
+	fact(w, "adopted", spec.Find.Text())
 	fact(w, "command", quoted(spec.Command))
 	fact(w, "address", spec.Address)
 	fact(w, "gateway", spec.Gateway)
@@ -106,18 +104,6 @@ func (v workloadView) text(w io.Writer) {
 	fact(w, "started", clock(s.Started))
 	fact(w, "exited", clock(s.Exited))
 	fact(w, "created", clock(l.Created))
-}
-
-func findText(f workload.Find) string {
-	switch {
-	case f.Container != "":
-		return "container " + f.Container
-	case f.Unit != "":
-		return "unit " + f.Unit
-	case f.Cgroup != "":
-		return "cgroup " + f.Cgroup
-	}
-	return fmt.Sprintf("pid %d", f.Pid)
 }
 
 // quoted formats a command with shell quoting.

@@ -54,7 +54,7 @@ func missed(w record.Workload, st workload.Status, now time.Time) record.Change 
 func Outlived(w record.Workload, m record.Migration, host string, st workload.Status) bool {
 	lives := st.State == workload.Running || st.State == workload.Stopped || st.State == workload.Lost && w.Owner != host
 	if r := w.Recovery; r != nil && r.From == host && r.Epoch > st.Epoch && w.Owner != host {
-		lives = lives || st.State == workload.Exited && st.Spec.Kind == workload.Adopt
+		lives = lives || st.State == workload.Exited && st.Spec.Traits().Restarts
 	}
 	if st.State == workload.Migrating || st.State == workload.HeldState { // the source of a migration that is over
 		lives = st.Migration != w.Migration

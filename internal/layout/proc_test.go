@@ -27,7 +27,6 @@ var readProcThemselves = []string{
 	"engine/criu/accounts.go",              // it hands smaps to CRIU unparsed
 	"worker/doctor/crowds.go",              // it takes the size of the directory fd
 	"worker/session/sessiontest/engine.go", // it names a descriptor of its own
-	"worker/workloads",
 }
 
 func TestOnlyOnePackageReadsProcesses(t *testing.T) {
@@ -46,7 +45,7 @@ func TestOnlyOnePackageReadsProcesses(t *testing.T) {
 }
 
 func TestOnlyOnePackageSleeps(t *testing.T) {
-	eachNode(t, []string{"internal/wait", "worker/workloads"}, func(at token.Position, n ast.Node) {
+	eachNode(t, []string{"internal/wait"}, func(at token.Position, n ast.Node) {
 		var list []ast.Stmt
 		switch n := n.(type) {
 		case *ast.BlockStmt:

@@ -98,6 +98,6 @@ func (h Held) After(c Claim, a Answer, sent time.Duration) Held {
 // Obsolete says whether a host may drop a lease without asking. st is its status of the workload, zero if it has none.
 // The lease of an adopted tree outlives the tree, because its service manager may start another one.
 func (h Held) Obsolete(st workload.Status) bool {
-	ended := st.State == workload.Exited && st.Spec.Kind != workload.Adopt
+	ended := st.State == workload.Exited && !st.Spec.Traits().Restarts
 	return st.Name == "" || st.Epoch > h.Epoch || st.State == workload.Fenced || ended
 }

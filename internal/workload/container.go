@@ -27,7 +27,7 @@ func (s Spec) Container() (manager, name string) {
 
 // Supervised reports whether a service or container manager may start the program again once its tree has ended. drover
 // does not follow the new tree.
-func (s Spec) Supervised() bool { return s.IsContainer() || s.Find.Unit != "" }
+func (s Spec) Supervised() bool { return s.Traits().Supervised }
 
 // AdoptAgain returns the advice for a supervised workload whose tree has exited.
 func (s Spec) AdoptAgain() string { return "drover rm " + s.Name + "; then adopt it again if it runs" }
@@ -56,10 +56,10 @@ func (s Spec) mayBeFound(dir string) bool {
 	return ProgramDir(dir) != ""
 }
 
-// OnlyMoves returns an error if the workload is a container. what names the unsupported operation, such as
+// OnlyMoves returns an error unless the workload has the trait Snapshots. what names the unsupported operation, such as
 // "checkpointed" or "left stopped".
 func (s Spec) OnlyMoves(what string) error {
-	if !s.IsContainer() {
+	if s.Traits().Snapshots {
 		return nil
 	}
 	return errs.New(errs.Refused, "workload %s is a container, which can be moved but not %s", s.Name, what).

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"path"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -260,4 +261,19 @@ func (f Find) validate(name string) error {
 		return errs.New(errs.Invalid, "workload %s: pid %d is negative", name, f.Pid)
 	}
 	return nil
+}
+
+// Text says how the tree was named, such as "unit nginx". It returns "" if f is empty.
+func (f Find) Text() string {
+	switch {
+	case f.Container != "":
+		return "container " + f.Container
+	case f.Unit != "":
+		return "unit " + f.Unit
+	case f.Cgroup != "":
+		return "cgroup " + f.Cgroup
+	case f.Pid != 0:
+		return "pid " + strconv.Itoa(f.Pid)
+	}
+	return ""
 }

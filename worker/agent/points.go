@@ -14,6 +14,7 @@ import (
 	"drover/internal/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/address"
 	"drover/worker/points"
 )
 
@@ -71,11 +72,15 @@ const atOnce = 20 * time.Millisecond
 
 // Holder implements workerapi.Worker.
 func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (string, error) {
-	address, err := netip.ParsePrefix(at.Address)
+	prefix, err := netip.ParsePrefix(at.Address)
 	if err != nil {
 		return "", errs.New(errs.Invalid, "the address of %s: %w", name, err)
 	}
-	return a.addresses.Glance(ctx, at.Link, address, atOnce)
+	who, err := a.addresses.Glance(ctx, at.Link, prefix, atOnce)
+	if who == "" && err == nil {
+		err = address.CanAsk(at.Link, prefix)
+	}
+	return who, err
 }
 
 // MovePoints implements workerapi.Worker.

@@ -13,21 +13,17 @@ import (
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/container"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/mounts"
 	"drover/worker/network"
-	"drover/worker/supervisor"
 )
 
 const checkContainer = "container"
 
 // lookAtContainer inspects a container together with its named volumes.
-func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.HostFacts) (*inspection, error) {
-	report, err := supervisor.ExamineContainer(ctx, container.IDIn(w.Cgroup), w.Spec)
-	if err != nil {
-		return nil, err
-	}
+func lookAtContainer(ctx context.Context, w workload.Status, report *container.Report, facts workerapi.HostFacts) (*inspection, error) {
 	l := newInspection(w.Spec.WithFound(report.Volumes))
-	l.container = &report
+	l.container = report
 	if err := l.survey(ctx, engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}, w.Epoch, facts); err != nil {
 		return nil, err
 	}
@@ -45,6 +41,7 @@ func lookAtContainer(ctx context.Context, w workload.Status, facts workerapi.Hos
 	}
 	var flows []network.Flow
 	if address, ok := prefixOf(w.Spec); ok && l.inv.OwnNetNS {
+		var err error
 		if flows, err = network.Flows(address.Addr()); err != nil {
 			return nil, err
 		}
@@ -118,19 +115,11 @@ func (l *inspection) asOnHost() {
 	l.inv.Accounts = workerapi.Accounts{}
 }
 
-// judgeContainer reports whether this host's manager can take the container.
+// judgeContainer reports whether this host's manager can take the tree, if it is a container.
 func judgeContainer(ctx context.Context, inv workerapi.Inventory, host string) ([]workerapi.Finding, error) {
-	if !inv.Spec.IsContainer() {
-		return nil, nil
-	}
-	manager, _ := inv.Spec.Container()
-	all, err := container.For(manager).Judge(ctx, inv)
+	all, err := drivers.For(inv.Spec).Judge(ctx, inv)
 	f := &findings{host: host}
 	f.remarks(all)
-	if err == nil && inv.Container != nil {
-		all, err = supervisor.JudgeContainer(ctx, inv.Container)
-		f.remarks(all)
-	}
 	return f.list, err
 }
 

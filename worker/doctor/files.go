@@ -244,7 +244,7 @@ func (l *inspection) comesAlong(link, path string) bool {
 		return l.inv.OwnMountNS && !onRoot(link, l.procs[0].pid) && !l.onHost(link)
 	}
 	// A started tree's output is mounted below its /dev and carried.
-	return l.spec.Kind == workload.Run && strings.HasPrefix(path, "/dev/")
+	return l.spec.Traits().Sandboxed && strings.HasPrefix(path, "/dev/")
 }
 
 const mqueueMagic = 0x19800202 // linux/magic.h has it only in ipc/mqueue.c

@@ -15,14 +15,17 @@ import (
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/belongings"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/mounts"
 	"drover/worker/supervisor"
 )
 
 // lookAndFind inspects a workload's tree together with its discovered volumes. here lists this host's workloads.
 func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status, facts workerapi.HostFacts) (*inspection, error) {
-	if w.Spec.IsContainer() {
-		return lookAtContainer(ctx, w, facts)
+	if report, err := drivers.For(w.Spec).Examine(ctx, w); err != nil {
+		return nil, err
+	} else if report != nil {
+		return lookAtContainer(ctx, w, report, facts)
 	}
 	t := engine.Tree{Pid: w.Pid, Cgroup: w.Cgroup}
 	l, err := lookAt(ctx, t, w.Spec, w.Epoch, facts)
@@ -61,7 +64,7 @@ func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status,
 
 // searches reports whether volume discovery applies to a workload.
 func searches(s workload.Spec) bool {
-	return s.FindVolumes && (s.Kind != workload.Run || s.SeesMounts())
+	return s.FindVolumes && (!s.Traits().Sandboxed || s.SeesMounts())
 }
 
 // findVolumes searches for the directories that belong to the tree. harmless picks the uses by others that do not
@@ -74,7 +77,7 @@ func (l *inspection) findVolumes(
 		return belongings.Result{}, err
 	}
 	t := l.holdings()
-	if w.Spec.Kind == workload.Adopt {
+	if w.Spec.Traits().Restarts {
 		watch, err := supervisor.Of(ctx, w.Pid)
 		if err != nil && errs.KindOf(err) != errs.Refused {
 			return belongings.Result{}, err

@@ -165,7 +165,7 @@ func (l *inspection) namespaces(root int) {
 // address notes which MAC answers for the workload's address here, so that the target can tell it from another's.
 func (l *inspection) address() {
 	ns := ""
-	if l.inv.OwnNetNS && !l.spec.IsContainer() { // a container's address is in the host's network
+	if l.inv.OwnNetNS && !l.spec.Traits().Imported { // a container's address is in the host's network
 		ns = proc.Path(l.procs[0].pid, "ns/net")
 	}
 	if a, ok := prefixOf(l.spec); ok && network.HasCarrier(ns, a.Addr()) { // else the target must not wait for an answer

@@ -61,7 +61,7 @@ func judgeFoundHere(f *findings, inv workerapi.Inventory, all []foundSight) {
 		case v.remote:
 			f.no("volumes", "choose another target, or "+inv.Spec.AgainWith([]string{v.dir}),
 				"%s comes with the workload, and is on a file system here that other hosts may use", v.dir)
-		case inv.Spec.Kind == workload.Run && !mounts.Below(v.mount, cmp.Or(mountOf(inv, v.dir), "/")):
+		case inv.Spec.Traits().Sandboxed && !mounts.Below(v.mount, cmp.Or(mountOf(inv, v.dir), "/")):
 			// The tree is rebuilt with the source's mounts, and would open the files beneath this one.
 			f.no("volumes", inv.Spec.AgainWith([]string{v.dir}), "%s comes with the workload, and %s is a file system of its own here, but not on %s",
 				v.dir, v.mount, inv.Host)

@@ -13,7 +13,7 @@ import (
 
 // manager checks what would restart an adopted tree when it ends here.
 func (l *inspection) manager(ctx context.Context, w workload.Status) error {
-	if w.Spec.Kind != workload.Adopt || w.Spec.IsContainer() {
+	if t := w.Spec.Traits(); !t.Restarts || t.Imported {
 		return nil
 	}
 	watch, err := supervisor.Of(ctx, w.Pid)

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/supervisor"
 )
@@ -20,7 +19,7 @@ var logPaths = []string{"/run/systemd/journal/dev-log", "/run/systemd/journal/so
 // outlet notes a socket of the tree, by its name "socket:[inode]", that is connected to the host's journal. Only trees
 // in the host's own namespaces are sure to find the same service at the same path on another host.
 func (l *inspection) outlet(ctx context.Context, name string, pid, fd int) {
-	if l.spec.Kind != workload.Adopt {
+	if l.spec.Traits().Sandboxed {
 		return
 	}
 	sa, err := unix.Getpeername(fd)

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/proc"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
 	"drover/worker/mounts"
@@ -18,7 +17,7 @@ import (
 
 // programs marks the program files that can be copied, and notes those that are already copies or were deleted.
 func (l *inspection) programs() error {
-	if l.spec.Kind != workload.Run || !l.inv.OwnMountNS {
+	if !l.spec.Traits().Sandboxed || !l.inv.OwnMountNS {
 		return nil
 	}
 	first := &l.procs[0]
@@ -75,7 +74,7 @@ func (l *inspection) namelessPrograms(t programs.Tree) {
 
 // isCopy reports whether an open file is a copy that has come along, and that covers no path.
 func (l *inspection) isCopy(path string, st unix.Stat_t) bool {
-	return l.spec.Kind == workload.Run && st.Mode&unix.S_IFMT == unix.S_IFREG &&
+	return l.spec.Traits().Sandboxed && st.Mode&unix.S_IFMT == unix.S_IFREG &&
 		(path == programs.Detached || mounts.Below(programs.Inside, path))
 }
 
@@ -127,7 +126,7 @@ func hasRoomFor(f *findings, p place, what string, bytes int64) bool {
 
 // orRun returns the alternative fix for a differing program of an adopted tree.
 func orRun(inv workerapi.Inventory, want workerapi.File) string {
-	if inv.Spec.Kind != workload.Adopt || !isProgram(want) {
+	if inv.Spec.Traits().Sandboxed || !isProgram(want) {
 		return ""
 	}
 	return ", or start the workload with `drover run NAME -- COMMAND`: programs come along only with a tree that has mounts of its own"

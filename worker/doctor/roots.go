@@ -23,7 +23,7 @@ type roots struct {
 // rootsOf opens them as the tree would have them: some trees see nothing of what the host has mounted below their root.
 func rootsOf(s workload.Spec) (*roots, error) {
 	open := mounts.Bare
-	if s.Kind == workload.Adopt || s.SeesMounts() {
+	if !s.Traits().Sandboxed || s.SeesMounts() {
 		open = func(dir string) (int, error) { return unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0) }
 	}
 	m, err := mounts.Own()

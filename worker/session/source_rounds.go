@@ -25,7 +25,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 		return err
 	}
 	s.ask(ctx)
-	asked, recordsDue := false, s.req.Spec.IsContainer()
+	asked, recordsDue := false, s.req.Spec.Traits().Imported
 	for state := (cutover.State{}); ; {
 		stance := s.yielding()
 		if !asked && state.Closes(s.limits, s.rounds) {

@@ -38,6 +38,9 @@ func Systemd(unit string) Service {
 
 func (s Service) String() string { return s.Manager + "'s " + s.Name }
 
+// IsUnit reports whether the service is a unit of systemd, or belongs to one. Such a service exists without a tree.
+func (s Service) IsUnit() bool { return s.Manager == systemdName || s.Unit != "" }
+
 // Manager starts and restarts services. Every method is idempotent, also across a crash.
 type Manager interface {
 	// Disarm prevents every start of the service: by restart, boot, dependency or command. Its processes keep running,

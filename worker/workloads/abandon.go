@@ -9,6 +9,8 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/worker/cgroup"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
 )
 
 // A migration's source is abandoned if it was declared dead and its workload has moved on to a later epoch. Its session
@@ -16,25 +18,23 @@ import (
 // status says Abandoned, and the rollback then leaves the tree fenced.
 
 // abandon fences the address of a lent tree, and has its rollback end in the state Fenced. The caller holds e's turn.
-func (h *Host) abandon(ctx context.Context, e *entry, r record) error {
-	if r.isAbandoned() {
+func (h *Host) abandon(ctx context.Context, e *entry, r records.Record) error {
+	if r.IsAbandoned() {
 		return nil
 	}
-	if err := h.fence(ctx, r.Spec); err != nil {
+	if err := h.here.Address(r.Spec).Fence(ctx); err != nil {
 		return err
 	}
-	if err := h.disarm(ctx, e, &r, false); err != nil {
+	if err := h.disarm(ctx, &r, false); err != nil {
 		return err
 	}
 	h.log.Error("a migration's source was abandoned: its workload has moved on", "workload", e.name, "migration", r.Migration)
 	r.Before = workload.Fenced
-	return h.put(e, r)
+	return h.store.Put(r)
 }
 
-func (r record) isAbandoned() bool { return r.isLent() && r.Before == workload.Fenced }
-
 // isOnlyHeld reports whether just its migration's hold keeps a tree from running. A rollback would let it run briefly.
-func (r record) isOnlyHeld() bool {
+func isOnlyHeld(r records.Record) bool {
 	group := cgroup.Group(r.Place.Cgroup)
 	return (r.State == workload.HeldState || group.Frozen()) && !group.Empty() && !freezer.Lapsed(r.Place.Cgroup)
 }
@@ -46,7 +46,7 @@ func (h *Host) killAbandoned(ctx context.Context, e *entry, epoch migration.Epoc
 		return err
 	}
 	r := h.record(e)
-	if !r.isLent() || r.Epoch >= epoch {
+	if !r.IsSource() || r.Epoch >= epoch {
 		done()
 		return nil
 	}
@@ -54,7 +54,7 @@ func (h *Host) killAbandoned(ctx context.Context, e *entry, epoch migration.Epoc
 		err = cgroup.Group(r.Place.Cgroup).Kill(ctx)
 	}
 	done()
-	for limit := time.After(endTime); err == nil && h.record(e).isLent(); {
+	for limit := time.After(resources.EndTime); err == nil && h.record(e).IsSource(); {
 		select { // there is no event to wait for
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():

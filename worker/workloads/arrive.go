@@ -7,43 +7,13 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/proc"
 	"drover/internal/workload"
-	workerapi "drover/worker/api"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
 	"drover/worker/keeper"
 	"drover/worker/pids"
-	"drover/worker/stat"
-	"drover/worker/supervisor"
 )
-
-// A tree adopted from a service manager is restored into the service's cgroup on the target, so that the service's
-// limits cover all its memory. During the migration the manager does not know the tree and cannot start the service.
-// Afterwards it takes the tree over.
-
-// awaitService prepares an incoming tree's record r for the service that it was on its source.
-func (h *Host) awaitService(ctx context.Context, r *record, inv workerapi.Inventory) error {
-	if r.Spec.IsContainer() {
-		return h.awaitContainer(ctx, r, inv)
-	}
-	if r.Spec.Kind != workload.Adopt {
-		return nil
-	}
-	s := r.Service
-	if s.Name == "" {
-		s.Service = supervisor.Systemd(inv.Unit)
-	}
-	offer, err := s.Offer(ctx)
-	switch {
-	case err != nil:
-		return err
-	case offer.Runs:
-		return errs.New(errs.Conflict, "%s runs on this host already: the tree would be a second one", s).WithNext("stop it with `systemctl stop %s`", s.Name)
-	case offer.Cgroup == "":
-		return nil // keep r as it is
-	}
-	r.Place.Cgroup = filepath.Join(h.mount, offer.Cgroup)
-	r.Service = service{Service: s.Service, Disarmed: true, Arrives: true, New: !s.Disarmed, Pinned: inv.Protected}
-	return nil
-}
 
 // avoidPids keeps new processes, including the keeper and CRIU, from taking an incoming tree's pids.
 func (h *Host) avoidPids(wanted []int) {
@@ -59,14 +29,6 @@ func (h *Host) avoidPids(wanted []int) {
 	}
 }
 
-// departs reverts the service to its earlier state when an incoming tree does not stay.
-func (s *service) departs() {
-	if s.Arrives && s.New {
-		s.returns()
-	}
-	s.Arrives, s.New = false, false
-}
-
 // Keep implements tree.Reservation.
 func (s *reservation) Keep(ctx context.Context) error {
 	done, err := s.e.take(ctx)
@@ -78,18 +40,18 @@ func (s *reservation) Keep(ctx context.Context) error {
 	if r.Migration != s.id || r.Role != migration.Target {
 		return nil
 	}
-	s.h.sweepPrograms(ctx, r)
+	s.h.here.SweepPrograms(ctx, r)
 	if !r.Service.Arrives {
 		return nil
 	}
 	r.Service.Arrives, r.Service.New = false, false
 	if !r.Service.Ends {
-		r.Service.returns()
+		r.Service.MarkReturn()
 	}
-	if err := s.h.put(s.e, r); err != nil {
+	if err := s.h.store.Put(r); err != nil {
 		return err
 	}
-	soon, cancel := context.WithTimeout(ctx, endTime)
+	soon, cancel := context.WithTimeout(ctx, resources.EndTime)
 	defer cancel()
 	_ = s.h.giveBackLocked(soon, s.e) // try before the migration ends; giveBack retries and logs
 	s.h.giveBack(s.e)
@@ -98,13 +60,13 @@ func (s *reservation) Keep(ctx context.Context) error {
 
 // handToManager hands a tree that was restored into its service's cgroup to the service manager. It reports whether the
 // manager owns the tree.
-func (h *Host) handToManager(ctx context.Context, e *entry, r *record) (bool, error) {
+func (h *Host) handToManager(ctx context.Context, e *entry, r *records.Record) (bool, error) {
 	owns, err := r.Service.Owns(ctx, r.Pid)
 	if err != nil {
 		return false, err
 	}
 	offer, err := r.Service.Offer(ctx)
-	if err != nil || offer.Cgroup == "" || filepath.Join(h.mount, offer.Cgroup) != r.Place.Cgroup {
+	if err != nil || offer.Cgroup == "" || filepath.Join(h.here.Mount, offer.Cgroup) != r.Place.Cgroup {
 		return owns, err
 	}
 	if !owns && r.State != workload.Running { // a watchdog would kill it
@@ -125,13 +87,13 @@ func (h *Host) handToManager(ctx context.Context, e *entry, r *record) (bool, er
 
 // orphan reparents a restored tree's root to the host's init, because a service manager sees only its own children
 // exit. It does so by replacing the keeper, which is the parent.
-func (h *Host) orphan(ctx context.Context, e *entry, r record) error {
-	for end := time.Now().Add(endTime); ; {
-		p, err := stat.Read(r.Pid)
+func (h *Host) orphan(ctx context.Context, e *entry, r records.Record) error {
+	for end := time.Now().Add(resources.EndTime); ; {
+		p, err := proc.Stat(r.Pid)
 		if err != nil || p.Parent == 1 {
 			return err
 		}
-		k := h.client(e.name)
+		k := h.here.Keeper(e.name)
 		e.keeperYields.Store(true)
 		if err := k.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {
 			return err

@@ -3,8 +3,6 @@ package workloads
 import (
 	"context"
 	"math"
-
-	"golang.org/x/sync/semaphore"
 )
 
 // allReaders is the weight of a dump for a restore point, which excludes every inspection.
@@ -17,18 +15,12 @@ func (h *Host) BetweenPoints(ctx context.Context, name string) (done func(), err
 	if unknown != nil {
 		return func() {}, nil //nolint:nilerr // the caller finds that out
 	}
-	return h.lockTree(ctx, e, 1)
+	return e.lockTree(ctx, 1)
 }
 
-func (h *Host) lockTree(ctx context.Context, e *entry, weight int64) (done func(), err error) {
-	h.mu.Lock()
-	if e.readers == nil {
-		e.readers = semaphore.NewWeighted(allReaders)
-	}
-	readers := e.readers
-	h.mu.Unlock()
-	if err := readers.Acquire(ctx, weight); err != nil {
+func (e *entry) lockTree(ctx context.Context, weight int64) (done func(), err error) {
+	if err := e.readers.Acquire(ctx, weight); err != nil {
 		return nil, err
 	}
-	return func() { readers.Release(weight) }, nil
+	return func() { e.readers.Release(weight) }, nil
 }

@@ -7,10 +7,12 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/worker/cgroup"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
 )
 
 // RemoveCopy removes the local remains of a workload that another host owns at epoch: a fenced tree, an exited one, or
-// one of an older epoch. A living tree is killed. Volumes are treated as after a move away, unless keepFiles is set. It
+// one of an older epoch. A living tree is killed. Volumes are treated as after a move away, unless KeepFiles is set. It
 // fails with errs.Conflict if this is the current copy, and with errs.NotFound if there is none.
 func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoch, keepFiles bool) error {
 	e, err := h.known(name)
@@ -24,7 +26,7 @@ func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoc
 	if err != nil {
 		return err
 	}
-	if exit != nil && !closedWithin(ctx, exit, endTime) {
+	if exit != nil && !closedWithin(ctx, exit, resources.EndTime) {
 		return errs.New(errs.Timeout, "the copy of workload %s has not ended after SIGKILL", name)
 	}
 	done, err := e.take(ctx)
@@ -33,17 +35,17 @@ func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoc
 	}
 	defer done()
 	r := h.record(e)
-	if err := r.isCopy(epoch); err != nil {
+	if err := isCopy(r, epoch); err != nil {
 		return err
 	}
-	if r.alive() {
+	if r.Alive() {
 		return errs.New(errs.Conflict, "workload %s is %s on this host again", name, r.State)
 	}
 	r.Epoch = epoch
 	if keepFiles {
-		return h.forget(ctx, e, r, dropOutput)
+		return h.forget(ctx, e, r, resources.DropOutput)
 	}
-	return h.forget(ctx, e, r, moveAway)
+	return h.forget(ctx, e, r, resources.MoveAway)
 }
 
 // killCopy kills a leftover tree. exit is closed once that is recorded, and nil if no tree was alive.
@@ -54,25 +56,25 @@ func (h *Host) killCopy(ctx context.Context, e *entry, epoch migration.Epoch) (e
 	}
 	defer done()
 	r := h.record(e)
-	if err := r.isCopy(epoch); err != nil || !r.alive() {
+	if err := isCopy(r, epoch); err != nil || !r.Alive() {
 		return nil, err
 	}
 	return e.exit, cgroup.Group(r.Place.Cgroup).Kill(ctx)
 }
 
 // isCopy checks that r is only a leftover of a workload that another host owns at epoch.
-func (r record) isCopy(epoch migration.Epoch) error {
+func isCopy(r records.Record, epoch migration.Epoch) error {
 	name := r.Spec.Name
-	if r.State == gone || r.State == reserved { // changed since the call to known
+	if !r.Listed() { // changed since the call to known
 		return errs.New(errs.NotFound, "workload %s is not on this host", name)
 	}
-	if err := r.mayChange("remove the copy of"); err != nil {
+	if err := r.MayChange("remove the copy of"); err != nil {
 		return err
 	}
-	if err := r.notOlder(epoch); err != nil {
+	if err := r.NotOlder(epoch); err != nil {
 		return err
 	}
-	if r.alive() && r.State != workload.Fenced && r.Epoch == epoch {
+	if r.Alive() && r.State != workload.Fenced && r.Epoch == epoch {
 		return errs.New(errs.Conflict, "workload %s is %s here and no copy", name, r.State).WithNext("drover stop %s, then drover rm %s", name, name)
 	}
 	return nil

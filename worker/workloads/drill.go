@@ -15,14 +15,13 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/network"
+	"drover/worker/internal/address"
+	"drover/worker/internal/probe"
+	"drover/worker/internal/snapshot"
 )
 
 // A drill runs in a separate Host, with its own directories for records, keepers and volumes, so it is never mistaken
 // for a real workload. If the worker dies, the next one removes the drill's remains.
-
-// drillTime is the default time limit for probes.
-const drillTime = 30 * time.Second
 
 func (h *Host) drillState(id string) string { return filepath.Join(h.cfg.StateDir, "drills", id) }
 func (h *Host) drillRun(id string) string   { return filepath.Join(h.cfg.RunDir, "drills", id) }
@@ -48,18 +47,18 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 				WithNext("restart the worker of this host: it tries again"))
 		}
 	}()
-	st, failed := own.restoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *manifest) error {
-		if m.Spec.Name != name {
-			return errs.New(errs.Invalid, "checkpoint %s is of workload %s, not %s", req.Dir, m.Spec.Name, name)
+	st, failed := own.restoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *snapshot.Manifest) error {
+		if err := m.IsOf(name, "checkpoint "+req.Dir); err != nil {
+			return err
 		}
 		report.Point = m.Made
 		report.Age = report.Began.Sub(m.Made)
-		m.unmounted = m.Spec.Found()
+		m.Unmounted = m.Spec.Found()
 		return h.isolateSpec(&m.Spec, id)
 	})
 	if failed == nil {
 		report.Restored = time.Since(report.Began)
-		report.Probes, failed = own.ask(ctx, st, workerapi.ProbeRequest{Probes: req.Probes, Within: req.Within}, report.Began)
+		report.Probes, failed = own.prober(st).Ask(ctx, workerapi.ProbeRequest{Probes: req.Probes, Within: req.Within}, report.Began)
 	}
 	if ctx.Err() != nil {
 		return report, ctx.Err()
@@ -74,7 +73,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 
 // isolateSpec turns a workload's spec into a drill's, with private volumes and an unconnected network.
 func (h *Host) isolateSpec(s *workload.Spec, id string) error {
-	if s.Kind != workload.Run {
+	if !s.Traits().Sandboxed {
 		return errs.New(errs.Refused, "workload %s was adopted: its files are those of its host, and a drill would write to them", s.Name).
 			WithNext("only workloads that drover has started can be drilled")
 	}
@@ -86,24 +85,14 @@ func (h *Host) isolateSpec(s *workload.Spec, id string) error {
 		}
 		v.Host, v.Found = filepath.Join(h.drillState(id), "volumes", strconv.Itoa(i)), false
 	}
-	s.Name, s.Link = id, network.Nowhere
-	if s.Address == "" { // it would otherwise share this host's network
-		own, err := network.HostAddress()
-		if err != nil {
-			return err
-		}
-		s.Address = "192.0.2.1/24" // reserved for documentation, so unused
-		if own.IsValid() {
-			s.Address = own.String()
-		}
-	}
-	return nil
+	s.Name = id
+	return address.Isolate(s)
 }
 
 // openDrill makes the Host of a drill.
 func (h *Host) openDrill(ctx context.Context, id string) (*Host, error) {
 	cfg := h.cfg
-	cfg.StateDir, cfg.RunDir, cfg.OnExit, cfg.near = h.drillState(id), h.drillRun(id), nil, h.near
+	cfg.StateDir, cfg.RunDir, cfg.OnExit, cfg.parent = h.drillState(id), h.drillRun(id), nil, h.here
 	cfg.Log = h.log.With("drill", id)
 	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
 		return nil, err
@@ -139,4 +128,30 @@ func (h *Host) sweepDrills(ctx context.Context) {
 			h.log.Error("cannot remove a drill's leftovers; the next worker retries", "drill", d.Name(), "error", err)
 		}
 	}
+}
+
+// Probe runs probes against a local workload, from inside its namespaces.
+func (h *Host) Probe(ctx context.Context, name string, req workerapi.ProbeRequest) (report workerapi.ProbeReport, err error) {
+	for _, p := range req.Probes {
+		if err := p.Check(); err != nil {
+			return report, err
+		}
+	}
+	st, err := h.Get(ctx, name)
+	if err != nil {
+		return report, err
+	}
+	all, failed := h.prober(st).Ask(ctx, req, time.Now())
+	if ctx.Err() != nil {
+		return report, ctx.Err()
+	}
+	report.Probes = all
+	if failed != nil {
+		report.Error, report.Next = failed.Error(), errs.NextOf(failed)
+	}
+	return report, nil
+}
+
+func (h *Host) prober(st workload.Status) probe.Tree {
+	return probe.Tree{Pid: st.Pid, Address: h.here.Address(st.Spec), Status: func() workload.Status { return h.status(h.entry(st.Name)) }}
 }

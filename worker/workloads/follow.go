@@ -8,8 +8,13 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/worker/cgroup"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/internal/snapshot"
 	"drover/worker/keeper"
 )
 
@@ -18,8 +23,9 @@ func (h *Host) follow(e *entry) {
 	ended := make(chan struct{})
 	h.mu.Lock()
 	e.exit = ended
-	pid, birth, moves := e.rec.Pid, e.rec.Birth, e.rec.Migration != ""
 	h.mu.Unlock()
+	r := h.record(e)
+	pid, birth, moves := r.Pid, r.Birth, r.Migration != ""
 	if !moves { // in a migration, the session watches the filler
 		h.tasks.Go(func() { h.watchFilling(e) })
 	}
@@ -37,7 +43,7 @@ func (h *Host) follow(e *entry) {
 // awaitEnd returns how the tree ended, or ctx's error.
 func (h *Host) awaitEnd(ctx context.Context, e *entry, pid int, birth uint64) (keeper.State, error) {
 	for {
-		s, err := h.client(e.name).Wait(ctx)
+		s, err := h.here.Keeper(e.name).Wait(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return s, ctx.Err()
@@ -46,8 +52,8 @@ func (h *Host) awaitEnd(ctx context.Context, e *entry, pid int, birth uint64) (k
 		case err == nil:
 			return keeper.State{Exited: true}, nil // the keeper has another tree by now
 		}
-		if gonePid(pid) || !sameProcess(pid, birth) {
-			s, err := keeper.ReadState(h.keeperDir(e.name))
+		if resources.GonePid(pid) || !resources.SameProcess(pid, birth) {
+			s, err := keeper.ReadState(h.here.KeeperDir(e.name))
 			if err == nil && s.Exited && s.Pid == pid {
 				return s, nil
 			}
@@ -58,24 +64,17 @@ func (h *Host) awaitEnd(ctx context.Context, e *entry, pid int, birth uint64) (k
 		}
 		if err := h.replaceKeeper(ctx, e, pid, birth); err != nil {
 			h.log.Error("a tree has no keeper", "workload", e.name, "error", err)
-			select { // there is no event to wait for
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, time.Second) { // there is no event to wait for
 				return s, ctx.Err()
-			case <-time.After(time.Second):
 			}
 		}
 	}
 }
 
-func sameProcess(pid int, birth uint64) bool {
-	born, _, err := keeper.Birth(pid)
-	return err == nil && born == birth
-}
-
 // replaceKeeper starts another keeper for a tree that lives.
 func (h *Host) replaceKeeper(ctx context.Context, e *entry, pid int, birth uint64) error {
 	r := h.record(e)
-	k, err := h.spawn(ctx, r.Spec, r.Place)
+	k, err := h.here.Spawn(ctx, r.Spec, r.Place)
 	if err != nil {
 		return err
 	}
@@ -91,16 +90,16 @@ func (h *Host) recordExit(e *entry, pid int, birth uint64, s keeper.State, ended
 		return
 	}
 	r := h.record(e)
-	if r.Pid != pid || r.Birth != birth || !r.alive() || (r.Migration != "" && r.Role == migration.Source) {
+	if r.Pid != pid || r.Birth != birth || !r.Alive() || (r.Migration != "" && r.Role == migration.Source) {
 		done()
 		return
 	}
-	r.ended(s)
+	r.Ended(s)
 	r.Uncleared = true
 	if !r.Service.Ends && !r.Service.Arrives { // for Arrives, the migration's end decides
-		r.Service.returns()
+		r.Service.MarkReturn()
 	}
-	if err := h.put(e, r); err != nil {
+	if err := h.store.Put(r); err != nil {
 		h.log.Error("a workload's end could not be recorded", "workload", e.name, "error", err)
 	}
 	h.clear(h.ctx, e, r)
@@ -112,21 +111,12 @@ func (h *Host) recordExit(e *entry, pid int, birth uint64, s keeper.State, ended
 	}
 }
 
-// ended notes how a tree ended.
-func (r *record) ended(s keeper.State) {
-	r.State, r.Exited = workload.Exited, s.At
-	r.ExitKnown, r.ExitCode, r.Signal = s.Known, s.Code, s.Signal
-	if r.Exited.IsZero() {
-		r.Exited = time.Now().UTC()
-	}
-}
-
 // clear removes an exited tree's host resources and records that. The next worker retries after a failure.
-func (h *Host) clear(ctx context.Context, e *entry, r record) {
+func (h *Host) clear(ctx context.Context, e *entry, r records.Record) {
 	err := h.clearAfter(ctx, r)
 	if err == nil {
 		r.Uncleared = false
-		err = h.put(e, r)
+		err = h.store.Put(r)
 	}
 	if err != nil {
 		h.log.Error("cannot clean up after an exited workload", "workload", e.name, "error", err)
@@ -135,51 +125,51 @@ func (h *Host) clear(ctx context.Context, e *entry, r record) {
 
 // clearAfter removes the host resources of a tree whose root has exited. Surviving descendants of an adopted root are
 // left running until the workload is removed.
-func (h *Host) clearAfter(ctx context.Context, r record) error {
-	r.leaveCgroup()
-	if left, _ := cgroup.Group(r.Place.Cgroup).Pids(); r.Spec.Kind == workload.Adopt && len(left) > 0 {
-		if err := h.endKeeper(ctx, r.Spec.Name); err != nil {
+func (h *Host) clearAfter(ctx context.Context, r records.Record) error {
+	r.LeaveCgroup()
+	if r.Spec.Traits().Restarts && len(r.Pids()) > 0 {
+		if err := h.here.EndKeeper(ctx, r.Spec.Name); err != nil {
 			return err
 		}
-		return h.disconnect(ctx, r.Spec)
+		return h.here.Disconnect(ctx, r.Spec)
 	}
-	return h.tearDown(ctx, r.Spec, r.Place, keepFiles)
+	return h.remove(ctx, r, resources.KeepFiles)
 }
 
 // reconcile updates a workload's record at worker start with what happened in the meantime.
 func (h *Host) reconcile(ctx context.Context, e *entry) error {
-	r := e.rec
+	r := h.record(e)
 	defer h.giveBack(e)
 	switch {
 	case r.State == workload.Exited && r.Uncleared && r.Boot == h.boot: // the last worker died before clear
 		h.clear(ctx, e, r)
 		return nil
-	case r.State == gone, r.State == workload.Exited, r.State == workload.Lost:
+	case r.State == records.Gone, r.State == workload.Exited, r.State == workload.Lost:
 		return nil
 	case r.Boot != h.boot && r.Restoring != nil:
 		return h.undoRestore(ctx, e, r)
-	case r.Boot != h.boot && r.State == reserved:
-		return h.forget(ctx, e, r, moveAway)
+	case r.Boot != h.boot && r.State == records.Reserved:
+		return h.forget(ctx, e, r, resources.MoveAway)
 	case r.Boot != h.boot:
 		if r.State != workload.Fenced && r.Role != migration.Source && !r.Service.Ends && !r.Service.Arrives { // else it may run elsewhere
-			r.Service.returns()
+			r.Service.MarkReturn()
 		}
 		if r.Service.Pinned { // it may be recovered elsewhere
 			r.Service.Returns = false
 		}
 		r.State, r.Pid = workload.Lost, 0 // its migration may still call Vacate
 		h.log.Error("a workload was lost when its host went down", "workload", e.name)
-		return h.put(e, r)
+		return h.store.Put(r)
 	case r.State == workload.Starting:
 		return h.reconcileStarting(ctx, e, r)
-	case r.State == reserved: // the recovered session asks its keeper
+	case r.State == records.Reserved: // the recovered session asks its keeper
 		return nil
 	}
-	if (r.State == workload.Running || r.State == workload.Stopped) && h.client(e.name).Dumped() {
+	if (r.State == workload.Running || r.State == workload.Stopped) && h.here.Keeper(e.name).Dumped() {
 		_ = h.resumeAfterCheckpoint(ctx, e, func(bool) {}) // leave the images for inspection
 	} else if r.State == workload.Running && r.Service.Disarmed && !r.Service.Arrives { // the last worker died before ending it
-		r.Service.returns()
-		if err := h.put(e, r); err != nil {
+		r.Service.MarkReturn()
+		if err := h.store.Put(r); err != nil {
 			return err
 		}
 	}
@@ -188,8 +178,8 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 }
 
 // reconcileStarting resolves a start that a crash interrupted. A tree that was already started or restored is kept.
-func (h *Host) reconcileStarting(ctx context.Context, e *entry, r record) error {
-	s, err := h.client(e.name).State(ctx)
+func (h *Host) reconcileStarting(ctx context.Context, e *entry, r records.Record) error {
+	s, err := h.here.Keeper(e.name).State(ctx)
 	if err == nil && s.Pid != 0 && !s.Exited {
 		if err := h.letRun(ctx, r); !errors.Is(err, engine.ErrLost) {
 			return errors.Join(err, h.keepStarted(e, r, s))
@@ -198,37 +188,37 @@ func (h *Host) reconcileStarting(ctx context.Context, e *entry, r record) error 
 	if r.Restoring != nil {
 		return h.undoRestore(ctx, e, r)
 	}
-	if r.Spec.Kind == workload.Adopt {
+	if !r.Spec.Traits().Sandboxed {
 		return h.forgetAdopted(ctx, e, r)
 	}
-	if r.Place.Cgroup == "" && isThere(string(h.keeperDir(e.name))) { // the first release recorded its place later
-		r.Place.Cgroup = string(cgroup.For(h.mount, r.Spec.Name))
+	if r.Place.Cgroup == "" && files.Exists(string(h.here.KeeperDir(e.name))) { // the first release recorded its place later
+		r.Place.Cgroup = string(cgroup.For(h.here.Mount, r.Spec.Name))
 	}
-	return h.forget(ctx, e, r, dropOutput)
+	return h.forget(ctx, e, r, resources.DropOutput)
 }
 
 // letRun releases a restored tree that a dead worker left held.
-func (h *Host) letRun(ctx context.Context, r record) error {
-	k := h.client(r.Spec.Name)
+func (h *Host) letRun(ctx context.Context, r records.Record) error {
+	k := h.here.Keeper(r.Spec.Name)
 	hold, err := k.HoldOf(ctx, true)
 	if err != nil || hold == nil {
 		return err
 	}
-	if err := commitVouched(ctx, hold); err != nil {
+	if err := snapshot.CommitVouched(ctx, hold); err != nil {
 		return err
 	}
-	return errors.Join(k.Forget(ctx), h.reach(ctx, r))
+	return errors.Join(k.Forget(ctx), snapshot.Reach(ctx, h.here, r))
 }
 
 // keepStarted records a running tree whose worker died before recording it.
-func (h *Host) keepStarted(e *entry, r record, s keeper.State) (err error) {
+func (h *Host) keepStarted(e *entry, r records.Record, s keeper.State) (err error) {
 	r.State, r.Pid, r.Birth, r.Restoring = workload.Running, s.Pid, s.Birth, nil
 	if r.Place.Cgroup == "" { // the record was written before its place was known
-		if r.Place, err = h.plan(r.Spec, false, r.Place); err != nil {
+		if r.Place, err = h.here.Plan(r.Spec, false, r.Place); err != nil {
 			return err
 		}
 	}
-	if err := h.put(e, r); err != nil {
+	if err := h.store.Put(r); err != nil {
 		return err
 	}
 	h.follow(e)
@@ -236,38 +226,29 @@ func (h *Host) keepStarted(e *entry, r record, s keeper.State) (err error) {
 }
 
 // forgetAdopted abandons an interrupted adoption. The tree keeps running in its current cgroup.
-func (h *Host) forgetAdopted(ctx context.Context, e *entry, r record) error {
-	if err := h.endKeeper(ctx, e.name); err != nil {
+func (h *Host) forgetAdopted(ctx context.Context, e *entry, r records.Record) error {
+	if err := h.here.EndKeeper(ctx, e.name); err != nil {
 		return err
 	}
-	return h.put(e, r.gone(r.Epoch))
+	return h.store.Put(r.Left(r.Epoch))
 }
 
 // forget removes everything of a workload except its epoch.
-func (h *Host) forget(ctx context.Context, e *entry, r record, files fate) error {
-	s := r.Spec
+func (h *Host) forget(ctx context.Context, e *entry, r records.Record, fate resources.Fate) error {
 	if r.State == workload.Exited && !r.Uncleared || r.State == workload.Lost {
-		s.Address = "" // released when the tree exited, and possibly reused
-		r.leaveCgroup()
+		r.Spec.Address = "" // released when the tree exited, and possibly reused
+		r.LeaveCgroup()
 	}
-	if files == dropOutput {
-		if err := h.retireRoot(r); err != nil {
+	if fate == resources.DropOutput {
+		if err := h.here.RetireRoot(r); err != nil {
 			return err
 		}
 	}
-	if err := h.tearDown(ctx, s, r.Place, files); err != nil {
+	if err := h.remove(ctx, r, fate); err != nil {
 		return errs.New(errs.KindOf(err), "forget workload %s: %w", e.name, err)
 	}
-	r.Service.departs()
-	err := h.put(e, r.gone(r.Epoch))
+	r.Service.Departs()
+	err := h.store.Put(r.Left(r.Epoch))
 	h.giveBack(e)
 	return err
-}
-
-// leaveCgroup drops the cgroup of a tree that has ended if it is a service's: the manager may have started the service
-// again in it.
-func (r *record) leaveCgroup() {
-	if r.Place.Foreign && r.Service.Name != "" {
-		r.Place.Cgroup = ""
-	}
 }

@@ -2,73 +2,54 @@ package workloads
 
 import (
 	"context"
-	"slices"
+	"strings"
+	"time"
 
 	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/worker/tree"
-	"drover/worker/volumes"
+	"drover/internal/workload"
+	"drover/worker/internal/records"
 )
 
-// A directory that the doctor discovered is a volume on the source for one migration, and on the target permanently. It
-// is not mounted: the tree sees it at its host path.
+// Checkpoints and restore points include a tree's discovered directories, and their manifests list them as volumes. The
+// running tree's record does not, so the directories still belong to the host.
 
-var _ tree.Extensible = (*lent)(nil)
+// withFound returns r with its tree's currently discovered directories. Do not store the result.
+func (h *Host) withFound(ctx context.Context, r records.Record) (records.Record, error) {
+	if h.cfg.Find == nil || !r.Spec.FindVolumes {
+		return r, nil
+	}
+	var here []workload.Status
+	for _, other := range h.store.Others(r.Spec.Name) {
+		here = append(here, workload.Status{Name: other.Spec.Name, Spec: other.Spec, State: other.State})
+	}
+	dirs, err := h.cfg.Find(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup}, here)
+	if err == nil {
+		err = r.AddFound(dirs)
+	}
+	return r, err
+}
 
-// AddFound implements tree.Extensible.
-func (l *lent) AddFound(ctx context.Context, dirs []string) error {
-	if slices.Equal(l.rec.Spec.Found(), dirs) {
+// The search for a protected tree's directories is repeated after searchShare times its last duration, or after
+// searchWithin if that is sooner.
+const (
+	searchShare  = 100
+	searchWithin = 10 * time.Second
+)
+
+// hasAllFound rejects the restore point just taken if the tree has started using more directories. The next taker
+// includes them.
+func (t *taker) hasAllFound(ctx context.Context) error {
+	begun, had := time.Now(), t.Record
+	if begun.Before(t.nextSearch) {
 		return nil
 	}
-	done, err := l.e.take(ctx)
+	now, err := t.h.withFound(ctx, had)
 	if err != nil {
 		return err
 	}
-	defer done()
-	r := l.h.record(l.e)
-	if r.Migration != l.id || r.Role != migration.Source {
-		return errs.New(errs.Conflict, "migration %s has no tree of workload %s any more", l.id, l.e.name)
+	t.nextSearch = begun.Add(min(searchShare*time.Since(begun), searchWithin))
+	if more := now.Spec.Found()[len(had.Spec.Found()):]; len(more) > 0 {
+		return errs.New(errs.Conflict, "it has begun to use %s: the point is taken again", strings.Join(more, ", "))
 	}
-	if err := r.addFound(dirs); err != nil {
-		return err
-	}
-	if err := l.h.put(l.e, r); err != nil {
-		return err
-	}
-	l.rec = r
 	return nil
-}
-
-// addFound sets the discovered volumes to dirs. dirs must start with those that r already has, whose files exist on no
-// other host.
-func (r *record) addFound(dirs []string) error {
-	kept := r.Spec.Found()
-	if len(dirs) < len(kept) || !slices.Equal(dirs[:len(kept)], kept) {
-		return errs.New(errs.Conflict, "workload %s has the directories %v, and is to move with %v", r.Spec.Name, kept, dirs).WithNext("try again")
-	}
-	spec := r.Spec.WithFound(dirs)
-	if err := spec.CheckFound(); err != nil {
-		return err
-	}
-	for _, v := range spec.Volumes[len(r.Spec.Volumes):] {
-		r.Place.Volumes = append(slices.Clip(r.Place.Volumes), volumes.Volume{Volume: v})
-		r.Added++
-	}
-	r.Spec = spec
-	return nil
-}
-
-// dropAdded undoes addFound: the tree stays, and the next move searches anew.
-func (r *record) dropAdded() {
-	found := r.Spec.Found()
-	r.Spec = r.Spec.WithFound(found[:len(found)-r.Added])
-	r.Place.Volumes, r.Added = r.Place.Volumes[:len(r.Place.Volumes)-r.Added], 0
-}
-
-// mounted returns the volumes that are mounted for the tree. Each has the index that it has among all.
-func (p place) mounted() []volumes.Volume {
-	if i := slices.IndexFunc(p.Volumes, func(v volumes.Volume) bool { return v.Found }); i >= 0 {
-		return p.Volumes[:i]
-	}
-	return p.Volumes
 }

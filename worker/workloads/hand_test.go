@@ -20,6 +20,10 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/internal/snapshot"
 	"drover/worker/tree"
 )
 
@@ -213,15 +217,15 @@ func (h *Host) leaveCheckpoint(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
-	opts, err := h.dumpOptions(ctx, e.rec)
+	opts, err := h.dumpOptions(ctx, h.record(e))
 	if err != nil {
 		return err
 	}
-	k, err := h.spawn(ctx, e.rec.Spec, e.rec.Place) // the last one may have died just now
+	k, err := h.here.Spawn(ctx, h.record(e).Spec, h.record(e).Place) // the last one may have died just now
 	if err != nil {
 		return err
 	}
-	_, err = k.Dump(ctx, engine.DumpRequest{Tree: e.rec.tree(), Options: opts, FinalState: migration.Dead, Images: dir})
+	_, err = k.Dump(ctx, engine.DumpRequest{Tree: h.record(e).Tree(), Options: opts, FinalState: migration.Dead, Images: dir})
 	return err
 }
 
@@ -234,19 +238,19 @@ func (h *Host) commitCheckpoint(ctx context.Context, s step) error {
 	if _, err := e.take(ctx); err != nil { // and keeps it to its end
 		return err
 	}
-	dir, err := takeCheckpointDir(s.Dir)
+	dir, err := snapshot.NewDir(s.Dir)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	hold, m, err := h.beginCheckpoint(ctx, e.rec, dir, s.Final)
+	hold, m, err := h.dumpCheckpoint(ctx, e, dir, s.Final)
 	if err != nil {
 		return err
 	}
-	if _, _, err := seal(ctx, dir, m); err != nil {
+	if _, _, err := snapshot.Seal(ctx, dir, m); err != nil {
 		return err
 	}
-	_, err = commit(ctx, hold)
+	_, err = snapshot.Commit(ctx, hold)
 	return err
 }
 
@@ -256,28 +260,29 @@ func (h *Host) leaveRestore(ctx context.Context, s step) error {
 	if _, err := e.take(ctx); err != nil { // and keeps it to its end
 		return err
 	}
-	dir, m, err := unseal(ctx, s.Dir, s.Key)
+	dir, m, err := snapshot.Open(ctx, s.Dir, s.Key)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
 	old := h.record(e)
-	r := record{Spec: m.Spec, Epoch: s.Epoch, State: workload.Starting, Boot: h.boot, Options: m.Options, Restoring: &restoring{Before: old}}
+	r := records.Record{Spec: m.Spec, Epoch: s.Epoch, State: workload.Starting, Boot: h.boot, Options: m.Options, Restoring: &records.Restoring{Before: old}}
 	if s.Force {
 		r.Boot = "an earlier one"
 	}
 	r.Place.Volumes = old.Place.Volumes
-	if err := h.claim(&r); err != nil {
+	if err := h.here.Claim(&r); err != nil {
 		return err
 	}
-	if err := h.bringFiles(ctx, &r, &undo{}, dir, m); err != nil || !s.Keep {
+	d := drivers.For(r.Spec)
+	if err := (snapshot.Restoration{Host: h.here, Driver: d, From: dir, Manifest: m}).BringFiles(ctx, &r, &resources.Undo{}); err != nil || !s.Keep {
 		return err
 	}
-	k, err := h.make(ctx, r.Spec, &r.Place, true)
+	k, err := d.Prepare(ctx, h.here, &r)
 	if err != nil {
 		return err
 	}
-	_, err = k.Restore(ctx, engine.RestoreRequest{Images: dir.file, Options: h.restoreOptions(r), Cgroup: r.Place.Cgroup})
+	_, err = k.Restore(ctx, engine.RestoreRequest{Images: dir.File, Options: d.Arrive(h.here, r).Options(), Cgroup: r.Place.Cgroup})
 	return err
 }
 

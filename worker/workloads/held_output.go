@@ -5,10 +5,6 @@ import (
 	"errors"
 	"sync"
 
-	"drover/internal/atrest"
-	"drover/internal/errs"
-	"drover/internal/migration"
-	"drover/internal/workload"
 	"drover/worker/plug"
 	"drover/worker/points"
 )
@@ -89,7 +85,7 @@ func (h *Host) HoldOutput(ctx context.Context, name string, hold bool) error {
 	}
 	defer done()
 	e.output.want(false)
-	return h.unplug(e)
+	return h.releaseOutput(e)
 }
 
 // HoldsOutput reports whether a workload's output is held, or is about to be.
@@ -98,29 +94,29 @@ func (h *Host) HoldsOutput(name string) bool {
 	return err == nil && (e.output.isWanted() || h.record(e).OutputHeld)
 }
 
-// unplug lets a workload's output pass. The caller has e's turn.
-func (h *Host) unplug(e *entry) error {
+// releaseOutput lets a workload's output pass. The caller has e's turn.
+func (h *Host) releaseOutput(e *entry) error {
 	r := h.record(e)
 	if !r.OutputHeld {
 		return nil
 	}
-	if err := plug.Remove(h.netns(r.Spec)); err != nil {
+	if err := plug.Remove(h.here.Address(r.Spec).NetNS()); err != nil {
 		return err
 	}
 	e.output.close(true)
 	r.OutputHeld = false
-	return h.put(e, r)
+	return h.store.Put(r)
 }
 
-// closePlug frees the plug of a network namespace that is about to be deleted.
-func (h *Host) closePlug(name string) {
+// endHeldOutput frees the plug of a network namespace that is about to be deleted.
+func (h *Host) endHeldOutput(name string) {
 	o := &h.entry(name).output
 	o.want(false)
 	o.close(o.setStopping(false))
 }
 
-// closePlugs discards all output that waits. The rules stay for the next worker.
-func (h *Host) closePlugs() {
+// dropAllOutput discards all output that waits. The rules stay for the next worker.
+func (h *Host) dropAllOutput() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, e := range h.all {
@@ -128,28 +124,28 @@ func (h *Host) closePlugs() {
 	}
 }
 
-// pauseInput prepares a dump with connections, if the output is to be held, and notes in taken what that dump covers.
+// pauseInput prepares a dump with connections, if the output is to be held, and notes in taken.Output what that dump covers.
 // The caller has the turn, and passes the dump's result through resume.
 func (t *taker) pauseInput(taken *points.Taken) (resume func(error) error, err error) {
-	e := t.tree.e
+	e := t.e
 	r := t.h.record(e)
 	begins := !r.OutputHeld
 	// Clients need not wait while all of the memory is sent for the first time.
-	if t.connections = e.output.isWanted() && (!begins || t.images != nil); !t.connections {
+	if !e.output.isWanted() || begins && t.First() {
 		return func(err error) error { return err }, nil
 	}
 	if r.OutputHeld = true; begins {
-		if err := t.h.put(e, r); err != nil {
+		if err := t.h.store.Put(r); err != nil {
 			return nil, err
 		}
 	}
 	undo := func(err error) error { // a tree whose connections cannot be dumped is not cut off for that
 		if err != nil && begins {
-			return errors.Join(err, t.h.unplug(e))
+			return errors.Join(err, t.h.releaseOutput(e))
 		}
 		return err
 	}
-	p, err := e.output.open(t.h.netns(r.Spec))
+	p, err := e.output.open(t.h.here.Address(r.Spec).NetNS())
 	if err != nil {
 		return nil, undo(err)
 	}
@@ -159,17 +155,4 @@ func (t *taker) pauseInput(taken *points.Taken) (resume func(error) error, err e
 		p.Resume()
 		return undo(err)
 	}, nil
-}
-
-// Resume restores a workload with its TCP connections, from a point that covers all output that was released.
-func (h *Host) Resume(
-	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
-) (workload.Status, error) {
-	return h.restoreAs(ctx, name, dir, final, epoch, key, func(m *manifest) error {
-		if m.Spec.Name != name {
-			return errs.New(errs.Invalid, "restore point %s is of workload %s, not %s", dir, m.Spec.Name, name)
-		}
-		m.Options.ClosedTCP = false
-		return nil
-	})
 }

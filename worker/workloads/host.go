@@ -14,13 +14,14 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/cgroup"
-	"drover/worker/keeper"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/output"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
 	"drover/worker/memory"
-	"drover/worker/mirror"
 	"drover/worker/network"
 )
 
@@ -55,15 +56,14 @@ type Config struct {
 	OnExit func(workload.Status)
 	Log    *slog.Logger
 
-	near *near    // the parent Host's, for a drill; otherwise nil
-	dirs []string // the worker's directories, whose mounts trees do not see; set by Open
+	parent *resources.Host // for a drill, those of the worker's own Host
 }
 
 // Host manages this host's workloads. It is safe for concurrent use; changes to one workload are serialised.
 type Host struct {
 	cfg   Config
-	store store
-	mount string // of cgroup v2
+	store *records.Store
+	here  *resources.Host
 	boot  string
 	log   *slog.Logger
 
@@ -71,51 +71,28 @@ type Host struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
-	mu  sync.Mutex // guards all, and every entry's rec
+	mu  sync.Mutex // guards all, and what the entries say that it guards
 	all map[string]*entry
-
-	asides sync.Mutex // guards store.asides
-	roots  sync.Mutex // is held while the root cache is changed
-	near   *near
 }
 
-// entry is one workload. turn is the lock for changing it.
+// entry is what this worker knows of a workload besides its record.
 type entry struct {
 	name string
-	turn chan struct{}
-	rec  record // guarded by Host.mu; changed only by the holder of turn
-	// exit is closed once the current tree's exit has been recorded.
-	exit chan struct{}
-	// carried lists the files that Carry has sent for the migration carrier.
-	carried      map[fileKey]signature
-	carrier      migration.ID
-	mirror       *mirror.Source // state of that migration's file mirror, if any
-	inMemory     *inMemory      // that migration's mirrored tmpfs mounts, if any
-	supplied     supplied       // for that migration
-	trouble      string         // Status.Trouble
-	troubleSince time.Time      // Status.TroubleSince
-	memory       memory.Gauge
-	noted        [2]int64 // the sizes last seen by noteOutput
-	full         bool     // noteOutput has warned that trimming fails
-	// spawning serialises starting this tree's keeper. It is per tree, so a hung keeper blocks no other.
-	spawning sync.Mutex
+	turn chan struct{} // the lock for changing the workload and its record
+
+	// Guarded by Host.mu:
+	exit         chan struct{} // closed once the current tree's exit has been recorded
+	outgoing     *outgoing     // nil unless a migration has asked for its files
+	trouble      string        // Status.Trouble
+	troubleSince time.Time     // Status.TroubleSince
+
+	memory memory.Gauge
+	logs   output.Tender
 	// keeperYields is set when the keeper was told to quit in order to be replaced.
 	keeperYields atomic.Bool
 	output       heldOutput
 	readers      *semaphore.Weighted // see BetweenPoints
-
-	tested atomic.Value // a testedKeeper
-}
-
-// resetCarriedLocked drops the file-copy state and assigns it to migration id ("" for none). The caller holds Host.mu.
-func (e *entry) resetCarriedLocked(id migration.ID) {
-	if e.mirror != nil {
-		e.mirror.Close()
-	}
-	e.inMemory.close()
-	e.supplied.close()
-	e.supplied = supplied{}
-	e.carried, e.carrier, e.mirror, e.inMemory = nil, id, nil, nil
+	tested       atomic.Value        // a testedKeeper
 }
 
 // Open loads the records, reconnects to the keepers and reconciles what happened to the trees while no worker ran.
@@ -133,66 +110,76 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if cfg.Prober == nil {
 		cfg.Prober = &network.Prober{}
 	}
-	cfg.dirs = slices.Concat(cfg.dirs, []string{cfg.StateDir, cfg.RunDir})
-	h := &Host{cfg: cfg, store: store{cfg.StateDir}, mount: mount, boot: bootID(), log: cfg.Log, all: map[string]*entry{}, near: cfg.near}
-	if h.near == nil {
-		h.near = &near{}
+	stored, err := records.OpenStore(cfg.StateDir)
+	if err != nil {
+		return nil, err
 	}
-	h.ctx, h.cancel = context.WithCancel(context.Background())
+	h := newHost(cfg, stored, mount)
 	for _, d := range []string{"keepers", "images", "netns"} {
 		if err := os.MkdirAll(filepath.Join(cfg.RunDir, d), 0o700); err != nil {
 			return nil, errs.New(errs.Failed, "make the run directory: %w", err)
 		}
 	}
-	records, err := h.store.load()
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range records {
-		e := h.entry(r.Spec.Name)
-		if r.Format < recordFormat {
-			h.serviceOf(ctx, &r)
-			if err := h.adoptEarlier(&r); err != nil {
-				h.log.Error("a volume that an earlier release has left could not be put in its place", "workload", e.name, "error", err)
-			} else if err := h.store.save(r); err != nil {
-				return nil, err
-			}
+	for _, r := range stored.All() {
+		if err := h.upgrade(ctx, r); err != nil {
+			return nil, err
 		}
-		e.rec = r
-		if err := h.reconcile(ctx, e); err != nil {
-			h.log.Error("cannot determine a workload's state", "workload", e.name, "error", err)
+		if err := h.reconcile(ctx, h.entry(r.Spec.Name)); err != nil {
+			h.log.Error("cannot determine a workload's state", "workload", r.Spec.Name, "error", err)
 		}
 	}
-	h.near.join(h)
-	if cfg.near == nil {
+	h.here.Peers.Join(stored)
+	if cfg.parent == nil {
 		h.sweepDrills(ctx)
 	}
-	h.tasks.Go(h.noteOutput)
-	h.tasks.Go(h.expireRoots)
+	h.here.Go(h.tendOutput)
+	h.here.Go(h.here.ExpireRoots)
 	return h, nil
+}
+
+func newHost(cfg Config, stored *records.Store, mount string) *Host {
+	h := &Host{cfg: cfg, store: stored, boot: bootID(), log: cfg.Log, all: map[string]*entry{}}
+	h.ctx, h.cancel = context.WithCancel(context.Background())
+	h.here = &resources.Host{
+		Store: stored, RunDir: cfg.RunDir, Mount: mount, CRIU: cfg.CRIU, Binary: cfg.Binary, Debug: cfg.Debug, Log: cfg.Log, Prober: cfg.Prober,
+		Hidden: []string{cfg.StateDir, cfg.RunDir}, Peers: &resources.Peers{}, Wants: cfg.Wants, Vacant: cfg.Vacant, LeavesNetwork: h.endHeldOutput,
+		Go: func(work func(context.Context)) { h.tasks.Go(func() { work(h.ctx) }) },
+	}
+	if p := cfg.parent; p != nil {
+		h.here.Hidden, h.here.Peers, h.here.Drill = slices.Concat(p.Hidden, h.here.Hidden), p.Peers, true
+	}
+	return h
+}
+
+// upgrade converts a record of the first release.
+func (h *Host) upgrade(ctx context.Context, r records.Record) error {
+	if r.Format >= records.Format {
+		return nil
+	}
+	h.serviceOf(ctx, &r)
+	if err := h.here.AdoptEarlier(&r); err != nil {
+		h.log.Error("a volume that an earlier release has left could not be put in its place", "workload", r.Spec.Name, "error", err)
+		h.store.Change(r.Spec.Name, func(is *records.Record) { *is = r }) // the next worker tries again
+		return nil
+	}
+	return h.store.Put(r)
 }
 
 // Close stops watching. Trees and keepers live on.
 func (h *Host) Close() {
-	h.near.leave(h)
+	h.here.Peers.Leave(h.store)
 	h.cancel()
 	h.tasks.Wait()
-	h.closePlugs()
+	h.dropAllOutput()
 }
 
-func (h *Host) keeperDir(name string) keeper.Dir {
-	return keeper.Dir(filepath.Join(h.cfg.RunDir, "keepers", name))
-}
-
-func (h *Host) client(name string) *keeper.Client { return &keeper.Client{Dir: h.keeperDir(name)} }
-
-// entry returns the named workload's entry. If there is none, it creates one that is "gone" at epoch 0.
+// entry returns the named workload's entry. If there is none, it creates one.
 func (h *Host) entry(name string) *entry {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	e := h.all[name]
 	if e == nil {
-		e = &entry{name: name, turn: make(chan struct{}, 1), rec: record{State: gone, Spec: workload.Spec{Name: name}}}
+		e = &entry{name: name, turn: make(chan struct{}, 1), readers: semaphore.NewWeighted(allReaders)}
 		h.all[name] = e
 	}
 	return e
@@ -200,13 +187,10 @@ func (h *Host) entry(name string) *entry {
 
 // known returns the named workload's entry, or errs.NotFound if this host does not list it.
 func (h *Host) known(name string) (*entry, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	e := h.all[name]
-	if e == nil || e.rec.State == gone || e.rec.State == reserved {
+	if !h.store.Get(name).Listed() {
 		return nil, errs.New(errs.NotFound, "workload %s is not on this host", name).WithNext("list them with `drover workloads`")
 	}
-	return e, nil
+	return h.entry(name), nil
 }
 
 // take acquires e's turn and returns the function that releases it.
@@ -219,39 +203,22 @@ func (e *entry) take(ctx context.Context) (func(), error) {
 	}
 }
 
+// bootID returns the kernel's boot id.
+func bootID() string {
+	b, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if len(b) < 36 {
+		return ""
+	}
+	return string(b[:36])
+}
+
 // record returns a copy of e's record.
-func (h *Host) record(e *entry) record {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return e.rec
+func (h *Host) record(e *entry) records.Record { return h.store.Get(e.name) }
+
+// remove kills r's tree and removes what it has on this host.
+func (h *Host) remove(ctx context.Context, r records.Record, fate resources.Fate) error {
+	return drivers.For(r.Spec).Remove(ctx, h.here, r, fate)
 }
 
-// put saves r to disk and then makes it e's record.
-func (h *Host) put(e *entry, r record) error {
-	if err := h.store.save(r); err != nil {
-		return err
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	e.rec = r
-	return nil
-}
-
-// mayChange refuses an operation on a tree that is being moved or is still starting.
-func (r record) mayChange(what string) error {
-	switch r.State {
-	case workload.Migrating, workload.HeldState:
-		return errs.New(errs.Conflict, "cannot %s workload %s: migration %s is moving it", what, r.Spec.Name, r.Migration).
-			WithNext("wait for it, or abort it with `drover abort %s`", r.Migration)
-	case workload.Starting:
-		return errs.New(errs.Conflict, "cannot %s workload %s: it is still starting", what, r.Spec.Name)
-	}
-	return nil
-}
-
-func (r record) notOlder(epoch migration.Epoch) error {
-	if epoch < r.Epoch {
-		return errs.New(errs.Conflict, "workload %s is at epoch %d here: a request of epoch %d is out of date", r.Spec.Name, r.Epoch, epoch)
-	}
-	return nil
-}
+// SetAside lists, sorted by path, the directories that hold the content which volumes replaced.
+func (h *Host) SetAside() ([]workerapi.SetAside, error) { return h.here.SetAside() }

@@ -8,7 +8,10 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 	"drover/internal/workload"
+	"drover/worker/internal/records"
+	"drover/worker/internal/snapshot"
 )
 
 // A checkpoint has no verdict. If it fails or its worker dies, the tree always resumes, and undoing the dump is retried
@@ -21,7 +24,7 @@ const undoAgain = time.Second
 // or later. undone is false if the final state had already been applied, and so remains. The caller may hold e's turn.
 func (h *Host) resumeAfterCheckpoint(ctx context.Context, e *entry, then func(undone bool)) error {
 	r := h.record(e)
-	if !h.client(e.name).Dumped() {
+	if !h.here.Keeper(e.name).Dumped() {
 		then(true)
 		return nil
 	}
@@ -42,19 +45,17 @@ func (h *Host) resumeAfterCheckpoint(ctx context.Context, e *entry, then func(un
 }
 
 // retryResume retries for resumeAfterCheckpoint until it succeeds or the tree exits.
-func (h *Host) retryResume(e *entry, was record, then func(undone bool)) {
+func (h *Host) retryResume(e *entry, was records.Record, then func(undone bool)) {
 	for {
-		select { // there is no event to wait for
-		case <-h.ctx.Done():
+		if !wait.Sleep(h.ctx, undoAgain) { // there is no event to wait for
 			return
-		case <-time.After(undoAgain):
 		}
 		done, err := e.take(h.ctx)
 		if err != nil {
 			return
 		}
 		r := h.record(e)
-		over := r.Pid != was.Pid || r.Birth != was.Birth || r.State != workload.Running && r.State != workload.Stopped || !h.client(e.name).Dumped()
+		over := r.Pid != was.Pid || r.Birth != was.Birth || r.State != workload.Running && r.State != workload.Stopped || !h.here.Keeper(e.name).Dumped()
 		if !over {
 			undone, err := h.abandonCheckpoint(h.ctx, e)
 			if over = err == nil; over {
@@ -73,8 +74,8 @@ func (h *Host) retryResume(e *entry, was record, then func(undone bool)) {
 
 // mayDump cleans up an unfinished earlier dump, whose note a new one would overwrite, and fails if it cannot. It
 // returns the current record.
-func (h *Host) mayDump(ctx context.Context, e *entry) (record, error) {
-	if !h.client(e.name).Dumped() {
+func (h *Host) mayDump(ctx context.Context, e *entry) (records.Record, error) {
+	if !h.here.Keeper(e.name).Dumped() {
 		return h.record(e), nil
 	}
 	_, err := h.abandonCheckpoint(ctx, e)
@@ -83,11 +84,11 @@ func (h *Host) mayDump(ctx context.Context, e *entry) (record, error) {
 
 // abandonCheckpoint makes one attempt to clean up an unfinished checkpoint. The caller holds e's turn.
 func (h *Host) abandonCheckpoint(ctx context.Context, e *entry) (undone bool, err error) {
-	r, k := h.record(e), h.client(e.name)
-	err = k.Undo(ctx, r.tree())
+	r, k := h.record(e), h.here.Keeper(e.name)
+	err = k.Undo(ctx, r.Tree())
 	stands := errors.Is(err, engine.ErrDecided)
 	if stands { // the final state was applied, but not recorded
-		m, unsealed := sealed(k.Images())
+		m, unsealed := snapshot.ManifestIn(k.Images())
 		if unsealed != nil {
 			m.Final = migration.Running // other final states are applied only after sealing
 		}

@@ -32,7 +32,7 @@ func TestAConnectionOutlivesTheDeathOfWhoHeldIt(t *testing.T) {
 	alpha, gamma := sites[0], sites[1]
 	for what, address := range map[string]string{"a network of its own": "10.77.0.50", "its host's network": "10.77.0.1"} {
 		t.Run(what, func(t *testing.T) {
-			before := snapshot(t, bed)
+			before := lookOf(t, bed)
 			spec := workload.Spec{
 				Name: "redis", Kind: workload.Run, Dir: "/data",
 				Command: []string{"redis-server", "--bind", "0.0.0.0", "--protected-mode", "no", "--save", ""},
@@ -75,7 +75,7 @@ func TestAConnectionOutlivesTheDeathOfWhoHeldIt(t *testing.T) {
 func TestACheckpointThatNobodyEndsLetsItsTreeGoOn(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := snapshot(t, bed)
+	before := lookOf(t, bed)
 	alpha.do(step{Do: "start", Spec: counterSpec("counter"), Epoch: 1})
 	for _, c := range []struct {
 		dead string
@@ -109,7 +109,7 @@ func TestACheckpointThatNobodyEndsLetsItsTreeGoOn(t *testing.T) {
 func TestACheckpointThatCannotBeUndoneIsTriedAgain(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := snapshot(t, bed)
+	before := lookOf(t, bed)
 	alpha.do(step{Do: "start", Spec: counterSpec("counter"), Epoch: 1})
 	alpha.waitCount("counter")
 	alpha.do(step{Do: "leave-checkpoint", Name: "counter", Dir: "/root/left"})
@@ -139,7 +139,7 @@ func TestACheckpointThatCannotBeUndoneIsTriedAgain(t *testing.T) {
 func TestAHalfRestoredTreeIsSwept(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := snapshot(t, bed)
+	before := lookOf(t, bed)
 	spec := counterSpec("counter")
 	alpha.do(step{Do: "start", Spec: spec, Epoch: 1})
 	alpha.waitCount("counter")

@@ -2,10 +2,12 @@ package workloads
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"drover/internal/errs"
 	"drover/internal/freezer"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/worker/network"
 )
@@ -22,11 +24,18 @@ func (h *Host) Brief(name string) workload.Status {
 
 // TimedFence returns the fence for a tree's lease, not yet raised.
 func (h *Host) TimedFence(st workload.Status) (f network.TimedFence, err error) {
-	f = network.TimedFence{Cgroup: st.Cgroup, Address: prefix(st.Spec).Addr(), NetNS: h.netns(st.Spec)}
-	if f.Address.IsValid() && f.NetNS == "" {
-		f.Link, err = network.LinkFor(st.Spec.Link, prefix(st.Spec))
+	return h.here.Address(st.Spec).Timed(st.Cgroup)
+}
+
+// Mute drops what the named workloads send out of a link of this host, until the result is closed.
+func (h *Host) Mute(link string, names []string) (io.Closer, error) {
+	var senders []network.Sender
+	for _, name := range names {
+		if r := h.store.Get(name); r.Listed() { // else it has gone meanwhile
+			senders = append(senders, h.here.Address(r.Spec).Senders(r.Place.Cgroup)...)
+		}
 	}
-	return f, err
+	return network.Mute(link, senders)
 }
 
 // errFrozen says why a restore point is not taken.
@@ -47,13 +56,8 @@ func (h *Host) whileThawed(ctx context.Context, e *entry) (context.Context, func
 	}
 	check()
 	go func() {
-		for {
-			select {
-			case <-time.After(100 * time.Millisecond):
-				check()
-			case <-ctx.Done():
-				return
-			}
+		for wait.Sleep(ctx, 100*time.Millisecond) {
+			check()
 		}
 	}()
 	return ctx, func() { cancel(nil) }

@@ -10,6 +10,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	"drover/worker/internal/driver"
 	"drover/worker/volumes"
 )
 
@@ -30,14 +31,14 @@ func TestATreeThatWasGivenAnotherDirectoryIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := []volumes.Volume{v}
-	if err := hasVolumes(os.Getpid(), all); err != nil {
+	if err := driver.HasVolumes(os.Getpid(), all); err != nil {
 		t.Errorf("not mounted: %v", err)
 	}
 	for dir, want := range map[string]errs.Kind{v.Host: 0, other: errs.Conflict} {
 		if err := unix.Mount(dir, at, "", unix.MS_BIND, ""); err != nil {
 			t.Fatal(err)
 		}
-		err := hasVolumes(os.Getpid(), all)
+		err := driver.HasVolumes(os.Getpid(), all)
 		if e := unix.Unmount(at, unix.MNT_DETACH); e != nil {
 			t.Fatal(e)
 		}

@@ -7,6 +7,8 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/worker/cgroup"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
 )
 
 // Outlived fences a tree whose workload was given to another host at epoch, while this host was presumed dead. It
@@ -26,7 +28,7 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	if r.Epoch < epoch && (r.State == workload.Lost || r.State == workload.Exited) {
 		return h.endSuccessor(ctx, e, r)
 	}
-	if r.Epoch < epoch && r.isLent() {
+	if r.Epoch < epoch && r.IsSource() {
 		return h.abandon(ctx, e, r)
 	}
 	if r.Epoch >= epoch || r.State != workload.Running && r.State != workload.Stopped {
@@ -34,25 +36,21 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	}
 	group := cgroup.Group(r.Place.Cgroup)
 	if r.State == workload.Running {
-		pids, err := group.Pids()
-		if err != nil {
-			return err
-		}
-		r.KeepStopped = stoppedIn(pids)
+		r.KeepStopped = resources.StoppedIn(r.Pids())
 	}
 	if err := group.Freeze(ctx); err != nil {
 		return err
 	}
-	if err := h.fence(ctx, r.Spec); err != nil {
+	if err := h.here.Address(r.Spec).Fence(ctx); err != nil {
 		return err
 	}
 	r.State, r.Migration, r.Role = workload.Fenced, "", "" // the migration to this host is over
-	if err := h.put(e, r); err != nil {
+	if err := h.store.Put(r); err != nil {
 		return err
 	}
 	h.log.Error("a tree was fenced: its workload lives on another host by now", "workload", name, "epoch", r.Epoch, "now", epoch,
 		"next", "drover rm "+name+" --host with this host's name removes it")
-	return h.disarm(ctx, e, &r, false) // else a watchdog would end the tree, and start another
+	return h.disarm(ctx, &r, false) // else a watchdog would end the tree, and start another
 }
 
 // Cede keeps the service manager from starting a workload that has ended here and is about to be restored on another
@@ -83,18 +81,18 @@ func (h *Host) Cede(ctx context.Context, name string) error {
 
 // endSuccessor stops the service of a tree that has ended, and keeps it from being started: the workload lives on
 // another host, and the service manager or a boot may have started a second copy.
-func (h *Host) endSuccessor(ctx context.Context, e *entry, r record) error {
+func (h *Host) endSuccessor(ctx context.Context, e *entry, r records.Record) error {
 	if r.Service.Name == "" || r.Service.Disarmed && r.Service.Ends {
 		return nil
 	}
-	if err := h.disarm(ctx, e, &r, false); err != nil {
+	if err := h.disarm(ctx, &r, false); err != nil {
 		return err
 	}
 	if err := r.Service.Stop(ctx); err != nil {
 		return err
 	}
 	r.Service.Ends = true // this is done
-	if err := h.put(e, r); err != nil {
+	if err := h.store.Put(r); err != nil {
 		return err
 	}
 	h.log.Warn("a service is kept from being started: its workload lives on another host by now", "workload", e.name, "service", r.Service.Name)

@@ -11,7 +11,7 @@ import (
 func TestATreeThatLivesElsewhereByNowStandsStillUntilItsWorkloadIsGivenBack(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha, beta := sites[0], sites[1]
-	before := snapshot(t, bed)
+	before := lookOf(t, bed)
 	spec := sleeper("w")
 	spec.Address = "10.77.0.50/24"
 	group := alpha.do(step{Do: "start", Spec: spec, Epoch: 2}).Status.Cgroup

@@ -57,11 +57,8 @@ func (h *Host) measurePauses(ctx context.Context, s step) (map[string]float64, e
 	t := taking.(*taker)
 	laps := map[string][]float64{}
 	for n := range s.Count + 1 {
-		t.held.reset()
-		for range leastRounds {
-			if err := t.rounds(ctx, io.Discard, 1); err != nil {
-				return nil, err
-			}
+		if err := t.Begin(ctx, io.Discard, func(context.Context) bool { return false }); err != nil {
+			return nil, err
 		}
 		taken, err := t.freeze(ctx, nil)
 		if err != nil {
@@ -71,7 +68,7 @@ func (h *Host) measurePauses(ctx context.Context, s step) (map[string]float64, e
 			continue
 		}
 		laps["whole-pause"] = append(laps["whole-pause"], float64(taken.Pause.Microseconds())/1000)
-		steps, err := stepsOf(filepath.Join(t.dir(), "dump.log"))
+		steps, err := stepsOf(filepath.Join(t.Images, "dump.log"))
 		if err != nil {
 			return nil, err
 		}

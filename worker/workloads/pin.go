@@ -15,11 +15,11 @@ func (h *Host) pin(ctx context.Context, e *entry) error {
 	}
 	defer done()
 	r := h.record(e)
-	if r.Service.Name == "" || !r.alive() {
+	if r.Service.Name == "" || !r.Alive() {
 		return nil
 	}
 	r.Service.Pinned = true
-	if err := h.put(e, r); err != nil {
+	if err := h.store.Put(r); err != nil {
 		return err
 	}
 	return r.Service.Pin(ctx)
@@ -44,5 +44,5 @@ func (h *Host) Unprotected(ctx context.Context, name string) error {
 		return err
 	}
 	r.Service.Pinned = false
-	return h.put(e, r)
+	return h.store.Put(r)
 }

@@ -3,9 +3,7 @@ package workloads
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"drover/engine"
@@ -14,8 +12,14 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/internal/snapshot"
+	"drover/worker/internal/treestate"
 	"drover/worker/keeper"
-	"drover/worker/tmpfs"
 	"drover/worker/tree"
 )
 
@@ -24,15 +28,12 @@ type reservation struct {
 	h      *Host
 	e      *entry
 	id     migration.ID
-	rec    record
+	rec    records.Record
 	client *keeper.Client
-	opts   engine.Options
 	hold   engine.Hold
-	files  sync.Mutex // is held while files are written here
-	// inMemory is the size of the received tmpfs files, in bytes.
-	inMemory atomic.Int64
-	keeper   atomic.Int64 // the keeper's pid, fetched on demand
-	importer *importer    // nil unless it is for a container
+	*files.Receiver
+	arrival driver.Arrival
+	writing sync.Mutex // is held while files are written here
 }
 
 // Reserve implements tree.Host. It first removes an exited workload of the same name.
@@ -50,22 +51,22 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 	if old.Migration == id && old.Role == migration.Target {
 		return h.reservationOf(ctx, e, old)
 	}
-	if err := old.notOlder(epoch); err != nil {
+	if err := old.NotOlder(epoch); err != nil {
 		return nil, err
 	}
 	if err := h.cfg.Fit(); err != nil {
 		return nil, errs.New(errs.KindOf(err), "make place for workload %s: %w", e.name, err)
 	}
 	switch {
-	case old.State == reserved:
+	case old.State == records.Reserved:
 		return nil, errs.New(errs.Conflict, "workload %s is just moving to this host, with migration %s", e.name, old.Migration)
 	case old.State == workload.Fenced:
 		return nil, errs.New(errs.Conflict, "workload %s left a stopped tree on this host when it moved away", e.name).
 			WithNext("remove it with `drover rm %s --host HOST`, by this host's name", e.name)
-	case old.alive():
+	case old.Alive():
 		return nil, errs.New(errs.Conflict, "workload %s has a tree on this host, %s", e.name, old.State).WithNext("remove it with `drover rm --force %s`", e.name)
-	case old.State != gone:
-		if err := h.forget(ctx, e, old, dropOutput); err != nil {
+	case old.State != records.Gone:
+		if err := h.forget(ctx, e, old, resources.DropOutput); err != nil {
 			return nil, err
 		}
 		old = h.record(e)
@@ -77,36 +78,33 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 	return s, nil
 }
 
-func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (*reservation, error) {
+func (h *Host) reserve(ctx context.Context, e *entry, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (*reservation, error) {
 	old.Service.Returns = false // the service stays disarmed for the incoming tree
-	p, err := h.planIncoming(ctx, inv)
-	if err != nil {
-		return nil, err
-	}
-	r := record{
-		Spec: inv.Spec, Epoch: epoch, State: reserved, Boot: h.boot, Place: p,
+	r := records.Record{
+		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: h.boot,
 		Migration: id, Role: migration.Target, KeepStopped: inv.StoppedPids, Options: inv.Options, Service: old.Service,
 	}
-	if err := h.awaitService(ctx, &r, inv); err != nil {
+	d := drivers.For(r.Spec)
+	if err := d.Expect(ctx, h.here, &r, inv); err != nil {
 		return nil, err
 	}
-	if err := r.Place.mayUse(); err != nil {
+	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}
 	h.avoidPids(inv.HostPids())
-	var u undo
-	defer u.run(ctx, h)
-	u.add(func(context.Context) error {
+	var u resources.Undo
+	defer u.Run(ctx, h.log)
+	u.Add(func(context.Context) error {
 		if r.Service.New {
 			old.Service = r.Service
-			old.Service.departs()
+			old.Service.Departs()
 		}
-		err := h.put(e, old)
+		err := h.store.Put(old)
 		h.giveBack(e)
 		return err
 	})
-	u.add(func(ctx context.Context) error { return h.tearDown(ctx, r.Spec, r.Place, moveAway) })
-	if err := h.put(e, r); err != nil {
+	u.Add(func(ctx context.Context) error { return h.remove(ctx, r, resources.MoveAway) })
+	if err := h.store.Put(r); err != nil {
 		return nil, err
 	}
 	if r.Service.Arrives {
@@ -114,39 +112,40 @@ func (h *Host) reserve(ctx context.Context, e *entry, old record, inv workerapi.
 			return nil, err
 		}
 	}
-	if err := h.receiveVolumes(&r, func() error { return h.put(e, r) }); err != nil {
+	if err := h.here.ReceiveVolumes(&r, func() error { return h.store.Put(r) }); err != nil {
 		return nil, err
 	}
-	if err := h.put(e, r); err != nil { // record drover's directories before filling them
+	if err := h.store.Put(r); err != nil { // record drover's directories before filling them
 		return nil, err
 	}
-	if _, err := h.make(ctx, r.Spec, &r.Place, true); err != nil {
+	if _, err := d.Prepare(ctx, h.here, &r); err != nil {
 		return nil, err
 	}
-	if err := h.awaitPrograms(&r, inv.Mounts); err != nil {
+	if err := h.here.AwaitPrograms(&r, inv.Mounts); err != nil {
 		return nil, err
 	}
-	h.prepareLimits(r, inv.Settings.Limits) // now, to keep it out of the blackout
-	if err := h.makeImages(e.name); err != nil {
+	h.here.PrepareLimits(r, inv.Settings.Limits) // now, to keep it out of the blackout
+	if err := h.here.MakeImages(e.name); err != nil {
 		return nil, err
 	}
-	if err := h.put(e, r); err != nil {
+	if err := h.store.Put(r); err != nil {
 		return nil, err
 	}
 	s, err := h.reservationOf(ctx, e, r)
 	if err != nil {
 		return nil, err
 	}
-	u.keep()
+	u.Keep()
 	return s, nil
 }
 
-func (h *Host) reservationOf(ctx context.Context, e *entry, r record) (*reservation, error) {
-	s := &reservation{h: h, e: e, id: r.Migration, rec: r, client: h.client(e.name), opts: h.restoreOptions(r)}
-	if r.Place.Container != nil {
-		s.importer = newImporter()
+func (h *Host) reservationOf(ctx context.Context, e *entry, r records.Record) (*reservation, error) {
+	d := drivers.For(r.Spec)
+	s := &reservation{h: h, e: e, id: r.Migration, rec: r, client: h.here.Keeper(e.name), arrival: d.Arrive(h.here, r)}
+	if s.Receiver = (&files.Receiver{Workload: e.name, List: d.Files(h.here, r)}); r.Spec.Traits().OwnTmpfs {
+		s.Staging = h.here.Staging(e.name)
 	}
-	if _, err := h.spawn(ctx, r.Spec, r.Place); err != nil {
+	if _, err := h.here.Spawn(ctx, r.Spec, r.Place); err != nil {
 		return nil, err
 	}
 	var err error
@@ -156,39 +155,18 @@ func (h *Host) reservationOf(ctx context.Context, e *entry, r record) (*reservat
 	return s, nil
 }
 
-// restoreOptions maps the dump's external mounts to this host's directories.
-func (h *Host) restoreOptions(r record) engine.Options {
-	opts := withSafe(r.Options)
-	opts.External, opts.Root = nil, ""
-	if r.Spec.Kind != workload.Run {
-		return opts
-	}
-	opts.Root = h.keeperDir(r.Spec.Name).Root()
-	opts.External = []string{"mnt[" + outputKey + "]:" + h.store.output(r.Spec.Name)}
-	for i, v := range r.Place.mounted() {
-		opts.External = append(opts.External, "mnt["+volumeKey(i)+"]:"+v.At())
-	}
-	for n := range tmpfs.Most { // which of them come is not known yet
-		opts.External = append(opts.External, "mnt["+tmpfsKey(n)+"]:"+tmpfs.Path(h.tmpfsDir(r.Spec.Name), n))
-	}
-	return opts
-}
-
 func (s *reservation) Cgroup() string          { return s.rec.Place.Cgroup }
-func (s *reservation) Options() engine.Options { return s.opts }
+func (s *reservation) Options() engine.Options { return s.arrival.Options() }
 func (s *reservation) Hold() engine.Hold       { return s.hold }
-func (s *reservation) Images() string          { return s.h.images(s.e.name) }
+func (s *reservation) Images() string          { return s.h.here.Images(s.e.name) }
 
 func (s *reservation) Engine() engine.Engine {
-	if s.importer != nil {
-		return s.h.restorer(containerRebuilder{s.client, s}, s.rec)
-	}
-	return s.h.restorer(s.h.rebuilder(s.client, s.rec), s.rec)
+	return treestate.NewRestorer(s.h.here, s.rec, s.arrival.Engine(s.client))
 }
 
 func (s *reservation) Inherit() map[string]string {
-	if path := s.h.netns(s.rec.Spec); path != "" {
-		return map[string]string{netKey: path}
+	if path := s.h.here.Address(s.rec.Spec).NetNS(); path != "" {
+		return map[string]string{treestate.NetKey: path}
 	}
 	return nil
 }
@@ -204,10 +182,10 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 	if r.Migration != s.id || r.Role != migration.Target {
 		return errs.New(errs.Conflict, "migration %s has no place for workload %s here any more", s.id, s.e.name)
 	}
-	if err := r.notOlder(epoch); err != nil {
+	if err := r.NotOlder(epoch); err != nil {
 		return err
 	}
-	first := r.State == reserved
+	first := r.State == records.Reserved
 	if first {
 		st, err := s.client.State(ctx)
 		if err != nil {
@@ -216,29 +194,24 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 		if st.Pid != pid {
 			return errs.New(errs.Conflict, "the keeper of workload %s has process %d, not %d", s.e.name, st.Pid, pid)
 		}
-		r.Pid, r.Birth, r.Epoch, r.Started = pid, st.Birth, epoch, time.Now().UTC()
-		r.State = workload.Running
-		if stopped {
-			r.State = workload.Stopped
-		} else {
-			r.KeepStopped = nil
-		}
+		r.Epoch, r.Started = epoch, time.Now().UTC()
+		r.Runs(pid, st.Birth, stopped)
 	}
 	// Unfence before saving, because the tree is unreachable until then. After a crash both are repeated.
-	if err := s.h.unfence(ctx, r.Spec); err != nil {
+	if err := s.h.here.Address(r.Spec).Publish(ctx); err != nil {
 		return err
 	}
-	if err := s.h.put(s.e, r); err != nil {
+	if err := s.h.store.Put(r); err != nil {
 		return err
 	}
 	if first {
 		s.h.follow(s.e)
 	}
 	// The tree runs: what follows is tidying up.
-	if err := s.leaveTmpfs(ctx); err != nil {
+	if err := s.LeaveTmpfs(ctx); err != nil {
 		s.h.log.Error("files of a moved workload stay in memory if it unmounts them", "workload", s.e.name, "error", err)
 	}
-	if err := s.h.removeImages(s.e.name); err != nil {
+	if err := s.h.here.RemoveImages(s.e.name); err != nil {
 		s.h.log.Error("cannot remove a moved workload's images", "workload", s.e.name, "error", err)
 	}
 	s.rec = r
@@ -268,13 +241,13 @@ func (s *reservation) Alive() (alive bool, code *int, signal int) {
 	case r.State == workload.Exited:
 		return false, known(r.ExitKnown, r.ExitCode), r.Signal
 	}
-	return sameProcess(r.Pid, r.Birth) && !gonePid(r.Pid), nil, 0
+	return resources.SameProcess(r.Pid, r.Birth) && !resources.GonePid(r.Pid), nil, 0
 }
 
 // Discard removes the reservation and its tree, even an accepted one. Idempotent.
 func (s *reservation) Discard(ctx context.Context) error {
-	s.files.Lock()
-	defer s.files.Unlock()
+	s.writing.Lock()
+	defer s.writing.Unlock()
 	done, err := s.e.take(ctx)
 	if err != nil {
 		return err
@@ -285,11 +258,11 @@ func (s *reservation) Discard(ctx context.Context) error {
 		return nil
 	}
 	// From here on, the tree's death is not reported as a workload's exit.
-	r.State = reserved
-	if err := s.h.put(s.e, r); err != nil {
+	r.State = records.Reserved
+	if err := s.h.store.Put(r); err != nil {
 		return err
 	}
-	return s.h.forget(ctx, s.e, r, moveAway)
+	return s.h.forget(ctx, s.e, r, resources.MoveAway)
 }
 
 // Vacate implements tree.Host.
@@ -307,26 +280,21 @@ func (h *Host) Vacate(ctx context.Context, id migration.ID) error {
 	if r.Migration != id || r.Boot == h.boot {
 		return nil
 	}
-	h.retireUnit(ctx, r)
-	return h.forget(ctx, e, r, moveAway)
+	h.here.RetireUnit(ctx, r)
+	return h.forget(ctx, e, r, resources.MoveAway)
 }
 
 // Fills implements tree.Reservation.
 func (s *reservation) Fills(ctx context.Context) error {
-	f, err := s.Engine().Probe(ctx)
-	if err == nil && !f.LazyPages {
-		err = errs.New(errs.Unavailable, "CRIU or the kernel of this host cannot restore a tree without its memory: %s", strings.Join(f.Missing, "; "))
-	}
-	return err
+	return snapshot.FillerOf(s.h.here, s.e.name).Possible(ctx)
 }
 
 // Fill implements tree.Reservation.
 func (s *reservation) Fill(ctx context.Context, memory lazy.Files, eager bool) (letGo func(), err error) {
-	return keeper.StartFiller(ctx, s.h.keeperDir(s.e.name), s.Images(), s.Cgroup(), memory, eager, s.h.cfg.Binary)
+	return snapshot.FillerOf(s.h.here, s.e.name).Start(ctx, s.Cgroup(), memory, eager)
 }
 
 // Filling implements tree.Reservation.
 func (s *reservation) Filling() (tree.Filling, error) {
-	f, err := keeper.ReadFilling(s.h.keeperDir(s.e.name))
-	return tree.Filling{Done: f.Done, All: f.All, Over: f.Over, Took: f.Took, Beats: f.Beats, Runnable: f.Runnable, CPU: f.CPU}, err
+	return snapshot.FillerOf(s.h.here, s.e.name).Filling()
 }

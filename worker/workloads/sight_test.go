@@ -28,7 +28,7 @@ func TestATreeSeesTheFileSystemsOfItsHost(t *testing.T) {
 		s.sh("mkdir -p /srv/disk /srv/other; mount -t tmpfs disk /srv/disk; echo same > /srv/disk/open; touch -d @1 /srv/disk/open; for d in /run /tmp /srv/disk; do echo " + s.Name + " > $d/mark; done")
 	}
 	beta.sh("mount -t tmpfs other /srv/other; echo beta > /srv/other/mark")
-	before := snapshot(t, bed)
+	before := lookOf(t, bed)
 	spec := workload.Spec{
 		Name: "looker", Kind: workload.Run, Command: []string{"sh", "-ec", looker}, Run: workload.Hosts, Init: true,
 		Volumes: []workload.Volume{{Host: "/srv/looker", Inside: "/data"}, {Host: "/srv/below", Inside: "/run/below/it"}},
@@ -65,7 +65,7 @@ while True: time.sleep(0.05)
 func TestTreesAreTakenBackWithTheFileSystemsOfTheirHost(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := snapshot(t, bed)
+	before := lookOf(t, bed)
 	alpha.sh("mkdir -p /srv/disk; mount -t tmpfs disk /srv/disk")
 	alpha.do(step{Do: "start", Epoch: 1, Spec: workload.Spec{
 		Name: "binder", Kind: workload.Run, Command: []string{"python3", "-c", binder}, Tmp: workload.Own, Run: workload.Hosts,

@@ -2,28 +2,20 @@ package workloads
 
 import (
 	"context"
-	"slices"
-	"strings"
 
+	"drover/internal/proc"
 	"drover/internal/workload"
 	"drover/worker/cgroup"
-	"drover/worker/stat"
+	"drover/worker/internal/driver/drivers"
 )
 
 // Workloads returns the status of every workload on this host, sorted by name.
 func (h *Host) Workloads(context.Context) ([]workload.Status, error) {
-	h.mu.Lock()
-	var listed []*entry
-	for _, e := range h.all {
-		if e.rec.State != gone && e.rec.State != reserved {
-			listed = append(listed, e)
+	all := []workload.Status{}
+	for _, r := range h.store.All() {
+		if r.Listed() {
+			all = append(all, h.status(h.entry(r.Spec.Name)))
 		}
-	}
-	h.mu.Unlock()
-	slices.SortFunc(listed, func(a, b *entry) int { return strings.Compare(a.name, b.name) })
-	all := make([]workload.Status, len(listed))
-	for i, e := range listed {
-		all[i] = h.status(e)
 	}
 	return all, nil
 }
@@ -39,8 +31,9 @@ func (h *Host) Get(_ context.Context, name string) (workload.Status, error) {
 
 // status combines the record with current data from /proc.
 func (h *Host) status(e *entry) workload.Status {
+	r := h.record(e)
 	h.mu.Lock()
-	r, trouble, ailing := e.rec, e.trouble, e.troubleSince
+	trouble, ailing := e.trouble, e.troubleSince
 	h.mu.Unlock()
 	s := workload.Status{
 		Name: e.name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Migration: r.Migration, Started: r.Started, Exited: r.Exited, Signal: r.Signal,
@@ -49,18 +42,22 @@ func (h *Host) status(e *entry) workload.Status {
 	if r.State == workload.Exited && r.ExitKnown && r.Signal == 0 {
 		s.ExitCode = &r.ExitCode
 	}
-	if !r.alive() {
+	if !r.Alive() {
 		s.Migration, s.Restartable = "", r.Service.Name != "" && (!r.Service.Disarmed || r.Service.Returns)
 		return s
 	}
 	s.Pid, s.Cgroup, s.Trouble, s.TroubleSince = r.Pid, r.Place.Cgroup, trouble, ailing
 	s.Pinned = r.Service.Pinned
 	s.OutputHeld = r.OutputHeld
-	s.Abandoned = r.isAbandoned() && !r.isOnlyHeld()
+	s.Abandoned = r.IsAbandoned() && !isOnlyHeld(r)
 	resident := int64(0)
-	pids, _ := cgroup.Group(r.Place.Cgroup).Pids()
+	var pids []int
+	for _, t := range drivers.For(r.Spec).Trees(r) {
+		some, _ := cgroup.Group(t.Cgroup).Pids() // a tree without a cgroup has ended
+		pids = append(pids, some...)
+	}
 	for _, pid := range pids {
-		if p, err := stat.Read(pid); err == nil {
+		if p, err := proc.Stat(pid); err == nil {
 			s.Processes++
 			s.Threads += p.Threads
 			resident += p.RSS

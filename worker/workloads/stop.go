@@ -11,6 +11,9 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/worker/cgroup"
+	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
 )
 
 // Stop sends signal (default SIGTERM) to the tree's root, and SIGKILL to the whole tree after grace (default 10 s). A
@@ -43,7 +46,7 @@ func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Dur
 			return h.status(e), err
 		}
 	}
-	if !closedWithin(ctx, exit, endTime) {
+	if !closedWithin(ctx, exit, resources.EndTime) {
 		return h.status(e), errs.New(errs.Timeout, "workload %s has not ended after SIGKILL", name).
 			WithNext("see what holds it: cat /proc/%d/stack", r.Pid)
 	}
@@ -51,25 +54,25 @@ func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Dur
 }
 
 // signal sends the first signal; exit is nil if the tree has ended already.
-func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal) (r record, exit <-chan struct{}, err error) {
+func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal) (r records.Record, exit <-chan struct{}, err error) {
 	done, err := e.take(ctx)
 	if err != nil {
 		return r, nil, err
 	}
 	defer done()
 	r = h.record(e)
-	if err := r.mayChange("stop"); err != nil {
+	if err := r.MayChange("stop"); err != nil {
 		return r, nil, err
 	}
-	if !r.alive() {
+	if !r.Alive() {
 		return r, nil, nil
 	}
-	if err := h.disarm(ctx, e, &r, true); err != nil {
+	if err := h.disarm(ctx, &r, true); err != nil {
 		return r, nil, err
 	}
 	e.output.setStopping(r.OutputHeld && r.State == workload.Running)
 	if fd, err := unix.PidfdOpen(r.Pid, 0); err == nil {
-		if sameProcess(r.Pid, r.Birth) {
+		if resources.SameProcess(r.Pid, r.Birth) {
 			err = unix.PidfdSendSignal(fd, sig, nil, 0)
 		}
 		unix.Close(fd)
@@ -81,7 +84,7 @@ func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal) (r record,
 }
 
 // kill ends what is left of a tree.
-func (h *Host) kill(ctx context.Context, e *entry, was record) error {
+func (h *Host) kill(ctx context.Context, e *entry, was records.Record) error {
 	done, err := e.take(ctx)
 	if err != nil {
 		return err
@@ -91,10 +94,13 @@ func (h *Host) kill(ctx context.Context, e *entry, was record) error {
 	if r.Pid != was.Pid || r.Birth != was.Birth {
 		return nil // ended, or another tree by now
 	}
-	if err := r.mayChange("stop"); err != nil {
+	if err := r.MayChange("stop"); err != nil {
 		return err
 	}
-	return cgroup.Group(r.Place.Cgroup).Kill(ctx)
+	for _, t := range drivers.For(r.Spec).Trees(r) {
+		err = errors.Join(err, cgroup.Group(t.Cgroup).Kill(ctx))
+	}
+	return err
 }
 
 // closedWithin reports whether c was closed in time.
@@ -131,14 +137,14 @@ func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 	}
 	defer done()
 	r := h.record(e)
-	if err := r.mayChange("remove"); err != nil {
+	if err := r.MayChange("remove"); err != nil {
 		return err
 	}
-	if r.alive() {
+	if r.Alive() {
 		return errs.New(errs.Conflict, "workload %s is %s", name, r.State).WithNext("stop it with `drover stop %s`, or remove it with --force", name)
 	}
-	r.Service.returns()
-	if err := h.forget(ctx, e, r, dropOutput); err != nil {
+	r.Service.MarkReturn()
+	if err := h.forget(ctx, e, r, resources.DropOutput); err != nil {
 		return err
 	}
 	if err := h.giveBackLocked(ctx, e); err != nil {
@@ -160,38 +166,38 @@ func (h *Host) Continue(ctx context.Context, name string, epoch migration.Epoch)
 	}
 	defer done()
 	r := h.record(e)
-	if err := r.mayContinue(epoch); err != nil {
+	if err := mayContinue(r, epoch); err != nil {
 		return h.status(e), err
 	}
 	group := cgroup.Group(r.Place.Cgroup)
-	if err := h.client(name).Continue(ctx, r.tree(), r.KeepStopped); err != nil {
+	if err := h.here.Keeper(name).Continue(ctx, r.Tree(), r.KeepStopped); err != nil {
 		return h.status(e), errs.New(errs.KindOf(err), "continue workload %s: %w", name, err)
 	}
-	if err := h.unfence(ctx, r.Spec); err != nil {
+	if err := h.here.Address(r.Spec).Publish(ctx); err != nil {
 		return h.status(e), err
 	}
 	if err := group.Thaw(ctx); err != nil {
 		return h.status(e), err
 	}
 	r.State, r.Epoch, r.KeepStopped, r.Migration, r.Role, r.Place.Lock = workload.Running, epoch, nil, "", "", ""
-	r.Service.returns()
-	if err := h.put(e, r); err != nil {
+	r.Service.MarkReturn()
+	if err := h.store.Put(r); err != nil {
 		return h.status(e), err
 	}
 	h.giveBack(e)
 	return h.status(e), nil
 }
 
-func (r record) mayContinue(epoch migration.Epoch) error {
+func mayContinue(r records.Record, epoch migration.Epoch) error {
 	name := r.Spec.Name
-	if err := r.mayChange("continue"); err != nil {
+	if err := r.MayChange("continue"); err != nil {
 		return err
 	}
-	if err := r.notOlder(epoch); err != nil {
+	if err := r.NotOlder(epoch); err != nil {
 		return err
 	}
 	switch {
-	case !r.alive():
+	case !r.Alive():
 		return errs.New(errs.Conflict, "workload %s has %s: there is nothing to continue", name, r.State).WithNext("see `drover show %s`", name)
 	case r.State == workload.Fenced && epoch == r.Epoch:
 		return errs.New(errs.Refused, "workload %s has moved to another host: continuing it here would make two of it", name).

@@ -69,14 +69,18 @@ func (h *Host) dieInPoint(ctx context.Context, s step) error {
 		return err
 	}
 	t := taken.(*taker)
-	if err := t.rounds(ctx, io.Discard, 1); err != nil {
+	if err := t.Begin(ctx, io.Discard, func(context.Context) bool { return false }); err != nil {
 		return err
 	}
-	dir, err := takeCheckpointDir(t.dir())
+	dir, err := t.NewDir()
 	if err != nil {
 		return err
 	}
-	if _, _, err := t.dump(ctx, t.tree.rec, dir, t.tree.opts, new(time.Time), nil); err != nil {
+	options, err := h.dumpOptions(ctx, t.Record)
+	if err != nil {
+		return err
+	}
+	if _, _, err := t.Dump(ctx, t.Record, dir, options, false, func(time.Time) {}); err != nil {
 		return err
 	}
 	return unix.Kill(os.Getpid(), unix.SIGKILL)
@@ -135,7 +139,7 @@ func (h *Host) guardTo(store *points.Store, log *slog.Logger, fails string) *poi
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
 			taken, err := h.PointsOf(ctx, name, watching)
 			if t, ok := taken.(*taker); ok && fails != "" {
-				t.engine = &failing{Engine: t.engine, how: fails}
+				t.Engine = &failing{Engine: t.Engine, how: fails}
 			}
 			return taken, err
 		},
@@ -155,7 +159,7 @@ func (h *Host) guardTo(store *points.Store, log *slog.Logger, fails string) *poi
 func TestATreeGoesOnFromARestorePoint(t *testing.T) {
 	bed, sites := newSites(t, "alpha")
 	alpha := sites[0]
-	before := snapshot(t, bed)
+	before := lookOf(t, bed)
 	alpha.do(step{Do: "start", Spec: counterSpec("counter"), Epoch: 1})
 	alpha.waitCount("counter")
 	took := alpha.do(step{Do: "points", Name: "counter", Epoch: 1, Dir: "/root/points", Count: 5, Grace: 300 * time.Millisecond})

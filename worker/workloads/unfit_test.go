@@ -9,13 +9,16 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/records"
 )
 
 func TestAHostThatIsNotFitRefusesBeforeItTouchesAnything(t *testing.T) {
 	old := errors.New("CRIU 3.17.1 at /usr/sbin/criu is too old")
-	h := &Host{cfg: Config{Fit: func() error { return old }}, store: store{t.TempDir()}, all: map[string]*entry{}}
+	h := bareHost(t, Config{Fit: func() error { return old }})
 	spec := workload.Spec{Name: "w", Kind: workload.Run, Command: []string{"x"}}
-	h.entry("w").rec = record{Spec: spec, State: workload.Running, Epoch: 1, Pid: 5}
+	if err := h.store.Put(records.Record{Spec: spec, State: workload.Running, Epoch: 1, Pid: 5}); err != nil {
+		t.Fatal(err)
+	}
 	dir := filepath.Join(t.TempDir(), "checkpoint")
 	id := migration.ID("0123456789abcdef")
 	_, checkpointed := h.Checkpoint(t.Context(), "w", dir, migration.Running)

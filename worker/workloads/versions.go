@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"drover/engine"
-	"drover/internal/errs"
+	"drover/worker/internal/records"
 )
 
 // features returns those of this host's CRIU, or none if they are unknown.
@@ -15,19 +15,10 @@ func (c Config) features(ctx context.Context) engine.Features {
 	return c.Features(ctx)
 }
 
-// restorableBy returns an error if a host with those features cannot restore the checkpoint or restore point.
-func (m manifest) restorableBy(f engine.Features) error {
-	if engine.Older(f.Version, m.Engine) {
-		return errs.New(errs.Refused, "%s was saved by CRIU %s, and the CRIU %s of this host cannot restore the images of a newer version",
-			m.Spec.Name, m.Engine, f.Version).WithNext("install CRIU %s or later on this host, and repeat the command", m.Engine)
-	}
-	return f.Fit()
-}
-
 // mayHideFilter reports whether a tree's keeper can hide drover's seccomp filter from the CRIU of this host
 // (engine.Options.NoRing). That depends on CRIU's internals, and the keeper may be of an earlier release than the
 // worker. Without it, the filter is dumped like any other, which takes a little longer.
-func (h *Host) mayHideFilter(ctx context.Context, r record) bool {
+func (h *Host) mayHideFilter(ctx context.Context, r records.Record) bool {
 	now := testedKeeper{criu: h.cfg.features(ctx).Version, pid: r.Pid, birth: r.Birth}
 	if !engine.Older("4.2.99", now.criu) { // every release was tested with 4.2
 		return true
@@ -36,7 +27,7 @@ func (h *Host) mayHideFilter(ctx context.Context, r record) bool {
 	if known.Load() == now {
 		return true
 	}
-	if f, err := h.client(r.Spec.Name).Probe(ctx); err != nil || f.Untested() {
+	if f, err := h.here.Keeper(r.Spec.Name).Probe(ctx); err != nil || f.Untested() {
 		return false
 	}
 	known.Store(now)

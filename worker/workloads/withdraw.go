@@ -5,6 +5,7 @@ import (
 
 	"drover/internal/migration"
 	"drover/internal/workload"
+	"drover/worker/internal/records"
 )
 
 // Withdraw cancels an order to start, restore or continue a workload at epoch, whose outcome is unknown. It waits for
@@ -22,11 +23,11 @@ func (h *Host) Withdraw(ctx context.Context, name string, epoch migration.Epoch)
 	defer done()
 	r := h.record(e)
 	switch {
-	case r.Epoch > epoch, r.Epoch == epoch && r.State != gone:
-	case r.State == reserved, r.alive() && r.State != workload.Fenced: // no other tree is started beside it
+	case r.Epoch > epoch, r.Epoch == epoch && r.State != records.Gone:
+	case r.State == records.Reserved, r.Alive() && r.State != workload.Fenced: // no other tree is started beside it
 	default:
 		r.Epoch = epoch + 1
-		if err := h.put(e, r); err != nil {
+		if err := h.store.Put(r); err != nil {
 			return workload.Status{}, err
 		}
 	}

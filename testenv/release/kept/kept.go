@@ -11,6 +11,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"drover/internal/releases"
 	"drover/testenv/release"
 )
@@ -73,4 +75,14 @@ func Unpack(t *testing.T, commit, name string) (dir string) {
 		t.Fatal(err)
 	}
 	return dir
+}
+
+// SameAsFile fails the test unless v, written again, is what the file holds.
+func SameAsFile(t *testing.T, v any, file string) {
+	t.Helper()
+	want, err1 := os.ReadFile(file)
+	got, err2 := json.MarshalIndent(v, "", " ")
+	if diff := cmp.Diff(string(want), string(got)); diff != "" || err1 != nil || err2 != nil {
+		t.Errorf("%s was not read whole: %v, %v\n%s", file, err1, err2, diff)
+	}
 }

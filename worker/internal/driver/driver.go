@@ -1,0 +1,96 @@
+// Package driver defines what differs between the kinds of workload. Driver is the contract, Plain has the defaults, and
+// package drivertest holds each driver to the contract. A new kind is a package beside run, process, unit and podman,
+// and a line in package drivers.
+package driver
+
+import (
+	"context"
+	"io"
+	"sync"
+
+	"drover/engine"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/container"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/keeper"
+	"drover/worker/tmpfs"
+)
+
+// Driver does all that depends on the kind of a workload. It has no state: that is in the record. Every method is
+// idempotent, also across a crash, unless it says otherwise. Those that get a *record may change it, and the caller
+// saves it.
+type Driver interface {
+	// Drives reports whether a valid spec is of its kind.
+	Drives(s workload.Spec) bool
+	Owner
+	Source
+	Target
+}
+
+// Owner is what a Driver does on the host that has the workload.
+type Owner interface {
+	// Attach starts or adopts the tree, and puts it under a keeper. r then has its place and its root, and is running.
+	// u gets what undoes that, also after an error. It is not idempotent.
+	Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error
+	// Trees returns the process trees that make up the workload, the main one first.
+	Trees(r records.Record) []engine.Tree
+	// Files lists the directories that go with the workload. For a reserved record, it lists where they are received.
+	Files(h *resources.Host, r records.Record) files.List
+	// Tmpfs opens the tmpfs mounts of a tree with the trait OwnTmpfs. o are its dump's options.
+	Tmpfs(r records.Record, o engine.Options) ([]tmpfs.Opened, error)
+	// NetNS returns the network namespace of its connections, "" for the host's.
+	NetNS(h *resources.Host, r records.Record) string
+	// Remove kills the tree, and removes what Attach or Prepare have made.
+	Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error
+}
+
+// Source is what a Driver does for a dump.
+type Source interface {
+	// Examine returns what the tree's manager tells the doctor of it, or nil unless it has the trait Imported.
+	Examine(ctx context.Context, w workload.Status) (*container.Report, error)
+	// Refresh brings what r says of the tree up to date, before a move.
+	Refresh(ctx context.Context, r *records.Record) error
+	// Bar prevents starts by hand, if disarming its service does not, until the service is rearmed.
+	Bar(r records.Record) error
+	// Send sends what the target's manager needs at that stage to its Arrival, and reports whether there was anything.
+	Send(ctx context.Context, h *resources.Host, r records.Record, stage Stage, conn io.ReadWriter) (sent bool, err error)
+	// External lists the mounts, namespaces and files that a dump leaves out, because the driver makes them on the target.
+	External(ctx context.Context, h *resources.Host, r records.Record) ([]string, error)
+	// Dumper returns an engine that also saves what the driver needs on the target.
+	Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine
+}
+
+// Target is what a Driver does for a restore.
+type Target interface {
+	// Judge returns what the tree's manager on this host says of taking it. It changes nothing.
+	Judge(ctx context.Context, inv workerapi.Inventory) ([]container.Remark, error)
+	// Expect plans the place and the service of a tree that comes with a migration. It changes nothing but r.
+	Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
+	// Prepare makes the place that r plans, with its address fenced, and returns its keeper.
+	Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error)
+	// Arrive returns what restores one tree into that place.
+	Arrive(h *resources.Host, r records.Record) Arrival
+}
+
+// Arrival is the restore of one tree.
+type Arrival interface {
+	// Options maps what the dump has left out to this host's.
+	Options() engine.Options
+	// Engine returns the engine that restores the tree through k, its keeper.
+	Engine(k engine.Engine) engine.Engine
+	// Receive takes what Source.Send sends. It holds making while it adds to the tree's place.
+	Receive(ctx context.Context, stage Stage, conn io.ReadWriter, making sync.Locker) error
+	// Sync returns once the manager has the released tree on its disk.
+	Sync(ctx context.Context) error
+}
+
+// Stage is a moment of a move at which the drivers on both hosts talk, if the workload has the trait Imported.
+type Stage int
+
+const (
+	Image   Stage = iota // before the rounds
+	Records              // before the freeze, after the service was disarmed; not idempotent
+)

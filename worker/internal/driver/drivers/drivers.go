@@ -1,0 +1,30 @@
+// Package drivers lists the drivers, and chooses a workload's.
+package drivers
+
+import (
+	"drover/internal/workload"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/podman"
+	"drover/worker/internal/driver/process"
+	"drover/worker/internal/driver/run"
+	"drover/worker/internal/driver/unit"
+)
+
+// all has one driver for each kind of workload. The first that drives a spec gets it.
+var all = []driver.Driver{
+	run.Driver{},
+	podman.Driver{},
+	unit.Driver{},
+	process.Driver{},
+}
+
+// For returns a workload's driver. Of one that is gone only the name is known, and any driver can remove its
+// remains.
+func For(s workload.Spec) driver.Driver {
+	for _, d := range all {
+		if d.Drives(s) {
+			return d
+		}
+	}
+	return process.Driver{}
+}

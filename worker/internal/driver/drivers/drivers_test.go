@@ -1,0 +1,83 @@
+package drivers
+
+import (
+	"os"
+	"os/exec"
+	"path"
+	"reflect"
+	"strconv"
+	"strings"
+	"testing"
+
+	"drover/internal/workload"
+	"drover/testenv/host"
+	"drover/testenv/host/hosttest"
+	"drover/worker/internal/driver/drivertest"
+	"drover/worker/keeper"
+)
+
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == "keeper" {
+		os.Exit(keeper.Main(os.Args[2:]))
+	}
+	os.Exit(m.Run())
+}
+
+// samples has a workload for each driver, by the name of its package. One that is adopted is started first.
+var samples = map[string]func(sh func(string) string) workload.Spec{
+	"run": func(func(string) string) workload.Spec {
+		return workload.Spec{Kind: workload.Run, Command: []string{"sleep", "inf"}}
+	},
+	"process": func(sh func(string) string) workload.Spec {
+		pid, _ := strconv.Atoi(sh("setsid sleep inf <&- >&- 2>&- & echo $!"))
+		return workload.Spec{Kind: workload.Adopt, Find: workload.Find{Pid: pid}}
+	},
+	"unit": func(sh func(string) string) workload.Spec {
+		sh("systemd-run --quiet --service-type exec --unit sample sleep inf")
+		return workload.Spec{Kind: workload.Adopt, Find: workload.Find{Unit: "sample"}}
+	},
+	"podman": func(sh func(string) string) workload.Spec {
+		sh("podman run -d --name sample small sleep inf")
+		return workload.Spec{Kind: workload.Adopt, Find: workload.Find{Container: "podman:sample"}, FindVolumes: true}
+	},
+}
+
+// TestEveryDriverKeepsTheContract starts itself again on a test host.
+func TestEveryDriverKeepsTheContract(t *testing.T) {
+	const inside = "/usr/local/sbin/drivers.test"
+	if self, _ := os.Executable(); self != inside {
+		h, err := hosttest.Bed(t).Host(t.Context(), "alpha", host.Options{Address: "10.77.0.1/24", Systemd: true, With: []string{"podman"}})
+		if err == nil {
+			err = h.Install(self, inside)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		hosttest.Image(t, h, "small", "/usr/bin/sleep")
+		said, err := h.Command(t.Context(), inside, "-test.v", "-test.run", t.Name()).CombinedOutput()
+		if err != nil || strings.Count(string(said), "--- PASS") != len(all)+1 {
+			t.Fatalf("%v:\n%s", err, said)
+		}
+		return
+	}
+	for _, d := range all {
+		name := path.Base(reflect.TypeOf(d).PkgPath())
+		t.Run(name, func(t *testing.T) {
+			if samples[name] == nil {
+				t.Fatal("add a sample of its workloads")
+			}
+			sh := func(script string) string {
+				out, err := exec.CommandContext(t.Context(), "sh", "-ec", script).CombinedOutput()
+				if err != nil {
+					t.Fatalf("%s: %v: %s", script, err, out)
+				}
+				return strings.TrimSpace(string(out))
+			}
+			s, dir := samples[name](sh), sh("mkdir /srv/"+name+"; echo /srv/"+name)
+			if s.Name, s.Volumes = name, []workload.Volume{{Host: dir, Inside: dir}}; For(s) != d {
+				t.Errorf("its workload goes to %T", For(s))
+			}
+			drivertest.Run(t, d, s)
+		})
+	}
+}

@@ -1,0 +1,149 @@
+// Package drivertest holds a driver.Driver to its contract. It must run as root on a test host, in a program that is
+// also `drover keeper`. Start with Run.
+package drivertest
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"slices"
+	"testing"
+
+	"drover/engine"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/cgroup"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+)
+
+// Run attaches a workload, removes it as if it had moved away, and prepares for its return. The spec has one private
+// volume, which exists. A tree that is to be adopted runs already.
+func Run(t *testing.T, d driver.Driver, s workload.Spec) {
+	if err := s.Validate(); err != nil || !d.Drives(s) {
+		t.Fatalf("it does not drive %+v: %v", s, err)
+	}
+	c := contract{T: t, d: d, h: newHost(t)}
+	r := c.attach(s)
+	c.listsFiles(r)
+	inv := c.describes(r)
+	c.removes(r)
+
+	r = records.Record{Spec: s, State: records.Reserved}
+	c.must("Expect", d.Expect(t.Context(), c.h, &r, inv))
+	if files.Exists(string(c.h.KeeperDir(s.Name))) || r.Place.Cgroup == "" || len(r.Place.Volumes) != 1 {
+		t.Errorf("Expect has started a keeper, or planned only %+v", r.Place)
+	}
+	c.must("receive its volume", c.h.ReceiveVolumes(&r, func() error { return nil }))
+	for range 2 {
+		k, err := d.Prepare(t.Context(), c.h, &r)
+		c.must("Prepare", err)
+		_, err = k.Pid(t.Context())
+		c.must("ask its keeper", err)
+	}
+	c.listsFiles(r)
+	if o := d.Arrive(c.h, r).Options(); (o.Root != "") != s.Traits().Sandboxed {
+		t.Errorf("it restores into the root %q", o.Root)
+	}
+	c.removes(r)
+}
+
+type contract struct {
+	*testing.T
+	d driver.Driver
+	h *resources.Host
+}
+
+func newHost(t *testing.T) *resources.Host {
+	stored, err := records.OpenStore(t.TempDir())
+	mount, unmounted := cgroup.Mount()
+	run := "/run/drivertest"
+	if err := errors.Join(err, unmounted, os.MkdirAll(run+"/keepers", 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	return &resources.Host{Store: stored, RunDir: run, Mount: mount, Log: slog.Default(), Hidden: []string{run}, Peers: &resources.Peers{}}
+}
+
+func (c contract) must(what string, err error) {
+	c.Helper()
+	if err != nil {
+		c.Fatalf("%s: %v", what, err)
+	}
+}
+
+// attach returns the record as a restarted worker reads it: a driver may keep nothing else.
+func (c contract) attach(s workload.Spec) records.Record {
+	r := records.Record{Spec: s, State: workload.Starting}
+	c.must("Attach", c.d.Attach(c.Context(), c.h, &r, &resources.Undo{}))
+	c.must("save", c.h.Store.Put(r))
+	stored, err := records.OpenStore(c.h.Store.Dir())
+	c.must("read the records", err)
+	r = stored.Get(s.Name)
+	watched, err := c.h.Keeper(s.Name).State(c.Context())
+	if r.State != workload.Running || err != nil || watched.Pid != r.Pid || !resources.SameProcess(r.Pid, r.Birth) {
+		c.Fatalf("it is %s with pid %d, and its keeper has %+v: %v", r.State, r.Pid, watched, err)
+	}
+	trees := c.d.Trees(r)
+	if len(trees) == 0 || trees[0].Pid != r.Pid {
+		c.Fatalf("its trees are %+v", trees)
+	}
+	for _, tree := range trees {
+		if pids, err := cgroup.Group(tree.Cgroup).Pids(); !slices.Contains(pids, tree.Pid) {
+			c.Errorf("%+v is not in its cgroup: %v", tree, err)
+		}
+	}
+	return r
+}
+
+func (c contract) listsFiles(r records.Record) {
+	list := c.d.Files(c.h, r)
+	all, err := list.Open()
+	files.CloseAll(all)
+	c.must("open its files", err)
+	volume, _ := list.Find(0)
+	if _, hasOutput := list.Find(files.Output); volume.Host != r.Spec.Volumes[0].Host || hasOutput != r.Spec.Traits().OwnOutput {
+		c.Errorf("its files are %+v", list)
+	}
+}
+
+// describes checks what a dump asks, and returns what a target needs to know.
+func (c contract) describes(r records.Record) workerapi.Inventory {
+	ctx, traits, inv := c.Context(), r.Spec.Traits(), workerapi.Inventory{Workload: r.Spec.Name, Spec: r.Spec}
+	c.must("Refresh", errors.Join(c.d.Refresh(ctx, &r), c.d.Refresh(ctx, &r)))
+	external, err := c.d.External(ctx, c.h, r)
+	c.must("External", err)
+	if traits.OwnTmpfs {
+		mounts, err := c.d.Tmpfs(r, engine.Options{External: external})
+		if err != nil || len(mounts) == 0 {
+			c.Errorf("it has no tmpfs: %v", err)
+		}
+		for _, m := range mounts {
+			m.Dir.Close()
+		}
+	}
+	report, err := c.d.Examine(ctx, workload.Status{Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
+	if c.must("Examine", err); (report != nil) != traits.Imported {
+		c.Fatalf("its manager reports %+v", report)
+	}
+	if report != nil {
+		inv.Container = &report.Needs
+	}
+	if (r.Service.Name != "") != traits.Supervised {
+		c.Errorf("its service is %+v", r.Service)
+	}
+	return inv
+}
+
+func (c contract) removes(r records.Record) {
+	for range 2 {
+		c.must("Remove", c.d.Remove(c.Context(), c.h, r, resources.MoveAway))
+	}
+	if r.Pid != 0 && !resources.GonePid(r.Pid) || files.Exists(string(c.h.KeeperDir(r.Spec.Name))) || files.Exists(c.h.Store.Output(r.Spec.Name)) {
+		c.Error("its tree, its keeper or its output is left")
+	}
+	if !files.Exists(r.Spec.Volumes[0].Host) {
+		c.Error("the directory that the host had is gone")
+	}
+}

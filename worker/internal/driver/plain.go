@@ -1,0 +1,111 @@
+package driver
+
+import (
+	"context"
+	"io"
+	"sync"
+
+	"drover/engine"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/cgroup"
+	"drover/worker/container"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/internal/treestate"
+	"drover/worker/keeper"
+	"drover/worker/tmpfs"
+)
+
+// Plain has what most drivers do alike: one tree without a container manager, and its volumes. A driver embeds it,
+// adds Drives, Attach and Expect, and replaces what differs.
+type Plain struct{}
+
+// Trees implements Owner.
+func (Plain) Trees(r records.Record) []engine.Tree { return []engine.Tree{r.Tree()} }
+
+// Files implements Owner.
+func (Plain) Files(_ *resources.Host, r records.Record) files.List { return files.Volumes(r.Place) }
+
+// Tmpfs implements Owner.
+func (Plain) Tmpfs(r records.Record, _ engine.Options) ([]tmpfs.Opened, error) {
+	return tmpfs.Own(r.Pid, r.Pids())
+}
+
+// NetNS implements Owner.
+func (Plain) NetNS(h *resources.Host, r records.Record) string { return h.Address(r.Spec).NetNS() }
+
+// Remove implements Owner.
+func (Plain) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
+	return h.TearDown(ctx, r.Spec, r.Place, fate, nil)
+}
+
+// Examine implements Source.
+func (Plain) Examine(context.Context, workload.Status) (*container.Report, error) {
+	return nil, nil
+}
+
+// Refresh implements Source.
+func (Plain) Refresh(context.Context, *records.Record) error { return nil }
+
+// Bar implements Source.
+func (Plain) Bar(records.Record) error { return nil }
+
+// Send implements Source.
+func (Plain) Send(context.Context, *resources.Host, records.Record, Stage, io.ReadWriter) (bool, error) {
+	return false, nil
+}
+
+// External implements Source.
+func (Plain) External(context.Context, *resources.Host, records.Record) ([]string, error) {
+	return nil, nil
+}
+
+// Dumper implements Source.
+func (Plain) Dumper(_ *resources.Host, _ records.Record, e engine.Engine) engine.Engine { return e }
+
+// Judge implements Target.
+func (Plain) Judge(context.Context, workerapi.Inventory) ([]container.Remark, error) {
+	return nil, nil
+}
+
+// Prepare implements Target.
+func (Plain) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+	return h.Make(ctx, r.Spec, &r.Place, true, cgroup.Group(r.Place.Cgroup).Make)
+}
+
+// Arrive implements Target.
+func (Plain) Arrive(h *resources.Host, r records.Record) Arrival { return PlainArrival{h, r} }
+
+// PlainArrival is the Arrival of Plain.
+type PlainArrival struct {
+	Host   *resources.Host
+	Record records.Record
+}
+
+// Options implements Arrival.
+func (a PlainArrival) Options() engine.Options {
+	o := treestate.WithSafe(a.Record.Options)
+	o.External, o.Root = nil, ""
+	return o
+}
+
+// Engine implements Arrival.
+func (a PlainArrival) Engine(k engine.Engine) engine.Engine {
+	return volumeChecker{k, a.Record.Place.Volumes}
+}
+
+// Receive implements Arrival.
+func (PlainArrival) Receive(context.Context, Stage, io.ReadWriter, sync.Locker) error { return nil }
+
+// Sync implements Arrival.
+func (PlainArrival) Sync(context.Context) error { return nil }
+
+// StagedTmpfs returns the external mounts for every tmpfs that may come, because it is not known yet which do.
+func (a PlainArrival) StagedTmpfs() (external []string) {
+	for n := range tmpfs.Most {
+		external = append(external, "mnt["+files.TmpfsKey(n)+"]:"+tmpfs.Path(a.Host.TmpfsDir(a.Record.Spec.Name), n))
+	}
+	return external
+}

@@ -1,0 +1,237 @@
+// Package podman is the driver of podman's containers. This file adopts and dumps one, send.go sends its image and its
+// records, and target.go restores it.
+package podman
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/proc"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/cgroup"
+	"drover/worker/container"
+	"drover/worker/container/standin"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/process"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/internal/treestate"
+	"drover/worker/mirror"
+	"drover/worker/network"
+	"drover/worker/supervisor"
+	"drover/worker/tmpfs"
+)
+
+// Driver drives the containers of podman.
+type Driver struct{ driver.Plain }
+
+// Drives implements Driver.
+func (Driver) Drives(s workload.Spec) bool {
+	manager, _ := s.Container()
+	return manager == workload.Podman
+}
+
+// flowsImage lies among the images, and lists the connections to the container's published ports.
+const flowsImage = "drover-flows.img"
+
+func managerOf(s workload.Spec) container.Manager {
+	name, _ := s.Container()
+	return container.For(name)
+}
+
+func containerService(s workload.Spec, c *workerapi.Container) supervisor.Service {
+	manager, _ := s.Container()
+	return supervisor.Service{Manager: manager, Name: c.ID, Unit: c.Unit.Name}
+}
+
+func standIn(h *resources.Host, name string) standin.Dir {
+	return standin.Dir(filepath.Join(h.RunDir, "stand-in-"+name))
+}
+
+// Attach implements Owner. It refuses a container that could not move.
+func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	_, name := r.Spec.Container()
+	c, err := managerOf(r.Spec).Inspect(ctx, name)
+	if err != nil {
+		return err
+	}
+	report, err := supervisor.ExamineContainer(ctx, c.ID, r.Spec)
+	if err != nil {
+		return err
+	}
+	if err := container.Refusal(report.Remarks); err != nil {
+		return err
+	}
+	ps, err := resources.ReadProcesses()
+	if err != nil {
+		return err
+	}
+	if err := process.MayAdopt(h, c.Pid, ps); err != nil {
+		return err
+	}
+	dirs, err := resources.OwnVolumes(r.Spec, r.Place)
+	if err != nil {
+		return err
+	}
+	c.Unit = report.Needs.Unit
+	r.Service = records.Service{Service: containerService(r.Spec, &report.Needs)}
+	r.Place = records.Place{Cgroup: filepath.Join(h.Mount, report.Needs.Cgroup), Foreign: true, Volumes: dirs, Container: &c}
+	return process.Watch(ctx, h, r, u, c.Pid)
+}
+
+// Examine implements Source.
+func (Driver) Examine(ctx context.Context, w workload.Status) (*container.Report, error) {
+	report, err := supervisor.ExamineContainer(ctx, container.IDIn(w.Cgroup), w.Spec)
+	return &report, err
+}
+
+// Refresh implements Source. It fails if the manager has another process for that container.
+func (Driver) Refresh(ctx context.Context, r *records.Record) error {
+	was := r.Place.Container
+	if was == nil {
+		return nil
+	}
+	c, err := managerOf(r.Spec).Inspect(ctx, was.ID)
+	if err != nil {
+		return err
+	}
+	if c.Pid != r.Pid {
+		return errs.New(errs.Conflict, "%s does not know process %d as container %.12s", r.Service.Manager, r.Pid, c.ID)
+	}
+	c.Store, c.Made, c.Unit = was.Store, was.Made, was.Unit
+	r.Place.Container = &c
+	return nil
+}
+
+// Bar implements Source.
+func (Driver) Bar(r records.Record) error {
+	if err := managerOf(r.Spec).Bar(*r.Place.Container); err != nil {
+		return errs.New(errs.Failed, "keep container %.12s from being started: %w", r.Place.Container.ID, err)
+	}
+	return nil
+}
+
+// Files implements Owner. It adds the writable layer and the log.
+func (Driver) Files(_ *resources.Host, r records.Record) files.List {
+	c, list := r.Place.Container, files.Volumes(r.Place)
+	layer := files.Dir{Number: files.Layer, Inside: "/", Host: c.Layer, About: mirror.Layer}
+	if r.State == records.Reserved {
+		layer.Host = c.Staged(container.StagedLayer)
+		return append(list, layer, files.Dir{Number: files.Log, Host: c.Staged(container.StagedLog)})
+	}
+	if list = append(list, layer); c.Log == "" {
+		return list
+	}
+	dir := filepath.Dir(c.Log)
+	return append(list, files.Dir{Number: files.Log, Inside: dir, Host: dir, Skip: func(path string) bool { return path != filepath.Base(c.Log) }})
+}
+
+// NetNS implements Owner.
+func (Driver) NetNS(_ *resources.Host, r records.Record) string { return r.Place.Container.NetNS() }
+
+// Tmpfs implements Owner. It includes /dev/shm, but not mounts that only mask a directory.
+func (Driver) Tmpfs(r records.Record, dump engine.Options) ([]tmpfs.Opened, error) {
+	all, err := tmpfs.Own(r.Pid, r.Pids(), r.Place.Container.Shm)
+	return slices.DeleteFunc(all, func(o tmpfs.Opened) bool {
+		hides := slices.ContainsFunc(dump.External, func(e string) bool { return strings.HasPrefix(e, "mnt["+o.Inside+"]:") })
+		if hides {
+			o.Dir.Close()
+		}
+		return hides
+	}), err
+}
+
+// External implements Source.
+func (Driver) External(_ context.Context, _ *resources.Host, r records.Record) ([]string, error) {
+	external, err := r.Place.Container.External()
+	if resources.GonePid(r.Pid) {
+		return external, nil
+	}
+	return external, err
+}
+
+// Dumper implements Source.
+func (Driver) Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine {
+	return containerDumper{e, h.Address(r.Spec).Addr(), r.Place.Container}
+}
+
+// containerDumper is an engine whose dumps also save a container's forwarded connections, and fail if a process would
+// be left behind.
+type containerDumper struct {
+	engine.Engine
+	addr netip.Addr
+	c    *container.Container
+}
+
+// Dump implements engine.Engine.
+func (d containerDumper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
+	treestate.AlsoAtFreeze(&req, func() error { return errors.Join(d.saveFlows(req.Images), noSessions(req.Tree)) })
+	return d.Engine.Dump(ctx, req)
+}
+
+func (d containerDumper) saveFlows(images *os.File) (err error) {
+	var flows []network.Flow
+	if d.addr.IsValid() && d.c.NetNS() != "" {
+		if flows, err = network.Flows(d.addr); err != nil {
+			return err
+		}
+	}
+	b, err := json.Marshal(slices.DeleteFunc(flows, network.Flow.Over))
+	return errors.Join(err, os.WriteFile(filepath.Join(files.Through(images), flowsImage), b, 0o600))
+}
+
+// noSessions refuses a container with a process that was started from outside: it would die with the source.
+func noSessions(t engine.Tree) error {
+	pids, err := cgroup.Group(t.Cgroup).Pids()
+	for _, pid := range pids {
+		if p, err := proc.Stat(pid); err == nil && pid != t.Pid && !slices.Contains(pids, p.Parent) {
+			return errs.New(errs.Conflict, "process %d (%s) is an exec session or a health check: %w", pid, p.Comm, engine.ErrMoment).
+				WithNext("try again when it has ended")
+		}
+	}
+	return err
+}
+
+// Remove implements Owner.
+func (d Driver) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
+	if r.Place.Container == nil { // its adoption has not got that far
+		return d.Plain.Remove(ctx, h, r, fate)
+	}
+	return h.TearDown(ctx, r.Spec, r.Place, fate, func(ctx context.Context) error { return tearDownContainer(ctx, h, r.Spec, r.Place, fate) })
+}
+
+// tearDownContainer removes what drover created for a dead container. If the workload has moved away, it removes the
+// container too.
+func tearDownContainer(ctx context.Context, h *resources.Host, s workload.Spec, p records.Place, fate resources.Fate) error {
+	if fate == resources.MoveAway {
+		if err := managerOf(s).Remove(ctx, *p.Container, standIn(h, s.Name)); err != nil {
+			return err
+		}
+		if p.Cgroup != "" { // a runtime whose restore has failed leaves it
+			if err := cgroup.Group(p.Cgroup).Remove(ctx); err != nil {
+				return err
+			}
+		}
+		if unit := p.Container.Unit.Cgroup; unit != "" { // systemd removes only one that it has taken over
+			soon, cancel := context.WithTimeout(ctx, resources.EndTime/4)
+			defer cancel()
+			_ = cgroup.Group(h.Mount + unit).Remove(soon) // what stays in it is not the container's
+		}
+	}
+	if fate != resources.KeepFiles {
+		if err := os.RemoveAll(h.UnitNote(s.Name)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(p.Container.RemoveStaging(), os.RemoveAll(string(standIn(h, s.Name))))
+}

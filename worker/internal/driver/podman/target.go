@@ -1,0 +1,264 @@
+package podman
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net/http/httputil"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/cgroup"
+	"drover/worker/container"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/keeper"
+	"drover/worker/network"
+	"drover/worker/supervisor"
+	"drover/worker/volumes"
+)
+
+// mostRecords bounds a container's records, in bytes.
+const mostRecords = 16 << 20
+
+// Judge implements Target.
+func (Driver) Judge(ctx context.Context, inv workerapi.Inventory) ([]container.Remark, error) {
+	all, err := managerOf(inv.Spec).Judge(ctx, inv)
+	if err != nil || inv.Container == nil {
+		return all, err
+	}
+	more, err := supervisor.JudgeContainer(ctx, inv.Container)
+	return append(all, more...), err
+}
+
+// Expect implements Target.
+func (Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
+	if r.Place, err = h.Plan(r.Spec, true, r.Place); err != nil {
+		return err
+	}
+	c, err := managerOf(r.Spec).Plan(ctx, inv)
+	if err != nil {
+		return err
+	}
+	found, err := supervisor.JudgeContainer(ctx, inv.Container)
+	if err := cmp.Or(err, container.Refusal(found)); err != nil {
+		return err
+	}
+	wasHere := r.Service.Disarmed && c.Unit.Name != "" && r.Service.Unit == c.Unit.Name
+	r.Place.Container, r.Place.Cgroup, r.Place.Foreign = &c, filepath.Join(h.Mount, inv.Container.Cgroup), true
+	r.Service = records.Service{Service: containerService(r.Spec, inv.Container), Disarmed: true, Arrives: true, New: !wasHere}
+	return nil
+}
+
+// Prepare implements Target. The container's runtime makes the cgroup later.
+func (Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+	return h.Make(ctx, r.Spec, &r.Place, true, r.Place.Container.MakeStaging)
+}
+
+// Arrive implements Target.
+func (Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+	return &arrival{driver.PlainArrival{Host: h, Record: r}, newImporter()}
+}
+
+// arrival is the Arrival of a container. Its engine starts a restore only after the records have come.
+type arrival struct {
+	driver.PlainArrival
+	importer *importer
+}
+
+func (s *arrival) Engine(k engine.Engine) engine.Engine { return containerRebuilder{k, s} }
+
+func (s *arrival) Receive(ctx context.Context, stage driver.Stage, conn io.ReadWriter, making sync.Locker) error {
+	if stage == driver.Image {
+		return s.takeImage(ctx, conn)
+	}
+	return s.takeRecords(ctx, conn, making)
+}
+
+func (s *arrival) takeImage(ctx context.Context, conn io.ReadWriter) error {
+	m, id := managerOf(s.Record.Spec), s.Record.Place.Container.Image
+	has, err := m.HasImage(ctx, id)
+	if err := answerSource(conn, !has, err); err != nil || has {
+		return err
+	}
+	image := httputil.NewChunkedReader(conn)
+	err = m.LoadImage(ctx, id, image)
+	_, _ = io.Copy(io.Discard, image) // the source reads the reply only after sending everything
+	return answerSource(conn, false, err)
+}
+
+func (s *arrival) takeRecords(ctx context.Context, conn io.ReadWriter, making sync.Locker) error {
+	var exported container.Records
+	if err := json.NewDecoder(io.LimitReader(conn, mostRecords)).Decode(&exported); err != nil {
+		return answerSource(conn, false, errs.New(errs.Invalid, "the container's records do not parse: %w", err))
+	}
+	err := error(errs.New(errs.Conflict, "the container's records came twice"))
+	s.importer.once.Do(func() {
+		var a *container.Arrival
+		making.Lock()
+		a, err = s.importContainer(ctx, exported)
+		if making.Unlock(); err == nil {
+			err = s.importer.handOver(ctx, a)
+		}
+	})
+	return answerSource(conn, false, err)
+}
+
+// importContainer makes the manager create the container.
+func (s *arrival) importContainer(ctx context.Context, exported container.Records) (*container.Arrival, error) {
+	if r := s.Host.Store.Get(s.Record.Spec.Name); r.Migration != s.Record.Migration || r.State != records.Reserved {
+		return nil, errs.New(errs.Conflict, "migration %s has no place for workload %s here any more", s.Record.Migration, s.Record.Spec.Name)
+	}
+	if err := exported.Check(*s.Record.Place.Container); err != nil {
+		return nil, err
+	}
+	if err := s.Host.NoteUnit(s.Record.Spec.Name, exported.Unit); err != nil {
+		return nil, err
+	}
+	dir := standIn(s.Host, s.Record.Spec.Name)
+	if err := dir.Make(s.Host.CRIU); err != nil {
+		return nil, err
+	}
+	if addr := s.addr(); addr.IsValid() {
+		if err := network.FenceFlows(addr); err != nil {
+			return nil, err
+		}
+	}
+	for _, volume := range s.Record.Spec.Found() { // a manager fills an empty one from the image
+		filler, err := os.MkdirTemp(volume, ".drover-")
+		if err != nil {
+			return nil, err
+		}
+		defer os.Remove(filler)
+	}
+	a, err := managerOf(s.Record.Spec).Import(ctx, *s.Record.Place.Container, exported, dir)
+	if err == nil && !cgroup.Group(s.Record.Place.Cgroup).Exists() {
+		a.Close()
+		return nil, errs.New(errs.Refused, "the container's runtime has not made its cgroup %s", s.Record.Place.Cgroup).
+			WithNext("use crun 1.21 or later, or runc, in the same version on both hosts")
+	}
+	return a, err
+}
+
+// importer passes an imported container, whose manager is waiting, to the restore. A manager waits for one restore
+// only.
+type importer struct {
+	once    sync.Once
+	arrived chan *container.Arrival
+	ready   chan struct{} // closed when CRIU waits for the images
+	over    chan struct{} // closed when the restore has returned err
+	err     error
+}
+
+func newImporter() *importer {
+	return &importer{arrived: make(chan *container.Arrival), ready: make(chan struct{}), over: make(chan struct{})}
+}
+
+// handOver passes a to the restore and waits until that is ready.
+func (i *importer) handOver(ctx context.Context, a *container.Arrival) error {
+	select {
+	case i.arrived <- a:
+	case <-ctx.Done():
+		a.Close()
+		return ctx.Err()
+	}
+	select {
+	case <-i.ready:
+		return nil
+	case <-i.over:
+		return i.err
+	}
+}
+
+// containerRebuilder is the engine of a arrival.
+type containerRebuilder struct {
+	engine.Engine
+	s *arrival
+}
+
+// Restore implements engine.Engine.
+func (r containerRebuilder) Restore(ctx context.Context, req engine.RestoreRequest) (hold engine.Hold, err error) {
+	i := r.s.importer
+	var a *container.Arrival
+	select {
+	case a = <-i.arrived:
+	case <-i.over:
+		return nil, cmp.Or(i.err, engine.ErrLost)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	defer close(i.over)
+	defer func() { go a.Close() }() // closing a mount waits for a grace period of the kernel's
+	req.Options.Root, req.Options.External = a.Root, append(a.External(req.Cgroup), r.s.StagedTmpfs()...)
+	maps.Copy(req.Inherit, a.Inherit)
+	complete := req.AtReady
+	req.AtReady = func(ctx context.Context) (bool, error) {
+		close(i.ready)
+		lazy, err := complete(ctx)
+		if err != nil {
+			return false, err
+		}
+		return lazy, errors.Join(a.Place(), addFlows(r.s.addr(), req.Images), r.s.sameVolumes())
+	}
+	hold, i.err = r.Engine.Restore(ctx, req)
+	return hold, i.err
+}
+
+// sameVolumes fails if a volume's directory was replaced after its files were received.
+func (s *arrival) sameVolumes() error {
+	for _, v := range s.Record.Place.Volumes {
+		if v.Shared {
+			continue
+		}
+		dir, err := v.OpenDir()
+		if err != nil {
+			return err
+		}
+		dir.Close()
+	}
+	return nil
+}
+
+// addFlows forwards the connections that the source has forwarded from the workload's address.
+func addFlows(addr netip.Addr, images *os.File) error {
+	var flows []network.Flow
+	b, err := os.ReadFile(filepath.Join(files.Through(images), flowsImage))
+	if err == nil {
+		flows, err = network.ParseFlows(b, addr)
+	}
+	if err != nil {
+		return errs.New(errs.Invalid, "read %s: %w", flowsImage, err)
+	}
+	return network.AddFlows(flows)
+}
+
+func (s *arrival) addr() netip.Addr { return s.Host.Address(s.Record.Spec).Addr() }
+
+// Sync waits until the manager has recorded the released tree as its container, and flushes that to disk. The
+// source is kept until then.
+func (s *arrival) Sync(ctx context.Context) error {
+	r := s.Host.Store.Get(s.Record.Spec.Name)
+	c := s.Record.Place.Container
+	err := Driver{}.Refresh(ctx, &r)
+	if err == nil && r.Place.Container != nil {
+		if err = r.Place.Container.ShareShm(); !s.Host.InCgroup(r.Pid, r.Place.Cgroup) {
+			err = errs.New(errs.Failed, "the container's runtime has taken it out of %s", r.Place.Cgroup)
+		}
+	}
+	if err != nil && !resources.GonePid(r.Pid) { // probation handles an exited tree
+		return err
+	}
+	disk := volumes.Volume{Volume: workload.Volume{Host: c.Store, Shared: true}}
+	return errors.Join(c.RemoveStaging(), disk.Sync())
+}

@@ -1,0 +1,299 @@
+// Package process is the driver of running trees that are adopted in their host's namespaces.
+package process
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/cgroup"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/keeper"
+	"drover/worker/settings"
+	"drover/worker/supervisor"
+)
+
+// Driver drives the trees that are adopted by their pid or their cgroup.
+type Driver struct{ driver.Plain }
+
+// Drives implements Driver.
+func (Driver) Drives(s workload.Spec) bool { return s.Find.Pid != 0 || s.Find.Cgroup != "" }
+
+// Attach implements Owner.
+func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	return Adopt(ctx, h, r, u, r.Spec.Find)
+}
+
+// Expect implements Target. A tree that was a service on its source is restored into the service's cgroup, so that the
+// service's limits cover all its memory. During the migration the manager does not know the tree and cannot start the
+// service. Afterwards it takes the tree over.
+func (Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
+	if r.Place, err = h.Plan(r.Spec, true, r.Place); err != nil {
+		return err
+	}
+	s := r.Service
+	if s.Name == "" {
+		s.Service = supervisor.Systemd(inv.Unit)
+	}
+	offer, err := s.Offer(ctx)
+	switch {
+	case err != nil:
+		return err
+	case offer.Runs:
+		return errs.New(errs.Conflict, "%s runs on this host already: the tree would be a second one", s).WithNext("stop it with `systemctl stop %s`", s.Name)
+	case offer.Cgroup == "":
+		return nil // keep r as it is
+	}
+	r.Place.Cgroup = filepath.Join(h.Mount, offer.Cgroup)
+	r.Service = records.Service{Service: s.Service, Disarmed: true, Arrives: true, New: !s.Disarmed, Pinned: inv.Protected}
+	return nil
+}
+
+// Adopt puts the running tree that f names by its pid or cgroup under a keeper. Unless the tree has a cgroup to itself,
+// its processes are moved into one of drover's.
+func Adopt(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, f workload.Find) error {
+	ps, err := resources.ReadProcesses()
+	if err != nil {
+		return err
+	}
+	root, err := findRoot(h, f, ps)
+	if err != nil {
+		return err
+	}
+	if err := MayAdopt(h, root, ps); err != nil {
+		return err
+	}
+	watch, err := supervisor.Of(ctx, root)
+	if err != nil {
+		return err
+	}
+	r.Service = records.Service{Service: watch.Service}
+	dirs, err := resources.OwnVolumes(r.Spec, r.Place)
+	if err != nil {
+		return err
+	}
+	tree := ps.Tree(root)
+	own, err := ownGroup(h, tree)
+	if err != nil {
+		return err
+	}
+	r.Place = records.Place{Cgroup: own, Foreign: own != "", Volumes: dirs}
+	if own == "" {
+		r.Place.Cgroup = string(cgroup.For(h.Mount, r.Spec.Name))
+		if err := resources.MayUse(r.Place); err != nil {
+			return err
+		}
+		back, err := cgroup.Of(strconv.Itoa(root))
+		if err != nil {
+			return err
+		}
+		r.Notes = limitsLeft(cgroup.Group(filepath.Join(h.Mount, back)))
+		group := cgroup.Group(r.Place.Cgroup)
+		u.Add(func(ctx context.Context) error { return group.Remove(ctx) })
+		u.Add(func(context.Context) error { return moveAll(group, cgroup.Group(filepath.Join(h.Mount, back))) })
+		if err := gather(root, group); err != nil {
+			return err
+		}
+	}
+	return Watch(ctx, h, r, u, root)
+}
+
+// Watch gives the tree of that root its address and its keeper.
+func Watch(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, root int) error {
+	u.Add(func(ctx context.Context) error {
+		return errors.Join(h.EndKeeper(ctx, r.Spec.Name), h.Disconnect(ctx, r.Spec))
+	})
+	if err := h.Address(r.Spec).Attach(ctx, false); err != nil {
+		return err
+	}
+	k, err := h.Spawn(ctx, r.Spec, r.Place)
+	if err != nil {
+		return err
+	}
+	birth, _, err := keeper.Birth(root)
+	if err != nil {
+		return err
+	}
+	if err := k.Watch(ctx, root, birth); err != nil {
+		return err
+	}
+	r.Runs(root, birth, false)
+	return nil
+}
+
+// findRoot returns the pid of the root that f selects.
+func findRoot(h *resources.Host, f workload.Find, ps resources.Processes) (int, error) {
+	if f.Pid != 0 {
+		p, ok := ps[f.Pid]
+		if !ok || p.Zombie() {
+			return 0, errs.New(errs.NotFound, "there is no living process %d on this host", f.Pid).WithNext("find it with `ps -ef`")
+		}
+		return f.Pid, nil
+	}
+	return topmost(h, f.Cgroup, ps)
+}
+
+// topmost returns the only process in a cgroup whose parent is outside it.
+func topmost(h *resources.Host, path string, ps resources.Processes) (int, error) {
+	group := cgroup.Group(filepath.Join(h.Mount, path))
+	if !group.Exists() || filepath.Clean("/"+path) == "/" {
+		return 0, errs.New(errs.NotFound, "there is no cgroup %s on this host", path).WithNext("give its path below %s", h.Mount)
+	}
+	pids, err := group.Pids()
+	if err != nil {
+		return 0, err
+	}
+	in := map[int]bool{}
+	for _, pid := range pids {
+		in[pid] = true
+	}
+	var tops []int
+	for _, pid := range pids {
+		if p, ok := ps[pid]; ok && !p.Zombie() && !in[p.Parent] {
+			tops = append(tops, pid)
+		}
+	}
+	switch len(tops) {
+	case 0:
+		return 0, errs.New(errs.NotFound, "cgroup %s has no process", path)
+	case 1:
+		return tops[0], nil
+	}
+	return 0, errs.New(errs.Refused, "cgroup %s holds %d trees, with the roots %v", path, len(tops), tops).WithNext("adopt one of them with --pid")
+}
+
+// findAnother is the advice for a user who named a process that cannot be adopted.
+const findAnother = "give the root of the service that is to move: `ps -ef --forest` shows it"
+
+// MayAdopt refuses what must not or cannot be moved.
+func MayAdopt(h *resources.Host, root int, ps resources.Processes) error {
+	tree := ps.Tree(root)
+	switch {
+	case root == 1:
+		return errs.New(errs.Refused, "process 1 is the host's init: a host does not move").WithNext(findAnother)
+	case ps[root].Kernel:
+		return errs.New(errs.Refused, "process %d (%s) is a kernel thread", root, ps[root].Comm).WithNext(findAnother)
+	}
+	self := os.Getpid()
+	for _, pid := range tree {
+		if pid == self {
+			return errs.New(errs.Refused, "process %d has drover's own worker below it", root).WithNext(findAnother)
+		}
+	}
+	if own, err := isDrover(root); err != nil || own {
+		return errors.Join(err, errs.New(errs.Refused, "process %d is drover's own", root).WithNext(findAnother))
+	}
+	for _, other := range h.Store.All() {
+		if !other.Alive() || other.State == workload.Starting {
+			continue
+		}
+		for _, pid := range append(tree, ps.Ancestors(root)...) {
+			if pid == other.Pid {
+				return errs.New(errs.Conflict, "process %d belongs to workload %s already", root, other.Spec.Name).WithNext("see `drover show %s`", other.Spec.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// isDrover reports whether a process runs drover's binary or lives in the keepers' cgroup.
+func isDrover(pid int) (bool, error) {
+	own, err1 := os.Stat("/proc/self/exe")
+	its, err2 := os.Stat("/proc/" + strconv.Itoa(pid) + "/exe")
+	if err1 == nil && err2 == nil && os.SameFile(own, its) {
+		return true, nil
+	}
+	path, err := cgroup.Of(strconv.Itoa(pid))
+	if err != nil {
+		return false, err
+	}
+	return path == "/drover/"+keeper.Group, nil
+}
+
+// ownGroup returns the cgroup that contains exactly the tree, or "".
+func ownGroup(h *resources.Host, tree []int) (string, error) {
+	path, err := cgroup.Of(strconv.Itoa(tree[0]))
+	if err != nil || path == "/" || strings.HasPrefix(path, "/..") {
+		return "", err
+	}
+	group := cgroup.Group(filepath.Join(h.Mount, path))
+	in, err := group.Pids()
+	if err != nil {
+		return "", err
+	}
+	mine := map[int]bool{}
+	for _, pid := range tree {
+		mine[pid] = true
+	}
+	for _, pid := range in {
+		if !mine[pid] {
+			return "", nil
+		}
+	}
+	if len(in) != len(tree) {
+		return "", nil
+	}
+	return string(group), nil
+}
+
+// gather moves a whole tree into group. It repeats until a scan finds no process outside; later children start inside.
+func gather(root int, group cgroup.Group) error {
+	if err := group.Make(); err != nil {
+		return err
+	}
+	const looks = 100 // a tree that forks faster than it can be moved
+	for range looks {
+		ps, err := resources.ReadProcesses()
+		if err != nil {
+			return err
+		}
+		inside, err := group.Pids()
+		if err != nil {
+			return err
+		}
+		in := map[int]bool{}
+		for _, pid := range inside {
+			in[pid] = true
+		}
+		outside := 0
+		for _, pid := range ps.Tree(root) {
+			if in[pid] || ps[pid].Zombie() {
+				continue
+			}
+			outside++
+			if err := group.Move(pid); err != nil && !resources.GonePid(pid) {
+				return err
+			}
+		}
+		if outside == 0 {
+			return nil
+		}
+	}
+	return errs.New(errs.Refused, "the tree of process %d forks faster than its processes can be moved into a cgroup", root)
+}
+
+func moveAll(from, to cgroup.Group) error {
+	pids, err := from.Pids()
+	for _, pid := range pids {
+		if e := to.Move(pid); e != nil && !resources.GonePid(pid) {
+			err = errors.Join(err, e)
+		}
+	}
+	return err
+}
+
+// limitsLeft names the limits that an adopted tree loses when it leaves a cgroup which it has shared with others.
+func limitsLeft(shared cgroup.Group) (notes []string) {
+	for _, limits := range settings.Inherited(shared) {
+		notes = append(notes, "it has a cgroup of its own now, and is no longer under "+limits)
+	}
+	return notes
+}

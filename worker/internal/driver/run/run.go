@@ -1,0 +1,136 @@
+// Package run is the driver of the trees that drover starts, in namespaces and a cgroup of their own.
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/worker/cgroup"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
+	"drover/worker/internal/output"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/internal/treestate"
+	"drover/worker/keeper"
+	"drover/worker/oci"
+	"drover/worker/settings"
+	"drover/worker/sight"
+)
+
+// Driver drives the workloads of `drover run`.
+type Driver struct{ driver.Plain }
+
+// Drives implements Driver.
+func (Driver) Drives(s workload.Spec) bool { return s.Kind == workload.Run }
+
+// Attach implements Owner. It starts the command.
+func (d Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) (err error) {
+	if err := h.AddressFree(ctx, r.Spec); err != nil {
+		return err
+	}
+	image, fromImage := oci.Find(r.Spec.Rootfs)
+	if fromImage {
+		r.Place.Root = h.Store.Root(r.Spec.Name)
+	} else if _, err := os.Stat(r.Spec.Rootfs); err != nil && r.Spec.Rootfs != "" {
+		return errs.New(errs.NotFound, "there is no directory or OCI image %s on this host", r.Spec.Rootfs).
+			WithNext("put it there, or choose another --rootfs or --host")
+	} else if len(r.Spec.Command) == 0 {
+		return errs.New(errs.Invalid, "it has no command, and %s is no OCI image on this host", r.Spec.Rootfs).
+			WithNext("put the command after --")
+	}
+	if err := h.Claim(r); err != nil {
+		return err
+	}
+	if err := errors.Join(h.DropRoot(r.Spec.Name), h.ClearOutput(r.Spec.Name)); err != nil {
+		return err
+	}
+	u.Add(func(ctx context.Context) error { return d.Remove(ctx, h, *r, resources.DropOutput) })
+	launch := keeper.Launch{Spec: r.Spec, Output: h.Store.Output(r.Spec.Name)}
+	if fromImage {
+		if launch.Spec, err = h.UnpackImage(ctx, *r, image); err != nil {
+			return err
+		}
+	}
+	if err := resolveUser(ctx, r, &launch); err != nil {
+		return err
+	}
+	if r.Spec.UserName != "" { // a worker that dies now may yet find the tree running
+		if err := h.Store.Put(*r); err != nil {
+			return err
+		}
+	}
+	k, err := makePlace(ctx, h, launch.Spec, &r.Place, false)
+	if err != nil {
+		return err
+	}
+	if err := settings.Asked(r.Spec.Limits).Set(cgroup.Group(r.Place.Cgroup)); err != nil {
+		return err
+	}
+	var ns *os.File
+	if path := h.Address(r.Spec).NetNS(); path != "" {
+		if ns, err = os.Open(path); err != nil {
+			return errs.New(errs.Failed, "open the network namespace: %w", err)
+		}
+		defer ns.Close()
+	}
+	for _, v := range r.Place.Mounted() {
+		launch.Volumes = append(launch.Volumes, keeper.Mount{Host: v.At(), Inside: v.Inside})
+	}
+	if launch.Mounts, err = h.Sees(r.Spec); err != nil {
+		return err
+	}
+	s, err := k.Start(ctx, launch, ns)
+	if err != nil {
+		return err
+	}
+	r.Runs(s.Pid, s.Birth, false)
+	return h.Address(r.Spec).Publish(ctx)
+}
+
+// makePlace makes a place with the tree's root, output and cgroup.
+func makePlace(ctx context.Context, h *resources.Host, s workload.Spec, p *records.Place, fenced bool) (*keeper.Client, error) {
+	return h.Make(ctx, s, p, fenced, func() error {
+		if err := h.PrepareRoot(s, p); err != nil {
+			return err
+		}
+		if err := output.Make(h.Store.Output(s.Name), s); err != nil {
+			return err
+		}
+		return cgroup.Group(p.Cgroup).Make()
+	})
+}
+
+// Files implements Owner.
+func (Driver) Files(h *resources.Host, r records.Record) files.List {
+	list := append(files.List{files.OutputDir(h.Store.Output(r.Spec.Name))}, files.Volumes(r.Place)...)
+	if r.Place.Root != "" {
+		list = append(list, files.RootDir(r.Place.Root))
+	}
+	return list
+}
+
+// External implements Source.
+func (Driver) External(ctx context.Context, h *resources.Host, r records.Record) ([]string, error) {
+	external := []string{"mnt[" + keeper.OutputInside + "]:" + treestate.OutputKey}
+	for i, v := range r.Place.Mounted() {
+		external = append(external, "mnt["+v.Inside+"]:"+treestate.VolumeKey(i))
+	}
+	seen, err := sight.Of(r.Spec, r.Pid)
+	if err != nil && !resources.GonePid(r.Pid) {
+		return nil, errs.New(errs.KindOf(err), "look at what workload %s has mounted: %w", r.Spec.Name, err)
+	}
+	external = append(external, sight.External(seen)...)
+	var ns unix.Stat_t // a tree that is gone has none, and is not dumped either
+	if r.Spec.HasOwnNetwork() && unix.Stat(fmt.Sprintf("/proc/%d/ns/net", r.Pid), &ns) == nil {
+		external = append(external, fmt.Sprintf("net[%d]:%s", ns.Ino, treestate.NetKey))
+	}
+	copies, err := h.RefreshPrograms(ctx, r)
+	return append(external, copies...), err
+}

@@ -1,0 +1,103 @@
+package run
+
+import (
+	"context"
+	"errors"
+
+	"drover/engine"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/internal/treestate"
+	"drover/worker/keeper"
+	"drover/worker/programs"
+	"drover/worker/sight"
+)
+
+// Expect implements Target. It asks for the programs or the root that this host lacks.
+func (Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
+	var wanted *workerapi.Wanted
+	if h.Wants != nil {
+		if wanted, err = h.Wants(ctx, inv); err != nil {
+			return err
+		}
+	}
+	if wanted != nil && wanted.Root {
+		r.Place.Root = h.Store.Root(r.Spec.Name)
+	}
+	r.Place, err = h.Plan(r.Spec, true, r.Place)
+	r.Place.Wanted = wanted
+	return err
+}
+
+// Prepare implements Target.
+func (Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+	return makePlace(ctx, h, r.Spec, &r.Place, true)
+}
+
+// Arrive implements Target.
+func (Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+	return arrival{driver.PlainArrival{Host: h, Record: r}}
+}
+
+type arrival struct{ driver.PlainArrival }
+
+func (a arrival) Options() engine.Options {
+	o, name := a.PlainArrival.Options(), a.Record.Spec.Name
+	o.Root = a.Host.KeeperDir(name).Root()
+	o.External = []string{"mnt[" + treestate.OutputKey + "]:" + a.Host.Store.Output(name)}
+	for i, v := range a.Record.Place.Mounted() {
+		o.External = append(o.External, "mnt["+treestate.VolumeKey(i)+"]:"+v.At())
+	}
+	o.External = append(o.External, a.StagedTmpfs()...)
+	return o
+}
+
+func (a arrival) Engine(k engine.Engine) engine.Engine {
+	return a.PlainArrival.Engine(mounter{k, a.Host, a.Record})
+}
+
+// mounter is an engine whose restores add the mounts that are not in the images: the host's file systems, and the copies
+// of programs that have come with a migration.
+type mounter struct {
+	engine.Engine
+	h   *resources.Host
+	rec records.Record
+}
+
+// Restore implements engine.Engine.
+func (m mounter) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
+	paths, err := m.h.Sees(m.rec.Spec)
+	if err != nil {
+		return nil, err
+	}
+	host, err := sight.Hold(paths)
+	if err != nil {
+		return nil, err
+	}
+	defer host.Close()
+	if m.h.Drill {
+		if err := host.ReadOnly(); err != nil {
+			return nil, err
+		}
+	}
+	if dir := m.h.Store.Output(m.rec.Spec.Name); m.rec.Place.Wanted != nil {
+		treestate.OnceReady(&req, func() error {
+			plan, err := programs.ReadPlan(dir)
+			if plan == nil {
+				return err
+			}
+			return plan.Rebind(files.Through(req.Images), dir, m.rec.Place.Covered)
+		})
+	}
+	hold, err := m.Engine.Restore(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if err := host.MountFor(hold.Pid()); err != nil {
+		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
+	}
+	return hold, nil
+}

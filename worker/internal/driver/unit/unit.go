@@ -1,0 +1,28 @@
+// Package unit is the driver of the services of systemd.
+package unit
+
+import (
+	"context"
+
+	"drover/internal/workload"
+	"drover/worker/internal/driver/process"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/supervisor"
+)
+
+// Driver drives the trees that are adopted by the name of their unit. Once found, they are like any that a service
+// manager has started.
+type Driver struct{ process.Driver }
+
+// Drives implements Driver.
+func (Driver) Drives(s workload.Spec) bool { return s.Find.Unit != "" }
+
+// Attach implements Owner.
+func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	path, err := supervisor.Unit(ctx, r.Spec.Find.Unit)
+	if err != nil {
+		return err
+	}
+	return process.Adopt(ctx, h, r, u, workload.Find{Cgroup: path})
+}

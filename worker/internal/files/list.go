@@ -1,0 +1,180 @@
+// Package files lists the directories that go with a workload, and copies them. A driver returns the List. A Sender
+// writes its changes in passes, and a Receiver applies them, for moves, checkpoints and restore points alike.
+package files
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"drover/internal/workload"
+	"drover/worker/internal/records"
+	"drover/worker/keeper"
+	"drover/worker/mirror"
+	"drover/worker/mounts"
+	"drover/worker/volumes"
+)
+
+// Numbers of a tree's directories. Its volumes have their indexes in its spec.
+const (
+	Output     = -1
+	firstTmpfs = -2 // further ones count down from it
+	Root       = 1_000_000
+	Layer      = Root + 1 // a container's writable layer
+	Log        = Root + 2 // the directory of its log
+)
+
+// Dir is a directory whose files belong to a workload.
+type Dir struct {
+	Number int
+	Inside string // where the tree sees it
+	Host   string // where this host has it
+	About  string // see mirror.Volume
+	// Skip selects the paths that are not the workload's. It may be nil.
+	Skip func(path string) bool
+	// Opener opens it. If it is nil, Host is opened.
+	Opener func() (*os.File, error)
+	// Volume is nil unless it is one of the spec's volumes.
+	Volume *volumes.Volume
+
+	inner []string // the paths of other volumes in it, which are copied separately
+	again bool     // an earlier volume is the same directory
+}
+
+// List has all directories that go with a workload, in moves, checkpoints and restore points alike. Its tmpfs mounts
+// come and go, so a sender lists those.
+type List []Dir
+
+// OutputDir returns the directory of a tree's stdout and stderr.
+func OutputDir(host string) Dir {
+	return Dir{Number: Output, Inside: keeper.OutputInside, Host: host}
+}
+
+// RootDir returns a tree's root file system.
+func RootDir(host string) Dir {
+	return Dir{Number: Root, Inside: "/", Host: host, About: mirror.Root}
+}
+
+// Volumes lists those of a place's volumes that are not shared.
+func Volumes(p records.Place) (all List) {
+	for i, v := range p.Volumes {
+		if !v.Shared {
+			d := Dir{Number: i, Inside: v.Inside, Host: v.Host, Skip: volumes.Own, Opener: v.OpenDir, Volume: &v}
+			d.inner, d.again = within(p, i)
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// Find returns the directory with that number.
+func (l List) Find(number int) (Dir, bool) {
+	if i := slices.IndexFunc(l, func(d Dir) bool { return d.Number == number }); i >= 0 {
+		return l[i], true
+	}
+	return Dir{}, false
+}
+
+// Distinct returns the list without volumes that are the same directory as an earlier one.
+func (l List) Distinct() List {
+	return slices.DeleteFunc(slices.Clone(l), func(d Dir) bool { return d.again })
+}
+
+// Open opens each distinct directory for reading. The caller closes them, even after an error.
+func (l List) Open() (all []mirror.Volume, err error) {
+	for _, d := range l.Distinct() {
+		v, err := d.Open()
+		if err != nil {
+			return all, err
+		}
+		all = append(all, v)
+	}
+	return all, nil
+}
+
+// Open opens the directory for reading, without the volumes in it.
+func (d Dir) Open() (mirror.Volume, error) {
+	v, err := d.OpenCopy()
+	if skip := v.Skip; len(d.inner) > 0 {
+		v.Skip = func(path string) bool { return skip(path) || slices.Contains(d.inner, path) }
+	}
+	return v, err
+}
+
+// OpenCopy opens the directory for receiving files.
+func (d Dir) OpenCopy() (v mirror.Volume, err error) {
+	if v = (mirror.Volume{Number: d.Number, Skip: d.Skip, About: d.About}); v.Skip == nil {
+		v.Skip = Nothing
+	}
+	if d.Opener != nil {
+		v.Dir, err = d.Opener()
+	} else {
+		v.Dir, err = os.Open(d.Host)
+	}
+	return v, err
+}
+
+// openRoot is OpenCopy for a caller that needs an os.Root.
+func (d Dir) openRoot() (*os.Root, error) {
+	if d.Volume != nil {
+		return d.Volume.Open()
+	}
+	return os.OpenRoot(d.Host)
+}
+
+// Sync flushes the output and the volumes to disk. A root is on the disk of the output.
+func (l List) Sync(ctx context.Context) error {
+	for _, d := range l {
+		if err := ctx.Err(); err != nil || d.Number >= Root {
+			return err
+		}
+		if err := cmp.Or(d.Volume, &volumes.Volume{Volume: workload.Volume{Host: d.Host}}).Sync(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SyncShared flushes a place's shared volumes, so that every host sees what was written to them.
+func SyncShared(p records.Place) error {
+	for _, v := range p.Volumes {
+		if v.Shared {
+			if err := v.Sync(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Nothing is the mirror.Volume.Skip that skips no path.
+func Nothing(string) bool { return false }
+
+// CloseAll closes the directories.
+func CloseAll(all []mirror.Volume) {
+	for _, v := range all {
+		v.Dir.Close()
+	}
+}
+
+// within returns the paths of other volumes nested in volume i, which are copied separately. again is true if an
+// earlier volume is the same directory.
+func within(p records.Place, i int) (inner []string, again bool) {
+	all := p.Volumes
+	at := mounts.Resolve(all[i].Host)
+	for j, other := range all {
+		switch dir := mounts.Resolve(other.Host); {
+		case j == i || other.Shared:
+		case dir == at:
+			again = again || j < i
+		case mounts.Below(at, dir):
+			path, err := filepath.Rel(at, dir)
+			if err == nil {
+				inner = append(inner, path)
+			}
+		}
+	}
+	return inner, again
+}

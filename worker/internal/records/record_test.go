@@ -1,0 +1,61 @@
+package records
+
+import (
+	"encoding/json"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+)
+
+func TestRecordsComeBackAsTheyWereSaved(t *testing.T) {
+	s := &Store{dir: t.TempDir()}
+	if all, err := s.load(); err != nil || len(all) != 0 {
+		t.Fatalf("an empty store holds %v, %v", all, err)
+	}
+	r := Record{
+		Format: Format, Spec: workload.Spec{Name: "w", Kind: workload.Run, Command: []string{"x"}}, Epoch: 7, State: workload.Migrating, Pid: 5, Birth: 6,
+		Migration: "m", Role: "source", Place: Place{Cgroup: "/c", Made: []string{"/a"}}, KeepStopped: []int{3},
+	}
+	if err := s.save(r); err != nil {
+		t.Fatal(err)
+	}
+	r.Epoch = 8
+	if err := s.save(r); err != nil {
+		t.Fatal(err)
+	}
+	all, err := s.load()
+	if err != nil || len(all) != 1 || !reflect.DeepEqual(all[0], r) {
+		t.Fatalf("loaded %+v, %v; want %+v", all, err, r)
+	}
+	info, err := os.Stat(s.file("w"))
+	if err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("the record's mode is %v, %v", info.Mode(), err)
+	}
+}
+
+func TestATornRecordIsAnErrorNotAForgottenTree(t *testing.T) {
+	for _, content := range []string{"", "{", `{"spec":{"name":"other"}}`} {
+		s := &Store{dir: t.TempDir()}
+		if err := os.MkdirAll(s.Home("w"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(s.file("w"), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.load(); err == nil || errs.NextOf(err) == "" {
+			t.Errorf("a record of %q was loaded: %v", content, err)
+		}
+	}
+}
+
+func TestTheRecordOfAWorkloadThatMovedAwayHasNothingSecret(t *testing.T) {
+	r := Record{Spec: workload.Spec{Name: "db", Command: []string{"run", "SECRET"}, Env: []string{"KEY=SECRET"}}, State: workload.Running}
+	left, err := json.Marshal(r.Left(2))
+	if err != nil || strings.Contains(string(left), "SECRET") || !strings.Contains(string(left), `"epoch":2`) {
+		t.Errorf("left is %s, %v", left, err)
+	}
+}

@@ -1,0 +1,139 @@
+package records
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"drover/internal/durable"
+	"drover/internal/errs"
+	"drover/internal/workload"
+)
+
+// Store keeps the records, in one file for each workload and in memory. It is safe for concurrent use, but only one
+// caller at a time may change a record.
+type Store struct {
+	dir string
+
+	mu  sync.Mutex
+	all map[string]Record
+}
+
+// OpenStore reads all records. One that cannot be read is an error: a worker that forgot a tree could start a second one.
+func OpenStore(dir string) (*Store, error) {
+	s := &Store{dir: dir, all: map[string]Record{}}
+	all, err := s.load()
+	for _, r := range all {
+		s.all[r.Spec.Name] = r
+	}
+	return s, err
+}
+
+// Get returns a workload's record. An unknown one is gone, at epoch 0.
+func (s *Store) Get(name string) Record {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r, ok := s.all[name]; ok {
+		return r
+	}
+	return Record{State: Gone, Spec: workload.Spec{Name: name}}
+}
+
+// All returns every record, sorted by name.
+func (s *Store) All() []Record {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.SortedFunc(maps.Values(s.all), func(a, b Record) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
+}
+
+// Others returns the records of all workloads that are on this host or on their way to it, except the named one.
+func (s *Store) Others(name string) []Record {
+	return slices.DeleteFunc(s.All(), func(r Record) bool { return r.Spec.Name == name || r.State == Gone })
+}
+
+// Put saves r to disk, and then makes it its workload's record.
+func (s *Store) Put(r Record) error {
+	if err := s.save(r); err != nil {
+		return err
+	}
+	s.Change(r.Spec.Name, func(is *Record) { *is = r })
+	return nil
+}
+
+// Change changes a record in memory only.
+func (s *Store) Change(name string, f func(*Record)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.all[name]
+	if f(&r); r.Spec.Name == name {
+		s.all[name] = r
+	}
+}
+
+// Dir returns the state directory.
+func (s *Store) Dir() string { return s.dir }
+
+// Home returns the directory of a workload's record and output.
+func (s *Store) Home(name string) string { return filepath.Join(s.dir, "workloads", name) }
+
+// Output returns the directory of its stdout and stderr.
+func (s *Store) Output(name string) string {
+	return filepath.Join(s.Home(name), "output")
+}
+
+// Root returns the directory of its own root file system.
+func (s *Store) Root(name string) string { return filepath.Join(s.Home(name), "root") }
+
+func (s *Store) file(name string) string { return filepath.Join(s.Home(name), "record.json") }
+
+// save replaces the record atomically and durably.
+func (s *Store) save(r Record) error {
+	r.Format = Format
+	b, err := json.MarshalIndent(r, "", " ")
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(s.Home(r.Spec.Name), 0o700); err != nil {
+		return errs.New(errs.Failed, "make the directory of workload %s: %w", r.Spec.Name, err)
+	}
+	if err := durable.Replace(s.file(r.Spec.Name), b); err != nil {
+		return errs.New(errs.Failed, "write the record of workload %s: %w", r.Spec.Name, err)
+	}
+	return nil
+}
+
+func (s *Store) load() ([]Record, error) {
+	if err := os.MkdirAll(filepath.Join(s.dir, "workloads"), 0o700); err != nil {
+		return nil, errs.New(errs.Failed, "make the state directory: %w", err)
+	}
+	entries, err := os.ReadDir(filepath.Join(s.dir, "workloads"))
+	if err != nil {
+		return nil, err
+	}
+	var all []Record
+	for _, e := range entries {
+		b, err := os.ReadFile(s.file(e.Name()))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // the host crashed before the first save, so nothing was started
+		}
+		var r Record
+		if err == nil {
+			err = json.Unmarshal(b, &r)
+		}
+		if err == nil && r.Spec.Name != e.Name() {
+			err = errs.New(errs.Failed, "it is of workload %q", r.Spec.Name)
+		}
+		if err != nil {
+			return nil, errs.New(errs.Failed, "read the record %s: %w", s.file(e.Name()), err).
+				WithNext("see whether its tree runs, end it, and move the file away")
+		}
+		all = append(all, r)
+	}
+	return all, nil
+}

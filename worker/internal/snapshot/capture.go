@@ -1,0 +1,199 @@
+// Package snapshot captures a tree with its files, and restores it: for checkpoints, restore points and drills. The
+// caller holds the workload's lock and ends the tree's hold. Start with capture and Restoration; Manifest and Dir are
+// the stored form.
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"time"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/wait"
+	"drover/internal/workload"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/internal/treestate"
+	"drover/worker/mirror"
+)
+
+// Subject is a tree that is to be captured.
+type Subject struct {
+	Host   *resources.Host
+	Driver driver.Driver
+	Record records.Record // with its discovered directories
+	Engine engine.Engine  // that dumps it
+	CRIU   string         // its version
+}
+
+// capture saves a tree with its files as of one instant: most of it in rounds while the tree runs, and the rest while it
+// is frozen. A checkpoint and a restore point differ only in where that goes, and in who copies the memory.
+type capture struct {
+	Subject
+	sender *files.Sender
+	// A checkpoint's files go to copies. A restore point's go to held and its memory through tracked; those are nil for a
+	// checkpoint.
+	copies  *Dir
+	held    *spool
+	tracked *trackedMemory
+
+	torn     bool // a pass of the frozen tree was cut short
+	noEvents bool // large files are read whole when they change
+}
+
+func newCapture(s Subject) capture {
+	return capture{Subject: s, sender: files.NewSender(s.Host.Log.With("workload", s.Record.Spec.Name))}
+}
+
+// Rounds continue while they help. There are at least two, because the last one's pages are read again in the freeze.
+const (
+	leastRounds = 2
+	mostRounds  = 5
+	shortRound  = 100 * time.Millisecond
+	fewPages    = 512
+	// longRound is the round duration above which files without change events are scanned again. Each scan reads every
+	// changed file in full, and the freeze does that anyway.
+	longRound = time.Second
+	// mostHeld is how many bytes the rounds buffer. The buffer is sent after the freeze, so that rounds need not wait
+	// for the link.
+	mostHeld = 256 << 20
+)
+
+// rounds makes at least least rounds, and continues while they help. What does not fit into held goes to out.
+func (c *capture) rounds(ctx context.Context, out io.Writer, least int) error {
+	for n, before := 1, time.Duration(math.MaxInt64); ; n++ {
+		begun := time.Now()
+		to := &spill{held: c.held, most: mostHeld, out: out}
+		found, err := c.tracked.round(ctx, to)
+		if err != nil {
+			return err
+		}
+		mounted, err := c.meetMounts()
+		if err == nil && (mounted || !c.noEvents || before > longRound) {
+			err = c.sendFiles(ctx, mirror.Look{}, to)
+		}
+		if err != nil {
+			return err
+		}
+		took := time.Since(begun)
+		// A round that has mostly read the pages of the one before is followed by a much shorter one.
+		shrinks := found.Again > max(fewPages, 2*found.Emitted)
+		if n == mostRounds || n >= least && !shrinks && (took < shortRound || took > before/2 && !to.spilled) {
+			return nil
+		}
+		before = took
+	}
+}
+
+// meetMounts refreshes the list of the tree's tmpfs mounts and reports whether it changed. A checkpoint leaves them to
+// CRIU, which archives them during the freeze.
+func (c *capture) meetMounts() (changed bool, err error) {
+	if c.copies != nil || !c.Record.Spec.Traits().OwnTmpfs {
+		return false, nil
+	}
+	here, err := c.Driver.Tmpfs(c.Record, engine.Options{})
+	if err != nil {
+		return false, err
+	}
+	return c.sender.Meet(here), nil
+}
+
+func (c *capture) list() files.List { return c.Driver.Files(c.Host, c.Record) }
+
+// sendFiles sends what has changed in the tree's files: to the copies of a checkpoint, or else to out.
+func (c *capture) sendFiles(ctx context.Context, look mirror.Look, out io.Writer) error {
+	list, name := c.list(), c.Record.Spec.Name
+	send := func(out io.Writer) error {
+		found, err := c.sender.Pass(ctx, list, c.Record.Pids, look, out)
+		if found.Scanned != nil {
+			c.Host.Log.Info("every pass looks at all files of a volume", "workload", name, "why", found.Scanned)
+		}
+		if found.NoEvents != nil {
+			c.noEvents = true
+			c.Host.Log.Info("large files are read whole when they change", "workload", name, "why", found.NoEvents)
+		}
+		return err
+	}
+	switch {
+	case len(list) == 0:
+		return nil
+	case c.copies != nil:
+		return c.copies.updateCopies(ctx, send)
+	}
+	return send(out)
+}
+
+// describe begins the manifest of a dump of the tree, whose current record is r.
+func (c *capture) describe(r records.Record, options engine.Options, final migration.FinalState) Manifest {
+	m := Manifest{Format: 1, Spec: r.Spec, Epoch: r.Epoch, Final: final, Engine: c.CRIU, Made: time.Now().UTC(), KeepStopped: r.KeepStopped}
+	if r.State != workload.Stopped {
+		m.KeepStopped = resources.StoppedIn(r.Pids())
+	}
+	for _, d := range c.list().Distinct() {
+		m.Format, m.Copies = 2, append(m.Copies, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host})
+	}
+	options.External = treestate.Merge(options.External, c.sender.External())
+	m.Options, m.InMemory = options, c.sender.Tmpfs()
+	return m
+}
+
+// dump writes the images, and returns while the tree is held. What has changed since the last round is copied meanwhile.
+// frozen is called when the tree stands still.
+func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest, frozen func(at time.Time)) (engine.Hold, error) {
+	last := mirror.Look{When: mirror.Still, Last: true}
+	req.AtFreeze = func(context.Context) error { // finish copying even if the dump fails: see Retry
+		last.Since = time.Now()
+		frozen(last.Since)
+		if changed, err := c.meetMounts(); changed || err != nil {
+			return errors.Join(err, errs.New(errs.Failed, "the tree has mounted or unmounted a tmpfs just now: %w", engine.ErrMoment))
+		}
+		err := c.tracked.changed(ctx, c.held)
+		if err == nil {
+			err = c.sendFiles(ctx, mirror.Look{When: mirror.Still, Since: last.Since}, c.held)
+		}
+		c.torn, last.When = err != nil, mirror.Again
+		return err
+	}
+	hold, err := c.Engine.Dump(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if treestate.AddsToNetwork(req.Images) {
+		m.Format = networkFormat
+	}
+	return hold, c.sendFiles(ctx, last, c.held) // CRIU has made links to deleted open files
+}
+
+// Attempts and pause for a dump that fails transiently.
+const (
+	freezeTries = 8
+	freezePause = 50 * time.Millisecond
+)
+
+// Retry calls freeze until it does not fail for the moment. What a failed attempt has copied counts as sent; later changes
+// are detected again.
+func (c *capture) Retry(ctx context.Context, freeze func() error) error {
+	for try := 1; ; try++ {
+		if err := freeze(); !errors.Is(err, engine.ErrMoment) || c.torn || try == freezeTries {
+			return err
+		}
+		if !wait.Sleep(ctx, freezePause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// Commit applies a dump's final state, or releases a restored tree.
+func Commit(ctx context.Context, hold engine.Hold) (engine.Stats, error) {
+	stats, err := hold.Commit(ctx)
+	if err != nil {
+		return stats, errs.New(errs.KindOf(err), "apply the final state: %w", err)
+	}
+	return stats, nil
+}

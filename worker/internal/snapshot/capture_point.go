@@ -1,0 +1,136 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"drover/engine"
+	"drover/engine/image"
+	"drover/engine/track"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/worker/internal/records"
+	"drover/worker/keeper"
+	"drover/worker/mounts"
+	"drover/worker/points"
+)
+
+// Points captures a tree again and again, as a stream of changes for the hosts that keep its restore points.
+type Points struct {
+	capture
+	Images string   // the directory of each point's images, on a tmpfs
+	sent   []string // the names of the previous point's
+}
+
+// NewPoints takes ownership of the tree's tracker. thawed limits a context to the time in which the tree can be
+// tracked.
+func NewPoints(s Subject, tracker track.Tracker, thawed func(context.Context) (context.Context, func())) (*Points, error) {
+	// The leading dot separates the directory from those of incoming trees, which are named after workloads.
+	p := &Points{capture: newCapture(s), Images: s.Host.Images(".point-" + s.Record.Spec.Name)}
+	p.tracked = &trackedMemory{tracker: tracker, thawed: thawed, sent: points.NewMemory(), log: s.Host.Log}
+	var err error
+	if p.held, err = newSpool(); err != nil {
+		p.Close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// Close detaches from the tree and frees all resources.
+func (p *Points) Close() {
+	if err := p.tracked.tracker.Close(); err != nil {
+		p.Host.Log.Warn("tracker not detached", "workload", p.Record.Spec.Name, "error", err)
+	}
+	p.sender.Close()
+	if p.held != nil {
+		p.held.file.Close()
+	}
+	_ = os.RemoveAll(p.Images)
+}
+
+// First reports whether no point has been sent yet.
+func (p *Points) First() bool { return p.sent == nil }
+
+// Begin makes the rounds of a point, until ready no longer asks for more.
+func (p *Points) Begin(ctx context.Context, out io.Writer, ready func(context.Context) (again bool)) error {
+	p.held.reset()
+	for least := leastRounds; ; least = 1 {
+		if err := p.rounds(ctx, out, least); err != nil || !ready(ctx) {
+			return err
+		}
+	}
+}
+
+// NewDir returns an empty directory for the next Dump. The caller closes it.
+func (p *Points) NewDir() (*Dir, error) {
+	if err := os.RemoveAll(p.Images); err != nil {
+		return nil, err
+	}
+	return NewDir(p.Images)
+}
+
+// Dump completes a point except for its seal, and returns while the tree is held. After an error the tree may be held too.
+// r is the current record. connections says that the point has the TCP connections, whose traffic the caller has paused.
+func (p *Points) Dump(
+	ctx context.Context, r records.Record, dir *Dir, options engine.Options, connections bool, frozen func(at time.Time),
+) (engine.Hold, Manifest, error) {
+	m := p.describe(r, options, migration.Running)
+	req := engine.DumpRequest{Tree: r.Tree(), Options: m.Options, FinalState: migration.Running, Images: dir.File, Lazy: true, LazyShared: true}
+	req.Options.ClosedTCP, req.Options.QuietTCP = !connections, connections
+	m.Format, m.Point, m.Options.ClosedTCP = 2, true, true // the connections move on, so only a special restore resumes them
+	hold, err := p.dump(ctx, req, &m, frozen)
+	if err == nil {
+		err = p.keepsNames(r)
+	}
+	if err == nil {
+		err = p.tracked.rest(r.Tree(), p.Images, p.held)
+	}
+	return hold, m, err
+}
+
+// Seal writes the manifest, after the tree has been released.
+func (p *Points) Seal(ctx context.Context, dir *Dir, m Manifest) error {
+	m.Memory = p.tracked.sent.Parts()
+	_, _, err := Seal(ctx, dir, m)
+	return err
+}
+
+// Send writes the rest of a sealed point to out, and removes its images here.
+func (p *Points) Send(out io.Writer) (err error) {
+	if err := p.held.copyTo(out); err != nil {
+		return err
+	}
+	p.held.shrink()
+	if p.sent, err = points.SendImages(out, p.Images, p.sent); err == nil {
+		err = p.tracked.trim(p.Images, out)
+	}
+	return errors.Join(err, os.RemoveAll(p.Images))
+}
+
+// keepsNames rejects a point that could not be restored: a file is open under a deleted name, and CRIU's temporary link
+// to it is outside every volume.
+func (p *Points) keepsNames(r records.Record) error {
+	named, err := image.LinkRemaps(p.Images)
+	if err != nil {
+		return err
+	}
+	copied := []string{keeper.OutputInside}
+	for _, v := range r.Spec.Volumes {
+		copied = append(copied, v.Inside)
+	}
+	for _, m := range p.sender.Tmpfs() {
+		copied = append(copied, m.Inside)
+	}
+	for _, path := range named {
+		if !slices.ContainsFunc(copied, func(dir string) bool { return mounts.Below(dir, path) }) {
+			return errs.New(errs.Refused, "it has a file open in %s whose name is gone, and which is in no volume: no other host has it", filepath.Dir(path)).
+				WithNext("give the workload a volume there")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,201 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+
+	"drover/engine"
+	"drover/engine/image"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/internal/treestate"
+	"drover/worker/keeper"
+	"drover/worker/mounts"
+	"drover/worker/network"
+	"drover/worker/programs"
+)
+
+// Restoration restores a tree from a checkpoint or a restore point, also for a drill.
+type Restoration struct {
+	Host     *resources.Host
+	Driver   driver.Driver
+	From     *Dir
+	Manifest Manifest
+}
+
+// Run restores the tree into a new place, and leaves it in its final state. r is the record of a starting workload; it
+// gets the tree, and notes for the user. u gets what undoes the restore.
+func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Undo, final migration.FinalState) error {
+	h := x.Host
+	free := make(chan error, 1)
+	asking, end := context.WithCancel(ctx)
+	defer end()
+	go func() { free <- h.AddressFree(asking, r.Spec) }() // the tree stays fenced until this has finished
+	if err := h.Claim(r); err != nil {
+		return err
+	}
+	if err := x.BringFiles(ctx, r, u); err != nil {
+		return err
+	}
+	u.Add(func(ctx context.Context) error { return x.Driver.Remove(ctx, h, *r, resources.KeepFiles) })
+	k, err := x.Driver.Prepare(ctx, h, r)
+	if err != nil {
+		return err
+	}
+	staged := &files.Receiver{Workload: r.Spec.Name}
+	if len(x.Manifest.InMemory) > 0 {
+		staged.Staging = h.Staging(r.Spec.Name)
+		if err := staged.FillTmpfs(ctx, x.Manifest.InMemory, x.From.key, x.From.openCopy); err != nil {
+			return err
+		}
+	}
+	req := engine.RestoreRequest{Images: x.From.File, FinalState: final, Cgroup: r.Place.Cgroup}
+	if x.Manifest.Point {
+		p, err := x.assemble(ctx, r.Spec.Name, req.Cgroup)
+		if err != nil {
+			return err
+		}
+		defer p.close()
+		req.Images, req.Lazy = p.dir, p.lazily
+	}
+	hold, err := x.rebuild(ctx, r, k, req)
+	if err != nil {
+		return err
+	}
+	u.Add(hold.Abort)
+	if req.Lazy {
+		if err := FillerOf(h, r.Spec.Name).vouched(ctx); err != nil {
+			return err
+		}
+	}
+	if err := <-free; err != nil {
+		return err
+	}
+	if err := CommitVouched(ctx, hold); err != nil {
+		return err
+	}
+	if err := errors.Join(k.Forget(ctx), staged.LeaveTmpfs(ctx)); err != nil {
+		return err
+	}
+	s, err := k.State(ctx)
+	if err != nil {
+		return err
+	}
+	r.Runs(s.Pid, s.Birth, final == migration.Stopped)
+	return Reach(ctx, h, *r)
+}
+
+// rebuild restores the images of req through the keeper k, and returns while the tree is held.
+func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.Client, req engine.RestoreRequest) (engine.Hold, error) {
+	req.Options = x.Driver.Arrive(x.Host, *r).Options()
+	if err := x.restorePrograms(r, &req); err != nil {
+		return nil, err
+	}
+	if x.Host.Drill {
+		layers, err := x.Host.Cover(ctx, k, r.Spec)
+		if err := errors.Join(err, x.mountFound(r.Spec, req.Images)); err != nil {
+			return nil, err
+		}
+		req.Options.External = append(req.Options.External, layers...)
+	}
+	if path := x.Host.Address(r.Spec).NetNS(); path != "" {
+		ns, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer ns.Close()
+		req.Inherit = map[string]*os.File{treestate.NetKey: ns}
+	}
+	checked := *r
+	if len(x.Manifest.Copies) == 0 {
+		checked.Place.Volumes = nil // they stay as they are
+	}
+	with := treestate.NewRestorer(x.Host, *r, x.Driver.Arrive(x.Host, checked).Engine(k))
+	hold, err := with.Restore(ctx, req)
+	r.Notes = append(asideNotes(r.Restoring), with.Missed...)
+	return hold, err
+}
+
+// restorePrograms makes a restore use the program copies in its checkpoint or restore point.
+func (x Restoration) restorePrograms(r *records.Record, req *engine.RestoreRequest) error {
+	if len(x.Manifest.Copies) == 0 { // the output is not the checkpoint's
+		return nil
+	}
+	output := x.Host.Store.Output(r.Spec.Name)
+	plan, err := programs.ReadPlan(output)
+	if plan == nil {
+		return err
+	}
+	if err := x.Host.MakeStubs(r, plan.Paths()); err != nil {
+		return err
+	}
+	if x.Manifest.Point {
+		return plan.Rebind(files.Through(req.Images), output, r.Place.Covered)
+	}
+	for _, file := range plan.Paths() {
+		if !slices.Contains(r.Place.Covered, file) {
+			return errs.New(errs.Refused, "the checkpoint's copy of %s cannot be mounted there on this host", file).
+				WithNext("put any regular file at that path, with no link on the way to it")
+		}
+	}
+	external, err := programs.Mounts(files.Through(req.Images), output)
+	req.Options.External = append(req.Options.External, external...)
+	return err
+}
+
+// mountFound makes a drill mount the copies of discovered directories like named volumes. The tree had no mounts there,
+// and would otherwise write to this host's directories.
+func (x Restoration) mountFound(s workload.Spec, images *os.File) error {
+	if len(x.Manifest.Unmounted) == 0 {
+		return nil
+	}
+	if !x.Manifest.Point {
+		return errs.New(errs.Refused, "the checkpoint has its host's %s: a drill would write there", x.Manifest.Unmounted[0]).
+			WithNext("drill a restore point")
+	}
+	seen, err := x.Host.Sees(s)
+	if err != nil {
+		return err
+	}
+	var added []image.AddedMount
+	for _, at := range seen { // parent mounts, which the images lack if nothing was open in them
+		if slices.ContainsFunc(x.Manifest.Unmounted, func(dir string) bool { return mounts.Below(at, dir) }) {
+			added = append(added, image.AddedMount{At: at, Key: engine.SamePath + at})
+		}
+	}
+	for i, v := range s.Volumes {
+		if slices.Contains(x.Manifest.Unmounted, v.Inside) {
+			added = append(added, image.AddedMount{At: v.Inside, Key: treestate.VolumeKey(i)})
+		}
+	}
+	return image.AddMounts(files.Through(images), keeper.OutputInside, added)
+}
+
+// Reach opens the network of a tree that was restored. The connections that it had in its restore point are closed;
+// their peers are told in the background.
+func Reach(ctx context.Context, h *resources.Host, r records.Record) error {
+	at := h.Address(r.Spec)
+	err := at.Publish(ctx)
+	if err != nil || !r.Options.ClosedTCP || !at.Connected() {
+		return err
+	}
+	log := h.Log.With("workload", r.Spec.Name)
+	peers, err := image.Connections(h.Images(r.Spec.Name))
+	if err != nil {
+		log.Warn("idle clients are not told that their connections have ended", "error", err)
+		return nil
+	}
+	h.Go(func(ctx context.Context) {
+		if err := network.ResetPeers(ctx, at.NetNS(), peers); err != nil && ctx.Err() == nil {
+			log.Warn("idle clients may not know that their connections have ended", "error", err)
+		}
+	})
+	return nil
+}

@@ -1,0 +1,210 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/worker/internal/files"
+	"drover/worker/internal/records"
+	"drover/worker/internal/resources"
+	"drover/worker/keeper"
+	"drover/worker/mirror"
+	"drover/worker/mounts"
+	"drover/worker/volumes"
+)
+
+// A restore copies a checkpoint's files into the workload's directories, after setting their content aside as a
+// migration does. If the restore fails or its worker dies, all of that is undone. The record lists what is set aside
+// before anything is renamed.
+
+// BringFiles puts the files of a checkpoint in place. Directories that hold the same files already are left as they
+// are.
+func (x Restoration) BringFiles(ctx context.Context, r *records.Record, u *resources.Undo) error {
+	if len(x.Manifest.Copies) == 0 {
+		return nil
+	}
+	planned, err := x.planFiles(ctx, *r)
+	if err != nil || len(planned) == 0 {
+		return err
+	}
+	r.Restoring = &records.Restoring{Before: r.Restoring.Before, Files: planned}
+	r.Place.Volumes = slices.Clone(r.Place.Volumes)
+	save := func() error { return x.Host.Store.Put(*r) }
+	u.Add(func(context.Context) error { return TakeFilesBack(x.Host, *r) })
+	if err := save(); err != nil {
+		return err
+	}
+	for i := range planned {
+		f := &planned[i]
+		if err := x.Host.ReceiveVolume(r.Spec.Name, &r.Place, &f.Volume, save); err != nil {
+			return err
+		}
+		if f.Number != files.Output && f.Number != files.Root {
+			r.Place.Volumes[f.Number] = afterRestore(*f, r.Place.Volumes[f.Number])
+		}
+	}
+	if err := save(); err != nil { // record drover's directories before filling them
+		return err
+	}
+	return copyBack(ctx, x.From, planned)
+}
+
+// planFiles lists the directories that are to get files of a checkpoint, outer ones first. It changes nothing.
+func (x Restoration) planFiles(ctx context.Context, r records.Record) (planned []records.Replaced, err error) {
+	if err := CheckOutsideVolumes(x.Host, x.From.Path(), r); err != nil {
+		return nil, err
+	}
+	nested := slices.ContainsFunc(r.Spec.Volumes, func(v workload.Volume) bool { return volumes.IsInner(v, r.Spec.Volumes) })
+	disks := map[uint64]int64{} // free bytes per device, minus planned copies
+	for _, c := range x.Manifest.Copies {
+		alone := !nested || c.Volume == files.Output // else it may be set aside with another one
+		if alone && x.hasCopied(ctx, r, c) {
+			continue
+		}
+		f := records.Replaced{Number: c.Volume}
+		switch c.Volume {
+		case files.Root:
+			f.Volume, err = volumes.Incoming(workload.Volume{Host: r.Place.Root, Inside: "/"}, nil)
+		case files.Output:
+			f.Volume, err = volumes.Incoming(workload.Volume{Host: x.Host.Store.Output(r.Spec.Name), Inside: keeper.OutputInside}, nil)
+		default:
+			v := r.Spec.Volumes[c.Volume]
+			if other := x.Host.UserOf(r.Spec.Name, v.Host); other != "" {
+				return nil, errs.New(errs.Conflict, "volume %s is also workload %s's on this host, which would lose its files", v.Host, other).
+					WithNext("restore it on another host, or remove the other one with `drover rm %s`", other)
+			}
+			if err := x.Host.MayReplace(ctx, v); err != nil {
+				return nil, err
+			}
+			f.Volume, err = volumes.Incoming(v, r.Spec.Volumes)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if err := takeRoom(disks, f.Host, c.Bytes); err != nil {
+			return nil, err
+		}
+		planned = append(planned, f)
+	}
+	slices.SortStableFunc(planned, func(a, b records.Replaced) int { return cmp.Compare(mounts.Resolve(a.Host), mounts.Resolve(b.Host)) })
+	return planned, nil
+}
+
+// hasCopied reports whether a workload's directory already matches the checkpoint's copy. It returns false on any
+// error.
+func (x Restoration) hasCopied(ctx context.Context, r records.Record, c fileCopy) bool {
+	if c.SHA256 == "" { // a restore point: comparing would be slower than copying
+		return false
+	}
+	d, _ := x.Driver.Files(x.Host, r).Find(c.Volume)
+	now, err := d.Open()
+	if err != nil {
+		return false
+	}
+	defer now.Dir.Close()
+	dir, err := x.From.openCopy(c.Volume)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	was, _, err1 := mirror.Fingerprint(ctx, mirror.Volume{Dir: dir, Skip: files.Nothing}, mirror.Names)
+	is, _, err2 := mirror.Fingerprint(ctx, now, mirror.Names)
+	if err1 != nil || err2 != nil || is != was {
+		return false
+	}
+	is, _, err = mirror.Fingerprint(ctx, now, mirror.All)
+	return err == nil && is == c.SHA256
+}
+
+// afterRestore returns a volume's record once it holds the checkpoint's files; was is its previous record. It keeps the
+// original SetAside, so that the host gets its own files back when the workload leaves, not the workload's older ones.
+func afterRestore(f records.Replaced, was volumes.Volume) volumes.Volume {
+	v := f.Volume
+	if was.Brought && was.Within == v.Within {
+		v.SetAside, v.Was = was.SetAside, was.Was
+	}
+	return v
+}
+
+// takeRoom subtracts need from the free space of dir's disk, and fails if there is too little.
+func takeRoom(disks map[uint64]int64, dir string, need int64) error {
+	for !files.Exists(dir) {
+		dir = filepath.Dir(dir)
+	}
+	var st unix.Stat_t
+	if err := unix.Stat(dir, &st); err != nil {
+		return &os.PathError{Op: "look at", Path: dir, Err: err}
+	}
+	if _, known := disks[st.Dev]; !known {
+		free, err := files.FreeAt(dir)
+		if err != nil {
+			return err
+		}
+		disks[st.Dev] = free
+	}
+	if free := disks[st.Dev]; need > free {
+		return errs.New(errs.Refused, "the checkpoint's files need %s in %s, and %s are free", files.Megabytes(need), dir, files.Megabytes(free)).
+			WithNext("free some there: what is there now is kept")
+	}
+	disks[st.Dev] -= need
+	return nil
+}
+
+// copyBack fills the directories from their copies.
+func copyBack(ctx context.Context, from *Dir, planned []records.Replaced) error {
+	var all []mirror.Volume
+	defer func() { files.CloseAll(all) }()
+	for _, f := range planned {
+		dir, err := from.openCopy(f.Number)
+		if err != nil {
+			return err
+		}
+		all = append(all, mirror.Volume{Number: f.Number, Dir: dir, Skip: files.Nothing, Key: from.key})
+	}
+	return files.CopyOnce(ctx, all, func(in io.Reader) error {
+		return mirror.Apply(ctx, in, func(v mirror.Copy) (mirror.Volume, error) {
+			i := slices.IndexFunc(planned, func(f records.Replaced) bool { return f.Number == v.Number })
+			dir, err := planned[i].OpenDir()
+			if v.Number == files.Root {
+				return mirror.Volume{Dir: dir, Skip: files.Nothing, About: mirror.Root}, err
+			}
+			return mirror.Volume{Dir: dir, Skip: volumes.Own}, err
+		})
+	})
+}
+
+// TakeFilesBack removes the files that a restore has brought, and puts back what it has set aside. The tree must be
+// dead. It may be repeated.
+func TakeFilesBack(h *resources.Host, r records.Record) (all error) {
+	for _, f := range slices.Backward(r.Restoring.Files) {
+		all = errors.Join(all, f.PutBack())
+	}
+	h.RemoveMade(r.Spec.Name, r.Place)
+	return errors.Join(all, h.ForgetAsides())
+}
+
+// asideNotes tells the user what the restore set aside, and where.
+func asideNotes(r *records.Restoring) (all []string) {
+	if r == nil {
+		return nil
+	}
+	for _, f := range r.Files {
+		switch {
+		case f.SetAside == "" || f.Inner:
+		case f.Number == files.Output:
+			all = append(all, "what it had written to its output is in "+f.SetAside)
+		default:
+			all = append(all, "what was in "+f.Host+" is in "+f.SetAside)
+		}
+	}
+	return all
+}

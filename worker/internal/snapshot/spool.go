@@ -1,0 +1,70 @@
+package snapshot
+
+import (
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+)
+
+// spool buffers in memory what is copied while a tree is frozen.
+type spool struct {
+	file *os.File
+	size int64
+}
+
+// spoolKept is the least memory that a spool retains between restore points.
+const spoolKept = 64 << 20
+
+func newSpool() (*spool, error) {
+	fd, err := unix.MemfdCreate("drover-point", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, errs.New(errs.Failed, "make room in memory for a restore point: %w", err)
+	}
+	return &spool{file: os.NewFile(uintptr(fd), "drover-point")}, nil
+}
+
+func (s *spool) Write(b []byte) (int, error) {
+	n, err := s.file.WriteAt(b, s.size)
+	s.size += int64(n)
+	return n, err
+}
+
+// reset empties it.
+func (s *spool) reset() { s.size = 0 }
+
+// shrink frees the memory that a similar restore point would not need. Keeping the rest saves zeroing it during the
+// next freeze.
+func (s *spool) shrink() {
+	_ = s.file.Truncate(max(spoolKept, min(2*s.size, 2*mostHeld))) // a failure only wastes memory
+}
+
+// copyTo writes the spool's content to out.
+func (s *spool) copyTo(out io.Writer) error {
+	_, err := io.Copy(out, io.NewSectionReader(s.file, 0, s.size))
+	return err
+}
+
+// spill writes to a spool until that has most bytes. Then it empties the spool into out, and writes the rest there.
+type spill struct {
+	held    *spool
+	most    int64
+	out     io.Writer
+	spilled bool
+}
+
+func (s *spill) Write(b []byte) (int, error) {
+	if !s.spilled {
+		if s.held.size+int64(len(b)) <= s.most {
+			return s.held.Write(b)
+		}
+		if err := s.held.copyTo(s.out); err != nil {
+			return 0, err
+		}
+		s.held.reset()
+		s.spilled = true
+	}
+	return s.out.Write(b)
+}
