@@ -134,7 +134,7 @@ func (l *lead) orRecover(w record.Workload, why reason.Reason) reason.Reason {
 
 // recoverOrForget returns the advice for a workload that has ended and has a restore point.
 func recoverOrForget(name string) string {
-	return fmt.Sprintf("drover recover %s brings it back from its newest restore point; drover rm %[1]s forgets it, and its points", name)
+	return fmt.Sprintf("drover recover %s brings it back from its newest restore point, without what it wrote since; drover rm %[1]s forgets it, and its points", name)
 }
 
 // Points asks the hosts for the restore points of a workload, or of all workloads if name is "".

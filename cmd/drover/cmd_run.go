@@ -19,7 +19,7 @@ import (
 var pageRun = page{
 	use:   "run NAME -- COMMAND",
 	short: "start a workload on a host",
-	long: `Starts COMMAND as the workload NAME, with its own cgroup and its own pid, mount, IPC and UTS namespaces. With --address it also gets a network namespace, and the address and open connections move with it. Repeating the command with the same arguments changes nothing.
+	long: `Starts COMMAND as the workload NAME, with its own cgroup and its own pid, mount, IPC and UTS namespaces. With --address it also gets a network namespace, and the address and open connections move with it. While it runs, repeating the command with the same arguments changes nothing.
 
 COMMAND runs under a small init that reaps orphans and forwards signals. The tree ends when COMMAND exits, so run daemons in the foreground. With --no-init, COMMAND is process 1: it must reap orphans, and receives only the signals that it handles. Use --no-init for an init such as systemd.
 
@@ -182,12 +182,13 @@ func start(ctx context.Context, c api.Coordinator, req api.RunRequest) (api.Work
 // same reports whether the recorded spec matches the requested one. A workload started by an older release still
 // matches, although it has no init, may use io_uring and sees less of its host.
 func same(asked, there workload.Spec) bool {
-	asked.Init = asked.Init && there.Init
-	asked.NoIOUring = asked.NoIOUring && there.NoIOUring
-	asked.FindVolumes, there = asked.FindVolumes && there.FindVolumes, there.WithFound(nil).Unresolved()
-	if there.Tmp == "" && there.Run == "" {
+	if there.Tmp == "" && there.Run == "" { // it has a root of its own, was adopted, or is of an older release
 		asked.Tmp, asked.Run = "", ""
+		if !there.NoIOUring && !there.FindVolumes {
+			asked.Init, asked.NoIOUring, asked.FindVolumes = asked.Init && there.Init, false, false
+		}
 	}
+	there = there.WithFound(nil).Unresolved()
 	x, errX := json.Marshal(asked)
 	y, errY := json.Marshal(there)
 	return errX == nil && errY == nil && bytes.Equal(x, y)

@@ -19,11 +19,14 @@ import (
 func (a *app) follow(ctx context.Context, c *cluster, m api.Migration) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	defer signal.Stop(signals)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	f := &following{app: a, cluster: c, last: m, interrupts: signals, aborted: make(chan error, 1), answers: make(chan string, 1)}
-	return f.run(ctx)
+	err := f.run(ctx)
+	if !f.asked { // or else a second ctrl-C may be on its way, and would end the process before it has said how it went
+		signal.Stop(signals)
+	}
+	return err
 }
 
 // following is a migration that the user watches and may abort.

@@ -205,7 +205,7 @@ func (v pointProgress) block() []string {
 	if pointed(api.Workload(v)) {
 		return []string{v.Name + " has a restore point"}
 	}
-	lines := []string{v.Name + ": the first restore point is being taken"}
+	lines := []string{v.Name + ": a restore point is being taken"}
 	if p := v.Status.Points; p != nil && p.Sent > 0 {
 		lines[0] += ", " + bytesOf(p.Sent) + " sent"
 	}

@@ -156,7 +156,7 @@ func judgeConnections(f *findings, o *engine.Options, inv workerapi.Inventory, s
 		return
 	}
 	o.TCPEstablished = true
-	f.flag("tcp", "--tcp-established", "%d established connections move with it", len(s.connections))
+	f.flag("tcp", "--tcp-established", "established connections that move with it: %d", len(s.connections))
 	if inv.OwnNetNS {
 		return
 	}
