@@ -13,7 +13,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"drover/worker/container/standin"
+	"drover/worker/agent"
 	"drover/worker/keeper"
 )
 
@@ -23,8 +23,8 @@ func main() { os.Exit(Main()) }
 
 // Main runs the program and returns its exit code. Tests run it as a subprocess.
 func Main() int {
-	if filepath.Base(os.Args[0]) == standin.Name {
-		return standin.Main(os.Args[1:])
+	if filepath.Base(os.Args[0]) == agent.StandInName {
+		return agent.StandIn(os.Args[1:])
 	}
 	// A keeper process may become a workload's first process, so skip all other setup.
 	if len(os.Args) > 1 && os.Args[1] == "keeper" {

@@ -14,8 +14,7 @@ var kindTest = regexp.MustCompile(`[!=]= workload\.(Run|Adopt|Podman)$|\.IsConta
 func TestOnlyDriversAskForAWorkloadsKind(t *testing.T) {
 	may := []string{
 		"internal/workload",      // it validates a spec, and derives the traits
-		"worker/internal/driver", // they are the kinds
-		"worker/supervisor",      // it has what each manager needs, by the name in a record
+		"worker/internal/driver", // they are the kinds, and the managers that those need
 	}
 	eachNode(t, may, func(at token.Position, n ast.Node) {
 		var asked []ast.Expr

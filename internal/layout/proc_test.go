@@ -31,11 +31,7 @@ var readProcThemselves = []string{
 
 func TestOnlyOnePackageReadsProcesses(t *testing.T) {
 	eachNode(t, readProcThemselves, func(at token.Position, n ast.Node) {
-		switch n := n.(type) {
-		case *ast.ImportSpec:
-			if n.Path.Value == `"drover/worker/stat"` || n.Path.Value == `"drover/worker/mappings"` {
-				t.Errorf("%s imports the deprecated %s: use internal/proc", at, n.Path.Value)
-			}
+		switch n.(type) {
 		case *ast.CallExpr, *ast.BinaryExpr:
 			if text := types.ExprString(n.(ast.Expr)); procFile.MatchString(text) {
 				t.Errorf("%s has %s: read it with internal/proc", at, text)

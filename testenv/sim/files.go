@@ -7,7 +7,7 @@ import (
 	"drover/worker/session/rules"
 )
 
-// disk is what a host's disk has in the place of the workload's volume. What setting aside does step by step, worker/volumes tests.
+// disk is what a host's disk has in the place of the workload's volume. What setting aside does step by step, worker/internal/files/volumes tests.
 type disk struct {
 	files bool // the workload's, all of them
 	safe  bool // they have been written to the disk

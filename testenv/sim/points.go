@@ -25,7 +25,7 @@ type point struct {
 // given up.
 type line struct{ parent, from int }
 
-// store is what a host keeps of the workload's points, as worker/points' Store: two sides, of which the older one becomes the next point.
+// store is what a host keeps of the workload's points, as worker/internal/snapshot/points' Store: two sides, of which the older one becomes the next point.
 type store struct {
 	sides [2]side
 	next  stage // what is to be done yet with the newest point
@@ -83,7 +83,7 @@ func (p *point) as(dir string) workerapi.Point {
 	return workerapi.Point{Workload: name, Epoch: p.epoch, Source: p.source, Time: p.time, Dir: dir}
 }
 
-// guard is what a host does for the workload that runs there, as worker/points' Guard.
+// guard is what a host does for the workload that runs there, as worker/internal/snapshot/points' Guard.
 type guard struct {
 	order  protect.Order
 	next   time.Duration

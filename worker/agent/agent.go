@@ -24,16 +24,16 @@ import (
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor"
+	"drover/worker/internal/host/hostcommands"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/quarantine"
+	"drover/worker/internal/snapshot/leases"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree"
 	"drover/worker/journal"
-	"drover/worker/leases"
-	"drover/worker/network"
-	"drover/worker/pace"
-	"drover/worker/points"
-	"drover/worker/quarantine"
 	"drover/worker/session"
 	"drover/worker/session/hostmem"
-	"drover/worker/tree"
-	"drover/worker/upkeep"
 	"drover/worker/uplink"
 	"drover/worker/workloads"
 )
@@ -143,7 +143,7 @@ type Agent struct {
 	asked        asked
 	warden       *quarantine.Warden
 	leases       *leases.Holder
-	upkeep       *upkeep.Runner
+	upkeep       *hostcommands.Runner
 	addresses    network.Prober
 	strangers    map[string]bool
 }
@@ -161,7 +161,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log.With("host", cfg.Name), started: time.Now(), asked: newAsked(), strangers: map[string]bool{}}
 	a.warden = quarantine.New(warded{a}, a.log)
-	a.upkeep = &upkeep.Runner{
+	a.upkeep = &hostcommands.Runner{
 		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: bootID(), Objection: a.objectToCommand, Log: a.log,
 	}
 	if err := a.prepare(); err != nil {

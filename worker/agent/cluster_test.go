@@ -24,8 +24,8 @@ import (
 	"drover/transfer/link"
 	"drover/transfer/transfertest"
 	workerapi "drover/worker/api"
-	"drover/worker/network"
-	"drover/worker/points"
+	"drover/worker/internal/network"
+	"drover/worker/internal/snapshot/points"
 	"drover/worker/session/sessiontest"
 	"drover/worker/workloads"
 )

@@ -10,9 +10,9 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	"drover/worker/internal/network"
+	"drover/worker/internal/snapshot/leases"
 	"drover/worker/keeper"
-	"drover/worker/leases"
-	"drover/worker/network"
 )
 
 // openLeases takes over the leases of this host's trees.

@@ -9,8 +9,8 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/doctor"
 	"drover/worker/doctor/digest"
+	"drover/worker/internal/tree"
 	"drover/worker/keeper"
-	"drover/worker/tree"
 	"drover/worker/workloads"
 )
 

@@ -14,8 +14,8 @@ import (
 	"drover/internal/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/address"
-	"drover/worker/points"
+	"drover/worker/internal/network/address"
+	"drover/worker/internal/snapshot/points"
 )
 
 // openPoints creates the guard that takes restore points, and the store for those of other hosts.

@@ -8,7 +8,7 @@ import (
 
 	coordinatorapi "drover/coordinator/api"
 	"drover/internal/workload"
-	"drover/worker/network"
+	"drover/worker/internal/network"
 )
 
 // listenFor is how long a link must be silent to count as dead.

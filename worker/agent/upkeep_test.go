@@ -6,7 +6,7 @@ import (
 
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/points"
+	"drover/worker/internal/snapshot/points"
 )
 
 // oneTree is a host's workloads: one, in some state.

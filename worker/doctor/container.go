@@ -12,10 +12,10 @@ import (
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/container"
+	"drover/worker/internal/driver/container"
 	"drover/worker/internal/driver/drivers"
-	"drover/worker/mounts"
-	"drover/worker/network"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/network"
 )
 
 const checkContainer = "container"

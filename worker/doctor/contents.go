@@ -13,7 +13,7 @@ import (
 	"drover/internal/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
-	"drover/worker/mounts"
+	"drover/worker/internal/files/mounts"
 )
 
 // readFor bounds how long one check hashes files. The next check continues where it stopped.

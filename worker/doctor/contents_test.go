@@ -10,7 +10,7 @@ import (
 
 	"drover/internal/compat"
 	workerapi "drover/worker/api"
-	"drover/worker/mounts"
+	"drover/worker/internal/files/mounts"
 )
 
 // copyInto puts a copy of a file below another root, as another host has one.

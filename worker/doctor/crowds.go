@@ -6,7 +6,7 @@ import (
 
 	"drover/internal/proc"
 	"drover/internal/workload"
-	"drover/worker/cgroup"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // mostOfNeighbour is how many descriptors of another workload are looked through for a mere warning. Each takes the

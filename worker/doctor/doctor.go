@@ -9,10 +9,10 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
 	"drover/worker/doctor/digest"
-	"drover/worker/memory"
-	"drover/worker/tmpfs"
+	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/memory"
 )
 
 // Doctor checks this host and its workloads. All fields must be set.

@@ -15,7 +15,7 @@ import (
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/volumes"
+	"drover/worker/internal/files/volumes"
 )
 
 // deletedMark is what the kernel puts after the path of a file that has lost its name.

@@ -14,10 +14,10 @@ import (
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/belongings"
 	"drover/worker/internal/driver/drivers"
-	"drover/worker/mounts"
-	"drover/worker/supervisor"
+	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/files/discover"
+	"drover/worker/internal/files/mounts"
 )
 
 // lookAndFind inspects a workload's tree together with its discovered volumes. here lists this host's workloads.
@@ -32,7 +32,7 @@ func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status,
 	if err != nil || !searches(w.Spec) {
 		return l, err
 	}
-	var found belongings.Result
+	var found discover.Result
 	kept := w.Spec.Found()
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
 		if found, err = l.findVolumes(ctx, w, here, func(use) bool { return false }); err != nil {
@@ -47,7 +47,7 @@ func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status,
 		all = append(all, workerapi.FoundVolume{Dir: d.Path, New: true})
 	}
 	if len(found.Taken) > 0 {
-		if l, err = lookAt(ctx, t, w.Spec.WithFound(slices.Concat(kept, belongings.Paths(found.Taken))), w.Epoch, facts); err != nil {
+		if l, err = lookAt(ctx, t, w.Spec.WithFound(slices.Concat(kept, discover.Paths(found.Taken))), w.Epoch, facts); err != nil {
 			return nil, err
 		}
 	}
@@ -71,20 +71,20 @@ func searches(s workload.Spec) bool {
 // count.
 func (l *inspection) findVolumes(
 	ctx context.Context, w workload.Status, here []workload.Status, harmless func(use) bool,
-) (belongings.Result, error) {
+) (discover.Result, error) {
 	host, err := mounts.Own()
 	if err != nil {
-		return belongings.Result{}, err
+		return discover.Result{}, err
 	}
 	t := l.holdings()
 	if w.Spec.Traits().Restarts {
 		watch, err := supervisor.Of(ctx, w.Pid)
 		if err != nil && errs.KindOf(err) != errs.Refused {
-			return belongings.Result{}, err
+			return discover.Result{}, err
 		}
 		t.Names, t.UnitDirs = append(t.Names, strings.TrimSuffix(watch.Service.Name, ".service")), resolved(watch.Dirs)
 	}
-	return belongings.Find(ctx, t, belongings.Host{
+	return discover.Find(ctx, t, discover.Host{
 		Local: func(dir string) bool {
 			m, ok := host.At(dir)
 			return seesOurs(w.Pid, dir) && ok && !slices.Contains(distributed, m.FSType)
@@ -96,8 +96,8 @@ func (l *inspection) findVolumes(
 }
 
 // holdings lists what the tree has outside its volumes.
-func (l *inspection) holdings() belongings.Tree {
-	t := belongings.Tree{Names: []string{l.spec.Name}, Kept: l.spec.Found(), Sockets: resolved(l.inv.Sockets)}
+func (l *inspection) holdings() discover.Tree {
+	t := discover.Tree{Names: []string{l.spec.Name}, Kept: l.spec.Found(), Sockets: resolved(l.inv.Sockets)}
 	for _, v := range l.spec.Volumes {
 		t.Volumes = append(t.Volumes, v.Inside)
 		if v.Host != v.Inside {

@@ -8,7 +8,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/belongings"
+	"drover/worker/internal/files/discover"
 )
 
 // FindToCopy returns the discovered directories to include in a checkpoint or restore point: those in the spec, then
@@ -29,9 +29,9 @@ func FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) 
 	if found.Splits {
 		d := found.Doubts[0]
 		return nil, errs.New(errs.Refused, "drover is not sure of %s, and so copies no directory by itself: %s", d.Path, d.Why).
-			WithNext("%s", nameVolumes(w.Spec, belongings.Paths(found.Doubts)))
+			WithNext("%s", nameVolumes(w.Spec, discover.Paths(found.Doubts)))
 	}
-	return slices.Concat(w.Spec.Found(), belongings.Paths(found.Taken)), nil
+	return slices.Concat(w.Spec.Found(), discover.Paths(found.Taken)), nil
 }
 
 // Vacant fails with errs.Conflict if a restore must not replace dir with a discovered volume.

@@ -13,7 +13,7 @@ import (
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // Frozen fails if a tree that is being dumped has what CRIU dumps without an error, but does not bring back. The tree

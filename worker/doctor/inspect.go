@@ -15,10 +15,10 @@ import (
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
-	"drover/worker/container"
-	"drover/worker/mounts"
-	"drover/worker/network"
+	"drover/worker/internal/driver/container"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/network"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // Bounds of an inventory: it goes over the wire and a hostile tree must not make it endless.

@@ -10,8 +10,8 @@ import (
 
 	"drover/internal/compat"
 	workerapi "drover/worker/api"
-	"drover/worker/belongings"
-	"drover/worker/mounts"
+	"drover/worker/internal/files/discover"
+	"drover/worker/internal/files/mounts"
 )
 
 // judgeFiles compares the open and mapped files that do not move with the tree. The first few mismatches each get a
@@ -127,7 +127,7 @@ func mendFile(inv workerapi.Inventory, p place, want workerapi.File) string {
 	switch pkg := p.packages[want.Path]; {
 	case want.Append:
 		return "it is open for writing: " + carryWritten(inv, path.Dir(want.Path))
-	case want.Mode&unix.S_IFMT == unix.S_IFDIR && pkg == "" && !belongings.IsSystem(want.Path):
+	case want.Mode&unix.S_IFMT == unix.S_IFDIR && pkg == "" && !discover.IsSystem(want.Path):
 		return "copy it from " + inv.Host + "; or, for it to move along, " + inv.Spec.AgainWith([]string{want.Path})
 	case pkg != "":
 		return "install the same version of package " + pkg + " on both hosts"
@@ -144,10 +144,10 @@ func carryWritten(inv workerapi.Inventory, dir string) string {
 			return fmt.Sprintf("start the workload again with --%s own, and /%[1]s moves with it", own)
 		}
 	}
-	if !belongings.IsSystem(dir) {
+	if !discover.IsSystem(dir) {
 		return "put its directory on a volume, which moves with the tree: " + spec.AgainWith([]string{dir})
 	}
-	own := belongings.OwnDir(dir, spec.Name)
+	own := discover.OwnDir(dir, spec.Name)
 	return fmt.Sprintf("%s belongs to the host and cannot move. Have the program keep the file in a directory of its own, such as %s, and put that on a volume: %s",
 		dir, own, spec.AgainWith([]string{own}))
 }

@@ -6,8 +6,8 @@ import (
 
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/belongings"
-	"drover/worker/mounts"
+	"drover/worker/internal/files/discover"
+	"drover/worker/internal/files/mounts"
 )
 
 // judgeKept names the directories that have come to this host with the tree. They are removed when it leaves, so nobody
@@ -24,7 +24,7 @@ func judgeKept(f *findings, kept []string, users [][]use) {
 
 // judgeFound reports which directories move along, or why none does. A doubt refuses the move if it would separate the
 // tree from its files. Otherwise only the named volumes move, provided that the target has the tree's open files.
-func judgeFound(f *findings, inv workerapi.Inventory, r belongings.Result) {
+func judgeFound(f *findings, inv workerapi.Inventory, r discover.Result) {
 	for _, d := range r.Taken {
 		f.ok("volumes", "%s moves along (%d MiB): %s", d.Path, inv.Weights[d.Path]/mebibyte, d.Why)
 	}
@@ -37,16 +37,16 @@ func judgeFound(f *findings, inv workerapi.Inventory, r belongings.Result) {
 		say = f.no
 	}
 	for _, d := range r.Doubts {
-		say("volumes", nameVolumes(inv.Spec, belongings.Paths(r.Doubts)), "drover is not sure of %s, and so takes no directory by itself: %s", d.Path, d.Why)
+		say("volumes", nameVolumes(inv.Spec, discover.Paths(r.Doubts)), "drover is not sure of %s, and so takes no directory by itself: %s", d.Path, d.Why)
 	}
 }
 
 // nameVolumes tells how directories become volumes of a workload.
 func nameVolumes(s workload.Spec, dirs []string) string {
 	const onlyNamed = "; with --no-find-volumes it takes only the volumes that you name"
-	if i := slices.IndexFunc(dirs, belongings.IsSystem); i >= 0 {
+	if i := slices.IndexFunc(dirs, discover.IsSystem); i >= 0 {
 		return dirs[i] + " belongs to the host and cannot move: have the program keep its files in a directory of its own, such as " +
-			belongings.OwnDir(dirs[i], s.Name) + onlyNamed
+			discover.OwnDir(dirs[i], s.Name) + onlyNamed
 	}
 	return "if all of that is the workload's, end what else uses it, or " + s.AgainWith(dirs) + onlyNamed
 }

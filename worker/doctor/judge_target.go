@@ -8,7 +8,7 @@ import (
 
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/pids"
+	"drover/worker/internal/tree/pids"
 )
 
 // judgeTarget checks whether the host described by p can take the tree.

@@ -8,8 +8,8 @@ import (
 
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/belongings"
-	"drover/worker/supervisor"
+	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/files/discover"
 )
 
 // remedy is an obstacle to moving a service, with the unit lines that remove it.
@@ -43,7 +43,7 @@ func remedies(inv workerapi.Inventory, s seen, w supervisor.Watch) (all []remedy
 	if has(s.families, "MPTCP") {
 		all = append(all, byVariable(w, "sockets for multipath TCP", "GODEBUG", "multipathtcp=0"))
 	}
-	if slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return f.Append && strings.HasPrefix(f.Path, belongings.JavaCounters) }) {
+	if slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return f.Append && strings.HasPrefix(f.Path, discover.JavaCounters) }) {
 		all = append(all, byVariable(w, "counters for jps and jstat in /tmp", "_JAVA_OPTIONS", "-XX:+PerfDisableSharedMem"))
 	}
 	// A command is replaced only where it is Debian's own.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	workerapi "drover/worker/api"
-	"drover/worker/supervisor"
+	"drover/worker/internal/driver/supervisor"
 )
 
 func TestOneCommandSetsAllThatAUnitNeedsAndOverwritesNothing(t *testing.T) {

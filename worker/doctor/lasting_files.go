@@ -11,7 +11,7 @@ import (
 
 	"drover/internal/proc"
 	"drover/internal/watches"
-	"drover/worker/programs"
+	"drover/worker/internal/files/programs"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 
 	"drover/internal/filelock"
 	"drover/internal/proc"
-	"drover/worker/mounts"
+	"drover/worker/internal/files/mounts"
 )
 
 // lock notes a descriptor that holds a lock or a lease.

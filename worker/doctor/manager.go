@@ -8,7 +8,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/supervisor"
+	"drover/worker/internal/driver/supervisor"
 )
 
 // manager checks what would restart an adopted tree when it ends here.

@@ -7,7 +7,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
-	"drover/worker/supervisor"
+	"drover/worker/internal/driver/supervisor"
 )
 
 func TestTheDoctorTellsWhoWouldStartATreeAgain(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 
 	"drover/internal/proc"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
-	"drover/worker/mounts"
-	"drover/worker/sight"
+	"drover/worker/internal/files/hostmounts"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // readMounts reads what this host and the tree have mounted.
@@ -47,7 +47,7 @@ func (l *inspection) usedMounts() (used []string) {
 	if l.tree == nil {
 		return nil
 	}
-	ofHost := sight.Common(l.spec, l.tree, l.host)
+	ofHost := hostmounts.Common(l.spec, l.tree, l.host)
 	add := func(file string) {
 		for _, m := range ofHost {
 			if mounts.Below(m, file) && !slices.Contains(used, m) {
@@ -61,7 +61,7 @@ func (l *inspection) usedMounts() (used []string) {
 	for _, s := range l.inv.Sockets {
 		add(s)
 	}
-	for _, m := range sight.Restricted(l.tree) {
+	for _, m := range hostmounts.Restricted(l.tree) {
 		add(m)
 	}
 	for _, v := range l.spec.Volumes {

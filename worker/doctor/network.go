@@ -10,8 +10,8 @@ import (
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/netstate"
-	"drover/worker/sockets"
+	"drover/worker/internal/network/netstate"
+	"drover/worker/internal/network/sockets"
 )
 
 const checkNetwork = "network"

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	workerapi "drover/worker/api"
-	"drover/worker/mounts"
+	"drover/worker/internal/files/mounts"
 )
 
 // distributed lists the file system types that several hosts can mount with the same inode numbers. Generic types such

@@ -10,7 +10,7 @@ import (
 
 	"drover/engine"
 	workerapi "drover/worker/api"
-	"drover/worker/supervisor"
+	"drover/worker/internal/driver/supervisor"
 )
 
 // logPaths are where a host's journal listens for datagrams, as syslog(3) and sd_journal_send(3) send them.

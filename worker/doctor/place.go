@@ -20,11 +20,11 @@ import (
 	"drover/internal/filelock"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
 	"drover/worker/doctor/digest"
-	"drover/worker/network"
-	"drover/worker/pids"
-	"drover/worker/supervisor"
+	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/network"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/pids"
 )
 
 // place holds the facts about a target that matter for one tree, as plain data for judgeTarget.

@@ -11,8 +11,8 @@ import (
 	"drover/internal/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
-	"drover/worker/mounts"
-	"drover/worker/programs"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/files/programs"
 )
 
 // programs marks the program files that can be copied, and notes those that are already copies or were deleted.

@@ -8,8 +8,8 @@ import (
 
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/mirror"
-	"drover/worker/mounts"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/mounts"
 )
 
 // root measures the tree's root if it can be copied. The host's own root and network file systems cannot.

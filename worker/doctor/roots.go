@@ -10,7 +10,7 @@ import (
 
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/mounts"
+	"drover/worker/internal/files/mounts"
 )
 
 // roots are the directories of this host that a tree's paths would begin at here.

@@ -10,8 +10,8 @@ import (
 
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
-	"drover/worker/settings"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/settings"
 )
 
 const checkSettings = "settings"

@@ -8,7 +8,7 @@ import (
 
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/settings"
+	"drover/worker/internal/tree/settings"
 )
 
 // expectOne fails unless there is one finding, whose "VERDICT GRADE: DETAIL → MEND" has the words. No words: no finding.

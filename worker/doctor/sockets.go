@@ -18,7 +18,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/proc"
 	workerapi "drover/worker/api"
-	"drover/worker/network"
+	"drover/worker/internal/network"
 )
 
 // heldSocket says which process of the tree has a socket, and where.

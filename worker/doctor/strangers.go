@@ -10,9 +10,9 @@ import (
 	"drover/internal/errs"
 	"drover/internal/proc"
 	"drover/internal/workload"
-	"drover/worker/belongings"
-	"drover/worker/cgroup"
-	"drover/worker/mounts"
+	"drover/worker/internal/files/discover"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // outside returns a test for living processes that are neither a workload's nor this worker. It asks for the cgroup
@@ -62,7 +62,7 @@ func strangersIn(ctx context.Context, dirs []string, which func(pid int) bool) (
 		comm, sockets := commOf(pid), heldOf(pid, bound[ns])
 		for i, dir := range dirs {
 			listens := slices.ContainsFunc(sockets, func(s string) bool { return mounts.Below(dir, s) })
-			if (listens || belongings.Visits(comm, dir)) && seesOurs(pid, dir) {
+			if (listens || discover.Visits(comm, dir)) && seesOurs(pid, dir) {
 				found[i] = append(found[i], use{owner{pid, comm, dir}, true})
 			}
 		}

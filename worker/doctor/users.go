@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/proc"
-	"drover/worker/mounts"
+	"drover/worker/internal/files/mounts"
 )
 
 // use is something below a directory that a process has: owner.what is its path, as the process sees it.

@@ -14,8 +14,8 @@ import (
 	"drover/internal/owned"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/mounts"
-	"drover/worker/volumes"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/files/volumes"
 )
 
 // volumeSight is what a host has at the directory of a volume whose files are carried: plain data for

@@ -8,7 +8,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/worker/cgroup"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // Probe implements engine.Engine in the keeper.

@@ -19,8 +19,8 @@ import (
 	"drover/engine/lazy"
 	"drover/internal/errs"
 	"drover/internal/wait"
-	"drover/worker/cgroup"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // The filler, `drover keeper fill`, is a separate process that puts one tree's memory in place (lazy.Filler). Once it

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/freezer"
-	"drover/worker/leases"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/snapshot/leases"
 )
 
 // enforceLease freezes the tree when its lease ends, if it has one, until ctx is done. It takes none of the keeper's

@@ -8,7 +8,7 @@ import (
 
 	"drover/engine/track/inject"
 	"drover/internal/errs"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
 )
 
 // StartInjector starts the injector, `drover keeper inject`, which makes system calls inside a tree. It runs in the

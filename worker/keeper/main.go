@@ -16,9 +16,9 @@ import (
 	"drover/engine"
 	"drover/engine/criu"
 	"drover/internal/errs"
-	"drover/worker/cgroup"
-	"drover/worker/names"
-	"drover/worker/network"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/names"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // readyFD is the pipe on which a new keeper reports readiness or an error.

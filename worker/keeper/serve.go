@@ -15,7 +15,7 @@ import (
 	"drover/engine"
 	"drover/internal/compat"
 	"drover/internal/errs"
-	"drover/worker/cgroup"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // keeper is the state of the keeper process.

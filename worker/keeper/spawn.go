@@ -12,8 +12,8 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/wait"
-	"drover/worker/cgroup"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // Group is the keepers' cgroup, next to those of the trees, so that stopping the worker's service does not kill them.

@@ -12,7 +12,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/proc"
-	"drover/worker/cgroup"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // EndStrays kills CRIU processes that have outlived their tree and keeper. If its keeper is killed during a release,

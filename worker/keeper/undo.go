@@ -11,7 +11,7 @@ import (
 	"drover/engine"
 	"drover/engine/criu"
 	"drover/internal/errs"
-	"drover/worker/cgroup"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // A dump locks connections and puts sockets into repair mode. Normally CRIU or the keeper undoes that. If both die, the

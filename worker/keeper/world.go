@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/worker/sight"
+	"drover/worker/internal/files/hostmounts"
 )
 
 // buildMounts sets up the tree's mounts in the caller's new mount namespace: the root, the host mounts named in the
@@ -27,7 +27,7 @@ func buildMounts(p plan) error {
 		}
 		handles[i] = fd
 	}
-	host, err := sight.Hold(p.Mounts)
+	host, err := hostmounts.Hold(p.Mounts)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"drover/transfer"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
-	"drover/worker/tree"
+	"drover/worker/internal/tree"
 )
 
 // First bytes that select a request on a file channel; see also askWanted. A tree.Asker's request starts with its

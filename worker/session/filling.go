@@ -12,8 +12,8 @@ import (
 	"drover/internal/wait"
 	"drover/transfer"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/tree"
 	"drover/worker/session/rules"
-	"drover/worker/tree"
 )
 
 // memory maps an incoming tree's private pages to their offsets in the store. The filler copies them from there into

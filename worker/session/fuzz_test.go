@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"drover/worker/internal/tree"
 	"drover/worker/session/sharedmem"
-	"drover/worker/tree"
 )
 
 // place is a reservation that only receives files.

@@ -13,9 +13,9 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/transfer"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/tree"
 	"drover/worker/session/sharedmem"
-	"drover/worker/tree"
 )
 
 // incoming unpacks a page stream: CRIU's images into the reservation's directory, and the tree's files into its

@@ -17,9 +17,9 @@ import (
 	"drover/internal/errs"
 	"drover/transfer"
 	"drover/transfer/link"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/tree"
 	"drover/worker/session/sharedmem"
-	"drover/worker/tree"
 )
 
 // Kinds of files in a page stream.

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/migration"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
 )
 
 // lowered says whether all threads of this process have that nice value (true) or none has (false).

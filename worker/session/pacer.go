@@ -9,8 +9,8 @@ import (
 
 	"drover/internal/migration"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // pacer applies a stance to one side of a move. It is safe for concurrent use.

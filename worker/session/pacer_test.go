@@ -6,7 +6,7 @@ import (
 	"time"
 
 	workerapi "drover/worker/api"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
 )
 
 func TestAMoveStopsYieldingAfterHalfOfItsDeadline(t *testing.T) {

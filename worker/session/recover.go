@@ -11,9 +11,9 @@ import (
 	"drover/internal/migration"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/tree"
 	"drover/worker/journal"
 	"drover/worker/session/rules"
-	"drover/worker/tree"
 )
 
 // takeUpWithin is how long Recover waits for sessions. Slower ones continue in the background.

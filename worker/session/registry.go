@@ -16,11 +16,11 @@ import (
 	"drover/internal/pki"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/tree"
 	"drover/worker/journal"
-	"drover/worker/pace"
 	"drover/worker/session/hostmem"
 	"drover/worker/session/rules"
-	"drover/worker/tree"
 )
 
 // endedKept is how many ended sessions are kept, so that a late retry still gets its answer.

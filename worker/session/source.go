@@ -17,11 +17,11 @@ import (
 	"drover/internal/wait"
 	"drover/transfer"
 	workerapi "drover/worker/api"
-	"drover/worker/mirror"
-	"drover/worker/pace"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/tree"
 	"drover/worker/session/cutover"
 	"drover/worker/session/rules"
-	"drover/worker/tree"
 )
 
 // source is the side that has the tree. It gives the tree up only on a verdict.

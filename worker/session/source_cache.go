@@ -11,10 +11,10 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/transfer"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/tree"
 	"drover/worker/session/hostmem"
 	"drover/worker/session/rules"
-	"drover/worker/tree"
 )
 
 // caching copies the source tree's memory into the page cache during probation, in case the workload moves back.

@@ -8,8 +8,8 @@ import (
 	"drover/internal/errs"
 	"drover/internal/wait"
 	"drover/transfer"
+	"drover/worker/internal/tree"
 	"drover/worker/session/cutover"
-	"drover/worker/tree"
 )
 
 // sendsWithin is how long sending a frozen tree may stall before the cut-over is cancelled.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
-	"drover/worker/mirror"
+	"drover/worker/internal/files/mirror"
 )
 
 // early sends a frozen tree's changes while CRIU is still dumping. If the dump fails, the tree resumes without waiting

@@ -10,9 +10,9 @@ import (
 	"drover/internal/errs"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
-	"drover/worker/mirror"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/tree"
 	"drover/worker/session/cutover"
-	"drover/worker/tree"
 )
 
 // mirrored returns the tree as a Mirrored if the target accepts partial file changes. Older targets get changed files

@@ -6,8 +6,8 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/tree"
 	"drover/worker/session/rules"
-	"drover/worker/tree"
 )
 
 // gateTries is how many freezes may be retried for connections in flight. It is below freezeTries, so the tree moves

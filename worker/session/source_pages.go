@@ -18,8 +18,8 @@ import (
 	"drover/internal/errs"
 	"drover/transfer"
 	workerapi "drover/worker/api"
-	"drover/worker/mirror"
-	"drover/worker/pace"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/host/pace"
 	"drover/worker/session/cutover"
 )
 

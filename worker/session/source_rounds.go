@@ -8,7 +8,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/reason"
 	workerapi "drover/worker/api"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
 	"drover/worker/session/cutover"
 	"drover/worker/session/rules"
 )

@@ -17,10 +17,10 @@ import (
 	"drover/internal/migration"
 	"drover/transfer"
 	workerapi "drover/worker/api"
-	"drover/worker/pace"
+	"drover/worker/internal/host/pace"
+	"drover/worker/internal/tree"
 	"drover/worker/session/rules"
 	"drover/worker/session/sharedmem"
-	"drover/worker/tree"
 )
 
 // target is the side that receives the tree. It lets the tree run only on a verdict.

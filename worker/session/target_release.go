@@ -11,8 +11,8 @@ import (
 	"drover/internal/migration"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/tree"
 	"drover/worker/session/rules"
-	"drover/worker/tree"
 )
 
 // lookAlive is the interval for polling a released tree during probation.

@@ -7,8 +7,8 @@ import (
 	"drover/internal/migration"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/tree"
 	"drover/worker/session/rules"
-	"drover/worker/tree"
 )
 
 // findEvery is the polling interval of findUnknown.

@@ -11,7 +11,7 @@ import (
 	"drover/internal/errs"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
-	"drover/worker/tree"
+	"drover/worker/internal/tree"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 	"drover/internal/freezer"
 	"drover/internal/migration"
 	"drover/internal/workload"
-	"drover/worker/cgroup"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // A migration's source is abandoned if it was declared dead and its workload has moved on to a later epoch. Its session

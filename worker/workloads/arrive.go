@@ -9,10 +9,10 @@ import (
 	"drover/internal/migration"
 	"drover/internal/proc"
 	"drover/internal/workload"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/tree/pids"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 	"drover/worker/keeper"
-	"drover/worker/pids"
 )
 
 // avoidPids keeps new processes, including the keeper and CRIU, from taking an incoming tree's pids.

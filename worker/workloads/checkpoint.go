@@ -9,9 +9,9 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
-	"drover/worker/internal/records"
 	"drover/worker/internal/snapshot"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
 )
 
 // Checkpoint writes a complete image of a tree into dir, with copies of its output and private volumes as of the same

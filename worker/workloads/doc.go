@@ -3,7 +3,7 @@
 //
 // It serialises the changes of each workload, and decides their order. What depends on a workload's kind is its driver's
 // (worker/internal/driver). It never contacts another host or decides who owns a tree; it only rejects requests with an
-// outdated epoch. It implements Host, SourceTree and Reservation of worker/tree.
+// outdated epoch. It implements Host, SourceTree and Reservation of worker/internal/tree.
 //
 // Start with Host. source.go and reserve.go are the source's and the target's side of a migration.
 package workloads

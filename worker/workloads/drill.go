@@ -15,9 +15,9 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/address"
-	"drover/worker/internal/probe"
+	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot"
+	"drover/worker/internal/tree/probe"
 )
 
 // A drill runs in a separate Host, with its own directories for records, keepers and volumes, so it is never mistaken

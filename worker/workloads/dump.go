@@ -6,13 +6,13 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/migration"
-	"drover/worker/cgroup"
-	"drover/worker/inflight"
 	"drover/worker/internal/driver/drivers"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/network/inflight"
 	"drover/worker/internal/snapshot"
-	"drover/worker/internal/treestate"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/treestate"
 	"drover/worker/keeper"
 )
 

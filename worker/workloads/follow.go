@@ -10,11 +10,11 @@ import (
 	"drover/internal/migration"
 	"drover/internal/wait"
 	"drover/internal/workload"
-	"drover/worker/cgroup"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
 	"drover/worker/internal/snapshot"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 	"drover/worker/keeper"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/workload"
-	"drover/worker/internal/records"
+	"drover/worker/internal/tree/records"
 )
 
 // Checkpoints and restore points include a tree's discovered directories, and their manifests list them as volumes. The

@@ -21,10 +21,10 @@ import (
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
 	"drover/worker/internal/snapshot"
-	"drover/worker/tree"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // step is one thing a worker on a test host is told to do.

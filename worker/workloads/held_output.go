@@ -5,16 +5,16 @@ import (
 	"errors"
 	"sync"
 
-	"drover/worker/plug"
-	"drover/worker/points"
+	"drover/worker/internal/network/heldoutput"
+	"drover/worker/internal/snapshot/points"
 )
 
 // heldOutput is the state of a workload whose packets wait for restore points (docs/held-output.md).
 type heldOutput struct {
 	mu       sync.Mutex
-	wanted   bool       // by the last order
-	stopping bool       // an operator ends the tree: its last packets go out without a point
-	plug     *plug.Plug // nil before this worker's first point with connections
+	wanted   bool             // by the last order
+	stopping bool             // an operator ends the tree: its last packets go out without a point
+	plug     *heldoutput.Plug // nil before this worker's first point with connections
 }
 
 // close ends the holding by this process. With flush the packets that wait are sent, else discarded.
@@ -50,11 +50,11 @@ func (o *heldOutput) setStopping(stopping bool) (was bool) {
 	return was
 }
 
-func (o *heldOutput) open(netns string) (_ *plug.Plug, err error) {
+func (o *heldOutput) open(netns string) (_ *heldoutput.Plug, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.plug == nil {
-		o.plug, err = plug.Open(netns)
+		o.plug, err = heldoutput.Open(netns)
 	}
 	return o.plug, err
 }
@@ -70,7 +70,7 @@ func (h *Host) HoldOutput(ctx context.Context, name string, hold bool) error {
 		if err := h.record(e).Spec.MayHoldOutput(); err != nil {
 			return err
 		}
-		if err := plug.Probe(); err != nil {
+		if err := heldoutput.Probe(); err != nil {
 			return err
 		}
 		e.output.want(true)
@@ -100,7 +100,7 @@ func (h *Host) releaseOutput(e *entry) error {
 	if !r.OutputHeld {
 		return nil
 	}
-	if err := plug.Remove(h.here.Address(r.Spec).NetNS()); err != nil {
+	if err := heldoutput.Remove(h.here.Address(r.Spec).NetNS()); err != nil {
 		return err
 	}
 	e.output.close(true)

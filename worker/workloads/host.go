@@ -16,13 +16,13 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
 	"drover/worker/internal/driver/drivers"
-	"drover/worker/internal/output"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
-	"drover/worker/memory"
-	"drover/worker/network"
+	"drover/worker/internal/network"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/memory"
+	"drover/worker/internal/tree/output"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // Config holds a Host's directories and dependencies.

@@ -10,8 +10,8 @@ import (
 	"drover/internal/migration"
 	"drover/internal/wait"
 	"drover/internal/workload"
-	"drover/worker/internal/records"
 	"drover/worker/internal/snapshot"
+	"drover/worker/internal/tree/records"
 )
 
 // A checkpoint has no verdict. If it fails or its worker dies, the tree always resumes, and undoing the dump is retried

@@ -9,7 +9,7 @@ import (
 	"drover/internal/freezer"
 	"drover/internal/wait"
 	"drover/internal/workload"
-	"drover/worker/network"
+	"drover/worker/internal/network"
 )
 
 // Brief returns what is recorded of a workload, zero if it is not here. Unlike Get it reads nothing of the tree.

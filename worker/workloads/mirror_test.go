@@ -15,9 +15,9 @@ import (
 	"drover/internal/workload"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/mirror"
-	"drover/worker/volumes"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/tree/records"
 )
 
 // mirrored has the target's copy follow the source.

@@ -11,7 +11,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/worker/internal/driver"
-	"drover/worker/volumes"
+	"drover/worker/internal/files/volumes"
 )
 
 // TestATreeThatWasGivenAnotherDirectoryIsRefused: somebody has put one in the volume's place just before CRIU mounted it.

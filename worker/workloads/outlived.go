@@ -6,9 +6,9 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
-	"drover/worker/cgroup"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // Outlived fences a tree whose workload was given to another host at epoch, while this host was presumed dead. It

@@ -7,7 +7,7 @@ import (
 
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/output"
+	"drover/worker/internal/tree/output"
 )
 
 // Logs copies what a workload's command has written to w: the last lines of each stream or all of it, and with Follow

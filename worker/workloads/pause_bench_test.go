@@ -18,8 +18,8 @@ import (
 	"drover/engine/track"
 	"drover/internal/workload"
 	"drover/testenv/host/hosttest"
+	"drover/worker/internal/tree"
 	"drover/worker/keeper"
-	"drover/worker/tree"
 )
 
 var pauseSizes = flag.String("pauses", "64M,256M,1G", "restore points: memory of the programs whose pauses are measured")

@@ -15,12 +15,12 @@ import (
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
 	"drover/worker/internal/snapshot"
-	"drover/worker/internal/treestate"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/treestate"
 	"drover/worker/keeper"
-	"drover/worker/tree"
 )
 
 // reservation implements tree.Reservation.

@@ -9,8 +9,8 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
-	"drover/worker/mirror"
-	"drover/worker/tree"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/tree"
 )
 
 var (

@@ -11,10 +11,10 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/worker/internal/driver/drivers"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
 	"drover/worker/internal/snapshot"
-	"drover/worker/tree"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // Restore restores a workload's tree and files from a checkpoint directory. Existing files in their place are set

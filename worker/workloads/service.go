@@ -7,8 +7,8 @@ import (
 	"drover/internal/migration"
 	"drover/internal/wait"
 	"drover/internal/workload"
-	"drover/worker/internal/records"
-	"drover/worker/supervisor"
+	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/tree/records"
 )
 
 // disarm stops the service manager from starting r's program. ends is true if the tree is about to be ended. The caller

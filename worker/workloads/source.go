@@ -10,15 +10,15 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
-	"drover/worker/cgroup"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/drivers"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
-	"drover/worker/internal/treestate"
+	"drover/worker/internal/files/hostmounts"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/treestate"
 	"drover/worker/keeper"
-	"drover/worker/sight"
-	"drover/worker/tree"
 )
 
 var _ tree.Host = (*Host)(nil)
@@ -116,8 +116,8 @@ func (l *sourceTree) Options() engine.Options {
 	if o := l.e.outgoing; o != nil {
 		opts.External = treestate.Merge(opts.External, slices.Concat(o.sender.External(), o.programs.External()))
 	}
-	if seen, err := sight.Of(l.rec.Spec, l.rec.Pid); err == nil { // it may have mounted or unmounted something since it was lent
-		opts.External = treestate.Merge(opts.External, sight.External(seen))
+	if seen, err := hostmounts.Of(l.rec.Spec, l.rec.Pid); err == nil { // it may have mounted or unmounted something since it was lent
+		opts.External = treestate.Merge(opts.External, hostmounts.External(seen))
 	}
 	return opts
 }

@@ -12,11 +12,11 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
-	"drover/worker/internal/resources"
-	"drover/worker/mirror"
-	"drover/worker/mounts"
-	"drover/worker/programs"
-	"drover/worker/tree"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/files/programs"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/resources"
 )
 
 var (

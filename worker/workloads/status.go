@@ -5,8 +5,8 @@ import (
 
 	"drover/internal/proc"
 	"drover/internal/workload"
-	"drover/worker/cgroup"
 	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // Workloads returns the status of every workload on this host, sorted by name.

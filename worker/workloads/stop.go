@@ -10,10 +10,10 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
-	"drover/worker/cgroup"
 	"drover/worker/internal/driver/drivers"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // Stop sends signal (default SIGTERM) to the tree's root, and SIGKILL to the whole tree after grace (default 10 s). A

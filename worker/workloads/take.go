@@ -11,10 +11,10 @@ import (
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/workload"
-	"drover/worker/internal/records"
 	"drover/worker/internal/snapshot"
-	"drover/worker/points"
-	"drover/worker/tree"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/records"
 )
 
 // Tracking makes a tracker of a tree's memory, which may keep images in dir.

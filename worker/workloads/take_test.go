@@ -20,9 +20,9 @@ import (
 	"drover/internal/pki"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree"
 	"drover/worker/keeper"
-	"drover/worker/points"
-	"drover/worker/tree"
 )
 
 // watching is a Tracking by the wp tracker.

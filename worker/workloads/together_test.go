@@ -16,7 +16,7 @@ import (
 	"drover/internal/workload"
 	"drover/testenv/host/hosttest"
 	workerapi "drover/worker/api"
-	"drover/worker/points"
+	"drover/worker/internal/snapshot/points"
 )
 
 var (

@@ -9,7 +9,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/records"
+	"drover/worker/internal/tree/records"
 )
 
 func TestAHostThatIsNotFitRefusesBeforeItTouchesAnything(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"drover/engine"
-	"drover/worker/internal/records"
+	"drover/worker/internal/tree/records"
 )
 
 // features returns those of this host's CRIU, or none if they are unknown.

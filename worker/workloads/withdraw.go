@@ -5,7 +5,7 @@ import (
 
 	"drover/internal/migration"
 	"drover/internal/workload"
-	"drover/worker/internal/records"
+	"drover/worker/internal/tree/records"
 )
 
 // Withdraw cancels an order to start, restore or continue a workload at epoch, whose outcome is unknown. It waits for

@@ -12,10 +12,10 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/ocitest"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
-	"drover/worker/oci/ocitest"
 )
 
 // obedient is a shell script that runs each line that is written to its /dev/shm/orders. It starts nothing by itself.

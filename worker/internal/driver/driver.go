@@ -11,12 +11,12 @@ import (
 	"drover/engine"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/container"
+	"drover/worker/internal/driver/container"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 	"drover/worker/keeper"
-	"drover/worker/tmpfs"
 )
 
 // Driver does all that depends on the kind of a workload. It has no state: that is in the record. Every method is

@@ -8,14 +8,14 @@ import (
 	"drover/engine"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
-	"drover/worker/container"
+	"drover/worker/internal/driver/container"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
-	"drover/worker/internal/treestate"
+	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/treestate"
 	"drover/worker/keeper"
-	"drover/worker/tmpfs"
 )
 
 // Plain has what most drivers do alike: one tree without a container manager, and its volumes. A driver embeds it,

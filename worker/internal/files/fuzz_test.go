@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/workload"
-	"drover/worker/internal/records"
-	"drover/worker/tree"
-	"drover/worker/volumes"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/records"
 )
 
 // FuzzReceive: whatever a source says of a file, or of two in turn, nothing outside its volume is made, changed or removed.

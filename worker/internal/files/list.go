@@ -10,11 +10,11 @@ import (
 	"slices"
 
 	"drover/internal/workload"
-	"drover/worker/internal/records"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/tree/records"
 	"drover/worker/keeper"
-	"drover/worker/mirror"
-	"drover/worker/mounts"
-	"drover/worker/volumes"
 )
 
 // Numbers of a tree's directories. Its volumes have their indexes in its spec.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"drover/worker/internal/records"
-	"drover/worker/tree"
-	"drover/worker/volumes"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/records"
 )
 
 // openToOthers lists the files below a directory that users who own nothing there can read.

@@ -10,8 +10,8 @@ import (
 
 	"drover/internal/atrest"
 	"drover/internal/errs"
-	"drover/worker/mirror"
-	"drover/worker/tmpfs"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/tmpfs"
 )
 
 // Receiver writes a tree's files on this host. One goroutine at a time may do so.

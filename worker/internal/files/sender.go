@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"sync"
 
-	"drover/worker/mirror"
-	"drover/worker/tmpfs"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/tmpfs"
 )
 
 // Sender sends the changes of a tree's files, in passes. One goroutine makes the passes.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"drover/worker/mirror"
-	"drover/worker/tmpfs"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/tmpfs"
 )
 
 // TmpfsKey returns CRIU's external key for tmpfs n.

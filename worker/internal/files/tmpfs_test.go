@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"drover/worker/tmpfs"
+	"drover/worker/internal/files/tmpfs"
 )
 
 // TestADumpLeavesOutWhatIsMountedNow: a tree may mount and unmount while it is copied.

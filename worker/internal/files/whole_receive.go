@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/worker/tree"
-	"drover/worker/volumes"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/tree"
 )
 
 // maxPath bounds a carried path, as the kernel's PATH_MAX does.

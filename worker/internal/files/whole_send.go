@@ -16,8 +16,8 @@ import (
 	"drover/internal/errs"
 	"drover/internal/filelock"
 	"drover/internal/proc"
-	"drover/worker/tree"
-	"drover/worker/volumes"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/tree"
 )
 
 type fileKey struct {

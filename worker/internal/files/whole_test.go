@@ -16,9 +16,9 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/workload"
-	"drover/worker/internal/records"
-	"drover/worker/tree"
-	"drover/worker/volumes"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/records"
 )
 
 // carried carries from one to the other and says what came.

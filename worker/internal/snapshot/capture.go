@@ -17,10 +17,10 @@ import (
 	"drover/internal/workload"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
-	"drover/worker/internal/treestate"
-	"drover/worker/mirror"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/treestate"
 )
 
 // Subject is a tree that is to be captured.

@@ -8,7 +8,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/migration"
 	"drover/worker/internal/files"
-	"drover/worker/programs"
+	"drover/worker/internal/files/programs"
 )
 
 // Checkpoint captures a tree once, into a directory. CRIU writes all of its memory there during the freeze.

@@ -8,7 +8,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/track"
-	"drover/worker/points"
+	"drover/worker/internal/snapshot/points"
 )
 
 // trackedMemory sends the changes of a tree's memory.

@@ -14,10 +14,10 @@ import (
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/migration"
-	"drover/worker/internal/records"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree/records"
 	"drover/worker/keeper"
-	"drover/worker/mounts"
-	"drover/worker/points"
 )
 
 // Points captures a tree again and again, as a stream of changes for the hosts that keep its restore points.

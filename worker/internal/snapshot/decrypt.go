@@ -8,7 +8,7 @@ import (
 	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/worker/internal/files"
-	"drover/worker/points"
+	"drover/worker/internal/snapshot/points"
 )
 
 // decrypt decrypts an encrypted restore point's images into a detached tmpfs, which images then returns and Close

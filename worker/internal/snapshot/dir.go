@@ -12,8 +12,8 @@ import (
 	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/internal/owned"
-	"drover/worker/points"
-	"drover/worker/volumes"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/snapshot/points"
 )
 
 // Dir is a checkpoint's directory, private to root. It is held open, so all access goes to the same directory

@@ -8,11 +8,11 @@ import (
 
 	"drover/internal/errs"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
-	"drover/worker/mirror"
-	"drover/worker/mounts"
-	"drover/worker/points"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // CheckOutsideVolumes refuses a checkpoint directory inside one of the workload's own. It would be copied into itself,

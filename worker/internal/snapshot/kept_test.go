@@ -13,7 +13,7 @@ import (
 	"drover/testenv/release/kept"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
-	"drover/worker/points"
+	"drover/worker/internal/snapshot/points"
 )
 
 func TestTheCheckpointsOfEveryReleaseOpenWhole(t *testing.T) {

@@ -24,8 +24,8 @@ import (
 	"drover/internal/owned"
 	"drover/internal/workload"
 	"drover/worker/internal/files"
-	"drover/worker/mirror"
-	"drover/worker/points"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/snapshot/points"
 )
 
 // Files of a checkpoint beside CRIU's images.

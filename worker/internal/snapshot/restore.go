@@ -13,13 +13,13 @@ import (
 	"drover/internal/workload"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
-	"drover/worker/internal/treestate"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/files/programs"
+	"drover/worker/internal/network"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/treestate"
 	"drover/worker/keeper"
-	"drover/worker/mounts"
-	"drover/worker/network"
-	"drover/worker/programs"
 )
 
 // Restoration restores a tree from a checkpoint or a restore point, also for a drill.

@@ -14,12 +14,12 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 	"drover/worker/keeper"
-	"drover/worker/mirror"
-	"drover/worker/mounts"
-	"drover/worker/volumes"
 )
 
 // A restore copies a checkpoint's files into the workload's directories, after setting their content aside as a

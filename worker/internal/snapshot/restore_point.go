@@ -11,8 +11,8 @@ import (
 	"drover/engine/lazy"
 	"drover/internal/errs"
 	"drover/worker/internal/files"
-	"drover/worker/internal/resources"
-	"drover/worker/points"
+	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree/resources"
 )
 
 // pointImages are a restore point's images, assembled on tmpfs. If this host can use a filler, they omit the memory,

@@ -17,8 +17,8 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/mirror"
-	"drover/worker/tree"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/tree"
 )
 
 // Host implements tree.Host. It models the keepers and the kernel, so it survives a worker restart.

@@ -14,7 +14,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/internal/errs"
-	"drover/worker/tree"
+	"drover/worker/internal/tree"
 )
 
 // leaveOut writes the pagemaps of a lazy dump, without content. Shared memory keeps its content unless sharedToo is

@@ -16,7 +16,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/track"
-	"drover/worker/tree"
+	"drover/worker/internal/tree"
 )
 
 // Tracker creates a model tracker for session.Config. name is "model", or "softdirty", which fails during its first

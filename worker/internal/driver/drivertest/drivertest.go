@@ -12,11 +12,11 @@ import (
 	"drover/engine"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // Run attaches a workload, removes it as if it had moved away, and prepares for its return. The spec has one private

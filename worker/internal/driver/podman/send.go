@@ -10,8 +10,8 @@ import (
 
 	"drover/internal/errs"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // Send implements Source.

@@ -17,16 +17,16 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
-	"drover/worker/container"
 	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/container"
+	"drover/worker/internal/driver/supervisor"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/network"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 	"drover/worker/keeper"
-	"drover/worker/network"
-	"drover/worker/supervisor"
-	"drover/worker/volumes"
 )
 
 // mostRecords bounds a container's records, in bytes.

@@ -8,7 +8,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/proc"
 	"drover/internal/workload"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/tree/resources"
 )
 
 // TestAKernelThreadIsNotAdopted asks for one that is made up and, where this machine shows its own, for all of those: no pid

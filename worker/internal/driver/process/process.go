@@ -12,13 +12,13 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/cgroup"
 	"drover/worker/internal/driver"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/settings"
 	"drover/worker/keeper"
-	"drover/worker/settings"
-	"drover/worker/supervisor"
 )
 
 // Driver drives the trees that are adopted by their pid or their cgroup.

@@ -11,17 +11,17 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/workload"
-	"drover/worker/cgroup"
 	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/oci"
 	"drover/worker/internal/files"
-	"drover/worker/internal/output"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
-	"drover/worker/internal/treestate"
+	"drover/worker/internal/files/hostmounts"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/output"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/settings"
+	"drover/worker/internal/tree/treestate"
 	"drover/worker/keeper"
-	"drover/worker/oci"
-	"drover/worker/settings"
-	"drover/worker/sight"
 )
 
 // Driver drives the workloads of `drover run`.
@@ -122,11 +122,11 @@ func (Driver) External(ctx context.Context, h *resources.Host, r records.Record)
 	for i, v := range r.Place.Mounted() {
 		external = append(external, "mnt["+v.Inside+"]:"+treestate.VolumeKey(i))
 	}
-	seen, err := sight.Of(r.Spec, r.Pid)
+	seen, err := hostmounts.Of(r.Spec, r.Pid)
 	if err != nil && !resources.GonePid(r.Pid) {
 		return nil, errs.New(errs.KindOf(err), "look at what workload %s has mounted: %w", r.Spec.Name, err)
 	}
-	external = append(external, sight.External(seen)...)
+	external = append(external, hostmounts.External(seen)...)
 	var ns unix.Stat_t // a tree that is gone has none, and is not dumped either
 	if r.Spec.HasOwnNetwork() && unix.Stat(fmt.Sprintf("/proc/%d/ns/net", r.Pid), &ns) == nil {
 		external = append(external, fmt.Sprintf("net[%d]:%s", ns.Ino, treestate.NetKey))

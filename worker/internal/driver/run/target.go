@@ -8,12 +8,12 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
-	"drover/worker/internal/treestate"
+	"drover/worker/internal/files/hostmounts"
+	"drover/worker/internal/files/programs"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/treestate"
 	"drover/worker/keeper"
-	"drover/worker/programs"
-	"drover/worker/sight"
 )
 
 // Expect implements Target. It asks for the programs or the root that this host lacks.
@@ -73,7 +73,7 @@ func (m mounter) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	if err != nil {
 		return nil, err
 	}
-	host, err := sight.Hold(paths)
+	host, err := hostmounts.Hold(paths)
 	if err != nil {
 		return nil, err
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"drover/worker/internal/accounts"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
+	"drover/worker/internal/tree/accounts"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 	"drover/worker/keeper"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"drover/internal/workload"
 	"drover/worker/internal/driver/process"
-	"drover/worker/internal/records"
-	"drover/worker/internal/resources"
-	"drover/worker/supervisor"
+	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // Driver drives the trees that are adopted by the name of their unit. Once found, they are like any that a service

@@ -1,0 +1,34 @@
+// Code generated from the API of release 3783d0c. DO NOT EDIT.
+
+// Package container forwards to worker/internal/driver/container.
+//
+// Deprecated: drover no longer uses this path.
+package container
+
+import "drover/worker/internal/driver/container"
+
+const (
+	MendUnit    = container.MendUnit
+	QuadletDir  = container.QuadletDir
+	StagedLayer = container.StagedLayer
+	StagedLog   = container.StagedLog
+)
+
+type (
+	Arrival   = container.Arrival
+	Bind      = container.Bind
+	Container = container.Container
+	Manager   = container.Manager
+	Records   = container.Records
+	Remark    = container.Remark
+	Report    = container.Report
+	Streams   = container.Streams
+	UnitFile  = container.UnitFile
+)
+
+var (
+	For      = container.For
+	IDIn     = container.IDIn
+	MayCarry = container.MayCarry
+	Refusal  = container.Refusal
+)

@@ -1,0 +1,224 @@
+package container
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/worker/internal/driver/container/standin"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/network"
+)
+
+// The rounds begin long before the target's manager has made the container. So the writable layer and the log are
+// received in a staging directory on the manager's disk, and put in place by renaming.
+
+// Parts of the staging directory.
+const (
+	StagedLayer = "layer"
+	StagedLog   = "log"
+	stagedTrash = "trash"
+)
+
+// Staged returns the path of a part of the staging directory.
+func (c Container) Staged(part string) string { return filepath.Join(c.Store, "drover-"+c.ID, part) }
+
+// MakeStaging makes the staging directory.
+func (c Container) MakeStaging() error {
+	err := c.RemoveStaging()
+	for _, part := range []string{StagedLayer, StagedLog, stagedTrash} {
+		err = errors.Join(err, os.MkdirAll(c.Staged(part), 0o700))
+	}
+	return err
+}
+
+// RemoveStaging removes the staging directory, if it exists.
+func (c Container) RemoveStaging() error {
+	if c.Store == "" {
+		return nil
+	}
+	return volumes.RemoveAll(c.Staged(""))
+}
+
+// Arrival is a container whose runtime waits for its tree.
+type Arrival struct {
+	// Root and Inherit are for the engine.RestoreRequest.
+	Root    string
+	Inherit map[string]*os.File
+
+	c     Container
+	cfg   config
+	store *os.File // without the mounts in it, which a rename cannot cross
+}
+
+// arrive prepares the restore that a stand-in waits in. manager is the pid of the command that has asked for it.
+func arrive(c Container, cfg config, conn *net.UnixConn, req standin.Request, manager int, s Streams) (_ *Arrival, err error) {
+	a := &Arrival{Root: req.Root, Inherit: map[string]*os.File{}, c: c, cfg: cfg}
+	defer func() {
+		if err != nil {
+			a.Close()
+		}
+	}()
+	for fd, name := range s {
+		if !strings.HasPrefix(name, "pipe:") {
+			continue
+		}
+		mode := [...]int{os.O_RDONLY, os.O_WRONLY, os.O_WRONLY}[fd]
+		if a.Inherit[name], err = os.OpenFile(fmt.Sprintf("/proc/%d/fd/%d", req.Runtime, fd), mode, 0); err != nil {
+			return nil, err
+		}
+	}
+	if err := errors.Join(a.openNetwork(), a.openStore(), a.placeLog(), os.MkdirAll(c.emptyDir(), 0o555)); err != nil {
+		return nil, err
+	}
+	if a.Inherit[engine.Launcher], err = conn.File(); err != nil {
+		return nil, err
+	}
+	return a, json.NewEncoder(conn).Encode(standin.Terms{Manager: manager})
+}
+
+// Close disconnects from the runtime. Its restore fails unless an engine has taken it over.
+func (a *Arrival) Close() {
+	for _, f := range a.Inherit {
+		f.Close()
+	}
+	a.store.Close()
+}
+
+// External maps the external mounts from Container.External to this host's paths. cgroup is the container's cgroup.
+func (a *Arrival) External(cgroup string) (all []string) {
+	for destination, source := range a.c.provided(a.cfg, cgroup) {
+		all = append(all, "mnt["+mountKey(destination)+"]:"+source)
+	}
+	return all
+}
+
+// openNetwork opens the namespace that the manager has made, and sets what a runtime sets only at a start.
+func (a *Arrival) openNetwork() (err error) {
+	path, _ := a.cfg.namespace("network")
+	if path == "" {
+		return nil
+	}
+	if a.Inherit[netKey], err = os.Open(path); err != nil {
+		return err
+	}
+	return network.Within(path, func() (all error) {
+		for key, value := range a.cfg.Linux.Sysctl {
+			if strings.HasPrefix(key, "net.") {
+				all = errors.Join(all, os.WriteFile("/proc/sys/"+strings.ReplaceAll(key, ".", "/"), []byte(value), 0))
+			}
+		}
+		return all
+	})
+}
+
+// openStore opens the manager's directory, and refuses a root that the staged layer cannot become part of.
+func (a *Arrival) openStore() error {
+	fd, err := mounts.Bare(a.c.Store)
+	if err != nil {
+		return err
+	}
+	a.store = os.NewFile(uintptr(fd), a.c.Store)
+	var root unix.Statfs_t
+	if unix.Statfs(a.Root, &root) != nil || root.Type != unix.OVERLAYFS_SUPER_MAGIC || unix.Access(a.inStore(a.c.Layer), unix.F_OK) != nil {
+		return errs.New(errs.Refused, "the container's root is no overlay on the file system of %s", a.c.Store).
+			WithNext("use the storage driver overlay, without a mount_program")
+	}
+	return nil
+}
+
+func (a *Arrival) inStore(path string) string {
+	return fmt.Sprintf("/proc/self/fd/%d%s", a.store.Fd(), strings.TrimPrefix(path, a.c.Store))
+}
+
+// Place moves the received files into the container. Call it when they are complete, before the tree is restored.
+func (a *Arrival) Place() error {
+	if err := errors.Join(a.placeLayer(), a.placeLog()); err != nil {
+		return errs.New(errs.Failed, "put the container's files in place: %w", err)
+	}
+	return nil
+}
+
+// placeLayer replaces what is in the upper directory. The overlay is mounted, but nothing is open in it, and
+// reconfiguring it makes the kernel forget every name that it has looked up. Mounting it anew would wait for the disk.
+func (a *Arrival) placeLayer() error {
+	staged, root := a.c.Staged(StagedLayer), a.cfg.Root.Path
+	for _, move := range [][2]string{{a.c.Layer, a.c.Staged(stagedTrash)}, {staged, a.c.Layer}} {
+		entries, err := os.ReadDir(move[0])
+		for _, e := range entries {
+			err = errors.Join(err, os.Rename(a.inStore(move[0])+"/"+e.Name(), a.inStore(move[1])+"/"+e.Name()))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	overlay, err := unix.Fspick(unix.AT_FDCWD, root, unix.FSPICK_CLOEXEC)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(overlay)
+	var top unix.Stat_t
+	if err := errors.Join(unix.FsconfigReconfigure(overlay), unix.Stat(staged, &top)); err != nil {
+		return err
+	}
+	return errors.Join(unix.Chown(root, int(top.Uid), int(top.Gid)), unix.Chmod(root, top.Mode&0o7777))
+}
+
+// placeLog copies the staged log into the file that the monitor has open, and makes that file the staged one. So only
+// a log that was rotated since is copied again in the freeze.
+func (a *Arrival) placeLog() error {
+	staged := filepath.Join(a.c.Staged(StagedLog), filepath.Base(a.c.Log))
+	have, err := os.Lstat(staged)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if its, _ := os.Lstat(a.c.Log); err != nil || !have.Mode().IsRegular() || os.SameFile(have, its) {
+		return err
+	}
+	from, err := os.Open(staged)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	to, err := os.OpenFile(a.c.Log, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, to.Close(), os.Remove(staged), os.Link(a.c.Log, staged))
+}
+
+// ShareShm mounts the running container's /dev/shm over the empty one that its manager created. Containers that join
+// this one later look for it there.
+func (c Container) ShareShm() error {
+	cfg, err := c.config()
+	if err != nil {
+		return err
+	}
+	for _, m := range cfg.Mounts {
+		if m.Source != c.Shm {
+			continue
+		}
+		var its int
+		if err := mounts.Inside(c.Pid, func() (err error) {
+			its, err = unix.OpenTree(unix.AT_FDCWD, m.Destination, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+			return err
+		}); err != nil {
+			return err
+		}
+		_ = unix.Unmount(c.Shm, unix.MNT_DETACH) // a worker that died here has done that
+		return errors.Join(unix.MoveMount(its, "", unix.AT_FDCWD, c.Shm, unix.MOVE_MOUNT_F_EMPTY_PATH), unix.Close(its))
+	}
+	return nil
+}

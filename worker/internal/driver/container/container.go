@@ -1,0 +1,157 @@
+// Package container drives container managers, so that they still know a container after drover has moved it.
+//
+// On the source the manager is only disarmed and asked for its records; drover dumps the tree itself. On the target the
+// manager imports the records and makes its runtime restore the container. The runtime runs package standin instead of
+// CRIU, and waits there until the verdict.
+//
+// Manager hides the differences between managers; podman*.go is the only implementation. bundle.go and arrival.go rely
+// only on the OCI bundle and overlayfs.
+package container
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver/container/standin"
+)
+
+// Manager runs containers on this host. Every method except Import is idempotent, also across a crash.
+type Manager interface {
+	// Inspect finds a container by its name or id; errs.NotFound if there is none. It waits for a restore to end.
+	Inspect(ctx context.Context, name string) (Container, error)
+	// Examine returns what a running container needs from a target, and what prevents any move.
+	Examine(ctx context.Context, id string, spec workload.Spec) (Report, error)
+	// Judge returns what prevents an incoming container from running here. It changes nothing.
+	Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, error)
+	// Plan returns the record for an incoming container, without creating anything. It refuses one that is already
+	// here.
+	Plan(ctx context.Context, inv workerapi.Inventory) (Container, error)
+
+	// Disarm stops the container from being restarted after an exit or a boot.
+	Disarm(ctx context.Context, id string) error
+	// Bar also prevents manual starts. Import bars the container that it creates.
+	Bar(c Container) error
+	// Rearm undoes Disarm and Bar, including a Disarm on the container's previous host. It returns the restart policy:
+	// "always", "on-failure" or "no". A missing container is not an error.
+	Rearm(ctx context.Context, id string) (restart string, err error)
+	// Start starts a container that has ended.
+	Start(ctx context.Context, id string) error
+
+	// HasImage reports whether the image of that id is here. SaveImage writes it for another host's LoadImage.
+	HasImage(ctx context.Context, id string) (bool, error)
+	SaveImage(ctx context.Context, id string, to io.Writer) error
+	LoadImage(ctx context.Context, id string, from io.Reader) error
+
+	// Export returns the records of a disarmed container. It does not touch the tree.
+	Export(ctx context.Context, c Container, dir standin.Dir) (Records, error)
+	// Import creates a disarmed container from records, and returns once its runtime waits for the tree. Remove undoes
+	// it, even after an error.
+	Import(ctx context.Context, c Container, r Records, dir standin.Dir) (*Arrival, error)
+	// Remove removes a container whose tree is dead, and the named volumes that were made for it.
+	Remove(ctx context.Context, c Container, dir standin.Dir) error
+}
+
+// For returns the manager named by a valid workload.Spec.
+func For(string) Manager { return podman{} }
+
+// Container says where a container has its parts on this host. It is stored in the workload's record.
+type Container struct {
+	ID      string `json:"id"`
+	Image   string `json:"image"`
+	Runtime string `json:"runtime"`
+	Pid     int    `json:"pid,omitempty"`   // of its first process, 0 unless it runs
+	Bundle  string `json:"bundle"`          // has the runtime's config.json
+	Layer   string `json:"layer,omitempty"` // the upper directory of its root
+	Log     string `json:"log,omitempty"`   // its output, if that is a file which goes when the container is removed
+	Shm     string `json:"shm,omitempty"`   // where the manager has mounted its /dev/shm
+
+	Monitor int    `json:"-"` // the parent of its first process
+	IDFile  string `json:"-"` // where its unit reads which container to stop
+
+	// Set for a container that moved or is moving here:
+	Store string                  `json:"store,omitempty"` // the manager's directory on a disk
+	Made  []string                `json:"made,omitempty"`  // named volumes that this host did not have
+	Unit  workerapi.ContainerUnit `json:"unit,omitzero"`
+}
+
+// Records are the data from which a target's manager creates the container.
+type Records struct {
+	Files   map[string][]byte            `json:"files"` // the manager's own
+	Restart string                       `json:"restart,omitempty"`
+	Labels  map[string]map[string]string `json:"labels,omitempty"` // of its named volumes
+	Streams Streams                      `json:"streams"`
+	Unit    []UnitFile                   `json:"unit,omitempty"`
+}
+
+// Report is what Examine has found.
+type Report struct {
+	Needs   workerapi.Container
+	Volumes []string // the directories of its named volumes, sorted
+	Binds   []Bind   // what it has mounted of its host's files
+	Monitor int      // the process that has the other ends of its standard streams
+	Remarks []Remark
+}
+
+// Bind is a file or directory of the host that a container has mounted.
+type Bind struct {
+	Host, Inside string
+	Carried      bool
+}
+
+// Remark is a finding for the doctor. Without a Mend it only informs.
+type Remark struct {
+	Refuses      bool
+	Detail, Mend string
+}
+
+type remarks []Remark
+
+func (r *remarks) refuse(mend, format string, args ...any) {
+	*r = append(*r, Remark{true, fmt.Sprintf(format, args...), mend})
+}
+
+func (r *remarks) note(mend, format string, args ...any) {
+	*r = append(*r, Remark{false, fmt.Sprintf(format, args...), mend})
+}
+
+// Refusal returns the first remark that refuses as an error, nil if none does.
+func Refusal(all []Remark) error {
+	for _, r := range all {
+		if r.Refuses {
+			return errs.New(errs.Refused, "%s", r.Detail).WithNext("%s", r.Mend)
+		}
+	}
+	return nil
+}
+
+var (
+	idForm  = regexp.MustCompile(`[0-9a-f]{64}`)
+	runtime = regexp.MustCompile(`^(/[\w/.-]+/)?(crun|runc)$`)
+)
+
+// IDIn returns the id of the container that has this cgroup, "" if it is no container's.
+func IDIn(cgroup string) string {
+	all := idForm.FindAllString(cgroup, -1)
+	if len(all) == 0 {
+		return ""
+	}
+	return all[len(all)-1]
+}
+
+// check rejects values from a source that are unsafe in a path or on a command line.
+func check(c *workerapi.Container) error {
+	if c == nil || c.ID == "" || IDIn(c.Cgroup) != c.ID || filepath.Clean("/"+c.Cgroup) != c.Cgroup ||
+		c.Image == "" || IDIn(c.Image) != c.Image || !runtime.MatchString(c.Runtime) || strings.HasPrefix(c.Name, "-") ||
+		unitOf(c.Unit.Cgroup) != c.Unit {
+		return errs.New(errs.Invalid, "the source's description of the container is not valid").
+			WithNext("run the same release of drover on both hosts")
+	}
+	return nil
+}

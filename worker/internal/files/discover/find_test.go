@@ -1,0 +1,120 @@
+package discover
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// rootWith makes files: "/a/file", "/a/directory/", "/link>/target", "/file=content"; "@70" at the end names an owner.
+func rootWith(t *testing.T, files string, owners map[string]int) string {
+	t.Helper()
+	root, err := filepath.EvalSymlinks(t.TempDir())
+	must := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(err)
+	for file := range strings.FieldsSeq(files) {
+		file, owner, owned := strings.Cut(file, "@")
+		file, to, isLink := strings.Cut(file, ">")
+		file, content, _ := strings.Cut(file, "=")
+		must(os.MkdirAll(filepath.Dir(root+file), 0o755))
+		if isLink {
+			must(os.Symlink(root+to, root+file))
+		} else if !strings.HasSuffix(file, "/") {
+			must(os.WriteFile(root+file, []byte(content), 0o644))
+		}
+		if uid, _ := strconv.Atoi(owner); owned {
+			owners[filepath.Clean(file)] = uid
+		}
+	}
+	return root
+}
+
+type findCase struct {
+	name, files                                       string
+	program, writes, cwd, args, sockets, unit, volume string
+	kept, busy, remote                                string
+	taken, doubts, left                               string
+	refused                                           bool
+}
+
+const (
+	mainCluster = "/var/lib/postgresql/17/main"
+	clusters    = mainCluster + "/global/pg_control /var/lib/postgresql/17/other/global/pg_control /var/log/postgresql/log /run/postgresql/ "
+	web         = "/var/log/nginx/log /var/lib/nginx/ /var/www/html/page@1000 /var/www/other/"
+)
+
+var findCases = []findCase{
+	{name: "a program's name alone takes nothing", files: "/var/lib/redis/dump /srv/job/", program: "redis-server", cwd: "/srv/job"},
+	{name: "a socket alone takes nothing", files: clusters, program: "postgres", sockets: "/run/postgresql/s"},
+	{name: "no general directory is taken", files: "/var/log/x /srv/x /tmp/x /home/u/x /etc/a/x", writes: "/var/log/x /srv/x /tmp/x /home/u/x /etc/a/x"},
+	{name: "one file takes the whole directory", files: "/var/lib/mysql/db/t", program: "mariadbd", writes: "/var/lib/mysql/db/t", taken: "/var/lib/mysql"},
+	{name: "a log takes the closed data too", files: "/var/log/a/log /var/lib/a/db /run/a/", program: "a", writes: "/var/log/a/log", taken: "/run/a /var/lib/a /var/log/a"},
+	{name: "the working directory is its state", files: "/var/lib/redis/dump", program: "redis-server", cwd: "/var/lib/redis", taken: "/var/lib/redis"},
+	{name: "its user's directory", files: "/srv/q/@70 /srv/q/a /srv/q/b", writes: "/srv/q/a", taken: "/srv/q"},
+	{name: "a directory with its files only", files: "/srv/q/db /srv/q/app", writes: "/srv/q/db", args: "/srv/q/app", taken: "/srv/q"},
+	{name: "a unit's directories", files: "/var/lib/x/y/ /run/x/", unit: "/var/lib/x/y /run/x", taken: "/run/x /var/lib/x/y"},
+	{name: "a runtime directory takes no other", files: "/run/x/ /srv/w/@70", unit: "/run/x", cwd: "/srv/w", taken: "/run/x"},
+	{name: "one cluster of two", files: clusters, program: "postgres", cwd: mainCluster + " /var/lib/postgresql", writes: "/var/log/postgresql/log",
+		taken: "/run/postgresql " + mainCluster + " /var/log/postgresql"},
+	{name: "one part of a family's directory", files: "/var/lib/prometheus/metrics2/wal/0 /var/lib/prometheus/alertmanager/", program: "prometheus",
+		writes: "/var/lib/prometheus/metrics2/wal/0", taken: "/var/lib/prometheus/metrics2"},
+	{name: "a web server's pages", files: web, program: "nginx", writes: "/var/log/nginx/log", taken: "/var/lib/nginx /var/log/nginx /var/www/html"},
+	{name: "pages that others serve stay", files: web, program: "nginx", writes: "/var/log/nginx/log", busy: pages, taken: "/var/lib/nginx /var/log/nginx", left: pages},
+	{name: "its sessions", files: sessions + "/s@70 /var/lib/php/modules/", program: "php8.4", taken: sessions},
+	{name: "others' sessions", files: sessions + "/s@33", program: "php8.4"},
+	{name: "a working directory that stays is named", files: "/srv/site/index", cwd: "/srv/site", left: "/srv/site"},
+	{name: "what it only reads stays", files: "/var/log/a/log /opt/jdk/", writes: "/var/log/a/log", args: "/opt/jdk", taken: "/var/log/a", left: "/opt/jdk"},
+	{name: "what other hosts see stays", files: "/srv/q/db", writes: "/srv/q/db", remote: "/srv"},
+	{name: "what is set aside does not count", files: "/srv/q/db /srv/q/.drover-set-aside/x@33", writes: "/srv/q/db", taken: "/srv/q"},
+	{name: "a link into a volume", files: clusters + "/wal/ " + mainCluster + "/pg_wal>/wal", program: "postgres", cwd: mainCluster, volume: "/wal", taken: mainCluster},
+
+	{name: "a link out of a database", files: clusters + "/wal/ " + mainCluster + "/pg_wal>/wal", program: "postgres", cwd: mainCluster, doubts: "/wal", refused: true},
+	{name: "a link that is new since the last move", files: "/ts/ /srv/q/t>/ts", kept: "/srv/q", doubts: "/ts", refused: true},
+	{name: "a table elsewhere", files: "/var/lib/mysql/t.isl=/fast/t.ibd /fast/t.ibd", program: "mariadbd", cwd: "/var/lib/mysql", doubts: "/fast", refused: true},
+	{name: "data behind a link", files: "/var/log/a/log /disk/a/ /var/lib/a>/disk/a", writes: "/var/log/a/log", doubts: "/disk/a", refused: true},
+	{name: "data in an unknown place", files: "/var/log/a/log /data/aof/1", writes: "/var/log/a/log /data/aof/1", cwd: "/data", doubts: "/data", refused: true},
+	{name: "closed data in an unknown place", files: "/var/log/a/log /data/@70", writes: "/var/log/a/log", args: "/data", doubts: "/data", refused: true},
+	{name: "a cluster in an unknown place", files: "/db/global/pg_control /db/base/1", writes: "/db/base/1", doubts: "/db", refused: true},
+	{name: "a directory of many", files: "/srv/all/a/db /srv/all/b/db", writes: "/srv/all/a/db", doubts: "/srv/all", refused: true},
+	{name: "a directory of the host", files: "/var/lib/dpkg/lock", program: "dpkg", writes: "/var/lib/dpkg/lock", doubts: "/var/lib/dpkg", refused: true},
+	{name: "one directory that others use", files: web, program: "nginx", writes: "/var/log/nginx/log", busy: "/var/lib/nginx", doubts: "/var/lib/nginx", refused: true},
+	{name: "another user's file", files: "/var/lib/a/db /var/lib/a/x/y@33", program: "a", writes: "/var/lib/a/db", doubts: "/var/lib/a", refused: true},
+	{name: "others' clusters", files: clusters + "/var/lib/postgresql/@70 /var/lib/postgresql/x", writes: "/var/lib/postgresql/x", doubts: "/var/lib/postgresql", refused: true},
+	{name: "a volume in it", files: "/var/lib/a/db /var/lib/a/v/", program: "a", writes: "/var/lib/a/db", volume: "/var/lib/a/v", doubts: "/var/lib/a", refused: true},
+}
+
+func TestAllOfATreesDirectoriesAreFoundOrNone(t *testing.T) {
+	list := strings.Fields
+	for _, c := range findCases {
+		t.Run(c.name, func(t *testing.T) {
+			owners := map[string]int{}
+			r, err := Find(t.Context(), Tree{
+				Programs: list(c.program), Users: []int{70}, Writes: list(c.writes), Filled: list(c.writes), Sockets: list(c.sockets),
+				Cwds: list(c.cwd), Args: list(c.args), UnitDirs: list(c.unit), Volumes: list(c.volume + " " + c.kept), Kept: list(c.kept),
+			}, Host{
+				Root:  rootWith(t, c.files, owners),
+				Owner: func(file string) int { return owners[file] },
+				Local: func(dir string) bool { return !below(list(c.remote), dir) },
+				Obstacles: func(_ context.Context, dirs []string) ([]string, error) {
+					why := make([]string, len(dirs))
+					if i := slices.Index(dirs, c.busy); i >= 0 {
+						why[i] = "it is in use"
+					}
+					return why, nil
+				},
+			})
+			if err != nil || r.Splits != c.refused || !slices.Equal(Paths(r.Taken), list(c.taken)) ||
+				!slices.Equal(Paths(r.Doubts), list(c.doubts)) || !slices.Equal(Paths(r.Left), list(c.left)) {
+				t.Errorf("found %+v, %v", r, err)
+			}
+		})
+	}
+}

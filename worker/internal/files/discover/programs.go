@@ -1,0 +1,61 @@
+package discover
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// aliases are the names of programs' directories that differ from the programs' own.
+var aliases = map[string][]string{
+	"postgres": {"postgresql"},
+	"mariadbd": {"mariadb", "mysql", "mysqld"},
+	"mysqld":   {"mysql"},
+}
+
+// stem returns a program's name without its version and role: "php" for php-fpm8.4, "redis" for redis-server.
+func stem(program string) string {
+	name := strings.TrimRight(program, "0123456789.")
+	for _, role := range []string{"-server", "-fpm", "-cgi"} {
+		name = strings.TrimSuffix(name, role)
+	}
+	return name
+}
+
+// isNamedAfter reports whether a directory has the name of one of the programs.
+func isNamedAfter(dir string, programs []string) bool {
+	name := path.Base(dir)
+	return slices.ContainsFunc(programs, func(p string) bool {
+		return name == p || name == stem(p) || slices.Contains(aliases[p], name)
+	})
+}
+
+// Directories that programs use without keeping anything open in them.
+const (
+	pages    = "/var/www/html"
+	sessions = "/var/lib/php/sessions"
+)
+
+// visitors are the stems of the programs that use these.
+var visitors = map[string][]string{
+	pages:    {"nginx", "apache", "httpd", "lighttpd", "caddy", "php"},
+	sessions: {"php", "apache"},
+}
+
+// Visits reports whether a program may use a directory although it has nothing open there.
+func Visits(program, dir string) bool { return slices.Contains(visitors[dir], stem(program)) }
+
+// webLogs are written by the web servers that run with Debian's configuration, which serves pages.
+var webLogs = []string{"/var/log/nginx", "/var/log/apache2"}
+
+// JavaCounters is the path prefix of the directory in which all JVMs of a user keep their counters.
+const JavaCounters = "/tmp/hsperfdata_"
+
+// clusterMark is in the data directory of every cluster of PostgreSQL. A host's clusters lie side by side.
+const clusterMark = "global/pg_control"
+
+// tableLink ends the name of a file in which InnoDB keeps the path of a table that lies elsewhere.
+const tableLink = ".isl"
+
+// divided are directories whose subdirectories belong to different programs of a family, or to its packages.
+var divided = []string{"/var/cache/postgresql", "/var/lib/apache2", "/var/lib/php", "/var/lib/prometheus"}

@@ -1,0 +1,161 @@
+package tmpfs
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
+	"drover/worker/internal/files/mounts"
+)
+
+// Kind holds what is needed to recreate a tmpfs.
+type Kind struct {
+	Source  string `json:"source"`
+	Options string `json:"options,omitempty"`
+}
+
+// Mount is a tmpfs of a tree.
+type Mount struct {
+	Kind
+	Inside string    // where the tree has it
+	FSID   unix.Fsid // unique, even among earlier mounts
+}
+
+// Opened is a Mount with its open directory, excluding submounts.
+type Opened struct {
+	Mount
+	Dir *os.File
+}
+
+// Own opens the file systems in memory that are a tree's own. root is the tree's first process, pids are all of them.
+// lent are mount points of the host that count as the tree's. The caller closes the directories.
+func Own(root int, pids []int, lent ...string) (all []Opened, err error) {
+	if !sameMounts(root, pids) {
+		return nil, nil
+	}
+	table, err := mounts.Of(strconv.Itoa(root))
+	if err != nil {
+		return nil, err
+	}
+	host, err := mounts.Own()
+	if err != nil {
+		return nil, err
+	}
+	for _, at := range lent {
+		if m, ok := host.At(at); ok && m.Mountpoint == at {
+			host = slices.DeleteFunc(slices.Clone(host), func(o *mountinfo.Info) bool { return o.Major == m.Major && o.Minor == m.Minor })
+		}
+	}
+	found := plain(table, host)
+	if len(found) == 0 {
+		return nil, nil
+	}
+	err = mounts.Inside(root, func() error {
+		for _, i := range found {
+			if o, ok := open(i); ok {
+				all = append(all, o)
+			}
+		}
+		return nil
+	})
+	return all, err
+}
+
+// Used returns the bytes used by a tree's own tmpfs mounts. root is its first process.
+func Used(root int) (bytes int64) {
+	table, err := mounts.Of(strconv.Itoa(root))
+	host, errHost := mounts.Own()
+	if err != nil || errHost != nil {
+		return 0 // it has ended
+	}
+	for _, i := range plain(table, host) {
+		var fs unix.Statfs_t
+		if unix.Statfs(proc.Path(root, "root"+i.Mountpoint), &fs) == nil && fs.Type == unix.TMPFS_MAGIC {
+			bytes += used(fs)
+		}
+	}
+	return bytes
+}
+
+// used returns the bytes in use. It is 0 for a tmpfs without a size limit, for which the kernel reports none.
+func used(fs unix.Statfs_t) int64 { return int64(fs.Blocks-fs.Bfree) * fs.Bsize }
+
+// sameMounts reports whether all processes see the mounts that the first one sees.
+func sameMounts(root int, pids []int) bool {
+	first := proc.Namespace(root, "mnt")
+	return first != "" && proc.InNamespace(pids, "mnt", first)
+}
+
+// open opens what is mounted, unless that is another one by now or the paths begin elsewhere.
+func open(i *mountinfo.Info) (o Opened, ok bool) {
+	fd, err := mounts.Bare(i.Mountpoint)
+	if err != nil {
+		return o, false
+	}
+	o.Dir = os.NewFile(uintptr(fd), i.Mountpoint)
+	var st unix.Stat_t
+	var fs unix.Statfs_t
+	device := unix.Mkdev(uint32(i.Major), uint32(i.Minor))
+	if unix.Fstat(fd, &st) != nil || unix.Fstatfs(fd, &fs) != nil || st.Dev != device {
+		o.Dir.Close()
+		return o, false
+	}
+	options, _ := known(i.VFSOptions)
+	o.Mount = Mount{Kind: Kind{i.Source, options}, Inside: i.Mountpoint, FSID: fs.Fsid}
+	return o, true
+}
+
+// plain lists the ordinary tmpfs mounts: each shows a whole tmpfs that is mounted once, is neither shared with other
+// namespaces nor hidden, and has only known options. It omits those that the host has too.
+func plain(t, host mounts.Table) (found []*mountinfo.Info) {
+	for _, i := range t {
+		if i.FSType != "tmpfs" || i.Root != "/" || i.Optional != "" {
+			continue
+		}
+		if i.Mountpoint == "/" || strings.ContainsAny(i.Mountpoint, "[]:\\") { // which CRIU's options cannot name
+			continue
+		}
+		if _, ok := known(i.VFSOptions); !ok {
+			continue
+		}
+		if top, ok := t.At(i.Mountpoint); !ok || top != i {
+			continue
+		}
+		same := func(o *mountinfo.Info) bool { return o.Major == i.Major && o.Minor == i.Minor }
+		if slices.ContainsFunc(host, same) {
+			continue
+		}
+		if !slices.ContainsFunc(t, func(o *mountinfo.Info) bool {
+			part := o.Root != "/" && !strings.HasSuffix(o.Root, "//deleted") // which the engine mounts from the whole, as a tree's /etc/hosts
+			return o != i && (o.Mountpoint == i.Mountpoint || same(o) && !part)
+		}) {
+			found = append(found, i)
+		}
+	}
+	return found
+}
+
+// known converts a tmpfs's options from mountinfo into options that recreate it. ok is false if one is unknown.
+func known(shown string) (options string, ok bool) {
+	var all []string
+	for _, o := range strings.Split(shown, ",") {
+		switch key, value, _ := strings.Cut(o, "="); key {
+		case "", "rw", "seclabel":
+		case "size", "nr_inodes", "mode", "uid", "gid":
+			if value == "" || strings.Trim(value, "0123456789k") != "" {
+				return "", false
+			}
+			all = append(all, o)
+		case "inode32", "inode64", "noswap":
+			all = append(all, o)
+		default:
+			return "", false
+		}
+	}
+	return strings.Join(all, ","), true
+}

@@ -1,0 +1,93 @@
+package address_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/workload"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/address"
+	"drover/worker/internal/network/address/addresstest"
+)
+
+// TestMain runs the tests as a host of their own, in new namespaces.
+func TestMain(m *testing.M) {
+	const inside = "ADDRESS_TEST_INSIDE"
+	if os.Getenv(inside) != "" {
+		os.Exit(m.Run())
+	}
+	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), inside+"=1"), os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Pdeathsig: unix.SIGKILL}
+	if err := cmd.Run(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// onASegment gives this host the link "up", and returns the namespace of a neighbour at 10.0.0.2.
+func onASegment(t *testing.T) (h address.Host, neighbour string) {
+	t.Helper()
+	h = address.Host{Dir: t.TempDir(), Prober: &network.Prober{}, Log: slog.Default(), Go: func(f func(context.Context)) { f(t.Context()) }}
+	link := func(name string) netlink.Link { return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: name}} }
+	own, _ := netlink.ParseAddr("10.0.0.1/24")
+	neighbour = filepath.Join(h.Dir, "neighbour")
+	err := errors.Join(netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "up"}, PeerName: "far"}),
+		netlink.LinkSetUp(link("lo")), netlink.LinkSetUp(link("up")), netlink.LinkSetUp(link("far")), netlink.AddrAdd(link("up"), own),
+		os.WriteFile("/proc/sys/net/ipv4/conf/far/arp_ignore", []byte("8"), 0), // it stands for the switch
+		network.Create(t.Context(), neighbour, network.Config{Address: netip.MustParsePrefix("10.0.0.2/24"), Link: "far"}))
+	t.Cleanup(func() {
+		if err := errors.Join(network.Delete(context.Background(), neighbour), netlink.LinkDel(link("up"))); err != nil {
+			t.Error(err)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h, neighbour
+}
+
+func TestEveryAddressKeepsTheContract(t *testing.T) {
+	const at = "10.0.0.50/24"
+	for name, s := range map[string]workload.Spec{
+		"none":     {Kind: workload.Run},
+		"held":     {Kind: workload.Adopt, Address: at, Link: "up"},
+		"macvlan":  {Kind: workload.Run, Address: at, Link: "up"},
+		"isolated": {Kind: workload.Run, Address: at, Link: network.Nowhere},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, neighbour := onASegment(t)
+			s.Name = name
+			addresstest.Run(t, h.Of(s), func(want bool) bool {
+				who, within := "", map[bool]time.Duration{false: 50 * time.Millisecond, true: time.Minute}[want]
+				if err := network.Within(neighbour, func() (err error) {
+					who, err = network.Holder(t.Context(), "eth0", netip.MustParsePrefix(at), within)
+					return err
+				}); err != nil {
+					t.Fatal(err)
+				}
+				return who != ""
+			})
+		})
+	}
+}
+
+func TestALinkThatCannotBeAskedDoesNotSayThatAnAddressIsFree(t *testing.T) {
+	h, _ := onASegment(t)
+	who, err := h.Of(workload.Spec{Kind: workload.Adopt, Address: "10.0.9.9/32", Link: "lo"}).Holder(t.Context())
+	if who != "" || !errors.Is(err, address.ErrUnknown) {
+		t.Errorf("got %q, %v", who, err)
+	}
+}

@@ -1,0 +1,109 @@
+package heldoutput
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/xt"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/nft"
+	"drover/worker/internal/network"
+)
+
+// releasedMark is on the segments that a Plug sends.
+const releasedMark = 0xc115
+
+var table = &nftables.Table{Family: nftables.TableFamilyINet, Name: "drover-plug"}
+
+// enqueuer returns an expression that sends packets to a queue. With bypass they pass if nobody reads it.
+type enqueuer func(queue uint16, bypass bool) expr.Any
+
+// byExpression needs nft_queue.
+func byExpression(queue uint16, bypass bool) expr.Any {
+	q := &expr.Queue{Num: queue}
+	if bypass {
+		q.Flag = expr.QueueFlagBypass
+	}
+	return q
+}
+
+// byTarget needs nft_compat and xt_NFQUEUE.
+func byTarget(queue uint16, bypass bool) expr.Any {
+	info := make(xt.Unknown, 8) // struct xt_NFQ_info_v2
+	binary.NativeEndian.PutUint16(info, queue)
+	binary.NativeEndian.PutUint16(info[2:], 1)
+	if bypass {
+		binary.NativeEndian.PutUint16(info[4:], 1)
+	}
+	return &expr.Target{Name: "NFQUEUE", Rev: 2, Info: &info}
+}
+
+// addRules replaces the rules in the calling thread's network, by the first means that the kernel has.
+func addRules() error {
+	err := addRulesBy(byExpression)
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) {
+		err = addRulesBy(byTarget)
+	}
+	return err
+}
+
+func addRulesBy(enqueue enqueuer) error {
+	c, done, err := nft.Open()
+	if err != nil {
+		return err
+	}
+	defer done()
+	c.AddTable(table)
+	c.FlushTable(table)
+	chain := func(name string, hook *nftables.ChainHook) *nftables.Chain {
+		return c.AddChain(&nftables.Chain{
+			Table: table, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook,
+			Priority: nftables.ChainPrioritySecurity,
+		})
+	}
+	rule := func(chain *nftables.Chain, match []expr.Any, then expr.Any) {
+		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: append(slices.Clone(match), then)})
+	}
+	// A fence's last chain comes after the output hook: it stops a packet that was queued before the fence stood.
+	in, out := chain("in", nftables.ChainHookInput), chain("out", nftables.ChainHookOutput)
+	for _, passes := range [][]expr.Any{
+		meta(expr.MetaKeyMARK, binary.NativeEndian.AppendUint32(nil, releasedMark)...),
+		meta(expr.MetaKeyOIFTYPE, binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_LOOPBACK)...),
+		meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMP),
+		meta(expr.MetaKeyL4PROTO, unix.IPPROTO_ICMPV6),
+	} {
+		rule(out, passes, &expr.Verdict{Kind: expr.VerdictAccept})
+	}
+	tcp := meta(expr.MetaKeyL4PROTO, unix.IPPROTO_TCP)
+	rule(out, tcp, enqueue(segmentQueue, false))
+	rule(out, nil, enqueue(datagramQueue, false))
+	rule(in, tcp, enqueue(inputQueue, true))
+	return c.Flush()
+}
+
+func meta(key expr.MetaKey, value ...byte) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Register: 1, Data: value}}
+}
+
+// Remove lets the output of a network namespace pass again. It succeeds if there is no such namespace, or no rules.
+func Remove(netns string) error {
+	err := network.Within(netns, func() error {
+		c, done, err := nft.Open()
+		if err != nil {
+			return err
+		}
+		defer done()
+		c.AddTable(table) // deleting a missing table would fail
+		c.DelTable(table)
+		return c.Flush()
+	})
+	if err != nil && errs.KindOf(err) != errs.NotFound {
+		return errs.New(errs.Failed, "let the output of network namespace %s pass: %w", netns, err)
+	}
+	return nil
+}

@@ -1,0 +1,157 @@
+package inflight
+
+import (
+	"context"
+	"io"
+	"slices"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/proc"
+	"drover/internal/wait"
+	"drover/worker/internal/network"
+)
+
+const (
+	// drainTime bounds one wait for connections in flight.
+	drainTime = 2 * time.Second
+	// ackTime is how much of that is also spent waiting for sent but unacknowledged data, which has most likely
+	// arrived. A busy server always has some.
+	ackTime = 250 * time.Millisecond
+	// gateTime bounds how long new connections are held back, even if this process hangs.
+	gateTime = 10 * time.Second
+	// lookEvery is the pause between two looks at the sockets.
+	lookEvery = 2 * time.Millisecond
+)
+
+// Tree says where a tree's sockets are.
+type Tree struct {
+	Name string
+	// NetNS is the path of its own network namespace, "" if it is in the host's.
+	NetNS string
+	// Pids are its processes, used to find its ports in the host's network.
+	Pids []int
+	// Stays is true if no address moves with the tree, so its closed connections can finish on this host.
+	Stays bool
+}
+
+// Gate holds back new connections to one tree. It is used by one goroutine at a time. A nil Gate does nothing.
+type Gate struct {
+	tree      Tree
+	listeners []socket
+	filter    io.Closer       // nil if the tree does not listen
+	givenUp   map[uint64]bool // cookies of the sockets that Drain timed out on
+	patience  time.Duration
+}
+
+// Shut begins to hold back new connections to the ports that a tree listens on. The caller opens the gate again. It
+// returns nil for a tree that has no port in its host's network.
+func Shut(t Tree) (*Gate, error) { return shut(t, gateTime) }
+
+func shut(t Tree, life time.Duration) (*Gate, error) {
+	g := &Gate{tree: t, givenUp: map[uint64]bool{}, patience: drainTime}
+	err := network.Within(t.NetNS, func() (err error) {
+		if g.listeners, err = list(1 << listening); err != nil {
+			return err
+		}
+		if t.NetNS == "" {
+			own := inodesOf(t.Pids)
+			g.listeners = slices.DeleteFunc(g.listeners, func(s socket) bool { return !own[s.inode] })
+		}
+		if len(g.listeners) > 0 {
+			g.filter, err = dropRequests(t, g.listeners, life)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, errs.New(errs.Failed, "hold back new connections to workload %s: %w", t.Name, err)
+	}
+	if t.NetNS == "" && g.filter == nil {
+		return nil, nil //nolint:nilnil // a nil Gate does nothing
+	}
+	return g, nil
+}
+
+// Open admits new connections again. It blocks for an RCU grace period, and is idempotent.
+func (g *Gate) Open() {
+	if g != nil && g.filter != nil {
+		g.filter.Close()
+		g.filter = nil
+	}
+}
+
+// Drain waits until the running tree has no connection in flight. After drainTime it gives up on the rest, and later
+// calls ignore them, so that a slow client cannot prevent a move.
+func (g *Gate) Drain(ctx context.Context) error {
+	for begun := time.Now(); g != nil; {
+		waited := time.Since(begun)
+		all, err := g.sockets()
+		if err != nil {
+			return err
+		}
+		all = slices.DeleteFunc(all, func(s socket) bool {
+			return g.givenUp[s.cookie] || !s.queues() && !s.stranded() && (waited >= ackTime || !s.closed())
+		})
+		if len(all) == 0 || waited >= g.patience {
+			for _, s := range all {
+				g.givenUp[s.cookie] = true
+			}
+			break
+		}
+		if !wait.Sleep(ctx, lookEvery) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// Stranded counts the connections that would break if the frozen tree moved now. fresh counts those that Drain has not
+// given up on, which are likely to finish if the tree runs a little longer.
+func (g *Gate) Stranded() (all, fresh int, err error) {
+	if g == nil || g.tree.Stays {
+		return 0, 0, nil
+	}
+	sockets, err := g.sockets()
+	for _, s := range sockets {
+		n := 0
+		if s.stranded() {
+			n = 1
+		} else if s.queues() { // in the host's network a handshake may end after CRIU has looked
+			n = int(s.waiting)
+		}
+		if all += n; !g.givenUp[s.cookie] {
+			fresh += n
+		}
+	}
+	return all, fresh, err
+}
+
+// sockets lists the tree's listeners and those of its connections that may be in flight. It leaves out peers that have
+// stopped answering.
+func (g *Gate) sockets() (all []socket, err error) {
+	states := uint32(1<<listening | 1<<synReceived)
+	if !g.tree.Stays {
+		states |= closingStates
+	}
+	err = network.Within(g.tree.NetNS, func() (err error) {
+		all, err = list(states)
+		return err
+	})
+	if err != nil {
+		return nil, errs.New(errs.Failed, "list the connections of workload %s: %w", g.tree.Name, err)
+	}
+	return slices.DeleteFunc(all, func(s socket) bool {
+		return s.silent() || g.tree.NetNS == "" && !slices.ContainsFunc(g.listeners, s.isOf)
+	}), nil
+}
+
+// inodesOf returns the inodes of the sockets that these processes have.
+func inodesOf(pids []int) map[uint32]bool {
+	inodes := map[uint32]bool{}
+	for d := range proc.Descriptors(pids...) {
+		if inode, is := proc.SocketInode(d.Object()); is {
+			inodes[uint32(inode)] = true
+		}
+	}
+	return inodes
+}

@@ -1,0 +1,172 @@
+package names
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"time"
+
+	"drover/internal/wait"
+)
+
+// Limits per tree. Programs retry dropped queries.
+const (
+	mostLookups     = 64
+	mostConnections = 16
+	largest         = 64 << 10
+)
+
+const (
+	// answerTime is the timeout for the last name server, and nextTime for the others.
+	answerTime = 10 * time.Second
+	nextTime   = 2 * time.Second
+	// connectionTime is the maximum lifetime of a TCP connection.
+	connectionTime = time.Minute
+	// calmDown is the pause after a socket error, which prevents a busy loop.
+	calmDown = 100 * time.Millisecond
+)
+
+// Forwarder forwards DNS queries until it is closed.
+type Forwarder struct {
+	udp     *net.UDPConn
+	tcp     *net.TCPListener
+	servers func() []netip.AddrPort
+}
+
+// Forward starts forwarding queries from the two sockets to the servers in resolvConf. It takes ownership of the
+// sockets.
+func Forward(udp *net.UDPConn, tcp *net.TCPListener, resolvConf string) *Forwarder {
+	f := &Forwarder{udp: udp, tcp: tcp, servers: func() []netip.AddrPort { return servers(resolvConf) }}
+	f.start()
+	return f
+}
+
+func (f *Forwarder) start() {
+	go f.answerDatagrams()
+	go f.answerConnections()
+}
+
+// Close stops the forwarder. Pending queries are not answered.
+func (f *Forwarder) Close() error { return errors.Join(f.udp.Close(), f.tcp.Close()) }
+
+func (f *Forwarder) answerDatagrams() {
+	room := make(chan struct{}, mostLookups)
+	question, control := make([]byte, largest), make([]byte, 64)
+	for {
+		n, controls, _, from, err := f.udp.ReadMsgUDPAddrPort(question, control)
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil {
+			wait.For(calmDown)
+		}
+		if err != nil || n < headerLength {
+			continue
+		}
+		select {
+		case room <- struct{}{}:
+		default:
+			continue
+		}
+		asked, way := bytes.Clone(question[:n]), bytes.Clone(control[:controls])
+		go func() {
+			defer func() { <-room }()
+			_, _, _ = f.udp.WriteMsgUDPAddrPort(f.ask(asked), way, from) // one that is lost is asked for again
+		}()
+	}
+}
+
+// ask returns the first name server's answer, or SERVFAIL if none answers.
+func (f *Forwarder) ask(question []byte) []byte {
+	all := f.servers()
+	for i, server := range all {
+		within := nextTime
+		if i == len(all)-1 {
+			within = answerTime
+		}
+		if answer, err := askOne(server, question, within); err == nil {
+			return answer
+		}
+	}
+	return failure(question)
+}
+
+func askOne(server netip.AddrPort, question []byte, within time.Duration) ([]byte, error) {
+	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(server))
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	if err := c.SetDeadline(time.Now().Add(within)); err != nil {
+		return nil, err
+	}
+	if _, err := c.Write(question); err != nil {
+		return nil, err
+	}
+	answer := make([]byte, largest)
+	for {
+		n, err := c.Read(answer)
+		if err != nil {
+			return nil, err
+		}
+		if n >= headerLength && bytes.Equal(answer[:2], question[:2]) {
+			return answer[:n], nil
+		}
+	}
+}
+
+// headerLength is that of a DNS message (RFC 1035, 4.1.1).
+const headerLength = 12
+
+// failure answers a question with SERVFAIL.
+func failure(question []byte) []byte {
+	const response, recursionAvailable, servfail = 0x80, 0x80, 2
+	answer := bytes.Clone(question)
+	answer[2] |= response
+	answer[3] = recursionAvailable | servfail
+	return answer
+}
+
+func (f *Forwarder) answerConnections() {
+	room := make(chan struct{}, mostConnections)
+	for {
+		room <- struct{}{} // further ones wait in the kernel
+		c, err := f.tcp.AcceptTCP()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil { // such as EMFILE, which may pass
+			wait.For(calmDown)
+			<-room
+			continue
+		}
+		go func() {
+			defer func() { <-room }()
+			defer c.Close()
+			f.connect(c)
+		}()
+	}
+}
+
+// connect connects a program with the first name server that takes connections.
+func (f *Forwarder) connect(program *net.TCPConn) {
+	for _, server := range f.servers() {
+		c, err := net.DialTimeout("tcp", server.String(), nextTime)
+		if err != nil {
+			continue
+		}
+		defer c.Close()
+		end := time.Now().Add(connectionTime)
+		if errors.Join(program.SetDeadline(end), c.SetDeadline(end)) != nil {
+			return
+		}
+		go func() {
+			_, _ = io.Copy(c, program)
+			_ = c.(*net.TCPConn).CloseWrite()
+		}()
+		_, _ = io.Copy(program, c)
+		return
+	}
+}

@@ -1,0 +1,386 @@
+package points
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/atrest"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/files/mirror"
+)
+
+// A workload's second copy follows the log, so that the newest point can be restored at once. Occasionally it is
+// flushed and becomes the base. The old base then catches up, and the changes that both have are removed.
+
+const (
+	olderPrefix = "older-"
+	sizeEvery   = time.Minute // the size of a point is looked at again after that
+	// The log is folded once it reaches both leastLog bytes and 1/logPart of the point. At mostLogs times that size the
+	// copy cannot keep up, and the next point is sent whole.
+	leastLog = 64 << 20
+	logPart  = 2
+	mostLogs = 4
+)
+
+var (
+	errInUse = errors.New("the copy is being restored from")
+	errNoKey = errors.New("the key of the changes is not known yet")
+)
+
+// follow updates a workload's second copy in the background.
+func (s *Store) follow(k *kept) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if k.again = true; k.copier || s.ctx.Err() != nil {
+		return
+	}
+	k.copier = true
+	s.tasks.Go(func() {
+		for s.mustFollow(k) {
+			k.copying.Lock()
+			err := s.bringNewest(k)
+			k.copying.Unlock()
+			if err != nil && !errors.Is(err, errInUse) && !errors.Is(err, errNoKey) { // for these two it is called again
+				s.warn("the second copy of a workload's restore points could not be brought up to date; it is tried again with the next point", "dir", k.dir, "error", err)
+			}
+		}
+	})
+}
+
+func (s *Store) mustFollow(k *kept) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k.copier = k.again && s.ctx.Err() == nil
+	k.again = false
+	return k.copier
+}
+
+// bringNewest brings the second copy to the newest point that is not apart, and keeps older points by the rule.
+// k.copying is held.
+func (s *Store) bringNewest(k *kept) error {
+	s.mu.Lock()
+	base, n, key := k.sides[k.base].point, k.shared(), k.key
+	s.mu.Unlock()
+	if base == nil || base.Apart && n == 0 { // the second copy has the last point that is not
+		return nil
+	}
+	for at := max(0, s.reached(k)); at <= n; at++ { // one after the other: the rule may want each
+		if err := s.bring(k, at, key); err != nil {
+			return err
+		}
+		s.keepOlder(k, at)
+	}
+	s.mu.Lock()
+	enough := k.logged() >= k.fullLog()
+	s.mu.Unlock()
+	if !enough {
+		return nil
+	}
+	return s.fold(k, key)
+}
+
+// reached returns how many of the changes the second copy has, -1 if it has to be made anew.
+func (s *Store) reached(k *kept) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return k.reached()
+}
+
+// reached is Store.reached with Store.mu held.
+func (k *kept) reached() int {
+	has := k.copy().point
+	if has == nil {
+		return -1
+	}
+	if compare(*has, *k.sides[k.base].point) == 0 {
+		return 0
+	}
+	if i := slices.IndexFunc(k.log, func(c changes) bool { return compare(c.Point, *has) == 0 }); i >= 0 {
+		return i + 1
+	}
+	return -1
+}
+
+// bring updates the second copy to the base plus the first n changes. The caller holds k.copying.
+func (s *Store) bring(k *kept, n int, key *atrest.Key) error {
+	s.mu.Lock()
+	from, base, to := k.sides[k.base].dir, *k.sides[k.base].point, k.copy()
+	has, todo := k.reached(), slices.Clone(k.log[:n])
+	s.mu.Unlock()
+	if has == n {
+		return nil
+	}
+	if n > 0 && keyOf(from) != key.ID() {
+		return errNoKey
+	}
+	if !to.use.TryLock() {
+		return errInUse
+	}
+	defer to.use.Unlock()
+	s.has(to, nil)
+	if has < 0 || has > n {
+		begun := time.Now()
+		if err := copyPoint(s.ctx, from, to.dir, base.Bytes); err != nil {
+			return err
+		}
+		has, k.copied, k.replayed = 0, time.Since(begun), 0
+		s.has(to, &base)
+	} else if err := breakPoint(to.dir); err != nil {
+		return err
+	}
+	defer func(begun time.Time) { k.replayed += time.Since(begun) }(time.Now())
+	for i, c := range todo[has:] {
+		s.has(to, nil)
+		if err := c.replay(s.ctx, to.dir, key); err != nil {
+			if s.ctx.Err() == nil && errs.KindOf(err) != errs.Refused { // which is for want of room
+				s.cut(k, has+i)
+			}
+			return err
+		}
+		s.has(to, &c.Point)
+		s.measure(k, to.dir)
+	}
+	return nil
+}
+
+// has notes which point a side has, nil for none.
+func (s *Store) has(side *side, p *workerapi.Point) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if side.point = nil; p != nil {
+		side.point = new(*p)
+		side.point.Dir = side.dir
+	}
+}
+
+// measure looks now and then how much a copy takes.
+func (s *Store) measure(k *kept, dir string) {
+	if time.Since(k.looked) < sizeEvery {
+		return
+	}
+	bytes := sized(dir)
+	k.looked = time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k.bytes = bytes
+}
+
+// cut removes all changes but the first n: the next of them cannot be read.
+func (s *Store) cut(k *kept, n int) {
+	s.mu.Lock()
+	k.latest = *k.newest()
+	gone := k.log[n:]
+	k.log = k.log[:n:n]
+	s.mu.Unlock()
+	s.removeChanges(gone)
+}
+
+func (s *Store) removeChanges(all []changes) {
+	for _, c := range all {
+		if err := c.remove(); err != nil {
+			s.warn("cannot remove a restore point's changes", "file", c.Dir, "error", err)
+		}
+	}
+}
+
+// rebase puts the second copy on the disk, if it is newer than the base, and makes it the base. It returns the changes
+// that the old one lacks, which are the caller's to remove. k.copying is held.
+func (s *Store) rebase(k *kept) ([]changes, error) {
+	s.mu.Lock()
+	to, n, p := k.copy(), 0, workerapi.Point{}
+	for i, c := range k.log {
+		if to.point != nil && !c.Apart && compare(c.Point, *to.point) == 0 {
+			n, p = i+1, *to.point
+		}
+	}
+	s.mu.Unlock()
+	if n == 0 {
+		return nil, nil
+	}
+	if err := s.write(to.dir, p); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	done := k.log[:n:n]
+	k.base, k.log = 1-k.base, slices.Clone(k.log[n:])
+	return done, nil
+}
+
+// settle makes the newest point that is not apart a complete side on disk. key decrypts the changes if the store does
+// not have their key. The caller holds k.copying.
+func (s *Store) settle(k *kept, key *atrest.Key) error {
+	s.mu.Lock()
+	n := k.shared()
+	if k.key != nil {
+		key = k.key
+	}
+	s.mu.Unlock()
+	if n == 0 {
+		return nil
+	}
+	if err := s.bring(k, n, key); err != nil {
+		return err
+	}
+	done, err := s.rebase(k)
+	s.removeChanges(done)
+	return err
+}
+
+// fold makes the second copy the base, and updates the old base by replaying or copying, whichever is faster. A
+// recovery waits for it. The caller holds k.copying.
+func (s *Store) fold(k *kept, key *atrest.Key) error {
+	done, err := s.rebase(k)
+	if err != nil {
+		return err
+	}
+	defer s.removeChanges(done)
+	if len(done) > 0 && k.copied < k.replayed {
+		return s.bring(k, 0, key)
+	}
+	k.replayed = 0
+	to := k.copy()
+	if len(done) == 0 || !to.use.TryLock() { // it is copied anew when nobody restores from it any more
+		return nil
+	}
+	defer to.use.Unlock()
+	s.has(to, nil)
+	if err := breakPoint(to.dir); err != nil {
+		return err
+	}
+	for _, c := range done {
+		if err := c.replay(s.ctx, to.dir, key); err != nil {
+			return err
+		}
+	}
+	s.has(to, &done[len(done)-1].Point)
+	return nil
+}
+
+// applyTo makes changes to the directory of a point with that key.
+func applyTo(ctx context.Context, dir string, key *atrest.Key, changes io.Reader) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	in, end, err := decompressed(changes)
+	if err != nil {
+		return err
+	}
+	defer end()
+	for {
+		if _, err := in.Peek(1); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if err := mirror.Apply(ctx, in, func(c mirror.Copy) (mirror.Volume, error) { return openPart(root, c.Number, key) }); err != nil {
+			return err
+		}
+	}
+}
+
+// copyPoint copies a point's directory, except the state file that marks it complete.
+func copyPoint(ctx context.Context, from, to string, size int64) error {
+	if err := errors.Join(discard(to), os.MkdirAll(to, 0o700)); err != nil {
+		return err
+	}
+	if err := hasRoom(size, to); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(from)
+	if err != nil {
+		return err
+	}
+	args := []string{"--archive", "--reflink=auto", "--target-directory", to, "--"}
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), stateFile) { // it may just be written
+			args = append(args, filepath.Join(from, e.Name()))
+		}
+	}
+	if out, err := exec.CommandContext(ctx, "cp", args...).CombinedOutput(); err != nil { // blocks are shared where the file system can
+		return fmt.Errorf("copy %s to %s: %w: %s", from, to, err, out[:min(len(out), 500)])
+	}
+	return nil
+}
+
+// hasRoom refuses to copy a point for which there is no room.
+func hasRoom(size int64, to string) error {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(to, &disk); err != nil {
+		return err
+	}
+	if free := int64(disk.Bavail) * disk.Bsize; free < size {
+		return errs.New(errs.Refused, "a further copy of %d MB has no room on %s, where %d MB are free", size/1e6, to, free/1e6).
+			WithNext("free some there, or protect it on another host")
+	}
+	return nil
+}
+
+// warn says what has gone wrong in the background, unless that is because the store is being closed.
+func (s *Store) warn(what string, args ...any) {
+	if s.ctx.Err() == nil {
+		s.log.Warn(what, args...)
+	}
+}
+
+// keepOlder applies the retention rule: it saves the point after n changes, which the second copy holds, if the rule
+// wants it, and removes those no longer wanted. A waiting restore interrupts it. The caller holds k.copying.
+func (s *Store) keepOlder(k *kept, n int) {
+	ctx, stop := context.WithCancel(s.ctx)
+	defer stop()
+	s.mu.Lock()
+	p := *k.sides[k.base].point
+	if n > 0 {
+		p = k.log[n-1].Point
+		p.Dir = k.copy().dir
+	}
+	if compare(p, k.asked) <= 0 || k.waiting > 0 {
+		s.mu.Unlock()
+		return
+	}
+	k.asked, k.stop = p, stop
+	keep, from := k.keep, p.Dir
+	var times []time.Time
+	for _, old := range k.older {
+		times = append(times, old.Time)
+	}
+	s.mu.Unlock()
+	if keep.Wants(times, p.Time) {
+		p.Dir = k.olderDir(p)
+		err := copyPoint(ctx, from, p.Dir, p.Bytes)
+		if err == nil {
+			err = s.write(p.Dir, p)
+		}
+		switch {
+		case err == nil:
+			s.mu.Lock()
+			k.older = append(k.older, p)
+			s.mu.Unlock()
+			times = append(times, p.Time)
+		case ctx.Err() == nil:
+			s.warn("a restore point is not kept beside the newest", "workload", p.Workload, "time", p.Time, "error", err)
+			fallthrough
+		default:
+			s.remove(p.Dir)
+		}
+	}
+	wanted := map[int64]bool{}
+	for _, at := range keep.Keeps(times, time.Now()) {
+		wanted[at.UnixNano()] = len(keep) > 0
+	}
+	s.removeOlder(k, func(old workerapi.Point) bool { return !wanted[old.Time.UnixNano()] })
+	s.reclaim()
+}

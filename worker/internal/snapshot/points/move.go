@@ -1,0 +1,150 @@
+package points
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/pki"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/files/mirror"
+)
+
+// MoveConfig is what moving the points of a workload to another host needs.
+type MoveConfig struct {
+	Host  string          // this one
+	Epoch migration.Epoch // of the permit
+	To    workerapi.PointHost
+	// Dial opens a channel to the other host.
+	Dial func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error)
+}
+
+// Move sends all of a workload's points to another host as they are stored, and removes them here once it has all. A
+// repeated call sends only the missing ones.
+func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
+	k := s.of(name)
+	k.copying.Lock()
+	err := s.settle(k, nil)
+	k.copying.Unlock()
+	if err != nil {
+		return errs.New(errs.KindOf(err), "move the restore points of %s from %s: %w", name, cfg.Host, err)
+	}
+	all := s.Points(name)
+	for _, p := range all {
+		if err := s.moveOne(ctx, p, cfg); err != nil {
+			return errs.New(errs.KindOf(err), "move the restore point of %s from %s to %s: %w", name, p.Time.UTC().Format("2006-01-02 15:04:05"), cfg.To.Host, err).
+				WithNext("%s", errs.NextOf(err))
+		}
+	}
+	return s.drop(ctx, name, func(now []workerapi.Point) error {
+		if len(now) > 0 && (len(all) == 0 || compare(now[0], all[0]) != 0) {
+			return errs.New(errs.Conflict, "a newer restore point of %s has come meanwhile", name).WithNext("try again")
+		}
+		return nil
+	})
+}
+
+func (s *Store) moveOne(ctx context.Context, p workerapi.Point, cfg MoveConfig) error {
+	dir, release, err := s.Use(p.Dir, nil)
+	if err != nil {
+		return err
+	}
+	defer release()
+	moved, err := readState(dir)
+	if err != nil {
+		return err
+	}
+	conn, err := cfg.Dial(ctx, cfg.To, pki.Transfer{
+		Migration: migration.ID(p.Workload), Epoch: cfg.Epoch, Source: cfg.Host, Target: cfg.To.Host, Direction: pki.MovedPoints,
+	})
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	to, err := offerTo(ctx, cfg.To.Host, conn, offer{Workload: p.Workload, Epoch: cfg.Epoch, Source: cfg.Host, Moved: &moved})
+	if errors.Is(err, errHave) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := to.sendDir(ctx, dir); err != nil {
+		return err
+	}
+	return to.finish(p.Time)
+}
+
+// sendDir sends the directory of a point as it is.
+func (s *sending) sendDir(ctx context.Context, dir string) error {
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	out, err := compressed([]*sending{s}, true)
+	if err != nil {
+		return err
+	}
+	files := mirror.NewSource()
+	defer files.Close()
+	look := mirror.Look{
+		When: mirror.Still, Last: true, Writers: mirror.FindWriters(mirror.Still, nil, func() []int { return nil }),
+		Lend: func(int64) int64 { return 0 }, // there is no second pass
+	}
+	_, err = files.Pass(ctx, []mirror.Volume{{Number: whole, Dir: d, Skip: isState}}, look, out)
+	return errors.Join(err, out.Close())
+}
+
+func isState(path string) bool { return path == stateFile }
+
+// receiveMoved keeps a point that another host has kept until now. It lies beside the sides, as an older one does.
+func (s *Store) receiveMoved(ctx context.Context, o offer, conn net.Conn) error {
+	k := s.of(o.Workload)
+	done, err := k.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	p := o.Moved.Point
+	s.mu.Lock()
+	has := slices.ContainsFunc(k.points(), func(q workerapi.Point) bool { return compare(p, q) == 0 })
+	s.mu.Unlock()
+	if has {
+		return say(conn, answer{Have: true})
+	}
+	p.Dir = k.olderDir(p)
+	if err := errors.Join(discard(p.Dir), os.MkdirAll(p.Dir, 0o700)); err != nil {
+		return err
+	}
+	if err := say(conn, answer{}); err != nil {
+		return err
+	}
+	in := &frames{rw: conn, sum: sha256.New()}
+	if err = applyTo(ctx, p.Dir, nil, in); err == nil {
+		_, err = in.end()
+	}
+	if err == nil {
+		o.Moved.Point = p
+		err = writeState(p.Dir, *o.Moved)
+	}
+	if err != nil {
+		s.remove(p.Dir)
+		return err
+	}
+	s.mu.Lock()
+	k.older = append(k.older, p)
+	s.mu.Unlock()
+	return say(conn, answer{})
+}
+
+// olderDir returns the directory for a point that is not one of the two sides.
+func (k *kept) olderDir(p workerapi.Point) string {
+	return filepath.Join(k.dir, olderPrefix+strconv.FormatInt(p.Time.UnixNano(), 10))
+}

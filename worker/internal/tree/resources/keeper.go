@@ -1,0 +1,84 @@
+package resources
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/tree/records"
+	"drover/worker/keeper"
+)
+
+// KeeperDir returns the directory of a workload's keeper.
+func (h *Host) KeeperDir(name string) keeper.Dir {
+	return keeper.Dir(filepath.Join(h.RunDir, "keepers", name))
+}
+
+// Keeper returns a client for a workload's keeper, which may not be running.
+func (h *Host) Keeper(name string) *keeper.Client {
+	return &keeper.Client{Dir: h.KeeperDir(name)}
+}
+
+// Spawn returns a client for the workload's keeper, starting one if none is alive. A replacement watches the same tree.
+func (h *Host) Spawn(ctx context.Context, s workload.Spec, p records.Place) (*keeper.Client, error) {
+	lock, _ := h.spawning.LoadOrStore(s.Name, &sync.Mutex{})
+	lock.(*sync.Mutex).Lock()
+	defer lock.(*sync.Mutex).Unlock()
+	if p.Root != "" { // a worker may have died before it made the root, or after it removed it
+		if err := os.MkdirAll(p.Root, 0o700); err != nil {
+			return nil, err
+		}
+	}
+	names := "" // the namespace in which the keeper forwards DNS queries; an isolated one must have none
+	if a := h.Address(s); a.Connected() {
+		names = a.NetNS()
+	}
+	return keeper.Spawn(ctx, h.KeeperDir(s.Name), keeper.Config{
+		Workload: s.Name, Cgroup: p.Cgroup, Rootfs: Rootfs(p.Rooted(s)), Names: names, CRIU: h.CRIU, Debug: h.Debug,
+	}, h.Binary)
+}
+
+// EndKeeper ends the workload's keeper and filler, and removes their directory. It aborts any remaining hold, since the
+// tree is dead by now.
+func (h *Host) EndKeeper(ctx context.Context, name string) error {
+	c := h.Keeper(name)
+	if err := c.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {
+		if hold, err := c.Hold(ctx); err == nil && hold != nil {
+			_ = hold.Abort(ctx)
+		}
+		_ = c.Quit(ctx)
+	}
+	if err := keeper.Gone(ctx, c.Dir); err != nil {
+		return err
+	}
+	if err := keeper.EndFiller(ctx, c.Dir); err != nil {
+		return err
+	}
+	return os.RemoveAll(string(c.Dir))
+}
+
+// TmpfsDir returns where a tree's tmpfs mounts are staged before its restore, in the keeper's mount namespace.
+func (h *Host) TmpfsDir(name string) string {
+	return filepath.Join(string(h.KeeperDir(name)), "tmpfs")
+}
+
+// Staging returns a function that finds the place where a tree's tmpfs mounts are staged. It keeps to the first keeper
+// that answers, because a replacement would not have the received files.
+func (h *Host) Staging(name string) func(context.Context) (tmpfs.Place, error) {
+	var known atomic.Int64
+	return func(ctx context.Context) (tmpfs.Place, error) {
+		if known.Load() == 0 {
+			pid, err := h.Keeper(name).Pid(ctx)
+			if err != nil {
+				return tmpfs.Place{}, err
+			}
+			known.Store(int64(pid))
+		}
+		return tmpfs.Place{Pid: int(known.Load()), Dir: h.TmpfsDir(name)}, nil
+	}
+}

@@ -1,0 +1,61 @@
+package resources
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"drover/internal/durable"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/worker/internal/driver/container"
+	"drover/worker/internal/tree/records"
+)
+
+// UnitNote returns the path where a container's unit files are staged until its move here ends.
+func (h *Host) UnitNote(name string) string {
+	return filepath.Join(h.Store.Home(name), "unit-files.json")
+}
+
+// NoteUnit stages an incoming container's unit files.
+func (h *Host) NoteUnit(name string, files []container.UnitFile) error {
+	b, err := json.Marshal(files)
+	if err != nil || len(files) == 0 {
+		return err
+	}
+	return durable.Replace(h.UnitNote(name), b)
+}
+
+// InstallUnit installs the staged unit files, if any.
+func (h *Host) InstallUnit(ctx context.Context, r records.Record) error {
+	var files []container.UnitFile
+	b, err := os.ReadFile(h.UnitNote(r.Spec.Name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = json.Unmarshal(b, &files)
+	}
+	if err == nil {
+		err = r.Service.InstallUnit(ctx, files)
+	}
+	if err != nil {
+		return errs.New(errs.KindOf(err), "install the files of %s: %w", r.Service.Unit, err)
+	}
+	return os.Remove(h.UnitNote(r.Spec.Name))
+}
+
+// RetireUnit sets aside the unit files of a container that has moved away. A failure is only logged, since the unit
+// stays disarmed.
+func (h *Host) RetireUnit(ctx context.Context, r records.Record) {
+	if r.Role != migration.Source {
+		return
+	}
+	if err := r.Service.RetireUnit(ctx); err != nil {
+		h.Log.Error("the files of a unit stay, although its container has left", "workload", r.Spec.Name, "unit", r.Service.Unit,
+			"error", err, "next", "remove them before `drover rm WORKLOAD`, or a boot starts it here")
+	}
+}

@@ -1,0 +1,186 @@
+package resources
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/files/volumes"
+	"drover/worker/internal/tree/records"
+	"drover/worker/keeper"
+)
+
+// planVolumes plans the directories of a spec's volumes. It changes nothing. incoming says that their files come with a
+// migration; before is the place of the workload's last tree here, whose files are still there.
+func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volumes.Volume, error) {
+	var all []volumes.Volume
+	for _, v := range s.Volumes {
+		info, err := os.Lstat(v.Host)
+		switch {
+		case err == nil && !info.IsDir():
+			return nil, errs.New(errs.Refused, "volume %s of workload %s is not a directory on this host", v.Host, s.Name)
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			return nil, errs.New(errs.Failed, "volume %s of workload %s: %w", v.Host, s.Name, err)
+		case err != nil && v.Shared:
+			return nil, errs.New(errs.NotFound, "shared volume %s of workload %s is not on this host", v.Host, s.Name).WithNext("mount it here as on the other hosts")
+		}
+		vol := volumes.Volume{Volume: v}
+		if i := slices.IndexFunc(before.Volumes, func(b volumes.Volume) bool { return b.Host == v.Host }); i >= 0 && !incoming {
+			vol = before.Volumes[i]
+			vol.Volume = v
+		}
+		if incoming && !v.Shared {
+			if vol, err = volumes.Incoming(v, s.Volumes); err != nil {
+				return nil, err
+			}
+		}
+		all = append(all, vol)
+	}
+	return all, nil
+}
+
+// ReceiveVolumes makes the directories that r's volumes are received in. save is called before anything is done that r
+// does not list yet.
+func (h *Host) ReceiveVolumes(r *records.Record, save func() error) error {
+	for _, v := range volumes.OuterFirst(r.Place.Volumes) {
+		if v.Shared {
+			continue
+		}
+		if other := h.UserOf(r.Spec.Name, v.Host); other != "" {
+			return errs.New(errs.Conflict, "volume %s is also workload %s's on this host", v.Host, other).
+				WithNext("move one of the two elsewhere, or mark the volume :shared if every host sees the same files")
+		}
+		if err := h.ReceiveVolume(r.Spec.Name, &r.Place, v, save); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ReceiveVolume makes the directory that one volume is received in.
+func (h *Host) ReceiveVolume(workload string, p *records.Place, v *volumes.Volume, save func() error) error {
+	if v.SetAside != "" {
+		if err := h.noteAside(workload, *v); err != nil {
+			return err
+		}
+	}
+	if err := mkdirs(p, filepath.Dir(v.Host), 0o755); err != nil {
+		return errs.New(errs.Failed, "make the directory above volume %s: %w", v.Host, err)
+	}
+	err := v.Receive()
+	if errors.Is(err, unix.EXDEV) { // a directory of an overlay's lower layer cannot be renamed
+		if err = v.StayWithin(); err != nil {
+			return err
+		}
+		if err = errors.Join(h.noteAside(workload, *v), save()); err != nil {
+			return err
+		}
+		err = v.Receive()
+	}
+	if v.SetAside != "" { // another workload's ForgetAsides may have dropped the entry before the rename
+		err = errors.Join(err, h.noteAside(workload, *v))
+	}
+	return err
+}
+
+// makeVolumes makes the directories of volumes that are not there. They belong to the user who runs the workload.
+func makeVolumes(p *records.Place, s workload.Spec) error {
+	for _, v := range p.Volumes {
+		if files.Exists(v.At()) {
+			continue
+		}
+		made := len(p.Made)
+		if err := mkdirs(p, v.At(), 0o755); err != nil {
+			return errs.New(errs.Failed, "make volume %s of workload %s: %w", v.At(), s.Name, err)
+		}
+		if len(p.Made) == made {
+			continue
+		}
+		uid, gid, err := keeper.IDs(s.User)
+		if err == nil {
+			err = volumes.Give(v.At(), uid, gid)
+		}
+		if err != nil {
+			return errs.New(errs.Failed, "give volume %s to the user of workload %s: %w", v.At(), s.Name, err)
+		}
+	}
+	return nil
+}
+
+// leaveVolumes removes the volumes of a tree that has moved away, and restores what they replaced. It keeps directories
+// that predate drover or that another workload uses.
+func (h *Host) leaveVolumes(s workload.Spec, p records.Place) (all error) {
+	for _, v := range p.Volumes {
+		if v.Shared {
+			continue
+		}
+		if other := h.UserOf(s.Name, v.Host); other != "" {
+			h.Log.Warn("a volume's files stay: another workload uses them", "volume", v.Host, "workload", s.Name, "other", other)
+			continue
+		}
+		var err error
+		switch {
+		case v.Staged != "":
+			err = volumes.RemoveAll(v.Staged)
+		case v.Brought:
+			err = v.PutBack()
+		case slices.Contains(p.Made, v.Host):
+			err = volumes.RemoveAll(v.Host)
+		}
+		all = errors.Join(all, err)
+	}
+	return all
+}
+
+// SharedWith returns a note for each private volume that another local workload also uses.
+func (h *Host) SharedWith(s workload.Spec) (notes []string) {
+	for _, v := range s.Volumes {
+		if other := h.UserOf(s.Name, v.Host); other != "" && !v.Shared {
+			notes = append(notes, "volume "+v.Host+" is also workload "+other+"'s: neither can move while both have it, unless it is :shared")
+		}
+	}
+	return notes
+}
+
+// UserOf returns another local workload whose volumes overlap path (volumes.Meets), or "". Exited workloads count,
+// because their files still matter.
+func (h *Host) UserOf(name, path string) string {
+	seen, err := mounts.Own()
+	if err != nil {
+		h.Log.Warn("cannot read the mounts; comparing volumes by path only", "error", err)
+	}
+	for _, other := range h.Store.Others(name) {
+		if volumes.Meets(seen, other.Spec, path) {
+			return other.Spec.Name
+		}
+	}
+	return ""
+}
+
+// OwnVolumes plans the volumes of a running tree, whose directories must exist. before is the place of the workload's
+// previous tree here.
+func OwnVolumes(s workload.Spec, before records.Place) ([]volumes.Volume, error) {
+	for _, v := range s.Volumes {
+		if !files.Exists(v.Host) {
+			return nil, errs.New(errs.NotFound, "there is no directory %s on this host, which is to be a volume of workload %s", v.Host, s.Name)
+		}
+	}
+	return planVolumes(s, false, before)
+}
+
+// MayReplace refuses to replace a directory that others use with a discovered volume, which no user asked for.
+func (h *Host) MayReplace(ctx context.Context, v workload.Volume) error {
+	if !v.Found || h.Vacant == nil {
+		return nil
+	}
+	return h.Vacant(ctx, v.Host)
+}

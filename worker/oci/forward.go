@@ -1,0 +1,19 @@
+// Code generated from the API of release 3783d0c. DO NOT EDIT.
+
+// Package oci forwards to worker/internal/driver/oci.
+//
+// Deprecated: drover no longer uses this path.
+package oci
+
+import "drover/worker/internal/driver/oci"
+
+type (
+	Limits = oci.Limits
+	Source = oci.Source
+)
+
+var (
+	Complete = oci.Complete
+	Find     = oci.Find
+	Unpack   = oci.Unpack
+)

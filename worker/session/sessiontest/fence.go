@@ -1,0 +1,13 @@
+package sessiontest
+
+import (
+	"context"
+	"net/netip"
+
+	"drover/worker/internal/network"
+)
+
+// Fence puts a worker's real fence around an address in the network namespace at ns, for tests outside the worker.
+func Fence(ctx context.Context, ns string, address netip.Addr) (lift func() error, err error) {
+	return func() error { return network.Unfence(ctx, ns, address) }, network.Fence(ctx, ns, address)
+}
