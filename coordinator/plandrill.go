@@ -65,12 +65,13 @@ func (p *planner) drill(ctx context.Context, name string) {
 	if err != nil {
 		last[""] = api.PlanResult{State: string(api.DrillFailed), Reason: err.Error()}
 	}
-	if pl, err = p.c.Plan(ctx, name); err != nil || record.PlanEnded(pl.State) {
+	now, err := p.c.Plan(ctx, name)
+	if err != nil || record.PlanEnded(now.State) {
 		return
 	}
-	set, err := plan.Drilled(pl, sorted(last), time.Now().UTC())
+	set, err := plan.Drilled(now, sorted(last), time.Now().UTC())
 	if err == nil {
-		err = p.do(ctx, pl, set)
+		err = p.do(ctx, now, set)
 	}
 	if err != nil {
 		p.c.log.Info("could not record the result of a plan's drill", "plan", name, "error", err)

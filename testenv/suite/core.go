@@ -26,16 +26,13 @@ var coreTests = map[string][]string{
 	"testenv/engine":       {"TestRealEngineKeepsTheContract"},
 
 	// These have unit tests, but import the test bed.
-	"testenv/release/kept":           nil,
-	"testenv/rootfs":                 nil,
-	"testenv/suite":                  nil,
-	"worker/doctor":                  nil,
-	"worker/internal/tree/probe":     nil,
-	"worker/internal/tree/records":   nil,
-	"worker/internal/tree/resources": nil,
-	"worker/internal/snapshot":       nil,
-	"worker/keeper/pid1":             nil,
-	"worker/workloads":               nil,
+	"testenv/release/kept":       nil,
+	"testenv/rootfs":             nil,
+	"testenv/suite":              nil,
+	"worker/doctor":              nil,
+	"worker/internal/tree/probe": nil,
+	"worker/keeper/pid1":         nil,
+	"worker/workloads":           nil,
 }
 
 func hasCoreTests(p goPackage) bool {
