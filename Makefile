@@ -26,7 +26,7 @@ help: ## list the targets
 build: ## bin/drover, static
 	$(STATIC) -o $(BIN)/drover ./cmd/drover
 
-$(BIN)/drover: $(shell find cmd configs coordinator engine internal transfer views worker go.mod -type f ! -name '*_test.go' ! -path '*/testdata/*')
+$(BIN)/drover: $(shell find client cmd configs coordinator engine internal transfer views worker go.mod -type f ! -name '*_test.go' ! -path '*/testdata/*')
 	$(MAKE) build
 
 install: $(BIN)/drover ## what is built, with units, man pages and completion: below prefix=/usr/local, in DESTDIR if it is given

@@ -97,7 +97,7 @@ func TestPagesCitedInCodeExist(t *testing.T) {
 		}
 		return nil
 	}
-	for dir := range strings.FieldsSeq("cmd configs coordinator engine internal testenv transfer worker") {
+	for dir := range strings.FieldsSeq("client cmd configs coordinator engine internal testenv transfer worker") {
 		if err := fs.WalkDir(repository, dir, check); err != nil {
 			t.Error(err)
 		}

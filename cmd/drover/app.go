@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"drover/client"
 	"drover/internal/errs"
 )
 
@@ -100,14 +101,14 @@ func (a *app) steer(f func(ctx context.Context, c *cluster, args []string) error
 }
 
 func (a *app) asking(ctx context.Context, cmd *cobra.Command, args []string, f func(context.Context, *cluster, []string) error) error {
-	cfg, err := a.clientConfig(cmd)
+	cfg, err := client.LoadConfig(a.config, cmd.Flags())
 	if err != nil {
 		return err
 	}
-	cluster, err := connect(ctx, cfg)
+	c, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return err
 	}
-	defer cluster.Close()
-	return f(ctx, cluster, args)
+	defer c.Close()
+	return f(ctx, &cluster{c, cfg.Migrate}, args)
 }

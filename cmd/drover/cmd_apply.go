@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/reason"
@@ -78,7 +79,7 @@ func (a *app) cmdApply() *cobra.Command {
 
 // followPlan shows a plan until its end.
 func (a *app) followPlan(ctx context.Context, c *cluster, name string) error {
-	events, ended := watchPlan(ctx, c, name)
+	events, ended := watch(ctx, c, func(c *client.Client, f func(api.Plan) error) error { return c.WatchPlan(ctx, name, f) })
 	var last api.Plan
 	for {
 		select {
@@ -122,17 +123,4 @@ func planOutcome(p api.Plan) error {
 	}
 	return errs.New(errs.Failed, "plan %s has ended and %s of %d did not happen", p.Spec.Name, plural(left, "move"), len(p.Items)).
 		WithNext("drover plan show %s says why", p.Spec.Name)
-}
-
-func planEnded(p api.Plan) bool {
-	switch p.State {
-	case api.PlanDone, api.PlanFailed, api.PlanCancelled:
-		for _, item := range p.Items {
-			if item.State == "moving" {
-				return false
-			}
-		}
-		return true
-	}
-	return false
 }

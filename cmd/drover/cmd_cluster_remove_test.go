@@ -9,7 +9,7 @@ import (
 )
 
 func TestTheRemovalOfACoordinatorIsConfirmed(t *testing.T) {
-	c := &cluster{Coordinator: newFake(t.TempDir())}
+	c := clusterOf(newFake(t.TempDir()), nil)
 	for typed, goesOn := range map[string]bool{"y\n": true, "Yes\n": true, "\n": false, "n\n": false, "": false} {
 		var out bytes.Buffer
 		a := &app{in: strings.NewReader(typed), asks: true, printer: &textPrinter{out: &out, err: &out}}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"drover/client"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/engine/criu"
@@ -161,14 +162,14 @@ func (d dev) join(ctx context.Context, w configs.Worker) error {
 	if err != nil {
 		return err
 	}
-	client, err := configs.LoadClient(filepath.Join(d.dir, "client.yaml"), nil)
+	cfg, err := configs.LoadClient(filepath.Join(d.dir, "client.yaml"), nil)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, devStart)
 	defer cancel()
-	c, err := connect(ctx, client)
-	for ; err != nil; c, err = connect(ctx, client) {
+	c, err := client.Dial(ctx, cfg)
+	for ; err != nil; c, err = client.Dial(ctx, cfg) {
 		if !wait.Sleep(ctx, 100*time.Millisecond) { // there is no event to wait for
 			return errs.New(errs.Timeout, "the coordinator does not lead after %s: %w", devStart, err)
 		}
@@ -190,11 +191,11 @@ func (d dev) join(ctx context.Context, w configs.Worker) error {
 func (d dev) awaitUp(ctx context.Context, since time.Time) error {
 	return d.awaitHeard(ctx, since, func(ctx context.Context) ([]api.Host, error) {
 		file := filepath.Join(d.dir, "client.yaml")
-		client, err := configs.LoadClient(file, nil)
+		cfg, err := configs.LoadClient(file, nil)
 		if err := cmp.Or(err, owned.Above(file), owned.Tree(file)); err != nil { // it may name a stranger's cluster
 			return nil, err
 		}
-		c, err := connect(ctx, client)
+		c, err := client.Dial(ctx, cfg)
 		if err != nil {
 			return nil, err
 		}

@@ -61,7 +61,7 @@ func (a *app) cmdDrain() *cobra.Command {
 		if req.Host = hosts[0]; len(hosts) > 1 {
 			req.Also = hosts[1:]
 		}
-		req.Options = move.options(c.cfg.Migrate)
+		req.Options = move.options(c.defaults)
 		report, err := c.Drain(ctx, req)
 		if err != nil {
 			return err

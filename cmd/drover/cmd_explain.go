@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/reason"
@@ -48,11 +49,11 @@ func (a *app) cmdExplain() *cobra.Command {
 				return a.show(codeView{c.Code, c.Meaning})
 			}
 		}
-		var alone leaderless
+		var alone *client.NoLeaderError
 		if err := asked(cmd, args); !errors.As(err, &alone) {
 			return err
 		}
-		if err := a.show(explainLeaderless(alone.status)); err != nil {
+		if err := a.show(explainLeaderless(alone.Status)); err != nil {
 			return err
 		}
 		return errs.New(errs.Unavailable, "no coordinator leads, so nothing more is known of %s", args[0])

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/client"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
@@ -52,9 +53,9 @@ func (a *app) cmdHealth() *cobra.Command {
 		return err
 	})
 	cmd := a.command(pageHealth, func(cmd *cobra.Command, args []string) error {
-		var alone leaderless
+		var alone *client.NoLeaderError
 		if err := asked(cmd, args); errors.As(err, &alone) {
-			v.Health = overview.Leaderless(alone.status, time.Now()).Health
+			v.Health = overview.Leaderless(alone.Status, time.Now()).Health
 		} else if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/client"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -84,7 +85,7 @@ func (a *app) cmdMaintain() *cobra.Command {
 		if spec.Hosts, err = sel.hostNames(ctx, c, args); err != nil {
 			return err
 		}
-		spec.Options = move.options(c.cfg.Migrate)
+		spec.Options = move.options(c.defaults)
 		m, err := c.Maintain(ctx, spec, dry)
 		switch {
 		case err != nil:
@@ -186,9 +187,9 @@ func (a *app) steeringMaintenance(p page, how api.Steering) *cobra.Command {
 func (a *app) followMaintenance(ctx context.Context, c *cluster, name string, untilWindow bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	events, ended := watch(ctx, c, func(ctx context.Context, from api.Coordinator, f func(api.Maintenance) error) error {
-		return from.WatchMaintenance(ctx, name, f)
-	}, func(m api.Maintenance) bool { return !m.Ended.IsZero() })
+	events, ended := watch(ctx, c, func(c *client.Client, f func(api.Maintenance) error) error {
+		return c.WatchMaintenance(ctx, name, f)
+	})
 	var last api.Maintenance
 	for {
 		select {

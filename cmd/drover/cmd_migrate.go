@@ -65,13 +65,13 @@ func (a *app) cmdMigrate() *cobra.Command {
 		return move.check()
 	}
 	cmd.RunE = a.steer(func(ctx context.Context, c *cluster, args []string) error {
-		req := api.MigrateRequest{Workload: args[0], To: to, Options: move.options(c.cfg.Migrate)}
+		req := api.MigrateRequest{Workload: args[0], To: to, Options: move.options(c.defaults)}
 		if dry {
 			return a.dryRun(ctx, c, req)
 		}
 		m, err := a.admit(ctx, c, req)
 		if errs.KindOf(err) == errs.Invalid && move.final != finalState(migration.Stopped) {
-			if w, failed := c.Workload(ctx, req.Workload); failed == nil && isAt(w, (hostNames{c.Coordinator}).host(ctx, req.To)) {
+			if w, failed := c.Workload(ctx, req.Workload); failed == nil && isAt(w, c.HostName(ctx, req.To)) {
 				a.say("%s is on %s already", w.Name, w.Owner)
 				return a.show(workloadView(w))
 			}

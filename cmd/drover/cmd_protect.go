@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"drover/client"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -188,7 +189,7 @@ func noPoint(w api.Workload) error {
 // awaitPoint shows a workload until its first restore point is complete.
 func (a *app) awaitPoint(ctx context.Context, c *cluster, name string) error {
 	var last api.Workload
-	events, ended := watch(ctx, c, func(ctx context.Context, from api.Coordinator, f func(api.Workload) error) error {
+	poll := func(from api.Coordinator, f func(api.Workload) error) error {
 		tick := time.NewTicker(lookForPoint)
 		defer tick.Stop()
 		for {
@@ -205,7 +206,10 @@ func (a *app) awaitPoint(ctx context.Context, c *cluster, name string) error {
 				return ctx.Err()
 			}
 		}
-	}, awaited)
+	}
+	events, ended := watch(ctx, c, func(c *client.Client, f func(api.Workload) error) error {
+		return client.Watch(ctx, c, poll, awaited, f)
+	})
 	for {
 		select {
 		case e := <-events:

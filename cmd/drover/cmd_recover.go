@@ -186,7 +186,7 @@ func (c *cluster) protectedOn(ctx context.Context, which recovering) (host strin
 	if err != nil {
 		return which.host, nil, nil, err
 	}
-	host = hostNames{c.Coordinator}.host(ctx, which.host)
+	host = c.HostName(ctx, which.host)
 	known := false
 	for _, w := range all {
 		recovered := w.Recovery != nil && w.Recovery.From == host && w.Recovery.Epoch == w.Epoch

@@ -42,7 +42,7 @@ func (a *app) cmdReturn() *cobra.Command {
 		if req.Hosts, err = sel.hostNames(ctx, c, args); err != nil {
 			return err
 		}
-		req.Options = move.options(c.cfg.Migrate)
+		req.Options = move.options(c.defaults)
 		report, err := c.Return(ctx, req)
 		if err != nil {
 			return err

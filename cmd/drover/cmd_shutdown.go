@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/client"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -96,7 +97,7 @@ func (a *app) asWorker(f func(ctx context.Context, c *cluster, host string) erro
 		pool := link.NewPool(id)
 		defer pool.Close()
 		reach := func(address string) api.Coordinator { return api.NewClient(pool.HTTP(address, pki.RoleCoordinator)) }
-		return f(ctx, &cluster{addresses: cfg.Coordinators, reach: reach}, id.Name)
+		return f(ctx, &cluster{Client: &client.Client{Finder: client.NewFinder(cfg.Coordinators, reach)}}, id.Name)
 	}
 }
 
@@ -105,7 +106,7 @@ func sayShutdown(ctx context.Context, c *cluster, step api.ShutdownStep) (plan s
 	ctx, cancel := context.WithTimeout(ctx, leaderWithin)
 	defer cancel()
 	for {
-		if c.Coordinator, err = c.again(ctx); err == nil {
+		if err = c.Reconnect(ctx); err == nil {
 			plan, err = c.Shutdown(ctx, step)
 		}
 		if err == nil || errs.KindOf(err) != errs.Unavailable {

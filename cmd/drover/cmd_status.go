@@ -6,9 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"drover/coordinator/api"
-	"drover/internal/errs"
-	"drover/internal/reason"
+	"drover/client"
 )
 
 var pageStatus = page{
@@ -29,23 +27,13 @@ func (a *app) cmdStatus() *cobra.Command {
 	})
 	return a.command(pageStatus, func(cmd *cobra.Command, args []string) error {
 		err := asked(cmd, args)
-		var alone leaderless
+		var alone *client.NoLeaderError
 		if !errors.As(err, &alone) {
 			return err
 		}
-		if err := a.show(clusterView(alone.status)); err != nil {
+		if err := a.show(clusterView(alone.Status)); err != nil {
 			return err
 		}
-		return undecided(alone.status)
+		return alone.Why()
 	})
-}
-
-// undecided returns an error that explains why the cluster cannot make decisions.
-func undecided(s api.ClusterStatus) error {
-	for _, code := range []string{reason.NoMajority, reason.WaitsForLeader} {
-		if why := reason.Find(s.Reasons, code); why.Code != "" {
-			return errs.New(errs.Unavailable, "%s", why.Text).WithNext("%s", why.Command)
-		}
-	}
-	return errs.New(errs.Unavailable, "no coordinator leads").WithNext("start those that are silent again, with their data, or try again in a few seconds")
 }

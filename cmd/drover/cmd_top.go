@@ -12,6 +12,7 @@ import (
 	"github.com/gdamore/tcell/v2"
 	"github.com/spf13/cobra"
 
+	"drover/client"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
@@ -32,14 +33,17 @@ With --once or --json, or if the output is not a terminal, it prints the first 2
 	example: `drover top --once`,
 }
 
-const topRefresh = time.Second
+const (
+	topRefresh      = time.Second
+	topAnswerWithin = 5 * time.Second
+)
 
 func (a *app) cmdTop() *cobra.Command {
 	var once bool
 	cmd := a.command(pageTop, func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 		defer stop()
-		cfg, err := a.clientConfig(cmd)
+		cfg, err := client.LoadConfig(a.config, cmd.Flags())
 		if err != nil {
 			return err
 		}
@@ -132,7 +136,7 @@ type topAnswer struct {
 // topFeed asks the cluster, and connects again after a failure.
 type topFeed struct {
 	cfg     configs.Client
-	cluster *cluster
+	cluster *client.Client
 }
 
 func (f *topFeed) close() {
@@ -144,18 +148,18 @@ func (f *topFeed) close() {
 
 func (f *topFeed) fetch(ctx context.Context, req topRequest) (answer topAnswer) {
 	if f.cluster == nil {
-		var alone leaderless
-		c, err := connect(ctx, f.cfg)
+		var alone *client.NoLeaderError
+		c, err := client.Dial(ctx, f.cfg)
 		if errors.As(err, &alone) {
 			var text strings.Builder
-			explainLeaderless(alone.status).text(&text)
-			return topAnswer{overview: overview.Leaderless(alone.status, time.Now()), detail: text.String()}
+			explainLeaderless(alone.Status).text(&text)
+			return topAnswer{overview: overview.Leaderless(alone.Status, time.Now()), detail: text.String()}
 		} else if err != nil {
 			return topAnswer{err: err}
 		}
-		f.cluster, f.cfg.Coordinators = c, c.addresses
+		f.cluster, f.cfg.Coordinators = c, c.Finder.Addresses()
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	ctx, cancel := context.WithTimeout(ctx, topAnswerWithin)
 	defer cancel()
 	answer.overview, answer.err = f.cluster.Overview(ctx, req.query)
 	if answer.err != nil || answer.overview.Cluster.Leader == "" { // another coordinator may know a leader

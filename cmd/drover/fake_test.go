@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/engine"
 	"drover/internal/errs"
@@ -331,3 +332,9 @@ func (f *fake) SetOperator(_ context.Context, op api.Operator) error {
 }
 
 func (f *fake) Operators(context.Context) ([]api.Operator, error) { return f.operators, nil }
+
+// clusterOf returns a connection to first, whose search for another coordinator finds next.
+func clusterOf(first, next api.Coordinator) *cluster {
+	finder := client.NewFinder([]string{"ceres"}, func(string) api.Coordinator { return next })
+	return &cluster{Client: &client.Client{Coordinator: first, Finder: finder}}
+}

@@ -9,10 +9,10 @@ import (
 	"syscall"
 	"time"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
-	"drover/internal/wait"
 )
 
 // follow shows a migration until its end and returns how it ended, as an error if it did not succeed.
@@ -174,22 +174,14 @@ type event[T any] struct {
 }
 
 func watchMigration(ctx context.Context, c *cluster, id migration.ID) (<-chan event[api.Migration], <-chan error) {
-	return watch(ctx, c, func(ctx context.Context, from api.Coordinator, f func(api.Migration) error) error {
-		return from.WatchMigration(ctx, id, f)
-	}, func(m api.Migration) bool { return m.Phase.Final() })
+	return watch(ctx, c, func(c *client.Client, f func(api.Migration) error) error { return c.WatchMigration(ctx, id, f) })
 }
 
-func watchPlan(ctx context.Context, c *cluster, name string) (<-chan event[api.Plan], <-chan error) {
-	return watch(ctx, c, func(ctx context.Context, from api.Coordinator, f func(api.Plan) error) error {
-		return from.WatchPlan(ctx, name, f)
-	}, planEnded)
-}
+// lostNote tells the user that a watch has lost its coordinator.
+const lostNote = "lost the coordinator; what is under way goes on, asking the others"
 
-// findAgain bounds how long a watcher looks for a coordinator that knows a leader, after it lost one.
-const findAgain = time.Minute
-
-// watch streams values from look until over accepts one. It continues across changes of leader.
-func watch[T any](ctx context.Context, c *cluster, look func(context.Context, api.Coordinator, func(T) error) error, over func(T) bool) (<-chan event[T], <-chan error) {
+// watch runs one of the client's watches in the background. It returns a channel of its events and one for its result.
+func watch[T any](ctx context.Context, c *cluster, run func(*client.Client, func(T) error) error) (<-chan event[T], <-chan error) {
 	events, ended := make(chan event[T]), make(chan error, 1)
 	send := func(e event[T]) error {
 		select {
@@ -199,40 +191,7 @@ func watch[T any](ctx context.Context, c *cluster, look func(context.Context, ap
 			return ctx.Err()
 		}
 	}
-	go func() { ended <- watchAll(ctx, c, look, over, send) }()
+	noting := c.onLost(func() { _ = send(event[T]{note: lostNote}) }) // the watch sees the end of ctx itself
+	go func() { ended <- run(noting, func(v T) error { return send(event[T]{value: v}) }) }()
 	return events, ended
-}
-
-func watchAll[T any](ctx context.Context, c *cluster, look func(context.Context, api.Coordinator, func(T) error) error, over func(T) bool, send func(event[T]) error) error {
-	from, lost := c.Coordinator, time.Time{}
-	for {
-		done := false
-		err := look(ctx, from, func(v T) error {
-			lost, done = time.Time{}, over(v)
-			return send(event[T]{value: v})
-		})
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case err == nil && done:
-			return nil
-		case err != nil && errs.KindOf(err) != errs.Unavailable:
-			return err
-		case lost.IsZero():
-			lost = time.Now()
-			if err := send(event[T]{note: "lost the coordinator; what is under way goes on, asking the others"}); err != nil {
-				return err
-			}
-		case time.Since(lost) > findAgain:
-			return errs.New(errs.Unavailable, "no coordinator that knows a leader was found for %s: %w", findAgain, err)
-		}
-		if found, err := c.again(ctx); err == nil {
-			from = found
-		} else if errs.KindOf(err) != errs.Unavailable {
-			return err
-		}
-		if !wait.Sleep(ctx, 300*time.Millisecond) {
-			return ctx.Err()
-		}
-	}
 }

@@ -69,7 +69,7 @@ func watching(t *testing.T, workload string) watched {
 		t.Fatal(err)
 	}
 	a := &app{in: in, out: w.out, err: w.out, asks: true, printer: &textPrinter{out: w.out, err: w.out, terminal: true}}
-	f := &following{app: a, cluster: &cluster{Coordinator: w.fake}, last: m, interrupts: w.ctrlC, aborted: make(chan error, 1), answers: make(chan string, 1)}
+	f := &following{app: a, cluster: clusterOf(w.fake, nil), last: m, interrupts: w.ctrlC, aborted: make(chan error, 1), answers: make(chan string, 1)}
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(func() {
 		types.Close()
@@ -150,7 +150,7 @@ func TestWatchingSurvivesALostCoordinator(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := &broken{fake: well}
-	c := &cluster{Coordinator: first, addresses: []string{"b"}, reach: func(string) api.Coordinator { return well }}
+	c := clusterOf(first, well)
 	events, ended := watchMigration(t.Context(), c, m.ID)
 	var notes int
 	var last api.Migration

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"drover/client"
 	"drover/coordinator/api"
 	"drover/internal/compat"
 	workerapi "drover/worker/api"
@@ -16,7 +17,7 @@ func (a *app) followLogs(ctx context.Context, c *cluster, name string, opts work
 	opts.Pieces = true
 	placed := false // so that another coordinator can go on
 	var refused error
-	look := func(ctx context.Context, from api.Coordinator, f func(followed) error) error {
+	look := func(from api.Coordinator, f func(followed) error) error {
 		err := from.Logs(ctx, name, opts, &workerapi.PieceReader{Got: func(p workerapi.Piece) error { return f(followed{Piece: p}) }})
 		if err != nil && placed {
 			return err
@@ -24,13 +25,10 @@ func (a *app) followLogs(ctx context.Context, c *cluster, name string, opts work
 		refused = err
 		return f(followed{last: true})
 	}
-	err := watchAll(ctx, c, look, func(p followed) bool { return p.last }, func(e event[followed]) error {
-		p := e.value
+	noting := c.onLost(func() { a.say(lostNote) })
+	err := client.Watch(ctx, noting, look, func(p followed) bool { return p.last }, func(p followed) error {
 		switch {
 		case p.last:
-			return nil
-		case e.note != "":
-			a.say("%s", e.note)
 			return nil
 		case p.Stream == "":
 			a.say("%s", p.Data)

@@ -55,7 +55,7 @@ func followWeb(t *testing.T, c *cluster) (out, said string, err error) {
 
 func TestFollowedOutputGoesOnFromAnotherCoordinator(t *testing.T) {
 	first, second := &teller{says: "one\ntw"}, &teller{says: "one\ntwo\nthree\n", all: true}
-	out, said, err := followWeb(t, &cluster{Coordinator: first, addresses: []string{"b"}, reach: func(string) api.Coordinator { return second }})
+	out, said, err := followWeb(t, clusterOf(first, second))
 	if out != second.says || err != nil || len(first.asked) != 1 || len(second.asked) != 1 {
 		t.Errorf("got %q, %v", out, err)
 	}
@@ -66,14 +66,14 @@ func TestFollowedOutputGoesOnFromAnotherCoordinator(t *testing.T) {
 
 func TestFollowedOutputOfAnOlderCoordinatorIsCopiedAsItIs(t *testing.T) {
 	older := &teller{says: "one\n", older: true}
-	if out, _, err := followWeb(t, &cluster{Coordinator: older}); out != "one\n" || err != nil {
+	if out, _, err := followWeb(t, clusterOf(older, nil)); out != "one\n" || err != nil {
 		t.Errorf("got %q, %v", out, err)
 	}
 }
 
 func TestWhatCannotBeFollowedIsNotAskedForAgain(t *testing.T) {
 	silent := &teller{}
-	if _, _, err := followWeb(t, &cluster{Coordinator: silent}); errs.KindOf(err) != errs.Unavailable || len(silent.asked) != 1 {
+	if _, _, err := followWeb(t, clusterOf(silent, nil)); errs.KindOf(err) != errs.Unavailable || len(silent.asked) != 1 {
 		t.Errorf("after %d calls it ended with %v", len(silent.asked), err)
 	}
 }

@@ -56,7 +56,7 @@ func (f offHosts) leaves(w api.Workload, o api.RecoverOptions) bool {
 // removed.
 func (f offHosts) know(ctx context.Context, c *cluster) {
 	for i, text := range f.names {
-		f.names[i] = hostNames{c.Coordinator}.host(ctx, text)
+		f.names[i] = c.HostName(ctx, text)
 	}
 }
 
@@ -295,7 +295,7 @@ func (s *siteRun) coordinator() api.Coordinator {
 
 // findLeader looks for a coordinator that knows who leads.
 func (s *siteRun) findLeader(ctx context.Context) {
-	found, err := s.cluster.again(ctx)
+	found, err := s.cluster.Finder.Find(ctx)
 	if err != nil { // there is no leader yet
 		return
 	}

@@ -94,7 +94,7 @@ func (r *ruin) recoverSite(t *testing.T, onFailure string) (said map[string]stri
 	r.on = map[string]string{}
 	var out bytes.Buffer
 	a := &app{printer: &textPrinter{out: &out, err: &out}}
-	c := &cluster{Coordinator: r, addresses: []string{"ceres"}, reach: func(string) api.Coordinator { return r }}
+	c := clusterOf(r, r)
 	var groups []api.Group
 	for _, name := range []string{"db", "web", "mail"} {
 		member := api.GroupMember{Workload: name}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"slices"
 	"strings"
 
@@ -163,23 +162,4 @@ func (a *app) connectingFlags(flags *pflag.FlagSet) {
 		f.Annotations = map[string][]string{connecting: nil}
 		flags.AddFlag(f)
 	}
-}
-
-// clientFile returns the path of the client's configuration. It tries --config, DROVER_CONFIG, the home directory and
-// the machine-wide file, in that order. It returns "" if there is none, since the environment and flags may be enough.
-func (a *app) clientFile() string {
-	if a.config != "" {
-		return a.config
-	}
-	if file := os.Getenv("DROVER_CONFIG"); file != "" {
-		return file
-	}
-	if file, err := configs.ClientFile(); err == nil && there(file) {
-		return file
-	}
-	if f, err := os.Open(configs.SharedClientFile); err == nil { // it may be readable only by root
-		f.Close()
-		return configs.SharedClientFile
-	}
-	return ""
 }

@@ -60,7 +60,7 @@ func (s *selectorFlag) workloads(ctx context.Context, c api.Coordinator) ([]api.
 func (s *selectorFlag) hostNames(ctx context.Context, c *cluster, typed []string) (names []string, err error) {
 	if s.Empty() {
 		for _, text := range typed {
-			if name := (hostNames{c.Coordinator}).host(ctx, text); !slices.Contains(names, name) {
+			if name := c.HostName(ctx, text); !slices.Contains(names, name) {
 				names = append(names, name)
 			}
 		}

@@ -8,11 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/client"
 	"drover/configs"
 	"drover/coordinator/api"
-	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/transfer/link"
 	"drover/views"
 )
 
@@ -21,23 +19,20 @@ import (
 func (a *app) watchCluster(cmd *cobra.Command, f func(context.Context, *views.Cluster, configs.Client) error) error {
 	ctx, stop := interruptible(cmd.Context())
 	defer stop()
-	cfg, err := a.clientConfig(cmd)
+	cfg, err := client.LoadConfig(a.config, cmd.Flags())
 	if err != nil {
 		return err
 	}
-	trust, err := pki.ParseTrust(cfg.Authority)
+	finder, err := client.Open(cfg)
 	if err != nil {
-		return errs.New(errs.Invalid, "configuration: authority: %w", err)
+		return err
 	}
-	pool := link.NewPoolFor(link.AsOperator(trust, cfg.Identity))
-	defer pool.Close()
-	c := views.NewCluster(cfg.Coordinators, func(address string) api.Coordinator {
-		return api.NewClient(pool.HTTP(address, pki.RoleCoordinator))
-	})
+	defer finder.Close()
+	c := &views.Cluster{Finder: finder}
 	switch _, err := c.Overview(ctx, api.OverviewQuery{Rows: 1}); {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err != nil && !views.Transient(err):
+	case err != nil && !client.Transient(err):
 		return err
 	case err != nil:
 		a.say("warning: %v", err)

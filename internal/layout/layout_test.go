@@ -36,6 +36,8 @@ var forbidden = []struct{ from, to, why string }{
 	{"worker", "drover/coordinator/drive", "a worker knows the coordinator's api only"},
 	{"coordinator", "drover/views", "a view is a client of the cluster"},
 	{"worker", "drover/views", "a view is a client of the cluster"},
+	{"internal", "drover/client", "leaves know nobody"},
+	{"client", "drover/views", "the views are built on the client"},
 	{"", "drover/cmd", "nothing imports a command"},
 }
 

@@ -1,4 +1,4 @@
-package main
+package client
 
 import (
 	"context"
@@ -7,13 +7,17 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
-	"drover/internal/errs"
 	"drover/internal/migration"
 )
 
-// hostNames wraps a coordinator to accept other spellings of a host's name: Beta, beta.lan or beta:7202 for beta. Only
-// such a spelling costs an extra call.
+// hostNames wraps a coordinator to accept other spellings of a host's name. Only such a spelling costs an extra call.
 type hostNames struct{ api.Coordinator }
+
+// HostName returns the name of the one host that text spells, such as beta for Beta, beta.lan or beta:7202. If there is
+// none, it returns text.
+func (c *Client) HostName(ctx context.Context, text string) string {
+	return hostNames{c.Coordinator}.host(ctx, text)
+}
 
 // host returns the name of the one host that text matches, or else text.
 func (n hostNames) host(ctx context.Context, text string) string {
@@ -40,16 +44,6 @@ func (n hostNames) host(ctx context.Context, text string) string {
 		}
 	}
 	return text
-}
-
-// knownHost returns the name of the host that is meant by text; errs.NotFound if there is none.
-func (c *cluster) knownHost(ctx context.Context, text string) (string, error) {
-	name := hostNames{c.Coordinator}.host(ctx, text)
-	hosts, err := c.Hosts(ctx)
-	if err == nil && !slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == name }) {
-		err = errs.New(errs.NotFound, "no host is called %q", text).WithNext("drover hosts")
-	}
-	return name, err
 }
 
 func (n hostNames) Doctor(ctx context.Context, workload, target string) (api.DoctorReport, error) {

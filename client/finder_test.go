@@ -1,4 +1,4 @@
-package main
+package client
 
 import (
 	"context"
@@ -58,11 +58,11 @@ func TestTheFirstThatKnowsALeaderIsAsked(t *testing.T) {
 				}
 			}
 			began := time.Now()
-			got, _, err := firstWithLeader(t.Context(), addresses, func(address string) api.Coordinator {
+			got, err := NewFinder(addresses, func(address string) api.Coordinator {
 				one := c.all[address]
 				one.name = address
 				return one
-			})
+			}).Find(t.Context())
 			if took := time.Since(began); took > c.took {
 				t.Errorf("%s: it took %s", c.why, took)
 			}
@@ -81,4 +81,55 @@ func TestAMembersUserIsNotToldToMakeACluster(t *testing.T) {
 	if err := noCluster(true); strings.Contains(errs.NextOf(err), "make a cluster") || errs.KindOf(err) != errs.Invalid {
 		t.Errorf("%v: %s", err, errs.NextOf(err))
 	}
+}
+
+// named is a coordinator that behaves as its address says.
+type named struct {
+	api.Coordinator
+	address string
+}
+
+func (n named) Overview(ctx context.Context, _ api.OverviewQuery) (o api.Overview, err error) {
+	switch n.address {
+	case "hangs":
+		<-ctx.Done()
+		return o, ctx.Err()
+	case "down":
+		return o, errs.New(errs.Unavailable, "down")
+	case "refuses":
+		return o, errs.New(errs.Forbidden, "refuses")
+	case "leads", "joined":
+		o.Cluster.Leader, o.Cluster.Coordinators = n.address, []api.CoordinatorState{{Address: "joined"}}
+	}
+	o.Cluster.Name = n.address
+	return o, nil
+}
+
+func TestTheMostTellingAnswerWins(t *testing.T) {
+	for want, addresses := range map[string][]string{
+		"leads":   {"hangs", "down", "alone", "refuses", "leads"},
+		"alone":   {"down", "alone", "refuses", "hangs"},
+		"refuses": {"down", "refuses", "hangs"},
+		"no coordinator answers: hangs timed out": {"hangs"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := NewFinder(addresses, func(a string) api.Coordinator { return named{address: a} })
+			o, err := c.Overview(t.Context(), api.OverviewQuery{})
+			if o.Cluster.Name != want && (err == nil || err.Error() != want) {
+				t.Errorf("%v: got %q, %v", addresses, o.Cluster.Name, err)
+			}
+		})
+	}
+}
+
+func TestACoordinatorThatJoinedLaterTakesOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		does := map[string]string{"first": "leads", "joined": "joined"}
+		c := NewFinder([]string{"first"}, func(a string) api.Coordinator { return named{address: does[a]} })
+		c.Overview(t.Context(), api.OverviewQuery{})
+		does["first"] = "down"
+		if _, err := c.Overview(t.Context(), api.OverviewQuery{}); err != nil || c.Coordinator().(named).address != "joined" {
+			t.Errorf("asks %v: %v", c.Coordinator(), err)
+		}
+	})
 }
