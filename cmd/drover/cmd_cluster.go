@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/internal/errs"
 )
@@ -43,41 +44,41 @@ func (a *app) cmdCluster() *cobra.Command {
 }
 
 func (a *app) cmdClusterInit() *cobra.Command {
-	n := newCluster{by: "drover cluster init"}
+	n := setup.Cluster{By: "drover cluster init"}
 	cmd := a.command(pageClusterInit, nil)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		n.name, n.file = args[0], coordinatorFile
+		n.Name, n.File = args[0], coordinatorFile
 		if a.config != "" {
-			n.file = a.config
+			n.File = a.config
 		}
-		if n.coordinator, err = configs.LoadCoordinator("", cmd.Flags()); err != nil {
+		if n.Coordinator, err = configs.LoadCoordinator("", cmd.Flags()); err != nil {
 			return err
 		}
-		if n.clientDir == "" {
+		if n.ClientDir == "" {
 			file, err := configs.ClientFile()
 			if err != nil {
 				return err
 			}
-			n.clientDir = filepath.Dir(file)
+			n.ClientDir = filepath.Dir(file)
 		}
-		if n.clientDir, err = filepath.Abs(n.clientDir); err != nil {
+		if n.ClientDir, err = filepath.Abs(n.ClientDir); err != nil {
 			return errs.New(errs.Invalid, "--client-dir: %w", err)
 		}
-		authority, err := n.make()
+		authority, err := n.Create()
 		if err == nil {
-			err = handOver(n.file, n.coordinator)
+			err = handOver(n.File, n.Coordinator)
 		}
 		if err != nil {
 			return err
 		}
-		return a.show(initView{n.name, authority, n.coordinator.HostName(), n.coordinator.Address(), n.file, n.operator, n.clientFile()})
+		return a.show(initView{n.Name, authority, n.Coordinator.HostName(), n.Coordinator.Address(), n.File, n.Operator, n.ClientFile()})
 	}
 	defaults := configs.DefaultCoordinator()
 	configs.Flags(cmd.Flags(), &defaults)
-	cmd.Flags().StringVar(&n.clientDir, "client-dir", "", "directory for the administrator's client.yaml and key (default: ~/.config/drover)")
-	cmd.Flags().StringVar(&n.operator, "operator", userName(), "name of the first administrator")
+	cmd.Flags().StringVar(&n.ClientDir, "client-dir", "", "directory for the administrator's client.yaml and key (default: ~/.config/drover)")
+	cmd.Flags().StringVar(&n.Operator, "operator", userName(), "name of the first administrator")
 	cmd.Flag("operator").DefValue = "your user name"
-	cmd.Flags().StringVar(&n.key, "key", "", "the administrator's public SSH key, or its file (default: generate a key pair in --client-dir)")
+	cmd.Flags().StringVar(&n.Key, "key", "", "the administrator's public SSH key, or its file (default: generate a key pair in --client-dir)")
 	return cmd
 }
 

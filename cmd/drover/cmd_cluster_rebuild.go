@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/coordinator"
 	"drover/coordinator/api"
@@ -74,7 +75,7 @@ func (a *app) stoppedCoordinator(cfg configs.Coordinator) (own coordinator.Confi
 	own = coordinator.Config{
 		Name: identity.Name, Advertise: cfg.Address(), DataDir: cfg.StateDir, Witness: cfg.Witness(), Log: cfg.Log.Logger(a.err),
 	}
-	if own.Authority, _, err = loadAuthorities(cfg.AuthorityFile()); err != nil {
+	if own.Authority, _, err = setup.LoadAuthorities(cfg.AuthorityFile()); err != nil {
 		return own, err
 	}
 	var st syscall.Stat_t

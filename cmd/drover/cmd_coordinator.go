@@ -2,15 +2,13 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"io/fs"
 	"net"
 	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/coordinator"
 	"drover/internal/errs"
@@ -58,7 +56,7 @@ func (a *app) runCoordinator(ctx context.Context, cfg configs.Coordinator) error
 	if err != nil {
 		return notAMember(err, "drover cluster init CLUSTER, or drover join --role coordinator --token TOKEN")
 	}
-	authority, next, err := loadAuthorities(cfg.AuthorityFile())
+	authority, next, err := setup.LoadAuthorities(cfg.AuthorityFile())
 	if err != nil {
 		return err
 	}
@@ -77,10 +75,10 @@ func (a *app) runCoordinator(ctx context.Context, cfg configs.Coordinator) error
 		SaveIdentity:  func(id *pki.Identity) error { return id.Save(cfg.IdentityDir()) },
 		NextAuthority: next,
 		SaveAuthorities: func(now, next *pki.Authority) error {
-			return saveAuthorities(cfg.AuthorityFile(), now, next)
+			return setup.SaveAuthorities(cfg.AuthorityFile(), now, next)
 		},
 	}
-	founded, err := readFounding(cfg.FoundingFile())
+	founded, err := setup.ReadFounding(cfg.FoundingFile())
 	if err != nil {
 		l.Close()
 		return err
@@ -98,54 +96,6 @@ func (a *app) runCoordinator(ctx context.Context, cfg configs.Coordinator) error
 	}
 	ready()
 	return c.Run(ctx)
-}
-
-// nextSuffix names the file of the authority's new key during a key change. It is stored beside the current signing
-// key.
-const nextSuffix = ".next"
-
-func loadAuthorities(file string) (now, next *pki.Authority, err error) {
-	if now, err = pki.LoadAuthority(file); err != nil {
-		return nil, nil, err
-	}
-	next, err = pki.LoadAuthority(file + nextSuffix)
-	if err != nil && errs.KindOf(err) != errs.NotFound {
-		return nil, nil, err
-	}
-	return now, next, nil
-}
-
-// saveAuthorities writes the new key before it overwrites the signing key, so that a crash in between loses neither.
-func saveAuthorities(file string, now, next *pki.Authority) error {
-	if next != nil {
-		if err := next.Save(file + nextSuffix); err != nil {
-			return err
-		}
-		return now.Save(file)
-	}
-	if err := now.Save(file); err != nil {
-		return err
-	}
-	if err := os.Remove(file + nextSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return errs.New(errs.Failed, "remove the authority's old place: %w", err)
-	}
-	return nil
-}
-
-// readFounding returns the initial data that the first coordinator must put into the record, or nil if there is none.
-func readFounding(file string) (*founding, error) {
-	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, errs.New(errs.Failed, "read what the cluster is founded with: %w", err)
-	}
-	var f founding
-	if err := json.Unmarshal(text, &f); err != nil {
-		return nil, errs.New(errs.Invalid, "%s is torn: %w", file, err).WithNext("make the cluster again in an empty --state-dir")
-	}
-	return &f, nil
 }
 
 // forgetFounding removes the founding file once its data is in the record. Otherwise, losing the record later would

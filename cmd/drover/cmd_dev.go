@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"drover/client"
+	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/engine/criu"
@@ -102,8 +103,8 @@ func (d dev) run(ctx context.Context) error {
 		return err
 	}
 	if !there(c.AuthorityFile()) {
-		n := newCluster{name: "dev", coordinator: c, operator: "dev", clientDir: d.dir, by: "drover dev"}
-		if _, err := n.make(); err != nil {
+		n := setup.Cluster{Name: "dev", Coordinator: c, Operator: "dev", ClientDir: d.dir, By: "drover dev"}
+		if _, err := n.Create(); err != nil {
 			return err
 		}
 	}
@@ -157,8 +158,8 @@ func (d dev) own(w configs.Worker) error {
 
 // join joins the worker to the cluster if needed, and returns once the coordinator is leader.
 func (d dev) join(ctx context.Context, w configs.Worker) error {
-	m := member{role: pki.RoleWorker, name: d.name, address: w.Address(), dir: w.IdentityDir()}
-	already, err := m.joined()
+	m := setup.Member{Role: pki.RoleWorker, Name: d.name, Address: w.Address(), Dir: w.IdentityDir()}
+	already, err := m.Joined()
 	if err != nil {
 		return err
 	}
@@ -182,7 +183,7 @@ func (d dev) join(ctx context.Context, w configs.Worker) error {
 	if err != nil {
 		return err
 	}
-	_, err = m.join(ctx, token.Token)
+	_, err = m.Join(ctx, token.Token)
 	return err
 }
 

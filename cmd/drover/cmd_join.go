@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/internal/errs"
 	"drover/internal/pki"
@@ -44,7 +45,7 @@ func (a *app) cmdJoin() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		already, err := m.joined()
+		already, err := m.Joined()
 		if err != nil {
 			return err
 		}
@@ -52,14 +53,14 @@ func (a *app) cmdJoin() *cobra.Command {
 			if err := written.handOver(); err != nil {
 				return err
 			}
-			return a.show(joinView{m.role, m.name, m.address, written.file, true})
+			return a.show(joinView{m.Role, m.Name, m.Address, written.file, true})
 		}
 		if token, err = a.token(cmd, token); err != nil {
 			return err
 		}
 		ctx, stop := interruptible(cmd.Context())
 		defer stop()
-		reply, err := m.join(ctx, token)
+		reply, err := m.Join(ctx, token)
 		if err != nil {
 			return err
 		}
@@ -69,7 +70,7 @@ func (a *app) cmdJoin() *cobra.Command {
 		if err := written.handOver(); err != nil {
 			return err
 		}
-		return a.show(joinView{m.role, m.name, m.address, written.file, false})
+		return a.show(joinView{m.Role, m.Name, m.Address, written.file, false})
 	}
 	cmd.Flags().StringVar(&token, "token", "", "the token, or - to read it from standard input; required")
 	cmd.Flags().StringVar(&role, "role", pki.RoleWorker, "worker or coordinator")
@@ -97,7 +98,7 @@ type joinConfig struct {
 }
 
 // joiner returns the member that this machine will become, according to its configuration and the flags.
-func (a *app) joiner(cmd *cobra.Command, role string) (m member, c joinConfig, err error) {
+func (a *app) joiner(cmd *cobra.Command, role string) (m setup.Member, c joinConfig, err error) {
 	switch role {
 	case pki.RoleWorker:
 		m, c, err = a.workerJoiner(cmd.Flags())
@@ -106,17 +107,17 @@ func (a *app) joiner(cmd *cobra.Command, role string) (m member, c joinConfig, e
 	default:
 		err = badUse(cmd, "--role %q is neither worker nor coordinator", role)
 	}
-	if err == nil && m.name == "" {
+	if err == nil && m.Name == "" {
 		err = errs.New(errs.Invalid, "this machine's host name cannot name a host").WithNext("choose one with --name")
 	}
 	return m, c, err
 }
 
-func (a *app) workerJoiner(flags *pflag.FlagSet) (member, joinConfig, error) {
+func (a *app) workerJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig, error) {
 	file, existing := a.joinFile(workerFile)
 	cfg, err := configs.LoadWorker(existing, flags)
 	if err != nil {
-		return member{}, joinConfig{}, err
+		return setup.Member{}, joinConfig{}, err
 	}
 	cfg.Name, cfg.Advertise = cfg.HostName(), cfg.Address()
 	write := func(coordinators []string) error {
@@ -129,15 +130,15 @@ func (a *app) workerJoiner(flags *pflag.FlagSet) (member, joinConfig, error) {
 		cfg.Coordinators = coordinators
 		return configs.Write(file, "drover join", &cfg)
 	}
-	m := member{role: pki.RoleWorker, name: cfg.Name, address: cfg.Advertise, dir: cfg.IdentityDir()}
+	m := setup.Member{Role: pki.RoleWorker, Name: cfg.Name, Address: cfg.Advertise, Dir: cfg.IdentityDir()}
 	return m, joinConfig{file, write, func() error { return nil }}, nil // workers are root
 }
 
-func (a *app) coordinatorJoiner(flags *pflag.FlagSet) (member, joinConfig, error) {
+func (a *app) coordinatorJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig, error) {
 	file, existing := a.joinFile(coordinatorFile)
 	cfg, err := configs.LoadCoordinator(existing, flags)
 	if err != nil {
-		return member{}, joinConfig{}, err
+		return setup.Member{}, joinConfig{}, err
 	}
 	cfg.Name, cfg.Advertise = cfg.HostName(), cfg.Address()
 	write := func([]string) error {
@@ -146,7 +147,7 @@ func (a *app) coordinatorJoiner(flags *pflag.FlagSet) (member, joinConfig, error
 		}
 		return configs.Write(file, "drover join", &cfg)
 	}
-	m := member{role: pki.RoleCoordinator, name: cfg.Name, address: cfg.Advertise, dir: cfg.IdentityDir(), authorityFile: cfg.AuthorityFile()}
+	m := setup.Member{Role: pki.RoleCoordinator, Name: cfg.Name, Address: cfg.Advertise, Dir: cfg.IdentityDir(), AuthorityFile: cfg.AuthorityFile()}
 	return m, joinConfig{file, write, func() error { return handOver(file, cfg) }}, nil
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/setup"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/pki"
@@ -83,7 +84,7 @@ func (a *app) cmdOperatorSet() *cobra.Command {
 		if err := pki.ValidName(op.Name); err != nil {
 			return err
 		}
-		op.Key, err = publicKey(op.Key)
+		op.Key, err = setup.ReadPublicKey(op.Key)
 		return err
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, _ string) error {

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/internal/pki"
 	"drover/testenv/release/kept"
@@ -26,7 +27,7 @@ func TestTheIdentitiesAndConfigurationsOfEveryReleaseAreGood(t *testing.T) {
 				t.Fatalf("it is called %q: %v", cfg.Name, err)
 			}
 			genuine(t, filepath.Join(dir, cfg.IdentityDir()), pki.Coordinator("ceres"))
-			authority, next, err := loadAuthorities(filepath.Join(dir, cfg.AuthorityFile()))
+			authority, next, err := setup.LoadAuthorities(filepath.Join(dir, cfg.AuthorityFile()))
 			if err != nil || next != nil {
 				t.Fatalf("the authority's next key is %v: %v", next, err)
 			}

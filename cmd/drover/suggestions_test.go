@@ -126,7 +126,7 @@ func nameOf(n ast.Node) string {
 	return ""
 }
 
-var helpNames = regexp.MustCompile(`^(page|root(Long|Example)|\w+Usage|\w*Var|gauge|by)$`)
+var helpNames = regexp.MustCompile(`^(page|root(Long|Example)|\w+Usage|\w*Var|gauge|By)$`)
 
 func isHelp(n ast.Node) bool {
 	_, field := n.(*ast.Field) // its tag describes a key of a configuration

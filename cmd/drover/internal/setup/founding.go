@@ -1,4 +1,8 @@
-package main
+// Package setup writes the files that make a machine a member: it founds a cluster, joins one, and stores the
+// authority's keys. It starts no daemon.
+//
+// Start with Cluster and Member.
+package setup
 
 import (
 	"encoding/json"
@@ -23,23 +27,41 @@ type founding struct {
 	Operator api.Operator `json:"operator"`
 }
 
-// newCluster is what `drover cluster init` and `drover dev` make.
-type newCluster struct {
-	name        string
-	coordinator configs.Coordinator
-	file        string // the coordinator's configuration to write, "" for none
-	operator    string // the first administrator's name
-	key         string // file of their public key, "" for a new key pair
-	clientDir   string // for client.yaml, and a new key pair
-	by          string // who writes it, for the files' first line
+// ReadFounding returns the initial data that the first coordinator must put into the record, or nil if there is none.
+func ReadFounding(file string) (*founding, error) {
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, errs.New(errs.Failed, "read what the cluster is founded with: %w", err)
+	}
+	var f founding
+	if err := json.Unmarshal(text, &f); err != nil {
+		return nil, errs.New(errs.Invalid, "%s is torn: %w", file, err).WithNext("make the cluster again in an empty --state-dir")
+	}
+	return &f, nil
 }
 
-func (n newCluster) clientFile() string { return filepath.Join(n.clientDir, "client.yaml") }
-func (n newCluster) keyFile() string    { return filepath.Join(n.clientDir, "operator.key") }
+// Cluster is what `drover cluster init` and `drover dev` make.
+type Cluster struct {
+	Name        string
+	Coordinator configs.Coordinator
+	File        string // the coordinator's configuration to write, "" for none
+	Operator    string // the first administrator's name
+	Key         string // file of their public key, "" for a new key pair
+	ClientDir   string // for client.yaml, and a new key pair
+	By          string // who writes it, for the files' first line
+}
 
-// make writes the files for the first coordinator and its administrator. It overwrites nothing, and removes what it
+// ClientFile returns the path of the administrator's configuration.
+func (n Cluster) ClientFile() string { return filepath.Join(n.ClientDir, "client.yaml") }
+
+func (n Cluster) keyFile() string { return filepath.Join(n.ClientDir, "operator.key") }
+
+// Create writes the files for the first coordinator and its administrator. It overwrites nothing, and removes what it
 // created if it fails.
-func (n newCluster) make() (authority string, err error) {
+func (n Cluster) Create() (authority string, err error) {
 	if err := n.check(); err != nil {
 		return "", err
 	}
@@ -49,23 +71,23 @@ func (n newCluster) make() (authority string, err error) {
 			made.run()
 		}
 	}()
-	if err := made.directory(n.coordinator.StateDir); err != nil {
+	if err := made.directory(n.Coordinator.StateDir); err != nil {
 		return "", err
 	}
 	ca, err := pki.NewAuthority()
 	if err != nil {
 		return "", err
 	}
-	identity, err := ca.NewIdentity(pki.Coordinator(n.coordinator.HostName()), pki.MemberLife)
+	identity, err := ca.NewIdentity(pki.Coordinator(n.Coordinator.HostName()), pki.MemberLife)
 	if err != nil {
 		return "", err
 	}
-	made.add(n.coordinator.AuthorityFile())
-	if err := ca.Save(n.coordinator.AuthorityFile()); err != nil {
+	made.add(n.Coordinator.AuthorityFile())
+	if err := ca.Save(n.Coordinator.AuthorityFile()); err != nil {
 		return "", err
 	}
-	made.add(n.coordinator.IdentityDir())
-	if err := identity.Save(n.coordinator.IdentityDir()); err != nil {
+	made.add(n.Coordinator.IdentityDir())
+	if err := identity.Save(n.Coordinator.IdentityDir()); err != nil {
 		return "", err
 	}
 	authority = pki.Format(ca.PublicKey())
@@ -73,26 +95,26 @@ func (n newCluster) make() (authority string, err error) {
 	if err != nil {
 		return "", err
 	}
-	made.add(n.coordinator.FoundingFile())
-	f := founding{n.name, api.Operator{Name: n.operator, Key: public, Role: pki.LevelAdmin}}
-	if err := writeJSON(n.coordinator.FoundingFile(), f); err != nil {
+	made.add(n.Coordinator.FoundingFile())
+	f := founding{n.Name, api.Operator{Name: n.Operator, Key: public, Role: pki.LevelAdmin}}
+	if err := writeJSON(n.Coordinator.FoundingFile(), f); err != nil {
 		return "", err
 	}
 	return authority, n.configurations(made, authority, private)
 }
 
 // check refuses existing files and invalid settings before anything is written.
-func (n newCluster) check() error {
-	if err := workload.ValidName("cluster", n.name); err != nil {
+func (n Cluster) check() error {
+	if err := workload.ValidName("cluster", n.Name); err != nil {
 		return err
 	}
-	if n.coordinator.HostName() == "" {
+	if n.Coordinator.HostName() == "" {
 		return errs.New(errs.Invalid, "this machine's host name cannot name a coordinator").WithNext("choose one with --name")
 	}
-	if err := pki.ValidName(n.operator); err != nil {
+	if err := pki.ValidName(n.Operator); err != nil {
 		return errs.New(errs.Invalid, "the first administrator: %w", err)
 	}
-	for _, file := range []string{n.coordinator.AuthorityFile(), n.coordinator.IdentityDir(), n.file, n.clientFile()} {
+	for _, file := range []string{n.Coordinator.AuthorityFile(), n.Coordinator.IdentityDir(), n.File, n.ClientFile()} {
 		if file == "" {
 			continue
 		}
@@ -107,9 +129,9 @@ func (n newCluster) check() error {
 }
 
 // operatorKey returns the administrator's public key, and the private key's file if it generated the pair.
-func (n newCluster) operatorKey(made *undo) (public, privateFile string, err error) {
-	if n.key != "" {
-		public, err := publicKey(n.key)
+func (n Cluster) operatorKey(made *undo) (public, privateFile string, err error) {
+	if n.Key != "" {
+		public, err := ReadPublicKey(n.Key)
 		return public, "", err
 	}
 	key, err := pki.NewKey()
@@ -120,33 +142,30 @@ func (n newCluster) operatorKey(made *undo) (public, privateFile string, err err
 	if err != nil {
 		return "", "", err
 	}
-	if err := made.directory(n.clientDir); err != nil {
+	if err := made.directory(n.ClientDir); err != nil {
 		return "", "", err
 	}
 	made.add(n.keyFile())
 	return pki.Format(key.PublicKey()), n.keyFile(), writeNew(n.keyFile(), pem)
 }
 
-func (n newCluster) configurations(made *undo, authority, keyFile string) error {
-	if n.file != "" {
-		cfg := n.coordinator
+func (n Cluster) configurations(made *undo, authority, keyFile string) error {
+	if n.File != "" {
+		cfg := n.Coordinator
 		cfg.Name, cfg.Advertise = cfg.HostName(), cfg.Address()
-		if err := configs.Write(n.file, n.by, &cfg); err != nil {
+		if err := configs.Write(n.File, n.By, &cfg); err != nil {
 			return err
 		}
-		made.add(n.file)
+		made.add(n.File)
 	}
 	client := configs.DefaultClient()
-	client.Coordinators = []string{n.coordinator.Address()}
+	client.Coordinators = []string{n.Coordinator.Address()}
 	client.Authority, client.Identity = authority, keyFile
-	if err := configs.Write(n.clientFile(), n.by, &client); err != nil {
-		return err
-	}
-	return nil
+	return configs.Write(n.ClientFile(), n.By, &client)
 }
 
-// publicKey parses a public key, given as a file name or as text.
-func publicKey(fileOrText string) (string, error) {
+// ReadPublicKey parses a public key, given as a file name or as text.
+func ReadPublicKey(fileOrText string) (string, error) {
 	key, textErr := pki.ImportPublicKey([]byte(fileOrText))
 	if textErr == nil {
 		return pki.Format(key), nil

@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"path/filepath"
@@ -20,18 +20,18 @@ func TestAMachineWhoseCertificatesHaveExpiredJoinsAgainByTheSameKey(t *testing.T
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := member{role: pki.RoleWorker, name: "alpha", dir: dir}
-		if already, err := m.joined(); already || err != nil {
+		m := Member{Role: pki.RoleWorker, Name: "alpha", Dir: dir}
+		if already, err := m.Joined(); already || err != nil {
 			t.Errorf("before it joins: %v, %v", already, err)
 		}
 		if err := id.Save(dir); err != nil {
 			t.Fatal(err)
 		}
-		if already, err := m.joined(); !already || err != nil {
+		if already, err := m.Joined(); !already || err != nil {
 			t.Errorf("once it has joined: %v, %v", already, err)
 		}
 		time.Sleep(2 * time.Hour) //nolint:forbidigo // a bubble's time
-		if already, err := m.joined(); already || err != nil {
+		if already, err := m.Joined(); already || err != nil {
 			t.Errorf("with expired certificates: %v, %v", already, err)
 		}
 		for range 2 { // the second after an answer was lost

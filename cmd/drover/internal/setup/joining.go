@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"context"
@@ -20,15 +20,15 @@ import (
 // pendingKey is the file that holds a machine's key while its join request is unanswered. A retry uses the same key.
 const pendingKey = "joining.key"
 
-// member describes the role and identity with which a machine joins.
-type member struct {
-	role, name, address string
-	dir                 string // for its identity
-	authorityFile       string // coordinators only
+// Member describes the role and identity with which a machine joins.
+type Member struct {
+	Role, Name, Address string
+	Dir                 string // for its identity
+	AuthorityFile       string // coordinators only
 }
 
-// join joins the cluster with a token. It stores only the identity. It can be repeated if the answer was lost.
-func (m member) join(ctx context.Context, text string) (api.JoinReply, error) {
+// Join joins the cluster with a token. It stores only the identity. It can be repeated if the answer was lost.
+func (m Member) Join(ctx context.Context, text string) (api.JoinReply, error) {
 	token, err := pki.ParseToken(text)
 	if err != nil {
 		return api.JoinReply{}, err
@@ -39,7 +39,7 @@ func (m member) join(ctx context.Context, text string) (api.JoinReply, error) {
 	}
 	pool := link.NewPoolFor(link.AsJoiner(token))
 	defer pool.Close()
-	req := api.JoinRequest{Token: token.Secret, Name: m.name, Role: m.role, Address: m.address, Key: pki.Format(key.PublicKey()), Reads: compat.Format}
+	req := api.JoinRequest{Token: token.Secret, Name: m.Name, Role: m.Role, Address: m.Address, Key: pki.Format(key.PublicKey()), Reads: compat.Format}
 	reply, err := ask(ctx, pool, token.Addresses, req)
 	if err != nil {
 		m.forgetIfRefused(err)
@@ -48,7 +48,7 @@ func (m member) join(ctx context.Context, text string) (api.JoinReply, error) {
 	if err := m.keep(token, key, reply); err != nil {
 		return reply, err
 	}
-	return reply, os.Remove(filepath.Join(m.dir, pendingKey))
+	return reply, os.Remove(filepath.Join(m.Dir, pendingKey))
 }
 
 // ask sends the join request to each coordinator in turn. It tries the next only if one is unreachable.
@@ -67,8 +67,8 @@ func ask(ctx context.Context, pool *link.Pool, addresses []string, req api.JoinR
 
 // key returns the key for the join request: that of an earlier attempt, that of the expired certificates, or a new one.
 // It stores the key until the answer is known.
-func (m member) key() (*pki.Key, error) {
-	file := filepath.Join(m.dir, pendingKey)
+func (m Member) key() (*pki.Key, error) {
+	file := filepath.Join(m.Dir, pendingKey)
 	text, err := os.ReadFile(file)
 	if err == nil {
 		return pki.ParseKey(text)
@@ -76,10 +76,10 @@ func (m member) key() (*pki.Key, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, errs.New(errs.Failed, "read the key of a join that was begun: %w", err)
 	}
-	if err := os.MkdirAll(m.dir, 0o700); err != nil {
+	if err := os.MkdirAll(m.Dir, 0o700); err != nil {
 		return nil, errs.New(errs.Failed, "make directory: %w", err)
 	}
-	key, err := pki.LoadKey(m.dir)
+	key, err := pki.LoadKey(m.Dir)
 	if errs.KindOf(err) == errs.NotFound && err != nil {
 		key, err = pki.NewKey()
 	}
@@ -94,19 +94,19 @@ func (m member) key() (*pki.Key, error) {
 
 // forgetIfRefused deletes the pending key if the cluster definitely refused the join. After any other failure, the
 // cluster may have accepted it.
-func (m member) forgetIfRefused(err error) {
+func (m Member) forgetIfRefused(err error) {
 	switch errs.KindOf(err) {
 	case errs.Forbidden, errs.Invalid, errs.Conflict:
-		os.Remove(filepath.Join(m.dir, pendingKey))
+		os.Remove(filepath.Join(m.Dir, pendingKey))
 	}
 }
 
 // keep verifies the cluster's reply and stores it.
-func (m member) keep(token pki.Token, key *pki.Key, reply api.JoinReply) error {
-	id := pki.Identity{Name: m.name, Role: m.role, Signer: key}
+func (m Member) keep(token pki.Token, key *pki.Key, reply api.JoinReply) error {
+	id := pki.Identity{Name: m.Name, Role: m.Role, Signer: key}
 	var err error
 	bad := func(what string) error {
-		return errs.New(errs.Failed, "the cluster's answer to %s: %s: %w", m.name, what, err)
+		return errs.New(errs.Failed, "the cluster's answer to %s: %s: %w", m.Name, what, err)
 	}
 	if id.Trust, err = pki.ParseTrust(reply.Authority); err != nil {
 		return bad("its authority")
@@ -120,35 +120,35 @@ func (m member) keep(token pki.Token, key *pki.Key, reply api.JoinReply) error {
 	if id.UserCert, err = pki.ParseCertificate(reply.UserCert); err != nil {
 		return bad("the user certificate")
 	}
-	if m.authorityFile != "" {
+	if m.AuthorityFile != "" {
 		authority, err := pki.ParseAuthority([]byte(reply.AuthorityKey))
 		if err != nil {
-			return errs.New(errs.Failed, "the cluster's answer to %s: %w", m.name, err)
+			return errs.New(errs.Failed, "the cluster's answer to %s: %w", m.Name, err)
 		}
 		var next *pki.Authority
 		if reply.NextKey != "" {
 			if next, err = pki.ParseAuthority([]byte(reply.NextKey)); err != nil {
-				return errs.New(errs.Failed, "the cluster's answer to %s: %w", m.name, err)
+				return errs.New(errs.Failed, "the cluster's answer to %s: %w", m.Name, err)
 			}
 		}
-		if err := saveAuthorities(m.authorityFile, authority, next); err != nil {
+		if err := SaveAuthorities(m.AuthorityFile, authority, next); err != nil {
 			return err
 		}
 	}
-	return id.Save(m.dir)
+	return id.Save(m.Dir)
 }
 
-// joined reports whether a valid identity already exists. It fails if that identity belongs to another member.
-func (m member) joined() (bool, error) {
-	id, err := pki.LoadIdentity(m.dir)
+// Joined reports whether a valid identity already exists. It fails if that identity belongs to another member.
+func (m Member) Joined() (bool, error) {
+	id, err := pki.LoadIdentity(m.Dir)
 	if errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Forbidden { // none, or its certificates have expired
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	if id.Role != m.role || id.Name != m.name {
-		return true, errs.New(errs.Conflict, "%s holds the identity of %s, not of %s %s", m.dir, id.Principal(), m.role, m.name).
+	if id.Role != m.Role || id.Name != m.Name {
+		return true, errs.New(errs.Conflict, "%s holds the identity of %s, not of %s %s", m.Dir, id.Principal(), m.Role, m.Name).
 			WithNext("choose another --state-dir, or join by that name")
 	}
 	return true, nil
