@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/pki"
@@ -214,7 +215,7 @@ func TestTheCommandThatStartsALostWorkloadAnewHasAllOfItsSpec(t *testing.T) {
 	asked := make(chan api.RunRequest, 1)
 	withTypist(t, func(f *fake) api.Coordinator { return noting{f, asked} }, func(ty typist) {
 		for _, spec := range specs {
-			line := startLine(spec, "alpha")
+			line := render.StartLine(spec, "alpha")
 			verb, _, _ := newRoot(&app{}).Find([]string{string(spec.Kind)})
 			if err := ty.misuse(ty.fill(suggestion{cmd: verb, words: commands(line)[0][2:]})); err != nil {
 				t.Errorf("%s: %v", line, err)

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"drover/client"
+	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 )
 
@@ -28,7 +29,7 @@ type app struct {
 	unknown string   // an unknown command whose help was requested
 	json    bool     // --json
 	config  string   // --config, "" is the verb's default
-	printer
+	render.Printer
 }
 
 func newApp(in, out, err *os.File) *app {
@@ -49,7 +50,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 	root := newRoot(a)
 	root.SetArgs(args)
 	a.args = args
-	a.printer = &textPrinter{out: a.out, err: a.err, terminal: a.terminal, width: a.width}
+	a.Printer = &render.TextPrinter{Out: a.out, Err: a.err, Terminal: a.terminal, Width: a.width}
 	cmd, err := root.ExecuteContextC(ctx)
 	if a.unknown != "" {
 		err = cmd.RunE(cmd, []string{a.unknown})
@@ -65,14 +66,14 @@ func (a *app) run(ctx context.Context, args []string) int {
 	}
 	a.json = a.json || slices.Contains(args, "--json") // a flag error may have stopped parsing before it
 	a.choosePrinter()
-	a.fail(errs.Bounded(err))
+	a.Fail(errs.Bounded(err))
 	return errs.KindOf(err).ExitCode()
 }
 
 // choosePrinter selects text or JSON output. Call it once the flags are parsed.
 func (a *app) choosePrinter() {
 	if a.json {
-		a.printer = &jsonPrinter{out: a.out, err: a.err}
+		a.Printer = &render.JSONPrinter{Out: a.out, Err: a.err}
 	}
 }
 

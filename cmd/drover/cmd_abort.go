@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -35,12 +36,12 @@ func (a *app) cmdAbort() *cobra.Command {
 			return err
 		}
 		if m.Phase == migration.RolledBack {
-			a.say("%s has been rolled back already", m.ID)
+			a.Say("%s has been rolled back already", m.ID)
 		} else if m, err = c.AbortMigration(ctx, m.ID, reason); err != nil {
 			return err
 		}
 		if detach || m.Phase.Final() {
-			return a.show(migrationView(m))
+			return a.Show(render.Migration(m))
 		}
 		if err := a.watchToEnd(ctx, c, m); errs.KindOf(err) != errs.Aborted {
 			return err

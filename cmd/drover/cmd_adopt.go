@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -66,9 +67,9 @@ func (a *app) cmdAdopt() *cobra.Command {
 			return err
 		}
 		for _, note := range w.Status.Notes {
-			a.say("note: %s", note)
+			a.Say("note: %s", note)
 		}
-		return a.show(workloadView(w))
+		return a.Show(render.Workload(w))
 	})
 	addLabels(cmd, &labelled)
 	flags := cmd.Flags()

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/client"
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/reason"
@@ -58,7 +59,7 @@ func (a *app) cmdApply() *cobra.Command {
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, _ []string) error {
 		if !late && spec.Cron == "" && !spec.StartAt.IsZero() && spec.StartAt.Before(time.Now()) {
 			if _, err := c.Plan(ctx, spec.Name); err != nil { // an already recorded plan is only shown
-				return errs.New(errs.Invalid, "plan %s was to start at %s, which has passed", spec.Name, moment(spec.StartAt)).
+				return errs.New(errs.Invalid, "plan %s was to start at %s, which has passed", spec.Name, render.Moment(spec.StartAt)).
 					WithNext("change its start_at, or begin it now with --late")
 			}
 		}
@@ -68,7 +69,7 @@ func (a *app) cmdApply() *cobra.Command {
 		}
 		later := spec.Cron != "" || !spec.StartAt.IsZero() && p.NextRun.Equal(spec.StartAt) // the cluster moves a time that is past to now
 		if detach || later {
-			return a.show(planView(p))
+			return a.Show(render.Plan(p))
 		}
 		return a.followPlan(ctx, c, p.Spec.Name)
 	})
@@ -85,11 +86,11 @@ func (a *app) followPlan(ctx context.Context, c *cluster, name string) error {
 		select {
 		case e := <-events:
 			if e.note != "" {
-				a.say("%s", e.note)
+				a.Say("%s", e.note)
 				continue
 			}
 			last = e.value
-			if err := a.update(planProgress(last)); err != nil {
+			if err := a.Update(render.PlanProgress(last)); err != nil {
 				return err
 			}
 		case err := <-ended:
@@ -99,7 +100,7 @@ func (a *app) followPlan(ctx context.Context, c *cluster, name string) error {
 			if err != nil {
 				return err
 			}
-			if err := a.conclude(planView(last)); err != nil {
+			if err := a.Conclude(render.Plan(last)); err != nil {
 				return err
 			}
 			return planOutcome(last)
@@ -121,6 +122,6 @@ func planOutcome(p api.Plan) error {
 	if why := reason.Find(p.Reasons, reason.HostSilent); why.Code != "" {
 		return errs.New(errs.Unavailable, "%s is not known to be empty: %s", strings.Join(p.Spec.Drained(), ", "), why.Text).WithNext("%s", why.Command)
 	}
-	return errs.New(errs.Failed, "plan %s has ended and %s of %d did not happen", p.Spec.Name, plural(left, "move"), len(p.Items)).
+	return errs.New(errs.Failed, "plan %s has ended and %s of %d did not happen", p.Spec.Name, render.Plural(left, "move"), len(p.Items)).
 		WithNext("drover plan show %s says why", p.Spec.Name)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 	"drover/internal/migration"
 )
@@ -45,7 +46,7 @@ func (a *app) cmdCheckpoint() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(checkpointView(report))
+		return a.Show(render.Checkpoint(report))
 	})
 	cmd.Flags().StringVar(&dir, "dir", "", "directory on the workload's host; required")
 	cmd.Flags().Var(&final, "final-state", "running, stopped or dead (default running)")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/internal/errs"
@@ -71,7 +72,7 @@ func (a *app) cmdClusterInit() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(initView{n.Name, authority, n.Coordinator.HostName(), n.Coordinator.Address(), n.File, n.Operator, n.ClientFile()})
+		return a.Show(initView{n.Name, authority, n.Coordinator.HostName(), n.Coordinator.Address(), n.File, n.Operator, n.ClientFile()})
 	}
 	defaults := configs.DefaultCoordinator()
 	configs.Flags(cmd.Flags(), &defaults)
@@ -103,12 +104,12 @@ type initView struct {
 	Client      string `json:"client"`
 }
 
-func (v initView) text(w io.Writer) {
+func (v initView) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "made the cluster %s\n\n", v.Cluster)
-	fact(w, "authority", v.Authority)
-	fact(w, "coordinator", v.Coordinator+" at "+v.Address)
-	fact(w, "its config", v.Config)
-	fact(w, "operator", v.Operator+", admin")
-	fact(w, "client", v.Client)
+	render.Fact(w, "authority", v.Authority)
+	render.Fact(w, "coordinator", v.Coordinator+" at "+v.Address)
+	render.Fact(w, "its config", v.Config)
+	render.Fact(w, "operator", v.Operator+", admin")
+	render.Fact(w, "client", v.Client)
 	fmt.Fprintf(w, "\nnext:\n  %s\n  drover --config %s token new --role worker\n", startWith("coordinator", v.Config), v.Client)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -49,7 +50,7 @@ func (a *app) cmdClusterKeys() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(clusterView(status))
+		return a.Show(render.Cluster(status))
 	})
 	cmd.Flags().BoolVar(steps[api.KeySwitch], api.KeySwitch, false, "sign with the new key")
 	cmd.Flags().BoolVar(steps[api.KeyRetire], api.KeyRetire, false, "stop trusting the old key")

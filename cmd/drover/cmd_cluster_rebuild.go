@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/coordinator"
@@ -55,7 +56,7 @@ func (a *app) cmdClusterRebuild() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(rebuildView(report))
+		return a.Show(rebuildView(report))
 	}
 	defaults := configs.DefaultCoordinator()
 	configs.Flags(cmd.Flags(), &defaults)
@@ -91,7 +92,7 @@ func (a *app) stoppedCoordinator(cfg configs.Coordinator) (own coordinator.Confi
 
 type rebuildView coordinator.RebuildReport
 
-func (v rebuildView) text(w io.Writer) {
+func (v rebuildView) WriteText(w io.Writer) {
 	for _, change := range v.Changes {
 		fmt.Fprintln(w, change)
 	}
@@ -99,7 +100,7 @@ func (v rebuildView) text(w io.Writer) {
 		fmt.Fprintf(w, "\ndry run: nothing was changed; the log of %s ends at entry %d\n", v.Coordinator, v.Index)
 		return
 	}
-	fmt.Fprintf(w, "\n%s is the only coordinator now, of %s\n", v.Coordinator, plural(v.Hosts, "host"))
+	fmt.Fprintf(w, "\n%s is the only coordinator now, of %s\n", v.Coordinator, render.Plural(v.Hosts, "host"))
 	fmt.Fprint(w, "\nnext:\n  start the coordinator\n  drover workloads\n  drover operator list\n"+
 		"  drover token new --role coordinator\n")
 }

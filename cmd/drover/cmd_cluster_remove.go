@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -45,8 +46,8 @@ func (a *app) cmdClusterRemove() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		a.say("removed %s; %s", name, tolerates(len(status.Coordinators)))
-		return a.show(clusterView(status))
+		a.Say("removed %s; %s", name, tolerates(len(status.Coordinators)))
+		return a.Show(render.Cluster(status))
 	})
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
@@ -62,9 +63,9 @@ func (a *app) confirm(ctx context.Context, c *cluster, name string) error {
 	if !ok {
 		return errs.New(errs.NotFound, "no coordinator is called %q", name).WithNext("drover status lists them")
 	}
-	a.question(fmt.Sprintf("take %s at %s, which is %s, out of the cluster %s for good; %s? [y/N] ",
-		name, m.Address, coordinatorState(m), status.Name, tolerates(len(status.Coordinators)-1)))
-	defer a.answered()
+	a.Question(fmt.Sprintf("take %s at %s, which is %s, out of the cluster %s for good; %s? [y/N] ",
+		name, m.Address, render.CoordinatorState(m), status.Name, tolerates(len(status.Coordinators)-1)))
+	defer a.Answered()
 	answer, err := a.typed(ctx)
 	if err == nil && answer != "y" && answer != "yes" {
 		err = errs.New(errs.Failed, "%s stays a coordinator", name)

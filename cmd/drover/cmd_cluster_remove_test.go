@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 )
 
@@ -12,7 +13,7 @@ func TestTheRemovalOfACoordinatorIsConfirmed(t *testing.T) {
 	c := clusterOf(newFake(t.TempDir()), nil)
 	for typed, goesOn := range map[string]bool{"y\n": true, "Yes\n": true, "\n": false, "n\n": false, "": false} {
 		var out bytes.Buffer
-		a := &app{in: strings.NewReader(typed), asks: true, printer: &textPrinter{out: &out, err: &out}}
+		a := &app{in: strings.NewReader(typed), asks: true, Printer: &render.TextPrinter{Out: &out, Err: &out}}
 		err := a.confirm(t.Context(), c, "c2")
 		if (err == nil) != goesOn || err != nil && errs.KindOf(err) != errs.Failed {
 			t.Errorf("%q: %v", typed, err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/internal/errs"
 )
@@ -52,7 +53,7 @@ func (a *app) cmdConfigCheck() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(doneView{"nothing is wrong with", args[0]})
+		return a.Show(render.Confirmation{Done: "nothing is wrong with", Name: args[0]})
 	}
 	cmd.Flags().StringVar(&kind, "kind", "", "worker, coordinator or client (default: from the file name)")
 	return cmd

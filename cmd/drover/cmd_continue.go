@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -32,7 +33,7 @@ func (a *app) cmdContinue() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(workloadView(w))
+		return a.Show(render.Workload(w))
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if o.Off != "" && !o.Force {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 )
 
@@ -34,17 +35,17 @@ func (a *app) cordoning(p page, on bool) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		var done hostsView
+		var done render.Hosts
 		for _, name := range names {
 			h, err := c.Cordon(ctx, name, on)
 			if err != nil && len(done) > 0 {
-				return errs.New(errs.KindOf(err), "%w; done for the %s before it", err, plural(len(done), "host"))
+				return errs.New(errs.KindOf(err), "%w; done for the %s before it", err, render.Plural(len(done), "host"))
 			} else if err != nil {
 				return err
 			}
 			done = append(done, h)
 		}
-		return a.show(done)
+		return a.Show(done)
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error { return sel.orNames(cmd, args, "HOST") }
 	addSelector(cmd, &sel, "hosts")

@@ -118,7 +118,7 @@ func (d dev) run(ctx context.Context) error {
 			if err := d.awaitUp(ctx, time.Now()); err != nil {
 				return err
 			}
-			return d.show(devView{filepath.Join(d.dir, "client.yaml"), d.name})
+			return d.Show(devView{filepath.Join(d.dir, "client.yaml"), d.name})
 		})
 		return d.runWorker(ctx, w)
 	})
@@ -233,6 +233,6 @@ type devView struct {
 	Host   string `json:"host"`
 }
 
-func (v devView) text(w io.Writer) {
+func (v devView) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "the cluster dev runs, with the host %s; to use it:\n  export DROVER_CONFIG=%s\n", v.Host, v.Config)
 }

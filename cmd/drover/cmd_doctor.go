@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
@@ -45,7 +46,7 @@ func (a *app) cmdDoctor() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := a.show(doctorView(report)); err != nil || report.Verdict != workerapi.NoGo {
+		if err := a.Show(render.Doctor(report)); err != nil || report.Verdict != workerapi.NoGo {
 			return err
 		}
 		return errs.New(errs.Refused, "%s cannot move from %s to %s", report.Workload, report.Source, report.Target).
@@ -63,7 +64,7 @@ func (a *app) examine(ctx context.Context, c *cluster, name, to string) (api.Doc
 		if err != nil || left == "" {
 			return report, err
 		}
-		a.say("%s", left)
+		a.Say("%s", left)
 	}
 }
 
@@ -79,4 +80,13 @@ func unread(list []workerapi.Finding) (left string) {
 		}
 	}
 	return left
+}
+
+// warn prints the doctor's warnings before a move.
+func (a *app) warn(list []workerapi.Finding) {
+	for _, f := range list {
+		if f.Grade == workerapi.Warning {
+			a.Say("warning: %s on %s: %s", f.Check, f.Host, render.FindingText(f))
+		}
+	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -67,14 +68,14 @@ func (a *app) cmdDrain() *cobra.Command {
 			return err
 		}
 		if !req.At.IsZero() {
-			a.say("begins at %s", moment(req.At))
+			a.Say("begins at %s", render.Moment(req.At))
 		}
 		if req.Cron != "" {
-			a.say("repeats at %s", cronText(req.Cron))
-			a.say("begins at %s", nextTick(req.Cron, time.Now()))
+			a.Say("repeats at %s", render.CronText(req.Cron))
+			a.Say("begins at %s", render.NextTick(req.Cron, time.Now()))
 		}
 		if req.DryRun || detach || !req.At.IsZero() || req.Cron != "" {
-			return a.show(drainView(report))
+			return a.Show(render.Drain(report))
 		}
 		return a.followPlan(ctx, c, report.Plan)
 	})

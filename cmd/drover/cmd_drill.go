@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -58,7 +59,7 @@ func (a *app) cmdDrill() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(planView(p))
+		return a.Show(render.Plan(p))
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		switch {
@@ -116,7 +117,7 @@ func (a *app) drill(ctx context.Context, c *cluster, req api.DrillRequest) error
 			i, d.Results = len(d.Results), append(d.Results, api.DrillResult{})
 		}
 		d.Results[i] = p.DrillResult
-		return a.update(drillProgress{p, d.Results})
+		return a.Update(render.DrillProgress{Last: p, All: d.Results})
 	})
 	switch {
 	case errors.Is(err, context.Canceled) || ctx.Err() != nil:
@@ -128,11 +129,11 @@ func (a *app) drill(ctx context.Context, c *cluster, req api.DrillRequest) error
 	slices.SortFunc(d.Results, func(a, b api.DrillResult) int {
 		return cmp.Or(slices.Index(order, a.Workload)-slices.Index(order, b.Workload), strings.Compare(a.Workload, b.Workload))
 	})
-	if err := a.conclude(drillView(d)); err != nil {
+	if err := a.Conclude(render.Drill(d)); err != nil {
 		return err
 	}
-	if failed := len(d.Results) - drillView(d).count(api.DrillPassed, api.DrillSkipped); failed > 0 {
-		return errs.New(errs.Failed, "%d of %s did not pass", failed, plural(len(d.Results), "workload")).
+	if failed := len(d.Results) - render.Drill(d).Count(api.DrillPassed, api.DrillSkipped); failed > 0 {
+		return errs.New(errs.Failed, "%d of %s did not pass", failed, render.Plural(len(d.Results), "workload")).
 			WithNext("drover drills %s", d.ID)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/workload"
@@ -49,9 +50,9 @@ func (a *app) cmdDrills() *cobra.Command {
 			}
 			return writeDrillPage(a.out, status.Name, name, drills)
 		case one && !a.json:
-			return a.show(drillView(drills[0]))
+			return a.Show(render.Drill(drills[0]))
 		}
-		return a.show(drillsView(drills))
+		return a.Show(render.Drills(drills))
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		if page && a.json {

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"drover/client"
-	"drover/coordinator/api"
+	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 	"drover/internal/reason"
 )
@@ -41,58 +40,23 @@ func (a *app) cmdExplain() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(explanationView(e))
+		return a.Show(render.Explanation(e))
 	})
 	return a.command(pageExplain, func(cmd *cobra.Command, args []string) error {
 		for _, c := range reason.Codes {
 			if c.Code == args[0] {
-				return a.show(codeView{c.Code, c.Meaning})
+				return a.Show(codeView{c.Code, c.Meaning})
 			}
 		}
 		var alone *client.NoLeaderError
 		if err := asked(cmd, args); !errors.As(err, &alone) {
 			return err
 		}
-		if err := a.show(explainLeaderless(alone.Status)); err != nil {
+		if err := a.Show(render.ExplainLeaderless(alone.Status)); err != nil {
 			return err
 		}
 		return errs.New(errs.Unavailable, "no coordinator leads, so nothing more is known of %s", args[0])
 	})
-}
-
-func explainLeaderless(s api.ClusterStatus) explanationView {
-	v := explanationView{Subject: api.Subject{Kind: api.KindCluster, Name: s.Name}, State: "without a leader"}
-	for _, r := range slices.Backward(s.Reasons) { // those of single coordinators last
-		v.Causes = append(v.Causes, api.Cause{Subject: v.Subject, Reason: r})
-	}
-	return v
-}
-
-type explanationView api.Explanation
-
-func (v explanationView) text(w io.Writer) {
-	fmt.Fprintf(w, "%s %s: %s\n", v.Kind, v.Name, v.State)
-	if len(v.Causes) == 0 {
-		fmt.Fprintln(w, "nothing is wrong with it, and it waits for nothing")
-	}
-	for _, c := range v.Causes {
-		head := c.Code
-		if c.Subject != v.Subject {
-			head += " (" + c.String() + ")"
-		}
-		fmt.Fprintf(w, "\n%s\n", head)
-		indentedReason(w, "  ", c.Reason)
-	}
-	if v.More > 0 {
-		fmt.Fprintf(w, "\nand %d more with these codes\n", v.More)
-	}
-}
-
-func indentedReason(w io.Writer, indent string, r reason.Reason) {
-	fmt.Fprintf(w, "%s%s\n", indent, oneLine(reasonText(r)))
-	if r.Command != "" {
-		fmt.Fprintf(w, "%s→ %s\n", indent, oneLine(r.Command))
-	}
 }
 
 type codeView struct {
@@ -100,6 +64,6 @@ type codeView struct {
 	Meaning string `json:"meaning"`
 }
 
-func (v codeView) text(w io.Writer) {
+func (v codeView) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "%s: %s\n  → drover health lists what is wrong now, each with its next command\n", v.Code, v.Meaning)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -46,7 +47,7 @@ func (a *app) cmdGroups() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(groupsView(all))
+		return a.Show(groupsView(all))
 	}))
 }
 
@@ -56,7 +57,7 @@ func (a *app) cmdGroup() *cobra.Command {
 		if _, err := c.SetGroup(ctx, api.GroupChange{Name: name, Dissolve: true}); err != nil {
 			return err
 		}
-		return a.show(doneView{Done: "removed", Name: name})
+		return a.Show(render.Confirmation{Done: "removed", Name: name})
 	})))
 	return family
 }
@@ -75,7 +76,7 @@ func (a *app) cmdGroupSet() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(groupView(g))
+		return a.Show(groupView(g))
 	}))
 	flags := cmd.Flags()
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
@@ -117,11 +118,11 @@ type (
 	groupsView []api.WorkloadGroup
 )
 
-func (v groupView) text(w io.Writer) { groupsView{api.WorkloadGroup(v)}.text(w) }
+func (v groupView) WriteText(w io.Writer) { groupsView{api.WorkloadGroup(v)}.WriteText(w) }
 
-func (v groupsView) text(w io.Writer) {
+func (v groupsView) WriteText(w io.Writer) {
 	if len(v) == 0 {
-		none(w, "groups", "drover group set GROUP --add WORKLOAD makes one")
+		render.None(w, "groups", "drover group set GROUP --add WORKLOAD makes one")
 		return
 	}
 	var rows [][]string
@@ -137,10 +138,10 @@ func (v groupsView) text(w io.Writer) {
 		if g.Moving > 0 {
 			limit = fmt.Sprintf("%d at most", g.Moving)
 		}
-		rows = append(rows, []string{g.Name, orDash(g.Apart), fmt.Sprintf("%d, %s", moving, limit), orDash(strings.Join(members, ", "))})
+		rows = append(rows, []string{g.Name, render.OrDash(g.Apart), fmt.Sprintf("%d, %s", moving, limit), render.OrDash(strings.Join(members, ", "))})
 	}
-	table(w, "NAME APART MOVING MEMBERS", rows)
+	render.Table(w, "NAME APART MOVING MEMBERS", rows)
 	for _, g := range v {
-		because(w, g.Reasons)
+		render.Because(w, g.Reasons)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/client"
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
@@ -59,7 +60,7 @@ func (a *app) cmdHealth() *cobra.Command {
 		} else if err != nil {
 			return err
 		}
-		if err := a.show(v); err != nil || v.Status == api.HealthOK {
+		if err := a.Show(v); err != nil || v.Status == api.HealthOK {
 			return err
 		}
 		return errs.New(errs.Failed, "the cluster is not healthy")
@@ -95,7 +96,7 @@ func (a *app) mute(ctx context.Context, c *cluster, req api.MuteRequest) error {
 	if err != nil {
 		return err
 	}
-	return a.show(healthView{Health: h})
+	return a.Show(healthView{Health: h})
 }
 
 type healthView struct {
@@ -103,13 +104,13 @@ type healthView struct {
 	all bool
 }
 
-func (v healthView) text(w io.Writer) {
+func (v healthView) WriteText(w io.Writer) {
 	const most = 5
-	fmt.Fprintln(w, healthLine(v.Health))
+	fmt.Fprintln(w, render.HealthLine(v.Health))
 	for _, c := range v.Checks {
 		fmt.Fprintf(w, "\n%s: %s", c.Severity, c.Code)
 		if c.Muted != nil {
-			fmt.Fprintf(w, ", muted by %s until %s", c.Muted.By, dayAndZone(c.Muted.Until))
+			fmt.Fprintf(w, ", muted by %s until %s", c.Muted.By, render.DayAndZone(c.Muted.Until))
 		}
 		fmt.Fprintln(w)
 		for i, p := range c.Problems {
@@ -118,31 +119,7 @@ func (v healthView) text(w io.Writer) {
 				break
 			}
 			fmt.Fprintf(w, "  %s\n", p.Subject)
-			indentedReason(w, "    ", p.Reason)
+			render.IndentedReason(w, "    ", p.Reason)
 		}
 	}
 }
-
-// healthLine sums up the health: "health error: 2 problems, 1 muted".
-func healthLine(h api.Health) string {
-	all, muted := 0, 0
-	for _, c := range h.Checks {
-		if all += c.Count; c.Muted != nil {
-			muted += c.Count
-		}
-	}
-	line := "health " + string(h.Status)
-	if all > 0 {
-		line += ": " + plural(all, "problem")
-	}
-	if muted > 0 {
-		line += fmt.Sprintf(", %d muted", muted)
-	}
-	if h.Partial {
-		line += " (some hosts unknown)"
-	}
-	return line
-}
-
-// dayAndZone formats a scheduled time in the user's time zone.
-func dayAndZone(t time.Time) string { return t.Local().Format("Mon 2006-01-02 15:04:05 MST") }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -41,9 +42,9 @@ func (a *app) cmdHosts() *cobra.Command {
 			return err
 		}
 		if len(all) == 0 && !sel.Empty() {
-			return a.show(unmatchedView("hosts match " + sel.String()))
+			return a.Show(unmatchedView("hosts match " + sel.String()))
 		}
-		return a.show(hostsView(all))
+		return a.Show(render.Hosts(all))
 	}))
 	addSelector(cmd, &sel, "hosts")
 	return cmd
@@ -62,7 +63,7 @@ func (a *app) cmdHostRemove() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(hostRemovedView{doneView{"removed", name}, removed})
+		return a.Show(render.HostRemoved{Confirmation: render.Confirmation{Done: "removed", Name: name}, HostRemoval: removed})
 	}))
 	cmd.Flags().BoolVar(&o.Off, "off", false, "confirm that the silent host is permanently off and its workloads are lost")
 	return cmd

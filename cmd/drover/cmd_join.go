@@ -53,7 +53,7 @@ func (a *app) cmdJoin() *cobra.Command {
 			if err := written.handOver(); err != nil {
 				return err
 			}
-			return a.show(joinView{m.Role, m.Name, m.Address, written.file, true})
+			return a.Show(joinView{m.Role, m.Name, m.Address, written.file, true})
 		}
 		if token, err = a.token(cmd, token); err != nil {
 			return err
@@ -70,7 +70,7 @@ func (a *app) cmdJoin() *cobra.Command {
 		if err := written.handOver(); err != nil {
 			return err
 		}
-		return a.show(joinView{m.Role, m.Name, m.Address, written.file, false})
+		return a.Show(joinView{m.Role, m.Name, m.Address, written.file, false})
 	}
 	cmd.Flags().StringVar(&token, "token", "", "the token, or - to read it from standard input; required")
 	cmd.Flags().StringVar(&role, "role", pki.RoleWorker, "worker or coordinator")
@@ -122,7 +122,7 @@ func (a *app) workerJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig, erro
 	cfg.Name, cfg.Advertise = cfg.HostName(), cfg.Address()
 	write := func(coordinators []string) error {
 		if existing != "" && len(cfg.Coordinators) == 0 {
-			a.say("%s was there and stays as it is: add the key coordinators: [%s]", file, strings.Join(coordinators, ", "))
+			a.Say("%s was there and stays as it is: add the key coordinators: [%s]", file, strings.Join(coordinators, ", "))
 		}
 		if existing != "" {
 			return nil
@@ -190,7 +190,7 @@ type joinView struct {
 	Already bool   `json:"already"`
 }
 
-func (v joinView) text(w io.Writer) {
+func (v joinView) WriteText(w io.Writer) {
 	if v.Already {
 		fmt.Fprintf(w, "this machine has joined already: %s %s\n", v.Role, v.Name)
 	} else {

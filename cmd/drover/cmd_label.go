@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/labels"
@@ -53,7 +54,7 @@ func (a *app) labelling(p page, kind string) *cobra.Command {
 		if err := c.Label(ctx, req); err != nil {
 			return err
 		}
-		return a.show(labelledView(req))
+		return a.Show(labelledView(req))
 	}))
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
@@ -81,9 +82,9 @@ func (a *app) labelling(p page, kind string) *cobra.Command {
 // labelledView says whose labels were changed.
 type labelledView api.LabelRequest
 
-func (v labelledView) text(w io.Writer) {
+func (v labelledView) WriteText(w io.Writer) {
 	for _, name := range slices.Concat(v.Hosts, v.Workloads) {
-		doneView{"labelled", name}.text(w)
+		render.Confirmation{Done: "labelled", Name: name}.WriteText(w)
 	}
 }
 
@@ -101,16 +102,4 @@ func (f *labelsFlag) Set(text string) error {
 	more, err := labels.ParseSet(text)
 	*f = labelsFlag(labels.Set(*f).With(more))
 	return err
-}
-
-// labelledTable writes a table, with a last column for labels if any row has some.
-func labelledTable(w io.Writer, head string, rows [][]string, of func(row int) labels.Set) {
-	with, some := make([][]string, len(rows)), false
-	for i, row := range rows {
-		with[i], some = slices.Concat(row, []string{orDash(of(i).String())}), some || len(of(i)) > 0
-	}
-	if some {
-		head, rows = head+" LABELS", with
-	}
-	table(w, head, rows)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/internal/errs"
 )
@@ -41,7 +42,7 @@ func (a *app) cmdLimit() *cobra.Command {
 		if m, err = c.LimitMigration(ctx, m.ID, rate); err != nil {
 			return err
 		}
-		return a.show(migrationView(m))
+		return a.Show(render.Migration(m))
 	})
 }
 
@@ -51,7 +52,7 @@ func (a *app) cmdHostLimit() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(hostView(h))
+		return a.Show(render.Host(h))
 	})
 }
 

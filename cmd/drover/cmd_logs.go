@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
 )
@@ -49,8 +50,8 @@ func (a *app) cmdLogs() *cobra.Command {
 			defer func() { err = errors.Join(err, lines.flush()) }()
 			w = lines
 		} else if a.terminal {
-			shown := &outputWriter{to: a.out}
-			defer func() { err = errors.Join(err, shown.flush()) }()
+			shown := &render.OutputWriter{To: a.out}
+			defer func() { err = errors.Join(err, shown.Flush()) }()
 			w = shown
 		}
 		if !opts.Follow {

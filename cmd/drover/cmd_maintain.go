@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/client"
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -91,9 +92,9 @@ func (a *app) cmdMaintain() *cobra.Command {
 		case err != nil:
 			return err
 		case dry:
-			return a.show(wavesView(m))
+			return a.Show(render.Waves(m))
 		case detach:
-			return a.show(maintenanceView(m))
+			return a.Show(render.Maintenance(m))
 		}
 		return a.followMaintenance(ctx, c, m.Spec.Name, true)
 	}))
@@ -133,7 +134,7 @@ func (a *app) cmdMaintenance() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.show(maintenancesView(all))
+			return a.Show(render.Maintenances(all))
 		})),
 		a.command(pageMaintenanceShow, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 			all, err := c.Maintenances(ctx)
@@ -144,7 +145,7 @@ func (a *app) cmdMaintenance() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.show(maintenanceView(m))
+			return a.Show(render.Maintenance(m))
 		})),
 		a.command(pageMaintenanceWatch, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 			return a.followMaintenance(ctx, c, name, false)
@@ -162,7 +163,7 @@ func (a *app) steeringMaintenance(p page, how api.Steering) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(maintenanceView(m))
+		return a.Show(render.Maintenance(m))
 	}))
 	if how != api.SteerResume {
 		return cmd
@@ -195,17 +196,17 @@ func (a *app) followMaintenance(ctx context.Context, c *cluster, name string, un
 		select {
 		case e := <-events:
 			if e.note != "" {
-				a.say("%s", e.note)
+				a.Say("%s", e.note)
 				continue
 			}
 			if last = e.value; !a.json && last.Ended.IsZero() && len(last.Reasons) == 0 {
 				continue // the leader is between two steps
 			}
-			if err := a.update(maintenanceView(last)); err != nil {
+			if err := a.Update(render.Maintenance(last)); err != nil {
 				return err
 			}
 			if untilWindow && reason.Find(last.Reasons, reason.WaitsToStart).Code != "" {
-				return a.conclude(maintenanceView(last))
+				return a.Conclude(render.Maintenance(last))
 			}
 		case err := <-ended:
 			if ctx.Err() != nil {
@@ -215,7 +216,7 @@ func (a *app) followMaintenance(ctx context.Context, c *cluster, name string, un
 			if err != nil {
 				return err
 			}
-			if err := a.conclude(maintenanceView(last)); err != nil {
+			if err := a.Conclude(render.Maintenance(last)); err != nil {
 				return err
 			}
 			return maintenanceOutcome(last)

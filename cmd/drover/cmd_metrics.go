@@ -31,7 +31,7 @@ type fileView struct {
 	Content string `json:"content"`
 }
 
-func (v fileView) text(w io.Writer) { _, _ = io.WriteString(w, v.Content) }
+func (v fileView) WriteText(w io.Writer) { _, _ = io.WriteString(w, v.Content) }
 
 func (a *app) cmdMetrics() *cobra.Command {
 	var listen string
@@ -41,15 +41,15 @@ func (a *app) cmdMetrics() *cobra.Command {
 		case rules && dashboard, serves && (rules || dashboard):
 			return badUse(cmd, "give only one of --listen, --rules and --dashboard")
 		case rules:
-			return a.show(fileView{metrics.Rules})
+			return a.Show(fileView{metrics.Rules})
 		case dashboard:
-			return a.show(fileView{metrics.Dashboard})
+			return a.Show(fileView{metrics.Dashboard})
 		case serves:
 			return a.serveMetrics(cmd, listen)
 		}
 		return a.watchCluster(cmd, func(ctx context.Context, c *views.Cluster, _ configs.Client) error {
 			text, err := metrics.New(c.Snapshot, slog.New(slog.DiscardHandler)).Scrape(ctx)
-			return cmp.Or(a.show(fileView{string(text)}), err)
+			return cmp.Or(a.Show(fileView{string(text)}), err)
 		})
 	})
 	cmd.Flags().StringVar(&listen, "listen", "", "serve at this IP address and port")
@@ -67,7 +67,7 @@ func (a *app) serveMetrics(cmd *cobra.Command, listen string) error {
 	return a.watchCluster(cmd, func(ctx context.Context, c *views.Cluster, _ configs.Client) error {
 		e := metrics.New(c.Snapshot, a.watchLog())
 		_, _ = e.Scrape(ctx) // starts the counters; it logs its error
-		if err := a.show(urlView{"http://" + l.Addr().String() + "/metrics"}); err != nil {
+		if err := a.Show(urlView{"http://" + l.Addr().String() + "/metrics"}); err != nil {
 			return err
 		}
 		return views.Serve(ctx, l, e.Handler())

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -72,8 +73,8 @@ func (a *app) cmdMigrate() *cobra.Command {
 		m, err := a.admit(ctx, c, req)
 		if errs.KindOf(err) == errs.Invalid && move.final != finalState(migration.Stopped) {
 			if w, failed := c.Workload(ctx, req.Workload); failed == nil && isAt(w, c.HostName(ctx, req.To)) {
-				a.say("%s is on %s already", w.Name, w.Owner)
-				return a.show(workloadView(w))
+				a.Say("%s is on %s already", w.Name, w.Owner)
+				return a.Show(render.Workload(w))
 			}
 		}
 		if err != nil {
@@ -81,7 +82,7 @@ func (a *app) cmdMigrate() *cobra.Command {
 		}
 		a.warn(m.Findings)
 		if detach {
-			return a.show(admittedView(m))
+			return a.Show(render.Admitted(m))
 		}
 		return a.follow(ctx, c, m)
 	})

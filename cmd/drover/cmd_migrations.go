@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/workload"
@@ -45,7 +46,7 @@ func (a *app) cmdMigrations() *cobra.Command {
 			return err
 		}
 		all = slices.DeleteFunc(all, func(m api.Migration) bool { return !chosen(m.Workload) })
-		return a.show(migrationsView(all))
+		return a.Show(render.Migrations(all))
 	})
 	addSelector(cmd, &sel, "workloads")
 	return cmd

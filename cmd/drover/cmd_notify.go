@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/internal/errs"
 	"drover/views"
@@ -32,10 +33,10 @@ drover notify --test --command 'printf "%s\n" "$EVENT_TEXT"'`,
 
 type eventView notify.Event
 
-func (e eventView) text(w io.Writer) {
-	fmt.Fprintf(w, "%s  %-21s  %s\n", clock(e.Time), e.Type, oneLine(e.Text))
+func (e eventView) WriteText(w io.Writer) {
+	fmt.Fprintf(w, "%s  %-21s  %s\n", render.Clock(e.Time), e.Type, render.OneLine(e.Text))
 	if e.Command != "" {
-		fmt.Fprintf(w, "  → %s\n", oneLine(e.Command))
+		fmt.Fprintf(w, "  → %s\n", render.OneLine(e.Command))
 	}
 }
 
@@ -106,5 +107,5 @@ func (a *app) receiver(cmd *cobra.Command, to receiverFlags) (notify.Receiver, e
 		}
 		return notify.Webhook(to.webhook, secret)
 	}
-	return func(_ context.Context, e notify.Event) error { return a.show(eventView(e)) }, nil
+	return func(_ context.Context, e notify.Event) error { return a.Show(eventView(e)) }, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -33,7 +34,7 @@ func (a *app) cmdOKToStop() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := a.show(stopView(report)); err != nil || report.OK {
+		if err := a.Show(stopView(report)); err != nil || report.OK {
 			return err
 		}
 		return errs.New(errs.Refused, "%s cannot be switched off now", strings.Join(report.Hosts, ", "))
@@ -45,8 +46,8 @@ func (a *app) cmdOKToStop() *cobra.Command {
 
 type stopView api.StopReport
 
-func (v stopView) text(w io.Writer) {
-	if because(w, v.Reasons); !v.OK {
+func (v stopView) WriteText(w io.Writer) {
+	if render.Because(w, v.Reasons); !v.OK {
 		return
 	}
 	fmt.Fprintf(w, "%s can be switched off\n", strings.Join(v.Hosts, ", "))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/cmd/drover/internal/setup"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -55,14 +56,14 @@ func (a *app) cmdOperator() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.show(operatorsView(all))
+			return a.Show(render.Operators(all))
 		})),
 		a.cmdOperatorSet(),
 		a.command(pageOperatorRemove, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 			if err := c.SetOperator(ctx, api.Operator{Name: name}); err != nil {
 				return err
 			}
-			return a.show(doneView{"removed", name})
+			return a.Show(render.Confirmation{Done: "removed", Name: name})
 		})),
 	)
 	return family
@@ -91,7 +92,7 @@ func (a *app) cmdOperatorSet() *cobra.Command {
 		if err := c.SetOperator(ctx, op); err != nil {
 			return err
 		}
-		return a.show(operatorsView{op})
+		return a.Show(render.Operators{op})
 	})
 	cmd.Flags().StringVar(&op.Role, "role", pki.LevelOperator, "viewer, mover, operator or admin")
 	cmd.Flags().StringVar(&op.Key, "key", "", "public SSH key, or its file; required")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -50,7 +51,7 @@ func (a *app) cmdPlan() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.show(planView(p))
+			return a.Show(render.Plan(p))
 		})),
 		a.cmdPlanLimit(),
 		a.steering(pagePlanPause, api.PlanPaused),
@@ -69,6 +70,6 @@ func (a *app) steering(p page, to api.PlanState) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(planView(plan))
+		return a.Show(render.Plan(plan))
 	}))
 }

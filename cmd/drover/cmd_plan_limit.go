@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 )
 
@@ -30,7 +31,7 @@ func (a *app) cmdPlanLimit() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(planLimitView(limit))
+		return a.Show(planLimitView(limit))
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		if len(args) > 0 {
@@ -43,10 +44,10 @@ func (a *app) cmdPlanLimit() *cobra.Command {
 
 type planLimitView api.PlanLimit
 
-func (v planLimitView) text(w io.Writer) {
+func (v planLimitView) WriteText(w io.Writer) {
 	if v.Moves == 0 {
 		fmt.Fprintln(w, "no limit is set for the fleet")
 		return
 	}
-	fmt.Fprintf(w, "the fleet's limit is %s at once\n", plural(v.Moves, "move"))
+	fmt.Fprintf(w, "the fleet's limit is %s at once\n", render.Plural(v.Moves, "move"))
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/spf13/cobra"
+
+	"drover/cmd/drover/internal/render"
 )
 
 var pagePlans = page{
@@ -19,6 +21,6 @@ func (a *app) cmdPlans() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(plansView(all))
+		return a.Show(render.Plans(all))
 	}))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -35,7 +36,7 @@ func (a *app) cmdPoints() *cobra.Command {
 			return err
 		}
 		points.Points = slices.DeleteFunc(points.Points, func(p api.Point) bool { return !chosen(p.Workload) })
-		return a.show(pointsView(points))
+		return a.Show(render.Points(points))
 	}))
 	addSelector(cmd, &sel, "workloads")
 	return cmd

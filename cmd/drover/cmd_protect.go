@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"drover/client"
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -74,7 +75,7 @@ func (a *app) cmdProtect() *cobra.Command {
 			return err
 		}
 		if detach {
-			return a.show(workloadView(w))
+			return a.Show(render.Workload(w))
 		}
 		return a.awaitPoint(ctx, c, name)
 	}))
@@ -148,26 +149,17 @@ func (a *app) cmdUnprotect() *cobra.Command {
 			return err
 		}
 		if w.Newest != nil {
-			a.say("no more restore points are taken of %s; those that it has go in a moment, unless it is lost or its host silent", name)
+			a.Say("no more restore points are taken of %s; those that it has go in a moment, unless it is lost or its host silent", name)
 		}
-		return a.show(workloadView(w))
+		return a.Show(render.Workload(w))
 	}))
 }
 
 // lookForPoint is the polling interval while waiting for a workload's first restore point.
 const lookForPoint = 500 * time.Millisecond
 
-// pointed reports whether a workload has a complete restore point, by the word of its host and of one that keeps it, and
-// whether its host has confirmed the lease, if any.
-func pointed(w api.Workload) bool {
-	p := w.Status.Points
-	return p != nil && !p.Newest.IsZero() && w.Newest != nil &&
-		(p.Covered || w.Protection == nil || !w.Protection.HoldOutput) &&
-		(w.Lease == nil || w.Lease.Confirmed)
-}
-
 // awaited reports whether the wait is over: a restore point exists, or none will come.
-func awaited(w api.Workload) bool { return pointed(w) || noPoint(w) != nil }
+func awaited(w api.Workload) bool { return render.HasPoint(w) || noPoint(w) != nil }
 
 // noPoint returns the reason why a workload will get no restore point, or nil.
 func noPoint(w api.Workload) error {
@@ -214,11 +206,11 @@ func (a *app) awaitPoint(ctx context.Context, c *cluster, name string) error {
 		select {
 		case e := <-events:
 			if e.note != "" {
-				a.say("%s", e.note)
+				a.Say("%s", e.note)
 				continue
 			}
 			last = e.value
-			if err := a.update(pointProgress(last)); err != nil {
+			if err := a.Update(render.PointProgress(last)); err != nil {
 				return err
 			}
 		case err := <-ended:
@@ -229,10 +221,10 @@ func (a *app) awaitPoint(ctx context.Context, c *cluster, name string) error {
 					WithNext("drover points %s", name)
 			case err != nil:
 				return err
-			case !pointed(last):
+			case !render.HasPoint(last):
 				return noPoint(last)
 			}
-			return a.conclude(workloadView(last))
+			return a.Conclude(render.Workload(last))
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 )
 
@@ -35,7 +36,7 @@ func (a *app) cmdProve() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := a.show(evidenceView(e)); err != nil {
+		if err := a.Show(render.Evidence(e)); err != nil {
 			return err
 		}
 		switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -76,9 +77,9 @@ func (a *app) cmdRecover() *cobra.Command {
 			return err
 		}
 		for _, note := range r.Workload.Status.Notes {
-			a.say("note: %s", note)
+			a.Say("note: %s", note)
 		}
-		return a.show(recoveredView(r))
+		return a.Show(render.Recovered(r))
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		plan := len(args) > 0 && isPlan(args[0])
@@ -148,9 +149,9 @@ func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, 
 	if err != nil {
 		return err
 	}
-	var results recoveriesView
+	var results render.Recoveries
 	for _, name := range names {
-		results = append(results, recoveryResult{Name: name})
+		results = append(results, render.RecoveryResult{Name: name})
 	}
 	slots := make(chan struct{}, recoverAtOnce)
 	var work sync.WaitGroup
@@ -159,19 +160,19 @@ func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, 
 			slots <- struct{}{}
 			defer func() { <-slots }()
 			r, err := c.Recover(ctx, results[i].Name, o)
-			results[i].take(r, err)
+			results[i].Record(r, err)
 		})
 	}
 	work.Wait()
-	if err := a.show(results); err != nil {
+	if err := a.Show(results); err != nil {
 		return err
 	}
 	if len(without) > 0 {
-		a.say("not protected, and so not recovered: %s", strings.Join(without, ", "))
+		a.Say("not protected, and so not recovered: %s", strings.Join(without, ", "))
 	}
-	if failed := results.failed(); failed > 0 {
+	if failed := results.Failed(); failed > 0 {
 		return errs.New(errs.Failed,
-			"%d of %s of %s could not be recovered", failed, plural(len(results), "workload"), cmp.Or(host, which.sel.String())).
+			"%d of %s of %s could not be recovered", failed, render.Plural(len(results), "workload"), cmp.Or(host, which.sel.String())).
 			WithNext("drover show WORKLOAD says more of each")
 	}
 	return nil

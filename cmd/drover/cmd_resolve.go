@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -47,7 +48,7 @@ func (a *app) cmdResolve() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.show(situationView(s))
+			return a.Show(render.Situation(s))
 		}
 		if req.Vouch == "" {
 			if req.Vouch, err = a.vouch(ctx, c, m, req.Decision); err != nil {
@@ -57,8 +58,8 @@ func (a *app) cmdResolve() *cobra.Command {
 		if m, err = c.Resolve(ctx, m.ID, req); err != nil {
 			return err
 		}
-		a.say("recorded: %s is %s now; drover watch %s", m.ID, m.Phase, m.ID)
-		return a.show(migrationView(m))
+		a.Say("recorded: %s is %s now; drover watch %s", m.ID, m.Phase, m.ID)
+		return a.Show(render.Migration(m))
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		for d, on := range chosen {
@@ -103,9 +104,9 @@ func (a *app) vouch(ctx context.Context, c api.Coordinator, m api.Migration, d a
 		if choice.Decision != d {
 			continue
 		}
-		a.say("before:  %s\nthen:    %s", choice.First, choice.Then)
-		a.question(fmt.Sprintf("that the %s is yours to answer for. Type the host's name to vouch for it: ", decisionText(d, choice.Host)))
-		defer a.answered()
+		a.Say("before:  %s\nthen:    %s", choice.First, choice.Then)
+		a.Question(fmt.Sprintf("that the %s is yours to answer for. Type the host's name to vouch for it: ", render.DecisionText(d, choice.Host)))
+		defer a.Answered()
 		name, err := a.typed(ctx)
 		if err == nil && name != choice.Host {
 			err = errs.New(errs.Failed, "nothing was decided: %q is not %q", name, choice.Host)

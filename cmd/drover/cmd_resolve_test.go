@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -17,7 +18,7 @@ func TestWhoDecidesTypesTheHostsName(t *testing.T) {
 	}
 	for typed, vouches := range map[string]bool{"beta\n": true, "Beta\n": true, "alpha\n": false, "y\n": false, "": false} {
 		var out bytes.Buffer
-		a := &app{in: strings.NewReader(typed), asks: true, printer: &textPrinter{out: &out, err: &out}}
+		a := &app{in: strings.NewReader(typed), asks: true, Printer: &render.TextPrinter{Out: &out, Err: &out}}
 		name, err := a.vouch(t.Context(), f, m, api.TargetIsDead)
 		if (err == nil) != vouches || err == nil && name != "beta" || err != nil && errs.KindOf(err) != errs.Failed {
 			t.Errorf("%q: %q, %v", typed, name, err)

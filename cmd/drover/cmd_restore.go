@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 	"drover/internal/migration"
 )
@@ -50,9 +51,9 @@ func (a *app) cmdRestore() *cobra.Command {
 			return err
 		}
 		for _, note := range w.Status.Notes {
-			a.say("note: %s", note)
+			a.Say("note: %s", note)
 		}
-		return a.show(workloadView(w))
+		return a.Show(render.Workload(w))
 	})
 	cmd.Flags().StringVar(&host, "host", "", "host that holds the directory; required")
 	cmd.Flags().StringVar(&dir, "dir", "", "directory on that host; required")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -48,11 +49,11 @@ func (a *app) cmdReturn() *cobra.Command {
 			return err
 		}
 		if report.Plan == "" || detach {
-			return a.show(returnView(report))
+			return a.Show(returnView(report))
 		}
 		for _, item := range report.Items {
 			if reason.Find(item.Reasons, reason.GroupNotApart).Code != "" { // the plan does not have it
-				a.say("%s", itemReason(item))
+				a.Say("%s", render.ItemReason(item))
 			}
 		}
 		return a.followPlan(ctx, c, report.Plan)
@@ -69,10 +70,10 @@ func (a *app) cmdReturn() *cobra.Command {
 
 type returnView api.DrainReport
 
-func (v returnView) text(w io.Writer) {
+func (v returnView) WriteText(w io.Writer) {
 	if len(v.Items) > 0 {
-		drainView(v).text(w)
+		render.Drain(v).WriteText(w)
 		return
 	}
-	fmt.Fprintf(w, "nothing that a drain took from %s is away\n", drainView(v).hosts())
+	fmt.Fprintf(w, "nothing that a drain took from %s is away\n", render.Drain(v).Hosts())
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -36,7 +37,7 @@ func (a *app) cmdRemove() *cobra.Command {
 		if o.Host != "" {
 			of += " from " + o.Host
 		}
-		return a.show(removedView{doneView{"removed", of}, stays, name})
+		return a.Show(render.Removed{Confirmation: render.Confirmation{Done: "removed", Name: of}, Removal: stays, Workload: name})
 	}))
 	cmd.Flags().StringVar(&o.Host, "host", "", "remove only the copy on this host, which must not be the owner")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "stop the workload and its fenced copies first")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -61,9 +62,9 @@ func (a *app) cmdRun() *cobra.Command {
 			return err
 		}
 		if w.Status.State == workload.Exited {
-			a.say("note: it has ended at once; drover logs %s shows its output", spec.Name)
+			a.Say("note: it has ended at once; drover logs %s shows its output", spec.Name)
 			if protect.Every > 0 {
-				return errs.New(errs.Failed, "%s has %s, and is not protected", spec.Name, stateOf(w))
+				return errs.New(errs.Failed, "%s has %s, and is not protected", spec.Name, render.StateOf(w))
 			}
 		}
 		if protect.Every > 0 && (w.Protection == nil || w.Protection.Every != protect.Every || cmd.Flags().Changed("auto")) {
@@ -78,12 +79,12 @@ func (a *app) cmdRun() *cobra.Command {
 			w.Status.Notes = notes
 		}
 		if spec.SeesMounts() && !w.Status.Spec.SeesMounts() {
-			a.say("note: an older release of drover has started it: it sees its host's root file system alone, without what is mounted there")
+			a.Say("note: an older release of drover has started it: it sees its host's root file system alone, without what is mounted there")
 		}
 		for _, note := range w.Status.Notes {
-			a.say("note: %s", note)
+			a.Say("note: %s", note)
 		}
-		return a.show(workloadView(w))
+		return a.Show(render.Workload(w))
 	})
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		switch dash := cmd.ArgsLenAtDash(); {
@@ -117,7 +118,7 @@ func (a *app) cmdRun() *cobra.Command {
 			return err
 		}
 		for _, warning := range warnings {
-			a.say("warning: %s", warning)
+			a.Say("warning: %s", warning)
 		}
 		if err := auto.apply(&protect); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -41,17 +42,17 @@ func (a *app) cmdShow() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(v)
+		return a.Show(v)
 	}))
 }
 
 // find looks name up among all kinds of objects, or only in the kind given before a slash.
-func find(ctx context.Context, c api.Coordinator, name string) (view, error) {
+func find(ctx context.Context, c api.Coordinator, name string) (render.View, error) {
 	kind, rest, given := strings.Cut(name, "/")
 	if given {
 		name = rest
 	}
-	var found []view
+	var found []render.View
 	var kinds []string
 	known := false
 	for _, l := range lookups {
@@ -84,44 +85,44 @@ func find(ctx context.Context, c api.Coordinator, name string) (view, error) {
 // lookups are the kinds of named objects. A kind marked last is searched only if no other object has the name.
 var lookups = []struct {
 	kind string
-	find func(context.Context, api.Coordinator, string) (view, error)
+	find func(context.Context, api.Coordinator, string) (render.View, error)
 	last bool
 }{{"workload", findWorkload, false}, {"host", findHost, false}, {"migration", findMigration, false}, {"plan", findPlan, true}}
 
-func findPlan(ctx context.Context, c api.Coordinator, name string) (view, error) {
+func findPlan(ctx context.Context, c api.Coordinator, name string) (render.View, error) {
 	if err := workload.ValidName("plan", name); err != nil {
 		return nil, err
 	}
 	p, err := c.Plan(ctx, name)
-	return planView(p), err
+	return render.Plan(p), err
 }
 
-func findWorkload(ctx context.Context, c api.Coordinator, name string) (view, error) {
+func findWorkload(ctx context.Context, c api.Coordinator, name string) (render.View, error) {
 	if err := workload.ValidName("workload", name); err != nil {
 		return nil, err
 	}
 	w, err := c.Workload(ctx, name)
-	return workloadView(w), err
+	return render.Workload(w), err
 }
 
-func findHost(ctx context.Context, c api.Coordinator, name string) (view, error) {
+func findHost(ctx context.Context, c api.Coordinator, name string) (render.View, error) {
 	hosts, err := c.Hosts(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, h := range hosts {
 		if h.Name == name {
-			return hostView(h), nil
+			return render.Host(h), nil
 		}
 	}
 	return nil, errs.New(errs.NotFound, "no host is called %q", name)
 }
 
-func findMigration(ctx context.Context, c api.Coordinator, name string) (view, error) {
+func findMigration(ctx context.Context, c api.Coordinator, name string) (render.View, error) {
 	id := migration.ID(name)
 	if err := id.Valid(); err != nil {
 		return nil, err
 	}
 	m, err := c.Migration(ctx, id)
-	return migrationView(m), err
+	return render.Migration(m), err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/client"
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -77,7 +78,7 @@ func (a *app) cmdHostStarted() *cobra.Command {
 		if _, err := sayShutdown(ctx, c, api.ShutdownOver); err != nil {
 			return err
 		}
-		return a.show(doneView{"started", host})
+		return a.Show(render.Confirmation{Done: "started", Name: host})
 	}))
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/client"
+	"drover/cmd/drover/internal/render"
 )
 
 var pageStatus = page{
@@ -23,7 +24,7 @@ func (a *app) cmdStatus() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(clusterView(status))
+		return a.Show(render.Cluster(status))
 	})
 	return a.command(pageStatus, func(cmd *cobra.Command, args []string) error {
 		err := asked(cmd, args)
@@ -31,7 +32,7 @@ func (a *app) cmdStatus() *cobra.Command {
 		if !errors.As(err, &alone) {
 			return err
 		}
-		if err := a.show(clusterView(alone.Status)); err != nil {
+		if err := a.Show(render.Cluster(alone.Status)); err != nil {
 			return err
 		}
 		return alone.Why()

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/internal/errs"
 )
@@ -48,7 +49,7 @@ func (a *app) cmdStop() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(workloadView(w))
+		return a.Show(render.Workload(w))
 	})
 	cmd.Flags().StringVar(&name, "signal", "TERM", "signal to send first, by name or number")
 	configs.DurationVar(cmd.Flags(), &grace, "grace", 10*time.Second, "time to wait before SIGKILL")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/internal/pki"
 )
@@ -37,7 +38,7 @@ func (a *app) cmdToken() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.show(tokenView(t))
+		return a.Show(render.Token(t))
 	})
 	cmd.Flags().StringVar(&role, "role", pki.RoleWorker, "role of the joining machine: worker or coordinator")
 	configs.DurationVar(cmd.Flags(), &ttl, "ttl", time.Hour, "lifetime of the token")

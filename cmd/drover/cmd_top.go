@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/client"
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
@@ -54,7 +55,7 @@ func (a *app) cmdTop() *cobra.Command {
 			return first.err
 		}
 		if once || a.json || !a.terminal {
-			return a.show(overviewView(first.overview))
+			return a.Show(overviewView(first.overview))
 		}
 		screen, err := tcell.NewScreen()
 		if err == nil {
@@ -152,7 +153,7 @@ func (f *topFeed) fetch(ctx context.Context, req topRequest) (answer topAnswer) 
 		c, err := client.Dial(ctx, f.cfg)
 		if errors.As(err, &alone) {
 			var text strings.Builder
-			explainLeaderless(alone.Status).text(&text)
+			render.ExplainLeaderless(alone.Status).WriteText(&text)
 			return topAnswer{overview: overview.Leaderless(alone.Status, time.Now()), detail: text.String()}
 		} else if err != nil {
 			return topAnswer{err: err}
@@ -177,7 +178,7 @@ func topDetail(ctx context.Context, c api.Coordinator, of api.Subject) string {
 		return err.Error()
 	}
 	var text strings.Builder
-	explanationView(e).text(&text)
+	render.Explanation(e).WriteText(&text)
 	text.WriteString("\n")
 	switch of.Kind {
 	case api.KindHost: // show would fetch all hosts, which is too much for every second
@@ -187,11 +188,11 @@ func topDetail(ctx context.Context, c api.Coordinator, of api.Subject) string {
 	case api.KindMaintenance:
 		all, _ := c.Maintenances(ctx) // without them, the explanation stands alone
 		if m, err := api.FindMaintenance(all, of.Name); err == nil {
-			maintenanceView(m).text(&text)
+			render.Maintenance(m).WriteText(&text)
 		}
 	default:
 		if v, err := find(ctx, c, of.String()); err == nil {
-			v.text(&text)
+			v.WriteText(&text)
 		}
 	}
 	return text.String()

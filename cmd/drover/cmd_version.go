@@ -21,7 +21,7 @@ time and the ID of the commit that it was built from.`,
 
 func (a *app) cmdVersion() *cobra.Command {
 	return a.command(pageVersion, func(*cobra.Command, []string) error {
-		return a.show(versionOf())
+		return a.Show(versionOf())
 	})
 }
 
@@ -32,7 +32,7 @@ func versionOf() versionView {
 // versionLine returns the output of `drover --version`.
 func versionLine() string {
 	var b strings.Builder
-	versionOf().text(&b)
+	versionOf().WriteText(&b)
 	return b.String()
 }
 
@@ -59,6 +59,6 @@ type versionView struct {
 	Platform string `json:"platform"`
 }
 
-func (v versionView) text(w io.Writer) {
+func (v versionView) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "drover %s (%s, %s)\n", v.Version, v.Go, v.Platform)
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/compat"
 	"drover/internal/releases"
@@ -27,15 +28,15 @@ func TestOlderMembersAreShownWithTheirRelease(t *testing.T) {
 	}
 	second, present := host("0.0.0+20261226.055940.g3783d0c"), host(releases.Current)
 	var mixed, same, one, status strings.Builder
-	hostsView{second, present}.text(&mixed)
-	hostsView{second, second, host("")}.text(&same)
-	hostView(second).text(&one)
+	render.Hosts{second, present}.WriteText(&mixed)
+	render.Hosts{second, second, host("")}.WriteText(&same)
+	render.Host(second).WriteText(&one)
 	if !strings.Contains(mixed.String(), "0.2.0") || !strings.Contains(one.String(), "0.2.0") || strings.Contains(same.String(), "DROVER") {
 		t.Errorf("hosts are shown as\n%s\n%s\n%s", &mixed, &same, &one)
 	}
-	var v clusterView
+	var v render.Cluster
 	v.Coordinators = []api.CoordinatorState{{Name: "old", Healthy: true}, {Name: "new", Healthy: true, Reads: compat.Format}, {Name: "silent"}}
-	if v.text(&status); strings.Count(status.String(), ", runs ") != 1 || !strings.Contains(status.String(), "0.1.0") {
+	if v.WriteText(&status); strings.Count(status.String(), ", runs ") != 1 || !strings.Contains(status.String(), "0.1.0") {
 		t.Errorf("coordinators are shown as\n%s", &status)
 	}
 }

@@ -35,10 +35,10 @@ func (a *app) cmdWeb() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := a.show(urlView{"http://" + l.Addr().String() + s.Path()}); err != nil {
+			if err := a.Show(urlView{"http://" + l.Addr().String() + s.Path()}); err != nil {
 				return err
 			}
-			a.say("Open this address in a browser, and keep it to yourself. ctrl-C ends the page.")
+			a.Say("Open this address in a browser, and keep it to yourself. ctrl-C ends the page.")
 			return views.Serve(ctx, l, s)
 		})
 	})

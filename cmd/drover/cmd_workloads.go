@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 )
 
@@ -45,9 +46,9 @@ func (a *app) cmdWorkloads() *cobra.Command {
 			all = slices.DeleteFunc(all, func(w api.Workload) bool { return w.Owner != name })
 		}
 		if len(all) == 0 && !sel.Empty() {
-			return a.show(unmatchedView("workloads match " + sel.String()))
+			return a.Show(unmatchedView("workloads match " + sel.String()))
 		}
-		return a.show(workloadsView(all))
+		return a.Show(render.Workloads(all))
 	}))
 	addSelector(cmd, &sel, "workloads")
 	cmd.Flags().StringVar(&host, "host", "", "list only this host's workloads")

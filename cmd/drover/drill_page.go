@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -15,11 +16,11 @@ var drillPageText string
 
 var drillPage = template.Must(template.New("drills").Funcs(template.FuncMap{
 	"at":      func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
-	"span":    func(d time.Duration) string { return orDash(positive(d)) },
-	"probe":   probeText,
-	"outcome": func(d api.Drill) string { return drillView(d).outcome() },
-	"late":    lateText,
-	"whole":   func(d api.Drill) string { return drillView(d).whole() },
+	"span":    func(d time.Duration) string { return render.OrDash(positive(d)) },
+	"probe":   render.ProbeText,
+	"outcome": func(d api.Drill) string { return render.Drill(d).Outcome() },
+	"late":    render.LateText,
+	"whole":   func(d api.Drill) string { return render.Drill(d).Whole() },
 }).Parse(drillPageText))
 
 // positive formats a duration, or returns "" if there was none.
@@ -27,7 +28,7 @@ func positive(d time.Duration) string {
 	if d <= 0 {
 		return ""
 	}
-	return span(d)
+	return render.Span(d)
 }
 
 // writeDrillPage writes drills as a self-contained HTML page. of names the selected workload or drill, or is "" for

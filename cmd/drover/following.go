@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"drover/client"
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -48,11 +49,11 @@ func (f *following) run(ctx context.Context) error {
 		select {
 		case e := <-events:
 			if e.note != "" {
-				f.say("%s", e.note)
+				f.Say("%s", e.note)
 				continue
 			}
 			f.last = e.value
-			if err := f.update(migrationProgress(e.value)); err != nil {
+			if err := f.Update(render.MigrationProgress(e.value)); err != nil {
 				return err
 			}
 		case err := <-ended:
@@ -68,7 +69,7 @@ func (f *following) run(ctx context.Context) error {
 			f.asked = true
 			f.offerAbort(ctx)
 		case answer := <-f.answers:
-			f.answered()
+			f.Answered()
 			f.asked = false
 			if answer = strings.ToLower(strings.TrimSpace(answer)); answer == "y" || answer == "yes" {
 				f.abort(ctx)
@@ -82,7 +83,7 @@ func (f *following) run(ctx context.Context) error {
 // leave stops watching. It first waits for the answer to a pending abort, because ctrl-C may be pressed twice in quick
 // succession.
 func (f *following) leave() error {
-	f.answered()
+	f.Answered()
 	f.awaitAnswer()
 	what := "goes on in the cluster"
 	if f.undone {
@@ -95,7 +96,7 @@ func (f *following) leave() error {
 func (f *following) heard(err error) {
 	f.aborting, f.undone = false, err == nil
 	if err != nil {
-		f.say("it cannot be aborted: %s", oneLine(err.Error()))
+		f.Say("it cannot be aborted: %s", render.OneLine(err.Error()))
 	}
 }
 
@@ -122,7 +123,7 @@ func (f *following) offerAbort(ctx context.Context) {
 		f.abort(ctx)
 		return
 	}
-	f.question("\nabort, and leave " + f.last.Workload + " on " + f.last.Source + "? [y/N] (ctrl-C again: stop watching, it goes on) ")
+	f.Question("\nabort, and leave " + f.last.Workload + " on " + f.last.Source + "? [y/N] (ctrl-C again: stop watching, it goes on) ")
 	go func() {
 		line, _ := bufio.NewReader(f.in).ReadString('\n')
 		f.answers <- line
@@ -132,7 +133,7 @@ func (f *following) offerAbort(ctx context.Context) {
 // abort requests a rollback. The watch reports the outcome like any other end.
 func (f *following) abort(ctx context.Context) {
 	f.asked, f.aborting = true, true
-	f.say("aborting: %s is rolled back to %s; ctrl-C again stops watching", f.last.Workload, f.last.Source)
+	f.Say("aborting: %s is rolled back to %s; ctrl-C again stops watching", f.last.Workload, f.last.Source)
 	id := f.last.ID
 	go func() {
 		_, err := f.cluster.AbortMigration(ctx, id, "interrupted by the operator")
@@ -141,7 +142,7 @@ func (f *following) abort(ctx context.Context) {
 }
 
 func (f *following) end() error {
-	if err := f.conclude(migrationView(f.last)); err != nil {
+	if err := f.Conclude(render.Migration(f.last)); err != nil {
 		return err
 	}
 	return outcome(f.last)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -68,7 +69,7 @@ func watching(t *testing.T, workload string) watched {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &app{in: in, out: w.out, err: w.out, asks: true, printer: &textPrinter{out: w.out, err: w.out, terminal: true}}
+	a := &app{in: in, out: w.out, err: w.out, asks: true, Printer: &render.TextPrinter{Out: w.out, Err: w.out, Terminal: true}}
 	f := &following{app: a, cluster: clusterOf(w.fake, nil), last: m, interrupts: w.ctrlC, aborted: make(chan error, 1), answers: make(chan string, 1)}
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(func() {

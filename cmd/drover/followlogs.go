@@ -25,13 +25,13 @@ func (a *app) followLogs(ctx context.Context, c *cluster, name string, opts work
 		refused = err
 		return f(followed{last: true})
 	}
-	noting := c.onLost(func() { a.say(lostNote) })
+	noting := c.onLost(func() { a.Say(lostNote) })
 	err := client.Watch(ctx, noting, look, func(p followed) bool { return p.last }, func(p followed) error {
 		switch {
 		case p.last:
 			return nil
 		case p.Stream == "":
-			a.say("%s", p.Data)
+			a.Say("%s", p.Data)
 			return nil
 		}
 		if placed = p.At >= 0; placed {

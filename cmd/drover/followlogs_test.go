@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/compat"
 	"drover/internal/errs"
@@ -48,7 +49,7 @@ func (c *teller) Cluster(context.Context) (api.ClusterStatus, error) {
 func followWeb(t *testing.T, c *cluster) (out, said string, err error) {
 	t.Helper()
 	var text, notes strings.Builder
-	a := &app{printer: &textPrinter{out: io.Discard, err: &notes}}
+	a := &app{Printer: &render.TextPrinter{Out: io.Discard, Err: &notes}}
 	err = a.followLogs(t.Context(), c, "web", workerapi.LogOptions{Follow: true, Tail: 5}, &text)
 	return text.String(), notes.String(), err
 }

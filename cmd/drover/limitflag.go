@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/internal/workload"
 )
@@ -49,16 +50,4 @@ func setLimit[T configs.Size | float64 | int](to *T, key, value, example string,
 }
 
 // String returns the limits as Set takes them.
-func (l *limitsFlag) String() string {
-	var parts []string
-	add := func(key string, value any) {
-		if text := fmt.Sprint(value); text != "0" {
-			parts = append(parts, key+"="+text)
-		}
-	}
-	add("memory", configs.Size(l.Memory))
-	add("cpu", l.CPU)
-	add("pids", l.Pids)
-	add("cpu-weight", l.CPUWeight)
-	return strings.Join(parts, ",")
-}
+func (l *limitsFlag) String() string { return render.LimitsText(workload.Limits(*l)) }

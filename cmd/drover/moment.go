@@ -115,21 +115,4 @@ func parseDate(text string, zone *time.Location) (time.Time, error) {
 	return time.Time{}, errs.New(errs.Invalid, "%q is not a date and time such as 2026-01-02T15:04:05Z", text)
 }
 
-// moment formats a future time in the user's zone, and also in UTC if that differs.
-func moment(t time.Time) string { return momentIn(t, time.Local) }
-
-// momentIn is moment for any zone.
-func momentIn(t time.Time, zone *time.Location) string {
-	if t.IsZero() {
-		return ""
-	}
-	local := t.In(zone)
-	said := local.Format("2006-01-02 15:04:05 MST")
-	if _, offset := local.Zone(); offset != 0 {
-		said += t.UTC().Format(" (15:04:05 UTC)")
-		if t.UTC().Day() != local.Day() {
-			said = local.Format("2006-01-02 15:04:05 MST") + t.UTC().Format(" (2006-01-02 15:04:05 UTC)")
-		}
-	}
-	return said
-}
+const cronUsage = "repeat on a schedule: minute hour day month weekday [ZONE], such as '30 2 * * sat Europe/Paris' (default zone: UTC)"

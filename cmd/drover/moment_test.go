@@ -3,8 +3,6 @@ package main
 import (
 	"testing"
 	"time"
-
-	"drover/coordinator/api"
 )
 
 func TestATypedTimeFollowsTheClocksWhenTheyChange(t *testing.T) {
@@ -29,9 +27,41 @@ func TestATypedTimeFollowsTheClocksWhenTheyChange(t *testing.T) {
 	}
 }
 
-func TestAPlansNextRunIsShownInTheZoneOfItsSchedule(t *testing.T) {
-	p := api.Plan{Spec: api.PlanSpec{Cron: "30 2 * * * Europe/Berlin"}, NextRun: time.Date(2030, 7, 1, 0, 30, 0, 0, time.UTC)}
-	if got := nextRun(p); got != "2030-07-01 02:30:00 CEST (00:30:00 UTC)" {
-		t.Error(got)
+func TestTimesToBeginAt(t *testing.T) {
+	now := time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
+	for text, want := range map[string]time.Time{
+		"":                       {},
+		"13:30":                  time.Date(2026, 5, 4, 13, 30, 0, 0, time.UTC),
+		"11:59":                  time.Date(2026, 5, 5, 11, 59, 0, 0, time.UTC),
+		"12:00":                  time.Date(2026, 5, 5, 12, 0, 0, 0, time.UTC),
+		"+90m":                   time.Date(2026, 5, 4, 13, 30, 0, 0, time.UTC),
+		"2026-06-01T00:00:00Z":   time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC),
+		"3am":                    time.Date(2026, 5, 5, 3, 0, 0, 0, time.UTC),
+		"3:30 PM":                time.Date(2026, 5, 4, 15, 30, 0, 0, time.UTC),
+		"tomorrow 13:00":         time.Date(2026, 5, 5, 13, 0, 0, 0, time.UTC),
+		"+1d":                    time.Date(2026, 5, 5, 12, 0, 0, 0, time.UTC),
+		"2026-06-01 03:00":       time.Date(2026, 6, 1, 3, 0, 0, 0, time.UTC),
+		"2026-06-01 03:00 UTC":   time.Date(2026, 6, 1, 3, 0, 0, 0, time.UTC),
+		"2026-06-01 03:00+02:00": time.Date(2026, 6, 1, 1, 0, 0, 0, time.UTC),
+	} {
+		if got, err := parseAt(text, now); err != nil || !got.Equal(want) {
+			t.Errorf("%q: %s, %v", text, got, err)
+		}
+	}
+	for _, text := range []string{"soon", "25:00", "+-5m", "+", "2020-01-01T00:00:00Z", "2020-01-01 00:00", "tomorrow", "01/02/2027 03:00", "2026-13-01 03:00"} {
+		if got, err := parseAt(text, now); err == nil {
+			t.Errorf("%q is read as %s", text, got)
+		}
+	}
+}
+
+func TestATimeWithoutAZoneIsInThatOfWhoAsks(t *testing.T) {
+	zone := time.FixedZone("CET", 3600)
+	at, err := parseAt("2026-06-01 00:30", time.Date(2026, 5, 4, 12, 0, 0, 0, zone))
+	if want := time.Date(2026, 5, 31, 23, 30, 0, 0, time.UTC); err != nil || !at.Equal(want) {
+		t.Errorf("%s, %v", at, err)
+	}
+	if at, err = parseDate("2026-06-01 00:30 UTC", zone); err != nil || !at.Equal(time.Date(2026, 6, 1, 0, 30, 0, 0, time.UTC)) {
+		t.Errorf("%s, %v", at, err)
 	}
 }

@@ -138,7 +138,7 @@ func (a *app) decodePlan(file, verb string, into any) error {
 		return badPlan(file, verb, text, err)
 	}
 	if found := octals(doc); len(found) > 0 {
-		a.say("warning: plan %s: a leading 0 makes a number octal: %s", file, errs.List(found))
+		a.Say("warning: plan %s: a leading 0 makes a number octal: %s", file, errs.List(found))
 	}
 	dec := yaml.NewDecoder(bytes.NewReader(text))
 	dec.KnownFields(true)

@@ -6,12 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 )
 
 // reading returns an app with that standard input, which writes its notes to said.
 func reading(in string, said io.Writer) *app {
-	return &app{in: strings.NewReader(in), printer: &textPrinter{err: said}}
+	return &app{in: strings.NewReader(in), Printer: &render.TextPrinter{Err: said}}
 }
 
 const oneMove = "migrations: [{workload: web, to: beta}]\n"

@@ -48,20 +48,3 @@ func shellWords(text string) []string {
 	}
 	return []string{"sh", "-c", text}
 }
-
-// probesText lists probes for people.
-func probesText(all []workerapi.Probe) string {
-	var out []string
-	for _, p := range all {
-		out = append(out, probeText(p))
-	}
-	return strings.Join(out, "; ")
-}
-
-// probeText formats a probe as the user specified it.
-func probeText(p workerapi.Probe) string {
-	if len(p.Command) == 3 && p.Command[0] == "sh" && p.Command[1] == "-c" {
-		return p.Command[2]
-	}
-	return p.String()
-}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 )
@@ -50,14 +51,14 @@ func (a *app) checkRecover(
 		}
 		out = append(out, f)
 	}
-	if err := a.show(out); err != nil {
+	if err := a.Show(out); err != nil {
 		return err
 	}
 	if len(without) > 0 {
-		a.say("not protected, and so not recovered: %s", strings.Join(without, ", "))
+		a.Say("not protected, and so not recovered: %s", strings.Join(without, ", "))
 	}
 	if failing > 0 {
-		return errs.New(errs.Failed, "%d of %s could not be recovered; nothing was changed", failing, plural(len(out), "workload"))
+		return errs.New(errs.Failed, "%d of %s could not be recovered; nothing was changed", failing, render.Plural(len(out), "workload"))
 	}
 	return nil
 }
@@ -94,28 +95,28 @@ func (c *cluster) toRecover(
 // forecastsView shows the forecasts of recoveries.
 type forecastsView []api.RecoverForecast
 
-func (v forecastsView) text(w io.Writer) {
+func (v forecastsView) WriteText(w io.Writer) {
 	if len(v) == 0 {
-		none(w, "protected workloads on that host", "drover workloads lists all")
+		render.None(w, "protected workloads on that host", "drover workloads lists all")
 		return
 	}
 	var rows [][]string
 	for _, f := range v {
 		age, result := "-", "can be recovered"
 		if !f.Point.IsZero() {
-			age = since(f.Point)
+			age = render.Since(f.Point)
 		}
 		switch {
 		case f.Error != "":
-			result = oneLine(f.Error)
+			result = render.OneLine(f.Error)
 			if f.Next != "" {
-				result += " → " + oneLine(f.Next)
+				result += " → " + render.OneLine(f.Next)
 			}
 		case f.Already:
 			result = "runs already"
 		}
-		rows = append(rows, []string{f.Workload, orDash(f.From), orDash(f.To), orDash(clock(f.Point)), age, result})
+		rows = append(rows, []string{f.Workload, render.OrDash(f.From), render.OrDash(f.To), render.OrDash(render.Clock(f.Point)), age, result})
 	}
-	table(w, "WORKLOAD FROM TO POINT AGE RESULT", rows)
+	render.Table(w, "WORKLOAD FROM TO POINT AGE RESULT", rows)
 	fmt.Fprintln(w, "nothing was changed")
 }

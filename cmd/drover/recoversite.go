@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/rpc"
@@ -70,7 +71,7 @@ type siteRun struct {
 
 	mu      sync.Mutex
 	from    api.Coordinator // the coordinator in use
-	results siteView
+	results render.Site
 }
 
 // recoverSite recovers the workloads of a site that are not running, and probes all of them.
@@ -81,20 +82,20 @@ func (a *app) recoverSite(ctx context.Context, c *cluster, groups []api.Group, o
 	s := &siteRun{app: a, cluster: c, off: off, options: o, slots: make(chan struct{}, recoverAtOnce), from: c.Coordinator}
 	for _, g := range groups {
 		for _, m := range g.Workloads {
-			s.results = append(s.results, siteResult{Group: g.Name, Workload: m.Workload, State: siteWaiting})
+			s.results = append(s.results, render.SiteResult{Group: g.Name, Workload: m.Workload, State: render.SiteWaiting})
 		}
 	}
 	s.run(ctx, groups)
-	if err := a.conclude(s.results); err != nil {
+	if err := a.Conclude(s.results); err != nil {
 		return err
 	}
-	left := len(s.results) - s.results.count(siteWorks)
+	left := len(s.results) - s.results.Count(render.SiteWorks)
 	switch {
 	case ctx.Err() != nil:
-		return errs.New(errs.Failed, "interrupted: %d of %s do not work yet", left, plural(len(s.results), "workload")).
+		return errs.New(errs.Failed, "interrupted: %d of %s do not work yet", left, render.Plural(len(s.results), "workload")).
 			WithNext("repeat the command: it goes on where it stopped")
 	case left > 0:
-		return errs.New(errs.Failed, "%d of %s do not work", left, plural(len(s.results), "workload")).
+		return errs.New(errs.Failed, "%d of %s do not work", left, render.Plural(len(s.results), "workload")).
 			WithNext("fix what failed, then repeat the command: it goes on where it stopped")
 	}
 	return nil
@@ -109,7 +110,7 @@ func (s *siteRun) run(ctx context.Context, groups []api.Group) {
 	for _, g := range groups {
 		if stopped != "" || ctx.Err() != nil {
 			for range g.Workloads {
-				s.set(first, func(r *siteResult) { r.skip(stopped) })
+				s.set(first, func(r *render.SiteResult) { r.Skip(stopped) })
 				first++
 			}
 			continue
@@ -143,15 +144,15 @@ func (s *siteRun) run(ctx context.Context, groups []api.Group) {
 func (s *siteRun) bring(ctx context.Context, i int, m api.GroupMember, until time.Time) bool {
 	began := time.Now()
 	err := s.insist(ctx, i, m, until)
-	s.set(i, func(r *siteResult) {
+	s.set(i, func(r *render.SiteResult) {
 		r.Waits, r.Took = "", time.Since(began)
 		switch {
 		case err == nil:
-			r.State = siteWorks
+			r.State = render.SiteWorks
 		case ctx.Err() != nil:
-			r.State = siteInterrupted
+			r.State = render.SiteInterrupted
 		default:
-			r.State, r.Error, r.Next = siteFailed, oneLine(err.Error()), errs.NextOf(err)
+			r.State, r.Error, r.Next = render.SiteFailed, render.OneLine(err.Error()), errs.NextOf(err)
 		}
 	})
 	return err == nil
@@ -177,7 +178,7 @@ func (s *siteRun) insist(ctx context.Context, i int, m api.GroupMember, until ti
 		if err == nil || !passing || ctx.Err() != nil || time.Now().After(until) {
 			return err
 		}
-		s.set(i, func(r *siteResult) { r.Waits = oneLine(err.Error()) })
+		s.set(i, func(r *render.SiteResult) { r.Waits = render.OneLine(err.Error()) })
 		wait.Sleep(ctx, tryAgain)
 		if kind == errs.Unavailable {
 			s.findLeader(ctx)
@@ -201,8 +202,8 @@ func (s *siteRun) start(ctx context.Context, i int, w api.Workload, until time.T
 		return errs.New(errs.Failed, "%s is stopped on %s, and was not lost", w.Name, w.Owner).
 			WithNext("drover continue %s", w.Name)
 	case s.off.leaves(w, s.options):
-		s.set(i, func(r *siteResult) {
-			r.Host, r.Already, r.State = w.Owner, r.State == siteWaiting, siteAsked
+		s.set(i, func(r *render.SiteResult) {
+			r.Host, r.Already, r.State = w.Owner, r.State == render.SiteWaiting, render.SiteAsked
 			if done := w.Recovery.Stands(); done != nil && done.Epoch == w.Epoch {
 				r.Point = done.Point
 			}
@@ -218,10 +219,10 @@ func (s *siteRun) start(ctx context.Context, i int, w api.Workload, until time.T
 	if time.Now().After(until) {
 		return errs.New(errs.Failed, "its group timed out before it could start").WithNext("raise the group's time limit (key within)")
 	}
-	s.set(i, func(r *siteResult) { r.State, r.Waits = siteRecovering, "" })
+	s.set(i, func(r *render.SiteResult) { r.State, r.Waits = render.SiteRecovering, "" })
 	done, err := s.coordinator().Recover(ctx, w.Name, s.off.of(w.Owner, s.options))
 	if err == nil {
-		s.set(i, func(r *siteResult) {
+		s.set(i, func(r *render.SiteResult) {
 			r.Host, r.Point, r.Already = done.Workload.Owner, done.Recovery.Point, done.Already
 		})
 	}
@@ -246,7 +247,7 @@ func (s *siteRun) ask(ctx context.Context, i int, w api.Workload, m api.GroupMem
 		asked = append(asked, api.Probing{Probes: []workerapi.Probe{p}, Within: askFor})
 	}
 	for _, p := range asked {
-		s.set(i, func(r *siteResult) { r.State, r.Waits = siteAsked, probesText(p.Probes) })
+		s.set(i, func(r *render.SiteResult) { r.State, r.Waits = render.SiteAsked, render.ProbesText(p.Probes) })
 		for {
 			report, err := s.coordinator().Probe(ctx, w.Name, p)
 			switch {
@@ -264,12 +265,12 @@ func (s *siteRun) ask(ctx context.Context, i int, w api.Workload, m api.GroupMem
 			}
 			why := report.Error // names the time of this call, not that of the group
 			if n := len(report.Probes); n > 0 {
-				why = probeText(report.Probes[n-1].Probe) + " has not passed: " + report.Probes[n-1].Said
+				why = render.ProbeText(report.Probes[n-1].Probe) + " has not passed: " + report.Probes[n-1].Said
 			}
 			if time.Now().After(until) {
 				return errs.New(errs.Failed, "%s", why).WithNext("%s", report.Next)
 			}
-			s.set(i, func(r *siteResult) { r.Waits = oneLine(why) })
+			s.set(i, func(r *render.SiteResult) { r.Waits = render.OneLine(why) })
 			wait.Sleep(ctx, tryAgain)
 		}
 	}
@@ -304,19 +305,19 @@ func (s *siteRun) findLeader(ctx context.Context) {
 	s.from = found
 }
 
-func (s *siteRun) result(i int) siteResult {
+func (s *siteRun) result(i int) render.SiteResult {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.results[i]
 }
 
 // set changes a result and shows the change.
-func (s *siteRun) set(i int, change func(*siteResult)) {
+func (s *siteRun) set(i int, change func(*render.SiteResult)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.results[i]
 	change(&s.results[i])
 	if s.results[i] != was {
-		_ = s.update(siteProgress{last: s.results[i], all: s.results}) // a reader that has gone does not end the recovery
+		_ = s.Update(render.SiteProgress{Last: s.results[i], All: s.results}) // a reader that has gone does not end the recovery
 	}
 }

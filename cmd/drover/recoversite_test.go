@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/workload"
@@ -93,7 +94,7 @@ func (r *ruin) recoverSite(t *testing.T, onFailure string) (said map[string]stri
 	t.Helper()
 	r.on = map[string]string{}
 	var out bytes.Buffer
-	a := &app{printer: &textPrinter{out: &out, err: &out}}
+	a := &app{Printer: &render.TextPrinter{Out: &out, Err: &out}}
 	c := clusterOf(r, r)
 	var groups []api.Group
 	for _, name := range []string{"db", "web", "mail"} {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/labels"
@@ -95,8 +96,8 @@ func (s *selectorFlag) workloadNames(ctx context.Context, c *cluster, typed []st
 // unmatchedView is a list that -l has left empty.
 type unmatchedView string
 
-func (v unmatchedView) text(w io.Writer) {
-	none(w, string(v), "drover label --help says how to set labels")
+func (v unmatchedView) WriteText(w io.Writer) {
+	render.None(w, string(v), "drover label --help says how to set labels")
 }
 func (unmatchedView) MarshalJSON() ([]byte, error) { return json.Marshal([]string{}) }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gdamore/tcell/v2"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 )
 
@@ -128,7 +129,7 @@ func (m *topModel) scroll(by int) {
 func (m *topModel) render(width, height int) []topLine {
 	lines := append(topSummary(&m.overview), m.tabLine())
 	if m.stale != nil {
-		lines[1] = topLine{text: "OUT OF DATE: " + oneLine(m.stale.Error()), severity: api.HealthError, bold: true}
+		lines[1] = topLine{text: "OUT OF DATE: " + render.OneLine(m.stale.Error()), severity: api.HealthError, bold: true}
 	}
 	m.height = max(2, height-len(lines)-1)
 	body, keys := make([]topLine, m.height), "up/down choose  enter explain  / filter  q quit"
@@ -152,7 +153,7 @@ func (m *topModel) render(width, height int) []topLine {
 	}
 	lines = append(append(lines, body...), topLine{text: keys})
 	for i := range lines {
-		lines[i].text = padCell(cutEnd(plain(lines[i].text), width), width)
+		lines[i].text = padCell(cutEnd(render.Plain(lines[i].text), width), width)
 	}
 	return lines[:min(len(lines), height)]
 }
@@ -216,7 +217,7 @@ func (m *topModel) choose(lines []topLine) []topLine {
 // detailLines wraps the details, so that no command is cut off.
 func (m *topModel) detailLines(width int) (lines []topLine) {
 	const indent = "    "
-	text := strings.ReplaceAll(plain(cmp.Or(m.detailText, "asking...")), "\t", " ")
+	text := strings.ReplaceAll(render.Plain(cmp.Or(m.detailText, "asking...")), "\t", " ")
 	for line := range strings.Lines(text) {
 		for line = strings.TrimRight(line, " \n"); ; {
 			head, rest := splitAtWidth(line, max(width, 4*len(indent)))

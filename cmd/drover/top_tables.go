@@ -10,6 +10,7 @@ import (
 
 	"github.com/rivo/uniseg"
 
+	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/coordinator/overview"
 	"drover/internal/migration"
@@ -61,7 +62,7 @@ func topHosts(o *api.Overview) topTable {
 	for _, h := range o.Hosts {
 		free, load := "-", "-"
 		if h.State == "up" && h.CPUs > 0 {
-			free, load = bytesOf(h.MemoryFree), fmt.Sprintf("%.1f/%d", h.Load1, h.CPUs)
+			free, load = render.BytesOf(h.MemoryFree), fmt.Sprintf("%.1f/%d", h.Load1, h.CPUs)
 		}
 		t.add(o, api.KindHost, h.Name, h.Reasons,
 			h.Name, h.State, fmt.Sprint(h.Workloads), free, load, fmt.Sprintf("%d/%d", h.In, h.Out))
@@ -72,7 +73,7 @@ func topHosts(o *api.Overview) topTable {
 func topWorkloads(o *api.Overview) topTable {
 	t := topTable{head: "WORKLOAD HOST STATE MEMORY POINT REASON", total: o.Matched.Workloads}
 	for _, w := range o.Workloads {
-		t.add(o, api.KindWorkload, w.Name, w.Reasons, w.Name, w.Host, string(w.State), bytesOf(w.Memory), ageAt(o, w.Point))
+		t.add(o, api.KindWorkload, w.Name, w.Reasons, w.Name, w.Host, string(w.State), render.BytesOf(w.Memory), ageAt(o, w.Point))
 	}
 	return t
 }
@@ -85,7 +86,7 @@ func topPoints(o *api.Overview) topTable {
 			continue
 		}
 		t.add(o, api.KindWorkload, w.Name, w.Reasons,
-			w.Name, w.Host, span(w.Every), ageAt(o, w.Point), spanIfKnown(w.PointPause))
+			w.Name, w.Host, render.Span(w.Every), ageAt(o, w.Point), spanIfKnown(w.PointPause))
 	}
 	return t
 }
@@ -98,7 +99,7 @@ func topMoves(o *api.Overview) topTable {
 		case !m.Ended.IsZero():
 			when = ageAt(o, m.Ended) + " ago"
 		case m.Phase == migration.Copying && m.TimeLeft > 0:
-			phase, when = fmt.Sprint("round ", m.Round), roughly(max(m.TimeLeft, time.Second))+" left"
+			phase, when = fmt.Sprint("round ", m.Round), render.Roughly(max(m.TimeLeft, time.Second))+" left"
 		}
 		t.add(o, api.KindMigration, string(m.ID), m.Reasons, m.Workload, m.Source+">"+m.Target, phase, when,
 			spanIfKnown(m.Downtime.Predicted), spanIfKnown(m.Downtime.Measured))
@@ -112,9 +113,9 @@ func topPlans(o *api.Overview) topTable {
 		end := "-"
 		switch {
 		case !p.Ends.IsZero():
-			end = "in ~" + roughly(p.Ends.Sub(o.Time))
+			end = "in ~" + render.Roughly(p.Ends.Sub(o.Time))
 		case p.NextRun.After(o.Time):
-			end = "starts in " + roughly(p.NextRun.Sub(o.Time))
+			end = "starts in " + render.Roughly(p.NextRun.Sub(o.Time))
 		case !p.Ended.IsZero():
 			end = ageAt(o, p.Ended) + " ago"
 		}
@@ -129,14 +130,14 @@ func ageAt(o *api.Overview, t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return roughly(o.Time.Sub(t))
+	return render.Roughly(o.Time.Sub(t))
 }
 
 func spanIfKnown(d time.Duration) string {
 	if d == 0 {
 		return "-"
 	}
-	return span(d)
+	return render.Span(d)
 }
 
 // lines lays out the head and the rows. If they are too wide, a long last column shrinks first, then the gaps, then
@@ -147,7 +148,7 @@ func (t topTable) lines(width int) []topLine {
 	widths := make([]int, len(rows[0].cells))
 	for _, row := range rows {
 		for i, cell := range row.cells {
-			row.cells[i] = plain(strings.Join(strings.Fields(cell), " "))
+			row.cells[i] = render.Plain(strings.Join(strings.Fields(cell), " "))
 			widths[i] = max(widths[i], uniseg.StringWidth(row.cells[i]))
 		}
 	}
@@ -225,14 +226,14 @@ func topSummary(o *api.Overview) []topLine {
 			moving += n
 		}
 	}
-	totals := fmt.Sprintf("%d/%d hosts up, %s, %d moving", o.Totals.Hosts["up"], hosts, plural(workloads, "workload"), moving)
+	totals := fmt.Sprintf("%d/%d hosts up, %s, %d moving", o.Totals.Hosts["up"], hosts, render.Plural(workloads, "workload"), moving)
 	if o.Cluster.Leader == "" {
 		totals = "nothing is known of the fleet until a coordinator leads"
 	} else if t := o.Totals; t.PauseWorst > 0 {
-		totals += fmt.Sprintf("; pause median %s, worst %s", span(t.PauseMedian), span(t.PauseWorst))
+		totals += fmt.Sprintf("; pause median %s, worst %s", render.Span(t.PauseMedian), render.Span(t.PauseWorst))
 	}
 	head := fmt.Sprintf("%s  %s  %s  leader %s",
-		o.Time.Local().Format(time.TimeOnly), o.Cluster.Name, healthLine(o.Health), cmp.Or(o.Cluster.Leader, "none"))
+		o.Time.Local().Format(time.TimeOnly), o.Cluster.Name, render.HealthLine(o.Health), cmp.Or(o.Cluster.Leader, "none"))
 	return []topLine{{text: head, severity: o.Health.Status, bold: true}, {text: totals}}
 }
 
@@ -244,7 +245,7 @@ func topTables(o *api.Overview) []topTable {
 
 type overviewView api.Overview
 
-func (v overviewView) text(w io.Writer) {
+func (v overviewView) WriteText(w io.Writer) {
 	o := api.Overview(v)
 	summary := topSummary(&o)
 	fmt.Fprintf(w, "%s\n%s\n\n", summary[0].text, summary[1].text)

@@ -35,7 +35,7 @@ func (a *app) watchCluster(cmd *cobra.Command, f func(context.Context, *views.Cl
 	case err != nil && !client.Transient(err):
 		return err
 	case err != nil:
-		a.say("warning: %v", err)
+		a.Say("warning: %v", err)
 	}
 	return f(ctx, c, cfg)
 }
@@ -53,4 +53,4 @@ type urlView struct {
 	URL string `json:"url"`
 }
 
-func (v urlView) text(w io.Writer) { fmt.Fprintln(w, v.URL) }
+func (v urlView) WriteText(w io.Writer) { fmt.Fprintln(w, v.URL) }

@@ -1,4 +1,4 @@
-package main
+package render
 
 import (
 	"fmt"
@@ -11,28 +11,30 @@ import (
 	workerapi "drover/worker/api"
 )
 
-type evidenceView api.Evidence
+// Evidence is a migration's record and the conclusions from it.
+type Evidence api.Evidence
 
-func (v evidenceView) text(w io.Writer) {
+// WriteText implements View.
+func (v Evidence) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "%s: %s from %s to %s, %s\n", v.Migration, v.Workload, v.Source, v.Target, v.Phase)
-	fact(w, "asked by", v.By)
-	fact(w, "epoch", fmt.Sprintf("%d at admission", v.Epoch))
-	fact(w, "source", hostAtAdmission(v.Source, v.SourceBoot))
-	fact(w, "target", hostAtAdmission(v.Target, v.TargetBoot))
-	fact(w, "reason", v.Reason)
-	fact(w, "waiting", v.Waiting)
+	Fact(w, "asked by", v.By)
+	Fact(w, "epoch", fmt.Sprintf("%d at admission", v.Epoch))
+	Fact(w, "source", hostAtAdmission(v.Source, v.SourceBoot))
+	Fact(w, "target", hostAtAdmission(v.Target, v.TargetBoot))
+	Fact(w, "reason", v.Reason)
+	Fact(w, "waiting", v.Waiting)
 	fmt.Fprintln(w)
 	var rows, said [][]string
 	for _, t := range v.Entries {
-		rows = append(rows, []string{fmt.Sprint(t.Index), numberOrDash(t.Term), string(t.Phase), exact(t.Time), numberOrDash(uint64(t.Epoch)), orDash(t.Owner), orDash(t.By), t.Note})
+		rows = append(rows, []string{fmt.Sprint(t.Index), numberOrDash(t.Term), string(t.Phase), exact(t.Time), numberOrDash(uint64(t.Epoch)), OrDash(t.Owner), OrDash(t.By), t.Note})
 		for _, a := range t.Answers {
 			said = append(said, []string{fmt.Sprint(t.Index), a.Host, string(a.Role), exact(a.Heard), answerText(a)})
 		}
 	}
-	table(w, "INDEX TERM PHASE TIME EPOCH OWNER BY NOTE", rows)
+	Table(w, "INDEX TERM PHASE TIME EPOCH OWNER BY NOTE", rows)
 	if len(said) > 0 {
 		fmt.Fprintln(w)
-		table(w, "BEFORE HOST AS HEARD SAID", said)
+		Table(w, "BEFORE HOST AS HEARD SAID", said)
 	}
 	fmt.Fprintln(w)
 	for _, r := range v.Replicas {

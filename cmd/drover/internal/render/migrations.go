@@ -1,4 +1,4 @@
-package main
+package render
 
 import (
 	"fmt"
@@ -12,26 +12,28 @@ import (
 	workerapi "drover/worker/api"
 )
 
+// The views of migrations.
 type (
-	migrationsView []api.Migration
-	migrationView  api.Migration
-	admittedView   api.Migration
+	Migrations []api.Migration
+	Migration  api.Migration
+	Admitted   api.Migration
 )
 
-func (v migrationsView) text(w io.Writer) {
+// WriteText implements View.
+func (v Migrations) WriteText(w io.Writer) {
 	if len(v) == 0 {
-		none(w, "migrations", "drover migrate WORKLOAD --to HOST begins one")
+		None(w, "migrations", "drover migrate WORKLOAD --to HOST begins one")
 		return
 	}
 	var rows [][]string
 	for _, m := range v {
 		blackout := "-"
 		if m.Blackout > 0 {
-			blackout = span(m.Blackout)
+			blackout = Span(m.Blackout)
 		}
-		rows = append(rows, []string{string(m.ID), m.Workload, m.Source, m.Target, string(m.Phase), clock(began(m)), span(lasted(m)), blackout, m.Reason})
+		rows = append(rows, []string{string(m.ID), m.Workload, m.Source, m.Target, string(m.Phase), Clock(began(m)), Span(lasted(m)), blackout, m.Reason})
 	}
-	table(w, "ID WORKLOAD FROM TO PHASE BEGAN TOOK BLACKOUT REASON", rows)
+	Table(w, "ID WORKLOAD FROM TO PHASE BEGAN TOOK BLACKOUT REASON", rows)
 }
 
 func began(m api.Migration) time.Time {
@@ -52,36 +54,38 @@ func lasted(m api.Migration) time.Duration {
 	return time.Since(began(m))
 }
 
-func (v admittedView) text(w io.Writer) {
+// WriteText implements View.
+func (v Admitted) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "admitted %s: %s from %s to %s\n", v.ID, v.Workload, v.Source, v.Target)
 	fmt.Fprintf(w, "drover watch %s\n", v.ID)
 }
 
-func (v migrationView) text(w io.Writer) {
+// WriteText implements View.
+func (v Migration) WriteText(w io.Writer) {
 	m := api.Migration(v)
 	fmt.Fprintln(w, headline(m))
-	fact(w, "migration", string(m.ID))
-	fact(w, "epoch", m.Epoch.String())
-	fact(w, "plan", m.Plan)
-	fact(w, "asked by", m.By)
-	fact(w, "tracker", m.Progress.Tracker)
-	fact(w, "fallback", fallbackOf(m.Progress.Rounds))
-	fact(w, "compression", m.Progress.Compression)
-	fact(w, "found there", foundText(m))
+	Fact(w, "migration", string(m.ID))
+	Fact(w, "epoch", m.Epoch.String())
+	Fact(w, "plan", m.Plan)
+	Fact(w, "asked by", m.By)
+	Fact(w, "tracker", m.Progress.Tracker)
+	Fact(w, "fallback", fallbackOf(m.Progress.Rounds))
+	Fact(w, "compression", m.Progress.Compression)
+	Fact(w, "found there", foundText(m))
 	if n := m.Progress.Stranded; n > 0 && m.Phase != migration.RolledBack {
-		fact(w, "broken", plural(n, "connection")+" that had not finished opening or closing in time")
+		Fact(w, "broken", Plural(n, "connection")+" that had not finished opening or closing in time")
 	}
 	v.reasons(w)
 	if rows := phaseRows(m); len(rows) > 0 {
 		fmt.Fprintln(w)
-		table(w, "PHASE AT AFTER NOTE", rows)
+		Table(w, "PHASE AT AFTER NOTE", rows)
 	}
 	if rows := roundRows(m.Progress.Rounds); len(rows) > 0 {
 		fmt.Fprintln(w)
-		table(w, "ROUND SCANNED CHANGED SENT WIRE TOOK", rows)
+		Table(w, "ROUND SCANNED CHANGED SENT WIRE TOOK", rows)
 	}
 	for _, f := range m.Findings {
-		fmt.Fprintf(w, "%s %s on %s: %s\n", verdictOf(f), f.Check, f.Host, findingText(f))
+		fmt.Fprintf(w, "%s %s on %s: %s\n", verdictOf(f), f.Check, f.Host, FindingText(f))
 	}
 	if m.Blackout > 0 {
 		fmt.Fprintf(w, "\n%s\n", blackoutText(m.Downtime))
@@ -89,7 +93,7 @@ func (v migrationView) text(w io.Writer) {
 }
 
 // reasons writes what the migration waits for, and why its verdict is what it is.
-func (v migrationView) reasons(w io.Writer) {
+func (v Migration) reasons(w io.Writer) {
 	reasons := v.Reasons
 	if len(reasons) == 0 { // an older coordinator gives none
 		reasons = []reason.Reason{{Text: v.Reason, Command: v.Next}}
@@ -98,23 +102,23 @@ func (v migrationView) reasons(w io.Writer) {
 		if !r.Waits() {
 			r.Since = time.Time{} // the table of phases has it
 		}
-		because(w, []reason.Reason{r})
+		Because(w, []reason.Reason{r})
 	}
 }
 
 // blackoutText formats the blackout, compared with its budget and its forecast.
 func blackoutText(d api.Downtime) string {
-	text := fmt.Sprintf("blackout %s, within the %s of --downtime", span(d.Measured), span(d.Budget))
+	text := fmt.Sprintf("blackout %s, within the %s of --downtime", Span(d.Measured), Span(d.Budget))
 	if d.Missed {
-		text = fmt.Sprintf("blackout %s, %s longer than the %s of --downtime", span(d.Measured), span(d.Measured-d.Budget), span(d.Budget))
+		text = fmt.Sprintf("blackout %s, %s longer than the %s of --downtime", Span(d.Measured), Span(d.Measured-d.Budget), Span(d.Budget))
 	}
 	switch {
 	case d.Predicted == 0:
 		return text
 	case d.Missed && d.Predicted > d.Budget:
-		return text + fmt.Sprintf("; %s was predicted (%+.0f%%), and the rounds could not make it less: --strict would have refused", span(d.Predicted), d.Error)
+		return text + fmt.Sprintf("; %s was predicted (%+.0f%%), and the rounds could not make it less: --strict would have refused", Span(d.Predicted), d.Error)
 	}
-	return text + fmt.Sprintf("; %s was predicted (%+.0f%%)", span(d.Predicted), d.Error)
+	return text + fmt.Sprintf("; %s was predicted (%+.0f%%)", Span(d.Predicted), d.Error)
 }
 
 // foundText describes what the target already had in its page cache, or returns "" if it had nothing.
@@ -129,18 +133,18 @@ func foundText(m api.Migration) string {
 func headline(m api.Migration) string {
 	switch m.Phase {
 	case migration.Done:
-		return fmt.Sprintf("moved %s from %s to %s in %s", m.Workload, m.Source, m.Target, span(lasted(m)))
+		return fmt.Sprintf("moved %s from %s to %s in %s", m.Workload, m.Source, m.Target, Span(lasted(m)))
 	case migration.RolledBack:
-		return fmt.Sprintf("%s stays on %s: rolled back after %s", m.Workload, m.Source, span(lasted(m)))
+		return fmt.Sprintf("%s stays on %s: rolled back after %s", m.Workload, m.Source, Span(lasted(m)))
 	}
-	return fmt.Sprintf("%s from %s to %s: %s for %s", m.Workload, m.Source, m.Target, m.Phase, span(lasted(m)))
+	return fmt.Sprintf("%s from %s to %s: %s for %s", m.Workload, m.Source, m.Target, m.Phase, Span(lasted(m)))
 }
 
 func phaseRows(m api.Migration) (rows [][]string) {
 	for i, t := range m.Transitions {
 		after := "-"
 		if i > 0 {
-			after = span(t.Time.Sub(m.Transitions[i-1].Time))
+			after = Span(t.Time.Sub(m.Transitions[i-1].Time))
 		}
 		rows = append(rows, []string{string(t.Phase), t.Time.Local().Format("15:04:05.000"), after, t.Note})
 	}
@@ -179,5 +183,5 @@ func roundRows(rounds []workerapi.Round) (rows [][]string) {
 }
 
 func roundRow(name string, r workerapi.Round) []string {
-	return []string{name, count(r.Track.Scanned), count(r.Track.Emitted), count(r.PagesSent), bytesOf(r.WireBytes), span(r.Took)}
+	return []string{name, count(r.Track.Scanned), count(r.Track.Emitted), count(r.PagesSent), BytesOf(r.WireBytes), Span(r.Took)}
 }

@@ -1,30 +1,33 @@
-package main
+package render
 
 import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"drover/coordinator/api"
 	workerapi "drover/worker/api"
 )
 
+var someTime = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+
 func TestARecoveryThatFailedIsNotShownAsOne(t *testing.T) {
-	first := &api.Recovery{From: "alpha", To: "beta", Time: longAgo, Point: longAgo}
+	first := &api.Recovery{From: "alpha", To: "beta", Time: someTime, Point: someTime}
 	for _, c := range []struct {
 		recovery api.Recovery
 		want     []string
 	}{
 		{*first, []string{"recovered at on beta"}},
-		{api.Recovery{From: "beta", To: "gamma", Time: longAgo, Point: longAgo, Failed: true},
+		{api.Recovery{From: "beta", To: "gamma", Time: someTime, Point: someTime, Failed: true},
 			[]string{"recovery failed at on gamma"}},
-		{api.Recovery{From: "beta", To: "gamma", Time: longAgo, Point: longAgo, Failed: true, Before: first},
+		{api.Recovery{From: "beta", To: "gamma", Time: someTime, Point: someTime, Failed: true, Before: first},
 			[]string{"recovery failed at on gamma", "recovered at on beta"}},
 	} {
 		var out strings.Builder
 		protectionFacts(&out, api.Workload{Recovery: &c.recovery})
 		var got []string
-		for line := range strings.Lines(strings.ReplaceAll(out.String(), clock(longAgo)+" ", "")) {
+		for line := range strings.Lines(strings.ReplaceAll(out.String(), Clock(someTime)+" ", "")) {
 			said, _, _ := strings.Cut(line, ",")
 			got = append(got, strings.Join(strings.Fields(said), " "))
 		}
@@ -48,7 +51,7 @@ func TestWhoKeepsRestorePointsIsNamed(t *testing.T) {
 }
 
 func TestWhoSharesTheInstantOfAPointIsNamed(t *testing.T) {
-	point := api.Point{Host: "beta", Point: workerapi.Point{Workload: "web", Source: "alpha", Time: longAgo}}
+	point := api.Point{Host: "beta", Point: workerapi.Point{Workload: "web", Source: "alpha", Time: someTime}}
 	shared, perhaps := point, point
 	shared.With = []string{"cache", "db"}
 	perhaps.With, perhaps.Apart = shared.With, true
@@ -60,7 +63,7 @@ func TestWhoSharesTheInstantOfAPointIsNamed(t *testing.T) {
 		{[]api.Point{perhaps, shared, point}, []string{"WITH", "-", "cache,db", "-"}},
 	} {
 		var out strings.Builder
-		pointsView{Points: c.points}.text(&out)
+		Points{Points: c.points}.WriteText(&out)
 		var got []string
 		for line := range strings.Lines(out.String()) {
 			words := strings.Fields(line)
@@ -71,7 +74,7 @@ func TestWhoSharesTheInstantOfAPointIsNamed(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	recoveredView{Workload: api.Workload{Name: "web"}, Without: []string{"db"}}.text(&out)
+	Recovered{Workload: api.Workload{Name: "web"}, Without: []string{"db"}}.WriteText(&out)
 	if !strings.HasPrefix(out.String(), "not back at this instant, though protected together with it: db;") {
 		t.Errorf("recovered without db, it says %s", out.String())
 	}

@@ -1,4 +1,4 @@
-package main
+package render
 
 import (
 	"fmt"
@@ -15,13 +15,15 @@ import (
 	"drover/internal/releases"
 )
 
+// The views of the cluster and its operators.
 type (
-	clusterView   api.ClusterStatus
-	tokenView     api.Token
-	operatorsView []api.Operator
+	Cluster   api.ClusterStatus
+	Token     api.Token
+	Operators []api.Operator
 )
 
-func (v clusterView) text(w io.Writer) {
+// WriteText implements View.
+func (v Cluster) WriteText(w io.Writer) {
 	leader := v.Leader
 	if leader == "" {
 		leader = "nobody"
@@ -29,9 +31,9 @@ func (v clusterView) text(w io.Writer) {
 	fmt.Fprintf(w, "cluster %s: %s leads, term %d, index %d\n\n", v.Name, leader, v.Term, v.Index)
 	var rows [][]string
 	for _, c := range v.Coordinators {
-		rows = append(rows, []string{c.Name, c.Address, orDash(until(c.CertificateUntil)), coordinatorState(c) + v.olderRelease(c) + certificateWarning(c.CertificateUntil)})
+		rows = append(rows, []string{c.Name, c.Address, OrDash(until(c.CertificateUntil)), CoordinatorState(c) + v.olderRelease(c) + certificateWarning(c.CertificateUntil)})
 	}
-	table(w, "COORDINATOR ADDRESS CERTIFICATE STATE", rows)
+	Table(w, "COORDINATOR ADDRESS CERTIFICATE STATE", rows)
 	v.older(w)
 	v.keys(w)
 	v.waiting(w)
@@ -39,7 +41,7 @@ func (v clusterView) text(w io.Writer) {
 }
 
 // olderRelease names the release of a coordinator that reads an older format than another one does.
-func (v clusterView) olderRelease(c api.CoordinatorState) string {
+func (v Cluster) olderRelease(c api.CoordinatorState) string {
 	format := max(c.Reads, compat.First)
 	numbers := releases.WithFormat(format)
 	behind := slices.ContainsFunc(v.Coordinators, func(other api.CoordinatorState) bool { return other.Reads > format })
@@ -50,33 +52,33 @@ func (v clusterView) olderRelease(c api.CoordinatorState) string {
 }
 
 // fleet says which hosts are silent, and which workloads are lost.
-func (v clusterView) fleet(w io.Writer) {
+func (v Cluster) fleet(w io.Writer) {
 	for _, why := range v.Reasons {
 		if why.Code == reason.HostSilent || why.Code == reason.WorkloadLost {
 			fmt.Fprintln(w)
-			because(w, []reason.Reason{why})
+			Because(w, []reason.Reason{why})
 		}
 	}
 }
 
 // older reports members whose release cannot read what the others could write.
-func (v clusterView) older(w io.Writer) {
+func (v Cluster) older(w io.Writer) {
 	if why := reason.Find(v.Reasons, reason.OlderRelease); why.Code != "" {
 		fmt.Fprintf(w, "\n%s\n", why.Text)
 	}
 }
 
 // waiting lists the migrations that nobody drives.
-func (v clusterView) waiting(w io.Writer) {
+func (v Cluster) waiting(w io.Writer) {
 	if len(v.UnderWay) == 0 {
 		return
 	}
 	var rows [][]string
 	for _, m := range v.UnderWay {
-		rows = append(rows, []string{string(m.Migration), m.Workload, m.Source, m.Target, string(m.Phase), clock(m.Since), waitsAs(m.Phase)})
+		rows = append(rows, []string{string(m.Migration), m.Workload, m.Source, m.Target, string(m.Phase), Clock(m.Since), waitsAs(m.Phase)})
 	}
 	fmt.Fprintln(w)
-	table(w, "WAITING WORKLOAD FROM TO PHASE SINCE AND", rows)
+	Table(w, "WAITING WORKLOAD FROM TO PHASE SINCE AND", rows)
 }
 
 // waitsAs describes the state of a migration that no coordinator drives.
@@ -95,7 +97,7 @@ func waitsAs(p migration.Phase) string {
 }
 
 // keys shows the progress of a change of the cluster's key, if there is one.
-func (v clusterView) keys(w io.Writer) {
+func (v Cluster) keys(w io.Writer) {
 	if len(v.Keys) < 2 {
 		return
 	}
@@ -106,7 +108,7 @@ func (v clusterView) keys(w io.Writer) {
 		if k.Signs {
 			name += ", signs"
 		}
-		fact(w, name, k.Key)
+		Fact(w, name, k.Key)
 	}
 	waiting, next := v.Keys[1].Waiting, "put the new line into every client.yaml, then drover cluster rotate-keys --switch"
 	if switched {
@@ -115,10 +117,11 @@ func (v clusterView) keys(w io.Writer) {
 	if len(waiting) > 0 {
 		next = "wait for " + strings.Join(waiting, ", ") + "; then " + next
 	}
-	fact(w, "next", next)
+	Fact(w, "next", next)
 }
 
-func coordinatorState(c api.CoordinatorState) string {
+// CoordinatorState formats a coordinator's state.
+func CoordinatorState(c api.CoordinatorState) string {
 	state := "silent"
 	if c.Healthy {
 		state = "up"
@@ -147,22 +150,24 @@ func certificateWarning(end time.Time) string {
 	case left <= 0:
 		return ", its certificates have expired"
 	default:
-		return fmt.Sprintf(", its certificates expire in %s", span(left.Truncate(time.Minute)))
+		return fmt.Sprintf(", its certificates expire in %s", Span(left.Truncate(time.Minute)))
 	}
 }
 
-func (v tokenView) text(w io.Writer) {
+// WriteText implements View.
+func (v Token) WriteText(w io.Writer) {
 	fmt.Fprintln(w, v.Token)
-	fmt.Fprintf(w, "\nlets one %s join until %s:\n  drover join --role %s --token - --name NAME   # and the token on standard input\n", v.Role, clock(v.Expires), v.Role)
+	fmt.Fprintf(w, "\nlets one %s join until %s:\n  drover join --role %s --token - --name NAME   # and the token on standard input\n", v.Role, Clock(v.Expires), v.Role)
 	if left := time.Until(v.Expires); left > 0 {
-		fmt.Fprintf(w, "it is a secret, good once and for %s\n", span(left.Round(time.Second)))
+		fmt.Fprintf(w, "it is a secret, good once and for %s\n", Span(left.Round(time.Second)))
 	}
 }
 
-func (v operatorsView) text(w io.Writer) {
+// WriteText implements View.
+func (v Operators) WriteText(w io.Writer) {
 	var rows [][]string
 	for _, o := range v {
 		rows = append(rows, []string{o.Name, o.Role, o.Key})
 	}
-	table(w, "NAME ROLE KEY", rows)
+	Table(w, "NAME ROLE KEY", rows)
 }

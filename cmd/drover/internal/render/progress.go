@@ -1,4 +1,4 @@
-package main
+package render
 
 import (
 	"fmt"
@@ -11,19 +11,20 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// migrationProgress is a migration under way.
-type migrationProgress api.Migration
+// MigrationProgress is a migration under way.
+type MigrationProgress api.Migration
 
-func (v migrationProgress) text(w io.Writer) { fmt.Fprintln(w, v.line()) }
+// WriteText implements View.
+func (v MigrationProgress) WriteText(w io.Writer) { fmt.Fprintln(w, v.line()) }
 
-func (v migrationProgress) stage() string { return fmt.Sprintf("%s %d", v.Phase, v.Progress.Round) }
+func (v MigrationProgress) stage() string { return fmt.Sprintf("%s %d", v.Phase, v.Progress.Round) }
 
-func (v migrationProgress) line() string {
+func (v MigrationProgress) line() string {
 	return strings.Join(append([]string{time.Now().Format("15:04:05"), v.Workload, string(v.Phase)}, v.details()...), "  ")
 }
 
 // details returns the figures that are known so far.
-func (v migrationProgress) details() (parts []string) {
+func (v MigrationProgress) details() (parts []string) {
 	p := v.Progress
 	say := func(known bool, format string, args ...any) {
 		if known {
@@ -32,14 +33,14 @@ func (v migrationProgress) details() (parts []string) {
 	}
 	say(p.Round > 0, "round %d", p.Round)
 	say(p.PagesTotal > 0, "%s pages left of %s", count(p.PagesLeft), count(p.PagesTotal))
-	say(p.WireBytes > 0, "%s sent", bytesOf(p.WireBytes))
+	say(p.WireBytes > 0, "%s sent", BytesOf(p.WireBytes))
 	say(p.Rate > 0, "%s", rateOf(p.Rate))
 	say(p.Limit > 0, "of %s allowed", rateOf(float64(p.Limit)))
 	say(p.Waits.Code == reason.WaitsForQuiet, "waiting for a quiet moment")
 	say(p.Throttle > 0, "slowed down by %d%%", p.Throttle)
-	say(p.BlackoutGuess > 0 && v.Blackout == 0, "blackout ~%s", span(p.BlackoutGuess))
+	say(p.BlackoutGuess > 0 && v.Blackout == 0, "blackout ~%s", Span(p.BlackoutGuess))
 	say(p.TimeLeft > 0, "%s", roundLeft(p.TimeLeft))
-	say(v.Blackout > 0, "blackout %s", span(v.Blackout))
+	say(v.Blackout > 0, "blackout %s", Span(v.Blackout))
 	say(v.Filling != nil, "%s", filledText(v.Filling))
 	say(v.Reason != "", "%s", v.Reason)
 	return parts
@@ -47,7 +48,7 @@ func (v migrationProgress) details() (parts []string) {
 
 // roundLeft says when the round ends. It rounds up to seconds, because the estimate is no better than that.
 func roundLeft(d time.Duration) string {
-	return "round ends in ~" + span((d + time.Second - 1).Truncate(time.Second))
+	return "round ends in ~" + Span((d + time.Second - 1).Truncate(time.Second))
 }
 
 // filledText says how much memory is in place on the target.
@@ -58,10 +59,10 @@ func filledText(f *workerapi.Filling) string {
 	case f.Unsynced && f.Done >= f.All:
 		return "its files are being written to the disk"
 	}
-	return fmt.Sprintf("%s of %s of its memory in place", bytesOf(f.Done), bytesOf(f.All))
+	return fmt.Sprintf("%s of %s of its memory in place", BytesOf(f.Done), BytesOf(f.All))
 }
 
-func (v migrationProgress) block() []string {
+func (v MigrationProgress) block() []string {
 	p := v.Progress
 	rounds := "copying has not begun"
 	if p.Round > 0 {
@@ -70,7 +71,7 @@ func (v migrationProgress) block() []string {
 			rounds += fmt.Sprintf(" of at most %d", v.Options.MaxRounds)
 		}
 		if p.Tracker != "" {
-			rounds += fmt.Sprintf(", tracker %s, compression %s", p.Tracker, orDash(p.Compression))
+			rounds += fmt.Sprintf(", tracker %s, compression %s", p.Tracker, OrDash(p.Compression))
 		}
 	}
 	if p.Waits.Code == reason.WaitsForQuiet {
@@ -81,33 +82,34 @@ func (v migrationProgress) block() []string {
 	}
 	blackout := "  blackout not predicted yet"
 	if p.BlackoutGuess > 0 {
-		blackout = "  blackout if cut over now ~" + span(p.BlackoutGuess)
+		blackout = "  blackout if cut over now ~" + Span(p.BlackoutGuess)
 	}
 	if p.TimeLeft > 0 {
 		blackout += "; " + roundLeft(p.TimeLeft)
 	}
 	if v.Blackout > 0 {
-		blackout = "  blackout " + span(v.Blackout)
+		blackout = "  blackout " + Span(v.Blackout)
 	}
 	if v.Filling != nil {
 		blackout += ", " + filledText(v.Filling)
 	}
 	return []string{
-		fmt.Sprintf("%s  %s → %s  %s  %s", v.Workload, v.Source, v.Target, v.Phase, span(lasted(api.Migration(v)).Truncate(time.Second))),
+		fmt.Sprintf("%s  %s → %s  %s  %s", v.Workload, v.Source, v.Target, v.Phase, Span(lasted(api.Migration(v)).Truncate(time.Second))),
 		"  " + rounds,
 		fmt.Sprintf("  %s %s of %s pages left", bar(p.PagesTotal-min(p.PagesLeft, p.PagesTotal), p.PagesTotal, 24), count(p.PagesLeft), count(p.PagesTotal)),
-		fmt.Sprintf("  %s pages, %s on the wire at %s; the tree dirties %s pages/s", count(p.PagesSent), bytesOf(p.WireBytes), rateOf(p.Rate), count(uint64(p.DirtyRate))),
+		fmt.Sprintf("  %s pages, %s on the wire at %s; the tree dirties %s pages/s", count(p.PagesSent), BytesOf(p.WireBytes), rateOf(p.Rate), count(uint64(p.DirtyRate))),
 		blackout,
 	}
 }
 
-// planProgress is a plan under way.
-type planProgress api.Plan
+// PlanProgress is a plan under way.
+type PlanProgress api.Plan
 
-func (v planProgress) text(w io.Writer) { fmt.Fprintln(w, v.line()) }
+// WriteText implements View.
+func (v PlanProgress) WriteText(w io.Writer) { fmt.Fprintln(w, v.line()) }
 
 // states counts a plan's moves.
-func (v planProgress) states() string {
+func (v PlanProgress) states() string {
 	n := map[string]int{}
 	for _, item := range v.Items {
 		n[item.State]++
@@ -121,9 +123,9 @@ func (v planProgress) states() string {
 	return strings.Join(parts, ", ")
 }
 
-func (v planProgress) stage() string { return string(v.State) + v.states() }
+func (v PlanProgress) stage() string { return string(v.State) + v.states() }
 
-func (v planProgress) line() string {
+func (v PlanProgress) line() string {
 	line := fmt.Sprintf("%s  plan %s  %s  %s", time.Now().Format("15:04:05"), v.Spec.Name, v.State, v.states())
 	for _, item := range v.Items {
 		if item.State == "moving" {
@@ -136,7 +138,7 @@ func (v planProgress) line() string {
 // shown bounds how many moves are drawn in place.
 const shown = 20
 
-func (v planProgress) block() []string {
+func (v PlanProgress) block() []string {
 	lines := []string{fmt.Sprintf("plan %s  %s  %s", v.Spec.Name, v.State, v.states())}
 	for _, item := range v.Items {
 		if len(lines) > shown {
@@ -145,7 +147,7 @@ func (v planProgress) block() []string {
 		if item.State == "moved" && len(v.Items) > shown {
 			continue
 		}
-		lines = append(lines, fmt.Sprintf("  %-10s %s  %s → %s  %s", item.State, item.Workload, orDash(item.From), item.To, item.Reason))
+		lines = append(lines, fmt.Sprintf("  %-10s %s  %s → %s  %s", item.State, item.Workload, OrDash(item.From), item.To, item.Reason))
 	}
 	return lines
 }

@@ -1,4 +1,4 @@
-package main
+package render
 
 import (
 	"fmt"
@@ -8,33 +8,35 @@ import (
 	"drover/coordinator/api"
 )
 
-type situationView api.Situation
+// Situation is a waiting migration and the decisions that a person can make.
+type Situation api.Situation
 
-func (v situationView) text(w io.Writer) {
+// WriteText implements View.
+func (v Situation) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "%s: %s from %s to %s, %s\n", v.Migration, v.Workload, v.Source, v.Target, v.Phase)
-	fact(w, "owner", fmt.Sprintf("%s, at epoch %d", v.Owner, v.Epoch))
-	fact(w, "waiting", v.Waiting)
+	Fact(w, "owner", fmt.Sprintf("%s, at epoch %d", v.Owner, v.Epoch))
+	Fact(w, "waiting", v.Waiting)
 	fmt.Fprintln(w)
 	var rows [][]string
 	for _, a := range v.Answers {
 		rows = append(rows, []string{a.Host, string(a.Role), exact(a.Heard), answerText(a)})
 	}
-	table(w, "HOST AS HEARD SAID", rows)
+	Table(w, "HOST AS HEARD SAID", rows)
 	section(w, "known", v.Because)
 	if len(v.Choices) == 0 {
 		fmt.Fprintln(w, "\nnobody's decision is needed")
 		return
 	}
 	for _, c := range v.Choices {
-		fmt.Fprintf(w, "\nif %s:\n", decisionText(c.Decision, c.Host))
+		fmt.Fprintf(w, "\nif %s:\n", DecisionText(c.Decision, c.Host))
 		fmt.Fprintf(w, "  before    %s\n", c.First)
 		fmt.Fprintf(w, "  then      %s\n", c.Then)
 		fmt.Fprintf(w, "  decide    drover resolve %s --%s --vouch %s --reason TEXT\n", v.Migration, c.Decision, c.Host)
 	}
 }
 
-// decisionText formats a decision: "target beta is dead".
-func decisionText(d api.Decision, host string) string {
+// DecisionText formats a decision: "target beta is dead".
+func DecisionText(d api.Decision, host string) string {
 	who, is, _ := strings.Cut(string(d), "-is-")
 	return fmt.Sprintf("%s %s is %s", who, host, is)
 }

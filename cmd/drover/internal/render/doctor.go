@@ -1,4 +1,4 @@
-package main
+package render
 
 import (
 	"fmt"
@@ -9,15 +9,17 @@ import (
 	workerapi "drover/worker/api"
 )
 
-type doctorView api.DoctorReport
+// Doctor is the doctor's report.
+type Doctor api.DoctorReport
 
-func (v doctorView) text(w io.Writer) {
+// WriteText implements View.
+func (v Doctor) WriteText(w io.Writer) {
 	var rows [][]string
 	for _, f := range v.Findings {
-		rows = append(rows, []string{verdictOf(f), f.Check, orDash(f.Host), findingText(f)})
+		rows = append(rows, []string{verdictOf(f), f.Check, OrDash(f.Host), FindingText(f)})
 	}
 	if len(rows) > 0 {
-		table(w, "VERDICT CHECK HOST FINDING", rows)
+		Table(w, "VERDICT CHECK HOST FINDING", rows)
 		fmt.Fprintln(w)
 	}
 	fmt.Fprintf(w, "%s: %s from %s to %s\n", v.Verdict, v.Workload, v.Source, v.Target)
@@ -31,17 +33,8 @@ func verdictOf(f workerapi.Finding) string {
 	return f.Verdict
 }
 
-// warn prints the doctor's warnings before a move.
-func (a *app) warn(list []workerapi.Finding) {
-	for _, f := range list {
-		if f.Grade == workerapi.Warning {
-			a.say("warning: %s on %s: %s", f.Check, f.Host, findingText(f))
-		}
-	}
-}
-
-// findingText formats a finding, with the flag that drover sets or the advice.
-func findingText(f workerapi.Finding) string {
+// FindingText formats a finding, with the flag that drover sets or the advice.
+func FindingText(f workerapi.Finding) string {
 	parts := []string{f.Detail}
 	if f.Flag != "" {
 		parts = append(parts, "drover sets "+f.Flag)

@@ -1,10 +1,16 @@
-package main
+package render
 
-import "drover/internal/workload"
+import (
+	"fmt"
+	"strings"
 
-// startLine returns the command that starts or adopts a lost workload anew on host, where its files are. The environment
+	"drover/configs"
+	"drover/internal/workload"
+)
+
+// StartLine returns the command that starts or adopts a lost workload anew on host, where its files are. The environment
 // may hold secrets, and is left to a placeholder.
-func startLine(s workload.Spec, host string) string {
+func StartLine(s workload.Spec, host string) string {
 	words := []string{"drover", string(s.Kind), s.Name}
 	add := func(flag, value string) {
 		if value != "" {
@@ -49,7 +55,7 @@ func startLine(s workload.Spec, host string) string {
 	if s.Run != workload.Hosts || s.Rootfs != "" {
 		add("run", string(s.Run))
 	}
-	add("limit", (*limitsFlag)(&s.Limits).String())
+	add("limit", LimitsText(s.Limits))
 	set("no-init", !s.Init)
 	set("io-uring", !s.NoIOUring)
 	if len(s.Env) > 0 {
@@ -59,4 +65,19 @@ func startLine(s workload.Spec, host string) string {
 		words = append(append(words, "--"), s.Command...)
 	}
 	return quoted(words)
+}
+
+// LimitsText formats limits as --limit takes them.
+func LimitsText(l workload.Limits) string {
+	var parts []string
+	add := func(key string, value any) {
+		if text := fmt.Sprint(value); text != "0" {
+			parts = append(parts, key+"="+text)
+		}
+	}
+	add("memory", configs.Size(l.Memory))
+	add("cpu", l.CPU)
+	add("pids", l.Pids)
+	add("cpu-weight", l.CPUWeight)
+	return strings.Join(parts, ",")
 }

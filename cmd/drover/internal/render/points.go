@@ -1,4 +1,4 @@
-package main
+package render
 
 import (
 	"fmt"
@@ -11,15 +11,17 @@ import (
 	"drover/internal/errs"
 )
 
+// The views of restore points and recoveries.
 type (
-	pointsView     api.PointList
-	recoveredView  api.Recovered
-	recoveriesView []recoveryResult
-	// pointProgress is a protected workload that waits for its first restore point.
-	pointProgress api.Workload
+	Points     api.PointList
+	Recovered  api.Recovered
+	Recoveries []RecoveryResult
+	// PointProgress is a protected workload that waits for its first restore point.
+	PointProgress api.Workload
 )
 
-func (v pointsView) text(w io.Writer) {
+// WriteText implements View.
+func (v Points) WriteText(w io.Writer) {
 	var rows [][]string
 	head, shared := "WORKLOAD TIME AGE SIZE HOST FROM", slices.ContainsFunc(v.Points, func(p api.Point) bool { return len(p.With) > 0 })
 	if shared {
@@ -30,17 +32,17 @@ func (v pointsView) text(w io.Writer) {
 		if p.Apart {
 			with = "" // it is not known to be so
 		}
-		row := []string{p.Workload, p.Time.Local().Format("2006-01-02T15:04:05"), since(p.Time), bytesOf(p.Bytes), p.Host,
+		row := []string{p.Workload, p.Time.Local().Format("2006-01-02T15:04:05"), Since(p.Time), BytesOf(p.Bytes), p.Host,
 			p.Source}
 		if shared {
-			row = append(row, orDash(with))
+			row = append(row, OrDash(with))
 		}
 		rows = append(rows, row)
 	}
 	if len(rows) > 0 {
-		table(w, head, rows)
+		Table(w, head, rows)
 	} else {
-		none(w, "restore points", "drover protect WORKLOAD has some taken")
+		None(w, "restore points", "drover protect WORKLOAD has some taken")
 	}
 	if len(v.Unheard) > 0 {
 		fmt.Fprintf(w, "not asked, for they do not answer: %s\n", strings.Join(v.Unheard, ", "))
@@ -52,7 +54,7 @@ func newestAge(w api.Workload) string {
 	if w.Newest == nil {
 		return "-"
 	}
-	return since(w.Newest.Time)
+	return Since(w.Newest.Time)
 }
 
 // protectionFacts writes how a workload is protected, and what it was recovered from.
@@ -65,25 +67,25 @@ func protectionFacts(w io.Writer, l api.Workload) {
 		if len(p.With) > 0 {
 			text += ", of one instant with those of " + strings.Join(p.With, ", ")
 		}
-		fact(w, "protected", text)
+		Fact(w, "protected", text)
 		if p.HoldOutput {
-			fact(w, "output", heldOutputText(l))
+			Fact(w, "output", heldOutputText(l))
 		}
 		if p.Lease > 0 {
-			fact(w, "failover", fmt.Sprintf("automatic, under a lease of %s", p.Lease))
+			Fact(w, "failover", fmt.Sprintf("automatic, under a lease of %s", p.Lease))
 		}
-		fact(w, "drills ask", probesText(p.Probes))
+		Fact(w, "drills ask", ProbesText(p.Probes))
 	}
 	if n := l.Newest; n != nil {
-		fact(w, "newest point", fmt.Sprintf("%s (%s) on %s", clock(n.Time), since(n.Time), strings.Join(n.Hosts, ", ")))
+		Fact(w, "newest point", fmt.Sprintf("%s (%s) on %s", Clock(n.Time), Since(n.Time), strings.Join(n.Hosts, ", ")))
 	}
 	if r := l.Recovery; r != nil {
 		if r.Failed {
-			fact(w, "recovery", "failed "+recoveryText(*r))
+			Fact(w, "recovery", "failed "+recoveryText(*r))
 			r = r.Before
 		}
 		if r != nil {
-			fact(w, "recovered", recoveryText(*r))
+			Fact(w, "recovered", recoveryText(*r))
 		}
 	}
 }
@@ -96,7 +98,7 @@ func heldOutputText(l api.Workload) string {
 	case p != nil && p.Covered:
 		return "held until a restore point covers it"
 	case p != nil && p.Late != "":
-		return "blocked: " + oneLine(p.Late) + "; drover unprotect " + l.Name + " lets it pass"
+		return "blocked: " + OneLine(p.Late) + "; drover unprotect " + l.Name + " lets it pass"
 	}
 	return "blocked until the next restore point; drover unprotect " + l.Name + " lets it pass"
 }
@@ -106,7 +108,7 @@ func pointHostsText(p api.Protection) string {
 	named := strings.Join(p.To, ", ")
 	switch {
 	case len(p.To) == 0:
-		return plural(p.Copies, "host")
+		return Plural(p.Copies, "host")
 	case len(p.To) == p.Copies:
 		return named
 	}
@@ -114,7 +116,7 @@ func pointHostsText(p api.Protection) string {
 }
 
 func recoveryText(r api.Recovery) string {
-	text := fmt.Sprintf("at %s on %s, from the point of %s", clock(r.Time), r.To, clock(r.Point))
+	text := fmt.Sprintf("at %s on %s, from the point of %s", Clock(r.Time), r.To, Clock(r.Point))
 	if r.Resumed {
 		text += ", with its connections"
 	}
@@ -127,7 +129,8 @@ func recoveryText(r api.Recovery) string {
 	return text
 }
 
-func (v recoveredView) text(w io.Writer) {
+// WriteText implements View.
+func (v Recovered) WriteText(w io.Writer) {
 	if v.Already {
 		fmt.Fprintf(w, "%s has been recovered already\n", v.Workload.Name)
 	}
@@ -135,11 +138,11 @@ func (v recoveredView) text(w io.Writer) {
 		fmt.Fprintf(w, "not back at this instant, though protected together with it: %s; for each: drover recover NAME --point %s\n",
 			strings.Join(v.Without, ", "), v.Recovery.Point.UTC().Format(time.RFC3339Nano))
 	}
-	workloadView(v.Workload).text(w)
+	Workload(v.Workload).WriteText(w)
 }
 
-// recoveryResult is the result for one workload when several are recovered.
-type recoveryResult struct {
+// RecoveryResult is the result for one workload when several are recovered.
+type RecoveryResult struct {
 	Name    string    `json:"name"`
 	Host    string    `json:"host,omitempty"`
 	Point   time.Time `json:"point,omitzero"`
@@ -148,15 +151,17 @@ type recoveryResult struct {
 	Next    string    `json:"next,omitempty"`
 }
 
-func (r *recoveryResult) take(done api.Recovered, err error) {
+// Record stores the outcome of a recovery.
+func (r *RecoveryResult) Record(done api.Recovered, err error) {
 	if err != nil {
-		r.Error, r.Next = oneLine(err.Error()), errs.NextOf(err)
+		r.Error, r.Next = OneLine(err.Error()), errs.NextOf(err)
 		return
 	}
 	r.Host, r.Point, r.Already = done.Workload.Owner, done.Recovery.Point, done.Already
 }
 
-func (v recoveriesView) failed() (n int) {
+// Failed returns how many recoveries failed.
+func (v Recoveries) Failed() (n int) {
 	for _, r := range v {
 		if r.Error != "" {
 			n++
@@ -165,9 +170,10 @@ func (v recoveriesView) failed() (n int) {
 	return n
 }
 
-func (v recoveriesView) text(w io.Writer) {
+// WriteText implements View.
+func (v Recoveries) WriteText(w io.Writer) {
 	if len(v) == 0 {
-		none(w, "protected workloads on that host", "drover workloads lists all")
+		None(w, "protected workloads on that host", "drover workloads lists all")
 		return
 	}
 	var rows [][]string
@@ -182,14 +188,15 @@ func (v recoveriesView) text(w io.Writer) {
 		case r.Already:
 			said = "recovered before"
 		}
-		rows = append(rows, []string{r.Name, orDash(r.Host), orDash(clock(r.Point)), said})
+		rows = append(rows, []string{r.Name, OrDash(r.Host), OrDash(Clock(r.Point)), said})
 	}
-	table(w, "NAME HOST POINT RESULT", rows)
+	Table(w, "NAME HOST POINT RESULT", rows)
 }
 
-func (v pointProgress) text(w io.Writer) { fmt.Fprintln(w, v.line()) }
+// WriteText implements View.
+func (v PointProgress) WriteText(w io.Writer) { fmt.Fprintln(w, v.line()) }
 
-func (v pointProgress) stage() string {
+func (v PointProgress) stage() string {
 	var codes []string
 	for _, r := range v.Reasons {
 		codes = append(codes, r.Code)
@@ -197,17 +204,17 @@ func (v pointProgress) stage() string {
 	return strings.Join(codes, " ")
 }
 
-func (v pointProgress) line() string {
+func (v PointProgress) line() string {
 	return time.Now().Format("15:04:05") + "  " + strings.Join(v.block(), "; ")
 }
 
-func (v pointProgress) block() []string {
-	if pointed(api.Workload(v)) {
+func (v PointProgress) block() []string {
+	if HasPoint(api.Workload(v)) {
 		return []string{v.Name + " has a restore point"}
 	}
 	lines := []string{v.Name + ": a restore point is being taken"}
 	if p := v.Status.Points; p != nil && p.Sent > 0 {
-		lines[0] += ", " + bytesOf(p.Sent) + " sent"
+		lines[0] += ", " + BytesOf(p.Sent) + " sent"
 	}
 	if p := v.Status.Points; p != nil && p.Late != "" {
 		lines = append(lines, p.Late)
@@ -216,4 +223,13 @@ func (v pointProgress) block() []string {
 		lines = append(lines, r.Text)
 	}
 	return lines
+}
+
+// HasPoint reports whether a workload has a complete restore point, by the word of its host and of one that keeps it, and
+// whether its host has confirmed the lease, if any.
+func HasPoint(w api.Workload) bool {
+	p := w.Status.Points
+	return p != nil && !p.Newest.IsZero() && w.Newest != nil &&
+		(p.Covered || w.Protection == nil || !w.Protection.HoldOutput) &&
+		(w.Lease == nil || w.Lease.Confirmed)
 }

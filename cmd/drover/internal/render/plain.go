@@ -1,4 +1,4 @@
-package main
+package render
 
 import (
 	"fmt"
@@ -9,9 +9,9 @@ import (
 	"unicode/utf8"
 )
 
-// plain makes text from trees, hosts and users safe for a terminal. It escapes every control character except newline
+// Plain makes text from trees, hosts and users safe for a terminal. It escapes every control character except newline
 // and tab, for example as \x1b. It also escapes marks that change the text direction.
-func plain(s string) string {
+func Plain(s string) string {
 	if strings.IndexFunc(s, controls) < 0 && utf8.ValidString(s) {
 		return s
 	}
@@ -41,16 +41,16 @@ func controls(r rune) bool {
 type plainWriter struct{ to io.Writer }
 
 func (w plainWriter) Write(p []byte) (int, error) {
-	if _, err := io.WriteString(w.to, plain(string(p))); err != nil {
+	if _, err := io.WriteString(w.to, Plain(string(p))); err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
-// outputWriter writes a tree's output to a terminal. It keeps colours and escapes all other control characters. Writes
+// OutputWriter writes a tree's output to a terminal. It keeps colours and escapes all other control characters. Writes
 // may be split at any byte.
-type outputWriter struct {
-	to   io.Writer
+type OutputWriter struct {
+	To   io.Writer
 	rest string // an incomplete character, colour sequence or line ending
 }
 
@@ -59,7 +59,8 @@ var (
 	cutTail = regexp.MustCompile(`(\x1b(\[[0-9;:]{0,32})?|\r)$`)
 )
 
-func (w *outputWriter) Write(p []byte) (int, error) {
+// Write implements io.Writer.
+func (w *OutputWriter) Write(p []byte) (int, error) {
 	s := strings.ReplaceAll(w.rest+string(p), "\r\n", "\n")
 	end := len(s)
 	if tail := cutTail.FindStringIndex(s); tail != nil {
@@ -75,23 +76,23 @@ func (w *outputWriter) Write(p []byte) (int, error) {
 	return len(p), w.pass(s[:end])
 }
 
-// flush writes what is left when the output has ended.
-func (w *outputWriter) flush() error {
+// Flush writes what is left when the output has ended.
+func (w *OutputWriter) Flush() error {
 	rest := w.rest
 	w.rest = ""
 	return w.pass(rest)
 }
 
-func (w *outputWriter) pass(s string) error {
+func (w *OutputWriter) pass(s string) error {
 	s = strings.ReplaceAll(s, "\r", "\n") // a line that was meant to be overwritten
 	var b strings.Builder
 	done := 0
 	for _, at := range colour.FindAllStringIndex(s, -1) {
-		b.WriteString(plain(s[done:at[0]]))
+		b.WriteString(Plain(s[done:at[0]]))
 		b.WriteString(s[at[0]:at[1]])
 		done = at[1]
 	}
-	b.WriteString(plain(s[done:]))
-	_, err := io.WriteString(w.to, b.String())
+	b.WriteString(Plain(s[done:]))
+	_, err := io.WriteString(w.To, b.String())
 	return err
 }

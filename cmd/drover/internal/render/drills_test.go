@@ -1,4 +1,4 @@
-package main
+package render
 
 import (
 	"strings"
@@ -17,7 +17,7 @@ func TestADrillNamesAPointThatWasLate(t *testing.T) {
 		r := api.DrillResult{State: api.DrillPassed, Promised: 5 * time.Second}
 		r.Age = c.age
 		var said strings.Builder
-		drillView{Asked: c.asked, Results: []api.DrillResult{r}}.text(&said)
+		Drill{Asked: c.asked, Results: []api.DrillResult{r}}.WriteText(&said)
 		if strings.Contains(said.String(), "was late") != c.late {
 			t.Errorf("%+v:\n%s", c, &said)
 		}

@@ -1,15 +1,18 @@
-package main
+package render
 
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"drover/internal/labels"
 )
 
-// table writes columns; cells of a row that is shorter than the head stay empty.
-func table(w io.Writer, head string, rows [][]string) {
+// Table writes columns; cells of a row that is shorter than the head stay empty.
+func Table(w io.Writer, head string, rows [][]string) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, strings.ReplaceAll(head, " ", "\t"))
 	for _, row := range rows {
@@ -18,15 +21,15 @@ func table(w io.Writer, head string, rows [][]string) {
 	t.Flush()
 }
 
-// fact writes one line of a description, unless value is empty.
-func fact(w io.Writer, name, value string) {
+// Fact writes one line of a description, unless value is empty.
+func Fact(w io.Writer, name, value string) {
 	if value != "" {
 		fmt.Fprintf(w, "%-12s %s\n", name, value)
 	}
 }
 
-// bytesOf formats a size: 0 B, 12.3 MB, 1.2 GB.
-func bytesOf[N int64 | uint64 | float64](n N) string {
+// BytesOf formats a size: 0 B, 12.3 MB, 1.2 GB.
+func BytesOf[N int64 | uint64 | float64](n N) string {
 	v, unit := float64(n), "B"
 	for _, u := range []string{"kB", "MB", "GB", "TB"} {
 		if v < 1000 {
@@ -41,7 +44,7 @@ func bytesOf[N int64 | uint64 | float64](n N) string {
 }
 
 // rateOf formats a rate in bytes per second.
-func rateOf(bytesPerSecond float64) string { return bytesOf(bytesPerSecond) + "/s" }
+func rateOf(bytesPerSecond float64) string { return BytesOf(bytesPerSecond) + "/s" }
 
 // count formats a number with thousands separators.
 func count(n uint64) string {
@@ -52,11 +55,11 @@ func count(n uint64) string {
 	return s
 }
 
-// span formats a duration, with a precision that suits its length.
-func span(d time.Duration) string {
+// Span formats a duration, with a precision that suits its length.
+func Span(d time.Duration) string {
 	switch {
 	case d < 0:
-		return "-" + span(-d)
+		return "-" + Span(-d)
 	case d < time.Millisecond:
 		return d.Round(time.Microsecond).String()
 	case d < time.Second:
@@ -67,8 +70,8 @@ func span(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// roughly returns a duration in its largest unit: 12 s, 2 min, 5 h, 3 days.
-func roughly(d time.Duration) string {
+// Roughly returns a duration in its largest unit: 12 s, 2 min, 5 h, 3 days.
+func Roughly(d time.Duration) string {
 	switch {
 	case d < time.Minute:
 		return fmt.Sprintf("%d s", max(0, d/time.Second))
@@ -80,12 +83,12 @@ func roughly(d time.Duration) string {
 	return fmt.Sprintf("%d days", d/(24*time.Hour))
 }
 
-// since formats how long ago t was, or returns "" for the zero time.
-func since(t time.Time) string {
+// Since formats how long ago t was, or returns "" for the zero time.
+func Since(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
-	return span(time.Since(t).Truncate(time.Second)) + " ago"
+	return Span(time.Since(t).Truncate(time.Second)) + " ago"
 }
 
 // until formats an expiry time, or returns "" for the zero time.
@@ -96,8 +99,8 @@ func until(t time.Time) string {
 	return "until " + t.Local().Format("2006-01-02 15:04")
 }
 
-// clock formats a time of day for progress output, with the date if it is not today.
-func clock(t time.Time) string {
+// Clock formats a time of day for progress output, with the date if it is not today.
+func Clock(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
@@ -108,7 +111,8 @@ func clock(t time.Time) string {
 	return t.Format("15:04:05")
 }
 
-func plural(n int, one string) string {
+// Plural formats a number with its noun: "1 host", "2 hosts".
+func Plural(n int, one string) string {
 	if n == 1 {
 		return "1 " + one
 	}
@@ -118,7 +122,8 @@ func plural(n int, one string) string {
 	return fmt.Sprintf("%d %ss", n, one)
 }
 
-func orDash(s string) string {
+// OrDash returns s, or "-" for an empty cell.
+func OrDash(s string) string {
 	if s == "" {
 		return "-"
 	}
@@ -132,4 +137,16 @@ func bar(done, whole uint64, width int) string {
 		filled = int(min(done, whole) * uint64(width) / whole)
 	}
 	return "[" + strings.Repeat("█", filled) + strings.Repeat("·", width-filled) + "]"
+}
+
+// labelledTable writes a table, with a last column for labels if any row has some.
+func labelledTable(w io.Writer, head string, rows [][]string, of func(row int) labels.Set) {
+	with, some := make([][]string, len(rows)), false
+	for i, row := range rows {
+		with[i], some = slices.Concat(row, []string{OrDash(of(i).String())}), some || len(of(i)) > 0
+	}
+	if some {
+		head, rows = head+" LABELS", with
+	}
+	Table(w, head, rows)
 }

@@ -1,0 +1,133 @@
+package render
+
+import (
+	"fmt"
+	"io"
+
+	"drover/coordinator/api"
+	"drover/internal/labels"
+	"drover/internal/releases"
+	workerapi "drover/worker/api"
+)
+
+// The views of hosts.
+type (
+	Hosts []api.Host
+	Host  api.Host
+)
+
+// HostRemoved says that a host was removed, and what was lost with it.
+type HostRemoved struct {
+	Confirmation
+	api.HostRemoval
+}
+
+// WriteText implements View.
+func (v HostRemoved) WriteText(w io.Writer) {
+	v.Confirmation.WriteText(w)
+	for _, name := range v.Lost {
+		fmt.Fprintf(w, "%s is lost with it; drover show %s says what can be done\n", name, name)
+	}
+}
+
+// WriteText implements View.
+func (v Hosts) WriteText(w io.Writer) {
+	if len(v) == 0 {
+		None(w, "hosts", "drover token new --role worker lets one join")
+		return
+	}
+	head, mixed := "NAME STATE ADDRESS FREE CPUS LOAD CRIU KERNEL", v.mixed()
+	if mixed {
+		head += " DROVER"
+	}
+	var rows [][]string
+	for _, h := range v {
+		f := h.Facts
+		row := []string{
+			h.Name, hostState(h), h.Address, memoryOf(f), fmt.Sprint(f.CPUs),
+			fmt.Sprintf("%.2f", f.Load1), OrDash(f.Engine.Version), OrDash(f.Engine.Kernel),
+		}
+		if mixed {
+			row = append(row, OrDash(releases.Readable(f.Version)))
+		}
+		rows = append(rows, row)
+	}
+	labelledTable(w, head, rows, func(i int) labels.Set { return v[i].Labels })
+}
+
+// mixed reports whether the hosts run different versions of drover.
+func (v Hosts) mixed() bool {
+	versions := map[string]bool{}
+	for _, h := range v {
+		if h.Facts.Version != "" {
+			versions[releases.Readable(h.Facts.Version)] = true
+		}
+	}
+	return len(versions) > 1
+}
+
+func hostState(h api.Host) string {
+	state := h.State
+	if h.Cordoned {
+		state += ", cordoned"
+	}
+	return state + certificateWarning(h.Facts.CertificateUntil)
+}
+
+func memoryOf(f workerapi.HostFacts) string {
+	if f.MemoryTotal == 0 {
+		return "-"
+	}
+	return BytesOf(f.MemoryFree) + " of " + BytesOf(f.MemoryTotal)
+}
+
+// WriteText implements View.
+func (v Host) WriteText(w io.Writer) {
+	h, f := api.Host(v), v.Facts
+	Fact(w, "host", h.Name)
+	Fact(w, "state", hostState(h))
+	Because(w, h.Reasons)
+	Fact(w, "last seen", Since(h.LastSeen))
+	Fact(w, "address", h.Address)
+	Fact(w, "labels", h.Labels.String())
+	if h.Bandwidth > 0 {
+		Fact(w, "may send", rateOf(float64(h.Bandwidth)))
+	}
+	if f.CPUs == 0 {
+		fmt.Fprintln(w, "nothing has been heard of it yet")
+		return
+	}
+	Fact(w, "memory", memoryOf(f)+" free")
+	for _, k := range f.Kept {
+		Fact(w, "keeps", fmt.Sprintf("%s of %s, until %s or until the memory is needed", BytesOf(k.Bytes), k.Workload, Clock(k.Until)))
+	}
+	for _, k := range f.Points {
+		Fact(w, "points", fmt.Sprintf("%d of %s, %s, the newest %s", k.Count, k.Workload, BytesOf(k.Bytes), Since(k.Newest)))
+	}
+	Fact(w, "disk", BytesOf(f.DiskFree)+" free")
+	for _, s := range f.SetAside {
+		Fact(w, "set aside", fmt.Sprintf("%s, for volume %s of %s since %s", s.Path, s.Volume, s.Workload, Clock(s.Since)))
+	}
+	Fact(w, "cpus", fmt.Sprintf("%d, load %.2f", f.CPUs, f.Load1))
+	Fact(w, "kernel", f.Engine.Kernel)
+	Fact(w, "engine", f.Engine.Engine+" "+f.Engine.Version)
+	Fact(w, "trackers", trackersOf(h))
+	for _, missing := range f.Engine.Missing {
+		Fact(w, "missing", missing)
+	}
+	Fact(w, "certificate", until(f.CertificateUntil))
+	Fact(w, "drover", releases.Readable(f.Version))
+	Fact(w, "worker since", Clock(f.Started))
+	Fact(w, "joined", Clock(h.Joined))
+}
+
+func trackersOf(h api.Host) string {
+	trackers := "hash"
+	if h.Facts.Engine.SoftDirty {
+		trackers = "softdirty, " + trackers
+	}
+	if h.Facts.Engine.WPAsync {
+		trackers = "wp, " + trackers
+	}
+	return trackers
+}

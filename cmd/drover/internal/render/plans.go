@@ -1,0 +1,119 @@
+package render
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"drover/coordinator/api"
+)
+
+// The views of plans and drains.
+type (
+	Plans []api.Plan
+	Plan  api.Plan
+	Drain api.DrainReport
+)
+
+// WriteText implements View.
+func (v Plans) WriteText(w io.Writer) {
+	if len(v) == 0 {
+		None(w, "plans", "drover apply FILE and drover drain HOST make them")
+		return
+	}
+	var rows [][]string
+	for _, p := range v {
+		next := nextRun(p)
+		rows = append(rows, []string{p.Spec.Name, string(p.State), PlanProgress(p).states(), OrDash(Clock(p.Started)), OrDash(Clock(p.Ended)), OrDash(next)})
+	}
+	Table(w, "NAME STATE MOVES STARTED ENDED NEXT", rows)
+}
+
+// WriteText implements View.
+func (v Plan) WriteText(w io.Writer) {
+	s := v.Spec
+	Fact(w, "plan", s.Name)
+	Fact(w, "state", string(v.State))
+	Because(w, v.Reasons)
+	Fact(w, "drains", strings.Join(s.Drained(), ", "))
+	Fact(w, "asked by", v.By)
+	if s.Drill != nil {
+		Fact(w, "drills", drillText(*s.Drill))
+		Fact(w, "asks", ProbesText(s.Drill.Probes))
+	} else {
+		Fact(w, "limits", planLimits(s))
+		Fact(w, "on failure", s.OnFailure)
+	}
+	Fact(w, "cron", CronText(s.Cron))
+	if s.Deadline > 0 {
+		Fact(w, "deadline", Span(s.Deadline))
+	}
+	Fact(w, "started", Clock(v.Started))
+	Fact(w, "ended", Clock(v.Ended))
+	Fact(w, "next", nextRun(api.Plan(v)))
+	if len(v.Items) > 0 {
+		fmt.Fprintln(w)
+		moves(w, v.Items)
+	}
+}
+
+func moves(w io.Writer, items []api.PlanResult) {
+	var rows [][]string
+	for _, item := range items {
+		rows = append(rows, []string{item.Workload, OrDash(item.From), OrDash(item.To), item.State, OrDash(string(item.Migration)), ItemReason(item)})
+	}
+	Table(w, "WORKLOAD FROM TO STATE MIGRATION REASON", rows)
+}
+
+// ItemReason says why a move waits or was not made, and what helps.
+func ItemReason(item api.PlanResult) string {
+	if len(item.Reasons) == 0 {
+		return item.Reason
+	}
+	why := item.Reasons[0]
+	if why.Command == "" {
+		return reasonText(why)
+	}
+	return reasonText(why) + "  → " + why.Command
+}
+
+// WriteText implements View.
+func (v Drain) WriteText(w io.Writer) {
+	Because(w, v.Reasons)
+	switch {
+	case len(v.Items) > 0:
+		moves(w, v.Items)
+	case len(v.Reasons) == 0:
+		fmt.Fprintf(w, "nothing runs on %s\n", v.Hosts())
+	}
+	if v.Forecast != nil {
+		planForecast(w, *v.Forecast)
+	}
+	if v.Plan != "" {
+		fmt.Fprintf(w, "\nplan %s\ndrover watch %s\n", v.Plan, v.Plan)
+	}
+}
+
+// Hosts lists the drained hosts.
+func (v Drain) Hosts() string { return strings.Join(append([]string{v.Host}, v.Also...), ", ") }
+
+func planLimits(s api.PlanSpec) string {
+	if s.ByLinks {
+		return "as many at once as keep the links busy"
+	}
+	return fmt.Sprintf("%d at once, %d from a host, %d to a host", s.Parallel, s.PerSource, s.PerTarget)
+}
+
+func planForecast(w io.Writer, f api.PlanForecast) {
+	fmt.Fprintln(w)
+	Fact(w, "moves", Plural(f.Moves, "workload")+", "+BytesOf(f.Bytes))
+	Fact(w, "takes", fmt.Sprintf("about %s, set by %s", Roughly(f.Takes), f.Bound))
+	from := "as at its last move"
+	if !f.PauseMeasured {
+		from = fmt.Sprintf("its budget; drover migrate %s --to anywhere --dry-run measures it", f.PauseOf)
+	}
+	Fact(w, "pause", fmt.Sprintf("the longest is %s, of %s: %s", Span(f.Pause), f.PauseOf, from))
+	if f.Assumed > 0 {
+		Fact(w, "note", "no move has measured a link yet: "+rateOf(float64(f.Assumed))+" is assumed")
+	}
+}

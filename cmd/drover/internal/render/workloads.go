@@ -1,0 +1,151 @@
+package render
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/labels"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// The views of workloads and checkpoints.
+type (
+	Workloads  []api.Workload
+	Workload   api.Workload
+	Checkpoint workerapi.CheckpointReport
+)
+
+// WriteText implements View.
+func (v Workloads) WriteText(w io.Writer) {
+	if len(v) == 0 {
+		None(w, "workloads", "to start one: drover run NAME -- COMMAND")
+		return
+	}
+	var rows [][]string
+	for _, l := range v {
+		s := l.Status
+		rows = append(rows, []string{l.Name, l.Owner, StateOf(l), OrDash(l.Spec.Address), fmt.Sprint(s.Processes), fmt.Sprint(s.Threads), BytesOf(s.RSS), OrDash(Since(s.Started)), newestAge(l)})
+	}
+	labelledTable(w, "NAME HOST STATE ADDRESS PROCESSES THREADS MEMORY STARTED POINT", rows,
+		func(i int) labels.Set { return v[i].Labels })
+}
+
+// StateOf formats a workload's state, with the exit code or signal if it has exited.
+func StateOf(l api.Workload) string {
+	s := l.Status
+	switch {
+	case s.State == workload.Exited && s.Signal != 0:
+		return fmt.Sprintf("exited (signal %d)", s.Signal)
+	case s.State == workload.Exited && s.ExitCode != nil:
+		return fmt.Sprintf("exited (%d)", *s.ExitCode)
+	case s.State == "":
+		return "unknown"
+	}
+	return string(s.State)
+}
+
+// WriteText implements View.
+func (v Workload) WriteText(w io.Writer) {
+	l, s, spec := api.Workload(v), v.Status, v.Spec
+	Fact(w, "workload", l.Name)
+	Fact(w, "host", l.Owner)
+	Fact(w, "state", StateOf(l))
+	Because(w, l.Reasons)
+	if s.State == workload.Lost && spec.Kind != "" && l.Newest == nil {
+		Fact(w, "start anew", StartLine(spec, l.Owner))
+	}
+	if spec.Init && s.ExitCode != nil && *s.ExitCode == 0 && s.Exited.Sub(s.Started) < 2*time.Second {
+		Fact(w, "note", "its command ended at once, and the tree with it: a daemon must be told to stay in the foreground")
+	}
+	for _, left := range l.Copies {
+		if left.State == workload.Silent {
+			Fact(w, "copy", fmt.Sprintf("on %s, of epoch %d; its state is unknown: the host is silent", left.Host, left.Epoch))
+			continue
+		}
+		Fact(w, "copy", fmt.Sprintf("on %s, %s since epoch %d", left.Host, left.State, left.Epoch))
+	}
+	Fact(w, "labels", l.Labels.String())
+	protectionFacts(w, l)
+	Fact(w, "group", l.Group)
+	Fact(w, "drained from", strings.Join(l.Drained, ", "))
+	Fact(w, "migration", string(l.Migration))
+	Fact(w, "epoch", l.Epoch.String())
+	Fact(w, "adopted", spec.Find.Text())
+	Fact(w, "command", quoted(spec.Command))
+	Fact(w, "address", spec.Address)
+	Fact(w, "gateway", spec.Gateway)
+	Fact(w, "rootfs", spec.Rootfs)
+	Fact(w, "own root", l.Status.Root)
+	if own := spec.OwnDirs(); len(own) > 0 {
+		Fact(w, "own", strings.Join(own, ", "))
+	}
+	Fact(w, "limits", LimitsText(spec.Limits))
+	Fact(w, "user", spec.User)
+	Fact(w, "user name", spec.UserName)
+	Fact(w, "directory", spec.Dir)
+	for _, vol := range spec.Volumes {
+		how := "carried"
+		if vol.Shared {
+			how = "shared"
+		} else if vol.Found {
+			how = "found and carried"
+		}
+		Fact(w, "volume", fmt.Sprintf("%s at %s, %s", vol.Host, vol.Inside, how))
+	}
+	if s.Pid != 0 {
+		Fact(w, "pid", fmt.Sprint(s.Pid))
+		Fact(w, "tree", fmt.Sprintf("%s, %s, %s", Plural(s.Processes, "process"), Plural(s.Threads, "thread"), BytesOf(s.RSS)))
+	}
+	if len(l.Reasons) == 0 { // an older coordinator gives none
+		Fact(w, "trouble", s.Trouble)
+	}
+	Fact(w, "cgroup", s.Cgroup)
+	Fact(w, "started", Clock(s.Started))
+	Fact(w, "exited", Clock(s.Exited))
+	Fact(w, "created", Clock(l.Created))
+}
+
+// quoted formats a command with shell quoting.
+func quoted(argv []string) string {
+	words := make([]string, len(argv))
+	for i, word := range argv {
+		if word == "" || strings.ContainsAny(word, " \t\n'\"\\$`!*?[](){}<>|&;#~") {
+			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+		words[i] = word
+	}
+	return strings.Join(words, " ")
+}
+
+// WriteText implements View.
+func (v Checkpoint) WriteText(w io.Writer) {
+	Fact(w, "directory", v.Dir)
+	Fact(w, "size", BytesOf(v.Bytes))
+	Fact(w, "left", string(v.Final))
+	Fact(w, "digest", v.Digest)
+}
+
+// Removed says that a workload, or a copy of it, was removed, and what stays.
+type Removed struct {
+	Confirmation
+	api.Removal
+	Workload string `json:"-"`
+}
+
+// WriteText implements View.
+func (v Removed) WriteText(w io.Writer) {
+	v.Confirmation.WriteText(w)
+	for _, d := range v.Files {
+		fmt.Fprintf(w, "its files stay on %s in %s\n", d.Host, d.Path)
+	}
+	for _, host := range v.Rearmed {
+		fmt.Fprintf(w, "its unit can start again on %s, also at boot; if it is to run elsewhere, disable it there\n", host)
+	}
+	for _, host := range v.Unheard {
+		fmt.Fprintf(w, "%s could not be asked, and keeps what it has of it; later: drover rm %s --host %s\n", host, v.Workload, host)
+	}
+}
