@@ -1,4 +1,4 @@
-package main
+package top
 
 import (
 	"cmp"
@@ -17,22 +17,22 @@ import (
 	"drover/internal/reason"
 )
 
-// topTable is one list of drover top.
-type topTable struct {
+// table is one list of drover top.
+type table struct {
 	head  string
-	rows  []topRow
+	rows  []tableRow
 	total int // rows that exist, fetched or not
 }
 
-type topRow struct {
+type tableRow struct {
 	subject  api.Subject
 	severity api.Severity
 	cells    []string
 }
 
 // add appends a row. Its last cell is the code of its worst reason, which also gives it its colour.
-func (t *topTable) add(o *api.Overview, kind api.Kind, name string, reasons []reason.Reason, cells ...string) {
-	row, code := topRow{subject: api.Subject{Kind: kind, Name: name}}, ""
+func (t *table) add(o *api.Overview, kind api.Kind, name string, reasons []reason.Reason, cells ...string) {
+	row, code := tableRow{subject: api.Subject{Kind: kind, Name: name}}, ""
 	for _, r := range reasons {
 		if is := overview.SeverityOf(r, o.Time); code == "" || is.Rank() > row.severity.Rank() {
 			row.severity, code = is, r.Code
@@ -42,12 +42,12 @@ func (t *topTable) add(o *api.Overview, kind api.Kind, name string, reasons []re
 	t.rows = append(t.rows, row)
 }
 
-func topProblems(o *api.Overview) topTable {
-	t := topTable{head: "PROBLEM CODE OF FOR WHAT"}
+func problemsTable(o *api.Overview) table {
+	t := table{head: "PROBLEM CODE OF FOR WHAT"}
 	for _, c := range o.Health.Checks {
 		t.total += c.Count
 		for _, p := range c.Problems {
-			row := topRow{p.Subject, p.Severity, []string{string(p.Severity), p.Code, p.Name, ageAt(o, p.Since), p.Text}}
+			row := tableRow{p.Subject, p.Severity, []string{string(p.Severity), p.Code, p.Name, ageAt(o, p.Since), p.Text}}
 			if c.Muted != nil {
 				row.severity, row.cells[0] = api.HealthOK, "muted"
 			}
@@ -57,8 +57,8 @@ func topProblems(o *api.Overview) topTable {
 	return t
 }
 
-func topHosts(o *api.Overview) topTable {
-	t := topTable{head: "HOST STATE WORKLOADS FREE LOAD IN/OUT REASON", total: o.Matched.Hosts}
+func hostsTable(o *api.Overview) table {
+	t := table{head: "HOST STATE WORKLOADS FREE LOAD IN/OUT REASON", total: o.Matched.Hosts}
 	for _, h := range o.Hosts {
 		free, load := "-", "-"
 		if h.State == "up" && h.CPUs > 0 {
@@ -70,16 +70,16 @@ func topHosts(o *api.Overview) topTable {
 	return t
 }
 
-func topWorkloads(o *api.Overview) topTable {
-	t := topTable{head: "WORKLOAD HOST STATE MEMORY POINT REASON", total: o.Matched.Workloads}
+func workloadsTable(o *api.Overview) table {
+	t := table{head: "WORKLOAD HOST STATE MEMORY POINT REASON", total: o.Matched.Workloads}
 	for _, w := range o.Workloads {
 		t.add(o, api.KindWorkload, w.Name, w.Reasons, w.Name, w.Host, string(w.State), render.BytesOf(w.Memory), ageAt(o, w.Point))
 	}
 	return t
 }
 
-func topPoints(o *api.Overview) topTable {
-	t := topTable{head: "PROTECTED HOST EVERY AGE PAUSE REASON", total: o.Matched.Workloads}
+func pointsTable(o *api.Overview) table {
+	t := table{head: "PROTECTED HOST EVERY AGE PAUSE REASON", total: o.Matched.Workloads}
 	for _, w := range o.Workloads {
 		if w.Every == 0 {
 			t.total--
@@ -91,8 +91,8 @@ func topPoints(o *api.Overview) topTable {
 	return t
 }
 
-func topMoves(o *api.Overview) topTable {
-	t := topTable{head: "MOVE ROUTE PHASE TIME PREDICTED PAUSED REASON", total: o.Matched.Moves}
+func movesTable(o *api.Overview) table {
+	t := table{head: "MOVE ROUTE PHASE TIME PREDICTED PAUSED REASON", total: o.Matched.Moves}
 	for _, m := range o.Moves {
 		phase, when := strings.ToLower(string(m.Phase)), ageAt(o, m.Began)
 		switch {
@@ -107,8 +107,8 @@ func topMoves(o *api.Overview) topTable {
 	return t
 }
 
-func topPlans(o *api.Overview) topTable {
-	t := topTable{head: "PLAN STATE DONE FAILED END REASON", total: o.Matched.Plans}
+func plansTable(o *api.Overview) table {
+	t := table{head: "PLAN STATE DONE FAILED END REASON", total: o.Matched.Plans}
 	for _, p := range o.Plans {
 		end := "-"
 		switch {
@@ -142,9 +142,9 @@ func spanIfKnown(d time.Duration) string {
 
 // lines lays out the head and the rows. If they are too wide, a long last column shrinks first, then the gaps, then
 // the widest columns.
-func (t topTable) lines(width int) []topLine {
+func (t table) lines(width int) []screenLine {
 	const longestCode = 19
-	rows := append([]topRow{{cells: strings.Fields(t.head)}}, t.rows...)
+	rows := append([]tableRow{{cells: strings.Fields(t.head)}}, t.rows...)
 	widths := make([]int, len(rows[0].cells))
 	for _, row := range rows {
 		for i, cell := range row.cells {
@@ -164,13 +164,13 @@ func (t topTable) lines(width int) []topLine {
 	for ; over > 0 && slices.Max(widths) > 1; over-- {
 		widths[slices.Index(widths, slices.Max(widths))]--
 	}
-	lines := make([]topLine, len(rows))
+	lines := make([]screenLine, len(rows))
 	for y, row := range rows {
 		var text strings.Builder
 		for i, cell := range row.cells[:last] {
 			text.WriteString(padCell(cutMiddle(cell, widths[i]), widths[i]+gap))
 		}
-		lines[y] = topLine{
+		lines[y] = screenLine{
 			text:    strings.TrimRight(text.String()+cutEnd(row.cells[last], widths[last]), " "),
 			subject: row.subject, severity: row.severity, bold: y == 0,
 		}
@@ -212,8 +212,8 @@ func cutMiddle(s string, width int) string {
 	return cutEnd(s, width-uniseg.StringWidth(tail)) + tail
 }
 
-// topSummary returns the two lines above every list.
-func topSummary(o *api.Overview) []topLine {
+// summaryLines returns the two lines above every list.
+func summaryLines(o *api.Overview) []screenLine {
 	hosts, workloads, moving := 0, 0, 0
 	for _, n := range o.Totals.Hosts {
 		hosts += n
@@ -234,25 +234,27 @@ func topSummary(o *api.Overview) []topLine {
 	}
 	head := fmt.Sprintf("%s  %s  %s  leader %s",
 		o.Time.Local().Format(time.TimeOnly), o.Cluster.Name, render.HealthLine(o.Health), cmp.Or(o.Cluster.Leader, "none"))
-	return []topLine{{text: head, severity: o.Health.Status, bold: true}, {text: totals}}
+	return []screenLine{{text: head, severity: o.Health.Status, bold: true}, {text: totals}}
 }
 
-// topTables returns the lists of the first screen that have rows.
-func topTables(o *api.Overview) []topTable {
-	return slices.DeleteFunc([]topTable{topProblems(o), topHosts(o), topMoves(o), topPlans(o), topWorkloads(o)},
-		func(t topTable) bool { return len(t.rows) == 0 })
+// allTables returns the lists of the first screen that have rows.
+func allTables(o *api.Overview) []table {
+	return slices.DeleteFunc([]table{problemsTable(o), hostsTable(o), movesTable(o), plansTable(o), workloadsTable(o)},
+		func(t table) bool { return len(t.rows) == 0 })
 }
 
-type overviewView api.Overview
+// Overview is all lists, printed once.
+type Overview api.Overview
 
-func (v overviewView) WriteText(w io.Writer) {
+// WriteText implements render.View.
+func (v Overview) WriteText(w io.Writer) {
 	o := api.Overview(v)
-	summary := topSummary(&o)
+	summary := summaryLines(&o)
 	fmt.Fprintf(w, "%s\n%s\n\n", summary[0].text, summary[1].text)
-	writeTopTables(w, topTables(&o)...)
+	writeTables(w, allTables(&o)...)
 }
 
-func writeTopTables(w io.Writer, tables ...topTable) {
+func writeTables(w io.Writer, tables ...table) {
 	for i, t := range tables {
 		if len(t.rows) == 0 {
 			continue

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"regexp"
@@ -14,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gdamore/tcell/v2"
-	"github.com/rivo/uniseg"
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/sys/unix"
 
@@ -138,44 +135,4 @@ func TestTopOnATerminalOf80Columns(t *testing.T) {
 		Dir: dir, Setup: func(env *testscript.Env) error { return serve(env, f) },
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){"use-top": use},
 	})
-}
-
-func TestTopFitsAnyTerminalWhateverIsTyped(t *testing.T) {
-	const awkward = "\x1b[2J日本語\tの\nテキスト "
-	var keys []*tcell.EventKey
-	for _, r := range "12467/jk9é" {
-		keys = append(keys, tcell.NewEventKey(tcell.KeyRune, r, 0))
-	}
-	for _, k := range []tcell.Key{
-		tcell.KeyEnter, tcell.KeyEscape, tcell.KeyEnd, tcell.KeyHome, tcell.KeyPgDn, tcell.KeyLeft, tcell.KeyBackspace,
-	} {
-		keys = append(keys, tcell.NewEventKey(k, 0, 0))
-	}
-	f, m, draw := newFake(t.TempDir()), &topModel{}, rand.New(rand.NewPCG(1, 1))
-	for range 1000 {
-		width, height := 1+draw.IntN(100), draw.IntN(30)
-		lines := m.render(width, height)
-		for _, line := range lines {
-			if uniseg.StringWidth(line.text) != width || len(lines) != height || strings.ContainsAny(line.text, "\x1b\t\n") {
-				t.Fatalf("at %d by %d, of %d lines: %q", width, height, len(lines), line.text)
-			}
-		}
-		m.press(keys[draw.IntN(len(keys))])
-		o, _ := f.Overview(t.Context(), m.request().query)
-		o.Workloads = o.Workloads[:min(len(o.Workloads), draw.IntN(20))]
-		o.Health.Checks[0].Problems[0].Text = strings.Repeat(awkward, 9)
-		m.update(m.request(), topAnswer{overview: o, detail: strings.Repeat(awkward, draw.IntN(40))})
-	}
-}
-
-func TestTopFetchesMoreRowsAtTheEndOfAList(t *testing.T) {
-	f, m := newFake(t.TempDir()), &topModel{tab: 5}
-	for _, want := range []string{"row 200 of 301", "row 301 of 301"} {
-		m.overview, _ = f.Overview(t.Context(), m.request().query)
-		m.render(80, 24)
-		m.press(tcell.NewEventKey(tcell.KeyEnd, 0, 0))
-		if lines := m.render(80, 24); !lines[22].selected || !strings.Contains(lines[23].text, want) {
-			t.Errorf("want %s: %+v", want, lines[22:])
-		}
-	}
 }

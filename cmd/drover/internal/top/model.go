@@ -1,4 +1,4 @@
-package main
+package top
 
 import (
 	"cmp"
@@ -14,25 +14,25 @@ import (
 	"drover/coordinator/api"
 )
 
-// topTabs are the screens of drover top. The first shows the beginning of several lists.
-var topTabs = []struct {
+// tabs are the screens of drover top. The first shows the beginning of several lists.
+var tabs = []struct {
 	name  string
-	table func(*api.Overview) topTable
+	table func(*api.Overview) table
 }{
-	{"all", nil}, {"problems", topProblems}, {"hosts", topHosts}, {"moves", topMoves}, {"plans", topPlans},
-	{"workloads", topWorkloads}, {"points", topPoints},
+	{"all", nil}, {"problems", problemsTable}, {"hosts", hostsTable}, {"moves", movesTable}, {"plans", plansTable},
+	{"workloads", workloadsTable}, {"points", pointsTable},
 }
 
-// topLine is one line of the screen.
-type topLine struct {
+// screenLine is one line of the screen.
+type screenLine struct {
 	text           string
 	subject        api.Subject // zero unless the line can be chosen
 	severity       api.Severity
 	bold, selected bool
 }
 
-// topModel is the state of drover top. It does no input or output.
-type topModel struct {
+// model is the state of drover top. It does no input or output.
+type model struct {
 	overview api.Overview
 	stale    error // why the overview is out of date
 
@@ -51,19 +51,19 @@ type topModel struct {
 	detailOffset int
 }
 
-func (m *topModel) request() topRequest {
-	return topRequest{api.OverviewQuery{Rows: m.rows, Match: m.filter, Protected: topTabs[m.tab].name == "points"}, m.detail}
+func (m *model) request() request {
+	return request{api.OverviewQuery{Rows: m.rows, Match: m.filter, Protected: tabs[m.tab].name == "points"}, m.detail}
 }
 
 // update stores an answer, unless the user has requested something else meanwhile.
-func (m *topModel) update(asked topRequest, a topAnswer) {
+func (m *model) update(asked request, a reply) {
 	if m.stale = a.err; a.err == nil && asked == m.request() {
 		m.overview, m.detailText = a.overview, a.detail
 	}
 }
 
 // press acts on a key, and reports whether the user quits.
-func (m *topModel) press(e *tcell.EventKey) (quit bool) {
+func (m *model) press(e *tcell.EventKey) (quit bool) {
 	key, r := e.Key(), rune(0)
 	if key == tcell.KeyRune {
 		r = e.Rune()
@@ -73,12 +73,12 @@ func (m *topModel) press(e *tcell.EventKey) (quit bool) {
 		return true
 	case m.typing:
 		m.editFilter(key, r)
-	case r >= '1' && int(r-'1') < len(topTabs):
+	case r >= '1' && int(r-'1') < len(tabs):
 		m.openTab(int(r - '1'))
 	case key == tcell.KeyTab, key == tcell.KeyRight:
 		m.openTab(m.tab + 1)
 	case key == tcell.KeyBacktab, key == tcell.KeyLeft:
-		m.openTab(m.tab + len(topTabs) - 1)
+		m.openTab(m.tab + len(tabs) - 1)
 	case r == '/':
 		m.openTab(m.tab)
 		m.typing = true
@@ -97,7 +97,7 @@ func (m *topModel) press(e *tcell.EventKey) (quit bool) {
 	return false
 }
 
-func (m *topModel) editFilter(key tcell.Key, r rune) {
+func (m *model) editFilter(key tcell.Key, r rune) {
 	switch {
 	case key == tcell.KeyEnter:
 		m.typing = false
@@ -110,11 +110,11 @@ func (m *topModel) editFilter(key tcell.Key, r rune) {
 	}
 }
 
-func (m *topModel) openTab(tab int) {
-	m.tab, m.rows, m.choices, m.cursor, m.detail = tab%len(topTabs), 0, nil, 0, api.Subject{}
+func (m *model) openTab(tab int) {
+	m.tab, m.rows, m.choices, m.cursor, m.detail = tab%len(tabs), 0, nil, 0, api.Subject{}
 }
 
-func (m *topModel) scroll(by int) {
+func (m *model) scroll(by int) {
 	if m.detail.Name != "" {
 		m.detailOffset += by
 		return
@@ -126,13 +126,13 @@ func (m *topModel) scroll(by int) {
 }
 
 // render returns the lines of a screen of that size.
-func (m *topModel) render(width, height int) []topLine {
-	lines := append(topSummary(&m.overview), m.tabLine())
+func (m *model) render(width, height int) []screenLine {
+	lines := append(summaryLines(&m.overview), m.tabLine())
 	if m.stale != nil {
-		lines[1] = topLine{text: "OUT OF DATE: " + render.OneLine(m.stale.Error()), severity: api.HealthError, bold: true}
+		lines[1] = screenLine{text: "OUT OF DATE: " + render.OneLine(m.stale.Error()), severity: api.HealthError, bold: true}
 	}
 	m.height = max(2, height-len(lines)-1)
-	body, keys := make([]topLine, m.height), "up/down choose  enter explain  / filter  q quit"
+	body, keys := make([]screenLine, m.height), "up/down choose  enter explain  / filter  q quit"
 	switch {
 	case m.detail.Name != "":
 		copy(body, m.detailLines(width))
@@ -140,7 +140,7 @@ func (m *topModel) render(width, height int) []topLine {
 	case m.tab == 0:
 		copy(body, m.choose(m.allLines(width)))
 	default:
-		t := topTabs[m.tab].table(&m.overview)
+		t := tabs[m.tab].table(&m.overview)
 		all := m.choose(t.lines(width))
 		m.offset = max(0, min(m.offset, m.cursor, len(all)-m.height), m.cursor-m.height+2)
 		copy(body, slices.Concat(all[:1], all[1+m.offset:]))
@@ -151,15 +151,15 @@ func (m *topModel) render(width, height int) []topLine {
 	} else if m.filter != "" {
 		keys = "/" + m.filter + "  " + keys
 	}
-	lines = append(append(lines, body...), topLine{text: keys})
+	lines = append(append(lines, body...), screenLine{text: keys})
 	for i := range lines {
 		lines[i].text = padCell(cutEnd(render.Plain(lines[i].text), width), width)
 	}
 	return lines[:min(len(lines), height)]
 }
 
-func (m *topModel) tabLine() (line topLine) {
-	for i, tab := range topTabs {
+func (m *model) tabLine() (line screenLine) {
+	for i, tab := range tabs {
 		format := " %d %s "
 		if i == m.tab {
 			format = "[%d %s]"
@@ -170,8 +170,8 @@ func (m *topModel) tabLine() (line topLine) {
 }
 
 // allLines shares the screen among the lists: each gets one more row in turn.
-func (m *topModel) allLines(width int) (lines []topLine) {
-	tables := topTables(&m.overview)
+func (m *model) allLines(width int) (lines []screenLine) {
+	tables := allTables(&m.overview)
 	shown, room := make([]int, len(tables)), m.height-2*len(tables)
 	for range m.height {
 		for i, t := range tables {
@@ -181,7 +181,7 @@ func (m *topModel) allLines(width int) (lines []topLine) {
 		}
 	}
 	for i, t := range tables {
-		var below topLine
+		var below screenLine
 		if t.rows = t.rows[:shown[i]]; t.total > shown[i] {
 			below.text = fmt.Sprintf("  and %d more", t.total-shown[i])
 		}
@@ -192,7 +192,7 @@ func (m *topModel) allLines(width int) (lines []topLine) {
 
 // choose highlights the cursor's line. Once the user has moved the cursor, it follows its object when rows are
 // reordered.
-func (m *topModel) choose(lines []topLine) []topLine {
+func (m *model) choose(lines []screenLine) []screenLine {
 	var choices []api.Subject
 	var at []int
 	for i, line := range lines {
@@ -215,7 +215,7 @@ func (m *topModel) choose(lines []topLine) []topLine {
 }
 
 // detailLines wraps the details, so that no command is cut off.
-func (m *topModel) detailLines(width int) (lines []topLine) {
+func (m *model) detailLines(width int) (lines []screenLine) {
 	const indent = "    "
 	text := strings.ReplaceAll(render.Plain(cmp.Or(m.detailText, "asking...")), "\t", " ")
 	for line := range strings.Lines(text) {
@@ -224,7 +224,7 @@ func (m *topModel) detailLines(width int) (lines []topLine) {
 			if space := strings.LastIndexByte(head, ' '); rest != "" && space > len(head)/2 {
 				head, rest = line[:space], line[space+1:]
 			}
-			if lines, line = append(lines, topLine{text: head}), indent+rest; rest == "" {
+			if lines, line = append(lines, screenLine{text: head}), indent+rest; rest == "" {
 				break
 			}
 		}

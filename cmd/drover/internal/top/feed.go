@@ -1,0 +1,104 @@
+package top
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"drover/client"
+	"drover/cmd/drover/internal/render"
+	"drover/configs"
+	"drover/coordinator/api"
+	"drover/coordinator/overview"
+)
+
+// answerWithin bounds one refresh.
+const answerWithin = 5 * time.Second
+
+// request is what the screen needs from the cluster.
+type request struct {
+	query  api.OverviewQuery
+	detail api.Subject
+}
+
+type reply struct {
+	overview api.Overview
+	detail   string
+	err      error
+}
+
+// Feed asks the cluster, and connects again after a failure.
+type Feed struct {
+	Config configs.Client
+	// Find returns the view that drover show prints for a name.
+	Find func(ctx context.Context, c api.Coordinator, name string) (render.View, error)
+
+	cluster *client.Client
+}
+
+// Close closes the connection, if there is one.
+func (f *Feed) Close() {
+	if f.cluster != nil {
+		f.cluster.Close()
+		f.cluster = nil
+	}
+}
+
+// Overview returns the first rows of each list.
+func (f *Feed) Overview(ctx context.Context) (api.Overview, error) {
+	a := f.fetch(ctx, request{})
+	return a.overview, a.err
+}
+
+func (f *Feed) fetch(ctx context.Context, req request) (answer reply) {
+	if f.cluster == nil {
+		var alone *client.NoLeaderError
+		c, err := client.Dial(ctx, f.Config)
+		if errors.As(err, &alone) {
+			var text strings.Builder
+			render.ExplainLeaderless(alone.Status).WriteText(&text)
+			return reply{overview: overview.Leaderless(alone.Status, time.Now()), detail: text.String()}
+		} else if err != nil {
+			return reply{err: err}
+		}
+		f.cluster, f.Config.Coordinators = c, c.Finder.Addresses()
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	defer cancel()
+	answer.overview, answer.err = f.cluster.Overview(ctx, req.query)
+	if answer.err != nil || answer.overview.Cluster.Leader == "" { // another coordinator may know a leader
+		f.Close()
+	} else if req.detail.Name != "" {
+		answer.detail = f.detail(ctx, req.detail)
+	}
+	return answer
+}
+
+// detail returns the output of explain and show for an object.
+func (f *Feed) detail(ctx context.Context, of api.Subject) string {
+	c := f.cluster
+	e, err := c.Explain(ctx, of.String())
+	if err != nil {
+		return err.Error()
+	}
+	var text strings.Builder
+	render.Explanation(e).WriteText(&text)
+	text.WriteString("\n")
+	switch of.Kind {
+	case api.KindHost: // show would fetch all hosts, which is too much for every second
+		if o, err := c.Overview(ctx, api.OverviewQuery{Host: of.Name}); err == nil {
+			writeTables(&text, hostsTable(&o), workloadsTable(&o), movesTable(&o))
+		}
+	case api.KindMaintenance:
+		all, _ := c.Maintenances(ctx) // without them, the explanation stands alone
+		if m, err := api.FindMaintenance(all, of.Name); err == nil {
+			render.Maintenance(m).WriteText(&text)
+		}
+	default:
+		if v, err := f.Find(ctx, c, of.String()); err == nil {
+			v.WriteText(&text)
+		}
+	}
+	return text.String()
+}
