@@ -38,7 +38,7 @@ func must[T any](v T, err error) T {
 
 func check(err error) {
 	if err != nil {
-		panic(err)
+		panic(err) //nolint:forbidigo // an example has no testing.T
 	}
 }
 

@@ -9,29 +9,51 @@ import (
 	"drover/internal/workload"
 )
 
-// These name the internal types in the API's requests and replies, which another module cannot import.
+// These aliases name the internal types in the API's requests and replies, which another module cannot import.
+
 type (
-	MigrationID   = migration.ID
-	Epoch         = migration.Epoch
-	Phase         = migration.Phase
-	Verdict       = migration.Verdict
-	Policy        = migration.Policy
-	FinalState    = migration.FinalState
-	Role          = migration.Role
-	Spec          = workload.Spec
-	WorkloadKind  = workload.Kind
+	// MigrationID names a migration.
+	MigrationID = migration.ID
+	// Epoch grows with each change of a workload's owner.
+	Epoch = migration.Epoch
+	// Phase is how far a migration has come.
+	Phase = migration.Phase
+	// Verdict says which host owns a workload after a migration.
+	Verdict = migration.Verdict
+	// Policy says what a move does if it cannot keep its budget.
+	Policy = migration.Policy
+	// FinalState is the state in which a tree is left: "running", "stopped" or "dead".
+	FinalState = migration.FinalState
+	// Role is a host's part in a migration.
+	Role = migration.Role
+	// Spec describes a workload.
+	Spec = workload.Spec
+	// WorkloadKind is "run" or "adopt".
+	WorkloadKind = workload.Kind
+	// WorkloadState is a workload's state on its host, such as "running".
 	WorkloadState = workload.State
-	Status        = workload.Status
-	Volume        = workload.Volume
-	Limits        = workload.Limits
-	Find          = workload.Find
-	DirOwner      = workload.Whose
-	PointsStatus  = workload.Points
+	// Status is a host's report on a workload.
+	Status = workload.Status
+	// Volume is a directory of a workload's data.
+	Volume = workload.Volume
+	// Limits bounds a workload's resources.
+	Limits = workload.Limits
+	// Find says which running tree to adopt.
+	Find = workload.Find
+	// DirOwner says whether a tree sees the "host" directory or its "own".
+	DirOwner = workload.Whose
+	// PointsStatus is a host's report on a workload's restore points.
+	PointsStatus = workload.Points
+	// RetentionRule says which restore points are kept.
 	RetentionRule = retention.Rule
+	// RetentionPart is one part of a RetentionRule.
 	RetentionPart = retention.Part
-	Lease         = lease.Lease
-	Labels        = labels.Set
-	Reason        = reason.Reason
+	// Lease lets a host run a workload that has automatic failover.
+	Lease = lease.Lease
+	// Labels are the labels of a host or a workload.
+	Labels = labels.Set
+	// Reason says why something is wrong or waits.
+	Reason = reason.Reason
 )
 
 // The phases in which a migration ends.

@@ -4,8 +4,8 @@
 // tree, and the operator's commands, which call a coordinator over SSH. Commands make no decisions about a migration;
 // the coordinators do.
 //
-// Each command has a file cmd_*.go. app.go holds the shared state, connect.go reaches the cluster, printer.go and
-// views_*.go format the output, and help.go generates `drover help` and docs/cli.md.
+// Each command has a file cmd_*.go. app.go holds the shared state, and help.go generates `drover help` and docs/cli.md.
+// The package client reaches the cluster, and internal/render formats the output.
 package main
 
 import (

@@ -15,10 +15,12 @@ import (
 	"drover/internal/releases"
 )
 
-// The views of the cluster and its operators.
 type (
-	Cluster   api.ClusterStatus
-	Token     api.Token
+	// Cluster is the state of the coordinators.
+	Cluster api.ClusterStatus
+	// Token is a new join token.
+	Token api.Token
+	// Operators is the list of operators.
 	Operators []api.Operator
 )
 

@@ -12,10 +12,11 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The views of drills.
 type (
+	// Drills is a list of drills.
 	Drills []api.Drill
-	Drill  api.Drill
+	// Drill is one drill in full.
+	Drill api.Drill
 )
 
 // WriteText implements View.

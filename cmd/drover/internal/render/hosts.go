@@ -10,10 +10,11 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The views of hosts.
 type (
+	// Hosts is a list of hosts.
 	Hosts []api.Host
-	Host  api.Host
+	// Host is one host in full.
+	Host api.Host
 )
 
 // HostRemoved says that a host was removed, and what was lost with it.

@@ -12,11 +12,13 @@ import (
 	"drover/internal/window"
 )
 
-// The views of maintenances.
 type (
+	// Maintenances is a list of maintenances.
 	Maintenances []api.Maintenance
-	Maintenance  api.Maintenance
-	Waves        api.Maintenance // of a dry run
+	// Maintenance is one maintenance, under way or ended.
+	Maintenance api.Maintenance
+	// Waves is the dry run of a maintenance.
+	Waves api.Maintenance
 )
 
 // WriteText implements View.

@@ -12,11 +12,13 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The views of migrations.
 type (
+	// Migrations is a list of migrations.
 	Migrations []api.Migration
-	Migration  api.Migration
-	Admitted   api.Migration
+	// Migration is one migration in full.
+	Migration api.Migration
+	// Admitted is a migration that goes on unwatched.
+	Admitted api.Migration
 )
 
 // WriteText implements View.

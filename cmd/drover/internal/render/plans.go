@@ -8,10 +8,12 @@ import (
 	"drover/coordinator/api"
 )
 
-// The views of plans and drains.
 type (
+	// Plans is a list of plans.
 	Plans []api.Plan
-	Plan  api.Plan
+	// Plan is one plan in full.
+	Plan api.Plan
+	// Drain is the moves that a drain makes.
 	Drain api.DrainReport
 )
 

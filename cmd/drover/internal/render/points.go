@@ -11,10 +11,12 @@ import (
 	"drover/internal/errs"
 )
 
-// The views of restore points and recoveries.
 type (
-	Points     api.PointList
-	Recovered  api.Recovered
+	// Points is a list of restore points.
+	Points api.PointList
+	// Recovered is one recovered workload.
+	Recovered api.Recovered
+	// Recoveries is the results of recovering several workloads.
 	Recoveries []RecoveryResult
 	// PointProgress is a protected workload that waits for its first restore point.
 	PointProgress api.Workload

@@ -12,10 +12,12 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// The views of workloads and checkpoints.
 type (
-	Workloads  []api.Workload
-	Workload   api.Workload
+	// Workloads is a list of workloads.
+	Workloads []api.Workload
+	// Workload is one workload in full.
+	Workload api.Workload
+	// Checkpoint is a checkpoint that was written.
 	Checkpoint workerapi.CheckpointReport
 )
 

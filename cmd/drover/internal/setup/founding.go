@@ -21,14 +21,14 @@ import (
 	"drover/internal/workload"
 )
 
-// founding is the data that the first coordinator puts into the record at its first start.
-type founding struct {
+// Founding is the data that the first coordinator puts into the record at its first start.
+type Founding struct {
 	Cluster  string       `json:"cluster"`
 	Operator api.Operator `json:"operator"`
 }
 
 // ReadFounding returns the initial data that the first coordinator must put into the record, or nil if there is none.
-func ReadFounding(file string) (*founding, error) {
+func ReadFounding(file string) (*Founding, error) {
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -36,7 +36,7 @@ func ReadFounding(file string) (*founding, error) {
 	if err != nil {
 		return nil, errs.New(errs.Failed, "read what the cluster is founded with: %w", err)
 	}
-	var f founding
+	var f Founding
 	if err := json.Unmarshal(text, &f); err != nil {
 		return nil, errs.New(errs.Invalid, "%s is torn: %w", file, err).WithNext("make the cluster again in an empty --state-dir")
 	}
@@ -96,7 +96,7 @@ func (n Cluster) Create() (authority string, err error) {
 		return "", err
 	}
 	made.add(n.Coordinator.FoundingFile())
-	f := founding{n.Name, api.Operator{Name: n.Operator, Key: public, Role: pki.LevelAdmin}}
+	f := Founding{n.Name, api.Operator{Name: n.Operator, Key: public, Role: pki.LevelAdmin}}
 	if err := writeJSON(n.Coordinator.FoundingFile(), f); err != nil {
 		return "", err
 	}
