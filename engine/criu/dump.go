@@ -59,7 +59,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	if err := mayDump(req.Tree); err != nil {
 		return nil, err
 	}
-	if err := d.engine.makeFootholds(ctx, req.Tree); err != nil {
+	if err := d.engine.makeInjectionSites(ctx, req.Tree); err != nil {
 		return nil, err
 	}
 	d.queues = findQueues(ctx, req.Tree, d.open || d.quiet)
@@ -304,7 +304,7 @@ func (d *dump) beforeFreeze(ctx context.Context, f func(context.Context) error) 
 	if err := d.checkLeases(); err != nil {
 		return err
 	}
-	return d.engine.makeFootholds(ctx, d.tree)
+	return d.engine.makeInjectionSites(ctx, d.tree)
 }
 
 // untouched reports whether the tree may run as soon as CRIU detaches or dies: its final state is running, and its

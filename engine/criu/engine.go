@@ -69,7 +69,7 @@ func (e *Engine) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 	if err := mayDump(req.Tree); err != nil {
 		return none, err
 	}
-	if err := e.makeFootholds(ctx, req.Tree); err != nil {
+	if err := e.makeInjectionSites(ctx, req.Tree); err != nil {
 		return none, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)

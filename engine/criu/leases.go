@@ -25,7 +25,7 @@ func leaseSettings(t engine.Tree) (string, error) {
 	for _, l := range leases {
 		if why := l.Undumpable(pids); why != "" {
 			return "", errs.New(errs.Refused, "dump pid %d: CRIU would break the write lease on %s, because %s: %w", t.Pid, l.Path, why, engine.ErrUnsupported).
-				WithNext("%s", filelock.LeaseMend)
+				WithNext("%s", filelock.LeaseFix)
 		}
 	}
 	if len(leases) == 0 {

@@ -19,8 +19,8 @@ type Lease struct {
 	file      file
 }
 
-// LeaseMend says how to do without a lease that is in the way.
-const LeaseMend = "try again when the file is closed, or keep the program from taking leases (Samba: kernel oplocks = no)"
+// LeaseFix says how to do without a lease that is in the way.
+const LeaseFix = "try again when the file is closed, or keep the program from taking leases (Samba: kernel oplocks = no)"
 
 // Leases returns the write leases of the processes, one for each file, sorted by path.
 func Leases(pids []int) (all []Lease) {

@@ -111,7 +111,7 @@ func openAgain(held int) (int, error) {
 // borrow duplicates the holder's descriptor. It fails with EWOULDBLOCK if that was closed meanwhile.
 func (l Lease) borrow() (int, error) {
 	if why := l.Unreadable(); why != "" {
-		return -1, errs.New(errs.Refused, "process %d has a write lease on it, and %s", l.Pid, why).WithNext("%s", LeaseMend)
+		return -1, errs.New(errs.Refused, "process %d has a write lease on it, and %s", l.Pid, why).WithNext("%s", LeaseFix)
 	}
 	fd := -1
 	process, err := unix.PidfdOpen(l.Pid, 0)

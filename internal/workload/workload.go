@@ -37,8 +37,9 @@ type Spec struct {
 	// the names in User by their numbers there.
 	UserName string `json:"user_name,omitempty" since:"4"`
 
-	// Address moves with the tree: "10.0.0.50/24" or an IPv6 prefix. Kind run: the tree has a network namespace of its own,
-	// with this address on eth0. Kind adopt: an address that the host holds for the tree. "" means the host's network as it is.
+	// Address moves with the tree: "10.0.0.50/24" or an IPv6 prefix. Kind run: the tree has a network namespace of its
+	// own, with this address on eth0. Kind adopt: an address that the host holds for the tree. "" means the host's network
+	// as it is.
 	Address string `json:"address,omitempty"`
 	Gateway string `json:"gateway,omitempty"` // kind run with an address: default route, may be ""
 	Link    string `json:"link,omitempty"`    // the host's interface the address lives on; default: the one with an address in the same subnet
@@ -233,7 +234,7 @@ func (s Spec) Validate() error {
 	if err := s.CheckFound(); err != nil {
 		return err
 	}
-	if err := s.checkSight(); err != nil {
+	if err := s.checkOwnDirs(); err != nil {
 		return err
 	}
 	if err := s.checkLimits(); err != nil {

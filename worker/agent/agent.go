@@ -86,7 +86,7 @@ type Parts struct {
 	Workloads Workloads
 	Doctor    Doctor
 	Engine    engine.Engine // only used for Probe
-	Tracker   func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
+	Tracker   func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
 	Dial      link.DialFunc
 	Listener  func(address string) (net.Listener, error)
 	// Images prepares the in-memory image directory; nil mounts a tmpfs if needed.
@@ -129,7 +129,7 @@ type Agent struct {
 	engine       *prober
 	pool         *link.Pool
 	certs        *link.Renewal
-	tracker      func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
+	tracker      func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
 	directory    *uplink.Directory
 	coordinators *uplink.Coordinators
 	journal      *journal.Journal
@@ -143,7 +143,7 @@ type Agent struct {
 	asked        asked
 	warden       *quarantine.Warden
 	leases       *leases.Holder
-	upkeep       *hostcommands.Runner
+	hostCommands *hostcommands.Runner
 	addresses    network.Prober
 	strangers    map[string]bool
 }
@@ -161,7 +161,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a := &Agent{cfg: cfg, log: cfg.Log.With("host", cfg.Name), started: time.Now(), asked: newAsked(), strangers: map[string]bool{}}
 	a.warden = quarantine.New(warded{a}, a.log)
-	a.upkeep = &hostcommands.Runner{
+	a.hostCommands = &hostcommands.Runner{
 		Dir: filepath.Join(cfg.StateDir, "commands"), Boot: bootID(), Objection: a.objectToCommand, Log: a.log,
 	}
 	if err := a.prepare(); err != nil {

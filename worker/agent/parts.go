@@ -60,7 +60,7 @@ func (a *Agent) features(ctx context.Context) engine.Features {
 
 // chooseTracker creates the requested tracker, or the best that works here. If that fails later, the next best takes
 // over.
-func (a *Agent) chooseTracker(_ context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error) {
+func (a *Agent) chooseTracker(_ context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error) {
 	can := a.engine.now()
 	if can.err != nil {
 		return nil, can.err
@@ -73,10 +73,10 @@ func (a *Agent) chooseTracker(_ context.Context, name string, lent tree.SourceTr
 	return track.NewFalling(append([]string{chosen}, track.After(f, chosen)...), func(name string) track.Tracker {
 		switch name {
 		case "wp":
-			return track.NewWP(lent.Tree(), keeper.StartInjector, a.log)
+			return track.NewWP(source.Tree(), keeper.StartInjector, a.log)
 		case "softdirty":
-			return track.NewSoftDirty(lent.Engine(), lent.Tree(), lent.Options(), dir)
+			return track.NewSoftDirty(source.Engine(), source.Tree(), source.Options(), dir)
 		}
-		return track.NewHash(lent.Tree())
+		return track.NewHash(source.Tree())
 	}, a.log), nil
 }

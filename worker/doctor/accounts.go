@@ -76,20 +76,20 @@ func (l *inspection) accounts() {
 func judgeAccounts(f *findings, inv workerapi.Inventory, p place) {
 	for _, d := range p.accounts.users.differences("user", inv.Host, inv.Accounts.Users) {
 		if p.unit.Cgroup != "" && len(inv.Spec.Volumes) > 0 && d.renumbered {
-			f.no("users", d.mend, "%s: after its next start here %s would not own its files", d.detail, inv.Unit)
+			f.no("users", d.fix, "%s: after its next start here %s would not own its files", d.detail, inv.Unit)
 		} else {
-			f.warn("users", d.mend, "%s: the tree and its files keep the number", d.detail)
+			f.warn("users", d.fix, "%s: the tree and its files keep the number", d.detail)
 		}
 	}
 	for _, d := range p.accounts.groups.differences("group", inv.Host, inv.Accounts.Groups) {
-		f.warn("users", d.mend, "%s: the tree and its files keep the number", d.detail)
+		f.warn("users", d.fix, "%s: the tree and its files keep the number", d.detail)
 	}
 }
 
 // difference says how a user or a group differs between two hosts.
 type difference struct {
-	detail, mend string
-	renumbered   bool // both hosts have the name
+	detail, fix string
+	renumbered  bool // both hosts have the name
 }
 
 // differences compares the names that a source has with these accounts. kind is "user" or "group".
@@ -102,15 +102,15 @@ func (all accounts) differences(kind, source string, names map[int]string) (foun
 		}
 		d := difference{
 			detail: fmt.Sprintf("%s %s is %d on %s and unknown here", kind, name, id, source),
-			mend:   fmt.Sprintf("`%sadd -r -%c %d %s`", kind, kind[0], id, name),
+			fix:    fmt.Sprintf("`%sadd -r -%c %d %s`", kind, kind[0], id, name),
 		}
 		if d.renumbered = named >= 0; d.renumbered {
 			d.detail = fmt.Sprintf("%s %s is %d on %s and %d here", kind, name, id, source, all[named].id)
-			d.mend = fmt.Sprintf("`%smod -%c %d %s`, and chown what %d owns here", kind, kind[0], id, name, all[named].id)
+			d.fix = fmt.Sprintf("`%smod -%c %d %s`, and chown what %d owns here", kind, kind[0], id, name, all[named].id)
 		}
 		if i := slices.IndexFunc(all, func(a account) bool { return a.id == id }); i >= 0 {
 			d.detail += fmt.Sprintf(", where %d is %s", id, all[i].name)
-			d.mend = fmt.Sprintf("give %s another number, then %s", all[i].name, d.mend)
+			d.fix = fmt.Sprintf("give %s another number, then %s", all[i].name, d.fix)
 		}
 		found = append(found, d)
 	}

@@ -78,7 +78,7 @@ func lacking(have uint64) (list []string) {
 // freeze, or as a hang of CRIU's restorer.
 func judgeWorker(f *findings, have uint64) {
 	if lacks := lacking(have | spared); len(lacks) > 0 {
-		f.no("worker", mendUnit(f.host, setOf(neededNames()...)&^have), "the worker here lacks %s", strings.Join(lacks, ", "))
+		f.no("worker", fixUnit(f.host, setOf(neededNames()...)&^have), "the worker here lacks %s", strings.Join(lacks, ", "))
 	}
 }
 
@@ -89,9 +89,9 @@ func neededNames() (names []string) {
 	return names
 }
 
-// mendUnit returns the advice for granting capabilities. In a drop-in, each CapabilityBoundingSet= adds to the earlier
+// fixUnit returns the advice for granting capabilities. In a drop-in, each CapabilityBoundingSet= adds to the earlier
 // ones.
-func mendUnit(host string, lacks uint64) string {
+func fixUnit(host string, lacks uint64) string {
 	return fmt.Sprintf("add CapabilityBoundingSet=%s to drover-worker.service on %s and restart it", strings.Join(capabilities(lacks), " "), host)
 }
 
@@ -129,7 +129,7 @@ func judgeCapabilities(f *findings, inv workerapi.Inventory, p place) {
 			verb, lacks = "may gain", gains
 		}
 		if lacks != 0 {
-			f.no("capabilities", mendUnit(p.facts.Name, holds|gains)+", or choose another target",
+			f.no("capabilities", fixUnit(p.facts.Name, holds|gains)+", or choose another target",
 				"process %d (%s) %s %s, which the worker here has not", proc.Pid, proc.Comm, verb, strings.Join(capabilities(lacks), ", "))
 			return
 		}

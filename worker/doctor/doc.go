@@ -3,7 +3,7 @@
 // tree.
 //
 // Gathering and judging are separate. The facts about the source (type seen), the target (place) and a volume's
-// directory (volumeSight) are plain data, and the judges (judge_*.go) are pure and table-tested. Each finding is GO,
+// directory (volumeFacts) are plain data, and the judges (judge_*.go) are pure and table-tested. Each finding is GO,
 // possibly with a warning; GO-WITH-FLAG, for which drover sets the flag in Inventory.Options; or NO-GO, with a fix.
 //
 // Some states keep CRIU from dumping a tree, but are normal for a moment. They are findings only if they last

@@ -38,7 +38,7 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 		return workerapi.Inventory{}, errs.New(errs.Conflict, "workload %s on %s is %s: it has no tree to look at", name, facts.Name, w.State).WithNext("drover show %s says how it ended", name)
 	}
 	if lacksMainThread(w.Pid) { // /proc shows nothing of such a process
-		return workerapi.Inventory{}, errs.New(errs.Refused, "workload %s %s", name, endedMainThread.detail).WithNext("%s", endedMainThread.mend)
+		return workerapi.Inventory{}, errs.New(errs.Refused, "workload %s %s", name, endedMainThread.detail).WithNext("%s", endedMainThread.fix)
 	}
 	l, err := lookAndFind(ctx, w, all, facts)
 	if err != nil {

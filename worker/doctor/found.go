@@ -170,8 +170,8 @@ func obstacles(
 	return why, nil
 }
 
-// foundSight is what a target has at the directory of a volume that was found.
-type foundSight struct {
+// foundFacts is what a target has at the directory of a volume that was found.
+type foundFacts struct {
 	dir    string
 	users  []use
 	mount  string // that the directory is in, or would be
@@ -193,7 +193,7 @@ func (p *place) lookAtFound(ctx context.Context, inv workerapi.Inventory) error 
 		return err
 	}
 	for i, dir := range dirs {
-		s := foundSight{dir: dir, users: users[i], mount: "/"}
+		s := foundFacts{dir: dir, users: users[i], mount: "/"}
 		if m, ok := host.At(mounts.Resolve(dir)); ok {
 			s.mount = m.Mountpoint
 			s.remote = slices.Contains(distributed, m.FSType)

@@ -33,7 +33,7 @@ func frozen(spec workload.Spec, t engine.Tree, held, injects bool) error {
 	judgeStrays(f, l.seen)
 	if p, found := l.inLostSession(); found {
 		_ = p.complete() // only for its pid in the message
-		f.no(lostSession.check, lostSession.mend, "process %s %s", p.has(""), lostSession.detail)
+		f.no(lostSession.check, lostSession.fix, "process %s %s", p.has(""), lostSession.detail)
 	}
 	if held = held && l.seesSharedStorage(); held || !injects {
 		l.injects = injects

@@ -45,7 +45,7 @@ func TestAPlainTreeIsGo(t *testing.T) {
 }
 
 func TestWhatCannotBeDumpedIsNamedWithAWayOut(t *testing.T) {
-	for _, c := range []struct{ what, check, detail, mend string }{
+	for _, c := range []struct{ what, check, detail, fix string }{
 		{"io_uring", "descriptors", "io_uring cannot be dumped: process %d", "kernel.io_uring_disabled"},
 		{"userfaultfd", "descriptors", "userfaultfd cannot be dumped: process %d", "userfaultfd"},
 		{"mptcp", "sockets", "MPTCP cannot be dumped: process %d", "GODEBUG=multipathtcp=0"},
@@ -55,8 +55,8 @@ func TestWhatCannotBeDumpedIsNamedWithAWayOut(t *testing.T) {
 	} {
 		tree, _ := victim(t, c.what)
 		f, ok := find(inspect(t, tree, adopted()).Findings, c.check, workerapi.NoGo)
-		if want := fmt.Sprintf(strings.ReplaceAll(c.detail, "%d", "%[1]d"), tree.Pid); !ok || !strings.Contains(f.Detail, want) || !strings.Contains(f.Mend, c.mend) {
-			t.Errorf("%s: got %+v, want NO-GO on %s with %q, mended by %q", c.what, f, c.check, want, c.mend)
+		if want := fmt.Sprintf(strings.ReplaceAll(c.detail, "%d", "%[1]d"), tree.Pid); !ok || !strings.Contains(f.Detail, want) || !strings.Contains(f.Mend, c.fix) {
+			t.Errorf("%s: got %+v, want NO-GO on %s with %q, mended by %q", c.what, f, c.check, want, c.fix)
 		}
 	}
 }

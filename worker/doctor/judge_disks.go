@@ -33,7 +33,7 @@ func diskOf(path string) disk {
 const diskReserve = 64 * mebibyte
 
 // judgeDisks checks for free space on each file system that will hold volumes.
-func judgeDisks(f *findings, inv workerapi.Inventory, all []volumeSight) {
+func judgeDisks(f *findings, inv workerapi.Inventory, all []volumeFacts) {
 	needs, names, free := map[uint64]int64{}, map[uint64][]string{}, int64(0)
 	var disks []disk
 	for _, v := range all {
@@ -44,17 +44,17 @@ func judgeDisks(f *findings, inv workerapi.Inventory, all []volumeSight) {
 		names[v.disk.device] = append(names[v.disk.device], v.dir)
 		needs[v.disk.device] += inv.Weights[v.dir]
 	}
-	const mend = "free some, or make the volumes shared"
+	const fix = "free some, or make the volumes shared"
 	fits := true
 	if inv.Weights == nil { // an older source sends only the sum
 		if fits = inv.Dirty == 0 || free >= inv.Dirty+diskReserve; !fits {
-			f.no("disk", mend, "%d MiB free, %d MiB are carried in volumes", free/mebibyte, inv.Dirty/mebibyte)
+			f.no("disk", fix, "%d MiB free, %d MiB are carried in volumes", free/mebibyte, inv.Dirty/mebibyte)
 		}
 	}
 	for _, d := range disks {
 		if need := needs[d.device]; need > 0 && d.free < need+diskReserve {
 			fits = false
-			f.no("disk", mend, "%d MiB free for %s, %d MiB are carried there", d.free/mebibyte, some(names[d.device]), need/mebibyte)
+			f.no("disk", fix, "%d MiB free for %s, %d MiB are carried there", d.free/mebibyte, some(names[d.device]), need/mebibyte)
 		}
 	}
 	if fits {

@@ -14,19 +14,19 @@ import (
 func TestEachDiskIsAskedForWhatWillLieOnIt(t *testing.T) {
 	const mib = mebibyte
 	small, large := disk{1, 200 * mib}, disk{2, 2000 * mib}
-	on := func(dir string, d disk) volumeSight { return volumeSight{dir: dir, disk: d} }
+	on := func(dir string, d disk) volumeFacts { return volumeFacts{dir: dir, disk: d} }
 	for what, c := range map[string]struct {
 		weights map[string]int64
 		sum     int64
-		all     []volumeSight
+		all     []volumeFacts
 		no      string // what is said, "" if it fits
 	}{
-		"nothing":                        {nil, 0, []volumeSight{on("/a", small)}, ""},
-		"a disk for each":                {map[string]int64{"/a": 100 * mib, "/b": 1900 * mib}, 2000 * mib, []volumeSight{on("/a", small), on("/b", large)}, ""},
-		"one that is too small":          {map[string]int64{"/a": 150 * mib, "/b": 100 * mib}, 250 * mib, []volumeSight{on("/a", small), on("/b", large)}, "200 MiB free for /a, 150 MiB are carried there"},
-		"two volumes on one":             {map[string]int64{"/a": 100 * mib, "/b": 100 * mib}, 200 * mib, []volumeSight{on("/a", small), on("/b", small)}, "200 MiB free for /a"},
-		"from an older release":          {nil, 500 * mib, []volumeSight{on("/a", small), on("/b", large)}, ""},
-		"too much of an older release's": {nil, 3000 * mib, []volumeSight{on("/a", small), on("/b", large), on("/c", large)}, "2200 MiB free, 3000 MiB are carried"},
+		"nothing":                        {nil, 0, []volumeFacts{on("/a", small)}, ""},
+		"a disk for each":                {map[string]int64{"/a": 100 * mib, "/b": 1900 * mib}, 2000 * mib, []volumeFacts{on("/a", small), on("/b", large)}, ""},
+		"one that is too small":          {map[string]int64{"/a": 150 * mib, "/b": 100 * mib}, 250 * mib, []volumeFacts{on("/a", small), on("/b", large)}, "200 MiB free for /a, 150 MiB are carried there"},
+		"two volumes on one":             {map[string]int64{"/a": 100 * mib, "/b": 100 * mib}, 200 * mib, []volumeFacts{on("/a", small), on("/b", small)}, "200 MiB free for /a"},
+		"from an older release":          {nil, 500 * mib, []volumeFacts{on("/a", small), on("/b", large)}, ""},
+		"too much of an older release's": {nil, 3000 * mib, []volumeFacts{on("/a", small), on("/b", large), on("/c", large)}, "2200 MiB free, 3000 MiB are carried"},
 	} {
 		f := &findings{host: "beta"}
 		judgeDisks(f, workerapi.Inventory{Weights: c.weights, Dirty: c.sum}, c.all)

@@ -33,7 +33,7 @@ func judgeFiles(f *findings, inv workerapi.Inventory, p place) {
 		case c.differs != "":
 			bad++
 			if told++; told <= most {
-				f.no("files", mendFile(inv, p, want)+orRun(inv, want), "%s %s", want.Path, c.differs)
+				f.no("files", fixFile(inv, p, want)+orRun(inv, want), "%s %s", want.Path, c.differs)
 			}
 		case c.unseen != "":
 			unseen[c.unseen] = append(unseen[c.unseen], want.Path)
@@ -123,7 +123,7 @@ func compareContent(inv workerapi.Inventory, want, have workerapi.File) comparis
 	return comparison{}
 }
 
-func mendFile(inv workerapi.Inventory, p place, want workerapi.File) string {
+func fixFile(inv workerapi.Inventory, p place, want workerapi.File) string {
 	switch pkg := p.packages[want.Path]; {
 	case want.Append:
 		return "it is open for writing: " + carryWritten(inv, path.Dir(want.Path))

@@ -34,7 +34,7 @@ func TestFilesThatAreNotOnAVolumeAreComparedByWhatTheyAreFor(t *testing.T) {
 		verdict    string
 		grade      string
 		detail     string
-		mend       string
+		fix        string
 	}{
 		{"the same content", same, same, nil, workerapi.Go, "", "are here and equal", ""},
 		{"other content", same, func(f *workerapi.File) { f.Digest = "d2" }, nil, workerapi.NoGo, "", path + " has the same size here, but other content", "copy it from alpha"},
@@ -77,8 +77,8 @@ func TestFilesThatAreNotOnAVolumeAreComparedByWhatTheyAreFor(t *testing.T) {
 				files = append(files, f)
 			}
 		}
-		if len(files) != 1 || files[0].Verdict != c.verdict || files[0].Grade != c.grade || !strings.Contains(files[0].Detail, c.detail) || !strings.Contains(files[0].Mend, c.mend) {
-			t.Errorf("%s: got %+v, want one %s %s with %q, mended by %q", c.why, files, c.verdict, c.grade, c.detail, c.mend)
+		if len(files) != 1 || files[0].Verdict != c.verdict || files[0].Grade != c.grade || !strings.Contains(files[0].Detail, c.detail) || !strings.Contains(files[0].Mend, c.fix) {
+			t.Errorf("%s: got %+v, want one %s %s with %q, mended by %q", c.why, files, c.verdict, c.grade, c.detail, c.fix)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestNoDirectoryOfTheSystemIsAdvisedAsAVolume(t *testing.T) {
 		"/var/log/app/app.log": "/var/log/app", "/data/db": "/data",
 	} {
 		inv := workerapi.Inventory{Workload: "web", Spec: workload.Spec{Kind: workload.Adopt}}
-		if got := mendFile(inv, place{}, workerapi.File{Path: file, Append: true}); !strings.HasSuffix(got, " --volume "+volume) {
+		if got := fixFile(inv, place{}, workerapi.File{Path: file, Append: true}); !strings.HasSuffix(got, " --volume "+volume) {
 			t.Errorf("%s: %q, want a volume %s", file, got, volume)
 		}
 	}

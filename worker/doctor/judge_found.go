@@ -52,7 +52,7 @@ func nameVolumes(s workload.Spec, dirs []string) string {
 }
 
 // judgeFoundHere refuses a target on which a volume that was found cannot take its directory's place.
-func judgeFoundHere(f *findings, inv workerapi.Inventory, all []foundSight) {
+func judgeFoundHere(f *findings, inv workerapi.Inventory, all []foundFacts) {
 	for _, v := range all {
 		quiet := slices.DeleteFunc(v.users, func(u use) bool { return u.what != v.dir }) // judgeTargetVolumes names the others
 		switch {

@@ -31,14 +31,14 @@ func (f *findings) flag(check, flag, format string, args ...any) {
 	f.list = append(f.list, workerapi.Finding{Check: check, Host: f.host, Verdict: workerapi.GoWithFlag, Flag: flag, Detail: fmt.Sprintf(format, args...)})
 }
 
-func (f *findings) no(check, mend, format string, args ...any) {
-	f.list = append(f.list, workerapi.Finding{Check: check, Host: f.host, Verdict: workerapi.NoGo, Mend: mend, Detail: fmt.Sprintf(format, args...)})
+func (f *findings) no(check, fix, format string, args ...any) {
+	f.list = append(f.list, workerapi.Finding{Check: check, Host: f.host, Verdict: workerapi.NoGo, Mend: fix, Detail: fmt.Sprintf(format, args...)})
 }
 
 // warn adds a warning, which does not prevent the move.
-func (f *findings) warn(check, mend, format string, args ...any) {
+func (f *findings) warn(check, fix, format string, args ...any) {
 	f.list = append(f.list, workerapi.Finding{
-		Check: check, Host: f.host, Verdict: workerapi.Go, Grade: workerapi.Warning, Mend: mend, Detail: fmt.Sprintf(format, args...),
+		Check: check, Host: f.host, Verdict: workerapi.Go, Grade: workerapi.Warning, Mend: fix, Detail: fmt.Sprintf(format, args...),
 	})
 }
 
@@ -104,8 +104,8 @@ func judgeStrays(f *findings, s seen) {
 	}
 }
 
-// anonymousMends say how to do without what CRIU cannot dump.
-var anonymousMends = map[string]string{
+// anonymousFixes say how to do without what CRIU cannot dump.
+var anonymousFixes = map[string]string{
 	"io_uring":    "start it with `drover run NAME -- COMMAND`, without --io-uring; else keep it from using io_uring by innodb_use_native_aio=0 for MariaDB, sysctl kernel.io_uring_disabled=2 or a seccomp filter",
 	"userfaultfd": "keep it from using userfaultfd",
 	"perf_event":  "stop profiling it",
@@ -113,21 +113,21 @@ var anonymousMends = map[string]string{
 	"secretmem":   "keep it from using memfd_secret",
 }
 
-// familyMends say how to do without a kind of socket.
-var familyMends = map[string]string{
+// familyFixes say how to do without a kind of socket.
+var familyFixes = map[string]string{
 	"MPTCP": "start it without multipath TCP: GODEBUG=multipathtcp=0 for a Go program",
 	"SMC":   "start it without smc_run",
 }
 
 func judgeDescriptors(f *findings, s seen) {
-	each := func(check string, list []owner, mends map[string]string, otherwise, format string) {
+	each := func(check string, list []owner, fixes map[string]string, otherwise, format string) {
 		for _, group := range byWhat(list) {
 			what := group[0].what
-			f.no(check, cmp.Or(mends[what], otherwise), format, what, who(group))
+			f.no(check, cmp.Or(fixes[what], otherwise), format, what, who(group))
 		}
 	}
-	each("descriptors", s.anon, anonymousMends, "close it before the move", "%s cannot be dumped: %s")
-	each("sockets", s.families, familyMends, "close such sockets before the move", "sockets of the kind %s cannot be dumped: %s")
+	each("descriptors", s.anon, anonymousFixes, "close it before the move", "%s cannot be dumped: %s")
+	each("sockets", s.families, familyFixes, "close such sockets before the move", "sockets of the kind %s cannot be dumped: %s")
 	each("devices", s.devices, nil, "close the device before the move; a GPU needs a CRIU plugin that drover does not use", "device %s cannot be dumped: %s")
 	if len(s.pipes) > 0 {
 		f.no("pipes", "start it with its output in files, or adopt the tree's common parent", "the other end of a pipe of %s stays behind, with %s", who(s.pipes[:1]), s.pipes[0].what)

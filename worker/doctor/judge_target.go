@@ -153,13 +153,13 @@ func judgePids(f *findings, inv workerapi.Inventory, p place) {
 		taken = append(taken, strconv.Itoa(pid)+" ("+by+")")
 	}
 	slices.Sort(taken)
-	mend := "end those processes, choose another target, or start the tree with `drover run NAME -- COMMAND`, which gives it its own pids"
+	fix := "end those processes, choose another target, or start the tree with `drover run NAME -- COMMAND`, which gives it its own pids"
 	if inv.Unit != "" {
-		mend = "choose another target, or give the service pids that are free here: run `echo " + strconv.Itoa(p.roomyPid) +
+		fix = "choose another target, or give the service pids that are free here: run `echo " + strconv.Itoa(p.roomyPid) +
 			" > " + pids.Counter + " && systemctl restart " + inv.Unit + "` on " + inv.Host + ", then remove and adopt it again"
 	}
 	if len(taken) > 0 {
-		f.no("pids", mend, "taken here: %s", some(taken))
+		f.no("pids", fix, "taken here: %s", some(taken))
 	} else {
 		f.ok("pids", "none of the tree's pids is taken here")
 	}

@@ -82,7 +82,7 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 		place  func(*place)
 		check  string
 		detail string
-		mend   string
+		fix    string
 	}{
 		{"it is the source", nothing, func(p *place) { p.facts.Name = "alpha" }, "name", "on this host already", "another target"},
 		{"a namesake lives here", nothing, func(p *place) { p.here = []workload.Status{{Name: "redis", State: workload.Running}} }, "name", "is running here", "drover rm redis"},
@@ -138,8 +138,8 @@ func TestEachThingThatIsWrongIsOneFinding(t *testing.T) {
 				no = append(no, f)
 			}
 		}
-		if len(no) != 1 || no[0].Check != c.check || !strings.Contains(no[0].Detail, c.detail) || !strings.Contains(no[0].Mend, c.mend) {
-			t.Errorf("%s: got %+v, want one NO-GO on %s with %q, mended by %q", c.why, no, c.check, c.detail, c.mend)
+		if len(no) != 1 || no[0].Check != c.check || !strings.Contains(no[0].Detail, c.detail) || !strings.Contains(no[0].Mend, c.fix) {
+			t.Errorf("%s: got %+v, want one NO-GO on %s with %q, mended by %q", c.why, no, c.check, c.detail, c.fix)
 		}
 	}
 }

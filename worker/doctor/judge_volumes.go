@@ -9,7 +9,7 @@ import (
 )
 
 // judgeSourceVolumes says what would go wrong with the files of the workload's volumes when they leave this host.
-func judgeSourceVolumes(f *findings, all []volumeSight) {
+func judgeSourceVolumes(f *findings, all []volumeFacts) {
 	for _, v := range all {
 		judgeReach(f, v)
 		judgeOverlaps(f, v)
@@ -27,7 +27,7 @@ func judgeSourceVolumes(f *findings, all []volumeSight) {
 }
 
 // judgeTargetVolumes says what the workload's volumes would meet in their directories on this host.
-func judgeTargetVolumes(f *findings, inv workerapi.Inventory, all []volumeSight) {
+func judgeTargetVolumes(f *findings, inv workerapi.Inventory, all []volumeFacts) {
 	for _, v := range all {
 		if v.notDir {
 			f.no("volumes", "move it away", "%s is not a directory here", v.dir)
@@ -52,14 +52,14 @@ func judgeTargetVolumes(f *findings, inv workerapi.Inventory, all []volumeSight)
 }
 
 // judgeReach refuses a volume that lies behind a link which others than root may change.
-func judgeReach(f *findings, v volumeSight) {
+func judgeReach(f *findings, v volumeFacts) {
 	if v.barred != nil {
 		f.no("volumes", errs.NextOf(v.barred), "volume %s: %s", v.dir, v.barred)
 	}
 }
 
 // judgeOverlaps looks for what shares a volume's directory on one host.
-func judgeOverlaps(f *findings, v volumeSight) {
+func judgeOverlaps(f *findings, v volumeFacts) {
 	if len(v.others) > 0 {
 		f.no("volumes", "give each workload a directory of its own, or mark the volume :shared if every host sees the same files; remove a workload that has ended",
 			"the directory of volume %s also has a volume of workload %s", v.dir, some(v.others))
@@ -72,7 +72,7 @@ func judgeOverlaps(f *findings, v volumeSight) {
 
 // judgeOwnMounts refuses a target where a volume of the workload is a mount point in another one: that cannot be set
 // aside.
-func judgeOwnMounts(f *findings, v volumeSight) {
+func judgeOwnMounts(f *findings, v volumeFacts) {
 	if len(v.own) > 0 {
 		f.no("volumes", "mount it elsewhere, beside the other volume", "volume %s cannot be set aside, because another one is mounted in it here: %s", v.dir, some(v.own))
 	}

@@ -19,7 +19,7 @@ const (
 type hindrance struct {
 	check  string
 	detail string // what the process does; owner.what follows it
-	mend   string
+	fix    string
 }
 
 // suspect is a hindrance that a process was seen to have.
@@ -56,7 +56,7 @@ func (l *inspection) lasting(ctx context.Context) error {
 	told := map[*hindrance]bool{}
 	for _, s := range l.suspects {
 		if !told[s.hindrance] {
-			f.no(s.check, s.mend, "process %s %s%s", s.owner, s.detail, s.what)
+			f.no(s.check, s.fix, "process %s %s%s", s.owner, s.detail, s.what)
 		}
 		told[s.hindrance] = true
 	}

@@ -11,12 +11,12 @@ import (
 	"drover/internal/proc"
 )
 
-const acceptMend = "see why the program does not accept its connections, and try again when it has"
+const acceptFix = "see why the program does not accept its connections, and try again when it has"
 
 var (
 	corked         = &hindrance{"sockets", "has a corked UDP socket, which CRIU cannot dump", "try again when it has cleared UDP_CORK"}
-	unacceptedUnix = &hindrance{"sockets", "has a unix connection that waits to be accepted, and that CRIU cannot dump: ", acceptMend}
-	unacceptedTCP  = &hindrance{"tcp", "does not accept a connection, which CRIU cannot dump, at ", acceptMend}
+	unacceptedUnix = &hindrance{"sockets", "has a unix connection that waits to be accepted, and that CRIU cannot dump: ", acceptFix}
+	unacceptedTCP  = &hindrance{"tcp", "does not accept a connection, which CRIU cannot dump, at ", acceptFix}
 )
 
 // suspectInternet looks for hindrances in an IP socket, of which fd is a duplicate.

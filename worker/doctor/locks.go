@@ -71,6 +71,6 @@ func judgeLocks(f *findings, s seen) {
 			s.sharedLocks[0], s.sharedLocks[0].what)
 	}
 	if len(s.leases) > 0 {
-		f.no("locks", filelock.LeaseMend, "a move would break the write lease of process %s on %s", s.leases[0], s.leases[0].what)
+		f.no("locks", filelock.LeaseFix, "a move would break the write lease of process %s on %s", s.leases[0], s.leases[0].what)
 	}
 }

@@ -32,8 +32,8 @@ type place struct {
 	facts    workerapi.HostFacts
 	cpu      workerapi.CPU
 	here     []workload.Status         // this host's workloads
-	volumes  []volumeSight             // the volumes that are carried, as their directories are here
-	found    []foundSight              // those of them that were found
+	volumes  []volumeFacts             // the volumes that are carried, as their directories are here
+	found    []foundFacts              // those of them that were found
 	files    map[string]workerapi.File // those of the inventory that are here; BuildID only where it was asked for
 	dirs     map[string]bool           // the root and volume directories, whether they are here
 	packages map[string]string         // which package brings a file that is wrong here

@@ -18,9 +18,9 @@ import (
 	"drover/worker/internal/files/volumes"
 )
 
-// volumeSight is what a host has at the directory of a volume whose files are carried: plain data for
+// volumeFacts is what a host has at the directory of a volume whose files are carried: plain data for
 // judgeSourceVolumes and judgeTargetVolumes.
-type volumeSight struct {
+type volumeFacts struct {
 	dir     string
 	barred  error             // why the worker will not go there
 	disk    disk              // that its files lie or will lie on
@@ -36,8 +36,8 @@ type volumeSight struct {
 
 // lookAtVolumes looks at the directories of the volumes that are carried with the workload. here are the workloads of
 // this host; mine says whether a process belongs to the workload.
-func lookAtVolumes(ctx context.Context, spec workload.Spec, here []workload.Status, mine func(pid int) bool) ([]volumeSight, error) {
-	var all []volumeSight
+func lookAtVolumes(ctx context.Context, spec workload.Spec, here []workload.Status, mine func(pid int) bool) ([]volumeFacts, error) {
+	var all []volumeFacts
 	var places []mounts.Place
 	var dirs []string
 	m, err := mounts.Own()
@@ -53,7 +53,7 @@ func lookAtVolumes(ctx context.Context, spec workload.Spec, here []workload.Stat
 		if !ok {
 			return nil, errs.New(errs.Failed, "the mount that volume %s is on is not among this host's mounts", v.Host)
 		}
-		s := volumeSight{dir: v.Host, inner: volumes.IsInner(v, spec.Volumes), others: neighbours(spec.Name, path, here, m)}
+		s := volumeFacts{dir: v.Host, inner: volumes.IsInner(v, spec.Volumes), others: neighbours(spec.Name, path, here, m)}
 		s.barred, s.disk = owned.Reachable(filepath.Dir(v.Host)), diskOf(path)
 		if o, ok := originOf("/", m, path); ok && isDistributed(&o) {
 			s.origin = &o
@@ -84,7 +84,7 @@ func lookAtVolumes(ctx context.Context, spec workload.Spec, here []workload.Stat
 }
 
 // measureVolumes counts what is in the directories.
-func measureVolumes(ctx context.Context, all []volumeSight) error {
+func measureVolumes(ctx context.Context, all []volumeFacts) error {
 	for i := range all {
 		if all[i].inner {
 			continue // it is counted with the outer one

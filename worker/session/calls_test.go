@@ -98,7 +98,7 @@ func TestOnlyTheSourceOfAnOpenMigrationGetsIn(t *testing.T) {
 	if _, err := p.target.Open(t.Context(), p.request(migration.Target)); err != nil {
 		t.Fatal(err)
 	}
-	knock := func(sent pki.Transfer) error {
+	connect := func(sent pki.Transfer) error {
 		here, there := net.Pipe()
 		defer here.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -119,12 +119,12 @@ func TestOnlyTheSourceOfAnOpenMigrationGetsIn(t *testing.T) {
 	} {
 		sent := good
 		c.change(&sent)
-		if err := knock(sent); errs.KindOf(err) != c.want {
+		if err := connect(sent); errs.KindOf(err) != c.want {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
 	p.abort()
-	if err := knock(good); errs.KindOf(err) != errs.Conflict {
+	if err := connect(good); errs.KindOf(err) != errs.Conflict {
 		t.Errorf("the source of a migration that has ended: %v", err)
 	}
 }

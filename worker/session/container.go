@@ -44,7 +44,7 @@ func (s *source) sendRecords(ctx context.Context) error {
 // aboutContainer opens a file channel to the target and runs talk on it. It does nothing unless the tree is a
 // container.
 func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.SourceContainer, io.ReadWriter) error) error {
-	c, ok := s.lent.(tree.SourceContainer)
+	c, ok := s.tree.(tree.SourceContainer)
 	if !ok || !s.req.Spec.Traits().Imported {
 		return nil
 	}

@@ -46,7 +46,7 @@ func TestADryRunSendsTwoRoundsAndFreezesNothing(t *testing.T) {
 		}
 	}
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 	p.retry() // and the real one goes through
 }
 
@@ -69,6 +69,6 @@ func TestADryRunThatNobodyWaitsForIsUndone(t *testing.T) {
 			}
 		}
 		p.livesOnlyOn("alpha")
-		p.nothingIsLent()
+		p.nothingIsClaimed()
 	}
 }

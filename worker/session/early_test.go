@@ -56,7 +56,7 @@ func TestATreeWhoseDumpFailsIsReachableBeforeItsFilesAreSent(t *testing.T) {
 				close(sent)
 				p.abort()
 				p.livesOnlyOn("alpha")
-				p.nothingIsLent()
+				p.nothingIsClaimed()
 				return
 			}
 			p.world.Fail("alpha:dump-on", nil)
@@ -110,7 +110,7 @@ func TestAStrictSourceCallsOffACutOverThatTakesMuchLongerThanAllowed(t *testing.
 	}
 	p.abort()
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 }
 
 func TestACutOverIsCalledOffWhenNothingArrivesAnyMore(t *testing.T) {
@@ -125,7 +125,7 @@ func TestACutOverIsCalledOffWhenNothingArrivesAnyMore(t *testing.T) {
 	p.network.Heal("alpha", "beta")
 	p.abort()
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 }
 
 func TestAHeldTreeGoesOnBeforeItsTrackerIsDetached(t *testing.T) {
@@ -139,5 +139,5 @@ func TestAHeldTreeGoesOnBeforeItsTrackerIsDetached(t *testing.T) {
 	}()
 	p.abort()
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 }

@@ -59,7 +59,7 @@ func (p *pair) carryOut(v migration.Verdict) {
 	if v == migration.Abort {
 		p.abort()
 		p.livesOnlyOn("alpha")
-		p.nothingIsLent()
+		p.nothingIsClaimed()
 		return
 	}
 	p.decide(p.target, v)
@@ -69,8 +69,8 @@ func (p *pair) carryOut(v migration.Verdict) {
 	p.livesOnlyOn("beta")
 }
 
-// nothingIsLent checks that a migration has left no claim on either host.
-func (p *pair) nothingIsLent() {
+// nothingIsClaimed checks that a migration has left no claim on either host.
+func (p *pair) nothingIsClaimed() {
 	p.t.Helper()
 	if p.alpha.Busy(name) || p.beta.Busy(name) || p.target.Reserved() != 0 {
 		p.t.Errorf("left: alpha lent %v, beta lent %v, %d bytes promised", p.alpha.Busy(name), p.beta.Busy(name), p.target.Reserved())
@@ -85,7 +85,7 @@ func TestAnEngineThatDiesWhileItWaitsForTheImagesIsStartedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.abort()
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 }
 
 func TestWhateverFailsBeforeTheVerdictTheSourceRunsOn(t *testing.T) {
@@ -107,7 +107,7 @@ func TestWhateverFailsBeforeTheVerdictTheSourceRunsOn(t *testing.T) {
 			}
 			p.abort()
 			p.livesOnlyOn("alpha")
-			p.nothingIsLent()
+			p.nothingIsClaimed()
 			p.world.Fail(step, nil)
 			p.retry()
 		})
@@ -166,7 +166,7 @@ func TestAbortAtEveryPointLeavesTheSourceAsItWas(t *testing.T) {
 			c.do(p)
 			p.abort()
 			p.livesOnlyOn("alpha")
-			p.nothingIsLent()
+			p.nothingIsClaimed()
 			p.abort() // again
 			p.livesOnlyOn("alpha")
 			p.retry()
@@ -190,7 +190,7 @@ func TestAnUndoThatFailsIsDoneWhenItIsAskedForAgain(t *testing.T) {
 			p.world.Fail(step, nil)
 			p.abort()
 			p.livesOnlyOn("alpha")
-			p.nothingIsLent()
+			p.nothingIsClaimed()
 		})
 	}
 }
@@ -234,7 +234,7 @@ func TestAHeldTargetWhoseEngineDiesHasNeverRun(t *testing.T) {
 	p.decide(p.target, migration.Reclaim)
 	p.decide(p.source, migration.Reclaim)
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 }
 
 func TestAHeldSourceWhoseEngineDiesStaysHeldAndStillObeys(t *testing.T) {
@@ -344,7 +344,7 @@ func TestATreeThatCannotBeDumpedAtAnyMomentRunsOn(t *testing.T) {
 	}
 	p.abort()
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 }
 
 func TestATreeWhoseMemoryCannotBeLeftOutMovesWhole(t *testing.T) {

@@ -32,8 +32,8 @@ type incoming struct {
 	shared      *sharedmem.Memory
 	begun       chan struct{}     // closed after shared.Begin
 	spaces      uint32            // opened so far
-	take        func(pace.Stance) // sets the target's stance
-	told        time.Time         // when the source last sent its stance
+	take        func(pace.Stance) // sets the target's priority
+	told        time.Time         // when the source last sent its priority
 	since       time.Time         // upper bound on when the tree was frozen
 }
 
@@ -183,7 +183,7 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 
 // noteStatus applies a status message from the source.
 func (in *incoming) noteStatus(r sourceStatus) {
-	if s := r.Stance; s != nil {
+	if s := r.Priority; s != nil {
 		in.told = time.Now()
 		in.take(min(max(*s, pace.Yielding), pace.Hurrying))
 		return

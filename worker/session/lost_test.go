@@ -14,7 +14,7 @@ func (p *pair) reclaimed() {
 	p.decide(p.target, migration.Reclaim)
 	p.decide(p.source, migration.Reclaim)
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 }
 
 func TestATargetWhoseEngineDiesAtItsReleaseIsMadeDead(t *testing.T) {

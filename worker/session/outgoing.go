@@ -41,12 +41,12 @@ const (
 	wantsFiles   = 32 // it lacks programs or the root, and reports which (link.ChannelFiles)
 )
 
-// sourceStatus is sent whenever the source changes its stance, and at the end of the stream. Older targets use only the
-// final one.
+// sourceStatus is sent whenever the source changes its priority, and at the end of the stream. Older targets use only
+// the final one.
 type sourceStatus struct {
 	FrozenFor time.Duration `json:"frozen_for_ns"`        // time since the freeze
-	RanFor    time.Duration `json:"ran_for_ns,omitempty"` // from the last stance message to the freeze
-	Stance    *pace.Stance  `json:"stance,omitempty"`
+	RanFor    time.Duration `json:"ran_for_ns,omitempty"` // from the last priority message to the freeze
+	Priority  *pace.Stance  `json:"stance,omitempty"`
 }
 
 // outgoing turns the output of the engine and the tracker into a page stream.
@@ -57,8 +57,8 @@ type outgoing struct {
 	whole   bool               // all memory must go into the target's images (engine.Options.ShadowStack)
 }
 
-// newOutgoing opens the stream to the target. ctx bounds the opening, and life the stream itself.
-func (s *source) newOutgoing(ctx, life context.Context) (*outgoing, error) {
+// newOutgoing opens the stream to the target. ctx bounds the opening, and lifetime the stream itself.
+func (s *source) newOutgoing(ctx, lifetime context.Context) (*outgoing, error) {
 	dial := func(ctx context.Context) (io.ReadWriteCloser, error) {
 		conn, err := s.host.cfg.Dial(ctx, link.ChannelPages, s.req.Target, transferOf(s.req), s.req.Permit)
 		if err != nil {
@@ -71,10 +71,10 @@ func (s *source) newOutgoing(ctx, life context.Context) (*outgoing, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &outgoing{limiter: transfer.NewLimiter(s.req.Options.Bandwidth), whole: s.lent.Options().ShadowStack}
-	life, o.cut = context.WithCancel(life)
+	o := &outgoing{limiter: transfer.NewLimiter(s.req.Options.Bandwidth), whole: s.tree.Options().ShadowStack}
+	lifetime, o.cut = context.WithCancel(lifetime)
 	defer context.AfterFunc(ctx, o.cut)()
-	o.Sender, err = transfer.NewSender(life, conn, transfer.SenderConfig{
+	o.Sender, err = transfer.NewSender(lifetime, conn, transfer.SenderConfig{
 		Migration: s.req.Migration, Epoch: s.req.Epoch, Compression: s.req.Options.Compression, Limiter: o.limiter, Redial: dial,
 		Features: takesChanges | takesShared | namesShared | takesTmpfs | tellsFiles | wantsFiles | transfer.InPlace,
 	})

@@ -13,18 +13,18 @@ import (
 	"drover/worker/internal/tree/cgroup"
 )
 
-// pacer applies a stance to one side of a move. It is safe for concurrent use.
+// pacer applies a priority to one side of a move. It is safe for concurrent use.
 type pacer struct {
 	pressAt time.Time // from then on it presses instead of yielding
 
-	mu     sync.Mutex
-	stance pace.Stance
-	nice   *pace.Nice
-	group  string
-	yield  *pace.CPU
-	lasts  context.Context // cancelled when the stance changes
-	leave  func()          // nil without a stance
-	ended  bool
+	mu       sync.Mutex
+	priority pace.Stance
+	nice     *pace.Nice
+	group    string
+	yield    *pace.CPU
+	lasts    context.Context // cancelled when the priority changes
+	leave    func()          // nil without a priority
+	ended    bool
 }
 
 // halfDeadline returns when a move that starts now has used half of its time. Yielding further could let it fail.
@@ -39,7 +39,7 @@ var workloadsGroup = sync.OnceValue(func() string {
 	return string(cgroup.For(mount, ""))
 })
 
-// take changes the stance, and reports whether it is a new one. group is the tree's cgroup.
+// take changes the priority, and reports whether it is a new one. group is the tree's cgroup.
 func (p *pacer) take(nice *pace.Nice, s pace.Stance, group string) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -51,7 +51,7 @@ func (p *pacer) takeLocked(s pace.Stance) (changed bool) {
 	if s == pace.Yielding && time.Now().After(p.pressAt) {
 		s = pace.Pressing
 	}
-	if p.ended || p.leave != nil && p.stance == s {
+	if p.ended || p.leave != nil && p.priority == s {
 		return false
 	}
 	if p.leave != nil {
@@ -59,12 +59,12 @@ func (p *pacer) takeLocked(s pace.Stance) (changed bool) {
 	}
 	lasts, cancel := context.WithCancel(context.Background())
 	end := p.nice.Take(s)
-	p.stance, p.yield, p.lasts = s, pace.Yield(s, p.group, workloadsGroup()), lasts
+	p.priority, p.yield, p.lasts = s, pace.Yield(s, p.group, workloadsGroup()), lasts
 	p.leave = func() { cancel(); end() }
 	return true
 }
 
-// end drops the stance permanently. Idempotent.
+// end drops the priority permanently. Idempotent.
 func (p *pacer) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,11 +77,11 @@ func (p *pacer) end() {
 func (p *pacer) wait() time.Duration {
 	p.mu.Lock()
 	if p.leave != nil {
-		p.takeLocked(p.stance) // pressAt may have passed within the round
+		p.takeLocked(p.priority) // pressAt may have passed within the round
 	}
 	yield, lasts := p.yield, p.lasts
 	p.mu.Unlock()
-	waited, _ := yield.Wait(lasts) // a new stance ends the wait
+	waited, _ := yield.Wait(lasts) // a new priority ends the wait
 	return waited
 }
 

@@ -15,8 +15,8 @@ func TestAMoveStopsYieldingAfterHalfOfItsDeadline(t *testing.T) {
 		defer p.end()
 		want := func(s pace.Stance, when string) {
 			t.Helper()
-			if p.wait(); p.stance != s {
-				t.Errorf("%s the stance is %d, want %d", when, p.stance, s)
+			if p.wait(); p.priority != s {
+				t.Errorf("%s the stance is %d, want %d", when, p.priority, s)
 			}
 		}
 		p.take(nil, pace.Yielding, group)

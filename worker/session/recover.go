@@ -85,9 +85,9 @@ func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 	retry(r.ctx, 0, func() (over bool) {
 		ctx, cancel := context.WithTimeout(r.ctx, actTimeout)
 		defer cancel()
-		lent, reservation, err := r.cfg.Trees.Find(ctx, p.Req.Migration)
+		sourceTree, reservation, err := r.cfg.Trees.Find(ctx, p.Req.Migration)
 		if err == nil || errs.KindOf(err) == errs.NotFound {
-			r.takeUpFound(s, p, lent, reservation)
+			r.takeUpFound(s, p, sourceTree, reservation)
 			return true
 		}
 		// The tree's state is unknown, including whether it is held.
@@ -109,12 +109,12 @@ func (r *Registry) takeUp(s *session, p *rules.Past, tried func()) {
 }
 
 // takeUpFound recovers a session from its tree or reservation (nil if gone), and carries out any pending verdict.
-func (r *Registry) takeUpFound(s *session, p *rules.Past, lent tree.SourceTree, reservation tree.Reservation) {
+func (r *Registry) takeUpFound(s *session, p *rules.Past, sourceTree tree.SourceTree, reservation tree.Reservation) {
 	ctx, free, err := s.beginAction(r.ctx)
 	if err != nil { // the worker is shutting down
 		return
 	}
-	s.takeUp(ctx, p, lent, reservation)
+	s.takeUp(ctx, p, sourceTree, reservation)
 	free()
 	if p.Ruling.Verdict != migration.Undecided && !s.snapshot().Ruled {
 		if _, err := r.rule(r.ctx, s, p.Ruling.Verdict, p.Ruling.Epoch); err != nil {
@@ -154,11 +154,11 @@ func (r *Registry) compact() error {
 }
 
 // takeUp derives the session's side and state from its history and from what the keeper holds.
-func (s *session) takeUp(ctx context.Context, p *rules.Past, lent tree.SourceTree, reservation tree.Reservation) {
+func (s *session) takeUp(ctx context.Context, p *rules.Past, sourceTree tree.SourceTree, reservation tree.Reservation) {
 	var found rules.Found
 	switch {
-	case p.Req.Role == migration.Source && lent != nil:
-		found = rules.Found{Tree: true, Hold: lent.Hold() != nil}
+	case p.Req.Role == migration.Source && sourceTree != nil:
+		found = rules.Found{Tree: true, Hold: sourceTree.Hold() != nil}
 	case p.Req.Role == migration.Target && reservation != nil:
 		found = rules.Found{Tree: true, Hold: reservation.Hold() != nil}
 	}
@@ -174,7 +174,7 @@ func (s *session) takeUp(ctx context.Context, p *rules.Past, lent tree.SourceTre
 	case !found.Tree:
 		s.side = gone{s}
 	case p.Req.Role == migration.Source:
-		resumeSource(ctx, s, lent, p, up.Program)
+		resumeSource(ctx, s, sourceTree, p, up.Program)
 		return
 	default:
 		resumeTarget(ctx, s, reservation, p, up.Program)
@@ -195,9 +195,9 @@ func (s *session) why(w rules.Why) *errs.Error {
 	return err
 }
 
-func resumeSource(ctx context.Context, s *session, lent tree.SourceTree, p *rules.Past, program rules.Program) {
+func resumeSource(ctx context.Context, s *session, sourceTree tree.SourceTree, p *rules.Past, program rules.Program) {
 	src := newSource(s)
-	s.side, src.lent, src.hold = src, lent, lent.Hold()
+	s.side, src.tree, src.hold = src, sourceTree, sourceTree.Hold()
 	if now := s.snapshot(); now.Holds && now.FrozenAt.IsZero() {
 		src.setFrozen(time.Now())
 	}
@@ -218,7 +218,7 @@ func resumeSource(ctx context.Context, s *session, lent tree.SourceTree, p *rule
 // resume removes any throttle and runs the source's recovery program.
 func (s *source) resume(ctx context.Context, p *rules.Past, program rules.Program) error {
 	if p.Throttled != nil { // so only throttle pulses froze it; it is returned below
-		if err := s.lent.Unthrottle(p.Throttled.Before); err != nil {
+		if err := s.tree.Unthrottle(p.Throttled.Before); err != nil {
 			return errs.New(errs.KindOf(err), "remove the tree's throttle: %w", err)
 		}
 		p.Throttled = nil

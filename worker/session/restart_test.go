@@ -36,7 +36,7 @@ func TestARestartBeforeTheFreezeLeavesTheSourceRunning(t *testing.T) {
 			}
 			p.abort()
 			p.livesOnlyOn("alpha")
-			p.nothingIsLent()
+			p.nothingIsClaimed()
 			p.retry()
 		})
 	}
@@ -58,7 +58,7 @@ func TestASourceThatCannotRemoveItsImagesSaysAllTheSameThatItFailed(t *testing.T
 	p.restart("alpha")
 	p.abort()
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 }
 
 // A tree that cannot be resumed does not block the others, and is retried with or without a verdict.
@@ -88,7 +88,7 @@ func TestATreeThatCannotBeTakenUpKeepsNoWorkerFromTheOthers(t *testing.T) {
 				}
 				p.abort()
 				p.livesOnlyOn("alpha")
-				p.nothingIsLent()
+				p.nothingIsClaimed()
 			})
 		}
 	}
@@ -117,7 +117,7 @@ func TestAJournalThatCannotBeShortenedKeepsNoWorkerFromItsTrees(t *testing.T) {
 	p.restart("alpha")
 	p.abort()
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 }
 
 func TestARestartWhileHeldHoldsUntilTheVerdict(t *testing.T) {
@@ -136,7 +136,7 @@ func TestARestartWhileHeldHoldsUntilTheVerdict(t *testing.T) {
 				if v == migration.Abort {
 					p.abort()
 					p.livesOnlyOn("alpha")
-					p.nothingIsLent()
+					p.nothingIsClaimed()
 					return
 				}
 				p.decide(p.target, v)

@@ -29,12 +29,12 @@ type source struct {
 	*session
 	limits cutover.Limits
 	final  migration.FinalState
-	lent   tree.SourceTree
+	tree   tree.SourceTree
 	dir    string // this migration's images, on tmpfs
 
 	pacer     pacer
-	stance    pace.Stance
-	told      time.Time // when the stance was last sent
+	priority  pace.Stance
+	told      time.Time // when the priority was last sent
 	tracker   track.Tracker
 	rounds    []cutover.Round   // the latest finished rounds
 	caughtUp  []workerapi.Round // the catch-up rounds, until they are published
@@ -76,10 +76,10 @@ func newSource(s *session) *source {
 
 // lend borrows the tree.
 func (s *source) lend(ctx context.Context) (err error) {
-	if s.lent, err = s.host.cfg.Trees.Lend(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration); err != nil {
+	if s.tree, err = s.host.cfg.Trees.Lend(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration); err != nil {
 		return errs.New(errs.KindOf(err), "acquire the tree for the migration: %w", err)
 	}
-	if l, ok := s.lent.(tree.Extensible); ok {
+	if l, ok := s.tree.(tree.Extensible); ok {
 		return l.AddFound(ctx, s.req.Spec.Found())
 	}
 	return nil
@@ -92,13 +92,13 @@ func (s *source) connect(ctx context.Context) error {
 		return errs.New(errs.Failed, "make image directory: %w", err)
 	}
 	var err error
-	if s.tracker, err = s.host.cfg.Tracker(ctx, s.req.Options.Tracker, s.lent, rounds); err != nil {
+	if s.tracker, err = s.host.cfg.Tracker(ctx, s.req.Options.Tracker, s.tree, rounds); err != nil {
 		return errs.New(errs.KindOf(err), "track dirty pages: %w", err)
 	}
 	if s.out, err = s.newOutgoing(ctx, s.host.ctx); err != nil {
 		return err
 	}
-	if err := s.out.announceShared(track.FindShared(s.lent.Tree()).Pieces()); err != nil {
+	if err := s.out.announceShared(track.FindShared(s.tree.Tree()).Pieces()); err != nil {
 		return errs.New(errs.KindOf(err), "send the list of shared memory: %w", err)
 	}
 	own := max(0, s.req.Options.Resolved().Bandwidth)
@@ -116,7 +116,7 @@ func (s *source) work(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.out.cut)()
 	defer s.pacer.end()
 	defer context.AfterFunc(ctx, s.pacer.end)()
-	if err := s.takeStance(s.yielding()); err != nil {
+	if err := s.setPriority(s.yielding()); err != nil {
 		return err
 	}
 	if err := s.supply(ctx); err != nil {
@@ -131,13 +131,13 @@ func (s *source) work(ctx context.Context) error {
 	if _, err := s.run(ctx, rules.Copying); err != nil {
 		return err
 	}
-	if err := s.takeStance(pace.Hurrying); err != nil {
+	if err := s.setPriority(pace.Hurrying); err != nil {
 		return err
 	}
 	return s.cutOver(ctx)
 }
 
-// yielding returns the stance for ordinary rounds, in which the hosts' other programs have priority.
+// yielding returns the priority for ordinary rounds, in which the hosts' other programs come first.
 func (s *source) yielding() pace.Stance {
 	if s.req.Options.Policy == migration.MustMove {
 		return pace.Pressing
@@ -145,13 +145,13 @@ func (s *source) yielding() pace.Stance {
 	return pace.Yielding
 }
 
-// takeStance sets the stance on both hosts.
-func (s *source) takeStance(to pace.Stance) error {
-	if s.stance = to; !s.pacer.take(s.host.cfg.Nice, to, s.lent.Tree().Cgroup) {
+// setPriority sets the priority on both hosts.
+func (s *source) setPriority(to pace.Stance) error {
+	if s.priority = to; !s.pacer.take(s.host.cfg.Nice, to, s.tree.Tree().Cgroup) {
 		return nil
 	}
 	s.told = time.Now()
-	return s.out.tell(sourceStatus{Stance: &to})
+	return s.out.tell(sourceStatus{Priority: &to})
 }
 
 // do executes one of the source's ops.
@@ -162,7 +162,7 @@ func (s *source) do(ctx context.Context, op rules.Op) error {
 	case rules.Connect:
 		return s.connect(ctx)
 	case rules.Disarm:
-		return s.lent.Disarm(ctx)
+		return s.tree.Disarm(ctx)
 	case rules.Copy:
 		return s.copyRounds(ctx)
 	case rules.Dump:
@@ -194,29 +194,29 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 			err = s.hold.Abort(ctx)
 		}
 	case rules.Unfence:
-		err = s.lent.Unfence(ctx)
+		err = s.tree.Unfence(ctx)
 	case rules.Thaw:
-		if err = s.lent.Thaw(ctx); err == nil {
+		if err = s.tree.Thaw(ctx); err == nil {
 			s.update(func(*rules.Session) { s.thawedAt = time.Now() })
 		}
 	case rules.Return:
 		s.ending.Wait()
 		s.host.Forget(s.req.Spec.Name) // the tree stays here
-		err = s.lent.Return(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
+		err = s.tree.Return(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
 	case rules.EndTree:
 		err = engine.ErrLost // the keeper lost the hold; the frozen cgroup still holds the tree
 		if s.hold != nil {
 			_, err = s.hold.Commit(ctx)
 		}
 	case rules.Kill:
-		err = s.lent.Engine().Kill(ctx, s.lent.Tree())
+		err = s.tree.Engine().Kill(ctx, s.tree.Tree())
 	case rules.Freeze:
-		err = s.lent.Freeze(ctx)
+		err = s.tree.Freeze(ctx)
 	case rules.Fence:
-		err = s.lent.Fence(ctx)
+		err = s.tree.Fence(ctx)
 	case rules.Leave:
 		s.ending.Wait()
-		err = s.lent.Leave(ctx, s.final)
+		err = s.tree.Leave(ctx, s.final)
 	case rules.DropImages:
 		return removeImages(s.dir)
 	default:

@@ -41,7 +41,7 @@ func (s *source) fillCache() {
 		defer stop()
 		defer s.host.cfg.Nice.Take(pace.Yielding)()
 		begun := time.Now()
-		pages, err := c.read(ctx, filepath.Join(s.dir, "dump"), s.lent)
+		pages, err := c.read(ctx, filepath.Join(s.dir, "dump"), s.tree)
 		s.log.Info("the tree's pages have been read into the cache", "pages", pages.Pages(), "took", time.Since(begun), "error", err)
 		c.entry.Finish(pages)
 	})
@@ -58,7 +58,7 @@ func (c *caching) end() {
 
 // read collects the pages in the images in dir and those that the images omit, until room runs out or ctx is done. An
 // error explains why some are missing.
-func (c *caching) read(ctx context.Context, dir string, lent tree.SourceTree) (*transfer.Kept, error) {
+func (c *caching) read(ctx context.Context, dir string, sourceTree tree.SourceTree) (*transfer.Kept, error) {
 	spaces, err := image.Spaces(dir)
 	if err != nil {
 		return nil, errs.New(errs.Failed, "read images: %w", err)
@@ -78,7 +78,7 @@ func (c *caching) read(ctx context.Context, dir string, lent tree.SourceTree) (*
 	if all == 0 { // CRIU streamed the memory, so no pagemap is here
 		return nil, nil
 	}
-	memory, err := lent.Memory()
+	memory, err := sourceTree.Memory()
 	if err != nil {
 		return nil, errs.New(errs.KindOf(err), "open the tree's memory: %w", err)
 	}

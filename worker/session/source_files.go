@@ -18,7 +18,7 @@ import (
 // mirrored returns the tree as a Mirrored if the target accepts partial file changes. Older targets get changed files
 // whole.
 func (s *source) mirrored() (tree.Mirrored, bool) {
-	m, ok := s.lent.(tree.Mirrored)
+	m, ok := s.tree.(tree.Mirrored)
 	return m, ok && s.out.Features()&takesChanges != 0
 }
 
@@ -28,7 +28,7 @@ const leastDigests = 8 << 20
 // ask starts asking which of the tree's files the target already has. It runs while the memory is being sent.
 func (s *source) ask(ctx context.Context) {
 	_, ok := s.mirrored()
-	asker, can := s.lent.(tree.Asker)
+	asker, can := s.tree.(tree.Asker)
 	if !ok || !can || s.req.DryRun || s.out.Features()&tellsFiles == 0 {
 		return
 	}
@@ -68,7 +68,7 @@ func (s *source) carry(ctx context.Context, look mirror.Look) (cutover.Files, er
 	}
 	m, ok := s.mirrored()
 	if !ok {
-		return cutover.Files{}, s.lent.Carry(ctx, s.out.carry)
+		return cutover.Files{}, s.tree.Carry(ctx, s.out.carry)
 	}
 	if look.When == mirror.Running {
 		if _, err := s.tmpfs(m); err != nil {

@@ -16,7 +16,7 @@ const gateTries = 5
 
 // shutGate holds back the tree's new connections until open is called. A frozen tree does not wait for open.
 func (s *source) shutGate() (open func()) {
-	gated, ok := s.lent.(tree.Gated)
+	gated, ok := s.tree.(tree.Gated)
 	if !ok {
 		return func() {}
 	}

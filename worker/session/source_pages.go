@@ -79,7 +79,7 @@ func (s *source) round(ctx context.Context) error {
 	if was := s.progress().Tracker; stats.Fallback != "" && (was != s.tracker.Name() || n == 1) {
 		s.publish(stats.Fallback, func(st *workerapi.SessionState) { st.Progress.Tracker = s.tracker.Name() })
 	}
-	s.rounds = append(s.rounds, cutover.Round{Since: since, Throttle: throttle, Limit: s.progress().Limit, Paced: paced, Closing: s.stance == pace.Closing, Files: files, Round: workerapi.Round{
+	s.rounds = append(s.rounds, cutover.Round{Since: since, Throttle: throttle, Limit: s.progress().Limit, Paced: paced, Closing: s.priority == pace.Closing, Files: files, Round: workerapi.Round{
 		N: n, Track: stats, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
 	}})
 	last := &s.rounds[len(s.rounds)-1]
@@ -107,10 +107,10 @@ func (s *source) round(ctx context.Context) error {
 // load measures other programs' load before a round. A closing round has no time for that, and takes the lower of the
 // two readings before it.
 func (s *source) load() float64 {
-	if n := len(s.rounds); n >= 2 && s.stance == pace.Closing {
+	if n := len(s.rounds); n >= 2 && s.priority == pace.Closing {
 		return min(s.rounds[n-1].Load, s.rounds[n-2].Load)
 	}
-	return pace.Load(s.lent.Tree().Cgroup)
+	return pace.Load(s.tree.Tree().Cgroup)
 }
 
 // finalRound reports the catch-up rounds and the pass in the freeze.
@@ -213,8 +213,8 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 		}
 		served <- err
 	}()
-	hold, err := s.lent.Engine().Dump(ctx, engine.DumpRequest{
-		Tree: s.lent.Tree(), Options: s.lent.Options(), FinalState: s.final,
+	hold, err := s.tree.Engine().Dump(ctx, engine.DumpRequest{
+		Tree: s.tree.Tree(), Options: s.tree.Options(), FinalState: s.final,
 		Images: dir, Parent: s.tracker.Parent(), Pages: theirs,
 		AtFreeze: func(frozen context.Context) error { return s.atFreeze(ctx, frozen) },
 	})
@@ -249,7 +249,7 @@ func (s *source) atFreeze(ctx, frozen context.Context) error {
 	if s.lazy() {
 		s.early = s.sendEarly(ctx)
 	}
-	if err := s.lent.Fence(frozen); err != nil {
+	if err := s.tree.Fence(frozen); err != nil {
 		return err
 	}
 	if err := s.checkStranded(); err != nil {

@@ -27,11 +27,11 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 	s.ask(ctx)
 	asked, recordsDue := false, s.req.Spec.Traits().Imported
 	for state := (cutover.State{}); ; {
-		stance := s.yielding()
+		priority := s.yielding()
 		if !asked && state.Closes(s.limits, s.rounds) {
-			stance = pace.Closing
+			priority = pace.Closing
 		}
-		if err := s.takeStance(stance); err != nil {
+		if err := s.setPriority(priority); err != nil {
 			return err
 		}
 		if err := s.round(ctx); err != nil {
@@ -137,7 +137,7 @@ func (s *source) mayThrottle() (err error) {
 		s.publish("the tree cannot be slowed down: the softdirty tracker needs it unfrozen", func(*workerapi.SessionState) {})
 		return nil
 	}
-	if s.throttle, err = s.lent.Throttle(); err != nil {
+	if s.throttle, err = s.tree.Throttle(); err != nil {
 		return errs.New(errs.KindOf(err), "prepare to throttle %s: %w", s.req.Spec.Name, err)
 	}
 	return nil

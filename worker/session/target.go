@@ -102,8 +102,8 @@ type channel struct {
 	ended chan error // the result of serving it
 }
 
-// takeStance applies the stance that the source sent.
-func (t *target) takeStance(s pace.Stance) { t.pacer.take(t.host.cfg.Nice, s, t.reservation.Cgroup()) }
+// setPriority applies the priority that the source sent.
+func (t *target) setPriority(s pace.Stance) { t.pacer.take(t.host.cfg.Nice, s, t.reservation.Cgroup()) }
 
 // decided signals that a verdict has been carried out.
 func (t *target) decided() {
@@ -154,7 +154,7 @@ func (t *target) tellFiles(ctx context.Context, conn net.Conn) error {
 // work receives the copy, rebuilds the tree from it and holds it.
 func (t *target) work(ctx context.Context) error {
 	defer close(t.copied)
-	in := &incoming{ctx: ctx, reservation: t.reservation, migration: t.req.Migration, epoch: t.req.Epoch, tree: t.req.Inventory.Memory(), room: t.host.memory.StoreRoom(t.req.Migration), take: t.takeStance}
+	in := &incoming{ctx: ctx, reservation: t.reservation, migration: t.req.Migration, epoch: t.req.Epoch, tree: t.req.Inventory.Memory(), room: t.host.memory.StoreRoom(t.req.Migration), take: t.setPriority}
 	in.shared, in.begun = sharedmem.New(t.req.Inventory.Memory().Distinct), make(chan struct{})
 	in.lean = t.lean
 	defer in.shared.Close()

@@ -74,7 +74,7 @@ func TestAnAbortGivesTheTreeItsTimeBack(t *testing.T) {
 	p.abort()
 	order(t, p.world.Steps(), "alpha:throttle-40", "alpha:throttle-end", "alpha:thaw", "alpha:return")
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 }
 
 func TestASourceThatGivesUpGivesTheTreeItsTimeBack(t *testing.T) {
@@ -102,7 +102,7 @@ func TestAWorkerThatComesBackUndoesAThrottle(t *testing.T) {
 	order(t, p.world.Steps(), "alpha:throttle-40", "alpha:throttle-end", "alpha:unthrottle-as-before", "alpha:thaw", "alpha:return")
 	p.abort()
 	p.livesOnlyOn("alpha")
-	p.nothingIsLent()
+	p.nothingIsClaimed()
 	p.restart("alpha") // and once only
 	if n := count(p.world.Steps(), "alpha:unthrottle-as-before"); n != 1 {
 		t.Errorf("it was undone %d times", n)

@@ -14,8 +14,8 @@ import (
 // findEvery is the polling interval of findUnknown.
 const findEvery = 2 * time.Second
 
-// findUnknown creates a session for each lent tree or reservation that has none. That happens if a damaged journal was
-// moved away, or a failed Open could not be undone. The new session asks for the verdict, and a frozen tree stays
+// findUnknown creates a session for each source tree or reservation that has none. That happens if a damaged journal
+// was moved away, or a failed Open could not be undone. The new session asks for the verdict, and a frozen tree stays
 // frozen until it arrives.
 func (r *Registry) findUnknown() {
 	retry(r.ctx, 0, func() (over bool) {

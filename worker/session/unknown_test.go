@@ -37,7 +37,7 @@ func TestATreeThatNobodyKnowsToBeLentIsGivenBack(t *testing.T) {
 			p.takenUp(p.source)
 			p.abort()
 			p.livesOnlyOn("alpha")
-			p.nothingIsLent()
+			p.nothingIsClaimed()
 		})
 	}
 }

@@ -31,7 +31,7 @@ func wantedBy(reservation tree.Reservation) *workerapi.Wanted {
 
 // supply adds the programs and the root that the target lacks to the rounds.
 func (s *source) supply(ctx context.Context) error {
-	supplier, ok := s.lent.(tree.Supplier)
+	supplier, ok := s.tree.(tree.Supplier)
 	if !ok || s.out.Features()&wantsFiles == 0 {
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 // still needs the verdict, but must not resume the tree. So the coordinators withhold the verdict until the tree's
 // status says Abandoned, and the rollback then leaves the tree fenced.
 
-// abandon fences the address of a lent tree, and has its rollback end in the state Fenced. The caller holds e's turn.
+// abandon fences the address of a source tree, and has its rollback end in the state Fenced. The caller holds e's turn.
 func (h *Host) abandon(ctx context.Context, e *entry, r records.Record) error {
 	if r.IsAbandoned() {
 		return nil
@@ -39,7 +39,7 @@ func isOnlyHeld(r records.Record) bool {
 	return (r.State == workload.HeldState || group.Frozen()) && !group.Empty() && !freezer.Lapsed(r.Place.Cgroup)
 }
 
-// killAbandoned kills a lent tree whose workload has moved on to epoch, and waits until its session has ended.
+// killAbandoned kills a source tree whose workload has moved on to epoch, and waits until its session has ended.
 func (h *Host) killAbandoned(ctx context.Context, e *entry, epoch migration.Epoch) error {
 	done, err := e.take(ctx)
 	if err != nil {

@@ -14,20 +14,20 @@ type heldOutput struct {
 	mu       sync.Mutex
 	wanted   bool             // by the last order
 	stopping bool             // an operator ends the tree: its last packets go out without a point
-	plug     *heldoutput.Plug // nil before this worker's first point with connections
+	queue    *heldoutput.Plug // nil before this worker's first point with connections
 }
 
 // close ends the holding by this process. With flush the packets that wait are sent, else discarded.
 func (o *heldOutput) close(flush bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.plug != nil {
+	if o.queue != nil {
 		if flush {
-			o.plug.Flush()
+			o.queue.Flush()
 		}
-		o.plug.Close()
+		o.queue.Close()
 	}
-	o.plug = nil
+	o.queue = nil
 }
 
 func (o *heldOutput) want(wanted bool) {
@@ -53,10 +53,10 @@ func (o *heldOutput) setStopping(stopping bool) (was bool) {
 func (o *heldOutput) open(netns string) (_ *heldoutput.Plug, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.plug == nil {
-		o.plug, err = heldoutput.Open(netns)
+	if o.queue == nil {
+		o.queue, err = heldoutput.Open(netns)
 	}
-	return o.plug, err
+	return o.queue, err
 }
 
 // HoldOutput sets whether a workload's output waits for restore points. Turning it on takes effect with a later point;
@@ -108,7 +108,7 @@ func (h *Host) releaseOutput(e *entry) error {
 	return h.store.Put(r)
 }
 
-// endHeldOutput frees the plug of a network namespace that is about to be deleted.
+// endHeldOutput frees the queue of a network namespace that is about to be deleted.
 func (h *Host) endHeldOutput(name string) {
 	o := &h.entry(name).output
 	o.want(false)
@@ -124,8 +124,8 @@ func (h *Host) dropAllOutput() {
 	}
 }
 
-// pauseInput prepares a dump with connections, if the output is to be held, and notes in taken.Output what that dump covers.
-// The caller has the turn, and passes the dump's result through resume.
+// pauseInput prepares a dump with connections, if the output is to be held, and notes in taken.Output what that dump
+// covers. The caller has the turn, and passes the dump's result through resume.
 func (t *taker) pauseInput(taken *points.Taken) (resume func(error) error, err error) {
 	e := t.e
 	r := t.h.record(e)

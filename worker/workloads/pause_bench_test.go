@@ -47,8 +47,8 @@ func BenchmarkPauses(b *testing.B) {
 // measurePauses takes restore points of a workload that nobody keeps, and returns how many milliseconds each step took: medians.
 func (h *Host) measurePauses(ctx context.Context, s step) (map[string]float64, error) {
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	taking, err := h.PointsOf(ctx, s.Name, func(_ context.Context, _ string, lent tree.SourceTree, _ string) (track.Tracker, error) {
-		return track.NewWP(lent.Tree(), keeper.StartInjector, log), nil
+	taking, err := h.PointsOf(ctx, s.Name, func(_ context.Context, _ string, source tree.SourceTree, _ string) (track.Tracker, error) {
+		return track.NewWP(source.Tree(), keeper.StartInjector, log), nil
 	})
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 
 var (
 	_ tree.Copy                 = (*reservation)(nil)
+	_ tree.Teller               = (*reservation)(nil)
 	_ tree.Wanting              = (*reservation)(nil)
 	_ tree.ContainerReservation = (*reservation)(nil)
 )

@@ -144,8 +144,8 @@ func (l *sourceTree) Throttle() (tree.Throttle, error) { return cgroup.NewThrott
 // Unthrottle implements tree.SourceTree.
 func (l *sourceTree) Unthrottle(before string) error { return l.group().Unthrottle(before) }
 
-// showState changes a lent tree's state in memory only. That avoids an fsync in the blackout; a restarted worker reads
-// the state from the cgroup.
+// showState changes a source tree's state in memory only. That avoids an fsync in the blackout; a restarted worker
+// reads the state from the cgroup.
 func (l *sourceTree) showState(_ context.Context, s workload.State) error {
 	l.h.store.Change(l.e.name, func(r *records.Record) {
 		if r.Migration == l.id && r.Role == migration.Source && r.Alive() {

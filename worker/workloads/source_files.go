@@ -20,9 +20,12 @@ import (
 )
 
 var (
-	_ tree.Mirrored   = (*sourceTree)(nil)
-	_ tree.Supplier   = (*sourceTree)(nil)
-	_ tree.Extensible = (*sourceTree)(nil)
+	_ tree.Mirrored        = (*sourceTree)(nil)
+	_ tree.Asker           = (*sourceTree)(nil)
+	_ tree.Gated           = (*sourceTree)(nil)
+	_ tree.SourceContainer = (*sourceTree)(nil)
+	_ tree.Supplier        = (*sourceTree)(nil)
+	_ tree.Extensible      = (*sourceTree)(nil)
 )
 
 // outgoing is what a migration has sent of a tree's files. It outlives the sourceTree that began it.

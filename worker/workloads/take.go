@@ -18,7 +18,7 @@ import (
 )
 
 // Tracking makes a tracker of a tree's memory, which may keep images in dir.
-type Tracking func(ctx context.Context, name string, lent tree.SourceTree, dir string) (track.Tracker, error)
+type Tracking func(ctx context.Context, name string, source tree.SourceTree, dir string) (track.Tracker, error)
 
 // taker takes one tree's restore points. It holds no lock between them; a migration first closes it through
 // points.Guard.Pause.

@@ -26,8 +26,8 @@ import (
 )
 
 // watching is a Tracking by the wp tracker.
-func watching(_ context.Context, _ string, lent tree.SourceTree, _ string) (track.Tracker, error) {
-	return track.NewWP(lent.Tree(), keeper.StartInjector, slog.New(slog.NewTextHandler(os.Stderr, nil))), nil
+func watching(_ context.Context, _ string, source tree.SourceTree, _ string) (track.Tracker, error) {
+	return track.NewWP(source.Tree(), keeper.StartInjector, slog.New(slog.NewTextHandler(os.Stderr, nil))), nil
 }
 
 // failing is an engine that fails in the freeze of a dump, when the program's memory and files are being copied: by

@@ -76,7 +76,7 @@ func (r request) serve(ctx context.Context, pidfd int) (a answer, fd int) {
 	case r.Close != nil:
 		err = closeIn(ctx, r.Pid, pidfd, *r.Close, &a)
 	case r.Foothold != 0:
-		err = foothold(ctx, r.Pid, pidfd, r.Foothold, &a)
+		err = mapSite(ctx, r.Pid, pidfd, r.Foothold, &a)
 	case r.Locks != nil:
 		err = lock(ctx, r.Pid, pidfd, r.Locks, &a)
 	case r.Semaphore:

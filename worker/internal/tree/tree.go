@@ -14,7 +14,6 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/files/mirror"
 )
 
 // Host gives a session access to the workloads of this host.
@@ -28,7 +27,7 @@ type Host interface {
 	// Find returns the tree or reservation that a migration had before this worker started, based on what the keeper
 	// still holds. Either may be nil; if both are, the error is errs.NotFound.
 	Find(ctx context.Context, id migration.ID) (SourceTree, Reservation, error)
-	// Parts lists the lent trees and the reservations of all migrations on this host.
+	// Parts lists the source trees and the reservations of all migrations on this host.
 	Parts(ctx context.Context) []Part
 	// Vacate cleans up after a migration whose tree died in a reboot: it removes the tree's files and restores what
 	// they replaced. Idempotent.
@@ -37,7 +36,7 @@ type Host interface {
 	Resign(ctx context.Context, id migration.ID) error
 }
 
-// Part describes a migration's lent tree or reservation on this host.
+// Part describes a migration's source tree or reservation on this host.
 type Part struct {
 	Migration migration.ID
 	Role      migration.Role
@@ -86,36 +85,6 @@ type Throttle interface {
 	How() string
 	Set(percent int) error
 	End(ctx context.Context) error
-}
-
-// Mirrored is a SourceTree that can send just the changed parts of its files, to a Reservation that implements Copy. A
-// migration uses either Mirror or Carry throughout.
-type Mirrored interface {
-	// Mirror writes to out the changes that bring the target's copy of the files up to date, and flushes shared volumes
-	// like Carry. After an error the state of the copy is undefined.
-	Mirror(ctx context.Context, look mirror.Look, out io.Writer) (mirror.Found, error)
-	// Tmpfs finds the tree's own tmpfs mounts and reports whether the set changed since the last call. From then on
-	// Mirror sends their files too, and Options excludes them from the dump.
-	Tmpfs() (changed bool, err error)
-}
-
-// Copy is a Reservation that can apply the output of Mirrored.Mirror.
-type Copy interface {
-	Update(ctx context.Context, in io.Reader) error
-	// InMemory returns the bytes of memory that the received tmpfs files use.
-	InMemory() int64
-}
-
-// Asker is a Mirrored that asks the Teller at the other end of conn for earlier versions of the tree's files, before
-// any is sent. lend grants memory, as in mirror.Look. Ask returns the bytes that the target has; after an error none of
-// them is used.
-type Asker interface {
-	Ask(ctx context.Context, lend func(need int64) int64, conn io.ReadWriter) (bytes int64, err error)
-}
-
-// Teller is a Copy that answers an Asker.
-type Teller interface {
-	Tell(ctx context.Context, conn io.ReadWriter) error
 }
 
 // Filling is the filler's progress.

@@ -9,7 +9,7 @@ import (
 
 // Found is what a restarted worker finds of a migration on its host.
 type Found struct {
-	Tree bool // the lent tree or the reservation exists
+	Tree bool // the source tree or the reservation exists
 	Hold bool // the keeper holds the tree
 }
 

@@ -174,7 +174,7 @@ func (h *Host) Lend(_ context.Context, name string, epoch migration.Epoch, id mi
 		return nil, errs.New(errs.Conflict, "%s is at %s and lent to %q", name, p.epoch, p.migration)
 	}
 	p.migration, p.role, p.epoch, p.held, p.accepted = id, migration.Source, epoch, nil, false
-	return lent{p}, nil
+	return sourceTree{p}, nil
 }
 
 // Reserve implements tree.Host.
@@ -202,7 +202,7 @@ func (h *Host) Find(_ context.Context, id migration.ID) (tree.SourceTree, tree.R
 		return nil, nil, err
 	}
 	if role == migration.Source {
-		return lent{p}, nil, nil
+		return sourceTree{p}, nil, nil
 	}
 	return nil, p.reservation(), nil
 }
@@ -248,12 +248,12 @@ func (h *Host) of(id migration.ID) (*place, migration.Role) {
 	return nil, ""
 }
 
-type lent struct{ *place }
+type sourceTree struct{ *place }
 
-func (l lent) Tree() engine.Tree       { return engine.Tree{Pid: l.copy().Pid, Cgroup: "/" + l.name} }
-func (l lent) Engine() engine.Engine   { return model{l.place} }
-func (l lent) Options() engine.Options { return l.host.world.options() }
-func (l lent) Hold() engine.Hold       { return l.hold() }
+func (l sourceTree) Tree() engine.Tree       { return engine.Tree{Pid: l.copy().Pid, Cgroup: "/" + l.name} }
+func (l sourceTree) Engine() engine.Engine   { return model{l.place} }
+func (l sourceTree) Options() engine.Options { return l.host.world.options() }
+func (l sourceTree) Hold() engine.Hold       { return l.hold() }
 
 func (p *place) hold() engine.Hold {
 	p.mu.Lock()
@@ -264,9 +264,9 @@ func (p *place) hold() engine.Hold {
 	return p.held
 }
 
-func (l lent) Disarm(context.Context) error { return l.step("disarm") }
+func (l sourceTree) Disarm(context.Context) error { return l.step("disarm") }
 
-func (l lent) Freeze(context.Context) error {
+func (l sourceTree) Freeze(context.Context) error {
 	if err := l.step("freeze"); err != nil {
 		return err
 	}
@@ -276,7 +276,7 @@ func (l lent) Freeze(context.Context) error {
 	return nil
 }
 
-func (l lent) Thaw(context.Context) error {
+func (l sourceTree) Thaw(context.Context) error {
 	if err := l.step("thaw"); err != nil {
 		return err
 	}
@@ -287,9 +287,9 @@ func (l lent) Thaw(context.Context) error {
 }
 
 // Throttle implements tree.SourceTree. It slows nothing down; a test that acts as the program reads Throttled.
-func (l lent) Throttle() (tree.Throttle, error) { return throttle(l), l.step("may-throttle") }
+func (l sourceTree) Throttle() (tree.Throttle, error) { return throttle(l), l.step("may-throttle") }
 
-func (l lent) Unthrottle(before string) error { return l.step("unthrottle-" + before) }
+func (l sourceTree) Unthrottle(before string) error { return l.step("unthrottle-" + before) }
 
 type throttle struct{ *place }
 
@@ -311,7 +311,7 @@ func (t throttle) End(context.Context) error {
 	return t.step("throttle-end")
 }
 
-func (l lent) Fence(context.Context) error {
+func (l sourceTree) Fence(context.Context) error {
 	if err := l.step("fence"); err != nil {
 		return err
 	}
@@ -319,7 +319,7 @@ func (l lent) Fence(context.Context) error {
 	return nil
 }
 
-func (l lent) Unfence(context.Context) error {
+func (l sourceTree) Unfence(context.Context) error {
 	if err := l.step("unfence"); err != nil {
 		return err
 	}
@@ -327,7 +327,7 @@ func (l lent) Unfence(context.Context) error {
 	return nil
 }
 
-func (l lent) Carry(_ context.Context, f func(tree.CarriedFile, io.Reader) error) error {
+func (l sourceTree) Carry(_ context.Context, f func(tree.CarriedFile, io.Reader) error) error {
 	if err := l.step("carry"); err != nil {
 		return err
 	}
@@ -336,7 +336,7 @@ func (l lent) Carry(_ context.Context, f func(tree.CarriedFile, io.Reader) error
 }
 
 // Mirror implements tree.Mirrored. It writes look.When as a number, followed by a dot in the last pass.
-func (l lent) Mirror(_ context.Context, look mirror.Look, out io.Writer) (mirror.Found, error) {
+func (l sourceTree) Mirror(_ context.Context, look mirror.Look, out io.Writer) (mirror.Found, error) {
 	begun := time.Now()
 	if err := l.step("carry"); err != nil {
 		return mirror.Found{}, err
@@ -353,14 +353,14 @@ func (l lent) Mirror(_ context.Context, look mirror.Look, out io.Writer) (mirror
 var ErrMounted = errors.New("mounted")
 
 // Tmpfs implements tree.Mirrored.
-func (l lent) Tmpfs() (changed bool, err error) {
+func (l sourceTree) Tmpfs() (changed bool, err error) {
 	if err = l.step("tmpfs"); errors.Is(err, ErrMounted) {
 		return true, nil
 	}
 	return false, err
 }
 
-func (l lent) Return(_ context.Context, epoch migration.Epoch) error {
+func (l sourceTree) Return(_ context.Context, epoch migration.Epoch) error {
 	if err := l.step("return"); err != nil {
 		return err
 	}
@@ -370,7 +370,7 @@ func (l lent) Return(_ context.Context, epoch migration.Epoch) error {
 	return nil
 }
 
-func (l lent) Leave(_ context.Context, final migration.FinalState) error {
+func (l sourceTree) Leave(_ context.Context, final migration.FinalState) error {
 	if err := l.step("leave"); err != nil {
 		return err
 	}

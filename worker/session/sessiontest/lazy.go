@@ -45,7 +45,7 @@ func leaveOut(dir string, memory map[image.Space]map[uint64][]byte, sharedToo bo
 }
 
 // Memory implements tree.SourceTree.
-func (l lent) Memory() (tree.Memory, error) {
+func (l sourceTree) Memory() (tree.Memory, error) {
 	if err := l.step("memory"); err != nil {
 		return nil, err
 	}

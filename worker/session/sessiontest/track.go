@@ -22,7 +22,7 @@ import (
 // Tracker creates a model tracker for session.Config. name is "model", or "softdirty", which fails during its first
 // round and falls back to "model", or "wp", which is a track.Exact and falls back only when a test fails its round.
 func Tracker(_ context.Context, name string, l tree.SourceTree, _ string) (track.Tracker, error) {
-	mine, ok := l.(lent)
+	mine, ok := l.(sourceTree)
 	if !ok {
 		return nil, errors.New("not a tree of this world")
 	}
@@ -30,7 +30,7 @@ func Tracker(_ context.Context, name string, l tree.SourceTree, _ string) (track
 		return nil, err
 	}
 	model := func(name string) track.Tracker {
-		return &tracker{name: name, lent: mine, seen: map[image.Space]map[uint64][]byte{}}
+		return &tracker{name: name, tree: mine, seen: map[image.Space]map[uint64][]byte{}}
 	}
 	switch name {
 	case "", "model":
@@ -50,24 +50,24 @@ func (exact) Changed(context.Context) (*track.Changes, error) { return nil, nil 
 
 type tracker struct {
 	name string
-	lent lent
+	tree sourceTree
 	seen map[image.Space]map[uint64][]byte
 }
 
 func (t *tracker) Name() string   { return t.name }
 func (t *tracker) Parent() string { return "" }
-func (t *tracker) Close() error   { return t.lent.step("detach") }
+func (t *tracker) Close() error   { return t.tree.step("detach") }
 
 func (t *tracker) Round(ctx context.Context, emit func(image.Space, uint64, []byte) error) (track.RoundStats, error) {
 	st := track.RoundStats{Tracker: t.name}
 	begun := time.Now()
-	if err := t.lent.step("round"); err != nil {
+	if err := t.tree.step("round"); err != nil {
 		return st, err
 	}
-	if t.lent.copy().State() == Dead {
+	if t.tree.copy().State() == Dead {
 		return st, engine.ErrGone
 	}
-	now := t.lent.copy().Memory()
+	now := t.tree.copy().Memory()
 	for s, pages := range now {
 		st.Processes++
 		for _, addr := range slices.Sorted(maps.Keys(pages)) {

@@ -113,12 +113,12 @@ type Remark struct {
 
 type remarks []Remark
 
-func (r *remarks) refuse(mend, format string, args ...any) {
-	*r = append(*r, Remark{true, fmt.Sprintf(format, args...), mend})
+func (r *remarks) refuse(fix, format string, args ...any) {
+	*r = append(*r, Remark{true, fmt.Sprintf(format, args...), fix})
 }
 
-func (r *remarks) note(mend, format string, args ...any) {
-	*r = append(*r, Remark{false, fmt.Sprintf(format, args...), mend})
+func (r *remarks) note(fix, format string, args ...any) {
+	*r = append(*r, Remark{false, fmt.Sprintf(format, args...), fix})
 }
 
 // Refusal returns the first remark that refuses as an error, nil if none does.

@@ -68,8 +68,8 @@ const MendUnit = "start it by Quadlet, or with `podman run --detach --restart al
 func (i podmanContainer) remarks() (found remarks) {
 	action, log := i.Config.HealthcheckOnFailureAction, i.HostConfig.LogConfig
 	for _, rule := range []struct {
-		applies    bool
-		what, mend string
+		applies   bool
+		what, fix string
 	}{
 		{i.Pod != "", "is part of a pod, whose containers could only move together", "start it outside the pod"},
 		{i.Config.SdNotifyMode == "container" && i.Config.SdNotifySocket != "", "has a socket to this host's systemd",
@@ -88,10 +88,10 @@ func (i podmanContainer) remarks() (found remarks) {
 		{action != "" && action != "none", "would fail its health check while it is held, and podman would " + action + " it",
 			"start it without --health-on-failure"},
 		{i.Config.StartupHealthCheck != nil, "has a startup health check, which would begin anew", "use --health-start-period instead"},
-		{!slices.Contains([]string{"bridge", "host", "none"}, i.HostConfig.NetworkMode), "has the network " + i.HostConfig.NetworkMode, mendNetwork},
+		{!slices.Contains([]string{"bridge", "host", "none"}, i.HostConfig.NetworkMode), "has the network " + i.HostConfig.NetworkMode, fixNetwork},
 	} {
 		if rule.applies {
-			found.refuse(rule.mend, "container %s %s", i.Name, rule.what)
+			found.refuse(rule.fix, "container %s %s", i.Name, rule.what)
 		}
 	}
 	if i.container().Log == "" && log.Type != "none" {

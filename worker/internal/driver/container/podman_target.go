@@ -87,7 +87,7 @@ type podmanNetwork struct {
 	}
 }
 
-const mendNetwork = "start it in a bridge network with published ports, or with --network host; adopt it with --address"
+const fixNetwork = "start it in a bridge network with published ports, or with --network host; adopt it with --address"
 
 func (n podmanNetwork) addresses(id string) (all []string) {
 	for _, link := range n.Containers[id].Interfaces {
@@ -108,7 +108,7 @@ func (n podmanNetwork) remarks() (found remarks) {
 		})
 	}
 	if open {
-		found.refuse(mendNetwork, "network %s (%s) reaches beyond this host: two hosts would answer for the container's address", n.Name, n.Driver)
+		found.refuse(fixNetwork, "network %s (%s) reaches beyond this host: two hosts would answer for the container's address", n.Name, n.Driver)
 	}
 	return found
 }

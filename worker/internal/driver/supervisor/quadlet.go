@@ -108,8 +108,8 @@ func withQuadlet(ctx context.Context, name string, f func(*dbus.Conn, quadlet) e
 	return f(c, q)
 }
 
-func remark(refuses bool, mend, format string, args ...any) container.Remark {
-	return container.Remark{Refuses: refuses, Mend: mend, Detail: fmt.Sprintf(format, args...)}
+func remark(refuses bool, fix, format string, args ...any) container.Remark {
+	return container.Remark{Refuses: refuses, Mend: fix, Detail: fmt.Sprintf(format, args...)}
 }
 
 // ExamineContainer returns what container.Manager.Examine finds, and adds what systemd says of the container's unit.
@@ -129,9 +129,9 @@ func ExamineContainer(ctx context.Context, id string, spec workload.Spec) (conta
 
 // remarks judges the unit of a container with that monitor on its source.
 func (q quadlet) remarks(monitor int) (all []container.Remark) {
-	add := func(applies, refuses bool, mend, what string, names ...string) {
+	add := func(applies, refuses bool, fix, what string, names ...string) {
 		if applies {
-			all = append(all, remark(refuses, mend, "the container's unit %s %s%s", q.name, what, strings.Join(names, ", ")))
+			all = append(all, remark(refuses, fix, "the container's unit %s %s%s", q.name, what, strings.Join(names, ", ")))
 		}
 	}
 	const without = "restart it without that"

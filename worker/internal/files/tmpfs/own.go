@@ -33,8 +33,8 @@ type Opened struct {
 }
 
 // Own opens the file systems in memory that are a tree's own. root is the tree's first process, pids are all of them.
-// lent are mount points of the host that count as the tree's. The caller closes the directories.
-func Own(root int, pids []int, lent ...string) (all []Opened, err error) {
+// also lists mount points of the host that count as the tree's. The caller closes the directories.
+func Own(root int, pids []int, also ...string) (all []Opened, err error) {
 	if !sameMounts(root, pids) {
 		return nil, nil
 	}
@@ -46,7 +46,7 @@ func Own(root int, pids []int, lent ...string) (all []Opened, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, at := range lent {
+	for _, at := range also {
 		if m, ok := host.At(at); ok && m.Mountpoint == at {
 			host = slices.DeleteFunc(slices.Clone(host), func(o *mountinfo.Info) bool { return o.Major == m.Major && o.Minor == m.Minor })
 		}

@@ -16,16 +16,16 @@ import (
 // MostNice is the lowest priority there is: setpriority(2).
 const MostNice = 19
 
-// Stance is the urgency of a piece of work. The most urgent active stance applies to the whole process.
+// Stance is the priority of a piece of work. The most urgent active one applies to the whole process.
 type Stance int
 
-// The stances, the least urgent first.
+// The priorities, the least urgent first.
 const (
 	Yielding Stance = iota // copying, while the host's programs come first
 	Pressing               // likewise, with a larger share
 	Closing                // the short rounds before a freeze
 	Hurrying               // a tree is paused
-	stances
+	priorities
 )
 
 const (
@@ -36,8 +36,8 @@ const (
 	longSlice = 20 * time.Millisecond
 )
 
-// priority holds a thread's scheduling attributes.
-type priority struct {
+// scheduling holds a thread's scheduling attributes.
+type scheduling struct {
 	nice  int
 	slice time.Duration // 0 is the kernel's own
 }
@@ -48,21 +48,21 @@ var started = niceOf(0)
 // threads has the priority of this process's threads.
 var threads = struct {
 	sync.Mutex
-	priority
-}{priority: priority{nice: started}}
+	scheduling
+}{scheduling: scheduling{nice: started}}
 
 // Nice sets the priority of all threads of this process. It may be used by several goroutines. nil changes nothing.
 type Nice struct {
-	of [stances]priority
+	of [priorities]scheduling
 
 	mu    sync.Mutex
-	taken [stances]int
+	taken [priorities]int
 }
 
-// NewNice returns a Nice that uses value, up to MostNice, for all copying; 0 lets the stance decide. If the process
+// NewNice returns a Nice that uses value, up to MostNice, for all copying; 0 lets the priority decide. If the process
 // could not raise its priority again, it fails with errs.Forbidden, or returns nil for a value of 0.
 func NewNice(value int) (*Nice, error) {
-	n := &Nice{of: [stances]priority{
+	n := &Nice{of: [priorities]scheduling{
 		Yielding: {min(started+yieldingNice, MostNice), longSlice},
 		Pressing: {started, longSlice},
 		Closing:  {nice: started},
@@ -84,10 +84,10 @@ func NewNice(value int) (*Nice, error) {
 
 // mayRaise tries whether this process may raise its priority.
 func mayRaise() bool {
-	return Normally(func() error { return priority{nice: max(started-1, -20)}.set(0) }) == nil
+	return Normally(func() error { return scheduling{nice: max(started-1, -20)}.set(0) }) == nil
 }
 
-// Take activates a stance until end is called. end is idempotent.
+// Take activates a priority until end is called. end is idempotent.
 func (n *Nice) Take(s Stance) (end func()) {
 	if n == nil {
 		return func() {}
@@ -100,7 +100,7 @@ func (n *Nice) count(s Stance, more int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.taken[s] += more
-	p := priority{nice: started}
+	p := scheduling{nice: started}
 	for s, taken := range n.taken {
 		if taken > 0 {
 			p = n.of[s]
@@ -111,13 +111,13 @@ func (n *Nice) count(s Stance, more int) {
 
 // setAll applies the priority to every thread. New threads inherit their creator's, so a second pass catches those
 // created during the first.
-func (p priority) setAll() {
+func (p scheduling) setAll() {
 	threads.Lock()
 	defer threads.Unlock()
-	if p == threads.priority {
+	if p == threads.scheduling {
 		return
 	}
-	threads.priority = p
+	threads.scheduling = p
 	for range 2 {
 		all, _ := proc.Threads(proc.Self)
 		for _, id := range all {
@@ -131,7 +131,7 @@ func (p priority) setAll() {
 }
 
 // set gives one thread the priority; 0 is the caller's own. Its policy stays.
-func (p priority) set(thread int) error {
+func (p scheduling) set(thread int) error {
 	attr, err := unix.SchedGetAttr(thread, 0)
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func Normally(start func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	defer func() { _ = threads.set(0) }()
-	if usual := (priority{nice: started}); threads.priority != usual {
+	if usual := (scheduling{nice: started}); threads.scheduling != usual {
 		if err := usual.set(0); err != nil {
 			return errs.New(errs.Forbidden, "start a process with normal priority: %w", err)
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// allowance says how far a stance gives way.
+// allowance says how far a priority gives way.
 type allowance struct {
 	least     float64 // the share of all CPUs that copying may always use
 	tolerance float64 // the part of the time that copying may make a workload wait
@@ -33,7 +33,7 @@ const (
 )
 
 // Yield returns a CPU whose share shrinks while copying makes one of these cgroups wait, and grows again while it does
-// not. All moves on a host count towards it. It never waits for a stance that does not yield, or without pressure
+// not. All moves on a host count towards it. It never waits for a priority that does not yield, or without pressure
 // information (psi=0).
 func Yield(s Stance, groups ...string) *CPU {
 	m, ok := yields[s]

@@ -33,7 +33,7 @@ func TestCopyingTakesWhatABusyWorkloadLeaves(t *testing.T) {
 	saturating := func(copying float64) (float64, float64) { return 2 - copying, copying / 2 }
 	for _, c := range []struct {
 		why         string
-		stance      Stance
+		priority    Stance
 		usual       float64
 		tree        tree
 		least, most float64 // the mean share
@@ -47,7 +47,7 @@ func TestCopyingTakesWhatABusyWorkloadLeaves(t *testing.T) {
 		{"it wants all CPUs, and must move", Pressing, 0, saturating, 0.6, 0.62},
 		{"its threads wait for each other", Yielding, 1, steady(1.9, 1), 0.1, 0.12},
 	} {
-		if share, _ := govern(c.stance, c.usual, c.tree); share < c.least-0.001 || share > c.most+0.001 {
+		if share, _ := govern(c.priority, c.usual, c.tree); share < c.least-0.001 || share > c.most+0.001 {
 			t.Errorf("%s: copying gets %.3f CPUs, want %.2f to %.2f", c.why, share, c.least, c.most)
 		}
 	}

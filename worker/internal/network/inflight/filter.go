@@ -15,8 +15,8 @@ import (
 )
 
 // dropRequests drops the SYNs for these listeners in the calling thread's network, until the closer is closed, this
-// process dies or life has passed. Connections within a tree's own network pass: it may need them to finish others.
-func dropRequests(t Tree, listeners []socket, life time.Duration) (io.Closer, error) {
+// process dies or lifetime has passed. Connections within a tree's own network pass: it may need them to finish others.
+func dropRequests(t Tree, listeners []socket, lifetime time.Duration) (io.Closer, error) {
 	var owner *netlink.Conn
 	c, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
 		owner = c
@@ -27,7 +27,7 @@ func dropRequests(t Tree, listeners []socket, life time.Duration) (io.Closer, er
 	}
 	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "drover-gate-" + t.Name}
 	if err = addOwnedTable(owner, table); err == nil {
-		err = addRules(c, table, listeners, t.NetNS != "", life)
+		err = addRules(c, table, listeners, t.NetNS != "", lifetime)
 	}
 	if err != nil {
 		owner.Close()
@@ -64,7 +64,7 @@ func addOwnedTable(c *netlink.Conn, t *nftables.Table) error {
 }
 
 // addRules adds a rule for each address that is listened at, with a set of its ports whose elements expire.
-func addRules(c *nftables.Conn, t *nftables.Table, listeners []socket, passLoopback bool, life time.Duration) error {
+func addRules(c *nftables.Conn, t *nftables.Table, listeners []socket, passLoopback bool, lifetime time.Duration) error {
 	chain := c.AddChain(&nftables.Chain{
 		Table: t, Name: "in", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
@@ -84,7 +84,7 @@ func addRules(c *nftables.Conn, t *nftables.Table, listeners []socket, passLoopb
 	for addr, elements := range ports {
 		n++
 		set := &nftables.Set{
-			Table: t, Name: "ports" + strconv.Itoa(n), KeyType: nftables.TypeInetService, HasTimeout: true, Timeout: life,
+			Table: t, Name: "ports" + strconv.Itoa(n), KeyType: nftables.TypeInetService, HasTimeout: true, Timeout: lifetime,
 		}
 		if err := c.AddSet(set, elements); err != nil {
 			return err

@@ -48,7 +48,7 @@ type Gate struct {
 // returns nil for a tree that has no port in its host's network.
 func Shut(t Tree) (*Gate, error) { return shut(t, gateTime) }
 
-func shut(t Tree, life time.Duration) (*Gate, error) {
+func shut(t Tree, lifetime time.Duration) (*Gate, error) {
 	g := &Gate{tree: t, givenUp: map[uint64]bool{}, patience: drainTime}
 	err := network.Within(t.NetNS, func() (err error) {
 		if g.listeners, err = list(1 << listening); err != nil {
@@ -59,7 +59,7 @@ func shut(t Tree, life time.Duration) (*Gate, error) {
 			g.listeners = slices.DeleteFunc(g.listeners, func(s socket) bool { return !own[s.inode] })
 		}
 		if len(g.listeners) > 0 {
-			g.filter, err = dropRequests(t, g.listeners, life)
+			g.filter, err = dropRequests(t, g.listeners, lifetime)
 		}
 		return err
 	})

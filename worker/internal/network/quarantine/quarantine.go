@@ -1,8 +1,8 @@
-// Package quarantine mutes the protected workloads of a host that is cut off, so that they send nothing when its
+// Package quarantine blocks the protected workloads of a host that is cut off, so that they send nothing when its
 // network returns. They may have been recovered on another host meanwhile.
 //
-// A link is dead if no coordinator answers and nothing at all arrives on it, so muting costs nothing. A workload stays
-// muted until a coordinator confirms that this host still owns it, or the link has been alive for Patience.
+// A link is dead if no coordinator answers and nothing at all arrives on it, so blocking costs nothing. A workload
+// stays blocked until a coordinator confirms that this host still owns it, or the link has been alive for Patience.
 package quarantine
 
 import (
@@ -18,7 +18,7 @@ const (
 	// unheardFor is how long the coordinators must be silent before links are checked. A recovery needs 5 seconds.
 	unheardFor = 2 * time.Second
 	lookEvery  = 250 * time.Millisecond
-	// Patience is how long workloads stay muted on a link that lives again, if no coordinator answers.
+	// Patience is how long workloads stay blocked on a link that lives again, if no coordinator answers.
 	Patience = 15 * time.Second
 )
 
@@ -32,31 +32,31 @@ type Host interface {
 	Mute(link string, names []string) (io.Closer, error)
 }
 
-// Warden mutes and unmutes workloads. It is safe for concurrent use.
+// Warden blocks and unblocks workloads. It is safe for concurrent use.
 type Warden struct {
 	host Host
 	log  *slog.Logger
 
 	mu       sync.Mutex
 	answered time.Time // a coordinator's last answer
-	// links holds the links that died since that answer or still have muted workloads.
-	links map[string]*muted
+	// links holds the links that died since that answer or still have blocked workloads.
+	links map[string]*blocked
 }
 
-// muted lists the workloads that are muted on one link.
-type muted struct {
+// blocked lists the workloads that are blocked on one link.
+type blocked struct {
 	names []string
 	end   io.Closer // nil if there are none
 	since time.Time
 	until time.Time
 }
 
-// New returns a Warden that has muted nothing.
+// New returns a Warden that has blocked nothing.
 func New(h Host, log *slog.Logger) *Warden {
-	return &Warden{host: h, log: log, answered: time.Now(), links: map[string]*muted{}}
+	return &Warden{host: h, log: log, answered: time.Now(), links: map[string]*blocked{}}
 }
 
-// Run watches the links until ctx is done, and leaves nothing muted.
+// Run watches the links until ctx is done, and leaves nothing blocked.
 func (w *Warden) Run(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -97,7 +97,7 @@ func (w *Warden) look(ctx context.Context) {
 
 func (w *Warden) unheardLocked() bool { return time.Since(w.answered) > unheardFor }
 
-// dead mutes a dead link's workloads, but only once until a coordinator answers. Otherwise clients on a quiet network
+// dead blocks a dead link's workloads, but only once until a coordinator answers. Otherwise clients on a quiet network
 // without coordinators would be stalled repeatedly.
 func (w *Warden) dead(link string, names []string) {
 	w.mu.Lock()
@@ -106,13 +106,13 @@ func (w *Warden) dead(link string, names []string) {
 		return
 	}
 	if w.links[link] == nil {
-		w.links[link] = &muted{since: time.Now()}
+		w.links[link] = &blocked{since: time.Now()}
 		w.setLocked(link, names)
 	}
 	w.links[link].until = time.Now().Add(Patience)
 }
 
-// Answered records a coordinator's answer to a request made at asked. It unmutes all workloads except strangers, which
+// Answered records a coordinator's answer to a request made at asked. It unblocks all workloads except strangers, which
 // run here although the record does not assign them to this host.
 func (w *Warden) Answered(asked time.Time, strangers []string) {
 	w.mu.Lock()
@@ -130,14 +130,14 @@ func (w *Warden) Answered(asked time.Time, strangers []string) {
 	}
 }
 
-// setLocked sets the workloads that are muted on a link. If any are muted now, names must be a subset of them.
+// setLocked sets the workloads that are blocked on a link. If any are blocked now, names must be a subset of them.
 func (w *Warden) setLocked(link string, names []string) {
 	m := w.links[link]
 	if len(names) == len(m.names) {
 		return
 	}
 	if m.end != nil {
-		defer m.end.Close() // after the others are muted anew
+		defer m.end.Close() // after the others are blocked anew
 	}
 	if m.names, m.end = nil, nil; len(names) == 0 {
 		w.log.Info("no workload is muted any more", "link", link)

@@ -13,12 +13,12 @@ import (
 
 // host has db and web on one link.
 type host struct {
-	mu    sync.Mutex
-	cut   bool
-	mutes map[*mute]bool
+	mu     sync.Mutex
+	cut    bool
+	blocks map[*block]bool
 }
 
-type mute struct {
+type block struct {
 	host  *host
 	names string
 }
@@ -33,13 +33,13 @@ func (h *host) Hears(context.Context, string) (hears bool) {
 }
 
 func (h *host) Mute(_ string, names []string) (io.Closer, error) {
-	m := &mute{h, strings.Join(names, " ")}
-	h.locked(func() { h.mutes[m] = true })
+	m := &block{h, strings.Join(names, " ")}
+	h.locked(func() { h.blocks[m] = true })
 	return m, nil
 }
 
-func (m *mute) Close() error {
-	m.host.locked(func() { delete(m.host.mutes, m) })
+func (m *block) Close() error {
+	m.host.locked(func() { delete(m.host.blocks, m) })
 	return nil
 }
 
@@ -49,9 +49,9 @@ func (h *host) locked(f func()) {
 	f()
 }
 
-func TestWhoIsMuted(t *testing.T) {
+func TestWhoIsBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &host{mutes: map[*mute]bool{}}
+		h := &host{blocks: map[*block]bool{}}
 		w := New(h, slog.New(slog.DiscardHandler))
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
@@ -60,10 +60,10 @@ func TestWhoIsMuted(t *testing.T) {
 		cut, heal := func() { h.locked(func() { h.cut = true }) }, func() { h.locked(func() { h.cut = false }) }
 		answer := func(strangers ...string) func() { return func() { w.Answered(time.Now(), strangers) } }
 		for _, step := range []struct {
-			what  string
-			do    func()
-			wait  time.Duration
-			muted string
+			what    string
+			do      func()
+			wait    time.Duration
+			blocked string
 		}{
 			{"only the coordinators are gone", heal, time.Hour, ""},
 			{"they are back", answer(), 0, ""},
@@ -83,14 +83,14 @@ func TestWhoIsMuted(t *testing.T) {
 			step.do()
 			<-time.After(step.wait)
 			synctest.Wait()
-			muted := ""
+			blocked := ""
 			h.locked(func() {
-				for m := range h.mutes {
-					muted += m.names
+				for m := range h.blocks {
+					blocked += m.names
 				}
 			})
-			if muted != step.muted {
-				t.Fatalf("%s: %q are muted, want %q", step.what, muted, step.muted)
+			if blocked != step.blocked {
+				t.Fatalf("%s: %q are muted, want %q", step.what, blocked, step.blocked)
 			}
 		}
 	})

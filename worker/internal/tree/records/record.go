@@ -43,7 +43,7 @@ type Record struct {
 	Restoring *Restoring `json:"restoring,omitempty"`
 	// Notes tell the user which settings the tree lost when it was adopted or restored.
 	Notes []string `json:"-"`
-	// Before is the state that a lent tree returns to.
+	// Before is the state that a source tree returns to.
 	Before workload.State `json:"before,omitempty"`
 	// Added is the number of trailing volumes that were discovered for this migration.
 	Added int `json:"added,omitempty"`

@@ -13,7 +13,7 @@ func (a *Agent) Command(_ context.Context, order workerapi.CommandOrder) (worker
 	if order.Check {
 		return workerapi.CommandState{}, a.takesCommands()
 	}
-	return a.upkeep.Order(order)
+	return a.hostCommands.Order(order)
 }
 
 func (a *Agent) takesCommands() error {

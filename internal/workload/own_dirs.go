@@ -33,7 +33,7 @@ func (s Spec) OwnDirs() (dirs []string) {
 	})
 }
 
-func (s Spec) checkSight() error {
+func (s Spec) checkOwnDirs() error {
 	for _, o := range []struct {
 		name  string
 		whose Whose

@@ -18,7 +18,7 @@ const (
 	php = buffer + program
 )
 
-func TestOnlySharedCodeThatCannotBeWrittenNeedsAFoothold(t *testing.T) {
+func TestOnlySharedCodeThatCannotBeWrittenNeedsAnInjectionSite(t *testing.T) {
 	for _, c := range []struct {
 		name, maps string
 		at         uint64
@@ -31,7 +31,7 @@ func TestOnlySharedCodeThatCannotBeWrittenNeedsAFoothold(t *testing.T) {
 		{"no room below", "00010000-00020000 r-xs 00000000 00:01 1 /dev/zero (deleted)\n", 0, true},
 		{"no code", "00400000-00401000 r--p 00000000 00:00 0\n", 0, false},
 	} {
-		if at, needed := findFoothold(proc.ParseMappings(strings.NewReader(c.maps))); at != c.at || needed != c.needed {
+		if at, needed := findSite(proc.ParseMappings(strings.NewReader(c.maps))); at != c.at || needed != c.needed {
 			t.Errorf("%s: got %#x, %v; want %#x, %v", c.name, at, needed, c.at, c.needed)
 		}
 	}

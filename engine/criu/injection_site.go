@@ -12,9 +12,9 @@ import (
 	"drover/internal/proc"
 )
 
-// makeFootholds adds a page for CRIU's injected code to each process of a running tree that has no suitable one
+// makeInjectionSites adds a page for CRIU's injected code to each process of a running tree that has no suitable one
 // (inject.NeedsFoothold). A process needs this only once: its children and its copies on other hosts inherit the page.
-func (e *Engine) makeFootholds(ctx context.Context, t engine.Tree) (err error) {
+func (e *Engine) makeInjectionSites(ctx context.Context, t engine.Tree) (err error) {
 	var injector *inject.Injector
 	defer func() {
 		if injector != nil {
@@ -28,11 +28,11 @@ func (e *Engine) makeFootholds(ctx context.Context, t engine.Tree) (err error) {
 		}
 		if injector == nil {
 			if injector, err = e.startInjector(); err != nil {
-				return noFoothold(pid, err)
+				return noInjectionSite(pid, err)
 			}
 		}
-		if err := makeFoothold(ctx, injector, pid, at); err != nil && !errors.Is(err, unix.ESRCH) {
-			return noFoothold(pid, err)
+		if err := makeInjectionSite(ctx, injector, pid, at); err != nil && !errors.Is(err, unix.ESRCH) {
+			return noInjectionSite(pid, err)
 		}
 	}
 	return nil
@@ -45,7 +45,7 @@ func (e *Engine) startInjector() (*inject.Injector, error) {
 	return e.injector()
 }
 
-func makeFoothold(ctx context.Context, i *inject.Injector, pid int, at uint64) error {
+func makeInjectionSite(ctx context.Context, i *inject.Injector, pid int, at uint64) error {
 	if at == 0 {
 		return errors.New("there is no free address below it")
 	}
@@ -57,7 +57,7 @@ func makeFoothold(ctx context.Context, i *inject.Injector, pid int, at uint64) e
 	return i.Foothold(ctx, pid, pidfd, at)
 }
 
-func noFoothold(pid int, why error) error {
+func noInjectionSite(pid int, why error) error {
 	return errs.New(errs.Refused, "dump pid %d: its first executable memory is shared and read-only, so CRIU cannot inject code there, and no private page could be added: %w: %w",
 		pid, engine.ErrUnsupported, why).WithNext("%s", engine.SharedCodeMend)
 }

@@ -27,14 +27,14 @@ type Sender struct {
 
 // Mute drops the frames that senders send out of a link of the host, until the result is closed or this process ends.
 // What they send to others on this host passes. It needs Linux 6.6.
-func Mute(name string, senders []Sender) (muted io.Closer, err error) {
+func Mute(name string, senders []Sender) (blocked io.Closer, err error) {
 	err = withLink(name, func(_ *netlink.Handle, l netlink.Link) error {
 		prog, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "drover_mute", Type: ebpf.SchedCLS, Instructions: dropping(senders)})
 		if err != nil {
 			return err
 		}
 		defer prog.Close()
-		muted, err = link.AttachTCX(link.TCXOptions{
+		blocked, err = link.AttachTCX(link.TCXOptions{
 			Interface: l.Attrs().Index, Program: prog, Attach: ebpf.AttachTCXEgress, Anchor: link.Head(),
 		})
 		return err
@@ -42,7 +42,7 @@ func Mute(name string, senders []Sender) (muted io.Closer, err error) {
 	if err != nil {
 		return nil, errs.New(errs.KindOf(err), "mute workloads on link %s: %w", name, err)
 	}
-	return muted, nil
+	return blocked, nil
 }
 
 // dropping returns a program that drops the senders' frames.
