@@ -3,11 +3,11 @@ package coordinator
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/moves"
 	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -259,7 +259,7 @@ func TestTheDoctorsNoRefusesBeforeAnythingIsTouched(t *testing.T) {
 			t.Errorf("the doctor says %+v", r)
 		}
 		gamma := c.addHost("gamma")
-		if m := c.migrate("redis", anywhere, workerapi.MoveOptions{}); m.Target != gamma.name {
+		if m := c.migrate("redis", moves.Anywhere, workerapi.MoveOptions{}); m.Target != gamma.name {
 			t.Errorf("anywhere is %s", m.Target)
 		}
 	})
@@ -273,7 +273,7 @@ func TestWhatTheDoctorWarnsOfIsKeptAndWhatItHasNotSeenYetIsAskedForAgain(t *test
 		warning := workerapi.Finding{Check: "volumes", Host: "beta", Verdict: workerapi.Go, Grade: workerapi.Warning, Detail: "/srv holds 3 files"}
 		unread := workerapi.Finding{Check: "files", Host: "beta", Verdict: workerapi.NoGo, Grade: workerapi.Unfinished, Detail: "not read yet: /big", Mend: "ask again"}
 		beta.findings, gamma.findings = []workerapi.Finding{warning, unread}, []workerapi.Finding{unread}
-		for _, to := range []string{"beta", anywhere} {
+		for _, to := range []string{"beta", moves.Anywhere} {
 			_, err := c.any().Migrate(t.Context(), api.MigrateRequest{Workload: "redis", To: to})
 			wantKind(t, "unread files, to "+to, err, errs.Timeout)
 			if r := must(c.any().Doctor(t.Context(), "redis", to))(t); r.Verdict != workerapi.NoGo || errs.NextOf(err) != "ask again" {
@@ -288,19 +288,4 @@ func TestWhatTheDoctorWarnsOfIsKeptAndWhatItHasNotSeenYetIsAskedForAgain(t *test
 			t.Errorf("the migration keeps %+v", m.Findings)
 		}
 	})
-}
-
-func TestATargetOfTheFirstReleaseIsNotTakenToHaveComparedContent(t *testing.T) {
-	inv := workerapi.Inventory{Files: []workerapi.File{{Path: "/lib/x.so", BuildID: "1"}, {Path: "/srv/model", Digest: "2"}, {Path: "/srv/state", Append: true}}}
-	old := notLookedAt(inv, workerapi.HostFacts{Name: "beta"})
-	if len(old) != 1 || old[0].Grade != workerapi.Warning || !strings.Contains(old[0].Detail, "size and mode only: /srv/model, /srv/state") {
-		t.Errorf("got %+v", old)
-	}
-	if now := notLookedAt(inv, workerapi.HostFacts{Format: compat.Format}); now != nil {
-		t.Errorf("one of this release: %+v", now)
-	}
-	inv.Files = inv.Files[:1]
-	if none := notLookedAt(inv, workerapi.HostFacts{}); none != nil {
-		t.Errorf("nothing to compare: %+v", none)
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/members"
 	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/pki"
@@ -121,7 +122,7 @@ func TestAUsedTokenLetsNobodyInAgain(t *testing.T) {
 				t.Errorf("with a new token: %v", err)
 			}
 			wantKind(t, "a "+role+" with the token before the last", join(first), errs.Forbidden)
-			time.Sleep(2 * repeatWithin) //nolint:forbidigo // a bubble's time
+			time.Sleep(2 * members.RepeatWithin) //nolint:forbidigo // a bubble's time
 			wantKind(t, "a "+role+" that joined long ago", join(first), errs.Forbidden)
 		})
 	}

@@ -32,7 +32,7 @@ func (c *cluster) heldBack(h *fakeWorker) (deliver func()) {
 	h.quiet = true
 	hb := api.Heartbeat{Facts: h.facts(), Workloads: h.statuses()}
 	return func() {
-		if _, _, err := c.leader().hearHost(c.leader().lead.Load(), hb, 0); err != nil {
+		if _, _, err := c.leader().lead.Load().heartbeats.HearHost(hb, 0); err != nil {
 			c.t.Fatal(err)
 		}
 	}
@@ -91,22 +91,12 @@ func TestAChangeAfterAnOrderIsShownWithTheNextHeartbeat(t *testing.T) {
 			c.world.mu.Unlock()
 			for range beats {
 				c.heldBack(alpha)()
-				c.waitFor("alpha was asked again", func() bool { return !c.leader().lead.Load().disputes.taken("alpha") })
+				synctest.Wait() // alpha was asked again
 			}
 			if got := c.shows(); got != "alpha stopped" {
 				t.Errorf("after %d heartbeats: %s", beats, got)
 			}
 		})
-	}
-}
-
-func TestAnAnswerDoesNotReplaceThatToALaterQuestion(t *testing.T) {
-	p := newPresence(noon)
-	earlier := p.nextQuestion()
-	p.note("alpha", workload.Status{Name: "web", State: workload.Stopped})
-	p.answered("alpha", "web", answer{&workload.Status{Name: "web", State: workload.Running}, earlier})
-	if st, _ := p.status("alpha", "web"); st.State != workload.Stopped {
-		t.Errorf("web is %s", st.State)
 	}
 }
 
@@ -125,13 +115,15 @@ func TestARecoveryDoesNotSayThatACopyRunsOnTheHostThatIsOff(t *testing.T) {
 func TestAnOrderEndsTheReuseOfTheFleetsSnapshot(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.addHost("alpha")
+		l := c.leader().lead.Load()
+		l.health.ReuseAtLeast(time.Hour) // as for a huge fleet
 		must(c.any().Health(t.Context()))(t)
-		c.leader().lead.Load().watching.fleet.last.Load().until = time.Now().Add(time.Hour) // as for a huge fleet
 		c.run("redis", "alpha")
+		age := l.status.Age()
 		if o := must(c.any().Overview(t.Context(), api.OverviewQuery{}))(t); len(o.Workloads) != 1 {
 			t.Errorf("the overview has the workloads %+v", o.Workloads)
 		}
-		if fleet := &c.leader().lead.Load().watching.fleet; fleet.last.Load().age != fleet.age.Load() {
+		if l.status.Age() != age {
 			t.Error("a look at the overview has ended the reuse too")
 		}
 	})

@@ -188,7 +188,7 @@ func (c *cluster) addHost(name string) *fakeWorker {
 	h.connect(c, id, reply.Coordinators)
 	c.waitFor(name+" is heard of", func() bool {
 		l := c.leader()
-		return l != nil && !l.lead.Load().presence.of(name).At.IsZero()
+		return l != nil && !l.lead.Load().fleet.Report(name).At.IsZero()
 	})
 	return h
 }

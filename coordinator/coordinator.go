@@ -12,6 +12,9 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/consensus"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/heartbeats"
+	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
 	"drover/internal/compat"
 	"drover/internal/errs"
@@ -20,9 +23,6 @@ import (
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
-
-// maxWorkerConns lets one coordinator take all of 10,000 hosts, also while each renews its certificates.
-const maxWorkerConns = 32 << 10
 
 // Config configures a Coordinator.
 type Config struct {
@@ -58,23 +58,13 @@ type Config struct {
 
 // Coordinator is the coordinator daemon. Run starts it, and it serves API to authorized callers.
 type Coordinator struct {
-	cfg   Config
-	log   *slog.Logger
-	node  *consensus.Node
-	pool  *link.Pool
-	links *link.Server
-	certs *link.Renewal
-	keys  keyring
-	api   net.Listener
-	lead  atomic.Pointer[lead] // nil unless it is the leader and ready
-	close sync.Once
-	// relays queues the pulses to forward to the leader.
-	relays chan relayed
-	// replaced gets a token when a rebuild has replaced this coordinator.
-	replaced chan struct{}
-	// membership is held while the cluster's coordinators change, so that one that is being removed is not given a
-	// vote.
-	membership sync.Mutex
+	cfg     Config
+	node    *base.Node
+	members *members.Members
+	relay   *heartbeats.Relay
+	api     net.Listener
+	lead    atomic.Pointer[lead] // nil unless it is the leader and ready
+	close   sync.Once
 }
 
 // API returns the leader's implementation of the API. It acts for the caller in the context (link.WithPeer), without
@@ -85,7 +75,7 @@ func (c *Coordinator) API() api.Coordinator { return service{c} }
 type service struct{ *Coordinator }
 
 func (s service) Run(ctx context.Context, req api.RunRequest) (api.Workload, error) {
-	return s.run(ctx, req)
+	return asLeader(s.Coordinator, func(l *lead) (api.Workload, error) { return l.lifecycle.Start(ctx, req) })
 }
 
 // New starts a coordinator's Raft node from its data directory. It serves nothing until Run. Always call Run, even with
@@ -106,27 +96,26 @@ func New(cfg Config) (*Coordinator, error) {
 	if cfg.Reads == 0 {
 		cfg.Reads = compat.Format
 	}
-	c := &Coordinator{
-		cfg: cfg, log: cfg.Log.With("coordinator", cfg.Name), relays: make(chan relayed),
-		keys:     keyring{save: cfg.SaveAuthorities, now: cfg.Authority, next: cfg.NextAuthority},
-		replaced: make(chan struct{}, 1),
-	}
-	c.pool = link.NewPool(cfg.Identity, link.WithDial(cfg.Dial))
-	c.links = link.NewServer(cfg.Identity, link.Options{
-		Keys: c.holderOf, Token: c.joinerOf, Removed: c.removed, Unsure: c.unsureOfPeers,
-		Log: c.log, MaxWorkers: maxWorkerConns,
+	c := &Coordinator{cfg: cfg, node: &base.Node{
+		Name: cfg.Name, Log: cfg.Log.With("coordinator", cfg.Name), Dial: cfg.Dial,
+		Pool: link.NewPool(cfg.Identity, link.WithDial(cfg.Dial)),
+	}}
+	c.members = members.New(c.node, members.Config{
+		Advertise: cfg.Advertise, Peers: cfg.Peers, Witness: cfg.Witness, Reads: cfg.Reads, ReplacedFile: cfg.replacedFile(),
+		Identity: cfg.Identity, SaveIdentity: cfg.SaveIdentity,
+		Authority: cfg.Authority, NextAuthority: cfg.NextAuthority, SaveAuthorities: cfg.SaveAuthorities,
 	})
-	c.certs = &link.Renewal{Own: cfg.Identity, Ask: c.renewOwn, Save: cfg.SaveIdentity, Pool: c.pool, Server: c.links, Log: c.log}
-	c.api = c.links.Listener(link.ChannelAPI, func(pki.Principal) bool { return true })
-	peers := c.links.Listener(link.ChannelRaft, func(p pki.Principal) bool { return p.Role == pki.RoleCoordinator })
+	c.relay = heartbeats.NewRelay(c.node, c.receiver)
+	c.api = c.members.Links.Listener(link.ChannelAPI, func(pki.Principal) bool { return true })
+	peers := c.members.Links.Listener(link.ChannelRaft, func(p pki.Principal) bool { return p.Role == pki.RoleCoordinator })
 	node, err := consensus.Open(consensus.Config{
 		Self: consensus.Peer{Name: cfg.Name, Address: cfg.Advertise}, Dir: filepath.Join(cfg.DataDir, "record"),
-		Listener: peers, Dial: c.dialPeer, Log: c.log, Heartbeat: cfg.Heartbeat,
+		Listener: peers, Dial: c.dialPeer, Log: c.node.Log, Heartbeat: cfg.Heartbeat,
 	})
 	if err != nil {
-		return nil, errors.Join(err, c.pool.Close())
+		return nil, errors.Join(err, c.node.Pool.Close())
 	}
-	c.node = node
+	c.node.Node = node
 	return c, nil
 }
 
@@ -155,7 +144,7 @@ func (cfg Config) validate() error {
 }
 
 func (c *Coordinator) dialPeer(ctx context.Context, p consensus.Peer) (net.Conn, error) {
-	return c.pool.Open(ctx, p.Address, pki.Coordinator(p.Name).String(), link.ChannelRaft)
+	return c.node.Pool.Open(ctx, p.Address, pki.Coordinator(p.Name).String(), link.ChannelRaft)
 }
 
 // Run serves until ctx is done and then waits for its goroutines. Call it once.
@@ -176,20 +165,17 @@ func (c *Coordinator) Run(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, c.shutdown())
 	}
-	background("serve links", func(ctx context.Context) error { return c.links.Serve(ctx, l) })
+	background("serve links", func(ctx context.Context) error { return c.members.Links.Serve(ctx, l) })
 	background("serve the API", c.serveAPI)
-	background("pass pulses on", c.relayPulses)
+	background("pass pulses on", c.relay.Run)
 	background("lead", c.leadWhenElected)
-	background("greet the others", locator{c}.greet)
-	background("read the log", c.awaitOutdated)
-	background("stay a member", c.awaitReplaced)
-	background("renew certificates", func(ctx context.Context) error { c.certs.Run(ctx); return nil })
-	background("follow the cluster's key", c.followKeys)
-	background("hang up on who was removed", c.hangUp)
+	background("read the log", c.members.AwaitOutdated)
+	background("stay a member", c.members.AwaitReplaced)
+	work.Go(func() { c.members.Run(ctx) })
 	if c.cfg.Bootstrap {
 		background("found the cluster", c.found)
 	}
-	c.log.Info("coordinator runs", "address", c.cfg.Advertise)
+	c.node.Log.Info("coordinator runs", "address", c.cfg.Advertise)
 	<-ctx.Done()
 	err = c.shutdown()
 	work.Wait()
@@ -218,39 +204,6 @@ func (c *Coordinator) found(ctx context.Context) error {
 }
 
 func (c *Coordinator) shutdown() (err error) {
-	c.close.Do(func() { err = errors.Join(c.node.Close(), c.pool.Close()) })
+	c.close.Do(func() { err = errors.Join(c.node.Close(), c.node.Pool.Close()) })
 	return err
-}
-
-const (
-	// recordWithin is how long a connecting peer waits while this coordinator has no record yet. A new coordinator gets
-	// the record from the others, or founds the cluster, within an election or two.
-	recordWithin = 3 * time.Second
-	// tokenWithin is how long the holder of a token that is not known here is kept waiting: another coordinator may
-	// have made it a moment ago.
-	tokenWithin = time.Second
-)
-
-// await waits until known returns true for the local record, or within has passed.
-func (c *Coordinator) await(within time.Duration, known func(*record.State) bool) {
-	late := time.NewTimer(within)
-	defer late.Stop()
-	for {
-		changed := c.node.Changed()
-		ok := false
-		c.node.ReadLatest(func(s *record.State) { ok = known(s) })
-		if ok {
-			return
-		}
-		select {
-		case <-changed:
-		case <-late.C:
-			return
-		}
-	}
-}
-
-// awaitRecord waits for a limited time until this coordinator has a record. Without one it would refuse every peer.
-func (c *Coordinator) awaitRecord() {
-	c.await(recordWithin, func(s *record.State) bool { return s.Cluster != "" })
 }

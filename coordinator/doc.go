@@ -4,6 +4,6 @@
 // It never touches a tree, and no page passes through it. Durable state is in the record. The rest, such as heartbeats
 // and copy progress, exists only on the leader, and a new leader collects it again.
 //
-// Start with coordinator.go (New, Run), then leader.go (the leader's tasks), serve.go (authorization and forwarding)
-// and migrate.go (admission). coordinator/drive has the migration protocol.
+// Start with coordinator.go (New, Run), then leader.go (the leader's parts, which are the packages in internal),
+// serve.go (authorization and forwarding) and calls.go (which part answers a call).
 package coordinator

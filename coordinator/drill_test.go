@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/drills"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
@@ -95,14 +96,14 @@ func TestDrillsWaitForRoom(t *testing.T) {
 		req := api.DrillRequest{Host: "alpha"}
 		err := c.any().
 			Drill(t.Context(), req, func(p api.DrillProgress) error { waited = waited || p.Waits != ""; return nil })
-		if err != nil || !waited || beta.drills.most != drillsAtOnce {
+		if err != nil || !waited || beta.drills.most != drills.DrillsAtOnce {
 			t.Errorf("%d were drilled at once, waited %t: %v", beta.drills.most, waited, err)
 		}
 		c.world.mu.Lock()
 		beta.free, beta.drills.most = workload.TreeNeed(workload.Memory{Distinct: 1 << 20})*2, 0
 		c.world.mu.Unlock()
 		c.waitFor("that is known",
-			func() bool { return c.leader().lead.Load().presence.of("beta").Facts.MemoryFree == beta.free })
+			func() bool { return c.leader().lead.Load().fleet.Report("beta").Facts.MemoryFree == beta.free })
 		if _, err := c.drill(req); err != nil || beta.drills.most != 2 {
 			t.Errorf("with memory for two, %d were drilled at once: %v", beta.drills.most, err)
 		}
@@ -110,7 +111,7 @@ func TestDrillsWaitForRoom(t *testing.T) {
 		beta.free = 1 << 20
 		c.world.mu.Unlock()
 		c.waitFor("that is known",
-			func() bool { return c.leader().lead.Load().presence.of("beta").Facts.MemoryFree == 1<<20 })
+			func() bool { return c.leader().lead.Load().fleet.Report("beta").Facts.MemoryFree == 1<<20 })
 		r := must(c.drill(api.DrillRequest{Workloads: []string{"w1"}}))(t)["w1"]
 		if r.State != api.DrillFailed || !strings.Contains(r.Error, "beta: 1 MiB free") || r.Next == "" {
 			t.Errorf("without memory: %+v", r)
@@ -209,16 +210,4 @@ func TestAPointOnTheWorkloadsOwnHostProvesNothing(t *testing.T) {
 			t.Errorf("it was drilled so: %+v", r)
 		}
 	})
-}
-
-func TestWhatIsKeptOfADrillIsShort(t *testing.T) {
-	long := strings.Repeat("é", 5000)
-	said := slices.Repeat([]workerapi.ProbeResult{{Said: long}}, 20)
-	r := brief(workerapi.DrillReport{Error: long, Next: long, Probes: said})
-	if len(r.Error) > briefError || len(r.Next) > briefError {
-		t.Errorf("its error has %d bytes, and what to do %d", len(r.Error), len(r.Next))
-	}
-	if len(r.Probes) != api.MaxProbes || len(r.Probes[9].Said) > briefSaid {
-		t.Errorf("%d probes have said %d bytes each", len(r.Probes), len(r.Probes[0].Said))
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/moves"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	workerapi "drover/worker/api"
@@ -33,7 +34,7 @@ func TestADryRunEndsWithAForecastAndIsNowhere(t *testing.T) {
 		c.addHost("beta")
 		c.run("redis", "alpha")
 		var last api.DryRun
-		req := api.MigrateRequest{Workload: "redis", To: anywhere, Options: workerapi.MoveOptions{Policy: migration.Gentle}}
+		req := api.MigrateRequest{Workload: "redis", To: moves.Anywhere, Options: workerapi.MoveOptions{Policy: migration.Gentle}}
 		if err := c.any().DryRun(t.Context(), req, func(d api.DryRun) error { last = d; return nil }); err != nil {
 			t.Fatal(err)
 		}

@@ -44,7 +44,7 @@ func (c *cluster) confirmLease() time.Time {
 func (c *cluster) redisNow() record.Workload {
 	c.t.Helper()
 	c.waitFor("somebody leads", func() bool { return c.leader() != nil })
-	return must(c.leader().workloadRecord("redis"))(c.t)
+	return must(c.leader().node.Workload("redis"))(c.t)
 }
 
 func (c *cluster) failedOver() api.Recovery {

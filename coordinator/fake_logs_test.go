@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"drover/coordinator/internal/fleet"
 	"drover/internal/errs"
 	"drover/internal/rpc"
 	workerapi "drover/worker/api"
@@ -43,7 +44,7 @@ func (h *fakeWorker) Logs(ctx context.Context, name string, opts workerapi.LogOp
 	for first := true; ; first = false {
 		h.world.mu.Lock()
 		tree, lines, dead := h.trees[name], int64(h.output[name]), h.dead
-		lives := tree != nil && !ended(tree.state)
+		lives := tree != nil && !fleet.Ended(tree.state)
 		h.world.mu.Unlock()
 		switch {
 		case dead:

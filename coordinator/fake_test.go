@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/coordinator/internal/fleet"
 	"drover/internal/atrest"
 	"drover/internal/compat"
 	"drover/internal/errs"
@@ -335,7 +336,7 @@ func (h *fakeWorker) Restore(ctx context.Context, name, dir string, _ migration.
 		switch t := h.trees[name]; {
 		case t != nil && epoch < t.epoch || epoch < h.spent[name]:
 			return workload.Status{}, errs.New(errs.Conflict, "an order for %s at epoch %d is out of date", name, epoch)
-		case t != nil && !ended(t.state):
+		case t != nil && !fleet.Ended(t.state):
 			return workload.Status{}, errs.New(errs.Conflict, "%s is on this host, %s", name, t.state)
 		case dir == noImages, strings.HasPrefix(dir, "/points/") && !slices.ContainsFunc(h.points.kept[name], func(p workerapi.Point) bool { return p.Dir == dir }):
 			return workload.Status{}, errs.New(errs.Refused, "%s is no checkpoint", dir)

@@ -38,7 +38,7 @@ func TestFleetFigures(t *testing.T) {
 			answers <- struct{}{}
 		}
 	}()
-	measure := func(t *testing.T, f *fleet) {
+	measure := func(t *testing.T, f *manyHosts) {
 		t.Logf("%d hosts, %d workloads; processor seconds", len(f.hosts), 10*len(f.hosts))
 		if *fleetRest > 0 {
 			f.measureRest(func(f func()) { asks <- f; <-answers })
@@ -71,7 +71,7 @@ func processorSeconds(f func()) float64 {
 
 // measureRest divides the process's time among the coordinators and the hosts by the labels of their goroutines. The
 // time of Go's collector and scheduler, which has no label, is divided in the same proportion.
-func (f *fleet) measureRest(outside func(func())) {
+func (f *manyHosts) measureRest(outside func(func())) {
 	t, path := f.t, *fleetProfile
 	if path == "" {
 		path = filepath.Join(t.TempDir(), "profile")
@@ -99,7 +99,7 @@ func (f *fleet) measureRest(outside func(func())) {
 }
 
 // measureCommands counts both ends of what a command asks: who leads, and then the call itself.
-func (f *fleet) measureCommands() {
+func (f *manyHosts) measureCommands() {
 	t, ctx, leader := f.t, f.t.Context(), f.leader()
 	leader.Coordinator.cfg.Workers = func(_ *link.Pool, h record.Host) workerapi.Worker { return f.hosts[h.Name] }
 	c := f.api(leader.cfg.Name)
@@ -123,7 +123,7 @@ func (f *fleet) measureCommands() {
 	})
 }
 
-func (f *fleet) measureFailover() {
+func (f *manyHosts) measureFailover() {
 	t, was := f.t, f.leader()
 	term, dials, unheard := was.node.Term(), f.dials.Load(), f.unheard.Load()
 	began := f.powerOff(was)

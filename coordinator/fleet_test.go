@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/heartbeats"
 	"drover/coordinator/record"
 	"drover/engine"
 	"drover/internal/compat"
@@ -25,9 +27,9 @@ import (
 	"drover/worker/uplink"
 )
 
-// fleet is three coordinators and many model hosts with ten workloads each. The hosts beat as real ones do, by
+// manyHosts is three coordinators and many model hosts with ten workloads each. The hosts beat as real ones do, by
 // worker/uplink over SSH, and every workload's size changes with every beat. The doctor's calls reach them without a wire.
-type fleet struct {
+type manyHosts struct {
 	*cluster
 	hosts   map[string]*modelHost
 	dials   atomic.Int64 // connections that hosts have made
@@ -75,8 +77,8 @@ func newModelHost(c *cluster, name string) *modelHost {
 }
 
 // newFleet returns when every host pulses.
-func newFleet(t *testing.T, hosts int) *fleet {
-	f := &fleet{cluster: newCluster(t, 3), hosts: map[string]*modelHost{}}
+func newFleet(t *testing.T, hosts int) *manyHosts {
+	f := &manyHosts{cluster: newCluster(t, 3), hosts: map[string]*modelHost{}}
 	for i := range hosts {
 		h := newModelHost(f.cluster, fmt.Sprintf("h-%05d", i))
 		f.hosts[h.id.Name] = h
@@ -97,7 +99,7 @@ func newFleet(t *testing.T, hosts int) *fleet {
 }
 
 // enrol puts the hosts and their workloads into the record.
-func (f *fleet) enrol() {
+func (f *manyHosts) enrol() {
 	node := f.leader().node
 	for _, h := range f.hosts {
 		for _, change := range h.enrolment() {
@@ -110,7 +112,7 @@ func (f *fleet) enrol() {
 }
 
 // plant does the same behind the back of Raft, which saves minutes. The race detector would object.
-func (f *fleet) plant() {
+func (f *manyHosts) plant() {
 	whole := f.leader().node.View()
 	for _, h := range f.hosts {
 		for _, change := range h.enrolment() {
@@ -135,7 +137,7 @@ func (h *modelHost) enrolment() []record.Change {
 	return changes
 }
 
-func (f *fleet) beat(ctx context.Context, h *modelHost) {
+func (f *manyHosts) beat(ctx context.Context, h *modelHost) {
 	pprof.SetGoroutineLabels(pprof.WithLabels(ctx, pprof.Labels("machine", "hosts")))
 	pool := link.NewPool(h.id, link.WithDial(func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := f.net.From(h.id.Name)(ctx, address)
@@ -167,11 +169,11 @@ func (f *fleet) beat(ctx context.Context, h *modelHost) {
 }
 
 // allHeard says whether somebody leads and has had a pulse of every host.
-func (f *fleet) allHeard() bool {
+func (f *manyHosts) allHeard() bool {
 	for _, m := range f.coordinators {
 		if l := m.lead.Load(); l != nil {
 			for name := range f.hosts {
-				if l.presence.of(name).pulse == 0 {
+				if l.fleet.Report(name).Pulse == 0 {
 					return false
 				}
 			}
@@ -182,7 +184,7 @@ func (f *fleet) allHeard() bool {
 }
 
 // powerOff takes a coordinator away so that nobody is told: its connections just fall silent.
-func (f *fleet) powerOff(m *member) (at time.Time) {
+func (f *manyHosts) powerOff(m *member) (at time.Time) {
 	for name := range f.hosts {
 		f.net.Cut(name, m.cfg.Name)
 	}
@@ -193,13 +195,13 @@ func (f *fleet) powerOff(m *member) (at time.Time) {
 	return time.Now()
 }
 
-func (f *fleet) isolate(m *member) {
+func (f *manyHosts) isolate(m *member) {
 	for name := range f.coordinators {
 		f.net.Cut(name, m.cfg.Name)
 	}
 }
 
-func inFleet(t *testing.T, hosts int, test func(t *testing.T, f *fleet)) {
+func inFleet(t *testing.T, hosts int, test func(t *testing.T, f *manyHosts)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, hosts)
 		defer func() { f.stop() }()
@@ -208,7 +210,7 @@ func inFleet(t *testing.T, hosts int, test func(t *testing.T, f *fleet)) {
 }
 
 func TestHostsStayWithTheirCoordinatorsWhenTheLeadChanges(t *testing.T) {
-	inFleet(t, 9, func(t *testing.T, f *fleet) {
+	inFleet(t, 9, func(t *testing.T, f *manyHosts) {
 		was, dials, began := f.leader(), f.dials.Load(), time.Now()
 		f.isolate(was)
 		f.waitFor("it steps down", func() bool { return was.lead.Load() == nil })
@@ -216,7 +218,7 @@ func TestHostsStayWithTheirCoordinatorsWhenTheLeadChanges(t *testing.T) {
 			f.net.Heal(name, was.cfg.Name)
 		}
 		f.waitFor("a leader hears all", f.allHeard)
-		inTime := time.Since(began) < holdFor-time.Second/4 // an election may need several rounds
+		inTime := time.Since(began) < heartbeats.HoldFor-time.Second/4 // an election may need several rounds
 		if more := f.dials.Load() - dials; inTime && more > 0 {
 			t.Errorf("hosts made %d new connections", more)
 		}
@@ -224,18 +226,18 @@ func TestHostsStayWithTheirCoordinatorsWhenTheLeadChanges(t *testing.T) {
 			h.exited.Store(true)
 		}
 		for name := range f.hosts {
-			f.waitFor("the record learns from pulses", func() bool { return must(was.workloadRecord(name + "-w0"))(t).Ended() })
+			f.waitFor("the record learns from pulses", func() bool { return must(was.node.Workload(name + "-w0"))(t).Ended() })
 		}
 	})
 }
 
 func TestHostsLeaveAFollowerThatIsCutOffBeforeTheyCountAsSilent(t *testing.T) {
-	inFleet(t, 9, func(t *testing.T, f *fleet) {
-		l, end := f.leader().lead.Load(), time.Now().Add(2*silence)
+	inFleet(t, 9, func(t *testing.T, f *manyHosts) {
+		l, end := f.leader().lead.Load(), time.Now().Add(2*fleet.Silence)
 		f.isolate(f.coordinators["c2"])
 		f.waitFor("time passes", func() bool {
 			for name := range f.hosts {
-				if l.presence.silent(name, time.Now()) {
+				if l.fleet.Silent(name, time.Now()) {
 					t.Fatalf("%s is silent", name)
 				}
 			}

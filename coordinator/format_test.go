@@ -33,14 +33,14 @@ func TestTheRecordsFormatRisesOnceEveryCoordinatorReadsIt(t *testing.T) {
 		old.stop()
 		delete(c.coordinators, "c1")
 		time.Sleep(time.Minute) //nolint:forbidigo // a bubble's time
-		if f := c.leader().format(); f != compat.First {
+		if f := c.leader().node.Format(); f != compat.First {
 			t.Errorf("the record has format %d while nobody knows what c1 reads", f)
 		}
 		old.cfg.Reads, old.cfg.Bootstrap = compat.Format, false
 		c.start(old.cfg)
 		c.waitFor("the format has risen everywhere", func() bool {
 			for _, m := range c.coordinators {
-				if m.format() != compat.Format {
+				if m.node.Format() != compat.Format {
 					return false
 				}
 			}

@@ -3,12 +3,12 @@ package coordinator
 import (
 	"io"
 	"net/http"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
 	"drover/internal/errs"
 	"drover/internal/pki"
 	"drover/internal/workload"
@@ -45,24 +45,13 @@ func TestOneHostCannotBlindThoseWhoAskForAll(t *testing.T) {
 		must(c.any().Hosts(t.Context()))(t)
 		for _, w := range must(c.any().Workloads(t.Context()))(t) {
 			for _, r := range w.Reasons {
-				if len(r.Text) > 2*maxText {
+				if len(r.Text) > 2*base.MaxText {
 					t.Errorf("it is passed on in %d bytes", len(r.Text))
 				}
 			}
 		}
 		time.Sleep(time.Second) //nolint:forbidigo // a bubble's time, in which the connections end
 	})
-}
-
-func TestOneHostCannotDescribeWorkloadsThatNobodyKnows(t *testing.T) {
-	said := workload.Status{
-		Name: "ghost", Epoch: 3, State: workload.Running, Spec: workload.Spec{Name: "ghost", Command: []string{"sh"}}, Trouble: "anything", Cgroup: "/anywhere", Pid: 7,
-	}
-	hb := api.Heartbeat{Facts: workerapi.HostFacts{Name: "beta", Address: "beta:7202"}, Workloads: []workload.Status{said}}
-	got, err := bounded(hb, func(string) bool { return false })
-	if want := (workload.Status{Name: "ghost", Epoch: 3, State: workload.Running}); err != nil || !reflect.DeepEqual(got.Workloads, []workload.Status{want}) {
-		t.Errorf("got %+v, %v", got.Workloads, err)
-	}
 }
 
 // slowly is a body that begins, and then keeps its reader waiting for five minutes.

@@ -9,16 +9,18 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/members"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/pki"
+	"drover/internal/rpc"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
 
 // signer is who certified a coordinator.
 func (m *member) signer() string {
-	return ssh.FingerprintSHA256(m.certs.Identity().UserCert.SignatureKey)
+	return ssh.FingerprintSHA256(m.members.Certs.Identity().UserCert.SignatureKey)
 }
 
 func TestTheClustersKeyChangesWhileItsHostsMoveTrees(t *testing.T) {
@@ -59,8 +61,8 @@ func TestTheClustersKeyChangesWhileItsHostsMoveTrees(t *testing.T) {
 		})
 		move("alpha")
 		for name, m := range c.coordinators {
-			if m.signer() != next.Fingerprint || !slices.Equal(m.certs.Identity().Trust.Lines(), trust.Lines()) {
-				t.Errorf("%s is certified by %s and trusts %s", name, m.signer(), m.certs.Identity().Trust)
+			if m.signer() != next.Fingerprint || !slices.Equal(m.members.Certs.Identity().Trust.Lines(), trust.Lines()) {
+				t.Errorf("%s is certified by %s and trusts %s", name, m.signer(), m.members.Certs.Identity().Trust)
 			}
 		}
 		_, err = api.NewClient(link.NewPoolFor(link.AsJoiner(token), link.WithDial(c.net.From("late"))).HTTP("c1:7201", "coordinator")).Join(t.Context(), api.JoinRequest{})
@@ -71,7 +73,7 @@ func TestTheClustersKeyChangesWhileItsHostsMoveTrees(t *testing.T) {
 		must(c.any().RotateKeys(t.Context(), api.KeyRetire, false))(t)
 		c.waitFor("the old key is forgotten", func() bool {
 			for _, m := range c.coordinators {
-				if len(m.certs.Identity().Trust) != 1 {
+				if len(m.members.Certs.Identity().Trust) != 1 {
 					return false
 				}
 			}
@@ -137,9 +139,9 @@ func TestAKeysChangeWaitsForACoordinatorThatHoldsAnotherKey(t *testing.T) {
 				late = m
 			}
 		}
-		if err := late.keys.take(must(pki.NewAuthority())(t)); err != nil { // of a leader that was deposed before it had recorded it
-			t.Fatal(err)
-		}
+		// It gets the key of a leader that was deposed before it had recorded it.
+		stale := map[string]string{"pem": string(must(must(pki.NewAuthority())(t).PEM())(t))}
+		must(0, rpc.Call(t.Context(), c.leader().node.Peer(late.cfg.Name, late.cfg.Advertise), "POST", members.KeyPath, stale, nil))(t)
 		_, err := c.any().RotateKeys(t.Context(), api.KeySwitch, false)
 		wantKind(t, "with a coordinator that could not sign", err, errs.Conflict)
 		if err != nil && !strings.Contains(err.Error(), "coordinator "+late.cfg.Name) {

@@ -3,50 +3,78 @@ package coordinator
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"drover/coordinator/drive"
-	"drover/coordinator/record"
-	"drover/internal/generation"
-	"drover/internal/pki"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/drills"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/health"
+	"drover/coordinator/internal/heartbeats"
+	"drover/coordinator/internal/lifecycle"
+	"drover/coordinator/internal/maintenances"
+	"drover/coordinator/internal/moves"
+	"drover/coordinator/internal/plans"
+	"drover/coordinator/internal/protection"
+	"drover/coordinator/internal/recovery"
+	"drover/coordinator/internal/status"
 	"drover/internal/wait"
-	"drover/transfer/link"
-	workerapi "drover/worker/api"
 )
 
-// lead holds the state that only the leader has, for one period of leadership. It starts empty and ends with its ctx.
+// lead is the parts that only the leader has, for one term. They start empty, and each uses only those above it.
 type lead struct {
-	ctx      context.Context
-	presence *presence
-	learning claims // hosts whose news is being recorded
-	disputes claims // hosts that are being asked again; see settleDisputes
-	drivers  *drive.Set
-	dryRuns  claims // workloads of which a dry run is under way
-	dryIDs   claims // the migration IDs of those dry runs
-	starts   claims // workloads of which a tree is being started, restored or continued, or is asked for because of that
-	// planWaits maps a plan's name to a map[int]reason.Reason: why each item waits, as of the plan's last decision.
-	planWaits   sync.Map
-	protections protections
-	placements  chan struct{} // see placing
-	drills      claims        // the IDs of those under way
-	drillRooms  drillRooms
-	knocks      knocks
-	watching    watching
-	leases      *leases
-	directions  directions
-
-	maintenanceWaits sync.Map     // a waitsAt by the maintenance's name
-	voterBoots       sync.Map     // the last boot id of each coordinator, for when it answers late
-	drainsNext       atomic.Value // see foresee
+	fleet        *fleet.Fleet
+	status       *status.Status
+	lifecycle    *lifecycle.Lifecycle
+	moves        *moves.Moves
+	heartbeats   *heartbeats.Receiver
+	protection   *protection.Protector
+	recovery     *recovery.Recovery
+	drills       *drills.Drills
+	plans        *plans.Plans
+	maintenances *maintenances.Maintenances
+	health       *health.Health
 }
 
-// leading returns the current lead, or errs.Unavailable if this coordinator is not the leader.
-func (c *Coordinator) leading() (*lead, error) {
+// newLead returns the parts for a term that ends with ctx.
+func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
+	n, l := c.node, &lead{}
+	l.fleet = fleet.New(ctx, n, c.members, c.cfg.Workers, time.Now())
+	l.status = status.New(n, l.fleet)
+	l.lifecycle = lifecycle.New(n, l.fleet, l.status)
+	l.moves = moves.New(n, c.members, l.fleet, l.status)
+	l.heartbeats = heartbeats.New(n, c.members, l.fleet, l.lifecycle, l.moves)
+	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
+	l.recovery = recovery.New(n, c.members, l.fleet, l.status, l.lifecycle, l.protection, term)
+	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
+	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills)
+	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans)
+	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)
+	l.status.Moves, l.status.Leases, l.status.Points = l.moves, l.recovery, l.protection
+	return l
+}
+
+// asLeader calls f with the leader's parts, or returns errs.Unavailable if this coordinator does not lead.
+func asLeader[T any](c *Coordinator, f func(*lead) (T, error)) (none T, err error) {
 	if l := c.lead.Load(); l != nil {
-		return l, nil
+		return f(l)
 	}
-	return nil, c.noLeader()
+	return none, c.node.NoLeader()
+}
+
+// doAsLeader is like asLeader, for a call without a result.
+func doAsLeader(c *Coordinator, f func(*lead) error) error {
+	if l := c.lead.Load(); l != nil {
+		return f(l)
+	}
+	return c.node.NoLeader()
+}
+
+// receiver returns the part that hears the hosts, or nil if this coordinator does not lead.
+func (c *Coordinator) receiver() *heartbeats.Receiver {
+	if l := c.lead.Load(); l != nil {
+		return l.heartbeats
+	}
+	return nil
 }
 
 // leadWhenElected starts the leader's tasks when this coordinator is elected, and stops them when it steps down.
@@ -79,7 +107,7 @@ func (c *Coordinator) leadWhenElected(ctx context.Context) error {
 // serveTerm runs the leader's tasks until ctx is done. They start once the record has all entries of earlier leaders.
 func (c *Coordinator) serveTerm(ctx context.Context) {
 	if c.cfg.Witness {
-		c.passLeadOn(ctx)
+		c.members.PassLeadOn(ctx)
 		return
 	}
 	term := c.node.Term() // read first: Fresh then shows that no later leader came before this one
@@ -88,46 +116,14 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 			return
 		}
 	}
-	l := &lead{ctx: ctx, placements: make(chan struct{}, 1), presence: newPresence(time.Now())}
-	l.leases = newLeases(term)
-	l.directions.publish(c.addresses())
-	l.drivers = drive.NewSet(refreshingLog{c.node, c, l}, hosts{c, l.presence}, pki.Coordinator(c.cfg.Name).String(), c.log)
-	l.foresee(c.maintenanceRecords())
+	l := c.newLead(ctx, term)
 	c.lead.Store(l)
-	c.log.Info("leading", "term", c.node.Term())
-	var loops sync.WaitGroup
-	for _, loop := range []func(context.Context, *lead){
-		c.driveMigrations, c.admitMembers, c.raiseFormat, c.runPlans, c.protectWorkloads, c.knockAtSilent,
-		c.runMaintenances, c.removeOldPlans, c.stopReplaced, c.endMutes,
-		c.checkMajorities, c.recoverAutomatically, locator{c}.settle, locator{c}.directSilent,
-	} {
-		loops.Go(func() { loop(ctx, l) })
-	}
-	<-ctx.Done()
-	c.lead.Store(nil)
-	loops.Wait()
-	c.log.Info("no longer leading")
-}
-
-func (c *Coordinator) driveMigrations(ctx context.Context, l *lead) { l.drivers.Run(ctx) }
-
-// hosts reaches workers for the drivers.
-type hosts struct {
-	c        *Coordinator
-	presence *presence
-}
-
-func (h hosts) Worker(host record.Host) workerapi.Worker { return h.c.worker(host) }
-func (h hosts) Boot(name string) string                  { return h.presence.boot(name) }
-
-// worker reaches a host's worker. A source that it opens gets the certificate of its transfer.
-func (c *Coordinator) worker(h record.Host) workerapi.Worker {
-	if c.cfg.Workers != nil {
-		return permitting{c.cfg.Workers(c.pool, h), c}
-	}
-	return permitting{reach(c.pool, h, c.generation()), c}
-}
-
-func reach(pool *link.Pool, h record.Host, of uint64) workerapi.Worker {
-	return workerapi.NewClient(generation.Stamped(pool.HTTP(h.Address, pki.Worker(h.Name).String()), of))
+	c.node.Log.Info("leading", "term", c.node.Term())
+	base.RunAll(ctx, c.members.Lead, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
+		l.plans.Run, l.maintenances.Run, l.health.Run,
+		func(ctx context.Context) { // no new calls, even while the loops are still ending
+			<-ctx.Done()
+			c.lead.Store(nil)
+		})
+	c.node.Log.Info("no longer leading")
 }

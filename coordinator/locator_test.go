@@ -101,12 +101,12 @@ func TestACopyOfACoordinatorDoesNotTakeItsPlace(t *testing.T) {
 		must(0, os.CopyFS(copied.DataDir, os.DirFS(cfg.DataDir)))(t)
 		defer c.start(cfg).stop()
 		c.settled()
-		_, err := locator{c.start(copied).Coordinator}.greetAt(t.Context(), "c1:7201")
+		_, err := c.start(copied).members.GreetAt(t.Context(), "c1:7201")
 		wantKind(t, "the copy's greeting", err, errs.Refused)
-		err = locator{c.coordinators["c1"].Coordinator}.redirect(t.Context(),
+		err = c.coordinators["c1"].members.Redirect(t.Context(),
 			consensus.Peer{Name: "c2", Address: "c2:7201"}, consensus.Peer{Name: "c2", Address: "typo:7201"})
 		wantKind(t, "an address where nothing answers", err, errs.Refused)
-		if got := c.coordinators["c1"].addresses(); !slices.Equal(got, []string{"c1:7201", "c2:7201", "c3:7201"}) {
+		if got := c.coordinators["c1"].members.Addresses(); !slices.Equal(got, []string{"c1:7201", "c2:7201", "c3:7201"}) {
 			t.Errorf("c1 has the addresses %v", got)
 		}
 	})
@@ -198,7 +198,7 @@ func TestARebuildCountsVotesAndSeesAnUnappliedLog(t *testing.T) {
 		ends := map[string]consensus.Position{}
 		for _, cfg := range []Config{c1, c2} {
 			c.start(cfg)
-			self := c.coordinators[cfg.Name].self()
+			self := c.coordinators[cfg.Name].members.Self()
 			ends[cfg.Name] = consensus.Position{Term: self.LogTerm, Index: self.LogIndex}
 			c.halt(cfg.Name)
 		}

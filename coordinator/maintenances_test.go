@@ -47,7 +47,7 @@ func (c *cluster) maintained(ok func(api.Maintenance) bool) (m api.Maintenance) 
 	c.t.Helper()
 	c.waitFor("the maintenance gets on", func() bool {
 		if leader := c.leader(); leader != nil {
-			m = leader.maintenanceRecords()[0]
+			m = leader.node.Maintenances()[0]
 			return ok(m) || !m.Ended.IsZero()
 		}
 		return false

@@ -5,16 +5,13 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/health"
 	"drover/coordinator/record"
-	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/migration"
 	"drover/internal/reason"
 	"drover/internal/wait"
 	"drover/internal/workload"
@@ -96,7 +93,9 @@ func TestAMuteEndsWhenItGetsWorseRunsOutOrIsFixed(t *testing.T) {
 		alpha, beta := c.addHost("alpha"), c.addHost("beta")
 		wantKind(t, "nothing to mute", c.muteSilence(time.Hour), errs.NotFound)
 		wantKind(t, "a negative time", c.muteSilence(-time.Hour), errs.Invalid)
-		gone := func() { c.waitFor("the mute is gone", func() bool { return len(c.leader().mutes()) == 0 }) }
+		gone := func() {
+			c.waitFor("the mute is gone", func() bool { return len(c.leader().node.View().Mutes) == 0 })
+		}
 		c.setQuiet(alpha, true)
 		c.awaitHealth(loud)
 		for _, end := range []func(){
@@ -114,7 +113,7 @@ func TestAMuteEndsWhenItGetsWorseRunsOutOrIsFixed(t *testing.T) {
 				c.setQuiet(alpha, true)
 				c.awaitHealth(muted) // it only flaps
 				c.setQuiet(alpha, false)
-				wait.Sleep(t.Context(), fixedAfter)
+				wait.Sleep(t.Context(), health.FixedAfter)
 				gone()
 				c.setQuiet(alpha, true)
 			},
@@ -177,7 +176,7 @@ func TestExplainFollowsAMaintenanceToTheWorkloadThatCannotMove(t *testing.T) {
 	})
 }
 
-func TestWhatOnlyPeopleNeedToKnowHasReasonsToo(t *testing.T) {
+func TestCopiesDrillsAndExitsHaveReasons(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		c.leaveCopy()
 		c.awaitCause("redis", reason.CopyLeft)
@@ -196,48 +195,12 @@ func TestWhatOnlyPeopleNeedToKnowHasReasonsToo(t *testing.T) {
 		must(c.any().Stop(t.Context(), "redis", 0, 0))(t)
 		c.awaitCause("redis", reason.WorkloadExited)
 	})
-	has := func(got []reason.Reason, want ...string) {
-		t.Helper()
-		if !slices.Equal(codes(got), want) || slices.ContainsFunc(got, func(r reason.Reason) bool { return r.Command == "" }) {
-			t.Errorf("%+v, want %s", got, want)
-		}
-	}
-	l := leadSince(workload.Status{Name: "web", State: workload.Stopped})
-	has(l.workloadShown(record.Workload{Name: "web", Owner: "alpha"}, nil, noon).Reasons, reason.WorkloadStopped)
-	facts := workerapi.HostFacts{Name: "beta", CertificateUntil: noon.Add(time.Hour)}
-	facts.Engine.Unfit = "no criu"
-	l.presence.hear(api.Heartbeat{Facts: facts}, 0, noon)
-	has(new(Coordinator).hostShown(l, record.Host{Name: "beta"}, noon).Reasons, reason.HostUnfit, reason.CertificateExpires)
-	facts.Engine = engine.Features{Version: "4.4.0", Missing: []string{engine.MissingTested}}
-	l.presence.hear(api.Heartbeat{Facts: facts}, 0, noon)
-	has(new(Coordinator).hostShown(l, record.Host{Name: "beta"}, noon).Reasons, reason.EngineUntested, reason.CertificateExpires)
-	slow := workerapi.Progress{Limit: 1e6, Throttle: 20}
-	has(slowReasons(record.Migration{Phase: migration.Copying}, slow), reason.BandwidthLimited, reason.WorkloadThrottled)
-	has(slowReasons(record.Migration{Phase: migration.Done, Blackout: time.Hour}, slow), reason.BlackoutTooLong)
-}
-
-func TestManyViewsShareOneLook(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var r reused[int]
-		var views sync.WaitGroup
-		looks := 0
-		for range 20 {
-			views.Go(func() {
-				for end := time.Now().Add(10 * time.Second); time.Now().Before(end); wait.Sleep(t.Context(), 10*time.Millisecond) {
-					r.get(func() int { wait.Sleep(t.Context(), 20*time.Millisecond); looks++; return looks })
-				}
-			})
-		}
-		if views.Wait(); looks != 10 {
-			t.Errorf("%d looks of 20 ms in 10 simulated seconds", looks)
-		}
-	})
 }
 
 // TestWatchingFigures prints what watching costs; make bench-watching runs it with 10,000 workloads. The figures
 // count both ends of the connection. A look takes no simulated time, so it is shared only where the test arranges that.
 func TestWatchingFigures(t *testing.T) {
-	inFleet(t, *fleetHosts, func(t *testing.T, f *fleet) {
+	inFleet(t, *fleetHosts, func(t *testing.T, f *manyHosts) {
 		const calls = 20
 		c := f.api(f.leader().cfg.Name)
 		measure := func(what string, call func()) {
@@ -255,10 +218,8 @@ func TestWatchingFigures(t *testing.T) {
 		}
 		t.Logf("%d hosts, %d workloads", len(f.hosts), 10*len(f.hosts))
 		measure("an overview with a new look", func() { overview(0) })
-		last := &f.leader().lead.Load().watching.fleet.last
-		kept := *last.Load()
-		kept.until = time.Now().Add(time.Hour)
-		last.Store(&kept)
+		f.leader().lead.Load().health.ReuseAtLeast(time.Hour)
+		overview(0)
 		measure("an overview from a shared look", func() { overview(0) })
 		measure("the same with all rows", func() { overview(api.AllRows) })
 		measure("explain", func() { must(c.Explain(t.Context(), "h-00000"))(t) })

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/status"
 	"drover/coordinator/plan"
 )
 
 // measurePlanning prints what the drain of 100 hosts costs the leader, or of half the fleet if that is less.
-func (f *fleet) measurePlanning() {
+func (f *manyHosts) measurePlanning() {
 	t, leader, hosts := f.t, f.leader(), min(100, len(f.hosts)/2)
 	req := api.DrainRequest{Host: "h-00000", DryRun: true}
 	for i := 1; i < hosts; i++ {
@@ -25,9 +26,9 @@ func (f *fleet) measurePlanning() {
 	p := must(plan.New(plan.Drain(req), time.Now()))(t)
 	p.State, p.Items = api.PlanRunning, report.Items
 	first := processorSeconds(func() {
-		var sc scope
-		sc.add(p)
-		plan.Next(p, leader.planState(leader.lead.Load(), sc))
+		var sc status.Scope
+		sc.Add(p)
+		plan.Next(p, leader.lead.Load().status.PlanState(sc))
 	})
 	t.Logf("planning a drain of %d hosts: its dry run %.3f, its first decision %.3f", hosts, dry, first)
 }

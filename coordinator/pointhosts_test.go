@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"drover/coordinator/internal/protection"
 	"drover/internal/errs"
 	"drover/internal/reason"
 	workerapi "drover/worker/api"
@@ -30,7 +31,7 @@ func TestOnlyHostsThatCouldRestoreAWorkloadKeepItsPoints(t *testing.T) {
 			t.Errorf("it says %v → %s", err, errs.NextOf(err))
 		}
 		gamma := c.addHost("gamma")
-		c.waitFor("gamma is heard of", func() bool { return !c.leader().lead.Load().presence.of("gamma").At.IsZero() })
+		c.waitFor("gamma is heard of", func() bool { return !c.leader().lead.Load().fleet.Report("gamma").At.IsZero() })
 		c.protect(everyMinute())
 		if n := c.newest(); !slices.Equal(n.Hosts, []string{"gamma"}) {
 			t.Errorf("its points are on %v", n.Hosts)
@@ -41,9 +42,9 @@ func TestOnlyHostsThatCouldRestoreAWorkloadKeepItsPoints(t *testing.T) {
 		c.world.mu.Lock()
 		beta.findings = nil
 		c.world.mu.Unlock()
-		mended := time.Now()
-		c.waitFor("beta has points, for it was mended", func() bool { return len(beta.redisPoints()) > 0 })
-		if took := time.Since(mended); took > 4*refusalHolds {
+		fixed := time.Now()
+		c.waitFor("beta has points, for it was fixed", func() bool { return len(beta.redisPoints()) > 0 })
+		if took := time.Since(fixed); took > 4*protection.RefusalHolds {
 			t.Errorf("the doctor was asked again after %s", took)
 		}
 	})

@@ -204,7 +204,7 @@ func TestTheKeyOfPointsIsInNoAnswer(t *testing.T) {
 			t.Fatal(err)
 		}
 		moved := c.finish(c.migrate("redis", "beta", workerapi.MoveOptions{}).ID)
-		w, err := c.leader().workloadRecord("redis")
+		w, err := c.leader().node.Workload("redis")
 		if err != nil || len(w.PointsKey) != atrest.SecretSize {
 			t.Fatalf("the record has a key of %d bytes: %v", len(w.PointsKey), err)
 		}

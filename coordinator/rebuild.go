@@ -14,8 +14,11 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/consensus"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/members"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/generation"
 	"drover/internal/pki"
 	"drover/internal/rpc"
 	"drover/transfer/link"
@@ -105,7 +108,7 @@ func (r rebuild) run(ctx context.Context, self consensus.Peer) (RebuildReport, e
 	}
 	for _, m := range running {
 		// It may stop before it has answered. These are no majority, and the new leader tells them again.
-		_ = tellReplaced(ctx, r.pool, m, how.Generation)
+		_ = members.TellReplaced(ctx, r.pool, m, how.Generation)
 	}
 	// A host that has answered is not off, even if the coordinator of its name is. It must answer again.
 	r.Off = slices.DeleteFunc(slices.Clone(r.Off), func(name string) bool { _, on := surveys[name]; return on })
@@ -155,12 +158,12 @@ func (r rebuild) checkCoordinators(ctx context.Context) (running []record.Member
 		}
 	}
 	var missing []string
-	for _, m := range sorted(s.Members) {
+	for _, m := range base.Sorted(s.Members) {
 		if m.Name == r.self {
 			continue
 		}
 		var st api.ClusterStatus
-		switch silent, err := r.ask(ctx, pki.Coordinator(m.Name), m.Address, selfPath, nil, &st); {
+		switch silent, err := r.ask(ctx, pki.Coordinator(m.Name), m.Address, members.SelfPath, nil, &st); {
 		case err != nil:
 			return nil, err
 		case silent && !slices.Contains(r.Off, m.Name):
@@ -242,4 +245,16 @@ func unvouched(what string, names []string) error {
 	list := strings.Join(names, ",")
 	return errs.New(errs.Refused, "these %s do not answer, and may only be cut off: %s", what, list).
 		WithNext("bring them back, or switch them off and add --off %s", list)
+}
+
+func (cfg Config) replacedFile() string { return filepath.Join(cfg.DataDir, "replaced") }
+
+// notReplaced refuses to use the record of a coordinator that a rebuild has replaced.
+func (cfg Config) notReplaced() error {
+	n, err := generation.Load(cfg.replacedFile())
+	if err != nil || n == 0 {
+		return err
+	}
+	return errs.New(errs.Refused, "drover cluster rebuild has replaced coordinator %s", cfg.Name).
+		WithNext("remove %s, and join again with a new token", cfg.DataDir)
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -45,7 +47,7 @@ func (c *cluster) cut(host string, apart bool) {
 		}
 	}
 	c.waitFor(fmt.Sprintf("%s is cut off: %t", host, apart), func() bool {
-		return c.leader() != nil && c.leader().lead.Load().presence.silent(host, time.Now()) == apart
+		return c.leader() != nil && c.leader().lead.Load().fleet.Silent(host, time.Now()) == apart
 	})
 }
 
@@ -259,10 +261,10 @@ func TestAHostThatHasLongBeenSilentIsNotWaitedForLong(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, _ := c.protected()
 		c.burns(alpha)
-		time.Sleep(longSilent) //nolint:forbidigo // in a bubble's time
+		time.Sleep(fleet.LongSilent) //nolint:forbidigo // in a bubble's time
 		begun := time.Now()
 		must(c.recover(off))(t)
-		if took := time.Since(begun); took > connectWithin+100*time.Millisecond {
+		if took := time.Since(begun); took > base.ConnectWithin+100*time.Millisecond {
 			t.Errorf("it took %s", took)
 		}
 	})
@@ -272,10 +274,10 @@ func TestAHostThatWasTriedInVainIsNotWaitedFor(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, _ := c.protected()
 		c.burns(alpha)
-		time.Sleep(longSilent - silence) //nolint:forbidigo // in a bubble's time
+		time.Sleep(fleet.LongSilent - fleet.Silence) //nolint:forbidigo // in a bubble's time
 		begun := time.Now()
 		must(c.recover(off))(t)
-		if took := time.Since(begun); took > knockEvery {
+		if took := time.Since(begun); took > base.PingEvery {
 			t.Errorf("it took %s", took)
 		}
 	})

@@ -192,14 +192,14 @@ func TestASourceThatComesBackLateDoesNotActOnAVerdictThatTheRecordHasMovedOnFrom
 		c.addHost("gamma")
 		c.run("redis", "alpha")
 		id := c.finish(c.migrate("redis", "beta", workerapi.MoveOptions{}).ID).ID
-		m := must(c.coordinators["c1"].migrationRecord(id))(t)
-		if c.coordinators["c1"].movedOn(m) {
+		m := must(c.coordinators["c1"].node.Migration(id))(t)
+		if c.coordinators["c1"].lead.Load().moves.MovedOn(m) {
 			t.Error("the record has moved on from the verdict on a workload that nobody has touched since")
 		}
 		if got := c.finish(c.migrate("redis", "gamma", workerapi.MoveOptions{}).ID); got.Phase != migration.Done {
 			t.Fatalf("it ended %s", got.Phase)
 		}
-		if !c.coordinators["c1"].movedOn(m) {
+		if !c.coordinators["c1"].lead.Load().moves.MovedOn(m) {
 			t.Error("the old ABORT still gives redis to alpha, though it is on gamma")
 		}
 	})

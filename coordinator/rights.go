@@ -1,17 +1,14 @@
 package coordinator
 
-// This file has the checks of a role that the table of routes cannot make: they depend on what a request names, or are
-// made long after it.
-
 import (
 	"context"
 	"slices"
+	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/status"
 	"drover/coordinator/record"
 	"drover/internal/errs"
-	"drover/internal/pki"
-	"drover/internal/reason"
 	"drover/transfer/link"
 )
 
@@ -32,7 +29,7 @@ func (s service) Continue(ctx context.Context, name string, o api.ContinueOption
 		}
 	}
 	w, err := s.Coordinator.Continue(ctx, name, o)
-	return seenBy(ctx, w), err
+	return status.SeenBy(ctx, w), err
 }
 
 // SteerPlan requires the role that it takes to make the plan.
@@ -56,7 +53,7 @@ func (s service) SteerPlan(ctx context.Context, name string, to api.PlanState) (
 // Cordon lets only admins reopen a host that a maintenance drains, because the maintenance then fails.
 func (s service) Cordon(ctx context.Context, host string, on bool) (api.Host, error) {
 	drained := func(h api.MaintainedHost) bool { return h.Name == host && h.Step == api.StepDraining }
-	for _, m := range s.maintenanceRecords() {
+	for _, m := range s.node.Maintenances() {
 		if !on && m.Ended.IsZero() && slices.ContainsFunc(m.Hosts, drained) {
 			if err := require(ctx, api.NeedAdmin, "uncordon "+host+", which maintenance "+m.Spec.Name+" drains"); err != nil {
 				return api.Host{}, err
@@ -66,30 +63,21 @@ func (s service) Cordon(ctx context.Context, host string, on bool) (api.Host, er
 	return s.Coordinator.Cordon(ctx, host, on)
 }
 
-// recordReader reads this coordinator's copy of the record.
-type recordReader interface{ Read(func(*record.State)) }
-
-// stillEntitled returns an error if the person who asked for something was removed since, or no longer has the role for
-// it. author is a principal as the record stores it.
-func stillEntitled(r recordReader, author string, need api.Need) error {
-	p, _ := pki.ParsePrincipal(author)
-	if p.Role != pki.RoleOperator {
-		return nil
+// Migrate admits a move that a person asks for, and remembers why if it is refused.
+func (s service) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migration, error) {
+	m, err := s.Coordinator.Migrate(ctx, req)
+	w, missing := s.node.Workload(req.Workload)
+	if l := s.lead.Load(); l != nil && missing == nil {
+		l.status.NoteRefusal(w, err, time.Now().UTC())
 	}
-	r.Read(func(s *record.State) { p.Level = s.Operators[p.Name].Role })
-	if need.Admits(p) {
-		return nil
-	}
-	return errs.New(errs.Forbidden, "%s asked for it, and no longer has the role %s", p.Name, need)
+	return m, err
 }
 
-// orphaned returns why a maintenance must order no further command. It has no code if the maintenance may go on.
-func orphaned(r recordReader, m api.Maintenance) reason.Reason {
-	ahead := func(h api.MaintainedHost) bool { return h.Step == api.StepWaiting || h.Step == api.StepDraining }
-	err := stillEntitled(r, m.By, api.NeedAdmin)
-	if err == nil || !slices.ContainsFunc(m.Hosts, ahead) {
-		return reason.Reason{}
+// Remove forgets the workload's last refusal when a copy is removed, because that copy is a common cause.
+func (s service) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
+	stays, err := s.Coordinator.Remove(ctx, name, o)
+	if l := s.lead.Load(); l != nil && err == nil {
+		l.status.NoteRefusal(record.Workload{Name: name}, nil, time.Now())
 	}
-	return reason.New(reason.PlanPaused, "it is paused: %v", err).
-		WithCommand("read its command with drover maintenance show %s; then drover maintenance resume %[1]s", m.Spec.Name)
+	return stays, err
 }

@@ -34,7 +34,7 @@ func TestAMoverCannotGoBackToACopyOrDeclareAHostOff(t *testing.T) {
 		c.finish(c.migrate("redis", "beta", workerapi.MoveOptions{SourceFinalState: migration.Stopped}).ID)
 		must(mover.Continue(t.Context(), "redis", api.ContinueOptions{}))(t)
 		c.cut("beta", true)
-		c.waitFor("beta is silent", func() bool { return c.leader().lead.Load().presence.silent("beta", time.Now()) })
+		c.waitFor("beta is silent", func() bool { return c.leader().lead.Load().fleet.Silent("beta", time.Now()) })
 		for _, o := range []api.ContinueOptions{{Host: "alpha", Force: true}, {Host: "alpha", Force: true, Off: "beta"}} {
 			_, err := mover.Continue(t.Context(), "redis", o)
 			wantKind(t, "a mover's --force", err, errs.Forbidden)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/heartbeats"
+	"drover/coordinator/internal/members"
 	"drover/internal/errs"
 	"drover/internal/pki"
 	"drover/transfer/link"
@@ -79,10 +81,10 @@ func TestWhatIsForCoordinatorsRefusesEverybodyElse(t *testing.T) {
 			continue
 		}
 		for path, serve := range map[string]func(http.ResponseWriter, *http.Request){
-			selfPath:     func(w http.ResponseWriter, _ *http.Request) { c.serveSelf(w, p) },
-			relayPath:    func(w http.ResponseWriter, r *http.Request) { c.serveRelay(w, r, p) },
-			greetingPath: func(w http.ResponseWriter, r *http.Request) { locator{c}.serve(w, r, p) },
-			keyPath:      func(w http.ResponseWriter, r *http.Request) { c.serveKey(w, r, p) },
+			members.SelfPath:     func(w http.ResponseWriter, _ *http.Request) { c.members.ServeSelf(w, p) },
+			heartbeats.RelayPath: func(w http.ResponseWriter, r *http.Request) { c.relay.ServeRelay(w, r, p) },
+			members.GreetingPath: func(w http.ResponseWriter, r *http.Request) { c.members.ServeGreeting(w, r, p) },
+			members.KeyPath:      func(w http.ResponseWriter, r *http.Request) { c.members.ServeKey(w, r, p) },
 		} {
 			got := httptest.NewRecorder()
 			serve(got, httptest.NewRequest(http.MethodPost, path, broken{t}))

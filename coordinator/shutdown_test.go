@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 	"drover/internal/labels"
 	"drover/internal/pki"
 	"drover/internal/wait"
-	"drover/internal/workload"
 	"drover/transfer/link"
 )
 
@@ -25,7 +23,7 @@ func TestAHostHasItselfDrainedOnlyIfItIsAllowedTo(t *testing.T) {
 		stands := func(when, on string, cordoned bool) {
 			t.Helper()
 			must(0, c.any().WatchPlan(t.Context(), "shutdown-alpha", func(api.Plan) error { return nil }))(t)
-			if h := must(c.leader().hostRecord("alpha"))(t); h.Cordoned != cordoned || c.world.runsOn("db") != on {
+			if h := must(c.leader().node.Host("alpha"))(t); h.Cordoned != cordoned || c.world.runsOn("db") != on {
 				t.Errorf("%s: db is on %q, and alpha is %+v", when, c.world.runsOn("db"), h)
 			}
 		}
@@ -43,7 +41,7 @@ func TestAHostHasItselfDrainedOnlyIfItIsAllowedTo(t *testing.T) {
 		copies(5 * time.Second)
 		must(says(api.ShutdownBegins))(t)
 		must(says(api.ShutdownBegins))(t)
-		c.waitFor("it moves", func() bool { return must(c.leader().workloadRecord("db"))(t).Migration != "" })
+		c.waitFor("it moves", func() bool { return must(c.leader().node.Workload("db"))(t).Migration != "" })
 		wait.Sleep(t.Context(), time.Second)
 		must(says(api.ShutdownLate))(t)
 		stands("out of time", "alpha", true)
@@ -56,5 +54,4 @@ func TestAHostHasItselfDrainedOnlyIfItIsAllowedTo(t *testing.T) {
 		must(says(api.ShutdownOver))(t)
 		stands("with an operator's cordon", "beta", true)
 	})
-	must(0, workload.ValidName("plan", shutdownPlan(strings.Repeat("a", 63))))(t)
 }

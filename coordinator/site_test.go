@@ -147,7 +147,7 @@ func TestARecoveryIsLookedAtBeforeItBegins(t *testing.T) {
 		c.world.mu.Lock()
 		beta.free = workload.TreeNeed(workload.Memory{Distinct: 1 << 20}) * 3 / 2
 		c.world.mu.Unlock()
-		c.waitFor("that is known", func() bool { return c.leader().lead.Load().presence.of("beta").Facts.MemoryFree == beta.free })
+		c.waitFor("that is known", func() bool { return c.leader().lead.Load().fleet.Report("beta").Facts.MemoryFree == beta.free })
 		if f := check("alpha"); f["w0"].Error != "" || !strings.Contains(f["w1"].Error, "no room") {
 			t.Errorf("with memory for one: %+v", f)
 		}

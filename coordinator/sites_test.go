@@ -36,7 +36,7 @@ func TestAWitnessVotesAndPassesOnWhatOnlyItHas(t *testing.T) {
 func TestARebuiltClusterStopsOldCoordinatorsAndTakesNewOnes(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		survivor, old := c.coordinators["c3"], c.coordinators["c1"]
-		c.waitFor("the format is raised", func() bool { return survivor.format() >= rebuildFormat })
+		c.waitFor("the format is raised", func() bool { return survivor.node.Format() >= rebuildFormat })
 		o := RebuildOptions{Off: []string{"c1", "c2"}, Reason: "fire"}
 		_, err := Rebuild(t.Context(), survivor.cfg, o)
 		wantKind(t, "while it runs", err, errs.Conflict)
@@ -53,8 +53,8 @@ func TestARebuiltClusterStopsOldCoordinatorsAndTakesNewOnes(t *testing.T) {
 		survivor = c.start(survivor.cfg)
 		c.waitFor("it leads", func() bool { return c.leader() != nil })
 		c.join("c2")
-		if got := c.coordinators["c2"].generation(); got == 0 || got != survivor.generation() {
-			t.Errorf("a new coordinator has generation %d, the survivor %d", got, survivor.generation())
+		if got := c.coordinators["c2"].node.Generation(); got == 0 || got != survivor.node.Generation() {
+			t.Errorf("a new coordinator has generation %d, the survivor %d", got, survivor.node.Generation())
 		}
 		c.kill(survivor)
 		c.start(survivor.cfg)

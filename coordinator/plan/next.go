@@ -221,7 +221,7 @@ func (d *decision) end() {
 	}
 	if slices.ContainsFunc(d.plan.Spec.Drained(), func(host string) bool { return !d.empty(host) }) {
 		if d.plan.Spec.Deadline > 0 && !d.late() {
-			return // something may yet change: memory, a mended host, a person's hand
+			return // something may yet change: memory, a fixed host, a person's hand
 		}
 		to = api.PlanFailed
 	}

@@ -20,7 +20,7 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 	}
 	var stay, fresh, doubtful []Host
 	var not []string
-	mend := ""
+	fix := ""
 	for _, name := range slices.Sorted(maps.Keys(v.Hosts)) {
 		h := v.Hosts[name]
 		if name == w.Owner && slices.Equal(w.Protection.To, []string{name}) {
@@ -35,7 +35,7 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 		}
 		refused, no := v.refusal(w, h)
 		if why == "" && no {
-			why, mend = "could not restore it: "+refused.Why, cmp.Or(mend, refused.Mend)
+			why, fix = "could not restore it: "+refused.Why, cmp.Or(fix, refused.Mend)
 		}
 		switch keeps := v.Told[w.Name].keeps(name); {
 		case keeps && v.mayStay(w, h):
@@ -61,7 +61,7 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 	}
 	slices.SortFunc(chosen, func(a, b Host) int { return strings.Compare(a.Name, b.Name) })
 	if good := len(stay) + len(fresh); good < w.Protection.Copies {
-		return chosen, tooFew(w, good, not, mend)
+		return chosen, tooFew(w, good, not, fix)
 	}
 	return chosen, reason.Reason{}
 }

@@ -246,8 +246,8 @@ func longest(r retention.Rule) (most time.Duration) {
 	return most
 }
 
-// tooFew says that too few hosts can keep a workload's points, and what to do: mend, unless it is "".
-func tooFew(w record.Workload, have int, not []string, mend string) reason.Reason {
+// tooFew says that too few hosts can keep a workload's points, and what to do: fix, unless it is "".
+func tooFew(w record.Workload, have int, not []string, fix string) reason.Reason {
 	text := "no host can keep restore points of " + w.Name
 	if have > 0 {
 		text = fmt.Sprintf("%d of %d hosts can keep restore points of %s", have, w.Protection.Copies, w.Name)
@@ -256,8 +256,8 @@ func tooFew(w record.Workload, have int, not []string, mend string) reason.Reaso
 		text += map[bool]string{true: ": ", false: "; "}[i == 0] + why
 	}
 	why := reason.New(reason.NoHostForPoints, "%s", text)
-	if mend != "" {
-		return why.WithCommand("%s; then drover protect %s again", mend, w.Name)
+	if fix != "" {
+		return why.WithCommand("%s; then drover protect %s again", fix, w.Name)
 	}
 	return why.WithCommand("let another host join, or name others: drover protect %s --to HOST", w.Name)
 }

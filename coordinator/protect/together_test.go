@@ -37,7 +37,7 @@ func TestWhoseRestorePointsAreOfOneInstant(t *testing.T) {
 		what   string
 		change func(v *View, db *record.Workload)
 		why    string // db's are not; "" if they are
-		mend   string
+		fix    string
 	}{
 		{"all run on a", func(*View, *record.Workload) {}, "", ""},
 		{"db has moved", func(_ *View, db *record.Workload) { db.Owner = "b" }, "db runs on b", "drover migrate db --to a"},
@@ -66,7 +66,7 @@ func TestWhoseRestorePointsAreOfOneInstant(t *testing.T) {
 			t.Errorf("%s: the orders are %v", c.what, orders)
 		}
 		why := v.Apart()["web"]
-		if (why.Code == reason.PointsApart) != (c.why != "") || !strings.Contains(why.Text, c.why) || why.Command != c.mend {
+		if (why.Code == reason.PointsApart) != (c.why != "") || !strings.Contains(why.Text, c.why) || why.Command != c.fix {
 			t.Errorf("%s: web says %+v", c.what, why)
 		}
 	}

@@ -26,7 +26,7 @@ const (
 	holds     = "worker/keeper/holds.go"
 	ownership = "coordinator/record/workloads.go"
 	lives     = "coordinator/life/life.go"
-	removal   = "coordinator/remove.go"
+	removal   = "coordinator/internal/lifecycle/remove.go"
 	recovered = "coordinator/record/protection.go"
 	recovery  = "coordinator/protect/recover.go"
 )
@@ -114,7 +114,7 @@ var breakages = []breakage{
 	{"restore points are dropped before there are newer ones", []edit{{"coordinator/protect/next.go", "return v.hasNewer(w, told, kept) && v.Now", "return v.Now"}}, ""},
 	{"a recovery that failed cannot be repeated", []edit{{ownership, "w.Before.Owner, w.Before.Life, w.Epoch+1", "w.Before.Owner, Starting, w.Epoch+1"}}, ""},
 	{"a restore point that came damaged counts", []edit{{"worker/internal/snapshot/points/wire.go", "if end.SHA256 != f.digest() {", "if false {"}}, "./worker/internal/snapshot/points"},
-	{"a stopped tree goes on beside a recovered one", []edit{{"coordinator/copies.go", "if w.Ended() { // its", "if false { // its"}}, "./coordinator -run FencedTreeDoesNot"},
+	{"a stopped tree goes on beside a recovered one", []edit{{"coordinator/internal/lifecycle/copies.go", "if w.Ended() { // its", "if false { // its"}}, "./coordinator -run FencedTreeDoesNot"},
 	{"a tree runs on before those that share its instant stand still", []edit{{"worker/internal/snapshot/points/barrier.go", "\tif p.wait(limited, s) {\n", "\tif limited != nil {\n"}},
 		"./worker/internal/snapshot/points -run OneInstant"},
 	{"a restore point replaces the last that others have, too", []edit{{"worker/internal/snapshot/points/receive.go", "Apart: len(o.With) > 0", "Apart: false"}},

@@ -1,0 +1,387 @@
+// Package drills rehearses recoveries: it has isolated copies restored from restore points and probed, and records how
+// that went. It owns the room that drills take on hosts. A drill lasts as long as its call. Start with Drills.
+package drills
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/lifecycle"
+	"drover/coordinator/internal/protection"
+	"drover/coordinator/internal/recovery"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/wait"
+	workerapi "drover/worker/api"
+)
+
+// Drills is a leader's drills.
+type Drills struct {
+	node       *base.Node
+	fleet      *fleet.Fleet
+	status     *status.Status
+	protection *protection.Protector
+	recovery   *recovery.Recovery
+
+	running base.Claims // the IDs of those under way
+	rooms   rooms
+}
+
+// New returns the Drills of a term that begins.
+func New(
+	n *base.Node, f *fleet.Fleet, v *status.Status, pr *protection.Protector, rc *recovery.Recovery,
+) *Drills {
+	return &Drills{node: n, fleet: f, status: v, protection: pr, recovery: rc}
+}
+
+const (
+	lookForRoom = 500 * time.Millisecond // hosts say once a second what they have free
+	roomWithin  = 30 * time.Second       // for memory that no other drill has
+	pointTries  = 10                     // for a point that is not just being replaced
+	restoreIn   = time.Hour              // bounds what a host takes besides the probes
+	endWithin   = 10 * time.Second       // for how a drill ended
+)
+
+// Drill restores isolated copies of workloads from their restore points and reports the progress of each.
+func (ds *Drills) Drill(ctx context.Context, req api.DrillRequest, tell func(api.DrillProgress) error) error {
+	return ds.ForPlan(ctx, "", req, tell)
+}
+
+// ForPlan implements Drill. It also takes the name of the plan that started the drill, or "".
+func (ds *Drills) ForPlan(
+	ctx context.Context, plan string, req api.DrillRequest, tell func(api.DrillProgress) error,
+) error {
+	if err := req.Check(); err != nil {
+		return err
+	}
+	workloads, err := ds.ToDrill(req)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(ds.fleet.Lead, cancel)()
+	d := &drill{Drills: ds, req: req, tell: tell, cancel: cancel}
+	d.now = api.Drill{ID: "drill-" + strings.ToLower(rand.Text()[:8]), Plan: plan, Asked: req.Point}
+	for _, w := range workloads {
+		d.now.Results = append(d.now.Results, planned(w))
+	}
+	d.nameGroups()
+	if err := ds.node.Record(ctx, record.DrillPut{Drill: d.now}); err != nil {
+		return err
+	}
+	forget, _ := ds.running.Take(d.now.ID) // the ID is new: nobody else has it
+	defer forget()
+	d.run(ctx, workloads)
+	ended, done := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
+	defer done()
+	if _, err := ds.node.Propose(ended, base.By(ctx), record.DrillPut{Drill: d.now}); err != nil {
+		return errs.New(errs.KindOf(err), "record how %s ended: %w", d.now.ID, err)
+	}
+	if ds.fleet.Lead.Err() != nil {
+		return errs.New(errs.Unavailable, "%s no longer leads: %s is interrupted", ds.node.Name, d.now.ID).
+			WithNext("try again")
+	}
+	return ctx.Err()
+}
+
+// ToDrill returns the workloads to drill. It refuses a pointless drill before anything starts.
+func (ds *Drills) ToDrill(req api.DrillRequest) (all []record.Workload, err error) {
+	for _, host := range []string{req.Host, req.To} {
+		if host == "" {
+			continue
+		}
+		if _, err := ds.node.Host(host); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range append(slices.Clone(req.Workloads), api.Members(req.Groups)...) {
+		w, err := ds.node.Workload(name)
+		if err != nil {
+			return nil, err
+		}
+		if why := noDrill(w); why != "" && len(req.Groups) == 0 { // of a site, the others are drilled
+			return nil, errs.New(errs.Refused, "%s cannot be drilled: %s", name, why).WithNext("leave it out")
+		}
+		if w.Protection == nil && len(ds.fleet.PointHosts(name)) == 0 && noDrill(w) == "" {
+			return nil, errs.New(errs.Refused, "%s is not protected, and has no restore points", name).
+				WithNext("drover protect %s", name)
+		}
+		all = append(all, w)
+	}
+	if req.Host != "" {
+		all = slices.DeleteFunc(base.Sorted(ds.node.View().Workloads), func(w record.Workload) bool {
+			return w.Owner != req.Host || w.Protection == nil && ds.fleet.NewestPoint(w) == nil
+		})
+	}
+	switch {
+	case len(all) == 0:
+		return nil, errs.New(errs.NotFound, "no workload of host %s is protected", req.Host).
+			WithNext("drover protect WORKLOAD")
+	case len(all) > api.MaxDrilled:
+		return nil, errs.New(errs.Invalid, "host %s has %d protected workloads: a drill is of at most %d", req.Host,
+			len(all), api.MaxDrilled).
+			WithNext("name some of them")
+	case ds.protection.View(time.Now()).Early():
+		return nil, errs.New(errs.Unavailable,
+			"%s has just begun to lead, and has not heard of all hosts yet", ds.node.Name).
+			WithNext("try again in %s", fleet.Silence)
+	}
+	return all, nil
+}
+
+// noDrill says why a workload cannot be drilled, "" if it can: its copy would write to files that others use.
+func noDrill(w record.Workload) string {
+	if !w.Spec.Traits().Sandboxed {
+		return "it was adopted, and a drill would write to the files of the host"
+	}
+	for _, v := range w.Spec.Volumes {
+		if v.Shared {
+			return "volume " + v.Host + " is shared, and a drill would write to the files that the workload uses"
+		}
+	}
+	return ""
+}
+
+// planned returns a workload's result before anything was done.
+func planned(w record.Workload) (r api.DrillResult) {
+	r.Workload, r.State = w.Name, api.DrillWaiting
+	if w.Protection != nil {
+		r.Promised = w.Protection.Every
+	}
+	if why := noDrill(w); why != "" {
+		r.State, r.Error = api.DrillSkipped, why
+	}
+	return r
+}
+
+// drill is one that is under way.
+type drill struct {
+	*Drills
+	req    api.DrillRequest
+	tell   func(api.DrillProgress) error
+	cancel context.CancelFunc
+
+	mu  sync.Mutex
+	now api.Drill
+}
+
+// run drills all workloads, and returns when each has ended.
+func (d *drill) run(ctx context.Context, workloads []record.Workload) {
+	if len(d.req.Groups) > 0 {
+		d.runGroups(ctx, workloads)
+	} else {
+		d.together(ctx, 0, workloads, nil)
+	}
+	d.now.Ended = time.Now().UTC()
+}
+
+// together drills workloads in parallel, as far as hosts have room, and waits for all. Their results start at index
+// first. g is their group in a site, or nil.
+func (d *drill) together(ctx context.Context, first int, workloads []record.Workload, g *api.Group) {
+	var work sync.WaitGroup
+	for i, w := range workloads {
+		work.Go(func() {
+			probing := d.req.Probing
+			if g != nil {
+				probing = api.Probing{Probes: g.Workloads[i].Probes, Within: g.Limit()}
+			}
+			i := first + i
+			r := d.result(i)
+			d.say(i, r)
+			if r.State.Ended() {
+				return
+			}
+			err := d.one(ctx, i, w, lifecycle.ProbingOf(w, probing), &r)
+			switch {
+			case ctx.Err() != nil:
+				r.State = api.DrillInterrupted
+			case err != nil:
+				if r.Error, r.Next = err.Error(), errs.NextOf(err); r.State == api.DrillRunning && base.Unsure(err) {
+					r.State = api.DrillInterrupted
+					break
+				}
+				r.State = api.DrillFailed
+			case r.Error != "":
+				r.State = api.DrillFailed
+			case g != nil && r.Answered > g.Limit():
+				r.State, r.Next = api.DrillFailed, "give the group more time: within"
+				r.Error = fmt.Sprintf("it answers after %s, and group %s has %s", r.Answered, g.Name, g.Limit())
+			default:
+				r.State = api.DrillPassed
+			}
+			r.Waits = ""
+			d.say(i, r)
+		})
+	}
+	work.Wait()
+}
+
+// result returns how a workload does.
+func (d *drill) result(i int) api.DrillResult {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.now.Results[i]
+}
+
+// say stores a workload's result and sends it to the caller. The drill ends if the caller is gone.
+func (d *drill) say(i int, r api.DrillResult) {
+	r.DrillReport = brief(r.DrillReport)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.now.Results[i] = r
+	if err := d.tell(api.DrillProgress{Drill: d.now.ID, DrillResult: r}); err != nil {
+		d.cancel()
+	}
+}
+
+// one drills one workload: it chooses the point as a recovery would, waits for room on its host, and has it restored
+// there.
+func (d *drill) one(ctx context.Context, i int, w record.Workload, p api.Probing, r *api.DrillResult) error {
+	point, err := d.choose(ctx, w, d.req.To)
+	if err != nil {
+		return err
+	}
+	r.Host = point.Host
+	leave, err := d.awaitRoom(ctx, i, w, point, *r)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	r.State = api.DrillRunning
+	d.say(i, *r)
+	r.DrillReport, err = d.restore(ctx, w, point.Host, p)
+	r.Workload, r.Host = w.Name, point.Host
+	return err
+}
+
+// choose returns the restore point that a recovery would use. It skips points on the workload's own host, which would
+// be lost with that host.
+func (d *drill) choose(ctx context.Context, w record.Workload, to string) (api.Point, error) {
+	o := api.RecoverOptions{Point: d.req.Point, To: to}
+	point, err := d.recovery.ChoosePoint(ctx, w, o)
+	if err != nil || to != "" || w.Ended() || point.Host != w.Owner {
+		return point, err
+	}
+	newest := d.fleet.NewestPoint(w)
+	if newest == nil {
+		return point, errs.New(errs.NotFound, "no host but its own, %s, keeps a restore point of %s", w.Owner, w.Name).
+			WithNext("drover show %s", w.Name)
+	}
+	o.To = newest.Hosts[0]
+	return d.recovery.ChoosePoint(ctx, w, o)
+}
+
+// awaitRoom waits until a host has room for a workload's drill. It waits without limit while other drills run there,
+// and otherwise for roomWithin.
+func (d *drill) awaitRoom(
+	ctx context.Context, i int, w record.Workload, p api.Point, r api.DrillResult,
+) (leave func(), err error) {
+	need := d.recovery.PointNeed(w, p)
+	look := time.NewTicker(lookForRoom)
+	defer look.Stop()
+	for since := time.Now(); ; {
+		h, err := d.status.Host(p.Host)
+		if err != nil {
+			return nil, err
+		}
+		leave, why, others := d.rooms.enter(h, w.Name, need)
+		switch {
+		case leave != nil:
+			return leave, nil
+		case others:
+			since = time.Now()
+		case time.Since(since) > roomWithin:
+			return nil, errs.New(errs.Refused, "there is no room for it on %s", why).
+				WithNext("free some memory there, or have its points kept on another host")
+		}
+		if r.Waits != why {
+			r.Waits = why
+			d.say(i, r)
+		}
+		select {
+		case <-look.C:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// restore has a host drill a workload. A point that is replaced by a newer one before the host has begun is gone: then
+// it takes the newer one.
+func (d *drill) restore(
+	ctx context.Context, w record.Workload, host string, p api.Probing,
+) (report workerapi.DrillReport, err error) {
+	ctx, cancel := context.WithTimeout(ctx, restoreIn+p.Within)
+	defer cancel()
+	for tries := 1; ; tries++ {
+		point, err := d.choose(ctx, w, host)
+		if err != nil {
+			return report, err
+		}
+		worker, err := d.fleet.Awake(host)
+		if err != nil {
+			return report, err
+		}
+		now, err := d.node.Workload(w.Name) // its points may have got their key since the drill began
+		if err != nil {
+			return report, err
+		}
+		report, err = worker.Drill(ctx, w.Name,
+			workerapi.DrillRequest{Dir: point.Dir, Probes: p.Probes, Within: p.Within, Key: now.PointsKey})
+		if err == nil || errs.KindOf(err) != errs.Conflict || tries == pointTries {
+			return report, err
+		}
+		if !wait.Sleep(ctx, lookForRoom) {
+			return report, ctx.Err()
+		}
+	}
+}
+
+// Bounds of the texts that the record keeps of a drill, in bytes.
+const (
+	briefError = 500
+	briefSaid  = 200
+)
+
+// brief returns a report whose texts are short enough to be kept.
+func brief(r workerapi.DrillReport) workerapi.DrillReport {
+	r.Error, r.Next = head(r.Error, briefError), head(r.Next, briefError)
+	r.Probes = slices.Clone(r.Probes[:min(len(r.Probes), api.MaxProbes)])
+	for i := range r.Probes {
+		said := r.Probes[i].Said
+		r.Probes[i].Said = strings.ToValidUTF8(said[max(0, len(said)-briefSaid):], "")
+	}
+	return r
+}
+
+func head(s string, most int) string { return strings.ToValidUTF8(s[:min(len(s), most)], "") }
+
+// Drills returns the recorded drills, newest first. A drill whose leader died is reported as interrupted.
+func (ds *Drills) Drills(_ context.Context, name string) ([]api.Drill, error) {
+	out := []api.Drill{}
+	for _, d := range slices.Backward(ds.node.View().Drills) {
+		if name != "" && !slices.ContainsFunc(d.Results, func(r api.DrillResult) bool { return r.Workload == name }) {
+			continue
+		}
+		if d.Ended.IsZero() && !ds.running.Taken(d.ID) {
+			d.Results = slices.Clone(d.Results)
+			for i, r := range d.Results {
+				if !r.State.Ended() {
+					d.Results[i].State = api.DrillInterrupted
+				}
+			}
+		}
+		out = append(out, d)
+	}
+	return out, nil
+}

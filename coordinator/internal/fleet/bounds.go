@@ -1,0 +1,62 @@
+package fleet
+
+import (
+	"encoding/json"
+	"slices"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/workload"
+)
+
+// Limits on a host's report. They matter because one reply lists the reports of all hosts or workloads.
+const (
+	maxFacts = 1 << 20 // bytes, as JSON
+	maxState = 64
+)
+
+// bounded validates a heartbeat and returns a copy that is safe to keep. It truncates long texts, and keeps only name,
+// epoch and state of workloads that the record does not know.
+func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, error) {
+	if err := base.ValidAddress(hb.Facts.Address); err != nil {
+		return hb, err
+	}
+	if text, err := json.Marshal(hb.Facts); err != nil || len(text) > maxFacts {
+		return hb, errs.New(errs.Invalid, "host %s reports %d bytes about itself, more than %d", hb.Facts.Name, len(text), maxFacts)
+	}
+	for _, kept := range hb.Facts.Points {
+		if err := workload.ValidName("workload", kept.Workload); err != nil {
+			return hb, err
+		}
+	}
+	hb.Workloads = slices.Clone(hb.Workloads)
+	for i, st := range hb.Workloads {
+		if err := workload.ValidName("workload", st.Name); err != nil {
+			return hb, err
+		}
+		if len(st.State) > maxState || len(st.Migration) > base.MaxAddress {
+			return hb, errs.New(errs.Invalid, "host %s reports an invalid state for %s", hb.Facts.Name, st.Name)
+		}
+		if !known(st.Name) {
+			hb.Workloads[i] = workload.Status{Name: st.Name, Epoch: st.Epoch, State: st.State}
+			continue
+		}
+		hb.Workloads[i].Trouble, hb.Workloads[i].Cgroup, hb.Workloads[i].Notes = base.Short(st.Trouble), base.Short(st.Cgroup), nil
+		if st.Points != nil {
+			said := *st.Points
+			said.Late = base.Short(said.Late)
+			hb.Workloads[i].Points = &said
+		}
+	}
+	return hb, nil
+}
+
+// Bound validates a heartbeat against the record; see bounded.
+func (f *Fleet) Bound(hb api.Heartbeat) (_ api.Heartbeat, err error) {
+	f.node.Read(func(s *record.State) {
+		hb, err = bounded(hb, func(name string) bool { _, ok := s.Workloads[name]; return ok })
+	})
+	return hb, err
+}

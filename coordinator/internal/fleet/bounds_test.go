@@ -1,0 +1,21 @@
+package fleet
+
+import (
+	"reflect"
+	"testing"
+
+	"drover/coordinator/api"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+func TestOneHostCannotDescribeWorkloadsThatNobodyKnows(t *testing.T) {
+	said := workload.Status{
+		Name: "ghost", Epoch: 3, State: workload.Running, Spec: workload.Spec{Name: "ghost", Command: []string{"sh"}}, Trouble: "anything", Cgroup: "/anywhere", Pid: 7,
+	}
+	hb := api.Heartbeat{Facts: workerapi.HostFacts{Name: "beta", Address: "beta:7202"}, Workloads: []workload.Status{said}}
+	got, err := bounded(hb, func(string) bool { return false })
+	if want := (workload.Status{Name: "ghost", Epoch: 3, State: workload.Running}); err != nil || !reflect.DeepEqual(got.Workloads, []workload.Status{want}) {
+		t.Errorf("got %+v, %v", got.Workloads, err)
+	}
+}

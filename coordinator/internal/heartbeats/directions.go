@@ -1,0 +1,89 @@
+package heartbeats
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"drover/coordinator/internal/base"
+	"drover/coordinator/record"
+	"drover/internal/generation"
+	"drover/internal/pki"
+	"drover/internal/rpc"
+	"drover/internal/wait"
+	"drover/transfer/link"
+	workerapi "drover/worker/api"
+)
+
+const (
+	directEvery  = 2 * time.Second
+	directWithin = 2 * time.Second
+	directAtOnce = 64
+)
+
+// directions are the coordinators' addresses, as the leader tells them to the hosts.
+type directions struct{ now atomic.Pointer[published] }
+
+type published struct {
+	addresses []string
+	at        time.Time
+}
+
+func (d *directions) publish(addresses []string) {
+	if old := d.now.Load(); old == nil || !slices.Equal(old.addresses, addresses) {
+		d.now.Store(&published{addresses, time.Now()})
+	}
+}
+
+// since returns the addresses for a host that was last answered at that time, or nil if it has them already.
+func (d *directions) since(answered time.Time) []string {
+	if p := d.now.Load(); p != nil && answered.Before(p.at.Add(time.Second)) { // that answer may have raced with the change
+		return p.addresses
+	}
+	return nil
+}
+
+// Run tells the hosts where the coordinators are, until ctx is done.
+func (rc *Receiver) Run(ctx context.Context) {
+	base.RunAll(ctx, rc.directSilent, func(ctx context.Context) {
+		for wait.Sleep(ctx, time.Second) {
+			rc.directions.publish(rc.members.Addresses())
+		}
+	})
+}
+
+// directSilent tells silent hosts where the coordinators are, until ctx is done. They may know only old addresses.
+func (rc *Receiver) directSilent(ctx context.Context) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, directEvery) {
+		// In the coordinator's own pool, a call to a host that comes back would wait for an attempt from here.
+		pool := link.NewPool(rc.members.Certs.Identity(), link.WithDial(rc.node.Dial))
+		told := workerapi.Directions{Coordinators: rc.members.Addresses()}
+		var calls errgroup.Group
+		calls.SetLimit(directAtOnce)
+		for _, h := range rc.silentHosts() {
+			calls.Go(func() error {
+				ctx, cancel := context.WithTimeout(ctx, directWithin)
+				defer cancel()
+				client := generation.Stamped(pool.HTTP(h.Address, pki.Worker(h.Name).String()), rc.node.Generation())
+				return rpc.Call(ctx, client, "POST", workerapi.DirectionsPath, told, nil)
+			})
+		}
+		_ = calls.Wait() // most silent hosts are off
+		pool.Close()
+	}
+}
+
+func (rc *Receiver) silentHosts() (silent []record.Host) {
+	now := time.Now()
+	rc.node.Read(func(s *record.State) {
+		for name, h := range s.Hosts {
+			if rc.fleet.Silent(name, now) {
+				silent = append(silent, h)
+			}
+		}
+	})
+	return silent
+}

@@ -1,0 +1,155 @@
+// Package heartbeats answers the hosts' heartbeats and pulses. The leader's Receiver passes each on to the parts that it
+// concerns, and replies with what the record expects of the host. A follower's Relay forwards them. Start with Receiver.
+package heartbeats
+
+import (
+	"context"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/lifecycle"
+	"drover/coordinator/internal/members"
+	"drover/coordinator/internal/moves"
+	"drover/coordinator/life"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/pki"
+	"drover/transfer/link"
+)
+
+// Receiver hears the hosts for a leader.
+type Receiver struct {
+	node      *base.Node
+	members   *members.Members
+	fleet     *fleet.Fleet
+	lifecycle *lifecycle.Lifecycle
+	moves     *moves.Moves
+
+	learning   base.Claims // hosts whose news is being recorded
+	directions directions
+}
+
+// New returns the Receiver of a term that begins.
+func New(n *base.Node, mb *members.Members, f *fleet.Fleet, l *lifecycle.Lifecycle, mv *moves.Moves) *Receiver {
+	rc := &Receiver{node: n, members: mb, fleet: f, lifecycle: l, moves: mv}
+	rc.directions.publish(mb.Addresses())
+	return rc
+}
+
+// Heartbeat records a worker's report and returns what the record expects of it.
+func (rc *Receiver) Heartbeat(ctx context.Context, hb api.Heartbeat) (api.HeartbeatReply, error) {
+	if p, _ := link.PeerFrom(ctx); p != pki.Worker(hb.Facts.Name) {
+		return api.HeartbeatReply{}, errs.New(errs.Forbidden, "%s cannot speak for host %s", p, hb.Facts.Name)
+	}
+	hb, err := rc.fleet.Bound(hb)
+	if err != nil {
+		return api.HeartbeatReply{}, err
+	}
+	reply, news, err := rc.HearHost(hb, 0)
+	rc.fleet.Learn(ctx, hb.Facts.Name, news)
+	reply.Pulses, reply.Coordinators = true, rc.directions.since(time.Time{})
+	return reply, err
+}
+
+// hearPulse is like Heartbeat, for a pulse. It never blocks, because other hosts' pulses are queued behind it.
+func (rc *Receiver) hearPulse(host string, p api.Pulse) (api.PulseReply, error) {
+	last := rc.fleet.Report(host)
+	if p.Base != 0 && p.Base != last.Pulse {
+		return api.PulseReply{Again: true}, nil
+	}
+	hb, err := p.After(api.Heartbeat{Facts: last.Facts, Workloads: last.Trees})
+	if err == nil && hb.Facts.Name != host {
+		err = errs.New(errs.Forbidden, "%s cannot speak for host %s", pki.Worker(host), hb.Facts.Name)
+	}
+	if err == nil && (p.Facts != nil || p.Workloads != nil || p.Points != nil) { // else it has only numbers
+		hb, err = rc.fleet.Bound(hb)
+	}
+	if err != nil {
+		return api.PulseReply{}, err
+	}
+	reply, news, err := rc.HearHost(hb, p.ID)
+	if p.Base == 0 { // it has started again, or has missed a reply
+		last.At = time.Time{}
+	}
+	reply.Coordinators = rc.directions.since(last.At)
+	if len(news) > 0 {
+		rc.learning.Go(host, func() { rc.fleet.Learn(rc.fleet.Lead, host, news) })
+	}
+	return api.PulseReply{HeartbeatReply: reply}, err
+}
+
+// HearHost processes a validated heartbeat. news are the changes to record. They include a tree's exit or a new address
+// only if the reporting worker is settled (see fleet.Hear).
+func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.HeartbeatReply, news []record.Change, err error) {
+	name, now := hb.Facts.Name, time.Now()
+	host, err := rc.node.Host(name)
+	if err != nil {
+		return reply, nil, errs.New(errs.NotFound, "host %s is not a member of this cluster", name).
+			WithNext("join it again, with a new token")
+	}
+	settled, err := rc.fleet.Hear(hb, pulse, now)
+	if err != nil {
+		return reply, nil, err
+	}
+	rc.fleet.SettleDisputes(name)
+	if a := hb.Facts.Address; a != "" && a != host.Address && settled {
+		news = append(news, record.HostAddress{Name: name, Address: a})
+	}
+	var starting []record.Workload
+	rc.node.Read(func(s *record.State) {
+		reply, starting = expected(s, hb)
+		for i := range hb.Workloads {
+			if w, ok := s.Workloads[hb.Workloads[i].Name]; ok && w.Owner == name {
+				change := life.News(w, hb.Workloads[i], now)
+				if _, end := change.(record.WorkloadExited); change != nil && (settled || !end) {
+					news = append(news, change)
+				}
+			}
+		}
+	})
+	if len(news) == 0 { // else the record may be about to learn of the start
+		rc.lifecycle.SettleStarts(starting)
+	}
+	rc.moves.EndStrays(host, hb)
+	return reply, news[:min(len(news), len(reply.Epochs)+1)], nil // also if it names a workload many times
+}
+
+// expected returns the reply to a heartbeat, and the host's workloads whose start has an unknown outcome.
+func expected(s *record.State, hb api.Heartbeat) (reply api.HeartbeatReply, starting []record.Workload) {
+	name := hb.Facts.Name
+	reply = api.HeartbeatReply{
+		Epochs: make(map[string]migration.Epoch, len(s.Owned(name))), Bandwidth: s.Hosts[name].Bandwidth, Outdated: outdated(s, hb),
+	}
+	if trust, signing := members.Trusted(s); signing != nil {
+		reply.Authorities, reply.Signing = trust.Lines(), pki.Format(signing)
+	}
+	for _, has := range s.Owned(name) {
+		w := s.Workloads[has]
+		if w.Lease != nil {
+			reply.Leases = append(reply.Leases, has)
+		}
+		if reply.Epochs[has] = w.Epoch; w.Life == record.Starting {
+			starting = append(starting, w)
+		}
+	}
+	for _, k := range hb.Facts.Kept {
+		if w, ok := s.Workloads[k.Workload]; !ok || w.Epoch < k.Epoch || w.Owner == name {
+			reply.Forget = append(reply.Forget, k.Workload)
+		}
+	}
+	return reply, starting
+}
+
+// outdated returns the workloads of a heartbeat whose trees must not run on that host, with their epochs.
+func outdated(s *record.State, hb api.Heartbeat) map[string]migration.Epoch {
+	found := map[string]migration.Epoch{}
+	for _, st := range hb.Workloads {
+		if w, ok := s.Workloads[st.Name]; ok && life.Outlived(w, s.Migrations[w.Migration], hb.Facts.Name, st) {
+			found[w.Name] = w.Epoch
+		}
+	}
+	return found
+}

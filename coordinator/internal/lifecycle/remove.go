@@ -1,0 +1,221 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/rpc"
+	"drover/internal/workload"
+)
+
+// Remove deletes a workload from the hosts and then from the record. Given a host other than the owner, it deletes only
+// the remains there.
+func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions) (api.Removal, error) {
+	var stays api.Removal
+	if err := l.node.Fresh(ctx); err != nil { // a leader that was deposed must not take the workload for its copy
+		return stays, err
+	}
+	w, err := l.node.Workload(name)
+	switch {
+	case o.Host != "" && (err != nil || o.Host != w.Owner):
+		return l.removeNamed(ctx, name, o)
+	case err != nil:
+		return stays, err
+	}
+	if _, err := l.node.Host(w.Owner); err != nil && w.Migration == "" {
+		return l.removeLost(ctx, w, o)
+	}
+	w, host, err := l.owner(name, "remove")
+	if err != nil {
+		return stays, err
+	}
+	if w.Life == record.Starting { // the order to start it may still be on its way
+		if _, err := host.Withdraw(ctx, name, w.Epoch); err != nil && !errors.Is(err, rpc.ErrUnknownCall) {
+			return stays, errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
+		}
+	}
+	owners, err := l.fleet.StatusOn(ctx, w.Owner, name)
+	if err != nil && errs.KindOf(err) != errs.NotFound {
+		return stays, err
+	}
+	if o.Host == "" {
+		if stays, err = l.removeCopies(ctx, w, owners, o.Force); err != nil {
+			return stays, err
+		}
+	}
+	if err := host.Remove(ctx, name, o.Force); err != nil && errs.KindOf(err) != errs.NotFound {
+		return stays, errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
+	}
+	keep(&stays, w.Owner, owners.Spec)
+	if o.Host == "" && w.Spec.Traits().Restarts {
+		if err := l.giveServicesBack(ctx, w, &stays); err != nil {
+			return stays, err
+		}
+	}
+	l.fleet.Drop(w.Owner, name)
+	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: name, Epoch: w.Epoch})
+}
+
+// removeLost forgets a workload whose owner is no member any more, and what other hosts have of it.
+func (l *Lifecycle) removeLost(ctx context.Context, w record.Workload, o api.RemoveOptions) (api.Removal, error) {
+	stays, err := l.removeCopies(ctx, w, workload.Status{}, o.Force)
+	if err == nil && w.Spec.Traits().Restarts {
+		err = l.giveServicesBack(ctx, w, &stays)
+	}
+	if err != nil {
+		return stays, err
+	}
+	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: w.Name, Epoch: w.Epoch})
+}
+
+// giveServicesBack makes the former hosts of an adopted workload forget it, so that they stop blocking its service. A
+// host that does not answer needs a later `drover rm --host`.
+func (l *Lifecycle) giveServicesBack(ctx context.Context, w record.Workload, stays *api.Removal) error {
+	var hosts []record.Host
+	l.node.Read(func(s *record.State) {
+		for _, h := range base.Sorted(s.Hosts) {
+			if h.Name != w.Owner {
+				hosts = append(hosts, h)
+			}
+		}
+	})
+	for _, h := range hosts {
+		err := error(errs.New(errs.Unavailable, "host %s does not answer", h.Name))
+		if !l.fleet.Silent(h.Name, time.Now()) {
+			err = l.fleet.Worker(h).Remove(ctx, w.Name, false)
+		}
+		switch errs.KindOf(err) {
+		case errs.NotFound, errs.Conflict: // it never had it, or has a copy that stays
+		case errs.Unavailable, errs.Timeout:
+			if !slices.Contains(stays.Unheard, h.Name) {
+				stays.Unheard = append(stays.Unheard, h.Name)
+			}
+		default:
+			if err != nil {
+				return errs.New(errs.KindOf(err), "remove %s from %s: %w", w.Name, h.Name, err)
+			}
+			if t := w.Spec.Traits(); t.Supervised && !t.Imported {
+				stays.Rearmed = append(stays.Rearmed, h.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// keep notes that a host keeps the files of a workload's volumes.
+func keep(r *api.Removal, host string, s workload.Spec) {
+	for _, v := range s.Volumes {
+		if !v.Shared {
+			r.Files = append(r.Files, api.Directory{Host: host, Path: v.Host})
+		}
+	}
+}
+
+// removeCopies removes a workload's remains from the hosts that do not own it. A living tree needs force. owners is the
+// owner's status. A host that does not answer keeps its remains; `drover rm --host` removes them later, even if the
+// record no longer has the workload.
+func (l *Lifecycle) removeCopies(ctx context.Context, w record.Workload, owners workload.Status, force bool) (stays api.Removal, err error) {
+	var copies []workload.Status
+	var on []string
+	for _, left := range l.fleet.Copies(w.Name, w.Owner) { // what it said last may be from before the end of a migration
+		if l.fleet.Silent(left.Host, time.Now()) {
+			stays.Unheard = append(stays.Unheard, left.Host)
+			continue
+		}
+		st, err := l.fleet.StatusOn(ctx, left.Host, w.Name)
+		switch {
+		case errs.KindOf(err) == errs.NotFound && err != nil:
+			continue
+		case err != nil:
+			return stays, err
+		case !force && !fleet.Ended(st.State):
+			return stays, errs.New(errs.Conflict, "host %s still has a copy of %s, %s", left.Host, w.Name, st.State).
+				WithNext("drover rm %s --host %s, or drover rm --force %s to be rid of all", w.Name, left.Host, w.Name)
+		}
+		copies, on = append(copies, st), append(on, left.Host)
+	}
+	for i, left := range copies {
+		err := l.removeCopy(ctx, w, on[i], left, mayBeLast(left, owners), &stays)
+		switch errs.KindOf(err) {
+		case errs.Unavailable, errs.Timeout: // it went away just now, or is of the first release, which can only remove the files too
+			stays.Unheard = append(stays.Unheard, on[i])
+		default:
+			if err != nil {
+				return stays, err
+			}
+		}
+	}
+	return stays, nil
+}
+
+// mayBeLast reports whether a host's volume files may be the newest that exist. They may if the tree ended there,
+// because no other host has received them since. Files left by a tree that moved away are older than the owner's, if
+// the owner has any.
+func mayBeLast(left, owners workload.Status) bool {
+	return left.State != workload.Fenced || owners.Epoch < left.Epoch
+}
+
+// removeNamed removes one host's remains of a workload that another host owns, or that the record does not know. While
+// the workload is alive elsewhere, a fenced copy is only useful for inspection. Otherwise it may be the last copy, and
+// removing it needs force.
+func (l *Lifecycle) removeNamed(ctx context.Context, name string, o api.RemoveOptions) (stays api.Removal, err error) {
+	w, err := l.node.Workload(name)
+	switch {
+	case err != nil:
+		w = record.Workload{Name: name}
+		l.node.Read(func(s *record.State) { w.Epoch = s.Retired })
+	case w.Migration != "":
+		return stays, errs.New(errs.Conflict, "cannot remove a copy of %s while migration %s moves it", name, w.Migration).
+			WithNext("wait for it, or drover abort %s", w.Migration)
+	}
+	if _, err := l.fleet.Awake(o.Host); err != nil {
+		return stays, err
+	}
+	left, err := l.fleet.StatusOn(ctx, o.Host, name)
+	if errs.KindOf(err) == errs.NotFound && w.Owner == "" { // it may still keep the workload's service from being started
+		if h, err := l.node.Host(o.Host); err == nil && l.fleet.Worker(h).Remove(ctx, name, false) == nil {
+			return stays, nil
+		}
+	}
+	if err != nil {
+		return stays, err
+	}
+	var owners workload.Status
+	if w.Owner != "" && !l.fleet.Silent(w.Owner, time.Now()) {
+		owners, _ = l.fleet.StatusOn(ctx, w.Owner, name) // an owner that cannot say that it has the workload does not count
+	}
+	switch lives := owners.Epoch == w.Epoch && (owners.State == workload.Running || owners.State == workload.Stopped); {
+	case fleet.Ended(left.State) || o.Force:
+	case left.State != workload.Fenced:
+		return stays, errs.New(errs.Conflict, "%s is %s on %s", name, left.State, o.Host).WithNext("drover rm %s --host %s --force, if it is a leftover", name, o.Host)
+	case !lives:
+		return stays, errs.New(errs.Conflict, "the copy of %s on %s may be the last that there is: the workload is not known to live elsewhere", name, o.Host).
+			WithNext("drover rm %s --host %s --force, if it is not wanted", name, o.Host)
+	}
+	return stays, l.removeCopy(ctx, w, o.Host, left, !o.Force && mayBeLast(left, owners), &stays)
+}
+
+// removeCopy has a host forget what it has left of a workload, with the files in its volumes unless they are to be
+// kept.
+func (l *Lifecycle) removeCopy(ctx context.Context, w record.Workload, on string, left workload.Status, keepFiles bool, stays *api.Removal) error {
+	h, err := l.node.Host(on)
+	if err != nil {
+		return err
+	}
+	keepFiles = keepFiles && len(left.Spec.Volumes) > 0
+	if err := l.fleet.Worker(h).RemoveCopy(ctx, w.Name, w.Epoch, keepFiles); err != nil && errs.KindOf(err) != errs.NotFound {
+		return errs.New(errs.KindOf(err), "remove the copy of %s from %s: %w", w.Name, on, err)
+	}
+	if keepFiles {
+		keep(stays, on, left.Spec)
+	}
+	l.fleet.Drop(on, w.Name)
+	return nil
+}

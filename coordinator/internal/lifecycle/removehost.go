@@ -1,0 +1,84 @@
+package lifecycle
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+)
+
+// RemoveHost removes a host. If it owns workloads, the caller must declare it permanently off, and they become lost.
+func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHostOptions) (api.HostRemoval, error) {
+	var out api.HostRemoval
+	if o.Off {
+		if err := l.mayBeOff(ctx, name); err != nil {
+			return out, err
+		}
+	}
+	silent := l.fleet.Silent(name, time.Now())
+	if last := l.lastPointsOn(name); last != "" && !o.Off {
+		return out, errs.New(errs.Conflict, "host %s has the last restore points of %s, which is lost or may be", name, last).
+			WithNext("drover recover %s, or drover rm %s if it is not needed any more", last, last)
+	}
+	err := l.node.Record(ctx, record.HostRemove{Name: name, Off: o.Off})
+	switch {
+	case errs.KindOf(err) == errs.Conflict && err != nil && silent && !o.Off:
+		return out, errs.New(errs.Conflict, "%w, and is not heard of", err).WithNext("%s", fleet.WayOut(name))
+	case err != nil:
+		return out, err
+	}
+	if o.Off {
+		l.node.Read(func(s *record.State) {
+			for _, w := range base.Sorted(s.Workloads) {
+				if w.Owner == name && w.Life == record.Lost {
+					out.Lost = append(out.Lost, w.Name)
+				}
+			}
+		})
+		l.node.Log.Warn("removed a host that an operator declared off", "host", name, "by", base.By(ctx), "lost", out.Lost)
+	}
+	l.fleet.Forget(name)
+	return out, nil
+}
+
+// mayBeOff is like fleet.IsOff, and also refuses while the outcome of a start order on the host is pending.
+func (l *Lifecycle) mayBeOff(ctx context.Context, name string) error {
+	if err := l.node.Fresh(ctx); err != nil {
+		return err
+	}
+	if err := l.fleet.IsOff(ctx, name); err != nil {
+		return err
+	}
+	var busy string
+	l.node.Read(func(s *record.State) {
+		for _, has := range s.Owned(name) {
+			if l.starts.Taken(has) {
+				busy = has
+			}
+		}
+	})
+	if busy != "" {
+		return errs.New(errs.Conflict, "host %s was told to start %s, and is just being asked whether it did", name, busy).WithNext("try again in a minute")
+	}
+	return nil
+}
+
+// lastPointsOn returns a workload that is lost, or whose host is silent, and whose newest restore point no other host
+// keeps; "" if there is none.
+func (l *Lifecycle) lastPointsOn(host string) string {
+	for _, kept := range l.fleet.Report(host).Facts.Points {
+		w, err := l.node.Workload(kept.Workload)
+		if err != nil || w.Life != record.Lost && !l.fleet.Silent(w.Owner, time.Now()) {
+			continue
+		}
+		if newest := l.fleet.NewestPoint(w); newest != nil && slices.Equal(newest.Hosts, []string{host}) {
+			return w.Name
+		}
+	}
+	return ""
+}

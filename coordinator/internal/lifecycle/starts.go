@@ -1,0 +1,204 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/life"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/rpc"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+const (
+	// settleWithin limits how long a caller waits for the outcome of an order that returned an error.
+	settleWithin = 10 * time.Second
+	// settleLimit bounds one question in the background: a host may be in the middle of a long restore.
+	settleLimit = 90 * time.Second
+)
+
+// Starting claims a workload for an order to start, restore or continue its tree. Two concurrent orders would mistake
+// each other's outcome for their own.
+func (l *Lifecycle) Starting(name string) (release func(), err error) {
+	release, free := l.starts.Take(name)
+	if !free {
+		return nil, errs.New(errs.Conflict, "%s is just being started, or its host is being asked whether it was", name).
+			WithNext("drover show %s says what comes of it; then try again", name)
+	}
+	return release, nil
+}
+
+// ClaimAddress claims the address of a workload that is about to start, until release is called. It refuses an address
+// that another living workload has. The record does not know the addresses of machines; the workload's host checks
+// those on its network.
+func (l *Lifecycle) ClaimAddress(spec workload.Spec) (release func(), err error) {
+	address, err := netip.ParsePrefix(spec.Address)
+	if err != nil { // it has none
+		return func() {}, nil //nolint:nilerr // the spec is valid
+	}
+	release, free := l.starts.Take("address " + address.Addr().String())
+	if !free {
+		return nil, errs.New(errs.Conflict, "address %s is just being given to another workload", address.Addr()).WithNext("choose an address that is free")
+	}
+	taken := ""
+	l.node.Read(func(s *record.State) {
+		for _, w := range s.Workloads {
+			if p, err := netip.ParsePrefix(w.Spec.Address); err == nil && p.Addr() == address.Addr() && w.Name != spec.Name && !w.Ended() {
+				taken = "workload " + w.Name
+			}
+		}
+	})
+	if taken != "" {
+		release()
+		return nil, workload.AddressTaken(spec, taken)
+	}
+	return release, nil
+}
+
+// Give records a workload's new owner, at an epoch at which no older tree can run, and returns the updated workload.
+func (l *Lifecycle) Give(ctx context.Context, name string, change record.Change) (record.Workload, error) {
+	if err := l.node.Record(ctx, change); err != nil {
+		return record.Workload{}, err
+	}
+	w, err := l.node.Workload(name)
+	if _, isNew := change.(record.WorkloadAdd); isNew && w.Before == nil { // a record of the first release does not say so
+		w.Before = &record.Tenure{}
+	}
+	return w, err
+}
+
+// Order tells a workload's new owner to start, restore or continue its tree, and records the outcome. The caller has
+// claimed the workload.
+func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, do func(workerapi.Worker) (workload.Status, error)) (api.Workload, error) {
+	h, err := l.node.Host(w.Owner)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	st, failed := do(l.fleet.Worker(h))
+	if failed == nil {
+		l.fleet.Note(w.Owner, st)
+		if err := l.node.Observe(ctx, life.Settled(w, st)); err != nil {
+			return api.Workload{}, err
+		}
+		out, err := l.Current(ctx, w.Name)
+		out.Status.Notes = st.Notes
+		return out, err
+	}
+	again, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWithin) // the caller may have gone: the record must know all the same
+	defer cancel()
+	lives, err := l.settle(again, w, !base.Unsure(failed))
+	switch {
+	case err != nil:
+		return api.Workload{}, errs.New(errs.Unavailable, "host %s did not say whether it could %s %s: %w", w.Owner, what, w.Name, failed).
+			WithNext("drover show %s says so once the host has answered", w.Name)
+	case lives:
+		return l.Current(ctx, w.Name)
+	}
+	return api.Workload{}, errs.New(errs.KindOf(failed), "%s %s on %s: %w", what, w.Name, w.Owner, failed)
+}
+
+// settle finds and records the outcome of the order to start w's tree at its epoch. refused is true if the host has
+// replied that it did not start the tree.
+func (l *Lifecycle) settle(ctx context.Context, w record.Workload, refused bool) (lives bool, err error) {
+	h, err := l.node.Host(w.Owner)
+	if err != nil {
+		return false, err
+	}
+	st, err := l.fleet.Worker(h).Withdraw(ctx, w.Name, w.Epoch)
+	switch {
+	case refused && errors.Is(err, rpc.ErrUnknownCall): // an older release: rely on its refusal
+		st = workload.Status{}
+	case err != nil:
+		return false, errs.New(errs.KindOf(err), "ask host %s what became of %s: %w", w.Owner, w.Name, err)
+	}
+	change := life.Settled(w, st)
+	_, lives = change.(record.WorkloadStarted)
+	return lives, l.node.Observe(ctx, change)
+}
+
+// SettleStarts finds the outcome of start orders whose reply was lost or whose leader is gone. owned are workloads of a
+// host that has just reported.
+func (l *Lifecycle) SettleStarts(owned []record.Workload) {
+	for _, w := range owned {
+		if w.Life != record.Starting || w.Before == nil { // in a record of the first release it waits for somebody to say
+			continue
+		}
+		l.starts.Go(w.Name, func() { // ends with the lead
+			if now, err := l.node.Workload(w.Name); err != nil || now.Life != record.Starting || now.Epoch != w.Epoch {
+				return
+			}
+			ctx, cancel := context.WithTimeout(l.fleet.Lead, settleLimit)
+			defer cancel()
+			lives, err := l.settle(ctx, w, false)
+			if err != nil {
+				l.node.Log.Debug("what became of a start is not known yet", "workload", w.Name, "host", w.Owner, "error", err)
+				return
+			}
+			l.node.Log.Info("the outcome of a start order is now known", "workload", w.Name, "host", w.Owner, "lives", lives)
+		})
+	}
+}
+
+// NoOther refuses to start a workload's tree while another one is alive anywhere. It asks the hosts, because the record
+// may be wrong. For hosts that do not answer it relies on the record.
+func (l *Lifecycle) NoOther(ctx context.Context, w record.Workload, target string) error {
+	_, removed := l.node.Host(w.Owner)
+	silent := l.fleet.Silent(w.Owner, time.Now())
+	if w.Life == record.Started || w.Vouched() && silent && removed == nil { // the record may learn otherwise at any moment, from a heartbeat that is late
+		if silent {
+			return errs.New(errs.Conflict, "%s may live on %s, which is not heard of", w.Name, w.Owner).WithNext("%s", fleet.WayOut(w.Owner))
+		}
+		return errs.New(errs.Conflict, "%s lives on %s", w.Name, w.Owner).WithNext("drover stop %s", w.Name)
+	}
+	ask := []string{target, w.Owner}
+	for _, left := range l.fleet.Copies(w.Name, w.Owner) {
+		if left.Host != target && !fleet.Ended(left.State) && left.State != workload.Fenced {
+			ask = append(ask, left.Host)
+		}
+	}
+	for i, host := range ask {
+		if i > 0 && (host == target || l.fleet.Silent(host, time.Now())) {
+			continue
+		}
+		state, err := l.fleet.StateOn(ctx, host, w.Name)
+		switch {
+		case errs.KindOf(err) == errs.NotFound && err != nil, err == nil && fleet.Ended(state):
+		case err != nil && host == target:
+			return err
+		case err != nil, state == workload.Fenced && host != target:
+		case state == workload.Fenced:
+			return errs.New(errs.Conflict, "%s left a stopped tree on %s when it moved away", w.Name, host).
+				WithNext("drover rm %s --host %s, or drover continue %s --host %s --force", w.Name, host, w.Name, host)
+		default:
+			return errs.New(errs.Conflict, "%s is %s on %s", w.Name, state, host).WithNext("drover show %s", w.Name)
+		}
+	}
+	return nil
+}
+
+// cedeWithin bounds a host's answer to Cede.
+const cedeWithin = 30 * time.Second
+
+// Cede asks the owner of an ended, adopted workload to stop its service manager from starting it. It runs before the
+// workload is restored on another host.
+func (l *Lifecycle) Cede(ctx context.Context, w record.Workload, to string) error {
+	if !w.Spec.Traits().Restarts || w.Owner == to {
+		return nil
+	}
+	if owner, silent := l.fleet.Awake(w.Owner); silent == nil {
+		ctx, cancel := context.WithTimeout(ctx, cedeWithin)
+		defer cancel()
+		err := owner.Cede(ctx, w.Name)
+		if err != nil && errs.KindOf(err) != errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) { // of an earlier release
+			return errs.New(errs.KindOf(err), "take %s from host %s: %w", w.Name, w.Owner, err).WithNext("%s", errs.NextOf(err))
+		}
+	}
+	return nil
+}

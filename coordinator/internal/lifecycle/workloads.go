@@ -1,0 +1,215 @@
+// Package lifecycle starts, stops, restores, continues and removes workloads, and follows their logs. It owns the claims
+// that keep two orders from starting one workload. It has no loop: heartbeats call SettleStarts. Start with Lifecycle,
+// then starts.go, which every start of a tree goes through.
+package lifecycle
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// Lifecycle gives a leader's orders about single workloads.
+type Lifecycle struct {
+	node   *base.Node
+	fleet  *fleet.Fleet
+	status *status.Status
+
+	starts     base.Claims   // workloads of which a tree is being started, restored or continued, or is asked for because of that
+	placements chan struct{} // see placing
+}
+
+// New returns the Lifecycle of a term that begins.
+func New(n *base.Node, f *fleet.Fleet, v *status.Status) *Lifecycle {
+	return &Lifecycle{node: n, fleet: f, status: v, placements: make(chan struct{}, 1)}
+}
+
+// Start first records the workload, which reserves its name and owner, and then tells the host to start it.
+func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload, error) {
+	if err := req.Spec.Validate(); err != nil {
+		return api.Workload{}, err
+	}
+	placed := l.placing(req)
+	defer placed()
+	if req.Host == "" {
+		if !req.Spec.Traits().Sandboxed {
+			return api.Workload{}, errs.New(errs.Invalid, "workload %s is adopted: say on which host it is", req.Spec.Name).WithNext("--host HOST")
+		}
+		var err error
+		if req.Host, err = l.place(req); err != nil {
+			return api.Workload{}, err
+		}
+	}
+	if err := l.node.RefuseCordoned(req.Host); err != nil {
+		return api.Workload{}, err
+	}
+	if _, err := l.fleet.Awake(req.Host); err != nil {
+		return api.Workload{}, err
+	}
+	release, err := l.Starting(req.Spec.Name)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	defer release()
+	if w, err := l.node.Workload(req.Spec.Name); err == nil && w.Life == record.Lost { // it is started anew
+		if err := l.NoOther(ctx, w, req.Host); err != nil {
+			return api.Workload{}, err
+		}
+	}
+	free, err := l.ClaimAddress(req.Spec)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	defer free()
+	w, err := l.Give(ctx, req.Spec.Name, record.WorkloadAdd{Spec: req.Spec, Owner: req.Host, Labels: req.Labels, Group: req.Group})
+	placed()
+	if err != nil {
+		return api.Workload{}, err
+	}
+	return l.Order(ctx, w, "start", func(host workerapi.Worker) (workload.Status, error) { return host.Start(ctx, req.Spec, w.Epoch) })
+}
+
+// Current returns a workload as Workload does, once its host has been asked how it is. Use it for the reply to an order.
+func (l *Lifecycle) Current(ctx context.Context, name string) (api.Workload, error) {
+	w, err := l.node.Workload(name)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	answered := l.fleet.Refresh(ctx, w.Owner, name)
+	out := l.status.WorkloadShown(w, l.status.FailedDrills(), time.Now())
+	if st, ok := l.fleet.Status(w.Owner, name); answered && ok && st.Epoch == w.Epoch {
+		out.Status = st // with the spec as its host has understood it
+	}
+	return status.SeenBy(ctx, out), nil
+}
+
+// owner returns a workload and its host's worker. It refuses a workload that is being migrated.
+func (l *Lifecycle) owner(name, what string) (record.Workload, workerapi.Worker, error) {
+	w, err := l.node.Workload(name)
+	if err != nil {
+		return w, nil, err
+	}
+	if w.Migration != "" {
+		return w, nil, errs.New(errs.Conflict, "cannot %s %s while migration %s moves it", what, name, w.Migration).
+			WithNext("wait for it, or drover abort %s", w.Migration)
+	}
+	h, err := l.node.Host(w.Owner)
+	switch {
+	case err != nil && w.Life == record.Lost:
+		why := status.Lost(w)
+		return w, nil, errs.New(errs.Conflict, "cannot %s %s: %s", what, name, why.Text).WithNext("%s", why.Command)
+	case err != nil:
+		return w, nil, err
+	}
+	return w, l.fleet.Worker(h), nil
+}
+
+// Stop ends the tree and records that it has ended.
+func (l *Lifecycle) Stop(ctx context.Context, name string, signal int, grace time.Duration) (api.Workload, error) {
+	w, host, err := l.owner(name, "stop")
+	if err != nil {
+		return api.Workload{}, err
+	}
+	st, err := host.Stop(ctx, name, signal, grace)
+	if err != nil {
+		return api.Workload{}, errs.New(errs.KindOf(err), "stop %s on %s: %w", name, w.Owner, err)
+	}
+	l.fleet.Note(w.Owner, st)
+	if fleet.Ended(st.State) && !w.Ended() { // also if the host has lost it, or missed its newest epoch
+		exited := record.WorkloadExited{Name: name, Epoch: w.Epoch, Code: st.ExitCode, Signal: st.Signal, At: st.Exited, Lost: st.State == workload.Lost}
+		if err := l.node.Record(ctx, exited); err != nil {
+			return api.Workload{}, err
+		}
+	}
+	out, err := l.status.Workload(ctx, name)
+	out.Status = st
+	return out, err
+}
+
+// Checkpoint writes an image on the owner's disk.
+func (l *Lifecycle) Checkpoint(ctx context.Context, name, dir string, final migration.FinalState) (workerapi.CheckpointReport, error) {
+	w, host, err := l.owner(name, "checkpoint")
+	if err != nil {
+		return workerapi.CheckpointReport{}, err
+	}
+	if _, err := final.Resolve(migration.OpSnapshotDump); err != nil {
+		return workerapi.CheckpointReport{}, err
+	}
+	report, err := host.Checkpoint(ctx, name, dir, final)
+	l.fleet.RefreshHosts(ctx, name, w.Owner) // also after a failure: a heartbeat may have seen the tree held
+	if err != nil {
+		return report, errs.New(errs.KindOf(err), "checkpoint %s on %s: %w", name, w.Owner, err)
+	}
+	if report.Final == migration.Dead {
+		err = l.node.Record(ctx, record.WorkloadExited{Name: name, Epoch: w.Epoch, At: time.Now().UTC()})
+	}
+	return report, err
+}
+
+// Restore gives the workload to host at a new epoch, so that no older copy may run, and restores it there. If the host
+// refuses, the previous owner gets it back.
+func (l *Lifecycle) Restore(ctx context.Context, name, host, dir string, final migration.FinalState) (api.Workload, error) {
+	if _, err := final.Resolve(migration.OpRestore); err != nil {
+		return api.Workload{}, err
+	}
+	if _, err := l.fleet.Awake(host); err != nil {
+		return api.Workload{}, err
+	}
+	release, err := l.Starting(name)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	defer release()
+	var change record.Change = record.WorkloadAdd{Spec: workload.Spec{Name: name}, Owner: host}
+	if w, err := l.node.Workload(name); err == nil {
+		if err := l.NoOther(ctx, w, host); err != nil {
+			return api.Workload{}, err
+		}
+		if err := l.Cede(ctx, w, host); err != nil {
+			return api.Workload{}, err
+		}
+		change = record.WorkloadRaise{Name: name, Epoch: w.Epoch, Owner: host}
+		free, err := l.ClaimAddress(w.Spec)
+		if err != nil {
+			return api.Workload{}, err
+		}
+		defer free()
+	}
+	w, err := l.Give(ctx, name, change)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	return l.Order(ctx, w, "restore", func(host workerapi.Worker) (workload.Status, error) {
+		return host.Restore(ctx, name, dir, final, w.Epoch, w.PointsKey)
+	})
+}
+
+// place returns the host for a workload that is to be started.
+func (l *Lifecycle) place(req api.RunRequest) (string, error) {
+	host, not := plan.Suggest(api.Workload{Name: req.Spec.Name, Group: req.Group}, l.status.PlanState(status.Scope{Group: req.Group}))
+	if host == "" {
+		return "", errs.New(errs.Refused, "no host can take %s: %s", req.Spec.Name, not).WithNext("name one with --host")
+	}
+	return host, nil
+}
+
+// placing has members of groups placed one at a time, so that each sees where the one before went. The caller calls
+// done, once or more, when the record has the workload.
+func (l *Lifecycle) placing(req api.RunRequest) (done func()) {
+	if req.Group == "" || req.Host != "" {
+		return func() {}
+	}
+	l.placements <- struct{}{}
+	return sync.OnceFunc(func() { <-l.placements })
+}

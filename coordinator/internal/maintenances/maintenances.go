@@ -1,0 +1,230 @@
+// Package maintenances takes hosts out of service in waves and runs a command on each (coordinator/maintain decides).
+// It also says whether hosts can be switched off. Start with Maintenances, then loop.go.
+package maintenances
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/members"
+	"drover/coordinator/internal/plans"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/maintain"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/reason"
+	"drover/transfer/link"
+	workerapi "drover/worker/api"
+)
+
+// Maintenances is a leader's maintenances.
+type Maintenances struct {
+	node    *base.Node
+	members *members.Members
+	fleet   *fleet.Fleet
+	status  *status.Status
+	plans   *plans.Plans
+
+	waits      sync.Map // a waitsAt by the maintenance's name
+	voterBoots sync.Map // the last boot id of each coordinator, for when it answers late
+}
+
+// New returns the Maintenances of a term that begins.
+func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, ps *plans.Plans) *Maintenances {
+	v.Foresee(n.Maintenances())
+	return &Maintenances{node: n, members: mb, fleet: f, status: v, plans: ps}
+}
+
+// Maintain checks that every host could be maintained, and records the maintenance. The leader's loop begins it.
+func (ms *Maintenances) Maintain(ctx context.Context, spec api.MaintenanceSpec, dryRun bool) (api.Maintenance, error) {
+	if err := spec.Check(); err != nil {
+		return api.Maintenance{}, err
+	}
+	if spec.Name == "" {
+		spec.Name = nextMaintenanceName(ms.node.Maintenances())
+	}
+	put := record.MaintenancePut{Spec: spec}
+	var all []api.Maintenance
+	var err error
+	if ms.node.Read(func(s *record.State) { all, err = put.Outcome(s) }); err != nil {
+		return api.Maintenance{}, err
+	}
+	q := ms.quorum(ctx).AllUp()
+	if err := ms.maintainable(ctx, spec, q); err != nil {
+		return api.Maintenance{}, err
+	}
+	forecast := maintain.Forecast(all[len(all)-1], q)
+	if ms.node.Read(func(s *record.State) { err = ms.drainable(s, forecast) }); err != nil {
+		return api.Maintenance{}, err
+	}
+	if dryRun {
+		return forecast, nil
+	}
+	if err := ms.node.Record(ctx, put); err != nil {
+		return api.Maintenance{}, err
+	}
+	ms.node.Log.Warn("a maintenance will run a command as root", "maintenance", spec.Name, "by", base.By(ctx),
+		"hosts", base.Listed(spec.Hosts), "command", spec.Command)
+	return ms.Maintenance(ctx, spec.Name)
+}
+
+func nextMaintenanceName(all []api.Maintenance) string {
+	const prefix = "maint-"
+	var last uint64
+	for _, m := range all {
+		if n, err := strconv.ParseUint(strings.TrimPrefix(m.Spec.Name, prefix), 10, 32); err == nil {
+			last = max(last, n)
+		}
+	}
+	return prefix + strconv.FormatUint(last+1, 10)
+}
+
+// maintainable refuses a maintenance that is known to stop or to wait for ever.
+func (ms *Maintenances) maintainable(ctx context.Context, spec api.MaintenanceSpec, q maintain.Quorum) error {
+	first := api.DrainRequest{Host: spec.Hosts[0], MaxParallel: spec.MaxParallel, Options: spec.Options}
+	if err := plan.Validate(plan.Drain(first)); err != nil {
+		return err
+	}
+	asking, ctx := errgroup.WithContext(ctx)
+	asking.SetLimit(ordersAtOnce)
+	for _, host := range spec.Hosts {
+		asking.Go(func() error {
+			if why := q.Without(host); why != "" {
+				return errs.New(errs.Refused, "%s cannot be maintained: %s", host, why).
+					WithNext("run three coordinators on three machines; or leave it out, and do it by hand: drover drain %s", host)
+			}
+			if _, err := ms.giveOrder(ctx, host, workerapi.CommandOrder{Check: true}); err != nil {
+				return errs.New(errs.KindOf(err), "%s cannot be maintained: %w", host, err)
+			}
+			return nil
+		})
+	}
+	return asking.Wait()
+}
+
+// drainable refuses a maintenance whose drains are known to leave something behind.
+func (ms *Maintenances) drainable(s *record.State, forecast api.Maintenance) error {
+	oneWave, living := len(forecast.Hosts) == len(s.Hosts), false
+	for _, h := range forecast.Hosts {
+		if again := ms.mayRunAgain(s, h.Name); len(again) > 0 {
+			return errs.New(errs.Refused, "%s cannot be maintained: %s", h.Name, again[0].Text).WithNext("%s", again[0].Command)
+		}
+		oneWave = oneWave && h.Wave == forecast.Hosts[0].Wave
+		living = living || slices.ContainsFunc(s.Owned(h.Name), func(name string) bool { return !s.Workloads[name].Ended() })
+	}
+	if oneWave && living {
+		return errs.New(errs.Refused, "all hosts would be in one wave, and their workloads have nowhere to go").
+			WithNext("give a smaller --by, or add a host")
+	}
+	return nil
+}
+
+// awaitEnd gives the leader's loop a moment to end a cancelled maintenance, so that the next can have its hosts.
+func (ms *Maintenances) awaitEnd(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, 3*maintenanceTick)
+	defer cancel()
+	_ = ms.WatchMaintenance(ctx, name, func(api.Maintenance) error { return nil }) // a command that runs takes longer
+}
+
+// SteerMaintenance pauses, resumes or cancels a maintenance, and the plan that it has under way.
+func (ms *Maintenances) SteerMaintenance(ctx context.Context, name string, how api.Steering) (api.Maintenance, error) {
+	for {
+		m, err := ms.Maintenance(ctx, name)
+		if err != nil {
+			return m, err
+		}
+		step, err := maintain.Steer(m, how, time.Now().UTC())
+		if err != nil {
+			return m, err
+		}
+		if step != nil {
+			if step.State == api.PlanRunning && base.StillEntitled(ms.node, m.By, api.NeedAdmin) != nil {
+				step.By = base.By(ctx)
+			}
+			if err := ms.node.Record(ctx, *step); err != nil && errs.KindOf(err) == errs.Conflict {
+				continue // the leader's loop was first
+			} else if err != nil {
+				return m, err
+			}
+			m.State = step.State
+		}
+		if _, err := ms.plans.SteerPlan(ctx, m.Plan, m.State); err != nil && base.Unsure(err) { // else it has no plan to steer
+			return m, err
+		}
+		if how == api.SteerCancel {
+			ms.awaitEnd(ctx, name)
+		}
+		return ms.Maintenance(ctx, name)
+	}
+}
+
+// Maintenances lists the maintenances with what each waits for.
+func (ms *Maintenances) Maintenances(ctx context.Context) ([]api.Maintenance, error) {
+	out := []api.Maintenance{}
+	for _, m := range ms.node.Maintenances() {
+		if found, ok := ms.waits.Load(m.Spec.Name); ok && found.(waitsAt).version == m.Version {
+			m.Reasons = found.(waitsAt).reasons
+		}
+		if why := orphaned(ms.node, m); why.Code != "" && m.State == api.PlanPaused {
+			samePause := func(r reason.Reason) bool { return r.Code == why.Code }
+			m.Reasons = append(slices.DeleteFunc(slices.Clone(m.Reasons), samePause), why)
+		}
+		if p, ok := link.PeerFrom(ctx); ok && !api.NeedOperator.Admits(p) { // both may hold secrets
+			m.Spec.Command, m.Hosts = "", slices.Clone(m.Hosts)
+			for i := range m.Hosts {
+				m.Hosts[i].Command.Output = ""
+			}
+		}
+		out = append(out, m)
+	}
+	return out, nil
+}
+
+// waitsAt is what a maintenance waited for at one version.
+type waitsAt struct {
+	version uint64
+	reasons []reason.Reason
+}
+
+// WatchMaintenance calls f with every change of a maintenance until it has ended.
+func (ms *Maintenances) WatchMaintenance(ctx context.Context, name string, f func(api.Maintenance) error) error {
+	signals := func() (<-chan struct{}, <-chan struct{}) {
+		tick := make(chan struct{}) // what it waits for changes without the record
+		time.AfterFunc(maintenanceTick, func() { close(tick) })
+		return ms.node.Changed(), tick
+	}
+	return status.Watch(ctx, ms.status, signals, func() (api.Maintenance, bool, error) {
+		m, err := ms.Maintenance(ctx, name)
+		return m, !m.Ended.IsZero(), err
+	}, f)
+}
+
+// Maintenance returns the named maintenance.
+func (ms *Maintenances) Maintenance(ctx context.Context, name string) (api.Maintenance, error) {
+	all, err := ms.Maintenances(ctx)
+	if err != nil {
+		return api.Maintenance{}, err
+	}
+	return api.FindMaintenance(all, name)
+}
+
+// orphaned returns why a maintenance must order no further command. It has no code if the maintenance may go on.
+func orphaned(r base.RecordReader, m api.Maintenance) reason.Reason {
+	ahead := func(h api.MaintainedHost) bool { return h.Step == api.StepWaiting || h.Step == api.StepDraining }
+	err := base.StillEntitled(r, m.By, api.NeedAdmin)
+	if err == nil || !slices.ContainsFunc(m.Hosts, ahead) {
+		return reason.Reason{}
+	}
+	return reason.New(reason.PlanPaused, "it is paused: %v", err).
+		WithCommand("read its command with drover maintenance show %s; then drover maintenance resume %[1]s", m.Spec.Name)
+}

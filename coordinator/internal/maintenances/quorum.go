@@ -1,0 +1,50 @@
+package maintenances
+
+import (
+	"context"
+	"net"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/members"
+	"drover/coordinator/maintain"
+	"drover/coordinator/record"
+)
+
+// quorum asks the coordinators that have a vote how they are, and finds the hosts that share their machines: by the
+// kernel's boot id, and by the address for one that does not tell it.
+func (ms *Maintenances) quorum(ctx context.Context) (q maintain.Quorum) {
+	for _, server := range ms.node.Servers() {
+		if !server.Voter {
+			continue
+		}
+		v, said := maintain.Voter{Name: server.Name, Up: true}, []api.CoordinatorState{ms.members.Self()}
+		if server.Name != ms.node.Name {
+			applied := ms.node.Applied()
+			st, err := ms.members.AskPeer(ctx, server.Peer)
+			v.Up, said = err == nil && st.Leader != "" && st.Index+members.MaxBehind >= applied, st.Coordinators
+		}
+		if len(said) == 1 && said[0].Boot != "" {
+			ms.voterBoots.Store(server.Name, said[0].Boot)
+		}
+		boot, _ := ms.voterBoots.Load(server.Name)
+		ms.node.Read(func(s *record.State) {
+			out := s.HostsOut()
+			for name, h := range s.Hosts {
+				sameKernel := boot == ms.fleet.Report(name).Facts.Boot
+				if sameKernel || machineOf(h.Address) == machineOf(server.Address) {
+					v.Hosts, v.Up = append(v.Hosts, name), v.Up && out[name] == ""
+				}
+			}
+		})
+		for name := range ms.node.HostsOut() { // one that this leader has not heard of may be on any machine
+			v.Up = v.Up && !ms.fleet.Report(name).At.IsZero()
+		}
+		q = append(q, v)
+	}
+	return q
+}
+
+func machineOf(address string) string {
+	machine, _, _ := net.SplitHostPort(address)
+	return machine
+}

@@ -1,0 +1,102 @@
+package maintenances
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+)
+
+// CheckStop reports what would be lost if the hosts were switched off now.
+func (ms *Maintenances) CheckStop(ctx context.Context, req api.StopCheck) (api.StopReport, error) {
+	report := api.StopReport{Hosts: slices.Compact(slices.Sorted(slices.Values(req.Hosts)))}
+	err := ms.node.CheckHosts(report.Hosts)
+	if err == nil {
+		err = ms.node.Fresh(ctx)
+	}
+	if err != nil {
+		return report, err
+	}
+	for _, host := range report.Hosts {
+		if why := ms.status.DrainedUnheard(host); why.Code != "" {
+			report.Reasons = append(report.Reasons, why)
+		} else if ms.fleet.Report(host).At.IsZero() {
+			report.Reasons = append(report.Reasons, reason.New(reason.WaitsForHost, "host %s has not said yet what it has", host).
+				WithCommand("ask again in a few seconds"))
+		}
+	}
+	ms.node.Read(func(s *record.State) {
+		out := s.HostsOut()
+		for _, host := range report.Hosts {
+			report.Reasons = append(report.Reasons, ms.inUse(s, host, report.Hosts)...)
+			if by := out[host]; by != "" {
+				report.Reasons = append(report.Reasons, reason.New(reason.HostInUse, "maintenance %s is at work on %s", by, host))
+			}
+			if !s.Hosts[host].Cordoned {
+				report.Uncordoned = append(report.Uncordoned, host)
+			}
+		}
+		for _, m := range base.Sorted(s.Migrations) {
+			if !m.Phase.Final() && (slices.Contains(report.Hosts, m.Source) || slices.Contains(report.Hosts, m.Target)) {
+				report.Reasons = append(report.Reasons, reason.New(reason.WaitsForMigration, "%s is moving from %s to %s", m.Workload, m.Source, m.Target).
+					WithCommand("drover watch %s", m.ID))
+			}
+		}
+	})
+	if why := ms.quorum(ctx).Without(report.Hosts...); why != "" {
+		report.Reasons = append(report.Reasons, reason.New(reason.NoMajority, "%s", why).
+			WithCommand("stop fewer hosts at once; drover status shows the coordinators"))
+	}
+	report.OK = len(report.Reasons) == 0
+	return report, nil
+}
+
+// mayRunAgain returns a reason for each service or container on a host whose tree has ended. Its manager may have
+// restarted it, and a drain does not move the new tree.
+func (ms *Maintenances) mayRunAgain(s *record.State, host string) (all []reason.Reason) {
+	for _, name := range slices.Sorted(slices.Values(s.Owned(host))) {
+		said, _ := ms.fleet.Status(host, name) // only the host knows the unit of a tree that was adopted by pid
+		if w := s.Workloads[name]; w.Ended() && (w.Spec.Supervised() || said.Restartable) {
+			all = append(all, reason.New(reason.HostInUse, "%s has ended on %s, and systemd or podman may have started it again", name, host).
+				WithCommand("%s", w.Spec.AdoptAgain()))
+		}
+	}
+	return all
+}
+
+// inUse returns reasons for the workloads that are alive on a host, and for those whose newest restore point exists
+// only on hosts that are stopping.
+func (ms *Maintenances) inUse(s *record.State, host string, stopping []string) (all []reason.Reason) {
+	var living, points []string
+	for _, name := range s.Owned(host) {
+		if !s.Workloads[name].Ended() {
+			living = append(living, name)
+		}
+	}
+	all = ms.mayRunAgain(s, host)
+	stays := func(other string) bool {
+		return !slices.Contains(stopping, other) && !ms.fleet.Silent(other, time.Now())
+	}
+	for _, kept := range ms.fleet.Report(host).Facts.Points {
+		w, known := s.Workloads[kept.Workload]
+		if newest := ms.fleet.NewestPoint(w); known && newest != nil && !slices.ContainsFunc(newest.Hosts, stays) {
+			points = append(points, w.Name)
+		}
+	}
+	if slices.Sort(living); len(living) > 0 {
+		all = append(all, reason.New(reason.HostInUse, "%s would end with %s", base.Listed(living), host).WithCommand("drover drain %s", host))
+	}
+	if len(points) > 0 {
+		next := "drover drain " + host + " moves them, if another host can keep them"
+		if s.Hosts[host].Cordoned && len(ms.status.Points.LeavingPoints(host)) == 0 {
+			next = "no other host can keep them: uncordon one, let one join, or drover unprotect " + points[0]
+		}
+		all = append(all, reason.New(reason.HostInUse, "%s keeps restore points of %s, and no host that stays has the newest", host, base.Listed(points)).
+			WithCommand("%s", next))
+	}
+	return all
+}

@@ -1,0 +1,75 @@
+package members
+
+import (
+	"context"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/compat"
+	"drover/internal/errs"
+	"drover/internal/wait"
+)
+
+// lookAtReleases is how often the leader asks the other coordinators which format of the record they read, until all read the newest.
+const lookAtReleases = 2 * time.Second
+
+// raiseFormat raises the record's format to the newest one that every coordinator reads. It does so as leader, until ctx is done.
+func (mb *Members) raiseFormat(ctx context.Context) {
+	for ; ctx.Err() == nil && mb.node.Format() < mb.cfg.Reads; wait.Sleep(ctx, lookAtReleases) {
+		if err := mb.raiseFormatOnce(ctx); err != nil {
+			mb.node.Log.Info("the record's format could not be raised", "error", err)
+		}
+	}
+}
+
+func (mb *Members) raiseFormatOnce(ctx context.Context) error {
+	mb.membership.Lock() // nobody joins between the look and the change
+	defer mb.membership.Unlock()
+	all, _ := commonFormat(mb.states(ctx))
+	if all <= mb.node.Format() {
+		return nil
+	}
+	if _, err := mb.node.Propose(ctx, mb.node.Self(), record.Format{To: all}); err != nil {
+		return err
+	}
+	mb.node.Log.Info("the record's format was raised", "format", all)
+	return nil
+}
+
+// commonFormat returns the newest format that every coordinator reads, and the coordinators that lag behind another. It
+// returns format 0 if one does not answer, because that one may run any release.
+func commonFormat(members []api.CoordinatorState) (format int, older []string) {
+	newest, all := compat.First, compat.Format
+	for _, m := range members {
+		newest, all = max(newest, m.Reads), min(all, max(m.Reads, compat.First))
+	}
+	for _, m := range members {
+		switch {
+		case !m.Healthy:
+			all = 0
+		case m.Reads < newest:
+			older = append(older, m.Name)
+		}
+	}
+	return all, older
+}
+
+// mayRead refuses a coordinator that could not read the record.
+func (mb *Members) mayRead(req api.JoinRequest) error {
+	if now := mb.node.Format(); max(req.Reads, compat.First) < now {
+		return errs.New(errs.Refused, "%s cannot join: its release of drover reads the record up to format %d, the record has format %d",
+			req.Name, max(req.Reads, compat.First), now).WithNext("install the release that the other coordinators run on %s", req.Name)
+	}
+	return nil
+}
+
+// AwaitOutdated fails once the log has a command that only a newer release knows.
+func (mb *Members) AwaitOutdated(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-mb.node.Stopped():
+		return mb.node.Outdated()
+	}
+}

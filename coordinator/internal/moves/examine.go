@@ -1,0 +1,238 @@
+package moves
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+)
+
+// Examination is what the doctor saw.
+type Examination struct {
+	target     string
+	Inventory  workerapi.Inventory
+	Findings   []workerapi.Finding // of both hosts
+	judged     bool                // by the target, too
+	sourceBoot string
+	targetBoot string
+}
+
+// Examine has the source inspect the tree and the target judge it. For "anywhere" it tries the next best host as long
+// as the doctor refuses.
+func (mv *Moves) Examine(ctx context.Context, w record.Workload, to string) (Examination, error) {
+	inv, err := mv.Inspect(ctx, w)
+	if err != nil {
+		return Examination{}, err
+	}
+	if to != Anywhere {
+		seen, err := mv.Judge(ctx, w, to, inv)
+		if err == nil {
+			err = seen.refusal(w.Name)
+		}
+		return seen, err
+	}
+	refused := map[plan.Move]string{}
+	for {
+		target, err := mv.chooseTarget(w, refused)
+		if err != nil {
+			return Examination{}, err
+		}
+		seen, err := mv.Judge(ctx, w, target, inv)
+		if err == nil {
+			err = seen.refusal(w.Name)
+		}
+		if err == nil || ctx.Err() != nil || seen.Unfinished() {
+			return seen, err
+		}
+		refused[plan.Move{Workload: w.Name, Host: target}] = err.Error()
+	}
+}
+
+// Inspect has a workload's owner examine its tree.
+func (mv *Moves) Inspect(ctx context.Context, w record.Workload) (workerapi.Inventory, error) {
+	source, err := mv.fleet.Awake(w.Owner)
+	if err != nil {
+		return workerapi.Inventory{}, err
+	}
+	inv, err := source.Inspect(ctx, w.Name)
+	if err != nil {
+		return inv, errs.New(errs.KindOf(err), "look at %s on %s: %w", w.Name, w.Owner, err)
+	}
+	inv.Spec = w.Spec.WithFound(inv.FoundDirs()) // the source must not decide what the target mounts
+	return inv, inv.Spec.CheckFound()
+}
+
+// Judge has a target judge an inventory, and returns the findings of both hosts.
+func (mv *Moves) Judge(ctx context.Context, w record.Workload, to string, inv workerapi.Inventory) (Examination, error) {
+	seen := Examination{target: to, Inventory: inv, Findings: inv.Findings}
+	target, err := mv.fleet.Awake(to)
+	if err != nil {
+		return seen, err
+	}
+	source, err := mv.fleet.Facts(ctx, w.Owner)
+	if err != nil {
+		return seen, err
+	}
+	here, err := mv.fleet.Facts(ctx, to)
+	if err != nil {
+		return seen, err
+	}
+	seen.sourceBoot, seen.targetBoot = source.Boot, here.Boot
+	judged, err := target.Judge(ctx, inv)
+	if err != nil {
+		return seen, errs.New(errs.KindOf(err), "ask host %s whether it can take %s: %w", to, w.Name, err)
+	}
+	seen.Findings, seen.judged = slices.Concat(inv.Findings, judged, notLookedAt(inv, here), settingsNotKept(inv, here), networkNotKept(inv, here)), true
+	return seen, nil
+}
+
+// refusal returns the error for the findings, or nil if none is NO-GO. It returns errs.Timeout if the only objection is
+// that the doctor has not finished.
+func (e Examination) refusal(workload string) error {
+	no, next := e.Objections()
+	switch {
+	case no == "":
+		return nil
+	case e.Unfinished():
+		return errs.New(errs.Timeout, "%s cannot move to %s yet: %s", workload, e.target, no).WithNext("%s", next)
+	}
+	err := errs.New(errs.Refused, "%s cannot move to %s: %s", workload, e.target, no).WithNext("%s", next)
+	if slices.ContainsFunc(e.Inventory.Findings, func(f workerapi.Finding) bool { return f.Verdict == workerapi.NoGo && f.Grade != workerapi.Unfinished }) {
+		return UnmovableError{err}
+	}
+	return err
+}
+
+// Objections returns what the doctor's NO-GOs say, "" if there is none, and how to fix the first.
+func (e Examination) Objections() (all, fix string) {
+	var no []string
+	for _, f := range e.Findings {
+		if f.Verdict != workerapi.NoGo {
+			continue
+		}
+		no = append(no, fmt.Sprintf("%s on %s: %s", f.Check, f.Host, f.Detail))
+		if fix == "" {
+			fix = f.Mend
+		}
+	}
+	return strings.Join(no, "; "), fix
+}
+
+// Unfinished reports whether the only objection to the move is that the doctor has not finished its checks.
+func (e Examination) Unfinished() bool {
+	found := false
+	for _, f := range e.Findings {
+		if f.Verdict == workerapi.NoGo && f.Grade != workerapi.Unfinished {
+			return false
+		}
+		found = found || f.Grade == workerapi.Unfinished
+	}
+	return found
+}
+
+// notable returns the findings worth keeping: all but plain GO.
+func (e Examination) notable() (out []workerapi.Finding) {
+	for _, f := range e.Findings {
+		if f.Verdict != workerapi.Go || f.Grade != "" {
+			out = append(out, f)
+		}
+	}
+	return out
+}
+
+// Doctor runs Migrate's checks without starting a migration.
+func (mv *Moves) Doctor(ctx context.Context, name, to string) (api.DoctorReport, error) {
+	w, err := mv.Movable(name, to)
+	if err != nil {
+		return api.DoctorReport{}, err
+	}
+	seen, err := mv.Examine(ctx, w, to)
+	if err != nil && !seen.judged {
+		return api.DoctorReport{}, err
+	}
+	out := api.DoctorReport{Workload: name, Source: w.Owner, Target: seen.target, Verdict: workerapi.Go, Findings: seen.Findings}
+	for _, f := range seen.Findings {
+		if f.Verdict == workerapi.NoGo || out.Verdict == workerapi.Go {
+			out.Verdict = f.Verdict
+		}
+	}
+	return out, nil
+}
+
+// chooseTarget returns the best host for a workload that is to move.
+func (mv *Moves) chooseTarget(w record.Workload, refused map[plan.Move]string) (string, error) {
+	s := mv.status.PlanState(status.Scope{Group: w.Group})
+	s.Refused = refused
+	host, not := plan.Suggest(mv.status.WorkloadNow(w, time.Now()), s)
+	if host == "" {
+		return "", errs.New(errs.Refused, "%s can move nowhere: %s", w.Name, not).
+			WithNext("fix one of them, or let another host join; drover doctor %s --to HOST says all that the doctor finds there", w.Name)
+	}
+	return host, nil
+}
+
+// UnmovableError is a refusal by the source's doctor: every other target would get the same.
+type UnmovableError struct{ error }
+
+func (e UnmovableError) Unwrap() error { return e.error }
+
+// networkFormat is the first format whose workers carry what a tree has set in its network.
+const networkFormat = 4
+
+// networkNotKept warns of the network settings that an older target drops. It refuses a tree with firewall rules, links,
+// addresses or routes of its own by itself, because it does not know Inventory.Network.
+func networkNotKept(inv workerapi.Inventory, target workerapi.HostFacts) []workerapi.Finding {
+	if target.Format >= networkFormat || len(inv.NetworkSettings) == 0 {
+		return nil
+	}
+	return []workerapi.Finding{{
+		Check: "network", Host: target.Name, Verdict: workerapi.Go, Grade: workerapi.Warning,
+		Detail: "this host's older release of drover does not keep the tree's " + strings.Join(inv.NetworkSettings, ", nor its "),
+		Mend:   "upgrade it first",
+	}}
+}
+
+// settingsFormat is the first format whose hosts carry a tree's settings.
+const settingsFormat = 3
+
+// settingsNotKept warns that a target of an earlier release does not give a tree the settings that it has.
+func settingsNotKept(inv workerapi.Inventory, target workerapi.HostFacts) []workerapi.Finding {
+	if s := inv.Settings; target.Format >= settingsFormat || len(s.Limits)+len(s.Pinned) == 0 && !s.IOPriority {
+		return nil
+	}
+	return []workerapi.Finding{{
+		Check: "settings", Host: target.Name, Verdict: workerapi.Go, Grade: workerapi.Warning,
+		Detail: "this host's older release of drover keeps neither the tree's limits, its processors nor its I/O priority",
+		Mend:   "upgrade it, or set them again after the move",
+	}}
+}
+
+// notLookedAt warns of the checks that a target of the first release skips.
+func notLookedAt(inv workerapi.Inventory, target workerapi.HostFacts) []workerapi.Finding {
+	if target.Format > 0 {
+		return nil
+	}
+	var files []string
+	for _, f := range inv.Files {
+		if f.Digest != "" || f.Unread > 0 || f.Append {
+			files = append(files, f.Path)
+		}
+	}
+	if len(files) == 0 && len(inv.Spec.Volumes) == 0 {
+		return nil
+	}
+	const named = 5
+	detail := "this host's older release of drover does not look at what volumes would meet here"
+	if len(files) > 0 {
+		detail += ", and compares files by size and mode only: " + strings.Join(files[:min(named, len(files))], ", ")
+	}
+	return []workerapi.Finding{{Check: "files", Host: target.Name, Verdict: workerapi.Go, Grade: workerapi.Warning, Detail: detail, Mend: "upgrade it, or compare them by hand"}}
+}

@@ -1,0 +1,158 @@
+package moves
+
+import (
+	"context"
+	"crypto/rand"
+	"strings"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/reason"
+	workerapi "drover/worker/api"
+)
+
+// Anywhere lets the coordinator choose the target.
+const Anywhere = "anywhere"
+
+// Migrate checks the record, the options, the tree and the target before it changes anything. It then records the
+// migration, and a driver takes over.
+func (mv *Moves) Migrate(ctx context.Context, req api.MigrateRequest) (api.Migration, error) {
+	return mv.MigrateIf(ctx, req, func(workerapi.Inventory) error { return nil })
+}
+
+// MigrateIf is like Migrate, but lets agrees veto the move after the doctor has inspected the tree.
+func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees func(workerapi.Inventory) error) (api.Migration, error) {
+	if err := req.Options.Check(); err != nil {
+		return api.Migration{}, err
+	}
+	w, err := mv.Movable(req.Workload, req.To)
+	if err == nil && mv.dryRuns.Taken(req.Workload) {
+		err = errDryRun(req.Workload)
+	}
+	if err != nil {
+		return api.Migration{}, err
+	}
+	seen, err := mv.Examine(ctx, w, req.To)
+	if err == nil {
+		err = agrees(seen.Inventory)
+	}
+	if err != nil {
+		return api.Migration{}, err
+	}
+	return mv.admit(ctx, w, req, seen)
+}
+
+// Movable returns the workload, or an error if the record rules out moving it to that host.
+func (mv *Moves) Movable(name, to string) (record.Workload, error) {
+	w, err := mv.node.Workload(name)
+	if err != nil {
+		return w, err
+	}
+	switch {
+	case w.Migration != "":
+		return w, errs.New(errs.Conflict, "%s is being migrated already, by %s", name, w.Migration).WithNext("drover watch %s", w.Migration)
+	case w.Life != record.Started:
+		return w, errs.New(errs.Conflict, "%s is %s on %s: only a workload that lives can be moved", name, w.Life, w.Owner).WithNext("drover show %s", name)
+	case to == w.Owner:
+		return w, errs.New(errs.Invalid, "%s is on %s already", name, to).WithNext("choose another host, or \"anywhere\"")
+	case to == Anywhere:
+		return w, nil
+	case to == "":
+		return w, errs.New(errs.Invalid, "%s: no target is named", name).WithNext("--to HOST, or --to anywhere")
+	}
+	h, err := mv.node.Host(to)
+	if err == nil && h.Cordoned {
+		err = mv.node.RefuseCordoned(to)
+	}
+	return w, err
+}
+
+func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRequest, seen Examination) (api.Migration, error) {
+	stops := req.Options.FinalState == migration.Stopped || req.Options.SourceFinalState == migration.Stopped
+	if err := w.Spec.OnlyMoves("left stopped"); err != nil && stops {
+		return api.Migration{}, err
+	}
+	req.Options = req.Options.Resolved()
+	id := newMigrationID(w.Name)
+	deadline := req.Options.Deadline
+	if deadline == 0 {
+		deadline = migration.DefaultDeadline
+	}
+	mv.drivers.Inspected(id, seen.Inventory)
+	err := mv.node.Record(ctx, record.Admit{
+		Migration: id, Workload: w.Name, Source: w.Owner, Target: seen.target, Epoch: w.Epoch,
+		SourceBoot: seen.sourceBoot, TargetBoot: seen.targetBoot, Options: req.Options, Plan: req.Plan,
+		Deadline: time.Now().UTC().Add(deadline), Findings: seen.notable(), Found: seen.Inventory.Spec.Found(),
+	})
+	if err != nil {
+		mv.drivers.NotAdmitted(id)
+		return api.Migration{}, err
+	}
+	return mv.status.Migration(ctx, id)
+}
+
+// newMigrationID returns the workload's name, for readability, with a random suffix that makes it unique.
+func newMigrationID(workload string) migration.ID {
+	if len(workload) > 48 {
+		workload = workload[:48]
+	}
+	return migration.ID(workload + "-" + strings.ToLower(rand.Text()[:8]))
+}
+
+// LimitMigration changes a migration's limit in the record; its driver tells the source.
+func (mv *Moves) LimitMigration(ctx context.Context, id migration.ID, bytesPerSecond int64) (api.Migration, error) {
+	if err := mv.node.Record(ctx, record.Bandwidth{Migration: id, BytesPerSecond: bytesPerSecond}); err != nil {
+		return api.Migration{}, err
+	}
+	return mv.status.Migration(ctx, id)
+}
+
+// AbortMigration proposes ABORT from whatever undecided phase the migration is in.
+func (mv *Moves) AbortMigration(ctx context.Context, id migration.ID, why string) (api.Migration, error) {
+	if why == "" {
+		why = "aborted by " + base.By(ctx)
+	}
+	for refused := migration.Phase(""); ; {
+		m, err := mv.node.Migration(id)
+		if err != nil {
+			return api.Migration{}, err
+		}
+		switch m.Verdict() {
+		case migration.Abort:
+			return mv.status.Migration(ctx, id)
+		case migration.Commit, migration.Reclaim:
+			return api.Migration{}, errs.New(errs.Conflict, "migration %s can no longer be aborted: its verdict is %s", id, m.Verdict()).
+				WithNext("move %s back when it has ended", m.Workload)
+		}
+		err = mv.node.Record(ctx, record.Step{Migration: id, From: m.Phase, Epoch: m.Epoch, Events: []migration.Event{migration.EvAbort}, Reason: why, Code: reason.AskedFor})
+		if err != nil && (errs.KindOf(err) != errs.Conflict || refused == m.Phase) {
+			return api.Migration{}, err
+		} // after a first conflict the phase is another one: look again
+		if err != nil {
+			refused = m.Phase
+		}
+	}
+}
+
+// LimitHost limits a host's total outgoing migration bandwidth. The host learns the limit from its next heartbeat reply
+// and with each new move.
+func (mv *Moves) LimitHost(ctx context.Context, host string, bytesPerSecond int64) (api.Host, error) {
+	if err := mv.node.Record(ctx, record.HostBandwidth{Name: host, BytesPerSecond: bytesPerSecond}); err != nil {
+		return api.Host{}, err
+	}
+	return mv.status.Host(host)
+}
+
+// WatchMigration calls f with every change of a migration's record or progress.
+func (mv *Moves) WatchMigration(ctx context.Context, id migration.ID, f func(api.Migration) error) error {
+	return status.Watch(ctx, mv.status, func() (<-chan struct{}, <-chan struct{}) { return mv.node.Changed(), mv.drivers.Changed() },
+		func() (api.Migration, bool, error) {
+			m, err := mv.status.Migration(ctx, id)
+			return m, m.Phase.Final(), err
+		}, f)
+}

@@ -1,0 +1,59 @@
+// Package moves admits migrations, and runs their drivers (coordinator/drive has the protocol). It also asks the doctor,
+// does dry runs, and tells hosts and people the verdicts. Start with Moves, then migrate.go.
+package moves
+
+import (
+	"context"
+	"slices"
+
+	"drover/coordinator/drive"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/members"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/record"
+	"drover/internal/migration"
+)
+
+// Moves is a leader's migrations.
+type Moves struct {
+	node    *base.Node
+	members *members.Members
+	fleet   *fleet.Fleet
+	status  *status.Status
+
+	drivers *drive.Set
+	dryRuns base.Claims // workloads of which a dry run is under way
+	dryIDs  base.Claims // the migration IDs of those dry runs
+	strays  base.Claims // sessions that are just being ended; see EndStrays
+}
+
+// New returns the Moves of a term that begins.
+func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status) *Moves {
+	mv := &Moves{node: n, members: mb, fleet: f, status: v}
+	mv.drivers = drive.NewSet(refreshingLog{n.Node, mv}, f, n.Self(), n.Log)
+	return mv
+}
+
+// Run drives the migrations until ctx is done.
+func (mv *Moves) Run(ctx context.Context) { mv.drivers.Run(ctx) }
+
+// Live returns what a migration's driver knows beyond the record.
+func (mv *Moves) Live(id migration.ID) drive.Live { return mv.drivers.Live(id) }
+
+// refreshingLog is the record for the drivers of migrations. It asks a migration's hosts about the workload before it
+// records the end, so that whoever sees the end also sees the states in which it has left the trees.
+type refreshingLog struct {
+	drive.Log
+	moves *Moves
+}
+
+func (r refreshingLog) Propose(ctx context.Context, by string, change record.Change) (uint64, error) {
+	step, _ := change.(record.Step)
+	if slices.Contains(step.Events, migration.EvConfirm) || slices.Contains(step.Events, migration.EvUndone) {
+		if m, err := r.moves.node.Migration(step.Migration); err == nil {
+			r.moves.fleet.RefreshHosts(ctx, m.Workload, m.Source, m.Target)
+		}
+	}
+	return r.Log.Propose(ctx, by, change)
+}

@@ -1,0 +1,138 @@
+package plans
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+)
+
+// Drain records a plan that empties hosts. A dry run only reports what it would do.
+func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.DrainReport, err error) {
+	hosts, spec := req.Hosts(), plan.Drain(req)
+	if err := ps.node.CheckHosts(hosts); err != nil {
+		return report, err
+	}
+	if err := cmp.Or(req.Options.Check(), plan.Validate(spec)); err != nil {
+		return report, err
+	}
+	ps.node.Read(func(s *record.State) { spec.Name = plan.NameAmong(s.Plans, spec, time.Now()) })
+	s := ps.status.PlanState(status.Scope{Hosts: hosts, Past: true})
+	workloads := 0
+	for _, host := range hosts {
+		workloads += s.Owned[host]
+	}
+	if workloads > record.MaxPlanItems {
+		return report, errs.New(errs.Invalid, "these hosts have %d workloads, and a plan moves %d at most", workloads, record.MaxPlanItems).
+			WithNext("drain fewer hosts at a time")
+	}
+	report, err = ps.beginOrRehearse(ctx, spec, s, req.DryRun)
+	if err == nil && !req.DryRun && req.At.IsZero() && req.Cron == "" {
+		err = ps.takeOverCordons(ctx, hosts)
+	}
+	report.Host, report.Also = spec.Drain, spec.DrainAlso
+	for _, host := range hosts {
+		if why := ps.status.DrainedUnheard(host); why.Code != "" {
+			report.Reasons = append(report.Reasons, why)
+		}
+	}
+	return report, err
+}
+
+// takeOverCordons makes the cordons that a maintenance has set in advance the operator's, so that it does not lift them.
+func (ps *Plans) takeOverCordons(ctx context.Context, hosts []string) error {
+	for _, host := range hosts {
+		if h, _ := ps.node.Host(host); h.CordonFor == record.ForDrain {
+			if _, err := ps.Cordon(ctx, host, true); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (ps *Plans) beginOrRehearse(ctx context.Context, spec api.PlanSpec, s plan.State, dry bool) (api.DrainReport, error) {
+	if dry {
+		return ps.rehearse(ctx, spec, s)
+	}
+	report := plan.Rehearse(spec, s, nil)
+	p, err := ps.Apply(ctx, spec)
+	report.Plan = p.Spec.Name
+	return report, err
+}
+
+// Return uncordons hosts and records a plan that moves their drained workloads back. A dry run only reports what it
+// would do.
+func (ps *Plans) Return(ctx context.Context, req api.ReturnRequest) (report api.DrainReport, err error) {
+	if err := ps.node.CheckHosts(req.Hosts); err != nil {
+		return report, err
+	}
+	if err := cmp.Or(req.Options.Check(), ps.mayReturn(req.Hosts)); err != nil {
+		return report, err
+	}
+	s := ps.status.PlanState(status.Scope{Workloads: ps.drainedFrom(req.Hosts), Past: true})
+	spec, stay := plan.Return(req, s)
+	if err := plan.Validate(spec); err != nil && len(spec.Migrations) > 0 {
+		return report, err
+	}
+	for _, host := range req.Hosts {
+		if h, _ := ps.node.Host(host); h.Cordoned && !req.DryRun {
+			if _, err := ps.Cordon(ctx, host, false); err != nil {
+				return report, err
+			}
+		}
+	}
+	if len(spec.Migrations) > 0 {
+		report, err = ps.beginOrRehearse(ctx, spec, s, req.DryRun)
+	}
+	report.Host, report.Also = req.Hosts[0], req.Hosts[1:]
+	report.Items = append(append([]api.PlanResult{}, report.Items...), stay...)
+	return report, err
+}
+
+// mayReturn refuses to bring workloads to hosts that are silent, or from which a plan would move them away again.
+func (ps *Plans) mayReturn(hosts []string) (err error) {
+	if ps.node.Format() < 3 {
+		return errs.New(errs.Unavailable, "this cluster does not note yet what drains take: some coordinators run an older release").
+			WithNext("upgrade all coordinators; drover status shows which are older")
+	}
+	out := ps.node.HostsOut()
+	for _, host := range hosts {
+		if by := out[host]; by != "" {
+			return errs.New(errs.Conflict, "maintenance %s is at work on %s", by, host).WithNext("drover maintenance show %s", by)
+		}
+		if _, err := ps.fleet.Awake(host); err != nil {
+			return err
+		}
+	}
+	ps.node.Read(func(s *record.State) {
+		for _, p := range base.Sorted(s.Plans) {
+			for _, host := range p.Spec.Drained() {
+				if plan.Active(p) && !plan.Pending(p, time.Now()) && slices.Contains(hosts, host) {
+					err = errs.New(errs.Conflict, "plan %s is still draining %s", p.Spec.Name, host).
+						WithNext("wait for it, or drover plan cancel %s", p.Spec.Name)
+				}
+			}
+		}
+	})
+	return err
+}
+
+// drainedFrom returns the living workloads that drains took from hosts.
+func (ps *Plans) drainedFrom(hosts []string) (names []string) {
+	ps.node.Read(func(s *record.State) {
+		for name, w := range s.Workloads {
+			if !w.Ended() && slices.ContainsFunc(w.Drained, func(host string) bool { return slices.Contains(hosts, host) }) {
+				names = append(names, name)
+			}
+		}
+	})
+	return names
+}

@@ -1,0 +1,343 @@
+package plans
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/pki"
+	"drover/internal/reason"
+	"drover/internal/wait"
+	"drover/transfer/link"
+	workerapi "drover/worker/api"
+)
+
+const (
+	planTick     = time.Second // clocks, silent hosts and freed memory do not change the record
+	forgetAfter  = time.Minute // a doctor's refusal is asked for again after that
+	startLimit   = time.Minute // for the doctor's look before one move
+	heavyFiles   = 128 << 20   // bytes of volumes that count for the pace
+	marksAtOnce  = 100         // in one entry of the log
+	planProposer = "plan:"     // before a plan's name, in the audit trail
+)
+
+// planner turns what plans call for into changes of the record and admissions, while this coordinator leads.
+type planner struct {
+	*Plans
+	waker      waker
+	admissions sync.WaitGroup
+	stirred    chan struct{} // has a value when an admission has ended
+
+	mu       sync.Mutex
+	refused  map[string]map[plan.Move]refusal    // by plan
+	delayed  map[string]map[plan.Move]plan.Delay // by plan
+	starting map[plan.Move]string                // moves that are being admitted, with their plan
+	settled  []string                            // plans of which an admission has ended since the last look
+	files    map[string]int64                    // by workload: see weigh
+	drilling base.Claims                         // plans that drill now
+}
+
+// refusal is the doctor's objection to one move.
+type refusal struct {
+	why string
+	at  time.Time
+}
+
+// runPlans begins the migrations that the plans call for, until ctx is done.
+func (ps *Plans) runPlans(ctx context.Context) {
+	p := newPlanner(ps)
+	defer p.admissions.Wait()
+	ticker := time.NewTicker(planTick)
+	defer ticker.Stop()
+	for tick := true; ; {
+		changed := ps.node.Changed()
+		// Deciding takes half a processor at most, however fast the record changes.
+		wait.Sleep(ctx, min(p.turn(ctx, tick), planTick))
+		tick = false
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-p.stirred:
+		case <-ticker.C:
+			tick = true
+		}
+	}
+}
+
+func newPlanner(ps *Plans) *planner {
+	return &planner{
+		Plans: ps, waker: waker{plans: map[string]*watchedPlan{}}, stirred: make(chan struct{}, 1),
+		files:   map[string]int64{},
+		refused: map[string]map[plan.Move]refusal{}, delayed: map[string]map[plan.Move]plan.Delay{}, starting: map[plan.Move]string{},
+	}
+}
+
+// turn runs the plans that are due, all on one snapshot of the record, and executes their actions. It returns the time
+// spent deciding.
+func (p *planner) turn(ctx context.Context, tick bool) (took time.Duration) {
+	begun := time.Now()
+	due, state := p.look(tick)
+	took = time.Since(begun)
+	for _, pl := range due {
+		name, begun := pl.Spec.Name, time.Now()
+		state.Refused, state.Delayed = p.known(pl), p.delays(name)
+		actions := plan.Next(pl, state)
+		p.waits.Store(name, plan.Waits(actions))
+		took += time.Since(begun)
+		if err := p.advance(ctx, pl, actions, state.Starting); ctx.Err() != nil {
+			break
+		} else if err != nil {
+			p.node.Log.Info("a plan's action was not done", "plan", name, "error", err)
+		}
+	}
+	return took
+}
+
+// look returns the plans that are due, and what they need to know.
+func (p *planner) look(tick bool) (due []api.Plan, state plan.State) {
+	// Do this before reading the record, so that a move admitted meanwhile is seen twice rather than not at all.
+	p.mu.Lock()
+	if len(p.waker.plans) == 0 {
+		clear(p.files)
+	}
+	starting, files, settled := maps.Clone(p.starting), maps.Clone(p.files), p.settled
+	p.settled = nil
+	p.mu.Unlock()
+	for _, name := range settled {
+		p.waker.wake(name)
+	}
+	var over []string
+	var e status.Excerpt
+	p.node.Read(func(s *record.State) {
+		if due, over = p.waker.due(s, tick, time.Now()); len(due) == 0 {
+			return
+		}
+		var sc status.Scope
+		for _, pl := range due {
+			sc.Add(pl)
+		}
+		for move := range starting {
+			sc.Workloads = append(sc.Workloads, move.Workload)
+		}
+		e = p.status.Excerpt(s, sc)
+	})
+	for _, name := range over {
+		p.forget(name)
+	}
+	state = p.status.Join(e)
+	state.Starting, state.Files = starting, files
+	return due, state
+}
+
+// advance executes one plan's actions, and adds the moves that it starts to starting. It stops at a change that the
+// record refuses; the next decision sees the cause. Admissions wait for the doctor, so they run in parallel.
+func (p *planner) advance(ctx context.Context, pl api.Plan, actions []plan.Action, starting map[plan.Move]string) error {
+	name := pl.Spec.Name
+	if err := p.mark(ctx, name, actions); err != nil || p.steered(pl) {
+		return err
+	}
+	for _, a := range actions {
+		switch a := a.(type) {
+		case plan.Mark, plan.Wait:
+		case plan.Await:
+			p.waker.plans[name].await = a
+		case plan.Start:
+			move := plan.Move{Workload: a.Item.Workload, Host: a.To}
+			starting[move] = name
+			p.begin(name, move)
+			p.admissions.Go(func() { p.start(ctx, pl, a) })
+		case plan.Drill:
+			p.admissions.Go(func() { p.drill(ctx, name) })
+		default:
+			if err := p.do(ctx, pl, a); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// mark records all marks among the actions, in few entries of the log.
+func (p *planner) mark(ctx context.Context, name string, actions []plan.Action) error {
+	var marks []record.PlanItem
+	for _, a := range actions {
+		if m, ok := a.(plan.Mark); ok {
+			marks = append(marks, record.PlanItem{Index: m.Index, From: m.Was, Item: m.Item})
+		}
+	}
+	for some := range slices.Chunk(marks, marksAtOnce) {
+		if err := p.propose(ctx, name, record.PlanItems{Name: name, Items: some}); err != nil {
+			return err
+		}
+		p.waker.wake(name) // an item that has failed may stop the others
+	}
+	return nil
+}
+
+// steered says whether somebody has paused, cancelled or replaced a plan since it was looked at.
+func (p *planner) steered(pl api.Plan) (steered bool) {
+	p.node.Read(func(s *record.State) {
+		now := s.Plans[pl.Spec.Name]
+		steered = now.State != pl.State || !now.Created.Equal(pl.Created)
+	})
+	return steered
+}
+
+// begin notes that a plan's move is being admitted: all plans count it, and none starts it again.
+func (p *planner) begin(name string, m plan.Move) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.starting[m] = name
+}
+
+// settle ends an admission. It remembers a refusal by the doctor, so that the plan can try another host or give the
+// item up. Temporary failures are retried a little later.
+func (p *planner) settle(name string, m plan.Move, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.starting, m)
+	before := p.delayed[name][m]
+	delete(p.delayed[name], m)
+	switch {
+	case err == nil:
+	case plan.Refusal(err):
+		if p.refused[name] == nil {
+			p.refused[name] = map[plan.Move]refusal{}
+		}
+		for _, m := range refusedMoves(m, err) {
+			p.refused[name][m] = refusal{err.Error(), time.Now()}
+		}
+	default:
+		if p.delayed[name] == nil {
+			p.delayed[name] = map[plan.Move]plan.Delay{}
+		}
+		why := reason.Reason{Code: reason.WaitsToRetry, Text: err.Error(), Command: errs.NextOf(err), Since: before.Why.Since}
+		if why.Since.IsZero() {
+			why.Since = time.Now().UTC()
+		}
+		p.delayed[name][m] = plan.Delay{Why: why, Until: time.Now().Add(planTick)}
+	}
+	p.settled = append(p.settled, name)
+	select {
+	case p.stirred <- struct{}{}:
+	default:
+	}
+}
+
+func (p *planner) do(ctx context.Context, pl api.Plan, a plan.Action) error {
+	name := pl.Spec.Name
+	switch a := a.(type) {
+	case plan.SetState:
+		if record.PlanEnded(a.To) || a.To == api.PlanScheduled {
+			p.forget(name)
+		}
+		return p.propose(ctx, name, record.PlanState{Name: name, From: a.From, To: a.To, NextRun: a.NextRun, Items: a.Items})
+	case plan.Cordon:
+		return p.propose(ctx, name, record.HostCordon{Name: a.Host, On: true})
+	case plan.Abort:
+		_, err := p.moves.AbortMigration(ctx, a.Migration, a.Reason)
+		if errs.KindOf(err) == errs.Conflict {
+			return nil
+		}
+		return err
+	}
+	return errs.New(errs.Failed, "plan %s calls for an unknown action %T", name, a)
+}
+
+// start admits one move and marks its item.
+func (p *planner) start(ctx context.Context, pl api.Plan, a plan.Start) {
+	name, move := pl.Spec.Name, plan.Move{Workload: a.Item.Workload, Host: a.To}
+	asked, cancel := context.WithTimeout(link.WithPeer(ctx, caller(pl)), startLimit)
+	defer cancel()
+	req := api.MigrateRequest{Workload: a.Item.Workload, To: a.To, Options: a.Item.Options, Plan: name}
+	m, err := p.moves.MigrateIf(asked, req, func(inv workerapi.Inventory) error { return p.weigh(pl, move.Workload, inv.Dirty) })
+	if errors.Is(err, errHeavier) {
+		p.settle(name, move, nil)
+		return
+	}
+	if err != nil {
+		p.node.Log.Info("a plan's move could not begin", "plan", name, "workload", move.Workload, "host", move.Host, "error", err)
+		p.settle(name, move, err)
+		return
+	}
+	a.Item.Migration = m.ID
+	if err := p.propose(ctx, name, record.PlanItems{Name: name, Items: []record.PlanItem{{Index: a.Index, From: a.Was, Item: a.Item}}}); err != nil {
+		p.node.Log.Info("a plan's move was not marked: the plan will find it", "plan", name, "migration", m.ID, "error", err)
+	}
+	p.settle(name, move, nil)
+}
+
+// errHeavier sends a move back to its plan, which began it without knowing of its volumes.
+var errHeavier = errors.New("its volumes are large")
+
+// weigh notes the size of a workload's volumes, which only the doctor measures. Many large copies on one link might all
+// miss their deadline, so a plan with ByLinks decides again, once.
+func (p *planner) weigh(pl api.Plan, workload string, bytes int64) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if bytes < heavyFiles {
+		delete(p.files, workload)
+		return nil
+	}
+	_, known := p.files[workload]
+	if p.files[workload] = bytes; !known && pl.Spec.ByLinks {
+		return errHeavier
+	}
+	return nil
+}
+
+// caller is who asked for the plan.
+func caller(pl api.Plan) pki.Principal {
+	p, _ := pki.ParsePrincipal(pl.By)
+	return p
+}
+
+// known returns a plan's unexpired refusals. A workload's refusals expire together, so that its search through many
+// hosts terminates. Only a plan with a deadline repeats a long search.
+func (p *planner) known(pl api.Plan) map[plan.Move]string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	refused, count, kept := p.refused[pl.Spec.Name], map[string]int{}, map[string]bool{}
+	for m, r := range refused {
+		count[m.Workload]++
+		if time.Since(r.at) <= forgetAfter || pl.Spec.Deadline == 0 && count[m.Workload] > manyRefusals {
+			kept[m.Workload] = true
+		}
+	}
+	maps.DeleteFunc(refused, func(m plan.Move, _ refusal) bool { return !kept[m.Workload] })
+	out := map[plan.Move]string{}
+	for m, r := range refused {
+		out[m] = r.why
+	}
+	return out
+}
+
+// delays returns why moves of a plan could not begin yet.
+func (p *planner) delays(name string) map[plan.Move]plan.Delay {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return maps.Clone(p.delayed[name])
+}
+
+func (p *planner) forget(name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.delayed, name)
+	delete(p.refused, name)
+	p.waits.Delete(name)
+}
+
+func (p *planner) propose(ctx context.Context, name string, change record.Change) error {
+	_, err := p.node.Propose(ctx, planProposer+name, change)
+	return err
+}

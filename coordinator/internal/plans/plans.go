@@ -1,0 +1,150 @@
+// Package plans runs plans: lists of moves, drains, returns and scheduled drills (coordinator/plan decides). It also
+// records the rules that plans follow: cordons, labels, groups and limits. Start with Plans, then loop.go.
+package plans
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/drills"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/moves"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/reason"
+)
+
+// Plans is a leader's plans.
+type Plans struct {
+	node   *base.Node
+	fleet  *fleet.Fleet
+	status *status.Status
+	moves  *moves.Moves
+	drills *drills.Drills
+
+	// waits maps a plan's name to a map[int]reason.Reason: why each item waits, as of the plan's last decision.
+	waits sync.Map
+}
+
+// New returns the Plans of a term that begins.
+func New(n *base.Node, f *fleet.Fleet, v *status.Status, mv *moves.Moves, ds *drills.Drills) *Plans {
+	return &Plans{node: n, fleet: f, status: v, moves: mv, drills: ds}
+}
+
+// Run does what the plans call for, and removes old ones, until ctx is done.
+func (ps *Plans) Run(ctx context.Context) { base.RunAll(ctx, ps.runPlans, ps.removeOldPlans) }
+
+// Plans returns all plans, sorted by name.
+func (ps *Plans) Plans(context.Context) ([]api.Plan, error) {
+	plans := base.Sorted(ps.node.View().Plans)
+	for i, p := range plans {
+		plans[i] = ps.PlanNow(p)
+	}
+	return plans, nil
+}
+
+// Plan returns the named plan.
+func (ps *Plans) Plan(_ context.Context, name string) (p api.Plan, err error) {
+	ps.node.Read(func(s *record.State) { p, err = base.Find(s.Plans, "plan", name) })
+	return ps.PlanNow(p), err
+}
+
+// PlanNow joins a plan's record with why its items wait, and why nobody knows whether the host is empty that it drains.
+func (ps *Plans) PlanNow(p api.Plan) api.Plan {
+	waits, _ := ps.waits.Load(p.Spec.Name)
+	now, _ := waits.(map[int]reason.Reason)
+	p = plan.Explain(p, now)
+	for _, host := range p.Spec.Drained() {
+		if p.State == api.PlanRunning || p.State == api.PlanFailed {
+			if why := ps.status.DrainedUnheard(host); why.Code != "" && (p.Ended.IsZero() || why.Since.Before(p.Ended)) {
+				p.Reasons = append(p.Reasons, why)
+			}
+		}
+		if h, err := ps.node.Host(host); err == nil && p.State == api.PlanRunning {
+			if why := reason.Find(ps.status.HostReasons(h, time.Now()), reason.WaitsForPoints); why.Code != "" {
+				p.Reasons = append(p.Reasons, why)
+			}
+		}
+	}
+	return p
+}
+
+// WatchPlan calls f with every change of a plan until it has ended.
+func (ps *Plans) WatchPlan(ctx context.Context, name string, f func(api.Plan) error) error {
+	return status.Watch(ctx, ps.status, func() (<-chan struct{}, <-chan struct{}) { return ps.node.Changed(), nil },
+		func() (api.Plan, bool, error) {
+			p, err := ps.Plan(ctx, name)
+			return p, record.PlanEnded(p.State) && !plan.Active(p), err
+		}, f)
+}
+
+// Apply puts a plan into the record; the plan loop begins it.
+func (ps *Plans) Apply(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
+	if spec.Drill != nil { // that takes another role
+		return api.Plan{}, errs.New(errs.Invalid, "plan %s drills, and moves nothing", spec.Name).
+			WithNext("drover drill WORKLOAD --name NAME --cron SCHEDULE makes such a plan")
+	}
+	return ps.put(ctx, spec)
+}
+
+func (ps *Plans) put(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
+	p, err := plan.New(spec, time.Now().UTC())
+	if err != nil {
+		return api.Plan{}, err
+	}
+	if err := cmp.Or(plan.CheckFormat(spec, ps.node.Format()), ps.knows(p)); err != nil {
+		return api.Plan{}, err
+	}
+	if err := ps.node.Record(ctx, record.PlanPut{Plan: p}); err != nil {
+		return api.Plan{}, err
+	}
+	return ps.Plan(ctx, p.Spec.Name)
+}
+
+// knows says whether the workloads and hosts that a plan names exist.
+func (ps *Plans) knows(p api.Plan) (err error) {
+	ps.node.Read(func(s *record.State) {
+		for _, host := range p.Spec.DrainAlso {
+			if _, ok := s.Hosts[host]; !ok {
+				err = errs.New(errs.NotFound, "plan %s: no host is called %q", p.Spec.Name, host).WithNext("drover hosts")
+				return
+			}
+		}
+		for i, item := range p.Spec.Migrations {
+			if _, ok := s.Workloads[item.Workload]; !ok {
+				err = errs.New(errs.NotFound, "plan %s, move %d: no workload is called %q", p.Spec.Name, i+1, item.Workload).WithNext("drover workloads")
+				return
+			}
+			if _, ok := s.Hosts[item.To]; !ok && item.To != plan.Anywhere {
+				err = errs.New(errs.NotFound, "plan %s, move %d: no host is called %q", p.Spec.Name, i+1, item.To).WithNext("drover hosts")
+				return
+			}
+		}
+	})
+	return err
+}
+
+// SteerPlan pauses, resumes or cancels a plan.
+func (ps *Plans) SteerPlan(ctx context.Context, name string, to api.PlanState) (api.Plan, error) {
+	p, err := ps.Plan(ctx, name)
+	if err != nil {
+		return p, err
+	}
+	set, err := plan.Steer(p, to, time.Now().UTC())
+	if err != nil {
+		return p, err
+	}
+	if set.From != set.To {
+		change := record.PlanState{Name: name, From: set.From, To: set.To, NextRun: set.NextRun, Items: set.Items}
+		if err := ps.node.Record(ctx, change); err != nil {
+			return p, err
+		}
+	}
+	return ps.Plan(ctx, name)
+}

@@ -1,0 +1,107 @@
+package plans
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/moves"
+	"drover/coordinator/plan"
+	"drover/internal/errs"
+	"drover/internal/reason"
+)
+
+const (
+	// A dry run has the doctor look at so many workloads together for each source, and at so many in all.
+	looksPerHost = 8
+	mostLooks    = 128
+	// manyRefusals is after how many hosts that refuse a workload a dry run asks no further one.
+	manyRefusals = 32
+)
+
+// refusedMoves returns the moves that the refusal of one speaks against.
+func refusedMoves(m plan.Move, err error) []plan.Move {
+	if errors.As(err, new(moves.UnmovableError)) {
+		return []plan.Move{m, {Workload: m.Workload, Host: plan.Anywhere}}
+	}
+	return []plan.Move{m}
+}
+
+// rehearsal is what the doctor has said in a dry run.
+type rehearsal struct {
+	mu       sync.Mutex
+	looked   map[plan.Move]error
+	refused  map[plan.Move]string
+	refusals map[string]int // by workload
+	seen     map[string]plan.Seen
+}
+
+// rehearse reports what a plan would do, with the doctor's word on each move. While the doctor refuses moves, their
+// workloads are placed anew: the plan does the same.
+func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) (api.DrainReport, error) {
+	s.Refused = map[plan.Move]string{}
+	r := rehearsal{looked: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, seen: map[string]plan.Seen{}}
+	for {
+		report := plan.Rehearse(spec, s, r.seen)
+		ask, sources := r.annotate(report.Items)
+		if len(ask) == 0 {
+			return report, ctx.Err()
+		}
+		var looks errgroup.Group
+		looks.SetLimit(min(sources*looksPerHost, mostLooks))
+		for _, move := range ask {
+			looks.Go(func() error {
+				once, cancel := context.WithTimeout(ctx, startLimit)
+				defer cancel()
+				var seen moves.Examination
+				w, err := ps.moves.Movable(move.Workload, moves.Anywhere) // a return would lift its target's cordon
+				if err == nil {
+					seen, err = ps.moves.Examine(once, w, move.Host)
+				}
+				r.note(move, seen, err)
+				return ctx.Err()
+			})
+		}
+		if err := looks.Wait(); err != nil {
+			return report, err
+		}
+	}
+}
+
+// annotate says of items what they would wait for. It returns the moves that the doctor has yet to look at, and from
+// how many hosts they are.
+func (r *rehearsal) annotate(items []api.PlanResult) (ask []plan.Move, sources int) {
+	from := map[string]bool{}
+	for i, item := range items {
+		move := plan.Move{Workload: item.Workload, Host: item.To}
+		switch err, known := r.looked[move]; {
+		case item.From == "": // it does not move
+		case !known:
+			ask, from[item.From] = append(ask, move), true
+		case err != nil: // not refused: the plan would try again
+			why := reason.Reason{Code: reason.WaitsToRetry, Text: err.Error(), Command: errs.NextOf(err)}
+			items[i].Reason, items[i].Reasons = why.Text, []reason.Reason{why}
+		}
+	}
+	return ask, len(from)
+}
+
+func (r *rehearsal) note(move plan.Move, seen moves.Examination, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.looked[move] = err; !plan.Refusal(err) {
+		r.seen[move.Workload] = plan.Seen{Target: move.Host, Files: seen.Inventory.Dirty}
+		return
+	}
+	for _, m := range refusedMoves(move, err) {
+		r.refused[m] = err.Error()
+	}
+	if r.refusals[move.Workload]++; r.refusals[move.Workload] == manyRefusals {
+		move.Host = plan.Anywhere
+		r.refused[move] = fmt.Sprintf("the best %d refuse it, and only a real drain asks the others; the last: %v", manyRefusals, err)
+	}
+}

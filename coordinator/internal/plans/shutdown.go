@@ -1,0 +1,70 @@
+package plans
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/transfer/link"
+)
+
+// Shutdown starts or cancels a drain of the calling host and returns the plan's name.
+func (ps *Plans) Shutdown(ctx context.Context, step api.ShutdownStep) (string, error) {
+	from, _ := link.PeerFrom(ctx)
+	h, err := ps.node.Host(from.Name)
+	if err != nil {
+		return "", err
+	}
+	name := shutdownPlan(h.Name)
+	switch step {
+	case api.ShutdownBegins:
+		return name, ps.drainForShutdown(ctx, h)
+	case api.ShutdownLate, api.ShutdownOver:
+		if _, err := ps.SteerPlan(ctx, name, api.PlanCancelled); base.Unsure(err) { // else it has ended, or never was
+			return "", err
+		}
+	default:
+		return "", errs.New(errs.Invalid, "%.20q is no step of a shutdown", step)
+	}
+	if step == api.ShutdownOver && h.CordonFor == record.ForShutdown {
+		if err := ps.node.Record(ctx, record.HostShutdown{Name: h.Name, Over: true}); err != nil {
+			return "", err
+		}
+	}
+	return name, mayDrainItself(h) // so that it is known long before the next shutdown
+}
+
+func (ps *Plans) drainForShutdown(ctx context.Context, h record.Host) error {
+	if err := mayDrainItself(h); err != nil {
+		return err
+	}
+	if err := ps.node.Record(ctx, record.HostShutdown{Name: h.Name}); err != nil {
+		return err
+	}
+	spec := plan.Drain(api.DrainRequest{Host: h.Name})
+	spec.Name = shutdownPlan(h.Name)
+	if _, err := ps.put(ctx, spec); errs.KindOf(err) != errs.Conflict {
+		return err
+	}
+	return nil // it has asked before
+}
+
+func mayDrainItself(h record.Host) error {
+	if h.Labels[api.ShutdownLabel] != "yes" {
+		return errs.New(errs.Refused, "host %s is not allowed to have itself drained", h.Name).
+			WithNext("drover label host %s %s=yes", h.Name, api.ShutdownLabel)
+	}
+	return nil
+}
+
+func shutdownPlan(host string) string {
+	if len(host) > 50 {
+		return fmt.Sprintf("shutdown-%.45s-%.4x", host, sha256.Sum256([]byte(host)))
+	}
+	return "shutdown-" + host
+}

@@ -1,0 +1,382 @@
+package protection
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/coordinator/internal/base"
+	"drover/coordinator/protect"
+	"drover/coordinator/record"
+	"drover/internal/atrest"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/pki"
+	"drover/internal/reason"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// recordHold records which hosts a workload's output waits for under an order, and returns the order's number. It
+// returns 0 if the output is not to be held.
+func (pr *Protector) recordHold(ctx context.Context, a protect.Action) (uint64, error) {
+	w, err := pr.node.Workload(a.Workload)
+	if err != nil || w.Protection == nil || !w.Protection.HoldOutput {
+		return 0, err
+	}
+	hold := record.OutputHold{Name: w.Name, Epoch: a.Order.Epoch, Hosts: a.Order.Hosts()}
+	if !w.Output.Names(hold.Hosts) {
+		if _, err := pr.node.Propose(ctx, pr.node.Self(), hold); err != nil {
+			return 0, err
+		}
+		if w, err = pr.node.Workload(a.Workload); err != nil {
+			return 0, err
+		}
+	}
+	if !w.Output.Names(hold.Hosts) || w.Epoch != hold.Epoch {
+		return 0, errs.New(errs.Conflict, "%s has changed meanwhile", w.Name)
+	}
+	return w.Output.Order, nil
+}
+
+const (
+	protectTick  = time.Second      // hosts that fall silent or fill up do not change the record
+	tellWithin   = 30 * time.Second // for one order about restore points
+	moveWithin   = time.Hour        // for the restore points of one workload to go to another host
+	moveAtOnce   = 2                // workloads whose points go to other hosts
+	tellAgain    = 5 * time.Second  // after an order that failed, or to drop points
+	tellAtOnce   = 16               // orders
+	pointsPermit = 24 * time.Hour   // of a source to send restore points to a point host
+)
+
+// protections holds the leader's orders about restore points, and their results.
+type protections struct {
+	mu     sync.Mutex
+	told   map[string]protect.Order   // by workload
+	short  map[string]reason.Reason   // by workload: why it has too few point hosts
+	apart  map[string]reason.Reason   // by workload: whose points should be of the same instants, and are not
+	failed map[string]reason.Reason   // by workload: why its owner does not take points
+	pauses map[protect.Call]time.Time // calls that are not made again before
+	busy   base.Claims
+	// stay are the cordoned hosts whose points need not or cannot go elsewhere.
+	stay map[string]bool
+	// opinions holds the doctor's results for the candidate point hosts.
+	opinions map[candidate]opinion
+}
+
+// reasons returns the problems of a workload's protection.
+func (p *protections) reasons(name string) (all []reason.Reason) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, some := range []map[string]reason.Reason{p.failed, p.short} {
+		if why, ok := some[name]; ok {
+			all = append(all, why)
+		}
+	}
+	return all
+}
+
+// sentTo returns the hosts that a workload's owner was last told to send its points to.
+func (p *protections) sentTo(name string) (hosts []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, to := range p.told[name].To {
+		hosts = append(hosts, to.Host)
+	}
+	return hosts
+}
+
+// whyApart says why a workload's restore points are not of one instant with others', if they should be.
+func (p *protections) whyApart(name string) []reason.Reason {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if why, ok := p.apart[name]; ok {
+		return []reason.Reason{why}
+	}
+	return nil
+}
+
+// again forgets that a workload's host has refused to take points of it, so that it is told once more.
+func (p *protections) again(name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.failed, name)
+	maps.DeleteFunc(p.opinions, func(of candidate, _ opinion) bool { return of.workload == name })
+	maps.DeleteFunc(p.pauses, func(call protect.Call, _ time.Time) bool {
+		return call.Workload == name && call.Do == protect.Begin
+	})
+}
+
+// LeavingPoints returns the workloads whose restore points are yet to go from a cordoned host to others.
+func (pr *Protector) LeavingPoints(host string) (names []string) {
+	p := &pr.protections
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stay[host] {
+		return nil
+	}
+	for _, kept := range pr.fleet.Report(host).Facts.Points {
+		names = append(names, kept.Workload)
+	}
+	return names
+}
+
+// Run keeps hosts told which restore points to take and to keep, until ctx is done.
+func (pr *Protector) Run(ctx context.Context) {
+	tick := time.NewTicker(protectTick)
+	defer tick.Stop()
+	var orders sync.WaitGroup
+	defer orders.Wait()
+	calls, moves := make(chan struct{}, tellAtOnce), make(chan struct{}, moveAtOnce)
+	for {
+		changed := pr.node.Changed()
+		if pr.anyPoints() {
+			for _, a := range pr.nextOrders() {
+				release, free := pr.protections.busy.Take(a.Host + " " + a.Workload)
+				if !free {
+					continue
+				}
+				slots := calls
+				if a.Do == protect.Move {
+					slots = moves
+				}
+				orders.Go(func() {
+					defer release()
+					select {
+					case slots <- struct{}{}:
+						defer func() { <-slots }()
+						pr.tellOfPoints(ctx, a)
+					case <-ctx.Done():
+					}
+				})
+			}
+		}
+		for _, of := range pr.protections.askAgain(time.Now()) {
+			if release, free := pr.protections.busy.Take("doctor " + of.host + " " + of.workload); free {
+				orders.Go(func() {
+					defer release()
+					pr.examineAgain(ctx, of)
+				})
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-tick.C:
+		}
+	}
+}
+
+// anyPoints says whether any workload is protected, or anybody has restore points.
+func (pr *Protector) anyPoints() (some bool) {
+	pr.node.Read(func(s *record.State) {
+		for range s.Protected() {
+			some = true
+			break
+		}
+	})
+	return some || pr.fleet.AnyPoints()
+}
+
+// nextOrders returns the orders to send now. It returns none until every host has had time to report to this leader.
+func (pr *Protector) nextOrders() []protect.Action {
+	now := time.Now()
+	view := pr.View(now)
+	if view.Early() {
+		return nil
+	}
+	actions, short := protect.Next(view)
+	p := &pr.protections
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.short, p.apart = sinceWhen(p.short, short, now), sinceWhen(p.apart, view.Apart(), now)
+	p.stay = map[string]bool{}
+	for name, h := range view.Hosts {
+		if h.Cordoned && len(view.Leaving(name)) == 0 {
+			p.stay[name] = true
+		}
+	}
+	for name := range p.failed {
+		if w := view.Workloads[name]; w.Protection == nil || w.Ended() {
+			delete(p.failed, name)
+		}
+	}
+	maps.DeleteFunc(p.pauses, func(_ protect.Call, until time.Time) bool { return !now.Before(until) })
+	return slices.DeleteFunc(actions, func(a protect.Action) bool {
+		// A host that is just told to drop its points would drop a new one, too.
+		drops := slices.ContainsFunc(a.Order.To, func(to workerapi.Peer) bool { return p.busy.Taken(to.Host + " " + a.Workload) })
+		return drops || !p.pauses[a.Call].IsZero() || p.busy.Taken(a.Host+" "+a.Workload)
+	})
+}
+
+// sinceWhen returns reasons with the time since when they are so.
+func sinceWhen(before, all map[string]reason.Reason, now time.Time) map[string]reason.Reason {
+	for name, why := range all {
+		if why.Since = before[name].Since; why.Since.IsZero() {
+			why.Since = now.UTC()
+		}
+		all[name] = why
+	}
+	return all
+}
+
+// View returns the input for decisions about restore points. It has only the workloads that are protected, or
+// whose points appear in a report or an order.
+func (pr *Protector) View(now time.Time) protect.View {
+	v := protect.View{Now: now, Workloads: map[string]record.Workload{}, Status: map[string]workload.Status{}}
+	if ca, err := pr.members.Authority(); err == nil {
+		v.Signer = ca.Fingerprint()
+	}
+	pr.node.Read(func(s *record.State) {
+		names := slices.AppendSeq(pr.fleet.TakingPoints(), s.Protected())
+		v.Hosts = make(map[string]protect.Host, len(s.Hosts))
+		for name, h := range s.Hosts {
+			said := pr.fleet.Report(name)
+			v.Hosts[name] = protect.Host{
+				Name: name, Address: h.Address, Cordoned: h.Cordoned, Heard: said.At,
+				Silent: pr.fleet.SilentFor(name, now), Older: !said.At.IsZero() && said.Facts.Format < 2,
+				DiskFree: said.Facts.DiskFree, Points: said.Facts.Points, Full: said.Facts.PointsFull,
+				NoHeldOutput: !said.At.IsZero() && said.Facts.Format < 3, CRIU: said.Facts.Engine.Version,
+			}
+			for _, kept := range said.Facts.Points { // points of a workload that the view lacks are dropped
+				names = append(names, kept.Workload)
+			}
+		}
+		p := &pr.protections
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		maps.DeleteFunc(p.told, func(name string, _ protect.Order) bool { _, ok := s.Workloads[name]; return !ok })
+		v.Told, v.Refused = maps.Collect(maps.All(p.told)), p.refusedLocked(s.Workloads, now)
+		for _, name := range slices.AppendSeq(names, maps.Keys(v.Told)) {
+			if w, ok := s.Workloads[name]; ok {
+				v.Workloads[name] = w
+				if st, ok := pr.fleet.Status(w.Owner, name); ok && st.Epoch == w.Epoch {
+					v.Status[name] = st
+				}
+			}
+		}
+	})
+	return v
+}
+
+// tellOfPoints gives an order about restore points, and notes what came of it.
+func (pr *Protector) tellOfPoints(ctx context.Context, a protect.Action) {
+	within := tellWithin
+	if a.Do == protect.Move {
+		within = moveWithin
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	if a.Do == protect.Begin && pr.cannotRestore(ctx, a) {
+		return // other hosts are chosen at once
+	}
+	a.Order.At = time.Now()
+	a.Order.Until = a.Order.At.Add(pointsPermit)
+	err := pr.carryOut(ctx, a)
+	p := &pr.protections
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.told == nil {
+		p.told, p.failed, p.pauses = map[string]protect.Order{}, map[string]reason.Reason{},
+			map[protect.Call]time.Time{}
+	}
+	if err != nil || a.Do != protect.Begin {
+		p.pauses[a.Call] = time.Now().Add(tellAgain)
+	}
+	switch {
+	case a.Do == protect.End && err == nil:
+		delete(p.told, a.Workload)
+	case a.Do != protect.Begin:
+	case err == nil:
+		p.told[a.Workload] = a.Order
+		delete(p.failed, a.Workload)
+	default:
+		why := reason.New(reason.PointsLate, "host %s takes no restore points of %s: %s", a.Host, a.Workload, err).
+			WithCommand("%s", errs.NextOf(err))
+		if kind := errs.KindOf(err); kind == errs.Refused || kind == errs.Invalid {
+			why.Code = reason.PointsRefused
+		}
+		if why.Since = p.failed[a.Workload].Since; why.Since.IsZero() {
+			why.Since = time.Now().UTC()
+		}
+		p.failed[a.Workload] = why
+	}
+	if err != nil {
+		pr.node.Log.Info("a host could not be told about restore points", "host", a.Host, "workload", a.Workload, "order",
+			a.Do, "error", err)
+	}
+}
+
+func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
+	if err := pr.node.Fresh(ctx); err != nil { // a leader that was deposed has no say
+		return err
+	}
+	h, err := pr.node.Host(a.Host)
+	if err != nil {
+		return err
+	}
+	if a.Do == protect.Begin {
+		p, err := pr.pointsOrder(h, a)
+		if err == nil {
+			p.Key, err = pr.pointsKey(ctx, a.Workload)
+		}
+		if err == nil {
+			p.Hold, err = pr.recordHold(ctx, a)
+		}
+		if err != nil {
+			return err
+		}
+		return pr.fleet.Worker(h).Protect(ctx, a.Workload, p)
+	}
+	still, _ := protect.Next(pr.View(time.Now()))
+	if !slices.ContainsFunc(still, func(b protect.Action) bool { return a.Call == b.Call }) {
+		return nil // it was decided by a record that was not the newest
+	}
+	switch a.Do {
+	case protect.End:
+		return pr.fleet.Worker(h).Unprotect(ctx, a.Workload)
+	case protect.Move:
+		to, err := pr.permitPoints(h, a.Workload, a.Epoch, a.To, pki.MovedPoints, moveWithin)
+		if err != nil {
+			return err
+		}
+		return pr.fleet.Worker(h).MovePoints(ctx, a.Workload, workerapi.PointsMove{Epoch: a.Epoch, To: to})
+	}
+	return pr.fleet.Worker(h).DropPoints(ctx, a.Workload)
+}
+
+// pointsKey returns the key that encrypts a workload's restore points, and creates it on first use.
+func (pr *Protector) pointsKey(ctx context.Context, name string) (atrest.Secret, error) {
+	w, err := pr.node.Workload(name)
+	if err != nil || w.PointsKey != nil {
+		return w.PointsKey, err
+	}
+	key := atrest.NewSecret()
+	_, err = pr.node.Propose(ctx, pr.node.Self(), record.PointsKey{Name: name, Key: key})
+	return key, err
+}
+
+// pointsOrder returns a workload's protection as an order for its owner, with the permit for each point host.
+func (pr *Protector) pointsOrder(owner record.Host, a protect.Action) (workerapi.Protection, error) {
+	out := workerapi.Protection{Epoch: a.Order.Epoch, Every: a.Order.Every, Keep: a.Order.Keep, With: a.Order.With}
+	for _, to := range a.Order.To {
+		permitted, err := pr.permitPoints(owner, a.Workload, a.Order.Epoch, to, pki.Points, time.Until(a.Order.Until))
+		if err != nil {
+			return out, err
+		}
+		out.To = append(out.To, permitted)
+	}
+	return out, nil
+}
+
+// permitPoints returns a point host with the permit that another host needs to send it a workload's restore points.
+func (pr *Protector) permitPoints(
+	from record.Host, name string, epoch migration.Epoch, to workerapi.Peer, direction string, ttl time.Duration,
+) (workerapi.PointHost, error) {
+	t := pki.Transfer{Migration: migration.ID(name), Epoch: epoch, Source: from.Name, Target: to.Host, Direction: direction}
+	permit, err := pr.members.Permit(from, t, ttl, "restore points of "+name+" to "+to.Host)
+	return workerapi.PointHost{Peer: to, Permit: permit}, err
+}

@@ -1,0 +1,226 @@
+package protection
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/protect"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/wait"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// asInPoints adjusts an inventory to what a restore point contains. A point has only the programs and the root that an
+// earlier move copied. The host that restores it must have the rest.
+func asInPoints(inv workerapi.Inventory) workerapi.Inventory {
+	if !inv.OwnRoot {
+		inv.Root = nil
+	}
+	inv.Files = slices.Clone(inv.Files)
+	for i, f := range inv.Files {
+		inv.Files[i].Program = f.Bound
+	}
+	return inv
+}
+
+const (
+	// opinionHolds is how long the doctor's result for a host stays valid. An objection may be temporary or get fixed,
+	// so the doctor is asked again after RefusalHolds, and then at doubling intervals.
+	opinionHolds = 10 * time.Minute
+	RefusalHolds = 5 * time.Second
+	// unreadWithin is how long the doctor may compare files before a host is chosen without that comparison.
+	unreadWithin = 15 * time.Second
+	unreadAgain  = 200 * time.Millisecond
+)
+
+// candidate is a host that may keep the restore points of a workload's tree.
+type candidate struct {
+	workload, host string
+	epoch          migration.Epoch
+}
+
+// opinion is the doctor's result for a candidate.
+type opinion struct {
+	until    time.Time
+	refusal  protect.Refusal // zero if the host can restore the tree
+	refusals int             // one after the other
+}
+
+// next returns the opinion that follows o.
+func (o opinion) next(refusal protect.Refusal, now time.Time) opinion {
+	if refusal == (protect.Refusal{}) {
+		return opinion{until: now.Add(opinionHolds)}
+	}
+	holds := min(RefusalHolds<<min(o.refusals, 10), opinionHolds)
+	return opinion{now.Add(holds), refusal, o.refusals + 1}
+}
+
+// refusedLocked returns which hosts could not restore which workloads, and forgets opinions that are out of date.
+func (p *protections) refusedLocked(
+	workloads map[string]record.Workload, now time.Time,
+) map[string]map[string]protect.Refusal {
+	maps.DeleteFunc(p.opinions, func(of candidate, o opinion) bool {
+		return now.After(o.until) && !p.missesLocked(of, o) || workloads[of.workload].Epoch != of.epoch
+	})
+	all := map[string]map[string]protect.Refusal{}
+	for of, o := range p.opinions {
+		if o.refusal == (protect.Refusal{}) {
+			continue
+		}
+		if all[of.workload] == nil {
+			all[of.workload] = map[string]protect.Refusal{}
+		}
+		all[of.workload][of.host] = o.refusal
+	}
+	return all
+}
+
+// missesLocked says whether a workload has too few point hosts and the doctor objects to this one.
+func (p *protections) missesLocked(of candidate, o opinion) bool {
+	return o.refusal != (protect.Refusal{}) && p.short[of.workload].Code != ""
+}
+
+// askAgain returns the hosts that the doctor should check again, because a workload has too few point hosts.
+func (p *protections) askAgain(now time.Time) (all []candidate) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for of, o := range p.opinions {
+		if now.After(o.until) && p.missesLocked(of, o) {
+			all = append(all, of)
+		}
+	}
+	return all
+}
+
+// examineAgain asks the doctor again about a host that it has refused.
+func (pr *Protector) examineAgain(ctx context.Context, of candidate) {
+	ctx, cancel := context.WithTimeout(ctx, tellWithin)
+	defer cancel()
+	w, err := pr.node.Workload(of.workload)
+	if err == nil && w.Epoch == of.epoch && w.Migration == "" {
+		_, err = pr.examinePointHosts(ctx, w, []string{of.host})
+	}
+	if err != nil {
+		pr.node.Log.Info("it is not known whether a host could restore a workload by now", "workload", of.workload, "host", of.host,
+			"error", err)
+	}
+}
+
+// findPointHosts refuses a protection if no host can keep the points of the workload and restore it from them.
+func (pr *Protector) findPointHosts(ctx context.Context, w record.Workload) error {
+	for {
+		view := pr.View(time.Now())
+		hosts, why := view.PointHosts(w)
+		switch {
+		case len(hosts) == 0 && view.Early():
+			return errs.New(errs.Unavailable, "%s has just begun to lead, and has not heard of all hosts yet", pr.node.Name).
+				WithNext("try again in %s", fleet.Silence)
+		case len(hosts) == 0:
+			return errs.New(errs.Refused, "%s", why.Text).WithNext("%s", why.Command)
+		case w.Life != record.Started || w.Migration != "": // the doctor is asked before the first point is taken
+			return nil
+		}
+		var names []string
+		for _, h := range hosts {
+			names = append(names, h.Name)
+		}
+		if refused, err := pr.examinePointHosts(ctx, w, names); err != nil || !refused {
+			return err
+		}
+	}
+}
+
+// cannotRestore asks the doctor about the hosts in an order that have no points of the tree yet. It reports whether the
+// doctor refuses any.
+func (pr *Protector) cannotRestore(ctx context.Context, a protect.Action) bool {
+	w, err := pr.node.Workload(a.Workload)
+	if err != nil || w.Epoch != a.Order.Epoch {
+		return false // the order will be refused
+	}
+	var fresh []string
+	for _, to := range a.Order.To {
+		has := slices.ContainsFunc(pr.fleet.Report(to.Host).Facts.Points, func(k workerapi.KeptPoints) bool {
+			return k.Workload == w.Name && k.Epoch == w.Epoch
+		})
+		if !has {
+			fresh = append(fresh, to.Host)
+		}
+	}
+	refused, err := pr.examinePointHosts(ctx, w, fresh)
+	if err != nil {
+		pr.node.Log.Info("it is not known whether hosts could restore a workload from its points", "workload", w.Name, "hosts",
+			fresh, "error", err)
+	}
+	return refused
+}
+
+// examinePointHosts asks the doctor about the hosts that have no recent result. refused is true if it refuses one of
+// them.
+func (pr *Protector) examinePointHosts(
+	ctx context.Context, w record.Workload, hosts []string,
+) (refused bool, err error) {
+	p := &pr.protections
+	for _, host := range hosts {
+		of := candidate{w.Name, host, w.Epoch}
+		p.mu.Lock()
+		before := p.opinions[of]
+		p.mu.Unlock()
+		if time.Now().Before(before.until) {
+			continue
+		}
+		refusal, err := pr.examinePointHost(ctx, w, host)
+		if err != nil {
+			return refused, err
+		}
+		refused = refused || refusal != (protect.Refusal{})
+		p.mu.Lock()
+		if p.opinions == nil {
+			p.opinions = map[candidate]opinion{}
+		}
+		p.opinions[of] = before.next(refusal, time.Now())
+		p.mu.Unlock()
+	}
+	return refused, nil
+}
+
+// examinePointHost returns the doctor's objection to restoring a workload on a host. The checks are those of a move.
+func (pr *Protector) examinePointHost(
+	ctx context.Context, w record.Workload, host string,
+) (none protect.Refusal, err error) {
+	if why := w.Spec.OnlyMoves("protected"); why != nil {
+		return protect.Refusal{Why: why.Error(), Mend: errs.NextOf(why)}, nil
+	}
+	if left, _ := pr.fleet.Status(host, w.Name); w.Auto() && left.State == workload.Fenced {
+		return none, nil // it has run there. The doctor would object to the fenced tree, which a failover ends
+	}
+	for begun := time.Now(); ; {
+		inv, err := pr.moves.Inspect(ctx, w)
+		if err != nil {
+			return none, err
+		}
+		seen, err := pr.moves.Judge(ctx, w, host, asInPoints(inv))
+		if err != nil {
+			return none, err
+		}
+		seen.Findings = slices.DeleteFunc(seen.Findings, func(f workerapi.Finding) bool {
+			// A point closes connections and leaves out inotify events, and a source that is recovered holds no lock.
+			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks"
+		})
+		if !seen.Unfinished() {
+			why, fix := seen.Objections()
+			return protect.Refusal{Why: why, Mend: fix}, nil
+		}
+		if time.Since(begun) > unreadWithin {
+			return none, nil
+		}
+		if !wait.Sleep(ctx, unreadAgain) {
+			return none, ctx.Err()
+		}
+	}
+}

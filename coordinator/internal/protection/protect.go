@@ -1,0 +1,147 @@
+// Package protection keeps the hosts told which restore points to take and to keep (coordinator/protect decides), and
+// finds the points that they have. It owns the orders given and the doctor's opinions of point hosts. Start with
+// Protector, then orders.go.
+package protection
+
+import (
+	"context"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/members"
+	"drover/coordinator/internal/moves"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/protect"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+)
+
+// Protector gives a leader's orders about restore points.
+type Protector struct {
+	node    *base.Node
+	members *members.Members
+	fleet   *fleet.Fleet
+	status  *status.Status
+	moves   *moves.Moves
+
+	protections protections
+}
+
+// New returns the Protector of a term that begins.
+func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, mv *moves.Moves) *Protector {
+	return &Protector{node: n, members: mb, fleet: f, status: v, moves: mv}
+}
+
+// mayHoldOutput refuses a protection with held output for a workload or a host that cannot have it.
+func mayHoldOutput(w record.Workload, owner protect.Host) error {
+	switch {
+	case !w.Protection.HoldOutput:
+		return nil
+	case owner.NoHeldOutput:
+		return errs.New(errs.Unavailable, "host %s runs an older release, which cannot hold output", w.Owner).
+			WithNext("upgrade it")
+	}
+	return w.Spec.MayHoldOutput()
+}
+
+// mayLease refuses a lease if the workload's host does not support leases.
+func (pr *Protector) mayLease(w record.Workload) error {
+	if said := pr.fleet.Report(w.Owner); w.Auto() && !said.At.IsZero() && said.Facts.Format < 3 {
+		return errs.New(errs.Unavailable, "host %s runs an older release, which knows no leases", w.Owner).
+			WithNext("upgrade it, or leave out --auto")
+	}
+	return nil
+}
+
+// Protect configures the restore points of a live workload.
+func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection) (api.Workload, error) {
+	if err := p.Check(); err != nil {
+		return api.Workload{}, err
+	}
+	w, err := pr.node.Workload(name)
+	switch {
+	case err != nil:
+		return api.Workload{}, err
+	case w.Ended():
+		return api.Workload{}, errs.New(errs.Conflict, "%s is %s: there is nothing to protect", name, w.Life).
+			WithNext("drover show %s", name)
+	}
+	pr.protections.again(name) // what its host has refused may be fixed
+	if w.Protection != nil && w.Protection.Same(p) {
+		return pr.status.Workload(ctx, name)
+	}
+	if _, err := pr.fleet.Awake(w.Owner); err != nil {
+		return api.Workload{}, err
+	}
+	view := pr.View(time.Now())
+	if view.Hosts[w.Owner].Older {
+		return api.Workload{}, errs.New(errs.Unavailable,
+			"host %s runs an older release, which takes no restore points", w.Owner).WithNext("upgrade it")
+	}
+	w.Protection = &p
+	if err := pr.mayLease(w); err != nil {
+		return api.Workload{}, err
+	}
+	if err := mayHoldOutput(w, view.Hosts[w.Owner]); err != nil {
+		return api.Workload{}, err
+	}
+	if err := pr.findPointHosts(ctx, w); err != nil {
+		for _, host := range p.To { // a mistyped name is the likelier cause
+			if _, unknown := pr.node.Host(host); unknown != nil {
+				return api.Workload{}, unknown
+			}
+		}
+		return api.Workload{}, err
+	}
+	if err := pr.mayShare(ctx, w, p); err != nil {
+		return api.Workload{}, err
+	}
+	if err := pr.node.Record(ctx, record.WorkloadProtect{Name: name, Protection: &p}); err != nil {
+		return api.Workload{}, err
+	}
+	return pr.status.Workload(ctx, name)
+}
+
+// Unprotect ends a workload's protection. Its points are deleted unless they may be its only copy.
+func (pr *Protector) Unprotect(ctx context.Context, name string) (api.Workload, error) {
+	w, err := pr.node.Workload(name)
+	if err == nil && w.Protection != nil {
+		err = pr.node.Record(ctx, record.WorkloadProtect{Name: name})
+	}
+	if err != nil {
+		return api.Workload{}, err
+	}
+	return pr.status.Workload(ctx, name)
+}
+
+// mayShare refuses a protection whose workloads cannot have restore points of one instant.
+func (pr *Protector) mayShare(ctx context.Context, w record.Workload, p api.Protection) error {
+	for _, name := range p.With {
+		other, err := pr.node.Workload(name)
+		switch {
+		case err != nil:
+			return err
+		case name == w.Name:
+			return errs.New(errs.Invalid, "%s is named twice", name)
+		case other.Ended():
+			return errs.New(errs.Conflict, "%s is %s: there is nothing to protect", name, other.Life).
+				WithNext("drover show %s", name)
+		case w.Migration != "" || other.Migration != "":
+			return errs.New(errs.Conflict, "%s or %s is being moved: only on one host can they have points of one instant",
+				w.Name, name).WithNext("try again when they have moved")
+		case other.Owner != w.Owner:
+			return errs.New(errs.Refused,
+				"%s runs on %s and %s on %s: only on one host can they have restore points of one instant", w.Name, w.Owner,
+				name, other.Owner).WithNext("drover migrate %s --to %s", name, w.Owner)
+		}
+		pr.protections.again(name)
+		own := p
+		other.Protection = &own
+		if err := pr.findPointHosts(ctx, other); err != nil {
+			return err
+		}
+	}
+	return nil
+}

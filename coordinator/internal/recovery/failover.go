@@ -1,0 +1,269 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/failover"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/protect"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/pki"
+	"drover/internal/reason"
+	"drover/internal/wait"
+	"drover/internal/workload"
+	"drover/transfer/link"
+	workerapi "drover/worker/api"
+)
+
+const (
+	failoverTick = 500 * time.Millisecond
+	// heardWithin is the maximum age of the last heartbeat of a host that is to take a workload over.
+	heardWithin = 3 * time.Second
+	// A recovery that fails is tried again after firstRetry, then after twice as long each time, up to lastRetry.
+	firstRetry, lastRetry = time.Second, time.Minute
+)
+
+// attempt is the state of one workload's automatic recovery.
+type attempt struct {
+	running   bool
+	notBefore time.Time
+	backOff   time.Duration
+	why       reason.Reason // of the delay
+}
+
+// delay puts the next try off, and notes why.
+func (a *attempt) delay(now time.Time, by time.Duration, why reason.Reason) {
+	why.Since = cmp.Or(a.why.Since, now.UTC())
+	a.notBefore, a.why = now.Add(by), why
+}
+
+// casualty is a workload that is to be recovered now. expiry is nil if the record knows that it is lost.
+type casualty struct {
+	record.Workload
+	expiry *record.Expiry
+}
+
+// recoverAutomatically recovers workloads whose leases have run out or whose hosts have lost them, until ctx is done.
+func (rc *Recovery) recoverAutomatically(ctx context.Context) {
+	ctx = link.WithPeer(ctx, pki.Coordinator(rc.node.Name))
+	var work sync.WaitGroup
+	defer work.Wait()
+	for ctx.Err() == nil {
+		var auto []record.Workload
+		rc.node.Read(func(s *record.State) {
+			for name := range s.Protected() {
+				if w := s.Workloads[name]; w.Auto() {
+					auto = append(auto, w)
+				}
+			}
+		})
+		found, next := rc.casualties(auto)
+		for _, one := range found {
+			work.Go(func() { rc.attemptFailover(ctx, one) })
+		}
+		wait.Sleep(ctx, time.Until(next))
+	}
+}
+
+// casualties returns the workloads to recover now, and when to look again. It revokes their leases at one instant, so
+// that a host that comes back just then does not thaw a part of them.
+func (rc *Recovery) casualties(auto []record.Workload) (found []casualty, next time.Time) {
+	ls := rc.leases
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	now, before := time.Now(), ls.progress
+	next, ls.progress = now.Add(failoverTick), map[string]*attempt{}
+	for _, w := range auto {
+		due, counts := ls.table.Due(w)
+		if counts && due.After(now) && due.Before(next) {
+			next = due
+		}
+		overdue := counts && now.Sub(ls.table.Granted(w.Name)) > w.Lease.For/2
+		a := cmp.Or(before[w.Name], &attempt{})
+		if !overdue && !a.running && w.Life != record.Lost && w.Life != record.Starting {
+			continue
+		}
+		switch ls.progress[w.Name] = a; {
+		case a.running:
+		case overdue && !rc.hearsPointHost(w, now):
+			// This leader may be the one that is cut off. Give the owner as much time to return as after an election.
+			a.delay(now, w.Lease.Wait(), noHeir(w))
+		case now.Before(a.notBefore):
+		default:
+			if expiry := ls.table.Revoke(w, now); expiry != nil || w.Life == record.Lost {
+				a.running, found = true, append(found, casualty{w, expiry})
+			}
+		}
+	}
+	return found, next
+}
+
+// hearsPointHost reports whether a host other than the owner stores a restore point of w and has reported recently.
+func (rc *Recovery) hearsPointHost(w record.Workload, now time.Time) bool {
+	return slices.ContainsFunc(rc.fleet.PointHosts(w.Name), func(host string) bool {
+		return host != w.Owner && now.Sub(rc.fleet.Report(host).At) < heardWithin
+	})
+}
+
+func noHeir(w record.Workload) reason.Reason {
+	return reason.New(reason.FailoverBlocked, "host %s does not renew the lease of %s, and no host with a restore point "+
+		"has answered throughout: from the lease's end it is frozen, until one of them is back", w.Owner, w.Name).
+		WithCommand(fleet.SeeWorker)
+}
+
+// attemptFailover tries once to recover a workload, and notes what came of it.
+func (rc *Recovery) attemptFailover(ctx context.Context, w casualty) {
+	err := rc.failOver(ctx, w)
+	if err != nil && ctx.Err() == nil {
+		rc.node.Log.Warn("a workload could not be recovered automatically yet", "workload", w.Name, "error", err)
+	}
+	// If there was no verdict, a host that comes back must be able to thaw its tree.
+	for err != nil && w.expiry != nil && ctx.Err() == nil &&
+		rc.node.Observe(ctx, record.LeaseReissue{Name: w.Name, ID: w.expiry.ID}) != nil {
+		wait.Sleep(ctx, failoverTick)
+	}
+	rc.leases.mu.Lock()
+	defer rc.leases.mu.Unlock()
+	a := rc.leases.progress[w.Name]
+	if a == nil || err == nil {
+		delete(rc.leases.progress, w.Name)
+		return
+	}
+	a.running, a.backOff = false, wait.Backoff(a.backOff, firstRetry, lastRetry)
+	a.delay(time.Now(), a.backOff, reason.New(reason.FailoverBlocked, "%s does not run, and could not be recovered yet: %s",
+		w.Name, err).WithCommand("%s", cmp.Or(errs.NextOf(err), "drover points "+w.Name)))
+}
+
+// failOver recovers a workload. After a failed recovery it prefers the old tree, if its host has reported that as
+// fenced.
+func (rc *Recovery) failOver(ctx context.Context, w casualty) error {
+	left, _ := rc.fleet.Status(w.Owner, w.Name)
+	switch r := w.Recovery; {
+	case w.Migration != "":
+		return rc.abandonMigration(ctx, w)
+	case w.Vouched() && w.Recovery.Epoch+1 == w.Epoch:
+		return errs.New(errs.Refused, "%s vouched that host %s was off, and that recovery failed", r.By, w.Owner).
+			WithNext("drover recover %s", w.Name)
+	case w.expiry == nil && left.State == workload.Fenced && !rc.fleet.Silent(w.Owner, time.Now()):
+		_, err := rc.lifecycle.TakeBack(ctx, w.Workload, api.ContinueOptions{Host: w.Owner})
+		return err
+	case left.State == workload.Stopped:
+		return rc.restoreCasualty(ctx, w, migration.Stopped)
+	}
+	return rc.restoreCasualty(ctx, w, migration.Running)
+}
+
+// restoreCasualty records the verdict, and has the workload restored from its newest point.
+func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migration.FinalState) error {
+	release, err := rc.lifecycle.Starting(w.Name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	point, err := rc.failoverPoint(ctx, w)
+	if err != nil {
+		return err
+	}
+	free, err := rc.lifecycle.ClaimAddress(w.Spec)
+	if err != nil {
+		return err
+	}
+	defer free()
+	if w.expiry == nil {
+		err = rc.lifecycle.Cede(ctx, w.Workload, point.Host)
+	} else {
+		err = rc.addressSilent(ctx, w.Workload, point.Host)
+	}
+	if err != nil {
+		return err
+	}
+	change := record.WorkloadRecover{
+		Name: w.Name, Epoch: w.Epoch, To: point.Host, Point: point.Time, PointEpoch: point.Epoch, Expiry: w.expiry,
+	}
+	if change.Resumed = w.Output.Covers(point); change.Resumed {
+		point.Dir = point.Resume
+	}
+	given, err := rc.lifecycle.Give(ctx, w.Name, change)
+	if err != nil {
+		return err
+	}
+	rc.node.Log.Warn("a workload is recovered automatically", "workload", w.Name, "from", w.Owner, "to", point.Host,
+		"point", point.Time, "lease_expired", w.expiry != nil)
+	_, err = rc.lifecycle.Order(ctx, given, "recover", func(host workerapi.Worker) (workload.Status, error) {
+		return host.Restore(ctx, w.Name, point.Dir, final, given.Epoch, given.PointsKey)
+	})
+	return err
+}
+
+// failoverPoint returns the newest restore point on a host that can take the workload over. Of hosts that have the
+// same point, one that has just failed at it comes last.
+func (rc *Recovery) failoverPoint(ctx context.Context, w casualty) (api.Point, error) {
+	if time.Since(rc.fleet.Since) < heardWithin && rc.protection.View(time.Now()).Early() {
+		return api.Point{}, errs.New(errs.Unavailable, "not all hosts have told the new leader which points they keep")
+	}
+	var points []api.Point
+	var unheard []string
+	for _, host := range rc.fleet.PointHosts(w.Name) {
+		if host == w.Owner && w.expiry != nil {
+			continue
+		}
+		asking, cancel := context.WithTimeout(ctx, base.AskWithin)
+		some, err := rc.protection.PointsOn(asking, host, []record.Workload{w.Workload})
+		cancel()
+		if points = append(points, some...); err != nil {
+			unheard = append(unheard, host)
+		}
+	}
+	if len(points) == 0 {
+		return api.Point{}, noPoints(w.Workload, unheard)
+	}
+	best, err := protect.ChoosePoint(w.Workload, rc.ofOneInstant(ctx, points), api.RecoverOptions{}, func(host string) int64 {
+		if r := w.Recovery; r != nil && r.Failed && r.To == host {
+			return -1
+		}
+		return rc.room(host)
+	})
+	if err != nil {
+		return best, err
+	}
+	return best, failover.NewEnough(w.Workload, best, rc.fleet.NewestPoint(w.Workload))
+}
+
+// abandonMigration ends a migration whose source has lost its lease. The recovery follows when the target has rolled
+// back, so it always returns an error. It does not wait for a silent target, whose copy cannot run without COMMIT.
+func (rc *Recovery) abandonMigration(ctx context.Context, w casualty) error {
+	m, err := rc.node.Migration(w.Migration)
+	if err != nil {
+		return err
+	}
+	why := "the lease of " + w.Name + " on host " + m.Source + " has run out"
+	if w.expiry != nil && !m.Phase.Decided() {
+		err = rc.node.Observe(ctx, record.Step{
+			Migration: m.ID, From: m.Phase, Epoch: w.Epoch, Events: []migration.Event{migration.EvAbort},
+			Reason: why, Code: reason.HostSilent, Next: fleet.SeeWorker,
+		})
+	}
+	giveUp := func(d api.Decision) {
+		if w.expiry != nil && err == nil && !m.Fenced(d.About()) {
+			err = rc.node.Observe(ctx, record.Resolve{
+				Migration: m.ID, From: migration.Aborted, Epoch: w.Epoch, Decision: d, Host: m.Host(d.About()), Reason: why,
+			})
+		}
+	}
+	giveUp(api.SourceIsDead)
+	if rc.fleet.Silent(m.Target, time.Now()) {
+		giveUp(api.TargetIsDead)
+	}
+	if err != nil {
+		return err
+	}
+	return errs.New(errs.Conflict, "migration %s is being rolled back first", m.ID).WithNext("drover show %s", m.ID)
+}

@@ -1,0 +1,300 @@
+// Package recovery brings lost workloads back from their restore points: when a person asks, or when a lease has run
+// out. It owns the leases that the leader grants. Start with Recovery and Recover, then failover.go.
+package recovery
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/lifecycle"
+	"drover/coordinator/internal/members"
+	"drover/coordinator/internal/protection"
+	"drover/coordinator/internal/status"
+	"drover/coordinator/protect"
+	"drover/coordinator/record"
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/rpc"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// Recovery is a leader's recoveries and leases.
+type Recovery struct {
+	node       *base.Node
+	members    *members.Members
+	fleet      *fleet.Fleet
+	status     *status.Status
+	lifecycle  *lifecycle.Lifecycle
+	protection *protection.Protector
+
+	leases   *leases
+	learning base.Claims // hosts whose confirmations of leases are being recorded
+}
+
+// New returns the Recovery of a term that begins.
+func New(
+	n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, l *lifecycle.Lifecycle, pr *protection.Protector,
+	term uint64,
+) *Recovery {
+	return &Recovery{node: n, members: mb, fleet: f, status: v, lifecycle: l, protection: pr, leases: newLeases(term)}
+}
+
+// Run renews leases and recovers workloads automatically, until ctx is done.
+func (rc *Recovery) Run(ctx context.Context) {
+	base.RunAll(ctx, rc.checkMajorities, rc.recoverAutomatically)
+}
+
+// Recover gives a lost workload to a host that stores one of its restore points, and restores it there. If the restore
+// fails, the previous owner gets it back.
+func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptions) (api.Recovered, error) {
+	var out api.Recovered
+	if err := o.Check(); err != nil {
+		return out, err
+	}
+	if err := rc.node.Fresh(ctx); err != nil { // what a leader that was deposed knows of the owner may be out of date
+		return out, err
+	}
+	release, err := rc.lifecycle.Starting(name)
+	if err != nil {
+		return out, err
+	}
+	defer release()
+	w, err := rc.node.Workload(name)
+	if err != nil {
+		return out, err
+	}
+	if rc.recovered(w, o) {
+		out.Workload, err = rc.lifecycle.Current(ctx, name)
+		out.Recovery, out.Already = *w.Recovery, true
+		return out, err
+	}
+	point, vouched, err := rc.mayRecover(ctx, w, o)
+	if err != nil {
+		return out, err
+	}
+	free, err := rc.lifecycle.ClaimAddress(w.Spec)
+	if err != nil {
+		return out, err
+	}
+	defer free()
+	if err := rc.lifecycle.Cede(ctx, w, point.Host); err != nil {
+		return out, err
+	}
+	change := record.WorkloadRecover{Name: name, Epoch: w.Epoch, To: point.Host, Point: point.Time,
+		PointEpoch: point.Epoch, Asked: !o.Point.IsZero()}
+	if vouched {
+		change.Off, change.Reason = o.Off, o.Reason
+		rc.node.Log.Warn("an operator declared a workload's host off", "workload", name, "host", o.Off, "by",
+			base.By(ctx), "reason", o.Reason)
+	}
+	if change.Resumed = w.Output.Covers(point); change.Resumed {
+		point.Dir = point.Resume
+	}
+	last := w.Recovery.Stands()
+	if w, err = rc.lifecycle.Give(ctx, name, change); err != nil {
+		return out, err
+	}
+	out.Recovery, out.Without = *w.Recovery, rc.notBackAt(point, last)
+	out.Workload, err = rc.lifecycle.Order(ctx, w, "recover", func(host workerapi.Worker) (workload.Status, error) {
+		return host.Restore(ctx, name, point.Dir, o.Final, w.Epoch, w.PointsKey)
+	})
+	if holder := workload.AddressHolder(w.Spec, err); vouched && holder != "" && holder != workload.ThisHost {
+		err = notOff(w, o.Off, holder)
+	}
+	return out, err
+}
+
+// mayRecover returns the restore point to recover a workload from, or an error if it must not be recovered. vouched is
+// true if the only evidence that its host is off is the caller's declaration.
+func (rc *Recovery) mayRecover(
+	ctx context.Context, w record.Workload, o api.RecoverOptions,
+) (point api.Point, vouched bool, err error) {
+	if vouched, err = rc.isGone(ctx, w, o); err != nil {
+		return point, vouched, err
+	}
+	if point, err = rc.ChoosePoint(ctx, w, o); err != nil {
+		return point, vouched, err
+	}
+	if vouched {
+		if err := rc.addressSilent(ctx, w, point.Host); err != nil {
+			return point, vouched, err
+		}
+	}
+	gone := w
+	gone.Life, gone.Recovery = record.Lost, nil // the evidence for the loss is already checked
+	return point, vouched, rc.lifecycle.NoOther(ctx, gone, point.Host)
+}
+
+// addressSilent refuses if another machine still answers at a workload's address. The restore checks that too, but by
+// then the workload has been taken from its owner, which fences a healthy tree.
+func (rc *Recovery) addressSilent(ctx context.Context, w record.Workload, from string) error {
+	host, err := rc.fleet.Awake(from)
+	if err != nil || w.Spec.Address == "" {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
+	defer cancel()
+	holder, err := host.Holder(ctx, w.Name, workerapi.Address{Address: w.Spec.Address, Link: w.Spec.Link})
+	switch {
+	case errors.Is(err, rpc.ErrUnknownCall), errs.KindOf(err) == errs.Refused: // an earlier release, or a link without ARP
+		rc.node.Log.Warn("only the operator's word says that nobody has the address", "workload", w.Name, "error", err)
+	case err != nil:
+		return errs.New(errs.KindOf(err), "ask %s whether %s still answers at its address: %w", from, w.Name, err).
+			WithNext("repeat the command, or choose another host with --to")
+	case holder != "" && holder != workload.ThisHost:
+		return notOff(w, w.Owner, holder)
+	}
+	return nil
+}
+
+// notOff says that a host that is said to be off still answers at its workload's address.
+func notOff(w record.Workload, host, holder string) error {
+	address, _, _ := strings.Cut(w.Spec.Address, "/")
+	return errs.New(errs.Refused, "host %s is not off: %s still answers at %s, the address of %s", host, holder, address,
+		w.Name).
+		WithNext("switch %s off, or pull its network cables, and repeat the command; if the address has gone to another "+
+			"machine, give that one another", host)
+}
+
+// recovered reports whether a workload is running after a recovery that matches o.
+func (rc *Recovery) recovered(w record.Workload, o api.RecoverOptions) bool {
+	r := w.Recovery
+	if r == nil || w.Life != record.Started || w.Epoch != r.Epoch || w.Migration != "" ||
+		rc.fleet.Silent(w.Owner, time.Now()) {
+		return false
+	}
+	later := o.Point.Sub(r.Point) // of points in the same second
+	return (o.To == "" || o.To == r.To) && (o.Off == "" || o.Off == r.From) &&
+		(o.Point.IsZero() || later >= 0 && later < time.Second)
+}
+
+// isGone returns nil if the workload cannot be running on its owner: the host has reported the tree's end, or the
+// caller declares the host off. vouched is true if that declaration is the only evidence.
+func (rc *Recovery) isGone(
+	ctx context.Context, w record.Workload, o api.RecoverOptions,
+) (vouched bool, err error) {
+	_, unknown := rc.node.Host(w.Owner)
+	now := time.Now()
+	silent := unknown == nil && rc.fleet.Silent(w.Owner, now)
+	switch proof, err := protect.ProofOf(w, silent, o.Off); {
+	case err != nil:
+		return false, err
+	case proof == protect.Ended:
+		return false, nil
+	case proof == protect.Lives:
+		err := rc.livesOn(ctx, w, o)
+		if errs.KindOf(err) == errs.Conflict || o.Off == "" || !rc.fleet.FallsSilent(ctx, w.Owner) {
+			return false, err
+		}
+		now = time.Now()
+	}
+	if err := rc.fleet.IsOff(ctx, w.Owner); err != nil {
+		return true, err
+	}
+	return true, protect.SendsPoints(w, rc.fleet.NewestPoint(w), rc.fleet.SilentFor(w.Owner, now), now)
+}
+
+// livesOn says why a workload whose owner is heard of cannot be recovered.
+func (rc *Recovery) livesOn(ctx context.Context, w record.Workload, o api.RecoverOptions) error {
+	ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
+	defer cancel()
+	state, err := rc.fleet.StateOn(ctx, w.Owner, w.Name)
+	switch {
+	case err != nil && errs.KindOf(err) != errs.NotFound:
+		return errs.New(errs.KindOf(err), "host %s was heard of a moment ago: %w", w.Owner, err).
+			WithNext("see that it is off, and try again in %s with --off %s", fleet.Silence, w.Owner)
+	case err != nil && w.Life == record.Started:
+		why := status.Missing(w)
+		return errs.New(errs.Conflict, "%s", why.Text).
+			WithNext("look on %s whether it runs; if not, switch %[1]s off and try again with --off %[1]s", w.Owner)
+	case err != nil, fleet.Ended(state): // the record is about to learn it
+		return errs.New(errs.Unavailable, "host %s has only just said what became of %s", w.Owner, w.Name).
+			WithNext("try again in %s", fleet.Silence)
+	}
+	lives := errs.New(errs.Conflict, "%s is %s on %s: there is nothing to recover", w.Name, state, w.Owner)
+	if _, err := rc.ChoosePoint(ctx, w, o); err != nil { // nobody must be told to stop what cannot come back
+		return lives.WithNext("nor could it go back: %s", err)
+	}
+	return lives.WithNext("drover drill %s rehearses a recovery; to go back to the restore point: drover stop %[1]s, "+
+		"then repeat this command", w.Name)
+}
+
+// ChoosePoint returns the restore point that o asks for, on the host that is best for it.
+func (rc *Recovery) ChoosePoint(
+	ctx context.Context, w record.Workload, o api.RecoverOptions,
+) (api.Point, error) {
+	if o.To != "" {
+		if _, err := rc.fleet.Awake(o.To); err != nil {
+			return api.Point{}, err
+		}
+	}
+	all := rc.protection.PointsOf(ctx, []record.Workload{w})
+	if len(all.Points) == 0 {
+		return api.Point{}, noPoints(w, all.Unheard)
+	}
+	owners := rc.fleet.Report(w.Owner).Facts.Engine.Version
+	return protect.ChoosePoint(w, rc.ofOneInstant(ctx, all.Points), o, func(host string) int64 {
+		if engine.Older(rc.fleet.Report(host).Facts.Engine.Version, owners) {
+			return -1 // the last choice: it restores only points from before the owner's upgrade
+		}
+		return rc.room(host)
+	})
+}
+
+// room returns how much memory a host has for a tree that comes; none if it is to get none.
+func (rc *Recovery) room(host string) int64 {
+	if h, err := rc.node.Host(host); err != nil || h.Cordoned {
+		return 0
+	}
+	return rc.fleet.Report(host).Facts.MemoryFree
+}
+
+func noPoints(w record.Workload, unheard []string) error {
+	if len(unheard) > 0 {
+		return errs.New(errs.Unavailable, "the restore points of %s are on %s, and no host that has one answers",
+			w.Name, strings.Join(unheard, ", ")).WithNext(fleet.SeeWorker)
+	}
+	return errs.New(errs.NotFound, "no host keeps a restore point of %s", w.Name).
+		WithNext("drover explain %s says what else can be done", w.Name)
+}
+
+// ofOneInstant drops the points that should share their instant with other workloads but are not known to; see
+// protect.OneInstant.
+func (rc *Recovery) ofOneInstant(ctx context.Context, points []api.Point) []api.Point {
+	var others []record.Workload
+	for _, p := range points {
+		for _, name := range p.With {
+			other, err := rc.node.Workload(name)
+			if err == nil && p.Apart && !slices.ContainsFunc(others, func(w record.Workload) bool { return w.Name == name }) {
+				others = append(others, other)
+			}
+		}
+	}
+	if len(others) == 0 {
+		return points
+	}
+	theirs := rc.protection.PointsOf(ctx, others)
+	return protect.OneInstant(points, theirs.Points, rc.node.View().Workloads) // one that is recovered meanwhile says to what
+}
+
+// notBackAt returns the workloads that have a restore point of the same instant but were not recovered from it. last is
+// the previous recovery. If that used the same instant, the workloads recovered then have run on since, and count too.
+func (rc *Recovery) notBackAt(p api.Point, last *api.Recovery) (names []string) {
+	if last != nil && last.Point.Equal(p.Time) {
+		return p.With
+	}
+	for _, name := range p.With {
+		w, err := rc.node.Workload(name)
+		if r := w.Recovery.Stands(); err == nil && (r == nil || !r.Point.Equal(p.Time)) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

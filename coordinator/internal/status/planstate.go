@@ -1,0 +1,101 @@
+package status
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+)
+
+// Scope says which workloads a decision is about. The others are not looked at.
+type Scope struct {
+	Hosts     []string // all that are on these
+	Workloads []string
+	Group     string
+	Past      bool // migrations that have ended matter too
+}
+
+// Add widens the scope by what a plan moves.
+func (sc *Scope) Add(p api.Plan) {
+	sc.Hosts, sc.Past = append(sc.Hosts, p.Spec.Drained()...), true
+	for _, item := range p.Items {
+		sc.Workloads = append(sc.Workloads, item.Workload)
+	}
+}
+
+// Excerpt is what a decision needs of the record.
+type Excerpt struct {
+	hosts      []record.Host
+	workloads  map[string]record.Workload
+	migrations []record.Migration
+	state      plan.State // as far as the record alone says it
+}
+
+// Excerpt copies from the record what is in the scope, what moves, and the groups of both.
+func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
+	e := Excerpt{hosts: base.Sorted(s.Hosts), workloads: map[string]record.Workload{}}
+	e.state = plan.State{Groups: s.Groups, Limit: s.PlanLimit, Owned: make(map[string]int, len(s.Hosts))}
+	for name := range s.Hosts {
+		e.state.Owned[name] = len(s.Owned(name))
+	}
+	names := slices.Clone(sc.Workloads)
+	for _, host := range sc.Hosts {
+		names = append(names, s.Owned(host)...)
+	}
+	for _, m := range s.Migrations {
+		if !m.Phase.Final() {
+			names = append(names, m.Workload)
+		} else if !sc.Past {
+			continue
+		}
+		e.migrations = append(e.migrations, m)
+	}
+	apart := map[string]bool{sc.Group: true}
+	for _, name := range names {
+		if w, ok := s.Workloads[name]; ok {
+			e.workloads[name], apart[w.Group] = w, true
+		}
+	}
+	maps.DeleteFunc(apart, func(group string, _ bool) bool { return s.Groups[group].Apart == "" })
+	if len(apart) > 0 {
+		for name, w := range s.Workloads {
+			if apart[w.Group] {
+				e.workloads[name] = w
+			}
+		}
+	}
+	return e
+}
+
+// Join adds to an excerpt what hosts and drivers have said.
+func (v *Status) Join(e Excerpt) plan.State {
+	s := e.state
+	s.Now = time.Now().UTC()
+	s.Hosts, s.Workloads = make([]api.Host, 0, len(e.hosts)), make([]api.Workload, 0, len(e.workloads))
+	s.Migrations = make([]api.Migration, 0, len(e.migrations))
+	for _, h := range e.hosts {
+		s.Hosts = append(s.Hosts, v.HostNow(h, s.Now))
+	}
+	for _, w := range base.Sorted(e.workloads) {
+		s.Workloads = append(s.Workloads, v.WorkloadNow(w, s.Now))
+	}
+	slices.SortFunc(e.migrations, func(a, b record.Migration) int {
+		return cmp.Compare(a.Transitions[0].Index, b.Transitions[0].Index)
+	})
+	for _, m := range e.migrations {
+		s.Migrations = append(s.Migrations, v.MigrationNow(m))
+	}
+	return s.Indexed()
+}
+
+// PlanState returns what deciding about the workloads of a scope needs to know.
+func (v *Status) PlanState(sc Scope) plan.State {
+	var e Excerpt
+	v.node.Read(func(s *record.State) { e = v.Excerpt(s, sc) })
+	return v.Join(e)
+}

@@ -1,0 +1,136 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+	"drover/internal/workload"
+)
+
+// HostReasons returns why a host is silent or accepts no new workloads.
+func (v *Status) HostReasons(h record.Host, now time.Time) (why []reason.Reason) {
+	if v.fleet.Silent(h.Name, now) {
+		why = append(why, v.fleet.WhySilent(h.Name))
+	}
+	if h.Cordoned {
+		cordoned := reason.New(reason.HostCordoned, "host %s is cordoned: it gets no new workloads", h.Name).WithCommand("drover uncordon %s", h.Name)
+		cordoned.Since = h.CordonAt
+		why = append(why, cordoned)
+		if names := v.Points.LeavingPoints(h.Name); len(names) > 0 {
+			leaving := reason.New(reason.WaitsForPoints, "restore points of %s are yet to go from %s to other hosts", base.Listed(names), h.Name).
+				WithCommand("drover points %s shows where they are", names[0])
+			leaving.Since = h.CordonAt
+			why = append(why, leaving)
+		}
+	}
+	return why
+}
+
+// troubleOf passes on what the workload's host says is wrong with it.
+func troubleOf(w record.Workload, st workload.Status) []reason.Reason {
+	if st.Trouble == "" {
+		return nil
+	}
+	return []reason.Reason{{
+		Code: reason.WorkloadTrouble, Text: w.Owner + ": " + st.Trouble, Since: st.TroubleSince,
+		Command: "the host tries again every second; its log has more: journalctl -u drover-worker",
+	}}
+}
+
+// unconfirmed says that a host was told to start a workload, and has not said whether it did.
+func unconfirmed(w record.Workload) reason.Reason {
+	why := reason.New(reason.WaitsForHost, "host %s has not said yet whether %s runs", w.Owner, w.Name)
+	why.Since = w.Since
+	return why
+}
+
+// Lost says that a workload went down with its host. The advice leaves out its command, which may hold secrets: reasons
+// also go to webhooks.
+func Lost(w record.Workload) reason.Reason {
+	why := reason.New(reason.WorkloadLost, "%s went down with host %s", w.Name, w.Owner).
+		WithCommand("drover show %s prints the command that starts it anew; drover restore %[1]s --host HOST --dir DIR brings it "+
+			"back from a checkpoint; drover rm %[1]s forgets it", w.Name)
+	why.Since = w.Since
+	return why
+}
+
+// takenForDead returns the reason for a tree that was stopped because its host was wrongly declared off.
+func takenForDead(w record.Workload) reason.Reason {
+	return reason.New(reason.WorkloadFenced, "host %s was taken for dead, and has stopped its tree of %s since", w.Owner, w.Name).
+		WithCommand("drover continue %s lets it go on", w.Name)
+}
+
+// Missing says that a host answers and does not have a workload that it should.
+func Missing(w record.Workload) reason.Reason {
+	return reason.New(reason.WorkloadLost, "host %s answers, and knows nothing of %s", w.Owner, w.Name).
+		WithCommand("look on %s whether it still runs; drover rm --force %s forgets it", w.Owner, w.Name)
+}
+
+// migrationReasons says what a migration waits for, and why it was aborted or its workload given back to the source.
+func migrationReasons(m record.Migration, waits []reason.Reason) (all []reason.Reason) {
+	if !m.Phase.Final() {
+		all = append(all, waits...)
+	}
+	if why := m.Why(); why.Code != "" {
+		if why.Command == "" {
+			why = why.WithCommand("to try again: drover migrate %s --to %s", m.Workload, m.Target)
+		}
+		all = append(all, why)
+	}
+	return all
+}
+
+// FleetReasons says which hosts are not heard of, and which workloads are lost.
+func (v *Status) FleetReasons(now time.Time) (all []reason.Reason) {
+	v.node.Read(func(s *record.State) {
+		for _, name := range slices.Sorted(maps.Keys(s.Hosts)) {
+			if v.fleet.Silent(name, now) {
+				all = append(all, v.whyHostSilent(s, name))
+			}
+		}
+		if gone := s.Lost(); len(gone) > 0 {
+			all = append(all, reason.New(reason.WorkloadLost, "%d of the workloads went down with their hosts, %s among them", len(gone), gone[0]).
+				WithCommand("drover show %s says what can be done", gone[0]))
+		}
+	})
+	return all
+}
+
+// DrainedUnheard says why nobody knows whether a host that is drained is empty; it has no code if the host is heard of.
+func (v *Status) DrainedUnheard(host string) reason.Reason {
+	if _, err := v.node.Host(host); err != nil || !v.fleet.Silent(host, time.Now()) {
+		return reason.Reason{}
+	}
+	var why reason.Reason
+	v.node.Read(func(s *record.State) { why = v.whyHostSilent(s, host) })
+	why.Text += ": what runs there is not known"
+	return why
+}
+
+// orRecover adds the command for a recovery to the reason of a workload that is or may be lost, if it has a restore
+// point.
+func (v *Status) orRecover(w record.Workload, why reason.Reason) reason.Reason {
+	if v.fleet.NewestPoint(w) == nil || why.Code == reason.HostDoubled {
+		return why
+	}
+	if why.Code == reason.HostSilent {
+		return why.WithCommand("%s; if the machine is off for good: drover recover %s --off %s --reason TEXT",
+			fleet.SeeWorker, w.Name, w.Owner)
+	}
+	if w.Vouched() && v.fleet.Silent(w.Owner, time.Now()) {
+		return why.WithCommand("see that %s is still off, and say so again: drover recover %s --off %[1]s --reason TEXT",
+			w.Owner, w.Name)
+	}
+	return why.WithCommand("%s", recoverOrForget(w.Name))
+}
+
+// recoverOrForget returns the advice for a workload that has ended and has a restore point.
+func recoverOrForget(name string) string {
+	return fmt.Sprintf("drover recover %s brings it back from its newest restore point, without what it wrote since; drover rm %[1]s forgets it, and its points", name)
+}

@@ -1,0 +1,47 @@
+// Package status joins the record with what the hosts have said, into hosts, workloads and migrations as the API shows
+// them, with the reasons why they are so. It calls no host and changes nothing. Start with Status, then now.go (what
+// decisions see) and shown.go (what people see).
+package status
+
+import (
+	"sync/atomic"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/drive"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/record"
+	"drover/internal/migration"
+	"drover/internal/reason"
+	"drover/internal/workload"
+)
+
+// Status makes the leader's views.
+type Status struct {
+	// The parts that act use Status, and Status shows what they know. Set these before the first view.
+	Moves  interface{ Live(migration.ID) drive.Live }
+	Leases interface {
+		LeaseReasons(record.Workload, time.Time) []reason.Reason
+	}
+	Points interface {
+		PointReasons(record.Workload, workload.Status, *api.NewestPoint, time.Time) []reason.Reason
+		LeavingPoints(host string) []string
+	}
+
+	node  *base.Node
+	fleet *fleet.Fleet
+
+	refusals   refusals
+	drainsNext atomic.Value  // see Foresee
+	age        atomic.Uint64 // see Invalidate
+}
+
+// New returns the Status of a term that begins.
+func New(n *base.Node, f *fleet.Fleet) *Status { return &Status{node: n, fleet: f} }
+
+// Invalidate ends the reuse of all snapshots of the fleet, so that what a command has reported is in the next one.
+func (v *Status) Invalidate() { v.age.Add(1) }
+
+// Age counts the calls of Invalidate. A snapshot may be reused only at the age at which it was begun.
+func (v *Status) Age() uint64 { return v.age.Load() }
