@@ -60,8 +60,7 @@ func load(cfg validated, file string, flags *pflag.FlagSet) error {
 			p = append(p, Problem{f.key, origin.of(f.key), err.Error()})
 		}
 	}
-	var wrong Problems
-	if errors.As(cfg.Validate(), &wrong) {
+	if wrong, ok := errors.AsType[Problems](cfg.Validate()); ok {
 		for _, w := range wrong {
 			w.Origin = origin.of(w.Key)
 			p = append(p, w)

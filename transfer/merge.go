@@ -6,6 +6,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/notify"
+	"drover/internal/wait"
 )
 
 const (
@@ -44,9 +45,7 @@ func (m *merge) add(ctx context.Context, f *frame) error {
 		if changed == nil {
 			return err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if wait.On(ctx, changed) != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -88,9 +87,7 @@ func (m *merge) take(ctx context.Context) (*frame, error) {
 		if f != nil {
 			return f, nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if wait.On(ctx, changed) != nil {
 			return nil, context.Cause(ctx)
 		}
 	}

@@ -1,6 +1,10 @@
 package transfer
 
-import "context"
+import (
+	"context"
+
+	"drover/internal/wait"
+)
 
 // stage processes items in parallel and preserves their order. One goroutine calls put, any number call work, and one
 // calls each. All return when ctx is done.
@@ -61,9 +65,7 @@ func (s *stage[T]) each(ctx context.Context, f func(T) error) error {
 	for {
 		select {
 		case t := <-s.queue:
-			select {
-			case <-t.done:
-			case <-ctx.Done():
+			if wait.On(ctx, t.done) != nil {
 				return context.Cause(ctx)
 			}
 			if err := f(t.item); err != nil {

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"io"
 
 	"drover/internal/migration"
@@ -58,21 +59,11 @@ type Limits struct {
 }
 
 func (l Limits) filled() Limits {
-	if l.Slots == 0 {
-		l.Slots = 1 << 20
-	}
-	if l.Pages == 0 {
-		l.Pages = 1 << 24
-	}
-	if l.Spaces == 0 {
-		l.Spaces = 1 << 16
-	}
-	if l.Files == 0 {
-		l.Files = 1 << 16
-	}
-	if l.FileBytes == 0 {
-		l.FileBytes = 1 << 40
-	}
+	l.Slots = cmp.Or(l.Slots, 1<<20)
+	l.Pages = cmp.Or(l.Pages, 1<<24)
+	l.Spaces = cmp.Or(l.Spaces, 1<<16)
+	l.Files = cmp.Or(l.Files, 1<<16)
+	l.FileBytes = cmp.Or(l.FileBytes, 1<<40)
 	return l
 }
 

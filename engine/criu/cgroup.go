@@ -13,6 +13,7 @@ import (
 
 	"drover/internal/freezer"
 	"drover/internal/proc"
+	"drover/internal/wait"
 )
 
 // setFrozen freezes or thaws a cgroup through cgroup.freeze. After a freeze, no task of the group runs user code, even
@@ -50,9 +51,7 @@ func kill(ctx context.Context, cgroup string) error {
 		if errors.Is(err, fs.ErrNotExist) || bytes.Contains(b, []byte("populated 0")) {
 			return nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if wait.On(ctx, tick.C) != nil {
 			return fmt.Errorf("wait for cgroup %s to empty: %w", cgroup, ctx.Err())
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/freezer"
 	"drover/internal/migration"
+	"drover/internal/osfile"
 	"drover/internal/wait"
 )
 
@@ -77,9 +78,9 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	if d.network != "" {
 		opts.NetworkLock = rpc.CriuNetworkLockMethod_SKIP.Enum() // d locks it
 	}
-	opts.Pid = ptr(int32(req.Tree.Pid))
-	opts.LeaveRunning = ptr(d.final == migration.Running)
-	opts.LeaveStopped = ptr(d.final == migration.Stopped)
+	opts.Pid = new(int32(req.Tree.Pid))
+	opts.LeaveRunning = new(d.final == migration.Running)
+	opts.LeaveStopped = new(d.final == migration.Stopped)
 	opts.IrmapScanPaths = watchedPaths(req.Tree)
 	setParent(opts, req.Parent)
 	usePages(opts)
@@ -113,9 +114,7 @@ func (d *dump) start(req engine.DumpRequest) (usePages func(*rpc.CriuOpts), err 
 			d.s.beside = append(d.s.beside, beside...)
 			return
 		}
-		for _, c := range beside {
-			c.Close()
-		}
+		osfile.CloseAll(beside)
 	}()
 	if d.joined = joinable(d.tree); d.joined != nil {
 		prepare, beside = append(prepare, d.joined.enter), append(beside, d.joined)
@@ -240,16 +239,16 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			freezer.EndDump(d.tree.Cgroup)
 			refused = looked()
 			if refused == nil && d.left != nil {
-				refused = d.left.describe(inDir(d.s.images, "."))
+				refused = d.left.describe(osfile.Path(d.s.images, "."))
 			}
 			if refused == nil && d.joined != nil {
-				refused = d.joined.describe(inDir(d.s.images, "."))
+				refused = d.joined.describe(osfile.Path(d.s.images, "."))
 			}
 			if refused == nil {
-				refused = amendImages(d.tree.Pid, inDir(d.s.images, "."), <-surveyed)
+				refused = amendImages(d.tree.Pid, osfile.Path(d.s.images, "."), <-surveyed)
 			}
 			if refused == nil && slices.ContainsFunc(opts.GetExternal(), hasSamePath) {
-				refused = image.DropMounts(inDir(d.s.images, "."), engine.SamePath)
+				refused = image.DropMounts(osfile.Path(d.s.images, "."), engine.SamePath)
 			}
 			return false, refused == nil
 		}

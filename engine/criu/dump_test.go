@@ -33,7 +33,7 @@ func saying(t *testing.T, all ...*rpc.CriuResp) string {
 }
 
 func notify(script string) *rpc.CriuResp {
-	return &rpc.CriuResp{Type: rpc.CriuReqType_NOTIFY.Enum(), Success: ptr(true), Notify: &rpc.CriuNotify{Script: ptr(script)}}
+	return &rpc.CriuResp{Type: rpc.CriuReqType_NOTIFY.Enum(), Success: new(true), Notify: &rpc.CriuNotify{Script: new(script)}}
 }
 
 func TestATreeRunsOnBeforeCRIUHasEnded(t *testing.T) {
@@ -54,7 +54,7 @@ func TestATreeRunsOnBeforeCRIUHasEnded(t *testing.T) {
 				t.Fatal(err)
 			}
 			d := &dump{engine: New(Config{}), tree: engine.Tree{Cgroup: group}, final: migration.Running}
-			d.s = impostor(t, saying(t, &rpc.CriuResp{Type: rpc.CriuReqType_DUMP.Enum(), Success: ptr(what != "abort")}))
+			d.s = impostor(t, saying(t, &rpc.CriuResp{Type: rpc.CriuReqType_DUMP.Enum(), Success: new(what != "abort")}))
 			ended := make(chan error, 1)
 			go func() { ended <- end(d) }()
 			for b := []byte("1"); string(b) != "0"; <-time.After(time.Millisecond) {
@@ -75,7 +75,7 @@ func TestTheFreezesWorkMayGoOnWhenCRIUHasFinished(t *testing.T) {
 	d := &dump{engine: New(Config{}), s: impostor(t, saying(t, notify("query-ext-files"), notify("post-dump")))}
 	moving, cancel := whileMoving(t.Context(), time.Second, func() uint64 { return 0 })
 	defer cancel()
-	err := d.toHold(t.Context(), moving, &rpc.CriuOpts{ImagesDirFd: ptr(int32(-1))}, engine.DumpRequest{AtFreeze: func(ctx context.Context) error {
+	err := d.toHold(t.Context(), moving, &rpc.CriuOpts{ImagesDirFd: new(int32(-1))}, engine.DumpRequest{AtFreeze: func(ctx context.Context) error {
 		<-moving.Done()
 		return ctx.Err()
 	}})

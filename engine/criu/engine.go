@@ -1,12 +1,12 @@
 package criu
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +21,7 @@ import (
 	"drover/engine/track/inject"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -48,9 +49,7 @@ var _ engine.Engine = (*Engine)(nil)
 
 // New returns an engine without starting or checking anything. Use Probe to find out whether CRIU works.
 func New(c Config) *Engine {
-	if c.Path == "" {
-		c.Path = "criu"
-	}
+	c.Path = cmp.Or(c.Path, "criu")
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
@@ -80,8 +79,8 @@ func (e *Engine) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 	}
 	defer s.kill()
 	opts := options(req.Options, s.images, preDumpLog)
-	opts.Pid = ptr(int32(req.Tree.Pid))
-	opts.TrackMem = ptr(true)
+	opts.Pid = new(int32(req.Tree.Pid))
+	opts.TrackMem = new(true)
 	setParent(opts, req.Parent)
 	setPages(opts, req.Pages)
 	resp, err := s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_SINGLE_PRE_DUMP.Enum(), Opts: opts}, goOn)
@@ -115,31 +114,31 @@ const logInfo = 3
 
 // options returns the CRIU options common to all requests, and removes an old log file.
 func options(o engine.Options, images *os.File, logFile string) *rpc.CriuOpts {
-	_ = os.Remove(inDir(images, logFile)) // a failure must not be explained by an earlier attempt's log
+	_ = os.Remove(osfile.Path(images, logFile)) // a failure must not be explained by an earlier attempt's log
 	opts := &rpc.CriuOpts{
-		ImagesDirFd:       ptr(int32(images.Fd())), // CRIU opens it through /proc/<our pid>/fd
-		LogLevel:          ptr(int32(logInfo)),
-		LogFile:           ptr(logFile),
-		NotifyScripts:     ptr(true),
-		TcpEstablished:    ptr(o.TCPEstablished),
-		FileLocks:         ptr(o.FileLocks),
-		LinkRemap:         ptr(o.LinkRemap),
-		ShellJob:          ptr(o.ShellJob),
+		ImagesDirFd:       new(int32(images.Fd())), // CRIU opens it through /proc/<our pid>/fd
+		LogLevel:          new(int32(logInfo)),
+		LogFile:           new(logFile),
+		NotifyScripts:     new(true),
+		TcpEstablished:    new(o.TCPEstablished),
+		FileLocks:         new(o.FileLocks),
+		LinkRemap:         new(o.LinkRemap),
+		ShellJob:          new(o.ShellJob),
 		External:          append(slices.Clone(o.External), outletNames(o.Outlets)...),
 		NetworkLock:       rpc.CriuNetworkLockMethod_NFTABLES.Enum(),
-		ManageCgroups:     ptr(true),
+		ManageCgroups:     new(true),
 		ManageCgroupsMode: rpc.CriuCgMode_IGNORE.Enum(), // drover manages the tree's cgroup on both hosts
-		ExtUnixSk:         ptr(true),
+		ExtUnixSk:         new(true),
 	}
 	if o.ClosedTCP {
-		opts.TcpClose = ptr(true) // which wins over TcpEstablished (dump_one_tcp in criu/sk-tcp.c)
+		opts.TcpClose = new(true) // which wins over TcpEstablished (dump_one_tcp in criu/sk-tcp.c)
 	}
 	if o.ClosedTCP || o.QuietTCP {
-		opts.TcpSkipInFlight = ptr(true) // else the dump fails if a connection waits to be accepted
+		opts.TcpSkipInFlight = new(true) // else the dump fails if a connection waits to be accepted
 		opts.NetworkLock = rpc.CriuNetworkLockMethod_SKIP.Enum()
 	}
 	if o.GhostLimit > 0 {
-		opts.GhostLimit = ptr(o.GhostLimit)
+		opts.GhostLimit = new(o.GhostLimit)
 	}
 	return opts
 }
@@ -155,14 +154,14 @@ func pagesFile(pages *os.File) []*os.File {
 
 func setPages(opts *rpc.CriuOpts, pages *os.File) {
 	if pages != nil {
-		opts.Ps = &rpc.CriuPageServerInfo{Fd: ptr(int32(firstFD))}
+		opts.Ps = &rpc.CriuPageServerInfo{Fd: new(int32(firstFD))}
 	}
 }
 
 func setParent(opts *rpc.CriuOpts, parent string) {
 	if parent != "" {
-		opts.ParentImg = ptr(parent)
-		opts.TrackMem = ptr(true)
+		opts.ParentImg = new(parent)
+		opts.TrackMem = new(true)
 	}
 }
 
@@ -183,7 +182,7 @@ func (e *Engine) Probe(ctx context.Context) (engine.Features, error) {
 	}
 	defer s.close()
 	f.Path = s.cmd.Path
-	resp, err := s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_VERSION.Enum(), KeepOpen: ptr(true)}, goOn)
+	resp, err := s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_VERSION.Enum(), KeepOpen: new(true)}, goOn)
 	if err != nil || !resp.GetSuccess() {
 		return f, errs.New(errs.Unavailable, "CRIU at %s could not be asked for its version: %s", f.Path, s.whyNoAnswer(resp, err)).WithNext("run `%s check`; %s", f.Path, engine.InstallCRIU)
 	}
@@ -267,11 +266,6 @@ func softDirty() bool {
 	defer unix.Munmap(b)
 	b[0] = 1
 	return pagemapBit(b, 55)
-}
-
-// inDir returns the path through which this process reaches a file in an open directory.
-func inDir(dir *os.File, name string) string {
-	return filepath.Join(fmt.Sprintf("/proc/self/fd/%d", dir.Fd()), name)
 }
 
 // netnsOf returns the path of a process's network namespace, or "" if it is the caller's own.

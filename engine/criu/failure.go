@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/osfile"
 )
 
 // maxLog limits how much of a log is read, from its end, where the cause of a failure is.
@@ -29,7 +30,7 @@ func failure(what string, images *os.File, logFile string, resp *rpc.CriuResp, e
 	if errors.Is(err, context.Canceled) {
 		return errs.New(errs.Aborted, "%s: cancelled: %w", what, err)
 	}
-	log := readTail(inDir(images, logFile))
+	log := readTail(osfile.Path(images, logFile))
 	c := Explain(log)
 	if c == nil && full(images) { // the log could not be written to its end either
 		c = Explain("Error (log): No space left on device")
@@ -114,7 +115,7 @@ var runIDLine = regexp.MustCompile(`CRIU run id = ([0-9a-f-]{36})`)
 
 // runID returns CRIU's run id from its log, or "". CRIU uses it to name what a dump leaves outside the tree.
 func runID(images *os.File, logFile string) string {
-	f, err := os.Open(inDir(images, logFile))
+	f, err := os.Open(osfile.Path(images, logFile))
 	if err != nil {
 		return ""
 	}

@@ -10,8 +10,8 @@ import (
 // FuzzReply: whatever comes in place of CRIU's answer, it is read or refused, and its fields can be asked.
 func FuzzReply(f *testing.F) {
 	for _, r := range []*rpc.CriuResp{
-		{Type: rpc.CriuReqType_NOTIFY.Enum(), Success: ptr(true), Notify: &rpc.CriuNotify{Script: ptr("post-dump"), Pid: ptr(int32(7))}},
-		{Type: rpc.CriuReqType_DUMP.Enum(), Success: ptr(false), CrErrno: ptr(int32(3)), CrErrmsg: ptr("no")},
+		{Type: rpc.CriuReqType_NOTIFY.Enum(), Success: new(true), Notify: &rpc.CriuNotify{Script: new("post-dump"), Pid: new(int32(7))}},
+		{Type: rpc.CriuReqType_DUMP.Enum(), Success: new(false), CrErrno: new(int32(3)), CrErrmsg: new("no")},
 	} {
 		b, err := r.MarshalVT()
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/track/inject"
+	"drover/internal/wait"
 )
 
 // lateStandIn attaches a standIn to CRIU in the middle of a dump. CRIU must suspend and read the tree's seccomp
@@ -94,10 +95,8 @@ func (l *lateStandIn) serve(s *standIn, pid int) {
 // attach waits until CRIU opens the leased file, and then installs the filter of s in CRIU.
 func (l *lateStandIn) attach(ctx context.Context, s *standIn, pid, pidfd int) (err error) {
 	for lease := unix.F_RDLCK; lease != unix.F_UNLCK; {
-		select {
-		case <-l.opens:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.On(ctx, l.opens); err != nil {
+			return err
 		}
 		if lease, err = unix.FcntlInt(l.leased.Fd(), unix.F_GETLEASE, 0); err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/fdpass"
+	"drover/internal/osfile"
 )
 
 // A restored tree becomes a child of the nearest subreaper above its CRIU. For a container, that must be its monitor.
@@ -137,9 +138,7 @@ func Launch(ctx context.Context, conn *net.UnixConn) (pid int, err error) {
 		return 0, fmt.Errorf("no restore was asked for: %w", err)
 	}
 	cmd, err := order.start(files)
-	for _, f := range files {
-		f.Close()
-	}
+	osfile.CloseAll(files)
 	if err != nil {
 		return 0, errors.Join(err, sendLaunch(conn, launchNote{Ended: err.Error()}))
 	}

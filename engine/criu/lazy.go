@@ -14,12 +14,13 @@ import (
 	"drover/engine"
 	"drover/engine/lazy"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
 // lazyPages returns nil if lazy dumps and restores work on this host, and otherwise the reason.
 func (s *swrk) lazyPages(ctx context.Context) error {
-	resp, err := s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_FEATURE_CHECK.Enum(), KeepOpen: ptr(true), Features: &rpc.CriuFeatures{LazyPages: ptr(true)}}, goOn)
+	resp, err := s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_FEATURE_CHECK.Enum(), KeepOpen: new(true), Features: &rpc.CriuFeatures{LazyPages: new(true)}}, goOn)
 	if err := lazy.Available(); err != nil {
 		return err // more specific than CRIU's answer
 	}
@@ -105,8 +106,8 @@ func (d *dump) startServed(req engine.DumpRequest, prepare []func() error) (useP
 	}
 	d.s.beside = append(d.s.beside, ours) // keep it open for the server's reply
 	return func(opts *rpc.CriuOpts) {
-		opts.LazyPages = ptr(true)
-		opts.ConfigFile = ptr(fmt.Sprintf("/proc/self/fd/%d", firstFD+1))
+		opts.LazyPages = new(true)
+		opts.ConfigFile = new(fmt.Sprintf("/proc/self/fd/%d", firstFD+1))
 	}, nil
 }
 
@@ -117,11 +118,10 @@ const (
 
 // endedServer returns a socket pair for CRIU's page server, with the close command already queued.
 func endedServer() (ours, theirs *os.File, err error) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	ours, theirs, err = osfile.SocketPair(unix.SOCK_STREAM, "page server")
 	if err != nil {
 		return nil, nil, err
 	}
-	ours, theirs = os.NewFile(uintptr(fds[0]), "page server"), os.NewFile(uintptr(fds[1]), "page server")
 	word := make([]byte, psMessage)
 	binary.NativeEndian.PutUint32(word, psClose)
 	if _, err := ours.Write(word); err != nil {
@@ -132,11 +132,10 @@ func endedServer() (ours, theirs *os.File, err error) {
 
 // configuration returns a memfd that holds a CRIU configuration file.
 func configuration(text string) (*os.File, error) {
-	fd, err := unix.MemfdCreate("criu.conf", unix.MFD_CLOEXEC)
+	f, err := osfile.InMemory("criu.conf")
 	if err != nil {
 		return nil, err
 	}
-	f := os.NewFile(uintptr(fd), "criu.conf")
 	if _, err := f.WriteString(text); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

@@ -53,6 +53,6 @@ func (d *dump) configure(opts *rpc.CriuOpts) error {
 		return errs.New(errs.Failed, "dump pid %d: make a configuration for CRIU: %w", d.tree.Pid, err)
 	}
 	d.s.beside = append(d.s.beside, conf)
-	opts.ConfigFile = ptr(fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), conf.Fd()))
+	opts.ConfigFile = new(fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), conf.Fd()))
 	return nil
 }

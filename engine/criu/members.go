@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -43,12 +44,7 @@ func (m members) with(id uint64, f func(fd int) error) error {
 }
 
 func withCopy(pid, number int, f func(fd int) error) error {
-	pidfd, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(pidfd)
-	fd, err := unix.PidfdGetfd(pidfd, number, 0)
+	fd, err := osfile.DuplicateFrom(pid, number)
 	if err != nil {
 		return err
 	}

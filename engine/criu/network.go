@@ -60,18 +60,6 @@ func enter(ns *os.File) func() error {
 	}
 }
 
-// duplicate returns a new descriptor for an open file.
-func duplicate(f *os.File) (*os.File, error) {
-	fd, err := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, 0)
-	if err != nil {
-		return nil, err
-	}
-	return os.NewFile(uintptr(fd), f.Name()), nil
-}
-
-// pathOf returns the /proc path of a file that this process has open.
-func pathOf(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
-
 // mark is the firewall mark of the packets with which CRIU restores half-closed connections (SOCCR_MARK in
 // soccr/soccr.h).
 const mark = 0xc114

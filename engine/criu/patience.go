@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -57,7 +58,7 @@ func (s *swrk) moved(cgroup string) func() uint64 {
 		for _, pid := range proc.InCgroup(cgroup) {
 			sum += cpuTime(pid)
 		}
-		files, _ := os.ReadDir(inDir(s.images, "."))
+		files, _ := os.ReadDir(osfile.Path(s.images, "."))
 		for _, f := range files {
 			if info, err := f.Info(); err == nil {
 				sum += uint64(info.Size())

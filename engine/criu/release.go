@@ -36,10 +36,8 @@ func release(t engine.Tree, lock string) error {
 			failed = append(failed, fmt.Errorf("the tree stays frozen: %w", err))
 		}
 	}
-	if err := errors.Join(failed...); err != nil {
-		return errs.New(errs.Failed, "let pid %d run: %w", t.Pid, err)
-	}
-	return nil
+	err := errors.Join(failed...)
+	return errs.WrapAs(errs.Failed, err, "let pid %d run", t.Pid)
 }
 
 // Undo resumes a tree after an abandoned dump: CRIU and its caller died at any point, or CRIU rolled back only its own
@@ -51,10 +49,8 @@ func Undo(t engine.Tree, images string) error {
 	if t.Cgroup == "" { // CRIU had not begun: nothing of the tree is locked or in repair mode
 		return nil
 	}
-	if err := setFrozen(t.Cgroup, false); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return errs.New(errs.Failed, "let pid %d run: %w", t.Pid, err)
-	}
-	return nil
+	err := errs.Except(setFrozen(t.Cgroup, false), fs.ErrNotExist)
+	return errs.WrapAs(errs.Failed, err, "let pid %d run", t.Pid)
 }
 
 // LockName returns the nft table with which the dump in images locked its tree's connections, or "". A successful dump
@@ -169,10 +165,8 @@ func (e *Engine) Kill(ctx context.Context, t engine.Tree) error {
 	if t.Cgroup == "" {
 		return errs.New(errs.Invalid, "kill pid %d: a tree is killed by its cgroup, and none was given", t.Pid)
 	}
-	if err := kill(ctx, t.Cgroup); err != nil {
-		return errs.New(errs.Failed, "kill pid %d: %w", t.Pid, err)
-	}
-	return nil
+	err := kill(ctx, t.Cgroup)
+	return errs.WrapAs(errs.Failed, err, "kill pid %d", t.Pid)
 }
 
 // Continue implements engine.Engine.
@@ -183,10 +177,8 @@ func (e *Engine) Continue(ctx context.Context, t engine.Tree, keepStopped []int)
 	if err := release(t, t.Lock); err != nil {
 		return err
 	}
-	if err := signalAll(t, unix.SIGCONT, keepStopped); err != nil {
-		return errs.New(errs.Failed, "continue pid %d: %w", t.Pid, err)
-	}
-	return nil
+	err := signalAll(t, unix.SIGCONT, keepStopped)
+	return errs.WrapAs(errs.Failed, err, "continue pid %d", t.Pid)
 }
 
 // signalAll sends a signal to every process of a tree except those in spare, which are pids in the tree's pid

@@ -12,7 +12,9 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/proc"
+	"drover/internal/wait"
 )
 
 // CRIU stops a tree's threads one by one, and fails if one ends meanwhile. A tree to which that has happened is
@@ -27,7 +29,7 @@ var lasting = regexp.MustCompile(`found, state D|Zombies with threads`)
 
 // raced returns an engine.ErrMoment if a dump has failed because a thread ended while CRIU stopped the tree, or nil.
 func (d *dump) raced() error {
-	log := errorLines(readTail(inDir(d.s.images, dumpLog)))
+	log := errorLines(readTail(osfile.Path(d.s.images, dumpLog)))
 	if d.stopped || !vanished.MatchString(log) || lasting.MatchString(log) || !onlyCRIUTraces(d.tree, d.s.cmd.Process.Pid) {
 		return nil
 	}
@@ -72,9 +74,7 @@ func holdStill(ctx context.Context, cgroup string) (thaw func() error, err error
 		if events, _ := os.ReadFile(filepath.Join(cgroup, "cgroup.events")); bytes.Contains(events, []byte("frozen 1")) {
 			return thaw, nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if wait.On(ctx, tick.C) != nil {
 			return thaw, nil // CRIU tries without it
 		}
 	}

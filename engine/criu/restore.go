@@ -16,6 +16,7 @@ import (
 	"drover/engine/lazy"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -52,12 +53,12 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	begin := time.Now()
 	opts := options(req.Options, r.s.images, restoreLog)
 	opts.External = append(opts.External, r.samePaths...)
-	opts.LeaveStopped = ptr(final == migration.Stopped)
+	opts.LeaveStopped = new(final == migration.Stopped)
 	opts.InheritFd = slices.Concat(inherit, semaphores)
-	opts.MntnsCompatMode = ptr(r.repairs.terminal)
-	opts.LazyPages = ptr(req.Lazy)
+	opts.MntnsCompatMode = new(r.repairs.terminal)
+	opts.LazyPages = new(req.Lazy)
 	if req.Options.Root != "" {
-		opts.Root = ptr(req.Options.Root)
+		opts.Root = new(req.Options.Root)
 	}
 	if err := r.toHold(ctx, opts); err != nil {
 		return nil, err
@@ -93,10 +94,8 @@ func mayRestore(req engine.RestoreRequest) error {
 	if there := proc.InCgroup(req.Cgroup); len(there) > 0 && req.Inherit[engine.Launcher] == nil {
 		return errs.New(errs.Conflict, "restore into %s: pid %d is in it: %w", req.Cgroup, there[0], engine.ErrConflict).WithNext("give the restore an empty cgroup")
 	}
-	if err := setFrozen(req.Cgroup, false); err != nil { // otherwise CRIU would freeze as soon as it is moved there
-		return errs.New(errs.Failed, "restore into %s: %w", req.Cgroup, err)
-	}
-	return nil
+	err := setFrozen(req.Cgroup, false) // otherwise CRIU would freeze as soon as it is moved there
+	return errs.WrapAs(errs.Failed, err, "restore into %s", req.Cgroup)
 }
 
 // startRestore starts CRIU and moves it into the tree's cgroup, so that its children are created there. The move costs
@@ -105,7 +104,7 @@ func mayRestore(req engine.RestoreRequest) error {
 func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.InheritFd, error) {
 	outlets, err := connectOutlets(req.Options.Outlets)
 	if err != nil {
-		return nil, nil, errs.New(errs.KindOf(err), "restore: %w", err)
+		return nil, nil, errs.Wrap(err, "restore")
 	}
 	defer closeFiles(outlets)
 	given := maps.Clone(outlets)
@@ -114,14 +113,14 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 	var files []*os.File
 	var inherit []*rpc.InheritFd
 	for _, key := range slices.Sorted(maps.Keys(given)) {
-		inherit = append(inherit, &rpc.InheritFd{Key: ptr(key), Fd: ptr(int32(firstFD + len(files)))})
+		inherit = append(inherit, &rpc.InheritFd{Key: new(key), Fd: new(int32(firstFD + len(files)))})
 		files = append(files, given[key])
 	}
 	r := &restore{engine: e, cgroup: req.Cgroup}
 	var prepare []func() error
 	if ns := inherited(req.Inherit); ns != nil {
 		prepare = append(prepare, enter(ns))
-		if r.network, err = duplicate(ns); err != nil {
+		if r.network, err = osfile.Duplicate(ns); err != nil {
 			return nil, nil, errs.New(errs.Failed, "restore: keep the network namespace open: %w", err)
 		}
 	}
@@ -137,7 +136,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 		return nil, nil, e.startFailed(err)
 	}
 	if r.network != nil {
-		if err := lockNetwork(pathOf(r.network)); err != nil {
+		if err := lockNetwork(osfile.Path(r.network)); err != nil {
 			r.giveUp()
 			return nil, nil, errs.New(errs.Failed, "restore: %w", err)
 		}
@@ -181,7 +180,7 @@ func (r *restore) mayRun() error {
 	if r.network == nil {
 		return nil
 	}
-	return removeLocks(pathOf(r.network), "")
+	return removeLocks(osfile.Path(r.network), "")
 }
 
 // leaveNetwork unlocks and closes the network namespace. It is idempotent.
@@ -189,7 +188,7 @@ func (r *restore) leaveNetwork() {
 	if r.network == nil {
 		return
 	}
-	if err := errors.Join(removeLocks(pathOf(r.network), ""), r.network.Close()); err != nil {
+	if err := errors.Join(removeLocks(osfile.Path(r.network), ""), r.network.Close()); err != nil {
 		r.engine.log.Warn("a network namespace may be left locked", "error", err)
 	}
 	r.network = nil
@@ -202,7 +201,7 @@ func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err er
 			return err
 		}
 	}
-	if r.memory, err = newSegments(inDir(r.s.images, "."), req.Inherit); err != nil {
+	if r.memory, err = newSegments(osfile.Path(r.s.images, "."), req.Inherit); err != nil {
 		return err
 	}
 	check := image.Check
@@ -212,13 +211,13 @@ func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err er
 		}
 		check = image.CheckLazy
 	}
-	if err := check(inDir(r.s.images, ".")); err != nil {
+	if err := check(osfile.Path(r.s.images, ".")); err != nil {
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
-	if r.samePaths, err = samePaths(inDir(r.s.images, "."), req.Options.External); err != nil {
+	if r.samePaths, err = samePaths(osfile.Path(r.s.images, "."), req.Options.External); err != nil {
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
-	if r.repairs, err = readRepairs(inDir(r.s.images, ".")); err != nil {
+	if r.repairs, err = readRepairs(osfile.Path(r.s.images, ".")); err != nil {
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
 	if req.Lazy {
@@ -329,8 +328,6 @@ func (r *restore) abort(ctx context.Context) error {
 	if !r.s.ended() && r.s.answer(false) == nil {
 		_, _ = r.s.result(ctx, false) // the result does not matter, because sweep follows
 	}
-	if err := r.sweep(context.WithoutCancel(ctx)); err != nil {
-		return errs.New(errs.Failed, "remove the restored pid %d: %w", r.pid, err)
-	}
-	return nil
+	err := r.sweep(context.WithoutCancel(ctx))
+	return errs.WrapAs(errs.Failed, err, "remove the restored pid %d", r.pid)
 }

@@ -42,7 +42,7 @@ func (e *Engine) giveSemaphores(ctx context.Context, criu int, all []image.Event
 		if err != nil {
 			return nil, err
 		}
-		inherit = append(inherit, &rpc.InheritFd{Key: ptr(s.Key()), Fd: ptr(int32(fd))})
+		inherit = append(inherit, &rpc.InheritFd{Key: new(s.Key()), Fd: new(int32(fd))})
 	}
 	return inherit, nil
 }

@@ -8,6 +8,9 @@ import (
 	"sync"
 	"unsafe"
 
+	"drover/internal/errs"
+	"drover/internal/osfile"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -133,10 +136,7 @@ func (s *standIn) Close() error {
 		return nil
 	}
 	err := s.listener.Close()
-	if errors.Is(err, os.ErrClosed) {
-		return nil
-	}
-	return err
+	return errs.Except(err, os.ErrClosed)
 }
 
 func (s *standIn) work() {
@@ -223,12 +223,7 @@ func (s *standIn) respond(raw rawReader, n seccompNotif) seccompResp {
 
 // fileOf returns a copy of a process's descriptor.
 func fileOf(pid, fd int) (*os.File, error) {
-	pidfd, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer unix.Close(pidfd)
-	own, err := unix.PidfdGetfd(pidfd, fd, 0)
+	own, err := osfile.DuplicateFrom(pid, fd)
 	if err != nil {
 		return nil, err
 	}

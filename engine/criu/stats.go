@@ -7,11 +7,12 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/stats"
 
 	"drover/engine"
+	"drover/internal/osfile"
 )
 
 // dumpStats reads the stats-dump image, which CRIU writes once a dump has succeeded; without it the figures are zero.
 func (s *swrk) dumpStats() engine.Stats {
-	dir, err := os.Open(inDir(s.images, "."))
+	dir, err := os.Open(osfile.Path(s.images, "."))
 	if err != nil {
 		return engine.Stats{}
 	}
@@ -31,7 +32,7 @@ func (s *swrk) dumpStats() engine.Stats {
 
 // restoreStats reads the stats-restore image.
 func (s *swrk) restoreStats() engine.Stats {
-	dir, err := os.Open(inDir(s.images, "."))
+	dir, err := os.Open(osfile.Path(s.images, "."))
 	if err != nil {
 		return engine.Stats{}
 	}

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/osfile"
 )
 
 // maxMessage bounds one message from CRIU; error texts are the largest and stay below 4 KiB.
@@ -80,17 +81,13 @@ func startFrom(prepare []func() error, rest forked, path string, images *os.File
 	}
 	defer theirs.Close()
 	if images != nil {
-		fd, err := unix.FcntlInt(images.Fd(), unix.F_DUPFD_CLOEXEC, 0)
-		if err != nil {
+		if s.images, err = osfile.Duplicate(images); err != nil {
 			return nil, fmt.Errorf("keep the images directory open: %w", err)
 		}
-		s.images = os.NewFile(uintptr(fd), images.Name())
 	}
-	fd, err := unix.MemfdCreate("criu-stderr", unix.MFD_CLOEXEC)
-	if err != nil {
+	if s.stderr, err = osfile.InMemory("criu-stderr"); err != nil {
 		return nil, fmt.Errorf("create a file for criu's standard error: %w", err)
 	}
-	s.stderr = os.NewFile(uintptr(fd), "criu-stderr")
 	// Skip CRIU's configuration files, because a request cannot clear their options (leave-running, lazy-pages). The
 	// environment is replaced too, because it may name more files.
 	s.cmd = exec.Command(path, "--no-default-config", "swrk", "3")
@@ -197,11 +194,10 @@ func onDoomedThread(steps []func() error) error {
 
 // connect creates the RPC socket and returns CRIU's end.
 func (s *swrk) connect() (theirs *os.File, err error) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	ours, theirs, err := osfile.SocketPair(unix.SOCK_SEQPACKET, "criu")
 	if err != nil {
 		return nil, err
 	}
-	ours, theirs := os.NewFile(uintptr(fds[0]), "criu"), os.NewFile(uintptr(fds[1]), "criu")
 	defer ours.Close()
 	conn, err := net.FileConn(ours)
 	if err != nil {
@@ -218,9 +214,7 @@ func (s *swrk) release() {
 		if s.conn != nil {
 			s.conn.Close()
 		}
-		for _, c := range s.beside {
-			c.Close()
-		}
+		osfile.CloseAll(s.beside)
 		for _, f := range []*os.File{s.stderr, s.images} {
 			if f != nil {
 				f.Close()
@@ -256,7 +250,7 @@ func (s *swrk) lost(err error) error {
 // answer answers a notification. An abort must be sent as false, because parts of CRIU treat a closed socket as "go
 // on".
 func (s *swrk) answer(ok bool) error {
-	return s.send(&rpc.CriuReq{Type: rpc.CriuReqType_NOTIFY.Enum(), NotifySuccess: ptr(ok)})
+	return s.send(&rpc.CriuReq{Type: rpc.CriuReqType_NOTIFY.Enum(), NotifySuccess: new(ok)})
 }
 
 // receive waits for the next message until ctx is done. It fails with engine.ErrLost when CRIU has ended.
@@ -397,6 +391,3 @@ func (s *swrk) kill() {
 	<-s.gone
 	s.release()
 }
-
-// ptr returns a pointer to v, for the optional fields of CRIU's messages.
-func ptr[T any](v T) *T { return &v }

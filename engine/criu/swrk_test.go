@@ -191,8 +191,8 @@ func TestAProgramThatIsNotCRIUCouldNotBeAskedForItsVersion(t *testing.T) {
 // criuOfVersion returns the path of a program that answers only the question for its version.
 func criuOfVersion(t *testing.T, major, minor, sublevel int32) string {
 	t.Helper()
-	resp := &rpc.CriuResp{Type: rpc.CriuReqType_VERSION.Enum(), Success: ptr(true), Version: &rpc.CriuVersion{
-		MajorNumber: ptr(major), MinorNumber: ptr(minor), Sublevel: ptr(sublevel),
+	resp := &rpc.CriuResp{Type: rpc.CriuReqType_VERSION.Enum(), Success: new(true), Version: &rpc.CriuVersion{
+		MajorNumber: new(major), MinorNumber: new(minor), Sublevel: new(sublevel),
 	}}
 	b, err := resp.MarshalVT()
 	if err != nil {

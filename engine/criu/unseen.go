@@ -16,6 +16,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -79,7 +80,7 @@ func (e *Engine) newUnseen(req engine.DumpRequest) *unseen {
 	u := &unseen{tree: req.Tree, ownFilter: filters == 1 && req.Options.NoRing, spaces: map[int]*unseenSpace{}}
 	if filters > 0 && !u.ownFilter {
 		var err error
-		if u.late, err = e.newLateStandIn(inDir(req.Images, ".")); err != nil {
+		if u.late, err = e.newLateStandIn(osfile.Path(req.Images, ".")); err != nil {
 			e.log.Info("cannot hide memory from CRIU: the tree has a seccomp filter", "pid", req.Tree.Pid, "reason", err)
 			return nil
 		}
@@ -205,7 +206,7 @@ func (a scanArg) forDump() bool {
 // space returns the unseenSpace of the process that pagemap belongs to. The first call for a process starts the scan of
 // its hidden pages. told is the set of page categories that CRIU requested, so the kernel supports them.
 func (u *unseen) space(pagemap *os.File, told uint64) (*unseenSpace, error) {
-	link, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", pagemap.Fd()))
+	link, err := os.Readlink(osfile.Path(pagemap))
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/osfile"
 )
 
 func probeSaysWhatTheEngineIs(b *bench) {
@@ -124,11 +125,10 @@ func dumpClosedTCP(b *bench) {
 
 // socketPair returns the two ends of a connected stream socket. They are closed when the test ends.
 func (b *bench) socketPair() (server, client *os.File) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	server, client, err := osfile.SocketPair(unix.SOCK_STREAM, "pages")
 	if err != nil {
 		b.Fatal(err)
 	}
-	server, client = os.NewFile(uintptr(fds[0]), "server"), os.NewFile(uintptr(fds[1]), "client")
 	b.Cleanup(func() { server.Close(); client.Close() })
 	return server, client
 }
@@ -264,16 +264,7 @@ func dumpNonsense(b *bench) {
 
 func dumpLost(b *bench) {
 	h := b.dump(migration.Dead)
-	b.g.LoseEngine(b, h)
-	select {
-	case <-h.Lost():
-	case <-time.After(patience):
-		b.Fatal("Lost is not closed")
-	}
-	b.wantStill()
-	if _, err := h.Commit(b.ctx()); !errors.Is(err, engine.ErrLost) {
-		b.Errorf("commit: %v", err)
-	}
+	b.loseEngine(h)
 	b.wantStill()
 	b.abort(h)
 	b.wantRunning()

@@ -2,6 +2,7 @@ package enginetest
 
 import (
 	"context"
+	"errors"
 	"os"
 	"testing"
 	"time"
@@ -243,4 +244,19 @@ func (a *assemble) Close() error {
 	w := a.w
 	a.w = nil
 	return w.Close()
+}
+
+// loseEngine kills the engine of a hold, and checks that the tree stands still and the hold cannot be committed.
+func (b *bench) loseEngine(h engine.Hold) {
+	b.Helper()
+	b.g.LoseEngine(b, h)
+	select {
+	case <-h.Lost():
+	case <-time.After(patience):
+		b.Fatal("Lost is not closed")
+	}
+	b.wantStill()
+	if _, err := h.Commit(b.ctx()); !errors.Is(err, engine.ErrLost) {
+		b.Errorf("commit: %v", err)
+	}
 }

@@ -207,12 +207,7 @@ func lazyDumpAtFreeze(b *bench) {
 
 func lazyDumpLost(b *bench) {
 	h, _ := b.mustLazyDump(migration.Dead)
-	b.g.LoseEngine(b, h)
-	<-h.Lost()
-	b.wantStill()
-	if _, err := h.Commit(b.ctx()); !errors.Is(err, engine.ErrLost) {
-		b.Errorf("commit: %v", err)
-	}
+	b.loseEngine(h)
 	b.wantStill()
 	b.abort(h)
 	b.wantRunning()

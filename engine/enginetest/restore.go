@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"time"
 
 	"drover/engine"
 	"drover/internal/errs"
@@ -150,16 +149,7 @@ func restoreNonsense(b *bench) {
 func restoreLost(b *bench) {
 	b.dumpDead()
 	h := b.restore(migration.Running)
-	b.g.LoseEngine(b, h)
-	select {
-	case <-h.Lost():
-	case <-time.After(patience):
-		b.Fatal("Lost is not closed")
-	}
-	b.wantStill()
-	if _, err := h.Commit(b.ctx()); !errors.Is(err, engine.ErrLost) {
-		b.Errorf("commit: %v", err)
-	}
+	b.loseEngine(h)
 	b.abort(h)
 	b.wantGone()
 	b.commit(b.restore(migration.Running))

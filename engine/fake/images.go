@@ -13,6 +13,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
+	"drover/internal/osfile"
 )
 
 // Magic numbers of the images that image.Check looks at (criu/include/magic.h).
@@ -28,14 +29,10 @@ const (
 
 func (p *proc) space() image.Space { return image.Space{Kind: image.Process, ID: uint64(p.Pid)} }
 
-// dirOf returns a path to an open directory through its descriptor, which also works if another process opened it under
-// a different path.
-func dirOf(d *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", d.Fd()) }
-
 // writeMemory sends the memory to pages, or writes it into images. With a parent, pages unchanged since then become
 // holes.
 func (tr *tree) writeMemory(ctx context.Context, images, pages *os.File, parent string) (stats engine.Stats, err error) {
-	dir := dirOf(images)
+	dir := osfile.Path(images)
 	if parent != "" {
 		if err := os.Symlink(parent, filepath.Join(dir, "parent")); err != nil {
 			return stats, err
@@ -104,7 +101,7 @@ func (f *files) Close() error {
 
 // writeRest writes all images except the memory. Like CRIU, it writes the inventory last.
 func (tr *tree) writeRest(images *os.File) error {
-	dir := dirOf(images)
+	dir := osfile.Path(images)
 	var failed []error
 	var pstree [][]byte
 	for _, p := range tr.procs {

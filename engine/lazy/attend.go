@@ -5,6 +5,8 @@ import (
 	"math"
 	"os"
 
+	"drover/internal/osfile"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -18,7 +20,7 @@ func (p *pass) fillRunning(ctx context.Context, s *space) error {
 	buf := make([]byte, 64*msgSize)
 	hear := func() (heard bool) {
 		if uffd := s.descriptor(); uffd != nil {
-			_ = control(uffd, func(fd int) error { // if it is closed, the next chunk reports that
+			_ = osfile.Control(uffd, func(fd int) error { // if it is closed, the next chunk reports that
 				heard = p.f.handleEvents(s, fd, buf)
 				return nil
 			})
@@ -64,7 +66,7 @@ func (s *space) poll() (*os.File, error) {
 	if s.uffd == nil {
 		return nil, nil //nolint:nilnil // nothing is left to serve
 	}
-	err := control(s.uffd, func(fd int) error {
+	err := osfile.Control(s.uffd, func(fd int) error {
 		fd, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
 		if err == nil {
 			s.polled = os.NewFile(uintptr(fd), "userfaultfd")

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/internal/osfile"
 )
 
 // The tree discards and faults memory just as the last page is filled.
@@ -161,7 +162,7 @@ func runTree(t *testing.T, mode string, n int, progress func(uint64, uint64)) (o
 	mm = binary.LittleEndian.AppendUint32(mm, 0x57492820)
 	must(t, os.WriteFile(filepath.Join(images, "mm-1.img"), binary.LittleEndian.AppendUint32(mm, 0), 0o600))
 	var kills atomic.Int32
-	cmd := exec.Command(bin, within(dir, criuSocket), mode, fmt.Sprint(n))
+	cmd := exec.Command(bin, osfile.Path(dir, criuSocket), mode, fmt.Sprint(n))
 	cmd.Args[1] = filepath.Join(images, criuSocket)
 	kill := func() error { kills.Add(1); cmd.Process.Kill(); return nil }
 	f, err := Listen(images, Config{Memory: Known(made{n}), Kill: kill, Eager: true})

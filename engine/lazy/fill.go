@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +12,8 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/osfile"
+	"drover/internal/wait"
 )
 
 // eagerWorkers is the number of goroutines that fill a held tree. More do not help, because they share the page tables
@@ -119,12 +122,7 @@ func (f *Filler) idle() bool {
 
 // idleLocked is idle with f.mu held.
 func (f *Filler) idleLocked() bool {
-	for _, s := range f.spaces {
-		if !s.idle() {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(f.spaces, func(s *space) bool { return !s.idle() })
 }
 
 // finish tells the engine to close its userfaultfds and then closes the Filler's. Until then the Filler serves faults
@@ -175,7 +173,7 @@ type pass struct {
 // does not report how a child's copy of them differs from the parent's.
 func (p *pass) prepare(ctx context.Context) error {
 	for _, s := range p.f.list() {
-		apart, err := image.ForkAdvised(within(p.f.dir, "."), s.pid)
+		apart, err := image.ForkAdvised(osfile.Path(p.f.dir, "."), s.pid)
 		if err != nil {
 			return err
 		}
@@ -237,10 +235,8 @@ func (f *Filler) awaitRelease(ctx context.Context) error {
 		if err != nil || over {
 			return err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.On(ctx, changed); err != nil {
+			return err
 		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 )
 
 // The tests act as CRIU: they register their own memory as that of process 1 and let a Filler fill it.
@@ -104,7 +105,7 @@ func bedWith(t testing.TB, n int, memory func(*bed) Memory) *bed {
 	must(t, err)
 	t.Cleanup(func() { b.relay.Close() })
 	must(t, b.relay.Rebuilt())
-	b.criu, err = net.DialUnix("unix", nil, &net.UnixAddr{Net: "unix", Name: within(dir, criuSocket)})
+	b.criu, err = net.DialUnix("unix", nil, &net.UnixAddr{Net: "unix", Name: osfile.Path(dir, criuSocket)})
 	must(t, err)
 	t.Cleanup(func() { b.criu.Close() })
 	return b

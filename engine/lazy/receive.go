@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/fdpass"
+	"drover/internal/osfile"
 	"drover/internal/wait"
 )
 
@@ -42,7 +43,7 @@ func (f *Filler) serveEngine(c *net.UnixConn) error {
 	memory, err := f.config.Memory()
 	var spaces []*space
 	if err == nil {
-		spaces, err = readSpaces(within(f.dir, "."))
+		spaces, err = readSpaces(osfile.Path(f.dir, "."))
 	}
 	f.mu.Lock()
 	if f.err != nil || err != nil {
@@ -110,7 +111,7 @@ func (f *Filler) shareUffdsLocked() error {
 	for len(f.unheld) > 0 && f.engine != nil {
 		uffd := f.unheld[0].descriptor()
 		if uffd != nil { // else the process has ended
-			if err := control(uffd, func(fd int) error { return f.sendWithLocked([]int{fd}, packetHeld) }); err != nil {
+			if err := osfile.Control(uffd, func(fd int) error { return f.sendWithLocked([]int{fd}, packetHeld) }); err != nil {
 				return err
 			}
 		}
@@ -263,7 +264,7 @@ func receiveUffd(c *net.UnixConn) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if to, _ := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", fd)); to != "anon_inode:[userfaultfd]" {
+	if to, _ := os.Readlink(osfile.FDPath(fd)); to != "anon_inode:[userfaultfd]" {
 		unix.Close(fd)
 		return nil, errors.New("the descriptor is not a userfaultfd")
 	}

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -14,6 +13,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/fdpass"
+	"drover/internal/osfile"
 	"drover/internal/wait"
 )
 
@@ -67,7 +67,7 @@ type Relay struct {
 // kill must kill every process of the tree and return nil when none is left. If the Filler is lost while a released
 // tree needs it, kill is retried until it succeeds.
 func NewRelay(images *os.File, kill func() error) (*Relay, error) {
-	filler, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Net: "unixpacket", Name: within(images, Socket)})
+	filler, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Net: "unixpacket", Name: osfile.Path(images, Socket)})
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "no filler is listening in %s: %w", images.Name(), err)
 	}
@@ -257,7 +257,7 @@ func (r *Relay) Close() error {
 // socket paths. The caller removes the socket with removeIn.
 func listenIn(dir *os.File, name, network string) (*net.UnixListener, error) {
 	removeIn(dir, name)
-	path := within(dir, name)
+	path := osfile.Path(dir, name)
 	l, err := net.ListenUnix(network, &net.UnixAddr{Net: network, Name: path})
 	if err != nil {
 		return nil, err
@@ -275,24 +275,11 @@ func removeIn(dir *os.File, name string) {
 	_ = unix.Unlinkat(int(dir.Fd()), name, 0) // the directory may already be gone
 }
 
-func within(dir *os.File, name string) string {
-	return filepath.Join(fmt.Sprintf("/proc/self/fd/%d", dir.Fd()), name)
-}
-
 // fromRoot returns an error unless the peer is root.
 func fromRoot(c *net.UnixConn) error {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return err
+	peer, err := osfile.Peer(c)
+	if err == nil && peer.Uid != 0 {
+		return fs.ErrPermission
 	}
-	refused := fs.ErrPermission
-	if err := raw.Control(func(fd uintptr) {
-		cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-		if err == nil && cred.Uid == 0 {
-			refused = nil
-		}
-	}); err != nil {
-		return err
-	}
-	return refused
+	return err
 }

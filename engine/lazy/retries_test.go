@@ -5,6 +5,8 @@ import (
 	"math"
 	"testing"
 
+	"drover/internal/osfile"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -20,7 +22,7 @@ func TestAFillerThatWaitsForTheTreeDoesNotStandStill(t *testing.T) {
 	leave := s.attend() // nobody reads the event, so the kernel refuses every page
 	dropped := make(chan error, 1)
 	go func() { dropped <- unix.Madvise(b.mem[7*pageSize:], unix.MADV_DONTNEED) }()
-	must(t, control(s.descriptor(), func(fd int) error {
+	must(t, osfile.Control(s.descriptor(), func(fd int) error {
 		for {
 			if n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, -1); n > 0 || err != unix.EINTR {
 				return err

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
+	"drover/internal/osfile"
 	"drover/internal/wait"
 )
 
@@ -107,7 +108,7 @@ func (s *space) tryPut(m Memory, addr, end uint64) (done, zeros uint64, err erro
 		return 0, 0, errors.New("its userfaultfd was closed")
 	}
 	at := one.addr
-	err = control(uffd, func(fd int) error {
+	err = osfile.Control(uffd, func(fd int) error {
 		return each(m, s.pid, one.from, one.from+one.end-one.addr, func(r Run) error {
 			n, err := s.putRun(fd, r, at)
 			at += n

@@ -147,19 +147,6 @@ func unpolled(fd int) (*os.File, error) {
 	return file, nil
 }
 
-// control calls g with the file's descriptor and keeps the file open during the call.
-func control(file *os.File, g func(fd int) error) error {
-	raw, err := file.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var failed error
-	if err := raw.Control(func(fd uintptr) { failed = g(int(fd)) }); err != nil {
-		return err
-	}
-	return failed
-}
-
 func errMissing(addr uint64) error {
 	return fmt.Errorf("page %#x is missing from the copied memory", addr)
 }

@@ -13,6 +13,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 )
 
 // PreDumper is the part of engine.Engine that the soft-dirty tracker needs.
@@ -78,7 +79,7 @@ func (s *softDirty) preDump(ctx context.Context, dir string, sink *counting) (st
 		return stats, fmt.Errorf("open a round's directory: %w", err)
 	}
 	defer images.Close()
-	server, client, err := socketPair()
+	server, client, err := osfile.SocketPair(unix.SOCK_STREAM, "pages")
 	if err != nil {
 		return stats, fmt.Errorf("make a socket for a round's pages: %w", err)
 	}
@@ -133,12 +134,3 @@ func (c *counting) Run(addr uint64, _ uint32, data []byte) error {
 func (c *counting) Hole(uint64, uint32, uint64) error { return nil }
 
 func (c *counting) Close() error { return nil }
-
-// socketPair returns two connected stream sockets.
-func socketPair() (a, b *os.File, err error) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, nil, err
-	}
-	return os.NewFile(uintptr(fds[0]), "pages"), os.NewFile(uintptr(fds[1]), "pages"), nil
-}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 )
 
 // Kind says what sort of failure an error is. Kinds map to exit codes and HTTP status codes; a kind's number is its exit
@@ -103,6 +104,27 @@ func New(k Kind, format string, args ...any) *Error {
 		e.Err = silent{w}
 	}
 	return e
+}
+
+// Wrap says what failed, before the text of err. The result has err's kind, and is nil if err is.
+func Wrap(err error, format string, args ...any) error {
+	return WrapAs(KindOf(err), err, format, args...)
+}
+
+// WrapAs is Wrap with a kind that replaces err's.
+func WrapAs(k Kind, err error, format string, args ...any) error {
+	if err == nil {
+		return nil
+	}
+	return New(k, "%s: %w", fmt.Sprintf(format, args...), err)
+}
+
+// Except returns err, or nil if it is one of those that are harmless.
+func Except(err error, harmless ...error) error {
+	if slices.ContainsFunc(harmless, func(h error) bool { return errors.Is(err, h) }) {
+		return nil
+	}
+	return err
 }
 
 // silent keeps a cause for errors.Is without printing it a second time.

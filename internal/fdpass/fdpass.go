@@ -7,6 +7,8 @@ import (
 	"os"
 	"runtime"
 
+	"drover/internal/osfile"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -28,16 +30,10 @@ func SendFiles(c *net.UnixConn, data []byte, files ...*os.File) error {
 
 // TrySend is Send without waiting: it returns unix.EAGAIN if the socket's buffer is full.
 func TrySend(c *net.UnixConn, data []byte, fds ...int) error {
-	raw, err := c.SyscallConn()
-	if err != nil {
+	return osfile.Control(c, func(fd int) error {
+		_, err := unix.SendmsgN(fd, data, rights(fds), nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
 		return err
-	}
-	if closed := raw.Control(func(fd uintptr) {
-		_, err = unix.SendmsgN(int(fd), data, rights(fds), nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
-	}); closed != nil {
-		return closed
-	}
-	return err
+	})
 }
 
 func rights(fds []int) []byte {

@@ -3,13 +3,13 @@ package filelock
 import (
 	"errors"
 	"os"
-	"strconv"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/osfile"
 )
 
 // ErrIrregular means that a file was not opened because it is no regular one. A FIFO's other end or a device's driver
@@ -100,7 +100,7 @@ func (o *Opener) descriptors(id file, anew bool) []descriptor {
 
 func openAgain(held int) (int, error) {
 	const flags = unix.O_RDONLY | unix.O_NONBLOCK | unix.O_CLOEXEC
-	link := "/proc/self/fd/" + strconv.Itoa(held)
+	link := osfile.FDPath(held)
 	fd, err := unix.Open(link, flags|unix.O_NOATIME, 0)
 	if errors.Is(err, unix.EPERM) { // only for its owner, or with CAP_FOWNER
 		return unix.Open(link, flags, 0)

@@ -18,6 +18,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -181,17 +183,9 @@ func locked(cgroup string, flags int, f func() error) error {
 }
 
 func write(cgroup, value string) error {
-	f, err := os.OpenFile(filepath.Join(cgroup, "cgroup.freeze"), os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(value)
-	return errors.Join(err, f.Close())
+	return osfile.Set(filepath.Join(cgroup, "cgroup.freeze"), value)
 }
 
 func unlessGone(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) {
-		return nil
-	}
-	return err
+	return errs.Except(err, fs.ErrNotExist, unix.ENODEV)
 }

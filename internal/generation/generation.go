@@ -17,6 +17,7 @@ import (
 	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/rpc"
+	"drover/internal/wait"
 )
 
 const header = "Drover-Generation"
@@ -66,10 +67,8 @@ func Load(file string) (n uint64, err error) {
 
 // Save writes a generation to a file, durably.
 func Save(file string, n uint64) error {
-	if err := durable.Replace(file, []byte(strconv.FormatUint(n, 10)+"\n")); err != nil {
-		return errs.New(errs.Failed, "store the coordinators' generation: %w", err)
-	}
-	return nil
+	err := durable.Replace(file, []byte(strconv.FormatUint(n, 10)+"\n"))
+	return errs.WrapAs(errs.Failed, err, "store the coordinators' generation")
 }
 
 // Gate admits the coordinators of the newest generation.
@@ -136,10 +135,8 @@ func (g *Gate) Raise(ctx context.Context, n uint64) error {
 	}
 	g.mu.Unlock()
 	for _, c := range older {
-		select {
-		case <-c.done:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.On(ctx, c.done); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -44,7 +44,7 @@ func (id *Identity) Renewed(host, user *ssh.Certificate) (*Identity, error) {
 		return nil, errs.New(errs.Invalid, "renew identity %s: its host certificate is missing", id.Principal())
 	}
 	if err := next.Valid(); err != nil {
-		return nil, errs.New(errs.KindOf(err), "renew: %w", err)
+		return nil, errs.Wrap(err, "renew")
 	}
 	return next, nil
 }

@@ -2,6 +2,7 @@ package safety
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"drover/internal/migration"
@@ -207,10 +208,5 @@ func running(copies []Copy) (on []string) {
 }
 
 func whole(copies []Copy) bool {
-	for _, c := range copies {
-		if c.Whole {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(copies, func(c Copy) bool { return c.Whole })
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/osfile"
 )
 
 // PageSize is the size of a page, in bytes.
@@ -58,12 +59,11 @@ func Create(dir string, pages uint32) (*Pages, error) {
 	if err != nil {
 		return nil, err
 	}
-	fd, err := unix.MemfdCreate("drover-seals", unix.MFD_CLOEXEC)
+	table, err := osfile.InMemory("drover-seals")
 	if err != nil {
 		data.Close()
 		return nil, errs.New(errs.Failed, "make a table of seals: %w", err)
 	}
-	table := os.NewFile(uintptr(fd), "drover-seals")
 	p := &Pages{data: data, table: table, pages: pages}
 	err = table.Truncate(headSize + int64(pages)*rowSize)
 	if err == nil {

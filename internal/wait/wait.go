@@ -1,4 +1,4 @@
-// Package wait owns waiting where no event can be waited for: sleeping, polling and backing off. Start with Sleep.
+// Package wait owns waiting that a context can end: sleeping, polling, backing off and receiving. Start with Sleep.
 package wait
 
 import (
@@ -13,6 +13,16 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return true
 	case <-ctx.Done():
 		return false
+	}
+}
+
+// On waits for a value from c or for its closing. It returns ctx's error if that is done first.
+func On[T any](ctx context.Context, c <-chan T) error {
+	select {
+	case <-c:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 

@@ -58,7 +58,7 @@ func Span(from, to time.Time, zone *time.Location) (begins, ends time.Time) {
 	}
 	// The clocks go back, so there is one interval before the change and one after it.
 	c := changeNear(from, zone)
-	ends, again := earlier(to.Add(-c.before), c.at), later(from.Add(-c.after), c.at)
+	ends, again := Earlier(to.Add(-c.before), c.at), Later(from.Add(-c.after), c.at)
 	switch lastEnd := to.Add(-c.after); {
 	case ends.Equal(again):
 		return firstFrom, lastEnd
@@ -90,14 +90,16 @@ func offset(t time.Time, zone *time.Location) time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-func earlier(a, b time.Time) time.Time {
+// Earlier returns the earlier of two times.
+func Earlier(a, b time.Time) time.Time {
 	if a.Before(b) {
 		return a
 	}
 	return b
 }
 
-func later(a, b time.Time) time.Time {
+// Later returns the later of two times.
+func Later(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}

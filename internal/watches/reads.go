@@ -6,17 +6,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
 // Unread reports whether events wait in the inotify queue that a process has as that descriptor.
 func Unread(pid, number int) bool {
-	pidfd, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return false
-	}
-	defer unix.Close(pidfd)
-	fd, err := unix.PidfdGetfd(pidfd, number, 0)
+	fd, err := osfile.DuplicateFrom(pid, number)
 	if err != nil {
 		return false // it was closed meanwhile
 	}

@@ -152,8 +152,6 @@ func withAgent(f func(agent.ExtendedAgent) error) error {
 		return errs.New(errs.Unavailable, "reach the SSH agent: %w", err)
 	}
 	defer conn.Close()
-	if err := f(agent.NewClient(conn)); err != nil {
-		return errs.New(errs.Failed, "ask the SSH agent at %s: %w", path, err)
-	}
-	return nil
+	err = f(agent.NewClient(conn))
+	return errs.WrapAs(errs.Failed, err, "ask the SSH agent at %s", path)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"drover/internal/notify"
+	"drover/internal/wait"
 )
 
 // Network joins hosts by in-memory connections. Addresses have the form "name:port". As with TCP, a cut loses no data:
@@ -131,9 +132,7 @@ func (n *Network) From(host string) func(ctx context.Context, address string) (n
 				return c, err
 			}
 			n.mu.Unlock()
-			select {
-			case <-changed:
-			case <-ctx.Done():
+			if wait.On(ctx, changed) != nil {
 				return nil, fmt.Errorf("dial %s: %w", address, ctx.Err())
 			}
 		}

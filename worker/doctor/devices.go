@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -57,7 +58,7 @@ func (l *inspection) device(p *process, link, path, info string, st unix.Stat_t)
 // controlling terminal. A restore can open no other under that name.
 func isControlling(p *process, link string) bool {
 	number, _ := strconv.Atoi(filepath.Base(link))
-	fd, err := duplicate(p.pid, number)
+	fd, err := osfile.DuplicateFrom(p.pid, number)
 	if err != nil {
 		return true // closed meanwhile
 	}

@@ -54,28 +54,28 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 		l.inv.RSS += tmpfs.Used(w.Pid)
 	}
 	if err := l.needs(ctx); err != nil {
-		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the memory of workload %s: %w", name, err)
+		return workerapi.Inventory{}, errs.Wrap(err, "look at the memory of workload %s", name)
 	}
 	if err := l.contents(ctx, d.Digests); err != nil {
-		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "read the files of workload %s: %w", name, err)
+		return workerapi.Inventory{}, errs.Wrap(err, "read the files of workload %s", name)
 	}
 	if err := l.root(ctx, w); err != nil {
-		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the root of workload %s: %w", name, err)
+		return workerapi.Inventory{}, errs.Wrap(err, "look at the root of workload %s", name)
 	}
 	if err := l.manager(ctx, w); err != nil {
-		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look for the service manager of workload %s: %w", name, err)
+		return workerapi.Inventory{}, errs.Wrap(err, "look for the service manager of workload %s", name)
 	}
 	if err := l.settings(w); err != nil {
-		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the settings of workload %s: %w", name, err)
+		return workerapi.Inventory{}, errs.Wrap(err, "look at the settings of workload %s", name)
 	}
 	if err := l.network(w); err != nil {
-		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the network of workload %s: %w", name, err)
+		return workerapi.Inventory{}, errs.Wrap(err, "look at the network of workload %s", name)
 	}
 	if l.accounts(); l.container != nil {
 		l.asOnHost()
 	}
 	if err := l.volumes(ctx, w, all); err != nil {
-		return workerapi.Inventory{}, errs.New(errs.KindOf(err), "look at the volumes of workload %s: %w", name, err)
+		return workerapi.Inventory{}, errs.Wrap(err, "look at the volumes of workload %s", name)
 	}
 	return l.inv, nil
 }
@@ -119,7 +119,7 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	}
 	p, err := survey(ctx, inv, facts, all, d.Digests)
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "look whether %s can take workload %s: %w", facts.Name, inv.Workload, err)
+		return nil, errs.Wrap(err, "look whether %s can take workload %s", facts.Name, inv.Workload)
 	}
 	first, err := judgeContainer(ctx, inv, facts.Name)
 	first = append(first, judgeOwnNetwork(inv, facts.Name)...)

@@ -300,7 +300,7 @@ func weigh(ctx context.Context, spec workload.Spec) (map[string]int64, error) {
 			return nil
 		})
 		if err != nil {
-			return nil, errs.New(errs.KindOf(err), "add up volume %s: %w", v.Host, err)
+			return nil, errs.Wrap(err, "add up volume %s", v.Host)
 		}
 	}
 	return weights, nil

@@ -36,7 +36,7 @@ func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status,
 	kept := w.Spec.Found()
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
 		if found, err = l.findVolumes(ctx, w, here, func(use) bool { return false }); err != nil {
-			return nil, errs.New(errs.KindOf(err), "look for the directories of workload %s: %w", w.Name, err)
+			return nil, errs.Wrap(err, "look for the directories of workload %s", w.Name)
 		}
 	}
 	var all []workerapi.FoundVolume

@@ -24,7 +24,7 @@ func FindToCopy(ctx context.Context, w workload.Status, here []workload.Status) 
 	}
 	found, err := l.findVolumes(ctx, w, here, func(u use) bool { return !u.writes })
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "look for the directories of workload %s: %w", w.Name, err)
+		return nil, errs.Wrap(err, "look for the directories of workload %s", w.Name)
 	}
 	if found.Splits {
 		d := found.Doubts[0]

@@ -77,7 +77,7 @@ func (l *inspection) survey(ctx context.Context, t engine.Tree, epoch migration.
 		Workload: spec.Name, Host: facts.Name, Spec: spec, Epoch: epoch, Engine: facts.Engine, CPU: readCPU(), Format: compat.Format,
 	}
 	if err := l.run(ctx, t); err != nil {
-		return errs.New(errs.KindOf(err), "look at workload %s (pid %d): %w", spec.Name, t.Pid, err)
+		return errs.Wrap(err, "look at workload %s (pid %d)", spec.Name, t.Pid)
 	}
 	l.seen.caps = ownCapabilities()
 	return nil

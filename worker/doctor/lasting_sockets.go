@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -24,7 +25,7 @@ func (l *inspection) suspectInternet(s heldSocket, fd, family, protocol int, lis
 	switch {
 	case protocol == unix.IPPROTO_UDP && isCorked(fd):
 		l.suspect(corked, s.owner, func() bool {
-			again, err := duplicate(s.host, s.fd)
+			again, err := osfile.DuplicateFrom(s.host, s.fd)
 			if err != nil {
 				return false
 			}

@@ -1,12 +1,14 @@
 package doctor
 
 import (
+	"maps"
 	"os"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -39,9 +41,7 @@ func (l *inspection) lookAtOtherEnds() {
 			wanted[name] = ends.owner
 		}
 	}
-	for name, o := range l.peers {
-		wanted[name] = o
-	}
+	maps.Copy(wanted, l.peers)
 	if len(wanted) == 0 {
 		return
 	}
@@ -69,7 +69,7 @@ func (l *inspection) lookAtOtherEnds() {
 
 // otherIsClosed reports whether nobody has the end that the tree lacks, which saves looking through the host for it.
 func (e pipeEnds) otherIsClosed() bool {
-	fd, err := duplicate(e.host, e.fd)
+	fd, err := osfile.DuplicateFrom(e.host, e.fd)
 	if err != nil {
 		return false
 	}

@@ -11,13 +11,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/internal/filelock"
+	"drover/internal/osfile"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
@@ -188,7 +188,7 @@ func lookAtFile(o *filelock.Opener, f *os.File, want workerapi.File) (have worke
 			have.Unread = st.Size // it may not have to be read at all
 		}
 		if want.BuildID != "" {
-			have.BuildID = readBuildID(o, "/proc/self/fd/"+strconv.Itoa(int(f.Fd())))
+			have.BuildID = readBuildID(o, osfile.Path(f))
 		}
 	}
 	return have

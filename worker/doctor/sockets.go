@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"path"
@@ -16,6 +17,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/proc"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network"
@@ -42,9 +44,7 @@ var (
 // in any network namespace.
 func (l *inspection) lookAtSockets(ctx context.Context) error {
 	names := make([]string, 0, len(l.sockets))
-	for name := range l.sockets {
-		names = append(names, name)
-	}
+	names = slices.AppendSeq(names, maps.Keys(l.sockets))
 	slices.Sort(names)
 	for _, name := range names {
 		if err := ctx.Err(); err != nil {
@@ -58,7 +58,7 @@ func (l *inspection) lookAtSockets(ctx context.Context) error {
 }
 
 func (l *inspection) socket(ctx context.Context, name string, s heldSocket) error {
-	fd, err := duplicate(s.host, s.fd)
+	fd, err := osfile.DuplicateFrom(s.host, s.fd)
 	if errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF) {
 		return nil // closed meanwhile
 	}
@@ -93,16 +93,6 @@ func (l *inspection) socket(ctx context.Context, name string, s heldSocket) erro
 		l.seen.families = append(l.seen.families, s.owner)
 	}
 	return nil
-}
-
-// duplicate takes a duplicate of another process's descriptor. It is closed on exec.
-func duplicate(pid, fd int) (int, error) {
-	p, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return -1, err
-	}
-	defer unix.Close(p)
-	return unix.PidfdGetfd(p, fd, 0)
 }
 
 // internet notes a connection or a port.
@@ -181,7 +171,7 @@ func inRootOf(pid int, name string) string {
 		return name
 	}
 	defer unix.Close(fd)
-	if to, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(fd)); err == nil {
+	if to, err := os.Readlink(osfile.FDPath(fd)); err == nil {
 		return to
 	}
 	return name

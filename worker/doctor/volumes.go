@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -91,7 +92,7 @@ func measureVolumes(ctx context.Context, all []volumeFacts) error {
 		}
 		var err error
 		if all[i].content, err = measure(ctx, mounts.Resolve(all[i].dir)); err != nil {
-			return errs.New(errs.KindOf(err), "look at what is in %s: %w", all[i].dir, err)
+			return errs.Wrap(err, "look at what is in %s", all[i].dir)
 		}
 	}
 	return nil
@@ -110,12 +111,7 @@ func neighbours(name, dir string, here []workload.Status, m mounts.Table) (names
 
 // isVolume reports whether a path is the directory of one of the workload's volumes.
 func isVolume(spec workload.Spec, path string) bool {
-	for _, v := range spec.Volumes {
-		if mounts.Resolve(v.Host) == path {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(spec.Volumes, func(v workload.Volume) bool { return mounts.Resolve(v.Host) == path })
 }
 
 // extent is how much is in a directory.
@@ -177,8 +173,5 @@ func (e *extent) count(ctx context.Context, dir string, isTop bool) (below []str
 
 // ignoreGone returns no error for a directory that is not there, or is none.
 func ignoreGone(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
-		return nil
-	}
-	return err
+	return errs.Except(err, fs.ErrNotExist, unix.ENOTDIR)
 }

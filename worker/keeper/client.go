@@ -15,6 +15,7 @@ import (
 	"drover/engine"
 	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 )
 
 // Client is the worker's handle on one keeper, and an engine.Engine whose CRIU runs in that keeper. Each call opens a
@@ -81,7 +82,7 @@ func (c *Client) connect(ctx context.Context) (conn *net.UnixConn, format int, e
 	_ = conn.SetReadDeadline(end)
 	var g greeting
 	files, err := receive(conn, &g)
-	closeAll(files)
+	osfile.CloseAll(files)
 	if err == nil && g.Version != version {
 		err = errs.New(errs.Unavailable, "the keeper of %s speaks version %d, this worker %d", g.Workload, g.Version, version).
 			WithNext("run the worker it was started by to move or stop the tree")
@@ -129,7 +130,7 @@ func (c *Client) callAsking(ctx context.Context, op string, body any, files []*o
 	for {
 		var a answer
 		got, err := receive(conn, &a)
-		closeAll(got)
+		osfile.CloseAll(got)
 		if err == nil && a.Asks {
 			answered(nil)
 			answered = answering(ctx, conn, asked, a.Early)

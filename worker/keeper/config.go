@@ -70,8 +70,6 @@ func readJSON(path string, v any) error {
 	if len(b) > 1<<20 {
 		return errors.New(path + " is larger than 1 MiB")
 	}
-	if err := json.Unmarshal(b, v); err != nil {
-		return errs.New(errs.Failed, "read %s: %w", path, err)
-	}
-	return nil
+	err = json.Unmarshal(b, v)
+	return errs.WrapAs(errs.Failed, err, "read %s", path)
 }

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -102,9 +103,7 @@ func StartFiller(ctx context.Context, dir Dir, images, group string, memory lazy
 		return nil, err
 	}
 	defer held.Close()
-	if binary == "" {
-		binary = "/proc/self/exe"
-	}
+	binary = cmp.Or(binary, "/proc/self/exe")
 	cmd := exec.Command(binary, "keeper", "fill", strconv.FormatBool(eager), strconv.FormatBool(memory.Spilled != nil), string(dir), images, group)
 	cmd.Args[0] = "drover"
 	cmd.Env = []string{}

@@ -6,6 +6,8 @@ import (
 	"os"
 	"testing"
 
+	"drover/internal/osfile"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -37,7 +39,7 @@ func FuzzReceive(f *testing.F) {
 		}
 		var r request
 		files, err := receive(ends[1], &r)
-		closeAll(files)
+		osfile.CloseAll(files)
 		if err == nil && !json.Valid(packet) {
 			t.Errorf("%q was taken", packet)
 		}

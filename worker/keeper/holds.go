@@ -9,6 +9,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/wait"
 )
 
@@ -108,7 +109,7 @@ func (k *keeper) abortOnWorkerExit(cl *call, h engine.Hold) {
 	ended := k.ended
 	k.mu.Unlock()
 	worker := -1 // already exited
-	cred, err := otherEnd(cl.conn)
+	cred, err := osfile.Peer(cl.conn)
 	if err == nil {
 		worker, err = unix.PidfdOpen(int(cred.Pid), 0)
 	}

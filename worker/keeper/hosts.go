@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -30,19 +31,14 @@ func nameHost(s workload.Spec) error {
 	if err == nil {
 		err = unix.Mount(hostsFile, at, "", unix.MS_BIND, "")
 	}
-	if err != nil {
-		return errs.New(errs.Failed, "give the tree an %s of its own: %w", at, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, err, "give the tree an %s of its own", at)
 }
 
 // withHost adds the workload's name to a hosts file, with its own address or else 127.0.1.1, as Debian does for hosts
 // without a fixed address.
 func withHost(hosts []byte, s workload.Spec) []byte {
 	address, _, _ := strings.Cut(s.Address, "/")
-	if address == "" {
-		address = "127.0.1.1"
-	}
+	address = cmp.Or(address, "127.0.1.1")
 	if len(hosts) > 0 && hosts[len(hosts)-1] != '\n' {
 		hosts = append(hosts, '\n')
 	}

@@ -9,6 +9,7 @@ import (
 	"drover/engine"
 	"drover/internal/compat/compattest"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 )
 
 func TestTheFirstReleasesKeepersKnowWhatTheyAreAsked(t *testing.T) {
@@ -37,7 +38,7 @@ func olderKeeper(t *testing.T) (c *Client, asked <-chan string) {
 			return
 		}
 		files, err := receive(conn, &r)
-		closeAll(files)
+		osfile.CloseAll(files)
 		if err == nil {
 			bodies <- string(r.Body)
 			_ = send(conn, answer{}) // who does not get it says so

@@ -195,12 +195,6 @@ func receive(c *net.UnixConn, v any) ([]*os.File, error) {
 	return files, nil
 }
 
-func closeAll(files []*os.File) {
-	for _, f := range files {
-		f.Close()
-	}
-}
-
 // dumpRequest is the serialisable part of engine.DumpRequest.
 type dumpRequest struct {
 	Tree       engine.Tree          `json:"tree"`

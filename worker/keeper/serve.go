@@ -3,18 +3,16 @@ package keeper
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"log/slog"
 	"net"
 	"os"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"drover/engine"
 	"drover/internal/compat"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -71,7 +69,7 @@ func (k *keeper) answer(c *net.UnixConn) {
 	}
 	var r request
 	files, err := receive(c, &r)
-	defer closeAll(files)
+	defer osfile.CloseAll(files)
 	if err != nil {
 		return
 	}
@@ -95,18 +93,8 @@ func (k *keeper) answer(c *net.UnixConn) {
 
 // fromRoot reports whether the peer is root. This backs up the modes of the socket and its directory.
 func fromRoot(c *net.UnixConn) bool {
-	cred, err := otherEnd(c)
+	cred, err := osfile.Peer(c)
 	return err == nil && cred.Uid == 0
-}
-
-// otherEnd returns the peer's credentials.
-func otherEnd(c *net.UnixConn) (cred *unix.Ucred, err error) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	failed := raw.Control(func(fd uintptr) { cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	return cred, errors.Join(failed, err)
 }
 
 // call is one call in progress: its context ends when the worker cancels it, not when the worker goes away.
@@ -130,7 +118,7 @@ func (cl *call) listen() {
 	for {
 		var r request
 		files, err := receive(cl.conn, &r)
-		closeAll(files)
+		osfile.CloseAll(files)
 		switch {
 		case err != nil:
 			return

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -124,9 +125,7 @@ func tmpHint(path string) string {
 }
 
 func enterDir(dir string) error {
-	if dir == "" {
-		dir = "/"
-	}
+	dir = cmp.Or(dir, "/")
 	if err := os.Chdir(dir); err != nil {
 		return errs.New(errs.NotFound, "working directory %s cannot be entered: %w", dir, errors.Unwrap(err)).WithNext("the directory must exist inside the root%s", tmpHint(dir))
 	}

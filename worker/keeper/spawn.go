@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -36,11 +37,9 @@ func Spawn(ctx context.Context, dir Dir, c Config, binary string) (*Client, erro
 	if err := writeJSON(dir.config(), c); err != nil {
 		return nil, err
 	}
-	if binary == "" {
-		binary = "/proc/self/exe"
-	}
+	binary = cmp.Or(binary, "/proc/self/exe")
 	if err := begin(ctx, dir, c, binary); err != nil {
-		return nil, errs.New(errs.KindOf(err), "start the keeper of %s: %w", c.Workload, err)
+		return nil, errs.Wrap(err, "start the keeper of %s", c.Workload)
 	}
 	return client, nil
 }

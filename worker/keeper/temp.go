@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
+	"drover/internal/osfile"
 )
 
 // tempRoot matches, in CRIU's log, the directory in which it builds a tree's mounts (criu/mount.c).
@@ -121,9 +122,9 @@ func (h *sweptHold) Abort(ctx context.Context) error {
 
 // swept wraps a restore's hold in a sweptHold. It duplicates images, which the caller still owns.
 func swept(h engine.Hold, images *os.File, log *slog.Logger) (engine.Hold, error) {
-	fd, err := unix.FcntlInt(images.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	kept, err := osfile.Duplicate(images)
 	if err != nil {
 		return nil, err
 	}
-	return &sweptHold{Hold: h, images: os.NewFile(uintptr(fd), images.Name()), log: log}, nil
+	return &sweptHold{Hold: h, images: kept, log: log}, nil
 }

@@ -24,17 +24,12 @@ func (c *Client) noteDump(images string) error {
 	if err == nil {
 		err = errors.Join(c.forgetDump(), os.Symlink(images, c.Dir.dump()))
 	}
-	if err != nil {
-		return errs.New(errs.Failed, "record the path of the dump's images: %w", err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, err, "record the path of the dump's images")
 }
 
 func (c *Client) forgetDump() error {
-	if err := os.Remove(c.Dir.dump()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return errs.New(errs.Failed, "remove the recorded path of the dump's images: %w", err)
-	}
-	return nil
+	err := errs.Except(os.Remove(c.Dir.dump()), fs.ErrNotExist)
+	return errs.WrapAs(errs.Failed, err, "remove the recorded path of the dump's images")
 }
 
 // Dumped reports whether a dump has been started and not yet forgotten.

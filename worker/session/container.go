@@ -56,10 +56,7 @@ func (s *source) aboutContainer(ctx context.Context, about byte, talk func(tree.
 			err = talk(c, conn)
 		}
 	}
-	if err != nil {
-		return errs.New(errs.KindOf(err), "prepare %s for the container: %w", s.req.Target.Host, err)
-	}
-	return nil
+	return errs.Wrap(err, "prepare %s for the container", s.req.Target.Host)
 }
 
 // answerContainer serves a request made by aboutContainer.

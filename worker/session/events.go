@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"drover/internal/notify"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )
@@ -69,10 +70,8 @@ func (s *session) watch(ctx context.Context, n uint64, f func(workerapi.Event) e
 		if over {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.On(ctx, changed); err != nil {
+			return err
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"drover/engine/lazy"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/wait"
 	"drover/transfer"
 	workerapi "drover/worker/api"
@@ -36,11 +37,11 @@ func (t *target) beginFill(ctx context.Context, store *transfer.Store) (*memory,
 	case err != nil:
 		return nil, err
 	}
-	fd, err := unix.MemfdCreate("drover-index", unix.MFD_CLOEXEC)
+	file, err := osfile.InMemory("drover-index")
 	if err != nil {
 		return nil, errs.New(errs.Failed, "make a file for the memory's index: %w", err)
 	}
-	m := &memory{index: lazy.Index{}, file: os.NewFile(uintptr(fd), "drover-index")}
+	m := &memory{index: lazy.Index{}, file: file}
 	soon := time.Duration(float64(t.req.Inventory.RSS)/t.host.fillRate()*float64(time.Second)) <= fillSoon
 	m.eager = t.req.Options.Fill == workerapi.FillHeld || t.req.Options.Fill == "" && soon && t.lean == nil
 	files := lazy.Files{Index: m.file}
@@ -75,10 +76,8 @@ func (m *memory) add(pid, addr uint64, c transfer.Content) {
 
 // seal writes the index for the filler.
 func (m *memory) seal() error {
-	if err := lazy.WriteIndex(m.file, m.index); err != nil {
-		return errs.New(errs.Failed, "write the memory's index: %w", err)
-	}
-	return nil
+	err := lazy.WriteIndex(m.file, m.index)
+	return errs.WrapAs(errs.Failed, err, "write the memory's index")
 }
 
 // Intervals for polling the filler while the tree is held and while it runs.

@@ -219,7 +219,7 @@ func resumeSource(ctx context.Context, s *session, sourceTree tree.SourceTree, p
 func (s *source) resume(ctx context.Context, p *rules.Past, program rules.Program) error {
 	if p.Throttled != nil { // so only throttle pulses froze it; it is returned below
 		if err := s.tree.Unthrottle(p.Throttled.Before); err != nil {
-			return errs.New(errs.KindOf(err), "remove the tree's throttle: %w", err)
+			return errs.Wrap(err, "remove the tree's throttle")
 		}
 		p.Throttled = nil
 	}

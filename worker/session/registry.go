@@ -221,7 +221,7 @@ func (r *Registry) enter(req workerapi.OpenRequest) (s *session, isNew bool, err
 		}
 	}
 	if err := rules.MayOpen(req, r.cfg.Boot, r.epochs[req.Spec.Name], busy); err != nil {
-		return nil, false, errs.New(errs.KindOf(err), "%s: %w", r.cfg.Host, err)
+		return nil, false, errs.Wrap(err, "%s", r.cfg.Host)
 	}
 	s = newSession(r, req)
 	r.addLocked(s)

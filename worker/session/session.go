@@ -8,6 +8,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/session/rules"
 )
@@ -195,12 +196,7 @@ func (s *session) ready(ctx context.Context) error {
 	if not != nil {
 		return not
 	}
-	select {
-	case <-s.opened:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return wait.On(ctx, s.opened)
 }
 
 // noteContact records the time of a coordinator's call.

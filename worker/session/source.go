@@ -77,7 +77,7 @@ func newSource(s *session) *source {
 // lend borrows the tree.
 func (s *source) lend(ctx context.Context) (err error) {
 	if s.tree, err = s.host.cfg.Trees.Lend(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration); err != nil {
-		return errs.New(errs.KindOf(err), "acquire the tree for the migration: %w", err)
+		return errs.Wrap(err, "acquire the tree for the migration")
 	}
 	if l, ok := s.tree.(tree.Extensible); ok {
 		return l.AddFound(ctx, s.req.Spec.Found())
@@ -93,13 +93,13 @@ func (s *source) connect(ctx context.Context) error {
 	}
 	var err error
 	if s.tracker, err = s.host.cfg.Tracker(ctx, s.req.Options.Tracker, s.tree, rounds); err != nil {
-		return errs.New(errs.KindOf(err), "track dirty pages: %w", err)
+		return errs.Wrap(err, "track dirty pages")
 	}
 	if s.out, err = s.newOutgoing(ctx, s.host.ctx); err != nil {
 		return err
 	}
 	if err := s.out.announceShared(track.FindShared(s.tree.Tree()).Pieces()); err != nil {
-		return errs.New(errs.KindOf(err), "send the list of shared memory: %w", err)
+		return errs.Wrap(err, "send the list of shared memory")
 	}
 	own := max(0, s.req.Options.Resolved().Bandwidth)
 	s.host.bandwidth.join(s.req.Migration, own, s.setLimit)
@@ -222,10 +222,7 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 	default:
 		return errs.New(errs.Failed, "a source cannot %s", op)
 	}
-	if err != nil {
-		return errs.New(errs.KindOf(err), "%s: %w", doing[op], err)
-	}
-	return nil
+	return errs.Wrap(err, "%s", doing[op])
 }
 
 // doing describes ops in error messages.
@@ -312,10 +309,7 @@ func (s *source) stage(ctx context.Context) error {
 }
 
 func (s *source) sendingRest(err error) error {
-	if err != nil {
-		return errs.New(errs.KindOf(err), "send the rest of %s: %w", s.req.Spec.Name, err)
-	}
-	return nil
+	return errs.Wrap(err, "send the rest of %s", s.req.Spec.Name)
 }
 
 // finish ends the stream and waits until the target confirms that it has everything.
@@ -328,7 +322,7 @@ func (s *source) finish(ctx context.Context) error {
 	s.finishing.Store(true)
 	digest, err := s.out.finish(ctx, sourceStatus{FrozenFor: time.Since(at), RanFor: at.Sub(s.told)})
 	if err != nil {
-		return errs.New(errs.KindOf(err), "stage %s on %s: %w", s.req.Spec.Name, s.req.Target.Host, err)
+		return errs.Wrap(err, "stage %s on %s", s.req.Spec.Name, s.req.Target.Host)
 	}
 	s.update(func(*rules.Session) { s.digest = digest })
 	return nil

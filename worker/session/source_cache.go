@@ -80,7 +80,7 @@ func (c *caching) read(ctx context.Context, dir string, sourceTree tree.SourceTr
 	}
 	memory, err := sourceTree.Memory()
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "open the tree's memory: %w", err)
+		return nil, errs.Wrap(err, "open the tree's memory")
 	}
 	defer memory.Close()
 	k, err := transfer.NewKeeping(uint32(min(all, transfer.MostKept)), transfer.Room{More: func(slots uint32) error { return c.entry.Grow(int64(slots) * image.PageSize) }})

@@ -32,7 +32,7 @@ func (s *source) catchUp(ctx context.Context) error {
 			err = s.out.drop(stats.Gone)
 		}
 		if err != nil {
-			return errs.New(errs.KindOf(err), "copy the last changes: %w", err)
+			return errs.Wrap(err, "copy the last changes")
 		}
 		cost, err := s.out.EndRound(inTime)
 		if err != nil {

@@ -58,7 +58,7 @@ func (s *source) carryEarly(ctx context.Context, frozen time.Time) error {
 		return nil
 	}
 	if _, err := s.carry(ctx, mirror.Look{When: mirror.Still, Since: frozen}); err != nil {
-		return errs.New(errs.KindOf(err), "carry files: %w", err)
+		return errs.Wrap(err, "carry files")
 	}
 	s.still = mirror.Again
 	return nil

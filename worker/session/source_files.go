@@ -8,6 +8,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/wait"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
@@ -60,10 +61,8 @@ func (s *source) lendDigests(need int64) int64 {
 // carry sends what has changed in the tree's files.
 func (s *source) carry(ctx context.Context, look mirror.Look) (cutover.Files, error) {
 	if s.asked != nil {
-		select {
-		case <-s.asked:
-		case <-ctx.Done():
-			return cutover.Files{}, ctx.Err()
+		if err := wait.On(ctx, s.asked); err != nil {
+			return cutover.Files{}, err
 		}
 	}
 	m, ok := s.mirrored()

@@ -55,7 +55,7 @@ func (s *source) sendMemory(ctx context.Context) error {
 	}
 	memory, err := s.tree.Memory()
 	if err != nil {
-		return errs.New(errs.KindOf(err), "open the tree's memory: %w", err)
+		return errs.Wrap(err, "open the tree's memory")
 	}
 	defer memory.Close()
 	begun := time.Now()
@@ -64,7 +64,7 @@ func (s *source) sendMemory(ctx context.Context) error {
 	for _, sp := range spaces {
 		p := spaceSender{buf: buf, out: s.out, space: sp, changes: s.changed, read: func(addr uint64, buf []byte) error { return memory.Read(sp, addr, buf) }}
 		if err := p.send(ctx, path); err != nil {
-			return errs.New(errs.KindOf(err), "send the memory of %s: %w", sp, err)
+			return errs.Wrap(err, "send the memory of %s", sp)
 		}
 	}
 	s.log.Info("memory of the frozen tree mapped", "took", time.Since(begun))
@@ -85,7 +85,7 @@ func (s *source) sendChanges(ctx context.Context) error {
 		s.spent(what, time.Since(begun))
 	}()
 	if err := s.changed.HandOver(ctx, s.out.offer); err != nil {
-		return errs.New(errs.KindOf(err), "send what has changed: %w", err)
+		return errs.Wrap(err, "send what has changed")
 	}
 	st := s.changed.Stats()
 	shared := s.changed.Shared()

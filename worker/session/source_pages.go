@@ -74,7 +74,7 @@ func (s *source) round(ctx context.Context) error {
 	}
 	reported()
 	if err != nil {
-		return errs.New(errs.KindOf(err), "round %d of %s: %w", n, s.req.Spec.Name, err)
+		return errs.Wrap(err, "round %d of %s", n, s.req.Spec.Name)
 	}
 	if was := s.progress().Tracker; stats.Fallback != "" && (was != s.tracker.Name() || n == 1) {
 		s.publish(stats.Fallback, func(st *workerapi.SessionState) { st.Progress.Tracker = s.tracker.Name() })
@@ -284,7 +284,7 @@ func (s *source) openImages() (*os.File, error) {
 // sendRest sends what remains after the dump: the last file changes, CRIU's images and, after a lazy dump, the memory.
 func (s *source) sendRest(ctx context.Context) error {
 	if _, err := s.carry(ctx, mirror.Look{When: s.still, Last: true, Since: s.snapshot().FrozenAt}); err != nil {
-		return errs.New(errs.KindOf(err), "carry files: %w", err)
+		return errs.Wrap(err, "carry files")
 	}
 	path := filepath.Join(s.dir, "dump")
 	entries, err := os.ReadDir(path)
@@ -302,7 +302,7 @@ func (s *source) sendRest(ctx context.Context) error {
 		err = s.out.imageFile(f)
 		f.Close()
 		if err != nil {
-			return errs.New(errs.KindOf(err), "send image %s: %w", e.Name(), err)
+			return errs.Wrap(err, "send image %s", e.Name())
 		}
 	}
 	if s.lazy() { // after the images, which the target needs to place shared memory

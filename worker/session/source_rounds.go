@@ -137,10 +137,8 @@ func (s *source) mayThrottle() (err error) {
 		s.publish("the tree cannot be slowed down: the softdirty tracker needs it unfrozen", func(*workerapi.SessionState) {})
 		return nil
 	}
-	if s.throttle, err = s.tree.Throttle(); err != nil {
-		return errs.New(errs.KindOf(err), "prepare to throttle %s: %w", s.req.Spec.Name, err)
-	}
-	return nil
+	s.throttle, err = s.tree.Throttle()
+	return errs.Wrap(err, "prepare to throttle %s", s.req.Spec.Name)
 }
 
 // setThrottle reduces the tree's CPU time by percent.
@@ -155,7 +153,7 @@ func (s *source) setThrottle(percent int) error {
 		s.slowed = true
 	}
 	if err := s.throttle.Set(percent); err != nil {
-		return errs.New(errs.KindOf(err), "throttle %s: %w", s.req.Spec.Name, err)
+		return errs.Wrap(err, "throttle %s", s.req.Spec.Name)
 	}
 	s.publish(fmt.Sprintf("taking %d %% of its time away: throttling the tree's CPU using %s", percent, s.throttle.How()), func(st *workerapi.SessionState) { st.Progress.Throttle = percent })
 	return nil
@@ -169,7 +167,7 @@ func (s *source) unthrottle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTimeout)
 	defer cancel()
 	if err := s.throttle.End(ctx); err != nil {
-		return errs.New(errs.KindOf(err), "remove the CPU throttle of %s: %w", s.req.Spec.Name, err)
+		return errs.Wrap(err, "remove the CPU throttle of %s", s.req.Spec.Name)
 	}
 	s.slowed = false
 	s.publishProgress(func(p *workerapi.Progress) { p.Throttle = 0 })

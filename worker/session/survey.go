@@ -3,16 +3,15 @@ package session
 import (
 	"context"
 
+	"drover/internal/wait"
 	workerapi "drover/worker/api"
 )
 
 // Survey lists this host's parts in migrations, without dry runs. It waits for sessions that are being opened.
 func (r *Registry) Survey(ctx context.Context) (all []workerapi.Part, err error) {
 	for _, s := range r.all() {
-		select {
-		case <-s.opened:
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := wait.On(ctx, s.opened); err != nil {
+			return nil, err
 		}
 		if req, st := s.req, s.state(); !req.DryRun {
 			all = append(all, workerapi.Part{

@@ -15,6 +15,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 	"drover/transfer"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/host/pace"
@@ -290,20 +291,16 @@ func (t *target) rebuild(ctx context.Context, complete <-chan struct{}) error {
 		return err
 	}
 	defer closeAll()
-	select {
-	case <-t.in.begun:
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := wait.On(ctx, t.in.begun); err != nil {
+		return err
 	}
 	given := t.in.shared.Inherit()
 	maps.Copy(given, inherit)
 	t.hold, err = t.reservation.Engine().Restore(ctx, engine.RestoreRequest{
 		Images: dir, Options: t.reservation.Options(), FinalState: t.final, Cgroup: t.reservation.Cgroup(), Inherit: given,
 		AtReady: func(ctx context.Context) (lazy bool, err error) {
-			select {
-			case <-complete:
-			case <-ctx.Done():
-				return false, ctx.Err()
+			if err := wait.On(ctx, complete); err != nil {
+				return false, err
 			}
 			if t.lazyMemory = t.in.fill != nil && t.in.fill.pages > 0; t.lazyMemory {
 				err = t.in.fill.seal()
@@ -311,10 +308,7 @@ func (t *target) rebuild(ctx context.Context, complete <-chan struct{}) error {
 			return t.lazyMemory, errors.Join(err, t.in.shared.Finish(t.reservation.Images()), image.MapReservations(t.reservation.Images()))
 		},
 	})
-	if err != nil {
-		return errs.New(errs.KindOf(err), "restore %s on %s: %w", t.req.Spec.Name, t.host.cfg.Host, err)
-	}
-	return nil
+	return errs.Wrap(err, "restore %s on %s", t.req.Spec.Name, t.host.cfg.Host)
 }
 
 // vouchFor waits until the held tree's memory allows a release.

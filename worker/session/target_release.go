@@ -25,7 +25,7 @@ func (t *target) settle(ctx context.Context, op rules.Op) error {
 		return t.letRun(ctx)
 	case rules.Accept:
 		if err := t.reservation.Accept(ctx, t.pid, rules.Brings(migration.Commit, t.req.Epoch), t.final == migration.Stopped); err != nil {
-			return errs.New(errs.KindOf(err), "accept the tree: %w", err)
+			return errs.Wrap(err, "accept the tree")
 		}
 	case rules.SeeAlive:
 		_, err := t.seeAlive(ctx)
@@ -55,7 +55,7 @@ func (t *target) settle(ctx context.Context, op rules.Op) error {
 // letRun lets the tree run, or leaves it stopped as asked.
 func (t *target) letRun(ctx context.Context) error {
 	if _, err := t.hold.Commit(ctx); err != nil {
-		return errs.New(errs.KindOf(err), "release the tree: %w", err)
+		return errs.Wrap(err, "release the tree")
 	}
 	t.decided()
 	t.cachePages(false)
@@ -106,9 +106,7 @@ func (t *target) probation(ctx context.Context) {
 	tick := time.NewTicker(lookAlive)
 	defer tick.Stop()
 	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if wait.On(ctx, tick.C) != nil {
 			return
 		}
 		t.mu.Lock()

@@ -37,7 +37,7 @@ func (s *source) supply(ctx context.Context) error {
 	}
 	w, err := s.wanted(ctx)
 	if err != nil {
-		return errs.New(errs.KindOf(err), "ask %s which files it lacks: %w", s.req.Target.Host, err)
+		return errs.Wrap(err, "ask %s which files it lacks", s.req.Target.Host)
 	}
 	for _, path := range w.Programs {
 		if !slices.ContainsFunc(s.req.Inventory.Files, func(f workerapi.File) bool { return f.Program && f.Path == path }) {

@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"time"
 
+	"drover/internal/osfile"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -32,11 +34,10 @@ type Injector struct {
 // Start runs cmd as an injector. cmd must call Serve on SocketFD. It needs its own session and cgroup, so that it is
 // not killed together with this process. The caller closes the Injector.
 func Start(cmd *exec.Cmd) (*Injector, error) {
-	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	ours, theirs, err := osfile.SocketPair(unix.SOCK_SEQPACKET, "injector")
 	if err != nil {
 		return nil, fmt.Errorf("create the injector's socket: %w", err)
 	}
-	ours, theirs := os.NewFile(uintptr(ends[0]), "injector"), os.NewFile(uintptr(ends[1]), "asker")
 	defer ours.Close()
 	defer theirs.Close()
 	conn, err := net.FileConn(ours)

@@ -1,9 +1,10 @@
 package files
 
 import (
-	"fmt"
 	"os"
 	"strconv"
+
+	"drover/internal/osfile"
 
 	"golang.org/x/sys/unix"
 )
@@ -43,4 +44,4 @@ func Duplicate(f *os.File) (*os.File, error) {
 }
 
 // Through returns a path to an open directory that stays valid if it is renamed.
-func Through(dir *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", dir.Fd()) }
+func Through(dir *os.File) string { return osfile.Path(dir) }

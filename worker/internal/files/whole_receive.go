@@ -41,13 +41,11 @@ func (r *Receiver) Receive(ctx context.Context, f tree.CarriedFile, data io.Read
 	}
 	root, err := d.openRoot()
 	if err != nil {
-		return errs.New(errs.KindOf(err), "open volume %d of workload %s: %w", f.Volume, r.Workload, err)
+		return errs.Wrap(err, "open volume %d of workload %s", f.Volume, r.Workload)
 	}
 	defer root.Close()
-	if err := receive(root, f, data); err != nil {
-		return errs.New(errs.Failed, "write carried file %s of workload %s: %w", f.Path, r.Workload, err)
-	}
-	return nil
+	err = receive(root, f, data)
+	return errs.WrapAs(errs.Failed, err, "write carried file %s of workload %s", f.Path, r.Workload)
 }
 
 func receive(root *os.Root, f tree.CarriedFile, data io.Reader) error {
@@ -208,11 +206,8 @@ func inParent(root *os.Root, path string, f func(dir int, name string) error) er
 
 type unixStat = syscall.Stat_t
 
-// The bits of st_mode that fs.FileMode has in other places.
-const (
-	typeBits  = syscall.S_IFMT
-	plainBits = 0o7777
-)
+// typeBits are the bits of st_mode that give a file's type.
+const typeBits = syscall.S_IFMT
 
 // permissions converts st_mode's permission bits to an fs.FileMode.
 func permissions(mode uint32) fs.FileMode {

@@ -2,7 +2,6 @@ package files
 
 import (
 	"context"
-	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -60,7 +59,7 @@ func (s *WholeSender) Pass(ctx context.Context, name string, list List, pids fun
 			err = c.volume(ctx, d.Number, root)
 		}
 		if err != nil {
-			return errs.New(errs.KindOf(err), "carry the files of workload %s in %s: %w", name, d.Host, err)
+			return errs.Wrap(err, "carry the files of workload %s in %s", name, d.Host)
 		}
 	}
 	return nil
@@ -221,10 +220,7 @@ func (zeros) Read(b []byte) (int, error) {
 
 // vanished ignores the errors caused by a file disappearing during the scan.
 func vanished(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) || errors.Is(err, filelock.ErrIrregular) {
-		return nil
-	}
-	return err
+	return errs.Except(err, fs.ErrNotExist, unix.ENOTDIR, unix.ELOOP, filelock.ErrIrregular)
 }
 
 func signed(st *unixStat, now time.Time) signature {

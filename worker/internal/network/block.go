@@ -40,7 +40,7 @@ func Mute(name string, senders []Sender) (blocked io.Closer, err error) {
 		return err
 	})
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "mute workloads on link %s: %w", name, err)
+		return nil, errs.Wrap(err, "mute workloads on link %s", name)
 	}
 	return blocked, nil
 }

@@ -147,10 +147,8 @@ func addLink(nsPath string, parent netlink.Link) error {
 // nameEth0 gives a fresh link its name; one that has it is left as it is.
 func nameEth0() error {
 	err := withLink(fresh, func(h *netlink.Handle, link netlink.Link) error {
-		if err := h.LinkSetName(link, eth0); err != nil {
-			return errs.New(errs.Failed, "name link %s %s: %w", fresh, eth0, err)
-		}
-		return nil
+		err := h.LinkSetName(link, eth0)
+		return errs.WrapAs(errs.Failed, err, "name link %s %s", fresh, eth0)
 	})
 	if errs.KindOf(err) == errs.NotFound {
 		return nil
@@ -204,10 +202,8 @@ func setGateway(address netip.Prefix, gateway netip.Addr) error {
 		if !address.Contains(gateway) {
 			route.Flags = int(netlink.FLAG_ONLINK)
 		}
-		if err := h.RouteReplace(route); err != nil {
-			return errs.New(errs.Failed, "set the default route to %s: %w", gateway, err)
-		}
-		return nil
+		err := h.RouteReplace(route)
+		return errs.WrapAs(errs.Failed, err, "set the default route to %s", gateway)
 	})
 }
 

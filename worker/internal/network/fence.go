@@ -108,6 +108,18 @@ func raise(nsPath string, addr netip.Addr, k kind) error {
 	return nil
 }
 
+// withTables runs f in a network namespace, like within, with a connection to its nftables.
+func withTables(nsPath string, f func(*nftables.Conn) error) error {
+	return within(nsPath, func() error {
+		c, done, err := nft.Open()
+		if err != nil {
+			return errs.New(errs.Failed, "open nftables: %w", err)
+		}
+		defer done()
+		return f(c)
+	})
+}
+
 // lacking reports whether err means an unsupported expression, for example because nft_reject_inet or nft_limit cannot
 // be loaded.
 func lacking(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) }
@@ -117,12 +129,7 @@ func Unfence(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return within(nsPath, func() error {
-		c, done, err := nft.Open()
-		if err != nil {
-			return errs.New(errs.Failed, "open nftables: %w", err)
-		}
-		defer done()
+	return withTables(nsPath, func(c *nftables.Conn) error {
 		limit, err := limitBefore(c, nsPath, addr)
 		if err != nil {
 			return err
@@ -132,10 +139,7 @@ func Unfence(ctx context.Context, nsPath string, addr netip.Addr) error {
 			c.AddTable(t) // so that deleting cannot fail
 			c.DelTable(t)
 		}
-		if err := c.Flush(); err != nil {
-			return errs.New(errs.Failed, "lift the fence around %s in %s: %w", addr, where(nsPath), err)
-		}
-		return nil
+		return errs.WrapAs(errs.Failed, c.Flush(), "lift the fence around %s in %s", addr, where(nsPath))
 	})
 }
 
@@ -145,12 +149,7 @@ func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return within(nsPath, func() error {
-		c, done, err := nft.Open()
-		if err != nil {
-			return errs.New(errs.Failed, "open nftables: %w", err)
-		}
-		defer done()
+	return withTables(nsPath, func(c *nftables.Conn) error {
 		standing, err := standing(c, tablesIn(nsPath, addr))
 		if err != nil {
 			return errs.New(errs.Failed, "look at the fence around %s in %s: %w", addr, where(nsPath), err)
@@ -166,10 +165,7 @@ func Open(ctx context.Context, nsPath string, addr netip.Addr) error {
 				}
 			}
 		}
-		if err := c.Flush(); err != nil {
-			return errs.New(errs.Failed, "open the fence around %s in %s: %w", addr, where(nsPath), err)
-		}
-		return nil
+		return errs.WrapAs(errs.Failed, c.Flush(), "open the fence around %s in %s", addr, where(nsPath))
 	})
 }
 
@@ -203,12 +199,7 @@ func Fenced(ctx context.Context, nsPath string, addr netip.Addr) (bool, error) {
 		return false, err
 	}
 	whole := false
-	err := within(nsPath, func() error {
-		c, done, err := nft.Open()
-		if err != nil {
-			return errs.New(errs.Failed, "open nftables: %w", err)
-		}
-		defer done()
+	err := withTables(nsPath, func(c *nftables.Conn) error {
 		stands, err := standing(c, fenceTables(addr))
 		if err != nil {
 			return errs.New(errs.Failed, "list nftables in %s: %w", where(nsPath), err)

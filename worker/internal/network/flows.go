@@ -141,10 +141,7 @@ func FenceFlows(public netip.Addr) error {
 	for _, match := range packets(public) {
 		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: append(match, closing...)})
 	}
-	if err := c.Flush(); err != nil {
-		return errs.New(errs.Failed, "fence the forwarded connections of %s: %w", public, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, c.Flush(), "fence the forwarded connections of %s", public)
 }
 
 // entry describes a flow to the kernel. That has not seen the handshake, so it is told not to check TCP's windows.

@@ -40,8 +40,5 @@ func ReportGroups(nsPath string) error {
 			return unix.Sendto(fd, query, 0, &unix.SockaddrInet4{Addr: [4]byte(net.IPv4allsys.To4())})
 		})
 	})
-	if err != nil {
-		return errs.New(errs.KindOf(err), "report the multicast groups of %s: %w", where(nsPath), err)
-	}
-	return nil
+	return errs.Wrap(err, "report the multicast groups of %s", where(nsPath))
 }

@@ -78,10 +78,8 @@ func openHome(h *netlink.Handle, link netlink.Link) error {
 	if err := silenceIPv6(name); err != nil {
 		return err
 	}
-	if err := errors.Join(h.LinkSetARPOff(link), h.LinkSetUp(link)); err != nil {
-		return errs.New(errs.Failed, "set link %s up: %w", name, err)
-	}
-	return nil
+	err := errors.Join(h.LinkSetARPOff(link), h.LinkSetUp(link))
+	return errs.WrapAs(errs.Failed, err, "set link %s up", name)
 }
 
 // addressBeside returns the host's own address in the network that a workload's is in: on the given link, the one in
@@ -115,10 +113,8 @@ func addressBeside(link netlink.Link, address netip.Addr) (host netip.Addr, err 
 
 // addRoute adds a route, unless one to that destination exists.
 func addRoute(h *netlink.Handle, way *netlink.Route) error {
-	if err := h.RouteAdd(way); err != nil && !errors.Is(err, unix.EEXIST) {
-		return errs.New(errs.Failed, "make a route to %s: %w", way.Dst, err)
-	}
-	return nil
+	err := errs.Except(h.RouteAdd(way), unix.EEXIST)
+	return errs.WrapAs(errs.Failed, err, "make a route to %s", way.Dst)
 }
 
 // only returns the prefix that contains just a.
@@ -160,9 +156,7 @@ func Home(ctx context.Context, nsPath string, address netip.Prefix, link string)
 		return withHandle(func(h *netlink.Handle) error { return addRoute(h, way) })
 	}
 	return withHandle(func(h *netlink.Handle) error {
-		if err := h.RouteDel(way); err != nil && !errors.Is(err, unix.ESRCH) {
-			return errs.New(errs.Failed, "remove the route to %s: %w", address.Addr(), err)
-		}
-		return nil
+		err := errs.Except(h.RouteDel(way), unix.ESRCH)
+		return errs.WrapAs(errs.Failed, err, "remove the route to %s", address.Addr())
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/google/nftables/userdata"
 
 	"drover/internal/errs"
-	"drover/internal/nft"
 )
 
 // icmpLimit is the kernel's minimum interval in ms between ICMP errors to one peer, after a burst of six. It would
@@ -88,12 +87,7 @@ func (l icmpLimit) restore() {
 // ICMPLimit returns the one sysctl that a fence around addr changes in a workload's namespace, as a file, with the value
 // that it has without the fence.
 func ICMPLimit(nsPath string, addr netip.Addr) (file, value string, err error) {
-	err = within(nsPath, func() error {
-		c, done, err := nft.Open()
-		if err != nil {
-			return errs.New(errs.Failed, "open nftables: %w", err)
-		}
-		defer done()
+	err = withTables(nsPath, func(c *nftables.Conn) error {
 		l, err := limitBefore(c, nsPath, addr)
 		if err == nil && l.was == "0" { // a fence may have gone up after the look for it
 			l, err = limitBefore(c, nsPath, addr)
@@ -106,12 +100,7 @@ func ICMPLimit(nsPath string, addr netip.Addr) (file, value string, err error) {
 
 // SetICMPLimit sets the value that the sysctl of ICMPLimit gets when the fence around addr is removed.
 func SetICMPLimit(nsPath string, addr netip.Addr, value string) error {
-	return within(nsPath, func() error {
-		c, done, err := nft.Open()
-		if err != nil {
-			return errs.New(errs.Failed, "open nftables: %w", err)
-		}
-		defer done()
+	return withTables(nsPath, func(c *nftables.Conn) error {
 		l, err := limitBefore(c, nsPath, addr)
 		if err != nil {
 			return err

@@ -61,10 +61,8 @@ func linkExists(name string) (bool, error) {
 
 func linkUp(name string) error {
 	return withLink(name, func(h *netlink.Handle, link netlink.Link) error {
-		if err := h.LinkSetUp(link); err != nil {
-			return errs.New(errs.Failed, "set link %s up: %w", name, err)
-		}
-		return nil
+		err := h.LinkSetUp(link)
+		return errs.WrapAs(errs.Failed, err, "set link %s up", name)
 	})
 }
 
@@ -72,10 +70,8 @@ func linkUp(name string) error {
 func removeLinks() error {
 	for _, name := range []string{eth0, homeLink} {
 		err := withLink(name, func(h *netlink.Handle, link netlink.Link) error {
-			if err := h.LinkDel(link); err != nil {
-				return errs.New(errs.Failed, "remove link %s: %w", name, err)
-			}
-			return nil
+			err := h.LinkDel(link)
+			return errs.WrapAs(errs.Failed, err, "remove link %s", name)
 		})
 		if err != nil && errs.KindOf(err) != errs.NotFound {
 			return err
@@ -179,10 +175,8 @@ func globalAddresses(h *netlink.Handle, link netlink.Link) ([]netip.Prefix, erro
 }
 
 func addAddress(h *netlink.Handle, link netlink.Link, a *netlink.Addr) error {
-	if err := h.AddrAdd(link, a); err != nil && !errors.Is(err, unix.EEXIST) {
-		return errs.New(errs.Failed, "give %s address %s: %w", link.Attrs().Name, a.IPNet, err)
-	}
-	return nil
+	err := errs.Except(h.AddrAdd(link, a), unix.EEXIST)
+	return errs.WrapAs(errs.Failed, err, "give %s address %s", link.Attrs().Name, a.IPNet)
 }
 
 func ipNet(p netip.Prefix) *net.IPNet {

@@ -95,10 +95,8 @@ func makeNamespace(path string) error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return errs.New(errs.Failed, "make network namespace %s: %w", path, err).WithNext("the worker must run as root")
 		}
-		if err := unix.Mount("/proc/thread-self/ns/net", path, "", unix.MS_BIND, ""); err != nil {
-			return errs.New(errs.Failed, "bind a network namespace to %s: %w", path, err)
-		}
-		return nil
+		err := unix.Mount("/proc/thread-self/ns/net", path, "", unix.MS_BIND, "")
+		return errs.WrapAs(errs.Failed, err, "bind a network namespace to %s", path)
 	})
 	if err != nil {
 		os.Remove(path)
@@ -129,10 +127,8 @@ func Delete(ctx context.Context, nsPath string) error {
 			ns.Close()
 		}
 	}
-	if err := os.Remove(nsPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return errs.New(errs.Failed, "remove the file of network namespace %s: %w", nsPath, err)
-	}
-	return nil
+	err = errs.Except(os.Remove(nsPath), fs.ErrNotExist)
+	return errs.WrapAs(errs.Failed, err, "remove the file of network namespace %s", nsPath)
 }
 
 // Inode returns the number that identifies the namespace in /proc/PID/ns/net and to CRIU.

@@ -107,7 +107,7 @@ func whoHas(
 		})
 	})
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "ask who has %s: %w", addr, err)
+		return nil, errs.Wrap(err, "ask who has %s", addr)
 	}
 	return holders, nil
 }

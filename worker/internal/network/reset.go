@@ -3,7 +3,6 @@ package network
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -48,7 +47,7 @@ func ResetPeers(ctx context.Context, nsPath string, all []image.Connection) erro
 		return sockets.open()
 	})
 	if err != nil {
-		return errs.New(errs.KindOf(err), "tell peers that their connections have ended: %w", err)
+		return errs.Wrap(err, "tell peers that their connections have ended")
 	}
 	for round := 0; round < resetRounds && len(all) > 0; round++ {
 		if round > 0 && !wait.Sleep(ctx, resetEvery) {
@@ -90,10 +89,7 @@ func (s *rawSockets) open() (err error) {
 		return err
 	}
 	s.v6, err = rawSocket(unix.AF_INET6)
-	if errors.Is(err, unix.EAFNOSUPPORT) { // then there are no such connections either
-		return nil
-	}
-	return err
+	return errs.Except(err, unix.EAFNOSUPPORT) // then there are no such connections either
 }
 
 func rawSocket(family int) (*os.File, error) {

@@ -193,7 +193,7 @@ func (c *capture) Retry(ctx context.Context, freeze func() error) error {
 func Commit(ctx context.Context, hold engine.Hold) (engine.Stats, error) {
 	stats, err := hold.Commit(ctx)
 	if err != nil {
-		return stats, errs.New(errs.KindOf(err), "apply the final state: %w", err)
+		return stats, errs.Wrap(err, "apply the final state")
 	}
 	return stats, nil
 }

@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 
 	"drover/internal/atrest"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/owned"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/snapshot/points"
@@ -35,7 +35,7 @@ func openDir(path string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	root, err := os.OpenRoot(fmt.Sprintf("/proc/self/fd/%d", f.Fd())) // the path may have been replaced
+	root, err := os.OpenRoot(osfile.Path(f)) // the path may have been replaced
 	if err != nil {
 		f.Close()
 		return nil, err

@@ -92,10 +92,7 @@ func (d *Dir) updateCopies(ctx context.Context, send func(io.Writer) error) erro
 			return mirror.Volume{Dir: dir, Skip: files.Nothing}, err
 		})
 	})
-	if err != nil {
-		return errs.New(errs.KindOf(err), "copy its files: %w", err)
-	}
-	return nil
+	return errs.Wrap(err, "copy its files")
 }
 
 // dropImages removes what a failed dump has written, and keeps the copies.

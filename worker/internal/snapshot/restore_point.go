@@ -5,11 +5,10 @@ import (
 	"errors"
 	"os"
 
-	"golang.org/x/sys/unix"
-
 	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/worker/internal/files"
 	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/tree/resources"
@@ -65,11 +64,10 @@ func (s Filler) fillFrom(ctx context.Context, cgroup string, kept points.Kept, i
 	if err != nil {
 		return none, err
 	}
-	fd, err := unix.MemfdCreate("drover-index", unix.MFD_CLOEXEC)
+	file, err := osfile.InMemory("drover-index")
 	if err != nil {
 		return none, err
 	}
-	file := os.NewFile(uintptr(fd), "drover-index")
 	defer file.Close()
 	if err := errors.Join(lazy.WriteKey(file, kept.Key.Secret()), lazy.WriteIndex(file, index)); err != nil {
 		return none, err

@@ -4,9 +4,8 @@ import (
 	"io"
 	"os"
 
-	"golang.org/x/sys/unix"
-
 	"drover/internal/errs"
+	"drover/internal/osfile"
 )
 
 // spool buffers in memory what is copied while a tree is frozen.
@@ -19,11 +18,11 @@ type spool struct {
 const spoolKept = 64 << 20
 
 func newSpool() (*spool, error) {
-	fd, err := unix.MemfdCreate("drover-point", unix.MFD_CLOEXEC)
+	file, err := osfile.InMemory("drover-point")
 	if err != nil {
 		return nil, errs.New(errs.Failed, "make room in memory for a restore point: %w", err)
 	}
-	return &spool{file: os.NewFile(uintptr(fd), "drover-point")}, nil
+	return &spool{file: file}, nil
 }
 
 func (s *spool) Write(b []byte) (int, error) {

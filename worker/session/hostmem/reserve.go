@@ -8,6 +8,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/osfile"
 	"drover/internal/workload"
 	"drover/transfer"
 )
@@ -89,11 +90,10 @@ func (a *Account) Release(id migration.ID) {
 // Observe lets the account measure the used part of a reservation, so that it is not subtracted twice. store is the
 // store's file, which the caller still owns. inPlace returns the bytes that the tree itself uses.
 func (a *Account) Observe(id migration.ID, store *os.File, inPlace func() int64) error {
-	fd, err := unix.FcntlInt(store.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	pages, err := osfile.Duplicate(store)
 	if err != nil {
 		return errs.New(errs.Failed, "look at the store: %w", err)
 	}
-	pages := os.NewFile(uintptr(fd), store.Name())
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r, ok := a.reserved[id]

@@ -8,12 +8,11 @@ import (
 	"slices"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/worker/internal/tree"
 )
 
@@ -85,11 +84,11 @@ func (s reservation) Fill(_ context.Context, memory lazy.Files, _ bool) (func(),
 		if *file == nil {
 			continue
 		}
-		fd, err := unix.FcntlInt((*file).Fd(), unix.F_DUPFD_CLOEXEC, 0)
+		kept, err := osfile.Duplicate(*file)
 		if err != nil {
 			return nil, err
 		}
-		*file = os.NewFile(uintptr(fd), (*file).Name())
+		*file = kept
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,6 +14,7 @@ import (
 
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/transfer"
 )
 
@@ -116,9 +117,7 @@ func (m *Memory) Close() {
 	for id := range m.given {
 		m.left.Add(max(allocated(m.pieces[id].file), m.pieces[id].moved))
 	}
-	for _, f := range m.files {
-		f.Close()
-	}
+	osfile.CloseAll(m.files)
 }
 
 // Place writes a piece's current pages ahead of the freeze, so that only changed ones remain to be written then. It
@@ -253,16 +252,11 @@ func (m *Memory) Finish(dir string) error {
 	if len(segments) > 0 {
 		err = errors.Join(err, image.GiveSegments(dir, segments))
 	}
-	if err != nil {
-		return errs.New(errs.Failed, "add the shared memory to the images: %w", err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, err, "add the shared memory to the images")
 }
 
 // clear frees a piece's memory.
 func (p *piece) clear() error {
-	if err := p.file.Truncate(0); err != nil {
-		return errs.New(errs.Failed, "free shared memory %d: %w", p.id, err)
-	}
-	return nil
+	err := p.file.Truncate(0)
+	return errs.WrapAs(errs.Failed, err, "free shared memory %d", p.id)
 }

@@ -130,8 +130,5 @@ func (w *writer) Close() error {
 	if err == nil && w.seals != 0 {
 		_, err = unix.FcntlInt(w.file.Fd(), unix.F_ADD_SEALS, w.seals)
 	}
-	if err != nil {
-		return errs.New(errs.Failed, "complete shared memory %d: %w", w.id, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, err, "complete shared memory %d", w.id)
 }

@@ -7,12 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/osfile"
 )
 
 // Attributes are what a file, directory, link or node has besides its content.
@@ -34,7 +34,7 @@ type spot struct {
 }
 
 // path returns a path to the spot, for calls that take no descriptor. Callers do not follow a link there.
-func (s spot) path() string { return "/proc/self/fd/" + strconv.Itoa(s.dir) + "/" + s.name }
+func (s spot) path() string { return osfile.FDPath(s.dir) + "/" + s.name }
 
 func attributesOf(s spot, st *unix.Stat_t) (*Attributes, error) {
 	a := &Attributes{Mode: st.Mode, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(), Atime: st.Atim.Nano()}
@@ -60,7 +60,7 @@ func attributesOf(s spot, st *unix.Stat_t) (*Attributes, error) {
 func attributesOfOpen(f *os.File, st *unix.Stat_t) (*Attributes, error) {
 	a := &Attributes{Mode: st.Mode, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(), Atime: st.Atim.Nano()}
 	var err error
-	a.Extended, err = extendedOf("/proc/self/fd/"+strconv.Itoa(int(f.Fd())), unix.Listxattr, unix.Getxattr)
+	a.Extended, err = extendedOf(osfile.Path(f), unix.Listxattr, unix.Getxattr)
 	return a, err
 }
 

@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"strconv"
+
+	"drover/internal/osfile"
 
 	"golang.org/x/sys/unix"
 )
@@ -39,16 +40,13 @@ func (w *dirWatch) add(dir int, inode uint64) int32 {
 		}
 		w.dirs, w.buf = map[int32]uint64{}, make([]byte, 16<<10)
 	}
-	watch, err := unix.InotifyAddWatch(w.fd, pathOf(dir), unix.IN_CREATE|unix.IN_DELETE|unix.IN_MOVE|unix.IN_ONLYDIR)
+	watch, err := unix.InotifyAddWatch(w.fd, osfile.FDPath(dir), unix.IN_CREATE|unix.IN_DELETE|unix.IN_MOVE|unix.IN_ONLYDIR)
 	if err != nil {
 		return 0
 	}
 	w.dirs[int32(watch)] = inode
 	return int32(watch)
 }
-
-// pathOf returns a path that leads to what a descriptor has open.
-func pathOf(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
 // has reports whether a watch still reports.
 func (w *dirWatch) has(watch int32) bool { return w.dirs[watch] != 0 }

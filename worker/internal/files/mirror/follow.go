@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/filelock"
+	"drover/internal/osfile"
 	"drover/worker/internal/files/mirror/cachewatch"
 	"drover/worker/internal/files/mounts"
 )
@@ -70,7 +71,7 @@ func (f *follower) close() {
 func (f *follower) check(what Volume) error {
 	var e entry
 	mount, err1 := statAt(int(what.Dir.Fd()), "", &e)
-	dir, err2 := os.Readlink(pathOf(int(what.Dir.Fd())))
+	dir, err2 := os.Readlink(osfile.FDPath(int(what.Dir.Fd())))
 	table, err3 := mounts.Own()
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err

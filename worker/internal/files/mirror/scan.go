@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/errs"
 	"drover/internal/filelock"
 )
 
@@ -113,12 +114,7 @@ func (s *scanner) directory(fd int, e entry) error {
 // vanished ignores the errors caused by an entry disappearing during the scan.
 func vanished(err error) error {
 	// EXDEV: a directory left the volume while a path was followed through it.
-	for _, gone := range []error{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ESTALE, unix.EXDEV} {
-		if errors.Is(err, gone) {
-			return nil
-		}
-	}
-	return err
+	return errs.Except(err, unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ESTALE, unix.EXDEV)
 }
 
 // reopen opens an entry's file through o. It returns no file if that was replaced.

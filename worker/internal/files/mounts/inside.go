@@ -38,8 +38,5 @@ func enter(pid int) error {
 			err = unix.Setns(ns, unix.CLONE_NEWNS)
 		}
 	}
-	if err != nil {
-		return errs.New(errs.Failed, "enter the mount namespace of process %d: %w", pid, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, err, "enter the mount namespace of process %d", pid)
 }

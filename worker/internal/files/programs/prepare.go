@@ -14,6 +14,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/filelock"
+	"drover/internal/osfile"
 	"drover/internal/proc"
 	"drover/worker/internal/files/mounts"
 )
@@ -161,7 +162,7 @@ func (p *Prepared) add(ctx context.Context, s store, f *os.File) (string, error)
 	}
 	name, err := s.add(ctx, p.opener, f, &o.was)
 	if err != nil {
-		return "", errs.New(errs.KindOf(err), "copy %s into %s: %w", f.Name(), s.dir.Name(), err)
+		return "", errs.Wrap(err, "copy %s into %s", f.Name(), s.dir.Name())
 	}
 	return name, nil
 }
@@ -200,7 +201,5 @@ func (p *Prepared) Close() {
 	if p == nil {
 		return
 	}
-	for _, o := range p.originals {
-		o.Close()
-	}
+	osfile.CloseAll(p.originals)
 }

@@ -11,12 +11,12 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/internal/filelock"
+	"drover/internal/osfile"
 )
 
 const (
@@ -79,9 +79,7 @@ func HasStore(output string) bool {
 	return err == nil
 }
 
-func pathOf(f *os.File) string { return "/proc/self/fd/" + strconv.Itoa(int(f.Fd())) }
-
-func (s store) path(name string) string { return pathOf(s.dir) + "/" + name }
+func (s store) path(name string) string { return osfile.Path(s.dir) + "/" + name }
 
 // find returns the name of the copy that is this very file, "" if there is none.
 func (s store) find(st *unix.Stat_t) string {
@@ -111,7 +109,7 @@ func (s store) add(ctx context.Context, o *filelock.Opener, held *os.File, st *u
 	sum := sha256.New()
 	fmt.Fprintf(sum, "%q %o %d %d\n", held.Name(), st.Mode, st.Uid, st.Gid)
 	if _, err = io.CopyN(io.MultiWriter(to, sum), io.NewSectionReader(from, 0, st.Size), st.Size); err == nil {
-		err = copyAttributes(pathOf(held), pathOf(to), st)
+		err = copyAttributes(osfile.Path(held), osfile.Path(to), st)
 	}
 	if err := errors.Join(ctx.Err(), err, to.Close()); err != nil {
 		return "", err

@@ -69,10 +69,7 @@ func (p Place) Limit(n int, k Kind) error {
 	err := mounts.Inside(p.Pid, func() error {
 		return unix.Mount("", Path(p.Dir, n), "", unix.MS_REMOUNT|unix.MS_NOSUID, size)
 	})
-	if err != nil {
-		return errs.New(errs.Failed, "give a tmpfs of the tree its size (%s): %w", size, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, err, "give a tmpfs of the tree its size (%s)", size)
 }
 
 // UsedIn returns the bytes used by the tmpfs at dir.
@@ -97,10 +94,7 @@ func (p Place) Leave() error {
 // unmount unmounts what is there, if anything is.
 func unmount(at string) error {
 	err := unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
-	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) {
-		return nil
-	}
-	return err
+	return errs.Except(err, unix.EINVAL, unix.ENOENT)
 }
 
 // limits multiplies the limits among options. A copy that is changed step by step may need more for a moment than it

@@ -6,10 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/owned"
 )
 
@@ -133,17 +134,14 @@ func openDir(path string) (d *os.File, err error) {
 
 // rootOf returns an os.Root for an open directory.
 func rootOf(d *os.File) (*os.Root, error) {
-	return os.OpenRoot("/proc/self/fd/" + strconv.Itoa(int(d.Fd())))
+	return os.OpenRoot(osfile.Path(d))
 }
 
 // RemoveAll removes path recursively, without entering other file systems. Mount points and their parents stay.
 func RemoveAll(path string) error {
 	changing()
 	err := in("remove", path, RemoveIn)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
+	return errs.Except(err, fs.ErrNotExist)
 }
 
 // RemoveIn removes an entry of an open directory, like RemoveAll.

@@ -45,7 +45,7 @@ const asideName = ".drover-set-aside"
 func Incoming(v workload.Volume, all []workload.Volume) (Volume, error) {
 	out := Volume{Volume: v, Brought: true, Inner: IsInner(v, all)}
 	if err := owned.Reachable(filepath.Dir(v.Host)); err != nil {
-		return out, errs.New(errs.KindOf(err), "volume %s: %w", v.Host, err)
+		return out, errs.Wrap(err, "volume %s", v.Host)
 	}
 	if !there(v.Host) {
 		return out, nil

@@ -38,10 +38,8 @@ func (v *Volume) clear() error {
 	if err := moveEntries(v.Host, moving, func(name string) bool { return !Own(name) }); err != nil {
 		return err
 	}
-	if err := rename(moving, v.SetAside); err != nil {
-		return errs.New(errs.Failed, "set aside what is in volume %s: %w", v.Host, err)
-	}
-	return nil
+	err := rename(moving, v.SetAside)
+	return errs.WrapAs(errs.Failed, err, "set aside what is in volume %s", v.Host)
 }
 
 // restore removes what was brought and moves what is in SetAside back.

@@ -2,6 +2,7 @@ package netstate
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -71,9 +72,7 @@ func listLinks(c *conn) (links []link, stuck []string, err error) {
 		} else {
 			l.MAC, l.Peer = a.get(unix.IFLA_ADDRESS), native(a.get(unix.IFLA_LINK))
 			l.Data, l.Port = a.get(unix.IFLA_LINKINFO, unix.IFLA_INFO_DATA), a.get(unix.IFLA_LINKINFO, unix.IFLA_INFO_SLAVE_DATA)
-			if l.Kind == "" {
-				l.Kind = "device"
-			}
+			l.Kind = cmp.Or(l.Kind, "device")
 		}
 		if why := l.whyStuck(a, outside); why != "" {
 			stuck = append(stuck, fmt.Sprintf("link %s (%s)", l.Name, why))

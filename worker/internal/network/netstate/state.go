@@ -71,7 +71,7 @@ func (from *Source) Read(own netip.Addr, pids []int) (*State, error) {
 		err = s.readQueues(nsPath, pids)
 	}
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "read the settings of the workload's network: %w", err)
+		return nil, errs.Wrap(err, "read the settings of the workload's network")
 	}
 	s.Sysctls.dropLinkMTUs(s.Links)
 	return s, nil
@@ -167,8 +167,5 @@ func (t *Target) Protect(nsPath string, s *State) error {
 		}
 		return setFlows(filter, s.Flows)
 	})
-	if err != nil {
-		return errs.New(errs.Failed, "set up the workload's firewall as it was: %w", err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, err, "set up the workload's firewall as it was")
 }

@@ -31,10 +31,7 @@ func FixSegments(pids []int) error {
 			unix.SetsockoptString(s.fd, unix.SOL_IPV6, unix.IPV6_2292PKTOPTIONS, skipped),
 			unix.SetsockoptString(s.fd, unix.SOL_IPV6, unix.IPV6_2292PKTOPTIONS, ""))
 	})
-	if err != nil {
-		return errs.New(errs.Failed, "set the segment size of restored connections: %w", err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, err, "set the segment size of restored connections")
 }
 
 func isMapped(a [16]byte) bool { return [12]byte(a[:12]) == [12]byte{10: 0xff, 11: 0xff} }

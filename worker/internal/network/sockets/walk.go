@@ -3,12 +3,12 @@
 package sockets
 
 import (
-	"errors"
 	"io/fs"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/errs"
 	"drover/internal/proc"
 )
 
@@ -76,8 +76,5 @@ func duplicate(process, pid, number int) (s socket, err error) {
 }
 
 func unlessGone(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF) {
-		return nil
-	}
-	return err
+	return errs.Except(err, fs.ErrNotExist, unix.ESRCH, unix.EBADF)
 }

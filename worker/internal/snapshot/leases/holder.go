@@ -20,6 +20,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/freezer"
 	"drover/internal/lease"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
@@ -261,9 +262,7 @@ func (h *Holder) supervise(ctx context.Context) {
 	tick := time.NewTicker(retryEvery)
 	defer tick.Stop()
 	for failing := false; ; {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if wait.On(ctx, tick.C) != nil {
 			return
 		}
 		h.mu.Lock()

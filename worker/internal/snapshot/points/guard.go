@@ -14,6 +14,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/wait"
+	"drover/internal/wallclock"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -160,12 +161,7 @@ func (g *Guard) Unprotect(ctx context.Context, name string) error {
 		return nil
 	}
 	w.end()
-	select {
-	case <-w.ended:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return wait.On(ctx, w.ended)
 }
 
 // Pause cancels the current point and detaches from a tree that is about to move. Points resume if it runs here again.
@@ -211,7 +207,7 @@ func (g *Guard) run(w *guarded) {
 			return
 		case <-w.changed: // it may be asked for more often now
 			g.mu.Lock()
-			if next = earlier(next, time.Now().Add(w.order.Every)); w.atOnce {
+			if next = wallclock.Earlier(next, time.Now().Add(w.order.Every)); w.atOnce {
 				next = time.Now()
 			}
 			g.mu.Unlock()
@@ -250,7 +246,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 			w.letGo()
 		}
 		w.retry = wait.Backoff(w.retry, firstRetry, order.Every)
-		next = later(begun.Add(w.retry), time.Now().Add(time.Second))
+		next = wallclock.Later(begun.Add(w.retry), time.Now().Add(time.Second))
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -406,7 +402,7 @@ func (g *Guard) offerTo(ctx context.Context, to workerapi.PointHost, what offer)
 		Migration: migration.ID(what.Workload), Epoch: what.Epoch, Source: g.cfg.Host, Target: to.Host, Direction: pki.Points,
 	})
 	if err != nil {
-		return nil, errs.New(errs.KindOf(err), "reach %s at %s: %w", to.Host, to.Address, err)
+		return nil, errs.Wrap(err, "reach %s at %s", to.Host, to.Address)
 	}
 	s, err := offerTo(ctx, to.Host, conn, what)
 	if err != nil {
@@ -420,20 +416,6 @@ func hangUp(all []*sending) {
 	for _, s := range all {
 		s.conn.Close()
 	}
-}
-
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // letGo detaches from the tree, so the next point is a full one. The caller holds w.hands.

@@ -34,7 +34,7 @@ func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 	err := s.settle(k, nil)
 	k.copying.Unlock()
 	if err != nil {
-		return errs.New(errs.KindOf(err), "move the restore points of %s from %s: %w", name, cfg.Host, err)
+		return errs.Wrap(err, "move the restore points of %s from %s", name, cfg.Host)
 	}
 	all := s.Points(name)
 	for _, p := range all {

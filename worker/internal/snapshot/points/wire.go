@@ -90,10 +90,8 @@ func hear(r io.Reader, v any) error {
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(b, v); err != nil {
-		return errs.New(errs.Invalid, "cannot parse the message: %w", err)
-	}
-	return nil
+	err = json.Unmarshal(b, v)
+	return errs.WrapAs(errs.Invalid, err, "cannot parse the message")
 }
 
 // frame reads what comes after its length, into buf if that is large enough.

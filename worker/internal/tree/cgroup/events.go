@@ -34,7 +34,7 @@ func (g Group) await(ctx context.Context, key, want string) error {
 			return nil
 		}
 		if err := ctx.Err(); err != nil {
-			return errs.New(errs.KindOf(err), "%s is not %s yet: %w", key, want, err)
+			return errs.Wrap(err, "%s is not %s yet", key, want)
 		}
 		// The poll timeout bounds how late a cancellation is noticed.
 		fds := []unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLPRI}}

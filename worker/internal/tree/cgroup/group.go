@@ -2,7 +2,6 @@ package cgroup
 
 import (
 	"context"
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 
 	"drover/internal/errs"
 	"drover/internal/freezer"
+	"drover/internal/osfile"
 	"drover/internal/wait"
 )
 
@@ -25,10 +25,8 @@ func For(mount, name string) Group { return Group(filepath.Join(mount, "drover",
 
 // Make creates the group and its parents, unless they exist.
 func (g Group) Make() error {
-	if err := os.MkdirAll(string(g), 0o755); err != nil {
-		return errs.New(errs.Failed, "make cgroup %s: %w", g, err)
-	}
-	return nil
+	err := os.MkdirAll(string(g), 0o755)
+	return errs.WrapAs(errs.Failed, err, "make cgroup %s", g)
 }
 
 // Exists reports whether the group's directory is there.
@@ -73,18 +71,13 @@ func (g Group) Pids() ([]int, error) {
 
 // gone ignores the errors caused by a group that has been removed.
 func gone(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) {
-		return nil
-	}
-	return err
+	return errs.Except(err, fs.ErrNotExist, unix.ENODEV)
 }
 
 // Move puts a process, all its threads included, into the group.
 func (g Group) Move(pid int) error {
-	if err := g.write("cgroup.procs", strconv.Itoa(pid)); err != nil {
-		return errs.New(errs.Failed, "move process %d into cgroup %s: %w", pid, g, err)
-	}
-	return nil
+	err := g.write("cgroup.procs", strconv.Itoa(pid))
+	return errs.WrapAs(errs.Failed, err, "move process %d into cgroup %s", pid, g)
 }
 
 // Freeze stops every process of the group and returns when none runs. It is idempotent.
@@ -92,10 +85,8 @@ func (g Group) Freeze(ctx context.Context) error {
 	if err := freezer.Hold(string(g)); err != nil {
 		return errs.New(errs.Failed, "freeze cgroup %s: %w", g, err)
 	}
-	if err := g.await(ctx, "frozen", "1"); err != nil {
-		return errs.New(errs.KindOf(err), "cgroup %s did not freeze: %w", g, err)
-	}
-	return nil
+	err := g.await(ctx, "frozen", "1")
+	return errs.Wrap(err, "cgroup %s did not freeze", g)
 }
 
 // Thaw lets the group's processes run. It is idempotent; a group that is gone is not an error.
@@ -109,10 +100,8 @@ func (g Group) Thaw(ctx context.Context) error {
 	if _, leased := freezer.Left(string(g)); leased { // it runs when its lease allows
 		return nil
 	}
-	if err := g.await(ctx, "frozen", "0"); err != nil {
-		return errs.New(errs.KindOf(err), "cgroup %s did not thaw: %w", g, err)
-	}
-	return nil
+	err := g.await(ctx, "frozen", "0")
+	return errs.Wrap(err, "cgroup %s did not thaw", g)
 }
 
 // Frozen reports whether every process of the group is frozen now.
@@ -133,10 +122,8 @@ func (g Group) Kill(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := g.await(ctx, "populated", "0"); err != nil {
-		return errs.New(errs.KindOf(err), "cgroup %s still has processes after SIGKILL: %w", g, err)
-	}
-	return nil
+	err = g.await(ctx, "populated", "0")
+	return errs.Wrap(err, "cgroup %s still has processes after SIGKILL", g)
 }
 
 // killEach freezes the group, so that nothing forks meanwhile, and kills its processes one by one.
@@ -185,10 +172,5 @@ func (g Group) removeNow() error {
 }
 
 func (g Group) write(file, value string) error {
-	f, err := os.OpenFile(filepath.Join(string(g), file), os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(value)
-	return errors.Join(err, f.Close())
+	return osfile.Set(filepath.Join(string(g), file), value)
 }

@@ -84,10 +84,8 @@ func (t *Throttle) Set(percent int) error {
 		t.cores = now.since(t.used)
 	}
 	quota := max(leastQuota, int64(t.cores*quotaPeriod*float64(100-percent)/100))
-	if err := t.group.write("cpu.max", fmt.Sprintf("%d %d", quota, quotaPeriod)); err != nil {
-		return errs.New(errs.Failed, "limit cgroup %s: %w", t.group, err)
-	}
-	return nil
+	err := t.group.write("cpu.max", fmt.Sprintf("%d %d", quota, quotaPeriod))
+	return errs.WrapAs(errs.Failed, err, "limit cgroup %s", t.group)
 }
 
 // End removes the throttle and waits until the group runs. Idempotent.

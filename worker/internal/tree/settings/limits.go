@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +13,7 @@ import (
 	"strings"
 
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/workload"
 	"drover/worker/internal/tree/cgroup"
 )
@@ -198,10 +198,5 @@ func content(dir, file string) string {
 }
 
 func write(dir, file, value string) error {
-	f, err := os.OpenFile(filepath.Join(dir, file), os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(value)
-	return cmp.Or(err, f.Close())
+	return osfile.Set(filepath.Join(dir, file), value)
 }

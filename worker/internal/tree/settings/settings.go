@@ -98,10 +98,7 @@ func (s *Settings) Save(images *os.File) error {
 	if err == nil {
 		err = errors.Join(json.NewEncoder(f).Encode(s), f.Close())
 	}
-	if err != nil {
-		return errs.New(errs.Failed, "write %s: %w", fileName, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, err, "write %s", fileName)
 }
 
 // Load reads the settings in a directory of images. It returns nil if the images have none.

@@ -116,10 +116,7 @@ func writeImage(images *os.File, name string, content any) error {
 	if err == nil {
 		err = errors.Join(json.NewEncoder(f).Encode(content), f.Close())
 	}
-	if err != nil {
-		return errs.New(errs.Failed, "write %s: %w", name, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, err, "write %s", name)
 }
 
 func (found *networking) load(images *os.File) error {
