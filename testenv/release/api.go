@@ -53,7 +53,15 @@ func breaksBetween(ctx context.Context, old, present string) (breaks []string, e
 	if _, err := output(ctx, old, nil, tool, "-m", "-w", exported, "drover"); err != nil {
 		return nil, err
 	}
-	report, err := output(ctx, present, nil, tool, "-m", "-incompatible", exported, "drover")
+	unmoved, err := os.MkdirTemp("", "drover-api-")
+	if err != nil {
+		return nil, errs.New(errs.Failed, "make a folder for the present source: %w", err)
+	}
+	defer os.RemoveAll(unmoved)
+	if breaks, err = undoMoves(old, present, unmoved); err != nil {
+		return nil, errs.New(errs.Failed, "follow the forwarders: %w", err)
+	}
+	report, err := output(ctx, unmoved, nil, tool, "-m", "-incompatible", exported, "drover")
 	if err != nil {
 		return nil, err
 	}
