@@ -87,6 +87,16 @@ func (n hostNames) CheckRecover(ctx context.Context, req api.RecoverCheck) ([]ap
 	return n.Coordinator.CheckRecover(ctx, req)
 }
 
+func (n hostNames) RecoverSite(ctx context.Context, req api.SiteRequest, f func(api.SiteResult) error) error {
+	req.To = n.host(ctx, req.To)
+	return api.Sites(n.Coordinator).RecoverSite(ctx, req, f)
+}
+
+func (n hostNames) StopSite(ctx context.Context, req api.SiteRequest) error {
+	req.To = n.host(ctx, req.To)
+	return api.Sites(n.Coordinator).StopSite(ctx, req)
+}
+
 func (n hostNames) Drill(ctx context.Context, req api.DrillRequest, f func(api.DrillProgress) error) error {
 	req.Host, req.To = n.host(ctx, req.Host), n.host(ctx, req.To)
 	return n.Coordinator.Drill(ctx, req, f)

@@ -16,6 +16,7 @@ import (
 	"drover/coordinator/internal/plans"
 	"drover/coordinator/internal/protection"
 	"drover/coordinator/internal/recovery"
+	"drover/coordinator/internal/site"
 	"drover/coordinator/internal/status"
 	"drover/internal/wait"
 )
@@ -29,6 +30,7 @@ type lead struct {
 	heartbeats   *heartbeats.Receiver
 	protection   *protection.Protector
 	recovery     *recovery.Recovery
+	sites        *site.Sites
 	drills       *drills.Drills
 	plans        *plans.Plans
 	maintenances *maintenances.Maintenances
@@ -45,6 +47,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.heartbeats = heartbeats.New(n, c.members, l.fleet, l.lifecycle, l.moves)
 	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
 	l.recovery = recovery.New(n, c.members, l.fleet, l.status, l.lifecycle, l.protection, term)
+	l.sites = site.New(ctx, siteCalls{c})
 	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills)
 	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans)
@@ -120,7 +123,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	c.lead.Store(l)
 	c.node.Log.Info("leading", "term", c.node.Term())
 	base.RunAll(ctx, c.members.Lead, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
-		l.plans.Run, l.maintenances.Run, l.health.Run,
+		l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run,
 		func(ctx context.Context) { // no new calls, even while the loops are still ending
 			<-ctx.Done()
 			c.lead.Store(nil)

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +10,8 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/pki"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -160,5 +163,112 @@ func TestARecoveryIsLookedAtBeforeItBegins(t *testing.T) {
 		}
 		_, err := c.any().CheckRecover(context.WithoutCancel(t.Context()), api.RecoverCheck{Workloads: []string{"none"}})
 		wantKind(t, "one that there is not", err, errs.NotFound)
+	})
+}
+
+// lostSite loses three protected workloads with alpha, and returns a site of one stage for each. The first stage takes
+// a minute, because its probe never passes.
+func (c *cluster) lostSite() api.SiteRequest {
+	c.t.Helper()
+	c.several(3)
+	c.burns(c.world.hosts["alpha"])
+	slow := group("first", api.GroupContinue, []workerapi.Probe{port("1")}, "w0")
+	slow.Within = time.Minute
+	return api.SiteRequest{
+		Groups: []api.Group{slow, group("second", "", nil, "w1"), group("third", "", nil, "w2")}, Off: []string{"alpha"}, Reason: "fire",
+	}
+}
+
+// leaveSite begins a site's recovery, and hangs up when its first workload is being probed.
+func (c *cluster) leaveSite(through api.Coordinator, site api.SiteRequest) {
+	c.t.Helper()
+	gone := errors.New("the terminal is gone")
+	err := api.Sites(through).RecoverSite(c.t.Context(), site, func(r api.SiteResult) error {
+		if r.State == api.SiteAsked {
+			return gone
+		}
+		return nil
+	})
+	if !errors.Is(err, gone) {
+		c.t.Fatalf("the first stage was not reached: %v", err)
+	}
+}
+
+// owners returns the owners of all workloads, in the order of their names.
+func (c *cluster) owners() string {
+	c.t.Helper()
+	var all []string
+	for _, w := range must(c.any().Workloads(c.t.Context()))(c.t) {
+		all = append(all, w.Owner)
+	}
+	return strings.Join(all, " ")
+}
+
+func TestASiteComesUpWholeThoughItsClientIsGone(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, c *cluster) {
+		c.leaveSite(c.any(), c.lostSite())
+		if got := c.owners(); got != "beta alpha alpha" {
+			t.Fatalf("when the client left, the owners were %s", got)
+		}
+		c.waitFor("the site is up", func() bool { return c.owners() == "beta beta beta" })
+		if r := must(c.any().Workload(t.Context(), "w2"))(t).Recovery; !strings.Contains(r.By, "ada") || r.Reason != "fire" {
+			t.Errorf("the record says %+v", r)
+		}
+	})
+}
+
+func TestANewLeaderContinuesASiteWhenItIsAskedAgain(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, c *cluster) {
+		site := c.lostSite()
+		c.leaveSite(c.any(), site)
+		c.kill(c.leader())
+		last := map[string]api.SiteResult{}
+		c.waitFor("a new leader has recovered the site", func() bool {
+			return api.Sites(c.any()).RecoverSite(t.Context(), site, func(r api.SiteResult) error { last[r.Workload] = r; return nil }) == nil
+		})
+		if !last["w0"].Already || last["w1"].State != api.SiteWorks || last["w2"].State != api.SiteWorks {
+			t.Errorf("the results are %+v", last)
+		}
+		if w := must(c.any().Workload(t.Context(), "w0"))(t); w.Epoch != 2 {
+			t.Errorf("w0 is at epoch %d, so it was not recovered once", w.Epoch)
+		}
+	})
+}
+
+func TestTheRecoveryOfASiteEndsWhenItIsStoppedOrItsAuthorLosesTheRole(t *testing.T) {
+	for what, end := range map[string]func(*cluster, api.SiteRequest) error{
+		"stopped": func(c *cluster, site api.SiteRequest) error { return api.Sites(c.any()).StopSite(c.t.Context(), site) },
+		"demoted": func(c *cluster, _ api.SiteRequest) error {
+			ada := c.leader().node.View().Operators["ada"]
+			eve := api.Operator{Name: "eve", Role: "admin", Key: pki.Format(must(pki.NewKey())(c.t).PublicKey())}
+			ada.Role = "mover"
+			return errors.Join(c.leader().SetOperator(c.t.Context(), eve), c.leader().SetOperator(c.t.Context(), ada))
+		},
+	} {
+		inBubble(t, 1, func(t *testing.T, c *cluster) {
+			site := c.lostSite()
+			c.leaveSite(c.any(), site)
+			must(0, end(c, site))(t)
+			wait.Sleep(t.Context(), 2*time.Minute)
+			if got := c.owners(); got != "beta alpha alpha" {
+				t.Errorf("%s: the owners are %s", what, got)
+			}
+		})
+	}
+}
+
+func TestASiteThatMakesNoSenseIsNotBegun(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		unknown := []api.Group{group("data", "", nil, "db")}
+		for what, bad := range map[string]struct {
+			site api.SiteRequest
+			want errs.Kind
+		}{
+			"no stage":            {api.SiteRequest{}, errs.Invalid},
+			"no reason":           {api.SiteRequest{Groups: unknown, Off: []string{"alpha"}}, errs.Invalid},
+			"an unknown workload": {api.SiteRequest{Groups: unknown}, errs.NotFound},
+		} {
+			wantKind(t, what, api.Sites(c.any()).RecoverSite(t.Context(), bad.site, func(api.SiteResult) error { return nil }), bad.want)
+		}
 	})
 }

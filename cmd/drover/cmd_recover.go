@@ -36,7 +36,7 @@ A site plan recovers groups in order. A group starts when all workloads of the p
         workloads: [{workload: web, http: 8080/health}, {workload: mail, tcp: 25}]
         on_failure: continue                        # the default, stop, skips later groups
 
-A recovery in progress continues past its group's time limit. ctrl-C ends the command and leaves recovered workloads running. Repeat the command to continue; nothing is recovered twice.`,
+A recovery in progress continues past its group's time limit. The leader runs a site's recovery, so it goes on if the terminal closes. ctrl-C stops it and leaves recovered workloads running. Repeat the command to follow or continue it; nothing is recovered twice.`,
 	example: `drover recover web
 drover recover web --off alpha --reason "board burnt, power cut at 14:02"
 drover recover web --point 14:00 --to beta --final-state stopped

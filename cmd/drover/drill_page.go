@@ -17,7 +17,7 @@ var drillPageText string
 var drillPage = template.Must(template.New("drills").Funcs(template.FuncMap{
 	"at":      func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 	"span":    func(d time.Duration) string { return render.OrDash(positive(d)) },
-	"probe":   render.ProbeText,
+	"probe":   api.ProbesText,
 	"outcome": func(d api.Drill) string { return render.Drill(d).Outcome() },
 	"late":    render.LateText,
 	"whole":   func(d api.Drill) string { return render.Drill(d).Whole() },

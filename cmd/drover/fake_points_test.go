@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"drover/coordinator"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/reason"
@@ -143,3 +144,11 @@ func (f *fake) CheckRecover(_ context.Context, req api.RecoverCheck) ([]api.Reco
 	}
 	return out, nil
 }
+
+// RecoverSite runs a site's recovery as a leader does, but only as long as the call.
+func (f *fake) RecoverSite(ctx context.Context, req api.SiteRequest, tell func(api.SiteResult) error) error {
+	coordinator.RecoverSiteHere(ctx, req, f, nil, func(r api.SiteResult) { _ = tell(r) })
+	return nil
+}
+
+func (f *fake) StopSite(context.Context, api.SiteRequest) error { return nil }

@@ -83,7 +83,7 @@ func (c *cluster) toRecover(
 				return nil, nil, errs.New(errs.NotFound, "group %s: no workload is called %q", g.Name, m.Workload).
 					WithNext("drover workloads")
 			}
-			if off.leaves(w, o) {
+			if off.site(site, o).Leaves(w) {
 				runsOn[w.Name] = w.Owner
 			}
 			names = append(names, w.Name)

@@ -148,6 +148,14 @@ func (c client) CheckRecover(ctx context.Context, req RecoverCheck) ([]RecoverFo
 	return post[[]RecoverForecast](ctx, c, "/v1/recoveries/check", req)
 }
 
+func (c client) RecoverSite(ctx context.Context, req SiteRequest, f func(SiteResult) error) error {
+	return rpc.Stream(ctx, c.http, "POST", "/v1/recoveries/site", req, f)
+}
+
+func (c client) StopSite(ctx context.Context, req SiteRequest) error {
+	return rpc.Call(ctx, c.http, "POST", "/v1/recoveries/site/stop", req, nil)
+}
+
 func (c client) Probe(ctx context.Context, name string, p Probing) (workerapi.ProbeReport, error) {
 	return post[workerapi.ProbeReport](ctx, c, at("workloads", name, "probe"), p)
 }

@@ -197,6 +197,12 @@ var Routes = []Route{
 	route("POST /v1/recoveries/check", NeedOperator, func(r *http.Request, c Coordinator, in RecoverCheck) ([]RecoverForecast, error) {
 		return c.CheckRecover(r.Context(), in)
 	}),
+	stream("POST /v1/recoveries/site", NeedOperator, func(r *http.Request, c Coordinator, in SiteRequest, send func(SiteResult) error) error {
+		return Sites(c).RecoverSite(r.Context(), in, send)
+	}),
+	route("POST /v1/recoveries/site/stop", NeedOperator, func(r *http.Request, c Coordinator, in SiteRequest) (rpc.None, error) {
+		return rpc.None{}, Sites(c).StopSite(r.Context(), in)
+	}),
 	named("POST /v1/workloads/{name}/probe", NeedOperator, func(ctx context.Context, c Coordinator, name string, in Probing) (workerapi.ProbeReport, error) {
 		return c.Probe(ctx, name, in)
 	}),

@@ -1,9 +1,14 @@
 package api
 
 import (
+	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/rpc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -20,8 +25,8 @@ const (
 	MaxGroupWithin = 24 * time.Hour
 )
 
-// Group is a set of a site's workloads that are recovered or drilled in parallel. A group starts when all workloads of
-// the previous one work.
+// Group is a stage of a site: workloads that are recovered or drilled in parallel. It starts when all workloads of the
+// previous one work. WorkloadGroup is something else, a rule of placement.
 type Group struct {
 	Name      string        `json:"name"`
 	Workloads []GroupMember `json:"workloads"`
@@ -92,6 +97,120 @@ func Members(groups []Group) (names []string) {
 		}
 	}
 	return names
+}
+
+// SiteRecoverer is the calls that have the leader recover a site. They are newer than Coordinator; see Sites.
+type SiteRecoverer interface {
+	// RecoverSite begins a recovery, unless one with the same request but for its reason is under way. It calls f with
+	// the results so far and with each change, until the recovery ends. That goes on if the caller leaves. It ends if the
+	// leader changes, and repeating the call continues it.
+	RecoverSite(ctx context.Context, req SiteRequest, f func(SiteResult) error) error
+	// StopSite ends the recovery with that request, if there is one. What it has recovered keeps running.
+	StopSite(ctx context.Context, req SiteRequest) error
+}
+
+// Sites returns c's calls for sites. If it has none, they fail like those to an older release.
+func Sites(c Coordinator) SiteRecoverer {
+	if s, ok := c.(SiteRecoverer); ok {
+		return s
+	}
+	return noSites{}
+}
+
+type noSites struct{}
+
+func (n noSites) RecoverSite(ctx context.Context, req SiteRequest, _ func(SiteResult) error) error {
+	return n.StopSite(ctx, req)
+}
+
+func (noSites) StopSite(context.Context, SiteRequest) error {
+	return errs.New(errs.Unavailable, "recover a site: %w", rpc.ErrUnknownCall)
+}
+
+// SiteRequest asks for the recovery of a site.
+type SiteRequest struct {
+	Groups []Group   `json:"groups"`
+	Off    []string  `json:"off,omitempty"`    // hosts that the caller declares off
+	Reason string    `json:"reason,omitempty"` // as in RecoverOptions, like the rest
+	Point  time.Time `json:"point,omitzero"`
+	To     string    `json:"to,omitempty"`
+}
+
+// Check validates the request, independently of the workloads' state.
+func (r SiteRequest) Check() error {
+	if len(r.Groups) == 0 {
+		return errs.New(errs.Invalid, "the site has no groups")
+	}
+	for _, host := range r.Off {
+		if err := r.Options(host).Check(); err != nil {
+			return err
+		}
+	}
+	return CheckSite(r.Groups)
+}
+
+// Options returns the options for recovering a workload that belongs to owner.
+func (r SiteRequest) Options(owner string) RecoverOptions {
+	o := RecoverOptions{Point: r.Point, To: r.To, Final: migration.Running}
+	if slices.Contains(r.Off, owner) {
+		o.Off, o.Reason = owner, r.Reason
+	}
+	return o
+}
+
+// Leaves reports whether a workload is left alone: it runs, its host is not declared off, and no older point is
+// requested.
+func (r SiteRequest) Leaves(w Workload) bool {
+	alive := []workload.State{workload.Running, workload.Migrating, workload.HeldState}
+	return slices.Contains(alive, w.Status.State) && r.Point.IsZero() && !slices.Contains(r.Off, w.Owner)
+}
+
+// Waiting returns the results before anything is done, in the order of the site.
+func (r SiteRequest) Waiting() (all []SiteResult) {
+	for _, g := range r.Groups {
+		for _, m := range g.Workloads {
+			all = append(all, SiteResult{Group: g.Name, Workload: m.Workload, State: SiteWaiting})
+		}
+	}
+	return all
+}
+
+// The states of a workload during a site's recovery.
+const (
+	SiteWaiting     = "waiting"
+	SiteRecovering  = "recovering"
+	SiteAsked       = "asked" // it is being probed
+	SiteWorks       = "works"
+	SiteFailed      = "failed"
+	SiteSkipped     = "not begun"
+	SiteInterrupted = "interrupted"
+)
+
+// SiteResult is the result of recovering one workload of a site.
+type SiteResult struct {
+	Group    string        `json:"group"`
+	Workload string        `json:"workload"`
+	State    string        `json:"state"`
+	Host     string        `json:"host,omitempty"`
+	Point    time.Time     `json:"point,omitzero"`    // the restore point that was used
+	Already  bool          `json:"already,omitempty"` // it ran before this command
+	Took     time.Duration `json:"took_ns,omitempty"` // until it worked or failed
+	Waits    string        `json:"waits,omitempty"`   // what it is waiting for
+	Error    string        `json:"error,omitempty"`
+	Next     string        `json:"next,omitempty"`
+}
+
+// ProbesText lists probes as a person has specified them.
+func ProbesText(all ...workerapi.Probe) string {
+	var out []string
+	for _, p := range all {
+		if len(p.Command) == 3 && p.Command[0] == "sh" && p.Command[1] == "-c" {
+			out = append(out, p.Command[2])
+		} else {
+			out = append(out, p.String())
+		}
+	}
+	return strings.Join(out, "; ")
 }
 
 // RecoverCheck asks for a forecast of a recovery.

@@ -78,27 +78,27 @@ func (n *Node) Hosts() (all []record.Host) {
 
 // Host returns a host's record, or errs.NotFound.
 func (n *Node) Host(name string) (h record.Host, err error) {
-	n.Read(func(s *record.State) { h, err = Find(s.Hosts, "host", name) })
+	n.Read(func(s *record.State) { h, err = Find(s.Hosts, "host", name, "drover hosts") })
 	return h, err
 }
 
 // Workload returns a workload's record, or errs.NotFound.
 func (n *Node) Workload(name string) (w record.Workload, err error) {
-	n.Read(func(s *record.State) { w, err = Find(s.Workloads, "workload", name) })
+	n.Read(func(s *record.State) { w, err = Find(s.Workloads, "workload", name, "drover workloads") })
 	return w, err
 }
 
 // Migration returns a migration's record, or errs.NotFound.
 func (n *Node) Migration(id migration.ID) (m record.Migration, err error) {
-	n.Read(func(s *record.State) { m, err = Find(s.Migrations, "migration", id) })
+	n.Read(func(s *record.State) { m, err = Find(s.Migrations, "migration", id, "drover migrations") })
 	return m, err
 }
 
-// Find returns the thing of that kind and name, or errs.NotFound.
-func Find[K ~string, V any](all map[K]V, kind string, name K) (V, error) {
+// Find returns the thing of that kind and name, or errs.NotFound with the command that lists them.
+func Find[K ~string, V any](all map[K]V, kind string, name K, list string) (V, error) {
 	v, ok := all[name]
 	if !ok {
-		return v, errs.New(errs.NotFound, "no %s is called %q", kind, name).WithNext("drover %ss", kind)
+		return v, errs.New(errs.NotFound, "no %s is called %q", kind, name).WithNext("%s", list)
 	}
 	return v, nil
 }

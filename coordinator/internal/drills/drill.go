@@ -17,6 +17,7 @@ import (
 	"drover/coordinator/internal/lifecycle"
 	"drover/coordinator/internal/protection"
 	"drover/coordinator/internal/recovery"
+	"drover/coordinator/internal/site"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/record"
 	"drover/internal/errs"
@@ -75,7 +76,9 @@ func (ds *Drills) ForPlan(
 	for _, w := range workloads {
 		d.now.Results = append(d.now.Results, planned(w))
 	}
-	d.nameGroups()
+	for i, r := range (api.SiteRequest{Groups: req.Groups}).Waiting() {
+		d.now.Results[i].Group = r.Group
+	}
 	if err := ds.node.Record(ctx, record.DrillPut{Drill: d.now}); err != nil {
 		return err
 	}
@@ -178,22 +181,39 @@ type drill struct {
 // run drills all workloads, and returns when each has ended.
 func (d *drill) run(ctx context.Context, workloads []record.Workload) {
 	if len(d.req.Groups) > 0 {
-		d.runGroups(ctx, workloads)
+		d.runStages(ctx, workloads)
 	} else {
 		d.together(ctx, 0, workloads, nil)
 	}
 	d.now.Ended = time.Now().UTC()
 }
 
+// runStages drills the stages of a site in order, as a recovery of it would go.
+func (d *drill) runStages(ctx context.Context, workloads []record.Workload) {
+	site.InOrder(ctx, d.req.Groups, func(first int, stage api.Group) bool {
+		end := first + len(stage.Workloads)
+		d.together(ctx, first, workloads[first:end], &stage)
+		return !slices.ContainsFunc(d.now.Results[first:end], func(r api.DrillResult) bool {
+			return r.State != api.DrillPassed && r.State != api.DrillSkipped
+		})
+	}, func(i int, failed string) {
+		r := d.result(i)
+		if r.State = api.DrillInterrupted; ctx.Err() == nil {
+			r.State, r.Error = api.DrillSkipped, "a recovery would have stopped after group "+failed
+		}
+		d.say(i, r)
+	})
+}
+
 // together drills workloads in parallel, as far as hosts have room, and waits for all. Their results start at index
-// first. g is their group in a site, or nil.
-func (d *drill) together(ctx context.Context, first int, workloads []record.Workload, g *api.Group) {
+// first. stage is nil unless they are part of a site.
+func (d *drill) together(ctx context.Context, first int, workloads []record.Workload, stage *api.Group) {
 	var work sync.WaitGroup
 	for i, w := range workloads {
 		work.Go(func() {
 			probing := d.req.Probing
-			if g != nil {
-				probing = api.Probing{Probes: g.Workloads[i].Probes, Within: g.Limit()}
+			if stage != nil {
+				probing = api.Probing{Probes: stage.Workloads[i].Probes, Within: stage.Limit()}
 			}
 			i := first + i
 			r := d.result(i)
@@ -213,9 +233,9 @@ func (d *drill) together(ctx context.Context, first int, workloads []record.Work
 				r.State = api.DrillFailed
 			case r.Error != "":
 				r.State = api.DrillFailed
-			case g != nil && r.Answered > g.Limit():
+			case stage != nil && r.Answered > stage.Limit():
 				r.State, r.Next = api.DrillFailed, "give the group more time: within"
-				r.Error = fmt.Sprintf("it answers after %s, and group %s has %s", r.Answered, g.Name, g.Limit())
+				r.Error = fmt.Sprintf("it answers after %s, and group %s has %s", r.Answered, stage.Name, stage.Limit())
 			default:
 				r.State = api.DrillPassed
 			}

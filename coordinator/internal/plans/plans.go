@@ -51,7 +51,7 @@ func (ps *Plans) Plans(context.Context) ([]api.Plan, error) {
 
 // Plan returns the named plan.
 func (ps *Plans) Plan(_ context.Context, name string) (p api.Plan, err error) {
-	ps.node.Read(func(s *record.State) { p, err = base.Find(s.Plans, "plan", name) })
+	ps.node.Read(func(s *record.State) { p, err = base.Find(s.Plans, "plan", name, "drover plans") })
 	return ps.PlanNow(p), err
 }
 

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"os"
 	"regexp"
 	"strings"
@@ -14,11 +15,15 @@ import (
 const front = `[{workload: web, command: "python3 -c 'import socket; socket.create_connection((\"10.77.0.50\", 7000), 1)'"}]`
 
 // TestASiteComesUpInOrder has a host die with a database and a web server, whose probe needs the database. A plan brings
-// both up; one that begins with the web server stops there.
+// both up; one that begins with the web server stops there. A plan goes on without its command.
 func TestASiteComesUpInOrder(t *testing.T) {
 	f := newField(t)
 	for name, address := range map[string]string{"db": "10.77.0.50", "web": "10.77.0.51"} {
 		f.drover(t, "run", name, "--host", "alpha", "--address", address+"/24", "--", "echo", "serve", "-listen", address+":7000")
+		f.drover(t, "protect", name, "--every", "10s")
+	}
+	for _, name := range []string{"queue", "mail"} {
+		f.drover(t, "run", name, "--host", "alpha", "--", "sleep", "3600")
 		f.drover(t, "protect", name, "--every", "10s")
 	}
 	desk := f.Coordinators[0]
@@ -69,7 +74,24 @@ func TestASiteComesUpInOrder(t *testing.T) {
 		}
 	}
 	f.answers(t) // db
-	for _, name := range []string{"db", "web"} {
+
+	// The command is killed while its first stage is being probed, and the leader goes on.
+	slow := plan("slow.yaml", "groups:\n- workloads: [{workload: queue, command: sleep 3}]\n- workloads: [mail]\n")
+	recovered := func(name string) bool {
+		w, err := f.Workload(t.Context(), name)
+		return err == nil && w.Owner != "alpha" && w.Status.State == workload.Running
+	}
+	terminal, kill := context.WithCancel(t.Context())
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		f.Drover(terminal, append([]string{"recover", slow}, off...)...)
+	}()
+	hosttest.Eventually(t, "the first stage runs", func() bool { return recovered("queue") })
+	kill()
+	<-ended
+	hosttest.Eventually(t, "the second stage runs", func() bool { return recovered("mail") })
+	for _, name := range []string{"db", "web", "queue", "mail"} {
 		f.drover(t, "rm", name, "--force")
 	}
 }

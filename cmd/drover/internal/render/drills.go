@@ -102,7 +102,7 @@ func (v Drill) WriteText(w io.Writer) {
 	for _, r := range v.Results {
 		rows = append(rows, drillRow(r))
 		for _, p := range r.Probes {
-			asked = append(asked, []string{r.Workload, ProbeText(p.Probe), probeResult(p)})
+			asked = append(asked, []string{r.Workload, api.ProbesText(p.Probe), probeResult(p)})
 		}
 	}
 	fmt.Fprintln(w)
@@ -221,21 +221,4 @@ func (v DrillProgress) block() []string {
 		}
 	}
 	return lines
-}
-
-// ProbesText lists probes for people.
-func ProbesText(all []workerapi.Probe) string {
-	var out []string
-	for _, p := range all {
-		out = append(out, ProbeText(p))
-	}
-	return strings.Join(out, "; ")
-}
-
-// ProbeText formats a probe as the user specified it.
-func ProbeText(p workerapi.Probe) string {
-	if len(p.Command) == 3 && p.Command[0] == "sh" && p.Command[1] == "-c" {
-		return p.Command[2]
-	}
-	return p.String()
 }

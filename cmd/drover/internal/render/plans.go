@@ -41,7 +41,7 @@ func (v Plan) WriteText(w io.Writer) {
 	Fact(w, "asked by", v.By)
 	if s.Drill != nil {
 		Fact(w, "drills", drillText(*s.Drill))
-		Fact(w, "asks", ProbesText(s.Drill.Probes))
+		Fact(w, "asks", api.ProbesText(s.Drill.Probes...))
 	} else {
 		Fact(w, "limits", planLimits(s))
 		Fact(w, "on failure", s.OnFailure)

@@ -76,7 +76,7 @@ func protectionFacts(w io.Writer, l api.Workload) {
 		if p.Lease > 0 {
 			Fact(w, "failover", fmt.Sprintf("automatic, under a lease of %s", p.Lease))
 		}
-		Fact(w, "drills ask", ProbesText(p.Probes))
+		Fact(w, "drills ask", api.ProbesText(p.Probes...))
 	}
 	if n := l.Newest; n != nil {
 		Fact(w, "newest point", fmt.Sprintf("%s (%s) on %s", Clock(n.Time), Since(n.Time), strings.Join(n.Hosts, ", ")))

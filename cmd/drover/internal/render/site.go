@@ -10,40 +10,8 @@ import (
 	"drover/coordinator/api"
 )
 
-// The states of a workload during a site's recovery.
-const (
-	SiteWaiting     = "waiting"
-	SiteRecovering  = "recovering"
-	SiteAsked       = "asked" // it is being probed
-	SiteWorks       = "works"
-	SiteFailed      = "failed"
-	siteSkipped     = "not begun"
-	SiteInterrupted = "interrupted"
-)
-
-// SiteResult is the result of recovering one workload of a site.
-type SiteResult struct {
-	Group    string        `json:"group"`
-	Workload string        `json:"workload"`
-	State    string        `json:"state"`
-	Host     string        `json:"host,omitempty"`
-	Point    time.Time     `json:"point,omitzero"`    // the restore point that was used
-	Already  bool          `json:"already,omitempty"` // it ran before this command
-	Took     time.Duration `json:"took_ns,omitempty"` // until it worked or failed
-	Waits    string        `json:"waits,omitempty"`   // what it is waiting for
-	Error    string        `json:"error,omitempty"`
-	Next     string        `json:"next,omitempty"`
-}
-
-// Skip records that a workload was not started, because an earlier group failed or the command was interrupted.
-func (r *SiteResult) Skip(group string) {
-	if r.State = SiteInterrupted; group != "" {
-		r.State, r.Error = siteSkipped, "group "+group+" does not work"
-	}
-}
-
 // Site is the results of a site's recovery.
-type Site []SiteResult
+type Site []api.SiteResult
 
 // Count returns how many workloads are in a state.
 func (v Site) Count(state string) (n int) {
@@ -60,7 +28,7 @@ func (v Site) WriteText(w io.Writer) {
 	var rows [][]string
 	for _, r := range v {
 		result := r.State
-		if r.State == SiteWorks && r.Already {
+		if r.State == api.SiteWorks && r.Already {
 			result = "ran already"
 		}
 		took := "-"
@@ -71,7 +39,7 @@ func (v Site) WriteText(w io.Writer) {
 	}
 	Table(w, "GROUP WORKLOAD RESULT HOST POINT TOOK", rows)
 	for _, r := range v {
-		if r.State != SiteFailed {
+		if r.State != api.SiteFailed {
 			continue
 		}
 		fmt.Fprintf(w, "\n%s: %s\n", r.Workload, r.Error)
@@ -83,7 +51,7 @@ func (v Site) WriteText(w io.Writer) {
 
 // SiteProgress is a site's recovery in progress: the latest change, and the state of all workloads.
 type SiteProgress struct {
-	Last SiteResult
+	Last api.SiteResult
 	All  Site
 }
 
@@ -95,7 +63,7 @@ func (v SiteProgress) WriteText(w io.Writer) { fmt.Fprintln(w, v.line()) }
 func (v SiteProgress) stage() string         { return v.Last.Workload + " " + v.Last.State }
 func (v SiteProgress) line() string          { return time.Now().Format("15:04:05") + "  " + siteLine(v.Last) }
 
-func siteLine(r SiteResult) string {
+func siteLine(r api.SiteResult) string {
 	line := r.Group + "  " + r.Workload + "  " + r.State
 	if r.Host != "" {
 		line += " on " + r.Host
@@ -110,12 +78,12 @@ func siteLine(r SiteResult) string {
 }
 
 func (v SiteProgress) block() []string {
-	lines := []string{fmt.Sprintf("%d of %s work", v.All.Count(SiteWorks), Plural(len(v.All), "workload"))}
+	lines := []string{fmt.Sprintf("%d of %s work", v.All.Count(api.SiteWorks), Plural(len(v.All), "workload"))}
 	for _, r := range v.All {
 		if len(lines) > shown {
 			return append(lines, fmt.Sprintf("  … %d in all", len(v.All)))
 		}
-		if r.State != SiteWorks || len(v.All) <= shown {
+		if r.State != api.SiteWorks || len(v.All) <= shown {
 			lines = append(lines, "  "+siteLine(r))
 		}
 	}

@@ -1,0 +1,26 @@
+package recovery
+
+import (
+	"testing"
+	"time"
+
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/reason"
+)
+
+func TestADelayedFailoverSaysSinceWhenItIsBlocked(t *testing.T) {
+	first, a := time.Now(), attempt{}
+	a.delay(first, time.Second, reason.Reason{Text: "no points"})
+	a.delay(first.Add(time.Minute), time.Second, reason.Reason{Text: "no room"})
+	if a.why.Text != "no room" || !a.why.Since.Equal(first) || !a.notBefore.Equal(first.Add(61*time.Second)) {
+		t.Errorf("the attempt is %+v", a)
+	}
+}
+
+func TestPointsOnSilentHostsAreNotTakenForMissing(t *testing.T) {
+	w := record.Workload{Name: "web"}
+	if none, unheard := noPoints(w, nil), noPoints(w, []string{"beta"}); errs.KindOf(none) != errs.NotFound || errs.KindOf(unheard) != errs.Unavailable {
+		t.Errorf("without points: %v; with a silent host: %v", none, unheard)
+	}
+}
