@@ -220,6 +220,8 @@ type Workload struct {
 	Group   string          `json:"group,omitempty" since:"3"`
 	// Drained lists the hosts that it was drained from since its last other move, oldest first.
 	Drained []string `json:"drained,omitempty" since:"3"`
+	// Restarts counts the times that a new tree has followed an ended one. Status.Last says how the last one ended.
+	Restarts int `json:"restarts,omitempty" since:"4"`
 }
 
 // Copy describes a workload's remains on a host other than its owner, usually a fenced tree.
@@ -240,8 +242,10 @@ type Removal struct {
 	Files []Directory `json:"files,omitempty"` // volume directories that were kept
 	// Unheard lists unreachable hosts that still have remains of the workload.
 	Unheard []string `json:"unheard,omitempty"`
-	// Rearmed lists the earlier hosts of an adopted service, which may start it again.
+	// Rearmed lists the earlier hosts of an adopted service, which may start it again. Only release 0.2.0 rearms them.
 	Rearmed []string `json:"rearmed,omitempty" since:"3"`
+	// Unit is the unit of an adopted service that has been on other hosts. Those cannot start it; see Services.Rearm.
+	Unit string `json:"unit,omitempty" since:"4"`
 }
 
 // Directory is a directory on a host.
@@ -266,6 +270,8 @@ type RunRequest struct {
 	// Labels are set on the new workload.
 	Labels labels.Set `json:"labels,omitempty" since:"3,needed"`
 	Group  string     `json:"group,omitempty" since:"3,needed"`
+	// Fresh starts it although a lost or removed workload of that name has files on another host, or restore points.
+	Fresh bool `json:"fresh,omitempty" since:"4"`
 }
 
 // MigrateRequest asks for one migration.

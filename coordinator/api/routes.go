@@ -71,6 +71,9 @@ type (
 		Signal int           `json:"signal"`
 		Grace  time.Duration `json:"grace_ns"`
 	}
+	graceCall struct {
+		Grace time.Duration `json:"grace_ns"`
+	}
 	imageCall struct {
 		Host  string               `json:"host,omitempty"`
 		Dir   string               `json:"dir"`
@@ -172,6 +175,24 @@ var Routes = []Route{
 	}),
 	named("POST /v1/workloads/{name}/stop", NeedOperator, func(ctx context.Context, c Coordinator, name string, in stopCall) (Workload, error) {
 		return c.Stop(ctx, name, in.Signal, in.Grace)
+	}),
+	named("POST /v1/workloads/{name}/start", NeedOperator, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Workload, error) {
+		return ServicesOf(c).StartWorkload(ctx, name)
+	}),
+	named("POST /v1/workloads/{name}/restart", NeedOperator, func(ctx context.Context, c Coordinator, name string, in graceCall) (Workload, error) {
+		return ServicesOf(c).RestartWorkload(ctx, name, in.Grace)
+	}),
+	named("POST /v1/workloads/{name}/update", NeedOperator, func(ctx context.Context, c Coordinator, name string, in UpdateRequest) (Updated, error) {
+		return ServicesOf(c).UpdateWorkload(ctx, name, in)
+	}),
+	named("POST /v1/workloads/{name}/release", NeedOperator, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Removal, error) {
+		return ServicesOf(c).Release(ctx, name)
+	}),
+	named("POST /v1/hosts/{name}/rearm", NeedOperator, func(ctx context.Context, c Coordinator, name string, in workerapi.RearmRequest) (workerapi.Disarmed, error) {
+		return ServicesOf(c).Rearm(ctx, name, in)
+	}),
+	route("POST /v1/examinations", NeedOperator, func(r *http.Request, c Coordinator, in ExamineRequest) (DoctorReport, error) {
+		return ServicesOf(c).Examine(r.Context(), in)
 	}),
 	named("POST /v1/workloads/{name}/remove", NeedOperator, func(ctx context.Context, c Coordinator, name string, in RemoveOptions) (Removal, error) {
 		return c.Remove(ctx, name, in)

@@ -23,16 +23,41 @@ func News(w record.Workload, st workload.Status, now time.Time) record.Change {
 	}
 	switch st.State {
 	case workload.Exited, workload.Lost:
-		if !w.Ended() {
+		if !w.Ended() || knowsMore(st.End, w.End) {
 			return exited(w, st)
 		}
 	case workload.Running, workload.Stopped:
 		// A living tree at its owner's epoch is the workload's tree, whatever was recorded before.
-		if w.Life == record.Starting || w.Life != record.Started && now.Sub(w.Since) > Late {
+		switch {
+		case w.Life != record.Starting && follows(w, st):
+			return record.WorkloadRestarted{Name: w.Name, Epoch: w.Epoch, Last: *st.Last}
+		case w.Life == record.Starting || w.Life != record.Started && now.Sub(w.Since) > Late:
 			return started(w, st)
 		}
 	}
 	return nil
+}
+
+// knowsMore reports whether a host says something else of an end than the record, apart from who has asked for it.
+func knowsMore(said, known *workload.End) bool {
+	return said != nil && (!said.Same(known) || said.Cause != known.Cause || said.Restarting != known.Restarting || said.Armed != known.Armed)
+}
+
+// follows reports whether a living tree is newer than all that the record knows of. A report from before the recorded
+// end names an end that the record has as its last.
+func follows(w record.Workload, st workload.Status) bool {
+	if w.Ended() {
+		return st.Last.Same(w.End)
+	}
+	return st.Last != nil && !st.Last.Same(w.Last)
+}
+
+// MayStart reports whether to start a workload whose owner has booted and asks for that. The start goes through the
+// record, where it excludes a recovery. Held output promises more than the owner's disk has, so it takes a recovery.
+func MayStart(w record.Workload, st workload.Status) bool {
+	r := w.Recovery
+	current := st.Epoch == w.Epoch || r != nil && r.Failed && r.From == w.Owner && r.Epoch+1 == w.Epoch
+	return st.AsksToStart && current && w.Life == record.Lost && w.Migration == "" && (w.Protection == nil || !w.Protection.HoldOutput)
 }
 
 // missed returns the exit of a tree whose owner never learned the workload's newest epoch. That happens after RECLAIM
@@ -50,12 +75,13 @@ func missed(w record.Workload, st workload.Status, now time.Time) record.Change 
 // or marked it as ended. Epochs only rise, so the result holds even if this record is behind.
 //
 // m is the active migration, if any, which controls the trees on its two hosts. A tree that was lost with its host, or
-// that exited and was recovered, can also count, because the service manager may have started a new one.
+// that exited, can also count, because its host may start a new one.
 func Outlived(w record.Workload, m record.Migration, host string, st workload.Status) bool {
 	lives := st.State == workload.Running || st.State == workload.Stopped || st.State == workload.Lost && w.Owner != host
 	if r := w.Recovery; r != nil && r.From == host && r.Epoch > st.Epoch && w.Owner != host {
 		lives = lives || st.State == workload.Exited && st.Spec.Traits().Restarts
 	}
+	lives = lives || st.State == workload.Exited && st.Restartable && w.Owner != host
 	if st.State == workload.Migrating || st.State == workload.HeldState { // the source of a migration that is over
 		lives = st.Migration != w.Migration
 	}
@@ -91,5 +117,7 @@ func started(w record.Workload, st workload.Status) record.Change {
 }
 
 func exited(w record.Workload, st workload.Status) record.Change {
-	return record.WorkloadExited{Name: w.Name, Epoch: w.Epoch, Code: st.ExitCode, Signal: st.Signal, At: st.Exited, Lost: st.State == workload.Lost}
+	return record.WorkloadExited{
+		Name: w.Name, Epoch: w.Epoch, Code: st.ExitCode, Signal: st.Signal, At: st.Exited, Lost: st.State == workload.Lost, End: st.End,
+	}
 }

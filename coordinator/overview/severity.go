@@ -14,6 +14,8 @@ var severities = map[string]struct {
 	after time.Duration // it is ok until it has lasted so long, and while it has a known end
 }{
 	reason.WorkloadLost:     {is: api.HealthError},
+	reason.WorkloadCrashed:  {is: api.HealthError},
+	reason.WaitsForRestart:  {api.HealthWarning, time.Minute},
 	reason.FailoverBlocked:  {is: api.HealthError},
 	reason.WorkloadFenced:   {is: api.HealthError},
 	reason.HostSilent:       {is: api.HealthError}, // see hostProblems

@@ -194,6 +194,8 @@ func (d *decision) beginItem(i int, item api.PlanResult) {
 		d.setItem(i, item, d.cannot(), why)
 	case w.Migration != "":
 		d.setItem(i, item, waiting, d.moves(w))
+	case w.Status.End.Restarts():
+		d.setItem(i, item, waiting, restarting(w))
 	default:
 		if why := d.heldBack(w); why.Code != "" {
 			d.hold(i, why)

@@ -104,7 +104,12 @@ func because(w *api.Workload, why reason.Reason) reason.Reason {
 func gone(w *api.Workload) reason.Reason {
 	switch w.Status.State {
 	case workload.Exited:
-		if w.Spec.Supervised() {
+		switch end := w.Status.End; {
+		case end.Restarts():
+			return reason.Reason{} // it is about to have one
+		case end != nil:
+			return reason.New(reason.WorkloadExited, "it %s: there is nothing to move", end)
+		case w.Spec.Supervised():
 			return reason.New(reason.WorkloadExited, "it has exited; if systemd or podman has started it again, that stays").
 				WithCommand("%s", w.Spec.AdoptAgain())
 		}
@@ -117,6 +122,14 @@ func gone(w *api.Workload) reason.Reason {
 		return reason.New(reason.WorkloadFenced, "it is fenced: its tree lives elsewhere")
 	}
 	return reason.Reason{}
+}
+
+// restarting says that a workload cannot move until its next tree runs.
+func restarting(w *api.Workload) reason.Reason {
+	why := reason.New(reason.WaitsForRestart, "it %s, and is being started again", w.Status.End).
+		WithCommand("drover logs %s shows why; drover stop %[1]s leaves it stopped", w.Name)
+	why.Since = w.Status.End.At
+	return why
 }
 
 // noHost says why none of the hosts can take a workload.

@@ -14,7 +14,7 @@ import (
 type Proof int
 
 const (
-	Ended   Proof = iota // it has ended: its host has said so, or was removed
+	Ended   Proof = iota // it has ended and stays so: its host has said so, or was removed
 	Vouched              // a person declares its host off, and nothing else is known
 	Lives                // its host reports, and has not reported an exit
 )
@@ -29,7 +29,7 @@ func ProofOf(w record.Workload, silent bool, off string) (Proof, error) {
 	case off != "" && off != w.Owner:
 		return Lives, errs.New(errs.Invalid, "%s is said to be off, and %s belongs to %s", off, w.Name, w.Owner).
 			WithNext("drover show %s", w.Name)
-	case w.Ended() && (!silent || !w.Vouched()):
+	case w.Ended() && (!silent || !w.Vouched() && !w.MayRestart()):
 		return Ended, nil
 	case silent && off == "":
 		return Lives, errs.New(errs.Refused,

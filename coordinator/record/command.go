@@ -61,6 +61,9 @@ const (
 	TypeHostShutdown    Type = "host-shutdown"
 	TypeMaintenancePut  Type = "maintenance-put"
 	TypeMaintenanceStep Type = "maintenance-step"
+
+	TypeWorkloadRestarted Type = "workload-restarted"
+	TypeWorkloadUpdate    Type = "workload-update"
 )
 
 // since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when
@@ -82,7 +85,10 @@ var since = map[Type]int{
 	TypeMaintenancePut:  3,
 	TypeMaintenanceStep: 3,
 	TypeHostShutdown:    3,
-	TypeMemberAddress:   4,
+
+	TypeMemberAddress:     4,
+	TypeWorkloadRestarted: 4,
+	TypeWorkloadUpdate:    4,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -164,6 +170,9 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeHostShutdown:    decode[HostShutdown],
 	TypeMaintenancePut:  decode[MaintenancePut],
 	TypeMaintenanceStep: decode[MaintenanceStep],
+
+	TypeWorkloadRestarted: decode[WorkloadRestarted],
+	TypeWorkloadUpdate:    decode[WorkloadUpdate],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {

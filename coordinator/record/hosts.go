@@ -272,7 +272,7 @@ func (r HostRemove) applyOff(s *State, c meta) error {
 		}
 	}
 	for _, w := range s.Workloads {
-		if w.Owner == r.Name && !w.Ended() {
+		if w.Owner == r.Name && w.Active() {
 			s.put(w.lost(c.time))
 		}
 	}

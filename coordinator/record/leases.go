@@ -10,14 +10,15 @@ import (
 func (w Workload) Auto() bool { return w.Protection != nil && w.Protection.Lease > 0 }
 
 // leaseFor returns the lease that w has from now on. A new epoch or length gives a new lease, which its host must
-// confirm. A migration's source keeps its lease until the verdict, and the target gets one when the migration ends.
+// confirm. A migration's source keeps its lease until the verdict, and the target gets one when the migration ends. A
+// service keeps its lease while its manager restarts it.
 func (s *State) leaseFor(w Workload) *lease.Lease {
 	switch l := w.Lease; {
-	case !w.Auto() || w.Life != Started:
+	case !w.Auto() || w.Life != Started && !(w.Life == Exited && w.End.Restarts() && w.Spec.Traits().Restarts):
 		return nil
 	case l != nil && l.Epoch == w.Epoch && l.For == w.Protection.Lease:
 		return l
-	case w.Migration != "":
+	case w.Migration != "" || w.Life != Started:
 		return nil
 	}
 	return &lease.Lease{ID: s.nextLeaseID(), Epoch: w.Epoch, For: w.Protection.Lease}

@@ -168,7 +168,7 @@ func (s *State) InUse(host string) string {
 	}
 	var why []string
 	for _, name := range s.Owned(host) {
-		if !s.Workloads[name].Ended() {
+		if s.Workloads[name].Active() {
 			why = append(why, "workload "+name+" is there")
 		}
 	}

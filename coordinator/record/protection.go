@@ -116,7 +116,7 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 		}
 		gone = was.lost(c.time)
 	}
-	if r.Off != "" && !was.Ended() {
+	if r.Off != "" && (!was.Ended() || was.End != nil && was.MayRestart()) {
 		gone = was.lost(c.time)
 	}
 	s.put(gone)
@@ -146,6 +146,7 @@ func failed(r api.Recovery, before *Tenure) *api.Recovery {
 // lost returns the workload marked as lost with its host.
 func (w Workload) lost(at time.Time) Workload {
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Lost, at, nil, 0, time.Time{}, nil
+	w.End = nil
 	return w
 }
 

@@ -47,6 +47,8 @@ type State struct {
 	Rebuilt *Rebuilt `json:"rebuilt,omitempty" since:"3"`
 	// Mutes are by code. The map is replaced, not changed.
 	Mutes map[string]Mute `json:"mutes,omitempty" since:"3"`
+	// Left are the files of removed workloads, oldest first. The list is replaced, not changed.
+	Left []LeftFiles `json:"left,omitempty" since:"4"`
 
 	index index
 }
@@ -122,6 +124,10 @@ type Workload struct {
 	Drained []string `json:"drained,omitempty" since:"3"`
 	// Output says which restore points its packets wait for, nil if they may pass without one.
 	Output *HeldOutput `json:"output,omitempty" since:"3"`
+	// End is the owner's word on how the tree has ended, and Last on how the one before it did. Both may be nil.
+	End      *workload.End `json:"end,omitempty" since:"4"`
+	Last     *workload.End `json:"last,omitempty" since:"4"`
+	Restarts int           `json:"restarts,omitempty" since:"4"`
 }
 
 // Ended reports whether the record considers the workload exited or lost.

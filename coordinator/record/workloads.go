@@ -31,9 +31,9 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 	if w := was; again && (w.Life != Lost || w.Migration != "") {
 		taken := conflict("a workload called %s exists already, on %s", w.Name, w.Owner)
 		if w.Ended() {
-			return taken.WithNext("choose another name, or drover rm %s", w.Name)
+			return taken.WithNext("drover start %s starts it again, and drover update changes it; or choose another name", w.Name)
 		}
-		return taken.WithNext("choose another name; or end that one: drover stop %s, then drover rm %[1]s", w.Name)
+		return taken.WithNext("drover update %s changes it; or choose another name", w.Name)
 	}
 	if _, ok := s.Hosts[a.Owner]; !ok {
 		return unknown("host", a.Owner)
@@ -145,6 +145,7 @@ func (r WorkloadStarted) apply(s *State, c meta) error {
 		w.Spec = *r.Spec
 	}
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Started, c.time, nil, 0, time.Time{}, nil
+	w.follows(w.End)
 	s.put(w)
 	return nil
 }
@@ -157,6 +158,7 @@ type WorkloadExited struct {
 	Signal int             `json:"signal,omitempty"`
 	At     time.Time       `json:"at"`
 	Lost   bool            `json:"lost,omitempty" since:"2"` // it went down with its host
+	End    *workload.End   `json:"end,omitempty" since:"4"`
 }
 
 func (WorkloadExited) kind() Type        { return TypeWorkloadExited }
@@ -168,6 +170,13 @@ func (r WorkloadExited) apply(s *State, c meta) error {
 		return err
 	}
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Exited, c.time, r.Code, r.Signal, r.At, nil
+	if end := r.End; !end.Same(w.End) || end.By != "" || end.Cause != w.End.Cause {
+		w.End = end
+	} else { // only the coordinator that has ordered a stop knows who asked for it
+		known := *end
+		known.By = w.End.By
+		w.End = &known
+	}
 	if r.Lost {
 		w.Life = Lost
 	}
@@ -190,6 +199,7 @@ func (r WorkloadRemove) apply(s *State, _ meta) error {
 		return err
 	}
 	s.Retired = max(s.Retired, w.Epoch)
+	s.leave(w)
 	s.drop(w.Name)
 	s.unshare(w.Name)
 	return nil

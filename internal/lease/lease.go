@@ -96,8 +96,8 @@ func (h Held) After(c Claim, a Answer, sent time.Duration) Held {
 }
 
 // Obsolete says whether a host may drop a lease without asking. st is its status of the workload, zero if it has none.
-// The lease of an adopted tree outlives the tree, because its service manager may start another one.
+// The lease outlives the tree if the host may start another one.
 func (h Held) Obsolete(st workload.Status) bool {
-	ended := st.State == workload.Exited && !st.Spec.Traits().Restarts
+	ended := st.State == workload.Exited && !st.Spec.Traits().Restarts && !st.Restartable
 	return st.Name == "" || st.Epoch > h.Epoch || st.State == workload.Fenced || ended
 }

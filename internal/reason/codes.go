@@ -5,17 +5,19 @@ const waits = "waits-"
 
 // The reason codes. A released code never changes its name or meaning.
 const (
-	HostSilent      = "host-silent"
-	HostDoubled     = "host-doubled"
-	HostCordoned    = "host-cordoned"
-	WorkloadLost    = "workload-lost"
-	WorkloadTrouble = "workload-trouble"
-	PointsLate      = "points-late"
-	PointsRefused   = "points-refused"
-	NoHostForPoints = "no-host-for-points"
-	GroupNotApart   = "group-not-apart"
-	HostInUse       = "host-in-use"
-	PointsApart     = "points-apart"
+	HostSilent        = "host-silent"
+	HostDoubled       = "host-doubled"
+	HostCordoned      = "host-cordoned"
+	WorkloadLost      = "workload-lost"
+	WorkloadCrashed   = "workload-crashed"
+	WorkloadRestarted = "workload-restarted"
+	WorkloadTrouble   = "workload-trouble"
+	PointsLate        = "points-late"
+	PointsRefused     = "points-refused"
+	NoHostForPoints   = "no-host-for-points"
+	GroupNotApart     = "group-not-apart"
+	HostInUse         = "host-in-use"
+	PointsApart       = "points-apart"
 
 	// Codes that are only displayed; no decision depends on them.
 	HostUnfit          = "host-unfit"
@@ -83,6 +85,7 @@ const (
 	PlanPaused        = "plan-paused"
 
 	WaitsForHost      = "waits-for-host"
+	WaitsForRestart   = "waits-for-restart"
 	WaitsForProof     = "waits-for-proof"
 	WaitsForDecision  = "waits-for-decision"
 	WaitsForMemory    = "waits-for-memory"
@@ -153,6 +156,9 @@ var Codes = []struct{ Code, Meaning string }{
 	{NoSuchHost, "No host of that name is in the cluster."},
 
 	{NoSuchWorkload, "No workload of that name is in the cluster, or no longer."},
+	{WorkloadCrashed, "The workload has crashed, or drover had to kill it, and nothing starts it again."},
+	{WorkloadRestarted, "The workload has crashed within the last five minutes, and is or was started again."},
+	{WaitsForRestart, "The workload's tree has ended, and the next one does not run yet."},
 	{WorkloadExited, "The workload has ended, so there is nothing to move."},
 	{WorkloadFenced, "What the host has of the workload is a stopped copy: it lives elsewhere."},
 	{WorkloadElsewhere, "Somebody has moved the workload to another host meanwhile."},

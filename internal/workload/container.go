@@ -25,11 +25,11 @@ func (s Spec) Container() (manager, name string) {
 	return manager, name
 }
 
-// Supervised reports whether a service or container manager may start the program again once its tree has ended. drover
-// does not follow the new tree.
+// Supervised reports whether a service or container manager may start the program again once its tree has ended.
 func (s Spec) Supervised() bool { return s.Traits().Supervised }
 
-// AdoptAgain returns the advice for a supervised workload whose tree has exited.
+// AdoptAgain returns the advice for a supervised workload whose tree has exited under an older worker, which does not
+// follow the next one.
 func (s Spec) AdoptAgain() string { return "drover rm " + s.Name + "; then adopt it again if it runs" }
 
 func (s Spec) checkContainer() error {

@@ -23,7 +23,7 @@ const (
 	Adopt Kind = "adopt" // it was there already, in its host's namespaces
 )
 
-// Spec is the user's description of a workload. A move changes only its discovered volumes.
+// Spec is the user's description of a workload. It outlasts its trees, and a move changes only its discovered volumes.
 type Spec struct {
 	Name    string   `json:"name"`
 	Kind    Kind     `json:"kind"`
@@ -60,13 +60,18 @@ type Spec struct {
 	// Limits (kind run) are the initial limits. A move carries the cgroup's current ones.
 	Limits Limits `json:"limits,omitzero" since:"3,needed"`
 
+	// Restart (kind run) says when drover starts the command again.
+	Restart Restart `json:"restart,omitempty" since:"4,needed"`
+	// Resolved (kind run) is set by the host that first starts the tree, if it has an image or a named user.
+	Resolved *Resolved `json:"resolved,omitempty" since:"4"`
+
 	// Find names an adopted tree: exactly one of its fields is set.
 	Find Find `json:"find,omitzero"`
 }
 
-// Unresolved returns the spec with its user as it was given.
+// Unresolved returns the spec without what its first host has looked up.
 func (s Spec) Unresolved() Spec {
-	s.User, s.UserName = cmp.Or(s.UserName, s.User), ""
+	s.User, s.UserName, s.Resolved = cmp.Or(s.UserName, s.User), "", nil
 	return s
 }
 
@@ -148,8 +153,13 @@ type Status struct {
 	OutputHeld bool `json:"output_held,omitempty" since:"3"`
 	// Abandoned is set for a migration's source whose workload has moved on, once a rollback would only fence it.
 	Abandoned bool `json:"abandoned,omitempty" since:"3"`
-	// Restartable is set if the tree has ended and its service manager is free to start another.
+	// Restartable is set if the tree has ended and its host is free to start another.
 	Restartable bool `json:"restartable,omitempty" since:"3"`
+	// End says how the tree has ended, and Last how the one before it did. An older worker reports neither.
+	End  *End `json:"end,omitempty" since:"4"`
+	Last *End `json:"last,omitempty" since:"4"`
+	// AsksToStart is set after a boot, if the workload is to start as soon as the record confirms its owner.
+	AsksToStart bool `json:"asks_to_start,omitempty" since:"4"`
 	// Notes are the host's remarks on a workload that it has just started.
 	Notes []string `json:"notes,omitempty" since:"2"`
 }
@@ -237,7 +247,7 @@ func (s Spec) Validate() error {
 	if err := s.checkOwnDirs(); err != nil {
 		return err
 	}
-	if err := s.checkLimits(); err != nil {
+	if err := cmp.Or(s.checkLimits(), s.checkRestart()); err != nil {
 		return err
 	}
 	for _, e := range s.Env {

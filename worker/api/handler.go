@@ -16,6 +16,7 @@ func NewHandler(w Worker) http.Handler {
 	mux := http.NewServeMux()
 	hostCalls(mux, w)
 	workloadCalls(mux, w)
+	serviceCalls(mux, ServicesOf(w))
 	sessionCalls(mux, w)
 	return mux
 }

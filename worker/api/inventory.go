@@ -42,6 +42,8 @@ type Inventory struct {
 	Distinct int64            `json:"distinct,omitempty" since:"2"` // workload.Memory.Distinct; 0 means equal to RSS
 	// Unit is the systemd service that the tree was adopted from. The target's systemd takes it over.
 	Unit string `json:"unit,omitempty" since:"3"`
+	// Boots says that the source starts that unit when it boots. So will the target.
+	Boots bool `json:"boots,omitempty" since:"4"`
 	// Protected says that the workload has restore points: no boot of the target may start its unit. A coordinator sets
 	// it.
 	Protected bool `json:"protected,omitempty" since:"3"`

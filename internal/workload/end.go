@@ -1,0 +1,78 @@
+package workload
+
+import (
+	"fmt"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Cause says why a tree has ended.
+type Cause string
+
+const (
+	Finished  Cause = "finished"  // it exited by itself, with code 0
+	StoppedBy Cause = "stopped"   // somebody ended it on purpose; End.By says who
+	Restarted Cause = "restarted" // its supervisor ended it in order to start another
+	Crashed   Cause = "crashed"   // it exited by itself with another code, a signal ended it, or it could not start
+	HostDown  Cause = "host-down" // it went down with its host
+	Killed    Cause = "killed"    // drover killed it, because it could not go on
+)
+
+// End describes how one of a workload's trees has ended, and what may follow.
+type End struct {
+	Cause Cause     `json:"cause"`
+	At    time.Time `json:"at"` // by its host's clock; it tells one end from another
+	By    string    `json:"by,omitempty"`
+	// Detail says how it crashed or why it was killed, such as "signal SEGV".
+	Detail string `json:"detail,omitempty"`
+	// Restarting says that another tree is on its way, with nobody asked.
+	Restarting bool `json:"restarting,omitempty"`
+	// Armed says that its host may start another tree without the coordinators. While that host is silent, the end
+	// proves nothing.
+	Armed bool `json:"armed,omitempty"`
+}
+
+// Failed reports whether nobody wanted this end, although the host lives. e may be nil.
+func (e *End) Failed() bool { return e != nil && (e.Cause == Crashed || e.Cause == Killed) }
+
+// Restarts reports whether another tree is on its way. e may be nil.
+func (e *End) Restarts() bool { return e != nil && e.Restarting }
+
+// Same reports whether both describe the same end. Either may be nil.
+func (e *End) Same(o *End) bool { return e != nil && o != nil && e.At.Equal(o.At) }
+
+// String returns the end as the predicate of a sentence, such as "crashed (signal SEGV)".
+func (e *End) String() string {
+	text := map[Cause]string{
+		Finished: "finished", StoppedBy: "was stopped", Restarted: "was stopped for a restart", Crashed: "crashed",
+		HostDown: "went down with its host", Killed: "was killed by drover",
+	}[e.Cause]
+	if text == "" { // of a later release
+		text = "ended"
+	}
+	if e.By != "" {
+		text += " by " + e.By
+	}
+	if e.Detail != "" {
+		text += " (" + e.Detail + ")"
+	}
+	return text
+}
+
+// OwnEnd returns the end of a tree that drover did not end, as far as its exit status tells. If that is not known, it
+// counts as finished.
+func OwnEnd(at time.Time, code, signal int) End {
+	switch {
+	case signal != 0:
+		name := fmt.Sprint(signal)
+		if known := unix.SignalName(syscall.Signal(signal)); known != "" {
+			name = known[len("SIG"):]
+		}
+		return End{Cause: Crashed, At: at, Detail: "signal " + name}
+	case code != 0:
+		return End{Cause: Crashed, At: at, Detail: fmt.Sprint("exit code ", code)}
+	}
+	return End{Cause: Finished, At: at}
+}

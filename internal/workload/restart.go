@@ -1,0 +1,73 @@
+package workload
+
+import (
+	"time"
+
+	"drover/internal/errs"
+)
+
+// Restart says when drover starts the command of a workload again. "" is never.
+type Restart string
+
+const (
+	OnFailure Restart = "on-failure" // after a crash or a reboot
+	Always    Restart = "always"     // also after it has finished
+)
+
+// ParseRestart reads a policy as users write it.
+func ParseRestart(text string) (Restart, error) {
+	switch r := Restart(text); r {
+	case "no", "":
+		return "", nil
+	case OnFailure, Always:
+		return r, nil
+	}
+	return "", errs.New(errs.Invalid, "%.40q is no restart policy", text).WithNext("write no, on-failure or always")
+}
+
+// After reports whether the policy starts a tree again that has ended for that cause. One that drover had to kill lacks
+// memory or files, so a person decides between a start and a recovery.
+func (r Restart) After(c Cause) bool {
+	return r != "" && (c == Crashed || c == HostDown) || r == Always && c == Finished
+}
+
+// The delay before a restart doubles from FirstDelay to LongestDelay while trees keep ending within SteadyAfter.
+const (
+	FirstDelay   = 250 * time.Millisecond
+	LongestDelay = time.Minute
+	SteadyAfter  = 10 * time.Second
+)
+
+// NextDelay returns how long to wait before a restart. last is the delay before the tree that has ended after ran.
+func NextDelay(last, ran time.Duration) time.Duration {
+	if ran >= SteadyAfter {
+		return FirstDelay
+	}
+	return min(max(2*last, FirstDelay), LongestDelay)
+}
+
+// Resolved is what the first host has looked up for a workload, so that any host can start it again in the same way.
+type Resolved struct {
+	Image  *Image   `json:"image,omitempty"`
+	Groups []int    `json:"groups,omitempty"` // of the user
+	Env    []string `json:"env,omitempty"`    // the user's HOME, USER and LOGNAME
+}
+
+// Image holds the defaults of an OCI image.
+type Image struct {
+	Command []string `json:"command,omitempty"`
+	Env     []string `json:"env,omitempty"`
+	User    string   `json:"user,omitempty"`
+	Dir     string   `json:"dir,omitempty"`
+}
+
+func (s Spec) checkRestart() error {
+	switch {
+	case s.Restart == "":
+	case !s.Traits().Sandboxed:
+		return errs.New(errs.Invalid, "workload %s is adopted: its service manager decides about restarts", s.Name)
+	case s.Restart != OnFailure && s.Restart != Always:
+		return errs.New(errs.Invalid, "workload %s: %.40q is no restart policy", s.Name, s.Restart).WithNext("write on-failure or always")
+	}
+	return nil
+}

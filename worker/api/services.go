@@ -1,0 +1,100 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/rpc"
+	"drover/internal/workload"
+)
+
+// Services are the calls of a Worker that keep a workload going from one tree to the next. The result of NewClient has
+// them; use ServicesOf. A worker of release 0.2.0 answers each with rpc.ErrUnknownCall.
+type Services interface {
+	// StartAgain starts an ended workload from the files on this host, and returns when it runs. If its supervisor has
+	// started it meanwhile, that tree gets the epoch.
+	StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
+	// Update replaces a workload's spec by the result of Spec.Updated. It fails with errs.Conflict if the tree lives
+	// and cannot take the change.
+	Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error)
+	// Release forgets an adopted workload, and leaves its tree to its service manager.
+	Release(ctx context.Context, name string, epoch migration.Epoch) error
+	// Rearm describes a unit that is disarmed because its workload has left, and with req.Confirm rearms it.
+	Rearm(ctx context.Context, req RearmRequest) (Disarmed, error)
+	// Examine is Inspect for the running tree that spec would adopt. It changes nothing.
+	Examine(ctx context.Context, spec workload.Spec) (Inventory, error)
+}
+
+// RearmRequest names a unit that its host may not start.
+type RearmRequest struct {
+	Unit    string `json:"unit"`
+	Confirm bool   `json:"confirm,omitempty"`
+}
+
+// Disarmed describes such a unit, and the data that it would start on.
+type Disarmed struct {
+	Unit     string     `json:"unit"`
+	Workload string     `json:"workload,omitempty"` // that took it away, if the host still knows
+	Since    time.Time  `json:"since,omitzero"`
+	Data     []DataSeen `json:"data,omitempty"`
+	Rearmed  bool       `json:"rearmed"` // the host may start it now
+}
+
+// DataSeen is a directory of a service, and when a file in it last changed. Changed is zero if it is empty or missing.
+type DataSeen struct {
+	Path    string    `json:"path"`
+	Changed time.Time `json:"changed,omitzero"`
+}
+
+// ServicesOf returns the Services of w. If it has none, each call fails with errs.Unavailable.
+func ServicesOf(w Worker) Services {
+	if s, ok := w.(Services); ok {
+		return s
+	}
+	return client{&http.Client{Transport: rpc.Refusing{Err: errs.New(errs.Unavailable, "this worker cannot start, change or release workloads")}}}
+}
+
+func (c client) StartAgain(ctx context.Context, name string, epoch migration.Epoch) (out workload.Status, err error) {
+	return out, c.call(ctx, "POST", ofWorkload(name, "start"), epochCall{epoch}, &out)
+}
+
+func (c client) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (out workload.Status, err error) {
+	return out, c.call(ctx, "POST", ofWorkload(spec.Name, "update"), startCall{spec, epoch}, &out)
+}
+
+func (c client) Release(ctx context.Context, name string, epoch migration.Epoch) error {
+	return c.call(ctx, "POST", ofWorkload(name, "release"), epochCall{epoch}, nil)
+}
+
+func (c client) Rearm(ctx context.Context, req RearmRequest) (out Disarmed, err error) {
+	return out, c.call(ctx, "POST", "/v1/rearm", req, &out)
+}
+
+func (c client) Examine(ctx context.Context, spec workload.Spec) (out Inventory, err error) {
+	return out, c.call(ctx, "POST", "/v1/examine", spec, &out)
+}
+
+func serviceCalls(mux *http.ServeMux, w Services) {
+	named(mux, "POST /v1/workloads/{name}/start", func(r *http.Request, name string, in epochCall) (workload.Status, error) {
+		return w.StartAgain(r.Context(), name, in.Epoch)
+	})
+	named(mux, "POST /v1/workloads/{name}/update", func(r *http.Request, name string, in startCall) (workload.Status, error) {
+		in.Spec.Name = name
+		return w.Update(r.Context(), in.Spec, in.Epoch)
+	})
+	named(mux, "POST /v1/workloads/{name}/release", func(r *http.Request, name string, in epochCall) (rpc.None, error) {
+		return rpc.None{}, w.Release(r.Context(), name, in.Epoch)
+	})
+	rpc.Handle(mux, "POST /v1/rearm", func(r *http.Request, in RearmRequest) (Disarmed, error) {
+		return w.Rearm(r.Context(), in)
+	})
+	rpc.Handle(mux, "POST /v1/examine", func(r *http.Request, in workload.Spec) (Inventory, error) {
+		if err := in.Validate(); err != nil {
+			return Inventory{}, err
+		}
+		return w.Examine(r.Context(), in)
+	})
+}
