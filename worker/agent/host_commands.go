@@ -34,8 +34,8 @@ func (a *Agent) objectToCommand() error {
 		if w.State != workload.Exited && w.State != workload.Lost && w.State != workload.Fenced {
 			return errs.New(errs.Conflict, "workload %s is %s there", w.Name, w.State)
 		}
-		if w.Restartable || w.State == workload.Exited && w.Spec.Supervised() {
-			return errs.New(errs.Conflict, "systemd or podman may have started %s again: %s", w.Name, w.Spec.AdoptAgain())
+		if w.State == workload.Exited && w.End.Restarts() {
+			return errs.New(errs.Conflict, "workload %s is being started again there", w.Name)
 		}
 	}
 	return a.takesCommands()

@@ -18,11 +18,13 @@ import (
 // openLeases takes over the leases of this host's trees.
 func (a *Agent) openLeases() (err error) {
 	a.leases, err = leases.Open(leases.Config{
-		Dir: filepath.Join(a.cfg.RunDir, "leases"), Boot: bootID(), Watchdog: a.cfg.Watchdog, Log: a.log,
+		Dir: a.leaseDir(), Boot: bootID(), Watchdog: a.cfg.Watchdog, Log: a.log,
 		Tree: a.workloads.Brief, Fence: a.leaseFence, Ask: a.reach(a.pool).Leases, StartGuard: keeper.StartGuard,
 	})
 	return err
 }
+
+func (a *Agent) leaseDir() string { return filepath.Join(a.cfg.RunDir, "leases") }
 
 // renewLeases renews leases in the background until stop is called.
 func (a *Agent) renewLeases(ctx context.Context) (stop func()) {

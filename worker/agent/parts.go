@@ -9,6 +9,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/doctor"
 	"drover/worker/doctor/digest"
+	"drover/worker/internal/snapshot/leases"
 	"drover/worker/internal/tree"
 	"drover/worker/keeper"
 	"drover/worker/workloads"
@@ -30,7 +31,7 @@ func (a *Agent) makeParts() error {
 	if a.workloads == nil {
 		h, err := workloads.Open(context.Background(), workloads.Config{
 			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Look: doctor.Look, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
-			Find: doctor.FindToCopy, Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features,
+			Find: doctor.FindToCopy, Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
 			Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
 				return doctor.Wants(ctx, inv, digests)
 			},

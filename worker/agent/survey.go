@@ -10,7 +10,7 @@ import (
 // handler serves the API to coordinators of the newest generation, and the survey to those of any generation.
 func (a *Agent) handler() http.Handler {
 	mux, newest := http.NewServeMux(), http.NewServeMux()
-	newest.Handle("/", workerapi.NewHandler(a))
+	newest.Handle("/", workerapi.NewHandler(a.served()))
 	rpc.Handle(newest, "POST "+workerapi.DirectionsPath, a.directed)
 	mux.Handle("/", a.generation.Handler(newest))
 	rpc.Handle(mux, "POST "+workerapi.SurveyPath, a.survey)

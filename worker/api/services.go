@@ -17,6 +17,9 @@ type Services interface {
 	// StartAgain starts an ended workload from the files on this host, and returns when it runs. If its supervisor has
 	// started it meanwhile, that tree gets the epoch.
 	StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
+	// Restart has the service manager restart a running tree, and returns when the next one runs or has failed. It fails
+	// with errs.Refused if no manager has the tree.
+	Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error)
 	// Update replaces a workload's spec by the result of Spec.Updated. It fails with errs.Conflict if the tree lives
 	// and cannot take the change.
 	Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error)
@@ -61,6 +64,10 @@ func (c client) StartAgain(ctx context.Context, name string, epoch migration.Epo
 	return out, c.call(ctx, "POST", ofWorkload(name, "start"), epochCall{epoch}, &out)
 }
 
+func (c client) Restart(ctx context.Context, name string, grace time.Duration) (out workload.Status, err error) {
+	return out, c.call(ctx, "POST", ofWorkload(name, "restart"), stopCall{Grace: grace}, &out)
+}
+
 func (c client) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (out workload.Status, err error) {
 	return out, c.call(ctx, "POST", ofWorkload(spec.Name, "update"), startCall{spec, epoch}, &out)
 }
@@ -80,6 +87,9 @@ func (c client) Examine(ctx context.Context, spec workload.Spec) (out Inventory,
 func serviceCalls(mux *http.ServeMux, w Services) {
 	named(mux, "POST /v1/workloads/{name}/start", func(r *http.Request, name string, in epochCall) (workload.Status, error) {
 		return w.StartAgain(r.Context(), name, in.Epoch)
+	})
+	named(mux, "POST /v1/workloads/{name}/restart", func(r *http.Request, name string, in stopCall) (workload.Status, error) {
+		return w.Restart(r.Context(), name, in.Grace)
 	})
 	named(mux, "POST /v1/workloads/{name}/update", func(r *http.Request, name string, in startCall) (workload.Status, error) {
 		in.Spec.Name = name

@@ -21,6 +21,7 @@ func (l *inspection) manager(ctx context.Context, w workload.Status) error {
 		return err
 	}
 	l.inv.Unit = cmp.Or(watch.Service.Name, supervisor.Systemd(w.Spec.Find.Unit).Name)
+	l.inv.Boots = watch.Boots
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	judgeManager(f, watch, err)
 	judgeRemedies(f, remedies(l.inv, l.seen, watch), watch.Service, w.Name)
@@ -58,7 +59,9 @@ func judgeUnit(f *findings, inv workerapi.Inventory, o supervisor.Offer) {
 		f.warn(check, "install the service here, as it is on "+inv.Host+", if systemd is to look after it", "systemd has no unit %s here, or it is masked: the tree runs without it", inv.Unit)
 	case o.Runs:
 		f.no(check, "systemctl stop "+inv.Unit, "%s runs here already: the tree would be a second one", inv.Unit)
-	case o.Off:
+	case o.Off && inv.Boots:
+		f.ok(check, "systemd takes the tree over as %s, which is then enabled here, as it is on %s", inv.Unit, inv.Host)
+	case o.Off && inv.Format < 4:
 		f.warn(check, "systemctl enable "+inv.Unit+", after the move", "systemd takes the tree over as %s, and would not start it when this host boots", inv.Unit)
 	default:
 		f.ok(check, "systemd takes the tree over as %s", inv.Unit)

@@ -41,13 +41,13 @@ func (s *reservation) Keep(ctx context.Context) error {
 		return nil
 	}
 	s.h.here.SweepPrograms(ctx, r)
-	if !r.Service.Arrives {
+	if !r.Service.Arrives && !r.Probation {
 		return nil
 	}
-	r.Service.Arrives, r.Service.New = false, false
-	if !r.Service.Ends {
+	if r.Service.Arrives && !r.Service.Ends {
 		r.Service.MarkReturn()
 	}
+	r.Service.Arrives, r.Service.New, r.Probation = false, false, false
 	if err := s.h.store.Put(r); err != nil {
 		return err
 	}
@@ -73,6 +73,11 @@ func (h *Host) handToManager(ctx context.Context, e *entry, r *records.Record) (
 		return false, nil
 	}
 	if !owns {
+		if r.Service.Boots {
+			if err := r.Service.Enable(ctx); err != nil {
+				return false, err
+			}
+		}
 		if err := h.orphan(ctx, e, *r); err != nil {
 			return false, err
 		}

@@ -162,6 +162,9 @@ func (h *Host) afterCheckpoint(ctx context.Context, e *entry, r records.Record, 
 		r.State, r.KeepStopped = workload.Stopped, stopped
 		return h.store.Put(r)
 	case migration.Dead:
+		r = h.record(e)
+		r.Stopping = records.ByCheckpoint
+		h.keep(e, r)
 		if err := h.unlockDead(ctx, h.here.Keeper(e.name), r); err != nil {
 			return err
 		}

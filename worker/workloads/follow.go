@@ -52,6 +52,9 @@ func (h *Host) awaitEnd(ctx context.Context, e *entry, pid int, birth uint64) (k
 		case err == nil:
 			return keeper.State{Exited: true}, nil // the keeper has another tree by now
 		}
+		if r := h.record(e); r.Pid != pid || r.Birth != birth { // it was released
+			return s, nil
+		}
 		if resources.GonePid(pid) || !resources.SameProcess(pid, birth) {
 			s, err := keeper.ReadState(h.here.KeeperDir(e.name))
 			if err == nil && s.Exited && s.Pid == pid {
@@ -94,39 +97,38 @@ func (h *Host) recordExit(e *entry, pid int, birth uint64, s keeper.State, ended
 		done()
 		return
 	}
-	r.Ended(s)
+	h.ended(h.ctx, &r, s)
 	r.Uncleared = true
 	if !r.Service.Ends && !r.Service.Arrives { // for Arrives, the migration's end decides
 		r.Service.MarkReturn()
 	}
-	if err := h.store.Put(r); err != nil {
-		h.log.Error("a workload's end could not be recorded", "workload", e.name, "error", err)
-	}
+	h.keep(e, r)
 	h.clear(h.ctx, e, r)
+	st := h.status(e)
 	done()
 	h.giveBack(e)
-	h.log.Info("workload ended", "workload", e.name, "code", r.ExitCode, "signal", r.Signal, "known", r.ExitKnown)
+	h.log.Info("workload ended", "workload", e.name, "cause", r.End.Cause, "code", r.ExitCode, "signal", r.Signal, "known", r.ExitKnown)
 	if h.cfg.OnExit != nil {
-		h.cfg.OnExit(h.status(e))
+		h.cfg.OnExit(st)
 	}
 }
 
 // clear removes an exited tree's host resources and records that. The next worker retries after a failure.
 func (h *Host) clear(ctx context.Context, e *entry, r records.Record) {
-	err := h.clearAfter(ctx, r)
-	if err == nil {
-		r.Uncleared = false
-		err = h.store.Put(r)
-	}
-	if err != nil {
+	if err := h.clearAfter(ctx, r); err != nil {
 		h.log.Error("cannot clean up after an exited workload", "workload", e.name, "error", err)
+		return
 	}
+	r.Uncleared = false
+	h.keep(e, r)
 }
 
 // clearAfter removes the host resources of a tree whose root has exited. Surviving descendants of an adopted root are
 // left running until the workload is removed.
 func (h *Host) clearAfter(ctx context.Context, r records.Record) error {
-	r.LeaveCgroup()
+	if r.LeaveCgroup(); r.AddressKept == h.boot {
+		r.Spec.Address = ""
+	}
 	if r.Spec.Traits().Restarts && len(r.Pids()) > 0 {
 		if err := h.here.EndKeeper(ctx, r.Spec.Name); err != nil {
 			return err
@@ -140,8 +142,9 @@ func (h *Host) clearAfter(ctx context.Context, r records.Record) error {
 func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	r := h.record(e)
 	defer h.giveBack(e)
+	defer func() { _ = h.settleBoot(ctx, e) }() // before the first heartbeat; awaitNext retries
 	switch {
-	case r.State == workload.Exited && r.Uncleared && r.Boot == h.boot: // the last worker died before clear
+	case r.HasEnded() && r.Uncleared && r.Boot == h.boot: // the last worker died before clear
 		h.clear(ctx, e, r)
 		return nil
 	case r.State == records.Gone, r.State == workload.Exited, r.State == workload.Lost:
@@ -157,9 +160,14 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 		if r.Service.Pinned { // it may be recovered elsewhere
 			r.Service.Returns = false
 		}
+		if r.State == workload.Fenced || r.IsAbandoned() {
+			r.Stopping = records.ByCession
+		}
 		r.State, r.Pid = workload.Lost, 0 // its migration may still call Vacate
+		r.End = &workload.End{Cause: workload.HostDown, At: time.Now().UTC()}
 		h.log.Error("a workload was lost when its host went down", "workload", e.name)
-		return h.store.Put(r)
+		h.keep(e, r)
+		return nil
 	case r.State == workload.Starting:
 		return h.reconcileStarting(ctx, e, r)
 	case r.State == records.Reserved: // the recovered session asks its keeper
@@ -167,14 +175,15 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	}
 	if (r.State == workload.Running || r.State == workload.Stopped) && h.here.Keeper(e.name).Dumped() {
 		_ = h.resumeAfterCheckpoint(ctx, e, func(bool) {}) // leave the images for inspection
-	} else if r.State == workload.Running && r.Service.Disarmed && !r.Service.Arrives { // the last worker died before ending it
+	} else if r.State == workload.Running && !resources.GonePid(r.Pid) && (r.Service.Disarmed && !r.Service.Arrives || r.Stopping != "") {
+		r.Stopping = "" // the last worker died before ending it
 		r.Service.MarkReturn()
 		if err := h.store.Put(r); err != nil {
 			return err
 		}
 	}
 	h.follow(e)
-	return nil
+	return h.claimUnit(ctx, e)
 }
 
 // reconcileStarting resolves a start that a crash interrupted. A tree that was already started or restored is kept.
@@ -213,6 +222,7 @@ func (h *Host) letRun(ctx context.Context, r records.Record) error {
 // keepStarted records a running tree whose worker died before recording it.
 func (h *Host) keepStarted(e *entry, r records.Record, s keeper.State) (err error) {
 	r.State, r.Pid, r.Birth, r.Restoring = workload.Running, s.Pid, s.Birth, nil
+	r.Service.MarkReturn()
 	if r.Place.Cgroup == "" { // the record was written before its place was known
 		if r.Place, err = h.here.Plan(r.Spec, false, r.Place); err != nil {
 			return err
@@ -235,9 +245,10 @@ func (h *Host) forgetAdopted(ctx context.Context, e *entry, r records.Record) er
 
 // forget removes everything of a workload except its epoch.
 func (h *Host) forget(ctx context.Context, e *entry, r records.Record, fate resources.Fate) error {
-	if r.State == workload.Exited && !r.Uncleared || r.State == workload.Lost {
-		r.Spec.Address = "" // released when the tree exited, and possibly reused
-		r.LeaveCgroup()
+	if r.HasEnded() {
+		if r.LeaveCgroup(); r.AddressKept != h.boot && (!r.Uncleared || r.Boot != h.boot) {
+			r.Spec.Address = "" // released when the tree exited, and possibly reused
+		}
 	}
 	if fate == resources.DropOutput {
 		if err := h.here.RetireRoot(r); err != nil {

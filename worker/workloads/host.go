@@ -52,6 +52,8 @@ type Config struct {
 	Features func(context.Context) engine.Features
 	// Prober finds out whether another machine has a workload's address. Open makes one if it is nil.
 	Prober *network.Prober
+	// Leased reports whether this host enforces a lease of the workload. It may be nil.
+	Leased func(name string) bool
 	// OnExit is called, from a goroutine of its own, when a workload has ended that was not being moved.
 	OnExit func(workload.Status)
 	Log    *slog.Logger
@@ -90,6 +92,8 @@ type entry struct {
 	logs   output.Tender
 	// keeperYields is set when the keeper was told to quit in order to be replaced.
 	keeperYields atomic.Bool
+	unsaved      atomic.Bool  // see keep
+	awaits       atomic.Int64 // calls of awaitNext since its goroutine began
 	output       heldOutput
 	readers      *semaphore.Weighted // see BetweenPoints
 	tested       atomic.Value        // a testedKeeper
@@ -107,6 +111,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if cfg.Fit == nil {
 		cfg.Fit = func() error { return nil }
 	}
+	if cfg.Leased == nil {
+		cfg.Leased = func(string) bool { return false }
+	}
 	if cfg.Prober == nil {
 		cfg.Prober = &network.Prober{}
 	}
@@ -120,15 +127,19 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 			return nil, errs.New(errs.Failed, "make the run directory: %w", err)
 		}
 	}
+	h.here.Peers.Join(stored)
 	for _, r := range stored.All() {
 		if err := h.upgrade(ctx, r); err != nil {
+			h.Close()
 			return nil, err
 		}
-		if err := h.reconcile(ctx, h.entry(r.Spec.Name)); err != nil {
+	}
+	for _, r := range stored.All() {
+		e := h.entry(r.Spec.Name)
+		if err := e.with(ctx, func() error { return h.reconcile(ctx, e) }); err != nil {
 			h.log.Error("cannot determine a workload's state", "workload", r.Spec.Name, "error", err)
 		}
 	}
-	h.here.Peers.Join(stored)
 	if cfg.parent == nil {
 		h.sweepDrills(ctx)
 	}
@@ -151,8 +162,12 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	return h
 }
 
-// upgrade converts a record of the first release.
+// upgrade converts a record of an earlier release.
 func (h *Host) upgrade(ctx context.Context, r records.Record) error {
+	if r.HasEnded() && r.End == nil {
+		r.End = earlierEnd(r)
+		h.store.Change(r.Spec.Name, func(is *records.Record) { *is = r })
+	}
 	if r.Format >= records.Format {
 		return nil
 	}
@@ -201,6 +216,16 @@ func (e *entry) take(ctx context.Context) (func(), error) {
 	case <-ctx.Done():
 		return nil, errs.New(errs.KindOf(ctx.Err()), "workload %s is busy: %w", e.name, ctx.Err())
 	}
+}
+
+// with calls f during e's turn.
+func (e *entry) with(ctx context.Context, f func() error) error {
+	done, err := e.take(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	return f()
 }
 
 // bootID returns the kernel's boot id.

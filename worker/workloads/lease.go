@@ -19,7 +19,7 @@ func (h *Host) Brief(name string) workload.Status {
 		return workload.Status{}
 	}
 	r := h.record(e)
-	return workload.Status{Name: name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Cgroup: r.Place.Cgroup}
+	return workload.Status{Name: name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Cgroup: r.Place.Cgroup, Restartable: r.Armed(h.boot)}
 }
 
 // TimedFence returns the fence for a tree's lease, not yet raised.

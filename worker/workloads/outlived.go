@@ -26,7 +26,7 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	defer done()
 	r := h.record(e)
 	if r.Epoch < epoch && (r.State == workload.Lost || r.State == workload.Exited) {
-		return h.endSuccessor(ctx, e, r)
+		return h.retire(ctx, &r, records.ByCession)
 	}
 	if r.Epoch < epoch && r.IsSource() {
 		return h.abandon(ctx, e, r)
@@ -53,8 +53,8 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	return h.disarm(ctx, &r, false) // else a watchdog would end the tree, and start another
 }
 
-// Cede keeps the service manager from starting a workload that has ended here and is about to be restored on another
-// host. It refuses if the manager runs it again already.
+// Cede keeps this host from starting a workload that has ended here and is about to be restored on another host. It
+// refuses if the workload runs again, or its manager is starting it.
 func (h *Host) Cede(ctx context.Context, name string) error {
 	e, err := h.known(name)
 	if err != nil {
@@ -66,35 +66,44 @@ func (h *Host) Cede(ctx context.Context, name string) error {
 	}
 	defer done()
 	r := h.record(e)
-	if r.Service.Name == "" || r.State != workload.Exited && r.State != workload.Lost {
+	switch {
+	case r.HasEnded():
+	case r.State == workload.Running, r.State == workload.Stopped:
+		return errs.New(errs.Conflict, "workload %s runs there again: a restored copy would be a second one", name).
+			WithNext("keep it; or stop it with `drover stop %s`, and repeat the command", name)
+	default:
 		return nil
 	}
-	switch runs, err := r.Service.Runs(ctx); {
-	case err != nil:
+	if err := notRunning(ctx, r); err != nil {
 		return err
-	case runs:
-		return errs.New(errs.Conflict, "%s runs there again: a restored copy would be a second one", r.Service).
-			WithNext("keep it, and adopt it again; or stop it with `systemctl stop %s`, and repeat the command", r.Service.Name)
 	}
-	return h.endSuccessor(ctx, e, r)
+	return h.retire(ctx, &r, records.ByCession)
 }
 
-// endSuccessor stops the service of a tree that has ended, and keeps it from being started: the workload lives on
-// another host, and the service manager or a boot may have started a second copy.
-func (h *Host) endSuccessor(ctx context.Context, e *entry, r records.Record) error {
-	if r.Service.Name == "" || r.Service.Disarmed && r.Service.Ends {
+// retire keeps this host from starting a workload whose tree has ended, until it gets a new epoch. It stops a tree that
+// the service manager or a boot has started meanwhile. why is for Record.Stopping. The caller holds the workload's turn.
+func (h *Host) retire(ctx context.Context, r *records.Record, why string) error {
+	if r.Stopping != "" && (r.Service.Name == "" || r.Service.Disarmed && r.Service.Ends) {
 		return nil
 	}
-	if err := h.disarm(ctx, &r, false); err != nil {
-		return err
+	end := *r.End
+	end.Restarting = false
+	r.Stopping, r.End, r.StartDue, r.Asks = why, &end, false, false
+	if r.Service.Name != "" {
+		if err := h.disarm(ctx, r, false); err != nil {
+			return err
+		}
+		if err := r.Service.Stop(ctx); err != nil && errs.KindOf(err) != errs.NotFound {
+			return err
+		}
+		r.Service.Ends = true // this is done
 	}
-	if err := r.Service.Stop(ctx); err != nil {
-		return err
+	if r.AddressKept == h.boot {
+		if err := h.here.Disconnect(ctx, r.Spec); err != nil {
+			return err
+		}
 	}
-	r.Service.Ends = true // this is done
-	if err := h.store.Put(r); err != nil {
-		return err
-	}
-	h.log.Warn("a service is kept from being started: its workload lives on another host by now", "workload", e.name, "service", r.Service.Name)
-	return nil
+	r.AddressKept = ""
+	h.log.Info("a workload is kept from being started here", "workload", r.Spec.Name, "why", why)
+	return h.store.Put(*r)
 }

@@ -18,6 +18,9 @@ func (h *Host) pin(ctx context.Context, e *entry) error {
 	if r.Service.Name == "" || !r.Alive() {
 		return nil
 	}
+	if now, err := r.Service.Now(ctx); err == nil && !r.Service.Disarmed { // for the host that recovers it
+		r.Service.Boots = now.Boots
+	}
 	r.Service.Pinned = true
 	if err := h.store.Put(r); err != nil {
 		return err

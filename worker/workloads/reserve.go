@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -82,8 +83,9 @@ func (h *Host) reserve(ctx context.Context, e *entry, old records.Record, inv wo
 	old.Service.Returns = false // the service stays disarmed for the incoming tree
 	r := records.Record{
 		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: h.boot,
-		Migration: id, Role: migration.Target, KeepStopped: inv.StoppedPids, Options: inv.Options, Service: old.Service,
+		Migration: id, Role: migration.Target, KeepStopped: inv.StoppedPids, Options: inv.Options, Service: old.ServiceFor(inv.Spec),
 	}
+	r.Probation = r.Spec.Restart != ""
 	d := drivers.For(r.Spec)
 	if err := d.Expect(ctx, h.here, &r, inv); err != nil {
 		return nil, err
@@ -95,20 +97,14 @@ func (h *Host) reserve(ctx context.Context, e *entry, old records.Record, inv wo
 	var u resources.Undo
 	defer u.Run(ctx, h.log)
 	u.Add(func(context.Context) error {
-		if r.Service.New {
-			old.Service = r.Service
-			old.Service.Departs()
-		}
-		err := h.store.Put(old)
-		h.giveBack(e)
-		return err
+		return h.putBack(e, old, r.Service)
 	})
 	u.Add(func(ctx context.Context) error { return h.remove(ctx, r, resources.MoveAway) })
 	if err := h.store.Put(r); err != nil {
 		return nil, err
 	}
 	if r.Service.Arrives {
-		if err := r.Service.Disarm(ctx); err != nil {
+		if err := cmp.Or(r.Service.Disarm(ctx), notRunning(ctx, r)); err != nil {
 			return nil, err
 		}
 	}
@@ -137,6 +133,16 @@ func (h *Host) reserve(ctx context.Context, e *entry, old records.Record, inv wo
 	}
 	u.Keep()
 	return s, nil
+}
+
+// putBack restores the record old after an incoming tree has failed. s is its service, which is rearmed if it was armed.
+func (h *Host) putBack(e *entry, old records.Record, s records.Service) error {
+	if s.New {
+		old.Service = s
+		old.Service.Departs()
+	}
+	defer h.giveBack(e)
+	return h.store.Put(old)
 }
 
 func (h *Host) reservationOf(ctx context.Context, e *entry, r records.Record) (*reservation, error) {

@@ -10,6 +10,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/tree"
@@ -60,11 +61,25 @@ func (h *Host) restoreAs(
 	if err := m.RestorableBy(h.cfg.features(ctx)); err != nil {
 		return workload.Status{}, err
 	}
-	if err := h.mayRestore(ctx, e, &old); err != nil {
+	if err := notRunning(ctx, old); err != nil {
 		return workload.Status{}, err
 	}
 	r := records.Record{
-		Spec: m.Spec, Epoch: epoch, State: workload.Starting, Boot: h.boot, KeepStopped: m.KeepStopped, Options: m.Options, Service: old.Service,
+		Spec: m.Spec, Epoch: epoch, State: workload.Starting, Boot: h.boot, KeepStopped: m.KeepStopped, Options: m.Options, Service: old.ServiceFor(m.Spec),
+	}
+	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Protected: m.Point || r.Service.Pinned}
+	if err := drivers.For(r.Spec).ExpectService(ctx, h.here, &r, service); err != nil {
+		return workload.Status{}, err
+	}
+	disarmed := r.Service
+	r.Service.Arrives, r.Service.New = false, false // no migration will end
+	if old.Listed() {                               // a restore that fails leaves it ended, at an epoch that its owner may not know
+		if disarmed.New = false; r.Service.Name != "" {
+			old.Service = r.Service
+		}
+		if err := h.retire(ctx, &old, records.ByCession); err != nil {
+			return workload.Status{}, err
+		}
 	}
 	if len(m.Copies) > 0 {
 		r.Restoring = &records.Restoring{Before: old}
@@ -74,15 +89,20 @@ func (h *Host) restoreAs(
 	}
 	var notes []string
 	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) error {
+		if err := h.disarmIdle(ctx, r); err != nil {
+			return err
+		}
 		if err := (snapshot.Restoration{Host: h.here, Driver: drivers.For(r.Spec), From: images, Manifest: m}).Run(ctx, r, u, final); err != nil {
 			return err
 		}
 		notes, r.Restoring = r.Notes, nil
+		r.Service.MarkReturn()
 		return nil
 	}
 	if err := h.replaceTree(ctx, e, old, r, begin); err != nil {
-		return workload.Status{}, errs.New(errs.KindOf(err), "restore workload %s from %s: %w", name, dir, err)
+		return workload.Status{}, errs.New(errs.KindOf(err), "restore workload %s from %s: %w", name, dir, errors.Join(err, h.putBack(e, old, disarmed)))
 	}
+	h.giveBack(e)
 	st := h.status(e)
 	st.Notes = notes
 	return st, nil

@@ -24,14 +24,16 @@ func (h *Host) disarm(ctx context.Context, r *records.Record, ends bool) error {
 	return r.Service.Disarm(ctx)
 }
 
-// giveBack rearms a service that is marked Returns. It retries in the background until it succeeds.
+// giveBack rearms a service that is marked Returns, and waits for the next tree of a workload that has ended. It retries
+// in the background until it succeeds.
 func (h *Host) giveBack(e *entry) {
-	if !h.record(e).Service.Returns {
+	if h.awaitNext(e); !h.record(e).Service.Returns {
 		return
 	}
 	h.tasks.Add(1)
 	go func() {
 		defer h.tasks.Done()
+		h.Filled(e.name) // the handover replaces the keeper, which watches the filler
 		for said := ""; ; {
 			err := h.giveBackOnce(h.ctx, e)
 			if err == nil || h.ctx.Err() != nil {
@@ -77,7 +79,7 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 			return h.store.Put(r)
 		}
 	}
-	if s.Pinned && r.Alive() { // one that has just come has no pin yet, and its restore points are on other hosts
+	if s.Pinned = s.Pinned && r.Listed(); s.Pinned && r.Boot == h.boot && r.State != workload.Lost { // one that has just come has no pin yet
 		if err := s.Pin(ctx); err != nil {
 			return err
 		}
@@ -89,50 +91,22 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 	if err != nil {
 		return err
 	}
-	if s.Pinned = s.Pinned && r.Alive(); !s.Pinned {
+	if !s.Pinned {
 		if err := s.Unpin(ctx); err != nil {
 			return err
 		}
 	}
-	if s.Disarmed && startsAgain(r, state) {
-		if err := s.Start(ctx); err != nil {
-			return err
-		}
-		h.log.Info("a service was started again", "workload", e.name, "service", s.Name)
-	}
-	if r.Service = (records.Service{Service: s.Service, Pinned: s.Pinned}); r.State == records.Gone {
+	r.StartDue = r.StartDue || s.Disarmed && startsAgain(r, state)
+	if r.Service = (records.Service{Service: s.Service, Pinned: s.Pinned, Boots: s.Boots}); r.State == records.Gone {
 		r.Service = records.Service{}
 	}
 	return h.store.Put(r)
 }
 
-// forgetService rearms the service of a workload that moved away and was then removed. It returns false if there is
-// none.
-func (h *Host) forgetService(ctx context.Context, name string) (back bool, err error) {
-	if !h.store.Get(name).Service.Disarmed {
-		return false, nil
-	}
-	e := h.entry(name)
-	done, err := e.take(ctx)
-	if err != nil {
-		return false, err
-	}
-	defer done()
-	r := h.record(e)
-	if r.State != records.Gone || !r.Service.Disarmed {
-		return false, nil
-	}
-	r.Service.MarkReturn()
-	if err := h.store.Put(r); err != nil {
-		return false, err
-	}
-	return true, h.giveBackLocked(ctx, e)
-}
-
 // startsAgain reports whether the manager of r's service would have started it by now, had it not been disarmed.
 func startsAgain(r records.Record, s supervisor.State) bool {
 	switch {
-	case r.State == workload.Lost:
+	case r.State == workload.Lost, r.State == workload.Exited && s.Wanted:
 		return s.Wanted
 	case r.State == workload.Exited && r.ExitKnown:
 		return s.Restarts(supervisor.Exit{Known: true, Code: r.ExitCode, Signal: r.Signal})
@@ -142,20 +116,46 @@ func startsAgain(r records.Record, s supervisor.State) bool {
 	return false
 }
 
-// mayRestore refuses a restore if the service manager runs the program again, and otherwise disarms the manager.
-func (h *Host) mayRestore(ctx context.Context, e *entry, r *records.Record) error {
+// disarmIdle disarms a service that must not run here, because a tree of its workload is about to be restored. It fails
+// if the manager runs it, or has begun to start it. The caller holds e's turn, and undoes the disarming after an error.
+func (h *Host) disarmIdle(ctx context.Context, r *records.Record) error {
+	if r.Service.Name == "" {
+		return nil
+	}
+	if err := h.disarm(ctx, r, false); err != nil {
+		return err
+	}
+	return notRunning(ctx, *r)
+}
+
+// notRunning fails if the manager of r's service runs it or is starting it.
+func notRunning(ctx context.Context, r records.Record) error {
 	if r.Service.Name == "" {
 		return nil
 	}
 	runs, err := r.Service.Runs(ctx)
-	if err != nil {
+	if err != nil || !runs {
 		return err
 	}
-	if runs {
-		return errs.New(errs.Conflict, "%s runs on this host: a restored copy of workload %s would be a second one", r.Service, e.name).
-			WithNext("stop it with `systemctl stop %s`", r.Service.Name)
+	stop := "systemctl stop " + r.Service.Name
+	if r.HasEnded() {
+		stop = "drover stop " + r.Spec.Name
 	}
-	return h.disarm(ctx, r, false)
+	return errs.New(errs.Conflict, "%s runs on this host, or is being started: a restored copy of workload %s would be a second one", r.Service, r.Spec.Name).
+		WithNext("stop it with `%s`, and repeat the command", stop)
+}
+
+// claimUnit disarms the unit of a tree that an earlier release has restored without it. The caller holds e's turn.
+func (h *Host) claimUnit(ctx context.Context, e *entry) error {
+	r := h.record(e)
+	if r.Service.Name != "" || r.Spec.Find.Unit == "" || r.State != workload.Running && r.State != workload.Stopped {
+		return nil
+	}
+	r.Service.Service = supervisor.Systemd(r.Spec.Find.Unit)
+	if offer, err := r.Service.Offer(ctx); err != nil || offer.Cgroup == "" || offer.Runs {
+		return err
+	}
+	return h.disarm(ctx, &r, false)
 }
 
 // serviceOf finds the service of a tree that an earlier release has adopted.

@@ -180,7 +180,10 @@ func (l *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error {
 		r.DropAdded()
 		s, err := l.client.State(ctx)
 		if err == nil && s.Exited && s.Pid == r.Pid || err != nil && resources.GonePid(r.Pid) {
-			r.Ended(s)
+			if abandoned {
+				r.Stopping = records.ByCession
+			}
+			l.h.ended(ctx, r, s)
 			return l.h.clearAfter(ctx, *r)
 		}
 		if err := l.Unfence(ctx); err != nil {

@@ -2,6 +2,7 @@ package workloads
 
 import (
 	"context"
+	"errors"
 	"reflect"
 	"time"
 
@@ -19,19 +20,23 @@ import (
 // and epoch changes nothing. On an error nothing of it is left.
 func (h *Host) Start(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
 	st, err := h.start(ctx, spec.Unresolved(), epoch)
-	if err != nil || spec.Traits().Restarts {
+	if err != nil {
 		return st, err
 	}
-	e := h.entry(spec.Name)
+	return h.afterGrace(ctx, h.entry(spec.Name), st), nil
+}
+
+// afterGrace returns st, the status of a workload that was just started, or that of its end if the command ends at once.
+func (h *Host) afterGrace(ctx context.Context, e *entry, st workload.Status) workload.Status {
 	h.mu.Lock()
 	exit := e.exit
 	h.mu.Unlock()
-	if endsAtOnce(ctx, st, exit) {
+	if !st.Spec.Traits().Restarts && endsAtOnce(ctx, st, exit) {
 		notes := st.Notes
 		st = h.status(e)
 		st.Notes = notes
 	}
-	return st, nil
+	return st
 }
 
 const (
@@ -63,28 +68,39 @@ func (h *Host) start(ctx context.Context, spec workload.Spec, epoch migration.Ep
 	if same, err := startable(old, spec, epoch); same || err != nil {
 		return h.status(e), err
 	}
-	if old.Service.MarkReturn(); old.Service.Returns { // its earlier workload is gone
-		if err := h.store.Put(old); err != nil {
+	if old.HasEnded() { // what it has left gives way to the new one
+		if err := h.yield(ctx, &old, spec); err != nil {
 			return workload.Status{}, err
 		}
-		if err := h.giveBackLocked(ctx, e); err != nil {
-			return workload.Status{}, err
-		}
-		old = h.record(e)
 	}
 	if err := h.here.RetireRoot(old); err != nil {
 		return workload.Status{}, err
 	}
 	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) error {
-		return drivers.For(spec).Attach(ctx, h.here, r, u)
+		err := drivers.For(spec).Attach(ctx, h.here, r, u)
+		if s := old.Service; s.Name != "" && s.Service == r.Service.Service { // somebody has started it in spite of drover
+			r.Service.Disarmed, r.Service.Pinned = s.Disarmed, s.Pinned && old.Listed()
+			r.Service.Returns = s.Disarmed || s.Pinned
+		}
+		return err
 	}
 	if err := h.replaceTree(ctx, e, old, records.Record{Spec: spec, Epoch: epoch, State: workload.Starting, Boot: h.boot}, begin); err != nil {
 		return workload.Status{}, errs.New(errs.KindOf(err), "start workload %s: %w", spec.Name, err)
 	}
+	h.giveBack(e)
 	h.log.Info("workload started", "workload", spec.Name, "epoch", epoch, "pid", h.record(e).Pid)
 	st := h.status(e)
 	st.Notes = append(h.here.SharedWith(spec), h.record(e).Notes...)
 	return st, nil
+}
+
+// yield frees what an ended workload still holds before another of its name, with that spec, takes its place.
+func (h *Host) yield(ctx context.Context, old *records.Record, spec workload.Spec) error {
+	if old.AddressKept != h.boot || old.Spec.Address == spec.Address {
+		return nil
+	}
+	old.AddressKept = ""
+	return errors.Join(h.here.Disconnect(ctx, old.Spec), h.store.Put(*old))
 }
 
 // startable checks that spec may be started over record r. same is true if this very start has already happened.

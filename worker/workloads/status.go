@@ -2,6 +2,7 @@ package workloads
 
 import (
 	"context"
+	"time"
 
 	"drover/internal/proc"
 	"drover/internal/workload"
@@ -42,12 +43,18 @@ func (h *Host) status(e *entry) workload.Status {
 	if r.State == workload.Exited && r.ExitKnown && r.Signal == 0 {
 		s.ExitCode = &r.ExitCode
 	}
+	s.Pinned, s.Last, s.Trouble, s.TroubleSince = r.Service.Pinned, r.Last, trouble, ailing
 	if !r.Alive() {
-		s.Migration, s.Restartable = "", r.Service.Name != "" && (!r.Service.Disarmed || r.Service.Returns)
+		if s.Migration, s.Restartable, s.AsksToStart = "", r.Armed(h.boot), r.Asks; r.End != nil {
+			end := *r.End
+			end.Armed, s.End = s.Restartable, &end
+		}
+		if !s.Restartable { // what is left is of the tree
+			s.Trouble, s.TroubleSince = "", time.Time{}
+		}
 		return s
 	}
-	s.Pid, s.Cgroup, s.Trouble, s.TroubleSince = r.Pid, r.Place.Cgroup, trouble, ailing
-	s.Pinned = r.Service.Pinned
+	s.Pid, s.Cgroup = r.Pid, r.Place.Cgroup
 	s.OutputHeld = r.OutputHeld
 	s.Abandoned = r.IsAbandoned() && !isOnlyHeld(r)
 	resident := int64(0)

@@ -19,7 +19,7 @@ import (
 // Stop sends signal (default SIGTERM) to the tree's root, and SIGKILL to the whole tree after grace (default 10 s). A
 // stopped or frozen tree cannot handle a signal and is killed at once. A command with neither an init
 // (workload.Spec.Init) nor a handler always lasts until the SIGKILL, because the kernel drops such signals for pid 1.
-// The workload stays listed as exited.
+// The workload stays listed as exited, and nothing on this host starts it again.
 func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Duration) (workload.Status, error) {
 	if signal < 0 || signal > 64 {
 		return workload.Status{}, errs.New(errs.Invalid, "there is no signal %d", signal)
@@ -42,7 +42,7 @@ func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Dur
 		grace = 0
 	}
 	if !closedWithin(ctx, exit, grace) {
-		if err := h.kill(ctx, e, r); err != nil {
+		if err := h.kill(context.WithoutCancel(ctx), e, r); err != nil { // it has no restore points or restarts any more
 			return h.status(e), err
 		}
 	}
@@ -64,11 +64,21 @@ func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal) (r records
 	if err := r.MayChange("stop"); err != nil {
 		return r, nil, err
 	}
+	if r.HasEnded() {
+		return r, nil, h.stopEnded(ctx, r)
+	}
 	if !r.Alive() {
 		return r, nil, nil
 	}
-	if err := h.disarm(ctx, &r, true); err != nil {
-		return r, nil, err
+	r.Stopping = records.ByOrder
+	if h.keep(e, r); r.Service.Name != "" {
+		if err := h.disarm(ctx, &r, true); err != nil {
+			r.Stopping = ""
+			r.Service.MarkReturn()
+			h.keep(e, r)
+			h.giveBack(e)
+			return r, nil, err
+		}
 	}
 	e.output.setStopping(r.OutputHeld && r.State == workload.Running)
 	if fd, err := unix.PidfdOpen(r.Pid, 0); err == nil {
@@ -81,6 +91,14 @@ func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal) (r records
 		}
 	}
 	return r, e.exit, nil
+}
+
+// stopEnded cancels the restart of a workload whose tree has ended. A crash then counts as dealt with.
+func (h *Host) stopEnded(ctx context.Context, r records.Record) error {
+	if r.State == workload.Exited && (r.End.Failed() || r.End.Restarts()) {
+		r.End, r.Last, r.Stopping = &workload.End{Cause: workload.StoppedBy, At: time.Now().UTC()}, r.End, ""
+	}
+	return h.retire(ctx, &r, records.ByOrder)
 }
 
 // kill ends what is left of a tree.
@@ -116,14 +134,11 @@ func closedWithin(ctx context.Context, c <-chan struct{}, d time.Duration) bool 
 	return false
 }
 
-// Remove removes an exited workload and its output; force stops it first. Volumes stay. A disarmed service is rearmed,
-// even if its workload has moved away. An unknown name is errs.NotFound.
+// Remove removes an exited workload and its output; force stops it first. Volumes stay. Its service is rearmed here,
+// and on no host that it has left. An unknown name is errs.NotFound.
 func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 	e, err := h.known(name)
 	if err != nil {
-		if back, failed := h.forgetService(ctx, name); back || failed != nil {
-			return failed
-		}
 		return err
 	}
 	if force {

@@ -166,8 +166,20 @@ func (t *taker) same(ctx context.Context) (records.Record, error) {
 	if err == nil && (r.State != workload.Running || r.Pid != t.Record.Pid || r.Birth != t.Record.Birth) {
 		err = errs.New(errs.Conflict, "workload %s is %s, or has another tree by now", r.Spec.Name, r.State)
 	}
+	if err == nil && !r.OutputHeld && isStopping(ctx, r) { // held output needs a point for each last word
+		err = errs.New(errs.Conflict, "workload %s is shutting down, and would go on with that after a recovery", r.Spec.Name)
+	}
 	if err == nil {
 		err = r.AddFound(t.Record.Spec.Found())
 	}
 	return r, err
+}
+
+// isStopping reports whether drover or the service manager has begun to end r's tree.
+func isStopping(ctx context.Context, r records.Record) bool {
+	if r.Stopping != "" || r.Service.Name == "" || r.Service.Disarmed {
+		return r.Stopping != ""
+	}
+	now, err := r.Service.Now(ctx)
+	return err == nil && (now.Ordered || now.Settling)
 }

@@ -35,6 +35,11 @@ type Owner interface {
 	// Attach starts or adopts the tree, and puts it under a keeper. r then has its place and its root, and is running.
 	// u gets what undoes that, also after an error. It is not idempotent.
 	Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error
+	// Again is Attach for the tree that follows an ended one, on the same files and output; r is from Record.Next. A
+	// driver that adopts fails with errs.NotFound until the service manager has started one, and saves nothing.
+	Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error
+	// Locate returns the running tree that Attach would adopt. It changes nothing.
+	Locate(ctx context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error)
 	// Trees returns the process trees that make up the workload, the main one first.
 	Trees(r records.Record) []engine.Tree
 	// Files lists the directories that go with the workload. For a reserved record, it lists where they are received.
@@ -69,6 +74,9 @@ type Target interface {
 	Judge(ctx context.Context, inv workerapi.Inventory) ([]container.Remark, error)
 	// Expect plans the place and the service of a tree that comes with a migration. It changes nothing but r.
 	Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
+	// ExpectService is the part of Expect that also applies to a checkpoint or restore point. Of inv it reads Unit, Boots
+	// and Protected.
+	ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
 	// Prepare makes the place that r plans, with its address fenced, and returns its keeper.
 	Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error)
 	// Arrive returns what restores one tree into that place.

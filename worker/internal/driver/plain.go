@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"drover/engine"
+	"drover/internal/errs"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/container"
@@ -19,8 +20,13 @@ import (
 )
 
 // Plain has what most drivers do alike: one tree without a container manager, and its volumes. A driver embeds it,
-// adds Drives, Attach and Expect, and replaces what differs.
+// adds Drives, Attach, Again and Expect, and replaces what differs.
 type Plain struct{}
+
+// Locate implements Owner.
+func (Plain) Locate(_ context.Context, _ *resources.Host, s workload.Spec) (engine.Tree, error) {
+	return engine.Tree{}, errs.New(errs.Invalid, "workload %s is not adopted, so there is no tree before it starts", s.Name)
+}
 
 // Trees implements Owner.
 func (Plain) Trees(r records.Record) []engine.Tree { return []engine.Tree{r.Tree()} }
@@ -68,6 +74,11 @@ func (Plain) Dumper(_ *resources.Host, _ records.Record, e engine.Engine) engine
 // Judge implements Target.
 func (Plain) Judge(context.Context, workerapi.Inventory) ([]container.Remark, error) {
 	return nil, nil
+}
+
+// ExpectService implements Target.
+func (Plain) ExpectService(context.Context, *resources.Host, *records.Record, workerapi.Inventory) error {
+	return nil
 }
 
 // Prepare implements Target.

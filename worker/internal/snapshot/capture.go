@@ -132,6 +132,7 @@ func (c *capture) sendFiles(ctx context.Context, look mirror.Look, out io.Writer
 // describe begins the manifest of a dump of the tree, whose current record is r.
 func (c *capture) describe(r records.Record, options engine.Options, final migration.FinalState) Manifest {
 	m := Manifest{Format: 1, Spec: r.Spec, Epoch: r.Epoch, Final: final, Engine: c.CRIU, Made: time.Now().UTC(), KeepStopped: r.KeepStopped}
+	m.Unit, m.Boots = r.Service.Name, r.Service.Boots
 	if r.State != workload.Stopped {
 		m.KeepStopped = resources.StoppedIn(r.Pids())
 	}

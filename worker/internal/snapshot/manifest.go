@@ -50,6 +50,10 @@ type Manifest struct {
 	KeepStopped []int                `json:"keep_stopped,omitempty"`
 	Files       []imageFile          `json:"files"`
 	Copies      []fileCopy           `json:"copies,omitempty"`
+	// Unit is the systemd service that the tree was, and Boots says that a boot started that.
+	Unit  string `json:"unit,omitempty"`
+	Boots bool   `json:"boots,omitempty"`
+
 	// Point marks a restore point. Its memory is stored separately (package points), and its copies have no digests
 	// because they are verified on receipt.
 	Point  bool          `json:"point,omitempty"`

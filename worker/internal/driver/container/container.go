@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"drover/internal/errs"
 	"drover/internal/workload"
@@ -74,6 +75,10 @@ type Container struct {
 
 	Monitor int    `json:"-"` // the parent of its first process
 	IDFile  string `json:"-"` // where its unit reads which container to stop
+
+	Restart       string    `json:"-"` // its policy: "always", "on-failure" or "no"
+	StoppedByUser bool      `json:"-"`
+	Finished      time.Time `json:"-"` // when its last tree ended
 
 	// Set for a container that moved or is moving here:
 	Store string                  `json:"store,omitempty"` // the manager's directory on a disk

@@ -111,6 +111,7 @@ type podmanContainer struct {
 	State        struct {
 		Running, Paused, StoppedByUser bool
 		Pid, ConmonPid                 int
+		FinishedAt                     time.Time
 	}
 	GraphDriver struct{ Data struct{ UpperDir string } }
 	Mounts      []struct{ Type, Name, Source string }
@@ -143,6 +144,7 @@ func (i podmanContainer) container() Container {
 	c := Container{
 		ID: i.ID, Image: i.Image, Runtime: i.OCIRuntime, Bundle: i.StaticDir, Layer: i.GraphDriver.Data.UpperDir,
 		Shm: filepath.Join(i.StaticDir, "shm"), IDFile: i.HostConfig.ContainerIDFile,
+		Restart: strings.Replace(i.HostConfig.RestartPolicy.Name, "unless-stopped", "always", 1), StoppedByUser: i.State.StoppedByUser, Finished: i.State.FinishedAt,
 	}
 	if i.State.Running || i.State.Paused {
 		c.Pid, c.Monitor = i.State.Pid, i.State.ConmonPid
@@ -279,6 +281,20 @@ func (p podman) restorePolicy(ctx context.Context, i podmanContainer) (string, e
 // Start implements Manager.
 func (p podman) Start(ctx context.Context, id string) error {
 	return p.ask(ctx, nil, "container", "start", id)
+}
+
+// Stop ends a container, if it is there.
+func Stop(ctx context.Context, id string) error {
+	return podman{}.ask(ctx, nil, "container", "stop", "--ignore", id)
+}
+
+// Restart ends a container and starts it again. A grace of 0 is the container's own.
+func Restart(ctx context.Context, id string, grace time.Duration) error {
+	args := []string{"container", "restart"}
+	if grace > 0 {
+		args = append(args, "--time", strconv.Itoa(int(grace.Round(time.Second).Seconds())))
+	}
+	return finish(podman{}.command(context.WithoutCancel(ctx), "", append(args, id)...)) // an interrupted one would leave it stopped
 }
 
 type podmanImage struct {

@@ -26,7 +26,11 @@ func Run(t *testing.T, d driver.Driver, s workload.Spec) {
 		t.Fatalf("it does not drive %+v: %v", s, err)
 	}
 	c := contract{T: t, d: d, h: newHost(t)}
+	located, err := d.Locate(t.Context(), c.h, s)
 	r := c.attach(s)
+	if err == nil && located != d.Trees(r)[0] || err != nil && s.Traits().Supervised {
+		t.Errorf("it located %+v (%v), and attached %+v", located, err, d.Trees(r))
+	}
 	c.listsFiles(r)
 	inv := c.describes(r)
 	c.removes(r)

@@ -58,3 +58,17 @@ func withDefaults(env, defaults []string) []string {
 		return !ok || key == "" || slices.ContainsFunc(env, func(set string) bool { return strings.HasPrefix(set, key+"=") })
 	}), env...)
 }
+
+// DefaultsOf returns what Complete takes from an image's configuration.
+func DefaultsOf(c v1.ImageConfig) *workload.Image {
+	return &workload.Image{Command: slices.Concat(c.Entrypoint, c.Cmd), Env: c.Env, User: c.User, Dir: c.WorkingDir}
+}
+
+// WithDefaults is Complete for the image that a spec has noted, if any.
+func WithDefaults(s workload.Spec, root string) (workload.Spec, error) {
+	if s.Resolved == nil || s.Resolved.Image == nil {
+		return s, nil
+	}
+	i := s.Resolved.Image
+	return Complete(s, v1.ImageConfig{Cmd: i.Command, Env: i.Env, User: i.User, WorkingDir: i.Dir}, root)
+}

@@ -3,6 +3,7 @@
 package podman
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -61,31 +62,64 @@ func standIn(h *resources.Host, name string) standin.Dir {
 // Attach implements Owner. It refuses a container that could not move.
 func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
 	_, name := r.Spec.Container()
-	c, err := managerOf(r.Spec).Inspect(ctx, name)
+	c, report, err := find(ctx, h, r.Spec, name)
+	if err := cmp.Or(err, container.Refusal(report.Remarks)); err != nil {
+		return err
+	}
+	if r.Place.Volumes, err = resources.OwnVolumes(r.Spec, r.Place); err != nil {
+		return err
+	}
+	return watch(ctx, h, r, u, c, report)
+}
+
+// Again implements Owner. A unit makes a new container at each start, and a user may make one of the same name.
+func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	was, name := *r.Place.Container, r.Service.Name
+	if was.Unit.Name != "" {
+		name = cmp.Or(supervisor.ContainerIn(filepath.Join(h.Mount, was.Unit.Cgroup)), name)
+	}
+	c, report, err := find(ctx, h, r.Spec, name)
+	if _, named := r.Spec.Container(); errs.KindOf(err) == errs.NotFound && c.ID == "" {
+		c, report, err = find(ctx, h, r.Spec, named)
+	}
 	if err != nil {
 		return err
 	}
-	report, err := supervisor.ExamineContainer(ctx, c.ID, r.Spec)
-	if err != nil {
-		return err
+	c.Store, c.Made = was.Store, was.Made
+	resources.RenewVolumes(r)
+	return watch(ctx, h, r, u, c, report)
+}
+
+// Locate implements Owner.
+func (Driver) Locate(ctx context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error) {
+	_, name := s.Container()
+	c, report, err := find(ctx, h, s, name)
+	return engine.Tree{Pid: c.Pid, Cgroup: filepath.Join(h.Mount, report.Needs.Cgroup)}, err
+}
+
+// find returns a running container that is no workload yet.
+func find(ctx context.Context, h *resources.Host, s workload.Spec, name string) (c container.Container, report container.Report, err error) {
+	if c, err = managerOf(s).Inspect(ctx, name); err != nil {
+		return c, report, err
 	}
-	if err := container.Refusal(report.Remarks); err != nil {
-		return err
+	if c.Pid == 0 {
+		return c, report, errs.New(errs.NotFound, "container %s does not run", name).WithNext("start it with `podman start %s`", name)
+	}
+	if report, err = supervisor.ExamineContainer(ctx, c.ID, s); err != nil {
+		return c, report, err
 	}
 	ps, err := resources.ReadProcesses()
 	if err != nil {
-		return err
+		return c, report, err
 	}
-	if err := process.MayAdopt(h, c.Pid, ps); err != nil {
-		return err
-	}
-	dirs, err := resources.OwnVolumes(r.Spec, r.Place)
-	if err != nil {
-		return err
-	}
+	return c, report, process.MayAdopt(h, c.Pid, ps)
+}
+
+// watch makes a container r's tree.
+func watch(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, c container.Container, report container.Report) error {
 	c.Unit = report.Needs.Unit
 	r.Service = records.Service{Service: containerService(r.Spec, &report.Needs)}
-	r.Place = records.Place{Cgroup: filepath.Join(h.Mount, report.Needs.Cgroup), Foreign: true, Volumes: dirs, Container: &c}
+	r.Place.Cgroup, r.Place.Foreign, r.Place.Container = filepath.Join(h.Mount, report.Needs.Cgroup), true, &c
 	return process.Watch(ctx, h, r, u, c.Pid)
 }
 

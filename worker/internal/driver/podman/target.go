@@ -55,10 +55,10 @@ func (Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, 
 	if err := cmp.Or(err, container.Refusal(found)); err != nil {
 		return err
 	}
-	wasHere := r.Service.Disarmed && c.Unit.Name != "" && r.Service.Unit == c.Unit.Name
+	blocked, _, err := containerService(r.Spec, inv.Container).Blocked(ctx)
 	r.Place.Container, r.Place.Cgroup, r.Place.Foreign = &c, filepath.Join(h.Mount, inv.Container.Cgroup), true
-	r.Service = records.Service{Service: containerService(r.Spec, inv.Container), Disarmed: true, Arrives: true, New: !wasHere}
-	return nil
+	r.Service = records.Service{Service: containerService(r.Spec, inv.Container), Disarmed: true, Arrives: true, New: blocked.IsZero()}
+	return err
 }
 
 // Prepare implements Target. The container's runtime makes the cgroup later.

@@ -2,6 +2,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -32,16 +34,80 @@ func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, 
 	return Adopt(ctx, h, r, u, r.Spec.Find)
 }
 
-// Expect implements Target. A tree that was a service on its source is restored into the service's cgroup, so that the
-// service's limits cover all its memory. During the migration the manager does not know the tree and cannot start the
-// service. Afterwards it takes the tree over.
-func (Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
+// Again implements Owner. The tree stays in its unit's cgroup, unless the one before it has shared that with others.
+func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	now, err := r.Service.Now(ctx)
+	if err != nil {
+		return err
+	}
+	ps, err := resources.ReadProcesses()
+	if err != nil {
+		return err
+	}
+	group, root := filepath.Join(h.Mount, now.Cgroup), now.Main
+	if root == 0 {
+		if root, err = topmost(h, now.Cgroup, ps); err != nil {
+			return err
+		}
+	}
+	for ps[root].Parent > 1 && h.InCgroup(ps[root].Parent, group) {
+		root = ps[root].Parent
+	}
+	if p, lives := ps[root]; !now.Up || !lives || p.Zombie() {
+		return errs.New(errs.NotFound, "%s has no process", r.Service)
+	}
+	service := r.Service
+	service.Boots = now.Boots
+	defer func() { r.Service = service }()
+	if resources.RenewVolumes(r); !r.Place.Foreign && r.Spec.Find.Unit == "" {
+		return Adopt(ctx, h, r, u, workload.Find{Pid: root})
+	}
+	if err := MayAdopt(h, root, ps); err != nil {
+		return err
+	}
+	r.Place.Cgroup, r.Place.Foreign = group, true
+	return Watch(ctx, h, r, u, root)
+}
+
+// Locate implements Owner.
+func (Driver) Locate(_ context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error) {
+	return Locate(h, s.Find)
+}
+
+// Locate returns the tree that f names by its pid or cgroup. It must have a cgroup to itself.
+func Locate(h *resources.Host, f workload.Find) (t engine.Tree, err error) {
+	ps, err := resources.ReadProcesses()
+	if err != nil {
+		return t, err
+	}
+	if t.Pid, err = findRoot(h, f, ps); err != nil {
+		return t, err
+	}
+	if err := MayAdopt(h, t.Pid, ps); err != nil {
+		return t, err
+	}
+	if t.Cgroup, err = ownGroup(h, ps.Tree(t.Pid)); err == nil && t.Cgroup == "" {
+		err = errs.New(errs.Refused, "process %d shares its cgroup with others, and gets its own only when it is adopted", t.Pid).
+			WithNext("adopt it and ask the doctor; drover release undoes that, and leaves it running")
+	}
+	return t, err
+}
+
+// Expect implements Target.
+func (d Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) (err error) {
 	if r.Place, err = h.Plan(r.Spec, true, r.Place); err != nil {
 		return err
 	}
+	return d.ExpectService(ctx, h, r, inv)
+}
+
+// ExpectService implements Target. A tree that was a service is restored into the service's cgroup, so that the service's
+// limits cover all its memory. Meanwhile the manager does not know the tree and cannot start the service. Afterwards it
+// takes the tree over.
+func (Driver) ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
 	s := r.Service
-	if s.Name == "" {
-		s.Service = supervisor.Systemd(inv.Unit)
+	if named := supervisor.Systemd(cmp.Or(inv.Unit, s.Name, r.Spec.Find.Unit)); named != s.Service {
+		s = records.Service{Service: named}
 	}
 	offer, err := s.Offer(ctx)
 	switch {
@@ -52,9 +118,12 @@ func (Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, 
 	case offer.Cgroup == "":
 		return nil // keep r as it is
 	}
+	blocked, _, err := s.Blocked(ctx)
 	r.Place.Cgroup = filepath.Join(h.Mount, offer.Cgroup)
-	r.Service = records.Service{Service: s.Service, Disarmed: true, Arrives: true, New: !s.Disarmed, Pinned: inv.Protected}
-	return nil
+	r.Service = records.Service{
+		Service: s.Service, Disarmed: true, Arrives: true, New: !s.Disarmed && blocked.IsZero(), Pinned: inv.Protected, Boots: inv.Boots,
+	}
+	return err
 }
 
 // Adopt puts the running tree that f names by its pid or cgroup under a keeper. Unless the tree has a cgroup to itself,
@@ -75,7 +144,7 @@ func Adopt(ctx context.Context, h *resources.Host, r *records.Record, u *resourc
 	if err != nil {
 		return err
 	}
-	r.Service = records.Service{Service: watch.Service}
+	r.Service = records.Service{Service: watch.Service, Boots: watch.Boots}
 	dirs, err := resources.OwnVolumes(r.Spec, r.Place)
 	if err != nil {
 		return err
@@ -98,7 +167,7 @@ func Adopt(ctx context.Context, h *resources.Host, r *records.Record, u *resourc
 		r.Notes = limitsLeft(cgroup.Group(filepath.Join(h.Mount, back)))
 		group := cgroup.Group(r.Place.Cgroup)
 		u.Add(func(ctx context.Context) error { return group.Remove(ctx) })
-		u.Add(func(context.Context) error { return moveAll(group, cgroup.Group(filepath.Join(h.Mount, back))) })
+		u.Add(func(context.Context) error { return group.MoveAll(cgroup.Group(filepath.Join(h.Mount, back))) })
 		if err := gather(root, group); err != nil {
 			return err
 		}
@@ -108,9 +177,10 @@ func Adopt(ctx context.Context, h *resources.Host, r *records.Record, u *resourc
 
 // Watch gives the tree of that root its address and its keeper.
 func Watch(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, root int) error {
-	u.Add(func(ctx context.Context) error {
-		return errors.Join(h.EndKeeper(ctx, r.Spec.Name), h.Disconnect(ctx, r.Spec))
-	})
+	u.Add(func(ctx context.Context) error { return h.EndKeeper(ctx, r.Spec.Name) })
+	if r.Last == nil { // else the host keeps it for the service
+		u.Add(func(ctx context.Context) error { return h.Disconnect(ctx, r.Spec) })
+	}
 	if err := h.Address(r.Spec).Attach(ctx, false); err != nil {
 		return err
 	}
@@ -278,16 +348,6 @@ func gather(root int, group cgroup.Group) error {
 		}
 	}
 	return errs.New(errs.Refused, "the tree of process %d forks faster than its processes can be moved into a cgroup", root)
-}
-
-func moveAll(from, to cgroup.Group) error {
-	pids, err := from.Pids()
-	for _, pid := range pids {
-		if e := to.Move(pid); e != nil && !resources.GonePid(pid) {
-			err = errors.Join(err, e)
-		}
-	}
-	return err
 }
 
 // limitsLeft names the limits that an adopted tree loses when it leaves a cgroup which it has shared with others.

@@ -2,6 +2,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,16 +53,31 @@ func (d Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record
 		return err
 	}
 	u.Add(func(ctx context.Context) error { return d.Remove(ctx, h, *r, resources.DropOutput) })
-	launch := keeper.Launch{Spec: r.Spec, Output: h.Store.Output(r.Spec.Name)}
 	if fromImage {
-		if launch.Spec, err = h.UnpackImage(ctx, *r, image); err != nil {
+		if err := h.UnpackImage(ctx, r, image); err != nil {
 			return err
 		}
 	}
-	if err := resolveUser(ctx, r, &launch); err != nil {
+	return start(ctx, h, r)
+}
+
+// Again implements Owner. The command is this host's, unless the workload has its own root.
+func (d Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	resources.RenewVolumes(r)
+	if err := cmp.Or(h.AddressFree(ctx, r.Spec), h.Claim(r)); err != nil {
 		return err
 	}
-	if r.Spec.UserName != "" { // a worker that dies now may yet find the tree running
+	u.Add(func(ctx context.Context) error { return d.Remove(ctx, h, *r, resources.KeepFiles) })
+	return start(ctx, h, r)
+}
+
+// start starts r's command in the place that it has claimed.
+func start(ctx context.Context, h *resources.Host, r *records.Record) error {
+	launch, err := launchOf(ctx, h, r)
+	if err != nil {
+		return err
+	}
+	if r.Spec.Resolved != nil { // a worker that dies now may yet find the tree running
 		if err := h.Store.Put(*r); err != nil {
 			return err
 		}

@@ -5,15 +5,45 @@ import (
 	"slices"
 	"strings"
 
+	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/worker/internal/driver/oci"
 	"drover/worker/internal/tree/accounts"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
 	"drover/worker/keeper"
 )
 
+// launchOf returns how to start r's command, with the defaults of its image and its user.
+func launchOf(ctx context.Context, h *resources.Host, r *records.Record) (l keeper.Launch, err error) {
+	if err := resolveUser(ctx, r); err != nil {
+		return l, err
+	}
+	l.Output = h.Store.Output(r.Spec.Name)
+	if l.Spec, err = oci.WithDefaults(r.Spec, r.Place.Root); err != nil {
+		return l, err
+	}
+	if len(l.Spec.Command) == 0 {
+		return l, errs.New(errs.Invalid, "an earlier release has started it, and has not kept the command of its image").
+			WithNext("drover update %s -- COMMAND", r.Spec.Name)
+	}
+	known := l.Spec.Resolved
+	if known == nil {
+		return l, nil
+	}
+	l.Spec.Resolved, l.Groups = nil, known.Groups
+	for _, v := range known.Env {
+		key, _, _ := strings.Cut(v, "=")
+		if !slices.ContainsFunc(l.Spec.Env, func(set string) bool { return strings.HasPrefix(set, key+"=") }) {
+			l.Spec.Env = append(slices.Clip(l.Spec.Env), v)
+		}
+	}
+	return l, nil
+}
+
 // resolveUser replaces the names in r's user by their numbers in the tree's root. The numbers are recorded, so that
-// the tree and its files keep them on hosts where the names mean others. It also completes l.
-func resolveUser(ctx context.Context, r *records.Record, l *keeper.Launch) error {
+// the tree and its files keep them on hosts where the names mean others.
+func resolveUser(ctx context.Context, r *records.Record) error {
 	if !accounts.Named(r.Spec.User) {
 		return nil
 	}
@@ -21,14 +51,11 @@ func resolveUser(ctx context.Context, r *records.Record, l *keeper.Launch) error
 	if err != nil {
 		return err
 	}
-	r.Spec.UserName, r.Spec.User = r.Spec.User, a.IDs()
-	l.Spec.User, l.Groups = a.IDs(), a.Groups
-	for _, v := range a.Env {
-		key, _, _ := strings.Cut(v, "=")
-		if !slices.ContainsFunc(l.Spec.Env, func(set string) bool { return strings.HasPrefix(set, key+"=") }) {
-			l.Spec.Env = append(slices.Clip(l.Spec.Env), v)
-		}
+	known := workload.Resolved{Groups: a.Groups, Env: a.Env}
+	if r.Spec.Resolved != nil {
+		known.Image = r.Spec.Resolved.Image
 	}
+	r.Spec.UserName, r.Spec.User, r.Spec.Resolved = r.Spec.User, a.IDs(), &known
 	_, _, err = keeper.IDs(r.Spec.User)
 	return err
 }

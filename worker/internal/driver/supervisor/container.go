@@ -138,6 +138,14 @@ func (c containers) Start(ctx context.Context, id string) error {
 	return c.Manager.Start(ctx, id)
 }
 
+// Stop implements Manager.
+func (c containers) Stop(ctx context.Context, id string) error {
+	if c.unit != "" {
+		return systemd{}.Stop(ctx, c.unit)
+	}
+	return container.Stop(ctx, id)
+}
+
 // Runs implements Manager.
 func (c containers) Runs(ctx context.Context, id string) (main int, runs bool, err error) {
 	found, err := c.Inspect(ctx, id)
@@ -152,5 +160,4 @@ func (c containers) Runs(ctx context.Context, id string) (main int, runs bool, e
 func (containers) Offer(context.Context, string) (Offer, error) { return Offer{}, nil }
 func (containers) Unpin(context.Context, string) error          { return nil }
 func (containers) Pin(context.Context, string) error            { return errors.ErrUnsupported }
-func (containers) Stop(context.Context, string) error           { return errors.ErrUnsupported }
 func (containers) TakeOver(context.Context, string, int) error  { return errors.ErrUnsupported }

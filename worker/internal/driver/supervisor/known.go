@@ -48,6 +48,8 @@ type Watch struct {
 	Triggers []string
 	// Sandbox lists the unit lines that would turn off the service's private mount namespace.
 	Sandbox []string
+	// Boots says that a boot starts the service.
+	Boots bool
 	// Dirs are the directories that systemd makes for the service.
 	Dirs []string
 	// Command is the service's ExecStart=, and Variables are the names in its Environment=.
@@ -158,5 +160,5 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	if err != nil || u.main != 0 && !within(u.main, root) {
 		return w, err
 	}
-	return Watch{Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Dirs: u.dirs, Command: u.command, Variables: u.env}, nil
+	return Watch{Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Dirs: u.dirs, Boots: u.boots, Command: u.command, Variables: u.env}, nil
 }

@@ -14,9 +14,8 @@ import (
 
 // pinned is a drop-in that lets a unit start only while a file in /run exists. A reboot removes that file.
 const pinned = `# drover keeps restore points of this service. If this host goes down, the service may be recovered on another one,
-# so the next boot does not start it here. drover recover WORKLOAD brings it back from its newest point.
-# To start it here from its files: drover rm WORKLOAD, or, if drover is gone, remove this file and run
-# systemctl daemon-reload.
+# so after a boot it starts here only when the cluster has confirmed that. drover start WORKLOAD asks for it.
+# If drover is gone, remove this file and run systemctl daemon-reload.
 [Unit]
 AssertPathExists=%s
 `
@@ -65,6 +64,9 @@ func reloadPin(ctx context.Context, unit string, is bool) error {
 	}
 	return c.ReloadContext(ctx)
 }
+
+// EndBoot keeps a pinned service from being started from now on, as if the host had booted.
+func (s Service) EndBoot() error { return os.RemoveAll(pinToken(s.Name)) }
 
 // Pin calls Manager.Pin for the service.
 func (s Service) Pin(ctx context.Context) error {

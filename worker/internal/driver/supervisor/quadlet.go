@@ -163,7 +163,7 @@ func (q quadlet) judge(in *workerapi.Container) container.Remark {
 	switch name := in.Unit.Name; {
 	case q.masked:
 		return remark(true, "systemctl unmask "+name, "%s is masked here", name)
-	case q.active || q.main != 0:
+	case q.runs():
 		return remark(true, "systemctl stop "+name, "%s runs here already", name)
 	case q.known && filepath.Join(slicePath(q.slice), q.name) != in.Unit.Cgroup:
 		return remark(true, install, "%s is another unit here, or in another slice", name)

@@ -52,7 +52,7 @@ type Manager interface {
 	Pin(ctx context.Context, name string) error
 	// Unpin undoes Pin.
 	Unpin(ctx context.Context, name string) error
-	// Runs reports whether the service runs, and its main pid, or 0 if unknown.
+	// Runs reports whether the service runs or is starting, and its main pid, or 0 if unknown.
 	Runs(ctx context.Context, name string) (main int, runs bool, err error)
 	// Start starts the service, and does not wait until it runs.
 	Start(ctx context.Context, name string) error
@@ -148,7 +148,11 @@ func (s Service) Runs(ctx context.Context) (bool, error) {
 // Owns reports whether the tree of that root is the service's own, which the manager has started.
 func (s Service) Owns(ctx context.Context, root int) (bool, error) {
 	main, runs, err := s.main(ctx)
-	return runs && (main == 0 || within(main, root)), err
+	if err != nil || !runs || main != 0 {
+		return runs && within(main, root), err
+	}
+	now, err := s.Now(ctx)
+	return now.Up, err
 }
 
 func (s Service) main(ctx context.Context) (pid int, runs bool, err error) {

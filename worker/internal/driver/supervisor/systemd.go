@@ -57,8 +57,8 @@ func dropIn(unit string) string { return filepath.Join(units, unit+".d", "zz-dro
 // the tree that has moved. Death by SIGKILL, which is how a moved tree ends here, does not count as a failure.
 // OnSuccess= cannot be cleared. (systemd.unit(5), systemd.service(5))
 const disarmed = `# drover has adopted this service, and moves it or has moved it to another host: a start here would make a second copy.
-# drover removes this file when the service is this host's again. By hand: drover rm WORKLOAD, or, if drover is gone,
-# remove the file and run systemctl daemon-reload.
+# drover removes this file when the service is this host's again. By hand: drover rearm UNIT --host HOST, or, if
+# drover is gone, remove the file and run systemctl daemon-reload.
 [Unit]
 AssertPathExists=!%s
 FailureAction=none
@@ -101,6 +101,12 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 		if err := c.ReloadContext(ctx); err != nil {
 			return errs.New(errs.Failed, "have systemd read its units again: %w", err).WithNext("see `systemctl daemon-reload`")
 		}
+	}
+	if u, err = look(ctx, c, unit); err != nil {
+		return err
+	}
+	if u.waits { // a restart that is scheduled survives Restart=no, and skips the assertion
+		return s.Stop(ctx, unit)
 	}
 	if u.main == 0 || u.watchdog == 0 {
 		return nil
@@ -158,7 +164,7 @@ func (systemd) Runs(ctx context.Context, unit string) (main int, runs bool, err 
 	}
 	defer c.Close()
 	u, err := look(ctx, c, unit)
-	return u.main, u.active, err
+	return u.main, u.runs(), err
 }
 
 // Start implements Manager.
@@ -168,6 +174,7 @@ func (systemd) Start(ctx context.Context, unit string) error {
 		return err
 	}
 	defer c.Close()
+	_ = c.ResetFailedUnitContext(ctx, unit) // it may have hit its start limit; one that is not loaded has not
 	_, err = c.StartUnitContext(ctx, unit, "replace", nil)
 	return err
 }
@@ -219,31 +226,42 @@ func Unit(ctx context.Context, name string) (path string, err error) {
 
 // unit is what systemd says of a service.
 type unit struct {
-	name     string
-	known    bool // it has a file
-	masked   bool
-	active   bool
-	main     int
-	group    string
-	restart  string
-	watchdog uint64 // µs, 0 if there is none
-	refused  bool   // an assertion refused its last start
-	dropIns  []string
-	started  []string // units that are started when it ends
-	triggers []string // sockets, timers and the like that start it
-	sandbox  []string // sandboxOf
-	dirs     []string // dirsOf
-	command  string   // commandLineOf
-	env      []string // variablesOf
-	envFiles []string // envFilesOf
-	source   string   // the file that it was generated from
-	requires []string
-	bound    []string // units with which it ends
-	pidFile  string
-	slice    string
-	off      bool // no boot starts it
-	exit     Exit
-	reload   reloading
+	name    string
+	known   bool // it has a file
+	masked  bool
+	active  bool
+	state   string // ActiveState=
+	waits   bool   // for RestartSec=
+	remains bool   // active without a process, by RemainAfterExit=
+	hasJob  bool
+	// leftFirst says that it left the active state before its main process ended, so somebody has stopped it.
+	leftFirst bool
+	began     time.Time
+	restarts  uint32 // by Restart=, since somebody last started it
+	result    string
+	boots     bool
+	file      string
+	main      int
+	group     string
+	restart   string
+	watchdog  uint64 // µs, 0 if there is none
+	refused   bool   // an assertion refused its last start
+	dropIns   []string
+	started   []string // units that are started when it ends
+	triggers  []string // sockets, timers and the like that start it
+	sandbox   []string // sandboxOf
+	dirs      []string // dirsOf
+	command   string   // commandLineOf
+	env       []string // variablesOf
+	envFiles  []string // envFilesOf
+	source    string   // the file that it was generated from
+	requires  []string
+	bound     []string // units with which it ends
+	pidFile   string
+	slice     string
+	off       bool // no boot starts it
+	exit      Exit
+	reload    reloading
 }
 
 func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
@@ -259,6 +277,7 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	u.known = general["LoadState"] != "not-found"
 	u.masked = general["LoadState"] == "masked"
 	u.active = general["ActiveState"] == "active" || general["ActiveState"] == "reloading"
+	u.lookAtRun(general, service)
 	u.dropIns, _ = general["DropInPaths"].([]string)
 	u.started, _ = general["OnSuccess"].([]string)
 	u.triggers, _ = general["TriggeredBy"].([]string)
@@ -283,6 +302,33 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	}
 	u.exit, u.reload = exitOf(service), reloadingOf(service)
 	return u, nil
+}
+
+// lookAtRun reads how far a unit's start or stop has come.
+func (u *unit) lookAtRun(general, service map[string]any) {
+	u.state, _ = general["ActiveState"].(string)
+	u.waits = general["SubState"] == "auto-restart" || general["SubState"] == "auto-restart-queued"
+	u.remains = general["SubState"] == "exited"
+	job, _ := general["Job"].([]any) // id, path
+	u.hasJob = len(job) > 0 && job[0] != uint32(0)
+	left, _ := general["ActiveExitTimestampMonotonic"].(uint64)
+	entered, _ := general["ActiveEnterTimestampMonotonic"].(uint64)
+	exited, _ := service["ExecMainExitTimestampMonotonic"].(uint64)
+	u.leftFirst = left > entered && left < exited
+	if began, _ := general["InactiveExitTimestamp"].(uint64); began != 0 {
+		u.began = time.UnixMicro(int64(began)).UTC() //nolint:gosec // a time of this era
+	}
+	u.restarts, _ = service["NRestarts"].(uint32)
+	u.result, _ = service["Result"].(string)
+	wanted, _ := general["WantedBy"].([]string)
+	required, _ := general["RequiredBy"].([]string)
+	u.boots = len(wanted)+len(required) > 0
+	u.file, _ = general["FragmentPath"].(string)
+}
+
+// runs reports whether a unit has processes or is about to get them. Assertions do not stop one that is activating.
+func (u unit) runs() bool {
+	return u.active || u.state == "activating" || u.state == "deactivating" || u.main != 0
 }
 
 // exitOf reads how a unit's last main process ended: its code as waitid(2)'s si_code.
@@ -340,6 +386,26 @@ func writeWhole(path, content string, mode fs.FileMode) error {
 		return err
 	}
 	return durable.Sync(filepath.Dir(filepath.Dir(path))) // the directory may be new
+}
+
+// writeLink makes a symbolic link durably, unless there is one.
+func writeLink(target, path string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	if err := os.Symlink(target, path); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return durable.Sync(filepath.Dir(path))
+}
+
+// writtenAt returns when a file was written, zero if there is none.
+func writtenAt(path string) time.Time {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime().UTC()
 }
 
 // within reports whether a process is root or one of its descendants.

@@ -4,6 +4,7 @@ package unit
 import (
 	"context"
 
+	"drover/engine"
 	"drover/internal/workload"
 	"drover/worker/internal/driver/process"
 	"drover/worker/internal/driver/supervisor"
@@ -25,4 +26,13 @@ func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, 
 		return err
 	}
 	return process.Adopt(ctx, h, r, u, workload.Find{Cgroup: path})
+}
+
+// Locate implements Owner.
+func (Driver) Locate(ctx context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error) {
+	path, err := supervisor.Unit(ctx, s.Find.Unit)
+	if err != nil {
+		return engine.Tree{}, err
+	}
+	return process.Locate(h, workload.Find{Cgroup: path})
 }

@@ -205,6 +205,12 @@ func (v *Volume) Is(dir int) error {
 	return err
 }
 
+// Replaced reports whether the directory that was created for the workload is known to be gone.
+func (v *Volume) Replaced() bool {
+	now, err := identify(v.Host)
+	return v.Staged == "" && (errors.Is(err, fs.ErrNotExist) || err == nil && !now.same(v.Dir))
+}
+
 // PutBack removes the files that arrived and restores what was set aside. Idempotent.
 func (v *Volume) PutBack() error {
 	switch {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -13,6 +14,9 @@ import (
 	"drover/internal/freezer"
 	"drover/internal/wait"
 )
+
+// lookForGroup is how often the guard looks for a cgroup that a service manager may make anew.
+const lookForGroup = 20 * time.Millisecond
 
 // Guard enforces the leases in dir until there are none or ctx is done. It feeds the watchdog as long as enforcing
 // succeeds, and switches it off at the end. watchdog may be nil.
@@ -26,7 +30,11 @@ func Guard(ctx context.Context, dir string, watchdog *os.File) {
 		if watchdog != nil && err == nil && unread == nil {
 			_, _ = watchdog.WriteString(feed) // if that fails the machine is reset, which is safe
 		}
-		freezer.Await(cgroups...)
+		if slices.ContainsFunc(cgroups, func(group string) bool { return inode(group) == 0 }) {
+			wait.For(lookForGroup)
+		} else {
+			freezer.Await(cgroups...)
+		}
 	}
 	switchOff(watchdog)
 }

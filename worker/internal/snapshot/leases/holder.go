@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"os"
 	"slices"
 	"sync"
@@ -177,16 +178,44 @@ func (h *Holder) apply(c lease.Claim, a lease.Answer, sent time.Duration) error 
 		return h.setUp(c.Workload, held)
 	case !has:
 		return nil
-	case held.ID == 0, a.ID == 0 && !cgroup.Group(e.Fence.Cgroup).Populated():
+	case held.ID == 0, a.ID == 0 && !cgroup.Group(e.Fence.Cgroup).Populated() && !h.cfg.Tree(c.Workload).Restartable:
 		return h.takeDown(c.Workload)
 	case a.ID != 0:
 		if late := freezer.Now() - e.Until; late > 0 {
 			h.cfg.Log.Warn("a lease is renewed after its end: the tree is thawed", "workload", c.Workload, "frozen", late)
 		}
 		e.Held = held
-		return h.extend(c.Workload, e)
+		if err := h.extend(c.Workload, e); err != nil {
+			return err
+		}
+		return h.follow(c.Workload, e)
 	}
 	return nil
+}
+
+// follow moves a lease's fence to the workload's present tree and address. The old fence stays until the new one is up.
+func (h *Holder) follow(name string, e entry) error {
+	st := h.cfg.Tree(name)
+	if st.State != workload.Running {
+		return nil
+	}
+	group := inode(st.Cgroup)
+	if at, _ := netip.ParsePrefix(st.Spec.Address); group == 0 || group == e.Group && at.Addr() == e.Fence.Address {
+		return nil
+	}
+	fence, err := h.cfg.Fence(st)
+	if err != nil {
+		return err
+	}
+	if err := fence.Raise(e.Until, func() error { return nil }); err != nil {
+		return errors.Join(err, fence.Remove())
+	}
+	old := e.Fence
+	e.Fence, e.Group = fence, group
+	if err := h.extend(name, e); err != nil {
+		return errors.Join(err, fence.Remove())
+	}
+	return old.Remove()
 }
 
 // setUp starts enforcing a new lease. After an error it leaves an entry with ID 0, which the next round takes down.
@@ -195,7 +224,7 @@ func (h *Holder) setUp(name string, held lease.Held) (err error) {
 	if !leasable(st) || st.Epoch != held.Epoch {
 		return nil
 	}
-	e := entry{Boot: h.cfg.Boot}
+	e := entry{Boot: h.cfg.Boot, Group: inode(st.Cgroup)}
 	if e.Fence, err = h.cfg.Fence(st); err != nil {
 		return err
 	}

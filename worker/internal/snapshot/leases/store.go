@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"drover/internal/errs"
 	"drover/internal/lease"
 	"drover/worker/internal/network"
@@ -18,12 +20,29 @@ type entry struct {
 	lease.Held
 	Fence network.TimedFence `json:"fence"`
 	Boot  string             `json:"boot"` // in another boot the entry means nothing
+	// Group is the inode of the cgroup that has the fence. A service manager makes another when it restarts the service.
+	Group uint64 `json:"group,omitempty"`
 }
 
 // store is a directory with one file for each lease. The worker writes it, the guard reads it.
 type store string
 
 func (s store) file(name string) string { return filepath.Join(string(s), name+".json") }
+
+// Has returns a function that reports whether a workload has a lease in dir.
+func Has(dir string) func(name string) bool {
+	return func(name string) bool {
+		_, err := os.Lstat(store(dir).file(name))
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+}
+
+// inode returns that of a cgroup, 0 if it is not there.
+func inode(group string) uint64 {
+	var st unix.Stat_t
+	_ = unix.Stat(group, &st)
+	return st.Ino
+}
 
 // save replaces an entry at once. It need not survive a crash of the machine.
 func (s store) save(name string, e entry) error {

@@ -60,6 +60,8 @@ type Record struct {
 	Exited    time.Time `json:"exited,omitzero"`
 	// Uncleared is true while an exited tree's host resources may still exist. Afterwards its address may be reused.
 	Uncleared bool `json:"uncleared,omitempty"`
+
+	Between
 }
 
 // Format is the format of records that this release writes. docs/compatibility.md lists the formats.
@@ -78,7 +80,10 @@ func (r Record) Alive() bool {
 func (r Record) Left(epoch migration.Epoch) Record {
 	left := Record{Spec: workload.Spec{Name: r.Spec.Name}, Epoch: epoch, State: Gone}
 	if (r.Service.Disarmed || r.Service.Pinned) && (r.Service.IsUnit() || r.Service.Returns) { // else it was removed with its tree
-		left.Service = r.Service
+		left.Spec.Find, left.Service = r.Spec.Find, r.Service
+		if r.State != Gone {
+			left.Service.Data = r.Spec.Carried()
+		}
 	}
 	return left
 }

@@ -6,7 +6,7 @@ import (
 
 // Service tracks an adopted workload's relation to this host's service manager. The manager supervises its own tree as
 // usual. Before drover pauses or ends that tree, it disarms the manager. The manager stays disarmed while the workload
-// is elsewhere or runs here as a restored tree, because starting the service would create a second copy.
+// is elsewhere, even after it was removed, and until it has taken over a tree that was restored here.
 type Service struct {
 	supervisor.Service
 
@@ -19,6 +19,10 @@ type Service struct {
 	New     bool `json:"new,omitempty"` // it was not disarmed before the tree came
 	// Pinned says that no boot starts it, because the workload has restore points.
 	Pinned bool `json:"pinned,omitempty"`
+	// Boots says that a boot started it where it last ran under its manager. So will this host's, after the handover.
+	Boots bool `json:"boots,omitempty"`
+	// Data are the directories that the workload had when it left.
+	Data []string `json:"data,omitempty"`
 }
 
 // MarkReturn notes that the service is to be given back, if it was disarmed or pinned. giveBack does it, once that is

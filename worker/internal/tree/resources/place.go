@@ -33,7 +33,7 @@ func Rootfs(s workload.Spec) string {
 // Plan returns the place that a spec needs on this host. It changes nothing. incoming says that its files come with a
 // migration; before is the place of the workload's last tree here.
 func (h *Host) Plan(s workload.Spec, incoming bool, before records.Place) (records.Place, error) {
-	p := records.Place{Cgroup: string(cgroup.For(h.Mount, s.Name)), Root: before.Root}
+	p := records.Place{Cgroup: string(cgroup.For(h.Mount, s.Name)), Root: before.Root, Made: before.Made, Points: before.Points}
 	if root := Rootfs(s); root != "" && p.Root == "" {
 		if info, err := os.Stat(root); err != nil || !info.IsDir() {
 			return p, errs.New(errs.NotFound, "root file system %s of workload %s is not a directory on this host", root, s.Name).
@@ -120,6 +120,18 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 	return nil
 }
 
+// LetGo takes a living tree out of the cgroup that drover has made for it, into the host's topmost one.
+func (h *Host) LetGo(ctx context.Context, p records.Place) error {
+	if group := cgroup.Group(p.Cgroup); p.Cgroup != "" && !p.Foreign {
+		if err := group.MoveAll(cgroup.Group(h.Mount)); err != nil {
+			h.Log.Warn("a released tree stays in its cgroup", "cgroup", group, "error", err)
+		} else if !group.Populated() {
+			return group.Remove(ctx)
+		}
+	}
+	return nil
+}
+
 // RemoveMade removes the directories that drover has made in the host's file system, if they are empty and nobody
 // else's.
 func (h *Host) RemoveMade(name string, p records.Place) {
@@ -140,6 +152,9 @@ func (h *Host) Claim(r *records.Record) error {
 	p, err := h.Plan(r.Spec, false, r.Place)
 	if err != nil {
 		return err
+	}
+	if r.Service.Name != "" && r.Place.Cgroup != "" { // it is restored into its service's
+		p.Cgroup = r.Place.Cgroup
 	}
 	if err := MayUse(p); err != nil {
 		return err

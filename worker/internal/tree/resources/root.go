@@ -53,22 +53,19 @@ func (h *Host) PrepareRoot(s workload.Spec, p *records.Place) error {
 	return makeRoot(p.Rooted(s))
 }
 
-// UnpackImage unpacks an image into r's own root, and returns the spec completed from the image's configuration.
-func (h *Host) UnpackImage(ctx context.Context, r records.Record, from oci.Source) (workload.Spec, error) {
-	s := r.Spec
+// UnpackImage unpacks an image into r's own root, and notes the image's defaults in its spec.
+func (h *Host) UnpackImage(ctx context.Context, r *records.Record, from oci.Source) error {
 	if err := os.Mkdir(r.Place.Root, 0o700); err != nil {
-		return s, err
+		return err
 	}
 	free, err := files.FreeAt(r.Place.Root)
 	if err != nil {
-		return s, err
+		return err
 	}
 	most := oci.Limits{Bytes: min(free-imageReserve, mostImageBytes), Names: mostImageNames}
 	config, err := oci.Unpack(ctx, from, r.Place.Root, most)
-	if err != nil {
-		return s, err
-	}
-	return oci.Complete(s, config, r.Place.Root)
+	r.Spec.Resolved = &workload.Resolved{Image: oci.DefaultsOf(config)}
+	return err
 }
 
 // SimilarRoot opens a local directory that probably resembles an incoming root, or returns nil. Only blocks with

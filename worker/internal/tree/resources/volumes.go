@@ -177,6 +177,20 @@ func OwnVolumes(s workload.Spec, before records.Place) ([]volumes.Volume, error)
 	return planVolumes(s, false, before)
 }
 
+// RenewVolumes brings r's volumes up to date for a new tree. A reboot or a service manager may have removed a directory
+// or made it anew; it is then the host's own.
+func RenewVolumes(r *records.Record) {
+	r.Place.Volumes = slices.Clone(r.Place.Volumes)
+	for i, v := range r.Place.Volumes {
+		if !v.Dir.IsZero() && v.Replaced() {
+			r.Place.Volumes[i] = volumes.Volume{Volume: v.Volume}
+		}
+	}
+	gone := func(v workload.Volume) bool { return v.Found && !files.Exists(v.Host) }
+	r.Spec.Volumes = slices.DeleteFunc(slices.Clone(r.Spec.Volumes), gone)
+	r.Place.Volumes = slices.DeleteFunc(r.Place.Volumes, func(v volumes.Volume) bool { return gone(v.Volume) })
+}
+
 // MayReplace refuses to replace a directory that others use with a discovered volume, which no user asked for.
 func (h *Host) MayReplace(ctx context.Context, v workload.Volume) error {
 	if !v.Found || h.Vacant == nil {

@@ -70,6 +70,17 @@ func Asked(l workload.Limits) Limits {
 	return files
 }
 
+// Changed returns the files to write when a spec's limits change. A limit that is gone gets the kernel's default.
+func Changed(from, to workload.Limits) Limits {
+	files := Asked(to)
+	for file := range Asked(from) {
+		if _, stays := files[file]; !stays {
+			files[file], _ = defaultOf(file)
+		}
+	}
+	return files
+}
+
 // String formats the limits for messages.
 func (l Limits) String() string {
 	var all []string

@@ -1,0 +1,74 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/doctor"
+	"drover/worker/workloads"
+)
+
+var _ workerapi.Services = services{}
+
+// services implements workerapi.Services for an agent with its own workloads.
+type services struct {
+	*workloads.Host
+	a *Agent
+}
+
+// served returns what the API serves: the agent, with its Services if it has them.
+func (a *Agent) served() workerapi.Worker {
+	h, own := a.workloads.(*workloads.Host)
+	if !own {
+		return a
+	}
+	return struct {
+		workerapi.Worker
+		workerapi.Services
+	}{a, services{h, a}}
+}
+
+// Update also has the next restore point taken with the new spec.
+func (s services) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
+	st, err := s.Host.Update(ctx, spec, epoch)
+	if err == nil && !spec.Traits().Sandboxed {
+		s.a.guard.Pause(spec.Name)
+	}
+	return st, err
+}
+
+// Restart takes no restore point of the tree while it shuts down.
+func (s services) Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
+	if err := s.a.guard.Unprotect(ctx, name); err != nil { // the leader repeats its order
+		return workload.Status{}, err
+	}
+	return s.Host.Restart(ctx, name, grace)
+}
+
+// Release first detaches the tracker of restore points.
+func (s services) Release(ctx context.Context, name string, epoch migration.Epoch) error {
+	if err := s.a.guard.Unprotect(ctx, name); err != nil {
+		return err
+	}
+	return s.Host.Release(ctx, name, epoch)
+}
+
+func (s services) Examine(ctx context.Context, spec workload.Spec) (workerapi.Inventory, error) {
+	d, own := s.a.doctorCalls.(doctor.Doctor)
+	if !own {
+		return workerapi.Inventory{}, errs.New(errs.Unavailable, "this worker's doctor looks only at workloads")
+	}
+	st, err := s.Locate(ctx, spec)
+	if err != nil {
+		return workerapi.Inventory{}, err
+	}
+	d.Workloads = func(ctx context.Context) ([]workload.Status, error) {
+		here, err := s.Workloads(ctx)
+		return append([]workload.Status{st}, here...), err
+	}
+	return d.Inspect(ctx, spec.Name)
+}

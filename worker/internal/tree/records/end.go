@@ -1,0 +1,73 @@
+package records
+
+import (
+	"time"
+
+	"drover/internal/migration"
+	"drover/internal/workload"
+)
+
+// Between is what a workload keeps from the end of one tree to the start of the next.
+type Between struct {
+	// End says how the tree has ended, and Last how the one before it did. End.Armed is not stored; see Record.Armed.
+	End  *workload.End `json:"end,omitempty"`
+	Last *workload.End `json:"last,omitempty"`
+	// Stopping is set from the moment that drover begins to end the tree on purpose, until another starts. It says how.
+	Stopping string `json:"stopping,omitempty"`
+	// Probation is set on a target until the migration has ended. Until then the source may get the workload back.
+	Probation bool `json:"probation,omitempty"`
+	// Delay is how long the restart policy waits after End.
+	Delay time.Duration `json:"delay_ns,omitempty"`
+	// StartDue says that the service manager has yet to be told to start it.
+	StartDue bool `json:"start_due,omitempty"`
+	// Asks says that it is to start once the record confirms this host as its owner.
+	Asks bool `json:"asks,omitempty"`
+	// Settled is the last boot at which it was decided whether to start it.
+	Settled string `json:"settled,omitempty"`
+	// AddressKept is the boot in which the host holds the address for the service's next tree.
+	AddressKept string `json:"address_kept,omitempty"`
+}
+
+// Values of Between.Stopping.
+const (
+	ByOrder      = "order"
+	ByCheckpoint = "checkpoint"
+	ByCession    = "cession" // another host gets the workload
+)
+
+// HasEnded reports whether the workload is on this host without a tree.
+func (r Record) HasEnded() bool { return r.State == workload.Exited || r.State == workload.Lost }
+
+// Armed reports whether this host, in that boot, may start the ended workload again without a new epoch.
+func (r Record) Armed(boot string) bool {
+	s, sameBoot := r.Service, r.Boot == boot
+	switch {
+	case !r.HasEnded():
+		return false
+	case s.Name == "":
+		return r.State == workload.Exited && sameBoot && r.Stopping == "" && r.End != nil && r.Spec.Restart.After(r.End.Cause)
+	case s.Pinned && (!sameBoot || r.State == workload.Lost):
+		return false
+	}
+	undecided := s.Arrives && sameBoot || r.Role == migration.Source && !sameBoot // a verdict may rearm it
+	return !s.Disarmed || s.Returns || undecided && !s.Ends
+}
+
+// Next returns the record for the tree that follows r's on the same files.
+func (r Record) Next(boot string) Record {
+	next := Record{Spec: r.Spec, Epoch: r.Epoch, State: workload.Starting, Boot: boot, Service: r.Service}
+	next.Place = Place{Volumes: r.Place.Volumes, Made: r.Place.Made, Points: r.Place.Points, Root: r.Place.Root}
+	next.Last, next.Delay = r.End, r.Delay
+	return next
+}
+
+// ServiceFor returns the service that r remembers, if it is that of a workload with that spec. An earlier workload of the
+// same name may have had another.
+func (r Record) ServiceFor(s workload.Spec) Service {
+	unit, was := s.Find.Unit, r.Spec.Find
+	unknown := was == workload.Find{} && (unit == "" || r.Service.Name == unit || r.Service.Name == unit+".service")
+	if s.Traits().Restarts && (was == s.Find || unknown) {
+		return r.Service
+	}
+	return Service{}
+}
