@@ -5,6 +5,7 @@ package failover
 import (
 	"time"
 
+	"drover/coordinator/life"
 	"drover/coordinator/record"
 	"drover/internal/lease"
 )
@@ -89,4 +90,10 @@ func (t *Table) Revoke(w record.Workload, now time.Time) *record.Expiry {
 // Revoked says whether a workload's present lease was revoked.
 func (t *Table) Revoked(w record.Workload) bool {
 	return w.Lease != nil && t.revoked[w.Name] == w.Lease.ID
+}
+
+// AwaitsBoot reports whether a lost workload is left to its host for the time being: that is shutting down or has
+// booted, and will start it on newer files than any restore point has. It gets as long as a lease lasts.
+func AwaitsBoot(w record.Workload, now time.Time) bool {
+	return w.Life == record.Lost && w.End.Restarts() && !w.Protection.HoldOutput && now.Sub(w.Since) < max(w.Protection.Lease, 2*life.Late)
 }

@@ -23,8 +23,8 @@ func News(w record.Workload, st workload.Status, now time.Time) record.Change {
 	}
 	switch st.State {
 	case workload.Exited, workload.Lost:
-		if !w.Ended() || knowsMore(st.End, w.End) {
-			return exited(w, st)
+		if !w.Ended() && !st.End.Same(w.Last) || w.Ended() && knowsMore(st.End, w.End) { // a late report may name an earlier end
+			return Ended(w, st)
 		}
 	case workload.Running, workload.Stopped:
 		// A living tree at its owner's epoch is the workload's tree, whatever was recorded before.
@@ -66,7 +66,7 @@ func MayStart(w record.Workload, st workload.Status) bool {
 func missed(w record.Workload, st workload.Status, now time.Time) record.Change {
 	ended := st.State == workload.Exited || st.State == workload.Lost
 	if ended && st.Epoch < w.Epoch && w.Life == record.Started && now.Sub(w.Since) > Late {
-		return exited(w, st)
+		return Ended(w, st)
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func Outlived(w record.Workload, m record.Migration, host string, st workload.St
 func Settled(w record.Workload, st workload.Status) record.Change {
 	if st.Name == w.Name && st.Epoch == w.Epoch {
 		if st.State == workload.Exited || st.State == workload.Lost {
-			return exited(w, st)
+			return Ended(w, st)
 		}
 		return started(w, st)
 	}
@@ -116,8 +116,22 @@ func started(w record.Workload, st workload.Status) record.Change {
 	return change
 }
 
-func exited(w record.Workload, st workload.Status) record.Change {
-	return record.WorkloadExited{
+// Ended returns the change that records the end of a tree, which st reports. Like started, it has the spec of one that
+// was just ordered.
+func Ended(w record.Workload, st workload.Status) record.Change {
+	change := record.WorkloadExited{
 		Name: w.Name, Epoch: w.Epoch, Code: st.ExitCode, Signal: st.Signal, At: st.Exited, Lost: st.State == workload.Lost, End: st.End,
 	}
+	if w.Life == record.Starting && st.Spec.Name == w.Name && st.End != nil {
+		change.Spec = &st.Spec
+	}
+	return change
+}
+
+// Known returns a report without what a record of that format cannot keep.
+func Known(st workload.Status, format int) workload.Status {
+	if format < 4 {
+		st.End, st.Last, st.AsksToStart = nil, nil, false
+	}
+	return st
 }

@@ -29,6 +29,9 @@ func (w *Workload) follows(last *workload.End) {
 	if !last.Same(w.Last) {
 		w.Restarts++
 	}
+	if last.By == "" && last.Same(w.Last) && w.Last.Cause == last.Cause {
+		last = w.Last
+	}
 	w.Last, w.End = last, nil
 }
 

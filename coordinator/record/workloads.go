@@ -158,6 +158,7 @@ type WorkloadExited struct {
 	Signal int             `json:"signal,omitempty"`
 	At     time.Time       `json:"at"`
 	Lost   bool            `json:"lost,omitempty" since:"2"` // it went down with its host
+	Spec   *workload.Spec  `json:"spec,omitempty" since:"4"` // as for WorkloadStarted
 	End    *workload.End   `json:"end,omitempty" since:"4"`
 }
 
@@ -170,6 +171,9 @@ func (r WorkloadExited) apply(s *State, c meta) error {
 		return err
 	}
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Exited, c.time, r.Code, r.Signal, r.At, nil
+	if r.Spec != nil && r.Spec.Name == w.Name {
+		w.Spec = *r.Spec
+	}
 	if end := r.End; !end.Same(w.End) || end.By != "" || end.Cause != w.End.Cause {
 		w.End = end
 	} else { // only the coordinator that has ordered a stop knows who asked for it

@@ -33,20 +33,12 @@ func (a *Agent) served() workerapi.Worker {
 }
 
 // Update also has the next restore point taken with the new spec.
-func (s services) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
-	st, err := s.Host.Update(ctx, spec, epoch)
+func (s services) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
+	st, err := s.Host.Update(ctx, spec, epoch, grace)
 	if err == nil && !spec.Traits().Sandboxed {
 		s.a.guard.Pause(spec.Name)
 	}
 	return st, err
-}
-
-// Restart takes no restore point of the tree while it shuts down.
-func (s services) Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error) {
-	if err := s.a.guard.Unprotect(ctx, name); err != nil { // the leader repeats its order
-		return workload.Status{}, err
-	}
-	return s.Host.Restart(ctx, name, grace)
 }
 
 // Release first detaches the tracker of restore points.

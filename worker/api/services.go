@@ -17,12 +17,12 @@ type Services interface {
 	// StartAgain starts an ended workload from the files on this host, and returns when it runs. If its supervisor has
 	// started it meanwhile, that tree gets the epoch.
 	StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
-	// Restart has the service manager restart a running tree, and returns when the next one runs or has failed. It fails
-	// with errs.Refused if no manager has the tree.
+	// Restart ends a running tree, through its service manager if it has one, and returns when the next one runs or has
+	// failed. The epoch stays. It fails with errs.Refused if nothing knows how to start the tree.
 	Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error)
-	// Update replaces a workload's spec by the result of Spec.Updated. It fails with errs.Conflict if the tree lives
-	// and cannot take the change.
-	Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error)
+	// Update replaces a workload's spec by the result of Spec.Updated, and restarts a tree that cannot take the change.
+	// If the new tree fails at once, the old spec is started again, and that is an error.
+	Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error)
 	// Release forgets an adopted workload, and leaves its tree to its service manager.
 	Release(ctx context.Context, name string, epoch migration.Epoch) error
 	// Rearm describes a unit that is disarmed because its workload has left, and with req.Confirm rearms it.
@@ -52,6 +52,12 @@ type DataSeen struct {
 	Changed time.Time `json:"changed,omitzero"`
 }
 
+type updateCall struct {
+	Spec  workload.Spec   `json:"spec"`
+	Epoch migration.Epoch `json:"epoch"`
+	Grace time.Duration   `json:"grace_ns,omitempty"`
+}
+
 // ServicesOf returns the Services of w. If it has none, each call fails with errs.Unavailable.
 func ServicesOf(w Worker) Services {
 	if s, ok := w.(Services); ok {
@@ -68,8 +74,8 @@ func (c client) Restart(ctx context.Context, name string, grace time.Duration) (
 	return out, c.call(ctx, "POST", ofWorkload(name, "restart"), stopCall{Grace: grace}, &out)
 }
 
-func (c client) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (out workload.Status, err error) {
-	return out, c.call(ctx, "POST", ofWorkload(spec.Name, "update"), startCall{spec, epoch}, &out)
+func (c client) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (out workload.Status, err error) {
+	return out, c.call(ctx, "POST", ofWorkload(spec.Name, "update"), updateCall{spec, epoch, grace}, &out)
 }
 
 func (c client) Release(ctx context.Context, name string, epoch migration.Epoch) error {
@@ -91,9 +97,9 @@ func serviceCalls(mux *http.ServeMux, w Services) {
 	named(mux, "POST /v1/workloads/{name}/restart", func(r *http.Request, name string, in stopCall) (workload.Status, error) {
 		return w.Restart(r.Context(), name, in.Grace)
 	})
-	named(mux, "POST /v1/workloads/{name}/update", func(r *http.Request, name string, in startCall) (workload.Status, error) {
+	named(mux, "POST /v1/workloads/{name}/update", func(r *http.Request, name string, in updateCall) (workload.Status, error) {
 		in.Spec.Name = name
-		return w.Update(r.Context(), in.Spec, in.Epoch)
+		return w.Update(r.Context(), in.Spec, in.Epoch, in.Grace)
 	})
 	named(mux, "POST /v1/workloads/{name}/release", func(r *http.Request, name string, in epochCall) (rpc.None, error) {
 		return rpc.None{}, w.Release(r.Context(), name, in.Epoch)

@@ -41,7 +41,9 @@ func (h *Host) ended(ctx context.Context, r *records.Record, s keeper.State) {
 		end.Detail = "out of memory"
 	}
 	if r.End = &end; r.Service.Name == "" && r.Armed(h.boot) {
-		end.Restarting, r.Delay = true, workload.NextDelay(r.Delay, r.Exited.Sub(r.Started))
+		if end.Restarting, r.Delay = true, workload.NextDelay(r.Delay, r.Exited.Sub(r.Started)); r.Again {
+			r.Delay = 0
+		}
 	}
 	if r.Service.Name != "" && r.Stopping == "" && !r.Service.Arrives && r.Spec.Address != "" { // the next tree may bind to it
 		r.AddressKept = h.boot
@@ -61,7 +63,9 @@ func noticed(ctx context.Context, r records.Record) (supervisor.Now, error) {
 // stopped returns the end of a tree that drover has ended on purpose.
 func stopped(r records.Record) workload.End {
 	end := workload.End{Cause: workload.StoppedBy, At: r.Exited}
-	if r.Stopping == records.ByCheckpoint {
+	if r.Again {
+		end.Cause = workload.Restarted
+	} else if r.Stopping == records.ByCheckpoint {
 		end.Detail = "after a checkpoint"
 	}
 	return end

@@ -160,6 +160,9 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 		if r.Service.Pinned { // it may be recovered elsewhere
 			r.Service.Returns = false
 		}
+		if r.Again {
+			r.Stopping, r.Again, r.NextSpec = "", false, nil
+		}
 		if r.State == workload.Fenced || r.IsAbandoned() {
 			r.Stopping = records.ByCession
 		}
@@ -176,7 +179,7 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	if (r.State == workload.Running || r.State == workload.Stopped) && h.here.Keeper(e.name).Dumped() {
 		_ = h.resumeAfterCheckpoint(ctx, e, func(bool) {}) // leave the images for inspection
 	} else if r.State == workload.Running && !resources.GonePid(r.Pid) && (r.Service.Disarmed && !r.Service.Arrives || r.Stopping != "") {
-		r.Stopping = "" // the last worker died before ending it
+		r.Stopping, r.Again, r.NextSpec = "", false, nil // the last worker died before ending it
 		r.Service.MarkReturn()
 		if err := h.store.Put(r); err != nil {
 			return err

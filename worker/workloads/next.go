@@ -227,7 +227,9 @@ func (h *Host) startCommand(ctx context.Context, e *entry, old records.Record) {
 	h.log.Error("a workload could not be started again", "workload", e.name, "error", err)
 	old.Ended(keeper.State{})
 	old.Boot, old.Delay = h.boot, workload.NextDelay(old.Delay, 0)
-	old.End = &workload.End{Cause: workload.Crashed, At: old.Exited, Detail: "its start has failed: " + err.Error(), Restarting: old.Spec.Restart != ""}
+	old.Stopping, old.Again, old.NextSpec = "", old.NextSpec != nil, nil // after a failed update, the old spec runs again
+	old.End = &workload.End{Cause: workload.Crashed, At: old.Exited, Detail: "its start has failed: " + err.Error()}
+	old.End.Restarting = old.Armed(h.boot)
 	h.keep(e, old)
 }
 
@@ -240,11 +242,12 @@ func (h *Host) StartAgain(ctx context.Context, name string, epoch migration.Epoc
 	if err != nil {
 		return workload.Status{}, err
 	}
+	began := time.Now()
 	if err := e.with(ctx, func() error { return h.startAgainLocked(ctx, e, epoch) }); err != nil {
 		return workload.Status{}, err
 	}
 	h.giveBack(e)
-	return h.awaitStart(ctx, e, nil), nil
+	return h.awaitStart(ctx, e, nil, began), nil
 }
 
 func (h *Host) startAgainLocked(ctx context.Context, e *entry, epoch migration.Epoch) error {
@@ -302,27 +305,51 @@ func (h *Host) Restart(ctx context.Context, name string, grace time.Duration) (w
 	if err != nil {
 		return workload.Status{}, err
 	}
-	var was records.Record
-	err = e.with(ctx, func() error {
-		if was = h.record(e); was.State != workload.Running || was.Service.Name == "" || was.Service.Disarmed {
-			return errs.New(errs.Refused, "no service manager has a running tree of workload %s", name)
-		}
-		return was.Service.Restart(ctx, grace)
-	})
+	was, began := h.record(e), time.Now()
+	if was.Spec.Traits().Sandboxed {
+		err = h.endForRestart(ctx, e, nil, grace)
+	} else {
+		err = e.with(ctx, func() error {
+			if was = h.record(e); was.State == workload.Running && (was.Service.Name == "" || was.Service.Disarmed) {
+				return errs.New(errs.Refused, "no service manager of this host has the tree of workload %s, or knows how to start it", name).
+					WithNext("drover show %s says how it was adopted", name)
+			}
+			if err := mayRestart(was); err != nil {
+				return err
+			}
+			return was.Service.Restart(ctx, grace)
+		})
+	}
 	if err != nil {
 		return workload.Status{}, err
 	}
-	return h.awaitStart(ctx, e, &was), nil
+	return h.awaitStart(ctx, e, &was, began), nil
 }
 
-// awaitStart returns a workload's status once it has a tree other than that of was, or none is coming any more.
-func (h *Host) awaitStart(ctx context.Context, e *entry, was *records.Record) workload.Status {
+// endForRestart ends a command, and leaves it to awaitNext to start it again, with the spec next unless that is nil.
+func (h *Host) endForRestart(ctx context.Context, e *entry, next *workload.Spec, grace time.Duration) error {
+	return h.end(ctx, e, 0, grace, func(r *records.Record) error {
+		r.Again, r.NextSpec = true, next
+		return mayRestart(*r)
+	})
+}
+
+func mayRestart(r records.Record) error {
+	if err := r.MayChange("restart"); err != nil || r.State == workload.Running {
+		return err
+	}
+	return errs.New(errs.Conflict, "cannot restart workload %s: it is %s", r.Spec.Name, r.State).WithNext("drover show %s", r.Spec.Name)
+}
+
+// awaitStart returns a workload's status once it has a tree other than that of was, or none is coming any more, or one
+// has failed since began.
+func (h *Host) awaitStart(ctx context.Context, e *entry, was *records.Record, began time.Time) workload.Status {
 	ctx, cancel := context.WithTimeout(ctx, startsWithin)
 	defer cancel()
-	for began := time.Now(); ; {
+	for {
 		r := h.record(e)
 		old := was != nil && r.Alive() && r.Pid == was.Pid && r.Birth == was.Birth
-		coming := r.HasEnded() && r.Service.Name != "" && r.End.Restarts() && !(r.End.Failed() && r.End.At.After(began))
+		coming := r.State == workload.Starting || r.HasEnded() && (r.Again || r.End.Restarts() && !(r.End.Failed() && r.End.At.After(began)))
 		if !old && !coming || !wait.Sleep(ctx, lookEvery/5) { // there is no event to wait for
 			return h.afterGrace(ctx, e, h.status(e))
 		}

@@ -83,12 +83,12 @@ func (h *Host) Cede(ctx context.Context, name string) error {
 // retire keeps this host from starting a workload whose tree has ended, until it gets a new epoch. It stops a tree that
 // the service manager or a boot has started meanwhile. why is for Record.Stopping. The caller holds the workload's turn.
 func (h *Host) retire(ctx context.Context, r *records.Record, why string) error {
-	if r.Stopping != "" && (r.Service.Name == "" || r.Service.Disarmed && r.Service.Ends) {
+	if r.Stopping != "" && !r.Again && (r.Service.Name == "" || r.Service.Disarmed && r.Service.Ends) {
 		return nil
 	}
 	end := *r.End
 	end.Restarting = false
-	r.Stopping, r.End, r.StartDue, r.Asks = why, &end, false, false
+	r.Between = records.Between{End: &end, Last: r.Last, Stopping: why, Settled: r.Settled, AddressKept: r.AddressKept}
 	if r.Service.Name != "" {
 		if err := h.disarm(ctx, r, false); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -24,37 +25,42 @@ func (h *Host) Stop(ctx context.Context, name string, signal int, grace time.Dur
 	if signal < 0 || signal > 64 {
 		return workload.Status{}, errs.New(errs.Invalid, "there is no signal %d", signal)
 	}
-	if signal == 0 {
-		signal = int(unix.SIGTERM)
-	}
-	if grace == 0 {
-		grace = 10 * time.Second
-	}
 	e, err := h.known(name)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	r, exit, err := h.signal(ctx, e, unix.Signal(signal))
+	err = h.end(ctx, e, unix.Signal(signal), grace, func(r *records.Record) error {
+		if r.Alive() {
+			r.Again, r.NextSpec = false, nil
+		}
+		return nil
+	})
+	return h.status(e), err
+}
+
+// end ends e's tree as Stop does. prepare may change the record beforehand, or refuse.
+func (h *Host) end(ctx context.Context, e *entry, sig unix.Signal, grace time.Duration, prepare func(*records.Record) error) error {
+	r, exit, err := h.signal(ctx, e, cmp.Or(sig, unix.SIGTERM), prepare)
 	if err != nil || exit == nil {
-		return h.status(e), err
+		return err
 	}
-	if r.State != workload.Running {
+	if grace = cmp.Or(grace, 10*time.Second); r.State != workload.Running {
 		grace = 0
 	}
+	ctx = context.WithoutCancel(ctx) // it gets no restore points and no restart until it has ended
 	if !closedWithin(ctx, exit, grace) {
-		if err := h.kill(context.WithoutCancel(ctx), e, r); err != nil { // it has no restore points or restarts any more
-			return h.status(e), err
+		if err := h.kill(ctx, e, r); err != nil {
+			return err
 		}
 	}
 	if !closedWithin(ctx, exit, resources.EndTime) {
-		return h.status(e), errs.New(errs.Timeout, "workload %s has not ended after SIGKILL", name).
-			WithNext("see what holds it: cat /proc/%d/stack", r.Pid)
+		return errs.New(errs.Timeout, "workload %s has not ended after SIGKILL", e.name).WithNext("see what holds it: cat /proc/%d/stack", r.Pid)
 	}
-	return h.status(e), nil
+	return nil
 }
 
 // signal sends the first signal; exit is nil if the tree has ended already.
-func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal) (r records.Record, exit <-chan struct{}, err error) {
+func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal, prepare func(*records.Record) error) (r records.Record, exit <-chan struct{}, err error) {
 	done, err := e.take(ctx)
 	if err != nil {
 		return r, nil, err
@@ -62,6 +68,9 @@ func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal) (r records
 	defer done()
 	r = h.record(e)
 	if err := r.MayChange("stop"); err != nil {
+		return r, nil, err
+	}
+	if err := prepare(&r); err != nil {
 		return r, nil, err
 	}
 	if r.HasEnded() {

@@ -1,10 +1,13 @@
 package workloads
 
 import (
+	"cmp"
 	"context"
+	"time"
 
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/records"
@@ -13,38 +16,85 @@ import (
 )
 
 // Update implements workerapi.Services.
-func (h *Host) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch) (workload.Status, error) {
+func (h *Host) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
 	e, err := h.known(spec.Name)
 	if err != nil {
 		return workload.Status{}, err
 	}
-	defer h.awaitNext(e) // it may have got a restart policy
-	err = e.with(ctx, func() error {
+	var was records.Record
+	var next workload.Spec
+	restart := false
+	err = e.with(ctx, func() (err error) {
+		was = h.record(e)
+		if err := mayOwn(was, epoch, "update"); err != nil {
+			return err
+		}
+		next, restart, err = was.Spec.Updated(spec)
+		if restart = restart && was.Alive(); err != nil || restart {
+			return err
+		}
+		return h.updateInPlace(ctx, was, next)
+	})
+	if err == nil && restart {
+		err = h.restartAs(context.WithoutCancel(ctx), e, was, next, grace)
+	}
+	return h.status(e), err
+}
+
+// updateGrace is how long the first tree of a new spec must last.
+const updateGrace = time.Second
+
+// restartAs replaces the tree of was by one of the spec next. If that fails, it has the old spec started again.
+func (h *Host) restartAs(ctx context.Context, e *entry, was records.Record, next workload.Spec, grace time.Duration) error {
+	began := time.Now()
+	if err := h.endForRestart(ctx, e, &next, grace); err != nil {
+		return err
+	}
+	if h.awaitStart(ctx, e, &was, began).State == workload.Running {
+		wait.Sleep(ctx, updateGrace)
+	}
+	var failed *workload.End
+	err := e.with(ctx, func() error {
 		r := h.record(e)
-		if err := mayOwn(r, epoch, "update"); err != nil {
-			return err
+		if failed = cmp.Or(r.End, r.Last); !failed.Failed() || failed.At.Before(began) {
+			failed = nil
+			return nil
 		}
-		next, restart, err := r.Spec.Updated(spec)
-		switch {
-		case err != nil:
-			return err
-		case restart && r.Alive():
-			return errs.New(errs.Conflict, "workload %s runs, and that change takes a restart", e.name).WithNext("repeat the command")
+		if r.Spec.Equal(was.Spec) || r.Alive() { // it never started with the new spec, or its policy has started it again
+			return nil
 		}
-		if err := h.applySpec(ctx, &r, next); err != nil {
-			return err
-		}
-		if r.Spec = next; r.HasEnded() && r.Service.Name == "" {
-			end := *r.End
-			if !end.Restarting && r.Stopping == "" { // a new policy does not revive what has ended long ago
-				r.Stopping = records.ByOrder
-			}
-			r.Asks = r.Asks && next.Restart != ""
-			end.Restarting, r.End = r.Asks || r.Armed(h.boot), &end
-		}
+		end := *r.End
+		end.Restarting = true
+		r.Again, r.NextSpec, r.End, r.Delay = true, &was.Spec, &end, 0
 		return h.store.Put(r)
 	})
-	return h.status(e), err
+	if err != nil || failed == nil {
+		return err
+	}
+	if r := h.record(e); r.Alive() && !r.Spec.Equal(was.Spec) {
+		if err := h.endForRestart(ctx, e, &was.Spec, grace); err != nil {
+			return err
+		}
+	}
+	h.awaitNext(e)
+	h.awaitStart(ctx, e, nil, time.Now())
+	return errs.New(errs.Failed, "with that change it %s, so it was started as before", failed).WithNext("drover logs %s", e.name)
+}
+
+// updateInPlace gives a workload another spec without a restart. The caller holds its turn.
+func (h *Host) updateInPlace(ctx context.Context, r records.Record, next workload.Spec) error {
+	if err := h.applySpec(ctx, &r, next); err != nil {
+		return err
+	}
+	if r.Spec, r.NextSpec = next, nil; r.HasEnded() && r.Service.Name == "" {
+		end := *r.End
+		if !end.Restarting { // a new policy does not revive what has ended before it
+			r.Stopping = cmp.Or(r.Stopping, records.ByOrder)
+		}
+		r.Asks = r.Asks && next.Restart != ""
+		end.Restarting, r.End = r.Asks || r.Armed(h.boot), &end
+	}
+	return h.store.Put(r)
 }
 
 // applySpec gives a workload what it gets of another spec without a restart.

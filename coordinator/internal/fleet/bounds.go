@@ -44,6 +44,7 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 			continue
 		}
 		hb.Workloads[i].Trouble, hb.Workloads[i].Cgroup, hb.Workloads[i].Notes = base.Short(st.Trouble), base.Short(st.Cgroup), nil
+		hb.Workloads[i].End, hb.Workloads[i].Last = boundEnd(st.End), boundEnd(st.Last)
 		if st.Points != nil {
 			said := *st.Points
 			said.Late = base.Short(said.Late)
@@ -59,4 +60,14 @@ func (f *Fleet) Bound(hb api.Heartbeat) (_ api.Heartbeat, err error) {
 		hb, err = bounded(hb, func(name string) bool { _, ok := s.Workloads[name]; return ok })
 	})
 	return hb, err
+}
+
+// boundEnd returns a copy of an end with short texts.
+func boundEnd(e *workload.End) *workload.End {
+	if e == nil {
+		return nil
+	}
+	end := *e
+	end.Cause, end.By, end.Detail = workload.Cause(base.Short(string(e.Cause))), base.Short(e.By), base.Short(e.Detail)
+	return &end
 }

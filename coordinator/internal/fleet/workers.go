@@ -113,3 +113,16 @@ func (f *Fleet) Awake(host string) (workerapi.Worker, error) {
 	}
 	return f.Worker(h), nil
 }
+
+// Services is like Awake, for the calls that follow a workload's trees. It refuses a host of an older release.
+func (f *Fleet) Services(host string) (workerapi.Services, error) {
+	w, err := f.Awake(host)
+	if err != nil {
+		return nil, err
+	}
+	if said := f.Report(host); !said.At.IsZero() && said.Facts.Format < 4 {
+		return nil, errs.New(errs.Unavailable, "host %s runs an older release of drover, which cannot do that", host).
+			WithNext("upgrade drover on %s: its workloads run on meanwhile", host)
+	}
+	return workerapi.ServicesOf(w.(permitting).Worker), nil
+}

@@ -98,12 +98,16 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	if a := hb.Facts.Address; a != "" && a != host.Address && settled {
 		news = append(news, record.HostAddress{Name: name, Address: a})
 	}
-	var starting []record.Workload
+	var starting, asking []record.Workload
 	rc.node.Read(func(s *record.State) {
 		reply, starting = expected(s, hb)
 		for i := range hb.Workloads {
 			if w, ok := s.Workloads[hb.Workloads[i].Name]; ok && w.Owner == name {
-				change := life.News(w, hb.Workloads[i], now)
+				st := life.Known(hb.Workloads[i], s.FormatNow())
+				if settled && life.MayStart(w, st) {
+					asking = append(asking, w)
+				}
+				change := life.News(w, st, now)
 				if _, end := change.(record.WorkloadExited); change != nil && (settled || !end) {
 					news = append(news, change)
 				}
@@ -113,6 +117,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	if len(news) == 0 { // else the record may be about to learn of the start
 		rc.lifecycle.SettleStarts(starting)
 	}
+	rc.lifecycle.StartBooted(asking)
 	rc.moves.EndStrays(host, hb)
 	return reply, news[:min(len(news), len(reply.Epochs)+1)], nil // also if it names a workload many times
 }

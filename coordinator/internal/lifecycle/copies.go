@@ -87,7 +87,11 @@ func (l *Lifecycle) recordOwnerExit(ctx context.Context, w record.Workload, o ap
 		state, err = l.fleet.StateOn(ctx, w.Owner, w.Name)
 	}
 	switch {
-	case err == nil && fleet.Ended(state), err != nil && w.Ended():
+	case err == nil && fleet.Ended(state):
+		if err := l.Cede(ctx, w, o.Host, false); err != nil {
+			return err
+		}
+	case err != nil && w.Ended() && !w.MayRestart():
 	case err == nil:
 		return errs.New(errs.Refused, "%s is %s on %s, its owner: to continue the copy on %s too would make two", w.Name, state, w.Owner, o.Host).
 			WithNext("drover stop %s, then try again", w.Name)

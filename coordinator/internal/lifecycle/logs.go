@@ -232,10 +232,10 @@ func (f *logFollower) over(ctx context.Context, now record.Workload, err error) 
 	if err != nil {
 		return !f.begun || errs.KindOf(err) != errs.Unavailable, err
 	}
-	over := now.Ended()
+	over := !now.Active()
 	if st, err := f.fleet.StatusOn(ctx, now.Owner, now.Name); err == nil {
-		over = fleet.Ended(st.State)
-		if st.State == workload.Lost {
+		over = fleet.Ended(st.State) && !st.End.Restarts()
+		if st.State == workload.Lost && over {
 			return true, f.note("%s was lost when its host %s went down; drover show %s says more", now.Name, now.Owner, now.Name)
 		}
 	}

@@ -3,11 +3,9 @@ package lifecycle
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"drover/coordinator/api"
-	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
 	"drover/internal/errs"
@@ -54,11 +52,7 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 		return stays, errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
 	}
 	keep(&stays, w.Owner, owners.Spec)
-	if o.Host == "" && w.Spec.Traits().Restarts {
-		if err := l.giveServicesBack(ctx, w, &stays); err != nil {
-			return stays, err
-		}
-	}
+	stays.Unit = unitLeft(w)
 	l.fleet.Drop(w.Owner, name)
 	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: name, Epoch: w.Epoch})
 }
@@ -66,47 +60,11 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 // removeLost forgets a workload whose owner is no member any more, and what other hosts have of it.
 func (l *Lifecycle) removeLost(ctx context.Context, w record.Workload, o api.RemoveOptions) (api.Removal, error) {
 	stays, err := l.removeCopies(ctx, w, workload.Status{}, o.Force)
-	if err == nil && w.Spec.Traits().Restarts {
-		err = l.giveServicesBack(ctx, w, &stays)
-	}
+	stays.Unit = unitLeft(w)
 	if err != nil {
 		return stays, err
 	}
 	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: w.Name, Epoch: w.Epoch})
-}
-
-// giveServicesBack makes the former hosts of an adopted workload forget it, so that they stop blocking its service. A
-// host that does not answer needs a later `drover rm --host`.
-func (l *Lifecycle) giveServicesBack(ctx context.Context, w record.Workload, stays *api.Removal) error {
-	var hosts []record.Host
-	l.node.Read(func(s *record.State) {
-		for _, h := range base.Sorted(s.Hosts) {
-			if h.Name != w.Owner {
-				hosts = append(hosts, h)
-			}
-		}
-	})
-	for _, h := range hosts {
-		err := error(errs.New(errs.Unavailable, "host %s does not answer", h.Name))
-		if !l.fleet.Silent(h.Name, time.Now()) {
-			err = l.fleet.Worker(h).Remove(ctx, w.Name, false)
-		}
-		switch errs.KindOf(err) {
-		case errs.NotFound, errs.Conflict: // it never had it, or has a copy that stays
-		case errs.Unavailable, errs.Timeout:
-			if !slices.Contains(stays.Unheard, h.Name) {
-				stays.Unheard = append(stays.Unheard, h.Name)
-			}
-		default:
-			if err != nil {
-				return errs.New(errs.KindOf(err), "remove %s from %s: %w", w.Name, h.Name, err)
-			}
-			if t := w.Spec.Traits(); t.Supervised && !t.Imported {
-				stays.Rearmed = append(stays.Rearmed, h.Name)
-			}
-		}
-	}
-	return nil
 }
 
 // keep notes that a host keeps the files of a workload's volumes.
@@ -179,10 +137,8 @@ func (l *Lifecycle) removeNamed(ctx context.Context, name string, o api.RemoveOp
 		return stays, err
 	}
 	left, err := l.fleet.StatusOn(ctx, o.Host, name)
-	if errs.KindOf(err) == errs.NotFound && w.Owner == "" { // it may still keep the workload's service from being started
-		if h, err := l.node.Host(o.Host); err == nil && l.fleet.Worker(h).Remove(ctx, name, false) == nil {
-			return stays, nil
-		}
+	if errs.KindOf(err) == errs.NotFound && w.Owner == "" {
+		return stays, errs.New(errs.NotFound, "%w", err).WithNext("to let it start the unit of a removed workload: drover rearm UNIT --host %s", o.Host)
 	}
 	if err != nil {
 		return stays, err

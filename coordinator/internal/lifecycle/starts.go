@@ -50,7 +50,7 @@ func (l *Lifecycle) ClaimAddress(spec workload.Spec) (release func(), err error)
 	taken := ""
 	l.node.Read(func(s *record.State) {
 		for _, w := range s.Workloads {
-			if p, err := netip.ParsePrefix(w.Spec.Address); err == nil && p.Addr() == address.Addr() && w.Name != spec.Name && !w.Ended() {
+			if p, err := netip.ParsePrefix(w.Spec.Address); err == nil && p.Addr() == address.Addr() && w.Name != spec.Name && (!w.Ended() || w.End != nil && w.End.Armed) {
 				taken = "workload " + w.Name
 			}
 		}
@@ -151,7 +151,7 @@ func (l *Lifecycle) SettleStarts(owned []record.Workload) {
 func (l *Lifecycle) NoOther(ctx context.Context, w record.Workload, target string) error {
 	_, removed := l.node.Host(w.Owner)
 	silent := l.fleet.Silent(w.Owner, time.Now())
-	if w.Life == record.Started || w.Vouched() && silent && removed == nil { // the record may learn otherwise at any moment, from a heartbeat that is late
+	if w.Life == record.Started || (w.Vouched() || w.MayRestart()) && silent && removed == nil { // the record may learn otherwise at any moment, from a heartbeat that is late
 		if silent {
 			return errs.New(errs.Conflict, "%s may live on %s, which is not heard of", w.Name, w.Owner).WithNext("%s", fleet.WayOut(w.Owner))
 		}
@@ -186,19 +186,23 @@ func (l *Lifecycle) NoOther(ctx context.Context, w record.Workload, target strin
 // cedeWithin bounds a host's answer to Cede.
 const cedeWithin = 30 * time.Second
 
-// Cede asks the owner of an ended, adopted workload to stop its service manager from starting it. It runs before the
-// workload is restored on another host.
-func (l *Lifecycle) Cede(ctx context.Context, w record.Workload, to string) error {
-	if !w.Spec.Traits().Restarts || w.Owner == to {
+// Cede asks the owner of an ended workload not to start it again. It runs before the workload is given to another host.
+// If the owner may restart it, it must answer, unless the caller has declared it off.
+func (l *Lifecycle) Cede(ctx context.Context, w record.Workload, to string, vouched bool) error {
+	if _, removed := l.node.Host(w.Owner); removed != nil || w.Owner == to || !w.Spec.Traits().Restarts && !w.MayRestart() && !w.End.Restarts() {
+		return nil //nolint:nilerr // a host that was removed is off
+	}
+	owner, err := l.fleet.Awake(w.Owner)
+	if err != nil && (vouched || !w.MayRestart()) {
 		return nil
 	}
-	if owner, silent := l.fleet.Awake(w.Owner); silent == nil {
+	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, cedeWithin)
 		defer cancel()
-		err := owner.Cede(ctx, w.Name)
-		if err != nil && errs.KindOf(err) != errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) { // of an earlier release
-			return errs.New(errs.KindOf(err), "take %s from host %s: %w", w.Name, w.Owner, err).WithNext("%s", errs.NextOf(err))
-		}
+		err = owner.Cede(ctx, w.Name)
+	}
+	if err != nil && errs.KindOf(err) != errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) { // of an earlier release
+		return errs.New(errs.KindOf(err), "take %s from host %s: %w", w.Name, w.Owner, err).WithNext("%s", errs.NextOf(err))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/status"
+	"drover/coordinator/life"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/errs"
@@ -40,13 +41,19 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 	if err := req.Spec.Validate(); err != nil {
 		return api.Workload{}, err
 	}
+	var err error
+	if req.Host, err = l.byItsFiles(req); err != nil {
+		return api.Workload{}, err
+	}
+	if l.lostAsIs(req) {
+		return l.StartAgain(ctx, req.Spec.Name)
+	}
 	placed := l.placing(req)
 	defer placed()
 	if req.Host == "" {
 		if !req.Spec.Traits().Sandboxed {
 			return api.Workload{}, errs.New(errs.Invalid, "workload %s is adopted: say on which host it is", req.Spec.Name).WithNext("--host HOST")
 		}
-		var err error
 		if req.Host, err = l.place(req); err != nil {
 			return api.Workload{}, err
 		}
@@ -64,6 +71,9 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 	defer release()
 	if w, err := l.node.Workload(req.Spec.Name); err == nil && w.Life == record.Lost { // it is started anew
 		if err := l.NoOther(ctx, w, req.Host); err != nil {
+			return api.Workload{}, err
+		}
+		if err := l.Cede(ctx, w, req.Host, false); err != nil {
 			return api.Workload{}, err
 		}
 	}
@@ -126,9 +136,12 @@ func (l *Lifecycle) Stop(ctx context.Context, name string, signal int, grace tim
 		return api.Workload{}, errs.New(errs.KindOf(err), "stop %s on %s: %w", name, w.Owner, err)
 	}
 	l.fleet.Note(w.Owner, st)
-	if fleet.Ended(st.State) && !w.Ended() { // also if the host has lost it, or missed its newest epoch
-		exited := record.WorkloadExited{Name: name, Epoch: w.Epoch, Code: st.ExitCode, Signal: st.Signal, At: st.Exited, Lost: st.State == workload.Lost}
-		if err := l.node.Record(ctx, exited); err != nil {
+	if st.End != nil && st.End.Cause == workload.StoppedBy && st.End.By == "" && !(st.End.Same(w.End) && w.End.By != "") {
+		end := *st.End
+		end.By, st.End = base.By(ctx), &end
+	}
+	if fleet.Ended(st.State) && (!w.Ended() || st.End != nil) { // also if the host has lost it, or missed its newest epoch
+		if err := l.node.Record(ctx, life.Ended(w, st)); err != nil {
 			return api.Workload{}, err
 		}
 	}
@@ -152,7 +165,8 @@ func (l *Lifecycle) Checkpoint(ctx context.Context, name, dir string, final migr
 		return report, errs.New(errs.KindOf(err), "checkpoint %s on %s: %w", name, w.Owner, err)
 	}
 	if report.Final == migration.Dead {
-		err = l.node.Record(ctx, record.WorkloadExited{Name: name, Epoch: w.Epoch, At: time.Now().UTC()})
+		end := workload.End{Cause: workload.StoppedBy, At: time.Now().UTC(), By: base.By(ctx), Detail: "after a checkpoint"}
+		err = l.node.Record(ctx, record.WorkloadExited{Name: name, Epoch: w.Epoch, At: end.At, End: &end})
 	}
 	return report, err
 }
@@ -176,7 +190,7 @@ func (l *Lifecycle) Restore(ctx context.Context, name, host, dir string, final m
 		if err := l.NoOther(ctx, w, host); err != nil {
 			return api.Workload{}, err
 		}
-		if err := l.Cede(ctx, w, host); err != nil {
+		if err := l.Cede(ctx, w, host, false); err != nil {
 			return api.Workload{}, err
 		}
 		change = record.WorkloadRaise{Name: name, Epoch: w.Epoch, Owner: host}

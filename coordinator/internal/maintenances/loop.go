@@ -98,7 +98,7 @@ func (ms *Maintenances) maintenanceFacts(m api.Maintenance) maintain.Facts {
 		}
 		for _, h := range m.Hosts {
 			for _, name := range h.Moved {
-				if w := s.Workloads[name]; !w.Ended() {
+				if w := s.Workloads[name]; w.Active() {
 					f.Owners[name] = w.Owner
 				}
 			}

@@ -120,7 +120,7 @@ func (ms *Maintenances) drainable(s *record.State, forecast api.Maintenance) err
 			return errs.New(errs.Refused, "%s cannot be maintained: %s", h.Name, again[0].Text).WithNext("%s", again[0].Command)
 		}
 		oneWave = oneWave && h.Wave == forecast.Hosts[0].Wave
-		living = living || slices.ContainsFunc(s.Owned(h.Name), func(name string) bool { return !s.Workloads[name].Ended() })
+		living = living || slices.ContainsFunc(s.Owned(h.Name), func(name string) bool { return s.Workloads[name].Active() })
 	}
 	if oneWave && living {
 		return errs.New(errs.Refused, "all hosts would be in one wave, and their workloads have nowhere to go").

@@ -55,12 +55,13 @@ func (ms *Maintenances) CheckStop(ctx context.Context, req api.StopCheck) (api.S
 	return report, nil
 }
 
-// mayRunAgain returns a reason for each service or container on a host whose tree has ended. Its manager may have
+// mayRunAgain returns a reason for each service or container on a host whose tree has ended under an older
+// worker. Its manager may have
 // restarted it, and a drain does not move the new tree.
 func (ms *Maintenances) mayRunAgain(s *record.State, host string) (all []reason.Reason) {
 	for _, name := range slices.Sorted(slices.Values(s.Owned(host))) {
 		said, _ := ms.fleet.Status(host, name) // only the host knows the unit of a tree that was adopted by pid
-		if w := s.Workloads[name]; w.Ended() && (w.Spec.Supervised() || said.Restartable) {
+		if w := s.Workloads[name]; w.Ended() && w.End == nil && (w.Spec.Supervised() || said.Restartable) {
 			all = append(all, reason.New(reason.HostInUse, "%s has ended on %s, and systemd or podman may have started it again", name, host).
 				WithCommand("%s", w.Spec.AdoptAgain()))
 		}
@@ -73,7 +74,7 @@ func (ms *Maintenances) mayRunAgain(s *record.State, host string) (all []reason.
 func (ms *Maintenances) inUse(s *record.State, host string, stopping []string) (all []reason.Reason) {
 	var living, points []string
 	for _, name := range s.Owned(host) {
-		if !s.Workloads[name].Ended() {
+		if s.Workloads[name].Active() {
 			living = append(living, name)
 		}
 	}

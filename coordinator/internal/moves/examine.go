@@ -1,6 +1,7 @@
 package moves
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -32,6 +34,11 @@ func (mv *Moves) Examine(ctx context.Context, w record.Workload, to string) (Exa
 	if err != nil {
 		return Examination{}, err
 	}
+	return mv.judgeFor(ctx, w, to, inv)
+}
+
+// judgeFor is the target's part of Examine.
+func (mv *Moves) judgeFor(ctx context.Context, w record.Workload, to string, inv workerapi.Inventory) (Examination, error) {
 	if to != Anywhere {
 		seen, err := mv.Judge(ctx, w, to, inv)
 		if err == nil {
@@ -66,7 +73,16 @@ func (mv *Moves) Inspect(ctx context.Context, w record.Workload) (workerapi.Inve
 	if err != nil {
 		return inv, errs.New(errs.KindOf(err), "look at %s on %s: %w", w.Name, w.Owner, err)
 	}
-	inv.Spec = w.Spec.WithFound(inv.FoundDirs()) // the source must not decide what the target mounts
+	if has := inv.Spec; inv.Format >= 4 && (!slices.Equal(has.Named(), w.Spec.Named()) || has.Address != w.Spec.Address) {
+		return inv, errs.New(errs.Conflict, "host %s has other volumes or another address for %s than the record: an update was interrupted", w.Owner, w.Name).
+			WithNext("repeat that drover update")
+	}
+	return withSpec(inv, w.Spec)
+}
+
+// withSpec returns a source's inventory with the spec that the caller has.
+func withSpec(inv workerapi.Inventory, spec workload.Spec) (workerapi.Inventory, error) {
+	inv.Spec = spec.WithFound(inv.FoundDirs()) // the source must not decide what the target mounts
 	return inv, inv.Spec.CheckFound()
 }
 
@@ -155,10 +171,39 @@ func (mv *Moves) Doctor(ctx context.Context, name, to string) (api.DoctorReport,
 		return api.DoctorReport{}, err
 	}
 	seen, err := mv.Examine(ctx, w, to)
+	return report(w, seen, err)
+}
+
+// DoctorUnadopted is Doctor for a running tree that is no workload.
+func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (api.DoctorReport, error) {
+	w := record.Workload{Name: req.Spec.Name, Spec: req.Spec, Owner: req.Host, Life: record.Started}
+	if err := req.Spec.Validate(); err != nil {
+		return api.DoctorReport{}, err
+	}
+	if req.Target == req.Host {
+		return api.DoctorReport{}, errs.New(errs.Invalid, "it runs on %s already", req.Host).WithNext("name another host with --to")
+	}
+	source, err := mv.fleet.Services(req.Host)
+	if err != nil {
+		return api.DoctorReport{}, err
+	}
+	inv, err := source.Examine(ctx, req.Spec)
+	if err == nil {
+		inv, err = withSpec(inv, req.Spec)
+	}
+	if err != nil {
+		return api.DoctorReport{}, errs.New(errs.KindOf(err), "look at %s on %s: %w", req.Spec.Find.Text(), req.Host, err)
+	}
+	seen, err := mv.judgeFor(ctx, w, cmp.Or(req.Target, Anywhere), inv)
+	return report(w, seen, err)
+}
+
+// report returns an examination as the API has it. err, the examination's, counts only if the target has not judged.
+func report(w record.Workload, seen Examination, err error) (api.DoctorReport, error) {
 	if err != nil && !seen.judged {
 		return api.DoctorReport{}, err
 	}
-	out := api.DoctorReport{Workload: name, Source: w.Owner, Target: seen.target, Verdict: workerapi.Go, Findings: seen.Findings}
+	out := api.DoctorReport{Workload: w.Name, Source: w.Owner, Target: seen.target, Verdict: workerapi.Go, Findings: seen.Findings}
 	for _, f := range seen.Findings {
 		if f.Verdict == workerapi.NoGo || out.Verdict == workerapi.Go {
 			out.Verdict = f.Verdict

@@ -129,7 +129,7 @@ func (ps *Plans) mayReturn(hosts []string) (err error) {
 func (ps *Plans) drainedFrom(hosts []string) (names []string) {
 	ps.node.Read(func(s *record.State) {
 		for name, w := range s.Workloads {
-			if !w.Ended() && slices.ContainsFunc(w.Drained, func(host string) bool { return slices.Contains(hosts, host) }) {
+			if w.Active() && slices.ContainsFunc(w.Drained, func(host string) bool { return slices.Contains(hosts, host) }) {
 				names = append(names, name)
 			}
 		}

@@ -97,6 +97,7 @@ func (rc *Recovery) casualties(auto []record.Workload) (found []casualty, next t
 			// This leader may be the one that is cut off. Give the owner as much time to return as after an election.
 			a.delay(now, w.Lease.Wait(), noHeir(w))
 		case now.Before(a.notBefore):
+		case failover.AwaitsBoot(w, now):
 		default:
 			if expiry := ls.table.Revoke(w, now); expiry != nil || w.Life == record.Lost {
 				a.running, found = true, append(found, casualty{w, expiry})
@@ -178,7 +179,7 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 	}
 	defer free()
 	if w.expiry == nil {
-		err = rc.lifecycle.Cede(ctx, w.Workload, point.Host)
+		err = rc.lifecycle.Cede(ctx, w.Workload, point.Host, false)
 	} else {
 		err = rc.addressSilent(ctx, w.Workload, point.Host)
 	}

@@ -84,7 +84,7 @@ func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptio
 		return out, err
 	}
 	defer free()
-	if err := rc.lifecycle.Cede(ctx, w, point.Host); err != nil {
+	if err := rc.lifecycle.Cede(ctx, w, point.Host, vouched); err != nil {
 		return out, err
 	}
 	change := record.WorkloadRecover{Name: name, Epoch: w.Epoch, To: point.Host, Point: point.Time,
@@ -128,7 +128,7 @@ func (rc *Recovery) mayRecover(
 		}
 	}
 	gone := w
-	gone.Life, gone.Recovery = record.Lost, nil // the evidence for the loss is already checked
+	gone.Life, gone.Recovery, gone.End = record.Lost, nil, nil // the evidence for the loss is already checked
 	return point, vouched, rc.lifecycle.NoOther(ctx, gone, point.Host)
 }
 

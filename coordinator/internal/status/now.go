@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -39,7 +40,7 @@ func (v *Status) WorkloadNow(w record.Workload, now time.Time) api.Workload {
 	st, why := v.statusNow(w, now)
 	st.Name, st.Spec, st.Epoch, st.Migration = w.Name, w.Spec, w.Epoch, w.Migration
 	out := api.Workload{Name: w.Name, Spec: w.Spec, Owner: w.Owner, Epoch: w.Epoch, Migration: w.Migration, Created: w.Created, Status: st, Reasons: why,
-		Labels: w.Labels, Protection: w.Protection, Recovery: w.Recovery, Group: w.Group, Drained: w.Drained}
+		Labels: w.Labels, Protection: w.Protection, Recovery: w.Recovery, Group: w.Group, Drained: w.Drained, Restarts: w.Restarts}
 	if w.Migration == "" {
 		out.Copies = v.fleet.Copies(w.Name, w.Owner)
 	} else {
@@ -59,9 +60,15 @@ func (v *Status) statusNow(w record.Workload, now time.Time) (st workload.Status
 	if said = said && st.Epoch == w.Epoch; !said {
 		st = workload.Status{}
 	}
+	if st.Last = cmp.Or(w.Last, st.Last); w.Ended() {
+		st.End = w.End
+	}
 	switch {
+	case w.Life == record.Exited && w.End.Restarts() && v.fleet.Silent(w.Owner, now): // it may well run again
+		st.State, why = workload.Silent, append(why, v.orRecover(w, v.fleet.WhySilent(w.Owner)))
 	case w.Life == record.Exited:
 		st.State, st.ExitCode, st.Signal, st.Exited = workload.Exited, w.ExitCode, w.Signal, w.ExitedAt
+		why = troubleOf(w, st)
 	case w.Life == record.Lost:
 		st.State, st.Exited, why = workload.Lost, w.ExitedAt, append(why, v.orRecover(w, Lost(w)))
 		if left, _ := v.fleet.Status(w.Owner, w.Name); left.State == workload.Fenced {

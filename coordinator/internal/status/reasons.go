@@ -56,7 +56,12 @@ func Lost(w record.Workload) reason.Reason {
 	why := reason.New(reason.WorkloadLost, "%s went down with host %s", w.Name, w.Owner).
 		WithCommand("drover show %s prints the command that starts it anew; drover restore %[1]s --host HOST --dir DIR brings it "+
 			"back from a checkpoint; drover rm %[1]s forgets it", w.Name)
-	why.Since = w.Since
+	if why.Since = w.Since; w.End != nil { // its host has told of it, and has its files
+		why.Command = "drover start " + w.Name + " starts it from its files on " + w.Owner
+	}
+	if w.End.Restarts() {
+		why.Text += ", and starts again when that is back"
+	}
 	return why
 }
 
@@ -123,9 +128,12 @@ func (v *Status) orRecover(w record.Workload, why reason.Reason) reason.Reason {
 		return why.WithCommand("%s; if the machine is off for good: drover recover %s --off %s --reason TEXT",
 			fleet.SeeWorker, w.Name, w.Owner)
 	}
-	if w.Vouched() && v.fleet.Silent(w.Owner, time.Now()) {
+	if (w.Vouched() || w.MayRestart()) && v.fleet.Silent(w.Owner, time.Now()) {
 		return why.WithCommand("see that %s is still off, and say so again: drover recover %s --off %[1]s --reason TEXT",
 			w.Owner, w.Name)
+	}
+	if w.End != nil {
+		return why.WithCommand("%s; drover recover %s goes back to its newest restore point, without what it wrote since", why.Command, w.Name)
 	}
 	return why.WithCommand("%s", recoverOrForget(w.Name))
 }

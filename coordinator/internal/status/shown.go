@@ -60,7 +60,7 @@ func WhyCopyLeft(name, host string) reason.Reason {
 func (v *Status) whyHostSilent(s *record.State, host string) reason.Reason {
 	there, leased, pointed, moving := 0, 0, false, migration.ID("")
 	for _, has := range s.Owned(host) {
-		if w := s.Workloads[has]; !w.Ended() {
+		if w := s.Workloads[has]; w.Active() {
 			there, pointed = there+1, pointed || v.fleet.NewestPoint(w) != nil
 			moving = cmp.Or(moving, w.Migration)
 			if w.Lease != nil && w.Lease.Confirmed {
@@ -105,6 +105,7 @@ func (v *Status) WorkloadShown(w record.Workload, drills map[string]reason.Reaso
 			WithCommand("drover continue %s", w.Name))
 	case !w.Ended():
 		out.Reasons = append(out.Reasons, v.refusals.of(w.Name, w.Epoch, now)...)
+		out.Reasons = append(out.Reasons, whyRestarted(w, now)...)
 	}
 	if why, ok := drills[w.Name]; ok && w.Protection != nil && !w.Ended() && !why.Since.Before(w.Protection.Since) {
 		out.Reasons = append(out.Reasons, why)
@@ -120,23 +121,6 @@ func (v *Status) WorkloadShown(w record.Workload, drills map[string]reason.Reaso
 		}
 	}
 	return out
-}
-
-// whyExited says how a workload has ended. pointed is true if it has a restore point, which removing it would delete.
-func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reason {
-	why := reason.New(reason.WorkloadExited, "%s has ended on %s", w.Name, w.Owner).
-		WithCommand("drover logs %s shows its output; drover rm %[1]s forgets it", w.Name)
-	if st.Signal != 0 {
-		why.Text += fmt.Sprintf(" by signal %d", st.Signal)
-	} else if st.ExitCode != nil {
-		why.Text += fmt.Sprintf(" with exit code %d", *st.ExitCode)
-	}
-	if why.Since = st.Exited; w.Spec.Supervised() {
-		why.Command = w.Spec.AdoptAgain()
-	} else if pointed {
-		why.Command = "drover logs " + w.Name + " shows its output; " + recoverOrForget(w.Name)
-	}
-	return why
 }
 
 // FailedDrills says, by workload, why its last drill has failed.

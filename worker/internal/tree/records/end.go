@@ -14,6 +14,10 @@ type Between struct {
 	Last *workload.End `json:"last,omitempty"`
 	// Stopping is set from the moment that drover begins to end the tree on purpose, until another starts. It says how.
 	Stopping string `json:"stopping,omitempty"`
+	// Again says that drover starts the command again whatever its policy, because somebody has asked for a restart.
+	// NextSpec is the spec to try then, if it is another.
+	Again    bool           `json:"again,omitempty"`
+	NextSpec *workload.Spec `json:"next_spec,omitempty"`
 	// Probation is set on a target until the migration has ended. Until then the source may get the workload back.
 	Probation bool `json:"probation,omitempty"`
 	// Delay is how long the restart policy waits after End.
@@ -45,7 +49,7 @@ func (r Record) Armed(boot string) bool {
 	case !r.HasEnded():
 		return false
 	case s.Name == "":
-		return r.State == workload.Exited && sameBoot && r.Stopping == "" && r.End != nil && r.Spec.Restart.After(r.End.Cause)
+		return r.State == workload.Exited && sameBoot && (r.Again || r.Stopping == "" && r.End != nil && r.Spec.Restart.After(r.End.Cause))
 	case s.Pinned && (!sameBoot || r.State == workload.Lost):
 		return false
 	}
@@ -57,7 +61,9 @@ func (r Record) Armed(boot string) bool {
 func (r Record) Next(boot string) Record {
 	next := Record{Spec: r.Spec, Epoch: r.Epoch, State: workload.Starting, Boot: boot, Service: r.Service}
 	next.Place = Place{Volumes: r.Place.Volumes, Made: r.Place.Made, Points: r.Place.Points, Root: r.Place.Root}
-	next.Last, next.Delay = r.End, r.Delay
+	if next.Last, next.Delay = r.End, r.Delay; r.NextSpec != nil {
+		next.Spec = *r.NextSpec
+	}
 	return next
 }
 

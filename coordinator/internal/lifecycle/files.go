@@ -1,0 +1,47 @@
+package lifecycle
+
+import (
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+)
+
+// byItsFiles returns the host on which a new workload must start because a lost or removed one of its name has left
+// files there, or req.Host if there are none. It refuses a start on empty or older data, and one whose restore points
+// would replace the last ones of a lost workload.
+func (l *Lifecycle) byItsFiles(req api.RunRequest) (string, error) {
+	name := req.Spec.Name
+	w, err := l.node.Workload(name)
+	if req.Fresh || !req.Spec.Traits().Sandboxed || err == nil && w.Life != record.Lost {
+		return req.Host, nil
+	}
+	if err == nil && l.fleet.NewestPoint(w) != nil {
+		return "", errs.New(errs.Refused, "%s is lost and has restore points, which those of a new tree would replace", name).
+			WithNext("drover recover %s brings it back; drover start %[1]s starts it from its files on %s; --fresh gives both up", name, w.Owner)
+	}
+	var left record.LeftFiles
+	found := false
+	l.node.Read(func(s *record.State) { left, found = s.FilesFor(req.Spec) })
+	_, removed := l.node.Host(left.Host)
+	switch there := removed == nil && !l.fleet.Silent(left.Host, time.Now()); {
+	case !found, req.Host == left.Host:
+		return req.Host, nil
+	case there && req.Host == "":
+		return left.Host, nil
+	case there:
+		return "", left.Elsewhere(req.Host).WithNext("start it with --host %s, and move it with drover migrate; or add --fresh", left.Host)
+	case req.Host == "":
+		req.Host = "another host"
+	}
+	return "", left.Elsewhere(req.Host).WithNext("bring %s back, or copy its files and add --fresh", left.Host)
+}
+
+// lostAsIs reports whether a request repeats the start of a lost workload on its own host. That keeps its root and its
+// output.
+func (l *Lifecycle) lostAsIs(req api.RunRequest) bool {
+	w, err := l.node.Workload(req.Spec.Name)
+	return err == nil && !req.Fresh && w.Life == record.Lost && w.End != nil && req.Host == w.Owner && len(req.Labels) == 0 && req.Group == "" &&
+		req.Spec.Traits().Sandboxed && w.Spec.WithFound(nil).Unresolved().Equal(req.Spec)
+}

@@ -1,0 +1,271 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/life"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/pki"
+	"drover/internal/rpc"
+	"drover/internal/workload"
+	"drover/transfer/link"
+	workerapi "drover/worker/api"
+)
+
+// serviceFormat is the format with which the record and the hosts know why a tree has ended.
+const serviceFormat = 4
+
+// services returns a workload and the Services of its owner. It refuses one that moves, and an older release.
+func (l *Lifecycle) services(name, what string) (record.Workload, workerapi.Services, error) {
+	w, _, err := l.owner(name, what)
+	if err != nil {
+		return w, nil, err
+	}
+	if l.node.Format() < serviceFormat {
+		return w, nil, errs.New(errs.Unavailable, "cannot %s %s yet: some coordinators run an older release", what, name).
+			WithNext("upgrade all coordinators; drover status shows which are older")
+	}
+	host, err := l.fleet.Services(w.Owner)
+	return w, host, err
+}
+
+// StartAgain starts an ended workload on its owner at a new epoch, which excludes a recovery elsewhere.
+func (l *Lifecycle) StartAgain(ctx context.Context, name string) (api.Workload, error) {
+	release, err := l.Starting(name)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	defer release()
+	return l.startAgain(ctx, name)
+}
+
+// startAgain is StartAgain for a caller that has claimed the workload.
+func (l *Lifecycle) startAgain(ctx context.Context, name string) (api.Workload, error) {
+	w, host, err := l.services(name, "start")
+	if err != nil {
+		return api.Workload{}, err
+	}
+	st, err := l.fleet.StatusOn(ctx, w.Owner, name)
+	switch {
+	case err != nil:
+		return api.Workload{}, err
+	case st.State == workload.Stopped, st.State == workload.Fenced:
+		return api.Workload{}, errs.New(errs.Conflict, "%s has a %s tree on %s", name, st.State, w.Owner).WithNext("drover continue %s lets it go on", name)
+	case !fleet.Ended(st.State):
+		return l.Current(ctx, name)
+	case !w.Ended(): // its host's next heartbeat would say so
+		if w, err = l.Give(ctx, name, life.Ended(w, st)); err != nil {
+			return api.Workload{}, err
+		}
+	}
+	if err := l.NoOther(ctx, w, w.Owner); err != nil {
+		return api.Workload{}, err
+	}
+	free, err := l.ClaimAddress(w.Spec)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	defer free()
+	if w, err = l.Give(ctx, name, record.WorkloadRaise{Name: name, Epoch: w.Epoch, Owner: w.Owner}); err != nil {
+		return api.Workload{}, err
+	}
+	out, err := l.Order(ctx, w, "start", func(workerapi.Worker) (workload.Status, error) { return host.StartAgain(ctx, name, w.Epoch) })
+	return out, started(out, err)
+}
+
+// started returns err, or else an error if the tree that an order was to start has failed.
+func started(w api.Workload, err error) error {
+	if end := w.Status.End; err == nil && end.Failed() {
+		return errs.New(errs.Failed, "%s %s on %s", w.Name, end, w.Owner).WithNext("%s", w.Spec.WhereOutputIs(w.Owner))
+	}
+	return err
+}
+
+// StartBooted starts the workloads for which a host that has booted asks, as far as life.MayStart allows. It does not
+// block.
+func (l *Lifecycle) StartBooted(asking []record.Workload) {
+	for _, w := range asking {
+		l.starts.Go(w.Name, func() { // ends with the lead
+			ctx, cancel := context.WithTimeout(link.WithPeer(l.fleet.Lead, pki.Worker(w.Owner)), settleLimit)
+			defer cancel()
+			now, err := l.node.Workload(w.Name)
+			if st, _ := l.fleet.Status(w.Owner, w.Name); err != nil || now.Owner != w.Owner || !life.MayStart(now, st) {
+				return
+			}
+			if _, err := l.startAgain(ctx, w.Name); err != nil {
+				l.node.Log.Warn("a workload could not be started after its host's boot", "workload", w.Name, "host", w.Owner, "error", err)
+			}
+		})
+	}
+}
+
+// Restart replaces a workload's tree by a new one on the same host, or starts one if it has none.
+func (l *Lifecycle) Restart(ctx context.Context, name string, grace time.Duration) (api.Workload, error) {
+	release, err := l.Starting(name)
+	if err != nil {
+		return api.Workload{}, err
+	}
+	defer release()
+	w, host, err := l.services(name, "restart")
+	if err != nil {
+		return api.Workload{}, err
+	}
+	if state, err := l.fleet.StateOn(ctx, w.Owner, name); err != nil || state != workload.Running {
+		return l.startAgain(ctx, name)
+	}
+	st, err := host.Restart(ctx, name, grace)
+	if err != nil {
+		return api.Workload{}, errs.New(errs.KindOf(err), "restart %s on %s: %w", name, w.Owner, err)
+	}
+	out, err := l.restarted(ctx, w, st)
+	return out, started(out, err)
+}
+
+// restarted records who has asked for the restart that has led to st, and returns the workload.
+func (l *Lifecycle) restarted(ctx context.Context, w record.Workload, st workload.Status) (api.Workload, error) {
+	if l.fleet.Note(w.Owner, st); st.State == workload.Running && st.Last != nil {
+		last := *st.Last
+		if last.Cause == workload.Restarted {
+			last.By = base.By(ctx)
+		}
+		if err := l.node.Observe(ctx, record.WorkloadRestarted{Name: w.Name, Epoch: w.Epoch, Last: last}); err != nil {
+			return api.Workload{}, err
+		}
+	}
+	return l.Current(ctx, w.Name)
+}
+
+// Update gives a workload another spec, first on its host and then in the record. Until both have it, it cannot move.
+func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateRequest) (out api.Updated, err error) {
+	release, err := l.Starting(name)
+	if err != nil {
+		return out, err
+	}
+	defer release()
+	w, err := l.node.Workload(name)
+	if err != nil {
+		return out, err
+	}
+	next, restart, err := w.Spec.Updated(req.Spec)
+	if err != nil {
+		return out, err
+	}
+	out.Changed, out.Restarted = !next.Equal(w.Spec), restart && !w.Ended()
+	if !req.DryRun && (out.Changed || l.updateInterrupted(w)) {
+		if err := l.update(context.WithoutCancel(ctx), name, next, req.Grace, out.Restarted); err != nil {
+			return out, err
+		}
+	}
+	out.Workload, err = l.Current(ctx, name)
+	return out, err
+}
+
+// updateInterrupted reports whether a workload's host has taken a spec that the record lacks.
+func (l *Lifecycle) updateInterrupted(w record.Workload) bool {
+	st, said := l.fleet.Status(w.Owner, w.Name)
+	return said && w.Migration == "" && st.Spec.Name == w.Name && !st.Spec.WithFound(nil).Unresolved().Equal(w.Spec.WithFound(nil).Unresolved())
+}
+
+func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec, grace time.Duration, restarts bool) error {
+	w, host, err := l.services(name, "update")
+	if err != nil {
+		return err
+	}
+	if w.Protection != nil && w.Protection.HoldOutput {
+		if err := next.MayHoldOutput(); err != nil {
+			return err
+		}
+	}
+	free, err := l.ClaimAddress(next)
+	if err != nil {
+		return err
+	}
+	defer free()
+	ctx, cancel := context.WithTimeout(ctx, grace+2*settleLimit)
+	defer cancel()
+	st, err := host.Update(ctx, next, w.Epoch, grace)
+	if err != nil {
+		l.fleet.RefreshHosts(ctx, name, w.Owner)
+		return errs.New(errs.KindOf(err), "update %s on %s: %w", name, w.Owner, err)
+	}
+	if st.Spec.Unresolved().User == next.Unresolved().User { // only the host can look the names up
+		next.User, next.UserName, next.Resolved = st.Spec.User, st.Spec.UserName, st.Spec.Resolved
+	}
+	if err := l.node.Record(ctx, record.WorkloadUpdate{Epoch: w.Epoch, Spec: next}); err != nil {
+		return errs.New(errs.KindOf(err), "host %s has updated %s, and the record has not: %w", w.Owner, name, err).WithNext("repeat the command")
+	}
+	if restarts {
+		_, err = l.restarted(ctx, w, st)
+	}
+	return err
+}
+
+// Release forgets an adopted workload, and leaves its tree running.
+func (l *Lifecycle) Release(ctx context.Context, name string) (stays api.Removal, err error) {
+	release, err := l.Starting(name)
+	if err != nil {
+		return stays, err
+	}
+	defer release()
+	w, host, err := l.services(name, "release")
+	switch {
+	case err != nil:
+		return stays, err
+	case w.Spec.Traits().Sandboxed:
+		return stays, errs.New(errs.Refused, "drover has started %s, and it cannot run without its namespaces and its keeper", name).
+			WithNext("drover stop %s ends it, and keeps its files", name)
+	case w.Protection != nil:
+		return stays, errs.New(errs.Conflict, "%s is protected, and its restore points would go", name).WithNext("drover unprotect %s, then repeat the command", name)
+	}
+	for _, left := range l.fleet.Copies(name, w.Owner) {
+		if !fleet.Ended(left.State) {
+			return stays, errs.New(errs.Conflict, "host %s still has a copy of %s, %s", left.Host, name, left.State).WithNext("drover rm %s --host %s", name, left.Host)
+		}
+	}
+	if stays, err = l.removeCopies(ctx, w, workload.Status{}, false); err != nil {
+		return stays, err
+	}
+	if err := host.Release(ctx, name, w.Epoch); err != nil && (errs.KindOf(err) != errs.NotFound || errors.Is(err, rpc.ErrUnknownCall)) {
+		return stays, errs.New(errs.KindOf(err), "release %s on %s: %w", name, w.Owner, err)
+	}
+	l.fleet.Drop(w.Owner, name)
+	stays.Unit = unitLeft(w)
+	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: name, Epoch: w.Epoch})
+}
+
+// unitLeft returns the unit of a workload that may have been on other hosts, "" if there is none.
+func unitLeft(w record.Workload) string {
+	if w.Epoch == w.First {
+		return ""
+	}
+	return w.Spec.Find.Unit
+}
+
+// Rearm lets a host start a unit again, unless the workload that has taken it away still exists.
+func (l *Lifecycle) Rearm(ctx context.Context, name string, req workerapi.RearmRequest) (out workerapi.Disarmed, err error) {
+	host, err := l.fleet.Services(name)
+	if err == nil {
+		err = l.node.Fresh(ctx)
+	}
+	if err == nil {
+		out, err = host.Rearm(ctx, workerapi.RearmRequest{Unit: req.Unit})
+	}
+	if err != nil || out.Rearmed {
+		return out, err
+	}
+	if w, err := l.node.Workload(out.Workload); err == nil && w.Spec.Traits().Restarts {
+		return out, errs.New(errs.Conflict, "%s is workload %s, which belongs to %s: a start on %s would be a second one, on older data", out.Unit, w.Name, w.Owner, name).
+			WithNext("drover migrate %s --to %s brings it back with its data", w.Name, name)
+	}
+	if !req.Confirm {
+		return out, nil
+	}
+	l.node.Log.Warn("an operator has a unit rearmed", "unit", out.Unit, "host", name, "by", base.By(ctx))
+	return host.Rearm(ctx, req)
+}

@@ -1,0 +1,69 @@
+package status
+
+import (
+	"fmt"
+	"time"
+
+	"drover/coordinator/record"
+	"drover/internal/reason"
+	"drover/internal/workload"
+)
+
+// crashShownFor is how long a crash stays a problem after the workload was started again.
+const crashShownFor = 5 * time.Minute
+
+// whyExited says how a workload has ended. pointed is true if it has a restore point, which removing it would delete.
+func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reason {
+	end := w.End
+	if end == nil {
+		return whyExitedUnderOlder(w, st, pointed)
+	}
+	why := reason.New(reason.WorkloadExited, "%s %s on %s", w.Name, end, w.Owner).WithCommand("drover start %s starts it again from its files", w.Name)
+	switch why.Since = end.At; {
+	case end.Restarting:
+		if why.Code = reason.WaitsForRestart; end.Failed() {
+			why.Code = reason.WorkloadRestarted
+		}
+		why.Text += ", and is being started again"
+		return why.WithCommand("%s; drover stop %s leaves it stopped", w.Spec.WhereOutputIs(w.Owner), w.Name)
+	case end.Cause != workload.Finished && end.Cause != workload.StoppedBy:
+		why.Code, why.Command = reason.WorkloadCrashed, w.Spec.WhereOutputIs(w.Owner)+"; "+why.Command
+	}
+	if !w.Spec.Traits().Sandboxed && !w.Spec.Supervised() && !end.Armed {
+		why.Command = "drover rm " + w.Name + " forgets it"
+	}
+	if pointed {
+		why.Command += "; drover recover " + w.Name + " goes back to its newest restore point, without what it wrote since"
+	}
+	if why.Code == reason.WorkloadCrashed {
+		why.Command += "; drover stop " + w.Name + " leaves it stopped"
+	}
+	return why
+}
+
+// whyExitedUnderOlder is whyExited if the owner or a coordinator runs a release that knows no causes.
+func whyExitedUnderOlder(w record.Workload, st workload.Status, pointed bool) reason.Reason {
+	why := reason.New(reason.WorkloadExited, "%s has ended on %s", w.Name, w.Owner).
+		WithCommand("drover logs %s shows its output; drover rm %[1]s forgets it", w.Name)
+	if st.Signal != 0 {
+		why.Text += fmt.Sprintf(" by signal %d", st.Signal)
+	} else if st.ExitCode != nil {
+		why.Text += fmt.Sprintf(" with exit code %d", *st.ExitCode)
+	}
+	if why.Since = st.Exited; w.Spec.Supervised() && st.End == nil {
+		why.Command = "upgrade drover on " + w.Owner + ", which then follows the service's restarts"
+	} else if pointed {
+		why.Command = "drover logs " + w.Name + " shows its output; " + recoverOrForget(w.Name)
+	}
+	return why
+}
+
+// whyRestarted says that a living workload has crashed a short while ago, and was restarted.
+func whyRestarted(w record.Workload, now time.Time) []reason.Reason {
+	if !w.Last.Failed() || !w.Last.Restarting || now.Sub(w.Last.At) > crashShownFor {
+		return nil
+	}
+	why := reason.New(reason.WorkloadRestarted, "%s %s, and was started again", w.Name, w.Last).WithCommand("%s", w.Spec.WhereOutputIs(w.Owner))
+	why.Since = w.Last.At
+	return []reason.Reason{why}
+}
