@@ -97,7 +97,7 @@ func (h *Host) settleBoot(ctx context.Context, e *entry) error {
 	if !r.HasEnded() || r.Boot == h.boot || r.Settled == h.boot {
 		return nil
 	}
-	starts := r.Spec.Restart != "" && (r.State == workload.Lost || r.End.Restarts())
+	enabled := false
 	if r.Service.Name != "" {
 		ctx, cancel := context.WithTimeout(ctx, askWithin)
 		defer cancel()
@@ -105,10 +105,10 @@ func (h *Host) settleBoot(ctx context.Context, e *entry) error {
 		if err != nil {
 			return err
 		}
-		starts = !r.Service.Ends && (now.Boots || r.Service.Disarmed && r.Service.Boots) && (r.State == workload.Lost || r.Service.IsUnit())
+		enabled = (now.Boots || r.Service.Disarmed && r.Service.Boots) && (r.State == workload.Lost || r.Service.IsUnit())
 	}
 	end := *r.End
-	if end.Restarting = starts && r.Stopping == ""; end.Restarting {
+	if end.Restarting = r.Standing(h.boot).StartsAfterBoot(enabled); end.Restarting {
 		if r.State != workload.Lost {
 			r.State, end = workload.Lost, workload.End{Cause: workload.HostDown, At: time.Now().UTC(), Restarting: true}
 		}

@@ -43,18 +43,15 @@ const (
 func (r Record) HasEnded() bool { return r.State == workload.Exited || r.State == workload.Lost }
 
 // Armed reports whether this host, in that boot, may start the ended workload again without a new epoch.
-func (r Record) Armed(boot string) bool {
-	s, sameBoot := r.Service, r.Boot == boot
-	switch {
-	case !r.HasEnded():
-		return false
-	case s.Name == "":
-		return r.State == workload.Exited && sameBoot && (r.Again || r.Stopping == "" && r.End != nil && r.Spec.Restart.After(r.End.Cause))
-	case s.Pinned && (!sameBoot || r.State == workload.Lost):
-		return false
+func (r Record) Armed(boot string) bool { return r.Standing(boot).Armed() }
+
+// Standing returns what decides about the workload's next tree in that boot.
+func (r Record) Standing(boot string) workload.Standing {
+	s := r.Service
+	return workload.Standing{
+		State: r.State, End: r.End, Policy: r.Spec.Restart, SameBoot: r.Boot == boot, Stopping: r.Stopping != "", Source: r.Role == migration.Source,
+		Service: s.Name != "", Pinned: s.Pinned, Disarmed: s.Disarmed, Returns: s.Returns, Ends: s.Ends, Arrives: s.Arrives, Again: r.Again,
 	}
-	undecided := s.Arrives && sameBoot || r.Role == migration.Source && !sameBoot // a verdict may rearm it
-	return !s.Disarmed || s.Returns || undecided && !s.Ends
 }
 
 // Next returns the record for the tree that follows r's on the same files.
