@@ -295,6 +295,11 @@ func (g gone) do(ctx context.Context, op rules.Op) error {
 	case rules.Discard, rules.Leave:
 		return g.host.cfg.Trees.Vacate(ctx, g.req.Migration)
 	case rules.Return:
+		if r, ok := g.host.cfg.Trees.(tree.Reclaimer); ok {
+			if err := r.Reclaimed(ctx, g.req.Migration, g.currentRuling().Epoch); err != nil {
+				return err
+			}
+		}
 		return g.host.cfg.Trees.Resign(ctx, g.req.Migration)
 	}
 	return errs.New(errs.Failed, "nothing of migration %s is left here to %s", g.req.Migration, op)

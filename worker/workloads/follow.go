@@ -97,12 +97,16 @@ func (h *Host) recordExit(e *entry, pid int, birth uint64, s keeper.State, ended
 		done()
 		return
 	}
+	if r.State == workload.Fenced { // its workload lives elsewhere
+		r.Stopping, r.Service.Ends = records.ByCession, r.Service.Name != ""
+	}
 	h.ended(h.ctx, &r, s)
 	r.Uncleared = true
 	if !r.Service.Ends && !r.Service.Arrives { // for Arrives, the migration's end decides
 		r.Service.MarkReturn()
 	}
 	h.keep(e, r)
+	h.stayDown(h.ctx, r)
 	h.clear(h.ctx, e, r)
 	st := h.status(e)
 	done()
@@ -140,7 +144,7 @@ func (h *Host) clearAfter(ctx context.Context, r records.Record) error {
 
 // reconcile updates a workload's record at worker start with what happened in the meantime.
 func (h *Host) reconcile(ctx context.Context, e *entry) error {
-	r := h.record(e)
+	r := h.checkService(ctx, e)
 	defer h.giveBack(e)
 	defer func() { _ = h.settleBoot(ctx, e) }() // before the first heartbeat; awaitNext retries
 	switch {

@@ -21,11 +21,11 @@ func (h *Host) pin(ctx context.Context, e *entry) error {
 	if now, err := r.Service.Now(ctx); err == nil && !r.Service.Disarmed { // for the host that recovers it
 		r.Service.Boots = now.Boots
 	}
-	r.Service.Pinned = true
-	if err := h.store.Put(r); err != nil {
+	if err := r.Service.Pin(ctx); err != nil {
 		return err
 	}
-	return r.Service.Pin(ctx)
+	r.Service.Pinned = true
+	return h.store.Put(r)
 }
 
 // Unprotected lets boots start a local workload's service again, once it no longer gets restore points.

@@ -9,6 +9,7 @@ import (
 	"drover/internal/workload"
 	"drover/worker/internal/driver/supervisor"
 	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
 )
 
 // disarm stops the service manager from starting r's program. ends is true if the tree is about to be ended. The caller
@@ -17,11 +18,56 @@ func (h *Host) disarm(ctx context.Context, r *records.Record, ends bool) error {
 	if r.Service.Name == "" {
 		return nil
 	}
+	was := r.Service
 	r.Service.Disarmed, r.Service.Returns, r.Service.Ends = true, false, ends
 	if err := h.store.Put(*r); err != nil {
 		return err
 	}
-	return r.Service.Disarm(ctx)
+	err := r.Service.Disarm(ctx)
+	if err != nil && (!was.Disarmed || was.Returns) { // it still counts as armed
+		r.Service.MarkReturn()
+		h.keep(h.entry(r.Spec.Name), *r)
+	}
+	return err
+}
+
+// stayDown stops the tree that a service's manager has started although r's was to be the last.
+func (h *Host) stayDown(ctx context.Context, r records.Record) {
+	if !r.Service.Ends || !r.Service.Disarmed {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	if now, err := noticed(ctx, r); err == nil && (now.Up || now.Coming) {
+		if err := r.Service.Stop(ctx); err != nil {
+			h.log.Warn("a service that is to stay down has not stopped yet", "workload", r.Spec.Name, "error", err)
+		}
+	}
+}
+
+// checkService makes a record and its service agree again, because a worker may have died between changing the one and
+// the other. It returns the record. The caller holds e's turn.
+func (h *Host) checkService(ctx context.Context, e *entry) records.Record {
+	r := h.record(e)
+	switch s := r.Service; {
+	case s.Name == "" || !r.Listed() || s.Returns:
+	case !s.Disarmed && s.Pinned != s.HasPin():
+		r.Service.Pinned = !s.Pinned
+		h.keep(e, r)
+	case s.Disarmed && !s.HasDropIn():
+		ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
+		defer cancel()
+		err := s.Disarm(ctx)
+		if err == nil && r.HasEnded() {
+			err = s.Stop(ctx)
+		}
+		if err != nil { // it counts as armed
+			h.log.Error("a service could not be disarmed", "workload", e.name, "error", err)
+			r.Service.MarkReturn()
+			h.keep(e, r)
+		}
+	}
+	return r
 }
 
 // giveBack rearms a service that is marked Returns, and waits for the next tree of a workload that has ended. It retries
@@ -66,6 +112,10 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 	if !s.Returns {
 		return nil
 	}
+	if s.Pinned && r.Listed() && (r.Boot != h.boot || r.State == workload.Lost) { // it may be recovered elsewhere, and may have no pin yet
+		r.Service.Returns = false
+		return h.store.Put(r)
+	}
 	if r.Alive() {
 		if h.here.Keeper(e.name).Dumped() { // it may be paused, and a watchdog would kill it
 			return errs.New(errs.Conflict, "something is left of the last checkpoint of workload %s", e.name)
@@ -79,7 +129,7 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 			return h.store.Put(r)
 		}
 	}
-	if s.Pinned = s.Pinned && r.Listed(); s.Pinned && r.Boot == h.boot && r.State != workload.Lost { // one that has just come has no pin yet
+	if s.Pinned = s.Pinned && r.Listed(); s.Pinned { // one that has just come has no pin yet
 		if err := s.Pin(ctx); err != nil {
 			return err
 		}
@@ -187,6 +237,22 @@ func (l *sourceTree) Disarm(ctx context.Context) error {
 	return l.driver.Bar(r)
 }
 
+// Reclaimed implements tree.Reclaimer.
+func (h *Host) Reclaimed(ctx context.Context, id migration.ID, epoch migration.Epoch) error {
+	e := h.moved(id)
+	if e == nil {
+		return nil
+	}
+	return e.with(ctx, func() error {
+		r := h.record(e)
+		if r.Migration != id || r.Role != migration.Source || r.Epoch >= epoch {
+			return nil
+		}
+		r.Epoch = epoch
+		return h.store.Put(r)
+	})
+}
+
 // Resign implements tree.Host.
 func (h *Host) Resign(ctx context.Context, id migration.ID) error {
 	e := h.moved(id)
@@ -199,7 +265,7 @@ func (h *Host) Resign(ctx context.Context, id migration.ID) error {
 	}
 	defer done()
 	r := h.record(e)
-	if r.Migration != id || r.Role != migration.Source || r.Boot == h.boot || r.Service.Pinned {
+	if r.Migration != id || r.Role != migration.Source || r.Boot == h.boot || r.Service.Pinned || r.Stopping != "" {
 		return nil
 	}
 	if r.Service.MarkReturn(); r.Service.Returns {

@@ -30,6 +30,13 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 	if _, err := l.node.Host(w.Owner); err != nil && w.Migration == "" {
 		return l.removeLost(ctx, w, o)
 	}
+	if w.Life != record.Starting { // or the owner could be rearmed while a recovery gives the workload to another host
+		release, err := l.Starting(name)
+		if err != nil {
+			return stays, err
+		}
+		defer release()
+	}
 	w, host, err := l.owner(name, "remove")
 	if err != nil {
 		return stays, err

@@ -98,7 +98,7 @@ func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, d
 	case err != nil:
 		return api.Workload{}, errs.New(errs.Unavailable, "host %s did not say whether it could %s %s: %w", w.Owner, what, w.Name, failed).
 			WithNext("drover show %s says so once the host has answered", w.Name)
-	case lives:
+	case lives && errs.KindOf(failed) != errs.Conflict: // else the tree is one that the host has restarted meanwhile
 		return l.Current(ctx, w.Name)
 	}
 	return api.Workload{}, errs.New(errs.KindOf(failed), "%s %s on %s: %w", what, w.Name, w.Owner, failed)

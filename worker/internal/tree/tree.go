@@ -156,3 +156,9 @@ type Reservation interface {
 	// Discard kills the reservation's cgroup and removes its namespace, fence, mounts and files.
 	Discard(ctx context.Context) error
 }
+
+// Reclaimer is a Host that takes the epoch of a rollback even if its tree died in a reboot, so that the next tree is the
+// workload's. It is called before Resign. Idempotent.
+type Reclaimer interface {
+	Reclaimed(ctx context.Context, id migration.ID, epoch migration.Epoch) error
+}

@@ -65,6 +65,12 @@ func reloadPin(ctx context.Context, unit string, is bool) error {
 	return c.ReloadContext(ctx)
 }
 
+// HasPin reports whether Pin has taken effect, and Unpin has not.
+func (s Service) HasPin() bool { return s.Manager == systemdName && exists(pinDropIn(s.Name)) }
+
+// HasDropIn reports whether the service's unit is disarmed. It is false for a container without one.
+func (s Service) HasDropIn() bool { return s.unit() != "" && exists(dropIn(s.unit())) }
+
 // EndBoot keeps a pinned service from being started from now on, as if the host had booted.
 func (s Service) EndBoot() error { return os.RemoveAll(pinToken(s.Name)) }
 
