@@ -1,0 +1,292 @@
+package programs
+
+import (
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+// ownPids gives each boot of each host a range of pids that no other has had, because an adopted tree needs its pids free
+// on a target.
+const ownPids = `cat > /etc/systemd/system/own-pids.service <<'END'
+[Unit]
+DefaultDependencies=no
+Before=sysinit.target
+[Service]
+Type=oneshot
+ExecStart=sh -c 'n=$$(($$(cat /var/lib/own-pids) + 30000)); echo $$n > /var/lib/own-pids; echo $$n > /proc/sys/kernel/ns_last_pid'
+[Install]
+WantedBy=sysinit.target
+END
+systemctl -q enable --now own-pids`
+
+// serviceStage is a stage whose three workers have systemd, and have each run the script.
+func serviceStage(t *testing.T, script string) *stage {
+	t.Helper()
+	s := newStageOf(t, cluster.Options{Systemd: true, Workers: []string{"alpha", "beta", "gamma"}})
+	for i, m := range s.Workers {
+		if err := os.WriteFile(m.Path("/var/lib/own-pids"), []byte(strconv.Itoa(i*10000)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		on(t, m, ownPids+"\n"+script)
+	}
+	t.Cleanup(func() {
+		for _, m := range s.Workers {
+			if t.Failed() {
+				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
+			}
+		}
+	})
+	return s
+}
+
+// shop is a redis that syncs each write, listens only at its own address, and has a directory that each start makes anew.
+const (
+	shopAddress = "10.77.0.61"
+	shopUnit    = `cat > /etc/systemd/system/shop.service <<END
+[Service]
+ExecStart=redis-server --protected-mode no --bind ` + shopAddress + ` --dir /var/lib/shop --appendonly yes --appendfsync always
+StateDirectory=shop
+RuntimeDirectory=shop
+Restart=on-failure
+[Install]
+WantedBy=multi-user.target
+END
+systemctl daemon-reload`
+)
+
+func (s *stage) redis(t *testing.T, args ...string) string {
+	t.Helper()
+	said, _ := s.client.Run(t.Context(), append([]string{"timeout", "5", "redis-cli", "-h", shopAddress}, args...)...)
+	return strings.TrimSpace(said)
+}
+
+// adoptShop starts shop on alpha, where it alone is enabled, and adopts it.
+func (s *stage) adoptShop(t *testing.T) api.Workload {
+	t.Helper()
+	on(t, s.alpha, "ip addr add "+shopAddress+"/24 dev eth0; systemctl -q enable --now shop")
+	hosttest.Eventually(t, "shop answers", func() bool { return s.redis(t, "set", "orders", "1") == "OK" })
+	s.do(t, "adopt", "shop", "--unit", "shop", "--host", "alpha", "--address", shopAddress+"/24")
+	return s.workload(t, "shop")
+}
+
+// awaitNext returns a workload once it runs as another tree than in was, and fails unless that one has ended so.
+func (s *stage) awaitNext(t *testing.T, was api.Workload, cause workload.Cause) (w api.Workload) {
+	t.Helper()
+	hosttest.Eventually(t, was.Name+" has another tree", func() bool {
+		w = s.workload(t, was.Name)
+		return w.Status.State == workload.Running && w.Restarts > was.Restarts && w.Status.Pid != 0 && w.Status.Pid != was.Status.Pid
+	})
+	if w.Status.Last.Cause != cause {
+		t.Errorf("the tree before %s, want %s", w.Status.Last, cause)
+	}
+	return w
+}
+
+// awaitEnd returns a workload once it has ended so, and nothing is about to start it.
+func (s *stage) awaitEnd(t *testing.T, name string, cause workload.Cause) (w api.Workload) {
+	t.Helper()
+	hosttest.Eventually(t, name+" has ended: "+string(cause), func() bool {
+		w = s.workload(t, name)
+		return w.Status.End != nil && w.Status.End.Cause == cause && !w.Status.End.Restarting
+	})
+	return w
+}
+
+// awaitPoint returns once a workload has a restore point from after the call.
+func (s *stage) awaitPoint(t *testing.T, name string) {
+	t.Helper()
+	asked := time.Now()
+	hosttest.Eventually(t, name+" has a new restore point", func() bool {
+		w := s.workload(t, name)
+		return w.Newest != nil && w.Newest.Time.After(asked)
+	})
+}
+
+func (s *stage) healthSays(t *testing.T, code string) bool {
+	t.Helper()
+	return strings.Contains(s.ask(t, "health", "--json").out, `"`+code+`"`)
+}
+
+func (s *stage) awaitSilent(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	hosttest.Eventually(t, m.Name+" is silent", func() bool { return strings.Contains(s.do(t, "show", "host/"+m.Name, "--json"), `"silent"`) })
+}
+
+func powerOff(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	if err := m.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func powerOn(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	if err := m.PowerOn(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// shutDown returns once systemd has taken a host down.
+func shutDown(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	_, _ = m.Run(t.Context(), "systemctl", "poweroff") // it may not return
+	hosttest.Eventually(t, m.Name+" is off", func() bool { return !m.Up() })
+}
+
+func TestAServiceOutlastsItsTrees(t *testing.T) {
+	s := serviceStage(t, shopUnit)
+	w := s.adoptShop(t)
+	on(t, s.alpha, "systemctl restart shop")
+	w = s.awaitNext(t, w, workload.Restarted)
+	s.do(t, "health")
+
+	s.move(t, "shop", "beta")
+	w = s.workload(t, "shop")
+	s.redis(t, "set", "orders", "2")
+	on(t, s.beta, "systemctl stop drover-worker; systemctl kill -s KILL shop; systemctl start drover-worker")
+	w = s.awaitNext(t, w, workload.Crashed)
+	if !s.healthSays(t, "workload-restarted") {
+		t.Error("health says nothing of the crash")
+	}
+
+	on(t, s.beta, "systemctl stop shop")
+	if end := s.awaitEnd(t, "shop", workload.StoppedBy).Status.End; end.By != "systemd" {
+		t.Errorf("it %s", end)
+	}
+	s.do(t, "start", "shop")
+	w = s.awaitNext(t, w, workload.StoppedBy)
+
+	// It was enabled on alpha only, and its address was never in beta's configuration.
+	powerOff(t, s.beta)
+	powerOn(t, s.beta)
+	w = s.awaitNext(t, w, workload.HostDown)
+	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "2" })
+	s.move(t, "shop", "gamma")
+
+	pid := on(t, s.Workers[2], "systemctl show -P MainPID shop")
+	s.do(t, "release", "shop")
+	if now := on(t, s.Workers[2], "systemctl show -P MainPID shop"); now != pid || s.redis(t, "get", "orders") != "2" {
+		t.Errorf("released, it is process %s and was %s", now, pid)
+	}
+	s.do(t, "doctor", "--unit", "shop", "--host", "gamma", "--to", "alpha", "--address", shopAddress+"/24")
+	powerOff(t, s.alpha)
+	powerOn(t, s.alpha)
+	on(t, s.alpha, "! systemctl start shop")
+	hosttest.Eventually(t, "alpha says what data it has", func() bool {
+		a := s.ask(t, "rearm", "shop", "--host", "alpha")
+		return a.code == errs.Refused.ExitCode() && strings.Contains(a.out+a.complaint, "/var/lib/shop")
+	})
+	s.do(t, "rearm", "shop", "--host", "alpha", "--old-data")
+	on(t, s.alpha, "! systemctl show -P DropInPaths shop | grep drover")
+}
+
+func TestAProtectedServiceStartsOnItsOwnerAndNowhereElse(t *testing.T) {
+	s := serviceStage(t, shopUnit+"\nmkdir /etc/systemd/system/shop.service.d; printf '[Service]\\nRestartSec=20\\n' > /etc/systemd/system/shop.service.d/slow.conf; systemctl daemon-reload")
+	w := s.adoptShop(t)
+	s.do(t, "protect", "shop", "--every", "1s", "--to", "beta")
+	on(t, s.alpha, "systemctl restart shop")
+	w = s.awaitNext(t, w, workload.Restarted)
+	s.awaitPoint(t, "shop")
+
+	// While systemd waits to restart it, its end proves nothing.
+	on(t, s.alpha, "systemctl kill -s KILL shop")
+	hosttest.Eventually(t, "it is being restarted", func() bool { return s.workload(t, "shop").Status.End.Restarts() })
+	s.refuses(t, errs.Conflict, []string{"is being started"}, "recover", "shop")
+	on(t, s.alpha, "systemctl stop drover-worker")
+	s.awaitSilent(t, s.alpha)
+	s.refuses(t, errs.Refused, []string{"may still run on alpha"}, "recover", "shop")
+	on(t, s.alpha, "systemctl restart shop; systemctl start drover-worker")
+	w = s.awaitNext(t, w, workload.Crashed)
+
+	// After a shutdown it starts on its own files, which are newer than any point.
+	hosttest.Eventually(t, "it takes an order", func() bool { return s.redis(t, "set", "orders", "2") == "OK" })
+	shutDown(t, s.alpha)
+	powerOn(t, s.alpha)
+	s.awaitNext(t, w, workload.HostDown)
+	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "2" })
+	s.awaitPoint(t, "shop")
+
+	// Recovered, it is a service of its new host, which is pinned in turn.
+	powerOff(t, s.alpha)
+	s.awaitSilent(t, s.alpha)
+	s.do(t, "recover", "shop", "--off", "alpha", "--reason", "power cut")
+	w = s.workload(t, "shop")
+	hosttest.Eventually(t, "beta's systemd has it", func() bool {
+		return on(t, s.beta, "for p in MainPID UnitFileState; do systemctl show -P $p shop; done; ls /etc/systemd/system/shop.service.d") ==
+			strconv.Itoa(w.Status.Pid)+"\nenabled\nslow.conf\nzz-drover-protected.conf"
+	})
+	powerOn(t, s.alpha)
+	on(t, s.alpha, "! systemctl start shop")
+	on(t, s.beta, "systemctl restart shop")
+	s.awaitNext(t, w, workload.Restarted)
+	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "2" })
+}
+
+func TestACommandIsRestartedByItsPolicy(t *testing.T) {
+	s := newStage(t)
+	line := []string{
+		"run", "shop", "--host", "alpha", "--restart", "on-failure", "--address", shopAddress + "/24", "--volume", "/srv/shop:/data", "--user", "redis",
+		"--", "redis-server", "--protected-mode", "no", "--dir", "/data", "--appendonly", "yes", "--appendfsync", "always",
+	}
+	hasOrder := func() {
+		t.Helper()
+		hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "1" })
+	}
+	s.do(t, line...)
+	hosttest.Eventually(t, "it answers", func() bool { return s.redis(t, "set", "orders", "1") == "OK" })
+	logs := hosttest.Start(t, s.Coordinators[0].Host, "logs", drover, "logs", "-f", "shop")
+	s.move(t, "shop", "beta")
+	s.do(t, line...)
+
+	w := s.workload(t, "shop")
+	on(t, s.beta, "kill -KILL $(pidof redis-server)")
+	w = s.awaitNext(t, w, workload.Crashed)
+	hasOrder()
+	s.do(t, "restart", "shop")
+	w = s.awaitNext(t, w, workload.Restarted)
+	powerOff(t, s.beta)
+	powerOn(t, s.beta)
+	w = s.awaitNext(t, w, workload.HostDown)
+	hasOrder()
+	hosttest.Eventually(t, "the output of four trees was followed", func() bool { return strings.Count(logs.Log(), "Ready to accept") == 4 })
+
+	s.do(t, "update", "shop", "--restart", "always")
+	if now := s.workload(t, "shop"); now.Status.Pid != w.Status.Pid || now.Spec.Restart != workload.Always {
+		t.Errorf("a new policy has restarted it, or is not set: %+v", now)
+	}
+	if a := s.ask(t, "update", "shop", "--", "redis-server", "--no-such-option"); a.code == 0 || !strings.Contains(a.complaint, "started as before") {
+		t.Errorf("a command that fails at once was taken: %+v", a)
+	}
+	hasOrder()
+	s.do(t, "update", "shop", "--env", "SEASON=winter")
+	on(t, s.beta, "grep -qz SEASON=winter /proc/"+strconv.Itoa(s.workload(t, "shop").Status.Pid)+"/environ")
+	hasOrder()
+	s.move(t, "shop", "alpha")
+
+	s.do(t, "update", "shop", "--restart", "no")
+	on(t, s.alpha, "kill -SEGV $(pidof redis-server)")
+	s.awaitEnd(t, "shop", workload.Crashed)
+	if !s.healthSays(t, "workload-crashed") {
+		t.Error("health says nothing of the crash")
+	}
+	s.do(t, "start", "shop")
+	s.move(t, "shop", "beta")
+	s.do(t, "stop", "shop")
+	if end := s.awaitEnd(t, "shop", workload.StoppedBy).Status.End; !strings.HasPrefix(end.By, "operator:") {
+		t.Errorf("it %s", end)
+	}
+
+	s.do(t, "rm", "shop")
+	s.refuses(t, errs.Refused, []string{"on beta", "/srv/shop"}, line...)
+	s.do(t, append(line[:2:2], line[4:]...)...)
+	hasOrder()
+}

@@ -1,0 +1,227 @@
+package programs
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/wait"
+	"drover/internal/workload"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+var (
+	lifeEvents = flag.Int("life-events", 0, "how many drawn events PostgreSQL lives through; 0 is each kind once")
+	lifeSeed   = flag.Uint64("life-seed", 1, "the seed that draws them")
+)
+
+const (
+	lifeUnit    = "postgresql@17-main"
+	lifeAddress = "10.77.0.62"
+	// lifeSetUp restarts Debian's unit after a crash, which it does not do as shipped.
+	lifeSetUp = `pg_conftool 17 main set listen_addresses '*'
+echo "host all all 10.77.0.0/24 trust" >> /etc/postgresql/17/main/pg_hba.conf
+mkdir -p /etc/systemd/system/` + lifeUnit + `.service.d
+printf '[Service]\nRestart=on-failure\n' > /etc/systemd/system/` + lifeUnit + `.service.d/restart.conf
+systemctl daemon-reload`
+)
+
+// life is PostgreSQL as a protected unit, and what its client was promised.
+type life struct {
+	*stage
+	t    *testing.T
+	draw *rand.Rand
+	rows int // were committed, and must be there
+}
+
+// TestADatabaseLivesThroughDrawnEvents gives drover no command but migrate and recover.
+func TestADatabaseLivesThroughDrawnEvents(t *testing.T) {
+	l := &life{stage: serviceStage(t, lifeSetUp), t: t, draw: rand.New(rand.NewPCG(*lifeSeed, 0))}
+	l.begin()
+	defer l.watchServers()()
+	events := []struct {
+		name string
+		do   func(owner *cluster.Member, w api.Workload)
+	}{
+		{"restart", l.restart}, {"move", l.migrate}, {"crash", l.crash}, {"recovery", l.recover}, {"power cut", l.powerCut},
+		{"shutdown", l.reboot}, {"reboot of another host", l.rebootOther},
+	}
+	count := map[string]int{}
+	for i := range max(*lifeEvents, len(events)) {
+		e, w := events[i%len(events)], l.workload(t, "db")
+		if *lifeEvents > 0 {
+			e = events[l.draw.IntN(len(events))]
+		}
+		t.Logf("%d: %s, on %s", i+1, e.name, w.Owner)
+		e.do(l.member(w.Owner), w)
+		l.check()
+		count[e.name]++
+	}
+	t.Logf("%v; %d rows, none lost", count, l.rows)
+}
+
+func (l *life) member(name string) *cluster.Member {
+	return l.Workers[slices.IndexFunc(l.Workers, func(m *cluster.Member) bool { return m.Name == name })]
+}
+
+func (l *life) other(than *cluster.Member) *cluster.Member {
+	return l.Workers[(slices.Index(l.Workers, than)+1+l.draw.IntN(len(l.Workers)-1))%len(l.Workers)]
+}
+
+func (l *life) sql(statement string) (string, error) {
+	said, err := l.client.Run(l.t.Context(), "timeout", "5", "/usr/lib/postgresql/17/bin/psql", "-XAtq", "-U", "postgres", "-h", lifeAddress, "-c", statement)
+	return strings.TrimSpace(said), err
+}
+
+// begin adopts the unit, and follows the doctor's advice on every host.
+func (l *life) begin() {
+	t := l.t
+	on(t, l.alpha, "systemctl -q enable --now "+lifeUnit)
+	l.do(t, "adopt", "db", "--unit", lifeUnit, "--host", "alpha", "--address", lifeAddress+"/24")
+	var report api.DoctorReport
+	if a := l.ask(t, "doctor", "db", "--to", "beta", "--json"); json.Unmarshal([]byte(a.out), &report) != nil {
+		t.Fatalf("the doctor says %s%s", a.out, a.complaint)
+	}
+	for _, f := range report.Findings {
+		if f.Check != "unit" {
+			continue
+		}
+		w, command := l.workload(t, "db"), strings.Split(f.Mend, "`")[1]
+		on(t, l.alpha, command)
+		l.awaitNext(t, w, workload.Restarted)
+		for _, m := range l.Workers[1:] {
+			on(t, m, command+"; systemctl stop "+lifeUnit)
+		}
+	}
+	hosttest.Eventually(t, "it takes a table", func() bool { _, err := l.sql("create table if not exists t (n int)"); return err == nil })
+	l.do(t, "protect", "db", "--every", "2s")
+}
+
+// watchServers looks at all hosts until stop is called, and fails if two of them have a server that is not frozen.
+func (l *life) watchServers() (stop func()) {
+	var watching sync.WaitGroup
+	done := make(chan struct{})
+	watching.Go(func() {
+		for wait.Sleep(l.t.Context(), 100*time.Millisecond) {
+			select {
+			case <-done:
+				return
+			default:
+			}
+			if hosts := l.servers(); len(hosts) > 1 && slices.Equal(hosts, l.servers()) { // one look is not of one instant
+				l.t.Errorf("servers run on %v", hosts)
+			}
+		}
+	})
+	return func() { close(done); watching.Wait() }
+}
+
+// servers returns the hosts on which a PostgreSQL executes.
+func (l *life) servers() (hosts []string) {
+	for _, m := range l.Workers {
+		if slices.ContainsFunc(m.Processes(postmaster), executes) {
+			hosts = append(hosts, m.Name)
+		}
+	}
+	return hosts
+}
+
+// check waits until the database serves and is protected, compares that with the hosts and with health, and adds a row.
+func (l *life) check() {
+	t, rows := l.t, ""
+	hosttest.Eventually(t, "the database answers", func() (ok bool) {
+		said, err := l.sql("select count(*) from t")
+		rows = said
+		return err == nil
+	})
+	if rows != strconv.Itoa(l.rows) {
+		t.Fatalf("it has %s rows, and %d were committed", rows, l.rows)
+	}
+	l.awaitPoint(t, "db")
+	w := l.workload(t, "db")
+	hosttest.Eventually(t, "the owner's systemd alone has it, and health has no other news than a crash", func() bool {
+		var health api.Health
+		if err := json.Unmarshal([]byte(l.ask(t, "health", "--json").out), &health); err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range health.Checks {
+			if p.Code != "workload-restarted" {
+				return false
+			}
+		}
+		return slices.Equal(l.servers(), []string{w.Owner}) && on(t, l.member(w.Owner), "systemctl show -P MainPID "+lifeUnit) == strconv.Itoa(w.Status.Pid)
+	})
+	if _, err := l.sql(fmt.Sprintf("insert into t values (%d)", l.rows)); err != nil {
+		t.Fatal(err)
+	}
+	l.rows++
+}
+
+func (l *life) restart(owner *cluster.Member, w api.Workload) {
+	on(l.t, owner, "systemctl restart "+lifeUnit)
+	l.awaitNext(l.t, w, workload.Restarted)
+}
+
+func (l *life) crash(owner *cluster.Member, w api.Workload) {
+	on(l.t, owner, "kill -KILL "+strconv.Itoa(w.Status.Pid))
+	if l.awaitNext(l.t, w, workload.Crashed); !l.healthSays(l.t, "workload-restarted") {
+		l.t.Error("health says nothing of the crash")
+	}
+}
+
+func (l *life) migrate(owner *cluster.Member, _ api.Workload) {
+	l.move(l.t, "db", l.other(owner).Name)
+}
+
+// awaitAlarm returns once health knows that the database does not run.
+func (l *life) awaitAlarm() {
+	hosttest.Eventually(l.t, "health is an error", func() bool { return l.healthSays(l.t, "error") })
+}
+
+func (l *life) powerCut(owner *cluster.Member, w api.Workload) {
+	powerOff(l.t, owner)
+	powerOn(l.t, owner)
+	l.awaitNext(l.t, w, workload.HostDown)
+}
+
+func (l *life) reboot(owner *cluster.Member, w api.Workload) {
+	shutDown(l.t, owner)
+	l.awaitAlarm()
+	powerOn(l.t, owner)
+	l.awaitNext(l.t, w, workload.HostDown)
+}
+
+func (l *life) rebootOther(owner *cluster.Member, _ api.Workload) {
+	other := l.other(owner)
+	powerOff(l.t, other)
+	powerOn(l.t, other)
+}
+
+// recover keeps the rows that a restore point has, which is all that is promised.
+func (l *life) recover(owner *cluster.Member, _ api.Workload) {
+	l.awaitPoint(l.t, "db")
+	powerOff(l.t, owner)
+	l.awaitAlarm()
+	l.do(l.t, "recover", "db", "--off", owner.Name, "--reason", "power cut")
+	powerOn(l.t, owner)
+}
+
+var postmaster = regexp.MustCompile(`^/usr/lib/postgresql/17/bin/postgres\b`)
+
+// executes reports whether a process of this machine is neither frozen nor traced.
+func executes(pid int) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // it may have ended
+	sleepsIn, _ := os.ReadFile(fmt.Sprintf("/proc/%d/wchan", pid))
+	return strings.Contains(string(status), "TracerPid:\t0\n") && !strings.Contains(string(sleepsIn), "freez")
+}
