@@ -16,6 +16,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot/points"
+	"drover/worker/workloads"
 )
 
 // openPoints creates the guard that takes restore points, and the store for those of other hosts.
@@ -43,6 +44,11 @@ func (a *Agent) dialPoints(ctx context.Context, to workerapi.PointHost, t pki.Tr
 func (a *Agent) Protect(ctx context.Context, name string, p workerapi.Protection) error {
 	if err := a.workloads.HoldOutput(ctx, name, p.Hold != 0); err != nil {
 		return err
+	}
+	if h, own := a.workloads.(*workloads.Host); own && a.guard.Status(name) == nil { // points of earlier trees may exist already
+		if err := h.Pin(ctx, name); err != nil {
+			return err
+		}
 	}
 	return a.guard.Protect(name, p)
 }

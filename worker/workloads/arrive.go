@@ -73,11 +73,6 @@ func (h *Host) handToManager(ctx context.Context, e *entry, r *records.Record) (
 		return false, nil
 	}
 	if !owns {
-		if r.Service.Boots {
-			if err := r.Service.Enable(ctx); err != nil {
-				return false, err
-			}
-		}
 		if err := h.orphan(ctx, e, *r); err != nil {
 			return false, err
 		}

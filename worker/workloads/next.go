@@ -269,11 +269,6 @@ func (h *Host) startAgainLocked(ctx context.Context, e *entry, epoch migration.E
 		h.startCommand(ctx, e, r)
 		return nil
 	}
-	if r.Service.Arrives && r.Service.Boots { // its host went down before the handover
-		if err := r.Service.Enable(ctx); err != nil {
-			return err
-		}
-	}
 	end := *r.End
 	end.Restarting = true
 	r.State, r.Boot, r.End, r.StartDue = workload.Exited, h.boot, &end, true

@@ -6,9 +6,13 @@ import (
 	"drover/internal/workload"
 )
 
-// pin stops the next boot from starting the service of a workload that is about to get restore points. By that boot the
+// Pin stops the next boot from starting the service of a workload that is about to get restore points. By that boot the
 // workload may have been recovered on another host, without this host knowing.
-func (h *Host) pin(ctx context.Context, e *entry) error {
+func (h *Host) Pin(ctx context.Context, name string) error {
+	e, unknown := h.known(name)
+	if unknown != nil || h.record(e).Service.Name == "" {
+		return nil //nolint:nilerr // nothing of it starts here
+	}
 	done, err := e.take(ctx)
 	if err != nil {
 		return err

@@ -67,7 +67,7 @@ func (h *Host) restoreAs(
 	r := records.Record{
 		Spec: m.Spec, Epoch: epoch, State: workload.Starting, Boot: h.boot, KeepStopped: m.KeepStopped, Options: m.Options, Service: old.ServiceFor(m.Spec),
 	}
-	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Protected: m.Point || r.Service.Pinned}
+	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
 	if err := drivers.For(r.Spec).ExpectService(ctx, h.here, &r, service); err != nil {
 		return workload.Status{}, err
 	}

@@ -116,6 +116,11 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 		r.Service.Returns = false
 		return h.store.Put(r)
 	}
+	if s.Boots && s.Disarmed && r.Listed() && !r.Place.Foreign { // it has come from another host
+		if err := s.Enable(ctx); err != nil {
+			return err
+		}
+	}
 	if r.Alive() {
 		if h.here.Keeper(e.name).Dumped() { // it may be paused, and a watchdog would kill it
 			return errs.New(errs.Conflict, "something is left of the last checkpoint of workload %s", e.name)

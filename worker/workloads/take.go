@@ -55,7 +55,7 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if err := h.pin(ctx, e); err != nil {
+	if err := h.Pin(ctx, name); err != nil {
 		return nil, err
 	}
 	if r, err = h.withFound(ctx, r); err != nil {
