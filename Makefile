@@ -15,7 +15,7 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := sim chaos soak powercut repeats recoveries failovers held-output drills situations zoo mutations fuzz test-vm
+LONG := sim chaos soak powercut repeats recoveries failovers held-output drills situations zoo service-life mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-sim test-long \
 	layers-core layers-rest $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-page bench-report bench-report-vm demo lab lint apidiff clean
@@ -99,6 +99,9 @@ chaos: testbed ## whoever dies, one copy lives: every kill point three times, so
 
 soak: testbed ## 500 moves of ten trees between three hosts in a row, under random faults; SOAK='-seed 7' draws those of an earlier one
 	$(GO) test -timeout 24h -count 1 -run TestMovesUnderRandomFaults -v ./testenv/e2e/moves -args -soak 500 -beat 5ms $(SOAK)
+
+service-life: testbed ## PostgreSQL as a protected unit through 50 drawn restarts, crashes, reboots, moves and recoveries; SEED=7 draws others
+	$(GO) test -timeout 2h -count 1 -run LivesThroughDrawnEvents -v ./testenv/e2e/programs -args -life-events 50 -life-seed $(or $(SEED),1)
 
 powercut: testbed ## 100 moves between hosts whose disks are looked at as power cuts leave them; POWERCUT='-seed 7 -cuts 100' chooses
 	$(GO) test -timeout 24h -count 1 -run TestPowerCuts -v ./testenv/e2e/moves -args -powermoves 100 -beat 5ms $(POWERCUT)

@@ -347,12 +347,12 @@ func (s *Store) keepOlder(k *kept, n int) {
 		p = k.log[n-1].Point
 		p.Dir = k.copy().dir
 	}
-	if compare(p, k.asked) <= 0 || k.waiting > 0 {
+	if compare(p, k.asked) <= 0 || k.waiting > 0 || k.keep == nil {
 		s.mu.Unlock()
 		return
 	}
 	k.asked, k.stop = p, stop
-	keep, from := k.keep, p.Dir
+	keep, from := *k.keep, p.Dir
 	var times []time.Time
 	for _, old := range k.older {
 		times = append(times, old.Time)

@@ -155,7 +155,7 @@ func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p 
 	if !k.follows(o, key) { // the ones before have been given up meanwhile
 		return p, errors.Join(errs.New(errs.Failed, "the point before could not be kept"), c.remove())
 	}
-	k.log, k.key, k.keep = append(k.log, c), key, o.Keep
+	k.log, k.key, k.keep = append(k.log, c), key, &o.Keep
 	return c.Point, nil
 }
 

@@ -178,7 +178,7 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 	defer k.copying.Unlock()
 	s.mu.Lock()
 	gone := k.log
-	k.log, k.key, k.keep, k.bytes = nil, key, o.Keep, p.Bytes
+	k.log, k.key, k.keep, k.bytes = nil, key, &o.Keep, p.Bytes
 	if to.point = new(p); to == k.copy() {
 		k.base = 1 - k.base
 	}

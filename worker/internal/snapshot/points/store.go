@@ -60,7 +60,7 @@ type kept struct {
 	base   int       // which side has a point on the disk, unless its point is nil
 	log    []changes // from the base on, the oldest first
 	older  []workerapi.Point
-	keep   retention.Rule  // which points stay besides the newest
+	keep   *retention.Rule // which points stay besides the newest; nil until this worker has had an offer
 	asked  workerapi.Point // the last one for which keep was asked
 	latest workerapi.Point // the end of the log when it was loaded or cut: a newest point before it has lost changes
 	bytes  int64           // that a side takes
