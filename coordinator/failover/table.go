@@ -93,7 +93,8 @@ func (t *Table) Revoked(w record.Workload) bool {
 }
 
 // AwaitsBoot reports whether a lost workload is left to its host for the time being: that is shutting down or has
-// booted, and will start it on newer files than any restore point has. It gets as long as a lease lasts.
+// booted, and will start it on newer files than any restore point has. It gets as long as a lease lasts, also
+// if the clock has been set back since.
 func AwaitsBoot(w record.Workload, now time.Time) bool {
-	return w.Life == record.Lost && w.End.Restarts() && !w.Protection.HoldOutput && now.Sub(w.Since) < max(w.Protection.Lease, 2*life.Late)
+	return w.Life == record.Lost && w.End.Restarts() && !w.Protection.HoldOutput && now.Sub(w.Since).Abs() < max(w.Protection.Lease, 2*life.Late)
 }

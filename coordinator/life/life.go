@@ -44,19 +44,20 @@ func knowsMore(said, known *workload.End) bool {
 }
 
 // follows reports whether a living tree is newer than all that the record knows of. A report from before the recorded
-// end names an end that the record has as its last.
+// end names an end that the record has as its last, or an earlier one. Several trees may end between two reports.
 func follows(w record.Workload, st workload.Status) bool {
 	if w.Ended() {
-		return st.Last.Same(w.End)
+		return st.Last.Same(w.End) || st.Last != nil && w.End != nil && !st.Last.Same(w.Last) && st.Last.At.After(w.End.At)
 	}
 	return st.Last != nil && !st.Last.Same(w.Last)
 }
 
 // MayStart reports whether to start a workload whose owner has booted and asks for that. The start goes through the
 // record, where it excludes a recovery. Held output promises more than the owner's disk has, so it takes a recovery.
+//
+// The owner may have missed epochs: a RECLAIM, or starts that failed on other hosts, raise them while it is down.
 func MayStart(w record.Workload, st workload.Status) bool {
-	r := w.Recovery
-	current := st.Epoch == w.Epoch || r != nil && r.Failed && r.From == w.Owner && r.Epoch+1 == w.Epoch
+	current := w.First <= st.Epoch && st.Epoch <= w.Epoch && !w.FilesUnsure
 	return st.AsksToStart && current && w.Life == record.Lost && w.Migration == "" && (w.Protection == nil || !w.Protection.HoldOutput)
 }
 

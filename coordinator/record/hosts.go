@@ -273,7 +273,7 @@ func (r HostRemove) applyOff(s *State, c meta) error {
 	}
 	for _, w := range s.Workloads {
 		if w.Owner == r.Name && w.Active() {
-			s.put(w.lost(c.time))
+			s.put(s.lost(w, c.time))
 		}
 	}
 	delete(s.Hosts, r.Name)

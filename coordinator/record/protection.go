@@ -114,10 +114,10 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 		if err := r.Expiry.proves(was, c); err != nil {
 			return err
 		}
-		gone = was.lost(c.time)
+		gone = s.lost(was, c.time)
 	}
 	if r.Off != "" && (!was.Ended() || was.End != nil && was.MayRestart()) {
-		gone = was.lost(c.time)
+		gone = s.lost(was, c.time)
 	}
 	s.put(gone)
 	if err := (WorkloadRaise{Name: r.Name, Epoch: r.Epoch, Owner: r.To}).apply(s, c); err != nil {
@@ -144,7 +144,10 @@ func failed(r api.Recovery, before *Tenure) *api.Recovery {
 }
 
 // lost returns the workload marked as lost with its host.
-func (w Workload) lost(at time.Time) Workload {
+func (s *State) lost(w Workload, at time.Time) Workload {
+	if b := w.Before; s.FormatNow() >= 4 && b != nil && b.Owner != "" && b.Owner != w.Owner {
+		w.FilesUnsure = true
+	}
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Lost, at, nil, 0, time.Time{}, nil
 	w.End = nil
 	return w

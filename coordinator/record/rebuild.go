@@ -168,6 +168,7 @@ func (r *rebuilder) correct(name string, open *move) error {
 		if w.Life != lives[st.State] || st.Epoch > w.Epoch {
 			w.Before, w.ExitCode, w.Signal, w.ExitedAt = nil, st.ExitCode, st.Signal, st.Exited
 		}
+		w.FilesUnsure = w.FilesUnsure && host == w.Owner && lives[st.State] != Started
 		w.Owner, w.Epoch, w.Life = host, st.Epoch, lives[st.State]
 		if known && (w.Owner != was.Owner || w.Epoch != was.Epoch) {
 			r.note("%s is on %s at %s; the record had %s at %s", name, w.Owner, w.Epoch, was.Owner, was.Epoch)
@@ -182,11 +183,12 @@ func (r *rebuilder) correct(name string, open *move) error {
 // lose marks a workload as lost because no remaining host has its newest tree.
 func (r *rebuilder) lose(w Workload) Workload {
 	w.Epoch = max(w.Epoch, r.points[w.Name]) + skippedEpochs
+	w.FilesUnsure = r.FormatNow() >= 4
 	if w.Ended() {
 		return w
 	}
 	r.note("%s is lost: no remaining host has its newest tree; drover show %[1]s", w.Name)
-	return w.lost(r.c.time)
+	return r.lost(w, r.c.time)
 }
 
 // removePlans removes unfinished plans and maintenances: they may have been carried out, or cancelled, long ago.

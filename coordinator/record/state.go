@@ -128,6 +128,9 @@ type Workload struct {
 	End      *workload.End `json:"end,omitempty" since:"4"`
 	Last     *workload.End `json:"last,omitempty" since:"4"`
 	Restarts int           `json:"restarts,omitempty" since:"4"`
+	// FilesUnsure says that the owner's files may be from an earlier stay, so that only a restore or a recovery may start
+	// the workload. The owner was declared off before it said whether it had taken over, or a rebuild has not found it.
+	FilesUnsure bool `json:"files_unsure,omitempty" since:"4"`
 }
 
 // Ended reports whether the record considers the workload exited or lost.

@@ -145,6 +145,7 @@ func (r WorkloadStarted) apply(s *State, c meta) error {
 		w.Spec = *r.Spec
 	}
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Started, c.time, nil, 0, time.Time{}, nil
+	w.FilesUnsure = false
 	w.follows(w.End)
 	s.put(w)
 	return nil
@@ -170,6 +171,7 @@ func (r WorkloadExited) apply(s *State, c meta) error {
 	if err != nil {
 		return err
 	}
+	w.FilesUnsure = w.FilesUnsure && w.Life != Starting // else the host has carried out the order
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Exited, c.time, r.Code, r.Signal, r.At, nil
 	if r.Spec != nil && r.Spec.Name == w.Name {
 		w.Spec = *r.Spec

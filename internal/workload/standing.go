@@ -37,7 +37,7 @@ func (s Standing) Armed() bool {
 // service manager would start it if drover did not interfere.
 func (s Standing) StartsAfterBoot(enabled bool) bool {
 	switch {
-	case s.Stopping:
+	case s.Stopping && !s.Again:
 		return false
 	case s.Service:
 		return enabled && !s.Ends
