@@ -98,7 +98,7 @@ func (h *Host) recordExit(e *entry, pid int, birth uint64, s keeper.State, ended
 		return
 	}
 	if r.State == workload.Fenced { // its workload lives elsewhere
-		r.Stopping, r.Service.Ends = records.ByCession, r.Service.Name != ""
+		r.GiveUp()
 	}
 	h.ended(h.ctx, &r, s)
 	r.Uncleared = true
@@ -168,7 +168,7 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 			r.Stopping, r.Again, r.NextSpec = "", false, nil
 		}
 		if r.State == workload.Fenced || r.IsAbandoned() {
-			r.Stopping = records.ByCession
+			r.GiveUp()
 		}
 		r.State, r.Pid = workload.Lost, 0 // its migration may still call Vacate
 		r.End = &workload.End{Cause: workload.HostDown, At: time.Now().UTC()}

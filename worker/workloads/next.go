@@ -123,7 +123,7 @@ func (h *Host) settleBoot(ctx context.Context, e *entry) error {
 // lookAtService follows the tree that a service's manager has started, or notes whether one is coming.
 func (w *waiter) lookAtService(ctx context.Context, r records.Record) (err error) {
 	h, e := w.h, w.e
-	if r.Service.Disarmed || !w.signOfStart(r) {
+	if r.Service.Disarmed || r.Service.Returns || !w.signOfStart(r) {
 		return nil
 	}
 	asking, cancel := context.WithTimeout(ctx, askWithin)

@@ -54,7 +54,7 @@ func (h *Host) checkService(ctx context.Context, e *entry) records.Record {
 	case !s.Disarmed && s.Pinned != s.HasPin():
 		r.Service.Pinned = !s.Pinned
 		h.keep(e, r)
-	case s.Disarmed && !s.HasDropIn():
+	case s.Disarmed && (r.Boot == h.boot || !s.HasDropIn()):
 		ctx, cancel := context.WithTimeout(ctx, resources.EndTime)
 		defer cancel()
 		err := s.Disarm(ctx)

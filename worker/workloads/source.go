@@ -181,7 +181,7 @@ func (l *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error {
 		s, err := l.client.State(ctx)
 		if err == nil && s.Exited && s.Pid == r.Pid || err != nil && resources.GonePid(r.Pid) {
 			if abandoned {
-				r.Stopping, r.Service.Ends = records.ByCession, r.Service.Name != ""
+				r.GiveUp()
 			}
 			l.h.ended(ctx, r, s)
 			return l.h.clearAfter(ctx, *r)

@@ -21,6 +21,10 @@ func (l *Lifecycle) byItsFiles(req api.RunRequest) (string, error) {
 		return "", errs.New(errs.Refused, "%s is lost and has restore points, which those of a new tree would replace", name).
 			WithNext("drover recover %s brings it back; drover start %[1]s starts it from its files on %s; --fresh gives both up", name, w.Owner)
 	}
+	if err == nil && w.FilesUnsure && len(req.Spec.Carried()) > 0 {
+		return "", errs.New(errs.Refused, "%s is lost, and no host is known to have its newest files", name).
+			WithNext("put them on a host, and start it there with --fresh")
+	}
 	var left record.LeftFiles
 	found := false
 	l.node.Read(func(s *record.State) { left, found = s.FilesFor(req.Spec) })

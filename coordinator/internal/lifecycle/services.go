@@ -64,6 +64,10 @@ func (l *Lifecycle) startAgain(ctx context.Context, name string) (api.Workload, 
 			return api.Workload{}, err
 		}
 	}
+	if w.FilesUnsure {
+		return api.Workload{}, errs.New(errs.Refused, "%s has run elsewhere since, so its files on %s may be older than its restore points", name, w.Owner).
+			WithNext("drover recover %s", name)
+	}
 	if err := l.NoOther(ctx, w, w.Owner); err != nil {
 		return api.Workload{}, err
 	}

@@ -2,6 +2,7 @@ package programs
 
 import (
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -267,9 +268,10 @@ func TestACommandIsRestartedByItsPolicy(t *testing.T) {
 		t.Errorf("a command that fails at once was taken: %+v", a)
 	}
 	hasOrder()
-	s.do(t, "update", "shop", "--env", "SEASON=winter")
-	on(t, s.beta, "grep -qz SEASON=winter /proc/"+strconv.Itoa(s.workload(t, "shop").Status.Pid)+"/environ")
-	hasOrder()
+	s.do(t, slices.Concat([]string{"update", "shop"}, line[slices.Index(line, "--"):], []string{"--databases", "3"})...)
+	if hasOrder(); s.redis(t, "config", "get", "databases") != "databases\n3" {
+		t.Error("it does not run the new command")
+	}
 	s.move(t, "shop", "alpha")
 
 	s.do(t, "update", "shop", "--restart", "no")

@@ -39,6 +39,12 @@ const (
 	ByCession    = "cession" // another host gets the workload
 )
 
+// GiveUp notes that the workload of a tree that has ended lives elsewhere, so that no other follows here.
+func (r *Record) GiveUp() {
+	r.Stopping, r.Again, r.NextSpec = ByCession, false, nil
+	r.Service.Ends, r.Service.Returns = r.Service.Name != "", false
+}
+
 // HasEnded reports whether the workload is on this host without a tree.
 func (r Record) HasEnded() bool { return r.State == workload.Exited || r.State == workload.Lost }
 
