@@ -72,6 +72,7 @@ func moveContainerUnits(t *testing.T) {
 	awaitUnit(t, s.beta)
 	on(t, s.alpha, "! systemctl start db")
 	s.do(t, "rm", "--force", "db")
+	s.do(t, "rearm", "db", "--host", "alpha", "--old-data")
 	for _, m := range s.Workers {
 		hosttest.Eventually(t, "the unit is given back", func() bool { return on(t, m, "systemctl show -P DropInPaths db") == "" })
 		hasNoContainer(t, m)

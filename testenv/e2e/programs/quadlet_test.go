@@ -60,15 +60,22 @@ func TestAContainerTakesItsQuadletUnitAlong(t *testing.T) {
 		hasNoContainer(t, from)
 	}
 
+	w := s.workload(t, "db")
 	on(t, s.alpha, `[ $(cat /run/db.cid) = $(podman inspect db -f '{{.Id}}') ]; podman exec db redis-cli set kept yes
 		kill -9 $(podman inspect db -f '{{.State.Pid}}')`)
-	s.awaitState(t, "db", workload.Exited)
+	s.awaitNext(t, w, workload.Crashed)
 	hosttest.Eventually(t, "systemd has started it again, with its data", func() bool {
 		return on(t, s.alpha, "podman exec db redis-cli get kept 2>&1 || true") == "yes"
 	})
-	s.do(t, "rm", "db")
-	awaitUnit(t, s.alpha)
-	hosttest.Eventually(t, "beta has neither the unit nor a drop-in", func() bool {
-		return on(t, s.beta, "ls /etc/systemd/system/db.* 2>/dev/null || systemctl show -P LoadState db") == "not-found"
+	s.move(t, "db", "beta") // the new container, under the old address
+	awaitUnit(t, s.beta)
+	if kept := hosttest.Run(t, s.client, "redis-cli", "-h", containerAddress, "get", "kept"); kept != "yes" {
+		t.Errorf("it has %q", kept)
+	}
+	s.do(t, "release", "db")
+	awaitUnit(t, s.beta)
+	s.do(t, "rearm", "db", "--host", "alpha", "--old-data")
+	hosttest.Eventually(t, "alpha has neither the unit nor a drop-in", func() bool {
+		return on(t, s.alpha, "ls /etc/systemd/system/db.* 2>/dev/null || systemctl show -P LoadState db") == "not-found"
 	})
 }

@@ -292,3 +292,29 @@ func TestACommandIsRestartedByItsPolicy(t *testing.T) {
 	s.do(t, append(line[:2:2], line[4:]...)...)
 	hasOrder()
 }
+
+func TestAContainerIsFollowedThroughRestartsAndReboots(t *testing.T) {
+	s := containerStage(t, true)
+	on(t, s.alpha, "podman run -d --name db --restart always --ip 10.88.5.1 -p 6379:6379 -v data:/data small "+
+		"redis-server --protected-mode no --dir /data --appendonly yes --appendfsync always")
+	s.do(t, "doctor", "--container", "podman:db", "--host", "alpha", "--to", "beta")
+	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", shopAddress+"/24")
+	hosttest.Eventually(t, "it answers", func() bool { return s.redis(t, "set", "orders", "1") == "OK" })
+	w := s.workload(t, "db")
+	on(t, s.alpha, "kill -KILL "+strconv.Itoa(w.Status.Pid))
+	s.awaitNext(t, w, workload.Crashed)
+	s.move(t, "db", "beta")
+	awaitPolicy(t, s.beta, "always")
+
+	w = s.workload(t, "db")
+	s.do(t, "restart", "db")
+	w = s.awaitNext(t, w, workload.Restarted)
+	powerOff(t, s.beta)
+	powerOn(t, s.beta)
+	w = s.awaitNext(t, w, workload.HostDown)
+	s.do(t, "stop", "db")
+	s.do(t, "start", "db")
+	s.awaitNext(t, w, workload.StoppedBy)
+	s.move(t, "db", "alpha")
+	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "1" })
+}

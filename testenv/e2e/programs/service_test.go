@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
@@ -136,7 +137,9 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 		t.Errorf("after its restart it is process %s", now)
 	}
 	hosttest.Run(t, s.alpha.Host, "systemctl", "stop", "talks")
+	s.awaitEnd(t, "talks", workload.StoppedBy)
 	s.do(t, "rm", "talks")
+	s.do(t, "rearm", "talks", "--host", "beta", "--old-data")
 	for _, m := range s.Workers {
 		if state, drop := show(m, "ActiveState"), show(m, "DropInPaths"); state != "inactive" || drop != "" {
 			t.Errorf("%s: after drover rm it is %s, with %q", m.Name, state, drop)
@@ -151,20 +154,18 @@ func TestAServiceThatSystemdHasStartedAgainIsNotRecoveredBesideIt(t *testing.T) 
 	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks")
 	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
 	s.do(t, "protect", "talks", "--every", "1h", "--to", "beta")
+	w := s.workload(t, "talks")
 	hosttest.Run(t, s.alpha.Host, "systemctl", "restart", "talks")
-	hosttest.Eventually(t, "the recovery is refused for the new process", func() bool { // at first, for the old one
-		_, err := s.Drover(t.Context(), "recover", "talks")
-		if err == nil {
-			t.Fatal("it runs twice")
-		}
-		return strings.Contains(err.Error(), "runs there again")
-	})
+	s.awaitNext(t, w, workload.Restarted)
+	s.refuses(t, errs.Conflict, []string{"running on alpha"}, "recover", "talks")
 	hosttest.Run(t, s.alpha.Host, "systemctl", "stop", "talks")
+	s.awaitEnd(t, "talks", workload.StoppedBy)
 	s.do(t, "recover", "talks")
 	if said, err := s.alpha.Run(t.Context(), "systemctl", "start", "talks"); err == nil {
 		t.Errorf("it can be started beside the recovered one: %s", said)
 	}
 	s.do(t, "rm", "talks", "--force")
+	s.do(t, "rearm", "talks", "--host", "alpha", "--old-data")
 	hosttest.Eventually(t, "the unit is alpha's again", func() bool {
 		return hosttest.Run(t, s.alpha.Host, "systemctl", "show", "talks", "-P", "DropInPaths") == ""
 	})
@@ -211,6 +212,7 @@ func TestAServiceThatWasRecoveredElsewhereIsNotStartedWhenItsHostBoots(t *testin
 		t.Errorf("where it was recovered its process is %q, and its log begins with %q", copies(s.beta), log)
 	}
 	s.do(t, "rm", "talks", "--force")
+	s.do(t, "rearm", "talks", "--host", "alpha", "--old-data")
 	hosttest.Eventually(t, "the unit is alpha's again", func() bool { return dropIns() == "" })
 }
 
@@ -218,9 +220,8 @@ func TestAProtectedServiceIsKeptFromBootsAsSoonAsItHasMoved(t *testing.T) {
 	s := unitStage(t)
 	hasService(t, s.alpha)
 	hasService(t, s.beta)
-	adopt := func() { s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log") }
 	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks")
-	adopt()
+	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
 
 	t.Log("first the doctor's command gets it pids that are free on beta")
 	pid := strconv.Itoa(s.workload(t, "talks").Status.Pid)
@@ -229,10 +230,9 @@ func TestAProtectedServiceIsKeptFromBootsAsSoonAsItHasMoved(t *testing.T) {
 	if !strings.Contains(a.complaint, "taken here: "+pid) {
 		t.Fatalf("the move ends with %d: %s", a.code, a.complaint)
 	}
+	w := s.workload(t, "talks")
 	hosttest.Run(t, s.alpha.Host, "sh", "-ec", strings.Split(a.complaint, "`")[1])
-	s.awaitState(t, "talks", workload.Exited)
-	s.do(t, "rm", "talks")
-	adopt()
+	s.awaitNext(t, w, workload.Restarted)
 
 	s.do(t, "protect", "talks", "--every", "1h")
 	s.do(t, "cordon", "alpha") // no host takes points from beta

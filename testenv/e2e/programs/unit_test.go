@@ -3,11 +3,13 @@ package programs
 import (
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"drover/coordinator/api"
+	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
 	"drover/testenv/cluster"
@@ -150,12 +152,12 @@ func TestAUnitIsNotStartedASecondTimeWhenItHasMoved(t *testing.T) {
 	s.awaitUp(t)
 	s.move(t, "beats", "alpha")
 	hosttest.Eventually(t, "systemd has taken it over", func() bool { return s.unit(t, "MainPID") == first && s.unit(t, "DropInPaths") == "" })
+	w := s.workload(t, "beats")
 	hosttest.Run(t, s.alpha.Host, "kill", "-9", first)
-	hosttest.Eventually(t, "systemd has started it again", func() bool { return s.unit(t, "ActiveState") == "active" })
-	s.awaitState(t, "beats", workload.Exited)
-	s.do(t, "rm", "beats")
+	s.awaitNext(t, w, workload.Crashed)
+	s.do(t, "release", "beats")
 	if s.unit(t, "ActiveState") != "active" || len(strings.Fields(s.processes(t, s.alpha))) != 1 {
-		t.Errorf("after drover rm the service is %s: %s", s.unit(t, "ActiveState"), s.processes(t, s.alpha))
+		t.Errorf("after drover release the service is %s: %s", s.unit(t, "ActiveState"), s.processes(t, s.alpha))
 	}
 }
 
@@ -178,13 +180,17 @@ func TestAUnitThatIsStoppedOrForgottenIsItsManagersAgain(t *testing.T) {
 	s.refusesStart(t)
 	s.awaitState(t, "beats", workload.Exited)
 	s.do(t, "restore", "beats", "--dir", "/root/dead", "--host", "alpha")
-	s.refusesStart(t)
+	pid := strconv.Itoa(s.workload(t, "beats").Status.Pid)
+	hosttest.Eventually(t, "systemd has taken it over", func() bool { return s.unit(t, "MainPID") == pid && s.unit(t, "DropInPaths") == "" })
 	s.do(t, "rm", "--force", "beats")
 	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "beats")
 
 	adopt()
 	s.move(t, "beats", "beta")
-	s.do(t, "rm", "--force", "beats") // where it lives; alpha keeps its unit from being started
+	s.refuses(t, errs.Conflict, []string{"belongs to beta"}, "rearm", "beats", "--host", "alpha", "--old-data")
+	s.do(t, "rm", "--force", "beats")
+	s.refusesStart(t)
+	s.do(t, "rearm", "beats", "--host", "alpha", "--old-data")
 	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "beats")
 	if drop := s.unit(t, "DropInPaths"); drop != "" {
 		t.Errorf("drover has left %s", drop)

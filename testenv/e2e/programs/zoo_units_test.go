@@ -49,9 +49,9 @@ func (r *zooRun) startUnit(t *testing.T) string {
 	}
 	for _, f := range report.Findings {
 		if f.Check == "unit" {
+			w := s.workload(t, r.name)
 			hosttest.Run(t, s.alpha.Host, "sh", "-ec", strings.Split(f.Mend, "`")[1])
-			s.awaitState(t, r.name, workload.Exited)
-			s.do(t, "rm", r.name)
+			s.awaitNext(t, w, workload.Restarted)
 			r.adopt(t)
 			return how + ": " + asCode(r.settings(t))
 		}

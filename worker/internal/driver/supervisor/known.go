@@ -160,5 +160,5 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	if err != nil || u.main != 0 && !within(u.main, root) {
 		return w, err
 	}
-	return Watch{Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Dirs: u.dirs, Boots: u.boots, Command: u.command, Variables: u.env}, nil
+	return Watch{Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Dirs: u.dirs, Boots: u.boots(ctx, c), Command: u.command, Variables: u.env}, nil
 }

@@ -66,7 +66,7 @@ func unitNow(ctx context.Context, name string) (now Now, err error) {
 			}
 		}
 		now = Now{
-			State: State{Restart: u.restart, Wanted: u.refused, Exit: u.exit}, Up: u.active && !u.remains, Main: u.main, Began: u.began, Boots: u.boots,
+			State: State{Restart: u.restart, Wanted: u.refused, Exit: u.exit}, Up: u.active && !u.remains, Main: u.main, Began: u.began, Boots: u.boots(ctx, c),
 			Coming:    u.state == "activating" || job == "start" || strings.HasSuffix(job, "restart"),
 			Settling:  u.state == "deactivating" && job == "",
 			Ordered:   job != "" && job != "start" || u.leftFirst,
@@ -148,7 +148,7 @@ func (s Service) Enable(ctx context.Context) error {
 		return nil
 	}
 	err := withUnit(ctx, s.Name, func(c *dbus.Conn, u unit) error {
-		if u.boots || u.file == "" {
+		if u.file == "" || u.boots(ctx, c) {
 			return nil
 		}
 		return errors.Join(writeLink(u.file, filepath.Join(units, "multi-user.target.wants", u.name)), c.ReloadContext(ctx))

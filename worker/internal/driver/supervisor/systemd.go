@@ -239,7 +239,7 @@ type unit struct {
 	began     time.Time
 	restarts  uint32 // by Restart=, since somebody last started it
 	result    string
-	boots     bool
+	wantedBy  []string
 	file      string
 	main      int
 	group     string
@@ -320,10 +320,32 @@ func (u *unit) lookAtRun(general, service map[string]any) {
 	}
 	u.restarts, _ = service["NRestarts"].(uint32)
 	u.result, _ = service["Result"].(string)
+	u.wantedBy = wantedBy(general)
+	u.file, _ = general["FragmentPath"].(string)
+}
+
+// wantedBy returns the units whose start also starts the one with those properties.
+func wantedBy(general map[string]any) []string {
 	wanted, _ := general["WantedBy"].([]string)
 	required, _ := general["RequiredBy"].([]string)
-	u.boots = len(wanted)+len(required) > 0
-	u.file, _ = general["FragmentPath"].(string)
+	return slices.Concat(wanted, required)
+}
+
+// boots reports whether a boot starts a unit: whether default.target wants it, directly or through others. Being
+// enabled is neither necessary nor enough.
+func (u unit) boots(ctx context.Context, c *dbus.Conn) bool {
+	const most = 100
+	for i, above := 0, slices.Clone(u.wantedBy); i < min(len(above), most); i++ {
+		if above[i] == "multi-user.target" {
+			return true
+		}
+		general, _ := c.GetUnitPropertiesContext(ctx, above[i]) // one that has just been unloaded starts nothing
+		if names, _ := general["Names"].([]string); slices.Contains(names, "default.target") {
+			return true
+		}
+		above = append(above, slices.DeleteFunc(wantedBy(general), func(name string) bool { return slices.Contains(above, name) })...)
+	}
+	return false
 }
 
 // runs reports whether a unit has processes or is about to get them. Assertions do not stop one that is activating.
