@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/execs"
 	"drover/coordinator/overview"
 	"drover/internal/lease"
 	"drover/internal/migration"
@@ -100,6 +101,11 @@ func (c *Coordinator) Continue(ctx context.Context, name string, o api.ContinueO
 // Logs copies the output from the owner.
 func (c *Coordinator) Logs(ctx context.Context, name string, opts workerapi.LogOptions, w io.Writer) error {
 	return doAsLeader(c, func(l *lead) error { return l.lifecycle.Logs(ctx, name, opts, w) })
+}
+
+// Exec starts a command or a copy in a workload.
+func (c *Coordinator) Exec(ctx context.Context, name string, req workerapi.ExecRequest) (io.ReadWriteCloser, error) {
+	return asLeader(c, func(l *lead) (io.ReadWriteCloser, error) { return execs.Open(ctx, c.node, l.fleet, name, req) })
 }
 
 // Probe runs probes against a workload on its host.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -27,6 +28,7 @@ type app struct {
 
 	args    []string // the command line
 	unknown string   // an unknown command whose help was requested
+	code    int      // the exit code of a command that ran in a workload
 	json    bool     // --json
 	config  string   // --config, "" is the verb's default
 	render.Printer
@@ -56,7 +58,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 		err = cmd.RunE(cmd, []string{a.unknown})
 	}
 	if err == nil {
-		return 0
+		return a.code
 	}
 	if errs.KindOf(err) == errs.Invalid && errs.NextOf(err) == "" { // the help explains every invalid use
 		err = errs.New(errs.Invalid, "%w", err).WithNext("%s --help", cmd.CommandPath())
@@ -67,7 +69,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 	a.json = a.json || slices.Contains(args, "--json") // a flag error may have stopped parsing before it
 	a.choosePrinter()
 	a.Fail(errs.Bounded(err))
-	return errs.KindOf(err).ExitCode()
+	return cmp.Or(a.code, errs.KindOf(err).ExitCode())
 }
 
 // choosePrinter selects text or JSON output. Call it once the flags are parsed.

@@ -33,7 +33,7 @@ func (a *app) environment(file string, vars []string) (all, warnings []string, e
 		if !strings.Contains(v, "=") && v != "" {
 			value, set := os.LookupEnv(v)
 			if !set {
-				return nil, nil, errs.New(errs.Invalid, "run: --env %s: drover's own environment has no %s", v, v).WithNext("write --env %s=VALUE, or set it", v)
+				return nil, nil, errs.New(errs.Invalid, "--env %s: drover's own environment has no %s", v, v).WithNext("write --env %s=VALUE, or set it", v)
 			}
 			v += "=" + value
 		}

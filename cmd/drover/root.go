@@ -68,7 +68,7 @@ func newRoot(a *app) *cobra.Command {
 	for id, verbs := range map[string][]*cobra.Command{
 		"trees": {a.cmdRun(), a.cmdAdopt(), a.cmdWorkloads(), a.cmdShow(), a.cmdLogs(), a.cmdStop(), a.cmdContinue(), a.cmdRemove(),
 			a.cmdCheckpoint(), a.cmdRestore(), a.cmdProtect(), a.cmdUnprotect(), a.cmdPoints(), a.cmdRecover(),
-			a.cmdDrill(), a.cmdDrills()},
+			a.cmdDrill(), a.cmdDrills(), a.cmdExec(), a.cmdCp()},
 		"move": {a.cmdDoctor(), a.cmdMigrate(), a.cmdMigrations(), a.cmdWatch(), a.cmdLimit(), a.cmdAbort(), a.cmdResolve(), a.cmdProve()},
 		"plan": {a.cmdApply(), a.cmdPlans(), a.cmdPlan(), a.cmdHosts(), a.cmdHost(), a.cmdLabel(), a.cmdMaintain(), a.cmdMaintenance(),
 			a.cmdCordon(), a.cmdUncordon(), a.cmdDrain(),

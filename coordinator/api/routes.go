@@ -170,6 +170,7 @@ var Routes = []Route{
 	{"POST /v1/workloads/{name}/logs", NeedMember, serveLogs},
 
 	route("POST /v1/workloads", NeedOperator, func(r *http.Request, c Coordinator, in RunRequest) (Workload, error) { return c.Run(r.Context(), in) }),
+	{"POST /v1/workloads/{name}/exec", NeedOperator, serveExec},
 	route("POST /v1/labels", NeedOperator, func(r *http.Request, c Coordinator, in LabelRequest) (rpc.None, error) {
 		return rpc.None{}, c.Label(r.Context(), in)
 	}),

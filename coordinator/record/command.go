@@ -64,6 +64,8 @@ const (
 
 	TypeWorkloadRestarted Type = "workload-restarted"
 	TypeWorkloadUpdate    Type = "workload-update"
+	TypeWorkloadExec      Type = "workload-exec"
+	TypeWorkloadCopy      Type = "workload-copy"
 )
 
 // since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when
@@ -89,6 +91,8 @@ var since = map[Type]int{
 	TypeMemberAddress:     4,
 	TypeWorkloadRestarted: 4,
 	TypeWorkloadUpdate:    4,
+	TypeWorkloadExec:      4,
+	TypeWorkloadCopy:      4,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -173,6 +177,8 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 
 	TypeWorkloadRestarted: decode[WorkloadRestarted],
 	TypeWorkloadUpdate:    decode[WorkloadUpdate],
+	TypeWorkloadExec:      decode[WorkloadExec],
+	TypeWorkloadCopy:      decode[WorkloadCopy],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {

@@ -187,6 +187,8 @@ func deeds() map[string]deed {
 		"workload-return":    {"could not restore or continue", api.KindWorkload},
 		"workload-restarted": {"restarted", api.KindWorkload},
 		"workload-update":    {"changed", api.KindWorkload},
+		"workload-exec":      {"ran", ""},
+		"workload-copy":      {"copied", ""},
 		"workload-exited":    {"ended", api.KindWorkload},
 		"workload-protect":   {"changed the protection of", api.KindWorkload},
 		"workload-recover":   {"recovered", api.KindWorkload},

@@ -40,6 +40,11 @@ func (a *Agent) Open(ctx context.Context, req workerapi.OpenRequest) (workerapi.
 				"a dry run would interrupt the restore points that the output of %s waits for", req.Spec.Name).
 				WithNext("drover doctor %s --to %s checks it without copying", req.Spec.Name, req.Target.Host)
 		}
+		lift, err := a.endExecs(ctx, req)
+		if err != nil {
+			return workerapi.SessionState{}, err
+		}
+		defer lift()
 		a.guard.Pause(req.Spec.Name)
 	}
 	return a.Registry.Open(ctx, req)

@@ -29,7 +29,9 @@ func (a *Agent) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 		}
 		defer done()
 	}
-	return a.doctorCalls.Inspect(ctx, name)
+	inv, err := a.doctorCalls.Inspect(ctx, name)
+	inv.Findings = append(inv.Findings, a.execFindings(name)...)
+	return inv, err
 }
 
 // usePoint is points.Store.Use for a path that may be a Point.Resume, and reports whether it is.

@@ -29,7 +29,8 @@ func (a *Agent) served() workerapi.Worker {
 	return struct {
 		workerapi.Worker
 		workerapi.Services
-	}{a, services{h, a}}
+		workerapi.Execer
+	}{a, services{h, a}, h}
 }
 
 // Update also has the next restore point taken with the new spec.

@@ -17,6 +17,7 @@ func NewHandler(w Worker) http.Handler {
 	hostCalls(mux, w)
 	workloadCalls(mux, w)
 	serviceCalls(mux, ServicesOf(w))
+	HandleExec(mux, "POST /v1/workloads/{name}/exec", ExecerOf(w))
 	sessionCalls(mux, w)
 	return mux
 }

@@ -12,6 +12,7 @@ import (
 	"drover/worker/doctor/digest"
 	"drover/worker/internal/files/tmpfs"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/execs"
 	"drover/worker/internal/tree/memory"
 )
 
@@ -87,7 +88,7 @@ func (l *inspection) volumes(ctx context.Context, w workload.Status, here []work
 		l.in[pid] = true
 	}
 	unsearched, theirs := crowded(w.Name, here)
-	all, err := lookAtVolumes(ctx, l.spec, here, func(pid int) bool { return l.in[pid] || theirs[pid] })
+	all, err := lookAtVolumes(ctx, l.spec, here, func(pid int) bool { return l.in[pid] || theirs[pid] || execs.Has(w.Name, pid) })
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/osfile"
 	"drover/internal/proc"
+	"drover/worker/internal/tree/execs"
 )
 
 // pipeEnds says which ends of a pipe the tree has.
@@ -53,7 +54,7 @@ func (l *inspection) lookAtOtherEnds() {
 		for d := range proc.Descriptors(pid) {
 			name := d.Object()
 			o, ours := wanted[name]
-			if !ours {
+			if !ours || execs.Has(l.spec.Name, pid) {
 				continue
 			}
 			delete(wanted, name)

@@ -13,6 +13,7 @@ import (
 	"drover/worker/internal/files/discover"
 	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/execs"
 )
 
 // outside returns a test for living processes that are neither a workload's nor this worker. It asks for the cgroup
@@ -21,7 +22,7 @@ func outside(w workload.Status) func(pid int) bool {
 	mount, _ := cgroup.Mount() // without it every process is outside
 	return func(pid int) bool {
 		group, err := cgroup.Of(strconv.Itoa(pid))
-		return err == nil && pid != os.Getpid() && (w.Cgroup == "" || !mounts.Below(w.Cgroup, mount+group))
+		return err == nil && pid != os.Getpid() && !execs.IsGroup(w.Name, group) && (w.Cgroup == "" || !mounts.Below(w.Cgroup, mount+group))
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/names"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/execs"
 )
 
 // readyFD is the pipe on which a new keeper reports readiness or an error.
@@ -34,6 +35,10 @@ func Main(args []string) int {
 		return fill(args[1] == "true", args[2] == "true", Dir(args[3]), args[4], args[5])
 	case len(args) == 1 && args[0] == "inject":
 		return runInjector()
+	case len(args) == 1 && args[0] == "exec":
+		return execs.Reap()
+	case len(args) == 1 && args[0] == "enter":
+		return execs.Enter()
 	case len(args) == 3 && args[0] == "guard":
 		return guardLeases(args[1], args[2] == "true")
 	case len(args) == 2 && args[0] == "run":

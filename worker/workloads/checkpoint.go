@@ -50,6 +50,11 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 	if err := snapshot.CheckOutsideVolumes(h.here, dir, r); err != nil {
 		return report, err
 	}
+	resumeExecs, err := h.quietExecs(ctx, name, final)
+	if err != nil {
+		return report, err
+	}
+	defer resumeExecs()
 	d, err := snapshot.NewDir(dir)
 	if err != nil {
 		return report, err

@@ -19,6 +19,7 @@ import (
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/execs"
 	"drover/worker/internal/tree/memory"
 	"drover/worker/internal/tree/output"
 	"drover/worker/internal/tree/records"
@@ -68,6 +69,7 @@ type Host struct {
 	here  *resources.Host
 	boot  string
 	log   *slog.Logger
+	execs execs.Set
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -142,6 +144,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	if cfg.parent == nil {
 		h.sweepDrills(ctx)
+		execs.Sweep(ctx, mount)
 	}
 	h.here.Go(h.tendOutput)
 	h.here.Go(h.here.ExpireRoots)

@@ -34,6 +34,7 @@ func (h *Host) Outlived(ctx context.Context, name string, epoch migration.Epoch)
 	if r.Epoch >= epoch || r.State != workload.Running && r.State != workload.Stopped {
 		return nil
 	}
+	h.execs.Kill(name, errOutlived)
 	group := cgroup.Group(r.Place.Cgroup)
 	if r.State == workload.Running {
 		r.KeepStopped = resources.StoppedIn(r.Pids())

@@ -94,6 +94,9 @@ func (t *taker) Close() {
 // Take implements points.Taker. Other trees do not wait for a repeated freeze, so the point then does not share their
 // instant.
 func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (taken points.Taken, err error) {
+	if err := t.h.execs.Disconnect(ctx, t.e.name); err != nil {
+		return taken, err
+	}
 	if err := t.Begin(ctx, out, with.Ready); err != nil {
 		return taken, err
 	}
@@ -133,6 +136,7 @@ func (t *taker) freeze(ctx context.Context, with *points.Party) (taken points.Ta
 		with.Fail(err)
 		return taken, err
 	}
+	defer t.h.execs.Pause(ctx, e.name)()
 	resume, err := t.pauseInput(&taken)
 	if err != nil {
 		return taken, err

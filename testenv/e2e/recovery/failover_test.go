@@ -56,6 +56,8 @@ func TestALeaseFreezesThawsAndFailsOver(t *testing.T) {
 		f.speaks(t, alpha)
 	}
 
+	f.commandEndsWithLease(t, alpha)
+
 	resume := stop(t, alpha, workerProcess+"|"+keeperProcess+"|"+guardProcess) // only the kernel is left
 	resumeBeta()
 	hosttest.Eventually(t, "it is recovered on beta", func() bool { return f.heard.first("beta").Count > 0 })

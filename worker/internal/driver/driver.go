@@ -48,6 +48,8 @@ type Owner interface {
 	Tmpfs(r records.Record, o engine.Options) ([]tmpfs.Opened, error)
 	// NetNS returns the network namespace of its connections, "" for the host's.
 	NetNS(h *resources.Host, r records.Record) string
+	// Environment returns the variables that the tree was started with, as far as they are known outside its memory.
+	Environment(r records.Record) ([]string, error)
 	// Remove kills the tree, and removes what Attach or Prepare have made.
 	Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error
 }

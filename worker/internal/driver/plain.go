@@ -39,6 +39,9 @@ func (Plain) Tmpfs(r records.Record, _ engine.Options) ([]tmpfs.Opened, error) {
 	return tmpfs.Own(r.Pid, r.Pids())
 }
 
+// Environment implements Owner.
+func (Plain) Environment(records.Record) ([]string, error) { return nil, nil }
+
 // NetNS implements Owner.
 func (Plain) NetNS(h *resources.Host, r records.Record) string { return h.Address(r.Spec).NetNS() }
 

@@ -19,10 +19,11 @@ import (
 
 // config is what drover reads of a bundle's config.json (the OCI runtime specification).
 type config struct {
-	Root   struct{ Path string }
-	Mounts []configMount
-	Hooks  map[string][]json.RawMessage
-	Linux  struct {
+	Root    struct{ Path string }
+	Process struct{ Env []string }
+	Mounts  []configMount
+	Hooks   map[string][]json.RawMessage
+	Linux   struct {
 		Sysctl      map[string]string
 		MaskedPaths []string
 		Namespaces  []struct{ Type, Path string }
@@ -50,6 +51,12 @@ func (c Container) config() (cfg config, err error) {
 		return cfg, errs.New(errs.Failed, "read the bundle of container %.12s: %w", c.ID, err)
 	}
 	return cfg, nil
+}
+
+// Environment returns the variables that the container was started with.
+func (c Container) Environment() ([]string, error) {
+	cfg, err := c.config()
+	return cfg.Process.Env, err
 }
 
 // namespace reports whether the container has another namespace of that kind than its host, and which one it has

@@ -1,0 +1,110 @@
+package api
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/internal/rpc"
+	"drover/internal/workload"
+)
+
+// Execer runs a command, or copies files, beside a workload's tree. The results of this package's and the coordinator's
+// NewClient are Execers; use ExecerOf.
+type Execer interface {
+	// Exec starts the command, and returns the stream that carries its input, output and exit code (internal/execwire).
+	// Closing the stream ends the command; ctx limits only the start.
+	Exec(ctx context.Context, name string, req ExecRequest) (io.ReadWriteCloser, error)
+}
+
+// ExecRequest has either a Command or a Copy.
+type ExecRequest struct {
+	Command  []string  `json:"command,omitempty"`
+	Copy     *Copy     `json:"copy,omitempty"`
+	User     string    `json:"user,omitempty"` // USER[:GROUP]; "" is that of the tree's root
+	Env      []string  `json:"env,omitempty"`  // KEY=value, added to the tree's
+	Dir      string    `json:"dir,omitempty"`  // "" is that of the tree's root
+	Terminal *Terminal `json:"terminal,omitempty"`
+	By       string    `json:"by,omitempty"` // who asks; the leader sets it
+}
+
+// Terminal is the size that a command's terminal has at first.
+type Terminal struct {
+	Rows    uint16 `json:"rows"`
+	Columns uint16 `json:"columns"`
+}
+
+// Copy makes a tar stream of Path on the standard output, or with In unpacks the standard input there.
+type Copy struct {
+	Path   string `json:"path"` // absolute, in the tree's root
+	In     bool   `json:"in,omitempty"`
+	Top    string `json:"top,omitempty"`    // with In: the first part of all names; "" for any names
+	Owners bool   `json:"owners,omitempty"` // with In: keep the files' owners
+	Follow bool   `json:"follow,omitempty"` // without In: follow Path if it is a symbolic link
+}
+
+// maxPath is the kernel's limit on a path, in bytes.
+const maxPath = 4095
+
+// Validate returns the first problem in a request. It never quotes an argument or a value, which may be secret.
+func (r ExecRequest) Validate() error {
+	hasNUL := func(s string) bool { return strings.Contains(s, "\x00") }
+	switch {
+	case r.Copy == nil && (len(r.Command) == 0 || r.Command[0] == ""):
+		return errs.New(errs.Invalid, "the command is missing")
+	case r.Copy != nil && (len(r.Command) > 0 || r.Terminal != nil || r.Dir != ""):
+		return errs.New(errs.Invalid, "a copy takes no command, terminal or working directory")
+	case r.Copy != nil && (!path.IsAbs(r.Copy.Path) || len(r.Copy.Path) > maxPath || hasNUL(r.Copy.Path)):
+		return errs.New(errs.Invalid, "%.100q is no absolute path", r.Copy.Path)
+	case r.Dir != "" && !path.IsAbs(r.Dir):
+		return errs.New(errs.Invalid, "working directory %.100q is not absolute", r.Dir)
+	case slices.ContainsFunc(slices.Concat(r.Command, r.Env, []string{r.User, r.Dir}), hasNUL):
+		return errs.New(errs.Invalid, "an argument or a variable has a NUL byte")
+	case slices.ContainsFunc(r.Env, func(v string) bool { return strings.Index(v, "=") < 1 }):
+		return errs.New(errs.Invalid, "a variable is not of the form KEY=value")
+	}
+	return nil
+}
+
+// Program returns the program of a command, for others to read. It leaves out what may be secret if a whole command
+// line, or a variable, was given in the program's place.
+func (r ExecRequest) Program() string {
+	if len(r.Command) == 0 {
+		return ""
+	}
+	name := r.Command[0]
+	if i := strings.IndexFunc(name, func(c rune) bool { return c <= ' ' || c == '=' }); i >= 0 {
+		name = name[:i]
+	}
+	return strings.ToValidUTF8(name[:min(len(name), 255)], "")
+}
+
+// ExecerOf returns v as an Execer. If it is none, Exec fails with errs.Unavailable.
+func ExecerOf(v any) Execer {
+	if e, ok := v.(Execer); ok {
+		return e
+	}
+	return client{&http.Client{Transport: rpc.Refusing{Err: errs.New(errs.Unavailable, "commands cannot be run in workloads from here")}}}
+}
+
+func (c client) Exec(ctx context.Context, name string, req ExecRequest) (io.ReadWriteCloser, error) {
+	return rpc.Upgrade(ctx, c.http, ofWorkload(name, "exec"), req)
+}
+
+// HandleExec serves e at a pattern with a workload's {name}.
+func HandleExec(mux *http.ServeMux, pattern string, e Execer) {
+	rpc.HandleUpgrade(mux, pattern, func(r *http.Request, req ExecRequest) (io.ReadWriteCloser, error) {
+		name := r.PathValue("name")
+		if err := workload.ValidName("workload", name); err != nil {
+			return nil, err
+		}
+		if err := req.Validate(); err != nil {
+			return nil, err
+		}
+		return e.Exec(r.Context(), name, req)
+	})
+}

@@ -1,0 +1,65 @@
+package execs
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"drover/internal/errs"
+	"drover/internal/proc"
+	"drover/internal/wait"
+	"drover/worker/internal/network"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// patience is how long a dump waits for a command that is connected to the tree.
+const patience = 5 * time.Second
+
+// Disconnect sees to it that no command has a connection to a unix socket of the workload's tree, which CRIU could not
+// dump. It waits for such commands, and then ends them.
+func (s *Set) Disconnect(ctx context.Context, name string) error {
+	connected := func() []*session {
+		return slices.DeleteFunc(s.of(name), func(one *session) bool { return !one.connected() })
+	}
+	for began := time.Now(); len(connected()) > 0; {
+		if time.Since(began) > patience {
+			return endAll(ctx, connected(), errs.New(errs.Conflict,
+				"the command was ended: its connection to a unix socket of %s prevented a restore point or a checkpoint", name).
+				WithNext("connect over TCP instead, for example to 127.0.0.1"))
+		}
+		if !wait.Sleep(ctx, 100*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// connected reports whether the command has the other end of a unix socket of the tree.
+func (s *session) connected() bool {
+	own := socketsOf(s.groups.command())
+	if len(own) == 0 {
+		return false
+	}
+	var all []*netlink.UnixDiagInfoResp
+	_ = network.Within(proc.Path(s.tree.Pid, "ns/net"), func() (err error) { // after a failure the dump finds out
+		all, err = netlink.UnixSocketDiagInfo()
+		return err
+	})
+	trees := socketsOf(cgroup.Group(s.tree.Cgroup))
+	return slices.ContainsFunc(all, func(u *netlink.UnixDiagInfoResp) bool {
+		return u.Peer != nil && trees[uint64(u.DiagMsg.INode)] && own[uint64(*u.Peer)]
+	})
+}
+
+// socketsOf returns the inodes of the sockets that a cgroup's processes have.
+func socketsOf(g cgroup.Group) map[uint64]bool {
+	all := map[uint64]bool{}
+	for d := range proc.Descriptors(proc.InCgroup(string(g))...) {
+		if inode, is := proc.SocketInode(d.Object()); is {
+			all[inode] = true
+		}
+	}
+	return all
+}
