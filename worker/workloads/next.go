@@ -35,7 +35,8 @@ func (h *Host) awaitNext(e *entry) {
 	h.tasks.Go(func() {
 		for w := (&waiter{h: h, e: e}); ; {
 			calls := e.awaits.Load()
-			for w.look(h.ctx) && wait.Sleep(h.ctx, w.pause()) { // managers send no event for a unit that they have unloaded
+			if w.look(h.ctx) && wait.Sleep(h.ctx, w.pause()) { // managers send no event for a unit that they have unloaded
+				continue
 			}
 			if e.awaits.CompareAndSwap(calls, 0) {
 				return
@@ -200,7 +201,7 @@ func (h *Host) attachNext(ctx context.Context, e *entry, old records.Record) err
 	if r.Last = &last; last.Cause == workload.StoppedBy && last.By != "" && time.Since(last.At) < askEvery {
 		last.Cause, last.By = workload.Restarted, "" // podman's restart is a stop and a start
 	}
-	r.Place.Foreign, r.Place.Container = old.Place.Foreign, old.Place.Container
+	r.Place.Foreign = old.Place.Foreign
 	if err := drivers.For(r.Spec).Again(ctx, h.here, &r, &u); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 func (h *Host) Pin(ctx context.Context, name string) error {
 	e, unknown := h.known(name)
 	if unknown != nil || h.record(e).Service.Name == "" {
-		return nil //nolint:nilerr // nothing of it starts here
+		return nil // nothing of it starts here
 	}
 	done, err := e.take(ctx)
 	if err != nil {

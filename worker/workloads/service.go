@@ -7,6 +7,8 @@ import (
 	"drover/internal/migration"
 	"drover/internal/wait"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/driver/supervisor"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
@@ -203,13 +205,14 @@ func notRunning(ctx context.Context, r records.Record) error {
 // claimUnit disarms the unit of a tree that an earlier release has restored without it. The caller holds e's turn.
 func (h *Host) claimUnit(ctx context.Context, e *entry) error {
 	r := h.record(e)
-	if r.Service.Name != "" || r.Spec.Find.Unit == "" || r.State != workload.Running && r.State != workload.Stopped {
+	if r.Service.Name != "" || r.State != workload.Running && r.State != workload.Stopped {
 		return nil
 	}
-	r.Service.Service = supervisor.Systemd(r.Spec.Find.Unit)
-	if offer, err := r.Service.Offer(ctx); err != nil || offer.Cgroup == "" || offer.Runs {
+	as := r
+	if err := drivers.For(r.Spec).ExpectService(ctx, h.here, &as, workerapi.Inventory{}); err != nil {
 		return err
 	}
+	r.Service.Service = as.Service.Service
 	return h.disarm(ctx, &r, false)
 }
 

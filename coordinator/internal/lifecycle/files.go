@@ -35,7 +35,7 @@ func (l *Lifecycle) byItsFiles(req api.RunRequest) (string, error) {
 	case there && req.Host == "":
 		return left.Host, nil
 	case there:
-		return "", left.Elsewhere(req.Host).WithNext("start it with --host %s, and move it with drover migrate; or add --fresh", left.Host)
+		return "", left.Elsewhere(req.Host).WithNext("start it with --host %s, then drover migrate %s --to %s; or add --fresh", left.Host, name, req.Host)
 	case req.Host == "":
 		req.Host = "another host"
 	}

@@ -304,7 +304,7 @@ func TestAContainerIsFollowedThroughRestartsAndReboots(t *testing.T) {
 	on(t, s.alpha, "kill -KILL "+strconv.Itoa(w.Status.Pid))
 	s.awaitNext(t, w, workload.Crashed)
 	s.move(t, "db", "beta")
-	awaitPolicy(t, s.beta, "always")
+	awaitPolicy(t, s.beta, "{always 0}")
 
 	w = s.workload(t, "db")
 	s.do(t, "restart", "db")

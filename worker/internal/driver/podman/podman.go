@@ -74,7 +74,7 @@ func (Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record, 
 
 // Again implements Owner. A unit makes a new container at each start, and a user may make one of the same name.
 func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
-	was, name := *r.Place.Container, r.Service.Name
+	was, name := *h.Store.Get(r.Spec.Name).Place.Container, r.Service.Name
 	if was.Unit.Name != "" {
 		name = cmp.Or(supervisor.ContainerIn(filepath.Join(h.Mount, was.Unit.Cgroup)), name)
 	}
