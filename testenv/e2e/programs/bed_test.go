@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -54,7 +55,7 @@ func newStage(t *testing.T, programs ...string) *stage {
 // newStageOf is newStage with other workers, of which alpha and beta are the first, or with a program that starts them.
 func newStageOf(t *testing.T, o cluster.Options, programs ...string) *stage {
 	t.Helper()
-	o.Drover, o.Coordinators = program(t, "drover"), []string{"ceres"}
+	o.Drover, o.Coordinators = cmp.Or(o.Drover, program(t, "drover")), []string{"ceres"}
 	if o.Workers == nil {
 		o.Workers = []string{"alpha", "beta"}
 	}

@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"drover/internal/workload"
 	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
+	"drover/testenv/release"
 )
 
 // ownPids gives each boot of each host a range of pids that no other has had, because an adopted tree needs its pids free
@@ -30,9 +32,12 @@ END
 systemctl -q enable --now own-pids`
 
 // serviceStage is a stage whose three workers have systemd, and have each run the script.
-func serviceStage(t *testing.T, script string) *stage {
+func serviceStage(t *testing.T, script string) *stage { return serviceStageOf(t, "", script) }
+
+// serviceStageOf is serviceStage with another build of drover.
+func serviceStageOf(t *testing.T, drover, script string) *stage {
 	t.Helper()
-	s := newStageOf(t, cluster.Options{Systemd: true, Workers: []string{"alpha", "beta", "gamma"}})
+	s := newStageOf(t, cluster.Options{Drover: drover, Systemd: true, Workers: []string{"alpha", "beta", "gamma"}})
 	for i, m := range s.Workers {
 		if err := os.WriteFile(m.Path("/var/lib/own-pids"), []byte(strconv.Itoa(i*10000)), 0o644); err != nil {
 			t.Fatal(err)
@@ -317,4 +322,43 @@ func TestAContainerIsFollowedThroughRestartsAndReboots(t *testing.T) {
 	s.awaitNext(t, w, workload.StoppedBy)
 	s.move(t, "db", "alpha")
 	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "1" })
+}
+
+func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
+	old, err := release.Build(t.Context(), release.Commits[len(release.Commits)-1], release.Drover)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := serviceStageOf(t, old, shopUnit+"\nprintf '[Service]\\nExecStart=sleep 100000\\n' > /etc/systemd/system/idle.service; systemctl daemon-reload")
+	s.adoptShop(t)
+	on(t, s.alpha, "systemctl start idle")
+	s.do(t, "adopt", "idle", "--unit", "idle", "--host", "alpha")
+	s.do(t, "protect", "idle", "--every", "1h", "--to", "beta")
+	s.do(t, "stop", "idle")
+	s.do(t, "recover", "idle") // beta's systemd knows nothing of it
+	s.do(t, "run", "job", "--host", "alpha", "--", "sh", "-c", "echo ran; sleep 1; exit 3")
+	on(t, s.alpha, "systemctl stop shop")
+	s.awaitState(t, "shop", workload.Exited)
+	s.awaitState(t, "job", workload.Exited)
+	on(t, s.alpha, "ip addr replace "+shopAddress+"/24 dev eth0; systemctl start shop")
+
+	for _, m := range slices.Concat(s.Workers, s.Coordinators) {
+		if err := errors.Join(m.Install(program(t, "drover"), on(t, m, "command -v drover")), m.Restart(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	hosttest.Eventually(t, "the cluster is back", func() bool { return s.ask(t, "workloads").code == 0 })
+	s.awaitState(t, "shop", workload.Running)
+	s.move(t, "shop", "gamma")
+	if got := s.redis(t, "get", "orders"); got != "1" {
+		t.Errorf("it has %q", got)
+	}
+	on(t, s.beta, "! systemctl start idle")
+	if end := s.awaitEnd(t, "job", workload.Crashed).Status.End; end.Detail != "exit code 3" {
+		t.Errorf("it %s", end)
+	}
+	s.do(t, "start", "job")
+	if said := s.do(t, "logs", "job"); said != "ran\nran\n" {
+		t.Errorf("its output is %q", said)
+	}
 }
