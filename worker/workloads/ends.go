@@ -97,7 +97,7 @@ func serviceEnd(r records.Record, now supervisor.Now, own workload.End) workload
 	switch {
 	case now.Failure == "watchdog", now.Failure == "oom-kill":
 		own.Cause, own.Detail = workload.Crashed, now.Failure
-	case now.Ordered && coming, coming && !now.Automatic && (asked || own.Cause == workload.Finished) && !now.Restarts(exit):
+	case now.Ordered && coming, coming && !now.Automatic && (asked || own.Cause == workload.Finished) && (now.Up || !now.Restarts(exit)):
 		own = workload.End{Cause: workload.Restarted, At: own.At}
 	case now.Ordered, asked && now.Failure == "" && !coming:
 		own = workload.End{Cause: workload.StoppedBy, At: own.At, By: r.Service.Manager}

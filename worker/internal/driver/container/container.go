@@ -77,6 +77,7 @@ type Container struct {
 	IDFile  string `json:"-"` // where its unit reads which container to stop
 
 	Restart       string    `json:"-"` // its policy: "always", "on-failure" or "no"
+	Restarts      int       `json:"-"` // by that policy, since somebody last started it
 	StoppedByUser bool      `json:"-"`
 	Finished      time.Time `json:"-"` // when its last tree ended
 

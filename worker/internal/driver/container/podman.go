@@ -107,6 +107,7 @@ func inspect[T any](ctx context.Context, kind, name string) (T, error) {
 type podmanContainer struct {
 	ID, Name, Image, Pod, StaticDir, OCIRuntime, ProcessLabel, AppArmorProfile string
 
+	RestartCount int
 	Dependencies []string
 	State        struct {
 		Running, Paused, StoppedByUser bool
@@ -144,7 +145,8 @@ func (i podmanContainer) container() Container {
 	c := Container{
 		ID: i.ID, Image: i.Image, Runtime: i.OCIRuntime, Bundle: i.StaticDir, Layer: i.GraphDriver.Data.UpperDir,
 		Shm: filepath.Join(i.StaticDir, "shm"), IDFile: i.HostConfig.ContainerIDFile,
-		Restart: strings.Replace(i.HostConfig.RestartPolicy.Name, "unless-stopped", "always", 1), StoppedByUser: i.State.StoppedByUser, Finished: i.State.FinishedAt,
+		Restart:  strings.Replace(i.HostConfig.RestartPolicy.Name, "unless-stopped", "always", 1),
+		Restarts: i.RestartCount, StoppedByUser: i.State.StoppedByUser, Finished: i.State.FinishedAt,
 	}
 	if i.State.Running || i.State.Paused {
 		c.Pid, c.Monitor = i.State.Pid, i.State.ConmonPid

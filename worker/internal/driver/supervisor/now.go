@@ -90,7 +90,7 @@ func containerNow(ctx context.Context, s Service) (Now, error) {
 	}
 	return Now{
 		State: State{Restart: c.Restart}, Up: c.Pid != 0, Main: c.Pid, Ordered: c.StoppedByUser, Boots: c.Restart == "always",
-		Settling: c.Pid == 0 && time.Since(c.Finished) < restartsWithin,
+		Automatic: c.Restarts > 0, Settling: c.Pid == 0 && time.Since(c.Finished) < restartsWithin,
 	}, err
 }
 
