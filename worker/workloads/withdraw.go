@@ -24,7 +24,7 @@ func (h *Host) Withdraw(ctx context.Context, name string, epoch migration.Epoch)
 	r := h.record(e)
 	switch {
 	case r.Epoch > epoch, r.Epoch == epoch && r.State != records.Gone:
-	case r.Epoch+1 == epoch && (r.State == workload.Running || r.State == workload.Stopped): // its supervisor was quicker
+	case r.Epoch+1 == epoch && r.Last != nil && (r.State == workload.Running || r.State == workload.Stopped): // its supervisor was quicker
 		r.Epoch = epoch
 		if err := h.store.Put(r); err != nil {
 			return workload.Status{}, err
