@@ -11,12 +11,15 @@ import (
 )
 
 // hostNames wraps a coordinator to accept other spellings of a host's name. Only such a spelling costs an extra call.
-type hostNames struct{ api.Coordinator }
+type hostNames struct {
+	api.Coordinator
+	api.Services // which embedding the coordinator would hide; the Client spells their hosts
+}
 
 // HostName returns the name of the one host that text spells, such as beta for Beta, beta.lan or beta:7202. If there is
 // none, it returns text.
 func (c *Client) HostName(ctx context.Context, text string) string {
-	return hostNames{c.Coordinator}.host(ctx, text)
+	return hostNames{Coordinator: c.Coordinator}.host(ctx, text)
 }
 
 // host returns the name of the one host that text matches, or else text.

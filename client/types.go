@@ -34,6 +34,16 @@ type (
 	WorkloadState = workload.State
 	// Status is a host's report on a workload.
 	Status = workload.Status
+	// End says how a workload's tree has ended.
+	End = workload.End
+	// EndCause is why it has, such as "crashed".
+	EndCause = workload.Cause
+	// RestartPolicy is "", "on-failure" or "always".
+	RestartPolicy = workload.Restart
+	// Resolved is what a workload's first host has looked up for it.
+	Resolved = workload.Resolved
+	// Image holds the defaults of an OCI image.
+	Image = workload.Image
 	// Volume is a directory of a workload's data.
 	Volume = workload.Volume
 	// Limits bounds a workload's resources.
