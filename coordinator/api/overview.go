@@ -107,6 +107,10 @@ type WorkloadRow struct {
 	PointPause time.Duration   `json:"point_pause_ns,omitempty"`
 	Recovered  time.Time       `json:"recovered,omitzero"` // when it was last brought back from a point
 	Reasons    []reason.Reason `json:"reasons,omitempty"`
+	// End and Last are those of its Status.
+	End      *workload.End `json:"end,omitempty" since:"4"`
+	Last     *workload.End `json:"last,omitempty" since:"4"`
+	Restarts int           `json:"restarts,omitempty" since:"4"`
 }
 
 // MoveRow summarises a Migration.

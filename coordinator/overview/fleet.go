@@ -151,7 +151,7 @@ func (f *Fleet) addWorkloads(s Source) {
 func workloadRow(w *api.Workload) api.WorkloadRow {
 	row := api.WorkloadRow{
 		Name: w.Name, Host: w.Owner, State: w.Status.State, Memory: w.Status.RSS, Migration: w.Migration,
-		Reasons: w.Reasons,
+		Reasons: w.Reasons, End: w.Status.End, Last: w.Status.Last, Restarts: w.Restarts,
 	}
 	if w.Protection != nil {
 		row.Every = w.Protection.Every

@@ -53,7 +53,7 @@ func (e *End) String() string {
 		text = "ended"
 	}
 	if e.By != "" {
-		text += " by " + e.By
+		text += " by " + e.who()
 	}
 	if e.Detail != "" {
 		text += " (" + e.Detail + ")"

@@ -82,3 +82,15 @@ func TestTheManualNamesEveryMetricAndAlert(t *testing.T) {
 		}
 	}
 }
+
+func TestACrashIsAProblemWithACause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := New(viewstest.Only(viewstest.New(4, "").WithCrashes()).Snapshot, slog.Default())
+		expect(t, e, `problem{code="workload-crashed",kind="workload",name="redis-11",severity="error"`,
+			`problem{code="workload-restarted",kind="workload",name="nginx-12",severity="warning"`,
+			`workload_ended{workload="redis-11",cause="crashed",restarting="false"} 1`,
+			`workload_ended{workload="nginx-12",cause="crashed",restarting="true"} 1`, `!workload_ended{workload="billing-13"`,
+			`workload_last_end_timestamp_seconds{workload="billing-13",cause="crashed"}`,
+			`workload_restarts_total{workload="billing-13"} 3`, `!workload_restarts_total{workload="redis-11"`)
+	})
+}

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -41,6 +42,7 @@ func writeHealth(w *writer, h api.Health) {
 func writeFleet(w *writer, s views.Snapshot) {
 	writeHosts(w, s.Hosts)
 	writeWorkloads(w, s.Overview)
+	writeEnds(w, s.Workloads)
 	writeMoves(w, s.Overview)
 	writePlans(w, s.Plans)
 	writeDrills(w, s)
@@ -81,6 +83,26 @@ func writeWorkloads(w *writer, o api.Overview) {
 		func(r row) float64 { return timestamp(r.Point) })
 	t.gauge("point_pause_seconds", "How long it was paused for that point.",
 		func(r row) float64 { return r.PointPause.Seconds() })
+}
+
+// writeEnds writes how trees have ended. A workload whose first tree still runs has no sample.
+func writeEnds(w *writer, workloads []api.WorkloadRow) {
+	type row = api.WorkloadRow
+	t := table[row]{w, workloads, func(r row) []string { return []string{"workload", r.Name} }}
+	put := w.counter("workload_restarts_total", "How often a new tree has followed an ended one.")
+	for _, r := range t.where(func(r row) bool { return r.Restarts > 0 }).rows {
+		put(float64(r.Restarts), t.labels(r)...)
+	}
+	put = w.gauge("workload_ended", "1 for each workload whose tree has ended, with the cause and whether another follows.")
+	for _, r := range t.where(func(r row) bool { return r.End != nil }).rows {
+		put(1, "workload", r.Name, "cause", string(r.End.Cause), "restarting", strconv.FormatBool(r.End.Restarting))
+	}
+	put = w.gauge("workload_last_end_timestamp_seconds", "When the last of its trees ended, with the cause.")
+	for _, r := range workloads {
+		if end := cmp.Or(r.End, r.Last); end != nil {
+			put(timestamp(end.At), "workload", r.Name, "cause", string(end.Cause))
+		}
+	}
 }
 
 func writeMoves(w *writer, o api.Overview) {

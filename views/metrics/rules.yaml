@@ -21,6 +21,14 @@ groups:
         annotations:
           summary: "{{ $labels.kind }} {{ $labels.name }}: {{ $labels.code }}"
           runbook: "drover explain {{ $labels.kind }}/{{ $labels.name }}"
+      # After a single crash this problem ends before DroverWarning fires.
+      - alert: DroverWorkloadRestarted
+        expr: drover_problem{code="workload-restarted", muted="false"}
+        keep_firing_for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.name }} has crashed, and is or was started again."
+          runbook: "drover show {{ $labels.name }}"
 
       - alert: DroverUnreachable
         expr: drover_up == 0

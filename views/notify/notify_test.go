@@ -182,3 +182,13 @@ func TestACommandGetsTextAsText(t *testing.T) {
 		t.Errorf("got %q, %v", &out, err)
 	}
 }
+
+func TestACrashIsAnEvent(t *testing.T) {
+	var d detector
+	f := viewstest.New(4, "")
+	s, _ := viewstest.Only(f).Snapshot(t.Context())
+	d.next(s, time.Now())
+	s, _ = viewstest.Only(f.WithCrashes()).Snapshot(t.Context())
+	expect(t, d.next(s, time.Now()), "problem.raised redis-11", "problem.raised nginx-12")
+	expect(t, d.next(s, time.Now()))
+}

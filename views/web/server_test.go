@@ -177,3 +177,12 @@ func TestAMigrationUnderWayIsDrawnUpToNow(t *testing.T) {
 		t.Errorf("rounds %+v", rounds)
 	}
 }
+
+func TestTheListOfWorkloadsSaysHowTreesHaveEnded(t *testing.T) {
+	_, page := ask(newServer(t, viewstest.New(4, "").WithCrashes(), false), "GET", "workloads")
+	for _, want := range []string{`<span class="state bad">crashed</span>`, "crashed, signal SEGV", `<span class="state warn">restarting</span>`} {
+		if strings.Count(page, want) == 0 {
+			t.Errorf("the page lacks %s", want)
+		}
+	}
+}

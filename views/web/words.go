@@ -105,7 +105,7 @@ func tone(state any) string {
 		return "ok"
 	case "error", "silent", "lost", "failed", "rolled back", "aborted", "reclaimed":
 		return "bad"
-	case "warning", "cordoned", "paused", "skipped", "interrupted", "moved-back", "frozen", "staged", "held", "committed":
+	case "warning", "cordoned", "paused", "skipped", "interrupted", "moved-back", "frozen", "staged", "held", "committed", "restarting":
 		return "warn"
 	case "exited", "stopped", "fenced", "waiting", "scheduled", "cancelled", "muted":
 		return "idle"

@@ -65,7 +65,7 @@ func (p prometheus) await(query string) {
 func TestPrometheusEvaluatesEveryQuery(t *testing.T) {
 	t.Parallel()
 	h := deskHost(t, hosttest.Bed(t))
-	fleet, ended := viewstest.Only(viewstest.New(4, diskFull)), 0
+	fleet, ended := viewstest.Only(viewstest.New(4, diskFull).WithCrashes()), 0
 	exporter := metrics.New(func(ctx context.Context) (views.Snapshot, error) {
 		s, err := fleet.Snapshot(ctx)
 		if ended++; err == nil { // a move ends between any two scrapes

@@ -21,6 +21,7 @@ tests:
       - {series: drover_up, values: 0x20}
       - {series: 'drover_problem{severity="error", muted="false", code="host-silent", kind="host", name="beta"}', values: 1x20}
       - {series: 'drover_problem{severity="warning", muted="false"}', values: 1x20}
+      - {series: 'drover_problem{severity="warning", muted="false", code="workload-restarted"}', values: _x9 1x4}
       - {series: drover_cluster_term, values: 1+1x20}
       - {series: 'drover_migrations_ended_total{result="rolled_back"}', values: 0+1x20}
       - {series: drover_migrations_over_budget_total, values: 0+1x20}
@@ -31,6 +32,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="DroverError"}', value: 1}
           - {labels: '{alertname="DroverWarning"}', value: 1}
+          - {labels: '{alertname="DroverWorkloadRestarted"}', value: 1}
           - {labels: '{alertname="DroverUnreachable"}', value: 1}
           - {labels: '{alertname="DroverLeaderUnstable"}', value: 1}
           - {labels: '{alertname="DroverMigrationsRolledBack"}', value: 1}
