@@ -198,6 +198,7 @@ func TestTheCommandThatStartsALostWorkloadAnewHasAllOfItsSpec(t *testing.T) {
 		{
 			Kind: workload.Run, Env: []string{"A=b"}, Dir: "/data", User: "7:7", UserName: "lp", Rootfs: "/srv/root", Tmp: workload.Own, Volumes: volumes,
 			Address: "10.0.0.50/24", Gateway: "10.0.0.1", Link: "eth1", Limits: workload.Limits{Memory: 1<<30 + 4096, CPU: 1.5, Pids: 99, CPUWeight: 7},
+			Restart: workload.OnFailure, Resolved: &workload.Resolved{Groups: []int{7}},
 		},
 		{Kind: workload.Adopt, Find: workload.Find{Unit: "postgresql@17-main.service"}, Volumes: volumes, Address: "10.0.0.50/24"},
 		{Kind: workload.Adopt, Find: workload.Find{Container: "podman:web"}, FindVolumes: true},

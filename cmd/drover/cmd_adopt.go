@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -17,11 +16,13 @@ import (
 var pageAdopt = page{
 	use:   "adopt NAME",
 	short: "manage a running process tree as a workload",
-	long: `Registers a running process tree as the workload NAME. The tree stays in its namespaces and is placed in its own cgroup, so that it can be frozen as a whole.
+	long: `Registers a running process tree as the workload NAME. The tree stays in its namespaces and is placed in its own cgroup, so that it can be frozen as a whole. drover doctor checks a tree before that, and drover release reverses it.
+
+Repeating the command changes nothing, also after a move. With other volumes or flags it changes the adoption in place.
 
 Select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by docker, supervisord, runit or s6, which would start a second copy after a move.
 
-A systemd unit stays under systemd. After a move the target's systemd manages it under the same name, so install the unit there. On the source the unit cannot be started until the workload returns or is removed. See docs/services.md.
+A systemd unit stays under systemd, and drover follows it through restarts and reboots. After a move the target's systemd manages it under the same name, so install the unit there. On the source the unit cannot be started until the workload returns, or until drover rearm. See docs/services.md.
 
 A rootful podman container moves with its image, writable layer and named volumes, and keeps its ID and name. See docs/containers.md.
 
@@ -36,30 +37,17 @@ drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages
 }
 
 func (a *app) cmdAdopt() *cobra.Command {
-	spec := workload.Spec{Kind: workload.Adopt}
-	var host, group string
-	var dirs []string
-	var noFind bool
+	var spec workload.Spec
+	var tree treeFlags
+	var group string
 	var labelled labels.Set
 	cmd := a.command(pageAdopt, nil)
 	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
-		spec.Name = args[0]
-		spec.Volumes, spec.FindVolumes = nil, !noFind
-		for _, text := range dirs {
-			dir, shared := strings.CutSuffix(text, ":shared")
-			dir = withoutSlash(dir)
-			spec.Volumes = append(spec.Volumes, workload.Volume{Host: dir, Inside: dir, Shared: shared})
-		}
-		if err := spec.Validate(); err != nil {
-			return err
-		}
-		if host == "" {
-			host, err = thisHost()
-		}
+		spec, err = tree.spec(args[0])
 		return err
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, _ string) error {
-		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Group: group, Labels: labelled})
+		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: tree.host, Group: group, Labels: labelled})
 		if errs.KindOf(err) == errs.NotFound && errs.NextOf(err) == "drover hosts" && !cmd.Flags().Changed("host") {
 			return errs.New(errs.NotFound, "%w", err).WithNext("add --host, with the host that runs the tree")
 		}
@@ -72,17 +60,8 @@ func (a *app) cmdAdopt() *cobra.Command {
 		return a.Show(render.Workload(w))
 	})
 	addLabels(cmd, &labelled)
-	flags := cmd.Flags()
-	flags.StringVar(&group, "group", "", groupUsage)
-	flags.StringVar(&host, "host", "", "host that runs the tree (default: this machine)")
-	flags.IntVar(&spec.Find.Pid, "pid", 0, "pid of the tree's root process, as seen on the host")
-	flags.StringVar(&spec.Find.Cgroup, "cgroup", "", "cgroup v2 path below the mount point; its topmost process is the root")
-	flags.StringVar(&spec.Find.Unit, "unit", "", "systemd unit, such as postgresql@17-main.service; its main process is the root")
-	flags.StringVar(&spec.Find.Container, "container", "", "running container, as podman:NAME or podman:ID")
-	flags.StringArrayVar(&dirs, "volume", nil, "host directory that the tree writes to, as DIRECTORY[:shared]; moves with the tree unless shared (repeatable)")
-	flags.BoolVar(&noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
-	flags.StringVar(&spec.Address, "address", "", "host address that moves with the tree, such as 10.0.0.51/24")
-	flags.StringVar(&spec.Link, "link", "", "host interface for --address (default: the one that has the address)")
+	tree.add(cmd.Flags())
+	cmd.Flags().StringVar(&group, "group", "", groupUsage)
 	return cmd
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"drover/client"
+	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -15,11 +17,30 @@ import (
 )
 
 var pageApply = page{
-	use:   "apply PLAN.yaml",
-	short: "run a plan of migrations from a file",
-	long: `Submits a plan: an ordered list of migrations, with limits and a rule for failures. The plan survives a change of leader. Use drover plan to pause, resume or cancel it. "-" reads the plan from standard input.
+	use:   "apply FILE",
+	short: "create and update workloads from a file, or run a plan of migrations",
+	long: `Reads a YAML file, or standard input for "-". It holds either definitions of workloads or a plan of migrations. Unknown keys and invalid values are reported with their line before anything is changed. Write durations as 300ms or 5m, and sizes as 100MB.
 
-The file is YAML. Unknown keys and invalid values are reported with their line before anything is submitted. Write durations as 300ms or 5m, and sizes as 100MB.
+Definitions use the flags of drover run, adopt and protect as keys. drover show --yaml writes them, and docs/definitions.md lists the keys.
+
+    groups:
+      - {name: front, apart: host, moving: 1}
+    workloads:
+      - name: cache
+        command: [redis-server, --dir, /data]
+        volumes: [/srv/cache:/data]
+        restart: on-failure
+        env_file: cache.env     # relative to this file
+        labels: {tier: front}
+        group: front
+        protect: {every: 1m}
+      - name: db
+        unit: postgresql@17-main.service
+        host: alpha             # where it is adopted; a move does not count as a difference
+
+Missing workloads are created, and those that differ are updated as by drover update, in the file's order. No workload is moved or removed, and none that has ended is started. ctrl-C stops at the current workload; repeat the command to continue.
+
+A plan is an ordered list of migrations, with limits and a rule for failures. It survives a change of leader. Use drover plan to pause, resume or cancel it.
 
     name: friday
     migrations:               # started in this order, within the limits
@@ -39,24 +60,46 @@ The file is YAML. Unknown keys and invalid values are reported with their line b
 Options of a move: policy, downtime, strict, patience, throttle, max_rounds, tracker, compression, bandwidth, probation, deadline, freeze_deadline, final_state, source_final_state.
 
 The command follows the plan to its end, unless start_at or cron schedules it for later. ctrl-C stops watching; the plan continues.`,
-	example: `drover apply friday.yaml
+	example: `drover apply workloads.yaml --dry-run
+drover apply workloads.yaml
+drover apply friday.yaml
 drover apply - --detach < friday.yaml`,
 	exits: exits{
-		errs.Failed:   "a workload did not move, or watching was interrupted",
+		errs.Failed:   "a workload was not created, updated or moved, or the command was interrupted",
 		errs.NotFound: "there is no such file, workload or host",
-		errs.Conflict: "another plan with that name is in progress",
+		errs.Conflict: "another plan with that name is in progress, or no update can make a workload match",
+		errs.Refused:  "a workload cannot be protected as defined",
 	},
 }
 
 func (a *app) cmdApply() *cobra.Command {
 	var detach, late bool
 	var spec api.PlanSpec
+	var defines bool
+	var defined definition.File
+	var o definition.Options
 	cmd := a.command(pageApply, nil)
-	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
-		spec, err = a.readPlan(args[0])
-		return err
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		text, err := a.planText(args[0], "apply")
+		if err != nil {
+			return err
+		}
+		switch defines = definition.Is(text); {
+		case defines && (late || detach):
+			return badUse(cmd, "%s defines workloads: --late and --detach are for plans", args[0])
+		case defines:
+			defined, err = a.readDefinitions(args[0], text)
+		case o.DryRun || cmd.Flags().Changed("grace"):
+			return badUse(cmd, "%s defines no workloads: --dry-run and --grace are not for plans", args[0])
+		default:
+			spec, err = a.readPlan(args[0], text)
+		}
+		return cmp.Or(err, checkGrace(cmd, o.Grace))
 	}
-	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, file string) error {
+		if defines {
+			return a.applyDefinitions(ctx, c, file, defined, o)
+		}
 		if !late && spec.Cron == "" && !spec.StartAt.IsZero() && spec.StartAt.Before(time.Now()) {
 			if _, err := c.Plan(ctx, spec.Name); err != nil { // an already recorded plan is only shown
 				return errs.New(errs.Invalid, "plan %s was to start at %s, which has passed", spec.Name, render.Moment(spec.StartAt)).
@@ -73,6 +116,8 @@ func (a *app) cmdApply() *cobra.Command {
 		}
 		return a.followPlan(ctx, c, p.Spec.Name)
 	})
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "print how the workloads differ from their definitions, without changing anything")
+	addGrace(cmd, &o.Grace)
 	cmd.Flags().BoolVar(&late, "late", false, "start now if start_at has passed")
 	cmd.Flags().BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")
 	return cmd

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -35,7 +36,7 @@ func (a *app) cmdCheckpoint() *cobra.Command {
 	var final finalState
 	cmd := a.command(pageCheckpoint, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-		dir = withoutSlash(dir)
+		dir = definition.Directory(dir)
 		if err := imageDir(cmd, dir); err != nil {
 			return err
 		}

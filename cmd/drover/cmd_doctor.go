@@ -1,18 +1,24 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 
 var pageDoctor = page{
-	use:   "doctor WORKLOAD",
+	use:   "doctor [WORKLOAD]",
 	short: "check whether a workload can move to a host",
 	long: `Checks a workload and a target without changing anything. drover migrate runs the same checks first. Each finding has a grade:
 
@@ -21,45 +27,96 @@ var pageDoctor = page{
   WARNING       does not prevent the move, but read it first
   NO-GO         prevents the move; the finding says how to fix it
 
+With --unit, --container, --cgroup or --pid, it checks a running tree without adopting it. Give the flags that drover adopt would get. WORKLOAD is then optional, and is the name that it would have.
+
 The checks cover CRIU, both kernels, CPU features, pids, ports, addresses, memory and disk space, and resources that CRIU cannot dump, such as io_uring, userfaultfd and MPTCP.
 
 Data files that are open or mapped outside volumes must be identical on the target. Files that the workload writes must be in a volume. A volume must not be used by another workload or contain mounts. Comparing large files takes time: progress is printed every 30 seconds, and the hosts cache the results.`,
 	example: `drover doctor web --to beta
+drover doctor --unit postgresql@17-main.service --host alpha --to beta
 drover doctor web --to beta --json | jq '.findings[] | select(.verdict == "NO-GO")'`,
 	exits: exits{
-		errs.NotFound: "there is no such workload or host",
+		errs.NotFound: "there is no such workload, host or tree",
 		errs.Refused:  "at least one finding is NO-GO",
 	},
 }
 
 func (a *app) cmdDoctor() *cobra.Command {
 	var to string
+	var tree treeFlags
+	var spec workload.Spec // of a tree that is not adopted
 	cmd := a.command(pageDoctor, nil)
-	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-		if to == "" {
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
+		named := tree.given.Find != workload.Find{}
+		switch stray := slices.IndexFunc(treeFlagNames, cmd.Flags().Changed); {
+		case !named && len(args) == 0:
+			return badUse(cmd, "WORKLOAD is missing, or --unit, --container, --cgroup or --pid for a tree that is not adopted")
+		case !named && stray >= 0:
+			return badUse(cmd, "--%s is for a tree that is not adopted: give --unit, --container, --cgroup or --pid", treeFlagNames[stray])
+		case to == "":
 			return badUse(cmd, "--to is missing")
+		case named && len(args) == 0:
+			spec, err = tree.spec(nameFor(tree.given.Find))
+		case named:
+			spec, err = tree.spec(args[0])
 		}
-		return nil
+		return err
 	}
-	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
-		report, err := a.examine(ctx, c, name, to)
+	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
+		var report api.DoctorReport
+		var err error
+		if spec.Name == "" {
+			report, err = a.examine(ctx, c, args[0], to)
+		} else {
+			report, err = a.examineTree(ctx, c, api.ExamineRequest{Spec: spec, Host: tree.host, Target: to})
+		}
 		if err != nil {
 			return err
 		}
-		if err := a.Show(render.Doctor(report)); err != nil || report.Verdict != workerapi.NoGo {
+		if err := a.Show(render.Doctor(report)); err != nil {
 			return err
+		}
+		if report.Verdict != workerapi.NoGo {
+			if spec.Name != "" {
+				a.Say("nothing was changed; to adopt it: %s", render.StartLine(spec, report.Source))
+			}
+			return nil
 		}
 		return errs.New(errs.Refused, "%s cannot move from %s to %s", report.Workload, report.Source, report.Target).
 			WithNext("fix the NO-GO findings above and try again")
 	})
+	tree.add(cmd.Flags())
 	cmd.Flags().StringVar(&to, "to", "", "target host; required")
 	return cmd
 }
 
-// examine calls the doctor, and repeats the call while only unread files stand in the way of the move.
+var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+// nameFor returns a workload's name that resembles the tree's.
+func nameFor(f workload.Find) string {
+	_, container, _ := strings.Cut(f.Container, ":")
+	name := cmp.Or(strings.TrimSuffix(f.Unit, ".service"), container, f.Cgroup[strings.LastIndex(f.Cgroup, "/")+1:])
+	return cmp.Or(strings.Trim(fmt.Sprintf("%.63s", notInName.ReplaceAllString(strings.ToLower(name), "-")), "-"), "tree")
+}
+
+// examine calls the doctor for a workload.
 func (a *app) examine(ctx context.Context, c *cluster, name, to string) (api.DoctorReport, error) {
+	return a.untilRead(func() (api.DoctorReport, error) { return c.Doctor(ctx, name, to) })
+}
+
+// examineTree calls the doctor for a tree that is not adopted.
+func (a *app) examineTree(ctx context.Context, c *cluster, req api.ExamineRequest) (api.DoctorReport, error) {
+	report, err := a.untilRead(func() (api.DoctorReport, error) { return c.Examine(ctx, req) })
+	for i, f := range report.Findings {
+		report.Findings[i].Mend = req.Spec.BeforeAdoption(f.Mend)
+	}
+	return report, err
+}
+
+// untilRead repeats a call of the doctor while only unread files stand in the way of the move.
+func (a *app) untilRead(doctor func() (api.DoctorReport, error)) (api.DoctorReport, error) {
 	for {
-		report, err := c.Doctor(ctx, name, to)
+		report, err := doctor()
 		left := unread(report.Findings)
 		if err != nil || left == "" {
 			return report, err

@@ -17,9 +17,9 @@ import (
 var pageLogs = page{
 	use:   "logs WORKLOAD",
 	short: "print a workload's output",
-	long: `Prints a workload's standard output and standard error, including what it wrote on earlier hosts.
+	long: `Prints a workload's standard output and standard error, including what it wrote on earlier hosts and before restarts.
 
---follow prints new output until the workload ends or you press ctrl-C, and continues across moves without a gap. After a recovery it prints a notice and continues from the restore point.`,
+--follow prints new output until the workload ends or you press ctrl-C, and continues across moves and restarts without a gap. After a recovery it prints a notice and continues from the restore point.`,
 	example: `drover logs web -n 20
 drover logs web --since 10m
 drover logs web -f --stream stderr`,

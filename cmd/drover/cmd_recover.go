@@ -13,6 +13,7 @@ import (
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/workload"
 )
 
 var pageRecover = page{
@@ -22,7 +23,9 @@ var pageRecover = page{
 
 The old tree must be known to have ended. A rebooted host reports that itself, but a silent host may still be running. Power it off or isolate it permanently, then confirm that with --off and --reason. Both are recorded with your name. If the host is in fact running, two copies run until it reconnects and stops its tree. --off is refused for a host that answers.
 
---host recovers all protected workloads of a host in parallel and reports each result.
+--host recovers all protected workloads of a host in parallel and reports each result. Like -l, it skips and lists those that had finished, crashed or were stopped before; name such a workload to recover it.
+
+If a workload's host is back, drover start starts it from the files there instead, which are newer than any point.
 
 A site plan recovers groups in order. A group starts when all workloads of the previous one run and pass their probes. Workloads that already run are only probed.
 
@@ -145,7 +148,7 @@ type recovering struct {
 
 // recoverSeveral recovers all selected protected workloads, including those that were recovered before.
 func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, o api.RecoverOptions) error {
-	host, names, without, err := c.protectedOn(ctx, which)
+	host, names, left, err := c.protectedOn(ctx, which)
 	if err != nil {
 		return err
 	}
@@ -164,11 +167,8 @@ func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, 
 		})
 	}
 	work.Wait()
-	if err := a.Show(results); err != nil {
+	if err := a.showRecovery(results, len(results), left); err != nil {
 		return err
-	}
-	if len(without) > 0 {
-		a.Say("not protected, and so not recovered: %s", strings.Join(without, ", "))
 	}
 	if failed := results.Failed(); failed > 0 {
 		return errs.New(errs.Failed,
@@ -178,14 +178,44 @@ func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, 
 	return nil
 }
 
-// protectedOn returns the host's name, its workloads that can be or have been recovered, and its unprotected workloads.
-func (c *cluster) protectedOn(ctx context.Context, which recovering) (host string, names, without []string, err error) {
+// leftOut are the selected workloads that are not recovered.
+type leftOut struct {
+	unprotected []string
+	ended       []api.Workload
+}
+
+// showRecovery shows a view with so many rows, and then what was left out of it.
+func (a *app) showRecovery(v render.View, rows int, left leftOut) error {
+	if rows > 0 || len(left.ended) == 0 || a.json { // otherwise it would say that none is protected
+		if err := a.Show(v); err != nil {
+			return err
+		}
+	}
+	if len(left.unprotected) > 0 {
+		a.Say("not protected, and so not recovered: %s", strings.Join(left.unprotected, ", "))
+	}
+	for _, w := range left.ended {
+		a.Say("skipped %s, which had %s before; to bring it back anyway: drover recover %[1]s", w.Name, render.ExitOf(w.Status))
+	}
+	return nil
+}
+
+// hadEnded reports whether a workload had ended for good while its host was up.
+func hadEnded(s workload.Status) bool {
+	if s.End == nil || s.State == workload.Lost {
+		return s.State == workload.Exited
+	}
+	return !s.End.Restarting && s.End.Cause != workload.HostDown
+}
+
+// protectedOn returns the host's name, its workloads that can be or have been recovered, and its other workloads.
+func (c *cluster) protectedOn(ctx context.Context, which recovering) (host string, names []string, left leftOut, err error) {
 	all, err := which.sel.workloads(ctx, c)
 	if err == nil && len(all) == 0 && !which.sel.Empty() {
 		err = which.sel.matchesNo("workload")
 	}
 	if err != nil {
-		return which.host, nil, nil, err
+		return which.host, nil, left, err
 	}
 	host = c.HostName(ctx, which.host)
 	known := false
@@ -193,15 +223,17 @@ func (c *cluster) protectedOn(ctx context.Context, which recovering) (host strin
 		recovered := w.Recovery != nil && w.Recovery.From == host && w.Recovery.Epoch == w.Epoch
 		there := host == "" || w.Owner == host
 		known = known || there
-		switch {
-		case recovered || there && (w.Protection != nil || w.Newest != nil):
+		switch protected := there && (w.Protection != nil || w.Newest != nil); {
+		case protected && hadEnded(w.Status):
+			left.ended = append(left.ended, w)
+		case recovered || protected:
 			names = append(names, w.Name)
 		case there:
-			without = append(without, w.Name)
+			left.unprotected = append(left.unprotected, w.Name)
 		}
 	}
 	if !known && len(names) == 0 {
 		_, err = c.knownHost(ctx, host)
 	}
-	return host, names, without, err
+	return host, names, left, err
 }

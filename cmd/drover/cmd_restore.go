@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -36,7 +37,7 @@ func (a *app) cmdRestore() *cobra.Command {
 	var final finalState
 	cmd := a.command(pageRestore, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-		dir = withoutSlash(dir)
+		dir = definition.Directory(dir)
 		if err := imageDir(cmd, dir); err != nil {
 			return err
 		}

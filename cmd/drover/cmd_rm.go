@@ -13,7 +13,9 @@ import (
 var pageRemove = page{
 	use:   "rm WORKLOAD",
 	short: "remove an exited workload, or a leftover copy",
-	long: `Removes an exited workload with its output and restore points. For a lost workload, those points may be the only remaining copy. --force stops a running workload first, and also removes its fenced copies.
+	long: `Removes an exited workload with its output and restore points. For a lost workload, those points may be the only remaining copy. --force stops a running workload first, and also removes its fenced copies. To forget an adopted service and leave it running, use drover release.
+
+An adopted unit can be started again on the host that owned the workload. Hosts that it has left cannot start it until drover rearm.
 
 Volume files remain on every host where the tree ended, unless newer ones are known elsewhere. The command lists those directories, and any host that did not answer.
 

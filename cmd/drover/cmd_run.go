@@ -1,14 +1,11 @@
 package main
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"drover/cmd/drover/internal/definition"
 	"drover/cmd/drover/internal/render"
 	"drover/configs"
 	"drover/coordinator/api"
@@ -20,7 +17,11 @@ import (
 var pageRun = page{
 	use:   "run NAME -- COMMAND",
 	short: "start a workload on a host",
-	long: `Starts COMMAND as the workload NAME, with its own cgroup and its own pid, mount, IPC and UTS namespaces. With --address it also gets a network namespace, and the address and open connections move with it. While it runs, repeating the command with the same arguments changes nothing.
+	long: `Starts COMMAND as the workload NAME, with its own cgroup and its own pid, mount, IPC and UTS namespaces. With --address it also gets a network namespace, and the address and open connections move with it. While it runs or is being restarted, repeating the command changes nothing, also after a move. Use drover update to change it, and drover start once it has ended.
+
+--restart on-failure starts COMMAND again after a crash or a reboot, and always also after it has finished. The delay doubles from 0.25 s to a minute while it keeps ending. After drover stop it stays stopped.
+
+A lost or removed workload of the same name may have left files on another host, or restore points. drover then refuses to start without them, and says where they are. --fresh starts it anyway.
 
 COMMAND runs under a small init that reaps orphans and forwards signals. The tree ends when COMMAND exits, so run daemons in the foreground. With --no-init, COMMAND is process 1: it must reap orphans, and receives only the signals that it handles. Use --no-init for an init such as systemd.
 
@@ -42,7 +43,7 @@ drover run job --env SEED=7 --dir /srv/job -- ./work --quiet`,
 	exits: exits{
 		errs.NotFound: "there is no such host",
 		errs.Conflict: "a different workload has that name",
-		errs.Refused:  "no host can run the workload",
+		errs.Refused:  "no host can run the workload, or its earlier files are elsewhere (see --fresh)",
 	},
 }
 
@@ -51,23 +52,29 @@ func (a *app) cmdRun() *cobra.Command {
 	var host, group string
 	var volumes, vars []string
 	var envFile string
-	var noInit, ring, noFind bool
+	var noInit, ring, noFind, fresh bool
 	protect := api.Protection{Copies: 1}
 	var labelled labels.Set
 	var auto leaseFlags
 	cmd := a.command(pageRun, nil)
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
-		w, err := start(ctx, c, api.RunRequest{Spec: spec, Host: host, Group: group, Labels: labelled})
+		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: host, Group: group, Labels: labelled, Fresh: fresh})
 		if err != nil {
 			return err
 		}
-		if w.Status.State == workload.Exited {
+		protected := w.Protection != nil && w.Protection.Every == protect.Every
+		switch {
+		case w.Status.State != workload.Exited:
+		case w.Status.End.Restarts():
+			a.Say("note: it %s, and is being started again; drover logs %s shows its output", w.Status.End, spec.Name)
+		default:
 			a.Say("note: it has ended at once; drover logs %s shows its output", spec.Name)
-			if protect.Every > 0 {
-				return errs.New(errs.Failed, "%s has %s, and is not protected", spec.Name, render.StateOf(w))
-			}
 		}
-		if protect.Every > 0 && (w.Protection == nil || w.Protection.Every != protect.Every || cmd.Flags().Changed("auto")) {
+		if w.Status.State == workload.Exited {
+			if protect.Every > 0 && !protected {
+				return errs.New(errs.Failed, "%s has %s, and is not protected", spec.Name, render.ExitOf(w.Status))
+			}
+		} else if protect.Every > 0 && (!protected || cmd.Flags().Changed("auto")) {
 			notes := w.Status.Notes
 			named := func(flag string) bool { return flag == "every" || cmd.Flags().Changed(flag) }
 			if err := keepUnnamed(ctx, c, spec.Name, &protect, named); err != nil {
@@ -97,20 +104,20 @@ func (a *app) cmdRun() *cobra.Command {
 			return badUse(cmd, "%q is one argument too many: the command stands after --", args[1])
 		}
 		spec.Name, spec.Command, spec.Init = args[0], args[1:], !noInit
-		spec.Dir = withoutSlash(spec.Dir)
+		spec.Dir = definition.Directory(spec.Dir)
 		spec.NoIOUring, spec.FindVolumes = !ring, !noFind
 		if spec.Tmp == "" || spec.Run == "" {
 			return badUse(cmd, "--tmp and --run need a value: host or own")
 		}
 		if spec.Rootfs != "" { // the rootfs provides /tmp and /run, unless a flag says otherwise
-			spec.Rootfs = withoutSlash(spec.Rootfs)
+			spec.Rootfs = definition.Directory(spec.Rootfs)
 			for flag, whose := range map[string]*workload.Whose{"tmp": &spec.Tmp, "run": &spec.Run} {
 				if !cmd.Flags().Changed(flag) {
 					*whose = ""
 				}
 			}
 		}
-		if spec.Volumes, err = parseVolumes(volumes); err != nil {
+		if spec.Volumes, err = parseVolumes(volumes, true); err != nil {
 			return err
 		}
 		var warnings []string
@@ -151,62 +158,21 @@ func (a *app) cmdRun() *cobra.Command {
 	flags.StringVar(&spec.User, "user", "", "USER[:GROUP], as names or numbers; names are resolved in the tree's root (default: the image's user, or 0:0)")
 	configs.DurationVar(flags, &protect.Every, "protect", 0, "take restore points at this interval, 1s to 24h; see drover protect")
 	flags.Var((*limitsFlag)(&spec.Limits), "limit", "resource limits: any of memory=2GiB,cpu=1.5,pids=500,cpu-weight=200")
+	flags.Var((*restartFlag)(&spec.Restart), "restart", restartUsage+" (default no)")
+	flags.BoolVar(&fresh, "fresh", false, "start although a lost or removed workload of this name has files on another host, or restore points")
 	flags.BoolVar(&noInit, "no-init", false, "run COMMAND as process 1, without drover's init")
 	flags.BoolVar(&ring, "io-uring", false, "allow io_uring; the tree cannot move while it uses it")
 	flags.StringVar(&spec.Dir, "dir", "", "working directory inside the root (default /)")
 	return cmd
 }
 
-// start starts or adopts a workload. It also succeeds if a live workload with the same spec already exists.
-func start(ctx context.Context, c api.Coordinator, req api.RunRequest) (api.Workload, error) {
-	w, err := c.Run(ctx, req)
-	if errs.KindOf(err) != errs.Conflict {
-		return w, err
-	}
-	there, lookErr := c.Workload(ctx, req.Spec.Name)
-	if lookErr == nil && (req.Host == "" || req.Host == there.Owner) && same(req.Spec, there.Spec) && there.Status.State != workload.Exited && there.Status.State != workload.Lost {
-		if req.Group != "" && req.Group != there.Group {
-			if _, err := c.SetGroup(ctx, api.GroupChange{Name: req.Group, Add: []string{there.Name}}); err != nil {
-				return there, err
-			}
-			there.Group = req.Group
-		}
-		if len(req.Labels) > 0 {
-			there.Labels = there.Labels.With(req.Labels)
-			return there, c.Label(ctx, api.LabelRequest{Workloads: []string{there.Name}, Set: req.Labels})
-		}
-		return there, nil
-	}
-	return w, err
-}
-
-// same reports whether the recorded spec matches the requested one. A workload started by an older release still
-// matches, although it has no init, may use io_uring and sees less of its host.
-func same(asked, there workload.Spec) bool {
-	if there.Tmp == "" && there.Run == "" { // it has a root of its own, was adopted, or is of an older release
-		asked.Tmp, asked.Run = "", ""
-		if !there.NoIOUring && !there.FindVolumes {
-			asked.Init, asked.NoIOUring, asked.FindVolumes = asked.Init && there.Init, false, false
-		}
-	}
-	there = there.WithFound(nil).Unresolved()
-	x, errX := json.Marshal(asked)
-	y, errY := json.Marshal(there)
-	return errX == nil && errY == nil && bytes.Equal(x, y)
-}
-
-func parseVolumes(texts []string) ([]workload.Volume, error) {
-	var volumes []workload.Volume
+func parseVolumes(texts []string, sandboxed bool) (volumes []workload.Volume, _ error) {
 	for _, text := range texts {
-		parts := strings.Split(text, ":")
-		shared := len(parts) == 3 && parts[2] == "shared"
-		if len(parts) != 2 && !shared {
-			return nil, errs.New(errs.Invalid, "run: volume %q is not of the form HOST:INSIDE or HOST:INSIDE:shared", text)
+		v, err := definition.ParseVolume(text, sandboxed)
+		if err != nil {
+			return nil, err
 		}
-		volumes = append(volumes, workload.Volume{Host: withoutSlash(parts[0]), Inside: withoutSlash(parts[1]), Shared: shared})
+		volumes = append(volumes, v)
 	}
 	return volumes, nil
 }
-
-// withoutSlash drops the slash with which a shell completes the name of a directory.
-func withoutSlash(dir string) string { return cmp.Or(strings.TrimRight(dir, "/"), dir) }

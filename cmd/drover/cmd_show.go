@@ -26,8 +26,11 @@ var pageShow = page{
 
 Anything that is waiting, refused or unhealthy comes with a reason and a next step. See docs/reasons.md.
 
+--yaml prints a workload's definition for drover apply, without the values of its environment.
+
 Plans are searched last. If a name is ambiguous, write workload/NAME, host/NAME, migration/ID or plan/NAME.`,
 	example: `drover show web
+drover show web --yaml
 drover show host/alpha
 drover show web-667m5d3m --json | jq .blackout_ns`,
 	exits: exits{
@@ -37,13 +40,26 @@ drover show web-667m5d3m --json | jq .blackout_ns`,
 }
 
 func (a *app) cmdShow() *cobra.Command {
-	return a.command(pageShow, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+	var yaml yamlFlags
+	cmd := a.command(pageShow, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		if yaml.on && !strings.Contains(name, "/") {
+			name = "workload/" + name
+		}
 		v, err := find(ctx, c, name)
 		if err != nil {
 			return err
 		}
-		return a.Show(v)
+		if !yaml.on {
+			return a.Show(v)
+		}
+		w, is := v.(render.Workload)
+		if !is {
+			return errs.New(errs.Invalid, "%s is no workload, so it has no definition for --yaml", name)
+		}
+		return a.showYAML(ctx, c, yaml, []api.Workload{api.Workload(w)})
 	}))
+	a.addYAML(cmd, &yaml)
+	return cmd
 }
 
 // find looks name up among all kinds of objects, or only in the kind given before a slash.

@@ -10,14 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/cmd/drover/internal/render"
-	"drover/configs"
 	"drover/internal/errs"
 )
 
 var pageStop = page{
 	use:   "stop WORKLOAD",
 	short: "terminate a workload",
-	long: `Sends --signal to the workload's command, then SIGKILL to every process that remains after --grace. The workload stays listed as exited, with its output, until drover rm.
+	long: `Sends --signal to the workload's command, then SIGKILL to every process that remains after --grace. The workload stays listed as exited, with its files, output and settings. Neither its restart policy nor systemd or podman starts it again; drover start does.
 
 A command that runs as process 1, as with --no-init, receives the signal only if it has a handler for it.
 
@@ -36,13 +35,10 @@ func (a *app) cmdStop() *cobra.Command {
 	var signal int
 	cmd := a.command(pageStop, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
-		if grace < 0 {
-			return badUse(cmd, "--grace %s is negative", grace)
-		}
 		if signal, err = parseSignal(name); err != nil {
 			return badUse(cmd, "--signal: %s", err)
 		}
-		return nil
+		return checkGrace(cmd, grace)
 	}
 	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		w, err := c.Stop(ctx, name, signal, grace)
@@ -52,7 +48,7 @@ func (a *app) cmdStop() *cobra.Command {
 		return a.Show(render.Workload(w))
 	})
 	cmd.Flags().StringVar(&name, "signal", "TERM", "signal to send first, by name or number")
-	configs.DurationVar(cmd.Flags(), &grace, "grace", 10*time.Second, "time to wait before SIGKILL")
+	addGrace(cmd, &grace)
 	return cmd
 }
 

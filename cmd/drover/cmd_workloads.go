@@ -16,23 +16,28 @@ var pageWorkloads = page{
 	short: "list the workloads",
 	long: `Lists the workloads with their host, state, address, number of processes and memory. The states are:
 
-  starting   being started
-  running    running normally
-  stopped    all processes are stopped; see drover continue
-  migrating  running while it is copied
-  held       frozen by a migration
-  fenced     a stopped copy left on the source of a migration
-  exited     the tree has ended
-  silent     its host does not answer; it may still be running
-  lost       gone with its host, or missing there; drover show gives the next step`,
+  starting    being started
+  running     running normally
+  stopped     all processes are stopped; see drover continue
+  migrating   running while it is copied
+  held        frozen by a migration
+  fenced      a stopped copy left on the source of a migration
+  exited      the tree has ended, for the cause in parentheses; see drover start
+  restarting  the tree has ended, and another follows; with --json the state is exited
+  silent      its host does not answer; it may still be running
+  lost        gone with its host, or missing there; drover show gives the next step
+
+--yaml prints their definitions for drover apply, without the values of their environments.`,
 	example: `drover workloads
 drover workloads --host alpha
+drover workloads --yaml > workloads.yaml
 drover workloads --json | jq -r '.[] | select(.status.state == "lost") | .name'`,
 }
 
 func (a *app) cmdWorkloads() *cobra.Command {
 	var host string
 	var sel selectorFlag
+	var yaml yamlFlags
 	cmd := a.command(pageWorkloads, a.ask(func(ctx context.Context, c *cluster, _ []string) error {
 		all, err := sel.workloads(ctx, c)
 		if err != nil {
@@ -45,11 +50,15 @@ func (a *app) cmdWorkloads() *cobra.Command {
 			}
 			all = slices.DeleteFunc(all, func(w api.Workload) bool { return w.Owner != name })
 		}
+		if yaml.on {
+			return a.showYAML(ctx, c, yaml, all)
+		}
 		if len(all) == 0 && !sel.Empty() {
 			return a.Show(unmatchedView("workloads match " + sel.String()))
 		}
 		return a.Show(render.Workloads(all))
 	}))
+	a.addYAML(cmd, &yaml)
 	addSelector(cmd, &sel, "workloads")
 	cmd.Flags().StringVar(&host, "host", "", "list only this host's workloads")
 	return cmd

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"drover/cmd/drover/internal/definition"
 	"drover/internal/errs"
 	"drover/internal/textfile"
 )
@@ -39,7 +40,7 @@ func (a *app) environment(file string, vars []string) (all, warnings []string, e
 		}
 		all = append(all, v)
 	}
-	return lastOfEach(all), warnings, nil
+	return definition.LastOfEach(all), warnings, nil
 }
 
 func (a *app) envText(file string) ([]byte, error) {
@@ -137,19 +138,4 @@ func unquoted(value string) (_ string, ok bool) {
 		inside = inDoubleQuotes.Replace(inside)
 	}
 	return inside, true
-}
-
-// lastOfEach keeps the last setting of each variable, in order of first appearance.
-func lastOfEach(all []string) (out []string) {
-	at := map[string]int{}
-	for _, v := range all {
-		key, _, _ := strings.Cut(v, "=")
-		if i, seen := at[key]; seen {
-			out[i] = v
-			continue
-		}
-		at[key] = len(out)
-		out = append(out, v)
-	}
-	return out
 }

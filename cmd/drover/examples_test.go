@@ -120,6 +120,9 @@ func TestEveryExampleOfTheHelpMakesSense(t *testing.T) {
 			if err := serve(env, obliging{f}); err != nil {
 				return err
 			}
+			if err := os.WriteFile(filepath.Join(env.WorkDir, "workloads.yaml"), []byte("workloads: [{name: new, command: serve}]\n"), 0o600); err != nil {
+				return err
+			}
 			if err := os.WriteFile(filepath.Join(env.WorkDir, "site.yaml"), []byte("groups: [{workloads: [web]}]\n"), 0o600); err != nil {
 				return err
 			}

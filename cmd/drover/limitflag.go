@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -51,3 +53,37 @@ func setLimit[T configs.Size | float64 | int](to *T, key, value, example string,
 
 // String returns the limits as Set takes them.
 func (l *limitsFlag) String() string { return render.LimitsText(workload.Limits(*l)) }
+
+// limitsEdit is the value of --limit for a workload that has limits: "memory=2GiB,cpu=none".
+type limitsEdit struct {
+	limitsFlag
+	lifted []string
+}
+
+// Set adds the limits in text to those that were given before.
+func (e *limitsEdit) Set(text string) error {
+	for part := range strings.SplitSeq(text, ",") {
+		if key, lift := strings.CutSuffix(strings.TrimSpace(part), "=none"); lift {
+			e.lifted, part = append(e.lifted, key), key+"=1" // so that the key is checked as any other
+		}
+		if err := e.limitsFlag.Set(part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// of returns the limits after the edit.
+func (e *limitsEdit) of(l workload.Limits) workload.Limits {
+	editLimit(&l.Memory, e.Memory, slices.Contains(e.lifted, "memory"))
+	editLimit(&l.CPU, e.CPU, slices.Contains(e.lifted, "cpu"))
+	editLimit(&l.Pids, e.Pids, slices.Contains(e.lifted, "pids"))
+	editLimit(&l.CPUWeight, e.CPUWeight, slices.Contains(e.lifted, "cpu-weight"))
+	return l
+}
+
+func editLimit[T int64 | float64 | int](limit *T, given T, lifted bool) {
+	if *limit = cmp.Or(given, *limit); lifted {
+		*limit = 0
+	}
+}

@@ -117,10 +117,10 @@ func (s *planSize) UnmarshalYAML(n *yaml.Node) error {
 	return nil
 }
 
-// readPlan reads a plan of migrations.
-func (a *app) readPlan(file string) (api.PlanSpec, error) {
+// readPlan reads the text of file as a plan of migrations.
+func (a *app) readPlan(file string, text []byte) (api.PlanSpec, error) {
 	var p planFile
-	if err := a.decodePlan(file, "apply", &p); err != nil {
+	if err := a.decodePlanText(file, "apply", text, &p); err != nil {
 		return api.PlanSpec{}, err
 	}
 	return p.spec(file)
@@ -133,6 +133,10 @@ func (a *app) decodePlan(file, verb string, into any) error {
 	if err != nil {
 		return err
 	}
+	return a.decodePlanText(file, verb, text, into)
+}
+
+func (a *app) decodePlanText(file, verb string, text []byte, into any) error {
 	doc, err := parsePlan(text)
 	if err != nil {
 		return badPlan(file, verb, text, err)

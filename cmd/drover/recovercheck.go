@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
@@ -17,13 +16,13 @@ func (a *app) checkRecover(
 	ctx context.Context, c *cluster, args []string, which recovering, site []api.Group, off offHosts, o api.RecoverOptions,
 ) error {
 	names, runsOn := args, map[string]string{}
-	var without []string
+	var left leftOut
 	var err error
 	switch {
 	case site != nil:
 		names, runsOn, err = c.toRecover(ctx, site, off, o)
 	case len(args) == 0:
-		_, names, without, err = c.protectedOn(ctx, which)
+		_, names, left, err = c.protectedOn(ctx, which)
 	}
 	if err != nil {
 		return err
@@ -51,11 +50,8 @@ func (a *app) checkRecover(
 		}
 		out = append(out, f)
 	}
-	if err := a.Show(out); err != nil {
+	if err := a.showRecovery(out, len(out), left); err != nil {
 		return err
-	}
-	if len(without) > 0 {
-		a.Say("not protected, and so not recovered: %s", strings.Join(without, ", "))
 	}
 	if failing > 0 {
 		return errs.New(errs.Failed, "%d of %s could not be recovered; nothing was changed", failing, render.Plural(len(out), "workload"))

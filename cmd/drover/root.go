@@ -66,7 +66,8 @@ func newRoot(a *app) *cobra.Command {
 	root.PersistentFlags().StringVar(&a.config, "config", "", "configuration file (default: DROVER_CONFIG, ~/.config/drover/client.yaml or /etc/drover/client.yaml; for daemons, their file in /etc/drover)")
 	root.AddGroup(groups...)
 	for id, verbs := range map[string][]*cobra.Command{
-		"trees": {a.cmdRun(), a.cmdAdopt(), a.cmdWorkloads(), a.cmdShow(), a.cmdLogs(), a.cmdStop(), a.cmdContinue(), a.cmdRemove(),
+		"trees": {a.cmdRun(), a.cmdAdopt(), a.cmdWorkloads(), a.cmdShow(), a.cmdLogs(), a.cmdStop(), a.cmdStart(), a.cmdRestart(),
+			a.cmdUpdate(), a.cmdContinue(), a.cmdRemove(), a.cmdRelease(), a.cmdRearm(),
 			a.cmdCheckpoint(), a.cmdRestore(), a.cmdProtect(), a.cmdUnprotect(), a.cmdPoints(), a.cmdRecover(),
 			a.cmdDrill(), a.cmdDrills(), a.cmdExec(), a.cmdCp()},
 		"move": {a.cmdDoctor(), a.cmdMigrate(), a.cmdMigrations(), a.cmdWatch(), a.cmdLimit(), a.cmdAbort(), a.cmdResolve(), a.cmdProve()},
@@ -118,7 +119,7 @@ func families(cmd *cobra.Command) {
 
 // harmful reports whether a command ends or deletes something, and so must not be suggested for a typo.
 func harmful(verb string) bool {
-	return slices.Contains([]string{"rm", "remove", "stop", "abort"}, verb)
+	return slices.Contains([]string{"rm", "remove", "stop", "abort", "restart", "release", "rearm"}, verb)
 }
 
 // misspelt returns the word in the place of cmd's subcommand if it is not one, and otherwise "". Flags after that word

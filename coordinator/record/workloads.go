@@ -31,9 +31,9 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 	if w := was; again && (w.Life != Lost || w.Migration != "") {
 		taken := conflict("a workload called %s exists already, on %s", w.Name, w.Owner)
 		if w.Ended() {
-			return taken.WithNext("drover start %s starts it again, and drover update changes it; or choose another name", w.Name)
+			return taken.WithNext("drover start %s starts it again, and drover update --help says how to change it; or choose another name", w.Name)
 		}
-		return taken.WithNext("drover update %s changes it; or choose another name", w.Name)
+		return taken.WithNext("drover update --help says how to change it; or choose another name")
 	}
 	if _, ok := s.Hosts[a.Owner]; !ok {
 		return unknown("host", a.Owner)

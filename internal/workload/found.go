@@ -92,15 +92,22 @@ func (s Spec) CheckFound() error {
 
 // AgainWith tells a user how to give the workload these directories as volumes.
 func (s Spec) AgainWith(dirs []string) string {
-	var options strings.Builder
+	var flags []string
 	for _, dir := range dirs {
 		if s.Kind == Run {
 			dir += ":" + dir
 		}
-		options.WriteString(" --volume " + ShellWord(dir))
+		flags = append(flags, "--volume "+ShellWord(dir))
 	}
-	if s.Kind == Run {
-		return "start it again with" + options.String()
-	}
-	return "end it (`drover stop " + s.Name + "`, `drover rm " + s.Name + "`), start it, and adopt it again with" + options.String()
+	return s.UpdateWith(strings.Join(flags, " "))
+}
+
+// UpdateWith tells a user to change the workload with these flags.
+func (s Spec) UpdateWith(flags string) string {
+	return "run `" + strings.Join([]string{"drover", "update", s.Name, flags}, " ") + "`"
+}
+
+// BeforeAdoption rewrites the advice of UpdateWith in a text, for a tree that is no workload yet.
+func (s Spec) BeforeAdoption(text string) string {
+	return strings.ReplaceAll(text, strings.TrimSuffix(s.UpdateWith(""), "`"), "repeat the command with `")
 }

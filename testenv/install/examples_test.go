@@ -26,6 +26,10 @@ var elsewhere = map[string]string{
 
 	"drover notify --only problem,plan --state notify.json --command 'cat >> events.json'": "testenv/e2e/watching",
 
+	"drover doctor --unit postgresql@17-main.service --host alpha --to beta": "cmd/drover, trying.txtar",
+	"drover rearm postgresql@17-main.service --host alpha":                   "cmd/drover, trying.txtar",
+	"drover rearm postgresql@17-main.service --host alpha --old-data":        "cmd/drover, trying.txtar",
+
 	"drover host stopping --within 5m": "testenv/e2e/programs, shutdown_test.go",
 	"drover host started":              "testenv/e2e/programs, shutdown_test.go",
 

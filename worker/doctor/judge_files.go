@@ -141,7 +141,7 @@ func carryWritten(inv workerapi.Inventory, dir string) string {
 	spec.Name = inv.Workload
 	for _, own := range []string{"run", "tmp"} {
 		if spec.SeesMounts() && mounts.Below("/"+own, dir) {
-			return fmt.Sprintf("start the workload again with --%s own, and /%[1]s moves with it", own)
+			return fmt.Sprintf("%s, and /%s moves with it", spec.UpdateWith("--"+own+" own"), own)
 		}
 	}
 	if !discover.IsSystem(dir) {

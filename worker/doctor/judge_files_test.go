@@ -91,7 +91,7 @@ func TestNoDirectoryOfTheSystemIsAdvisedAsAVolume(t *testing.T) {
 		"/var/log/app/app.log": "/var/log/app", "/data/db": "/data",
 	} {
 		inv := workerapi.Inventory{Workload: "web", Spec: workload.Spec{Kind: workload.Adopt}}
-		if got := fixFile(inv, place{}, workerapi.File{Path: file, Append: true}); !strings.HasSuffix(got, " --volume "+volume) {
+		if got := fixFile(inv, place{}, workerapi.File{Path: file, Append: true}); !strings.HasSuffix(got, " --volume "+volume+"`") {
 			t.Errorf("%s: %q, want a volume %s", file, got, volume)
 		}
 	}

@@ -156,7 +156,7 @@ func judgePids(f *findings, inv workerapi.Inventory, p place) {
 	fix := "end those processes, choose another target, or start the tree with `drover run NAME -- COMMAND`, which gives it its own pids"
 	if inv.Unit != "" {
 		fix = "choose another target, or give the service pids that are free here: run `echo " + strconv.Itoa(p.roomyPid) +
-			" > " + pids.Counter + " && systemctl restart " + inv.Unit + "` on " + inv.Host + ", then remove and adopt it again"
+			" > " + pids.Counter + " && systemctl restart " + inv.Unit + "` on " + inv.Host
 	}
 	if len(taken) > 0 {
 		f.no("pids", fix, "taken here: %s", some(taken))

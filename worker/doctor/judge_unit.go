@@ -72,7 +72,7 @@ func byVariable(w supervisor.Watch, what, name, value string) remedy {
 
 // judgeRemedies refuses a service whose unit must change, and gives one command that changes it. The finding goes
 // first, because a refused move prints only the first fix.
-func judgeRemedies(f *findings, all []remedy, service supervisor.Service, name string) {
+func judgeRemedies(f *findings, all []remedy, service supervisor.Service) {
 	if len(all) == 0 || service.Name == "" {
 		return
 	}
@@ -86,7 +86,7 @@ func judgeRemedies(f *findings, all []remedy, service supervisor.Service, name s
 	command := fmt.Sprintf(`mkdir -p %[1]s && printf '%%s\n' '[Service]' %[2]s >> %[1]s/movable.conf && systemctl daemon-reload && systemctl restart %[3]s`,
 		workload.ShellWord("/etc/systemd/system/"+service.Name+".d"), strings.Join(words, " "), workload.ShellWord(service.Name))
 	first := &findings{host: f.host}
-	first.no("unit", fmt.Sprintf("on %s: %s`%s`; then `drover rm %s`, and adopt it again", f.host, strings.Join(byHand, ""), command, name),
+	first.no("unit", fmt.Sprintf("on %s: %s`%s`", f.host, strings.Join(byHand, ""), command),
 		"%s has what cannot move: %s", service, strings.Join(whats, ", "))
 	f.list = append(first.list, f.list...)
 }

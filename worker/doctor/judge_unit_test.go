@@ -28,7 +28,7 @@ func TestOneCommandSetsAllThatAUnitNeedsAndOverwritesNothing(t *testing.T) {
 	} {
 		c.watch.Service = supervisor.Systemd(c.unit)
 		f := &findings{}
-		judgeRemedies(f, remedies(workerapi.Inventory{OwnMountNS: true}, c.seen, c.watch), c.watch.Service, "w")
+		judgeRemedies(f, remedies(workerapi.Inventory{OwnMountNS: true}, c.seen, c.watch), c.watch.Service)
 		if got, ok := find(f.list, "unit", workerapi.NoGo); ok != (c.want != "") || !strings.Contains(got.Mend, c.want) {
 			t.Errorf("%+v: %+v", c.watch, f.list)
 		}

@@ -24,7 +24,7 @@ func (l *inspection) manager(ctx context.Context, w workload.Status) error {
 	l.inv.Boots = watch.Boots
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	judgeManager(f, watch, err)
-	judgeRemedies(f, remedies(l.inv, l.seen, watch), watch.Service, w.Name)
+	judgeRemedies(f, remedies(l.inv, l.seen, watch), watch.Service)
 	l.inv.Findings = f.list
 	return nil
 }

@@ -111,7 +111,7 @@ func (c *Client) callAsking(ctx context.Context, op string, body any, files []*o
 	defer conn.Close()
 	if body, err = compat.At(body, format); err != nil {
 		return errs.New(errs.Unavailable, "ask the tree's keeper to %s: %w", op, err).
-			WithNext("give it a new keeper: move the workload to another host or, if it was adopted, end it (`drover stop WORKLOAD`, `drover rm WORKLOAD`), start it, and adopt it again")
+			WithNext("give it a new keeper: move the workload to another host, or restart it with `drover restart WORKLOAD`")
 	}
 	b, err := json.Marshal(body)
 	if err != nil {

@@ -75,7 +75,7 @@ func (mv *Moves) Inspect(ctx context.Context, w record.Workload) (workerapi.Inve
 	}
 	if has := inv.Spec; inv.Format >= 4 && (!slices.Equal(has.Named(), w.Spec.Named()) || has.Address != w.Spec.Address) {
 		return inv, errs.New(errs.Conflict, "host %s has other volumes or another address for %s than the record: an update was interrupted", w.Owner, w.Name).
-			WithNext("repeat that drover update")
+			WithNext("repeat that update")
 	}
 	return withSpec(inv, w.Spec)
 }

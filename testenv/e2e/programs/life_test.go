@@ -103,7 +103,7 @@ func endIsRecorded(t *testing.T, s *stage) {
 	if w := s.awaitState(t, "shot", workload.Exited); w.Status.Signal != 9 {
 		t.Errorf("kill -9 is recorded as %+v", w.Status)
 	}
-	if list := s.do(t, "workloads"); !strings.Contains(list, "exited (7)") || !strings.Contains(list, "exited (signal 9)") {
+	if list := s.do(t, "workloads"); !strings.Contains(list, "exited (crashed, exit code 7)") || !strings.Contains(list, "exited (crashed, signal KILL)") {
 		t.Errorf("the list is\n%s", list)
 	}
 	s.do(t, "rm", "seven")

@@ -17,6 +17,13 @@ import (
 // View is a command's result. --json prints it as it is, and WriteText formats it for people.
 type View interface{ WriteText(w io.Writer) }
 
+// Text returns a view as it is printed for people, without the last line break.
+func Text(v View) string {
+	var b strings.Builder
+	v.WriteText(&b)
+	return strings.TrimSuffix(b.String(), "\n")
+}
+
 // Progress is a view of an operation in progress.
 type Progress interface {
 	View

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"drover/cmd/drover/internal/definition"
 	"drover/configs"
 	"drover/internal/workload"
 )
@@ -26,14 +27,7 @@ func StartLine(s workload.Spec, host string) string {
 	add("address", s.Address)
 	add("link", s.Link)
 	for _, v := range s.Named() {
-		text := v.Host
-		if s.Traits().Sandboxed {
-			text += ":" + v.Inside
-		}
-		if v.Shared {
-			text += ":shared"
-		}
-		add("volume", text)
+		add("volume", definition.VolumeText(v, s.Traits().Sandboxed))
 	}
 	set("no-find-volumes", !s.FindVolumes)
 	if !s.Traits().Sandboxed {
@@ -56,6 +50,7 @@ func StartLine(s workload.Spec, host string) string {
 		add("run", string(s.Run))
 	}
 	add("limit", LimitsText(s.Limits))
+	add("restart", string(s.Restart))
 	set("no-init", !s.Init)
 	set("io-uring", !s.NoIOUring)
 	if len(s.Env) > 0 {

@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,27 +28,59 @@ func (v Workloads) WriteText(w io.Writer) {
 		None(w, "workloads", "to start one: drover run NAME -- COMMAND")
 		return
 	}
+	head, restarted := "NAME HOST STATE ADDRESS PROCESSES THREADS MEMORY STARTED POINT", slices.ContainsFunc(v, func(l api.Workload) bool { return l.Restarts > 0 })
+	if restarted {
+		head += " RESTARTS"
+	}
 	var rows [][]string
 	for _, l := range v {
 		s := l.Status
-		rows = append(rows, []string{l.Name, l.Owner, StateOf(l), OrDash(l.Spec.Address), fmt.Sprint(s.Processes), fmt.Sprint(s.Threads), BytesOf(s.RSS), OrDash(Since(s.Started)), newestAge(l)})
+		row := []string{l.Name, l.Owner, StateOf(l), OrDash(l.Spec.Address), fmt.Sprint(s.Processes), fmt.Sprint(s.Threads), BytesOf(s.RSS), OrDash(Since(s.Started)), newestAge(l)}
+		if restarted {
+			row = append(row, fmt.Sprint(l.Restarts))
+		}
+		rows = append(rows, row)
 	}
-	labelledTable(w, "NAME HOST STATE ADDRESS PROCESSES THREADS MEMORY STARTED POINT", rows,
-		func(i int) labels.Set { return v[i].Labels })
+	labelledTable(w, head, rows, func(i int) labels.Set { return v[i].Labels })
 }
 
-// StateOf formats a workload's state, with the exit code or signal if it has exited.
+// StateOf formats a workload's state, with the cause if it has exited.
 func StateOf(l api.Workload) string {
-	s := l.Status
-	switch {
-	case s.State == workload.Exited && s.Signal != 0:
-		return fmt.Sprintf("exited (signal %d)", s.Signal)
-	case s.State == workload.Exited && s.ExitCode != nil:
-		return fmt.Sprintf("exited (%d)", *s.ExitCode)
+	switch s := l.Status; {
 	case s.State == "":
 		return "unknown"
+	case s.State == workload.Exited && s.End == nil:
+		return ExitOf(s)
 	}
-	return string(s.State)
+	return l.Status.State.Text(l.Status.End)
+}
+
+// ExitOf formats how a tree has exited, whether or not another follows. An older worker reports no cause.
+func ExitOf(s workload.Status) string {
+	switch {
+	case s.End != nil:
+		return fmt.Sprintf("exited (%s)", s.End.Brief())
+	case s.Signal != 0:
+		return fmt.Sprintf("exited (signal %d)", s.Signal)
+	case s.ExitCode != nil:
+		return fmt.Sprintf("exited (%d)", *s.ExitCode)
+	}
+	return "exited"
+}
+
+// restartFacts writes a workload's policy, its restarts, and the end of the tree before the present or coming one.
+func restartFacts(w io.Writer, l api.Workload) {
+	Fact(w, "restart", string(l.Spec.Restart))
+	if l.Restarts > 0 {
+		Fact(w, "restarts", fmt.Sprint(l.Restarts))
+	}
+	last := l.Status.Last
+	if l.Status.End.Restarts() {
+		last = l.Status.End
+	}
+	if last != nil {
+		Fact(w, "last end", fmt.Sprintf("%s, at %s", last.Brief(), Clock(last.At)))
+	}
 }
 
 // WriteText implements View.
@@ -57,10 +90,11 @@ func (v Workload) WriteText(w io.Writer) {
 	Fact(w, "host", l.Owner)
 	Fact(w, "state", StateOf(l))
 	Because(w, l.Reasons)
+	restartFacts(w, l)
 	if s.State == workload.Lost && spec.Kind != "" && l.Newest == nil {
 		Fact(w, "start anew", StartLine(spec, l.Owner))
 	}
-	if spec.Init && s.ExitCode != nil && *s.ExitCode == 0 && s.Exited.Sub(s.Started) < 2*time.Second {
+	if spec.Init && s.ExitCode != nil && *s.ExitCode == 0 && (s.End == nil || s.End.Cause == workload.Finished) && s.Exited.Sub(s.Started) < 2*time.Second {
 		Fact(w, "note", "its command ended at once, and the tree with it: a daemon must be told to stay in the foreground")
 	}
 	for _, left := range l.Copies {
@@ -146,6 +180,9 @@ func (v Removed) WriteText(w io.Writer) {
 	}
 	for _, host := range v.Rearmed {
 		fmt.Fprintf(w, "its unit can start again on %s, also at boot; if it is to run elsewhere, disable it there\n", host)
+	}
+	if v.Unit != "" {
+		fmt.Fprintf(w, "the hosts that it has left cannot start %s; to change that: drover rearm %s --host HOST\n", v.Unit, workload.ShellWord(v.Unit))
 	}
 	for _, host := range v.Unheard {
 		fmt.Fprintf(w, "%s could not be asked, and keeps what it has of it; later: drover rm %s --host %s\n", host, v.Workload, host)

@@ -71,9 +71,9 @@ func hostsTable(o *api.Overview) table {
 }
 
 func workloadsTable(o *api.Overview) table {
-	t := table{head: "WORKLOAD HOST STATE MEMORY POINT REASON", total: o.Matched.Workloads}
+	t := table{head: "WORKLOAD HOST STATE RESTARTS MEMORY POINT REASON", total: o.Matched.Workloads}
 	for _, w := range o.Workloads {
-		t.add(o, api.KindWorkload, w.Name, w.Reasons, w.Name, w.Host, string(w.State), render.BytesOf(w.Memory), ageAt(o, w.Point))
+		t.add(o, api.KindWorkload, w.Name, w.Reasons, w.Name, w.Host, w.State.Text(w.End), fmt.Sprint(w.Restarts), render.BytesOf(w.Memory), ageAt(o, w.Point))
 	}
 	return t
 }

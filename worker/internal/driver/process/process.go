@@ -88,7 +88,7 @@ func Locate(h *resources.Host, f workload.Find) (t engine.Tree, err error) {
 	}
 	if t.Cgroup, err = ownGroup(h, ps.Tree(t.Pid)); err == nil && t.Cgroup == "" {
 		err = errs.New(errs.Refused, "process %d shares its cgroup with others, and gets its own only when it is adopted", t.Pid).
-			WithNext("adopt it and ask the doctor; drover release undoes that, and leaves it running")
+			WithNext("adopt it and ask the doctor; drover release WORKLOAD undoes that, and leaves it running")
 	}
 	return t, err
 }

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"drover/cmd/drover/internal/render"
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+var (
+	pageRelease = page{
+		use:   "release WORKLOAD",
+		short: "stop managing an adopted service, and leave it running",
+		long: `Reverses drover adopt. The tree keeps running on its current host, under systemd or podman if it was adopted from them. drover forgets the workload. A protected one needs drover unprotect first.
+
+Hosts that the workload has left still cannot start its unit, because their data is old. See drover rearm.`,
+		example: `drover release db
+drover release db --json`,
+		exits: exits{
+			errs.NotFound: "there is no such workload",
+			errs.Conflict: "the workload is moving or protected",
+			errs.Refused:  "the workload was not adopted",
+		},
+	}
+	pageRearm = page{
+		use:   "rearm UNIT",
+		short: "let a host start a unit that a workload has taken away",
+		long: `A host that an adopted unit has left cannot start it, even after drover rm or drover release. It would start a second server, on the data from before the move.
+
+Without --old-data the command changes nothing. It prints which workload took the unit away and when, and the last change in each data directory on the host.
+
+With --old-data the host can start the unit again. The command does not start it. First make sure that the service runs nowhere else, and that this data is what it should have.`,
+		example: `drover rearm postgresql@17-main.service --host alpha
+drover rearm postgresql@17-main.service --host alpha --old-data`,
+		exits: exits{
+			errs.NotFound: "there is no such host",
+			errs.Conflict: "a workload still has the unit",
+			errs.Refused:  "--old-data is missing",
+		},
+	}
+)
+
+func (a *app) cmdRelease() *cobra.Command {
+	return a.command(pageRelease, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		stays, err := c.Release(ctx, name)
+		if err != nil {
+			return err
+		}
+		return a.Show(render.Removed{Confirmation: render.Confirmation{Done: "released", Name: name}, Removal: stays, Workload: name})
+	}))
+}
+
+func (a *app) cmdRearm() *cobra.Command {
+	var host string
+	var confirm bool
+	cmd := a.command(pageRearm, a.askOne(func(ctx context.Context, c *cluster, unit string) error {
+		host = c.HostName(ctx, host)
+		d, err := c.Rearm(ctx, host, workerapi.RearmRequest{Unit: unit, Confirm: confirm})
+		if err != nil {
+			return err
+		}
+		if err := a.Show(render.Disarmed{Disarmed: d, Host: host}); err != nil || d.Rearmed {
+			return err
+		}
+		return errs.New(errs.Refused, "on %s, %s would start on the data that it has left there; nothing was changed", host, unit).
+			WithNext("if that is right, and it runs nowhere else: drover rearm %s --host %s --old-data", workload.ShellWord(unit), host)
+	}))
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case args[0] == "":
+			return badUse(cmd, "UNIT is missing")
+		case host == "":
+			return badUse(cmd, "--host is missing")
+		}
+		return nil
+	}
+	cmd.Flags().StringVar(&host, "host", "", "host that is to start the unit again; required")
+	cmd.Flags().BoolVar(&confirm, "old-data", false, "confirm that the unit may start on the data of that host")
+	return cmd
+}

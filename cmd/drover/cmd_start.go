@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"drover/cmd/drover/internal/render"
+	"drover/configs"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/workload"
+)
+
+var (
+	pageStart = page{
+		use:   "start WORKLOAD",
+		short: "start a workload that has ended",
+		long: `Starts a workload that has finished, crashed or was stopped. It starts on the host that owns it, from the files there, and keeps its output, labels and protection. An adopted unit or container is started by systemd or podman.
+
+Nothing happens if the workload runs. To continue from a restore point instead, use drover recover.`,
+		example: `drover start job
+drover stop job && drover start job`,
+		exits: exits{
+			errs.NotFound: "there is no such workload",
+			errs.Conflict: "the workload is moving, or is paused and needs drover continue",
+		},
+	}
+	pageRestart = page{
+		use:   "restart WORKLOAD",
+		short: "end a workload's tree and start another",
+		long:  `Ends the workload's tree as drover stop does, and starts another as drover start does. Its memory and connections are lost. Its volumes, output and restore points stay. A workload that has ended is only started.`,
+		example: `drover restart job
+drover restart job --grace 1m`,
+		exits: pageStart.exits,
+	}
+)
+
+func (a *app) cmdStart() *cobra.Command {
+	return a.command(pageStart, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		return a.showStarted(c.StartWorkload(ctx, name))
+	}))
+}
+
+func (a *app) cmdRestart() *cobra.Command {
+	var grace time.Duration
+	cmd := a.command(pageRestart, a.askOne(func(ctx context.Context, c *cluster, name string) error {
+		return a.showStarted(c.RestartWorkload(ctx, name, grace))
+	}))
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return checkGrace(cmd, grace) }
+	addGrace(cmd, &grace)
+	return cmd
+}
+
+func (a *app) showStarted(w api.Workload, err error) error {
+	if err != nil {
+		return err
+	}
+	if w.Status.State == workload.Exited {
+		a.Say("note: it has ended at once; drover logs %s shows its output", w.Name)
+	}
+	for _, note := range w.Status.Notes {
+		a.Say("note: %s", note)
+	}
+	return a.Show(render.Workload(w))
+}
+
+func addGrace(cmd *cobra.Command, grace *time.Duration) {
+	configs.DurationVar(cmd.Flags(), grace, "grace", 10*time.Second, "time that a tree has to end before SIGKILL")
+}
+
+func checkGrace(cmd *cobra.Command, grace time.Duration) error {
+	if grace < 0 {
+		return badUse(cmd, "--grace %s is negative", grace)
+	}
+	return nil
+}

@@ -1,0 +1,308 @@
+package definition
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"drover/configs"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/labels"
+	"drover/internal/lease"
+	"drover/internal/retention"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+var definitionKey = regexp.MustCompile(`(?m)^(workloads|groups) *:`)
+
+// Is reports whether a text is meant as definitions, and not as a plan of migrations.
+func Is(text []byte) bool {
+	var doc yaml.Node
+	if yaml.Unmarshal(text, &doc) != nil || len(doc.Content) == 0 || doc.Content[0].Kind != yaml.MappingNode {
+		return definitionKey.Match(text)
+	}
+	for i, n := range doc.Content[0].Content {
+		if i%2 == 0 && definitionKey.MatchString(strings.ToLower(n.Value)+":") {
+			return true
+		}
+	}
+	return false
+}
+
+// Read reads and validates definitions. Its error lists every problem that needs no cluster to be seen.
+func Read(name string, text []byte, secrets Secrets) (File, error) {
+	r := reader{secrets: secrets, envFiles: map[string][]string{}}
+	doc, err := parse(text)
+	if err != nil {
+		r.problems = []string{configs.WhyNotYAML(text, err)}
+	} else {
+		r.fields(doc, "the file", readers{"groups": r.groups, "workloads": r.workloads})
+	}
+	if r.spent > maxExpanded {
+		return File{}, errs.New(errs.Invalid, "%s: with its aliases and environment files it is larger than %d MiB", name, maxExpanded>>20).
+			WithNext("split it into several files")
+	}
+	if len(r.problems) == 0 {
+		r.problems = r.file.contradictions()
+	}
+	if len(r.problems) > 0 {
+		return File{}, errs.New(errs.Invalid, "%s: %s", name, errs.List(r.problems)).WithNext("drover apply --help shows the format")
+	}
+	return r.file, nil
+}
+
+// parse returns the top node of a text's only document.
+func parse(text []byte) (*yaml.Node, error) {
+	dec := yaml.NewDecoder(bytes.NewReader(text))
+	var doc yaml.Node
+	if err := dec.Decode(&doc); err != nil {
+		return nil, err
+	}
+	for {
+		var more yaml.Node
+		switch err := dec.Decode(&more); {
+		case errors.Is(err, io.EOF):
+			return doc.Content[0], nil
+		case err != nil:
+			return nil, err
+		case !blank(more.Content[0]): // a last --- begins nothing
+			return nil, errs.New(errs.Invalid, "line %d: it holds more than one document", more.Line)
+		}
+	}
+}
+
+// reader builds a File.
+type reader struct {
+	nodes
+	file     File
+	secrets  Secrets
+	envFiles map[string][]string // those read so far, by path
+}
+
+func (r *reader) groups(n *yaml.Node) {
+	for _, item := range r.list(n) {
+		var g Group
+		r.fields(item, "a group", readers{
+			"name": func(n *yaml.Node) { g.Name = r.word(n) },
+			"apart": func(n *yaml.Node) {
+				if g.Apart = r.word(n); g.Apart == "none" {
+					g.Apart = ""
+				}
+			},
+			"moving": func(n *yaml.Node) {
+				if r.keyword(n) != "none" {
+					g.Moving = r.count(n)
+				}
+			},
+		})
+		r.check(item, g.change().Check())
+		r.file.Groups = append(r.file.Groups, g)
+	}
+}
+
+func (g Group) change() api.GroupChange {
+	return api.GroupChange{Name: g.Name, Apart: &g.Apart, Moving: &g.Moving}
+}
+
+func (r *reader) workloads(n *yaml.Node) {
+	items := r.list(n)
+	if len(items) > MaxWorkloads {
+		r.fail(n, "%d workloads are too many for one file: at most %d", len(items), MaxWorkloads)
+		return
+	}
+	for _, item := range items {
+		r.file.Workloads = append(r.file.Workloads, r.workload(item))
+	}
+}
+
+// sandboxKeys are the keys that make no sense for an adopted tree.
+var sandboxKeys = []string{"command", "rootfs", "user", "dir", "env", "env_file", "env_keep", "restart", "limits", "gateway", "tmp", "run", "init", "io_uring"}
+
+func (r *reader) workload(at *yaml.Node) Workload {
+	w, before := Workload{Line: at.Line}, len(r.problems)
+	s := &w.Spec
+	var volumes []*yaml.Node
+	var env environment
+	given := r.fields(at, "a workload", readers{
+		"name":         func(n *yaml.Node) { s.Name = r.word(n) },
+		"host":         func(n *yaml.Node) { w.Host = r.word(n) },
+		"command":      func(n *yaml.Node) { s.Command = r.command(n) },
+		"rootfs":       func(n *yaml.Node) { s.Rootfs = Directory(r.word(n)) },
+		"unit":         func(n *yaml.Node) { s.Find.Unit = r.word(n) },
+		"container":    func(n *yaml.Node) { s.Find.Container = r.word(n) },
+		"cgroup":       func(n *yaml.Node) { s.Find.Cgroup = r.word(n) },
+		"pid":          func(n *yaml.Node) { s.Find.Pid = r.count(n) },
+		"user":         func(n *yaml.Node) { s.User = r.word(n) },
+		"dir":          func(n *yaml.Node) { s.Dir = Directory(r.word(n)) },
+		"env":          func(n *yaml.Node) { env.vars = n },
+		"env_file":     func(n *yaml.Node) { env.files = r.list(n) },
+		"env_keep":     func(n *yaml.Node) { w.KeepEnv = r.words(n) },
+		"restart":      func(n *yaml.Node) { s.Restart = r.restart(n) },
+		"limits":       func(n *yaml.Node) { s.Limits = r.limits(n) },
+		"address":      func(n *yaml.Node) { s.Address = r.word(n) },
+		"gateway":      func(n *yaml.Node) { s.Gateway = r.word(n) },
+		"link":         func(n *yaml.Node) { s.Link = r.word(n) },
+		"volumes":      func(n *yaml.Node) { volumes = r.list(n) },
+		"find_volumes": func(n *yaml.Node) { s.FindVolumes = r.flag(n) },
+		"tmp":          func(n *yaml.Node) { s.Tmp = workload.Whose(r.keyword(n)) },
+		"run":          func(n *yaml.Node) { s.Run = workload.Whose(r.keyword(n)) },
+		"init":         func(n *yaml.Node) { s.Init = r.flag(n) },
+		"io_uring":     func(n *yaml.Node) { s.NoIOUring = !r.flag(n) },
+		"labels":       func(n *yaml.Node) { w.Labels = r.labels(n) },
+		"group":        func(n *yaml.Node) { w.Group = new(r.word(n)) },
+		"protect":      func(n *yaml.Node) { w.Protection = r.protection(n) },
+	})
+	adopted := s.Find != (workload.Find{})
+	fillDefaults(s, defaults(adopted, s.Rootfs), given)
+	for _, n := range volumes {
+		v, err := ParseVolume(r.word(n), !adopted)
+		r.check(n, err)
+		s.Volumes = append(s.Volumes, v)
+	}
+	s.Env, w.HasEnv = r.environment(env), given["env"] != nil || given["env_file"] != nil || given["env_keep"] != nil
+	for _, key := range sandboxKeys {
+		if adopted && given[key] != nil {
+			r.fail(given[key], "%s is adopted, so drover cannot set its %s", s.Name, key)
+		}
+	}
+	switch {
+	case len(r.problems) > before: // more would only follow from those
+	case s.Name == "":
+		r.fail(at, "a workload has no name")
+	case !adopted && len(s.Command) == 0 && s.Rootfs == "":
+		r.fail(at, "%.100s needs a command, or a unit, container or cgroup to adopt", s.Name)
+	default:
+		r.check(at, s.Validate())
+	}
+	if w.Group != nil && *w.Group != "" {
+		r.check(given["group"], workload.ValidName("group", *w.Group))
+	}
+	return w
+}
+
+// fillDefaults sets the fields of s whose keys are not given.
+func fillDefaults(s *workload.Spec, d workload.Spec, given map[string]*yaml.Node) {
+	s.Kind = d.Kind
+	for key, fill := range map[string]func(){
+		"find_volumes": func() { s.FindVolumes = d.FindVolumes },
+		"tmp":          func() { s.Tmp = d.Tmp },
+		"run":          func() { s.Run = d.Run },
+		"init":         func() { s.Init = d.Init },
+		"io_uring":     func() { s.NoIOUring = d.NoIOUring },
+	} {
+		if given[key] == nil {
+			fill()
+		}
+	}
+}
+
+// command reads a list of arguments, or a line that a shell would only split at its spaces.
+func (r *reader) command(n *yaml.Node) (argv []string) {
+	if n = r.resolve(n); n.Kind == yaml.ScalarNode {
+		if strings.ContainsAny(strings.TrimSpace(n.Value), "|&;<>()$`\\\"'“”‘’*?[#~{\n") {
+			r.fail(n, `no shell reads a command: write its arguments as a list, such as [sh, -c, "…"]`)
+		}
+		return strings.Fields(n.Value)
+	}
+	for _, item := range r.list(n) {
+		if blank(item) {
+			r.fail(item, `an argument is missing; an empty one is written ""`)
+		}
+		argv = append(argv, r.text(item))
+	}
+	return argv
+}
+
+func (r *reader) restart(n *yaml.Node) workload.Restart {
+	text := r.keyword(n)
+	if text == "false" { // what tools for YAML 1.1 make of no
+		return ""
+	}
+	policy, err := workload.ParseRestart(text)
+	r.check(n, err)
+	return policy
+}
+
+func (r *reader) limits(n *yaml.Node) (l workload.Limits) {
+	r.fields(n, "limits", readers{
+		"memory": func(n *yaml.Node) {
+			size, err := configs.ParseSize(r.text(n))
+			r.check(n, err)
+			l.Memory = int64(size)
+		},
+		"cpu": func(n *yaml.Node) {
+			var err error
+			if l.CPU, err = strconv.ParseFloat(r.word(n), 64); err != nil {
+				r.fail(n, "%.40q is not a number of processors, such as 1.5", r.word(n))
+			}
+		},
+		"pids":       func(n *yaml.Node) { l.Pids = r.count(n) },
+		"cpu_weight": func(n *yaml.Node) { l.CPUWeight = r.count(n) },
+	})
+	return l
+}
+
+func (r *reader) labels(n *yaml.Node) labels.Set {
+	set := labels.Set{}
+	for _, p := range r.pairs(n, "labels", 0) {
+		set[p.key] = r.word(p.value)
+	}
+	r.check(n, set.Check())
+	return set
+}
+
+func (r *reader) protection(at *yaml.Node) *api.Protection {
+	p, auto, length, before := api.Protection{Every: time.Minute, Copies: 1}, false, lease.Default, len(r.problems)
+	given := r.fields(at, "protect", readers{
+		"every": func(n *yaml.Node) { p.Every = r.duration(n) },
+		"keep": func(n *yaml.Node) {
+			var err error
+			p.Keep, err = retention.Parse(strings.Join(r.words(n), ","))
+			r.check(n, err)
+		},
+		"to":          func(n *yaml.Node) { p.To = r.words(n) },
+		"copies":      func(n *yaml.Node) { p.Copies = r.count(n) },
+		"with":        func(n *yaml.Node) { p.With = r.words(n) },
+		"hold_output": func(n *yaml.Node) { p.HoldOutput = r.flag(n) },
+		"auto":        func(n *yaml.Node) { auto = r.flag(n) },
+		"lease":       func(n *yaml.Node) { length = r.duration(n) },
+		"probes":      func(n *yaml.Node) { p.Probes = r.probes(n) },
+		"within":      func(n *yaml.Node) { p.Within = r.duration(n) },
+	})
+	if len(p.To) == 1 && p.To[0] == "anywhere" {
+		p.To = nil
+	}
+	if auto {
+		p.Lease = length
+	} else if given["lease"] != nil {
+		r.fail(given["lease"], "lease needs auto: true")
+	}
+	if len(r.problems) == before {
+		r.check(at, lease.Check(length))
+	}
+	if len(r.problems) == before {
+		r.check(at, p.Check())
+	}
+	return &p
+}
+
+func (r *reader) probes(n *yaml.Node) (all []workerapi.Probe) {
+	for _, item := range r.list(n) {
+		var p workerapi.Probe
+		r.fields(item, "a probe", readers{
+			"tcp":     func(n *yaml.Node) { p.TCP = r.word(n) },
+			"http":    func(n *yaml.Node) { p.HTTP = strings.TrimPrefix(r.word(n), "http://") },
+			"command": func(n *yaml.Node) { p.Command = r.command(n) },
+		})
+		all = append(all, p)
+	}
+	return all
+}

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"github.com/spf13/pflag"
+
+	"drover/internal/workload"
+)
+
+// treeFlags describe a running tree, for drover adopt and drover doctor.
+type treeFlags struct {
+	host   string
+	given  workload.Spec
+	dirs   []string
+	noFind bool
+}
+
+// treeFlagNames are the flags that treeFlags adds.
+var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "address", "link"}
+
+func (t *treeFlags) add(flags *pflag.FlagSet) {
+	flags.StringVar(&t.host, "host", "", "host that runs the tree (default: this machine)")
+	flags.IntVar(&t.given.Find.Pid, "pid", 0, "pid of the tree's root process, as seen on the host")
+	flags.StringVar(&t.given.Find.Cgroup, "cgroup", "", "cgroup v2 path below the mount point; its topmost process is the root")
+	flags.StringVar(&t.given.Find.Unit, "unit", "", "systemd unit, such as postgresql@17-main.service; its main process is the root")
+	flags.StringVar(&t.given.Find.Container, "container", "", "running container, as podman:NAME or podman:ID")
+	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory that the tree writes to, as DIRECTORY[:shared]; moves with the tree unless shared (repeatable)")
+	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
+	flags.StringVar(&t.given.Address, "address", "", "host address that moves with the tree, such as 10.0.0.51/24")
+	flags.StringVar(&t.given.Link, "link", "", "host interface for --address (default: the one that has the address)")
+}
+
+// spec returns the valid spec that adopts the tree under a name. It also gives the host its default.
+func (t *treeFlags) spec(name string) (s workload.Spec, err error) {
+	s = t.given
+	s.Name, s.Kind, s.FindVolumes = name, workload.Adopt, !t.noFind
+	if s.Volumes, err = parseVolumes(t.dirs, false); err != nil {
+		return s, err
+	}
+	if err = s.Validate(); err == nil && t.host == "" {
+		t.host, err = thisHost()
+	}
+	return s, err
+}

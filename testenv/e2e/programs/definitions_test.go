@@ -1,0 +1,66 @@
+package programs
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"drover/internal/workload"
+	"drover/testenv/host/hosttest"
+)
+
+const definitions = `groups: [{name: pair, apart: host, moving: 1}]
+workloads:
+  - name: notes
+    host: alpha
+    command: [sh, -c, 'echo "$WORD $SECRET" >> /data/notes; cat /data/notes; exec sleep 1000']
+    volumes: [/srv/notes:/data]
+    env_file: notes.env
+    env: {WORD: first}
+    restart: on-failure
+    labels: {tier: back}
+    group: pair
+    protect: {every: 1h}
+  - {name: idle, command: sleep 1000, user: nobody, group: pair}
+`
+
+func TestDefinitionsAreAppliedAndWrittenBack(t *testing.T) {
+	s := newStage(t)
+	desk := s.Coordinators[0]
+	write := func(name, text string) string {
+		if err := os.WriteFile(desk.Path("/srv/"+name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return "/srv/" + name
+	}
+	applies := func(file, want string, flags ...string) {
+		t.Helper()
+		if out := s.do(t, append([]string{"apply", file}, flags...)...); !strings.Contains(out, want) || strings.Contains(out, "hunter2") {
+			t.Fatalf("apply %s does not say %q, or says the secret:\n%s", file, want, out)
+		}
+	}
+	write("notes.env", "SECRET=hunter2\n")
+	file := write("site.yaml", definitions)
+	applies(file, "\n4 created\n")
+	if w := s.workload(t, "idle"); w.Owner != "beta" {
+		t.Errorf("its group has not kept idle away from alpha: it is on %s", w.Owner)
+	}
+
+	s.move(t, "notes", "beta")
+	s.do(t, "stop", "idle")
+	applies(file, "4 unchanged\n")
+	for want, args := range map[string][]string{"3 unchanged\n": {"show", "notes", "--yaml"}, "4 unchanged\n": {"workloads", "--yaml"}} {
+		applies(write("written.yaml", s.do(t, args...)), want)
+	}
+	if w := s.workload(t, "notes"); w.Owner != "beta" || w.Restarts != 0 || s.workload(t, "idle").Status.State != workload.Exited {
+		t.Errorf("something was moved or started:\n%s", s.do(t, "workloads"))
+	}
+
+	write("site.yaml", strings.Replace(definitions, "first", "second", 1))
+	applies(file, "workload notes: would be updated and restarted\n  ~ env WORD\n", "--dry-run")
+	applies(file, "workload notes: updated and restarted\n  ~ env WORD\n")
+	hosttest.Eventually(t, "the new tree has the new value, and the files of the old one", func() bool {
+		return s.do(t, "logs", "notes") == "first hunter2\nfirst hunter2\nsecond hunter2\n"
+	})
+	applies(file, "4 unchanged\n")
+}
