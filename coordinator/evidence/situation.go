@@ -156,7 +156,7 @@ func (a *assessment) giveUp() {
 		return
 	}
 	a.may(api.SourceIsDead, m.Source, "nothing: it makes nobody run", fmt.Sprintf(
-		"%s ends its held tree, and %s has exited, on %s. The files stay as they are: remove the workload and run it anew, and its program recovers from them as after any crash", m.Source, m.Workload, m.Target))
+		"%s ends its held tree, and %s has exited, on %s. The files stay as they are: start the workload again there, and its program recovers from them as after any crash", m.Source, m.Workload, m.Target))
 }
 
 // ending assesses a migration after probation: the source must end its tree, and then the target must drop its images.

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"path"
 	"slices"
 	"time"
 
@@ -80,6 +81,7 @@ type LeftFiles struct {
 	Name    string            `json:"name"`
 	Host    string            `json:"host"`
 	Volumes []workload.Volume `json:"volumes"`
+	Program string            `json:"program,omitempty"` // another one would not find the same directories
 	Time    time.Time         `json:"time"`
 }
 
@@ -89,7 +91,14 @@ const maxLeft = 10_000
 // filesOf returns the volumes that a workload has on its owner alone.
 func filesOf(w Workload) LeftFiles {
 	own := slices.DeleteFunc(slices.Clone(w.Spec.Volumes), func(v workload.Volume) bool { return v.Shared })
-	return LeftFiles{Name: w.Name, Host: w.Owner, Volumes: own, Time: w.Since}
+	return LeftFiles{Name: w.Name, Host: w.Owner, Volumes: own, Program: programOf(w.Spec), Time: w.Since}
+}
+
+func programOf(s workload.Spec) string {
+	if len(s.Command) == 0 {
+		return ""
+	}
+	return path.Base(s.Command[0])
 }
 
 // leave notes the files of a workload that is removed, unless it never ran.
@@ -109,7 +118,8 @@ func (s *State) FilesFor(spec workload.Spec) (left LeftFiles, found bool) {
 		left = s.Left[i]
 	}
 	left.Volumes = slices.DeleteFunc(slices.Clone(left.Volumes), func(v workload.Volume) bool {
-		return !v.Found && !slices.Contains(spec.Carried(), v.Host)
+		same := left.Program == "" || left.Program == programOf(spec)
+		return !(v.Found && same) && !slices.Contains(spec.Carried(), v.Host)
 	})
 	return left, len(left.Volumes) > 0
 }

@@ -99,6 +99,9 @@ func (l *Lifecycle) Current(ctx context.Context, name string) (api.Workload, err
 	answered := l.fleet.Refresh(ctx, w.Owner, name)
 	out := l.status.WorkloadShown(w, l.status.FailedDrills(), time.Now())
 	if st, ok := l.fleet.Status(w.Owner, name); answered && ok && st.Epoch == w.Epoch {
+		if known := out.Status.Last; st.Last.Same(known) {
+			st.Last = known // only the record knows who has ended it
+		}
 		out.Status = st // with the spec as its host has understood it
 	}
 	return status.SeenBy(ctx, out), nil

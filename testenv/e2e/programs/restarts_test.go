@@ -152,7 +152,7 @@ func TestAServiceOutlastsItsTrees(t *testing.T) {
 	s := serviceStage(t, shopUnit)
 	w := s.adoptShop(t)
 	on(t, s.alpha, "systemctl restart shop")
-	w = s.awaitNext(t, w, workload.Restarted)
+	s.awaitNext(t, w, workload.Restarted)
 	s.do(t, "health")
 
 	s.move(t, "shop", "beta")
@@ -174,7 +174,7 @@ func TestAServiceOutlastsItsTrees(t *testing.T) {
 	// It was enabled on alpha only, and its address was never in beta's configuration.
 	powerOff(t, s.beta)
 	powerOn(t, s.beta)
-	w = s.awaitNext(t, w, workload.HostDown)
+	s.awaitNext(t, w, workload.HostDown)
 	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "2" })
 	s.move(t, "shop", "gamma")
 
