@@ -23,7 +23,8 @@ func News(w record.Workload, st workload.Status, now time.Time) record.Change {
 	}
 	switch st.State {
 	case workload.Exited, workload.Lost:
-		if !w.Ended() && !st.End.Same(w.Last) || w.Ended() && knowsMore(st.End, w.End) { // a late report may name an earlier end
+		late := st.End.Same(w.Last) && now.Sub(w.Since).Abs() <= Late // it may name the end before the tree that runs
+		if !w.Ended() && !late || w.Ended() && knowsMore(st.End, w.End) {
 			return Ended(w, st)
 		}
 	case workload.Running, workload.Stopped:
@@ -63,10 +64,14 @@ func MayStart(w record.Workload, st workload.Status) bool {
 
 // missed returns the exit of a tree whose owner never learned the workload's newest epoch. That happens after RECLAIM
 // if the source's tree was lost with its host meanwhile. A report from around the record's last change is ignored,
-// because it may describe an earlier tree.
+// because it may describe an earlier tree. So is one whose end the record knows a tree to have followed.
 func missed(w record.Workload, st workload.Status, now time.Time) record.Change {
 	ended := st.State == workload.Exited || st.State == workload.Lost
-	if ended && st.Epoch < w.Epoch && w.Life == record.Started && now.Sub(w.Since) > Late {
+	if ended && st.Epoch < w.Epoch && w.Life == record.Started && now.Sub(w.Since) > Late && !st.End.Same(w.Last) {
+		if st.End != nil { // the report may be later still, so the end is no proof without its host
+			end := *st.End
+			end.Armed, st.End = true, &end
+		}
 		return Ended(w, st)
 	}
 	return nil
