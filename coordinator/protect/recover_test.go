@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -54,6 +55,7 @@ func TestWhichPointIsGoneBackTo(t *testing.T) {
 
 func TestWhatIsKnownOfATreeThatIsToBeRecovered(t *testing.T) {
 	word := &api.Recovery{From: "a", Off: true, Failed: true}
+	armed, unit := &workload.End{Armed: true}, workload.Spec{Kind: workload.Adopt, Find: workload.Find{Unit: "web"}}
 	for _, c := range []struct {
 		what   string
 		w      record.Workload
@@ -70,6 +72,13 @@ func TestWhatIsKnownOfATreeThatIsToBeRecovered(t *testing.T) {
 		{"it is being moved", record.Workload{Life: record.Started, Migration: "m"}, true, "a", Lives, errs.Conflict},
 		{"its host was said to be off once", record.Workload{Life: record.Lost, Recovery: word}, true, "", Lives, errs.Refused},
 		{"its host was said to be off once, and is heard of", record.Workload{Life: record.Lost, Recovery: word}, false, "", Ended, 0},
+		{"its silent host may undo the end", record.Workload{Life: record.Exited, End: armed}, true, "", Lives, errs.Refused},
+		{"its silent host may start it at boot", record.Workload{Life: record.Lost, End: armed}, true, "", Lives, errs.Refused},
+		{"such a host is said to be off", record.Workload{Life: record.Exited, End: armed}, true, "a", Vouched, 0},
+		{"such a host can be asked to cede", record.Workload{Life: record.Exited, End: armed}, false, "", Ended, 0},
+		{"its silent host was disarmed", record.Workload{Life: record.Exited, Spec: unit, End: &workload.End{}}, true, "", Ended, 0},
+		{"an older worker has reported a unit's exit", record.Workload{Life: record.Exited, Spec: unit}, true, "", Lives, errs.Refused},
+		{"an older worker has reported a command's exit", record.Workload{Life: record.Exited}, true, "", Ended, 0},
 	} {
 		c.w.Name, c.w.Owner = "web", "a"
 		got, err := ProofOf(c.w, c.silent, c.off)

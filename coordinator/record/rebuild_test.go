@@ -79,3 +79,13 @@ func TestARebuildTrustsNoLeaseAndNoHeldOutput(t *testing.T) {
 		t.Errorf("got %+v, %+v, %v", w.Output, w.Lease, err)
 	}
 }
+
+func TestARebuildDoubtsTheFilesOfAnOwnerThatItHasNotFound(t *testing.T) {
+	for has, want := range map[string]bool{"": true, "lost 1": false, "running 1": false} {
+		b := settled(t).do(Format{To: 4})
+		_, err := b.Rebuild("c1", Rebuilt{}, map[string]workerapi.Survey{"a": surveyed(migration.Source, has, false)})
+		if got := b.Workloads["w"].FilesUnsure; err != nil || got != want {
+			t.Errorf("its owner has %q: %t, %v", has, got, err)
+		}
+	}
+}
