@@ -50,7 +50,11 @@ func (h *host) do(t *task, op rules.Op) error {
 			s.cancelled = true
 			return errAgain
 		}
-	case rules.AwaitWork, rules.DropImages, rules.NoteDead, rules.StopCopying, rules.Connect, rules.SendRest:
+	case rules.DropImages:
+		if h.w.services && s.Role == migration.Target && h.mine(s) && !s.Nothing {
+			h.keepTree()
+		}
+	case rules.AwaitWork, rules.NoteDead, rules.StopCopying, rules.Connect, rules.SendRest:
 	case rules.Deny:
 		return errs.New(errs.Failed, "it cannot be released: %w", engine.ErrLost)
 	default:
@@ -95,7 +99,9 @@ func (h *host) actSource(s *session, op rules.Op) error {
 	case rules.Lend:
 		return h.lend(s)
 	case rules.Disarm:
-		h.armed = false
+		if h.armed = false; h.mine(s) && !h.disarm(false) {
+			return errBroken
+		}
 	case rules.Copy:
 		switch {
 		case s.cancelled:
@@ -201,15 +207,21 @@ func (h *host) giveBack(s *session, t *tree) error {
 	if !h.mine(s) {
 		return nil
 	}
+	epoch := max(s.ruling.Epoch, s.req.Epoch)
 	if h.armed = !h.masked && (h.armed || t.service || s.Nothing); s.Nothing { // workloads' Resign
+		if h.w.services {
+			h.resign(epoch)
+		}
 		return nil
 	}
-	epoch := max(s.ruling.Epoch, s.req.Epoch)
 	if epoch < p.epoch {
 		return errs.New(errs.Conflict, "out of date")
 	}
 	p.state, p.id, p.role, p.epoch, p.hold = running, "", "", epoch, nil
 	t.fenced, t.frozen = false, false
+	if h.service.markReturn(); h.w.services && !t.alive {
+		h.ended()
+	}
 	h.bury()
 	return nil
 }
@@ -245,8 +257,14 @@ func (h *host) leave(s *session, t *tree) {
 		p.epoch++
 		return
 	}
-	*p = place{state: gone, epoch: p.epoch + 1}
+	h.vacate(p.epoch + 1)
+}
+
+// vacate removes the workload and its files from the host.
+func (h *host) vacate(epoch migration.Epoch) {
+	h.place = place{state: gone, epoch: epoch}
 	h.disk.gives()
+	h.service.departs()
 }
 
 func (h *host) actTarget(s *session, op rules.Op) error {
@@ -264,6 +282,7 @@ func (h *host) actTarget(s *session, op rules.Op) error {
 		}
 		h.disk.files, h.disk.safe = true, false
 		src := h.w.hostOf(s.req.Source.Host)
+		h.disk.version = src.disk.version
 		h.w.send(&message{kind: received, to: src, id: s.Migration, boot: src.lives})
 	case rules.Restore:
 		if s.cancelled || !p.keeper || p.tree != nil {
@@ -290,8 +309,7 @@ func (h *host) actTarget(s *session, op rules.Op) error {
 		h.refuse(s, t)
 	case rules.Discard:
 		if h.mine(s) {
-			*p = place{state: gone, epoch: p.epoch}
-			h.disk.gives()
+			h.vacate(p.epoch)
 		}
 		s.settledBy = true
 		s.Filling = nil
@@ -311,9 +329,14 @@ func (h *host) reserve(s *session) error {
 		return errs.New(errs.Conflict, "out of date")
 	case p.state == running || p.state == migrating || p.state == reserved || p.state == fenced:
 		return errs.New(errs.Conflict, "there is a tree here")
+	case h.w.services && p.state == exited && !h.retire():
+		return errBroken
+	case !h.expect():
+		return errs.New(errs.Conflict, "its unit runs here")
 	}
 	h.disk.receives()
 	*p = place{state: reserved, epoch: s.req.Epoch, id: s.Migration, role: s.Role, boot: h.boot, keeper: true}
+	p.probation = h.w.policy != ""
 	return nil
 }
 
@@ -332,6 +355,9 @@ func (h *host) letRun(s *session, t *tree) error {
 	}
 	k.decided, k.criu = migration.Commit, false
 	t.asleep = false
+	if h.w.state.Workloads[name].Owner == h.name {
+		h.writes()
+	}
 	if w := h.w; len(w.state.Workloads[name].Spec.Shared()) > 0 {
 		for _, other := range w.hosts {
 			if held := other.place.tree; held != nil && other != h {
@@ -379,10 +405,10 @@ func (h *host) refuse(s *session, t *tree) {
 	}
 }
 
-// bury notes that a tree of this host's own has ended.
+// bury notes that a tree of this host's own has ended. For a service that is a step of its own, recordExit.
 func (h *host) bury() {
 	p := &h.place
-	if p.state == running && (p.tree == nil || !p.tree.alive) && (p.id == "" || p.role == migration.Target) {
+	if !h.w.services && p.state == running && (p.tree == nil || !p.tree.alive) && (p.id == "" || p.role == migration.Target) {
 		p.state = exited
 	}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 
 	"drover/coordinator/record"
@@ -34,9 +35,9 @@ func (w *world) past(h *host) bool {
 
 func (w *world) copies() (c seen) {
 	for _, h := range w.hosts {
-		t := h.place.tree
-		if t != nil && t.alive && (h.place.state != fenced || t.runs()) { // a source that was to be left stopped is the user's
-			c.copies[c.n] = safety.Copy{Host: h.name, Runs: t.runs(), Whole: h.place.whole() && !w.past(h)}
+		t := h.living()
+		if t != nil && (h.place.state != fenced || t.runs()) { // a source that was to be left stopped is the user's
+			c.copies[c.n] = safety.Copy{Host: h.name, Runs: t.runs(), Whole: (t != h.place.tree || h.place.whole()) && !w.past(h)}
 			c.n++
 		}
 	}
@@ -60,6 +61,9 @@ func (w *world) checkCopies() {
 	if err := safety.OwnerRunsBut(c.list(), w.state.Workloads[name].Owner, wrongly); err != nil {
 		w.breaks("%v", err)
 	}
+	if w.services {
+		w.checkStarts(wrongly)
+	}
 	var space [3]string
 	armed := space[:0]
 	for _, h := range w.hosts {
@@ -72,6 +76,9 @@ func (w *world) checkCopies() {
 	}
 }
 
+// excused reports whether the last copy may be gone. A service outlasts its trees, and has rules of its own.
+func (w *world) excused() bool { return w.excuse != "" || w.services }
+
 // checkOp looks at what an op has done.
 func (w *world) checkOp(s *session, op rules.Op, err error, before seen) {
 	w.checkCopies()
@@ -83,7 +90,7 @@ func (w *world) checkOp(s *session, op rules.Op, err error, before seen) {
 			}
 		}
 	}
-	if broken := safety.Kept(before.list(), now.list()); broken != nil && w.excuse == "" {
+	if broken := safety.Kept(before.list(), now.list()); broken != nil && !w.excused() {
 		if !w.bothStruck() || s.Role == migration.Source {
 			w.breaks("%v: by %q on %s", broken, op, s.h.name)
 		}
@@ -138,6 +145,9 @@ func (w *world) checkRecord(before record.Workload, verdicts [4]migration.Verdic
 		if err := safety.VerdictStands(verdicts[i], v); err != nil {
 			w.breaks("%s: %v", id(i+1), err)
 		}
+		if v == migration.Reclaim && verdicts[i] != v {
+			w.reclaimed(w.hostOf(now.Owner))
+		}
 	}
 	m, _ := w.move()
 	if m.Verdict() == migration.Commit && !w.held[m.ID] {
@@ -154,9 +164,16 @@ func (w *world) checkRecord(before record.Workload, verdicts [4]migration.Verdic
 	}
 }
 
+// reclaimed goes back to the files of a source, by the verdict.
+func (w *world) reclaimed(source *host) {
+	if w.newest = source.disk.version; source.place.tree == nil {
+		w.cover.turn(reclaimedAfterBoot)
+	}
+}
+
 // settled says whether nothing is left to happen.
 func (w *world) settled() bool {
-	if len(w.events()) > 0 || w.state.Workloads[name].Migration != "" || w.known() != nil || w.recoverable() != nil {
+	if len(w.events()) > 0 || w.state.Workloads[name].Migration != "" || w.known() != nil || w.recoverable() != nil || w.serves() != nil {
 		return false
 	}
 	for _, h := range w.hosts {
@@ -192,7 +209,7 @@ func (w *world) verdict() error {
 			}
 		}
 	}
-	if err := w.known(); err != nil {
+	if err := cmp.Or(w.serves(), w.known()); err != nil {
 		return err
 	}
 	d := w.disks()

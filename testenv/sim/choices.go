@@ -9,6 +9,8 @@ type choices struct {
 	at     int
 	replay bool
 	calm   bool // nothing goes wrong any more
+
+	services bool // the workload outlasts its trees; such a schedule makes other choices
 }
 
 // draw is a number below n; 0 is what happens when nothing goes wrong.

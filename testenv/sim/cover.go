@@ -99,6 +99,7 @@ type Coverage struct {
 	ends      [3]int // DONE, ROLLED_BACK after an abort, after a reclaim
 	protected int    // schedules with a protected workload
 	tried     [attempts]int
+	turns     [turns]int
 }
 
 func (c *Coverage) op(op rules.Op, m manner) { c.ops[op][m]++ }
@@ -160,6 +161,9 @@ func (c *Coverage) Add(o *Coverage) {
 	c.protected += o.protected
 	for i := range c.tried {
 		c.tried[i] += o.tried[i]
+	}
+	for i := range c.turns {
+		c.turns[i] += o.turns[i]
 	}
 }
 

@@ -28,6 +28,11 @@ func (w *world) events() []event {
 		if h.store.next != settled {
 			all = append(all, event{look: h.store.goOn})
 		}
+		if w.services {
+			if f := h.chore(); f != nil {
+				all = append(all, event{look: f})
+			}
+		}
 		for _, s := range h.sessions {
 			if t := s.work; t != nil && !t.blocked() {
 				all = append(all, event{task: t})

@@ -303,7 +303,7 @@ func (w *world) checkStruck(before seen, what string) {
 		return
 	}
 	switch {
-	case w.excuse != "":
+	case w.excused():
 	case w.bothStruck():
 		w.excuse = "both hosts were struck"
 	default:
@@ -331,6 +331,10 @@ var failure = 2
 
 // treeDies ends a tree that runs: by itself, or by a signal.
 func (w *world) treeDies(h *host) {
+	if w.services {
+		w.serviceEnds(h)
+		return
+	}
 	t := h.place.tree
 	if t == nil || !t.runs() || !w.chance(400) {
 		return
@@ -432,6 +436,9 @@ func (w *world) mend() {
 		h.cut, h.apart = false, false
 		if h.full {
 			h.workerDies()
+		}
+		if h.shutsDown {
+			h.goesDown()
 		}
 		h.workerStarts()
 	}

@@ -12,6 +12,8 @@ type disk struct {
 	files bool // the workload's, all of them
 	safe  bool // they have been written to the disk
 	aside bool // files of the host's own are set aside for them
+
+	version int // of a service's files, 0 if it has none
 }
 
 // receives makes place for files that come.
@@ -21,7 +23,11 @@ func (d *disk) receives() { *d = disk{aside: true} }
 func (d *disk) gives() { *d = disk{} }
 
 // cut is a power cut: of files that were not written all that is left is their names.
-func (d *disk) cut() { d.files = d.files && d.safe }
+func (d *disk) cut() {
+	if d.files = d.files && d.safe; !d.files {
+		d.version = 0
+	}
+}
 
 // unsynced says whether the files of a tree that was released are still to be written.
 func (h *host) unsynced(s *session) bool {

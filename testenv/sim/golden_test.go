@@ -18,11 +18,11 @@ func TestSchedulesThatOnceBrokeAPromise(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			tape, err := readTape(file)
+			tape, services, err := readTape(file)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if trace, err := Replay(tape); err != nil {
+			if trace, err := Replay(tape, services); err != nil {
 				t.Errorf("%v\n%s", err, strings.Join(trace, "\n"))
 			}
 		})
@@ -30,24 +30,25 @@ func TestSchedulesThatOnceBrokeAPromise(t *testing.T) {
 }
 
 // readTape reads the choices of a kept schedule: the line that begins with "tape:".
-func readTape(file string) (tape []uint16, err error) {
+func readTape(file string) (tape []uint16, services bool, err error) {
 	raw, err := os.ReadFile(file)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	for line := range strings.Lines(string(raw)) {
 		choices, ok := strings.CutPrefix(line, "tape:")
 		if !ok {
 			continue
 		}
+		choices, services = strings.CutPrefix(choices, " "+servicesWord)
 		for _, word := range strings.Fields(choices) {
 			n, err := strconv.ParseUint(word, 10, 16)
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", file, err)
+				return nil, false, fmt.Errorf("%s: %w", file, err)
 			}
 			tape = append(tape, uint16(n))
 		}
-		return tape, nil
+		return tape, services, nil
 	}
-	return nil, fmt.Errorf("%s has no tape", file)
+	return nil, false, fmt.Errorf("%s has no tape", file)
 }

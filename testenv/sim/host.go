@@ -25,16 +25,17 @@ const (
 
 // place is what is on a host of the workload: its record on the disk, its keeper, its tree.
 type place struct {
-	state  presence
-	epoch  migration.Epoch
-	id     migration.ID // whose it is
-	role   migration.Role
-	boot   int
-	lost   bool // its tree has ended with the host
-	tree   *tree
-	keeper bool // lives
-	mute   bool // but is stopped: a worker that starts cannot ask it
-	hold   *hold
+	state   presence
+	epoch   migration.Epoch
+	id      migration.ID // whose it is
+	role    migration.Role
+	boot    int
+	lost    bool // its tree has ended with the host
+	tree    *tree
+	keeper  bool // lives
+	mute    bool // but is stopped: a worker that starts cannot ask it
+	hold    *hold
+	between // of a service
 }
 
 // tree is one copy: processes in a cgroup.
@@ -85,6 +86,12 @@ type host struct {
 	disk   disk
 	armed  bool // its service manager starts the workload's program when that ends, and when the host boots
 	masked bool // an operator keeps it from that
+
+	// In the schedules of a service, these replace armed and masked.
+	unit        unit
+	service     service
+	shutsDown   bool
+	declaredOff bool // somebody has done so, rightly or not
 
 	struck bool // something was taken from its copy since the last move began
 	fell   bool // it has gone down since then
@@ -182,6 +189,12 @@ func (h *host) goesDown() {
 	h.up = false
 	h.place.tree, h.place.keeper, h.place.mute, h.place.hold = nil, false, false, nil
 	h.disk.cut()
+	for i := len(h.w.net) - 1; i >= 0 && h.w.services; i-- { // their connections break
+		if m := h.w.net[i]; m.kind == order && m.to == h && !m.start.withdraws {
+			h.w.drop(i)
+		}
+	}
+	h.shutsDown, h.unit = false, unit{enabled: h.unit.enabled, disarmed: h.unit.disarmed, pinned: h.unit.pinned}
 }
 
 // workerStarts starts the worker again, on a host that is up, or comes up.
@@ -193,6 +206,7 @@ func (h *host) workerStarts() {
 	if !h.up {
 		h.up = true
 		h.boot++
+		h.bootUnit()
 	}
 	h.worker = true
 	h.lives++
@@ -231,11 +245,14 @@ func (h *host) load() ([]journal.Record, error) {
 // reconcile is worker/workloads' look at what became of the workload meanwhile.
 func (h *host) reconcile() {
 	p := &h.place
+	if h.w.services {
+		h.reconcileService()
+		defer h.settleBoot()
+	}
 	switch {
 	case p.state == gone || p.state == "" || p.state == exited:
 	case p.boot != h.boot && p.state == reserved:
-		*p = place{state: gone, epoch: p.epoch}
-		h.disk.gives()
+		h.vacate(p.epoch)
 	case p.boot != h.boot:
 		p.state, p.lost = exited, true // its migration may yet ask for its files to go
 	default:
@@ -378,7 +395,9 @@ func (w *world) heartbeat(h *host) {
 	l.boots[h.index] = strconv.Itoa(h.boot)
 	outlived := w.protected && l.hear(h)
 	moves := h.place.state == migrating // such a tree is left alone until its session has ended; a later reply is about it
-	w.news(h)
+	if w.news(h); w.services {
+		w.hearService(h)
+	}
 	w.strays(h)
 	w.settleStart(h)
 	if w.protected && !w.chance(w.faults) && !moves {

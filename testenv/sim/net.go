@@ -23,6 +23,7 @@ const (
 	ordered              // the answer
 	sent                 // a restore point, to a host that keeps it
 	tell                 // a leader's order about points
+	errand               // a call about a service, its answer, or a status that is late
 )
 
 // message is under way.
@@ -41,6 +42,8 @@ type message struct {
 	lead   *leader // of tell
 	order  *protect.Action
 	point  *point
+
+	do, lost func() // of an errand
 }
 
 func (w *world) send(m *message) { w.net = append(w.net, m) }
@@ -54,11 +57,15 @@ func (w *world) drop(i int) {
 		w.send(&message{kind: reply, from: m.from, action: m.action, call: m.call, err: errs.New(errs.Timeout, "no answer")})
 	case order, ordered:
 		m.start.lost(w)
+	case errand:
+		if m.lost != nil {
+			m.lost()
+		}
 	}
 }
 
 func (k kind) String() string {
-	return [...]string{"a call", "an answer", "a proposal", "an event", "the last word", "the acknowledgement", "what the record says", "an order to restore", "what came of it", "a restore point", "an order about points"}[k]
+	return [...]string{"a call", "an answer", "a proposal", "an event", "the last word", "the acknowledgement", "what the record says", "an order to restore", "what came of it", "a restore point", "an order about points", "an errand"}[k]
 }
 
 // deliver lets a message arrive.
@@ -97,6 +104,8 @@ func (w *world) deliver(m *message) {
 		m.to.keep(m.point)
 	case tell:
 		m.to.told(m)
+	case errand:
+		m.do()
 	}
 }
 

@@ -99,7 +99,7 @@ func (h *host) takePoint() {
 	case p.state != running && p.state != migrating:
 		h.guard = nil
 		return
-	case p.state == migrating || !p.tree.runs():
+	case p.state == migrating || !p.tree.runs() || !h.pin():
 		return
 	}
 	w.made++

@@ -83,14 +83,14 @@ func (w *world) burn(h *host) {
 	w.cover.try(hostBurnt)
 	w.say(h.name, "will not come back")
 	h.burnt, h.journal, h.torn, h.store, h.disk, h.place, h.wrongly = true, nil, nil, store{}, disk{}, place{}, false
+	h.unit, h.service = unit{}, service{}
 }
 
 // operatorRecovers is drover recover, of a workload that is lost or may be.
 func (w *world) operatorRecovers() {
 	wl, l := w.state.Workloads[name], w.lead
 	owner := w.hostOf(wl.Owner)
-	_, member := w.state.Hosts[wl.Owner]
-	silent := member && l.silentFor(owner) > 0
+	silent := w.silent(wl.Owner)
 	if l.starts || w.finished {
 		return
 	}
@@ -118,24 +118,33 @@ func (w *world) operatorRecovers() {
 	if err != nil || !w.mayStart(w.hostOf(from.Host)) {
 		return
 	}
-	copies := w.copies()
 	vouched := proof == protect.Vouched
+	w.takeFrom(wl, w.hostOf(from.Host), func() { w.recoverFrom(wl, from, known, o, vouched) })
+}
+
+// recoverFrom records a recovery and orders its restore. known is the newest point that a host has reported.
+func (w *world) recoverFrom(wl record.Workload, from api.Point, known int, o api.RecoverOptions, vouched bool) {
+	l, owner, copies := w.lead, w.hostOf(wl.Owner), w.copies()
 	change := record.WorkloadRecover{Name: name, Epoch: wl.Epoch, To: from.Host, Point: from.Time, PointEpoch: from.Epoch}
 	if vouched {
 		change.Off, change.Reason = o.Off, o.Reason
 	}
-	if t := owner.place.tree; vouched && t != nil && t.alive {
+	if t := owner.place.tree; vouched && (t != nil && t.alive || w.services && owner.up) {
 		w.cover.try(wordWrong)
 		owner.wrongly, owner.line = true, w.line
 	}
 	if w.apply(l, change) != nil {
 		return
 	}
-	if err := safety.ProvenDead(copies.list(), wl.Owner, vouched || owner.wrongly); err != nil {
+	stays := w.services && from.Host == wl.Owner // that host refuses if its supervisor was faster
+	if err := safety.ProvenDead(copies.list(), wl.Owner, vouched || owner.wrongly); err != nil && !stays {
 		w.breaks("%v", err)
 	}
-	if vouched && !owner.up {
+	if owner.declaredOff = owner.declaredOff || vouched; vouched && !owner.up {
 		w.cover.try(wordTrue)
+	}
+	if w.state.Workloads[name].FilesUnsure {
+		w.cover.turn(filesUnsure)
 	}
 	if wl.Recovery != nil && wl.Recovery.Failed {
 		w.cover.try(triedAgain)
@@ -197,11 +206,18 @@ func (h *host) restoreFrom(s *start) bool {
 // replied is what a host does about the reply to its heartbeat.
 func (h *host) replied(outlived bool) {
 	w, t := h.w, h.place.tree
+	wl := w.state.Workloads[name]
 	if outlived && h.place.state == running { // worker/workloads' Outlived
+		if w.services && wl.Owner == h.name && !h.declaredOff {
+			w.breaks("%s fences the tree of its own service, and nobody has declared it off", h.name)
+		}
 		w.cover.try(treeFenced)
 		w.say(h.name, "fences its tree: the workload is %s's", w.state.Workloads[name].Owner)
 		h.place.state, h.place.id, h.place.role, h.place.hold = fenced, "", "", nil
 		t.frozen, t.fenced = true, true
+	}
+	if m := w.state.Migrations[wl.Migration]; w.services && (outlived && !h.outlived() || h.wrongly && m.Target == h.name) {
+		return // a later reply is about it
 	}
 	h.wrongly = false
 	c := w.copies()
@@ -223,8 +239,9 @@ func (w *world) wrongly() (all []string) {
 // protect lets those act who have to do with a protected workload.
 func (w *world) protect() {
 	if w.calm {
-		w.operatorTidies()
-		w.operatorRecovers()
+		if w.operatorTidies(); !w.services || w.tendService() {
+			w.operatorRecovers()
+		}
 	}
 	w.lead.protect()
 	for _, h := range w.hosts {
@@ -249,8 +266,8 @@ func (w *world) operatorTidies() {
 	for _, h := range w.hosts {
 		if h != owner && h.heeds() && h.place.state == fenced && (w.calm || owner.heeds() && owner.place.state == running) {
 			w.say("operator", "removes the stopped tree on %s", h.name)
-			h.place = place{state: gone, epoch: h.place.epoch}
-			h.disk.gives()
+			h.unit.stop()
+			h.vacate(h.place.epoch)
 		}
 	}
 	if _, member := w.state.Hosts[owner.name]; owner.burnt && member && w.lead.silentFor(owner) > 0 {

@@ -17,6 +17,7 @@ type start struct {
 	from      string          // the side that has the restore point; "" if it is from a checkpoint, or what came of it is asked
 	known     int             // the newest point that was known when the order was given
 	continues bool            // the tree that was stopped there is to go on
+	again     bool            // a tree is to be started on the files that are there
 	said      workload.Status // what the host has answered
 	failed    bool            // it was refused
 }
@@ -37,6 +38,14 @@ func (w *world) operatorRestores() {
 			other.armed, other.masked = false, true
 		}
 	}
+	if !w.services || w.hasEnded(wl) {
+		w.takeFrom(wl, h, func() { w.restoreOn(wl, h) })
+	}
+}
+
+// restoreOn gives the workload to a host, and has it restored there from a checkpoint.
+func (w *world) restoreOn(wl record.Workload, h *host) {
+	l := w.lead
 	if w.apply(l, record.WorkloadRaise{Name: name, Epoch: wl.Epoch, Owner: h.name}) != nil {
 		return
 	}
@@ -61,15 +70,25 @@ func (h *host) ordered(s *start) {
 	}
 	h.bury()
 	switch alive := p.state != gone && p.state != "" && p.state != exited; {
+	case s.withdraws && w.services && p.state == running && p.last != nil && p.epoch+1 == s.epoch: // its supervisor was faster
+		w.cover.turn(startWithdrawn)
+		p.epoch = s.epoch
 	case s.withdraws:
+		if w.services && h.standing().Armed() && p.epoch+1 < s.epoch && !h.retire() { // it was not the last owner
+			break
+		}
 		if (p.epoch < s.epoch || p.epoch == s.epoch && p.state == gone) && (!alive || p.state == fenced) {
 			p.epoch = s.epoch + 1
 		}
+	case s.again:
+		s.failed = !h.startAgain(s.epoch)
 	case s.continues && p.state == fenced && s.epoch > p.epoch:
+		h.service.markReturn()
+		h.writes()
 		p.state, p.epoch, p.tree.frozen, p.tree.fenced, p.tree.stopped = running, s.epoch, false, false, false
 		w.cover.try(treeContinued)
 		w.say(h.name, "lets its tree go on at epoch %d", s.epoch)
-	case alive || s.continues || s.epoch < p.epoch || w.chance(300) || s.from != "" && !h.restoreFrom(s):
+	case alive || s.continues || s.epoch < p.epoch || w.services && !h.prepareRestore() || w.chance(300) || s.from != "" && !h.restoreFrom(s):
 		s.failed = true
 		w.hit(restoreRefused)
 		if s.from != "" {
@@ -79,8 +98,13 @@ func (h *host) ordered(s *start) {
 	default:
 		*p = place{state: running, epoch: s.epoch, boot: h.boot, keeper: true, tree: &tree{alive: true, filled: true}}
 		h.disk.files, h.disk.safe = true, true // those that it finds there are its own from now on
-		w.excuse, w.finished = "", false       // it lives again, as it was asked to
+		h.restored()
+		w.excuse, w.finished = "", false // it lives again, as it was asked to
 		w.say(h.name, "restores the workload at epoch %d", s.epoch)
+	}
+	if !h.worker {
+		s.lost(w)
+		return
 	}
 	s.said = h.status()
 	w.checkCopies()
@@ -140,21 +164,29 @@ func (w *world) settleStart(h *host) {
 
 // status is what a host lists of the workload.
 func (h *host) status() workload.Status {
-	p := &h.place
-	st := workload.Status{Name: name, Epoch: p.epoch}
-	switch p.state {
-	case running:
-		st.State = workload.Running
-	case migrating:
-		st.State = workload.Migrating
-	case fenced:
-		st.State = workload.Fenced
-	case exited:
-		if st.State = workload.Exited; p.lost {
-			st.State = workload.Lost
-		}
-	default:
+	if !h.place.listed() {
 		return workload.Status{}
 	}
+	st := workload.Status{Name: name, Epoch: h.place.epoch, State: h.place.shown()}
+	if h.w.services {
+		h.describe(&st)
+	}
 	return st
+}
+
+// shown returns the state that a status has, "" if there is no status.
+func (p *place) shown() workload.State {
+	switch {
+	case p.state == running:
+		return workload.Running
+	case p.state == migrating:
+		return workload.Migrating
+	case p.state == fenced:
+		return workload.Fenced
+	case p.state == exited && p.lost:
+		return workload.Lost
+	case p.state == exited:
+		return workload.Exited
+	}
+	return ""
 }

@@ -10,16 +10,23 @@ import (
 
 // Failure is a schedule in which a rule was broken.
 type Failure struct {
-	Seed  uint64
-	Tape  []uint16 // its choices
-	Err   error
-	Trace []string // what happened
+	Seed     uint64
+	Tape     []uint16 // its choices
+	Services bool     // the schedule is one of a service
+	Err      error
+	Trace    []string // what happened
 }
+
+// servicesWord begins the tape of a service in its written form.
+const servicesWord = "service"
 
 // String formats the failure as in testdata: the violation, the tape and the trace.
 func (f *Failure) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %v (%d choices)\ntape:", f.Seed, f.Err, len(f.Tape))
+	if f.Services {
+		b.WriteString(" " + servicesWord)
+	}
 	for _, v := range f.Tape {
 		fmt.Fprintf(&b, " %d", v)
 	}
@@ -29,8 +36,9 @@ func (f *Failure) String() string {
 	return b.String()
 }
 
-// Run tries n seeds starting at first, on all CPUs. It stops at a failure and shrinks it.
-func Run(first uint64, n int) (*Coverage, *Failure) {
+// Run tries n seeds starting at first, on all CPUs. It stops at a failure and shrinks it. services says whether the
+// workload is a service.
+func Run(first uint64, n int, services bool) (*Coverage, *Failure) {
 	var next atomic.Uint64
 	var failed atomic.Pointer[Failure]
 	total := &Coverage{}
@@ -43,7 +51,7 @@ func Run(first uint64, n int) (*Coverage, *Failure) {
 			for failed.Load() == nil {
 				from := next.Add(batch) - batch
 				for i := from; i < min(from+batch, uint64(n)); i++ {
-					if f := try(first+i, mine); f != nil {
+					if f := try(first+i, services, mine); f != nil {
 						failed.CompareAndSwap(nil, f)
 						break
 					}
@@ -66,19 +74,19 @@ func Run(first uint64, n int) (*Coverage, *Failure) {
 }
 
 // try runs the schedule of a seed.
-func try(seed uint64, cover *Coverage) *Failure {
-	w := newWorld(bySeed(seed), cover, false)
+func try(seed uint64, services bool, cover *Coverage) *Failure {
+	w := newWorld(bySeed(seed, services), cover, false)
 	err := w.run()
 	w.end()
 	if err == nil {
 		return nil
 	}
-	return &Failure{Seed: seed, Tape: w.tape, Err: err}
+	return &Failure{Seed: seed, Tape: w.tape, Services: services, Err: err}
 }
 
 // Replay runs a tape and returns its trace.
-func Replay(tape []uint16) (trace []string, err error) {
-	w := newWorld(byTape(tape), &Coverage{}, true)
+func Replay(tape []uint16, services bool) (trace []string, err error) {
+	w := newWorld(byTape(tape, services), &Coverage{}, true)
 	err = w.run()
 	return w.trace, err
 }

@@ -20,7 +20,7 @@ const fewest = 20_000
 
 func TestWhateverGoesWrongOneCopyLivesOn(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a schedule leaves nothing but garbage: this saves a third
-	cover, failure := Run(*firstSeed, *schedules)
+	cover, failure := Run(*firstSeed, *schedules, false)
 	if failure != nil {
 		t.Fatal(failure) // keep it in testdata, once it is mended
 	}
@@ -35,5 +35,21 @@ func TestWhateverGoesWrongOneCopyLivesOn(t *testing.T) {
 	cover.Print(os.Stdout)
 	for _, m := range cover.Missed() {
 		t.Errorf("never tried: %s", m)
+	}
+}
+
+// A service gets a sixteenth of the schedules.
+func TestWhateverGoesWrongAServiceRunsOnItsOwner(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800))
+	cover, failure := Run(*firstSeed, *schedules/16, true)
+	if failure != nil {
+		t.Fatal(failure)
+	}
+	if *schedules < enough {
+		return
+	}
+	cover.PrintTurns(os.Stdout)
+	for _, m := range append(cover.NeverTurned(), cover.NeverTried()...) {
+		t.Errorf("of a service never tried: %s", m)
 	}
 }

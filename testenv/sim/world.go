@@ -61,6 +61,10 @@ type world struct {
 	made      int    // restore points
 	lines     []line // that trees have had
 	line      int    // that of the workload now
+
+	isUnit           bool             // the service is systemd's; what follows is for services
+	policy           workload.Restart // of one that is not
+	versions, newest int              // of its files
 }
 
 // basis is the record every schedule begins with: three hosts, of which a runs the workload.
@@ -94,17 +98,20 @@ func newWorld(c choices, cover *Coverage, tracing bool) *world {
 }
 
 // bySeed are the choices of a seed.
-func bySeed(seed uint64) choices {
-	return choices{random: rand.NewPCG(seed, 0x9e3779b97f4a7c15), tape: make([]uint16, 0, 1024)}
+func bySeed(seed uint64, services bool) choices {
+	return choices{services: services, random: rand.NewPCG(seed, 0x9e3779b97f4a7c15), tape: make([]uint16, 0, 1024)}
 }
 
 // byTape are choices that were made before.
-func byTape(tape []uint16) choices { return choices{tape: tape, replay: true} }
+func byTape(tape []uint16, services bool) choices {
+	return choices{services: services, tape: tape, replay: true}
+}
 
 // run is a whole schedule: chaos, then mending. It ends at the first rule that is broken.
 func (w *world) run() error {
-	w.profile()
-	w.admit()
+	if w.profile(); !w.services || w.draw(2) == 1 {
+		w.admit()
+	}
 	for range 1 + w.draw(mostChaos) {
 		if w.broken != nil {
 			return w.broken
@@ -121,6 +128,9 @@ func (w *world) run() error {
 	if w.broken == nil {
 		w.broken = w.verdict()
 	}
+	if w.broken == nil && w.services {
+		w.removeService()
+	}
 	return w.broken
 }
 
@@ -132,6 +142,8 @@ func (w *world) profile() {
 	kind := w.draw(8)
 	w.mostMove = 1 + kind%3
 	switch {
+	case w.services:
+		w.serviceProfile()
 	case kind >= 6:
 		w.protection()
 	case kind >= 3:
@@ -154,12 +166,16 @@ func (w *world) profile() {
 
 // chaos is one step in which something may go wrong.
 func (w *world) chaos() {
-	if w.moves < w.mostMove && w.state.Workloads[name].Migration == "" && w.draw(4) == 3 {
+	if w.moves < w.mostMove && w.state.Workloads[name].Migration == "" && w.draw(4) == 3 && (!w.services || w.draw(10) == 1) {
 		w.admit()
 	}
 	if !w.chance(w.stir) {
 		w.comeBack(5)
 		w.progress()
+		return
+	}
+	if w.services && w.draw(2) == 1 {
+		w.serviceTurn()
 		return
 	}
 	if w.protected && w.draw(2) == 1 {
@@ -205,6 +221,9 @@ func (w *world) pass(d time.Duration) {
 		w.protect()
 	}
 	for _, h := range w.hosts {
+		if h.unit.busy() && h.unit.scheduled && w.draw(2) == 0 {
+			h.restartUnit()
+		}
 		h.takeUpAgain()
 		h.findUnknown()
 		w.askVerdicts(h)

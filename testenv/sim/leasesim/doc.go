@@ -4,4 +4,7 @@
 // that drift, jump and stop, machines that are suspended, enforcers that hang, leaders that do not know that they were
 // deposed, messages and proposals that come late, and cuts that heal just as the lease runs out. A schedule follows from
 // its seed. After every step at most one copy is heard, and at most one runs; in the end exactly one does.
+//
+// Some schedules make the workload a unit or a command with a restart policy. They add life.MayStart, protect.ProofOf and
+// workload.Standing, and check that only the owner can start a tree that no lease would stop.
 package leasesim

@@ -30,6 +30,7 @@ type host struct {
 	excused time.Duration // until then only the kernel's fence is promised
 	request int           // the one whose reply it waits for
 	askAt   time.Duration
+	service
 }
 
 // clock returns its CLOCK_BOOTTIME.
@@ -38,15 +39,18 @@ func (h *host) clock() time.Duration { return time.Hour + h.w.now*time.Duration(
 func (h *host) up() bool     { return h.w.now >= max(h.off, h.asleep) }
 func (h *host) talks() bool  { return h.up() && h.w.now >= max(h.cut, h.worker) }
 func (h *host) lapsed() bool { return h.held.ID != 0 && h.clock() >= h.held.Until }
-func (h *host) runs() bool   { return h.up() && h.tree.State == workload.Running && !h.frozen }
-func (h *host) heard() bool  { return h.runs() && !h.lapsed() }
+func (h *host) runs() bool {
+	return h.up() && (h.tree.State == workload.Running && !h.dead || h.next) && !h.frozen
+}
+func (h *host) heard() bool { return h.runs() && !h.lapsed() }
 
 func (h *host) start(epoch migration.Epoch) {
-	h.tree = workload.Status{Name: name, Epoch: epoch, State: workload.Running}
+	h.tree, h.service = workload.Status{Name: name, Spec: h.w.spec, Epoch: epoch, State: workload.Running, Last: h.tree.End}, service{}
 }
 
 func (h *host) reset(until time.Duration) {
 	h.off, h.held, h.frozen, h.unfed, h.tree.State = until, lease.Held{}, false, 0, workload.Lost
+	h.rebooted()
 	h.request++
 }
 
@@ -54,6 +58,9 @@ func (h *host) tick() {
 	if !h.up() {
 		h.excused = h.w.now + lease.FreezeWithin + 2*h.watchdog
 		return
+	}
+	if h.w.isService() {
+		h.supervise()
 	}
 	if h.enforce(); !h.talks() || h.w.now < h.askAt {
 		return
@@ -66,7 +73,7 @@ func (h *host) tick() {
 		to = h.w.leader()
 		h.heartbeat(to)
 	}
-	if h.askAt = h.w.now + time.Second; h.tree.State == workload.Running {
+	if h.askAt = h.w.now + time.Second; h.tree.State == workload.Running || h.held.ID != 0 {
 		h.ask(to)
 	}
 }
@@ -99,9 +106,16 @@ func (h *host) heartbeat(to *leader) {
 	case !h.w.calm && h.w.IntN(2) == 0:
 	case h.tree.State == workload.Running && life.Outlived(w, record.Migration{}, h.name, h.tree):
 		h.tree.State = workload.Fenced
+		h.retire()
+	case h.tree.End != nil && !h.retired && life.Outlived(w, record.Migration{}, h.name, h.tree):
+		if h.tree.Restartable {
+			h.w.note(h.name, "disarmed when it is back")
+		}
+		h.retire()
 	case w.Owner == h.name && w.Life == record.Starting:
 		if !h.w.calm && h.w.IntN(5) == 0 {
 			h.w.note(h.name, "the restore fails")
+			h.withdraw(w.Epoch)
 		} else {
 			h.start(w.Epoch)
 		}
@@ -110,6 +124,7 @@ func (h *host) heartbeat(to *leader) {
 		if news := life.News(w, h.tree, h.w.wall.Add(h.w.now)); news != nil {
 			_ = h.w.apply(news)
 		}
+		h.asks(w)
 	}
 }
 
@@ -125,7 +140,12 @@ func (h *host) ask(to *leader) {
 			if a.Released && h.held.ID != 0 {
 				h.w.note(h.name, "released")
 			}
-			h.held = h.held.After(claim, a, sent)
+			if h.held.ID != 0 || h.tree.State == workload.Running { // a new lease needs a tree
+				h.held = h.held.After(claim, a, sent)
+			}
+			if a.ID == 0 && h.w.isService() && h.tree.End != nil && !h.tree.Restartable {
+				h.held = lease.Held{}
+			}
 			h.askAt = h.w.now + lease.RenewEvery(max(h.held.For, lease.Min))
 		})
 	})

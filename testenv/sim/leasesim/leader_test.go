@@ -61,11 +61,11 @@ func (l *leader) tick() {
 		return
 	}
 	expiry := l.table.Revoke(l.sees, l.clock)
-	if expiry == nil && l.sees.Life != record.Lost {
+	if expiry == nil && (l.sees.Life != record.Lost || failover.AwaitsBoot(l.sees, w.wall.Add(w.now))) {
 		return
 	}
 	to := w.hosts[w.IntN(len(w.hosts))]
-	if to.name == l.sees.Owner || !to.talks() {
+	if to.name == l.sees.Owner || !to.talks() || expiry == nil && !w.cedes(l.sees) {
 		return
 	}
 	l.busy = true

@@ -5,12 +5,14 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
+	"drover/internal/compat"
 	"drover/internal/safety"
 	"drover/internal/workload"
 )
@@ -28,16 +30,22 @@ const (
 var lengths = []time.Duration{2 * time.Second, 4 * time.Second, 15 * time.Second}
 
 func TestNeverTwoCopiesAndNoneLost(t *testing.T) {
-	tried := map[string]int{}
-	for seed := *firstSeed; seed < *firstSeed+uint64(*schedules); seed++ {
-		w := newWorld(t, seed, tried)
+	runAll(t, *schedules, []workload.Spec{{Name: name}}, nil, "frozen", "thawed", "released", "recovered", "verdict refused",
+		"denied while revoked", "watchdog fires", "deposed leader is asked")
+}
+
+// runAll runs n schedules, with the specs in turn. more are faults beyond the usual ones. Each fault, and each situation
+// in want, must have occurred.
+func runAll(t *testing.T, n int, specs []workload.Spec, more []fault, want ...string) {
+	t.Helper()
+	tried, all := map[string]int{}, slices.Concat(faults, more, more) // those are twice as likely
+	for seed := *firstSeed; seed < *firstSeed+uint64(n); seed++ {
+		w := newWorld(t, seed, specs[seed%uint64(len(specs))], all, tried)
 		if err := w.run(); err != nil {
 			t.Fatalf("seed %d: %v\n%s", seed, err, strings.Join(w.trace, "\n"))
 		}
 	}
-	want := []string{"frozen", "thawed", "released", "recovered", "verdict refused", "denied while revoked", "watchdog fires",
-		"deposed leader is asked"}
-	for _, f := range faults {
+	for _, f := range slices.Concat(faults, more) {
 		want = append(want, f.name)
 	}
 	for _, what := range want {
@@ -61,12 +69,19 @@ type world struct {
 	hosts   []*host
 	trace   []string
 	tried   map[string]int
+	faults  []fault
+	spec    workload.Spec
+	ends    int64 // of trees so far
 }
 
-func newWorld(t *testing.T, seed uint64, tried map[string]int) *world {
+func newWorld(t *testing.T, seed uint64, spec workload.Spec, faults []fault, tried map[string]int) *world {
 	t.Helper()
 	w := &world{Rand: rand.New(rand.NewPCG(seed, 1)), due: map[time.Duration][]func(){}, record: record.New(), tried: tried}
+	w.spec, w.faults = spec, faults
 	w.record.Format, w.wall, w.length = 3, time.Unix(1e9, 0), lengths[w.IntN(len(lengths))]
+	if w.isService() {
+		w.record.Format = compat.Format
+	}
 	for _, called := range []string{"alpha", "beta", "gamma"} {
 		w.record.Hosts[called] = record.Host{Name: called}
 		w.hosts = append(w.hosts, &host{w: w, name: called, rate: w.rate(), watchdog: time.Duration(w.IntN(2)) * 3 * time.Second})
@@ -74,7 +89,7 @@ func newWorld(t *testing.T, seed uint64, tried map[string]int) *world {
 	w.elect()
 	w.hosts[0].start(1)
 	if err := errors.Join(
-		w.apply(record.WorkloadAdd{Spec: workload.Spec{Name: name}, Owner: "alpha"}),
+		w.apply(record.WorkloadAdd{Spec: spec, Owner: "alpha"}),
 		w.apply(record.WorkloadStarted{Name: name, Epoch: 1}),
 		w.protect(w.length),
 	); err != nil {
@@ -93,6 +108,8 @@ func (w *world) run() error {
 			}
 		case !w.calm && w.IntN(int(w.length/step)) == 0:
 			w.strike()
+		case w.calm && w.now%time.Second == 0:
+			w.tend()
 		}
 		for _, h := range w.hosts {
 			h.tick()
@@ -111,7 +128,8 @@ func (w *world) run() error {
 		}
 	}
 	if l := w.workload().Lease; !w.owner().heard() || l == nil || !l.Confirmed {
-		return fmt.Errorf("all is repaired, and it does not run under a lease: %+v", w.workload())
+		return fmt.Errorf("all is repaired, and it does not run under a lease: %s at %s, its host has it %s at %s",
+			w.workload().Life, w.workload().Epoch, w.owner().tree.State, w.owner().tree.Epoch)
 	}
 	return nil
 }
@@ -125,15 +143,17 @@ func (w *world) check() error {
 			}
 		}
 	}
-	return nil
+	return w.checkStarts()
 }
 
 func (w *world) workload() record.Workload { return w.record.Workloads[name] }
 func (w *world) leader() *leader           { return w.leaders[len(w.leaders)-1] }
 
-func (w *world) owner() *host {
+func (w *world) owner() *host { return w.host(w.workload().Owner) }
+
+func (w *world) host(name string) *host {
 	for _, h := range w.hosts[1:] {
-		if h.name == w.workload().Owner {
+		if h.name == name {
 			return h
 		}
 	}
@@ -146,7 +166,7 @@ func (w *world) protect(length time.Duration) error {
 
 // apply appends a change to the log in the present term, whoever proposed it: that one may have been elected again.
 func (w *world) apply(change record.Change) error {
-	c, err := record.NewCommand("", w.wall.Add(w.now), "", 3, change)
+	c, err := record.NewCommand("", w.wall.Add(w.now), "", w.record.Format, change)
 	if err != nil {
 		return err
 	}
@@ -171,15 +191,17 @@ func (w *world) upTo(most time.Duration) time.Duration {
 
 // later calls f at once, mostly; one time in so many it takes long.
 func (w *world) later(oneIn int, f func()) {
-	at := w.now
+	var d time.Duration
 	if !w.calm && w.IntN(oneIn) == 0 {
-		at += w.upTo(2 * w.length)
+		d = w.upTo(2 * w.length)
 	}
-	w.due[at] = append(w.due[at], f)
+	w.after(d, f)
 }
 
+func (w *world) after(d time.Duration, f func()) { w.due[w.now+d] = append(w.due[w.now+d], f) }
+
 func (w *world) strike() {
-	f, h := faults[w.IntN(len(faults))], w.owner()
+	f, h := w.faults[w.IntN(len(w.faults))], w.owner()
 	if w.IntN(5) == 0 {
 		h = w.hosts[w.IntN(len(w.hosts))]
 	}
@@ -189,10 +211,12 @@ func (w *world) strike() {
 	}
 }
 
-var faults = []struct {
+type fault struct {
 	name string
 	do   func(w *world, h *host, until time.Duration)
-}{
+}
+
+var faults = []fault{
 	{"cut", func(_ *world, h *host, until time.Duration) { h.cut = until }},
 	{"cut that heals at the verdict", func(w *world, h *host, _ time.Duration) {
 		h.cut = w.now + w.length + 2*h.watchdog + w.upTo(time.Second) - 5*step
@@ -205,8 +229,7 @@ var faults = []struct {
 	{"guard hangs", func(_ *world, h *host, until time.Duration) { h.guard = until }},
 	{"all hang, the guard last", func(w *world, h *host, until time.Duration) {
 		h.worker, h.keeper = until, until
-		at := w.now + w.upTo(w.length)
-		w.due[at] = append(w.due[at], func() { h.guard = until })
+		w.after(w.upTo(w.length), func() { h.guard = until })
 	}},
 	{"worker restarts", func(_ *world, h *host, _ time.Duration) { h.request++ }},
 	{"election", func(w *world, _ *host, _ time.Duration) { w.elect() }},
