@@ -83,10 +83,13 @@ func (b breakage) try(t *testing.T) (catch, error) {
 	if err != nil {
 		return catch{}, err
 	}
-	if b.test != "" {
+	which, n := "OneCopy", *schedules
+	if b.test == serviceSim {
+		which, n = "AService", 16*n // it runs a sixteenth of them
+	} else if b.test != "" {
 		return b.tested(t, overlay)
 	}
-	said, failed, err := run(t.Context(), overlay, "-run", "Whatever", "./testenv/sim", "-schedules", fmt.Sprint(*schedules))
+	said, failed, err := run(t.Context(), overlay, "-run", which, "./testenv/sim", "-schedules", fmt.Sprint(n))
 	if err != nil {
 		return catch{}, err
 	}
@@ -94,7 +97,7 @@ func (b breakage) try(t *testing.T) (catch, error) {
 		_, trace, _ := strings.Cut(said, m[0])
 		trace, _, _ = strings.Cut(trace, "\nFAIL")
 		if *keep {
-			kept := filepath.Join(root, "testenv/sim/testdata", strings.ReplaceAll(strings.ToLower(b.name), " ", "-")+".txt")
+			kept := filepath.Join(root, "testenv/sim/testdata", strings.NewReplacer(" ", "-", ":", "").Replace(strings.ToLower(b.name))+".txt")
 			if err := os.WriteFile(kept, []byte("With this on purpose: "+b.name+".\n"+strings.TrimSpace(m[0])+"\n"+trimmed(trace)+"\n"), 0o600); err != nil {
 				return catch{}, err
 			}
