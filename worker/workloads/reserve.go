@@ -67,6 +67,9 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 	case old.Alive():
 		return nil, errs.New(errs.Conflict, "workload %s has a tree on this host, %s", e.name, old.State).WithNext("remove it with `drover rm --force %s`", e.name)
 	case old.State != records.Gone:
+		if err := h.retire(ctx, &old, records.ByCession); err != nil { // no rollback may arm it on these files
+			return nil, err
+		}
 		if err := h.forget(ctx, e, old, resources.DropOutput); err != nil {
 			return nil, err
 		}

@@ -31,6 +31,11 @@ func (h *Host) Withdraw(ctx context.Context, name string, epoch migration.Epoch)
 		}
 	case r.State == records.Reserved, r.Alive() && r.State != workload.Fenced: // no other tree is started beside it
 	default:
+		if r.Armed(h.boot) && r.Epoch+1 < epoch { // it has missed an epoch, and the new one would hide that
+			if err := h.retire(ctx, &r, records.ByCession); err != nil {
+				return workload.Status{}, err
+			}
+		}
 		r.Epoch = epoch + 1
 		if err := h.store.Put(r); err != nil {
 			return workload.Status{}, err
