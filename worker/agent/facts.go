@@ -75,10 +75,7 @@ func CheckSpill(dir string) error {
 	if err == nil {
 		err = sealed.Check(dir)
 	}
-	if err != nil {
-		return errs.New(errs.KindOf(err), "let stores spill to a disk (store_spill): %w", err)
-	}
-	return nil
+	return errs.Wrap(err, "let stores spill to a disk (store_spill)")
 }
 
 // diskFree returns the free bytes on dir's disk.

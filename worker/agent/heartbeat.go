@@ -63,10 +63,7 @@ func (a *Agent) beatOnce(ctx context.Context, heart *uplink.Heart) error {
 	}
 	a.LimitHost(reply.Bandwidth)
 	a.Forget(reply.Forget...)
-	if err := a.followKeys(ctx, reply); err != nil {
-		return errs.New(errs.KindOf(err), "follow the change of the cluster's key: %w", err)
-	}
-	return nil
+	return errs.Wrap(a.followKeys(ctx, reply), "follow the change of the cluster's key")
 }
 
 // followKeys adopts the cluster's trusted certificate authorities, and gets certificates from the one that signs now.

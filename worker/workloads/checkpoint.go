@@ -71,10 +71,7 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 			h.giveBack(e)
 		}
 	}
-	if err != nil {
-		return report, errs.New(errs.KindOf(err), "checkpoint workload %s: %w", name, err)
-	}
-	return report, nil
+	return report, errs.Wrap(err, "checkpoint workload %s", name)
 }
 
 // checkpoint fills dir and closes it. If the final state is not applied, it resumes the tree and then clears dir.

@@ -86,10 +86,7 @@ func (l *sourceTree) Mirror(ctx context.Context, look mirror.Look, out io.Writer
 	if err == nil {
 		found, err = l.outgoing().sender.Pass(ctx, list, l.rec.Pids, look, out)
 	}
-	if err != nil {
-		return found, errs.New(errs.KindOf(err), "carry the files of workload %s: %w", l.e.name, err)
-	}
-	return found, nil
+	return found, errs.Wrap(err, "carry the files of workload %s", l.e.name)
 }
 
 // Tmpfs implements tree.Mirrored.

@@ -92,10 +92,7 @@ func (f *Fleet) Facts(ctx context.Context, host string) (workerapi.HostFacts, er
 		return workerapi.HostFacts{}, err
 	}
 	facts, err := f.Worker(h).Host(ctx)
-	if err != nil {
-		return facts, errs.New(errs.KindOf(err), "ask host %s: %w", host, err)
-	}
-	return facts, nil
+	return facts, errs.Wrap(err, "ask host %s", host)
 }
 
 // Awake returns a host's worker, or errs.Unavailable if the host is silent.

@@ -208,10 +208,7 @@ func (u *undo) directory(dir string) error {
 	if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
 		u.add(dir)
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return errs.New(errs.Failed, "make directory: %w", err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, os.MkdirAll(dir, 0o700), "make directory")
 }
 
 func writeJSON(file string, v any) error {
@@ -224,8 +221,5 @@ func writeJSON(file string, v any) error {
 
 // writeNew writes a secret to a file that must not exist, and syncs it to disk.
 func writeNew(file string, data []byte) error {
-	if err := durable.Create(file, data); err != nil {
-		return errs.New(errs.Failed, "write %s: %w", file, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, durable.Create(file, data), "write %s", file)
 }

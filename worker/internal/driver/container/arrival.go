@@ -144,10 +144,7 @@ func (a *Arrival) inStore(path string) string {
 
 // Place moves the received files into the container. Call it when they are complete, before the tree is restored.
 func (a *Arrival) Place() error {
-	if err := errors.Join(a.placeLayer(), a.placeLog()); err != nil {
-		return errs.New(errs.Failed, "put the container's files in place: %w", err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, errors.Join(a.placeLayer(), a.placeLog()), "put the container's files in place")
 }
 
 // placeLayer replaces what is in the upper directory. The overlay is mounted, but nothing is open in it, and

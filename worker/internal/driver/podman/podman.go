@@ -149,10 +149,7 @@ func (Driver) Refresh(ctx context.Context, r *records.Record) error {
 
 // Bar implements Source.
 func (Driver) Bar(r records.Record) error {
-	if err := managerOf(r.Spec).Bar(*r.Place.Container); err != nil {
-		return errs.New(errs.Failed, "keep container %.12s from being started: %w", r.Place.Container.ID, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, managerOf(r.Spec).Bar(*r.Place.Container), "keep container %.12s from being started", r.Place.Container.ID)
 }
 
 // Files implements Owner. It adds the writable layer and the log.

@@ -39,10 +39,7 @@ func (s Service) Now(ctx context.Context) (now Now, err error) {
 	} else {
 		now, err = containerNow(ctx, s)
 	}
-	if err != nil {
-		return now, errs.New(errs.KindOf(err), "ask for %s: %w", s, err)
-	}
-	return now, nil
+	return now, errs.Wrap(err, "ask for %s", s)
 }
 
 // unit returns the unit of systemd that starts the service, "" if none does.
@@ -135,10 +132,7 @@ func (s Service) Restart(ctx context.Context, grace time.Duration) (err error) {
 			return err
 		})
 	}
-	if err != nil {
-		return errs.New(errs.KindOf(err), "restart %s: %w", s, err)
-	}
-	return nil
+	return errs.Wrap(err, "restart %s", s)
 }
 
 // Enable makes this host's boots start a unit, as `systemctl add-wants multi-user.target` does, unless they do so
@@ -153,10 +147,7 @@ func (s Service) Enable(ctx context.Context) error {
 		}
 		return errors.Join(writeLink(u.file, filepath.Join(units, "multi-user.target.wants", u.name)), c.ReloadContext(ctx))
 	})
-	if err != nil {
-		return errs.New(errs.KindOf(err), "have boots start %s: %w", s, err)
-	}
-	return nil
+	return errs.Wrap(err, "have boots start %s", s)
 }
 
 // Blocked returns since when drover keeps a unit of this host from being started, whatever workload has caused that, and

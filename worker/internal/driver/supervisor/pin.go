@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-
-	"drover/internal/errs"
 )
 
 // pinned is a drop-in that lets a unit start only while a file in /run exists. A reboot removes that file.
@@ -76,24 +74,10 @@ func (s Service) EndBoot() error { return os.RemoveAll(pinToken(s.Name)) }
 
 // Pin calls Manager.Pin for the service.
 func (s Service) Pin(ctx context.Context) error {
-	m, err := s.manager()
-	if err == nil {
-		err = m.Pin(ctx, s.Name)
-	}
-	if err != nil {
-		return errs.New(errs.KindOf(err), "keep the next boot from starting %s: %w", s, err)
-	}
-	return nil
+	return s.call("keep the next boot from starting %s", func(m Manager) error { return m.Pin(ctx, s.Name) })
 }
 
 // Unpin calls Manager.Unpin for the service.
 func (s Service) Unpin(ctx context.Context) error {
-	m, err := s.manager()
-	if err == nil {
-		err = m.Unpin(ctx, s.Name)
-	}
-	if err != nil {
-		return errs.New(errs.KindOf(err), "let boots start %s again: %w", s, err)
-	}
-	return nil
+	return s.call("let boots start %s again", func(m Manager) error { return m.Unpin(ctx, s.Name) })
 }

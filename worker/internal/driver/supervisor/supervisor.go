@@ -8,6 +8,7 @@ package supervisor
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -114,16 +115,18 @@ func (s Service) manager() (Manager, error) {
 	return nil, errs.New(errs.Failed, "this release does not know the service manager %q", s.Manager).WithNext("upgrade drover on this host")
 }
 
-// Disarm calls Manager.Disarm for the service.
-func (s Service) Disarm(ctx context.Context) error {
+// call calls f with the service's Manager. what describes that for an error, with %s for the service.
+func (s Service) call(what string, f func(Manager) error) error {
 	m, err := s.manager()
 	if err == nil {
-		err = m.Disarm(ctx, s.Name)
+		err = f(m)
 	}
-	if err != nil {
-		return errs.New(errs.KindOf(err), "keep %s from being started again: %w", s, err)
-	}
-	return nil
+	return errs.Wrap(err, what, s)
+}
+
+// Disarm calls Manager.Disarm for the service.
+func (s Service) Disarm(ctx context.Context) error {
+	return s.call("keep %s from being started again", func(m Manager) error { return m.Disarm(ctx, s.Name) })
 }
 
 // Rearm calls Manager.Rearm for the service.
@@ -133,10 +136,7 @@ func (s Service) Rearm(ctx context.Context) (State, error) {
 		return State{}, err
 	}
 	st, err := m.Rearm(ctx, s.Name)
-	if err != nil {
-		return st, errs.New(errs.KindOf(err), "give %s back: %w", s, err)
-	}
-	return st, nil
+	return st, errs.Wrap(err, "give %s back", s)
 }
 
 // Runs reports whether the manager has the service running.
@@ -168,14 +168,7 @@ func (s Service) main(ctx context.Context) (pid int, runs bool, err error) {
 
 // Stop calls Manager.Stop for the service.
 func (s Service) Stop(ctx context.Context) error {
-	m, err := s.manager()
-	if err == nil {
-		err = m.Stop(ctx, s.Name)
-	}
-	if err != nil {
-		return errs.New(errs.KindOf(err), "stop %s: %w", s, err)
-	}
-	return nil
+	return s.call("stop %s", func(m Manager) error { return m.Stop(ctx, s.Name) })
 }
 
 // Offer calls Manager.Offer for the service. A host without that manager returns the zero Offer.
@@ -188,32 +181,15 @@ func (s Service) Offer(ctx context.Context) (Offer, error) {
 		return Offer{}, err
 	}
 	o, err := m.Offer(ctx, s.Name)
-	if err != nil {
-		return o, errs.New(errs.KindOf(err), "ask for %s: %w", s, err)
-	}
-	return o, nil
+	return o, errs.Wrap(err, "ask for %s", s)
 }
 
 // TakeOver calls Manager.TakeOver for the service.
 func (s Service) TakeOver(ctx context.Context, root int) error {
-	m, err := s.manager()
-	if err == nil {
-		err = m.TakeOver(ctx, s.Name, root)
-	}
-	if err != nil {
-		return errs.New(errs.KindOf(err), "have %s take over process %d: %w", s, root, err)
-	}
-	return nil
+	return s.call("have %s take over process "+strconv.Itoa(root), func(m Manager) error { return m.TakeOver(ctx, s.Name, root) })
 }
 
 // Start calls Manager.Start for the service.
 func (s Service) Start(ctx context.Context) error {
-	m, err := s.manager()
-	if err == nil {
-		err = m.Start(ctx, s.Name)
-	}
-	if err != nil {
-		return errs.New(errs.KindOf(err), "start %s: %w", s, err)
-	}
-	return nil
+	return s.call("start %s", func(m Manager) error { return m.Start(ctx, s.Name) })
 }

@@ -71,10 +71,7 @@ func (p plan) enter() error {
 	if err := errors.Join(unix.Close(treeFD), unix.Close(rootFD), unix.Close(dirFD), p.dropPrivileges()); err != nil || p.Dir == "" {
 		return err
 	}
-	if err := unix.Chdir(p.Dir); err != nil {
-		return errs.New(errs.NotFound, "working directory %s cannot be entered: %w", p.Dir, err)
-	}
-	return nil
+	return errs.WrapAs(errs.NotFound, unix.Chdir(p.Dir), "working directory %s cannot be entered", p.Dir)
 }
 
 func changeRoot() error {

@@ -102,10 +102,7 @@ func (s *Store) save(r Record) error {
 	if err := os.MkdirAll(s.Home(r.Spec.Name), 0o700); err != nil {
 		return errs.New(errs.Failed, "make the directory of workload %s: %w", r.Spec.Name, err)
 	}
-	if err := durable.Replace(s.file(r.Spec.Name), b); err != nil {
-		return errs.New(errs.Failed, "write the record of workload %s: %w", r.Spec.Name, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, durable.Replace(s.file(r.Spec.Name), b), "write the record of workload %s", r.Spec.Name)
 }
 
 func (s *Store) load() ([]Record, error) {

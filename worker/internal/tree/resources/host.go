@@ -91,10 +91,7 @@ func (h *Host) RemoveLock(s workload.Spec, table string) error {
 	t := &nftables.Table{Family: nftables.TableFamilyINet, Name: table}
 	c.AddTable(t) // so that deleting one that is gone is not an error
 	c.DelTable(t)
-	if err := c.Flush(); err != nil {
-		return errs.New(errs.Failed, "remove CRIU's network lock %s: %w", table, err)
-	}
-	return nil
+	return errs.WrapAs(errs.Failed, c.Flush(), "remove CRIU's network lock %s", table)
 }
 
 // Sees lists the host mounts that are visible to a tree of that spec, excluding those in drover's own directories.
