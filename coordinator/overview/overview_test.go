@@ -16,7 +16,7 @@ var noon = time.Date(2026, 3, 7, 12, 0, 0, 0, time.UTC)
 func TestSomeReasonsAreProblemsAtOnceSomeWhenTheyLastAndSomeNever(t *testing.T) {
 	for want, codes := range map[string][]string{
 		"error error": {
-			reason.FailoverBlocked,
+			reason.FailoverBlocked, reason.WorkloadCrashed,
 			reason.WorkloadLost, reason.WorkloadFenced, reason.HostSilent, reason.HostDoubled, reason.NoMajority,
 			reason.WaitsForLeader, reason.WaitsForDecision,
 		},
@@ -24,7 +24,7 @@ func TestSomeReasonsAreProblemsAtOnceSomeWhenTheyLastAndSomeNever(t *testing.T) 
 		"ok error":        {reason.WaitsForProof},
 		"ok warning": {
 			reason.WaitsForHost, reason.WaitsToRetry, reason.WaitsForMemory, reason.WaitsForFiles, reason.WaitsForPoints,
-			reason.WaitsForMembers,
+			reason.WaitsForMembers, reason.WaitsForRestart,
 		},
 		"ok ok": {
 			reason.HostCordoned, reason.HostSkipped, reason.PlanPaused, reason.PlanCancelled, reason.PlanStopped,

@@ -53,6 +53,7 @@ func (r WorkloadRestarted) apply(s *State, c meta) error {
 		return err
 	}
 	w := s.Workloads[r.Name]
+	w.Output = nil // the new tree's output is not held until its owner has another order
 	w.follows(&r.Last)
 	s.put(w)
 	return nil

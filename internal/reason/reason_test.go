@@ -53,6 +53,7 @@ func TestEveryCodeHasAMeaning(t *testing.T) {
 }
 
 // TestEveryCodeIsDecidedAndTested holds that each code is used, and that each package that uses one has a test that names it.
+// For an internal package, a test of the package that it belongs to also counts.
 func TestEveryCodeIsDecidedAndTested(t *testing.T) {
 	used, tested := map[string]map[string]bool{}, map[string]bool{} // constants by package; "package constant"
 	uses := regexp.MustCompile(`\breason\.([A-Z]\w*)`)
@@ -61,7 +62,7 @@ func TestEveryCodeIsDecidedAndTested(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && len(d.Name()) > 2 && d.Name()[0] == '.':
+		case d.IsDir() && len(d.Name()) > 2 && (d.Name()[0] == '.' || d.Name() == "viewstest"): // which only shows them
 			return filepath.SkipDir
 		case filepath.Ext(path) != ".go":
 			return nil
@@ -90,7 +91,8 @@ func TestEveryCodeIsDecidedAndTested(t *testing.T) {
 			t.Errorf("nothing decides %s", code)
 		}
 		for dir := range used[name] {
-			if !tested[dir+" "+name] {
+			above, _, _ := strings.Cut(strings.TrimPrefix(dir, "../../"), "/internal/")
+			if !tested[dir+" "+name] && !tested["../../"+above+" "+name] {
 				t.Errorf("%s uses %s, and no test there names it", dir, code)
 			}
 		}

@@ -3,6 +3,7 @@ package workloads
 import (
 	"cmp"
 	"context"
+	"slices"
 	"syscall"
 	"time"
 
@@ -111,7 +112,25 @@ func serviceEnd(r records.Record, now supervisor.Now, own workload.End) workload
 // restarts reports whether a service's manager is about to have another tree.
 func restarts(r records.Record, now supervisor.Now, end workload.End) bool {
 	exit := supervisor.Exit{Known: r.ExitKnown, Code: r.ExitCode, Signal: r.Signal}
+	if !exit.Known {
+		exit = now.Exit
+	}
 	return r.StartDue || now.Up || now.Coming || now.Settling && !now.Ordered && end.Cause != workload.StoppedBy && now.Restarts(exit)
+}
+
+// asService completes the record of a workload that has ended under an earlier release. If its service has been adopted
+// again since, that is the other workload's.
+func (h *Host) asService(r *records.Record) {
+	if !r.HasEnded() || r.End != nil {
+		return
+	}
+	r.End = earlierEnd(*r)
+	if slices.ContainsFunc(h.store.Others(r.Spec.Name), func(o records.Record) bool {
+		return o.Service.Service == r.Service.Service && o.Started.After(r.Started)
+	}) {
+		r.LeaveCgroup()
+		r.Service = records.Service{}
+	}
 }
 
 // earlierEnd gives a cause to an end that an earlier release has recorded.

@@ -182,8 +182,10 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	}
 	if (r.State == workload.Running || r.State == workload.Stopped) && h.here.Keeper(e.name).Dumped() {
 		_ = h.resumeAfterCheckpoint(ctx, e, func(bool) {}) // leave the images for inspection
+	} else if r.State == workload.Running && r.Again { // the last worker died in the middle of a restart
+		h.tasks.Go(func() { _ = h.end(h.ctx, e, 0, 0, sameTree(r)) }) // it may have ended meanwhile
 	} else if r.State == workload.Running && !resources.GonePid(r.Pid) && (r.Service.Disarmed && !r.Service.Arrives || r.Stopping != "") {
-		r.Stopping, r.Again, r.NextSpec = "", false, nil // the last worker died before ending it
+		r.Stopping = "" // the last worker died before ending it
 		r.Service.MarkReturn()
 		if err := h.store.Put(r); err != nil {
 			return err
@@ -229,6 +231,7 @@ func (h *Host) letRun(ctx context.Context, r records.Record) error {
 // keepStarted records a running tree whose worker died before recording it.
 func (h *Host) keepStarted(e *entry, r records.Record, s keeper.State) (err error) {
 	r.State, r.Pid, r.Birth, r.Restoring = workload.Running, s.Pid, s.Birth, nil
+	r.Started = time.Now().UTC()
 	r.Service.MarkReturn()
 	if r.Place.Cgroup == "" { // the record was written before its place was known
 		if r.Place, err = h.here.Plan(r.Spec, false, r.Place); err != nil {

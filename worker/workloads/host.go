@@ -167,10 +167,11 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 
 // upgrade converts a record of an earlier release.
 func (h *Host) upgrade(ctx context.Context, r records.Record) error {
-	if r.HasEnded() && r.End == nil {
-		r.End = earlierEnd(r)
-		h.store.Change(r.Spec.Name, func(is *records.Record) { *is = r })
+	if r.Restoring != nil {
+		h.asService(&r.Restoring.Before)
 	}
+	h.asService(&r)
+	h.store.Change(r.Spec.Name, func(is *records.Record) { *is = r })
 	if r.Format >= records.Format {
 		return nil
 	}

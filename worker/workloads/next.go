@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"time"
@@ -47,11 +48,12 @@ func (h *Host) awaitNext(e *entry) {
 
 // waiter waits for one workload's next tree.
 type waiter struct {
-	h     *Host
-	e     *entry
-	asked time.Time
-	now   supervisor.Now // the answer then
-	fails string         // why the last look has failed
+	h         *Host
+	e         *entry
+	asked     time.Time
+	now       supervisor.Now // the answer then
+	populated bool           // its cgroup, at the last look
+	fails     string         // why the last look has failed
 }
 
 // pause returns the time until the next look. podman is asked by a program, which takes a tenth of a second.
@@ -133,7 +135,7 @@ func (w *waiter) lookAtService(ctx context.Context, r records.Record) (err error
 		return err
 	}
 	w.asked = time.Now()
-	if r.Spec.Address != "" && r.AddressKept != h.boot {
+	if r.Spec.Address != "" && r.AddressKept != h.boot && (r.StartDue || w.now.Up || w.now.Coming) {
 		if err := h.takeAddress(ctx, r.Spec); err != nil {
 			return err
 		}
@@ -173,12 +175,19 @@ func (w *waiter) signOfStart(r records.Record) bool {
 	if w.now.Cgroup != "" {
 		group = filepath.Join(w.h.here.Mount, w.now.Cgroup)
 	}
-	return r.StartDue || r.End.Restarts() || w.now.Settling || time.Since(w.asked) > askEvery || cgroup.Group(group).Populated()
+	was, since := w.populated, time.Since(w.asked)
+	w.populated = cgroup.Group(group).Populated() // it stays so if the last tree has left processes behind
+	return r.StartDue || r.End.Restarts() || w.now.Settling || w.fails != "" || since > askEvery || w.populated && (!was || since > time.Second)
 }
 
 // takeAddress gives this host the address of a service that is about to start here, unless another machine has it.
 func (h *Host) takeAddress(ctx context.Context, s workload.Spec) error {
 	a := h.here.Address(s)
+	for _, other := range h.store.Others(s.Name) {
+		if other.Alive() && h.here.Address(other.Spec).Addr() == a.Addr() {
+			return workload.AddressTaken(s, "workload "+other.Spec.Name)
+		}
+	}
 	if who, err := a.Holder(ctx); err == nil && who != "" && who != workload.ThisHost {
 		return workload.AddressTaken(s, who)
 	}
@@ -326,7 +335,8 @@ func (h *Host) Restart(ctx context.Context, name string, grace time.Duration) (w
 func (h *Host) endForRestart(ctx context.Context, e *entry, next *workload.Spec, grace time.Duration) error {
 	return h.end(ctx, e, 0, grace, func(r *records.Record) error {
 		r.Again, r.NextSpec = true, next
-		return mayRestart(*r)
+		following := r.Next(h.boot)
+		return cmp.Or(mayRestart(*r), drivers.For(r.Spec).CheckAgain(ctx, h.here, &following))
 	})
 }
 

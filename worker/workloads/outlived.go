@@ -97,6 +97,7 @@ func (h *Host) retire(ctx context.Context, r *records.Record, why string) error 
 		if err := r.Service.Stop(ctx); err != nil && errs.KindOf(err) != errs.NotFound {
 			return err
 		}
+		h.bar(*r)
 		r.Service.Ends = true // this is done
 	}
 	if r.AddressKept == h.boot {

@@ -2,6 +2,8 @@ package workloads
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 
 	"drover/internal/errs"
 	"drover/internal/migration"
@@ -31,6 +33,16 @@ func (h *Host) disarm(ctx context.Context, r *records.Record, ends bool) error {
 		h.keep(h.entry(r.Spec.Name), *r)
 	}
 	return err
+}
+
+// bar also keeps people from starting a disarmed service, whose tree nobody would follow.
+func (h *Host) bar(r records.Record) {
+	if r.Service.IsUnit() { // its drop-in does that
+		return
+	}
+	if err := drivers.For(r.Spec).Bar(r); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		h.log.Warn("a stopped service can still be started by hand", "workload", r.Spec.Name, "error", err)
+	}
 }
 
 // stayDown stops the tree that a service's manager has started although r's was to be the last.

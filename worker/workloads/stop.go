@@ -59,6 +59,16 @@ func (h *Host) end(ctx context.Context, e *entry, sig unix.Signal, grace time.Du
 	return nil
 }
 
+// sameTree returns a prepare for end that refuses once the tree of was has ended.
+func sameTree(was records.Record) func(*records.Record) error {
+	return func(r *records.Record) error {
+		if !r.Alive() || r.Pid != was.Pid || r.Birth != was.Birth {
+			return errs.New(errs.Conflict, "that tree of workload %s has ended", r.Spec.Name)
+		}
+		return nil
+	}
+}
+
 // signal sends the first signal; exit is nil if the tree has ended already.
 func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal, prepare func(*records.Record) error) (r records.Record, exit <-chan struct{}, err error) {
 	done, err := e.take(ctx)
@@ -88,6 +98,7 @@ func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal, prepare fu
 			h.giveBack(e)
 			return r, nil, err
 		}
+		h.bar(r)
 	}
 	e.output.setStopping(r.OutputHeld && r.State == workload.Running)
 	if fd, err := unix.PidfdOpen(r.Pid, 0); err == nil {

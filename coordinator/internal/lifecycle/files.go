@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"maps"
 	"time"
 
 	"drover/coordinator/api"
@@ -25,6 +26,15 @@ func (l *Lifecycle) byItsFiles(req api.RunRequest) (string, error) {
 		return "", errs.New(errs.Refused, "%s is lost, and no host is known to have its newest files", name).
 			WithNext("put them on a host, and start it there with --fresh")
 	}
+	if err == nil { // it is lost
+		if _, silent := l.fleet.Awake(w.Owner); req.Host == "" && silent == nil && l.node.RefuseCordoned(w.Owner) == nil {
+			req.Host = w.Owner // which also has its output, and the directories that no move has looked for yet
+		}
+		if w.Spec.Rootfs != "" && !l.lostAsIs(req) {
+			return "", errs.New(errs.Refused, "%s is lost, and what it has written to its root is on %s; this would start without that", name, w.Owner).
+				WithNext("drover start %s starts it there, and drover update %[1]s changes it; or add --fresh", name)
+		}
+	}
 	var left record.LeftFiles
 	found := false
 	l.node.Read(func(s *record.State) { left, found = s.FilesFor(req.Spec) })
@@ -46,6 +56,7 @@ func (l *Lifecycle) byItsFiles(req api.RunRequest) (string, error) {
 // output.
 func (l *Lifecycle) lostAsIs(req api.RunRequest) bool {
 	w, err := l.node.Workload(req.Spec.Name)
-	return err == nil && !req.Fresh && w.Life == record.Lost && w.End != nil && req.Host == w.Owner && len(req.Labels) == 0 && req.Group == "" &&
+	return err == nil && !req.Fresh && w.Life == record.Lost && req.Host == w.Owner && (w.End != nil || w.Spec.Rootfs != "") &&
+		maps.Equal(w.Labels.With(req.Labels), w.Labels) && (req.Group == "" || req.Group == w.Group) &&
 		req.Spec.Traits().Sandboxed && w.Spec.WithFound(nil).Unresolved().Equal(req.Spec)
 }

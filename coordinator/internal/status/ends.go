@@ -18,7 +18,8 @@ func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reaso
 	if end == nil {
 		return whyExitedUnderOlder(w, st, pointed)
 	}
-	why := reason.New(reason.WorkloadExited, "%s %s on %s", w.Name, end, w.Owner).WithCommand("drover start %s starts it again from its files", w.Name)
+	why := reason.New(reason.WorkloadExited, "%s %s on %s", w.Name, end, w.Owner).
+		WithCommand("%s; drover start %s starts it again from its files", w.Spec.WhereOutputIs(w.Owner), w.Name)
 	switch why.Since = end.At; {
 	case end.Restarting:
 		if why.Code = reason.WaitsForRestart; end.Failed() {
@@ -27,7 +28,7 @@ func whyExited(w record.Workload, st workload.Status, pointed bool) reason.Reaso
 		why.Text += ", and is being started again"
 		return why.WithCommand("%s; drover stop %s leaves it stopped", w.Spec.WhereOutputIs(w.Owner), w.Name)
 	case end.Cause != workload.Finished && end.Cause != workload.StoppedBy:
-		why.Code, why.Command = reason.WorkloadCrashed, w.Spec.WhereOutputIs(w.Owner)+"; "+why.Command
+		why.Code = reason.WorkloadCrashed
 	}
 	if !w.Spec.Traits().Sandboxed && !w.Spec.Supervised() && !end.Armed {
 		why.Command = "drover rm " + w.Name + " forgets it"

@@ -56,10 +56,10 @@ func Lost(w record.Workload) reason.Reason {
 	why := reason.New(reason.WorkloadLost, "%s went down with host %s", w.Name, w.Owner).
 		WithCommand("drover show %s prints the command that starts it anew; drover restore %[1]s --host HOST --dir DIR brings it "+
 			"back from a checkpoint; drover rm %[1]s forgets it", w.Name)
-	if why.Since = w.Since; w.End != nil { // its host has told of it, and has its files
+	if why.Since = w.Since; w.End != nil && !w.FilesUnsure { // its host has told of it, and has its files
 		why.Command = "drover start " + w.Name + " starts it from its files on " + w.Owner
 	}
-	if w.End.Restarts() {
+	if w.End.Restarts() && !w.FilesUnsure && (w.Protection == nil || !w.Protection.HoldOutput) {
 		why.Text += ", and starts again when that is back"
 	}
 	return why

@@ -232,8 +232,19 @@ func TestAProtectedServiceStartsOnItsOwnerAndNowhereElse(t *testing.T) {
 	})
 	powerOn(t, s.alpha)
 	on(t, s.alpha, "! systemctl start shop")
+
+	// Its lease holds the next tree too, and that tree's address.
+	s.do(t, "protect", "shop", "--auto", "--lease", "5s", "--to", "gamma")
+	hosttest.Eventually(t, "its lease is confirmed", func() bool { w = s.workload(t, "shop"); return w.Lease != nil && w.Lease.Confirmed })
 	on(t, s.beta, "systemctl restart shop")
-	s.awaitNext(t, w, workload.Restarted)
+	w = s.awaitNext(t, w, workload.Restarted)
+	s.awaitPoint(t, "shop")
+	on(t, s.beta, "ip route add blackhole "+strings.Split(s.Coordinators[0].Options.Address, "/")[0])
+	hosttest.Eventually(t, "it has failed over", func() bool {
+		now := s.workload(t, "shop")
+		return now.Owner == "gamma" && now.Status.State == workload.Running
+	})
+	on(t, s.beta, "grep -q 'frozen 1' "+w.Status.Cgroup+"/cgroup.events")
 	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "2" })
 }
 
@@ -318,6 +329,7 @@ func TestAContainerIsFollowedThroughRestartsAndReboots(t *testing.T) {
 	powerOn(t, s.beta)
 	w = s.awaitNext(t, w, workload.HostDown)
 	s.do(t, "stop", "db")
+	on(t, s.beta, "! podman start db")
 	s.do(t, "start", "db")
 	s.awaitNext(t, w, workload.StoppedBy)
 	s.move(t, "db", "alpha")
@@ -361,4 +373,27 @@ func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
 	if said := s.do(t, "logs", "job"); said != "ran\nran\n" {
 		t.Errorf("its output is %q", said)
 	}
+}
+
+func TestARestartKeepsToItsDataAndHoldsItsOutputAgain(t *testing.T) {
+	s := newStage(t)
+	s.do(t, "run", "shop", "--host", "alpha", "--restart", "always", "--address", shopAddress+"/24", "--volume", "/srv/shop:/data",
+		"--", "redis-server", "--protected-mode", "no", "--dir", "/data")
+	s.do(t, "protect", "shop", "--every", "1s", "--hold-output")
+	held := func() bool {
+		w := s.workload(t, "shop")
+		return w.Status.OutputHeld && w.Status.Points != nil && w.Status.Points.Covered
+	}
+	hosttest.Eventually(t, "its output is held", held)
+	s.do(t, "restart", "shop")
+	hosttest.Eventually(t, "its output is held again", held)
+	s.do(t, "unprotect", "shop")
+
+	w := s.workload(t, "shop")
+	on(t, s.alpha, "mv /srv/shop /srv/elsewhere")
+	s.refuses(t, errs.Refused, []string{"/srv/shop is missing"}, "restart", "shop")
+	on(t, s.alpha, "kill -KILL $(pidof redis-server)")
+	hosttest.Eventually(t, "its restart is refused", func() bool { return strings.Contains(s.ask(t, "health").complaint, "/srv/shop is missing") })
+	on(t, s.alpha, "mv -T /srv/elsewhere /srv/shop")
+	s.awaitNext(t, w, workload.Crashed)
 }

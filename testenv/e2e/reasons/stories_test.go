@@ -15,7 +15,7 @@ func quick(s *scene) {
 	s.fixedBy("a cordon", "beta", reason.HostCordoned, "beta is cordoned", "uncordon beta")
 	s.sleeper("job", "alpha")
 	s.do("stop job")
-	s.explains("a workload was ended", "job", reason.WorkloadExited, "has ended on alpha", "drover logs job")
+	s.explains("a workload was ended", "job", reason.WorkloadExited, "was stopped by", "drover logs job")
 	s.sleeper("web", "beta")
 	s.prints("health", "health ok")
 	s.check(s.beta.Daemon.Kill(s.t.Context()))

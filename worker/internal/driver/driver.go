@@ -38,6 +38,8 @@ type Owner interface {
 	// Again is Attach for the tree that follows an ended one, on the same files and output; r is from Record.Next. A
 	// driver that adopts fails with errs.NotFound until the service manager has started one, and saves nothing.
 	Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error
+	// CheckAgain fails if Again would fail, or would start on other data or as another user. It changes nothing but r.
+	CheckAgain(ctx context.Context, h *resources.Host, r *records.Record) error
 	// Locate returns the running tree that Attach would adopt. It changes nothing.
 	Locate(ctx context.Context, h *resources.Host, s workload.Spec) (engine.Tree, error)
 	// Trees returns the process trees that make up the workload, the main one first.

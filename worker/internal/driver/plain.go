@@ -23,6 +23,9 @@ import (
 // adds Drives, Attach, Again and Expect, and replaces what differs.
 type Plain struct{}
 
+// CheckAgain implements Owner.
+func (Plain) CheckAgain(context.Context, *resources.Host, *records.Record) error { return nil }
+
 // Locate implements Owner.
 func (Plain) Locate(_ context.Context, _ *resources.Host, s workload.Spec) (engine.Tree, error) {
 	return engine.Tree{}, errs.New(errs.Invalid, "workload %s is not adopted, so there is no tree before it starts", s.Name)

@@ -79,6 +79,8 @@ type Container struct {
 	Restart       string    `json:"-"` // its policy: "always", "on-failure" or "no"
 	Restarts      int       `json:"-"` // by that policy, since somebody last started it
 	StoppedByUser bool      `json:"-"`
+	ExitCode      int       `json:"-"` // of its last tree; 128 and more stand for a signal
+	OutOfMemory   bool      `json:"-"`
 	Finished      time.Time `json:"-"` // when its last tree ended
 
 	// Set for a container that moved or is moving here:

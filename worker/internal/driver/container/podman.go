@@ -110,9 +110,9 @@ type podmanContainer struct {
 	RestartCount int
 	Dependencies []string
 	State        struct {
-		Running, Paused, StoppedByUser bool
-		Pid, ConmonPid                 int
-		FinishedAt                     time.Time
+		Running, Paused, StoppedByUser, OOMKilled bool
+		Pid, ConmonPid, ExitCode                  int
+		FinishedAt                                time.Time
 	}
 	GraphDriver struct{ Data struct{ UpperDir string } }
 	Mounts      []struct{ Type, Name, Source string }
@@ -147,6 +147,7 @@ func (i podmanContainer) container() Container {
 		Shm: filepath.Join(i.StaticDir, "shm"), IDFile: i.HostConfig.ContainerIDFile,
 		Restart:  strings.Replace(i.HostConfig.RestartPolicy.Name, "unless-stopped", "always", 1),
 		Restarts: i.RestartCount, StoppedByUser: i.State.StoppedByUser, Finished: i.State.FinishedAt,
+		ExitCode: i.State.ExitCode, OutOfMemory: i.State.OOMKilled,
 	}
 	if i.State.Running || i.State.Paused {
 		c.Pid, c.Monitor = i.State.Pid, i.State.ConmonPid

@@ -53,6 +53,9 @@ func (d Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record
 		return err
 	}
 	u.Add(func(ctx context.Context) error { return d.Remove(ctx, h, *r, resources.DropOutput) })
+	if r.Spec.Rootfs != "" { // also for a directory, which a later host cannot tell from an image
+		r.Spec.Resolved = &workload.Resolved{}
+	}
 	if fromImage {
 		if err := h.UnpackImage(ctx, r, image); err != nil {
 			return err
@@ -63,12 +66,31 @@ func (d Driver) Attach(ctx context.Context, h *resources.Host, r *records.Record
 
 // Again implements Owner. The command is this host's, unless the workload has its own root.
 func (d Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo) error {
+	if err := d.CheckAgain(ctx, h, r); err != nil {
+		return err
+	}
 	resources.RenewVolumes(r)
 	if err := cmp.Or(h.AddressFree(ctx, r.Spec), h.Claim(r)); err != nil {
 		return err
 	}
 	u.Add(func(ctx context.Context) error { return d.Remove(ctx, h, *r, resources.KeepFiles) })
 	return start(ctx, h, r)
+}
+
+// CheckAgain implements Owner. An earlier release has not kept the defaults of an image, so it reads them again.
+func (Driver) CheckAgain(ctx context.Context, h *resources.Host, r *records.Record) error {
+	s := r.Spec
+	if err := resources.HasData(*r); err != nil || s.Resolved != nil || r.Place.Root == "" {
+		return err
+	}
+	if image, found := oci.Find(s.Rootfs); found {
+		return h.ReadImage(ctx, r, image)
+	}
+	if files.Exists(s.Rootfs) || len(s.Command) > 0 && s.User != "" {
+		return nil
+	}
+	return errs.New(errs.Refused, "an earlier release has started it from %s, which is not on this host, and has not kept an image's user and command", s.Rootfs).
+		WithNext("put that here; or name them, and its environment: drover update %s --user UID:GID -- COMMAND", s.Name)
 }
 
 // start starts r's command in the place that it has claimed.

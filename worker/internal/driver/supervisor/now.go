@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/dbus"
+	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	"drover/worker/internal/driver/container"
@@ -66,7 +67,7 @@ func unitNow(ctx context.Context, name string) (now Now, err error) {
 			State: State{Restart: u.restart, Wanted: u.refused, Exit: u.exit}, Up: u.active && !u.remains, Main: u.main, Began: u.began, Boots: u.boots(ctx, c),
 			Coming:    u.state == "activating" || job == "start" || strings.HasSuffix(job, "restart"),
 			Settling:  u.state == "deactivating" && job == "",
-			Ordered:   job != "" && job != "start" || u.leftFirst,
+			Ordered:   job != "" && job != "start" || u.leftFirst && (u.result == "success" || u.exit.Code == 128+int(unix.SIGTERM)),
 			Automatic: u.restarts > 0,
 		}
 		if u.slice != "" {
@@ -85,10 +86,22 @@ func containerNow(ctx context.Context, s Service) (Now, error) {
 	if err != nil && errs.KindOf(err) == errs.NotFound {
 		return Now{}, nil
 	}
-	return Now{
+	now := Now{
 		State: State{Restart: c.Restart}, Up: c.Pid != 0, Main: c.Pid, Ordered: c.StoppedByUser, Boots: c.Restart == "always",
 		Automatic: c.Restarts > 0, Settling: c.Pid == 0 && time.Since(c.Finished) < restartsWithin,
-	}, err
+	}
+	const bySignal = 128
+	switch {
+	case err != nil || now.Up || c.ExitCode < 0: // podman does not know
+	case c.ExitCode > bySignal && c.ExitCode <= bySignal+64:
+		now.Exit = Exit{Known: true, Signal: c.ExitCode - bySignal}
+	default:
+		now.Exit = Exit{Known: true, Code: c.ExitCode}
+	}
+	if c.OutOfMemory && !now.Up {
+		now.Failure = "oom-kill"
+	}
+	return now, err
 }
 
 // restartsWithin is how long after its end podman may still restart a container.

@@ -35,6 +35,8 @@ type Volume struct {
 	Inner bool `json:"inner,omitempty"`
 	// Dir identifies the directory that was created for the workload.
 	Dir Identity `json:"dir,omitzero"`
+	// On is the mount point of the file system that had the directory when the tree came, "" for one in memory.
+	On string `json:"on,omitempty"`
 	Earlier
 }
 

@@ -68,6 +68,17 @@ func (h *Host) UnpackImage(ctx context.Context, r *records.Record, from oci.Sour
 	return err
 }
 
+// ReadImage notes an image's defaults in r's spec, and leaves r's root alone.
+func (h *Host) ReadImage(ctx context.Context, r *records.Record, from oci.Source) error {
+	apart := *r
+	apart.Place.Root += ".image" // DropRoot removes it after a crash
+	err := errors.Join(volumes.RemoveAll(apart.Place.Root), h.UnpackImage(ctx, &apart, from), volumes.RemoveAll(apart.Place.Root))
+	if err == nil {
+		r.Spec = apart.Spec
+	}
+	return err
+}
+
 // SimilarRoot opens a local directory that probably resembles an incoming root, or returns nil. Only blocks with
 // identical content are reused.
 func (h *Host) SimilarRoot(s workload.Spec) *os.File {
@@ -93,9 +104,9 @@ func (h *Host) CacheRoot(r records.Record) {
 }
 
 // RetireRoot moves an exited tree's root into the cache under the workload's name, because the tree's writes exist
-// nowhere else. A root that was unpacked here is removed with its workload instead.
+// nowhere else. A root that was unpacked here for this tree is removed with its workload instead.
 func (h *Host) RetireRoot(r records.Record) error {
-	if _, image := oci.Find(r.Spec.Rootfs); image && !r.Place.AwaitsRoot() || r.Started.IsZero() || h.Drill {
+	if _, image := oci.Find(r.Spec.Rootfs); image && !r.Place.AwaitsRoot() && r.Last == nil || r.Started.IsZero() || h.Drill {
 		return nil
 	}
 	if err := h.moveRoot(r, filepath.Join(h.rootCache(), r.Spec.Name)); err != nil {

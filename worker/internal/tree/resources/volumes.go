@@ -23,6 +23,10 @@ import (
 // migration; before is the place of the workload's last tree here, whose files are still there.
 func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volumes.Volume, error) {
 	var all []volumes.Volume
+	var seen mounts.Table
+	if len(s.Volumes) > 0 {
+		seen, _ = mounts.Own() // without them, HasData checks less
+	}
 	for _, v := range s.Volumes {
 		info, err := os.Lstat(v.Host)
 		switch {
@@ -42,6 +46,9 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 			if vol, err = volumes.Incoming(v, s.Volumes); err != nil {
 				return nil, err
 			}
+		}
+		if m, ok := seen.At(v.Host); ok && m.FSType != "tmpfs" {
+			vol.On = m.Mountpoint
 		}
 		all = append(all, vol)
 	}
@@ -175,6 +182,37 @@ func OwnVolumes(s workload.Spec, before records.Place) ([]volumes.Volume, error)
 		}
 	}
 	return planVolumes(s, false, before)
+}
+
+// HasData fails if a volume of r's last tree is gone, or is empty and no longer on its file system: that may not be
+// mounted yet. The next tree would start on nothing.
+func HasData(r records.Record) error {
+	seen, err := mounts.Own()
+	if err != nil {
+		return err
+	}
+	for _, v := range r.Place.Volumes {
+		now, _ := seen.At(v.Host)
+		if now == nil || now.FSType == "tmpfs" || v.Found && v.On == "" || !slices.ContainsFunc(r.Spec.Volumes, func(s workload.Volume) bool { return s.Host == v.Host }) {
+			continue
+		}
+		moved := v.On != "" && now.Mountpoint != v.On
+		if !files.Exists(v.Host) && (moved || !v.Found) || moved && isEmpty(v.Host) {
+			return errs.New(errs.Refused, "its volume %s is missing, or its file system is not mounted", v.Host).
+				WithNext("mount it; to start without its files, make that directory with a file in it")
+		}
+	}
+	return nil
+}
+
+func isEmpty(dir string) bool {
+	f, err := os.Open(dir)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	names, _ := f.Readdirnames(1)
+	return len(names) == 0
 }
 
 // RenewVolumes brings r's volumes up to date for a new tree. A reboot or a service manager may have removed a directory
