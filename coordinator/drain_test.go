@@ -203,3 +203,13 @@ func TestALabelThatNoHostHasIsPointedOut(t *testing.T) {
 		}
 	})
 }
+
+func TestAHostThatHasNotReportedYetCannotBeSwitchedOff(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.enter("mute", "worker", "mute:7202")
+		r := must(c.any().CheckStop(t.Context(), api.StopCheck{Hosts: []string{"mute"}}))(t)
+		if r.OK || r.Reasons[0].Code != reason.WaitsForHost {
+			t.Errorf("%+v", r)
+		}
+	})
+}

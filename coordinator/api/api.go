@@ -246,12 +246,16 @@ type Removal struct {
 	Rearmed []string `json:"rearmed,omitempty" since:"3"`
 	// Unit is the unit of an adopted service that has been on other hosts. Those cannot start it; see Services.Rearm.
 	Unit string `json:"unit,omitempty" since:"4"`
+	// Address is that of a released workload. Its host has it until the next boot.
+	Address string `json:"address,omitempty" since:"4"`
 }
 
 // Directory is a directory on a host.
 type Directory struct {
 	Host string `json:"host"`
 	Path string `json:"path"`
+	// Older says that the workload has run on another host since.
+	Older bool `json:"older,omitempty" since:"4"`
 }
 
 // ContinueOptions say which tree of a workload is to run.

@@ -28,12 +28,8 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 		return err
 	}
 	was, again := s.Workloads[a.Spec.Name]
-	if w := was; again && (w.Life != Lost || w.Migration != "") {
-		taken := conflict("a workload called %s exists already, on %s", w.Name, w.Owner)
-		if w.Ended() {
-			return taken.WithNext("drover start %s starts it again, and drover update --help says how to change it; or choose another name", w.Name)
-		}
-		return taken.WithNext("drover update --help says how to change it; or choose another name")
+	if again && was.Taken() != nil {
+		return was.Taken()
 	}
 	if _, ok := s.Hosts[a.Owner]; !ok {
 		return unknown("host", a.Owner)
@@ -57,6 +53,18 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 	}
 	s.put(w)
 	return nil
+}
+
+// Taken returns why a new workload cannot have the name of w, or nil if w is lost.
+func (w Workload) Taken() error {
+	if w.Life == Lost && w.Migration == "" {
+		return nil
+	}
+	taken := conflict("a workload called %s exists already, on %s", w.Name, w.Owner)
+	if w.Ended() {
+		return taken.WithNext("drover start %s starts it again, and drover update --help says how to change it; or choose another name", w.Name)
+	}
+	return taken.WithNext("drover update --help says how to change it; or choose another name")
 }
 
 // WorkloadRaise gives an ended workload to a host at a new epoch, to restore it there or to continue a tree that a

@@ -33,11 +33,12 @@ func (a *Agent) served() workerapi.Worker {
 	}{a, services{h, a}, h}
 }
 
-// Update also has the next restore point taken with the new spec.
+// Update also has a restore point taken with the new spec within seconds.
 func (s services) Update(ctx context.Context, spec workload.Spec, epoch migration.Epoch, grace time.Duration) (workload.Status, error) {
+	began := time.Now()
 	st, err := s.Host.Update(ctx, spec, epoch, grace)
-	if err == nil && !spec.Traits().Sandboxed {
-		s.a.guard.Pause(spec.Name)
+	if err == nil && (!spec.Traits().Sandboxed || st.Started.After(began)) {
+		err = s.a.guard.Unprotect(ctx, spec.Name) // the leader repeats its order, which begins with a point
 	}
 	return st, err
 }

@@ -66,6 +66,9 @@ func environ(asked []string) []string {
 	return env
 }
 
+// PathOf returns the PATH in which the command of a tree with that environment is looked up.
+func PathOf(env []string) string { return valueOf(environ(env), "PATH") }
+
 // valueOf returns the last value of key in env.
 func valueOf(env []string, key string) string {
 	v := ""

@@ -1,7 +1,6 @@
 package workloads
 
 import (
-	"cmp"
 	"context"
 	"path/filepath"
 	"time"
@@ -336,7 +335,13 @@ func (h *Host) endForRestart(ctx context.Context, e *entry, next *workload.Spec,
 	return h.end(ctx, e, 0, grace, func(r *records.Record) error {
 		r.Again, r.NextSpec = true, next
 		following := r.Next(h.boot)
-		return cmp.Or(mayRestart(*r), drivers.For(r.Spec).CheckAgain(ctx, h.here, &following))
+		if err := mayRestart(*r); err != nil {
+			return err
+		}
+		if err := drivers.For(r.Spec).CheckAgain(ctx, h.here, &following); err != nil {
+			return err
+		}
+		return h.applySpec(ctx, r, following.Spec) // a limit that this host cannot set is refused now
 	})
 }
 

@@ -55,7 +55,11 @@ func (h *Host) Release(ctx context.Context, name string, epoch migration.Epoch) 
 		if err := h.giveBackLocked(ctx, e); err != nil {
 			return err
 		}
-		r = h.record(e)
+		if r = h.record(e); r.HasEnded() && r.Spec.Address != "" { // for the next start by hand
+			if err := h.takeAddress(ctx, r.Spec); err != nil {
+				h.log.Warn("a released service does not get its address", "workload", name, "error", err)
+			}
+		}
 		if err := h.store.Put(r.Left(max(r.Epoch, epoch))); err != nil { // first, so that follow does not replace the keeper
 			return err
 		}
@@ -85,6 +89,9 @@ func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out worke
 	}
 	var dirs []string
 	if out.Since, dirs, err = s.Blocked(ctx); err != nil || out.Since.IsZero() {
+		if offer, unknown := s.Offer(ctx); err == nil && unknown == nil && offer.Cgroup == "" && len(left) == 0 {
+			return out, errs.New(errs.NotFound, "this host has no unit %s", s.Name).WithNext("name the unit, not the workload")
+		}
 		out.Rearmed = err == nil
 		return out, err
 	}

@@ -38,7 +38,9 @@ func (h *Host) Update(ctx context.Context, spec workload.Spec, epoch migration.E
 	if err == nil && restart {
 		err = h.restartAs(context.WithoutCancel(ctx), e, was, next, grace)
 	}
-	return h.status(e), err
+	st := h.status(e)
+	st.Notes = h.here.SharedWith(st.Spec)
+	return st, err
 }
 
 // updateGrace is how long the first tree of a new spec must last.

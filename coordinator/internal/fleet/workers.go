@@ -106,7 +106,7 @@ func (f *Fleet) Awake(host string) (workerapi.Worker, error) {
 		return nil, errs.New(errs.Unavailable, "%s", why.Text).WithNext("%s", why.Command)
 	}
 	if f.Silent(host, time.Now()) {
-		return nil, errs.New(errs.Unavailable, "host %s has been silent for %s", host, Silence).WithNext(SeeWorker)
+		return nil, errs.New(errs.Unavailable, "host %s has been silent for %s", host, f.SilentFor(host, time.Now()).Truncate(time.Second)).WithNext(SeeWorker)
 	}
 	return f.Worker(h), nil
 }

@@ -32,7 +32,7 @@ func (l *Lifecycle) byItsFiles(req api.RunRequest) (string, error) {
 		}
 		if w.Spec.Rootfs != "" && !l.lostAsIs(req) {
 			return "", errs.New(errs.Refused, "%s is lost, and what it has written to its root is on %s; this would start without that", name, w.Owner).
-				WithNext("drover start %s starts it there, and drover update %[1]s changes it; or add --fresh", name)
+				WithNext("drover start %s starts it there, and drover help update says how to change it; or add --fresh", name)
 		}
 	}
 	var left record.LeftFiles

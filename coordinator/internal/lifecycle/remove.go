@@ -58,7 +58,7 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 	if err := host.Remove(ctx, name, o.Force); err != nil && errs.KindOf(err) != errs.NotFound {
 		return stays, errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
 	}
-	keep(&stays, w.Owner, owners.Spec)
+	keep(&stays, w.Owner, owners.Spec, false)
 	stays.Unit = unitLeft(w)
 	l.fleet.Drop(w.Owner, name)
 	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: name, Epoch: w.Epoch})
@@ -74,11 +74,11 @@ func (l *Lifecycle) removeLost(ctx context.Context, w record.Workload, o api.Rem
 	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: w.Name, Epoch: w.Epoch})
 }
 
-// keep notes that a host keeps the files of a workload's volumes.
-func keep(r *api.Removal, host string, s workload.Spec) {
+// keep notes that a host keeps the files of a workload's volumes. older says that it has run elsewhere since.
+func keep(r *api.Removal, host string, s workload.Spec, older bool) {
 	for _, v := range s.Volumes {
 		if !v.Shared {
-			r.Files = append(r.Files, api.Directory{Host: host, Path: v.Host})
+			r.Files = append(r.Files, api.Directory{Host: host, Path: v.Host, Older: older})
 		}
 	}
 }
@@ -177,7 +177,7 @@ func (l *Lifecycle) removeCopy(ctx context.Context, w record.Workload, on string
 		return errs.New(errs.KindOf(err), "remove the copy of %s from %s: %w", w.Name, on, err)
 	}
 	if keepFiles {
-		keep(stays, on, left.Spec)
+		keep(stays, on, left.Spec, w.Owner != "" && left.Epoch < w.Epoch && !w.FilesUnsure)
 	}
 	l.fleet.Drop(on, w.Name)
 	return nil

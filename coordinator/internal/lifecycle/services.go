@@ -161,12 +161,17 @@ func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateReque
 		return out, err
 	}
 	out.Changed, out.Restarted = !next.Equal(w.Spec), restart && !w.Ended()
+	var notes []string
 	if !req.DryRun && (out.Changed || l.updateInterrupted(w)) {
-		if err := l.update(context.WithoutCancel(ctx), name, next, req.Grace, out.Restarted); err != nil {
+		if notes, err = l.update(context.WithoutCancel(ctx), name, next, req.Grace, out.Restarted); err != nil {
 			return out, err
+		}
+		if w.Protection != nil {
+			notes = append(notes, "a recovery undoes this change until the next restore point is complete")
 		}
 	}
 	out.Workload, err = l.Current(ctx, name)
+	out.Workload.Status.Notes = notes
 	return out, err
 }
 
@@ -176,19 +181,19 @@ func (l *Lifecycle) updateInterrupted(w record.Workload) bool {
 	return said && w.Migration == "" && st.Spec.Name == w.Name && !st.Spec.WithFound(nil).Unresolved().Equal(w.Spec.WithFound(nil).Unresolved())
 }
 
-func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec, grace time.Duration, restarts bool) error {
+func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec, grace time.Duration, restarts bool) (notes []string, err error) {
 	w, host, err := l.services(name, "update")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if w.Protection != nil && w.Protection.HoldOutput {
 		if err := next.MayHoldOutput(); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	free, err := l.ClaimAddress(next)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer free()
 	ctx, cancel := context.WithTimeout(ctx, grace+2*settleLimit)
@@ -196,18 +201,18 @@ func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec,
 	st, err := host.Update(ctx, next, w.Epoch, grace)
 	if err != nil {
 		l.fleet.RefreshHosts(ctx, name, w.Owner)
-		return errs.New(errs.KindOf(err), "update %s on %s: %w", name, w.Owner, err)
+		return nil, errs.New(errs.KindOf(err), "update %s on %s: %w", name, w.Owner, err)
 	}
 	if st.Spec.Unresolved().User == next.Unresolved().User { // only the host can look the names up
 		next.User, next.UserName, next.Resolved = st.Spec.User, st.Spec.UserName, st.Spec.Resolved
 	}
 	if err := l.node.Record(ctx, record.WorkloadUpdate{Epoch: w.Epoch, Spec: next}); err != nil {
-		return errs.New(errs.KindOf(err), "host %s has updated %s, and the record has not: %w", w.Owner, name, err).WithNext("repeat the command")
+		return nil, errs.New(errs.KindOf(err), "host %s has updated %s, and the record has not: %w", w.Owner, name, err).WithNext("repeat the command")
 	}
 	if restarts {
 		_, err = l.restarted(ctx, w, st)
 	}
-	return err
+	return st.Notes, err
 }
 
 // Release forgets an adopted workload, and leaves its tree running.
@@ -239,7 +244,8 @@ func (l *Lifecycle) Release(ctx context.Context, name string) (stays api.Removal
 		return stays, errs.New(errs.KindOf(err), "release %s on %s: %w", name, w.Owner, err)
 	}
 	l.fleet.Drop(w.Owner, name)
-	stays.Unit = unitLeft(w)
+	keep(&stays, w.Owner, w.Spec, false)
+	stays.Unit, stays.Address = unitLeft(w), w.Spec.Address
 	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: name, Epoch: w.Epoch})
 }
 

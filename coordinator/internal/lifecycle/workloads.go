@@ -4,6 +4,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -40,6 +41,9 @@ func New(n *base.Node, f *fleet.Fleet, v *status.Status) *Lifecycle {
 func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload, error) {
 	if err := req.Spec.Validate(); err != nil {
 		return api.Workload{}, err
+	}
+	if w, err := l.node.Workload(req.Spec.Name); err == nil && w.Taken() != nil { // whatever has become of req.Host
+		return api.Workload{}, w.Taken()
 	}
 	var err error
 	if req.Host, err = l.byItsFiles(req); err != nil {
@@ -136,7 +140,7 @@ func (l *Lifecycle) Stop(ctx context.Context, name string, signal int, grace tim
 	}
 	st, err := host.Stop(ctx, name, signal, grace)
 	if err != nil {
-		return api.Workload{}, errs.New(errs.KindOf(err), "stop %s on %s: %w", name, w.Owner, err)
+		return api.Workload{}, errs.New(errs.KindOf(err), "stop %s on %s: %w", name, w.Owner, err).WithNext("%s", cmp.Or(errs.NextOf(err), fleet.SeeWorker))
 	}
 	l.fleet.Note(w.Owner, st)
 	if st.End != nil && st.End.Cause == workload.StoppedBy && st.End.By == "" && !(st.End.Same(w.End) && w.End.By != "") {

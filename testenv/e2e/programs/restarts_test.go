@@ -280,6 +280,10 @@ func TestACommandIsRestartedByItsPolicy(t *testing.T) {
 	if now := s.workload(t, "shop"); now.Status.Pid != w.Status.Pid || now.Spec.Restart != workload.Always {
 		t.Errorf("a new policy has restarted it, or is not set: %+v", now)
 	}
+	s.refuses(t, errs.NotFound, []string{"/no/such is not on this host"}, "update", "shop", "--", "/no/such")
+	if now := s.workload(t, "shop"); now.Status.Pid != w.Status.Pid {
+		t.Error("it was ended for a command that is not there")
+	}
 	if a := s.ask(t, "update", "shop", "--", "redis-server", "--no-such-option"); a.code == 0 || !strings.Contains(a.complaint, "started as before") {
 		t.Errorf("a command that fails at once was taken: %+v", a)
 	}
@@ -393,7 +397,7 @@ func TestARestartKeepsToItsDataAndHoldsItsOutputAgain(t *testing.T) {
 	on(t, s.alpha, "mv /srv/shop /srv/elsewhere")
 	s.refuses(t, errs.Refused, []string{"/srv/shop is missing"}, "restart", "shop")
 	on(t, s.alpha, "kill -KILL $(pidof redis-server)")
-	hosttest.Eventually(t, "its restart is refused", func() bool { return strings.Contains(s.ask(t, "health").complaint, "/srv/shop is missing") })
+	hosttest.Eventually(t, "its restart is refused", func() bool { return strings.Contains(s.ask(t, "health").out, "/srv/shop is missing") })
 	on(t, s.alpha, "mv -T /srv/elsewhere /srv/shop")
 	s.awaitNext(t, w, workload.Crashed)
 }

@@ -155,6 +155,9 @@ func (p *planner) create(w Workload, spec workload.Spec) Step {
 	changes := slices.Concat(Differences(nothing, spec), compare("label ", nil, labelSettings(w.Labels)), compare("", nil, member))
 	s.change(changes, func(ctx context.Context, c Cluster, out *Outcome) error {
 		made, err := c.Run(ctx, req)
+		if strings.Contains(errs.NextOf(err), "--fresh") { // a file in git must not hold a wish to start on nothing
+			return errs.New(errs.KindOf(err), "%w", err).WithNext("name that host in the file; or start it once by hand, with --fresh")
+		}
 		if err != nil {
 			return err
 		}

@@ -176,7 +176,14 @@ type Removed struct {
 func (v Removed) WriteText(w io.Writer) {
 	v.Confirmation.WriteText(w)
 	for _, d := range v.Files {
-		fmt.Fprintf(w, "its files stay on %s in %s\n", d.Host, d.Path)
+		since := ""
+		if d.Older {
+			since = ", as they were before it ran elsewhere"
+		}
+		fmt.Fprintf(w, "its files stay on %s in %s%s\n", d.Host, d.Path, since)
+	}
+	if v.Address != "" {
+		fmt.Fprintf(w, "its host has the address %s until the next boot; add it to that host's network configuration\n", v.Address)
 	}
 	for _, host := range v.Rearmed {
 		fmt.Fprintf(w, "its unit can start again on %s, also at boot; if it is to run elsewhere, disable it there\n", host)

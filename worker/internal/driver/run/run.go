@@ -77,11 +77,26 @@ func (d Driver) Again(ctx context.Context, h *resources.Host, r *records.Record,
 	return start(ctx, h, r)
 }
 
-// CheckAgain implements Owner. An earlier release has not kept the defaults of an image, so it reads them again.
+// CheckAgain implements Owner.
 func (Driver) CheckAgain(ctx context.Context, h *resources.Host, r *records.Record) error {
-	s := r.Spec
-	if err := resources.HasData(*r); err != nil || s.Resolved != nil || r.Place.Root == "" {
+	if err := cmp.Or(resources.HasData(*r), knowImage(ctx, h, r)); err != nil {
 		return err
+	}
+	if _, err := h.Plan(r.Spec, false, r.Place); err != nil {
+		return err
+	}
+	launch, err := launchOf(ctx, h, r)
+	if err != nil {
+		return err
+	}
+	return findsProgram(launch.Spec, resources.Rootfs(r.Place.Rooted(r.Spec)))
+}
+
+// knowImage reads the defaults of r's image again, if an earlier release has started it and has not kept them.
+func knowImage(ctx context.Context, h *resources.Host, r *records.Record) error {
+	s := r.Spec
+	if s.Resolved != nil || r.Place.Root == "" {
+		return nil
 	}
 	if image, found := oci.Find(s.Rootfs); found {
 		return h.ReadImage(ctx, r, image)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"drover/internal/errs"
 	"drover/internal/workload"
 	"drover/worker/internal/driver/oci"
 	"drover/worker/internal/tree/accounts"
@@ -21,6 +22,9 @@ func launchOf(ctx context.Context, h *resources.Host, r *records.Record) (l keep
 	l.Output = h.Store.Output(r.Spec.Name)
 	if l.Spec, err = oci.WithDefaults(r.Spec, r.Place.Root); err != nil {
 		return l, err
+	}
+	if len(l.Spec.Command) == 0 {
+		return l, errs.New(errs.Invalid, "it has no command").WithNext("drover update %s -- COMMAND", r.Spec.Name)
 	}
 	known := l.Spec.Resolved
 	if known == nil {
