@@ -27,6 +27,8 @@ type Services interface {
 	Release(ctx context.Context, name string, epoch migration.Epoch) error
 	// Rearm describes a unit that is disarmed because its workload has left, and with req.Confirm rearms it.
 	Rearm(ctx context.Context, req RearmRequest) (Disarmed, error)
+	// Data says when a file in each of these directories last changed.
+	Data(ctx context.Context, dirs []string) ([]DataSeen, error)
 	// Examine is Inspect for the running tree that spec would adopt. It changes nothing.
 	Examine(ctx context.Context, spec workload.Spec) (Inventory, error)
 }
@@ -50,6 +52,10 @@ type Disarmed struct {
 type DataSeen struct {
 	Path    string    `json:"path"`
 	Changed time.Time `json:"changed,omitzero"`
+}
+
+type dataCall struct {
+	Dirs []string `json:"dirs"`
 }
 
 type updateCall struct {
@@ -86,6 +92,10 @@ func (c client) Rearm(ctx context.Context, req RearmRequest) (out Disarmed, err 
 	return out, c.call(ctx, "POST", "/v1/rearm", req, &out)
 }
 
+func (c client) Data(ctx context.Context, dirs []string) (out []DataSeen, err error) {
+	return out, c.call(ctx, "POST", "/v1/data", dataCall{dirs}, &out)
+}
+
 func (c client) Examine(ctx context.Context, spec workload.Spec) (out Inventory, err error) {
 	return out, c.call(ctx, "POST", "/v1/examine", spec, &out)
 }
@@ -107,6 +117,7 @@ func serviceCalls(mux *http.ServeMux, w Services) {
 	rpc.Handle(mux, "POST /v1/rearm", func(r *http.Request, in RearmRequest) (Disarmed, error) {
 		return w.Rearm(r.Context(), in)
 	})
+	rpc.Handle(mux, "POST /v1/data", func(r *http.Request, in dataCall) ([]DataSeen, error) { return w.Data(r.Context(), in.Dirs) })
 	rpc.Handle(mux, "POST /v1/examine", func(r *http.Request, in workload.Spec) (Inventory, error) {
 		if err := in.Validate(); err != nil {
 			return Inventory{}, err

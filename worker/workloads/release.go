@@ -95,11 +95,8 @@ func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out worke
 		out.Rearmed = err == nil
 		return out, err
 	}
-	for _, dir := range slices.Compact(slices.Sorted(slices.Values(append(dirs, s.Data...)))) {
-		out.Data = append(out.Data, workerapi.DataSeen{Path: dir, Changed: lastChange(ctx, dir)})
-	}
-	if !req.Confirm {
-		return out, nil
+	if out.Data, err = h.Data(ctx, slices.Compact(slices.Sorted(slices.Values(append(dirs, s.Data...))))); err != nil || !req.Confirm {
+		return out, err
 	}
 	for _, e := range left {
 		done, err := e.take(ctx)
@@ -120,6 +117,14 @@ func (h *Host) Rearm(ctx context.Context, req workerapi.RearmRequest) (out worke
 	err = cmp.Or(err, s.Unpin(ctx))
 	out.Rearmed = err == nil
 	return out, err
+}
+
+// Data implements workerapi.Services.
+func (h *Host) Data(ctx context.Context, dirs []string) (all []workerapi.DataSeen, err error) {
+	for _, dir := range dirs {
+		all = append(all, workerapi.DataSeen{Path: dir, Changed: lastChange(ctx, dir)})
+	}
+	return all, ctx.Err()
 }
 
 // mostLookedAt bounds the names that lastChange reads in one directory tree.

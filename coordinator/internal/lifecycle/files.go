@@ -1,18 +1,21 @@
 package lifecycle
 
 import (
+	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	workerapi "drover/worker/api"
 )
 
 // byItsFiles returns the host on which a new workload must start because a lost or removed one of its name has left
 // files there, or req.Host if there are none. It refuses a start on empty or older data, and one whose restore points
 // would replace the last ones of a lost workload.
-func (l *Lifecycle) byItsFiles(req api.RunRequest) (string, error) {
+func (l *Lifecycle) byItsFiles(ctx context.Context, req api.RunRequest) (string, error) {
 	name := req.Spec.Name
 	w, err := l.node.Workload(name)
 	if req.Fresh || !req.Spec.Traits().Sandboxed || err == nil && w.Life != record.Lost {
@@ -40,7 +43,7 @@ func (l *Lifecycle) byItsFiles(req api.RunRequest) (string, error) {
 	l.node.Read(func(s *record.State) { left, found = s.FilesFor(req.Spec) })
 	_, removed := l.node.Host(left.Host)
 	switch there := removed == nil && !l.fleet.Silent(left.Host, time.Now()); {
-	case !found, req.Host == left.Host:
+	case !found, req.Host == left.Host, there && err != nil && l.areGone(ctx, left):
 		return req.Host, nil
 	case there && req.Host == "":
 		return left.Host, nil
@@ -50,6 +53,20 @@ func (l *Lifecycle) byItsFiles(req api.RunRequest) (string, error) {
 		req.Host = "another host"
 	}
 	return "", left.Elsewhere(req.Host).WithNext("bring %s back, or copy its files and add --fresh", left.Host)
+}
+
+// areGone reports whether a host says that it has no file in the volumes of a removed workload.
+func (l *Lifecycle) areGone(ctx context.Context, left record.LeftFiles) bool {
+	host, err := l.fleet.Services(left.Host)
+	if err != nil {
+		return false
+	}
+	var dirs []string
+	for _, v := range left.Volumes {
+		dirs = append(dirs, v.Host)
+	}
+	all, err := host.Data(ctx, dirs)
+	return err == nil && !slices.ContainsFunc(all, func(d workerapi.DataSeen) bool { return !d.Changed.IsZero() })
 }
 
 // lostAsIs reports whether a request repeats the start of a lost workload on its own host. That keeps its root and its

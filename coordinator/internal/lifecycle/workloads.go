@@ -46,7 +46,7 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 		return api.Workload{}, w.Taken()
 	}
 	var err error
-	if req.Host, err = l.byItsFiles(req); err != nil {
+	if req.Host, err = l.byItsFiles(ctx, req); err != nil {
 		return api.Workload{}, err
 	}
 	if l.lostAsIs(req) {
