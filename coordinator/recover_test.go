@@ -110,7 +110,7 @@ func TestAHostThatHasRebootedNeedsNobodysWord(t *testing.T) {
 		alpha.trees["redis"].state, alpha.boot = workload.Lost, "boot-2-alpha"
 		c.world.halt("redis", "alpha")
 		c.world.mu.Unlock()
-		c.waitFor("it is recovered", func() bool { _, err := c.recover(api.RecoverOptions{}); return err == nil })
+		must(c.recover(api.RecoverOptions{}))(t) // before the next heartbeat has told the record
 		c.has("beta", 2, "beta")
 		if r := must(c.any().Workload(t.Context(), "redis"))(t).Recovery; r.Off {
 			t.Errorf("on a word: %+v", r)

@@ -99,7 +99,7 @@ func (d dev) run(ctx context.Context) error {
 			return errs.New(errs.Invalid, "dev: %w", err)
 		}
 	}
-	if err := d.own(w); err != nil {
+	if err := d.own(); err != nil {
 		return err
 	}
 	if !there(c.AuthorityFile()) {
@@ -139,21 +139,23 @@ func (d dev) wait(ctx context.Context) error {
 }
 
 // own creates the directory, or checks that no other user controls an existing one. Any user could have created it
-// first, with their own cluster inside. The trees' files and the run state are in directories that only this user can
-// enter.
-func (d dev) own(w configs.Worker) error {
+// first, with their own cluster inside.
+func (d dev) own() error {
 	if err := os.MkdirAll(d.dir, 0o700); err != nil {
 		return errs.New(errs.Failed, "dev: make its directory: %w", err)
 	}
-	err := owned.Above(d.dir)
-	if err == nil {
-		err = owned.Tree(d.dir, w.RunDir, filepath.Join(w.StateDir, "workloads"))
-	}
-	if err != nil {
+	if err := d.owned(); err != nil {
 		return errs.New(errs.KindOf(err), "dev trusts nothing in %s: %w", d.dir, err).
 			WithNext("name a directory with --dir that is not there yet, below one of your own or root's; remove %s if nothing in it is yours", d.dir)
 	}
 	return nil
+}
+
+// owned checks that no other user controls the directory. The trees' files and the run state are in directories that
+// only this user can enter.
+func (d dev) owned() error {
+	return cmp.Or(owned.Above(d.dir),
+		owned.Tree(d.dir, filepath.Join(d.dir, "run"), filepath.Join(d.dir, "worker", "workloads")))
 }
 
 // join joins the worker to the cluster if needed, and returns once the coordinator is leader.
@@ -191,9 +193,11 @@ func (d dev) join(ctx context.Context, w configs.Worker) error {
 // if ctx ends first.
 func (d dev) awaitUp(ctx context.Context, since time.Time) error {
 	return d.awaitHeard(ctx, since, func(ctx context.Context) ([]api.Host, error) {
-		file := filepath.Join(d.dir, "client.yaml")
-		cfg, err := configs.LoadClient(file, nil)
-		if err := cmp.Or(err, owned.Above(file), owned.Tree(file)); err != nil { // it may name a stranger's cluster
+		if err := d.owned(); err != nil { // client.yaml may name a stranger's cluster
+			return nil, err
+		}
+		cfg, err := configs.LoadClient(filepath.Join(d.dir, "client.yaml"), nil)
+		if err != nil {
 			return nil, err
 		}
 		c, err := client.Dial(ctx, cfg)

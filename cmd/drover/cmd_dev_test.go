@@ -9,18 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
 	"drover/internal/pki"
 )
-
-// devIn is a throwaway cluster below dir, and its worker's configuration.
-func devIn(dir string) (dev, configs.Worker) {
-	w := configs.DefaultWorker()
-	w.StateDir, w.RunDir = filepath.Join(dir, "worker"), filepath.Join(dir, "run")
-	return dev{dir: dir, name: "dev"}, w
-}
 
 // The default directory stands where any user may make one: a cluster of theirs in it would make them root here.
 func TestDevTrustsWhatNobodyElseCanHaveMade(t *testing.T) {
@@ -55,28 +47,28 @@ func TestDevTrustsWhatNobodyElseCanHaveMade(t *testing.T) {
 		"one below a directory of others": func(string, string, string) error { return os.Chmod(base, 0o777) },
 	} {
 		dir, authority, output := found("dev")
-		d, w := devIn(dir)
-		if err := errors.Join(give(output), d.own(w)); err != nil {
+		d := dev{dir: dir, name: "dev"}
+		if err := errors.Join(give(output), d.own()); err != nil {
 			t.Fatalf("its own, with a tree's output: %v", err)
 		}
 		if err := spoil(dir, authority, output); err != nil {
 			t.Fatal(err)
 		}
-		if err := d.own(w); errs.KindOf(err) != errs.Refused || errs.NextOf(err) == "" {
+		if err := d.own(); errs.KindOf(err) != errs.Refused || errs.NextOf(err) == "" {
 			t.Errorf("%s: %v", what, err)
 		}
 		if err := errors.Join(os.Chmod(base, 0o777|os.ModeSticky), os.RemoveAll(dir), os.RemoveAll(dir+"-1")); err != nil {
 			t.Fatal(err)
 		}
 	}
-	d, w := devIn(filepath.Join(base, "new"))
-	if err := d.own(w); err != nil {
+	d := dev{dir: filepath.Join(base, "new"), name: "dev"}
+	if err := d.own(); err != nil {
 		t.Errorf("one that it makes: %v", err)
 	}
 }
 
 func TestDevOutlivesACoordinatorThatDoesNotAnswerOnce(t *testing.T) {
-	d, _ := devIn("/nowhere")
+	d := dev{dir: "/nowhere", name: "dev"}
 	refused := errs.New(errs.Unavailable, "leadership is being taken")
 	for what, c := range map[string]struct {
 		fails int

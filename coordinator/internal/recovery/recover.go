@@ -21,6 +21,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/rpc"
+	"drover/internal/wait"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -76,6 +77,9 @@ func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptio
 		return out, err
 	}
 	point, vouched, err := rc.mayRecover(ctx, w, o)
+	if errors.Is(err, errEndUnrecorded) && rc.awaitEnd(ctx, &w) {
+		point, vouched, err = rc.mayRecover(ctx, w, o)
+	}
 	if err != nil {
 		return out, err
 	}
@@ -109,6 +113,23 @@ func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptio
 		err = notOff(w, o.Off, holder)
 	}
 	return out, err
+}
+
+// errEndUnrecorded means that the owner knows of a tree's end, and the record will with the next heartbeat.
+var errEndUnrecorded = errors.New("the record has not learned it yet")
+
+// awaitEnd waits until the record has the end of w's tree, and updates w. It returns false if that takes too long.
+func (rc *Recovery) awaitEnd(ctx context.Context, w *record.Workload) bool {
+	ctx, cancel := context.WithTimeout(ctx, fleet.Silence)
+	defer cancel()
+	return wait.Until(ctx, 50*time.Millisecond, func() bool {
+		now, err := rc.node.Workload(w.Name)
+		if err != nil || !now.Ended() {
+			return false
+		}
+		*w = now
+		return true
+	})
 }
 
 // mayRecover returns the restore point to recover a workload from, or an error if it must not be recovered. vouched is
@@ -214,8 +235,8 @@ func (rc *Recovery) livesOn(ctx context.Context, w record.Workload, o api.Recove
 		why := status.Missing(w)
 		return errs.New(errs.Conflict, "%s", why.Text).
 			WithNext("look on %s whether it runs; if not, switch %[1]s off and try again with --off %[1]s", w.Owner)
-	case err != nil, fleet.Ended(state): // the record is about to learn it
-		return errs.New(errs.Unavailable, "host %s has only just said what became of %s", w.Owner, w.Name).
+	case err != nil, fleet.Ended(state):
+		return errs.New(errs.Unavailable, "%s has ended on %s: %w", w.Name, w.Owner, errEndUnrecorded).
 			WithNext("try again in %s", fleet.Silence)
 	}
 	lives := errs.New(errs.Conflict, "%s is %s on %s: there is nothing to recover", w.Name, state, w.Owner)

@@ -81,5 +81,6 @@ func TestATakeoverKeepsAServicesLogsAndItsReload(t *testing.T) {
 	isAsItWas(s.alpha)
 	hosttest.Run(t, s.alpha.Host, "systemctl", "stop", "reloads")
 	s.do(t, "rm", "reloads")
+	s.do(t, "rearm", "reloads", "--host", "beta", "--old-data")
 	isAsItWas(s.beta)
 }
