@@ -30,6 +30,8 @@ var elsewhere = map[string]string{
 	"drover rearm postgresql@17-main.service --host alpha":                   "cmd/drover, trying.txtar",
 	"drover rearm postgresql@17-main.service --host alpha --old-data":        "cmd/drover, trying.txtar",
 
+	"drover exec -i --user postgres db -- psql -h 127.0.0.1 shop < dump.sql": "testenv/e2e/programs, exec_test.go",
+
 	"drover host stopping --within 5m": "testenv/e2e/programs, shutdown_test.go",
 	"drover host started":              "testenv/e2e/programs, shutdown_test.go",
 

@@ -22,7 +22,7 @@ func TestSchedulesThatOnceBrokeAPromise(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if trace, err := Replay(tape, services); err != nil {
+			if trace, err := replay(tape, services); err != nil {
 				t.Errorf("%v\n%s", err, strings.Join(trace, "\n"))
 			}
 		})

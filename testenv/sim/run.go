@@ -36,9 +36,13 @@ func (f *Failure) String() string {
 	return b.String()
 }
 
-// Run tries n seeds starting at first, on all CPUs. It stops at a failure and shrinks it. services says whether the
-// workload is a service.
-func Run(first uint64, n int, services bool) (*Coverage, *Failure) {
+// Run tries n seeds starting at first, on all CPUs. It stops at a failure and shrinks it.
+func Run(first uint64, n int) (*Coverage, *Failure) { return runSeeds(first, n, false) }
+
+// RunServices is like Run, but the workload is a service that its supervisor restarts.
+func RunServices(first uint64, n int) (*Coverage, *Failure) { return runSeeds(first, n, true) }
+
+func runSeeds(first uint64, n int, services bool) (*Coverage, *Failure) {
 	var next atomic.Uint64
 	var failed atomic.Pointer[Failure]
 	total := &Coverage{}
@@ -85,7 +89,9 @@ func try(seed uint64, services bool, cover *Coverage) *Failure {
 }
 
 // Replay runs a tape and returns its trace.
-func Replay(tape []uint16, services bool) (trace []string, err error) {
+func Replay(tape []uint16) (trace []string, err error) { return replay(tape, false) }
+
+func replay(tape []uint16, services bool) (trace []string, err error) {
 	w := newWorld(byTape(tape, services), &Coverage{}, true)
 	err = w.run()
 	return w.trace, err

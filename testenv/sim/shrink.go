@@ -44,7 +44,7 @@ func (f *Failure) shrink() {
 		tape = tape[:len(tape)-1]
 	}
 	f.Tape = tape
-	f.Trace, f.Err = Replay(tape, f.Services)
+	f.Trace, f.Err = replay(tape, f.Services)
 }
 
 // calmed is the tape with nothing going wrong from at to end, nil if nothing did.

@@ -20,7 +20,7 @@ const fewest = 20_000
 
 func TestWhateverGoesWrongOneCopyLivesOn(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a schedule leaves nothing but garbage: this saves a third
-	cover, failure := Run(*firstSeed, *schedules, false)
+	cover, failure := Run(*firstSeed, *schedules)
 	if failure != nil {
 		t.Fatal(failure) // keep it in testdata, once it is mended
 	}
@@ -41,7 +41,7 @@ func TestWhateverGoesWrongOneCopyLivesOn(t *testing.T) {
 // A service gets a sixteenth of the schedules.
 func TestWhateverGoesWrongAServiceRunsOnItsOwner(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
-	cover, failure := Run(*firstSeed, *schedules/16, true)
+	cover, failure := RunServices(*firstSeed, *schedules/16)
 	if failure != nil {
 		t.Fatal(failure)
 	}

@@ -180,11 +180,12 @@ func (h *Host) reconcile(ctx context.Context, e *entry) error {
 	case r.State == records.Reserved: // the recovered session asks its keeper
 		return nil
 	}
-	if (r.State == workload.Running || r.State == workload.Stopped) && h.here.Keeper(e.name).Dumped() {
+	switch {
+	case (r.State == workload.Running || r.State == workload.Stopped) && h.here.Keeper(e.name).Dumped():
 		_ = h.resumeAfterCheckpoint(ctx, e, func(bool) {}) // leave the images for inspection
-	} else if r.State == workload.Running && r.Again { // the last worker died in the middle of a restart
+	case r.State == workload.Running && r.Again: // the last worker died in the middle of a restart
 		h.tasks.Go(func() { _ = h.end(h.ctx, e, 0, 0, sameTree(r)) }) // it may have ended meanwhile
-	} else if r.State == workload.Running && !resources.GonePid(r.Pid) && (r.Service.Disarmed && !r.Service.Arrives || r.Stopping != "") {
+	case r.State == workload.Running && !resources.GonePid(r.Pid) && (r.Service.Disarmed && !r.Service.Arrives || r.Stopping != ""):
 		r.Stopping = "" // the last worker died before ending it
 		r.Service.MarkReturn()
 		if err := h.store.Put(r); err != nil {

@@ -190,7 +190,7 @@ const cedeWithin = 30 * time.Second
 // If the owner may restart it, it must answer, unless the caller has declared it off.
 func (l *Lifecycle) Cede(ctx context.Context, w record.Workload, to string, vouched bool) error {
 	if _, removed := l.node.Host(w.Owner); removed != nil || w.Owner == to || !w.Spec.Traits().Restarts && !w.MayRestart() && !w.End.Restarts() {
-		return nil //nolint:nilerr // a host that was removed is off
+		return nil // a host that was removed is off
 	}
 	owner, err := l.fleet.Awake(w.Owner)
 	if err != nil && (vouched || !w.MayRestart()) {
