@@ -44,7 +44,7 @@ func TestRemovingAWorkloadLeavesItsFilesWhereATreeHasEnded(t *testing.T) {
 		}
 		must(c.any().Stop(t.Context(), "redis", 0, 0))(t)
 		stays := must(c.any().Remove(t.Context(), "redis", api.RemoveOptions{Force: true}))(t)
-		if d := cmp.Diff([]api.Directory{{Host: "beta", Path: "/srv/db"}}, stays.Files); d != "" {
+		if d := cmp.Diff([]api.Directory{{Host: "beta", Path: "/srv/db", Older: true}}, stays.Files); d != "" {
 			t.Error(d)
 		}
 		if on := c.filesOn(); !slices.Contains(on, "beta") || len(beta.trees) != 0 {
