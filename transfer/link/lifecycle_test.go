@@ -80,6 +80,35 @@ func TestADeadPeerIsNoticedWithinSeconds(t *testing.T) {
 	})
 }
 
+func TestACallerIsNotFailedByAnAttemptFromBeforeTheHostCameBack(t *testing.T) {
+	for _, back := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			s, stop := c.serve(pki.Worker("beta"), link.Options{})
+			go echo(s.Listener(link.ChannelAPI, all))
+			var up atomic.Bool
+			dial := c.net.From("client")
+			pool := link.NewPool(c.identity(pki.Worker("alpha")), link.WithDial(func(ctx context.Context, a string) (net.Conn, error) {
+				if up.Load() {
+					return dial(ctx, a)
+				}
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}))
+			go pool.Open(t.Context(), "beta:1", "worker:beta", link.ChannelAPI)
+			time.Sleep(8 * time.Second) //nolint:forbidigo // a bubble's time
+			up.Store(back)
+			began := time.Now()
+			_, err := pool.Open(t.Context(), "beta:1", "worker:beta", link.ChannelAPI)
+			if took := time.Since(began); back && err != nil || !back && errs.KindOf(err) != errs.Unavailable || took > 10*time.Second {
+				t.Errorf("the host is back: %t; after %s: %v", back, took, err)
+			}
+			pool.Close()
+			stop()
+		})
+	}
+}
+
 func echoOne(c net.Conn) { io.Copy(c, c) }
 
 func TestConnectionsAreSharedAndRemadeAndClosedWhenIdle(t *testing.T) {

@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"sync"
@@ -101,7 +102,7 @@ func (p *Pool) credentials() Credentials {
 func (p *Pool) Open(ctx context.Context, address, host, channelType string) (net.Conn, error) {
 	at := place{address, host}
 	for {
-		c, fresh, err := p.get(ctx, at)
+		c, fresh, err := p.reach(ctx, at)
 		if err != nil {
 			return nil, err
 		}
@@ -143,6 +144,23 @@ func (p *Pool) OpenApart(ctx context.Context, cred Credentials, address, host, c
 	return nil, errs.New(errs.Unavailable, "open %s to %s at %s: %w", channelType, host, address, err)
 }
 
+// reach is get with a whole handshakeTimeout for every caller. An attempt that another caller began may time out
+// although the host is back by now, because TCP repeats its first packet ever more rarely.
+func (p *Pool) reach(ctx context.Context, at place) (*pooled, bool, error) {
+	own, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	c, fresh, err := p.get(ctx, at)
+	var timeout net.Error
+	if fresh || own.Err() != nil || !errors.As(err, &timeout) || !timeout.Timeout() {
+		return c, fresh, err
+	}
+	c, fresh, again := p.get(own, at)
+	if again != nil && own.Err() != nil && ctx.Err() == nil {
+		return nil, fresh, err
+	}
+	return c, fresh, again
+}
+
 // get waits for the connection to a host and counts one channel on it. fresh reports that this call created it.
 func (p *Pool) get(ctx context.Context, at place) (_ *pooled, fresh bool, _ error) {
 	p.mu.Lock()
@@ -178,14 +196,17 @@ func (p *Pool) get(ctx context.Context, at place) (_ *pooled, fresh bool, _ erro
 // waiting.
 func (p *Pool) keep(at place, c *pooled) {
 	c.client, c.err = connect(p.ctx, p.dial, p.credentials(), at.address, at.host, p.every)
+	if c.err != nil {
+		p.forget(at, c) // first, so that a caller who tries again gets a new attempt
+		close(c.made)
+		return
+	}
 	close(c.made)
-	if c.err == nil {
-		select {
-		case <-c.client.ended:
-		case <-p.ctx.Done():
-			c.client.conn.Close()
-			<-c.client.ended
-		}
+	select {
+	case <-c.client.ended:
+	case <-p.ctx.Done():
+		c.client.conn.Close()
+		<-c.client.ended
 	}
 	p.forget(at, c)
 }
