@@ -15,7 +15,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"runtime"
 	"syscall"
 
@@ -68,7 +67,7 @@ func run(ctx context.Context, args []string, parallel int) error {
 	if err := stages[args[0]](all); err != nil {
 		return err
 	}
-	if err := r.saveTimes(filepath.Join(bed, "times", args[0])); err != nil {
+	if err := r.save(bed, args[0]); err != nil {
 		return err
 	}
 	return r.conclude(args[0])

@@ -11,6 +11,9 @@ import (
 	"drover/internal/errs"
 )
 
+// causeLines is how many lines of a failed test's output the summary repeats.
+const causeLines = 15
+
 // results counts the tests of a stage and prints its progress. It is safe for concurrent use.
 type results struct {
 	out io.Writer
@@ -19,6 +22,7 @@ type results struct {
 	passed int
 	failed []string
 	times  strings.Builder
+	causes strings.Builder // the first lines of each failure
 }
 
 // pass counts a test.
@@ -35,6 +39,11 @@ func (r *results) fail(name string, seconds float64, output string) {
 	defer r.mu.Unlock()
 	r.failed = append(r.failed, name)
 	fmt.Fprintf(&r.times, "%7.1f s  %s (failed)\n", seconds, name)
+	lines := strings.Split(strings.TrimRight(output, "\n"), "\n")
+	fmt.Fprintf(&r.causes, "%s:\n", name)
+	for _, line := range lines[:min(len(lines), causeLines)] {
+		fmt.Fprintf(&r.causes, "    %.400s\n", line)
+	}
 	fmt.Fprintf(r.out, "%s\nFAIL\t%s\t%.1fs\n", strings.TrimRight(output, "\n"), name, seconds)
 }
 
@@ -45,12 +54,18 @@ func (r *results) ok(name string, seconds float64) {
 	fmt.Fprintf(r.out, "ok  \t%s\t%.1fs\n", name, seconds)
 }
 
-// saveTimes writes a line for each test, with its seconds first.
-func (r *results) saveTimes(file string) error {
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		return err
+// save writes two files named after the stage: in times/ a line for each test, with its seconds first, and in
+// failures/ the first lines of each failure.
+func (r *results) save(bed, stage string) error {
+	for dir, text := range map[string]string{"times": r.times.String(), "failures": r.causes.String()} {
+		if err := os.MkdirAll(filepath.Join(bed, dir), 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(bed, dir, stage), []byte(text), 0o644); err != nil {
+			return err
+		}
 	}
-	return os.WriteFile(file, []byte(r.times.String()), 0o644)
+	return nil
 }
 
 // conclude prints the totals. It returns an error if a test has failed or none has run.
