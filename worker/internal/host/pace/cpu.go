@@ -17,6 +17,9 @@ const (
 	// longest caps the wait for past overuse. Unpaced work, such as receiving trees and cut-overs, could otherwise
 	// build up hours of debt.
 	longest = 10 * time.Second
+	// shortest is the least that a wait sleeps. Waking costs CPU time too, which a shorter sleep may not earn. What it
+	// earns beyond the debt is saved up.
+	shortest = time.Millisecond
 )
 
 // CPU limits this process to a share of the machine's CPUs, based on its total CPU time (getrusage(2)). It is safe for
@@ -63,7 +66,7 @@ func (c *CPU) Wait(ctx context.Context) (waited time.Duration, err error) {
 		if over <= 0 {
 			return time.Since(begun), ctx.Err()
 		}
-		if !wait.Sleep(ctx, min(lookEvery, time.Duration(float64(over)/cores))) {
+		if !wait.Sleep(ctx, min(lookEvery, max(shortest, time.Duration(float64(over)/cores)))) {
 			return time.Since(begun), ctx.Err()
 		}
 	}
