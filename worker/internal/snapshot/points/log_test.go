@@ -69,8 +69,8 @@ func TestChangesOfFormat2AreRead(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(s.dir)); err != nil {
-		t.Fatal(err)
+	if said, err := exec.CommandContext(t.Context(), "cp", "-a", s.dir+"/.", dir).CombinedOutput(); err != nil { // it keeps holes
+		t.Fatalf("%v: %s", err, said)
 	}
 	b.open("beta", dir, s.log)
 	if all := b.store("beta").Points("db"); len(k.log) == 0 || b.read(all[0]) != fmt.Sprint("point ", b.taken) {
