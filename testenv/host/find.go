@@ -84,7 +84,7 @@ func runningPid(file string) int {
 }
 
 func held(lock string) bool {
-	f, err := lockFile(lock, unix.LOCK_SH|unix.LOCK_NB)
+	f, err := openLocked(lock, 0, unix.LOCK_SH|unix.LOCK_NB)
 	if err != nil {
 		return errors.Is(err, unix.EWOULDBLOCK)
 	}

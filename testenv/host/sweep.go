@@ -75,15 +75,18 @@ func Sweep(ctx context.Context) error {
 			continue
 		}
 		dir := filepath.Join(beds, f.Name())
-		lock, err := lockFile(filepath.Join(dir, "lock"), unix.LOCK_EX|unix.LOCK_NB)
+		// A lock made here would keep an owner that is closing its bed from removing the folder.
+		lock, err := openLocked(filepath.Join(dir, "lock"), 0, unix.LOCK_EX|unix.LOCK_NB)
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			continue // its owner lives
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return errs.New(errs.Failed, "lock the bed %s: %w", f.Name(), err)
 		}
 		err = erase(ctx, dir, groups.child(f.Name()))
-		lock.Close()
+		if lock != nil {
+			lock.Close()
+		}
 		if err != nil {
 			return err
 		}
@@ -125,8 +128,11 @@ func lockBeds(beds string) (unlock func(), err error) {
 	return func() { f.Close() }, nil
 }
 
-func lockFile(path string, how int) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+// lockFile locks a file, and makes it if there is none.
+func lockFile(path string, how int) (*os.File, error) { return openLocked(path, os.O_CREATE, how) }
+
+func openLocked(path string, flags, how int) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDWR|flags, 0o600)
 	if err != nil {
 		return nil, err
 	}
