@@ -1,14 +1,13 @@
 package main
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 
 	"go.yaml.in/yaml/v3"
+
+	"drover/cmd/drover/internal/yamldoc"
 )
 
 // maxKeys exceeds the number of keys that any part of a plan has.
@@ -17,22 +16,11 @@ const maxKeys = 64
 // parsePlan parses a plan, and refuses what would keep the decoder busy for long: it compares every two keys of a
 // mapping, and reports each equal pair. It returns io.EOF if there is no document.
 func parsePlan(text []byte) (*yaml.Node, error) {
-	dec := yaml.NewDecoder(bytes.NewReader(text))
-	var doc yaml.Node
-	if err := dec.Decode(&doc); err != nil {
+	doc, err := yamldoc.Parse(text)
+	if err != nil {
 		return nil, err
 	}
-	for {
-		var more yaml.Node
-		switch err := dec.Decode(&more); {
-		case errors.Is(err, io.EOF):
-			return &doc, checkKeys(&doc)
-		case err != nil:
-			return nil, err
-		case more.Content[0].Tag != "!!null": // a last --- begins nothing
-			return nil, fmt.Errorf("line %d: it holds more than one document", more.Line)
-		}
-	}
+	return doc, checkKeys(doc)
 }
 
 func checkKeys(n *yaml.Node) error {

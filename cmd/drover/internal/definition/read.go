@@ -1,9 +1,6 @@
 package definition
 
 import (
-	"bytes"
-	"errors"
-	"io"
 	"regexp"
 	"strconv"
 	"strings"
@@ -11,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"drover/cmd/drover/internal/yamldoc"
 	"drover/configs"
 	"drover/coordinator/api"
 	"drover/internal/errs"
@@ -40,7 +38,7 @@ func Is(text []byte) bool {
 // Read reads and validates definitions. Its error lists every problem that needs no cluster to be seen.
 func Read(name string, text []byte, secrets Secrets) (File, error) {
 	r := reader{secrets: secrets, envFiles: map[string][]string{}}
-	doc, err := parse(text)
+	doc, err := yamldoc.Parse(text)
 	if err != nil {
 		r.problems = []string{configs.WhyNotYAML(text, err)}
 	} else {
@@ -57,26 +55,6 @@ func Read(name string, text []byte, secrets Secrets) (File, error) {
 		return File{}, errs.New(errs.Invalid, "%s: %s", name, errs.List(r.problems)).WithNext("drover apply --help shows the format")
 	}
 	return r.file, nil
-}
-
-// parse returns the top node of a text's only document.
-func parse(text []byte) (*yaml.Node, error) {
-	dec := yaml.NewDecoder(bytes.NewReader(text))
-	var doc yaml.Node
-	if err := dec.Decode(&doc); err != nil {
-		return nil, err
-	}
-	for {
-		var more yaml.Node
-		switch err := dec.Decode(&more); {
-		case errors.Is(err, io.EOF):
-			return doc.Content[0], nil
-		case err != nil:
-			return nil, err
-		case !blank(more.Content[0]): // a last --- begins nothing
-			return nil, errs.New(errs.Invalid, "line %d: it holds more than one document", more.Line)
-		}
-	}
 }
 
 // reader builds a File.
