@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"drover/engine/image"
 	"drover/internal/migration"
@@ -18,7 +19,11 @@ func catchingUp(t *testing.T, atDump func(*pair)) (*pair, workerapi.SessionState
 	for range 20 {
 		p := newPair(t)
 		write := func(addr uint64) { p.tree.Write(image.Space{Kind: image.Process, ID: 1}, addr, 150) }
-		p.opts = workerapi.MoveOptions{MaxRounds: 2, Tracker: "wp"}
+		// A catch-up needs two rounds before it. Only a budget that is out of reach gets the second on every machine.
+		p.opts = workerapi.MoveOptions{
+			MaxRounds: 2, Tracker: "wp",
+			Downtime: time.Millisecond, DowntimeStrict: new(false), Patience: new(time.Duration(0)), Throttle: new(0),
+		}
 		p.world.Before("alpha:round", func() { write(1 << 30) })
 		p.world.Before("alpha:dump", func() { write(2 << 30); atDump(p) })
 		p.open()
