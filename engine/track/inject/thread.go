@@ -294,6 +294,8 @@ func (t *thread) wait(within time.Duration) (unix.WaitStatus, error) {
 		pid, err := unix.Wait4(t.tid, &ws, unix.WALL|unix.WNOHANG, nil)
 		switch {
 		case errors.Is(err, unix.EINTR):
+		case errors.Is(err, unix.ECHILD): // another thread's execve has taken its place, which the kernel does not report
+			return ws, fmt.Errorf("thread %d was replaced: %w", t.tid, unix.ESRCH)
 		case err != nil:
 			return ws, fmt.Errorf("wait for thread %d: %w", t.tid, err)
 		case pid == t.tid && !ws.Stopped():
