@@ -105,8 +105,9 @@ func (v *View) Answered(a Action, of migration.Role, st *workerapi.SessionState,
 func (s *Side) Hear(st workerapi.SessionState, now time.Time) {
 	s.Lost, s.Trouble, s.Absent, s.Seen = time.Time{}, nil, false, now
 	if s.Known && rank[st.Step] < rank[s.Session.Step] {
-		// After a restart of its worker, a source reports the step frozen again, whatever it had sent. Take only the
-		// verdict from such a report.
+		// After a restart of its worker, a source reports the step frozen again, whatever it had sent. A target of an
+		// earlier release may report held after failed. Take only the verdict and the proof of death from such a report.
+		s.Session.NeverRan = s.Session.NeverRan || st.NeverRan
 		if s.Session.Verdict == migration.Undecided {
 			s.Session.Verdict = st.Verdict
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"drover/internal/migration"
+	"drover/internal/reason"
 	workerapi "drover/worker/api"
 )
 
@@ -23,5 +24,17 @@ func TestASourceThatRestartedAndHeardTheVerdictIsNotToldAgain(t *testing.T) {
 	}
 	if v.Source.step() != workerapi.StepStaged {
 		t.Errorf("it went back to %s", v.Source.step())
+	}
+}
+
+func TestATargetThatSaysHeldAfterFailedIsStillProvenDead(t *testing.T) {
+	v := View{}
+	v.Target.Hear(workerapi.SessionState{Role: migration.Target, Step: workerapi.StepFailed}, time.Now())
+	if proof := v.targetDead(); proof.Code != "" {
+		t.Errorf("a copy that is not removed yet counts as dead: %s", proof.Text)
+	}
+	v.Target.Hear(workerapi.SessionState{Role: migration.Target, Step: workerapi.StepHeld, NeverRan: true}, time.Now())
+	if proof := v.targetDead(); proof.Code != reason.NeverRan {
+		t.Errorf("the proof is %q", proof.Code)
 	}
 }

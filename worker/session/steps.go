@@ -52,7 +52,8 @@ func (s *session) tryAll(ctx context.Context, p rules.Program) {
 func (s *session) step(ctx context.Context, op rules.Op) error {
 	s.halt(op)
 	s.update(func(st *rules.Session) { st.Begin(op) })
-	if err := s.do(ctx, op); err != nil {
+	// An op that tells has changed the state with its event. Doing that again could undo what a watcher has found since.
+	if err := s.do(ctx, op); err != nil || op.Tells() {
 		return err
 	}
 	s.update(func(st *rules.Session) { st.Done(op, s.ruling.Verdict) })
