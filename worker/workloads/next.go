@@ -161,7 +161,10 @@ func (w *waiter) lookAtService(ctx context.Context, r records.Record) (err error
 	if r.State == workload.Lost && r.Boot == h.boot { // its host is still shutting down
 		return nil
 	}
-	if end.Restarting = restarts(r, w.now, end); due || end != *r.End {
+	if end.Restarting = restarts(r, w.now, end); end.Cause == workload.Restarted && !end.Restarting {
+		end.Cause, end.By = workload.StoppedBy, r.Service.Manager // a stop has overtaken the restart
+	}
+	if due || end != *r.End {
 		r.End = &end
 		h.keep(e, r)
 	}

@@ -27,6 +27,7 @@ with open("/srv/log/talks", "a") as log:
 `
 
 const talksUnit = `[Service]
+ExecStartPre=-/usr/bin/sh -c '! test -e /run/talks-waits || exec sleep 1000'
 ExecStart=/usr/bin/python3 /srv/talks.py
 ExecReload=/bin/kill -HUP $MAINPID
 SyslogIdentifier=talker
@@ -132,10 +133,13 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 	s.move(t, "talks", "alpha")
 	runsOn(s.alpha, s.beta)
 
+	w := s.workload(t, "talks")
 	hosttest.Run(t, s.alpha.Host, "systemctl", "restart", "talks")
-	if now := show(s.alpha, "MainPID"); now == first || now == "0" {
-		t.Errorf("after its restart it is process %s", now)
-	}
+	s.awaitNext(t, w, workload.Restarted)
+
+	// A stop overtakes a restart.
+	hosttest.Run(t, s.alpha.Host, "sh", "-c", "touch /run/talks-waits && systemctl restart --no-block talks")
+	hosttest.Eventually(t, "talks is restarting", func() bool { return s.workload(t, "talks").Status.End.Restarts() })
 	hosttest.Run(t, s.alpha.Host, "systemctl", "stop", "talks")
 	s.awaitEnd(t, "talks", workload.StoppedBy)
 	s.do(t, "rm", "talks")
