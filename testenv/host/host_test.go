@@ -27,7 +27,7 @@ func TestEachHostHasAWorldOfItsOwn(t *testing.T) {
 		{"its cgroups", "ls -d /sys/fs/cgroup/mark 2>/dev/null; true", ""},
 		{"its place among them", "grep ^0: /proc/self/cgroup", "0::/system"},
 		{"its network", "ip link show mark 2>/dev/null; true", ""},
-		{"its processes", "ls /proc | grep -c ^[0-9]", "4"}, // pid 1, sh, ls, grep
+		{"its processes", "set -- /proc/[0-9]*; echo $#", "2"}, // pid 1 and sh
 		{"its pid 1", "cat /proc/1/comm", "init"},
 		{"its devices", "head -c1 /dev/urandom | wc -c; test -c /dev/net/tun && test -c /dev/ptmx && echo yes", "1\nyes"},
 		{"its descriptors", "ls /proc/self/fd | wc -l", "4"}, // 0, 1, 2 and the folder

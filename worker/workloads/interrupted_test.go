@@ -66,6 +66,7 @@ func TestAConnectionOutlivesTheDeathOfWhoHeldIt(t *testing.T) {
 			alpha.sh("nft delete table inet CRIU-of-another")
 			alpha.do(step{Do: "rm", Name: "redis", Force: true})
 			alpha.sh("rm -rf /srv/redis")
+			gamma.sh("rm /var/log/client.log") // or the next client would seem to be connected at once
 			nothingLeft(t, bed, before)
 		})
 	}
