@@ -98,7 +98,7 @@ func (t hostTest) run(ctx context.Context, r *results) {
 		r.fail(t.String(), seconds, fmt.Sprintf("%sit has not run to its end", said))
 	default:
 		r.pass(t.String(), seconds)
-		r.ok(t.String(), seconds)
+		r.ok(t.String(), fmt.Sprintf("%.1fs\t%.1fs of CPU", seconds, (cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime()).Seconds()))
 	}
 }
 

@@ -47,11 +47,11 @@ func (r *results) fail(name string, seconds float64, output string) {
 	fmt.Fprintf(r.out, "%s\nFAIL\t%s\t%.1fs\n", strings.TrimRight(output, "\n"), name, seconds)
 }
 
-// ok prints that a package or a test on hosts has passed.
-func (r *results) ok(name string, seconds float64) {
+// ok prints that a package or a test on hosts has passed, and what that took.
+func (r *results) ok(name, took string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	fmt.Fprintf(r.out, "ok  \t%s\t%.1fs\n", name, seconds)
+	fmt.Fprintf(r.out, "ok  \t%s\t%s\n", name, took)
 }
 
 // save writes two files named after the stage: in times/ a line for each test, with its seconds first, and in

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -64,7 +65,7 @@ func count(r *results, events io.Reader) error {
 		case e.Output != "":
 			said[k] = append(said[k], e.Output)
 		case e.Action == "pass" && test == "":
-			r.ok(name, e.Elapsed)
+			r.ok(name, fmt.Sprintf("%.1fs", e.Elapsed))
 		case e.Action == "pass" && !sub:
 			r.pass(name, e.Elapsed)
 			delete(said, k)
