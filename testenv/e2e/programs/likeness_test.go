@@ -6,7 +6,9 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"drover/internal/workload"
@@ -105,6 +107,27 @@ var (
 	signalState  = regexp.MustCompile(` (ShdPnd|SigBlk) was `)
 )
 
+var signalSets = regexp.MustCompile(`^(.* thread \d+) (ShdPnd|SigBlk) was "([0-9a-f]+)" and is "([0-9a-f]+)"$`)
+
+// inHandler reports whether d shows a signal that is pending in one copy, while the other has entered its handler and
+// blocks just that signal. A timer that expires while the copies are stopped does that.
+func inHandler(d likeness.Difference, all []likeness.Difference) bool {
+	change := func(d likeness.Difference) (thread, set string, gained, lost uint64) {
+		m := signalSets.FindStringSubmatch(d.String())
+		if m == nil {
+			return "", "", 0, 0
+		}
+		was, _ := strconv.ParseUint(m[3], 16, 64)
+		is, _ := strconv.ParseUint(m[4], 16, 64)
+		return m[1], m[2], is &^ was, was &^ is
+	}
+	thread, set, gained, lost := change(d)
+	return gained|lost == 1<<(syscall.SIGALRM-1) && slices.ContainsFunc(all, func(o likeness.Difference) bool {
+		same, other, g, l := change(o)
+		return same == thread && other != set && g == lost && l == gained
+	})
+}
+
 func alike(t *testing.T, how string, was, is likeness.Facts) {
 	t.Helper()
 	t.Logf("%s: %d facts", how, len(was))
@@ -115,6 +138,9 @@ next:
 			slices.ContainsFunc(all, func(d likeness.Difference) bool {
 				return strings.HasPrefix(d.String(), process+" ") && childStopped.MatchString(d.String())
 			}) {
+			continue
+		}
+		if inHandler(d, all) {
 			continue
 		}
 		for _, r := range reset {
