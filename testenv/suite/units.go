@@ -20,7 +20,10 @@ func runUnits(ctx context.Context, r *results, packages []goPackage, race bool) 
 	cmd := exec.CommandContext(ctx, "go", "test", "-json", "-count", "1", "-vet", "off", "-timeout", "20m", "-ldflags", "-w",
 		"-p", strconv.Itoa(2*runtime.NumCPU())) // they wait for half of their time
 	if race {
-		cmd.Args = append(cmd.Args, "-race")
+		// The unit stage has drawn all inputs. The arithmetic of SSH's handshakes shares no memory, and checking it
+		// would take a third of the time.
+		cmd.Args = append(cmd.Args, "-race", "-short",
+			"-gcflags=crypto/internal/fips140/edwards25519/...=-race=false", "-gcflags=crypto/internal/fips140/mlkem=-race=false")
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
 	}
 	for _, p := range packages {

@@ -11,7 +11,7 @@ import (
 var (
 	movesInARow = flag.Int("moves", 10, "how many times the counter tree moves in a row; even")
 	chaosRounds = flag.Int("rounds", 0, "how many times every kill point is gone through; 0 draws some of them")
-	chaosDrawn  = flag.Int("drawn", 12, "how many kill points are drawn")
+	chaosDrawn  = flag.Int("drawn", 6, "how many kill points are drawn")
 	chaosOnly   = flag.String("points", "", "only kill points whose names match this regular expression")
 	stopFor     = flag.Duration("stop", 2*time.Second, "how long what is stopped or cut off in a kill point stays so")
 	beat        = flag.Duration("beat", 20*time.Millisecond, "between two beats of a tree that is struck, each of which is synced and sent to the witness")

@@ -90,7 +90,11 @@ func TestFilesOfAnEarlierVisitAreNotSentAgain(t *testing.T) {
 
 // Earlier versions, the files, and what is done to them before they are sent are random.
 func TestWhateverTheEarlierVersionIsTheCopyIsEqual(t *testing.T) {
-	for seed := range uint64(60) {
+	seeds := uint64(60)
+	if testing.Short() {
+		seeds /= 5
+	}
+	for seed := range seeds {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 7))
 			p, earlier := dirPair(t), t.TempDir()
