@@ -25,6 +25,8 @@ const (
 	// a start, and otherwise every askEvery.
 	lookEvery = 100 * time.Millisecond
 	askEvery  = 10 * time.Second
+	// failsWithin is how long a start that has missed its address may take to fail.
+	failsWithin = time.Second
 )
 
 // awaitNext waits in the background for the next tree of e, if it has ended. Call it after each change that may arm it.
@@ -51,6 +53,7 @@ type waiter struct {
 	e         *entry
 	asked     time.Time
 	now       supervisor.Now // the answer then
+	addressed time.Time      // when the host got the address for a start that is due, until that start is ordered
 	populated bool           // its cgroup, at the last look
 	fails     string         // why the last look has failed
 }
@@ -139,7 +142,10 @@ func (w *waiter) lookAtService(ctx context.Context, r records.Record) (err error
 			return err
 		}
 		r.AddressKept = h.boot
-		h.keep(e, r)
+		if h.keep(e, r); r.StartDue {
+			w.addressed = time.Now()
+			return nil // the manager's answer is out of date by now
+		}
 	}
 	if w.now.Up || r.Spec.Traits().Imported && !r.End.Restarts() { // a container may have been made anew
 		if err := h.attachNext(ctx, e, r); err == nil || errs.KindOf(err) != errs.NotFound {
@@ -147,15 +153,18 @@ func (w *waiter) lookAtService(ctx context.Context, r records.Record) (err error
 		}
 		w.now.Up = false // it has no process, or has just ended again
 	}
-	end, due := *r.End, r.StartDue
+	// A start that a boot has tried without the address is no crash, and is made up for if the manager gives up.
+	early := w.now.Failure != "" && w.now.Began.Before(w.addressed.Add(failsWithin))
+	end, due := *r.End, r.StartDue || early && !w.now.Coming && time.Since(w.addressed) < askEvery
 	if due && !w.now.Coming {
+		w.addressed = time.Time{}
 		if err := r.Service.Start(ctx); err != nil {
 			end = workload.End{Cause: workload.Crashed, At: time.Now().UTC(), Detail: err.Error()}
 		} else {
 			w.now.Coming = true
 		}
 	}
-	if r.StartDue = false; w.now.Failure != "" && !due && w.now.Began.After(end.At) && !end.Failed() {
+	if r.StartDue = false; w.now.Failure != "" && !due && !early && w.now.Began.After(end.At) && !end.Failed() {
 		end = workload.End{Cause: workload.Crashed, At: w.now.Began, Detail: "its start has failed: " + w.now.Failure}
 	}
 	if r.State == workload.Lost && r.Boot == h.boot { // its host is still shutting down

@@ -149,7 +149,8 @@ func shutDown(t *testing.T, m *cluster.Member) {
 }
 
 func TestAServiceOutlastsItsTrees(t *testing.T) {
-	s := serviceStage(t, shopUnit)
+	// After the boot, the worker finds systemd waiting to repeat a start that has failed for want of the address.
+	s := serviceStage(t, strings.Replace(shopUnit, "Restart=on-failure", "Restart=on-failure\nRestartSec=2", 1))
 	w := s.adoptShop(t)
 	on(t, s.alpha, "systemctl restart shop")
 	s.awaitNext(t, w, workload.Restarted)
