@@ -12,6 +12,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/migration"
 	"drover/internal/reason"
+	"drover/internal/recoverykey"
 	"drover/internal/retention"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -35,6 +36,8 @@ type View struct {
 	Told   map[string]Order // by workload: the last order that its owner has taken from this leader
 	// Refused lists, by workload and host, the hosts that could not restore it.
 	Refused map[string]map[string]Refusal
+	// RecoveryKey is the record's.
+	RecoveryKey recoverykey.Public
 }
 
 // Refusal is the doctor's reason why a host could not restore a workload, and the fix.
@@ -68,11 +71,12 @@ type Order struct {
 	Signer string           // of the permits
 	At     time.Time        // when it was sent
 	Until  time.Time        // when the permits expire
+	Wraps  [32]byte         // see View.wraps
 }
 
 // same says whether two orders ask for the same.
 func (o Order) same(p Order) bool {
-	return o.Owner == p.Owner && o.Epoch == p.Epoch && o.Every == p.Every && o.Signer == p.Signer &&
+	return o.Owner == p.Owner && o.Epoch == p.Epoch && o.Every == p.Every && o.Signer == p.Signer && o.Wraps == p.Wraps &&
 		slices.Equal(o.Keep, p.Keep) && slices.Equal(o.To, p.To) && slices.Equal(o.With, p.With) && o.Hold == p.Hold
 }
 
@@ -178,7 +182,7 @@ func (v View) takesPoints(name string) bool {
 func (v View) order(w record.Workload, hosts []Host) Order {
 	o := Order{Owner: w.Owner, Epoch: w.Epoch, Every: w.Protection.Every, Keep: w.Protection.Keep, Signer: v.Signer}
 	o.With, _ = v.together(w)
-	o.Hold = w.Protection.HoldOutput
+	o.Hold, o.Wraps = w.Protection.HoldOutput, v.wraps(w)
 	for _, h := range hosts {
 		o.To = append(o.To, workerapi.Peer{Host: h.Name, Address: h.Address})
 	}

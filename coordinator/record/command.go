@@ -66,6 +66,9 @@ const (
 	TypeWorkloadUpdate    Type = "workload-update"
 	TypeWorkloadExec      Type = "workload-exec"
 	TypeWorkloadCopy      Type = "workload-copy"
+
+	TypeRecoveryKey      Type = "recovery-key"
+	TypePointsKeysRotate Type = "points-keys-rotate"
 )
 
 // since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when
@@ -93,6 +96,9 @@ var since = map[Type]int{
 	TypeWorkloadUpdate:    4,
 	TypeWorkloadExec:      4,
 	TypeWorkloadCopy:      4,
+
+	TypeRecoveryKey:      5,
+	TypePointsKeysRotate: 5,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -179,6 +185,9 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeWorkloadUpdate:    decode[WorkloadUpdate],
 	TypeWorkloadExec:      decode[WorkloadExec],
 	TypeWorkloadCopy:      decode[WorkloadCopy],
+
+	TypeRecoveryKey:      decode[RecoveryKeySet],
+	TypePointsKeysRotate: decode[PointsKeysRotate],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {

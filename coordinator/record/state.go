@@ -11,6 +11,7 @@ import (
 	"drover/internal/lease"
 	"drover/internal/migration"
 	"drover/internal/reason"
+	"drover/internal/recoverykey"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -49,6 +50,8 @@ type State struct {
 	Mutes map[string]Mute `json:"mutes,omitempty" since:"3"`
 	// Left are the files of removed workloads, oldest first. The list is replaced, not changed.
 	Left []LeftFiles `json:"left,omitempty" since:"4"`
+	// RecoveryKey is what the keys of restore points and backups of the record are encrypted for; "" if there is none.
+	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty" since:"5"`
 
 	index index
 }
@@ -115,6 +118,7 @@ type Workload struct {
 	Protection *api.Protection `json:"protection,omitempty" since:"2"` // nil if no restore points are taken
 	Recovery   *api.Recovery   `json:"recovery,omitempty" since:"2"`   // the last one, nil if there was none
 	// PointsKey encrypts its restore points. It is nil until the first point is ordered. The API never returns it.
+	// From format 5 on, it also has the keys from before each rotation.
 	PointsKey atrest.Secret `json:"points_key,omitempty" since:"2"`
 	Labels    labels.Set    `json:"labels,omitempty" since:"3"`
 	Group     string        `json:"group,omitempty" since:"3"`

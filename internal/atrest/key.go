@@ -11,14 +11,12 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"log/slog"
-
-	"drover/internal/errs"
 )
 
-// SecretSize is the length of a Secret, in bytes.
+// SecretSize is the length of one key in a Secret, in bytes.
 const SecretSize = 32
 
-// Secret is the material of a Key. Only its JSON encoding reveals it.
+// Secret is the material of a Key, and of those that it has replaced (ring.go). Only its JSON encoding reveals it.
 type Secret []byte
 
 // NewSecret returns a random secret.
@@ -48,10 +46,10 @@ func NewKey(s Secret) (*Key, error) {
 	if len(s) == 0 {
 		return nil, nil //nolint:nilnil // it leaves files plain
 	}
-	if len(s) != SecretSize {
-		return nil, errs.New(errs.Invalid, "a key of %d bytes, not %d", len(s), SecretSize)
+	if err := s.Check(); err != nil {
+		return nil, err
 	}
-	block, err := aes.NewCipher(s)
+	block, err := aes.NewCipher(s.Newest())
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +59,7 @@ func NewKey(s Secret) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	id := hmac.New(sha256.New, s)
+	id := hmac.New(sha256.New, s.Newest())
 	id.Write([]byte("drover: the key's name"))
 	return &Key{hex.EncodeToString(id.Sum(nil)[:8]), s, aead}, nil
 }
@@ -74,10 +72,10 @@ func (k *Key) ID() string {
 	return k.id
 }
 
-// Secret returns what the key was made from, nil for a nil Key.
+// Secret returns the material of this key alone, nil for a nil Key.
 func (k *Key) Secret() Secret {
 	if k == nil {
 		return nil
 	}
-	return k.secret
+	return k.secret.Newest()
 }

@@ -6,6 +6,7 @@ import (
 
 	"drover/internal/atrest"
 	"drover/internal/migration"
+	"drover/internal/recoverykey"
 	"drover/internal/retention"
 )
 
@@ -19,6 +20,9 @@ type Protection struct {
 	To []PointHost `json:"to"`
 	// Key encrypts the points on the disks of the hosts that keep them; without one they are plain.
 	Key atrest.Secret `json:"key,omitempty" since:"2"`
+	// Wrapped is stored with each point, so that the secret half of RecoveryKey opens it without a coordinator.
+	Wrapped     recoverykey.Wrapped `json:"wrapped,omitempty" since:"5"`
+	RecoveryKey recoverykey.Public  `json:"recovery_key,omitempty" since:"5"`
 	// With lists other local workloads whose restore points are always taken together with this one's, at the same
 	// instant.
 	With []string `json:"with,omitempty" since:"2,needed"`

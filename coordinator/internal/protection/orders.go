@@ -232,6 +232,7 @@ func (pr *Protector) View(now time.Time) protect.View {
 	}
 	pr.node.Read(func(s *record.State) {
 		names := slices.AppendSeq(pr.fleet.TakingPoints(), s.Protected())
+		v.RecoveryKey = s.RecoveryKey
 		v.Hosts = make(map[string]protect.Host, len(s.Hosts))
 		for name, h := range s.Hosts {
 			said := pr.fleet.Report(name)
@@ -321,7 +322,7 @@ func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
 	if a.Do == protect.Begin {
 		p, err := pr.pointsOrder(h, a)
 		if err == nil {
-			p.Key, err = pr.pointsKey(ctx, a.Workload)
+			err = pr.addKeys(ctx, a, &p)
 		}
 		if err == nil {
 			p.Hold, err = pr.recordHold(ctx, a)

@@ -121,7 +121,7 @@ func (s *Store) bring(k *kept, n int, key *atrest.Key) error {
 	if has == n {
 		return nil
 	}
-	if n > 0 && keyOf(from) != key.ID() {
+	if key = key.For(keyOf(from)); n > 0 && keyOf(from) != key.ID() {
 		return errNoKey
 	}
 	if !to.use.TryLock() {

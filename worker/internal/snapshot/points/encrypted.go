@@ -42,11 +42,11 @@ func KeyFor(dir string, secret atrest.Secret) (*atrest.Key, error) {
 	case key == nil:
 		return nil, errs.New(errs.Refused, "it is encrypted, and no key came with the order to restore it").
 			WithNext("upgrade all coordinators; they have the key as long as they know the workload")
-	case key.ID() != id:
+	case key.For(id) == nil:
 		return nil, errs.New(errs.Refused, "it is encrypted by another key than the workload's").
 			WithNext("choose a point of this workload: drover points; a workload that was removed has taken its key along")
 	}
-	return key, nil
+	return key.For(id), nil
 }
 
 // Decrypt writes the images and the manifest of a point to another directory.

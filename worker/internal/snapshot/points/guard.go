@@ -1,6 +1,7 @@
 package points
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -71,7 +72,7 @@ type guarded struct {
 	said  workload.Points
 	cut   context.CancelFunc // ends the point that is under way; nil between two
 	rests time.Time          // no point is begun before
-	// atOnce says that the order is for a tree that has come back, or names a host that lacks the last point.
+	// atOnce says that the order is for a tree that has come back, has new keys, or names a host that lacks the last point.
 	atOnce bool
 	// waiting is HeldOutput.Waiting of the last point, nil if that failed.
 	waiting <-chan struct{}
@@ -126,6 +127,9 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	}
 	if dropsHost(w.order, order) && w.cut != nil { // the point under way may wait for a dead host
 		w.cut()
+	}
+	if !bytes.Equal(order.Key, w.order.Key) || order.RecoveryKey != w.order.RecoveryKey {
+		w.atOnce = true
 	}
 	if order.Hold != w.order.Hold {
 		w.atOnce, w.said.Covered = true, false
@@ -370,6 +374,7 @@ const dialTime = 5 * time.Second
 func (g *Guard) offer(ctx context.Context, w *guarded, order workerapi.Protection) (all []*sending, lacking, err error) {
 	what := offer{
 		Workload: w.name, Epoch: order.Epoch, Source: g.cfg.Host, Base: w.base, Keep: order.Keep, With: order.With, Key: order.Key,
+		Wrapped: order.Wrapped,
 	}
 	if !slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool { return !time.Now().Before(w.resting[to.Host]) }) {
 		clear(w.resting) // skipping them all would spare nobody

@@ -25,11 +25,15 @@ const (
 	memoryDir = "memory"
 	stateFile = "point.json"
 	keyFile   = "key-id" // says by which key the content is encrypted; there is none if it is plain
+	// wrappedFile has the point's keys for the holder of the recovery key.
+	wrappedFile = "key.age"
 )
 
 // Apart reports whether a name in a point's directory is specific to restore points: the memory, or the store's own
 // files.
-func Apart(name string) bool { return name == memoryDir || name == stateFile || name == keyFile }
+func Apart(name string) bool {
+	return name == memoryDir || name == stateFile || name == keyFile || name == wrappedFile
+}
 
 // CopyPath returns the path of a volume's files within a point's directory.
 func CopyPath(volume int) string {

@@ -87,6 +87,9 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 		return err
 	}
 	defer s.follow(k)
+	if err := s.rewrap(k, o.Wrapped, key); err != nil {
+		s.warn("the key of a restore point could not be stored for the recovery key", "dir", k.dir, "error", err)
+	}
 	if err := say(conn, answer{}); err != nil || !p.Apart {
 		return err
 	}
@@ -151,7 +154,7 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 			s.remove(to.dir) // what has come of it takes room
 		}
 	}()
-	if err := errors.Join(discard(to.dir), os.MkdirAll(to.dir, 0o700), noteKey(to.dir, key)); err != nil {
+	if err := errors.Join(discard(to.dir), os.MkdirAll(to.dir, 0o700), noteKey(to.dir, key), noteWrapped(to.dir, o.Wrapped)); err != nil {
 		return p, err
 	}
 	if err := say(conn, answer{S2: true}); err != nil {

@@ -15,6 +15,7 @@ import (
 	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/recoverykey"
 	"drover/internal/retention"
 )
 
@@ -37,6 +38,8 @@ type offer struct {
 	With []string `json:"with,omitempty"`
 	// Key encrypts the point where it is kept. A host of an earlier release does not know it, and keeps a plain point.
 	Key atrest.Secret `json:"key,omitempty"`
+	// Wrapped is stored with the point. A host of an earlier release does not know it either.
+	Wrapped recoverykey.Wrapped `json:"wrapped,omitempty"`
 }
 
 // last ends a point.
