@@ -100,6 +100,8 @@ type NewestPoint struct {
 	Time  time.Time       `json:"time"`
 	Epoch migration.Epoch `json:"epoch"`
 	Hosts []string        `json:"hosts"` // that have it
+	// Number is workerapi.Point.Number.
+	Number uint64 `json:"number,omitempty" since:"5"`
 }
 
 // Point is a restore point and the host that keeps it.

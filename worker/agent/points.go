@@ -26,7 +26,7 @@ func (a *Agent) openPoints() (err error) {
 	}
 	a.kept.Limit = a.cfg.PointsLimit
 	a.guard = points.NewGuard(points.GuardConfig{
-		Host: a.cfg.Name, Log: a.log,
+		Host: a.cfg.Name, Log: a.log, Numbers: filepath.Join(a.cfg.StateDir, "point-number"),
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
 			return a.workloads.PointsOf(ctx, name, a.tracker)
 		},

@@ -2,9 +2,11 @@ package api
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"drover/internal/atrest"
+	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/recoverykey"
 	"drover/internal/retention"
@@ -59,6 +61,15 @@ type Point struct {
 	Hold uint64 `json:"hold,omitempty" since:"3"`
 	// Resume, given to Worker.Restore in place of Dir, restores the connections too. Only a host's newest point has it.
 	Resume string `json:"resume,omitempty" since:"3"`
+	// Number orders the points of one epoch. It is 0 if the source or the storing host has an older release.
+	Number uint64 `json:"number,omitempty" since:"5"`
+	// Sealed says that the point's names, sizes, attributes and holes are authenticated, and that stale or swapped blocks
+	// are noticed. Otherwise only the content of each block is, and that only if the point is encrypted.
+	Sealed bool `json:"sealed,omitempty" since:"5"`
+	// Verified is when the last complete reading of this copy began, by the storing host's clock.
+	Verified time.Time `json:"verified,omitzero" since:"5"`
+	// Damage says why this copy cannot be restored. If even its description is unreadable, Epoch and Time may be zero.
+	Damage string `json:"damage,omitempty" since:"5"`
 }
 
 // KeptPoints summarises a host's restore points of one workload.
@@ -69,16 +80,48 @@ type KeptPoints struct {
 	Apart    bool            `json:"apart,omitempty" since:"2"` // as Point says of the newest
 	Count    int             `json:"count"`
 	Bytes    int64           `json:"bytes"`
+	// Number, Verified and Damage are as Point says of the newest.
+	Number   uint64    `json:"number,omitempty" since:"5"`
+	Verified time.Time `json:"verified,omitzero" since:"5"`
+	Damage   string    `json:"damage,omitempty" since:"5"`
+	// Damaged counts the points that cannot be restored. Count includes them.
+	Damaged int `json:"damaged,omitempty" since:"5"`
+	// Overdue says that a point has not been read within the host's verification period.
+	Overdue bool `json:"overdue,omitempty" since:"5"`
+	// NeedsKey says that the host cannot verify a point until Verifier.VerifyPoints brings its key.
+	NeedsKey bool `json:"needs_key,omitempty" since:"5"`
 }
 
-// Compare orders points by epoch and then by time, because an earlier owner's clock may be ahead.
+// Compare orders points by epoch and then by number, because clocks differ and can be set back. The time decides only
+// for a point without a number.
 func (p Point) Compare(q Point) int {
-	return cmp.Or(cmp.Compare(p.Epoch, q.Epoch), p.Time.Compare(q.Time))
+	if p.Number == 0 || q.Number == 0 {
+		p.Number = q.Number
+	}
+	return cmp.Or(cmp.Compare(p.Epoch, q.Epoch), cmp.Compare(p.Number, q.Number), p.Time.Compare(q.Time))
 }
 
 // Compare orders summaries by their newest points, like Point.Compare.
 func (k KeptPoints) Compare(l KeptPoints) int {
-	return cmp.Or(cmp.Compare(k.Epoch, l.Epoch), k.Newest.Compare(l.Newest))
+	return Point{Epoch: k.Epoch, Number: k.Number, Time: k.Newest}.Compare(Point{Epoch: l.Epoch, Number: l.Number, Time: l.Newest})
+}
+
+// damagedText marks the errors of Damaged. Coordinators recognise them by it, so it is the same in every release.
+const damagedText = "this copy of the restore point is damaged: "
+
+// Damaged returns the error of a restore that has met damage in its point. Another host's copy may be intact.
+func Damaged(what string) error {
+	return errs.New(errs.Failed, "%s%s", damagedText, what).WithNext("see which copies are intact: drover points")
+}
+
+// DamageIn returns what a Damaged error says, even one from another host, and "" for other errors.
+func DamageIn(err error) string {
+	if err == nil {
+		return ""
+	}
+	_, what, _ := strings.Cut(err.Error(), damagedText)
+	what, _, _ = strings.Cut(what, "\n")
+	return what
 }
 
 // Address is a workload's address and link, as in its spec.

@@ -233,8 +233,8 @@ func (p *presence) NewestPoint(w record.Workload) *api.NewestPoint {
 	for host, kept := range p.points[w.Name] {
 		switch {
 		case kept.Epoch < w.First, host == w.Owner && !w.Ended():
-		case out == nil || kept.Compare(workerapi.KeptPoints{Epoch: out.Epoch, Newest: out.Time}) > 0:
-			out = &api.NewestPoint{Time: kept.Newest, Epoch: kept.Epoch, Hosts: []string{host}}
+		case out == nil || kept.Compare(workerapi.KeptPoints{Epoch: out.Epoch, Number: out.Number, Newest: out.Time}) > 0:
+			out = &api.NewestPoint{Time: kept.Newest, Epoch: kept.Epoch, Number: kept.Number, Hosts: []string{host}}
 		case kept.Newest.Equal(out.Time):
 			out.Hosts = append(out.Hosts, host)
 		}

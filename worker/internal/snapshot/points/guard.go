@@ -46,14 +46,17 @@ type GuardConfig struct {
 	// Dial opens a channel to a host that keeps points.
 	Dial func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error)
 	Log  *slog.Logger
+	// Numbers is the file in which the numbers of points outlast the worker; "" for none.
+	Numbers string
 }
 
 // Guard takes the restore points of this host's protected workloads. It is safe for concurrent use.
 type Guard struct {
-	cfg   GuardConfig
-	ctx   context.Context // ends with Close
-	end   context.CancelFunc
-	tasks sync.WaitGroup
+	cfg     GuardConfig
+	ctx     context.Context // ends with Close
+	end     context.CancelFunc
+	tasks   sync.WaitGroup
+	numbers numbers
 
 	mu  sync.Mutex
 	all map[string]*guarded
@@ -94,7 +97,7 @@ const firstRetry = 2 * time.Second
 
 // NewGuard makes a guard that protects nothing yet.
 func NewGuard(cfg GuardConfig) *Guard {
-	g := &Guard{cfg: cfg, all: map[string]*guarded{}}
+	g := &Guard{cfg: cfg, all: map[string]*guarded{}, numbers: numbers{path: cfg.Numbers}}
 	g.ctx, g.end = context.WithCancel(context.Background())
 	return g
 }
@@ -318,11 +321,12 @@ func (g *Guard) point(
 		return taken, 0, err
 	}
 	w.slow = slices.ContainsFunc(all, (*sending).isSlow)
+	number := g.number(all)
 	var ends sync.WaitGroup
 	for _, s := range all {
 		sent += s.frames.n
 		if s.err == nil {
-			s.hold = taken.hold(order)
+			s.hold, s.number = taken.hold(order), number
 			ends.Go(func() { s.err = s.finish(taken.Time) })
 		}
 	}
@@ -347,6 +351,19 @@ func (g *Guard) point(
 		err = errors.Join(err, share(ctx, all, with))
 	}
 	return taken, sent, err
+}
+
+// number returns the number of the point that is being sent to all.
+func (g *Guard) number(all []*sending) uint64 {
+	stored := uint64(0)
+	for _, s := range all {
+		stored = max(stored, s.number)
+	}
+	n, err := g.numbers.next(stored)
+	if err != nil {
+		g.cfg.Log.Debug("the numbers of restore points are not saved", "error", err)
+	}
+	return n
 }
 
 // restHost is how long a host that failed to take a point is skipped, unless it is the only one. It may need a full

@@ -77,7 +77,7 @@ func (s *Store) loadLog(k *kept) {
 	wanted := map[string]bool{}
 	for last := k.newest(); last != nil; last = k.newest() {
 		i := slices.IndexFunc(all, func(c changes) bool {
-			return c.Epoch == last.Epoch && c.Base.Equal(last.Time) && c.Time.After(last.Time)
+			return c.Epoch == last.Epoch && c.Base.Equal(last.Time) && !wanted[c.Dir]
 		})
 		if i < 0 {
 			break
@@ -141,7 +141,7 @@ func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p 
 	}
 	s.mu.Lock()
 	c.Point = o.point(end.Time, k.bytes)
-	c.Hold = end.Hold
+	c.Hold, c.Number = end.Hold, end.Number
 	s.mu.Unlock()
 	c.Dir = filepath.Join(k.dir, logPrefix+"-"+strconv.FormatInt(end.Time.UnixNano(), 10))
 	if err := os.Rename(path, c.Dir); err != nil {

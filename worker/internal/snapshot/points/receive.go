@@ -79,7 +79,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	case !follows:
 		return errors.Join(errAll, say(conn, answer{All: true}))
 	default:
-		if err = say(conn, answer{S2: true}); err == nil {
+		if err = say(conn, s.ready(k)); err == nil {
 			p, err = s.appendChanges(k, o, key, in)
 		}
 	}
@@ -94,6 +94,17 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 		return err
 	}
 	return s.awaitVerdict(k, p, conn)
+}
+
+// ready returns the answer that accepts an offer.
+func (s *Store) ready(k *kept) answer {
+	a := answer{S2: true}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if newest := k.newest(); newest != nil {
+		a.Number = newest.Number
+	}
+	return a
 }
 
 // follows reports whether an offer's changes are to the newest point, and under the same key. Store.mu is held.
@@ -157,7 +168,7 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 	if err := errors.Join(discard(to.dir), os.MkdirAll(to.dir, 0o700), noteKey(to.dir, key), noteWrapped(to.dir, o.Wrapped)); err != nil {
 		return p, err
 	}
-	if err := say(conn, answer{S2: true}); err != nil {
+	if err := say(conn, s.ready(k)); err != nil {
 		return p, err
 	}
 	if err := applyTo(ctx, to.dir, key, in); err != nil {
@@ -168,7 +179,7 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 		return p, err
 	}
 	p = o.point(end.Time, sized(to.dir))
-	p.Dir, p.Hold = to.dir, end.Hold
+	p.Dir, p.Hold, p.Number = to.dir, end.Hold, end.Number
 	if first {
 		if err := s.checkRoom(p.Bytes); err != nil {
 			return p, err

@@ -311,7 +311,7 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 			continue
 		}
 		newest := all[max(0, slices.IndexFunc(all, func(p workerapi.Point) bool { return !p.Apart }))]
-		sum := workerapi.KeptPoints{Workload: name, Epoch: newest.Epoch, Newest: newest.Time, Apart: newest.Apart, Count: len(all)}
+		sum := workerapi.KeptPoints{Workload: name, Epoch: newest.Epoch, Number: newest.Number, Newest: newest.Time, Apart: newest.Apart, Count: len(all)}
 		for _, p := range all {
 			sum.Bytes += p.Bytes
 		}

@@ -44,9 +44,10 @@ type offer struct {
 
 // last ends a point.
 type last struct {
-	Time   time.Time `json:"time"`           // its instant
-	SHA256 string    `json:"sha256"`         // of the frames' content
-	Hold   uint64    `json:"hold,omitempty"` // workerapi.Point.Hold
+	Time   time.Time `json:"time"`             // its instant
+	SHA256 string    `json:"sha256"`           // of the frames' content
+	Hold   uint64    `json:"hold,omitempty"`   // workerapi.Point.Hold
+	Number uint64    `json:"number,omitempty"` // workerapi.Point.Number
 }
 
 // verdict reports whether all workloads of an offer have a point of its instant.
@@ -65,6 +66,8 @@ type answer struct {
 	Have bool `json:"have,omitempty"`
 	// S2 says that the changes may be compressed by S2. Every release reads zstd.
 	S2 bool `json:"s2,omitempty"`
+	// Number is that of the host's newest point, which the next one must exceed.
+	Number uint64 `json:"number,omitempty"`
 }
 
 func (a answer) err() error {
@@ -188,6 +191,7 @@ type sending struct {
 	s2     bool          // the host reads S2
 	waited time.Duration // for the link
 	hold   uint64        // for last
+	number uint64        // likewise; until then, the one that the host has answered
 }
 
 // errAll says that a host does not have the point that changes are to.
@@ -215,7 +219,7 @@ func (s *sending) heard() error {
 	if err := hear(s.conn, &a); err != nil {
 		return s.failed(err)
 	}
-	s.s2 = a.S2
+	s.s2, s.number = a.S2, a.Number
 	if a.All {
 		return errAll
 	}
@@ -247,7 +251,7 @@ func (s *sending) finish(at time.Time) error {
 	if _, err := s.conn.Write(make([]byte, 4)); err != nil { // a frame of length 0
 		return s.broken(err)
 	}
-	if err := say(s.conn, last{Time: at, SHA256: s.frames.digest(), Hold: s.hold}); err != nil {
+	if err := say(s.conn, last{Time: at, SHA256: s.frames.digest(), Hold: s.hold, Number: s.number}); err != nil {
 		return s.broken(err)
 	}
 	return s.heard()
