@@ -128,3 +128,12 @@ func (p Part) keeps(all []time.Time, i int, now time.Time) bool {
 	}
 	return n < p.Count
 }
+
+// Grace returns how long the last point of an epoch stays at least, once a later epoch has one. moved says that the
+// workload has only moved since, so that the later point has all that the last one has.
+func Grace(moved bool) time.Duration {
+	if moved {
+		return 10 * time.Minute
+	}
+	return 24 * time.Hour
+}

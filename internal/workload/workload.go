@@ -175,6 +175,16 @@ type Points struct {
 	Late string `json:"late,omitempty"`
 	// Covered says that the newest point has the connections, and all that their peers have seen.
 	Covered bool `json:"covered,omitempty" since:"3"`
+	// Order is the number of the order that the host follows.
+	Order uint64 `json:"order,omitempty" since:"5"`
+	// Failing has the hosts of the order that did not store the last point that was offered to them.
+	Failing map[string]Failures `json:"failing,omitempty" since:"5"`
+}
+
+// Failures says how many points in a row a host has not stored, and why it did not store the last.
+type Failures struct {
+	Count int    `json:"count"`
+	Why   string `json:"why"`
 }
 
 // Memory returns the tree's memory usage.

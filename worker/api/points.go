@@ -31,6 +31,10 @@ type Protection struct {
 	// Hold, if not 0, delays the workload's packets until all hosts in To have a point that covers them. It is the
 	// order's number; a later order with other hosts has a higher one.
 	Hold uint64 `json:"hold,omitempty" since:"3,needed"`
+	// Order is the number under which the record has the hosts in To; a later choice has a higher one. Line is the epoch
+	// since which the workload has only moved. Each point carries both.
+	Order uint64          `json:"order,omitempty" since:"5"`
+	Line  migration.Epoch `json:"line,omitempty" since:"5"`
 }
 
 // PointHost is a host that keeps points, with the source's permission to send them there.
@@ -43,6 +47,10 @@ type PointHost struct {
 type PointsMove struct {
 	Epoch migration.Epoch `json:"epoch"` // no point is newer
 	To    PointHost       `json:"to"`    // its permit has the direction pki.MovedPoints
+	// Key is the workload's. A host that has been restarted needs it to complete its newest point.
+	Key atrest.Secret `json:"key,omitempty" since:"5"`
+	// Copy leaves the points on this host too.
+	Copy bool `json:"copy,omitempty" since:"5,needed"`
 }
 
 // Point is a restore point that a host keeps: a workload's memory, processes and files as they were at one instant.
@@ -70,6 +78,11 @@ type Point struct {
 	Verified time.Time `json:"verified,omitzero" since:"5"`
 	// Damage says why this copy cannot be restored. If even its description is unreadable, Epoch and Time may be zero.
 	Damage string `json:"damage,omitempty" since:"5"`
+	// Order and Line are those of the Protection that the point was taken under, or 0.
+	Order uint64          `json:"order,omitempty" since:"5"`
+	Line  migration.Epoch `json:"line,omitempty" since:"5"`
+	// Until is set in the last point of an earlier epoch, which stays at least until then.
+	Until time.Time `json:"until,omitzero" since:"5"`
 }
 
 // KeptPoints summarises a host's restore points of one workload.
@@ -89,7 +102,9 @@ type KeptPoints struct {
 	// Overdue says that a point has not been read within the host's verification period.
 	Overdue bool `json:"overdue,omitempty" since:"5"`
 	// NeedsKey says that the host cannot verify a point until Verifier.VerifyPoints brings its key.
-	NeedsKey bool `json:"needs_key,omitempty" since:"5"`
+	NeedsKey bool      `json:"needs_key,omitempty" since:"5"`
+	Order    uint64    `json:"order,omitempty" since:"5"` // of the newest
+	Until    time.Time `json:"until,omitzero" since:"5"`  // the latest of all
 }
 
 // Compare orders points by epoch and then by number, because clocks differ and can be set back. The time decides only

@@ -47,7 +47,7 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 		hb.Workloads[i].End, hb.Workloads[i].Last = boundEnd(st.End), boundEnd(st.Last)
 		if st.Points != nil {
 			said := *st.Points
-			said.Late = base.Short(said.Late)
+			said.Late, said.Failing = base.Short(said.Late), boundFailures(said.Failing)
 			hb.Workloads[i].Points = &said
 		}
 	}
@@ -70,4 +70,16 @@ func boundEnd(e *workload.End) *workload.End {
 	end := *e
 	end.Cause, end.By, end.Detail = workload.Cause(base.Short(string(e.Cause))), base.Short(e.By), base.Short(e.Detail)
 	return &end
+}
+
+// boundFailures returns a copy with short texts, and without what no order can have named.
+func boundFailures(all map[string]workload.Failures) (out map[string]workload.Failures) {
+	if len(all) == 0 || len(all) > api.MaxCopies {
+		return nil
+	}
+	out = map[string]workload.Failures{}
+	for host, f := range all {
+		out[base.Short(host)] = workload.Failures{Count: f.Count, Why: base.Short(f.Why)}
+	}
+	return out
 }

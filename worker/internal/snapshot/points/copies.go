@@ -50,6 +50,7 @@ func (s *Store) follow(k *kept) {
 		for s.mustFollow(k) {
 			k.copying.Lock()
 			err := s.bringNewest(k)
+			s.timeLast(k)
 			k.copying.Unlock()
 			if err != nil && !errors.Is(err, errInUse) && !errors.Is(err, errNoKey) { // for these two it is called again
 				s.warn("the second copy of a workload's restore points could not be brought up to date; it is tried again with the next point", "dir", k.dir, "error", err)
@@ -128,6 +129,9 @@ func (s *Store) bring(k *kept, n int, key *atrest.Key) error {
 		return errInUse
 	}
 	defer to.use.Unlock()
+	if err := s.keepLast(k, to); err != nil {
+		return err
+	}
 	s.has(to, nil)
 	if has < 0 || has > n {
 		begun := time.Now()

@@ -125,7 +125,7 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 			g.run(w)
 		})
 	}
-	if order.Hold != 0 && order.Hold < w.order.Hold {
+	if order.Hold != 0 && order.Hold < w.order.Hold || order.Order != 0 && order.Order < w.order.Order && order.Epoch <= w.order.Epoch {
 		return errs.New(errs.Conflict, "protect %s: this host has a later order", name)
 	}
 	if dropsHost(w.order, order) && w.cut != nil { // the point under way may wait for a dead host
@@ -140,7 +140,8 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	w.atOnce = w.atOnce || order.Epoch != w.order.Epoch || slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool {
 		return !slices.ContainsFunc(w.order.To, func(had workerapi.PointHost) bool { return had.Host == to.Host })
 	})
-	w.order, w.said.Every = order, order.Every
+	w.atOnce = w.atOnce || order.Order != w.order.Order // a recovery waits for hosts of a later order than its point's
+	w.order, w.said.Every, w.said.Order, w.said.Failing = order, order.Every, order.Order, onlyOf(order, w.said.Failing)
 	select {
 	case w.changed <- struct{}{}:
 	default:
@@ -318,6 +319,11 @@ func (g *Guard) point(
 	}
 	taken, err = w.taker.Take(ctx, out, with)
 	if err = errors.Join(err, out.Close()); err != nil {
+		for _, s := range all {
+			if s.err != nil && ctx.Err() == nil {
+				g.noteHost(w, s.host, s.err)
+			}
+		}
 		return taken, 0, err
 	}
 	w.slow = slices.ContainsFunc(all, (*sending).isSlow)
@@ -333,7 +339,7 @@ func (g *Guard) point(
 	ends.Wait()
 	have := 0
 	for _, s := range all {
-		if s.err == nil {
+		if g.noteHost(w, s.host, s.err); s.err == nil {
 			have++
 			continue
 		}
@@ -391,7 +397,7 @@ const dialTime = 5 * time.Second
 func (g *Guard) offer(ctx context.Context, w *guarded, order workerapi.Protection) (all []*sending, lacking, err error) {
 	what := offer{
 		Workload: w.name, Epoch: order.Epoch, Source: g.cfg.Host, Base: w.base, Keep: order.Keep, With: order.With, Key: order.Key,
-		Wrapped: order.Wrapped,
+		Wrapped: order.Wrapped, Order: order.Order, Line: order.Line,
 	}
 	if !slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool { return !time.Now().Before(w.resting[to.Host]) }) {
 		clear(w.resting) // skipping them all would spare nobody
@@ -407,6 +413,7 @@ func (g *Guard) offer(ctx context.Context, w *guarded, order workerapi.Protectio
 			return all, nil, err
 		case err != nil:
 			lacking = errors.Join(lacking, err)
+			g.noteHost(w, to.Host, err)
 		default:
 			all = append(all, s)
 		}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/pki"
@@ -22,6 +23,8 @@ type MoveConfig struct {
 	Host  string          // this one
 	Epoch migration.Epoch // of the permit
 	To    workerapi.PointHost
+	Key   atrest.Secret // the workload's; nil from an older leader
+	Copy  bool          // the points stay here too
 	// Dial opens a channel to the other host.
 	Dial func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error)
 }
@@ -31,7 +34,8 @@ type MoveConfig struct {
 func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 	k := s.of(name)
 	k.copying.Lock()
-	err := s.settle(k, nil)
+	key, _ := KeyFor(k.sides[k.base].dir, cfg.Key) // only changes that are still to be replayed need it
+	err := s.settle(k, key)
 	k.copying.Unlock()
 	if err != nil {
 		return errs.Wrap(err, "move the restore points of %s from %s", name, cfg.Host)
@@ -42,6 +46,9 @@ func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 			return errs.New(errs.KindOf(err), "move the restore point of %s from %s to %s: %w", name, p.Time.UTC().Format("2006-01-02 15:04:05"), cfg.To.Host, err).
 				WithNext("%s", errs.NextOf(err))
 		}
+	}
+	if cfg.Copy {
+		return nil
 	}
 	return s.drop(ctx, name, func(now []workerapi.Point) error {
 		if len(now) > 0 && (len(all) == 0 || compare(now[0], all[0]) != 0) {

@@ -115,7 +115,9 @@ func (k *kept) follows(o offer, key *atrest.Key) bool {
 
 // point returns the point that an offer was of.
 func (o offer) point(at time.Time, size int64) workerapi.Point {
-	return workerapi.Point{Workload: o.Workload, Epoch: o.Epoch, Source: o.Source, Time: at, Bytes: size, With: o.With, Apart: len(o.With) > 0}
+	p := workerapi.Point{Workload: o.Workload, Epoch: o.Epoch, Source: o.Source, Time: at, Bytes: size, With: o.With, Apart: len(o.With) > 0}
+	p.Order, p.Line = o.Order, o.Line
+	return p
 }
 
 // awaitVerdict waits for confirmation that the point shares its instant with the other workloads' points. If the source
@@ -225,6 +227,10 @@ func (s *Store) spare(k *kept, key *atrest.Key) (*side, error) {
 	to := k.copy()
 	if !to.use.TryLock() {
 		return nil, errs.New(errs.Conflict, "the workload is just being restored from a point")
+	}
+	if err := s.keepLast(k, to); err != nil {
+		to.use.Unlock()
+		return nil, err
 	}
 	s.has(to, nil)
 	return to, nil

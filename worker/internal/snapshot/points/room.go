@@ -82,7 +82,7 @@ func (s *Store) oldest() (k *kept, oldest workerapi.Point) {
 	for _, one := range s.all {
 		newest := one.points()
 		for _, p := range one.older {
-			if s.used[p.Dir] == 0 && compare(p, newest[0]) != 0 && (k == nil || p.Time.Before(oldest.Time)) {
+			if s.used[p.Dir] == 0 && !one.sparedLocked(p) && compare(p, newest[0]) != 0 && (k == nil || p.Time.Before(oldest.Time)) {
 				k, oldest = one, p
 			}
 		}
@@ -94,8 +94,8 @@ func (s *Store) oldest() (k *kept, oldest workerapi.Point) {
 func (s *Store) removeOlder(k *kept, unwanted func(workerapi.Point) bool) {
 	s.mu.Lock()
 	var gone []workerapi.Point
-	k.older = slices.DeleteFunc(k.older, func(p workerapi.Point) bool {
-		if s.used[p.Dir] > 0 || !unwanted(p) {
+	k.older = slices.DeleteFunc(slices.Clone(k.older), func(p workerapi.Point) bool {
+		if s.used[p.Dir] > 0 || !unwanted(p) || k.sparedLocked(p) {
 			return false
 		}
 		gone = append(gone, p)

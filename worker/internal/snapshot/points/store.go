@@ -19,7 +19,9 @@ import (
 	"drover/internal/atrest"
 	"drover/internal/durable"
 	"drover/internal/errs"
+	"drover/internal/migration"
 	"drover/internal/retention"
+	"drover/internal/wallclock"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -71,6 +73,8 @@ type kept struct {
 	// progress.
 	waiting int
 	stop    context.CancelFunc
+
+	until map[migration.Epoch]time.Time // see epochs.go; guarded by Store.mu
 }
 
 // side is one of the two copies of a workload.
@@ -162,6 +166,7 @@ func (s *Store) load(k *kept) {
 		k.older = append(k.older, p)
 	}
 	s.loadLog(k)
+	s.loadLast(k)
 }
 
 // Formats of points. docs/compatibility.md lists them.
@@ -296,7 +301,7 @@ func (s *Store) Points(name string) []workerapi.Point {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if k := s.all[name]; k != nil {
-		return k.resumableLocked(k.points())
+		return k.resumableLocked(k.timedLocked(k.points()))
 	}
 	return nil
 }
@@ -312,8 +317,9 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 		}
 		newest := all[max(0, slices.IndexFunc(all, func(p workerapi.Point) bool { return !p.Apart }))]
 		sum := workerapi.KeptPoints{Workload: name, Epoch: newest.Epoch, Number: newest.Number, Newest: newest.Time, Apart: newest.Apart, Count: len(all)}
-		for _, p := range all {
-			sum.Bytes += p.Bytes
+		sum.Order = newest.Order
+		for _, p := range k.timedLocked(all) {
+			sum.Bytes, sum.Until = sum.Bytes+p.Bytes, wallclock.Later(sum.Until, p.Until)
 		}
 		out = append(out, sum)
 	}
@@ -453,7 +459,7 @@ func (s *Store) drop(ctx context.Context, name string, may func([]workerapi.Poin
 	}
 	s.mu.Lock()
 	older := k.older
-	k.sides[0].point, k.sides[1].point, k.older, k.log = nil, nil, nil, nil
+	k.sides[0].point, k.sides[1].point, k.older, k.log, k.until = nil, nil, nil, nil, nil
 	s.mu.Unlock()
 	for _, p := range older {
 		s.remove(p.Dir)

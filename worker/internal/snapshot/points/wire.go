@@ -40,6 +40,9 @@ type offer struct {
 	Key atrest.Secret `json:"key,omitempty"`
 	// Wrapped is stored with the point. A host of an earlier release does not know it either.
 	Wrapped recoverykey.Wrapped `json:"wrapped,omitempty"`
+	// Order and Line are as in workerapi.Protection.
+	Order uint64          `json:"order,omitempty"`
+	Line  migration.Epoch `json:"line,omitempty"`
 }
 
 // last ends a point.

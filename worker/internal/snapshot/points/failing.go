@@ -1,0 +1,37 @@
+package points
+
+import (
+	"maps"
+	"slices"
+
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// noteHost notes whether a host has stored a point, so that the leader can replace one that keeps failing. err is nil
+// if it has.
+func (g *Guard) noteHost(w *guarded, host string, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	failing := maps.Clone(w.said.Failing) // reports share the map
+	if err == nil {
+		delete(failing, host)
+	} else if failing == nil {
+		failing = map[string]workload.Failures{host: {Count: 1, Why: err.Error()}}
+	} else {
+		failing[host] = workload.Failures{Count: failing[host].Count + 1, Why: err.Error()}
+	}
+	w.said.Failing = onlyOf(w.order, failing)
+}
+
+// onlyOf returns the failures of the hosts that an order names, or nil if there are none.
+func onlyOf(order workerapi.Protection, failing map[string]workload.Failures) map[string]workload.Failures {
+	failing = maps.Clone(failing)
+	maps.DeleteFunc(failing, func(host string, _ workload.Failures) bool {
+		return !slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool { return to.Host == host })
+	})
+	if len(failing) == 0 {
+		return nil
+	}
+	return failing
+}
