@@ -3,6 +3,7 @@ package criu
 import (
 	"regexp"
 	"strings"
+	"sync"
 
 	"drover/engine"
 	"drover/internal/errs"
@@ -19,7 +20,7 @@ type Cause struct {
 // signature recognises one known failure in CRIU's log. $1 and $2 in why and next expand to the groups of expr.
 type signature struct {
 	name string
-	expr *regexp.Regexp
+	expr func() *regexp.Regexp
 	kind errs.Kind
 	is   error
 	why  string
@@ -31,7 +32,7 @@ type signature struct {
 func Explain(log string) *Cause {
 	log = errorLines(log)
 	for _, s := range catalogue {
-		m := s.expr.FindStringSubmatch(log)
+		m := s.expr().FindStringSubmatch(log)
 		if m == nil {
 			continue
 		}
@@ -62,7 +63,7 @@ func errorLines(log string) string {
 }
 
 func sig(name, expr string, kind errs.Kind, is error, why, next string) signature {
-	return signature{name, regexp.MustCompile(expr), kind, is, why, next}
+	return signature{name, sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) }), kind, is, why, next}
 }
 
 // catalogue lists every failure that drover can explain. The expressions match the format strings of CRIU 4.1 and 4.2.

@@ -4,6 +4,7 @@ import (
 	"path"
 	"regexp"
 	"strings"
+	"sync"
 
 	"drover/internal/errs"
 )
@@ -12,7 +13,7 @@ import (
 const Podman = "podman"
 
 var (
-	containerName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,252}$`)
+	containerName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,252}$`) })
 	namedVolume   = regexp.MustCompile(`^/.*/[a-zA-Z0-9][a-zA-Z0-9_.-]*/_data$`)
 )
 
@@ -35,7 +36,7 @@ func (s Spec) AdoptAgain() string { return "drover rm " + s.Name + "; then adopt
 func (s Spec) checkContainer() error {
 	switch manager, name := s.Container(); {
 	case !s.IsContainer():
-	case !containerName.MatchString(name):
+	case !containerName().MatchString(name):
 		return errs.New(errs.Invalid, "workload %s: %q names no container", s.Name, s.Find.Container).
 			WithNext("write podman:NAME or podman:ID")
 	case manager != Podman:

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"drover/internal/errs"
@@ -190,12 +191,12 @@ type Failures struct {
 // Memory returns the tree's memory usage.
 func (s Status) Memory() Memory { return Memory{Distinct: s.RSS, Apart: s.Apart} }
 
-var nameForm = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+var nameForm = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`) })
 
 // ValidName checks a workload's or host's name. It must be a DNS label, so that it is safe in paths, cgroups and
 // principals.
 func ValidName(what, s string) error {
-	if !nameForm.MatchString(s) {
+	if !nameForm().MatchString(s) {
 		return errs.New(errs.Invalid, "%q cannot name a %s: use 1 to 63 of a-z, 0-9 and -, not beginning or ending with -", s, what)
 	}
 	return nil
