@@ -1,0 +1,68 @@
+package api
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"drover/internal/errs"
+	"drover/internal/retention"
+)
+
+// Offsite says where the hosts that store a workload's restore points copy them, and how often.
+type Offsite struct {
+	Target string         `json:"target"` // s3://BUCKET/PREFIX, or an absolute directory
+	Every  time.Duration  `json:"every_ns"`
+	Keep   retention.Rule `json:"keep,omitempty"` // which stay there besides the newest
+}
+
+// Check validates the settings.
+func (o Offsite) Check() error {
+	if o.Every < time.Second || o.Every > 7*24*time.Hour {
+		return errs.New(errs.Invalid, "an off-site copy every %s makes no sense: it can be every 1s to 168h", o.Every)
+	}
+	if rule, err := retention.Parse(o.Keep.String()); err != nil || !slices.Equal(rule, o.Keep) {
+		return errs.New(errs.Invalid, "%q does not say which points to keep off-site", o.Keep)
+	}
+	_, _, err := SplitTarget(o.Target)
+	return err
+}
+
+// Same reports whether two settings are equal. Either may be nil.
+func (o *Offsite) Same(p *Offsite) bool {
+	if o == nil || p == nil {
+		return o == p
+	}
+	return o.Target == p.Target && o.Every == p.Every && slices.Equal(o.Keep, p.Keep)
+}
+
+const maxTarget = 512 // bytes; S3 allows keys of 1,024
+
+// SplitTarget returns the bucket and the prefix of an off-site target. For a directory, bucket is "" and prefix its
+// path. An error never quotes a target that may hold a password.
+func SplitTarget(target string) (bucket, prefix string, err error) {
+	const next = "write s3://BUCKET/PREFIX, or an absolute directory on the hosts that store restore points"
+	rest, isS3 := strings.CutPrefix(target, "s3://")
+	bucket, prefix, _ = strings.Cut(rest, "/")
+	prefix = strings.TrimSuffix(prefix, "/")
+	switch {
+	case len(target) > maxTarget || !utf8.ValidString(target) || strings.ContainsFunc(target, unicode.IsControl):
+		return "", "", errs.New(errs.Invalid, "the off-site target is longer than %d bytes, or is not plain text", maxTarget)
+	case path.IsAbs(target) && path.Clean(target) != "/":
+		return "", path.Clean(target), nil
+	case strings.ContainsAny(target, "@?"):
+		return "", "", errs.New(errs.Invalid, "an off-site target has no credentials or options, because every viewer can read it").
+			WithNext("put them into the file that offsite_credentials names on each worker")
+	case !isS3:
+		return "", "", errs.New(errs.Invalid, "%q is no off-site target", target).WithNext(next)
+	case len(bucket) < 3 || len(bucket) > 63 || strings.Trim(bucket, "abcdefghijklmnopqrstuvwxyz0123456789.-") != "":
+		return "", "", errs.New(errs.Invalid, "a bucket's name has 3 to 63 small letters, digits, dots and hyphens").
+			WithNext("name only the bucket; its endpoint is in the file that offsite_credentials names on each worker")
+	case prefix != "" && path.Clean("/"+prefix) != "/"+prefix:
+		return "", "", errs.New(errs.Invalid, "the prefix %q has an empty part, . or ..", prefix).WithNext(next)
+	}
+	return bucket, prefix, nil
+}

@@ -1,0 +1,89 @@
+package objects
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/owned"
+	"drover/internal/textfile"
+)
+
+// access is a bucket's entry in the credentials file.
+type access struct {
+	Endpoint  string `yaml:"endpoint"`
+	Region    string `yaml:"region"`
+	AccessKey string `yaml:"access_key"`
+	SecretKey string `yaml:"secret_key"`
+	CAFile    string `yaml:"ca_file"`
+
+	url *url.URL
+}
+
+const (
+	mostAccess = 1 << 20
+	entryHas   = "endpoint, access_key and secret_key, and if needed region and ca_file"
+)
+
+// readAccess reads a bucket's entry. The file is read for every use, so new keys need no restart.
+func readAccess(file, bucket string) (access, error) {
+	f, err := os.OpenFile(file, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if errors.Is(err, fs.ErrNotExist) || file == "" {
+		return access{}, errs.New(errs.Refused, "there are no credentials for bucket %s: %s does not exist", bucket, file).
+			WithNext("create it with mode 0600 on every worker, and give it an entry %s with %s", bucket, entryHas)
+	}
+	if err != nil {
+		return access{}, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return access{}, err
+	}
+	if owned.Check(file, info) != nil || info.Mode().Perm()&0o077 != 0 || !info.Mode().IsRegular() {
+		return access{}, errs.New(errs.Refused, "%s holds keys, and is not a file that only root can read", file).WithNext("chown root %s; chmod 600 %[1]s", file)
+	}
+	content, err := io.ReadAll(io.LimitReader(f, mostAccess+1))
+	if err != nil {
+		return access{}, err
+	}
+	return parseAccess(content, file, bucket)
+}
+
+// parseAccess finds a bucket's entry. Its errors quote nothing from the file, because every viewer sees them.
+func parseAccess(content []byte, file, bucket string) (a access, err error) {
+	text, ok := textfile.Decode(content)
+	if !ok || len(content) > mostAccess {
+		return a, errs.New(errs.Invalid, "%s is not a short text file", file)
+	}
+	var all map[string]access
+	in := yaml.NewDecoder(strings.NewReader(text))
+	in.KnownFields(true)
+	if err := errs.Except(in.Decode(&all), io.EOF); err != nil {
+		where := file
+		if line := regexp.MustCompile(`line \d+`).FindString(err.Error()); line != "" {
+			where = line + " of " + file
+		}
+		return a, errs.New(errs.Invalid, "%s cannot be understood", where).WithNext("write each bucket's name and a colon, and indented below it %s", entryHas)
+	}
+	a, ok = all[bucket]
+	if !ok || a.Endpoint == "" || a.AccessKey == "" || a.SecretKey == "" {
+		return a, errs.New(errs.Refused, "%s has no complete entry for bucket %s", file, bucket).WithNext("give it one with %s", entryHas)
+	}
+	if !strings.Contains(a.Endpoint, "://") {
+		a.Endpoint = "https://" + a.Endpoint
+	}
+	a.url, err = url.Parse(a.Endpoint)
+	if err != nil || a.url.Scheme != "http" && a.url.Scheme != "https" || a.url.Hostname() == "" || a.url.User != nil || strings.Trim(a.url.Path, "/") != "" || a.url.RawQuery != "" {
+		return a, errs.New(errs.Invalid, "the endpoint of bucket %s in %s is not of the form https://HOST[:PORT]", bucket, file)
+	}
+	return a, nil
+}

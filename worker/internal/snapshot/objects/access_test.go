@@ -1,0 +1,54 @@
+package objects
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"drover/internal/errs"
+)
+
+func TestCredentialsComeOnlyFromTheFileAndAreNeverQuoted(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "other")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "other")
+	const good = "backups:\n  endpoint: http://127.0.0.1:1\n  access_key: 007\n  secret_key: hush\n"
+	for what, c := range map[string]struct {
+		text string
+		mode os.FileMode
+		ok   bool
+	}{
+		"good":              {good, 0o600, true},
+		"from Windows":      {"\ufeff" + strings.ReplaceAll(good, "\n", "\r\n"), 0o400, true},
+		"without a scheme":  {strings.Replace(good, "http://", "", 1), 0o600, true},
+		"readable":          {good, 0o640, false},
+		"empty":             {"", 0o600, false},
+		"another bucket":    {"x" + good, 0o600, false},
+		"no endpoint":       {"backups: {access_key: a, secret_key: hush}", 0o600, false},
+		"no keys":           {"backups: {endpoint: 'http://127.0.0.1:1'}", 0o600, false},
+		"a key as a name":   {good + "  hush: 1\n", 0o600, false},
+		"a key as an entry": {"backups: hush", 0o600, false},
+		"a key in the URL":  {strings.Replace(good, "//", "//a:hush@", 1), 0o600, false},
+	} {
+		file := filepath.Join(t.TempDir(), "offsite.yaml")
+		if err := os.WriteFile(file, []byte(c.text), c.mode); err != nil {
+			t.Fatal(err)
+		}
+		a, err := readAccess(file, "backups")
+		if c.ok != (err == nil) || c.ok && a.AccessKey != "007" || err != nil && strings.Contains(err.Error()+errs.NextOf(err), "hush") {
+			t.Errorf("%s: %+v, %v", what, a, err)
+		}
+	}
+}
+
+func TestATargetIsABucketOrADirectoryThatExists(t *testing.T) {
+	dir := t.TempDir()
+	for _, target := range []string{"", "/", "backups", "s3://", "s3://a:hush@backups/x", "s3://Backups", "s3://backups/../x", "s3://backups//x", "https://host/backups", dir + "/missing"} {
+		if _, err := Open(target, "db", filepath.Join(dir, "none")); err == nil || strings.Contains(err.Error(), "hush") {
+			t.Errorf("%q: %v", target, err)
+		}
+	}
+	if _, err := Open(dir+"/", "db", ""); err != nil {
+		t.Error(err)
+	}
+}

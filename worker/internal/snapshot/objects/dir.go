@@ -1,0 +1,114 @@
+package objects
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"drover/internal/durable"
+	"drover/internal/errs"
+)
+
+// draftsStay is how long an unfinished file may belong to a writer that is still at work.
+const draftsStay = 24 * time.Hour
+
+// Dir is a Store in the directory Below of Top. It creates Below, but never Top, which may be a disk that is missing.
+type Dir struct{ Top, Below string }
+
+func openDir(top, below string) (Store, error) {
+	d := Dir{top, below}
+	return d, d.there()
+}
+
+func (d Dir) there() error {
+	if info, err := os.Stat(d.Top); err != nil || !info.IsDir() {
+		return errs.New(errs.Unavailable, "there is no directory %s", d.Top).WithNext("create or mount it on the hosts that store restore points")
+	}
+	return nil
+}
+
+func (d Dir) String() string { return filepath.Join(d.Top, d.Below) }
+
+// Put implements Store.
+func (d Dir) Put(ctx context.Context, name string, data []byte) error {
+	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+		return err
+	}
+	path := filepath.Join(d.String(), name)
+	if err := d.mkdir(filepath.Dir(path)); err != nil {
+		return err
+	}
+	return durable.ReplaceShared(path, data, 0o600)
+}
+
+// mkdir creates a directory below Top, durably.
+func (d Dir) mkdir(path string) error {
+	if path == filepath.Clean(d.Top) {
+		return d.there()
+	}
+	if _, err := os.Stat(path); err == nil {
+		return nil
+	}
+	if err := d.mkdir(filepath.Dir(path)); err != nil {
+		return err
+	}
+	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return durable.Sync(filepath.Dir(path))
+}
+
+// Get implements Store.
+func (d Dir) Get(ctx context.Context, name string, at, size int64) ([]byte, error) {
+	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+		return nil, err
+	}
+	f, err := os.Open(filepath.Join(d.String(), name))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data := make([]byte, size)
+	n, err := f.ReadAt(data, at)
+	return data[:n], errs.Except(err, io.EOF)
+}
+
+// List implements Store. It removes the drafts that a crash has left.
+func (d Dir) List(ctx context.Context, dir string) (all []Object, err error) {
+	if err := d.there(); err != nil {
+		return nil, err
+	}
+	err = filepath.WalkDir(filepath.Join(d.String(), dir), func(path string, e fs.DirEntry, err error) error {
+		var info fs.FileInfo
+		if err == nil && e.Type().IsRegular() {
+			info, err = e.Info()
+		}
+		switch {
+		case err != nil || info == nil:
+		case !strings.HasPrefix(e.Name(), "."):
+			name, _ := filepath.Rel(d.String(), path) // it lies below
+			all = append(all, Object{name, info.Size(), info.ModTime()})
+		case d.Below != "" && time.Since(info.ModTime()) > draftsStay && filepath.Base(filepath.Dir(path)) == "packs":
+			os.Remove(path)
+		}
+		return errors.Join(ctx.Err(), errs.Except(err, fs.ErrNotExist))
+	})
+	return all, err
+}
+
+// Delete implements Store.
+func (d Dir) Delete(ctx context.Context, name string) error {
+	if err := errors.Join(ctx.Err(), checkName(name)); err != nil {
+		return err
+	}
+	path := filepath.Join(d.String(), name)
+	if err := os.Remove(path); err != nil {
+		return errs.Except(err, fs.ErrNotExist)
+	}
+	return durable.Sync(filepath.Dir(path)) // a point must not come back after its packs have gone
+}

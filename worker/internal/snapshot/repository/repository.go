@@ -1,0 +1,166 @@
+// Package repository stores snapshots of a directory by content: encrypted, compressed, and each 4 KiB block once. It
+// holds the older restore points of a workload on a host, and its off-site points.
+//
+// Below a directory for each key, a repository has these objects:
+//
+//	points/NAME        a snapshot: a readable header, and the entries with the place of each block (snapshot.go)
+//	packs/ID-SHA256    blocks, and an index of their keyed sums (pack.go)
+//	damaged/ID-SHA256  says that this pack is damaged, so that no new snapshot relies on it
+//
+// No object is changed in place. Packs are written before the snapshot that uses them and deleted after it, so every
+// interruption leaves whole snapshots, and the next save uses the packs that have arrived. A block keeps its pack's ID
+// and its number for life. Pruning writes a pack anew under the same ID, without the blocks that nobody uses.
+//
+// Listing, checking, moving and removing need no key. Start with Repository, then save.go and read.go.
+package repository
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"drover/internal/errs"
+	"drover/worker/internal/snapshot/objects"
+)
+
+const (
+	pointsDir  = "points"
+	packsDir   = "packs"
+	damagedDir = "damaged"
+)
+
+// ErrDamaged means that stored data is missing or not what was written.
+var ErrDamaged = errors.New("is damaged")
+
+func damaged(what, format string, args ...any) error {
+	return errs.New(errs.Failed, "%s %w: "+format, append([]any{what, ErrDamaged}, args...)...)
+}
+
+// Repository is the snapshots in one store. Readers may run at any time. The caller sees that only one Save, Copy,
+// Import, Remove or Prune runs on the store at once; Lock does that between hosts.
+type Repository struct {
+	store objects.Store
+	// CacheIndexes keeps the packs' indexes in memory between calls, which takes 18 bytes a block.
+	CacheIndexes bool
+
+	mu      sync.Mutex
+	headers map[objects.Object]Snapshot
+	indexes map[string]*pack     // by object
+	checked map[string]time.Time // when a pack was last found whole
+	tried   map[string]bool      // damaged packs that could not be repaired
+	added   int64                // bytes saved since the packs were last thinned; -1 if they never were
+}
+
+// Open returns the repository in a store, which may be empty.
+func Open(store objects.Store) *Repository {
+	return &Repository{store: store, headers: map[objects.Object]Snapshot{}, indexes: map[string]*pack{}, checked: map[string]time.Time{}, tried: map[string]bool{}, added: -1}
+}
+
+func (r *Repository) String() string { return r.store.String() }
+
+// listing is the objects of one key.
+type listing struct {
+	points  []objects.Object
+	packs   map[string][]objects.Object // by ID; several after an interrupted prune, or a move
+	damaged map[string]bool             // by the pack's object
+}
+
+// parts splits an object's name. ok is false for one that no repository has.
+func parts(name string) (key, dir, base string, ok bool) {
+	all := strings.Split(name, "/")
+	if len(all) != 3 || !fs.ValidPath(name) || !isHex(all[0], 16) {
+		return "", "", "", false
+	}
+	id, sum, _ := strings.Cut(all[2], "-")
+	isPack := isHex(id, idDigits) && isHex(sum, 64)
+	return all[0], all[1], all[2], all[1] == pointsDir || isPack && (all[1] == packsDir || all[1] == damagedDir)
+}
+
+func isHex(s string, digits int) bool {
+	return len(s) == digits && strings.Trim(s, "0123456789abcdef") == ""
+}
+
+// markOf returns the object that says that a pack is damaged.
+func markOf(pack string) string {
+	return path.Join(path.Dir(path.Dir(pack)), damagedDir, path.Base(pack))
+}
+
+// list returns the objects of one key, or of all for "", by key. It ignores foreign objects.
+func (r *Repository) list(ctx context.Context, only string) (map[string]*listing, error) {
+	all, err := r.store.List(ctx, only)
+	if err != nil {
+		return nil, err
+	}
+	out := map[string]*listing{}
+	of := func(key string) *listing {
+		if out[key] == nil {
+			out[key] = &listing{packs: map[string][]objects.Object{}, damaged: map[string]bool{}}
+		}
+		return out[key]
+	}
+	if only != "" {
+		of(only)
+	}
+	there := map[string]bool{}
+	for _, o := range all {
+		there[o.Name] = true
+		switch key, dir, base, ok := parts(o.Name); {
+		case !ok:
+		case dir == pointsDir:
+			of(key).points = append(of(key).points, o)
+		case dir == packsDir:
+			of(key).packs[base[:idDigits]] = append(of(key).packs[base[:idDigits]], o)
+		default:
+			of(key).damaged[path.Join(key, packsDir, base)] = true
+		}
+	}
+	gone := func(name string) bool { return !there[name] && strings.HasPrefix(name, only) }
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.headers, func(o objects.Object, _ Snapshot) bool { return gone(o.Name) })
+	maps.DeleteFunc(r.indexes, func(name string, _ *pack) bool { return gone(name) })
+	maps.DeleteFunc(r.checked, func(name string, _ time.Time) bool { return gone(name) })
+	return out, nil
+}
+
+// Snapshots returns all snapshots, sorted by name. One whose header cannot be read has only Name, Key, Stored and Err.
+func (r *Repository) Snapshots(ctx context.Context) (all []Snapshot, err error) {
+	keys, err := r.list(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range keys {
+		some, err := r.headersOf(ctx, l)
+		if err != nil {
+			return nil, err
+		}
+		counted := map[string]bool{}
+		for i, s := range some {
+			for _, id := range s.Packs {
+				some[i].Suspect = some[i].Suspect || !slices.ContainsFunc(l.packs[id], func(o objects.Object) bool { return !l.damaged[o.Name] })
+				for _, o := range l.packs[id] {
+					if !counted[o.Name] {
+						counted[o.Name] = true
+						some[i].Stored += o.Size
+					}
+				}
+			}
+		}
+		all = append(all, some...)
+	}
+	slices.SortFunc(all, byName)
+	return all, nil
+}
+
+func byName(a, b Snapshot) int { return strings.Compare(a.Name, b.Name) }
+
+// Remove removes a snapshot. Prune frees its blocks.
+func (r *Repository) Remove(ctx context.Context, s Snapshot) error {
+	return r.store.Delete(ctx, s.object())
+}
