@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"sync"
@@ -37,6 +38,9 @@ func SizeOf(stored int64) int64 {
 	return blocks * BlockSize
 }
 
+// IsSize reports whether an encrypted file can have that size.
+func IsSize(stored int64) bool { return sizeFor(SizeOf(stored)) == stored }
+
 // sizeFor returns the size of an encrypted file for content of that size.
 func sizeFor(size int64) int64 {
 	blocks := blocksOf(size)
@@ -60,10 +64,11 @@ func blockAt(place int64) int64 {
 type File struct {
 	os  *os.File
 	key *Key
+	add func(segment int64, by Sum) // see Track
 }
 
 // Open wraps a file that is encrypted with key. The caller closes f.
-func Open(f *os.File, key *Key) *File { return &File{f, key} }
+func Open(f *os.File, key *Key) *File { return &File{os: f, key: key} }
 
 // OS returns the underlying file.
 func (f *File) OS() *os.File { return f.os }
@@ -126,7 +131,7 @@ func (f *File) clearFrom(at int64) error {
 // scratch has buffers for the blocks of a group, and a tag.
 var scratch = sync.Pool{New: func() any { return new([rows*BlockSize + tagSize]byte) }}
 
-// ReadAt implements io.ReaderAt. It returns errs.Failed for data that was not written with this key.
+// ReadAt implements io.ReaderAt. It returns a Damage for data that was not written with this key.
 func (f *File) ReadAt(b []byte, at int64) (n int, err error) {
 	if f.key == nil {
 		return f.os.ReadAt(b, at)
@@ -158,14 +163,45 @@ func (f *File) read(first int64, buf []byte) error {
 	count := len(buf) / BlockSize
 	var table [rows * rowSize]byte
 	if _, err := f.os.ReadAt(table[:count*rowSize], rowOf(first)); err != nil {
-		return err
+		return f.unreadable(err)
 	}
+	return f.open(first, table[:count*rowSize], buf)
+}
+
+// Damage is the error for stored data that cannot be read, or is not what was written.
+type Damage struct{ What string }
+
+func (d Damage) Error() string { return d.What }
+
+// unreadable returns the Damage that a failed read stands for, nil if err is.
+func (f *File) unreadable(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, io.EOF):
+		return Damage{f.os.Name() + " is cut short"}
+	}
+	return AsDamage(err)
+}
+
+// AsDamage turns an error by which a disk or its file system reports lost data into a Damage. It returns others as they
+// are.
+func AsDamage(err error) error {
+	if errors.Is(err, unix.EIO) || errors.Is(err, unix.EBADMSG) || errors.Is(err, unix.EUCLEAN) || errors.Is(err, unix.ENODATA) {
+		return Damage{err.Error()}
+	}
+	return err
+}
+
+// open reads and decrypts the blocks that have the rows in table. buf has room for a tag behind them.
+func (f *File) open(first int64, table, buf []byte) error {
+	count := len(table) / rowSize
 	if _, err := f.os.ReadAt(buf[:count*BlockSize], placeOf(first)); err != nil {
-		return err
+		return f.unreadable(err)
 	}
 	for i := count - 1; i >= 0; i-- { // backwards, since a block's tag must follow it
 		row, b := table[i*rowSize:][:rowSize], buf[i*BlockSize:][:BlockSize+tagSize]
-		if [rowSize]byte(row) == [rowSize]byte{} {
+		if isHole(row) {
 			clear(b[:BlockSize])
 			continue
 		}
@@ -175,7 +211,7 @@ func (f *File) read(first int64, buf []byte) error {
 		_, err := f.key.aead.Open(b[:0], row[:nonceSize], b, number(first+int64(i)))
 		copy(b[BlockSize:], next[:])
 		if err != nil {
-			return errs.New(errs.Failed, "block %d of %s was damaged, or is encrypted by another key", first+int64(i), f.os.Name())
+			return Damage{fmt.Sprintf("block %d of %s was damaged, or is encrypted by another key", first+int64(i), f.os.Name())}
 		}
 	}
 	return nil
@@ -220,6 +256,9 @@ func (f *File) write(first int64, b, buf []byte) error {
 		sealed := f.key.aead.Seal(buf[i*BlockSize:i*BlockSize], row[:nonceSize], plain, number(first+int64(i)))
 		copy(row[nonceSize:], sealed[BlockSize:]) // the next block takes its place
 	}
+	if err := f.replaceRows(first, table[:count*rowSize]); err != nil {
+		return err
+	}
 	if _, err := f.os.WriteAt(buf[:count*BlockSize], placeOf(first)); err != nil {
 		return err
 	}
@@ -235,6 +274,9 @@ func (f *File) Punch(at, size int64) error {
 	}
 	if at%BlockSize != 0 {
 		return errs.New(errs.Invalid, "a hole at %d does not begin with a block", at)
+	}
+	if err := f.dropRows(at/BlockSize, blocksOf(at+size)); err != nil {
+		return err
 	}
 	var none [rows * rowSize]byte
 	for block, end := at/BlockSize, blocksOf(at+size); block < end; {

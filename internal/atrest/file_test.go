@@ -60,6 +60,8 @@ func TestAFileIsWhatWasWrittenToIt(t *testing.T) {
 		}
 		defer os.Close()
 		f, want := Open(os, k), []byte{}
+		var tracked Sum
+		f.Track(func(_ int64, by Sum) { tracked = tracked.Plus(by) })
 		for i := range rapid.IntRange(1, 12).Draw(r, "steps") {
 			block := rapid.IntRange(0, 300).Draw(r, "block")
 			at, size := block*BlockSize, rapid.IntRange(0, 300*BlockSize).Draw(r, "size")
@@ -91,6 +93,11 @@ func TestAFileIsWhatWasWrittenToIt(t *testing.T) {
 				r.Fatal(err)
 			}
 			same(r, f, want)
+			runs := make([]byte, len(want)+BlockSize)
+			sum, err := f.ReadSegment(0, func(at int64, b []byte) error { copy(runs[at:], b); return nil })
+			if err != nil || sum != tracked || !bytes.Equal(runs[:len(want)], want) {
+				r.Fatalf("its segment has the sum %x, and its changes %x: %v", sum, tracked, err)
+			}
 		}
 		if at := rapid.IntRange(0, len(want)).Draw(r, "from"); at < len(want) {
 			part := make([]byte, min(10_000, len(want)-at))

@@ -1,14 +1,12 @@
 // Package atrest encrypts files on disk. Encrypted files can be changed in place, block by block, and stay sparse.
 //
-// Start with Key. file.go describes the format.
+// Start with Key. file.go describes the format, and sums.go how a whole file is authenticated.
 package atrest
 
 import (
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/hmac"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/hex"
 	"log/slog"
 )
@@ -39,6 +37,7 @@ type Key struct {
 	id     string
 	secret Secret
 	aead   cipher.AEAD
+	rows   cipher.Block // for Sums
 }
 
 // NewKey returns the key of a secret, nil if there is no secret.
@@ -59,9 +58,11 @@ func NewKey(s Secret) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	id := hmac.New(sha256.New, s.Newest())
-	id.Write([]byte("drover: the key's name"))
-	return &Key{hex.EncodeToString(id.Sum(nil)[:8]), s, aead}, nil
+	rows, err := aes.NewCipher(derive(s, "sums of rows"))
+	if err != nil {
+		return nil, err
+	}
+	return &Key{hex.EncodeToString(derive(s, "the key's name")[:8]), s, aead, rows}, nil
 }
 
 // ID returns an identifier that reveals nothing about the key, or "" for a nil Key.

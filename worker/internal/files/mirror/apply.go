@@ -44,12 +44,17 @@ func Apply(ctx context.Context, in io.Reader, open func(Copy) (Volume, error)) e
 			return nil
 		}
 		if err := a.do(r); err != nil {
-			if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-				return errs.New(errs.Refused, "write %s: %w", r.Path, err).WithNext("free some on that disk, or choose another target")
-			}
-			return errs.New(errs.KindOf(err), "%s %s: %w", r.Do, r.Path, err)
+			return failed(r, err)
 		}
 	}
+}
+
+// failed returns the error for a record that could not be carried out.
+func failed(r record, err error) error {
+	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+		return errs.New(errs.Refused, "write %s: %w", r.Path, err).WithNext("free some on that disk, or choose another target")
+	}
+	return errs.New(errs.KindOf(err), "%s %s: %w", r.Do, r.Path, err)
 }
 
 // applier changes a copy.
@@ -59,6 +64,8 @@ type applier struct {
 	top  Volume
 	file *atrest.File // the file being written, or nil
 	size int64        // that file's size
+	// listedTop and listedFile are the volume and that file in the volume's Inventory, if it has one.
+	listedTop, listedFile *item
 }
 
 // leave closes the volume.
@@ -81,8 +88,10 @@ func (a *applier) do(r record) (err error) {
 	switch r.Do {
 	case doVolume:
 		a.leave()
-		a.top, err = a.open(Copy{r.Volume, r.About, r.New})
-		return err
+		if a.top, err = a.open(Copy{r.Volume, r.About, r.New}); err != nil {
+			return err
+		}
+		return a.noteVolume()
 	case doData:
 		return a.data(r)
 	case doHole:
@@ -97,6 +106,14 @@ func (a *applier) do(r record) (err error) {
 	if r.Path == "." && r.Do != doDress {
 		return errs.New(errs.Invalid, "it is the volume's own directory")
 	}
+	if err := a.change(s, r); err != nil {
+		return err
+	}
+	return a.note(s, r)
+}
+
+// change carries out a record that names a path.
+func (a *applier) change(s spot, r record) error {
 	switch r.Do {
 	case doKeep:
 		return unix.Linkat(s.dir, s.name, int(a.top.Dir.Fd()), keptName(r.Number), 0)
@@ -175,6 +192,9 @@ func (a *applier) begin(s spot, r record) error {
 	if !info.Mode().IsRegular() {
 		return errs.New(errs.Invalid, "it is not a regular file")
 	}
+	if err := a.noteFile(s, r); err != nil {
+		return err
+	}
 	if size, err := a.file.Size(); err != nil || size == r.Size { // the call would change its time
 		return err
 	}
@@ -208,6 +228,7 @@ func (a *applier) hole(r record) error {
 	if err := a.bounded(r); err != nil || r.Size == 0 {
 		return err
 	}
+	a.top.Inventory.undate(a.listedFile)
 	err := a.file.Punch(r.At, r.Size)
 	if !errors.Is(err, unix.EOPNOTSUPP) {
 		return err

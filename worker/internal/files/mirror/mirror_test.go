@@ -22,12 +22,13 @@ import (
 // pair is a directory and its copy.
 type pair struct {
 	testing.TB
-	from, to string
-	source   *Source
-	pids     []int // that write to the directory
-	wire     int64 // bytes of the last pass
-	watch    *Watch
-	keys     map[string]*atrest.Key // by directory: those that are encrypted
+	from, to  string
+	source    *Source
+	pids      []int // that write to the directory
+	wire      int64 // bytes of the last pass
+	watch     *Watch
+	keys      map[string]*atrest.Key // by directory: those that are encrypted
+	inventory *Inventory             // of the directory two above the copy
 
 	ahead      time.Duration // by so much, files count as older than they are
 	upper      string        // for Writers.InLayer, if the directory is written through an overlay
@@ -53,7 +54,8 @@ func dirPair(t testing.TB) *pair {
 
 func (p *pair) volume(dir string) (Volume, error) {
 	d, err := os.Open(dir)
-	return Volume{Number: 3, Dir: d, Skip: func(name string) bool { return name == "lost+found" }, Watched: p.watch != nil, Key: p.keys[dir]}, err
+	return Volume{Number: 3, Dir: d, Skip: func(name string) bool { return name == "lost+found" }, Watched: p.watch != nil, Key: p.keys[dir],
+		Inventory: p.inventory, At: "files/volume"}, err
 }
 
 // watched has a watch say who writes through memory.

@@ -101,6 +101,9 @@ type Volume struct {
 	Key *atrest.Key
 	// Watched is true for a tmpfs whose mapped writes Writers tracks through a Watch.
 	Watched bool
+	// Inventory, if it is not nil, learns what Apply changes in an encrypted copy. At is the volume's path in it.
+	Inventory *Inventory
+	At        string
 }
 
 // Look holds the options of a pass.
