@@ -25,6 +25,7 @@ type Worker struct {
 	StoreSpill   string        `yaml:"store_spill" help:"disk directory for received pages that do not fit in memory, encrypted (default: refuse the move)"`
 	OutputLimit  Size          `yaml:"output_limit" help:"output to keep per workload and stream; 0 keeps everything"`
 	PointsLimit  Size          `yaml:"points_limit" help:"disk space in state_dir for other hosts' restore points (default: leave 5 % of the disk free)"`
+	Offsite      string        `yaml:"offsite_credentials" help:"file with the endpoints and keys of the buckets of drover protect --offsite"`
 	CopyCPU      int           `yaml:"copy_cpu" help:"CPU limit for copying running trees, in percent of all CPUs (default: no limit)"`
 	CopyNice     int           `yaml:"copy_nice" help:"nice value of the worker while it copies running trees, 0 to 19; not applied to cut-overs"`
 	Commands     string        `yaml:"maintenance_commands" words:"run,refuse" help:"run or refuse the root commands of drover maintain"`
@@ -47,6 +48,7 @@ func DefaultWorker() Worker {
 		Coordinators: []string{},
 		KeepStore:    10 * time.Minute,
 		OutputLimit:  1 << 30,
+		Offsite:      "/etc/drover/offsite.yaml",
 		Commands:     "run",
 		Log:          defaultLog,
 	}
@@ -81,6 +83,9 @@ func (c Worker) Validate() error {
 	}
 	if c.PointsLimit < 0 {
 		p.add("points_limit", "%d is negative", int64(c.PointsLimit))
+	}
+	if !filepath.IsAbs(c.Offsite) && c.Offsite != "" {
+		p.add("offsite_credentials", "%q is not an absolute path", c.Offsite)
 	}
 	if c.StoreSpill != "" {
 		p.directory("store_spill", c.StoreSpill)

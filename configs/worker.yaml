@@ -52,6 +52,10 @@ output_limit: 1GiB
 # disk free.
 points_limit: 0
 
+# File with the endpoints and keys of the buckets that drover protect --offsite names. Only root may read it. See
+# docs/offsite.md.
+offsite_credentials: /etc/drover/offsite.yaml
+
 # CPU limit for copying running trees, in percent of all CPUs. It counts the worker's CPU time for all outgoing moves
 # together. Cut-overs are never limited. 0: no limit.
 copy_cpu: 0

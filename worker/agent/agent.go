@@ -62,6 +62,8 @@ type Config struct {
 	OutputLimit int64
 	// PointsLimit caps the disk bytes for other hosts' restore points; 0 allows all but a reserve.
 	PointsLimit int64
+	// OffsiteCredentials is the file with the endpoints and keys of the buckets for off-site points.
+	OffsiteCredentials string
 	// CopyCPU caps the CPU use of copying while a tree runs, in percent of all CPUs; 0 is no limit. CopyNice is the
 	// worker's nice value meanwhile, 0 to 19.
 	CopyCPU  int

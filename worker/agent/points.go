@@ -25,6 +25,7 @@ func (a *Agent) openPoints() (err error) {
 		return err
 	}
 	a.kept.Limit = a.cfg.PointsLimit
+	a.kept.Host, a.kept.Credentials = a.cfg.Name, a.cfg.OffsiteCredentials
 	a.guard = points.NewGuard(points.GuardConfig{
 		Host: a.cfg.Name, Log: a.log, Numbers: filepath.Join(a.cfg.StateDir, "point-number"),
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {

@@ -30,7 +30,8 @@ func (a *Agent) served() workerapi.Worker {
 		workerapi.Worker
 		workerapi.Services
 		workerapi.Execer
-	}{a, services{h, a}, h}
+		workerapi.Archive
+	}{a, services{h, a}, h, archive{a.kept}}
 }
 
 // Update also has a restore point taken with the new spec within seconds.

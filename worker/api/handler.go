@@ -18,6 +18,7 @@ func NewHandler(w Worker) http.Handler {
 	workloadCalls(mux, w)
 	serviceCalls(mux, ServicesOf(w))
 	HandleExec(mux, "POST /v1/workloads/{name}/exec", ExecerOf(w))
+	archiveCalls(mux, ArchiveOf(w))
 	sessionCalls(mux, w)
 	return mux
 }

@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/recoverykey"
 	"drover/internal/retention"
 )
 
@@ -65,4 +67,34 @@ func SplitTarget(target string) (bucket, prefix string, err error) {
 		return "", "", errs.New(errs.Invalid, "the prefix %q has an empty part, . or ..", prefix).WithNext(next)
 	}
 	return bucket, prefix, nil
+}
+
+// OffsiteStatus is what a storing host knows of a workload's off-site copy.
+type OffsiteStatus struct {
+	Target string          `json:"target"`
+	Newest time.Time       `json:"newest,omitzero"` // the instant of the newest point that this host has seen complete there
+	Epoch  migration.Epoch `json:"epoch,omitempty"` // of that point
+	// NoRecoveryKey says that only the coordinators can open that point.
+	NoRecoveryKey bool   `json:"no_recovery_key,omitempty"`
+	Sending       Copied `json:"sending,omitzero"`
+	// Error is why the last attempt has failed, and Next what to do about it.
+	Error string `json:"error,omitempty"`
+	Next  string `json:"next,omitempty"`
+	// Damage describes a point there that cannot be read or may not be restorable.
+	Damage string `json:"damage,omitempty"`
+}
+
+// Copied says how many bytes of a point have been compared or copied.
+type Copied struct {
+	Done  int64 `json:"done"`
+	Total int64 `json:"total"`
+}
+
+// OffsitePoint is a restore point at an off-site target. Its Dir names it there. Its description is authenticated only
+// when it is read with its key.
+type OffsitePoint struct {
+	Point
+	Target  string              `json:"target"`
+	Key     string              `json:"key"` // the ID
+	Wrapped recoverykey.Wrapped `json:"wrapped,omitempty"`
 }

@@ -22,6 +22,8 @@ type Protection struct {
 	To []PointHost `json:"to"`
 	// Key encrypts the points on the disks of the hosts that keep them; without one they are plain.
 	Key atrest.Secret `json:"key,omitempty" since:"2"`
+	// Offsite is where the hosts in To copy points.
+	Offsite *Offsite `json:"offsite,omitempty" since:"5"`
 	// Wrapped is stored with each point, so that the secret half of RecoveryKey opens it without a coordinator.
 	Wrapped     recoverykey.Wrapped `json:"wrapped,omitempty" since:"5"`
 	RecoveryKey recoverykey.Public  `json:"recovery_key,omitempty" since:"5"`
@@ -105,6 +107,15 @@ type KeptPoints struct {
 	NeedsKey bool      `json:"needs_key,omitempty" since:"5"`
 	Order    uint64    `json:"order,omitempty" since:"5"` // of the newest
 	Until    time.Time `json:"until,omitzero" since:"5"`  // the latest of all
+	// Evicted and Offsite are zero if no point was removed for want of room, and if none is to go off-site.
+	Evicted Evicted       `json:"evicted,omitzero" since:"5"`
+	Offsite OffsiteStatus `json:"offsite,omitzero" since:"5"`
+}
+
+// Evicted counts the points that a host has removed for want of room, though their rule would keep them.
+type Evicted struct {
+	Count int       `json:"count"` // since the last pause of a day between two of them
+	Last  time.Time `json:"last"`  // when the last one was removed
 }
 
 // Compare orders points by epoch and then by number, because clocks differ and can be set back. The time decides only

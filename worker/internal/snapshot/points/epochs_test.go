@@ -33,7 +33,7 @@ func TestTheLastPointOfAnEpochOutlivesTheFirstOfTheNext(t *testing.T) {
 	b.protectAt(4, 4) // started afresh
 	b.protectAt(5, 4) // moved
 	b.store("beta").Limit = 1
-	b.store("beta").reclaim()
+	b.store("beta").reclaim(t.Context(), nil)
 	b.settle("beta")
 	b.open("beta", b.store("beta").dir, b.store("beta").log)
 	all := b.store("beta").Points("db")

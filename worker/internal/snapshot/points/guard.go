@@ -131,7 +131,7 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	if dropsHost(w.order, order) && w.cut != nil { // the point under way may wait for a dead host
 		w.cut()
 	}
-	if !bytes.Equal(order.Key, w.order.Key) || order.RecoveryKey != w.order.RecoveryKey {
+	if !bytes.Equal(order.Key, w.order.Key) || order.RecoveryKey != w.order.RecoveryKey || !order.Offsite.Same(w.order.Offsite) {
 		w.atOnce = true
 	}
 	if order.Hold != w.order.Hold {
@@ -397,7 +397,7 @@ const dialTime = 5 * time.Second
 func (g *Guard) offer(ctx context.Context, w *guarded, order workerapi.Protection) (all []*sending, lacking, err error) {
 	what := offer{
 		Workload: w.name, Epoch: order.Epoch, Source: g.cfg.Host, Base: w.base, Keep: order.Keep, With: order.With, Key: order.Key,
-		Wrapped: order.Wrapped, Order: order.Order, Line: order.Line,
+		Wrapped: order.Wrapped, Offsite: order.Offsite, Order: order.Order, Line: order.Line,
 	}
 	if !slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool { return !time.Now().Before(w.resting[to.Host]) }) {
 		clear(w.resting) // skipping them all would spare nobody

@@ -29,6 +29,12 @@ type MoveConfig struct {
 	Dial func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error)
 }
 
+func (cfg MoveConfig) dial(ctx context.Context, name string) (net.Conn, error) {
+	return cfg.Dial(ctx, cfg.To, pki.Transfer{
+		Migration: migration.ID(name), Epoch: cfg.Epoch, Source: cfg.Host, Target: cfg.To.Host, Direction: pki.MovedPoints,
+	})
+}
+
 // Move sends all of a workload's points to another host as they are stored, and removes them here once it has all. A
 // repeated call sends only the missing ones.
 func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
@@ -41,7 +47,14 @@ func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 		return errs.Wrap(err, "move the restore points of %s from %s", name, cfg.Host)
 	}
 	all := s.Points(name)
+	moved, err := s.movePacked(ctx, k, all, cfg)
+	if err != nil {
+		return errs.Wrap(err, "move the older restore points of %s from %s to %s", name, cfg.Host, cfg.To.Host)
+	}
 	for _, p := range all {
+		if moved[p.Dir] {
+			continue
+		}
 		if err := s.moveOne(ctx, p, cfg); err != nil {
 			return errs.New(errs.KindOf(err), "move the restore point of %s from %s to %s: %w", name, p.Time.UTC().Format("2006-01-02 15:04:05"), cfg.To.Host, err).
 				WithNext("%s", errs.NextOf(err))
@@ -59,7 +72,7 @@ func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 }
 
 func (s *Store) moveOne(ctx context.Context, p workerapi.Point, cfg MoveConfig) error {
-	dir, release, err := s.Use(p.Dir, nil)
+	dir, release, err := s.Use(p.Dir, cfg.Key)
 	if err != nil {
 		return err
 	}
@@ -68,9 +81,7 @@ func (s *Store) moveOne(ctx context.Context, p workerapi.Point, cfg MoveConfig) 
 	if err != nil {
 		return err
 	}
-	conn, err := cfg.Dial(ctx, cfg.To, pki.Transfer{
-		Migration: migration.ID(p.Workload), Epoch: cfg.Epoch, Source: cfg.Host, Target: cfg.To.Host, Direction: pki.MovedPoints,
-	})
+	conn, err := cfg.dial(ctx, p.Workload)
 	if err != nil {
 		return err
 	}

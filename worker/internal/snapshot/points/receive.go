@@ -53,6 +53,9 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	if err := o.check(sent); err != nil {
 		return err
 	}
+	if o.Moved != nil && o.Packed {
+		return s.receivePacked(ctx, o, conn)
+	}
 	if o.Moved != nil {
 		return s.receiveMoved(ctx, o, conn)
 	}
@@ -86,6 +89,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	if err != nil {
 		return err
 	}
+	s.noteOffer(k, o, key)
 	defer s.follow(k)
 	if err := s.rewrap(k, o.Wrapped, key); err != nil {
 		s.warn("the key of a restore point could not be stored for the recovery key", "dir", k.dir, "error", err)

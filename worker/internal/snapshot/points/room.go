@@ -1,13 +1,15 @@
 package points
 
 import (
+	"context"
 	"fmt"
-	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/snapshot/repository"
 )
 
 // diskKept makes points leave 1/diskKept of the disk free.
@@ -63,46 +65,58 @@ func (s *Store) checkRoom(size int64) error {
 
 func megabytes(n int64) string { return fmt.Sprintf("%d MB", (n+1e6-1)/1e6) }
 
-// reclaim removes older points, the oldest first, until the others have room. The newest of a workload stays.
-func (s *Store) reclaim() {
-	for s.excess() > 0 {
-		k, oldest := s.oldest()
+// reclaim removes older points until the others have room, the oldest first, and counts them for the leader. It spares
+// the points that removeOlder spares, and all of a workload that sends none: it may be lost. The caller may change the
+// repository of own, which may be nil.
+func (s *Store) reclaim(ctx context.Context, own *kept) {
+	busy := map[*kept]bool{}
+	for ctx.Err() == nil && s.excess() > 0 {
+		k, oldest := s.oldest(busy)
 		if k == nil {
 			return
 		}
-		s.removeOlder(k, func(p workerapi.Point) bool { return p.Dir == oldest.Dir })
-		s.log.Info("a restore point was removed to make room", "workload", oldest.Workload, "time", oldest.Time)
+		done := func() {}
+		if k != own {
+			done = k.history.tryWrite()
+		}
+		if busy[k] = done == nil; !busy[k] {
+			s.evict(ctx, k, oldest)
+			done()
+		}
 	}
 }
 
-// oldest returns the oldest point that may be removed; k is nil if there is none.
-func (s *Store) oldest() (k *kept, oldest workerapi.Point) {
+func (s *Store) evict(ctx context.Context, k *kept, p workerapi.Point) {
+	if s.removeOlder(k, func(q workerapi.Point) bool { return q.Dir == p.Dir }) == 0 {
+		return
+	}
+	s.log.Warn("a restore point was removed to make room", "workload", p.Workload, "time", p.Time)
+	s.mu.Lock()
+	key := k.key
+	s.mu.Unlock()
+	s.prune(ctx, k, repository.Pruning{Key: key, Waste: localWaste / 5, Now: true})
+	s.noteHistory(k, func(n *historyNotes) {
+		if time.Since(n.Evicted.Last) > 24*time.Hour {
+			n.Evicted.Count = 0
+		}
+		n.Evicted = workerapi.Evicted{Count: n.Evicted.Count + 1, Last: time.Now().UTC()}
+	})
+}
+
+// oldest returns the oldest point that may be removed to make room; k is nil if there is none.
+func (s *Store) oldest(but map[*kept]bool) (k *kept, oldest workerapi.Point) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, one := range s.all {
+		if but[one] || !one.history.fed {
+			continue
+		}
 		newest := one.points()
 		for _, p := range one.older {
-			if s.used[p.Dir] == 0 && !one.sparedLocked(p) && compare(p, newest[0]) != 0 && (k == nil || p.Time.Before(oldest.Time)) {
+			if (k == nil || p.Time.Before(oldest.Time)) && !p.Time.IsZero() && compare(p, newest[0]) != 0 && s.mayGoLocked(one, p) {
 				k, oldest = one, p
 			}
 		}
 	}
 	return k, oldest
-}
-
-// removeOlder removes the older points of a workload that are unwanted and not in use.
-func (s *Store) removeOlder(k *kept, unwanted func(workerapi.Point) bool) {
-	s.mu.Lock()
-	var gone []workerapi.Point
-	k.older = slices.DeleteFunc(slices.Clone(k.older), func(p workerapi.Point) bool {
-		if s.used[p.Dir] > 0 || !unwanted(p) || k.sparedLocked(p) {
-			return false
-		}
-		gone = append(gone, p)
-		return true
-	})
-	s.mu.Unlock()
-	for _, p := range gone {
-		s.remove(p.Dir)
-	}
 }

@@ -25,12 +25,12 @@ func TestPointsKeepToTheirRoom(t *testing.T) {
 	s := b.quiet("beta")
 	all := s.Points("db")
 	s.Limit = s.taken() - 1
-	s.reclaim()
+	s.reclaim(t.Context(), nil)
 	if now := s.Points("db"); len(now) != len(all)-1 || s.Full() {
 		t.Errorf("with a byte too much %d of %d points stay", len(now), len(all))
 	}
 	s.Limit = 1
-	s.reclaim()
+	s.reclaim(t.Context(), nil)
 	if now := s.Points("db"); len(now) == 0 || !now[0].Time.Equal(all[0].Time) || !s.Full() {
 		t.Errorf("without room there are %+v", now)
 	}

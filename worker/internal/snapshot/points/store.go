@@ -30,6 +30,8 @@ import (
 type Store struct {
 	// Limit caps the disk bytes of all points; 0 allows all but a reserve. Set it before the first call.
 	Limit int64
+	// Host is this host's name, and Credentials the file that describes its buckets. Set them before the first call.
+	Host, Credentials string
 
 	dir   string
 	log   *slog.Logger
@@ -39,6 +41,8 @@ type Store struct {
 	// write is writePoint.
 	write func(dir string, p workerapi.Point) error
 
+	noting sync.Mutex // for the notes of histories; taken before mu
+
 	mu   sync.Mutex
 	all  map[string]*kept // by workload
 	used map[string]int   // how many use an older point, by its directory
@@ -47,7 +51,8 @@ type Store struct {
 // kept are the points of one workload: a base, which is on the disk, the changes that have come since, and a second
 // copy that follows them.
 type kept struct {
-	dir string
+	dir     string
+	history history
 	// turn is the lock for receiving or removing points.
 	turn chan struct{}
 	// copying is the lock for changing the sides or shortening the log, taken after turn. Blocking on a side's use lock
@@ -132,7 +137,7 @@ func (s *Store) of(name string) *kept {
 	k := s.all[name]
 	if k == nil {
 		dir := filepath.Join(s.dir, name)
-		k = &kept{dir: dir, turn: make(chan struct{}, 1)}
+		k = &kept{dir: dir, turn: make(chan struct{}, 1), history: newHistory(s.dir, name)}
 		k.sides[0].dir, k.sides[1].dir = filepath.Join(dir, "a"), filepath.Join(dir, "b")
 		s.all[name] = k
 	}
@@ -166,6 +171,7 @@ func (s *Store) load(k *kept) {
 		k.older = append(k.older, p)
 	}
 	s.loadLog(k)
+	s.loadHistory(k)
 	s.loadLast(k)
 }
 
@@ -173,9 +179,13 @@ func (s *Store) load(k *kept) {
 const (
 	plainFormat     = 1
 	encryptedFormat = 2
+	packedFormat    = 3
 )
 
 func formatOf(dir string) int {
+	if _, packed := packedIn(dir); packed {
+		return packedFormat
+	}
 	if keyOf(dir) == "" {
 		return plainFormat
 	}
@@ -318,6 +328,7 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 		newest := all[max(0, slices.IndexFunc(all, func(p workerapi.Point) bool { return !p.Apart }))]
 		sum := workerapi.KeptPoints{Workload: name, Epoch: newest.Epoch, Number: newest.Number, Newest: newest.Time, Apart: newest.Apart, Count: len(all)}
 		sum.Order = newest.Order
+		sum.Evicted, sum.Offsite = k.history.notes.Evicted, k.history.notes.Offsite
 		for _, p := range k.timedLocked(all) {
 			sum.Bytes, sum.Until = sum.Bytes+p.Bytes, wallclock.Later(sum.Until, p.Until)
 		}
@@ -342,8 +353,7 @@ func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func()
 		return "", nil, gone
 	}
 	if strings.HasPrefix(filepath.Base(dir), olderPrefix) {
-		release, err = s.useOlder(k, dir)
-		return dir, release, err
+		return s.openOlder(k, dir, secret)
 	}
 	s.mu.Lock()
 	side, ready := k.holds(dir)
@@ -410,23 +420,6 @@ func (s *Store) releases(k *kept, side *side) func() {
 	}
 }
 
-// useOlder keeps an older point from being removed until release is called.
-func (s *Store) useOlder(k *kept, dir string) (release func(), err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !slices.ContainsFunc(k.older, func(p workerapi.Point) bool { return p.Dir == dir }) {
-		return nil, errs.New(errs.Conflict, "the restore point in %s has been removed", dir).WithNext("choose another one: drover points")
-	}
-	s.used[dir]++
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.used[dir]--; s.used[dir] == 0 {
-			delete(s.used, dir)
-		}
-	}, nil
-}
-
 // Drop removes all points of a workload.
 func (s *Store) Drop(ctx context.Context, name string) error {
 	return s.drop(ctx, name, func([]workerapi.Point) error { return nil })
@@ -450,6 +443,11 @@ func (s *Store) drop(ctx context.Context, name string, may func([]workerapi.Poin
 	}
 	k.copying.Lock()
 	defer k.copying.Unlock()
+	ended, err := s.endHistory(ctx, k)
+	if err != nil {
+		return err
+	}
+	defer ended()
 	for i := range k.sides {
 		k.sides[i].use.Lock()
 		defer k.sides[i].use.Unlock()

@@ -17,6 +17,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/recoverykey"
 	"drover/internal/retention"
+	workerapi "drover/worker/api"
 )
 
 // Each point uses its own connection: offer, answer, changes, trailer (type last), answer. A point that shares its
@@ -40,6 +41,11 @@ type offer struct {
 	Key atrest.Secret `json:"key,omitempty"`
 	// Wrapped is stored with the point. A host of an earlier release does not know it either.
 	Wrapped recoverykey.Wrapped `json:"wrapped,omitempty"`
+	// Packed offers, with Moved, the source's repository instead of that one point. A host of an earlier release does not
+	// know it, and expects the point.
+	Packed bool `json:"packed,omitempty"`
+	// Offsite is where the host is to copy points.
+	Offsite *workerapi.Offsite `json:"offsite,omitempty"`
 	// Order and Line are as in workerapi.Protection.
 	Order uint64          `json:"order,omitempty"`
 	Line  migration.Epoch `json:"line,omitempty"`
@@ -67,6 +73,8 @@ type answer struct {
 	All bool `json:"all,omitempty"`
 	// Have says that the point that was to be moved is there already.
 	Have bool `json:"have,omitempty"`
+	// Packed accepts a repository.
+	Packed bool `json:"packed,omitempty"`
 	// S2 says that the changes may be compressed by S2. Every release reads zstd.
 	S2 bool `json:"s2,omitempty"`
 	// Number is that of the host's newest point, which the next one must exceed.

@@ -33,12 +33,12 @@ func (r *Repository) Check(ctx context.Context, s Snapshot, how Checking) (err e
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		err = damaged(r.name(s.object()), "%v", err)
+		err = damaged(r.name(s.Object()), "%v", err)
 	}
-	if !errors.Is(err, ErrDamaged) || how.Key.ID() != s.Key {
+	if !errors.Is(err, ErrDamaged) || how.Key.For(s.Key) == nil {
 		return err
 	}
-	all, err := r.Read(ctx, how.Key, s)
+	all, err := r.Read(ctx, how.Key.For(s.Key), s)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 
 // Pruning says how much work a prune spends on packs that are partly in use.
 type Pruning struct {
-	// Key opens the packs. Those of other keys, or all if it is nil, are only deleted whole.
+	// Key, with the keys that it has replaced, opens the packs. Those of other keys, or all if it is nil, are only deleted whole.
 	Key *atrest.Key
 	// Waste is the share of a pack's blocks that may be unused. The packs are examined when a third of that share has
 	// been saved since the last time, or with Now.
@@ -27,6 +27,9 @@ func (r *Repository) Prune(ctx context.Context, how Pruning) error {
 	if err != nil {
 		return err
 	}
+	r.mu.Lock()
+	added := r.added
+	r.mu.Unlock()
 	for id, l := range keys {
 		all, err := r.headersOf(ctx, l)
 		if err != nil {
@@ -36,8 +39,8 @@ func (r *Repository) Prune(ctx context.Context, how Pruning) error {
 			continue
 		}
 		size, err := r.sweep(ctx, l, all)
-		if err == nil && id == how.Key.ID() && r.due(l, size, how) {
-			err = r.thin(ctx, all, how)
+		if key := how.Key.For(id); err == nil && key != nil && len(all) > 0 && r.due(l, size, added, how) {
+			err = r.thin(ctx, key, all, how.Waste)
 		}
 		if err != nil {
 			return err
@@ -72,11 +75,11 @@ func (r *Repository) sweep(ctx context.Context, l *listing, all []Snapshot) (siz
 	return size, err
 }
 
-func (r *Repository) due(l *listing, size int64, how Pruning) bool {
+func (r *Repository) due(l *listing, size, added int64, how Pruning) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	untried := slices.ContainsFunc(slices.Collect(maps.Keys(l.damaged)), func(object string) bool { return !r.tried[object] })
-	return how.Now || untried || r.added < 0 || float64(r.added) >= how.Waste/3*float64(size)
+	return how.Now || untried || added < 0 || float64(added) >= how.Waste/3*float64(size)
 }
 
 // numbers is a set of a pack's blocks.
@@ -85,8 +88,8 @@ type numbers [packBlocks / 64]uint64
 func (n *numbers) has(i uint16) bool { return i < packBlocks && n[i/64]&(1<<(i%64)) != 0 }
 
 // thin writes packs anew that are damaged, have several versions, or have too many unused blocks.
-func (r *Repository) thin(ctx context.Context, all []Snapshot, how Pruning) error {
-	k, err := deriveKey(how.Key)
+func (r *Repository) thin(ctx context.Context, with *atrest.Key, all []Snapshot, waste float64) error {
+	k, err := deriveKey(with)
 	if err != nil {
 		return err
 	}
@@ -130,7 +133,7 @@ func (r *Repository) thin(ctx context.Context, all []Snapshot, how Pruning) erro
 		slices.Sort(used)
 		used = slices.Compact(used)
 		first := versions[0]
-		if len(versions) == 1 && !c.listing.damaged[first.object] && float64(len(used)) >= (1-how.Waste)*float64(len(first.numbers)) {
+		if len(versions) == 1 && !c.listing.damaged[first.object] && float64(len(used)) >= (1-waste)*float64(len(first.numbers)) {
 			continue
 		}
 		if err := errs.Except(f.rewrite(ctx, id, used, versions), ErrDamaged); err != nil {
@@ -139,7 +142,8 @@ func (r *Repository) thin(ctx context.Context, all []Snapshot, how Pruning) erro
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.added, r.tried = 0, maps.Clone(c.listing.damaged)
+	r.added = 0
+	maps.Copy(r.tried, c.listing.damaged)
 	return nil
 }
 

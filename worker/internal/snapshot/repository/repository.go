@@ -53,7 +53,7 @@ type Repository struct {
 	headers map[objects.Object]Snapshot
 	indexes map[string]*pack     // by object
 	checked map[string]time.Time // when a pack was last found whole
-	tried   map[string]bool      // damaged packs that could not be repaired
+	tried   map[string]bool      // damaged packs that could not be repaired since the last save
 	added   int64                // bytes saved since the packs were last thinned; -1 if they never were
 }
 
@@ -162,5 +162,11 @@ func byName(a, b Snapshot) int { return strings.Compare(a.Name, b.Name) }
 
 // Remove removes a snapshot. Prune frees its blocks.
 func (r *Repository) Remove(ctx context.Context, s Snapshot) error {
-	return r.store.Delete(ctx, s.object())
+	return r.store.Delete(ctx, s.Object())
+}
+
+// IsSnapshot reports whether an object's name is that of a snapshot.
+func IsSnapshot(object string) bool {
+	_, dir, _, ok := parts(object)
+	return ok && dir == pointsDir
 }

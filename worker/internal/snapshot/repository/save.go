@@ -177,11 +177,11 @@ func (s *saver) finish(ctx context.Context, failed error) error {
 		return err
 	}
 	s.r.mu.Lock()
-	if s.r.added >= 0 {
+	if clear(s.r.tried); s.r.added >= 0 { // the new packs may have what a repair needs
 		s.r.added += s.added + int64(len(data))
 	}
 	s.r.mu.Unlock()
-	return s.r.store.Put(ctx, Snapshot{Header: s.header}.object(), data)
+	return s.r.store.Put(ctx, Snapshot{Header: s.header}.Object(), data)
 }
 
 // Copy stores a snapshot of another repository here. It reads only the blocks whose content is missing here, and tells

@@ -57,7 +57,8 @@ type Snapshot struct {
 	size int64 // of its object
 }
 
-func (s Snapshot) object() string { return path.Join(s.Key, pointsDir, s.Name) }
+// Object returns the name of its object in the store.
+func (s Snapshot) Object() string { return path.Join(s.Key, pointsDir, s.Name) }
 
 // record is an entry, or more runs of the entry before.
 type record struct {
@@ -122,7 +123,7 @@ func (r *Repository) parseHeader(object string, first []byte) (h Header, err err
 		return h, errs.New(errs.Refused, "%s has format %d, which this release does not know", r.name(object), h.Format).WithNext("upgrade this host")
 	case err != nil || h.Format < 1:
 		return h, damaged(r.name(object), "its header cannot be read")
-	case Snapshot{Header: h}.object() != object:
+	case Snapshot{Header: h}.Object() != object:
 		return h, damaged(r.name(object), "it has the content of another point")
 	}
 	return h, nil
@@ -179,21 +180,21 @@ func (r *Repository) sealedBody(ctx context.Context, s Snapshot) (head, body []b
 	if s.Err != nil {
 		return nil, nil, s.Err
 	}
-	data, err := r.get(ctx, s.object(), 0, min(s.size, MostObject))
+	data, err := r.get(ctx, s.Object(), 0, min(s.size, MostObject))
 	if errors.Is(err, fs.ErrNotExist) {
-		err = errs.New(errs.NotFound, "%s has been removed", r.name(s.object()))
+		err = errs.New(errs.NotFound, "%s has been removed", r.name(s.Object()))
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	h, err := r.parseHeader(s.object(), data)
+	h, err := r.parseHeader(s.Object(), data)
 	if err != nil {
 		return nil, nil, err
 	}
 	head = data[:headLength(data)]
 	body, ok := undigested(data[len(head):])
 	if !ok || !slices.Equal(h.Packs, s.Packs) || !bytes.Equal(h.Label, s.Label) {
-		return nil, nil, damaged(r.name(s.object()), "it is not what was written")
+		return nil, nil, damaged(r.name(s.Object()), "it is not what was written")
 	}
 	return head, body, nil
 }
@@ -215,7 +216,7 @@ func (r *Repository) openBody(ctx context.Context, k *key, s Snapshot) (body, er
 	}
 	data, err := k.aead.Open(nil, nil, sealed, head)
 	if err != nil {
-		return body{}, damaged(r.name(s.object()), "it is not what was written")
+		return body{}, damaged(r.name(s.Object()), "it is not what was written")
 	}
 	return body{s, data}, nil
 }

@@ -1,0 +1,314 @@
+package points
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"drover/internal/atrest"
+	"drover/internal/errs"
+	"drover/internal/recoverykey"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/snapshot/repository"
+)
+
+// A packed point is a snapshot in the workload's repository. Its directory has only the store's own files, and is made
+// again from the snapshot if it is missing. To be restored, the point is unpacked into a directory of its own.
+
+const (
+	repositoryDir  = "repository"
+	packedFile     = "packed" // in the directory of a packed point; it has the key's ID and the snapshot's name
+	unpackedPrefix = "unpacked-"
+)
+
+// label is what a snapshot says of its point without the key.
+type label struct {
+	workerapi.Point
+	Wrapped recoverykey.Wrapped `json:"wrapped,omitempty"`
+}
+
+func labelOf(s repository.Snapshot) (l label, err error) {
+	if s.Err != nil {
+		return l, s.Err
+	}
+	if err := json.Unmarshal(s.Label, &l); err != nil || snapshotName(l.Point) != s.Name {
+		return label{}, errs.New(errs.Failed, "%s %w: it describes no restore point", s.Name, repository.ErrDamaged)
+	}
+	return l, nil
+}
+
+// snapshotName returns a name that sorts as its point does.
+func snapshotName(p workerapi.Point) string {
+	return fmt.Sprintf("%010d-%020d-%s", uint64(p.Epoch), p.Number, p.Time.UTC().Format("20060102T150405.000000000Z"))
+}
+
+// packedIn returns the key and the name of the snapshot that a point's directory stands for.
+func packedIn(dir string) (s repository.Snapshot, packed bool) {
+	text, err := os.ReadFile(filepath.Join(dir, packedFile))
+	s.Key, s.Name, _ = strings.Cut(string(text), "/")
+	return s, err == nil
+}
+
+// snapshotOf returns the snapshot of a packed point.
+func (k *kept) snapshotOf(ctx context.Context, dir string) (repository.Snapshot, error) {
+	want, _ := packedIn(dir)
+	all, err := k.history.repo.Snapshots(ctx)
+	if err != nil {
+		return want, err
+	}
+	if i := slices.IndexFunc(all, func(s repository.Snapshot) bool { return s.Key == want.Key && s.Name == want.Name }); i >= 0 {
+		return all[i], nil
+	}
+	return want, fmt.Errorf("%s %w: it has no point %s", k.history.repo, repository.ErrDamaged, want.Name)
+}
+
+// asDamage turns a repository's damage into the error by which coordinators know it.
+func asDamage(err error) error {
+	if errors.Is(err, repository.ErrDamaged) && workerapi.DamageIn(err) == "" {
+		return workerapi.Damaged(err.Error())
+	}
+	return err
+}
+
+// contentOf returns the directory of a whole point without the store's own files.
+func contentOf(dir string, key *atrest.Key) repository.Dir {
+	return repository.Dir{Path: dir, Key: key, Skip: func(name string) bool {
+		return name != memoryDir && Apart(name) || path.Dir(name) == memoryDir && strings.HasPrefix(path.Base(name), "seal")
+	}}
+}
+
+// pack stores the whole point in a directory as a snapshot. The caller may change the repository.
+func (s *Store) pack(ctx context.Context, k *kept, p workerapi.Point, from string, key *atrest.Key) error {
+	p.Dir, p.Bytes, p.Resume, p.Verified, p.Until = "", 0, "", time.Time{}, time.Time{}
+	text, err := json.Marshal(label{p, WrappedKey(from)})
+	if err != nil {
+		return err
+	}
+	return k.history.repo.Save(ctx, key, snapshotName(p), text, sparing{contentOf(from, key), k.dir})
+}
+
+// sparing is a source that fails before its copy fills the disk, which the newest points need.
+type sparing struct {
+	repository.Source
+	disk string
+}
+
+func (s sparing) Walk(ctx context.Context, q repository.Query, to repository.Sink) error {
+	return s.Source.Walk(ctx, q, &sparingSink{Sink: to, disk: s.disk})
+}
+
+type sparingSink struct {
+	repository.Sink
+	disk string
+	left int // bytes until the next look at the disk
+}
+
+func (s *sparingSink) Data(at int64, data []byte) error {
+	if s.left -= len(data); s.left < 0 {
+		if err := hasRoom(2*repository.MostPack, s.disk); err != nil {
+			return err
+		}
+		s.left = repository.MostPack
+	}
+	return s.Sink.Data(at, data)
+}
+
+// listPacked gives each snapshot of the repository its directory and its place among the older points, with its share
+// of the disk. The caller may change the repository.
+func (s *Store) listPacked(ctx context.Context, k *kept) error {
+	all, err := k.history.repo.Snapshots(ctx)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	listed := map[string]bool{}
+	for _, p := range k.older {
+		listed[p.Dir] = true
+	}
+	s.mu.Unlock()
+	shares := map[string]int64{}
+	for _, one := range all {
+		l, unreadable := labelOf(one)
+		if unreadable != nil { // its directory still stands for it
+			continue
+		}
+		l.Dir, l.Bytes = k.olderDir(l.Point), one.Stored
+		if !listed[l.Dir] {
+			err = errors.Join(err, s.addPacked(k, one, l))
+		}
+		if _, packed := packedIn(l.Dir); packed {
+			shares[l.Dir] = one.Stored
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, p := range k.older {
+		if bytes, packed := shares[p.Dir]; packed {
+			k.older[i].Bytes = bytes
+		}
+	}
+	return err
+}
+
+func (s *Store) addPacked(k *kept, of repository.Snapshot, l label) error {
+	if l.Workload != filepath.Base(k.dir) {
+		return errs.New(errs.Invalid, "%s has a restore point of %q", k.history.repo, l.Workload)
+	}
+	err := errors.Join(discard(l.Dir), os.Mkdir(l.Dir, 0o700), noteWrapped(l.Dir, l.Wrapped),
+		os.WriteFile(filepath.Join(l.Dir, keyFile), []byte(of.Key), 0o600),
+		os.WriteFile(filepath.Join(l.Dir, packedFile), []byte(of.Key+"/"+of.Name), 0o600))
+	if err == nil {
+		err = s.write(l.Dir, l.Point)
+	}
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k.older = append(k.older, l.Point)
+	return nil
+}
+
+// packWhole packs one older point that is whole, such as the last of an epoch. It leaves alone those of releases without
+// repositories, which have no number. The caller may change the repository.
+func (s *Store) packWhole(ctx context.Context, k *kept, ring *atrest.Key) {
+	s.mu.Lock()
+	older := slices.DeleteFunc(slices.Clone(k.older), func(p workerapi.Point) bool { return p.Number == 0 || p.Damage != "" || s.used[p.Dir] > 0 })
+	s.mu.Unlock()
+	for _, p := range older {
+		if _, packed := packedIn(p.Dir); packed || k.history.whole[p.Dir] || ring.For(keyOf(p.Dir)) == nil {
+			continue
+		}
+		err := s.pack(ctx, k, p, p.Dir, ring.For(keyOf(p.Dir)))
+		if err == nil {
+			err = s.replaceWhole(k, p)
+		}
+		if err != nil && ctx.Err() == nil {
+			k.history.whole[p.Dir] = true
+			s.warn("an older restore point stays a whole copy", "dir", p.Dir, "error", err)
+		}
+		return
+	}
+}
+
+// replaceWhole removes the whole copy of a point that has been packed, unless somebody has begun to use it.
+func (s *Store) replaceWhole(k *kept, p workerapi.Point) error {
+	aside := filepath.Join(k.dir, unpackedPrefix+filepath.Base(p.Dir))
+	defer s.remove(aside)
+	s.mu.Lock()
+	if s.used[p.Dir] == 0 && os.Rename(p.Dir, aside) == nil {
+		k.older = slices.DeleteFunc(slices.Clone(k.older), func(q workerapi.Point) bool { return q.Dir == p.Dir })
+	}
+	s.mu.Unlock()
+	return s.listPacked(s.ctx, k)
+}
+
+// prune frees what removed points have used. The caller may change the repository.
+func (s *Store) prune(ctx context.Context, k *kept, how repository.Pruning) {
+	if err := errors.Join(k.history.repo.Prune(ctx, how), s.listPacked(s.ctx, k)); err != nil && ctx.Err() == nil {
+		s.warn("the room of removed restore points is not free yet", "dir", k.dir, "error", err)
+	}
+}
+
+// openOlder is Use for an older point. It unpacks one that is packed.
+func (s *Store) openOlder(k *kept, dir string, secret atrest.Secret) (at string, release func(), err error) {
+	done, err := s.useOlder(k, dir)
+	if _, packed := packedIn(dir); err != nil || !packed {
+		return dir, done, err
+	}
+	if at, err = os.MkdirTemp(k.dir, unpackedPrefix); err != nil {
+		done()
+		return "", nil, errs.Wrap(err, "unpack the restore point in %s", dir)
+	}
+	release = func() {
+		s.remove(at)
+		done()
+	}
+	if err := s.unpack(context.WithoutCancel(s.ctx), k, dir, at, secret); err != nil {
+		release()
+		return "", nil, errs.Wrap(asDamage(err), "unpack the restore point in %s", dir)
+	}
+	return at, release, nil
+}
+
+// unpack writes the packed point of a directory into an empty one, as a whole point that is not flushed.
+func (s *Store) unpack(ctx context.Context, k *kept, dir, to string, secret atrest.Secret) error {
+	key, err := KeyFor(dir, secret)
+	if err != nil {
+		return err
+	}
+	snapshot, err := k.snapshotOf(ctx, dir)
+	if err != nil {
+		return err
+	}
+	from, err := k.history.repo.Read(ctx, key, snapshot)
+	if err != nil {
+		return err
+	}
+	l, err := labelOf(snapshot)
+	if err == nil {
+		err = hasRoom(snapshot.Size, to)
+	}
+	if err == nil {
+		err = repository.Dir{Path: to, Key: key}.Fill(ctx, from)
+	}
+	if err != nil {
+		return err
+	}
+	l.Bytes = sized(to)
+	return errors.Join(noteKey(to, key), noteWrapped(to, l.Wrapped), writeJSON(filepath.Join(to, stateFile), state{Format: formatOf(to), Point: l.Point}))
+}
+
+// Content returns the files of a point on this host, or at an off-site target, without unpacking it. They stay unchanged
+// until release is called.
+func (s *Store) Content(ctx context.Context, name string, of workerapi.PointRef) (_ repository.Source, release func(), err error) {
+	if of.Target != "" {
+		repo, snapshot, key, err := s.findOffsite(ctx, name, of)
+		if err != nil {
+			return nil, nil, err
+		}
+		from, err := repo.Read(ctx, key, snapshot)
+		return from, func() {}, err
+	}
+	if filepath.Dir(of.Dir) != filepath.Join(s.dir, name) {
+		return nil, nil, errs.New(errs.Invalid, "%s is no restore point of %s", of.Dir, name)
+	}
+	k, dir := s.of(name), of.Dir
+	_, packed := packedIn(dir)
+	if packed {
+		release, err = s.useOlder(k, dir)
+	} else {
+		dir, release, err = s.Use(dir, of.Key)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	from, err := k.content(ctx, dir, of.Key)
+	if err != nil {
+		release()
+		return nil, nil, err
+	}
+	return from, release, nil
+}
+
+func (k *kept) content(ctx context.Context, dir string, secret atrest.Secret) (repository.Source, error) {
+	key, err := KeyFor(dir, secret)
+	if err != nil {
+		return nil, err
+	}
+	if _, packed := packedIn(dir); !packed {
+		return contentOf(dir, key), nil
+	}
+	snapshot, err := k.snapshotOf(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	return k.history.repo.Read(ctx, key, snapshot)
+}

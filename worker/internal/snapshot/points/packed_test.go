@@ -1,0 +1,187 @@
+package points
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"drover/internal/migration"
+	"drover/internal/pki"
+	"drover/internal/retention"
+	workerapi "drover/worker/api"
+)
+
+// history has beta keep some points, and returns what each says, by its time.
+func (b *bed) history() map[time.Time]string {
+	b.protect(100*time.Millisecond, retention.Rule{{For: time.Hour}}, "beta")
+	b.until("there are older points", func() bool { return len(b.store("beta").Points("db")) > 3 })
+	said := map[time.Time]string{}
+	for _, p := range b.quiet("beta").Points("db") {
+		said[p.Time.UTC()] = b.read(p)
+	}
+	b.idle("beta")
+	return said
+}
+
+func (b *bed) hasAll(host string, said map[time.Time]string) (packed int) {
+	b.t.Helper()
+	all := b.store(host).Points("db")
+	for _, p := range all {
+		if got := b.read(p); got != said[p.Time.UTC()] {
+			b.t.Errorf("on %s the point of %s says %q, not %q", host, p.Time, got, said[p.Time.UTC()])
+		}
+		if _, is := packedIn(p.Dir); is {
+			packed++
+		}
+	}
+	if left, _ := filepath.Glob(filepath.Join(b.store(host).dir, "db", unpackedPrefix+"*")); len(all) != len(said) || len(left) > 0 {
+		b.t.Errorf("%s has %d of %d points, and %v", host, len(all), len(said), left)
+	}
+	return packed
+}
+
+func TestPackedPointsComeBackWithoutTheirDirectories(t *testing.T) {
+	b := newBed(t, "beta")
+	said := b.history()
+	b.settle("beta")
+	s := b.store("beta")
+	dirs, _ := filepath.Glob(filepath.Join(s.dir, "db", olderPrefix+"*"))
+	for _, dir := range dirs { // as an earlier release does when it starts
+		os.RemoveAll(dir)
+	}
+	b.open("beta", s.dir, s.log)
+	if packed := b.hasAll("beta", said); packed < 3 {
+		t.Errorf("%d points are packed", packed)
+	}
+}
+
+// earlier is a connection on which an offer arrives as a release without repositories understands it.
+func earlier(conn net.Conn) net.Conn {
+	here, there := net.Pipe()
+	go func() {
+		defer there.Close()
+		var o offer
+		if hear(there, &o) == nil {
+			o.Packed = false
+			go func() { defer there.Close(); io.Copy(there, conn) }()
+			say(conn, o)
+			io.Copy(conn, there)
+		}
+		conn.Close()
+	}()
+	return here
+}
+
+func TestPackedPointsMovePackedOrToAnEarlierReleaseWhole(t *testing.T) {
+	b := newBed(t, "beta", "gamma", "delta")
+	said := b.history()
+	move := MoveConfig{Host: "beta", Epoch: 3, To: workerapi.PointHost{Peer: workerapi.Peer{Host: "gamma"}}, Dial: b.guard.cfg.Dial, Copy: true}
+	for range 2 {
+		if err := b.store("beta").Move(t.Context(), "db", move); err != nil { // without the key
+			t.Fatal(err)
+		}
+	}
+	if packed := b.hasAll("gamma", said); packed < 3 {
+		t.Errorf("%d points are packed", packed)
+	}
+	move.To.Host, move.Copy, move.Key = "delta", false, b.key
+	move.Dial = func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error) {
+		conn, err := b.guard.cfg.Dial(ctx, to, t)
+		return earlier(conn), err
+	}
+	if err := b.store("beta").Move(t.Context(), "db", move); err != nil {
+		t.Fatal(err)
+	}
+	if packed := b.hasAll("delta", said); packed > 0 || len(b.store("beta").Points("db")) > 0 {
+		t.Errorf("%d points are packed, and the source keeps %v", packed, b.store("beta").Points("db"))
+	}
+}
+
+func TestADamagedPackIsNotRestored(t *testing.T) {
+	b := newBed(t, "beta")
+	b.history()
+	s := b.store("beta")
+	packs, _ := filepath.Glob(filepath.Join(s.dir, "db", repositoryDir, "*", "packs", "*"))
+	for _, pack := range packs {
+		os.Truncate(pack, 100)
+	}
+	if _, _, err := s.Use(s.Points("db")[2].Dir, b.key); workerapi.DamageIn(err) == "" {
+		t.Errorf("its use says %v", err)
+	}
+}
+
+func TestPointsGoOffsiteAfterAnOutageAndComeBackOnAnotherHost(t *testing.T) {
+	b := newBed(t, "beta", "gamma", "delta")
+	target := filepath.Join(t.TempDir(), "far")
+	order := workerapi.Protection{Epoch: 3, Every: time.Hour, Key: b.key, Offsite: &workerapi.Offsite{Target: target, Every: time.Hour}}
+	for host, s := range b.stores {
+		if s.Host = host; host != "delta" {
+			order.To = append(order.To, workerapi.PointHost{Peer: workerapi.Peer{Host: host}})
+		}
+	}
+	if err := b.guard.Protect("db", order); err != nil {
+		t.Fatal(err)
+	}
+	status := func(host string) (st workerapi.OffsiteStatus) {
+		for _, k := range b.store(host).Summary() {
+			st = k.Offsite
+		}
+		return st
+	}
+	b.until("the outage is reported", func() bool { return status("beta").Error != "" })
+	if err := os.Mkdir(target, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, host := range []string{"beta", "gamma"} {
+		b.until("the point is there", func() bool { return !status(host).Newest.IsZero() && status(host).Error == "" })
+	}
+	b.unprotect()
+	delta := b.store("delta")
+	all, err := delta.OffsitePoints(t.Context(), "", target)
+	if err = errors.Join(err, b.store("beta").Drop(t.Context(), "db")); err != nil || len(all) != 1 || !all[0].Time.Equal(status("gamma").Newest) {
+		t.Fatalf("it lists %+v: %v", all, err)
+	}
+	from, quiet := workerapi.PointRef{Target: target, Dir: all[0].Dir}, func(workerapi.Copied) error { return nil }
+	if err := delta.FetchPoint(t.Context(), "db", from, quiet); err == nil || len(delta.Points("db")) > 0 {
+		t.Errorf("a fetch without the key says %v", err)
+	}
+	from.Key = b.key
+	for range 2 {
+		if err := delta.FetchPoint(t.Context(), "db", from, quiet); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.hasAll("delta", map[time.Time]string{all[0].Time.UTC(): "point 1"})
+}
+
+func TestOffsitePointsGoOnlyByTheirRule(t *testing.T) {
+	now := time.Date(2030, 1, 30, 12, 30, 0, 0, time.UTC)
+	point := func(name string, epoch migration.Epoch, age time.Duration, damage string) workerapi.Point {
+		return workerapi.Point{Dir: name, Epoch: epoch, Time: now.Add(-age), Damage: damage}
+	}
+	const day = 24 * time.Hour
+	older := []workerapi.Point{
+		point("long replaced", 1, 20*day, ""), point("early", 2, 10*day, ""), point("last of its epoch", 2, 9*day, ""),
+		point("intact", 3, 70*time.Minute, ""), point("damaged", 3, time.Hour, "a pack"), point("same hour", 3, time.Minute, ""),
+	}
+	for rule, want := range map[string][]string{
+		"2x1h": {"long replaced", "early", "same hour"},
+		"30d":  nil,
+		"":     {"long replaced", "early", "intact", "damaged", "same hour"},
+	} {
+		keep, _ := retention.Parse(rule)
+		var gone []string
+		for _, p := range expiredOffsite(older, point("newest", 3, 0, ""), keep) {
+			gone = append(gone, p.Dir)
+		}
+		if !slices.Equal(gone, want) {
+			t.Errorf("%q removes %q", rule, gone)
+		}
+	}
+}

@@ -1,0 +1,294 @@
+package points
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"drover/internal/atrest"
+	"drover/internal/errs"
+	"drover/internal/recoverykey"
+	"drover/internal/retention"
+	"drover/internal/wait"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/snapshot/objects"
+	"drover/worker/internal/snapshot/repository"
+)
+
+// The first point of each off-site interval is staged: it is packed here, and copied from there in the background. So a
+// slow link or an outage never holds up a side. Every storing host does this. They choose the same points, as do the
+// members of a set, and whoever comes second finds the point there.
+
+const (
+	firstUploadRetry = time.Second
+	lastUploadRetry  = time.Minute
+	// farWaste is the share of an off-site pack that may be unused. Thinning it means to fetch and send it.
+	farWaste = 0.3
+	// scrubPeriod is the time in which every off-site pack is read once.
+	scrubPeriod = 30 * 24 * time.Hour
+	// lastStays is how old the point after the last one of an epoch must be before that may go by the rule.
+	lastStays = 7 * 24 * time.Hour
+)
+
+// uploader is the state of a workload's off-site copy. Store.mu guards it.
+type uploader struct {
+	order   *workerapi.Offsite // nil if there is none
+	ring    *atrest.Key
+	staged  workerapi.Point     // the last one; it stays, so that the next costs only its changes
+	wrapped recoverykey.Wrapped // of the last offer
+	stop    context.CancelFunc
+	ended   chan struct{} // closed when the last task has ended; nil before the first
+	wake    chan struct{}
+}
+
+// wants reports whether a new point is to be staged.
+func (u *uploader) wants(p workerapi.Point) bool {
+	period := func(p workerapi.Point) int64 { return p.Time.UnixNano() / int64(u.order.Every) }
+	return u.order != nil && (u.staged.Dir == "" || u.staged.Epoch != p.Epoch || period(u.staged) != period(p))
+}
+
+// noteOffer takes over the off-site order of a point that has arrived.
+func (s *Store) noteOffer(k *kept, o offer, ring *atrest.Key) {
+	if o.Offsite != nil && o.Offsite.Check() != nil {
+		o.Offsite = nil
+	}
+	s.mu.Lock()
+	u := &k.history.far
+	k.history.fed = true
+	if u.ring.ID() != ring.ID() || !bytes.Equal(u.wrapped, o.Wrapped) && o.Offsite != nil && k.history.notes.Offsite.NoRecoveryKey {
+		u.staged = workerapi.Point{} // this point goes at once
+	}
+	if u.ring, u.wrapped = ring, o.Wrapped; !u.order.Same(o.Offsite) {
+		s.orderLocked(k, o.Offsite)
+	}
+	s.mu.Unlock()
+	s.noteHistory(k, func(n *historyNotes) {
+		if o.Offsite == nil {
+			n.Offsite = workerapi.OffsiteStatus{}
+		} else if n.Offsite.Target != o.Offsite.Target {
+			n.Offsite = workerapi.OffsiteStatus{Target: o.Offsite.Target}
+		}
+	})
+}
+
+// orderLocked replaces the task that copies a workload's points by one for another order, or by none for nil.
+func (s *Store) orderLocked(k *kept, order *workerapi.Offsite) {
+	u := &k.history.far
+	if u.stop != nil {
+		u.stop()
+	}
+	u.order, u.staged, u.stop, k.asked = order, workerapi.Point{}, nil, workerapi.Point{}
+	if order == nil || s.ctx.Err() != nil {
+		return
+	}
+	ctx, stop := context.WithCancel(s.ctx)
+	before, ended, wake := u.ended, make(chan struct{}), make(chan struct{}, 1)
+	u.stop, u.ended, u.wake = stop, ended, wake
+	s.tasks.Go(func() {
+		defer close(ended)
+		if before != nil {
+			<-before
+		}
+		s.uploadAll(ctx, k, *order, wake)
+	})
+}
+
+// endHistory stops all work on a workload's older points, which are about to be removed. Off-site points stay.
+func (s *Store) endHistory(ctx context.Context, k *kept) (done func(), err error) {
+	s.mu.Lock()
+	s.orderLocked(k, nil)
+	ended := k.history.far.ended
+	s.mu.Unlock()
+	if ended != nil {
+		<-ended
+	}
+	if done, err = k.history.write(ctx); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k.history.fed, k.history.notes = false, historyNotes{}
+	return done, nil
+}
+
+// stage hands a point that has been saved to the uploader, or notes why it could not be saved.
+func (s *Store) stage(k *kept, p workerapi.Point, failed error) {
+	if _, packed := packedIn(p.Dir); failed == nil && !packed {
+		failed = errs.New(errs.Refused, "its restore points are not encrypted").WithNext("upgrade all coordinators")
+	}
+	if failed != nil {
+		s.noteFailure(k, errs.Wrap(failed, "prepare the copy"))
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if u := &k.history.far; u.order != nil {
+		u.staged = p
+		select {
+		case u.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (s *Store) noteFailure(k *kept, err error) {
+	err = errs.Bounded(err)
+	s.noteHistory(k, func(n *historyNotes) {
+		if n.Offsite.Error == "" {
+			s.warn("a restore point is not copied off-site; it is tried again", "dir", k.dir, "target", n.Offsite.Target, "error", err)
+		}
+		n.Offsite.Error, n.Offsite.Next, n.Offsite.Sending = err.Error(), errs.NextOf(err), workerapi.Copied{}
+	})
+}
+
+// uploadAll copies the staged point whenever there is a new one, until ctx is done.
+func (s *Store) uploadAll(ctx context.Context, k *kept, order workerapi.Offsite, wake <-chan struct{}) {
+	far := &reopened{open: func() (objects.Store, error) { return objects.Open(order.Target, filepath.Base(k.dir), s.Credentials) }}
+	repo := repository.Open(far)
+	repo.CacheIndexes = true
+	for wait.On(ctx, wake) == nil {
+		for pause := time.Duration(0); ; {
+			err := far.reopen()
+			if err == nil {
+				err = s.upload(ctx, k, repo, order)
+			}
+			if err == nil || ctx.Err() != nil {
+				break
+			}
+			if !errors.Is(err, repository.ErrLocked) || pause == lastUploadRetry {
+				s.noteFailure(k, err)
+			}
+			pause = wait.Backoff(pause, firstUploadRetry, lastUploadRetry)
+			wait.Sleep(ctx, min(pause, order.Every)/2+rand.N(min(pause, order.Every)/2)) // hosts that have met part
+		}
+	}
+}
+
+// reopened is a store that is opened anew for each attempt, because its credentials may have changed.
+type reopened struct {
+	objects.Store
+	open func() (objects.Store, error)
+}
+
+func (r *reopened) reopen() (err error) {
+	r.Store, err = r.open()
+	return err
+}
+
+// upload copies the staged point, and then applies the rule there.
+func (s *Store) upload(ctx context.Context, k *kept, far *repository.Repository, order workerapi.Offsite) error {
+	s.mu.Lock()
+	p, ring := k.history.far.staged, k.history.far.ring
+	s.mu.Unlock()
+	release, gone := s.useOlder(k, p.Dir)
+	if gone != nil {
+		return nil //nolint:nilerr // the next one is about to be staged
+	}
+	defer release()
+	staged, err := k.snapshotOf(ctx, p.Dir)
+	if err != nil {
+		return err
+	}
+	l, err := labelOf(staged)
+	if err != nil {
+		return err
+	}
+	ctx, unlock, err := far.Lock(ctx, s.Host)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	before, err := far.Snapshots(ctx)
+	if err != nil {
+		return err
+	}
+	there := slices.ContainsFunc(before, func(t repository.Snapshot) bool {
+		return t.Key == staged.Key && t.Name == staged.Name && t.Err == nil && !t.Suspect
+	})
+	if !there {
+		err := far.Copy(ctx, ring.For(staged.Key), k.history.repo, staged, func(done int64) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			k.history.notes.Offsite.Sending = workerapi.Copied{Done: done, Total: staged.Size}
+		})
+		if errors.Is(err, repository.ErrDamaged) { // its packs are marked, so the next point is stored anew
+			s.unstage(k, p)
+		}
+		if err != nil {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+	}
+	arrived := func(n *historyNotes) {
+		if n.Offsite.Target == order.Target {
+			n.Offsite.Newest, n.Offsite.Epoch, n.Offsite.NoRecoveryKey, n.Offsite.Sending = p.Time, p.Epoch, len(l.Wrapped) == 0, workerapi.Copied{}
+		}
+	}
+	s.noteHistory(k, arrived)
+	damage, err := tidyOffsite(ctx, far, before, p, ring, order.Keep, !there)
+	if err != nil {
+		return errs.Wrap(cmp.Or(context.Cause(ctx), err), "remove the points that the rule no longer keeps")
+	}
+	s.noteHistory(k, func(n *historyNotes) { n.Offsite.Error, n.Offsite.Next, n.Offsite.Damage = "", "", damage })
+	return nil
+}
+
+func (s *Store) unstage(k *kept, p workerapi.Point) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if k.history.far.staged.Dir == p.Dir {
+		k.history.far.staged = workerapi.Point{}
+	}
+}
+
+// tidyOffsite removes the points that the rule does not keep now that newest is there, and with scrub reads the packs
+// whose turn it is. It returns a description of the damage that remains. before lists the points there before newest.
+func tidyOffsite(
+	ctx context.Context, far *repository.Repository, before []repository.Snapshot, newest workerapi.Point, ring *atrest.Key, keep retention.Rule, scrub bool,
+) (damage string, err error) {
+	var own []workerapi.Point
+	snapshots := map[string]repository.Snapshot{}
+	for _, t := range before {
+		if p := offsitePoint(newest.Workload, t); ring.For(t.Key) != nil && !p.Time.IsZero() && compare(p.Point, newest) < 0 {
+			own, snapshots[p.Dir] = append(own, p.Point), t
+		}
+	}
+	slices.SortFunc(own, compare)
+	for _, p := range expiredOffsite(own, newest, keep) {
+		if err := far.Remove(ctx, snapshots[p.Dir]); err != nil {
+			return "", err
+		}
+	}
+	if err := far.Prune(ctx, repository.Pruning{Key: ring, Waste: farWaste}); err != nil {
+		return "", err
+	}
+	if len(own) > 0 && scrub {
+		if err := far.Scrub(ctx, own[len(own)-1].Time, newest.Time, scrubPeriod); err != nil {
+			return "", err
+		}
+	}
+	all, err := far.Snapshots(ctx)
+	for _, t := range all {
+		if p := offsitePoint(newest.Workload, t); p.Damage != "" && ring.For(t.Key) != nil {
+			damage = fmt.Sprintf("%s: %s", p.Dir, p.Damage)
+		}
+	}
+	return damage, err
+}
+
+// expiredOffsite returns those of the points before newest, the oldest first, that may go.
+func expiredOffsite(older []workerapi.Point, newest workerapi.Point, keep retention.Rule) []workerapi.Point {
+	all := append(slices.Clone(older), newest)
+	spared := map[string]bool{newest.Dir: true}
+	for i, p := range older {
+		if next := all[i+1]; next.Epoch != p.Epoch && newest.Time.Sub(next.Time) < lastStays {
+			spared[p.Dir] = true
+		}
+	}
+	return slices.DeleteFunc(expired(all, keep, newest.Time), func(p workerapi.Point) bool { return spared[p.Dir] })
+}
