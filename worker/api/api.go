@@ -381,4 +381,6 @@ type Finding struct {
 	Flag    string `json:"flag,omitempty"` // with GO-WITH-FLAG
 	Mend    string `json:"mend,omitempty"` // how to fix a NO-GO or a warning
 	Grade   string `json:"grade,omitempty" since:"2"`
+	// InPoints says that it is about programs that restore points hold, so that it hinders only moves.
+	InPoints bool `json:"in_points,omitempty" since:"5"`
 }

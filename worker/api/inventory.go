@@ -126,6 +126,8 @@ type File struct {
 	// Program is true if the file is copied when the target's differs. Bound is true if it already is such a copy.
 	Program bool `json:"program,omitempty" since:"3"`
 	Bound   bool `json:"bound,omitempty" since:"3"`
+	// InPoints is true if the tree's checkpoints and restore points have a copy of the file.
+	InPoints bool `json:"in_points,omitempty" since:"5"`
 	// Origin is set for files that other hosts may see too.
 	Origin *Origin `json:"origin,omitempty" since:"2"`
 }

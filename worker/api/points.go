@@ -85,6 +85,16 @@ type Point struct {
 	Line  migration.Epoch `json:"line,omitempty" since:"5"`
 	// Until is set in the last point of an earlier epoch, which stays at least until then.
 	Until time.Time `json:"until,omitzero" since:"5"`
+	// Contents is zero for a point that release 0.2.0 has taken or stored.
+	Contents Contents `json:"contents,omitzero" since:"5"`
+}
+
+// Contents says whether a restore point needs anything of the host that restores it.
+type Contents struct {
+	// Whole says that it has the tree's programs and libraries or its image, and its unit.
+	Whole bool `json:"whole,omitempty"`
+	// Lacks says what it does not have, and why. It is "" for a whole point.
+	Lacks string `json:"lacks,omitempty"`
 }
 
 // KeptPoints summarises a host's restore points of one workload.

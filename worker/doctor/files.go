@@ -15,6 +15,7 @@ import (
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/files/programs"
 	"drover/worker/internal/files/volumes"
 )
 
@@ -216,6 +217,7 @@ func (l *inspection) lost(p *process, path string, st unix.Stat_t) {
 	l.deletedIno[id] = true
 	f := file{owner: p.has(""), path: path, size: st.Blocks * 512} // CRIU counts and writes no holes
 	_, f.carried = volumeOf(l.spec, path)
+	f.inPoints = !f.carried && !l.inv.OwnMountNS && programs.Is(path, st.Mode, st.Size)
 	if st.Nlink == 0 {
 		l.seen.deleted = append(l.seen.deleted, f)
 	} else {

@@ -199,10 +199,10 @@ func judgeLostFiles(f *findings, o *engine.Options, s seen) {
 	}
 	o.LinkRemap = true
 	f.flag("files", "--link-remap", "%s was opened under a name that is gone and has another", s.unlinked[0].path)
-	for _, u := range s.unlinked {
-		if !u.carried {
-			f.no("files", "put its directory on a volume, which moves with the tree", "%s is in use under a name that is gone, and is on no volume: the target cannot get it", u.path)
-			break
+	for _, inPoints := range []bool{false, true} {
+		if i := slices.IndexFunc(s.unlinked, func(u file) bool { return !u.carried && u.inPoints == inPoints }); i >= 0 {
+			f.no("files", "put its directory on a volume, which moves with the tree", "%s is in use under a name that is gone, and is on no volume: the target cannot get it", s.unlinked[i].path)
+			f.list[len(f.list)-1].InPoints = inPoints
 		}
 	}
 }

@@ -18,6 +18,11 @@ import (
 // programs marks the program files that can be copied, and notes those that are already copies or were deleted.
 func (l *inspection) programs() error {
 	if !l.spec.Traits().Sandboxed || !l.inv.OwnMountNS {
+		for path, f := range l.files {
+			_, inVolume := volumeOf(l.spec, path)
+			f.InPoints = !l.inv.OwnMountNS && !inVolume && isProgram(f)
+			l.files[path] = f
+		}
 		return nil
 	}
 	first := &l.procs[0]
@@ -43,6 +48,7 @@ func (l *inspection) programs() error {
 		m, _ := seen.At(path)
 		f.Bound = bound[path] != ""
 		f.Program = f.Bound || !inVolume && isProgram(f) && m != nil && m.Mountpoint != path
+		f.InPoints = f.Program
 		l.files[path] = f
 	}
 	l.namelessPrograms(t)

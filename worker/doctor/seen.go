@@ -54,6 +54,8 @@ type file struct {
 	size int64
 	// carried is true on a volume, where the target gets the name too.
 	carried bool
+	// inPoints is true for a program, of which checkpoints and restore points have a copy.
+	inPoints bool
 }
 
 // connection is an established TCP connection of the tree.

@@ -77,13 +77,19 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 // checkpoint fills dir and closes it. If the final state is not applied, it resumes the tree and then clears dir.
 func (h *Host) checkpoint(ctx context.Context, e *entry, r records.Record, dir *snapshot.Dir, final migration.FinalState) (workerapi.CheckpointReport, error) {
 	report := workerapi.CheckpointReport{Dir: dir.Path(), Final: final}
-	hold, m, err := h.dumpCheckpoint(ctx, e, dir, final)
+	var hold engine.Hold
+	var m snapshot.Manifest
+	c, options, err := h.beginCheckpoint(ctx, e, dir)
+	if err == nil {
+		defer c.Close()
+		hold, m, err = h.dumpCheckpoint(ctx, e, c, options, final)
+	}
 	// A tree that keeps running need not wait for the digests. Otherwise the checkpoint must be on disk first.
 	if err == nil && final == migration.Running {
 		report.Stats, err = snapshot.Commit(ctx, hold)
 	}
 	if err == nil {
-		report.Digest, report.Bytes, err = snapshot.Seal(ctx, dir, m)
+		report.Digest, report.Bytes, err = c.Seal(ctx, m)
 	}
 	mayDie := false // the hold was lost, so the tree may be dead
 	if err == nil && final != migration.Running {
@@ -116,30 +122,32 @@ func (h *Host) checkpoint(ctx context.Context, e *entry, r records.Record, dir *
 	return report, errors.Join(err, snapshot.CloseToOthers(dir))
 }
 
-// dumpCheckpoint dumps the tree into dir and returns its hold and manifest.
-func (h *Host) dumpCheckpoint(ctx context.Context, e *entry, dir *snapshot.Dir, final migration.FinalState) (hold engine.Hold, m snapshot.Manifest, err error) {
+// beginCheckpoint copies the running tree's files into dir, and returns the options for its dump.
+func (h *Host) beginCheckpoint(ctx context.Context, e *entry, dir *snapshot.Dir) (c *snapshot.Checkpoint, options engine.Options, err error) {
 	r, err := h.withFound(ctx, h.record(e))
 	if errs.KindOf(err) == errs.Refused {
 		h.log.Warn("a checkpoint holds only the workload's volumes", "workload", r.Spec.Name, "why", err)
 	} else if err != nil {
-		return nil, m, err
+		return nil, options, err
 	}
-	options, err := h.dumpOptions(ctx, r)
-	if err != nil {
-		return nil, m, err
+	if options, err = h.dumpOptions(ctx, r); err != nil {
+		return nil, options, err
 	}
 	s := h.subject(ctx, r)
 	features, err := s.Engine.Probe(ctx)
 	if err != nil {
-		return nil, m, err
+		return nil, options, err
 	}
 	s.CRIU = features.Version
-	c, err := snapshot.BeginCheckpoint(ctx, s, dir)
-	if err != nil {
-		return nil, m, err
-	}
-	defer c.Close()
-	gate := h.shut(r, final == migration.Running || r.Spec.Address == "")
+	c, err = snapshot.BeginCheckpoint(ctx, s, dir)
+	return c, options, err
+}
+
+// dumpCheckpoint dumps the tree and returns its hold and manifest.
+func (h *Host) dumpCheckpoint(
+	ctx context.Context, e *entry, c *snapshot.Checkpoint, options engine.Options, final migration.FinalState,
+) (hold engine.Hold, m snapshot.Manifest, err error) {
+	gate := h.shut(c.Record, final == migration.Running || c.Record.Spec.Address == "")
 	defer h.tasks.Go(gate.Open) // the frozen tree does not wait for it
 	err = c.Retry(ctx, func() (err error) {
 		if _, err = h.mayDump(ctx, e); err == nil {

@@ -243,11 +243,16 @@ func (h *Host) commitCheckpoint(ctx context.Context, s step) error {
 		return err
 	}
 	defer dir.Close()
-	hold, m, err := h.dumpCheckpoint(ctx, e, dir, s.Final)
+	c, options, err := h.beginCheckpoint(ctx, e, dir)
 	if err != nil {
 		return err
 	}
-	if _, _, err := snapshot.Seal(ctx, dir, m); err != nil {
+	defer c.Close()
+	hold, m, err := h.dumpCheckpoint(ctx, e, c, options, s.Final)
+	if err != nil {
+		return err
+	}
+	if _, _, err := c.Seal(ctx, m); err != nil {
 		return err
 	}
 	_, err = snapshot.Commit(ctx, hold)

@@ -67,6 +67,11 @@ func (h *Host) restoreAs(
 	r := records.Record{
 		Spec: m.Spec, Epoch: epoch, State: workload.Starting, Boot: h.boot, KeepStopped: m.KeepStopped, Options: m.Options, Service: old.ServiceFor(m.Spec),
 	}
+	var installed resources.Undo
+	defer installed.Run(ctx, h.log)
+	if err := drivers.For(r.Spec).Install(ctx, h.here, &r, &installed, m.Stored()); err != nil {
+		return workload.Status{}, errs.Wrap(err, "restore workload %s from %s", name, dir)
+	}
 	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
 	if err := drivers.For(r.Spec).ExpectService(ctx, h.here, &r, service); err != nil {
 		return workload.Status{}, err
@@ -102,6 +107,7 @@ func (h *Host) restoreAs(
 	if err := h.replaceTree(ctx, e, old, r, begin); err != nil {
 		return workload.Status{}, errs.New(errs.KindOf(err), "restore workload %s from %s: %w", name, dir, errors.Join(err, h.putBack(e, old, disarmed)))
 	}
+	installed.Keep()
 	h.giveBack(e)
 	st := h.status(e)
 	st.Notes = notes

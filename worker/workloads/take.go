@@ -104,9 +104,11 @@ func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 	if err != nil {
 		return taken, err
 	}
-	err = t.Retry(ctx, func() (err error) { taken, err = t.freeze(ctx, with); return err })
+	var m snapshot.Manifest
+	err = t.Retry(ctx, func() (err error) { taken, err = t.freeze(ctx, with, &m); return err })
 	if done(); err == nil {
-		err = t.Send(out)
+		err = t.Send(ctx, &m, out)
+		taken.Contents = m.Contents
 	}
 	if err == nil {
 		err = t.hasAllFound(ctx)
@@ -114,8 +116,8 @@ func (t *taker) Take(ctx context.Context, out io.Writer, with *points.Party) (ta
 	return taken, err
 }
 
-// freeze pauses the tree while the changes since the last round are spooled and CRIU dumps the remaining state.
-func (t *taker) freeze(ctx context.Context, with *points.Party) (taken points.Taken, err error) {
+// freeze pauses the tree while the changes since the last round are spooled and CRIU dumps the remaining state. It sets m.
+func (t *taker) freeze(ctx context.Context, with *points.Party, m *snapshot.Manifest) (taken points.Taken, err error) {
 	e := t.e
 	done, err := e.take(ctx)
 	if err != nil {
@@ -142,7 +144,8 @@ func (t *taker) freeze(ctx context.Context, with *points.Party) (taken points.Ta
 		return taken, err
 	}
 	defer func() { err = resume(err) }()
-	hold, m, err := t.Dump(ctx, r, dir, options, taken.Output != nil, func(at time.Time) { taken.Time = at; with.Still() })
+	var hold engine.Hold
+	hold, *m, err = t.Dump(ctx, r, dir, options, taken.Output != nil, func(at time.Time) { taken.Time = at; with.Still() })
 	if err == nil {
 		taken.Time = with.Instant(ctx, taken.Time)
 	}
@@ -158,7 +161,7 @@ func (t *taker) freeze(ctx context.Context, with *points.Party) (taken points.Ta
 		return taken, errors.Join(err, t.h.resumeAfterCheckpoint(context.WithoutCancel(ctx), e, func(bool) {}))
 	}
 	taken.Pause = stats.Frozen
-	return taken, t.Seal(ctx, dir, m)
+	return taken, nil
 }
 
 // same returns the current record. It fails unless the taker's original tree is still running.

@@ -16,18 +16,22 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// asInPoints adjusts an inventory to what a restore point contains. A point has only the programs and the root that an
-// earlier move copied. The host that restores it must have the rest.
-func asInPoints(inv workerapi.Inventory) workerapi.Inventory {
+// asInPoints adjusts an inventory to what a restore point contains. whole says that the storing host takes points with
+// the tree's programs. Otherwise a point has only those that an earlier move copied. It has a root only if that is the
+// tree's own. The host that restores it must have the rest.
+func asInPoints(inv workerapi.Inventory, whole bool) workerapi.Inventory {
 	if !inv.OwnRoot {
 		inv.Root = nil
 	}
-	inv.Files = slices.Clone(inv.Files)
+	inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return whole && f.InPoints })
 	for i, f := range inv.Files {
 		inv.Files[i].Program = f.Bound
 	}
 	return inv
 }
+
+// wholeFormat is the first format of workers whose restore points have the tree's programs.
+const wholeFormat = 5
 
 const (
 	// opinionHolds is how long the doctor's result for a host stays valid. An objection may be temporary or get fixed,
@@ -204,13 +208,14 @@ func (pr *Protector) examinePointHost(
 		if err != nil {
 			return none, err
 		}
-		seen, err := pr.moves.Judge(ctx, w, host, asInPoints(inv))
+		whole := pr.fleet.Report(host).Facts.Format >= wholeFormat
+		seen, err := pr.moves.Judge(ctx, w, host, asInPoints(inv, whole))
 		if err != nil {
 			return none, err
 		}
 		seen.Findings = slices.DeleteFunc(seen.Findings, func(f workerapi.Finding) bool {
 			// A point closes connections and leaves out inotify events, and a source that is recovered holds no lock.
-			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks"
+			return f.Check == "tcp" || f.Check == "inotify" || f.Check == "shared locks" || whole && f.InPoints
 		})
 		if !seen.Unfinished() {
 			why, fix := seen.Objections()

@@ -119,7 +119,6 @@ func TestProgramsComeAlong(t *testing.T) {
 	s.runObedient(t, "app", "--", "/opt/my app/sh")
 	s.runObedient(t, "twin", "--user", "1000", "--", "/opt/my app/sh")
 	s.doctorSays(t, "app", "beta", "come along", "/opt/my app/sh", "libc.so.6")
-	s.refuses(t, errs.Refused, []string{"/opt/my app/sh"}, "protect", "app", "--to", "beta") // points would not hold it
 
 	t.Log("a move that is undone leaves nothing")
 	s.moveAndDie(t, "app", s.beta)

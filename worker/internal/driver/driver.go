@@ -70,6 +70,19 @@ type Source interface {
 	External(ctx context.Context, h *resources.Host, r records.Record) ([]string, error)
 	// Dumper returns an engine that also saves what the driver needs on the target.
 	Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine
+	// Setup returns what a checkpoint or restore point keeps for the tree's manager. The tree runs, and is not touched.
+	Setup(ctx context.Context, h *resources.Host, r records.Record) (Setup, error)
+}
+
+// Setup is what a manager needs to run a tree on a host that has never had it. It is stored in manifests.
+type Setup struct {
+	UnitFiles []container.UnitFile `json:"unit_files,omitempty"` // of a service
+}
+
+// Stored is what a Driver reads of a checkpoint or restore point.
+type Stored struct {
+	Setup
+	Unit string // the service that the tree was
 }
 
 // Target is what a Driver does for a restore.
@@ -78,6 +91,9 @@ type Target interface {
 	Judge(ctx context.Context, inv workerapi.Inventory) ([]container.Remark, error)
 	// Expect plans the place and the service of a tree that comes with a migration. It changes nothing but r.
 	Expect(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
+	// Install gives this host what it lacks of a checkpoint's setup, before ExpectService. It replaces nothing. r gets notes
+	// for the user, and u what undoes it.
+	Install(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, from Stored) error
 	// ExpectService is the part of Expect that also applies to a checkpoint or restore point. Of inv it reads Unit, Boots
 	// and Protected.
 	ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error

@@ -77,6 +77,16 @@ func (Plain) External(context.Context, *resources.Host, records.Record) ([]strin
 // Dumper implements Source.
 func (Plain) Dumper(_ *resources.Host, _ records.Record, e engine.Engine) engine.Engine { return e }
 
+// Setup implements Source.
+func (Plain) Setup(context.Context, *resources.Host, records.Record) (Setup, error) {
+	return Setup{}, nil
+}
+
+// Install implements Target.
+func (Plain) Install(context.Context, *resources.Host, *records.Record, *resources.Undo, Stored) error {
+	return nil
+}
+
 // Judge implements Target.
 func (Plain) Judge(context.Context, workerapi.Inventory) ([]container.Remark, error) {
 	return nil, nil

@@ -24,6 +24,9 @@ const (
 	Root       = 1_000_000
 	Layer      = Root + 1 // a container's writable layer
 	Log        = Root + 2 // the directory of its log
+	// Programs and Image are parts of a checkpoint or restore point that are no directories of the tree.
+	Programs = Root + 3
+	Image    = Root + 4
 )
 
 // Dir is a directory whose files belong to a workload.

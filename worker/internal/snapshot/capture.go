@@ -42,6 +42,7 @@ type capture struct {
 	copies  *Dir
 	held    *spool
 	tracked *trackedMemory
+	whole   whole
 
 	torn     bool // a pass of the frozen tree was cut short
 	noEvents bool // large files are read whole when they change
@@ -139,6 +140,7 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 	for _, d := range c.list().Distinct() {
 		m.Format, m.Copies = 2, append(m.Copies, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host})
 	}
+	options = c.beforeDump(r, options)
 	options.External = treestate.Merge(options.External, c.sender.External())
 	m.Options, m.InMemory = options, c.sender.Tmpfs()
 	return m

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"drover/engine"
@@ -9,6 +10,7 @@ import (
 	"drover/internal/migration"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/programs"
+	"drover/worker/internal/snapshot/points"
 )
 
 // Checkpoint captures a tree once, into a directory. CRIU writes all of its memory there during the freeze.
@@ -23,6 +25,9 @@ func BeginCheckpoint(ctx context.Context, s Subject, dir *Dir) (*Checkpoint, err
 		err = dir.makeCopies(ctx, c.list())
 	}
 	if err == nil {
+		err = c.askManager(ctx)
+	}
+	if err == nil {
 		err = c.rounds(ctx, nil, 1)
 	}
 	if err != nil {
@@ -33,7 +38,22 @@ func BeginCheckpoint(ctx context.Context, s Subject, dir *Dir) (*Checkpoint, err
 }
 
 // Close frees what it needed to copy files. The directory stays open.
-func (c *Checkpoint) Close() { c.sender.Close() }
+func (c *Checkpoint) Close() {
+	c.sender.Close()
+	c.whole.programs.Close()
+}
+
+// Seal completes a checkpoint after its Dump, whether or not the tree is still held. It returns the manifest's digest
+// and the total size.
+func (c *Checkpoint) Seal(ctx context.Context, m Manifest) (digest string, size int64, err error) {
+	if err := c.copies.root.MkdirAll(points.CopyPath(files.Programs), 0o700); err != nil {
+		return "", 0, err
+	}
+	if err := c.copies.updateCopies(ctx, func(out io.Writer) error { return c.complete(ctx, c.copies, &m, out) }); err != nil {
+		return "", 0, err
+	}
+	return Seal(ctx, c.copies, m)
+}
 
 // Dump completes the checkpoint except for its seal, and returns while the tree is held. After an error the tree may be
 // held too.

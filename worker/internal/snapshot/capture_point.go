@@ -47,17 +47,24 @@ func (p *Points) Close() {
 		p.Host.Log.Warn("tracker not detached", "workload", p.Record.Spec.Name, "error", err)
 	}
 	p.sender.Close()
+	p.whole.programs.Close()
 	if p.held != nil {
 		p.held.file.Close()
 	}
 	_ = os.RemoveAll(p.Images)
 }
 
+// SetWhole implements points.WholeTaker.
+func (p *Points) SetWhole(whole bool) { p.whole.omitted = !whole }
+
 // First reports whether no point has been sent yet.
 func (p *Points) First() bool { return p.sent == nil }
 
 // Begin makes the rounds of a point, until ready no longer asks for more.
 func (p *Points) Begin(ctx context.Context, out io.Writer, ready func(context.Context) (again bool)) error {
+	if err := p.askManager(ctx); err != nil {
+		return err
+	}
 	p.held.reset()
 	for least := leastRounds; ; least = 1 {
 		if err := p.rounds(ctx, out, least); err != nil || !ready(ctx) {
@@ -93,15 +100,20 @@ func (p *Points) Dump(
 	return hold, m, err
 }
 
-// Seal writes the manifest, after the tree has been released.
-func (p *Points) Seal(ctx context.Context, dir *Dir, m Manifest) error {
+// Send seals a point whose tree has been released, writes the rest of it to out, and removes its images here.
+func (p *Points) Send(ctx context.Context, m *Manifest, out io.Writer) error {
+	dir, err := openDir(p.Images)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := p.complete(ctx, dir, m, out); err != nil {
+		return err
+	}
 	m.Memory = p.tracked.sent.Parts()
-	_, _, err := Seal(ctx, dir, m)
-	return err
-}
-
-// Send writes the rest of a sealed point to out, and removes its images here.
-func (p *Points) Send(out io.Writer) (err error) {
+	if _, _, err := Seal(ctx, dir, *m); err != nil {
+		return err
+	}
 	if err := p.held.copyTo(out); err != nil {
 		return err
 	}

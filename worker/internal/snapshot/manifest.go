@@ -23,8 +23,11 @@ import (
 	"drover/internal/migration"
 	"drover/internal/owned"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/programs"
 	"drover/worker/internal/snapshot/points"
 )
 
@@ -38,9 +41,13 @@ const (
 // with its ports open.
 const networkFormat = 3
 
+// wholeFormat is that of a checkpoint that an older release could not restore without knowing of its programs or its
+// container. Others keep their format, and such a release takes the programs from its host.
+const wholeFormat = 4
+
 // Manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.
 type Manifest struct {
-	Format      int                  `json:"format"` // 1, 2 with copies of files, or networkFormat
+	Format      int                  `json:"format"` // 1, 2 with copies of files, networkFormat or wholeFormat
 	Spec        workload.Spec        `json:"spec"`
 	Epoch       migration.Epoch      `json:"epoch"`
 	Final       migration.FinalState `json:"final_state"`
@@ -53,6 +60,11 @@ type Manifest struct {
 	// Unit is the systemd service that the tree was, and Boots says that a boot started that.
 	Unit  string `json:"unit,omitempty"`
 	Boots bool   `json:"boots,omitempty"`
+	// Setup is what its manager needs to run it on a host that does not have it.
+	Setup driver.Setup `json:"setup,omitzero"`
+	// Programs are what it has mapped or open of its host's programs and libraries.
+	Programs []programs.Kept    `json:"programs,omitempty"`
+	Contents workerapi.Contents `json:"contents,omitzero"`
 
 	// Point marks a restore point. Its memory is stored separately (package points), and its copies have no digests
 	// because they are verified on receipt.
@@ -87,7 +99,8 @@ const (
 
 // isImage reports whether a file of the directory belongs to the image; CRIU's logs and statistics do not, they change.
 func isImage(name string) bool {
-	return name != points.Files && !points.Apart(name) && name != manifestFile && name != digestFile && !strings.HasSuffix(name, ".log") && !strings.HasPrefix(name, "stats-")
+	return name != points.Files && !points.Apart(name) && name != manifestFile && name != digestFile && !strings.HasSuffix(name, ".log") && !strings.HasPrefix(name, "stats-") &&
+		!strings.HasPrefix(name, workPrefix)
 }
 
 // CloseToOthers makes the directory's entries private to root, because CRIU leaves images readable. It does not
@@ -137,7 +150,10 @@ func Seal(ctx context.Context, dir *Dir, m Manifest) (digest string, size int64,
 		}
 		size += c.Bytes
 	}
-	if len(m.Copies) > 0 && !m.Point {
+	for _, k := range m.Programs {
+		size += k.Size
+	}
+	if m.hasFiles() && !m.Point {
 		if err := unix.Syncfs(int(dir.File.Fd())); err != nil {
 			return "", 0, err
 		}
@@ -219,7 +235,7 @@ func (d *Dir) manifest() (Manifest, error) {
 	}
 	err = json.Unmarshal(b, &m)
 	switch {
-	case err == nil && m.Format > networkFormat:
+	case err == nil && m.Format > wholeFormat:
 		return m, errs.New(errs.Refused, "checkpoint %s has format %d, which this release does not know", d.Path(), m.Format).
 			WithNext("restore it on a host with the release that wrote it")
 	case err != nil || m.Format < 1 || len(m.Files) > maxImages || !m.copiesFit():
@@ -274,7 +290,7 @@ func (m Manifest) compare(ctx context.Context, d *Dir) error {
 		if err != nil {
 			return notOurs(dir, err)
 		}
-		if isImage(e.Name()) && !listed[e.Name()] || e.Name() == points.Files && len(m.Copies) == 0 {
+		if isImage(e.Name()) && !listed[e.Name()] || e.Name() == points.Files && !m.hasFiles() {
 			return torn(dir, e.Name()+" does not belong to it")
 		}
 	}
@@ -293,8 +309,19 @@ func (m Manifest) compare(ctx context.Context, d *Dir) error {
 				WithNext("restore from another one; if this one was copied, copy it anew with all attributes: rsync -aHAX --numeric-ids, as root")
 		}
 	}
+	for _, k := range m.Programs {
+		if m.Point {
+			break
+		}
+		if err := k.Check(d.openProgram); err != nil {
+			return torn(dir, "its copy of "+k.Path+" cannot be used: "+err.Error())
+		}
+	}
 	return nil
 }
+
+// hasFiles reports whether its directory has points.Files.
+func (m Manifest) hasFiles() bool { return len(m.Copies) > 0 || m.Format >= wholeFormat }
 
 // digestOfCopy returns the digest and size of a volume's copy.
 func (d *Dir) digestOfCopy(ctx context.Context, volume int) (sum string, bytes int64, err error) {
@@ -362,3 +389,6 @@ func (m Manifest) IsOf(name, what string) error {
 func (m Manifest) HasRoot() bool {
 	return slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == files.Root })
 }
+
+// Stored returns what the tree's driver reads of it.
+func (m Manifest) Stored() driver.Stored { return driver.Stored{Setup: m.Setup, Unit: m.Unit} }

@@ -14,7 +14,6 @@ import (
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mounts"
-	"drover/worker/internal/files/programs"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
@@ -65,6 +64,11 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		defer p.close()
 		req.Images, req.Lazy = p.dir, p.lazily
 	}
+	done, err := x.usePrograms(ctx, r, &req)
+	defer done()
+	if err != nil {
+		return err
+	}
 	hold, err := x.rebuild(ctx, r, k, req)
 	if err != nil {
 		return err
@@ -95,9 +99,6 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 // rebuild restores the images of req through the keeper k, and returns while the tree is held.
 func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.Client, req engine.RestoreRequest) (engine.Hold, error) {
 	req.Options = x.Driver.Arrive(x.Host, *r).Options()
-	if err := x.restorePrograms(r, &req); err != nil {
-		return nil, err
-	}
 	if x.Host.Drill {
 		layers, err := x.Host.Cover(ctx, k, r.Spec)
 		if err := errors.Join(err, x.mountFound(r.Spec, req.Images)); err != nil {
@@ -119,35 +120,8 @@ func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.C
 	}
 	with := treestate.NewRestorer(x.Host, *r, x.Driver.Arrive(x.Host, checked).Engine(k))
 	hold, err := with.Restore(ctx, req)
-	r.Notes = append(asideNotes(r.Restoring), with.Missed...)
+	r.Notes = slices.Concat(r.Notes, asideNotes(r.Restoring), with.Missed)
 	return hold, err
-}
-
-// restorePrograms makes a restore use the program copies in its checkpoint or restore point.
-func (x Restoration) restorePrograms(r *records.Record, req *engine.RestoreRequest) error {
-	if len(x.Manifest.Copies) == 0 { // the output is not the checkpoint's
-		return nil
-	}
-	output := x.Host.Store.Output(r.Spec.Name)
-	plan, err := programs.ReadPlan(output)
-	if plan == nil {
-		return err
-	}
-	if err := x.Host.MakeStubs(r, plan.Paths()); err != nil {
-		return err
-	}
-	if x.Manifest.Point {
-		return plan.Rebind(files.Through(req.Images), output, r.Place.Covered)
-	}
-	for _, file := range plan.Paths() {
-		if !slices.Contains(r.Place.Covered, file) {
-			return errs.New(errs.Refused, "the checkpoint's copy of %s cannot be mounted there on this host", file).
-				WithNext("put any regular file at that path, with no link on the way to it")
-		}
-	}
-	external, err := programs.Mounts(files.Through(req.Images), output)
-	req.Options.External = append(req.Options.External, external...)
-	return err
 }
 
 // mountFound makes a drill mount the copies of discovered directories like named volumes. The tree had no mounts there,

@@ -101,6 +101,22 @@ func (d Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record
 	return d.ExpectService(ctx, h, r, inv)
 }
 
+// Setup implements Source.
+func (Driver) Setup(ctx context.Context, _ *resources.Host, r records.Record) (s driver.Setup, err error) {
+	s.UnitFiles, err = r.Service.OwnFiles(ctx)
+	return s, err
+}
+
+// Install implements Target.
+func (Driver) Install(ctx context.Context, _ *resources.Host, r *records.Record, u *resources.Undo, from driver.Stored) error {
+	written, err := supervisor.Systemd(from.Unit).InstallOwnFiles(ctx, from.UnitFiles)
+	u.Add(func(ctx context.Context) error { return supervisor.RemoveOwnFiles(ctx, written) })
+	if len(written) > 0 {
+		r.Notes = append(r.Notes, "this host lacked files of "+from.Unit+", and has them now: "+strings.Join(written, ", "))
+	}
+	return err
+}
+
 // ExpectService implements Target. A tree that was a service is restored into the service's cgroup, so that the service's
 // limits cover all its memory. Meanwhile the manager does not know the tree and cannot start the service. Afterwards it
 // takes the tree over.

@@ -254,6 +254,7 @@ type unit struct {
 	command   string   // commandLineOf
 	env       []string // variablesOf
 	envFiles  []string // envFilesOf
+	variables []string // variableFilesOf
 	source    string   // the file that it was generated from
 	requires  []string
 	bound     []string // units with which it ends
@@ -284,7 +285,7 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	u.source, _ = general["SourcePath"].(string)
 	u.requires, _ = general["Requires"].([]string)
 	u.bound, _ = general["BindsTo"].([]string)
-	u.envFiles = envFilesOf(service)
+	u.envFiles, u.variables = envFilesOf(service), variableFilesOf(service)
 	u.off = general["UnitFileState"] == "disabled"
 	asked, _ := general["AssertTimestampMonotonic"].(uint64)
 	passed, _ := general["AssertResult"].(bool)

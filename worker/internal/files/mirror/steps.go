@@ -25,6 +25,24 @@ func (s *Steps) Data(at int64, data []byte) error {
 	return s.out.record(record{Do: doData, At: at, Size: int64(len(data))}, data)
 }
 
+// Copy creates a file with the next size bytes of from.
+func (s *Steps) Copy(name string, size int64, from io.Reader) error {
+	if err := s.File(name, size, true); err != nil {
+		return err
+	}
+	buf := make([]byte, min(size, MostData))
+	for at := int64(0); at < size; at += int64(len(buf)) {
+		buf = buf[:min(int64(len(buf)), size-at)]
+		if _, err := io.ReadFull(from, buf); err != nil {
+			return err
+		}
+		if err := s.Data(at, buf); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // MostData bounds what one call of Data writes.
 const MostData = mostData
 

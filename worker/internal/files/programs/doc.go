@@ -5,5 +5,8 @@
 // Before the restore, Plan.Rebind changes the images so that CRIU mounts each copy over its path. A deleted file gets
 // no mount; the tree has it open in the store.
 //
+// A checkpoint or restore point has all of the tree's programs besides, because the host that will restore it is not
+// known: Carrier sends them. Bring and Lend take those back that the host lacks.
+//
 // Start at prepare.go. use.go finds what a tree uses, and stubs.go creates mount points for missing files.
 package programs

@@ -11,6 +11,9 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -101,40 +104,80 @@ func (s store) add(ctx context.Context, o *filelock.Opener, held *os.File, st *u
 	}
 	defer from.Close()
 	defer context.AfterFunc(ctx, func() { from.Close() })()
-	to, err := os.OpenFile(s.path(partFile), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
-	if err != nil {
-		return "", err
-	}
-	defer os.Remove(s.path(partFile))
-	sum := sha256.New()
-	fmt.Fprintf(sum, "%q %o %d %d\n", held.Name(), st.Mode, st.Uid, st.Gid)
-	if _, err = io.CopyN(io.MultiWriter(to, sum), io.NewSectionReader(from, 0, st.Size), st.Size); err == nil {
-		err = copyAttributes(osfile.Path(held), osfile.Path(to), st)
-	}
-	if err := errors.Join(ctx.Err(), err, to.Close()); err != nil {
-		return "", err
-	}
-	name = fmt.Sprintf("%x-%.100s", sum.Sum(nil)[:16], oddRunes.ReplaceAllString(path.Base(held.Name()), "_"))
-	if _, err := os.Lstat(s.path(name)); err == nil { // the tree may be using it
-		return name, nil
-	}
-	return name, os.Rename(s.path(partFile), s.path(name))
+	a := attributesOf(osfile.Path(held), st)
+	err = s.write(a, func(to io.Writer) (string, error) {
+		name, err = copyNameOf(held.Name(), a, io.TeeReader(io.NewSectionReader(from, 0, st.Size), to))
+		return name, errors.Join(ctx.Err(), err)
+	})
+	return name, err
 }
 
-// copyAttributes gives a copy what says who may run the file, and with which rights. A new owner clears the rest.
-func copyAttributes(from, to string, st *unix.Stat_t) error {
-	if err := errors.Join(unix.Chown(to, int(st.Uid), int(st.Gid)), unix.Chmod(to, st.Mode&0o7777)); err != nil {
+// write makes a copy with the content that fill writes, under the name that it returns.
+func (s store) write(a Attributes, fill func(io.Writer) (name string, err error)) error {
+	to, err := os.OpenFile(s.path(partFile), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
+	if err != nil {
 		return err
+	}
+	defer os.Remove(s.path(partFile))
+	name, err := fill(to)
+	if err == nil {
+		err = a.set(osfile.Path(to))
+	}
+	if err := errors.Join(err, to.Close()); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(s.path(name)); err == nil { // the tree may be using it
+		return nil
+	}
+	return os.Rename(s.path(partFile), s.path(name))
+}
+
+// copyNameOf returns the name of a file's copy: a digest of its path, owner, mode and content, and its base name.
+func copyNameOf(file string, a Attributes, content io.Reader) (string, error) {
+	sum := sha256.New()
+	fmt.Fprintf(sum, "%q %o %d %d\n", file, a.Mode, a.UID, a.GID)
+	_, err := io.CopyBuffer(sum, content, make([]byte, 256<<10))
+	base := path.Base(file)
+	if isCopy(file) { // so that names do not grow with each restore
+		_, base, _ = strings.Cut(base, "-")
+	}
+	return fmt.Sprintf("%x-%.100s", sum.Sum(nil)[:16], oddRunes.ReplaceAllString(base, "_")), err
+}
+
+// Attributes say who may run a file, and with which rights.
+type Attributes struct {
+	Mode     uint32            `json:"mode"`
+	UID      uint32            `json:"uid,omitempty"`
+	GID      uint32            `json:"gid,omitempty"`
+	Modified time.Time         `json:"modified"`
+	Extended map[string][]byte `json:"extended,omitempty"`
+}
+
+func attributesOf(file string, st *unix.Stat_t) Attributes {
+	a := Attributes{Mode: st.Mode, UID: st.Uid, GID: st.Gid, Modified: time.Unix(st.Mtim.Unix()).UTC(), Extended: map[string][]byte{}}
+	if year := a.Modified.Year(); year < 0 || year > 9999 { // JSON has no other
+		a.Modified = time.Unix(0, 0).UTC()
 	}
 	value := make([]byte, 64<<10)
 	for _, name := range []string{"system.posix_acl_access", "security.capability"} {
-		if n, err := unix.Getxattr(from, name, value); err == nil {
-			if err := unix.Setxattr(to, name, value[:n], 0); err != nil {
-				return fmt.Errorf("set attribute %s: %w", name, err)
-			}
+		if n, err := unix.Getxattr(file, name, value); err == nil {
+			a.Extended[name] = slices.Clone(value[:n])
 		}
 	}
-	return unix.UtimesNano(to, []unix.Timespec{st.Atim, st.Mtim})
+	return a
+}
+
+// set gives a file the attributes. A new owner clears the rest, so that comes first.
+func (a Attributes) set(file string) error {
+	if err := errors.Join(unix.Chown(file, int(a.UID), int(a.GID)), unix.Chmod(file, a.Mode&0o7777)); err != nil {
+		return err
+	}
+	for name, value := range a.Extended {
+		if err := unix.Setxattr(file, name, value, 0); err != nil {
+			return fmt.Errorf("set attribute %s: %w", name, err)
+		}
+	}
+	return os.Chtimes(file, a.Modified, a.Modified)
 }
 
 // sweep removes all copies but those named.

@@ -26,10 +26,10 @@ var (
 // Is reports whether a file that a tree only reads is a program or part of one, and not data that others may write.
 func Is(file string, mode uint32, size int64) bool {
 	return mode&unix.S_IFMT == unix.S_IFREG && size > 0 && size <= MostBytes &&
-		(mode&0o111 != 0 || codeNames.MatchString(file) || codeDirs.MatchString(file))
+		(mode&0o111 != 0 || codeNames.MatchString(file) || codeDirs.MatchString(file) || isCopy(file))
 }
 
-// Tree is a tree that drover has started.
+// Tree is a running tree.
 type Tree struct {
 	Spec workload.Spec
 	Pid  int   // its first process

@@ -28,6 +28,12 @@ type Taker interface {
 	Close()
 }
 
+// WholeTaker is a Taker whose points can hold the tree's programs.
+type WholeTaker interface {
+	// SetWhole says whether all hosts that get the next point can restore such a one.
+	SetWhole(whole bool)
+}
+
 // ErrOver means that the workload no longer runs on this host, so no more points are taken.
 var ErrOver = errors.New("it does not run here any more")
 
@@ -36,6 +42,8 @@ type Taken struct {
 	Time   time.Time     // its instant
 	Pause  time.Duration // how long the tree was paused
 	Output *HeldOutput   // nil unless the point has the connections
+
+	Contents workerapi.Contents
 }
 
 // GuardConfig holds a Guard's dependencies.
@@ -313,6 +321,9 @@ func (g *Guard) point(
 			return taken, 0, err
 		}
 	}
+	if t, can := w.taker.(WholeTaker); can {
+		t.SetWhole(!slices.ContainsFunc(all, func(s *sending) bool { return !s.whole }))
+	}
 	out, err := compressed(all, w.slow)
 	if err != nil {
 		return taken, 0, err
@@ -332,7 +343,7 @@ func (g *Guard) point(
 	for _, s := range all {
 		sent += s.frames.n
 		if s.err == nil {
-			s.hold, s.number = taken.hold(order), number
+			s.hold, s.number, s.contents = taken.hold(order), number, taken.Contents
 			ends.Go(func() { s.err = s.finish(taken.Time) })
 		}
 	}

@@ -53,21 +53,7 @@ func sendFile(steps *mirror.Steps, path string) error {
 	if err != nil {
 		return err
 	}
-	if err := steps.File(filepath.Base(path), info.Size(), true); err != nil {
-		return err
-	}
-	buf := make([]byte, min(info.Size(), mirror.MostData))
-	for at := int64(0); at < info.Size(); {
-		n, err := f.ReadAt(buf[:min(int64(len(buf)), info.Size()-at)], at)
-		if err != nil && !errors.Is(err, io.EOF) || n == 0 {
-			return errors.Join(err, io.ErrUnexpectedEOF)
-		}
-		if err := steps.Data(at, buf[:n]); err != nil {
-			return err
-		}
-		at += int64(n)
-	}
-	return nil
+	return steps.Copy(filepath.Base(path), info.Size(), f)
 }
 
 // Assemble combines a point's images in dir with its memory into restorable images in out, which must have none yet.

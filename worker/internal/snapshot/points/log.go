@@ -141,7 +141,7 @@ func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p 
 	}
 	s.mu.Lock()
 	c.Point = o.point(end.Time, k.bytes)
-	c.Hold, c.Number = end.Hold, end.Number
+	c.Hold, c.Number, c.Contents = end.Hold, end.Number, end.Contents
 	s.mu.Unlock()
 	c.Dir = filepath.Join(k.dir, logPrefix+"-"+strconv.FormatInt(end.Time.UnixNano(), 10))
 	if err := os.Rename(path, c.Dir); err != nil {

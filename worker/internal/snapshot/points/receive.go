@@ -102,7 +102,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 
 // ready returns the answer that accepts an offer.
 func (s *Store) ready(k *kept) answer {
-	a := answer{S2: true}
+	a := answer{S2: true, Whole: true}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if newest := k.newest(); newest != nil {
@@ -185,7 +185,7 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 		return p, err
 	}
 	p = o.point(end.Time, sized(to.dir))
-	p.Dir, p.Hold, p.Number = to.dir, end.Hold, end.Number
+	p.Dir, p.Hold, p.Number, p.Contents = to.dir, end.Hold, end.Number, end.Contents
 	if first {
 		if err := s.checkRoom(p.Bytes); err != nil {
 			return p, err

@@ -57,6 +57,8 @@ type last struct {
 	SHA256 string    `json:"sha256"`           // of the frames' content
 	Hold   uint64    `json:"hold,omitempty"`   // workerapi.Point.Hold
 	Number uint64    `json:"number,omitempty"` // workerapi.Point.Number
+
+	Contents workerapi.Contents `json:"contents,omitzero"`
 }
 
 // verdict reports whether all workloads of an offer have a point of its instant.
@@ -77,6 +79,8 @@ type answer struct {
 	Packed bool `json:"packed,omitempty"`
 	// S2 says that the changes may be compressed by S2. Every release reads zstd.
 	S2 bool `json:"s2,omitempty"`
+	// Whole says that the host can restore a point that has the tree's programs.
+	Whole bool `json:"whole,omitempty"`
 	// Number is that of the host's newest point, which the next one must exceed.
 	Number uint64 `json:"number,omitempty"`
 }
@@ -203,6 +207,9 @@ type sending struct {
 	waited time.Duration // for the link
 	hold   uint64        // for last
 	number uint64        // likewise; until then, the one that the host has answered
+
+	whole    bool               // see answer
+	contents workerapi.Contents // for last
 }
 
 // errAll says that a host does not have the point that changes are to.
@@ -230,7 +237,7 @@ func (s *sending) heard() error {
 	if err := hear(s.conn, &a); err != nil {
 		return s.failed(err)
 	}
-	s.s2, s.number = a.S2, a.Number
+	s.s2, s.whole, s.number = a.S2, a.Whole, a.Number
 	if a.All {
 		return errAll
 	}
@@ -262,7 +269,7 @@ func (s *sending) finish(at time.Time) error {
 	if _, err := s.conn.Write(make([]byte, 4)); err != nil { // a frame of length 0
 		return s.broken(err)
 	}
-	if err := say(s.conn, last{Time: at, SHA256: s.frames.digest(), Hold: s.hold, Number: s.number}); err != nil {
+	if err := say(s.conn, last{Time: at, SHA256: s.frames.digest(), Hold: s.hold, Number: s.number, Contents: s.contents}); err != nil {
 		return s.broken(err)
 	}
 	return s.heard()

@@ -1,0 +1,80 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"drover/engine"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/programs"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/treestate"
+)
+
+// whole is the part of a capture that makes it independent of the host that restores it. It works before and after the
+// pause, and sends nothing twice.
+type whole struct {
+	// omitted says that the capture is for a host of an earlier release, which could not restore a whole one.
+	omitted  bool
+	programs programs.Carrier
+	setup    driver.Setup
+	setupAt  time.Time
+}
+
+// setupHolds is how long restore points reuse what the tree's manager has said.
+const setupHolds = 30 * time.Second
+
+// askManager brings the tree's setup up to date. The tree runs meanwhile.
+func (c *capture) askManager(ctx context.Context) (err error) {
+	if c.whole.omitted || time.Since(c.whole.setupAt) < setupHolds {
+		return nil
+	}
+	if c.whole.setup, err = c.Driver.Setup(ctx, c.Host, c.Record); err != nil {
+		return errs.Wrap(err, "save how its manager runs it")
+	}
+	c.whole.setupAt = time.Now()
+	return nil
+}
+
+// beforeDump returns the options for a dump of the tree, whose current record is r.
+func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Options {
+	if !c.whole.omitted && !r.Spec.Traits().Imported {
+		c.whole.programs.OwnRoot = r.Place.Root != ""
+		options.External = treestate.Merge(options.External, c.whole.programs.Begin(resources.ProgramTree(r)))
+	}
+	return options
+}
+
+// complete sends the programs that the images in dir need, and adds them and the setup to m.
+func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Writer) error {
+	if c.whole.omitted {
+		m.Contents.Lacks = "programs: a host that stores it runs an earlier release"
+		return nil
+	}
+	m.Setup, m.Contents = c.whole.setup, workerapi.Contents{Whole: true}
+	steps, err := mirror.NewSteps(out, files.Programs)
+	if err != nil {
+		return err
+	}
+	m.Programs, err = c.whole.programs.Send(ctx, files.Through(dir.File), steps)
+	switch {
+	case errors.Is(err, programs.ErrNamespaces):
+		m.Contents = workerapi.Contents{Lacks: "programs: " + err.Error()}
+	case err != nil:
+		return errs.Wrap(err, "save its programs")
+	case m.Spec.Rootfs != "" && m.Spec.Rootfs != "/" && !m.HasRoot():
+		m.Contents = workerapi.Contents{Lacks: "the other files of its root, " + m.Spec.Rootfs}
+	}
+	if len(m.Copies) == 0 || slices.ContainsFunc(m.Programs, func(k programs.Kept) bool { return k.Nameless != "" }) {
+		m.Format = wholeFormat
+	}
+	return steps.End()
+}
