@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,7 +20,9 @@ import (
 var pageRecover = page{
 	use:   "recover [WORKLOAD|PLAN.yaml]",
 	short: "restart the workloads of a dead host from restore points",
-	long: `Restarts a lost workload from a restore point (see drover protect), on a host that stores the point. Work done after the point is lost, and connections are closed unless the workload has --hold-output.
+	long: `Restarts a lost workload from a restore point (see drover protect). Work done after the point is lost, and connections are closed unless the workload has --hold-output. The workload goes to a host that stores the point, or to --to, which fetches the point from there.
+
+If the processes cannot be restored, for example on another kind of processor, --files-only starts the workload afresh on the point's files and with the new host's programs. To the workload that is like a power cut at the instant of the point.
 
 The old tree must be known to have ended. A rebooted host reports that itself, but a silent host may still be running. Power it off or isolate it permanently, then confirm that with --off and --reason. Both are recorded with your name. If the host is in fact running, two copies run until it reconnects and stops its tree. --off is refused for a host that answers.
 
@@ -43,6 +46,7 @@ A recovery in progress continues past its group's time limit. The leader runs a 
 	example: `drover recover web
 drover recover web --off alpha --reason "board burnt, power cut at 14:02"
 drover recover web --point 14:00 --to beta --final-state stopped
+drover recover web --files-only
 drover recover --host alpha --off alpha --reason "ticket 812"
 drover recover site.yaml --off alpha --off beta --dry-run
 drover recover site.yaml --off alpha --off beta --reason "fire in room 2"`,
@@ -50,7 +54,7 @@ drover recover site.yaml --off alpha --off beta --reason "fire in room 2"`,
 		errs.Failed:   "at least one recovery failed, or with --dry-run would fail",
 		errs.NotFound: "there is no such workload, host, plan or point",
 		errs.Conflict: "the workload is running, moving or being recovered",
-		errs.Refused:  "the workload may still run (see --off), the --off host answers, or --to stores no point",
+		errs.Refused:  "the workload may still run (see --off), the --off host answers, or the processes cannot be restored",
 	},
 }
 
@@ -75,6 +79,7 @@ func (a *app) cmdRecover() *cobra.Command {
 		case len(args) == 0:
 			return a.recoverSeveral(ctx, c, recovering{host, sel}, off.only(o))
 		}
+		a.announceFetch(ctx, c, args[0], o.To)
 		r, err := c.Recover(ctx, args[0], off.only(o))
 		if err != nil {
 			return err
@@ -121,13 +126,25 @@ func (a *app) cmdRecover() *cobra.Command {
 	flags.StringVar(&point, "point", "",
 		"use the newest point at or before this time: 14:00, 10m (ago) or 2026-01-02 15:04:05 (default: the newest)")
 	flags.StringVar(&o.To, "to", "",
-		"host to recover on, among those that store the point (default: the one with most free memory)")
+		"host to recover on; it fetches the point if it lacks it (default: the storing host with most free memory)")
+	flags.BoolVar(&o.FilesOnly, "files-only", false, "start it afresh on the point's files, without its processes and memory")
 	flags.Var(&final, "final-state", "running or stopped (default running)")
 	flags.StringArrayVar(&off.names, "off", nil,
 		"name of the silent host, to confirm that it is permanently off (repeatable with a plan)")
 	flags.StringVar(&off.reason, "reason", "", "how you know that the host is off; recorded, at most 500 bytes")
 	flags.BoolVar(&dry, "dry-run", false, "print each workload's host and point, and what would fail, without changing anything")
 	return cmd
+}
+
+// announceFetch says that a recovery will take longer, because the host that it goes to has no point yet.
+func (a *app) announceFetch(ctx context.Context, c *cluster, name, to string) {
+	if to == "" {
+		return
+	}
+	w, err := c.Workload(ctx, name)
+	if err == nil && w.Newest != nil && w.Status.State != workload.Running && !slices.Contains(w.Newest.Hosts, c.HostName(ctx, to)) {
+		a.Say("%s has to fetch the restore point from %s first", to, strings.Join(w.Newest.Hosts, " or "))
+	}
 }
 
 // pointTime parses the time of a restore point. A time without a fraction covers the whole second, because points are

@@ -11,11 +11,12 @@ import (
 	"drover/internal/lease"
 )
 
-// leaseFlags are --auto and --lease.
+// leaseFlags are --auto, and those that go with it.
 type leaseFlags struct {
 	cmd    *cobra.Command
 	auto   bool
 	length time.Duration
+	afresh bool
 }
 
 func (f *leaseFlags) add(cmd *cobra.Command) {
@@ -24,6 +25,8 @@ func (f *leaseFlags) add(cmd *cobra.Command) {
 		"recover it automatically; it is frozen whenever its host reaches no majority of the coordinators for --lease")
 	configs.DurationVar(cmd.Flags(), &f.length, "lease", lease.Default,
 		"with --auto: how long it runs without the coordinators, 2s to 5m")
+	cmd.Flags().BoolVar(&f.afresh, "or-files-only", false,
+		"with --auto: start it afresh on a point's files if its processes cannot be restored")
 }
 
 // apply sets the lease of a protection as the flags say.
@@ -32,7 +35,10 @@ func (f *leaseFlags) apply(p *api.Protection) error {
 		p.Lease = f.length
 	} else if f.cmd.Flags().Changed("lease") {
 		return badUse(f.cmd, "--lease needs --auto")
+	} else if f.afresh {
+		return badUse(f.cmd, "--or-files-only needs --auto")
 	}
+	p.OrFilesOnly = f.afresh
 	return lease.Check(f.length)
 }
 
@@ -40,5 +46,8 @@ func (f *leaseFlags) apply(p *api.Protection) error {
 func keepLease(p, old *api.Protection, named func(flag string) bool) {
 	if !named("auto") || p.Lease > 0 && !named("lease") {
 		p.Lease = cmp.Or(old.Lease, p.Lease)
+	}
+	if !named("or-files-only") {
+		p.OrFilesOnly = old.OrFilesOnly && p.Lease > 0
 	}
 }

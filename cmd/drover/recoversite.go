@@ -46,7 +46,7 @@ func (f offHosts) know(ctx context.Context, c *cluster) {
 
 // site returns the request to recover a site.
 func (f offHosts) site(stages []api.Group, o api.RecoverOptions) api.SiteRequest {
-	return api.SiteRequest{Groups: stages, Off: f.names, Reason: f.reason, Point: o.Point, To: o.To}
+	return api.SiteRequest{Groups: stages, Off: f.names, Reason: f.reason, Point: o.Point, To: o.To, FilesOnly: o.FilesOnly}
 }
 
 // siteWatch shows the recovery of a site.

@@ -35,6 +35,9 @@ type Protection struct {
 	// Lease is how long the workload may run without contact to the coordinators. A workload with a lease is recovered
 	// automatically.
 	Lease time.Duration `json:"lease_ns,omitempty" since:"3,needed"`
+	// OrFilesOnly lets an automatic recovery start the workload afresh on a point's files, if its processes cannot be
+	// restored.
+	OrFilesOnly bool `json:"or_files_only,omitempty" since:"5,needed"`
 	// Since is when the workload was first protected. Requests leave it unset.
 	Since   time.Time `json:"since,omitzero"`
 	Probing           // the probes for drills
@@ -53,6 +56,9 @@ func (p Protection) Check() error {
 	}
 	if err := lease.Check(p.Lease); err != nil && p.Lease != 0 {
 		return err
+	}
+	if p.OrFilesOnly && p.Lease == 0 {
+		return errs.New(errs.Invalid, "--or-files-only is for automatic recoveries").WithNext("add --auto")
 	}
 	if p.Copies < 1 || p.Copies > MaxCopies {
 		return errs.New(errs.Invalid, "each point can be kept on 1 to %d hosts, not on %d", MaxCopies, p.Copies)
@@ -92,7 +98,7 @@ func (p Protection) Check() error {
 func (p Protection) Same(q Protection) bool {
 	return p.Every == q.Every && p.Copies == q.Copies && slices.Equal(p.Keep, q.Keep) && slices.Equal(p.To, q.To) &&
 		slices.Equal(slices.Sorted(slices.Values(p.With)), slices.Sorted(slices.Values(q.With))) &&
-		p.HoldOutput == q.HoldOutput && p.Lease == q.Lease && p.Probing.Same(q.Probing)
+		p.HoldOutput == q.HoldOutput && p.Lease == q.Lease && p.OrFilesOnly == q.OrFilesOnly && p.Probing.Same(q.Probing)
 }
 
 // NewestPoint is a workload's newest restore point, according to the hosts' last reports.
@@ -121,12 +127,14 @@ type PointList struct {
 type RecoverOptions struct {
 	// use the newest point at or before this time; zero for the newest
 	Point time.Time            `json:"point,omitzero"`
-	To    string               `json:"to,omitempty"` // a host that keeps the point; "" is any
+	To    string               `json:"to,omitempty"` // fetches the point if it lacks it; "" is a host that keeps it
 	Final migration.FinalState `json:"final_state,omitempty"`
 	// Off names the workload's host to declare it switched off or permanently disconnected. It is required if the host
 	// does not answer. Reason records how the caller knows.
 	Off    string `json:"off,omitempty"`
 	Reason string `json:"reason,omitempty"`
+	// FilesOnly starts the workload afresh on the point's files, instead of restoring its processes.
+	FilesOnly bool `json:"files_only,omitempty" since:"5,needed"`
 }
 
 // Check validates the options, independently of any workload.
@@ -135,6 +143,8 @@ func (o RecoverOptions) Check() error {
 		return err
 	}
 	switch {
+	case o.FilesOnly && o.Final == migration.Stopped:
+		return errs.New(errs.Invalid, "--files-only starts the workload afresh: it cannot be left stopped").WithNext("leave --final-state out")
 	case o.Off != "" && o.Reason == "":
 		return errs.New(errs.Invalid, "how do you know that %s is off? The reason stays in the record", o.Off).
 			WithNext("--reason TEXT")
@@ -164,6 +174,8 @@ type Recovery struct {
 	Failed bool `json:"failed,omitempty"`
 	// Resumed is set if the point covered all output that clients had seen, so their connections were restored.
 	Resumed bool `json:"resumed,omitempty" since:"3"`
+	// FilesOnly is set if the workload was started afresh on the point's files.
+	FilesOnly bool `json:"files_only,omitempty" since:"5"`
 	// Before is the last recovery that had succeeded, if this one failed.
 	Before *Recovery `json:"before,omitempty"`
 }

@@ -134,6 +134,8 @@ type SiteRequest struct {
 	Reason string    `json:"reason,omitempty"` // as in RecoverOptions, like the rest
 	Point  time.Time `json:"point,omitzero"`
 	To     string    `json:"to,omitempty"`
+
+	FilesOnly bool `json:"files_only,omitempty" since:"5,needed"`
 }
 
 // Check validates the request, independently of the workloads' state.
@@ -151,7 +153,7 @@ func (r SiteRequest) Check() error {
 
 // Options returns the options for recovering a workload that belongs to owner.
 func (r SiteRequest) Options(owner string) RecoverOptions {
-	o := RecoverOptions{Point: r.Point, To: r.To, Final: migration.Running}
+	o := RecoverOptions{Point: r.Point, To: r.To, Final: migration.Running, FilesOnly: r.FilesOnly}
 	if slices.Contains(r.Off, owner) {
 		o.Off, o.Reason = owner, r.Reason
 	}

@@ -89,6 +89,8 @@ type WorkloadRecover struct {
 	Reason     string          `json:"reason,omitempty"`
 	// Expiry proves that the tree has stopped, so that nobody has to declare its host off.
 	Expiry *Expiry `json:"expiry,omitempty" since:"3,needed"`
+	// FilesOnly is api.Recovery.FilesOnly.
+	FilesOnly bool `json:"files_only,omitempty" since:"5"`
 }
 
 func (WorkloadRecover) kind() Type        { return TypeWorkloadRecover }
@@ -129,7 +131,7 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 		From: was.Owner, To: r.To, Point: r.Point, PointEpoch: r.PointEpoch, Asked: r.Asked, Epoch: w.Epoch, Time: c.time, By: c.by,
 		Off: r.Off != "", Reason: r.Reason, Expired: r.Expiry != nil,
 	}
-	w.Recovery.Resumed = r.Resumed
+	w.Recovery.Resumed, w.Recovery.FilesOnly = r.Resumed, r.FilesOnly
 	if w.Before != nil {
 		w.Before.Recovery = was.Recovery.Stands()
 	}

@@ -44,6 +44,20 @@ func (s services) Update(ctx context.Context, spec workload.Spec, epoch migratio
 	return st, err
 }
 
+// StartOnFiles keeps the restore point unchanged while it is in use.
+func (s services) StartOnFiles(ctx context.Context, name string, req workerapi.FilesRequest) (workload.Status, error) {
+	dir, release, err := s.a.kept.Use(req.Dir, req.Key)
+	if err != nil {
+		return workload.Status{}, err
+	}
+	defer release()
+	if err := s.a.endFenced(ctx, name, req.Epoch); err != nil {
+		return workload.Status{}, err
+	}
+	req.Dir = dir
+	return s.Host.StartOnFiles(ctx, name, req)
+}
+
 // Release first detaches the tracker of restore points.
 func (s services) Release(ctx context.Context, name string, epoch migration.Epoch) error {
 	if err := s.a.guard.Unprotect(ctx, name); err != nil {

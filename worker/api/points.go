@@ -53,6 +53,8 @@ type PointsMove struct {
 	Key atrest.Secret `json:"key,omitempty" since:"5"`
 	// Copy leaves the points on this host too.
 	Copy bool `json:"copy,omitempty" since:"5,needed"`
+	// Only, with Copy, is the instant of the one point to send. Zero sends all.
+	Only time.Time `json:"only,omitzero" since:"5"`
 }
 
 // Point is a restore point that a host keeps: a workload's memory, processes and files as they were at one instant.

@@ -2,9 +2,12 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"strings"
 	"time"
 
+	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/rpc"
@@ -17,6 +20,9 @@ type Services interface {
 	// StartAgain starts an ended workload from the files on this host, and returns when it runs. If its supervisor has
 	// started it meanwhile, that tree gets the epoch.
 	StartAgain(ctx context.Context, name string, epoch migration.Epoch) (workload.Status, error)
+	// StartOnFiles is Worker.Restore without the processes: it starts the workload afresh on the files of a restore point.
+	// A start by a service manager that fails is no error: the files stay, and the status has the cause.
+	StartOnFiles(ctx context.Context, name string, req FilesRequest) (workload.Status, error)
 	// Restart ends a running tree, through its service manager if it has one, and returns when the next one runs or has
 	// failed. The epoch stays. It fails with errs.Refused if nothing knows how to start the tree.
 	Restart(ctx context.Context, name string, grace time.Duration) (workload.Status, error)
@@ -31,6 +37,29 @@ type Services interface {
 	Data(ctx context.Context, dirs []string) ([]DataSeen, error)
 	// Examine is Inspect for the running tree that spec would adopt. It changes nothing.
 	Examine(ctx context.Context, spec workload.Spec) (Inventory, error)
+}
+
+// FilesRequest names the restore point whose files a workload is to start on.
+type FilesRequest struct {
+	Dir   string          `json:"dir"` // Point.Dir
+	Epoch migration.Epoch `json:"epoch"`
+	Key   atrest.Secret   `json:"key,omitempty"`
+}
+
+// unrestorableText marks the errors of Unrestorable. Coordinators recognise them by it.
+const unrestorableText = "its processes cannot be restored: "
+
+// Unrestorable marks the error of a restore that Services.StartOnFiles would not meet. It returns nil for nil.
+func Unrestorable(err error) error {
+	if err == nil || errors.Is(err, context.Canceled) || DamageIn(err) != "" {
+		return err
+	}
+	return errs.New(errs.KindOf(err), "%s%w", unrestorableText, err)
+}
+
+// IsUnrestorable reports whether an error is Unrestorable's, even one from another host.
+func IsUnrestorable(err error) bool {
+	return err != nil && strings.Contains(err.Error(), unrestorableText)
 }
 
 // RearmRequest names a unit that its host may not start.
@@ -76,6 +105,10 @@ func (c client) StartAgain(ctx context.Context, name string, epoch migration.Epo
 	return out, c.call(ctx, "POST", ofWorkload(name, "start"), epochCall{epoch}, &out)
 }
 
+func (c client) StartOnFiles(ctx context.Context, name string, req FilesRequest) (out workload.Status, err error) {
+	return out, c.call(ctx, "POST", ofWorkload(name, "start-on-files"), req, &out)
+}
+
 func (c client) Restart(ctx context.Context, name string, grace time.Duration) (out workload.Status, err error) {
 	return out, c.call(ctx, "POST", ofWorkload(name, "restart"), stopCall{Grace: grace}, &out)
 }
@@ -103,6 +136,9 @@ func (c client) Examine(ctx context.Context, spec workload.Spec) (out Inventory,
 func serviceCalls(mux *http.ServeMux, w Services) {
 	named(mux, "POST /v1/workloads/{name}/start", func(r *http.Request, name string, in epochCall) (workload.Status, error) {
 		return w.StartAgain(r.Context(), name, in.Epoch)
+	})
+	named(mux, "POST /v1/workloads/{name}/start-on-files", func(r *http.Request, name string, in FilesRequest) (workload.Status, error) {
+		return w.StartOnFiles(r.Context(), name, in)
 	})
 	named(mux, "POST /v1/workloads/{name}/restart", func(r *http.Request, name string, in stopCall) (workload.Status, error) {
 		return w.Restart(r.Context(), name, in.Grace)

@@ -18,6 +18,7 @@ import (
 	"drover/engine/track"
 	"drover/internal/workload"
 	"drover/testenv/host/hosttest"
+	"drover/worker/internal/snapshot"
 	"drover/worker/internal/tree"
 	"drover/worker/keeper"
 )
@@ -60,7 +61,7 @@ func (h *Host) measurePauses(ctx context.Context, s step) (map[string]float64, e
 		if err := t.Begin(ctx, io.Discard, func(context.Context) bool { return false }); err != nil {
 			return nil, err
 		}
-		taken, err := t.freeze(ctx, nil)
+		taken, err := t.freeze(ctx, nil, new(snapshot.Manifest))
 		if err != nil {
 			return nil, err
 		}

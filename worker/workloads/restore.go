@@ -58,8 +58,8 @@ func (h *Host) restoreAs(
 	if err := as(&m); err != nil {
 		return workload.Status{}, err
 	}
-	if err := m.RestorableBy(h.cfg.features(ctx)); err != nil {
-		return workload.Status{}, err
+	if err := m.RestorableBy(h.cfg.features(ctx)); err != nil && !m.FilesOnly {
+		return workload.Status{}, workerapi.Unrestorable(err)
 	}
 	if err := notRunning(ctx, old); err != nil {
 		return workload.Status{}, err
@@ -74,6 +74,9 @@ func (h *Host) restoreAs(
 	}
 	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
 	if err := drivers.For(r.Spec).ExpectService(ctx, h.here, &r, service); err != nil {
+		return workload.Status{}, err
+	}
+	if err := mayStartAfresh(r); err != nil && m.FilesOnly {
 		return workload.Status{}, err
 	}
 	disarmed := r.Service
@@ -93,11 +96,17 @@ func (h *Host) restoreAs(
 		r.Place.Root = h.store.Root(name)
 	}
 	var notes []string
-	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) error {
+	begin := func(ctx context.Context, r *records.Record, u *resources.Undo) (err error) {
 		if err := h.disarmIdle(ctx, r); err != nil {
 			return err
 		}
-		if err := (snapshot.Restoration{Host: h.here, Driver: drivers.For(r.Spec), From: images, Manifest: m}).Run(ctx, r, u, final); err != nil {
+		x := snapshot.Restoration{Host: h.here, Driver: drivers.For(r.Spec), From: images, Manifest: m}
+		if m.FilesOnly {
+			err = h.startAfresh(ctx, x, r, u)
+		} else {
+			err = x.Run(ctx, r, u, final)
+		}
+		if err != nil {
 			return err
 		}
 		notes, r.Restoring = r.Notes, nil

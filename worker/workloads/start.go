@@ -140,7 +140,8 @@ func (h *Host) replaceTree(ctx context.Context, e *entry, old, r records.Record,
 	if err := h.store.Put(r); err != nil {
 		return err
 	}
-	u.Keep()
-	h.follow(e)
+	if u.Keep(); r.Alive() { // else its service manager is yet to start it
+		h.follow(e)
+	}
 	return nil
 }

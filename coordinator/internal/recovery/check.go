@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -53,7 +54,7 @@ func (rc *Recovery) forecast(
 	ctx context.Context, w record.Workload, o api.RecoverOptions, taken map[string]int64, f *api.RecoverForecast,
 ) error {
 	point, _, err := rc.mayRecover(ctx, w, o)
-	f.To, f.Point = point.Host, point.Time
+	f.To, f.Point = cmp.Or(o.To, point.Host), point.Time
 	if err != nil {
 		return err
 	}
@@ -62,7 +63,7 @@ func (rc *Recovery) forecast(
 		return err
 	}
 	free()
-	host, err := rc.status.Host(point.Host)
+	host, err := rc.status.Host(f.To)
 	if err != nil {
 		return err
 	}

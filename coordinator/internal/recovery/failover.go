@@ -37,6 +37,8 @@ type attempt struct {
 	notBefore time.Time
 	backOff   time.Duration
 	why       reason.Reason // of the delay
+	// unrestorable counts the tries at which the processes could not be restored.
+	unrestorable int
 }
 
 // delay puts the next try off, and notes why.
@@ -49,6 +51,8 @@ func (a *attempt) delay(now time.Time, by time.Duration, why reason.Reason) {
 type casualty struct {
 	record.Workload
 	expiry *record.Expiry
+	// filesOnly says that it is to start afresh on the point's files.
+	filesOnly bool
 }
 
 // recoverAutomatically recovers workloads whose leases have run out or whose hosts have lost them, until ctx is done.
@@ -100,7 +104,7 @@ func (rc *Recovery) casualties(auto []record.Workload) (found []casualty, next t
 		case failover.AwaitsBoot(w, now):
 		default:
 			if expiry := ls.table.Revoke(w, now); expiry != nil || w.Life == record.Lost {
-				a.running, found = true, append(found, casualty{w, expiry})
+				a.running, found = true, append(found, casualty{w, expiry, fallsBack(w.Protection, a.unrestorable)})
 			}
 		}
 	}
@@ -137,6 +141,9 @@ func (rc *Recovery) attemptFailover(ctx context.Context, w casualty) {
 	if a == nil || err == nil {
 		delete(rc.leases.progress, w.Name)
 		return
+	}
+	if workerapi.IsUnrestorable(err) {
+		a.unrestorable++
 	}
 	a.running, a.backOff = false, wait.Backoff(a.backOff, firstRetry, lastRetry)
 	a.delay(time.Now(), a.backOff, reason.New(reason.FailoverBlocked, "%s does not run, and could not be recovered yet: %s",
@@ -189,7 +196,8 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 	change := record.WorkloadRecover{
 		Name: w.Name, Epoch: w.Epoch, To: point.Host, Point: point.Time, PointEpoch: point.Epoch, Expiry: w.expiry,
 	}
-	if change.Resumed = w.Output.Covers(point); change.Resumed {
+	change.FilesOnly = w.filesOnly && final == migration.Running
+	if change.Resumed = w.Output.Covers(point) && !change.FilesOnly; change.Resumed {
 		point.Dir = point.Resume
 	}
 	given, err := rc.lifecycle.Give(ctx, w.Name, change)
@@ -198,10 +206,11 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 	}
 	rc.node.Log.Warn("a workload is recovered automatically", "workload", w.Name, "from", w.Owner, "to", point.Host,
 		"point", point.Time, "lease_expired", w.expiry != nil)
-	_, err = rc.lifecycle.Order(ctx, given, "recover", func(host workerapi.Worker) (workload.Status, error) {
-		return host.Restore(ctx, w.Name, point.Dir, final, given.Epoch, given.PointsKey)
-	})
-	return err
+	out, err := rc.bringBack(ctx, given, point, final, change.FilesOnly)
+	if out.Owner != "" && change.FilesOnly { // a start that has failed is a crash of the workload, which now has its files there
+		return nil
+	}
+	return adviseFilesOnly(err, w.Name, api.RecoverOptions{})
 }
 
 // failoverPoint returns the newest restore point on a host that can take the workload over. Of hosts that have the

@@ -3,6 +3,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -83,6 +84,9 @@ func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptio
 	if err != nil {
 		return out, err
 	}
+	if point, err = rc.fetch(ctx, w, point, o.To); err != nil {
+		return out, err
+	}
 	free, err := rc.lifecycle.ClaimAddress(w.Spec)
 	if err != nil {
 		return out, err
@@ -92,13 +96,13 @@ func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptio
 		return out, err
 	}
 	change := record.WorkloadRecover{Name: name, Epoch: w.Epoch, To: point.Host, Point: point.Time,
-		PointEpoch: point.Epoch, Asked: !o.Point.IsZero()}
+		PointEpoch: point.Epoch, Asked: !o.Point.IsZero(), FilesOnly: o.FilesOnly}
 	if vouched {
 		change.Off, change.Reason = o.Off, o.Reason
 		rc.node.Log.Warn("an operator declared a workload's host off", "workload", name, "host", o.Off, "by",
 			base.By(ctx), "reason", o.Reason)
 	}
-	if change.Resumed = w.Output.Covers(point); change.Resumed {
+	if change.Resumed = w.Output.Covers(point) && !o.FilesOnly; change.Resumed {
 		point.Dir = point.Resume
 	}
 	last := w.Recovery.Stands()
@@ -106,9 +110,8 @@ func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptio
 		return out, err
 	}
 	out.Recovery, out.Without = *w.Recovery, rc.notBackAt(point, last)
-	out.Workload, err = rc.lifecycle.Order(ctx, w, "recover", func(host workerapi.Worker) (workload.Status, error) {
-		return host.Restore(ctx, name, point.Dir, o.Final, w.Epoch, w.PointsKey)
-	})
+	out.Workload, err = rc.bringBack(ctx, w, point, o.Final, o.FilesOnly)
+	err = adviseFilesOnly(err, name, o)
 	if holder := workload.AddressHolder(w.Spec, err); vouched && holder != "" && holder != workload.ThisHost {
 		err = notOff(w, o.Off, holder)
 	}
@@ -140,17 +143,18 @@ func (rc *Recovery) mayRecover(
 	if vouched, err = rc.isGone(ctx, w, o); err != nil {
 		return point, vouched, err
 	}
-	if point, err = rc.ChoosePoint(ctx, w, o); err != nil {
+	if point, err = rc.chooseFor(ctx, w, o); err != nil {
 		return point, vouched, err
 	}
+	to := cmp.Or(o.To, point.Host)
 	if vouched {
-		if err := rc.addressSilent(ctx, w, point.Host); err != nil {
+		if err := rc.addressSilent(ctx, w, to); err != nil {
 			return point, vouched, err
 		}
 	}
 	gone := w
 	gone.Life, gone.Recovery, gone.End = record.Lost, nil, nil // the evidence for the loss is already checked
-	return point, vouched, rc.lifecycle.NoOther(ctx, gone, point.Host)
+	return point, vouched, rc.lifecycle.NoOther(ctx, gone, to)
 }
 
 // addressSilent refuses if another machine still answers at a workload's address. The restore checks that too, but by
@@ -240,7 +244,7 @@ func (rc *Recovery) livesOn(ctx context.Context, w record.Workload, o api.Recove
 			WithNext("try again in %s", fleet.Silence)
 	}
 	lives := errs.New(errs.Conflict, "%s is %s on %s: there is nothing to recover", w.Name, state, w.Owner)
-	if _, err := rc.ChoosePoint(ctx, w, o); err != nil { // nobody must be told to stop what cannot come back
+	if _, err := rc.chooseFor(ctx, w, o); err != nil { // nobody must be told to stop what cannot come back
 		return lives.WithNext("nor could it go back: %s", err)
 	}
 	return lives.WithNext("drover drill %s rehearses a recovery; to go back to the restore point: drover stop %[1]s, "+

@@ -75,6 +75,8 @@ type Manifest struct {
 
 	// Unmounted are the volumes that a drill mounts and the images have no mounts for, by their paths in the tree.
 	Unmounted []string `json:"-"`
+	// FilesOnly says that a restore is to leave the processes out.
+	FilesOnly bool `json:"-"`
 }
 
 type imageFile struct {

@@ -11,6 +11,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mounts"
@@ -59,7 +60,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if x.Manifest.Point {
 		p, err := x.assemble(ctx, r.Spec.Name, req.Cgroup)
 		if err != nil {
-			return err
+			return workerapi.Unrestorable(err)
 		}
 		defer p.close()
 		req.Images, req.Lazy = p.dir, p.lazily
@@ -67,11 +68,11 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	done, err := x.usePrograms(ctx, r, &req)
 	defer done()
 	if err != nil {
-		return err
+		return workerapi.Unrestorable(err)
 	}
 	hold, err := x.rebuild(ctx, r, k, req)
 	if err != nil {
-		return err
+		return workerapi.Unrestorable(err)
 	}
 	u.Add(hold.Abort)
 	if req.Lazy {
@@ -94,6 +95,19 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	}
 	r.Runs(s.Pid, s.Birth, final == migration.Stopped)
 	return Reach(ctx, h, *r)
+}
+
+// RunFiles is Run for a workload that is then started afresh: it brings only its files back.
+func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resources.Undo) error {
+	r.Options = engine.Options{}
+	if err := x.Host.Claim(r); err != nil {
+		return err
+	}
+	if err := x.BringFiles(ctx, r, u); err != nil {
+		return err
+	}
+	r.Notes = append(r.Notes, asideNotes(r.Restoring)...)
+	return nil
 }
 
 // rebuild restores the images of req through the keeper k, and returns while the tree is held.

@@ -246,14 +246,15 @@ func (r *reader) protection(at *yaml.Node) *api.Protection {
 			p.Keep, err = retention.Parse(strings.Join(r.words(n), ","))
 			r.check(n, err)
 		},
-		"to":          func(n *yaml.Node) { p.To = r.words(n) },
-		"copies":      func(n *yaml.Node) { p.Copies = r.count(n) },
-		"with":        func(n *yaml.Node) { p.With = r.words(n) },
-		"hold_output": func(n *yaml.Node) { p.HoldOutput = r.flag(n) },
-		"auto":        func(n *yaml.Node) { auto = r.flag(n) },
-		"lease":       func(n *yaml.Node) { length = r.duration(n) },
-		"probes":      func(n *yaml.Node) { p.Probes = r.probes(n) },
-		"within":      func(n *yaml.Node) { p.Within = r.duration(n) },
+		"to":            func(n *yaml.Node) { p.To = r.words(n) },
+		"copies":        func(n *yaml.Node) { p.Copies = r.count(n) },
+		"with":          func(n *yaml.Node) { p.With = r.words(n) },
+		"hold_output":   func(n *yaml.Node) { p.HoldOutput = r.flag(n) },
+		"auto":          func(n *yaml.Node) { auto = r.flag(n) },
+		"lease":         func(n *yaml.Node) { length = r.duration(n) },
+		"or_files_only": func(n *yaml.Node) { p.OrFilesOnly = r.flag(n) },
+		"probes":        func(n *yaml.Node) { p.Probes = r.probes(n) },
+		"within":        func(n *yaml.Node) { p.Within = r.duration(n) },
 	})
 	if len(p.To) == 1 && p.To[0] == "anywhere" {
 		p.To = nil

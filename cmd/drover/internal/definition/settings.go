@@ -139,6 +139,7 @@ func protectionSettings(p *api.Protection) (s settings) {
 	s.flag("hold_output", p.HoldOutput, false)
 	s.flag("auto", p.Lease > 0, false)
 	s.add("lease", span(p.Lease), span(0))
+	s.flag("or_files_only", p.OrFilesOnly, false)
 	var probes []string
 	for _, probe := range p.Probes {
 		var one settings

@@ -74,7 +74,11 @@ func protectionFacts(w io.Writer, l api.Workload) {
 			Fact(w, "output", heldOutputText(l))
 		}
 		if p.Lease > 0 {
-			Fact(w, "failover", fmt.Sprintf("automatic, under a lease of %s", p.Lease))
+			text := fmt.Sprintf("automatic, under a lease of %s", p.Lease)
+			if p.OrFilesOnly {
+				text += "; afresh on the point's files if its processes cannot be restored"
+			}
+			Fact(w, "failover", text)
 		}
 		Fact(w, "drills ask", api.ProbesText(p.Probes...))
 	}
@@ -121,6 +125,9 @@ func recoveryText(r api.Recovery) string {
 	text := fmt.Sprintf("at %s on %s, from the point of %s", Clock(r.Time), r.To, Clock(r.Point))
 	if r.Resumed {
 		text += ", with its connections"
+	}
+	if r.FilesOnly {
+		text += ", started afresh on its files"
 	}
 	if r.Expired {
 		text += "; the lease of " + r.From + " had run out"

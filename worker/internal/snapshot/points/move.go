@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"time"
 
 	"drover/internal/atrest"
 	"drover/internal/errs"
@@ -25,6 +26,7 @@ type MoveConfig struct {
 	To    workerapi.PointHost
 	Key   atrest.Secret // the workload's; nil from an older leader
 	Copy  bool          // the points stay here too
+	Only  time.Time     // with Copy, the instant of the one point to send; zero for all
 	// Dial opens a channel to the other host.
 	Dial func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error)
 }
@@ -46,7 +48,7 @@ func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 	if err != nil {
 		return errs.Wrap(err, "move the restore points of %s from %s", name, cfg.Host)
 	}
-	all := s.Points(name)
+	all := slices.DeleteFunc(s.Points(name), func(p workerapi.Point) bool { return cfg.Copy && !cfg.Only.IsZero() && !p.Time.Equal(cfg.Only) })
 	moved, err := s.movePacked(ctx, k, all, cfg)
 	if err != nil {
 		return errs.Wrap(err, "move the older restore points of %s from %s to %s", name, cfg.Host, cfg.To.Host)

@@ -1,0 +1,65 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/rpc"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// bringBack has a workload's new owner restore it from a point, or only start it on the point's files.
+func (rc *Recovery) bringBack(
+	ctx context.Context, w record.Workload, point api.Point, final migration.FinalState, filesOnly bool,
+) (api.Workload, error) {
+	out, err := rc.lifecycle.Order(ctx, w, "recover", func(host workerapi.Worker) (workload.Status, error) {
+		if !filesOnly {
+			return host.Restore(ctx, w.Name, point.Dir, final, w.Epoch, w.PointsKey)
+		}
+		st, err := workerapi.ServicesOf(host).StartOnFiles(ctx, w.Name, workerapi.FilesRequest{Dir: point.Dir, Epoch: w.Epoch, Key: w.PointsKey})
+		if errors.Is(err, rpc.ErrUnknownCall) {
+			err = errs.New(errs.Refused, "its release cannot start a workload on the files of a point").
+				WithNext("upgrade drover on %s, or choose another host with --to", w.Owner)
+		}
+		return st, err
+	})
+	if end := out.Status.End; err == nil && filesOnly && end != nil && end.Failed() {
+		err = errs.New(errs.Failed, "%s has its files back on %s, but did not start: %s", w.Name, w.Owner, end).
+			WithNext("drover logs %s may say why; then: drover start %[1]s", w.Name)
+	}
+	return out, err
+}
+
+// adviseFilesOnly adds the way out to the error of a recovery whose processes could not be restored.
+func adviseFilesOnly(err error, name string, o api.RecoverOptions) error {
+	if !workerapi.IsUnrestorable(err) {
+		return err
+	}
+	command := "drover recover " + name + " --files-only"
+	if !o.Point.IsZero() {
+		command += " --point " + o.Point.UTC().Format(time.RFC3339Nano)
+	}
+	if o.To != "" {
+		command += " --to " + o.To
+	}
+	if o.Off != "" {
+		command += " --off " + o.Off + " --reason " + workload.ShellWord(o.Reason)
+	}
+	first := errs.NextOf(err)
+	if first != "" {
+		first += "; or "
+	}
+	return errs.New(errs.KindOf(err), "%w", err).WithNext("%sstart it afresh on the point's files, without its memory: %s", first, command)
+}
+
+// fallsBack reports whether a failover is to give up on a workload's processes, after so many restores of them have
+// failed. Each host with a copy gets a try, and an obstacle that passes gets a second one.
+func fallsBack(p *api.Protection, failures int) bool {
+	return p != nil && p.OrFilesOnly && failures >= max(2, p.Copies)
+}
