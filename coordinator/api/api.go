@@ -194,6 +194,8 @@ type RemoveHostOptions struct {
 // HostRemoval is the result of RemoveHost.
 type HostRemoval struct {
 	Lost []string `json:"lost,omitempty"` // workloads last known to run there
+	// LastPoints lists the workloads that are lost or may be, and whose newest restore point may have gone with the host.
+	LastPoints []string `json:"last_points,omitempty" since:"5"`
 }
 
 // Workload combines a workload's record with its host's last report.
@@ -248,6 +250,8 @@ type Removal struct {
 	Unit string `json:"unit,omitempty" since:"4"`
 	// Address is that of a released workload. Its host has it until the next boot.
 	Address string `json:"address,omitempty" since:"4"`
+	// Points lists the hosts that are ordered to drop its restore points.
+	Points []string `json:"points,omitempty" since:"5"`
 }
 
 // Directory is a directory on a host.
@@ -256,6 +260,8 @@ type Directory struct {
 	Path string `json:"path"`
 	// Older says that the workload has run on another host since.
 	Older bool `json:"older,omitempty" since:"4"`
+	// Outlived says that the workload went on from a restore point or from other files, so these may have writes that it lacks.
+	Outlived bool `json:"outlived,omitempty" since:"5"`
 }
 
 // ContinueOptions say which tree of a workload is to run.

@@ -11,6 +11,8 @@ import (
 
 // NewEnough refuses a restore point if a much newer one is on an unreachable host. Only a person may give that one up.
 // newest is the newest point that any host has reported, or nil.
+//
+// Deprecated: It knows only what one leader has heard. Use protect.NoNewer.
 func NewEnough(w record.Workload, p api.Point, newest *api.NewestPoint) error {
 	if r := w.Recovery.Stands(); newest == nil || r != nil && r.Asked && newest.Epoch < r.Epoch {
 		return nil

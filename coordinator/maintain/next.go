@@ -29,7 +29,7 @@ type Host struct {
 	Boot      string    // "" unless its worker reports and has been the same for a while
 	Heard     time.Time // its last heartbeat
 	Unfit     string    // why it cannot move trees
-	InUse     string    // see record.State.InUse; only needed once its drain is done
+	InUse     string    // why it must not go down; only needed once its drain is done
 }
 
 // Answer is the result of the last attempt to send a host its order.

@@ -17,6 +17,7 @@ var severities = map[string]struct {
 	reason.WorkloadCrashed:  {is: api.HealthError},
 	reason.WaitsForRestart:  {api.HealthWarning, time.Minute},
 	reason.FailoverBlocked:  {is: api.HealthError},
+	reason.OutputBlocked:    {is: api.HealthError},
 	reason.WorkloadFenced:   {is: api.HealthError},
 	reason.HostSilent:       {is: api.HealthError}, // see hostProblems
 	reason.HostDoubled:      {is: api.HealthError},
@@ -38,7 +39,7 @@ var severities = map[string]struct {
 var harmless = []string{
 	reason.HostCordoned, reason.HostSkipped, reason.PlanPaused, reason.PlanCancelled, reason.PlanStopped,
 	reason.AskedFor, reason.WorkloadExited, reason.WorkloadStopped, reason.CopyLeft, reason.MoveRefused,
-	reason.BandwidthLimited, reason.WorkloadThrottled, reason.BlackoutTooLong,
+	reason.BandwidthLimited, reason.WorkloadThrottled, reason.BlackoutTooLong, reason.PointsStay,
 }
 
 // SeverityOf returns how bad a reason is at a time.

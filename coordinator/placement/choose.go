@@ -22,6 +22,7 @@ type Question struct {
 
 	Rules   api.GroupRules    // of its group
 	Mates   []string          // the host of each other member of the group
+	With    []string          // the hosts to which other members of its consistent set have gone or are going
 	Tried   []string          // hosts where a move of it was rolled back
 	Exclude map[string]string // excluded hosts with reasons, such as the doctor's refusals
 }

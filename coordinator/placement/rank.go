@@ -6,7 +6,8 @@ import (
 )
 
 // rank orders hosts by what matters more than their use; less is better. From its highest bits down: a move there was
-// rolled back; members of the group on the host; members in its domain; how soon the host is drained.
+// rolled back; its consistent set is elsewhere; members of the group on the host; members in its domain; how soon the host
+// is drained.
 type rank uint64
 
 const lowestRank rank = math.MaxUint64
@@ -34,6 +35,9 @@ func (r *ranking) of(h *Host) (n rank) {
 	if slices.Contains(r.q.Tried, h.Name) {
 		n = 1 << 62
 	}
+	if len(r.q.With) > 0 && !slices.Contains(r.q.With, h.Name) {
+		n |= 1 << 61
+	}
 	if r.onHost != nil {
 		n |= r.onHost[h.Name]<<32 | r.inDomain[r.q.Rules.Domain(h.Name, h.Labels)]<<2
 	}
@@ -49,7 +53,7 @@ func (r *ranking) of(h *Host) (n rank) {
 
 // Crowds reports whether moving to host would separate the workload from its group less well than now.
 func (f *Fleet) Crowds(host string, q Question) bool {
-	q.Tried = nil
+	q.Tried, q.With = nil, nil
 	r := f.ranking(&q)
 	return r.of(f.Host(host))>>2 > r.of(f.Host(q.Source))>>2
 }

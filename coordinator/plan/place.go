@@ -32,7 +32,7 @@ func (d *decision) target(item api.PlanResult, w *api.Workload) (to string, why 
 	if why := refusedEverywhere(q); why.Code != "" {
 		return "", why, false
 	}
-	switch c := d.fleet.Choose(q); {
+	switch c := d.choose(q, item, w); {
 	case c.Now != "" && (c.Soon == "" || d.hangs(c.Soon)):
 		return c.Now, why, false
 	case c.Now != "":
@@ -118,6 +118,7 @@ func (d *decision) question(item api.PlanResult, w *api.Workload) placement.Ques
 		}
 		q.Mates = append(q.Mates, host)
 	}
+	q.With, _ = d.set(w)
 	return q.Needing(w.Status.Memory(), item.Options.MayBeLean(source.Engine))
 }
 

@@ -13,10 +13,39 @@ import (
 )
 
 // PointHosts chooses the hosts that store a workload's points, sorted by name, with as few changes as possible. It
-// prefers hosts with newer points or more free disk. If it finds too few, it also returns the reason.
+// prefers hosts with newer points or more free disk. If it finds too few, it also returns the reason. The members of a
+// consistent set get the same hosts if there are enough that suit all, so that they can be recovered on one.
 func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
-	if all := v.keepers(w); len(all) == w.Protection.Copies { // as nearly always: no other host need be looked at
-		return all, reason.Reason{}
+	if set := v.set(w); len(set) > 1 {
+		if hosts, why := v.choose(set); why.Code == "" {
+			return hosts, why
+		}
+	}
+	return v.choose([]record.Workload{w})
+}
+
+// set returns w and the workloads on its host that share its protection, by name.
+func (v View) set(w record.Workload) []record.Workload {
+	set := []record.Workload{w}
+	for _, name := range w.Protection.With {
+		if other := v.Workloads[name]; other.Protection != nil && other.Life == record.Started && other.Owner == w.Owner {
+			other.Protection = w.Protection // which may be one that is only asked for
+			set = append(set, other)
+		}
+	}
+	slices.SortFunc(set, func(a, b record.Workload) int { return strings.Compare(a.Name, b.Name) })
+	return set
+}
+
+// choose is PointHosts for workloads with one owner and one protection. The hosts of the first are preferred.
+func (v View) choose(set []record.Workload) ([]Host, reason.Reason) {
+	w := set[0]
+	mayStay := func(h Host) bool {
+		return !slices.ContainsFunc(set, func(w record.Workload) bool { return !v.mayStay(w, h) })
+	}
+	keepers := v.keepers(w)
+	if len(keepers) == w.Protection.Copies && !slices.ContainsFunc(keepers, func(h Host) bool { return !mayStay(h) }) {
+		return keepers, reason.Reason{} // as nearly always: no other host need be looked at
 	}
 	var stay, fresh, doubtful []Host
 	var not []string
@@ -26,19 +55,17 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 		if name == w.Owner && slices.Equal(w.Protection.To, []string{name}) {
 			not = append(not, name+" is its own host")
 		}
-		if name == w.Owner || len(w.Protection.To) > 0 && !slices.Contains(w.Protection.To, name) {
+		if name == w.Owner || !allowed(w, name) {
 			continue
 		}
-		why := unfit(h)
-		if w.Protection.HoldOutput && h.NoHeldOutput {
-			why = "runs an older release"
+		why := ""
+		for i := 0; i < len(set) && why == ""; i++ {
+			var mend string
+			why, mend = v.objection(set[i], h)
+			fix = cmp.Or(fix, mend)
 		}
-		refused, no := v.refusal(w, h)
-		if why == "" && no {
-			why, fix = "could not restore it: "+refused.Why, cmp.Or(fix, refused.Mend)
-		}
-		switch keeps := v.Told[w.Name].keeps(name); {
-		case keeps && v.mayStay(w, h):
+		switch keeps := slices.ContainsFunc(keepers, func(k Host) bool { return k.Name == name }); {
+		case keeps && mayStay(h):
 			stay = append(stay, h)
 		case why == "":
 			fresh = append(fresh, h)
@@ -66,10 +93,16 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 	return chosen, reason.Reason{}
 }
 
-// keepers returns the hosts that were told to keep the points of a workload and may go on, by name.
+// keepers returns the hosts that were last told to keep the points of a workload, by name. A new leader takes them from
+// the record.
 func (v View) keepers(w record.Workload) (all []Host) {
-	for _, to := range v.Told[w.Name].To {
-		if h, ok := v.Hosts[to.Host]; ok && v.mayStay(w, h) {
+	told, stands := v.Told[w.Name]
+	names := told.Hosts()
+	if !stands && w.Points != nil {
+		names = w.Points.To
+	}
+	for _, name := range names {
+		if h, ok := v.Hosts[name]; ok {
 			all = append(all, h)
 		}
 	}
@@ -77,17 +110,36 @@ func (v View) keepers(w record.Workload) (all []Host) {
 	return all
 }
 
+// allowed reports whether a workload's protection lets a host have its points.
+func allowed(w record.Workload, host string) bool {
+	return w.Protection == nil || len(w.Protection.To) == 0 || slices.Contains(w.Protection.To, host)
+}
+
 func (v View) mayStay(w record.Workload, h Host) bool {
-	_, refused := v.refusal(w, h)
-	allowed := h.Name != w.Owner && (len(w.Protection.To) == 0 || slices.Contains(w.Protection.To, h.Name))
 	if w.Protection.HoldOutput && (h.Silent > 0 || h.NoHeldOutput) {
 		return false
 	}
-	return allowed && !refused && !h.Cordoned && !h.Older && h.Silent < replaceAfter
+	_, refused := v.refusal(w, h)
+	return h.Name != w.Owner && allowed(w, h.Name) && !refused && !h.Cordoned && !h.Older && h.Silent < replaceAfter
 }
 
-// refusal returns why a host could not restore a workload. It compares the versions of CRIU itself, because the doctor
-// is not asked again about a host that has points, and the owner may have been upgraded since.
+// objection says why a host cannot begin to keep a workload's points, and how to fix that. why is "" if it can.
+func (v View) objection(w record.Workload, h Host) (why, fix string) {
+	if w.Protection != nil && w.Protection.HoldOutput && h.NoHeldOutput {
+		return "runs an older release", ""
+	}
+	refused, no := v.refusal(w, h)
+	switch why = unfit(h); {
+	case why != "" || !no:
+		return why, ""
+	case refused.Stores:
+		return refused.Why, refused.Mend
+	}
+	return "could not restore it: " + refused.Why, refused.Mend
+}
+
+// refusal returns why a host could not store or restore a workload. It compares the versions of CRIU itself, because
+// the doctor is asked only now and then, and not about a lost workload.
 func (v View) refusal(w record.Workload, h Host) (why Refusal, refused bool) {
 	if owners := v.Hosts[w.Owner].CRIU; engine.Older(h.CRIU, owners) {
 		return Refusal{
@@ -95,48 +147,15 @@ func (v View) refusal(w record.Workload, h Host) (why Refusal, refused bool) {
 			Mend: "install CRIU " + owners + " or later on " + h.Name,
 		}, true
 	}
-	why, refused = v.Refused[w.Name][h.Name]
-	return why, refused
-}
-
-// heir returns the host that should receive a workload's points from a cordoned host. ok is false if they stay for now.
-func (v View) heir(host string, kept workerapi.KeptPoints) (to workerapi.Peer, ok bool) {
-	w := v.Workloads[kept.Workload]
-	if !v.Hosts[host].Cordoned || w.Migration != "" || w.Life == record.Starting {
-		return to, false
+	if why, refused = v.Refused[w.Name][h.Name]; refused || w.Points.On(h.Name).Host != "" && w.Points.On(h.Name).Epoch >= w.First {
+		return why, refused
 	}
-	told, owner := v.Told[w.Name], v.Hosts[w.Owner]
-	lives := w.Life == record.Started && w.Protection != nil && owner.Silent == 0 && !owner.Heard.IsZero()
-	if lives && (told.keeps(host) || len(told.To) == 0) {
-		return to, false // its owner has yet to send points elsewhere
+	if kept, has := foreign(h, w); has && !v.discarded(h.Name, kept) {
+		return Refusal{
+			Why: "has restore points of another workload of that name", Mend: "see what they are: drover explain host/" + h.Name, Stores: true,
+		}, true
 	}
-	var fit []Host
-	for _, h := range v.Hosts {
-		if _, refused := v.refusal(w, h); unfit(h) == "" && !refused && (h.Name != w.Owner || w.Ended()) && (!lives || told.keeps(h.Name)) {
-			fit = append(fit, h)
-		}
-	}
-	if len(fit) == 0 {
-		return to, false
-	}
-	best := slices.MinFunc(fit, func(a, b Host) int {
-		return cmp.Or(newest(b, w).Compare(newest(a, w)), cmp.Compare(b.DiskFree, a.DiskFree), strings.Compare(a.Name, b.Name))
-	})
-	return workerapi.Peer{Host: best.Name, Address: best.Address}, true
-}
-
-// Leaving returns the workloads whose restore points are yet to leave a cordoned host.
-func (v View) Leaving(host string) (all []string) {
-	for _, kept := range v.Hosts[host].Points {
-		others := slices.ContainsFunc(slices.Collect(maps.Values(v.Hosts)), func(h Host) bool {
-			w := v.Workloads[kept.Workload]
-			return h.Name != host && unfit(h) == "" && h.Name != w.Owner && !engine.Older(h.CRIU, v.Hosts[w.Owner].CRIU)
-		})
-		if others && !v.useless(host, kept) {
-			all = append(all, kept.Workload)
-		}
-	}
-	return all
+	return why, false
 }
 
 // unfit says why a host cannot begin to keep points, "" if it can.
@@ -144,7 +163,7 @@ func unfit(h Host) string {
 	switch {
 	case h.Older:
 		return "runs an older release"
-	case h.Heard.IsZero() || h.Silent > 0:
+	case !h.answers():
 		return "is not heard of"
 	case h.Cordoned:
 		return "is cordoned"
@@ -154,10 +173,13 @@ func unfit(h Host) string {
 	return ""
 }
 
+// answers reports whether the host has reported to this leader, and still does.
+func (h Host) answers() bool { return !h.Heard.IsZero() && h.Silent == 0 }
+
 // newest returns what a host keeps of a workload, the zero value if that is nothing.
 func newest(h Host, w record.Workload) workerapi.KeptPoints {
 	for _, kept := range h.Points {
-		if kept.Workload == w.Name && kept.Epoch >= w.First {
+		if kept.Workload == w.Name && w.Explains(h.Name, kept) {
 			return kept
 		}
 	}

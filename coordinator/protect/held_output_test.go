@@ -27,7 +27,7 @@ func TestHeldOutputNeverWaitsForAnOrder(t *testing.T) {
 			v.Status["web"] = workload.Status{OutputHeld: true}
 		}, "unprotect[]"},
 	} {
-		actions, _ := Next(view(held, told(func(o *Order) { o.Hold = true }), c.change))
+		actions := orders(view(held, told(func(o *Order) { o.Hold = true }), c.change))
 		got := ""
 		for _, a := range actions {
 			got += fmt.Sprint(a.Do, a.Order.Hosts())

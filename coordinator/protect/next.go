@@ -38,11 +38,18 @@ type View struct {
 	Refused map[string]map[string]Refusal
 	// RecoveryKey is the record's.
 	RecoveryKey recoverykey.Public
+	// Discards are the record's orders to drop points.
+	Discards []record.Discard
+	// Unrecorded says that the record's format has no room for the hosts of points or for orders to drop them. Its highest
+	// Retired epoch then says which points are of removed workloads.
+	Unrecorded bool
+	Retired    migration.Epoch
 }
 
 // Refusal is the doctor's reason why a host could not restore a workload, and the fix.
 type Refusal struct {
 	Why, Mend string
+	Stores    bool // it cannot even store the points; Why then continues the host's name
 }
 
 // Host is a cluster member with its last report.
@@ -101,6 +108,7 @@ const (
 	End   Kind = "unprotect"   // take no more
 	Drop  Kind = "drop points" // remove those that it keeps
 	Move  Kind = "move points" // send those that it keeps to another host
+	Note  Kind = "note points" // no request to a host, but a change of the record
 )
 
 // Call identifies a request to one host about one workload.
@@ -116,6 +124,9 @@ type Action struct {
 	Order Order           // of Begin
 	To    workerapi.Peer  // of Move
 	Epoch migration.Epoch // of Move: no point is newer
+	Copy  bool            // of Move: the points stay where they are, too
+	// Change is that of Note. For Begin it is the order to record first, or nil if the record has it.
+	Change record.Change
 }
 
 // Early reports whether some hosts have not had time to report their points to this leader.
@@ -131,6 +142,7 @@ func (v View) Early() bool {
 // Next returns the orders to send now, and a reason for each workload with too few point hosts. It is deterministic.
 func Next(v View) (actions []Action, short map[string]reason.Reason) {
 	short = map[string]reason.Reason{}
+	held := v.explained()
 	for _, name := range slices.Sorted(maps.Keys(v.Workloads)) {
 		w := v.Workloads[name]
 		switch {
@@ -142,8 +154,19 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 				short[name] = why
 			}
 			if order := v.order(w, hosts); v.due(w, order) {
-				actions = append(actions, Action{Call: Call{Begin, w.Owner, name}, Order: order})
+				actions = append(actions, Action{Call: Call{Begin, w.Owner, name}, Order: order, Change: v.toRecord(w, order)})
 			}
+		}
+		if v.Unrecorded {
+			continue
+		}
+		if change, ok := v.note(w, held[name]); ok {
+			actions = append(actions, Action{Call: Call{Note, "", name}, Change: change})
+		}
+	}
+	for _, d := range v.Discards {
+		if v.carriedOut(d) {
+			actions = append(actions, Action{Call: Call{Note, d.Host, d.Name}, Change: record.PointsDiscard{Discard: d, Done: true}})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(v.Hosts)) {
@@ -153,12 +176,31 @@ func Next(v View) (actions []Action, short map[string]reason.Reason) {
 			}
 			if v.useless(name, kept) {
 				actions = append(actions, Action{Call: Call{Drop, name, kept.Workload}})
-			} else if to, ok := v.heir(name, kept); ok {
-				actions = append(actions, Action{Call: Call{Move, name, kept.Workload}, To: to, Epoch: kept.Epoch})
+			} else if to, ok := v.heir(name, kept); ok && v.expects(to.Host, kept) {
+				stay := v.mayBeLost(v.Workloads[kept.Workload])
+				actions = append(actions, Action{Call: Call{Move, name, kept.Workload}, To: to, Epoch: kept.Epoch, Copy: stay})
 			}
 		}
 	}
 	return actions, short
+}
+
+// expects reports whether the record has announced that a host may get these points.
+func (v View) expects(host string, kept workerapi.KeptPoints) bool {
+	on := v.Workloads[kept.Workload].Points.On(host)
+	return v.Unrecorded || on.Host != "" && !record.Store{Epoch: kept.Epoch, Order: kept.Order}.After(on.Epoch, on.Order)
+}
+
+// toRecord returns what must be recorded before a workload's owner gets an order, or nil.
+func (v View) toRecord(w record.Workload, order Order) record.Change {
+	var follows uint64
+	if said := v.Status[w.Name].Points; said != nil {
+		follows = said.Order
+	}
+	if v.Unrecorded || w.Points.Names(w.Epoch, order.Hosts()) && follows <= w.Points.Order {
+		return nil
+	}
+	return record.PointsOrder{Name: w.Name, Epoch: w.Epoch, Hosts: order.Hosts(), Above: follows}
 }
 
 // recoverable reports whether a responding host stores points of a workload. As long as one does, the workload's
@@ -190,52 +232,22 @@ func (v View) order(w record.Workload, hosts []Host) Order {
 }
 
 // due reports whether an order must be sent to a workload's owner: it has changed, its permits expire soon, or the
-// owner's worker was restarted.
+// owner's worker was restarted or follows another one.
 func (v View) due(w record.Workload, order Order) bool {
 	owner, st := v.Hosts[w.Owner], v.Status[w.Name]
 	if owner.Heard.IsZero() || owner.Silent > 0 || st.State != workload.Running || len(order.To) == 0 {
 		return false
 	}
+	if slices.ContainsFunc(order.To, func(to workerapi.Peer) bool { _, has := foreign(v.Hosts[to.Host], w); return has }) {
+		return false // those of a removed workload go first
+	}
 	told := v.Told[w.Name]
-	if order.Hold && !w.Output.Names(order.Hosts()) { // as after a migration that was rolled back
+	if v.toRecord(w, order) != nil || order.Hold && !w.Output.Names(order.Hosts()) { // as after a migration that was rolled back
 		return true
 	}
-	forgotten := st.Points == nil && owner.Heard.Sub(told.At) > settled
+	outdated := st.Points == nil || st.Points.Order != 0 && w.Points != nil && st.Points.Order != w.Points.Order
+	forgotten := outdated && owner.Heard.Sub(told.At) > settled
 	return !order.same(told) || forgotten || told.Until.Sub(v.Now) < told.Until.Sub(told.At)/3
-}
-
-// useless reports whether a host's points of a workload are no longer needed. Those of a workload that is or may be
-// lost are always needed.
-func (v View) useless(host string, kept workerapi.KeptPoints) bool {
-	w, known := v.Workloads[kept.Workload]
-	if !known || kept.Epoch < w.First {
-		return true // of a workload that was removed
-	}
-	owner, member := v.Hosts[w.Owner]
-	if w.Life == record.Lost || w.Life == record.Starting || w.Migration != "" || !member || owner.Heard.IsZero() ||
-		owner.Silent > 0 {
-		return false
-	}
-	if w.Protection == nil { // while the owner's status names a point, a new protection relies on it
-		return !v.takesPoints(w.Name)
-	}
-	told, stands := v.Told[w.Name]
-	if !stands || w.Life != record.Started || told.keeps(host) {
-		return false
-	}
-	// It was a point host. It has the older points, which may still be wanted.
-	return v.hasNewer(w, told, kept) && v.Now.Sub(kept.Newest) > longest(w.Protection.Keep)
-}
-
-// hasNewer reports whether a responding point host has a newer point of the current tree than the given ones. A silent
-// host may be gone, and an earlier tree's point may hold changes that a recovery has undone.
-func (v View) hasNewer(w record.Workload, told Order, than workerapi.KeptPoints) bool {
-	return slices.ContainsFunc(told.To, func(p workerapi.Peer) bool {
-		h := v.Hosts[p.Host]
-		return !h.Heard.IsZero() && h.Silent == 0 && slices.ContainsFunc(h.Points, func(k workerapi.KeptPoints) bool {
-			return k.Workload == w.Name && k.Epoch == w.Epoch && !k.Apart && k.Compare(than) > 0
-		})
-	})
 }
 
 // longest returns how long a rule may keep a point that is not the newest.

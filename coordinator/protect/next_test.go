@@ -1,14 +1,17 @@
 package protect
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
+	"drover/internal/migration"
 	"drover/internal/reason"
 	"drover/internal/retention"
 	"drover/internal/workload"
@@ -24,7 +27,8 @@ func view(changes ...func(*View)) View {
 		Now: noon, Signer: "key", Hosts: map[string]Host{}, Status: map[string]workload.Status{},
 		Told: map[string]Order{},
 		Workloads: map[string]record.Workload{"web": {
-			Name: "web", Owner: "a", Epoch: 3, First: 2, Life: record.Started,
+			Name: "web", Owner: "a", Epoch: 3, First: 2, Line: 2, Life: record.Started,
+			Points:     &record.Points{Order: 7, Epoch: 3, To: []string{"b"}, Stores: []record.Store{{Host: "b", Epoch: 3, Order: 7}}},
 			Protection: &api.Protection{Every: time.Minute, Copies: 1},
 		}},
 	}
@@ -96,7 +100,44 @@ func moved(v *View) {
 	v.Status["web"] = workload.Status{Name: "web", Epoch: 4, State: workload.Running}
 }
 
-func unprotected(v *View) { web(func(w *record.Workload) { w.Protection = nil })(v) }
+func unprotected(v *View) {
+	web(func(w *record.Workload) {
+		w.Protection, w.Points = nil, &record.Points{Order: 8, Epoch: 3, Unwanted: true, Stores: w.Points.Stores}
+	})(v)
+}
+
+// removed has the record order a host's points of a removed web dropped, up to an epoch.
+func removed(host string, epoch migration.Epoch) func(*View) {
+	return func(v *View) {
+		v.Discards = append(v.Discards, record.Discard{Name: "web", Host: host, Epoch: epoch, Time: noon})
+	}
+}
+
+func forgotten(v *View) { delete(v.Workloads, "web") }
+
+// later has time pass once the leader has made its notes.
+func later(d time.Duration) func(*View) {
+	return func(v *View) {
+		orders(*v)
+		v.Now = v.Now.Add(d)
+		told(func(o *Order) { o.Until = o.Until.Add(10 * d) })(v)
+	}
+}
+
+// orders makes the notes that Next asks for, and returns what it then has for the hosts.
+func orders(v View) []Action {
+	for {
+		actions, _ := Next(v)
+		i := slices.IndexFunc(actions, func(a Action) bool { _, notes := a.Change.(record.PointsNote); return notes })
+		if i < 0 {
+			return actions
+		}
+		w := v.Workloads[actions[i].Workload]
+		p := *cmp.Or(w.Points, &record.Points{})
+		p.Stores, w.Points = actions[i].Change.(record.PointsNote).Stores, &p
+		v.Workloads[w.Name] = w
+	}
+}
 
 func TestWhichOrdersAreGiven(t *testing.T) {
 	for _, c := range []struct {
@@ -106,10 +147,13 @@ func TestWhichOrdersAreGiven(t *testing.T) {
 	}{
 		{"all is as it was told", nil, ""},
 		{"a new leader, and one host has points already", []func(*View){newLeader}, "protect web on a by b"},
-		{"a new leader, and nobody has points", []func(*View){newLeader, host("b", func(h *Host) { h.Points = nil })},
+		{"a new leader, and the recorded host has no point yet", []func(*View){newLeader, host("b", func(h *Host) { h.Points = nil })},
+			"protect web on a by b"},
+		{"a new leader, and nobody has points", []func(*View){newLeader, host("b", func(h *Host) { h.Points = nil }),
+			web(func(w *record.Workload) { w.Points = nil })},
 			"protect web on a by c"},
 		{"a new leader, and the one with most disk has points of an earlier workload of that name",
-			[]func(*View){newLeader,
+			[]func(*View){newLeader, removed("c", 1),
 				host("c", func(h *Host) { h.Points = points("web", 1, time.Second) })},
 			"protect web on a by b, drop points web on c"},
 		{"the interval was changed", []func(*View){web(func(w *record.Workload) { w.Protection.Every = time.Second })},
@@ -153,10 +197,10 @@ func TestWhichOrdersAreGiven(t *testing.T) {
 			"move points web on c to b"},
 		{"the point host of a workload that is lost is cordoned",
 			[]func(*View){host("b", func(h *Host) { h.Cordoned = true }), quiet,
-				web(func(w *record.Workload) { w.Life = record.Lost })}, "move points web on b to c"},
+				web(func(w *record.Workload) { w.Life = record.Lost })}, "move points web on b to c as a copy"},
 		{"the point host is cordoned, and the owner silent",
 			[]func(*View){host("b", func(h *Host) { h.Cordoned = true }), quiet, host("a", silent(time.Minute))},
-			"move points web on b to c"},
+			"move points web on b to c as a copy"},
 		{"the point host of a workload that is being recovered is cordoned",
 			[]func(*View){host("b", func(h *Host) { h.Cordoned = true }), quiet,
 				web(func(w *record.Workload) { w.Life = record.Starting })}, ""},
@@ -183,7 +227,43 @@ func TestWhichOrdersAreGiven(t *testing.T) {
 			[]func(*View){unprotected, quiet, host("a", silent(time.Hour))}, ""},
 		{"it is protected no more, and its owner was removed",
 			[]func(*View){unprotected, quiet, func(v *View) { delete(v.Hosts, "a") }}, ""},
-		{"it was removed", []func(*View){func(v *View) { delete(v.Workloads, "web") }}, "drop points web on b"},
+		{"it is protected no more, and nobody has ordered that", []func(*View){newLeader, takesNone,
+			web(func(w *record.Workload) { w.Protection = nil })}, ""},
+		{"it is protected no more, and has a point from after that order", []func(*View){unprotected, newLeader, takesNone,
+			host("b", func(h *Host) { h.Points[0].Order = 9 })}, ""},
+		{"it was removed", []func(*View){forgotten, removed("b", 3)}, "drop points web on b"},
+		{"the record does not know it", []func(*View){forgotten}, ""},
+		{"the record knows only that an earlier one was removed", []func(*View){forgotten, removed("b", 2)}, ""},
+		{"it was removed from a record of an older format", []func(*View){forgotten, func(v *View) { v.Unrecorded, v.Retired = true, 3 }},
+			"drop points web on b"},
+		{"a record of an older format does not know it", []func(*View){forgotten, func(v *View) { v.Unrecorded, v.Retired = true, 2 }}, ""},
+		{"the best host has points of that name from another cluster", []func(*View){host("b", silent(time.Hour)),
+			host("c", func(h *Host) { h.Points = points("web", 3, time.Hour); h.Points[0].KeyID = "other" })}, "protect web on a by d"},
+		{"the best host has yet to drop those of a removed workload", []func(*View){host("b", silent(time.Hour)), removed("c", 1),
+			host("c", func(h *Host) { h.Points = points("web", 1, time.Hour) })}, "drop points web on c"},
+		{"the point host stores nothing", []func(*View){func(v *View) {
+			v.Refused = map[string]map[string]Refusal{"web": {"b": {Why: "stores none", Stores: true}}}
+		}}, "protect web on a by c"},
+		{"the owner follows an earlier order", []func(*View){func(v *View) { v.Status["web"].Points.Order = 6 }}, "protect web on a by b"},
+		{"the only allowed host of a lost workload is cordoned",
+			[]func(*View){host("b", func(h *Host) { h.Cordoned = true }), quiet,
+				web(func(w *record.Workload) { w.Life, w.Protection.To = record.Lost, []string{"b"} })}, ""},
+		{"the points of a lost workload have been copied",
+			[]func(*View){host("b", func(h *Host) { h.Cordoned = true }), quiet, web(func(w *record.Workload) { w.Life = record.Lost }),
+				host("d", func(h *Host) { h.Points = points("web", 3, time.Minute) })}, ""},
+		{"a former point host has an older point, and the newest is damaged",
+			[]func(*View){host("c", func(h *Host) { h.Points = points("web", 3, time.Hour) }),
+				host("b", func(h *Host) { h.Points[0].Damage = "a bit" })}, ""},
+		{"a former point host has the last point from before a move",
+			[]func(*View){host("c", func(h *Host) { h.Points = points("web", 2, time.Hour) }), later(9 * time.Minute)}, ""},
+		{"a former point host has the last point from before a recovery",
+			[]func(*View){host("c", func(h *Host) { h.Points = points("web", 2, time.Hour) }),
+				web(func(w *record.Workload) { w.Line = 3 }), later(23 * time.Hour)}, ""},
+		{"a day has passed since that recovery",
+			[]func(*View){host("c", func(h *Host) { h.Points = points("web", 2, time.Hour) }),
+				web(func(w *record.Workload) { w.Line = 3 }), later(24 * time.Hour)}, "drop points web on c"},
+		{"a former point host still has to keep the last point of an earlier epoch",
+			[]func(*View){host("c", func(h *Host) { h.Points = points("web", 3, time.Hour); h.Points[0].Until = noon.Add(time.Hour) })}, ""},
 		{"a former point host has an older point",
 			[]func(*View){host("c", func(h *Host) { h.Points = points("web", 3, time.Hour) })}, "drop points web on c"},
 		{"a former point host has an older point, and the one with the newest is silent",
@@ -195,7 +275,7 @@ func TestWhichOrdersAreGiven(t *testing.T) {
 			[]func(*View){host("c", func(h *Host) { h.Points = points("web", 3, time.Hour) }),
 				host("b", func(h *Host) { h.Points[0].Apart = true })}, ""},
 		{"a former point host has a point of an earlier owner, whose clock was ahead",
-			[]func(*View){host("c", func(h *Host) { h.Points = points("web", 2, time.Second) })}, "drop points web on c"},
+			[]func(*View){host("c", func(h *Host) { h.Points = points("web", 2, time.Second) }), later(10 * time.Minute)}, "drop points web on c"},
 		{"a former point host has the newest point",
 			[]func(*View){host("c", func(h *Host) { h.Points = points("web", 3, time.Second) })}, ""},
 		{"a former point host has a point that the rule keeps",
@@ -203,7 +283,7 @@ func TestWhichOrdersAreGiven(t *testing.T) {
 				web(func(w *record.Workload) { w.Protection.Keep = retention.Rule{{Count: 7, For: 24 * time.Hour}} }),
 				told(func(o *Order) { o.Keep = retention.Rule{{Count: 7, For: 24 * time.Hour}} })}, ""},
 	} {
-		actions, _ := Next(view(c.changes...))
+		actions := orders(view(c.changes...))
 		var got []string
 		for _, a := range actions {
 			text := fmt.Sprintf("%s %s on %s", a.Do, a.Workload, a.Host)
@@ -212,6 +292,9 @@ func TestWhichOrdersAreGiven(t *testing.T) {
 			}
 			if a.Do == Move {
 				text += " to " + a.To.Host
+			}
+			if a.Copy {
+				text += " as a copy"
 			}
 			got = append(got, text)
 		}

@@ -13,8 +13,8 @@ import (
 func TestAServiceStaysPinnedUntilItsPointsAreGone(t *testing.T) {
 	now := time.Now()
 	for want, kept := range map[Call][]workerapi.KeptPoints{{Drop, "beta", "db"}: {{Workload: "db"}}, {End, "alpha", "db"}: nil} {
-		actions, _ := Next(View{
-			Now: now, Workloads: map[string]record.Workload{"db": {Name: "db", Owner: "alpha", Life: record.Started}},
+		actions := orders(View{
+			Now: now, Workloads: map[string]record.Workload{"db": {Name: "db", Owner: "alpha", Life: record.Started, Points: &record.Points{Order: 1, Unwanted: true}}},
 			Hosts:  map[string]Host{"alpha": {Name: "alpha", Heard: now}, "beta": {Name: "beta", Heard: now, Points: kept}},
 			Status: map[string]workload.Status{"db": {Pinned: true}},
 		})

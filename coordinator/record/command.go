@@ -67,6 +67,10 @@ const (
 	TypeWorkloadExec      Type = "workload-exec"
 	TypeWorkloadCopy      Type = "workload-copy"
 
+	TypePointsOrder   Type = "points-order"
+	TypePointsNote    Type = "points-note"
+	TypePointsDiscard Type = "points-discard"
+
 	TypeRecoveryKey      Type = "recovery-key"
 	TypePointsKeysRotate Type = "points-keys-rotate"
 )
@@ -96,6 +100,10 @@ var since = map[Type]int{
 	TypeWorkloadUpdate:    4,
 	TypeWorkloadExec:      4,
 	TypeWorkloadCopy:      4,
+
+	TypePointsOrder:   PointsFormat,
+	TypePointsNote:    PointsFormat,
+	TypePointsDiscard: PointsFormat,
 
 	TypeRecoveryKey:      5,
 	TypePointsKeysRotate: 5,
@@ -185,6 +193,10 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeWorkloadUpdate:    decode[WorkloadUpdate],
 	TypeWorkloadExec:      decode[WorkloadExec],
 	TypeWorkloadCopy:      decode[WorkloadCopy],
+
+	TypePointsOrder:   decode[PointsOrder],
+	TypePointsNote:    decode[PointsNote],
+	TypePointsDiscard: decode[PointsDiscard],
 
 	TypeRecoveryKey:      decode[RecoveryKeySet],
 	TypePointsKeysRotate: decode[PointsKeysRotate],

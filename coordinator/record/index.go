@@ -11,6 +11,7 @@ type index struct {
 	owned     map[string][]string // by host, sorted; a list is replaced, never changed
 	protected map[string]bool
 	lost      map[string]bool
+	stored    map[string]bool
 }
 
 // Owned returns the names of a host's workloads, sorted. The caller must not change the list.
@@ -19,11 +20,15 @@ func (s *State) Owned(host string) []string { return s.index.owned[host] }
 // Protected returns the names of the protected workloads, in no order.
 func (s *State) Protected() iter.Seq[string] { return maps.Keys(s.index.protected) }
 
+// Stored returns the names of the workloads of which a host may have restore points, in no order.
+func (s *State) Stored() iter.Seq[string] { return maps.Keys(s.index.stored) }
+
 // Lost returns the names of the workloads that went down with their hosts, sorted.
 func (s *State) Lost() []string { return slices.Sorted(maps.Keys(s.index.lost)) }
 
 // put adds or replaces a workload. Commands change s.Workloads by put and drop alone.
 func (s *State) put(w Workload) {
+	w.Line = s.lineOf(w)
 	if was, ok := s.Workloads[w.Name]; ok && was.Owner != w.Owner {
 		s.drop(w.Name)
 	}
@@ -38,6 +43,7 @@ func (s *State) put(w Workload) {
 	}
 	mark(s.index.protected, w.Name, w.Protection != nil)
 	mark(s.index.lost, w.Name, w.Life == Lost)
+	mark(s.index.stored, w.Name, len(w.Points.All()) > 0)
 }
 
 func (s *State) drop(name string) {
@@ -48,6 +54,7 @@ func (s *State) drop(name string) {
 	}
 	delete(s.index.protected, name)
 	delete(s.index.lost, name)
+	delete(s.index.stored, name)
 	delete(s.Workloads, name)
 }
 
@@ -60,11 +67,12 @@ func mark(set map[string]bool, name string, in bool) {
 }
 
 func newIndex(all map[string]Workload) index {
-	x := index{owned: map[string][]string{}, protected: map[string]bool{}, lost: map[string]bool{}}
+	x := index{owned: map[string][]string{}, protected: map[string]bool{}, lost: map[string]bool{}, stored: map[string]bool{}}
 	for name, w := range all {
 		x.owned[w.Owner] = append(x.owned[w.Owner], name)
 		mark(x.protected, name, w.Protection != nil)
 		mark(x.lost, name, w.Life == Lost)
+		mark(x.stored, name, len(w.Points.All()) > 0)
 	}
 	for _, names := range x.owned {
 		slices.Sort(names)
@@ -73,5 +81,5 @@ func newIndex(all map[string]Workload) index {
 }
 
 func (x index) clone() index {
-	return index{maps.Clone(x.owned), maps.Clone(x.protected), maps.Clone(x.lost)}
+	return index{maps.Clone(x.owned), maps.Clone(x.protected), maps.Clone(x.lost), maps.Clone(x.stored)}
 }

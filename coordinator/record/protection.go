@@ -9,7 +9,7 @@ import (
 	"drover/internal/migration"
 )
 
-// WorkloadProtect sets a workload's protection. nil ends it.
+// WorkloadProtect sets a workload's protection. nil ends it, and orders its restore points dropped.
 type WorkloadProtect struct {
 	Name       string          `json:"name"`
 	Protection *api.Protection `json:"protection,omitempty"`
@@ -26,6 +26,7 @@ func (p WorkloadProtect) apply(s *State, c meta) error {
 	if p.Protection == nil {
 		s.unshare(w.Name)
 		w.Protection = nil
+		w.Points = s.wanted(w, c)
 		s.put(w)
 		return nil
 	}
@@ -46,6 +47,7 @@ func (p WorkloadProtect) apply(s *State, c meta) error {
 	}
 	s.unshare(w.Name)
 	w.Protection = &set
+	w.Points = s.wanted(w, c)
 	s.put(w)
 	return nil
 }

@@ -52,6 +52,8 @@ type State struct {
 	Left []LeftFiles `json:"left,omitempty" since:"4"`
 	// RecoveryKey is what the keys of restore points and backups of the record are encrypted for; "" if there is none.
 	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty" since:"5"`
+	// Discards are the orders to drop restore points that are still to be carried out. The list is replaced, not changed.
+	Discards []Discard `json:"discards,omitempty" since:"5"`
 
 	index index
 }
@@ -135,6 +137,10 @@ type Workload struct {
 	// FilesUnsure says that the owner's files may be from an earlier stay, so that only a restore or a recovery may start
 	// the workload. The owner was declared off before it said whether it had taken over, or a rebuild has not found it.
 	FilesUnsure bool `json:"files_unsure,omitempty" since:"4"`
+	// Line is an epoch since which the workload has only moved. It is set anew by a recovery, a restore or a start.
+	Line migration.Epoch `json:"line,omitempty" since:"5"`
+	// Points says where its restore points are. It is nil if it has never had any.
+	Points *Points `json:"points,omitempty" since:"5"`
 }
 
 // Ended reports whether the record considers the workload exited or lost.

@@ -36,6 +36,7 @@ func (s *State) share(name string, set api.Protection, c meta) error {
 			}
 		}
 		w.Protection = &own
+		w.Points = s.wanted(w, c)
 		s.put(w)
 	}
 	return nil

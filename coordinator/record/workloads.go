@@ -50,6 +50,7 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 	if again {
 		w.Epoch, w.Created, w.Before = max(was.Epoch, s.Retired)+1, was.Created, &Tenure{Owner: was.Owner, Life: was.Life, Spec: &was.Spec}
 		w.First, w.Protection, w.Recovery, w.PointsKey = was.First, was.Protection, was.Recovery, was.PointsKey
+		w.Points = was.Points
 	}
 	s.put(w)
 	return nil
@@ -201,7 +202,7 @@ func (r WorkloadExited) apply(s *State, c meta) error {
 	return nil
 }
 
-// WorkloadRemove forgets a workload.
+// WorkloadRemove forgets a workload, and orders its restore points dropped.
 type WorkloadRemove struct {
 	Name  string          `json:"name"`
 	Epoch migration.Epoch `json:"epoch"`
@@ -210,13 +211,14 @@ type WorkloadRemove struct {
 func (WorkloadRemove) kind() Type        { return TypeWorkloadRemove }
 func (r WorkloadRemove) subject() string { return r.Name }
 
-func (r WorkloadRemove) apply(s *State, _ meta) error {
+func (r WorkloadRemove) apply(s *State, c meta) error {
 	w, err := s.idle(r.Name, r.Epoch)
 	if err != nil {
 		return err
 	}
 	s.Retired = max(s.Retired, w.Epoch)
 	s.leave(w)
+	s.discard(w, c)
 	s.drop(w.Name)
 	s.unshare(w.Name)
 	return nil

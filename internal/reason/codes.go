@@ -18,6 +18,10 @@ const (
 	GroupNotApart     = "group-not-apart"
 	HostInUse         = "host-in-use"
 	PointsApart       = "points-apart"
+	PointsFull        = "points-full"
+	PointsStay        = "points-stay"
+	PointsUnexplained = "points-unexplained"
+	OutputBlocked     = "output-blocked"
 
 	// Codes that are only displayed; no decision depends on them.
 	HostUnfit          = "host-unfit"
@@ -115,6 +119,10 @@ var Codes = []struct{ Code, Meaning string }{
 	{NoHostForPoints, "Fewer hosts can keep restore points of a protected workload than should."},
 	{GroupNotApart, "Members of a group share, or would share, a host or a label's value that should keep them apart."},
 	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
+	{PointsFull, "A host that stores restore points has no room for more."},
+	{PointsStay, "Restore points stay on a cordoned host, because they cannot go to another."},
+	{PointsUnexplained, "A host has restore points that belong to no protection in the record. They are kept."},
+	{OutputBlocked, "A workload's held output waits for restore points that do not come, so it answers nobody."},
 	{PointsApart, "Workloads that should have restore points of the same instants have them of different ones."},
 
 	{HostUnfit, "The host has no CRIU or no kernel that drover can use, so no workload can move from or to it."},

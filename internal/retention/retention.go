@@ -137,3 +137,15 @@ func Grace(moved bool) time.Duration {
 	}
 	return 24 * time.Hour
 }
+
+// Covers reports whether r keeps at least what other keeps.
+func (r Rule) Covers(other Rule) bool {
+	return !slices.ContainsFunc(other, func(q Part) bool {
+		return !slices.ContainsFunc(r, func(p Part) bool {
+			if p.Count == 0 { // it keeps every point of its time
+				return p.For/time.Duration(max(q.Count, 1)) >= q.For
+			}
+			return q.Count > 0 && p.For == q.For && p.Count >= q.Count
+		})
+	})
+}

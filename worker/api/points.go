@@ -85,6 +85,8 @@ type Point struct {
 	// Order and Line are those of the Protection that the point was taken under, or 0.
 	Order uint64          `json:"order,omitempty" since:"5"`
 	Line  migration.Epoch `json:"line,omitempty" since:"5"`
+	// KeyID names the key that encrypts it. It is "" if the point is plain, or the storing host has an older release.
+	KeyID string `json:"key_id,omitempty" since:"5"`
 	// Until is set in the last point of an earlier epoch, which stays at least until then.
 	Until time.Time `json:"until,omitzero" since:"5"`
 	// Contents is zero for a point that release 0.2.0 has taken or stored.
@@ -117,8 +119,9 @@ type KeptPoints struct {
 	Overdue bool `json:"overdue,omitempty" since:"5"`
 	// NeedsKey says that the host cannot verify a point until Verifier.VerifyPoints brings its key.
 	NeedsKey bool      `json:"needs_key,omitempty" since:"5"`
-	Order    uint64    `json:"order,omitempty" since:"5"` // of the newest
-	Until    time.Time `json:"until,omitzero" since:"5"`  // the latest of all
+	Order    uint64    `json:"order,omitempty" since:"5"`  // of the newest
+	Until    time.Time `json:"until,omitzero" since:"5"`   // the latest of all
+	KeyID    string    `json:"key_id,omitempty" since:"5"` // of the newest
 	// Evicted and Offsite are zero if no point was removed for want of room, and if none is to go off-site.
 	Evicted Evicted       `json:"evicted,omitzero" since:"5"`
 	Offsite OffsiteStatus `json:"offsite,omitzero" since:"5"`

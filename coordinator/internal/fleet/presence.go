@@ -232,7 +232,7 @@ func (p *presence) NewestPoint(w record.Workload) *api.NewestPoint {
 	var out *api.NewestPoint
 	for host, kept := range p.points[w.Name] {
 		switch {
-		case kept.Epoch < w.First, host == w.Owner && !w.Ended():
+		case !w.Explains(host, kept), host == w.Owner && !w.Ended():
 		case out == nil || kept.Compare(workerapi.KeptPoints{Epoch: out.Epoch, Number: out.Number, Newest: out.Time}) > 0:
 			out = &api.NewestPoint{Time: kept.Newest, Epoch: kept.Epoch, Number: kept.Number, Hosts: []string{host}}
 		case kept.Newest.Equal(out.Time):
@@ -254,6 +254,13 @@ func (p *presence) PointHosts(name string) (hosts []string) {
 	}
 	slices.Sort(hosts)
 	return hosts
+}
+
+// Kept returns what a host has last said of its restore points under a name, or the zero value.
+func (p *presence) Kept(host, name string) workerapi.KeptPoints {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.points[name][host]
 }
 
 // SeeWorker is the advice for a silent host.

@@ -50,6 +50,9 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 	if err != nil && errs.KindOf(err) != errs.NotFound {
 		return stays, err
 	}
+	if err := l.keepsLastPoints(w, err == nil); err != nil && !o.Force {
+		return stays, err
+	}
 	if o.Host == "" {
 		if stays, err = l.removeCopies(ctx, w, owners, o.Force); err != nil {
 			return stays, err
@@ -59,18 +62,22 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 		return stays, errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
 	}
 	keep(&stays, w.Owner, owners.Spec, false)
-	stays.Unit = unitLeft(w)
+	stays.Unit, stays.Points = unitLeft(w), l.pointHosts(w)
 	l.fleet.Drop(w.Owner, name)
 	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: name, Epoch: w.Epoch})
 }
 
 // removeLost forgets a workload whose owner is no member any more, and what other hosts have of it.
 func (l *Lifecycle) removeLost(ctx context.Context, w record.Workload, o api.RemoveOptions) (api.Removal, error) {
+	if err := l.keepsLastPoints(w, false); err != nil && !o.Force {
+		return api.Removal{}, err
+	}
 	stays, err := l.removeCopies(ctx, w, workload.Status{}, o.Force)
 	stays.Unit = unitLeft(w)
 	if err != nil {
 		return stays, err
 	}
+	stays.Points = l.pointHosts(w)
 	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: w.Name, Epoch: w.Epoch})
 }
 
@@ -107,7 +114,7 @@ func (l *Lifecycle) removeCopies(ctx context.Context, w record.Workload, owners 
 		copies, on = append(copies, st), append(on, left.Host)
 	}
 	for i, left := range copies {
-		err := l.removeCopy(ctx, w, on[i], left, mayBeLast(left, owners), &stays)
+		err := l.removeCopy(ctx, w, on[i], left, mayBeLast(w, left, owners), &stays)
 		switch errs.KindOf(err) {
 		case errs.Unavailable, errs.Timeout: // it went away just now, or is of the first release, which can only remove the files too
 			stays.Unheard = append(stays.Unheard, on[i])
@@ -122,9 +129,15 @@ func (l *Lifecycle) removeCopies(ctx context.Context, w record.Workload, owners 
 
 // mayBeLast reports whether a host's volume files may be the newest that exist. They may if the tree ended there,
 // because no other host has received them since. Files left by a tree that moved away are older than the owner's, if
-// the owner has any.
-func mayBeLast(left, owners workload.Status) bool {
-	return left.State != workload.Fenced || owners.Epoch < left.Epoch
+// the owner has any and has got them by moves alone.
+func mayBeLast(w record.Workload, left, owners workload.Status) bool {
+	return left.State != workload.Fenced || owners.Epoch < left.Epoch || outlived(w, left)
+}
+
+// outlived reports whether a workload was recovered or started anew after the epoch of a fenced tree, whose files may
+// then have writes that exist nowhere else.
+func outlived(w record.Workload, left workload.Status) bool {
+	return left.State == workload.Fenced && (left.Epoch < w.Line || w.Recovery != nil && left.Epoch < w.Recovery.Epoch)
 }
 
 // removeNamed removes one host's remains of a workload that another host owns, or that the record does not know. While
@@ -144,6 +157,11 @@ func (l *Lifecycle) removeNamed(ctx context.Context, name string, o api.RemoveOp
 		return stays, err
 	}
 	left, err := l.fleet.StatusOn(ctx, o.Host, name)
+	if err != nil && errs.KindOf(err) == errs.NotFound {
+		if gone, found, err := l.removePoints(ctx, w, o); found {
+			return gone, err
+		}
+	}
 	if errs.KindOf(err) == errs.NotFound && w.Owner == "" {
 		return stays, errs.New(errs.NotFound, "%w", err).WithNext("to let it start the unit of a removed workload: drover rearm UNIT --host %s", o.Host)
 	}
@@ -162,7 +180,7 @@ func (l *Lifecycle) removeNamed(ctx context.Context, name string, o api.RemoveOp
 		return stays, errs.New(errs.Conflict, "the copy of %s on %s may be the last that there is: the workload is not known to live elsewhere", name, o.Host).
 			WithNext("drover rm %s --host %s --force, if it is not wanted", name, o.Host)
 	}
-	return stays, l.removeCopy(ctx, w, o.Host, left, !o.Force && mayBeLast(left, owners), &stays)
+	return stays, l.removeCopy(ctx, w, o.Host, left, !o.Force && mayBeLast(w, left, owners), &stays)
 }
 
 // removeCopy has a host forget what it has left of a workload, with the files in its volumes unless they are to be
@@ -177,7 +195,11 @@ func (l *Lifecycle) removeCopy(ctx context.Context, w record.Workload, on string
 		return errs.New(errs.KindOf(err), "remove the copy of %s from %s: %w", w.Name, on, err)
 	}
 	if keepFiles {
+		from := len(stays.Files)
 		keep(stays, on, left.Spec, w.Owner != "" && left.Epoch < w.Epoch && !w.FilesUnsure)
+		for i := range stays.Files[from:] {
+			stays.Files[from+i].Outlived = outlived(w, left)
+		}
 	}
 	l.fleet.Drop(on, w.Name)
 	return nil

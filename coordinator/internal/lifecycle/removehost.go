@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -21,9 +20,10 @@ func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHos
 		}
 	}
 	silent := l.fleet.Silent(name, time.Now())
-	if last := l.lastPointsOn(name); last != "" && !o.Off {
-		return out, errs.New(errs.Conflict, "host %s has the last restore points of %s, which is lost or may be", name, last).
-			WithNext("drover recover %s, or drover rm %s if it is not needed any more", last, last)
+	last := l.lastPointsOn(name)
+	if len(last) > 0 && !o.Off {
+		return out, errs.New(errs.Conflict, "host %s has the last restore points of %s, which is lost or may be", name, base.Listed(last)).
+			WithNext("drover recover %s; drover points %[1]s shows where they are", last[0])
 	}
 	err := l.node.Record(ctx, record.HostRemove{Name: name, Off: o.Off})
 	switch {
@@ -33,6 +33,7 @@ func (l *Lifecycle) RemoveHost(ctx context.Context, name string, o api.RemoveHos
 		return out, err
 	}
 	if o.Off {
+		out.LastPoints = last
 		l.node.Read(func(s *record.State) {
 			for _, w := range base.Sorted(s.Workloads) {
 				if w.Owner == name && w.Life == record.Lost {
@@ -66,19 +67,4 @@ func (l *Lifecycle) mayBeOff(ctx context.Context, name string) error {
 		return errs.New(errs.Conflict, "host %s was told to start %s, and is just being asked whether it did", name, busy).WithNext("try again in a minute")
 	}
 	return nil
-}
-
-// lastPointsOn returns a workload that is lost, or whose host is silent, and whose newest restore point no other host
-// keeps; "" if there is none.
-func (l *Lifecycle) lastPointsOn(host string) string {
-	for _, kept := range l.fleet.Report(host).Facts.Points {
-		w, err := l.node.Workload(kept.Workload)
-		if err != nil || w.Life != record.Lost && !l.fleet.Silent(w.Owner, time.Now()) {
-			continue
-		}
-		if newest := l.fleet.NewestPoint(w); newest != nil && slices.Equal(newest.Hosts, []string{host}) {
-			return w.Name
-		}
-	}
-	return ""
 }

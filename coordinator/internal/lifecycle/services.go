@@ -232,6 +232,9 @@ func (l *Lifecycle) Release(ctx context.Context, name string) (stays api.Removal
 	case w.Protection != nil:
 		return stays, errs.New(errs.Conflict, "%s is protected, and its restore points would go", name).WithNext("drover unprotect %s, then repeat the command", name)
 	}
+	if err := l.keepsLastPoints(w, true); err != nil {
+		return stays, err
+	}
 	for _, left := range l.fleet.Copies(name, w.Owner) {
 		if !fleet.Ended(left.State) {
 			return stays, errs.New(errs.Conflict, "host %s still has a copy of %s, %s", left.Host, name, left.State).WithNext("drover rm %s --host %s", name, left.Host)

@@ -96,6 +96,12 @@ func (ms *Maintenances) maintenanceFacts(m api.Maintenance) maintain.Facts {
 			}
 			f.Hosts[name] = host
 		}
+		var wave []string
+		for _, h := range m.Hosts {
+			if h.Step == api.StepDraining {
+				wave = append(wave, h.Name)
+			}
+		}
 		for _, h := range m.Hosts {
 			for _, name := range h.Moved {
 				if w := s.Workloads[name]; w.Active() {
@@ -103,7 +109,11 @@ func (ms *Maintenances) maintenanceFacts(m api.Maintenance) maintain.Facts {
 				}
 			}
 			if host, ok := f.Hosts[h.Name]; ok && h.Step == api.StepDraining && record.PlanEnded(f.Plan.State) {
-				host.InUse = s.InUse(h.Name)
+				if host.InUse = s.InUse(h.Name); host.InUse == "" {
+					if why := ms.inUse(s, h.Name, wave); len(why) > 0 {
+						host.InUse = why[0].Text + " (" + why[0].Command + ")"
+					}
+				}
 				f.Hosts[h.Name] = host
 			}
 		}

@@ -69,8 +69,9 @@ func (ms *Maintenances) mayRunAgain(s *record.State, host string) (all []reason.
 	return all
 }
 
-// inUse returns reasons for the workloads that are alive on a host, and for those whose newest restore point exists
-// only on hosts that are stopping.
+// inUse returns what would be lost or stand still if a host went down together with the stopping ones: its living
+// workloads, a fenced tree that is its workload's last, and newest restore points that no other host has. It is the one
+// definition for ok-to-stop and for maintenances.
 func (ms *Maintenances) inUse(s *record.State, host string, stopping []string) (all []reason.Reason) {
 	var living, points []string
 	for _, name := range s.Owned(host) {
@@ -79,22 +80,30 @@ func (ms *Maintenances) inUse(s *record.State, host string, stopping []string) (
 		}
 	}
 	all = ms.mayRunAgain(s, host)
+	if len(living) > 0 {
+		all = append(all, reason.New(reason.HostInUse, "%s would end with %s", base.Listed(living), host).WithCommand("drover drain %s", host))
+	}
+	for _, name := range ms.fleet.Fenced(host) {
+		if w := s.Workloads[name]; w.Life == record.Lost || w.Life == record.Starting {
+			all = append(all, reason.New(reason.HostInUse, "the fenced tree of %s on %s may be its newest, and would end", name, host).
+				WithCommand("drover show %s says how to continue or to recover it", name))
+		}
+	}
+	out := s.HostsOut()
 	stays := func(other string) bool {
-		return !slices.Contains(stopping, other) && !ms.fleet.Silent(other, time.Now())
+		return !slices.Contains(stopping, other) && out[other] == "" && !ms.fleet.Silent(other, time.Now())
 	}
 	for _, kept := range ms.fleet.Report(host).Facts.Points {
-		w, known := s.Workloads[kept.Workload]
-		if newest := ms.fleet.NewestPoint(w); known && newest != nil && !slices.ContainsFunc(newest.Hosts, stays) {
+		w := s.Workloads[kept.Workload]
+		wanted := w.Explains(host, kept) && (w.Protection != nil || w.Life == record.Lost || ms.fleet.Silent(w.Owner, time.Now()))
+		if newest := ms.fleet.NewestPoint(w); wanted && newest != nil && !slices.ContainsFunc(newest.Hosts, stays) {
 			points = append(points, w.Name)
 		}
 	}
-	if slices.Sort(living); len(living) > 0 {
-		all = append(all, reason.New(reason.HostInUse, "%s would end with %s", base.Listed(living), host).WithCommand("drover drain %s", host))
-	}
 	if len(points) > 0 {
 		next := "drover drain " + host + " moves them, if another host can keep them"
-		if s.Hosts[host].Cordoned && len(ms.status.Points.LeavingPoints(host)) == 0 {
-			next = "no other host can keep them: uncordon one, let one join, or drover unprotect " + points[0]
+		if why := reason.Find(ms.status.Points.HostReasons(s.Hosts[host]), reason.PointsStay); why.Code != "" {
+			next = why.Text + "; uncordon a host, let one join, or allow more: drover protect " + points[0] + " --to anywhere"
 		}
 		all = append(all, reason.New(reason.HostInUse, "%s keeps restore points of %s, and no host that stays has the newest", host, base.Listed(points)).
 			WithCommand("%s", next))

@@ -19,6 +19,31 @@ import (
 	workerapi "drover/worker/api"
 )
 
+// propose records what the leader has made of its view. If the record has changed meanwhile, the next view decides anew.
+func (pr *Protector) propose(ctx context.Context, change record.Change) error {
+	if _, err := pr.node.Propose(ctx, pr.node.Self(), change); errs.KindOf(err) != errs.Conflict && errs.KindOf(err) != errs.NotFound {
+		return err
+	}
+	return nil
+}
+
+// recordOrder records the hosts of an order before they can get a point, and returns what the points are to carry.
+func (pr *Protector) recordOrder(ctx context.Context, a protect.Action) (order uint64, line migration.Epoch, err error) {
+	if a.Change != nil {
+		if _, err := pr.node.Propose(ctx, pr.node.Self(), a.Change); err != nil {
+			return 0, 0, err
+		}
+	}
+	w, err := pr.node.Workload(a.Workload)
+	switch {
+	case err != nil || w.Points == nil:
+		return 0, 0, err
+	case !w.Points.Names(a.Order.Epoch, a.Order.Hosts()):
+		return 0, 0, errs.New(errs.Conflict, "%s has changed meanwhile", w.Name)
+	}
+	return w.Points.Order, w.Line, nil
+}
+
 // recordHold records which hosts a workload's output waits for under an order, and returns the order's number. It
 // returns 0 if the output is not to be held.
 func (pr *Protector) recordHold(ctx context.Context, a protect.Action) (uint64, error) {
@@ -48,6 +73,7 @@ const (
 	moveAtOnce   = 2                // workloads whose points go to other hosts
 	tellAgain    = 5 * time.Second  // after an order that failed, or to drop points
 	tellAtOnce   = 16               // orders
+	judgeAtOnce  = 4                // point hosts
 	pointsPermit = 24 * time.Hour   // of a source to send restore points to a point host
 )
 
@@ -60,8 +86,12 @@ type protections struct {
 	failed map[string]reason.Reason   // by workload: why its owner does not take points
 	pauses map[protect.Call]time.Time // calls that are not made again before
 	busy   base.Claims
-	// stay are the cordoned hosts whose points need not or cannot go elsewhere.
-	stay map[string]bool
+	// stored sums up the points on each host, and departures follows those that leave one; see leaving.go.
+	stored     map[string]stored
+	departures map[protect.Call]departure
+	// troubles are of the point hosts that cannot store, and due are those that the doctor is to judge; see judge.go.
+	troubles map[candidate]trouble
+	due      []candidate
 	// opinions holds the doctor's results for the candidate point hosts.
 	opinions map[candidate]opinion
 }
@@ -104,23 +134,10 @@ func (p *protections) again(name string) {
 	defer p.mu.Unlock()
 	delete(p.failed, name)
 	maps.DeleteFunc(p.opinions, func(of candidate, _ opinion) bool { return of.workload == name })
+	maps.DeleteFunc(p.troubles, func(of candidate, _ trouble) bool { return of.workload == name })
 	maps.DeleteFunc(p.pauses, func(call protect.Call, _ time.Time) bool {
 		return call.Workload == name && call.Do == protect.Begin
 	})
-}
-
-// LeavingPoints returns the workloads whose restore points are yet to go from a cordoned host to others.
-func (pr *Protector) LeavingPoints(host string) (names []string) {
-	p := &pr.protections
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.stay[host] {
-		return nil
-	}
-	for _, kept := range pr.fleet.Report(host).Facts.Points {
-		names = append(names, kept.Workload)
-	}
-	return names
 }
 
 // Run keeps hosts told which restore points to take and to keep, until ctx is done.
@@ -130,6 +147,7 @@ func (pr *Protector) Run(ctx context.Context) {
 	var orders sync.WaitGroup
 	defer orders.Wait()
 	calls, moves := make(chan struct{}, tellAtOnce), make(chan struct{}, moveAtOnce)
+	doctors := make(chan struct{}, judgeAtOnce)
 	for {
 		changed := pr.node.Changed()
 		if pr.anyPoints() {
@@ -157,7 +175,12 @@ func (pr *Protector) Run(ctx context.Context) {
 			if release, free := pr.protections.busy.Take("doctor " + of.host + " " + of.workload); free {
 				orders.Go(func() {
 					defer release()
-					pr.examineAgain(ctx, of)
+					select {
+					case doctors <- struct{}{}:
+						defer func() { <-doctors }()
+						pr.examineAgain(ctx, of)
+					case <-ctx.Done():
+					}
 				})
 			}
 		}
@@ -173,12 +196,22 @@ func (pr *Protector) Run(ctx context.Context) {
 // anyPoints says whether any workload is protected, or anybody has restore points.
 func (pr *Protector) anyPoints() (some bool) {
 	pr.node.Read(func(s *record.State) {
+		some = len(s.Discards) > 0
 		for range s.Protected() {
 			some = true
 			break
 		}
+		for range s.Stored() {
+			some = true
+			break
+		}
 	})
-	return some || pr.fleet.AnyPoints()
+	if some = some || pr.fleet.AnyPoints(); !some {
+		pr.protections.mu.Lock()
+		defer pr.protections.mu.Unlock()
+		pr.protections.stored, pr.protections.due = nil, nil
+	}
+	return some
 }
 
 // nextOrders returns the orders to send now. It returns none until every host has had time to report to this leader.
@@ -193,12 +226,9 @@ func (pr *Protector) nextOrders() []protect.Action {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.short, p.apart = sinceWhen(p.short, short, now), sinceWhen(p.apart, view.Apart(), now)
-	p.stay = map[string]bool{}
-	for name, h := range view.Hosts {
-		if h.Cordoned && len(view.Leaving(name)) == 0 {
-			p.stay[name] = true
-		}
-	}
+	p.surveyLocked(view)
+	p.watchLocked(view)
+	p.due = pr.dueLocked(view)
 	for name := range p.failed {
 		if w := view.Workloads[name]; w.Protection == nil || w.Ended() {
 			delete(p.failed, name)
@@ -231,7 +261,8 @@ func (pr *Protector) View(now time.Time) protect.View {
 		v.Signer = ca.Fingerprint()
 	}
 	pr.node.Read(func(s *record.State) {
-		names := slices.AppendSeq(pr.fleet.TakingPoints(), s.Protected())
+		names := slices.AppendSeq(slices.AppendSeq(pr.fleet.TakingPoints(), s.Protected()), s.Stored())
+		v.Discards, v.Unrecorded, v.Retired = s.Discards, !s.KnowsPoints(), s.Retired
 		v.RecoveryKey = s.RecoveryKey
 		v.Hosts = make(map[string]protect.Host, len(s.Hosts))
 		for name, h := range s.Hosts {
@@ -242,7 +273,7 @@ func (pr *Protector) View(now time.Time) protect.View {
 				DiskFree: said.Facts.DiskFree, Points: said.Facts.Points, Full: said.Facts.PointsFull,
 				NoHeldOutput: !said.At.IsZero() && said.Facts.Format < 3, CRIU: said.Facts.Engine.Version,
 			}
-			for _, kept := range said.Facts.Points { // points of a workload that the view lacks are dropped
+			for _, kept := range said.Facts.Points { // those of a workload that the view lacks count as unexplained
 				names = append(names, kept.Workload)
 			}
 		}
@@ -284,7 +315,8 @@ func (pr *Protector) tellOfPoints(ctx context.Context, a protect.Action) {
 		p.told, p.failed, p.pauses = map[string]protect.Order{}, map[string]reason.Reason{},
 			map[protect.Call]time.Time{}
 	}
-	if err != nil || a.Do != protect.Begin {
+	p.movedLocked(a.Call, err)
+	if err != nil || a.Do != protect.Begin && a.Do != protect.Note {
 		p.pauses[a.Call] = time.Now().Add(tellAgain)
 	}
 	switch {
@@ -315,6 +347,9 @@ func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
 	if err := pr.node.Fresh(ctx); err != nil { // a leader that was deposed has no say
 		return err
 	}
+	if a.Do == protect.Note {
+		return pr.propose(ctx, a.Change)
+	}
 	h, err := pr.node.Host(a.Host)
 	if err != nil {
 		return err
@@ -325,6 +360,9 @@ func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
 			err = pr.addKeys(ctx, a, &p)
 		}
 		if err == nil {
+			p.Order, p.Line, err = pr.recordOrder(ctx, a)
+		}
+		if err == nil {
 			p.Hold, err = pr.recordHold(ctx, a)
 		}
 		if err != nil {
@@ -333,7 +371,7 @@ func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
 		return pr.fleet.Worker(h).Protect(ctx, a.Workload, p)
 	}
 	still, _ := protect.Next(pr.View(time.Now()))
-	if !slices.ContainsFunc(still, func(b protect.Action) bool { return a.Call == b.Call }) {
+	if !slices.ContainsFunc(still, func(b protect.Action) bool { return a.Call == b.Call && a.To == b.To && a.Copy == b.Copy }) {
 		return nil // it was decided by a record that was not the newest
 	}
 	switch a.Do {
@@ -344,8 +382,13 @@ func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
 		if err != nil {
 			return err
 		}
-		return pr.fleet.Worker(h).MovePoints(ctx, a.Workload, workerapi.PointsMove{Epoch: a.Epoch, To: to})
+		w, err := pr.node.Workload(a.Workload)
+		if err != nil {
+			return err
+		}
+		return pr.fleet.Worker(h).MovePoints(ctx, a.Workload, workerapi.PointsMove{Epoch: a.Epoch, To: to, Key: w.PointsKey, Copy: a.Copy})
 	}
+	pr.node.Log.Info("restore points are dropped, as the record orders", "workload", a.Workload, "host", a.Host)
 	return pr.fleet.Worker(h).DropPoints(ctx, a.Workload)
 }
 

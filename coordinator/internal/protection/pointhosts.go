@@ -54,6 +54,7 @@ type opinion struct {
 	until    time.Time
 	refusal  protect.Refusal // zero if the host can restore the tree
 	refusals int             // one after the other
+	of       machine
 }
 
 // next returns the opinion that follows o.
@@ -62,25 +63,32 @@ func (o opinion) next(refusal protect.Refusal, now time.Time) opinion {
 		return opinion{until: now.Add(opinionHolds)}
 	}
 	holds := min(RefusalHolds<<min(o.refusals, 10), opinionHolds)
-	return opinion{now.Add(holds), refusal, o.refusals + 1}
+	return opinion{until: now.Add(holds), refusal: refusal, refusals: o.refusals + 1}
 }
 
-// refusedLocked returns which hosts could not restore which workloads, and forgets opinions that are out of date.
+// refusedLocked returns which hosts could not store or restore which workloads, and forgets opinions that are out of date.
 func (p *protections) refusedLocked(
 	workloads map[string]record.Workload, now time.Time,
 ) map[string]map[string]protect.Refusal {
 	maps.DeleteFunc(p.opinions, func(of candidate, o opinion) bool {
-		return now.After(o.until) && !p.missesLocked(of, o) || workloads[of.workload].Epoch != of.epoch
+		stores := slices.Contains(p.told[of.workload].Hosts(), of.host) // the doctor is about to be asked again
+		return now.After(o.until) && !p.missesLocked(of, o) && !stores || workloads[of.workload].Epoch != of.epoch
 	})
 	all := map[string]map[string]protect.Refusal{}
-	for of, o := range p.opinions {
-		if o.refusal == (protect.Refusal{}) {
-			continue
+	refuse := func(of candidate, why protect.Refusal) {
+		if why == (protect.Refusal{}) || workloads[of.workload].Epoch != of.epoch {
+			return
 		}
 		if all[of.workload] == nil {
 			all[of.workload] = map[string]protect.Refusal{}
 		}
-		all[of.workload][of.host] = o.refusal
+		all[of.workload][of.host] = why
+	}
+	for of, o := range p.opinions {
+		refuse(of, o.refusal)
+	}
+	for of, t := range p.troubles {
+		refuse(of, t.refusal)
 	}
 	return all
 }
@@ -90,10 +98,12 @@ func (p *protections) missesLocked(of candidate, o opinion) bool {
 	return o.refusal != (protect.Refusal{}) && p.short[of.workload].Code != ""
 }
 
-// askAgain returns the hosts that the doctor should check again, because a workload has too few point hosts.
+// askAgain returns the hosts that the doctor should check again: those that store points, and those that it has
+// refused a workload with too few.
 func (p *protections) askAgain(now time.Time) (all []candidate) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	all, p.due = p.due, nil
 	for of, o := range p.opinions {
 		if now.After(o.until) && p.missesLocked(of, o) {
 			all = append(all, of)
@@ -102,17 +112,18 @@ func (p *protections) askAgain(now time.Time) (all []candidate) {
 	return all
 }
 
-// examineAgain asks the doctor again about a host that it has refused.
+// examineAgain asks the doctor again about a host.
 func (pr *Protector) examineAgain(ctx context.Context, of candidate) {
-	ctx, cancel := context.WithTimeout(ctx, tellWithin)
+	asking, cancel := context.WithTimeout(ctx, tellWithin)
 	defer cancel()
 	w, err := pr.node.Workload(of.workload)
 	if err == nil && w.Epoch == of.epoch && w.Migration == "" {
-		_, err = pr.examinePointHosts(ctx, w, []string{of.host})
+		_, err = pr.examinePointHosts(asking, w, []string{of.host})
 	}
 	if err != nil {
 		pr.node.Log.Info("it is not known whether a host could restore a workload by now", "workload", of.workload, "host", of.host,
 			"error", err)
+		wait.Sleep(ctx, tellAgain)
 	}
 }
 
@@ -178,6 +189,7 @@ func (pr *Protector) examinePointHosts(
 		if time.Now().Before(before.until) {
 			continue
 		}
+		machine := pr.machine(host)
 		refusal, err := pr.examinePointHost(ctx, w, host)
 		if err != nil {
 			return refused, err
@@ -187,7 +199,9 @@ func (pr *Protector) examinePointHosts(
 		if p.opinions == nil {
 			p.opinions = map[candidate]opinion{}
 		}
-		p.opinions[of] = before.next(refusal, time.Now())
+		now := before.next(refusal, time.Now())
+		now.of = machine
+		p.opinions[of] = now
 		p.mu.Unlock()
 	}
 	return refused, nil

@@ -3,6 +3,7 @@ package protection
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -21,7 +22,7 @@ import (
 func (pr *Protector) PointReasons(
 	w record.Workload, st workload.Status, newest *api.NewestPoint, now time.Time,
 ) []reason.Reason {
-	why, apart := pr.protections.reasons(w.Name), pr.protections.whyApart(w.Name)
+	why, apart := pr.protections.reasons(w.Name), append(pr.protections.whyApart(w.Name), pr.outputBlocked(w, st, now)...)
 	since := w.Protection.Since
 	if w.Since.After(since) { // its host has begun anew
 		since = w.Since
@@ -50,6 +51,29 @@ func (pr *Protector) PointReasons(
 	return append(apart, late)
 }
 
+// outputBlocked returns a reason if a workload's packets wait for restore points that do not come.
+func (pr *Protector) outputBlocked(w record.Workload, st workload.Status, now time.Time) []reason.Reason {
+	if !st.OutputHeld || st.State != workload.Running || w.Migration != "" || w.Output == nil {
+		return nil
+	}
+	cause := ""
+	if st.Points != nil {
+		cause = st.Points.Late
+	}
+	for _, host := range slices.Sorted(maps.Keys(w.Output.Since)) {
+		if pr.fleet.Silent(host, now) {
+			cause = "host " + host + " stores them and is silent"
+		}
+	}
+	if cause == "" {
+		return nil
+	}
+	return []reason.Reason{
+		reason.New(reason.OutputBlocked, "%s answers nobody: its output waits for restore points, and %s", w.Name, cause).
+			WithCommand("fix that, or let another host join; to let it answer without them: drover protect %s --hold-output=false", w.Name),
+	}
+}
+
 // Points asks the hosts for the restore points of a workload, or of all workloads if name is "".
 func (pr *Protector) Points(ctx context.Context, name string) (api.PointList, error) {
 	all := base.Sorted(pr.node.View().Workloads)
@@ -69,11 +93,7 @@ func (pr *Protector) PointsOf(ctx context.Context, workloads []record.Workload) 
 	defer cancel()
 	asked := map[string][]record.Workload{} // by host
 	for _, w := range workloads {
-		hosts := pr.fleet.PointHosts(w.Name)
-		if len(hosts) == 0 { // the first point is whole before its host's next heartbeat says so
-			hosts = pr.protections.sentTo(w.Name)
-		}
-		for _, host := range hosts {
+		for _, host := range pr.Hosts(w) {
 			asked[host] = append(asked[host], w)
 		}
 	}
@@ -97,6 +117,31 @@ func (pr *Protector) PointsOf(ctx context.Context, workloads []record.Workload) 
 		return cmp.Or(strings.Compare(a.Workload, b.Workload), b.Time.Compare(a.Time), strings.Compare(a.Host, b.Host))
 	})
 	return out
+}
+
+// Hosts returns the members of the cluster that may have restore points of a workload, by name.
+func (pr *Protector) Hosts(w record.Workload) []string {
+	hosts := slices.DeleteFunc(pr.fleet.PointHosts(w.Name), func(host string) bool { return !w.Explains(host, pr.fleet.Kept(host, w.Name)) })
+	if len(hosts) == 0 { // the first point is whole before its host's next heartbeat says so
+		hosts = pr.protections.sentTo(w.Name)
+	}
+	for _, on := range w.Points.All() {
+		hosts = append(hosts, on.Host)
+	}
+	if w.Output != nil {
+		hosts = slices.AppendSeq(hosts, maps.Keys(w.Output.Since))
+	}
+	slices.Sort(hosts)
+	return slices.DeleteFunc(slices.Compact(hosts), func(host string) bool { _, err := pr.node.Host(host); return err != nil })
+}
+
+// NoNewer is protect.NoNewer for the hosts that have not answered.
+func (pr *Protector) NoNewer(w record.Workload, p api.Point, o api.RecoverOptions, hosts []string) error {
+	var unheard []protect.Unheard
+	for _, host := range hosts {
+		unheard = append(unheard, protect.Unheard{Host: host, Said: pr.fleet.Kept(host, w.Name)})
+	}
+	return protect.NoNewer(w, p, o, unheard)
 }
 
 // PointsOn returns what one host keeps of workloads. Points of earlier workloads of their names are none of them.

@@ -107,7 +107,8 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 // Unprotect ends a workload's protection. Its points are deleted unless they may be its only copy.
 func (pr *Protector) Unprotect(ctx context.Context, name string) (api.Workload, error) {
 	w, err := pr.node.Workload(name)
-	if err == nil && w.Protection != nil {
+	unordered := pr.node.Format() >= record.PointsFormat && len(w.Points.All()) > 0 && !w.Points.Unwanted // as after a rebuild
+	if err == nil && (w.Protection != nil || unordered) {
 		err = pr.node.Record(ctx, record.WorkloadProtect{Name: name})
 	}
 	if err != nil {
@@ -135,6 +136,9 @@ func (pr *Protector) mayShare(ctx context.Context, w record.Workload, p api.Prot
 			return errs.New(errs.Refused,
 				"%s runs on %s and %s on %s: only on one host can they have restore points of one instant", w.Name, w.Owner,
 				name, other.Owner).WithNext("drover migrate %s --to %s", name, w.Owner)
+		}
+		if err := mayJoin(w, other, p); err != nil {
+			return err
 		}
 		pr.protections.again(name)
 		own := p

@@ -221,8 +221,9 @@ func (rc *Recovery) failoverPoint(ctx context.Context, w casualty) (api.Point, e
 	}
 	var points []api.Point
 	var unheard []string
-	for _, host := range rc.fleet.PointHosts(w.Name) {
+	for _, host := range rc.protection.Hosts(w.Workload) {
 		if host == w.Owner && w.expiry != nil {
+			unheard = append(unheard, host)
 			continue
 		}
 		asking, cancel := context.WithTimeout(ctx, base.AskWithin)
@@ -239,12 +240,12 @@ func (rc *Recovery) failoverPoint(ctx context.Context, w casualty) (api.Point, e
 		if r := w.Recovery; r != nil && r.Failed && r.To == host {
 			return -1
 		}
-		return rc.room(host)
+		return rc.preference(w.Workload, host)
 	})
 	if err != nil {
 		return best, err
 	}
-	return best, failover.NewEnough(w.Workload, best, rc.fleet.NewestPoint(w.Workload))
+	return best, rc.protection.NoNewer(w.Workload, best, api.RecoverOptions{}, unheard)
 }
 
 // abandonMigration ends a migration whose source has lost its lease. The recovery follows when the target has rolled

@@ -265,20 +265,16 @@ func (rc *Recovery) ChoosePoint(
 		return api.Point{}, noPoints(w, all.Unheard)
 	}
 	owners := rc.fleet.Report(w.Owner).Facts.Engine.Version
-	return protect.ChoosePoint(w, rc.ofOneInstant(ctx, all.Points), o, func(host string) int64 {
+	best, err := protect.ChoosePoint(w, rc.ofOneInstant(ctx, all.Points), o, func(host string) int64 {
 		if engine.Older(rc.fleet.Report(host).Facts.Engine.Version, owners) {
 			return -1 // the last choice: it restores only points from before the owner's upgrade
 		}
-		return rc.room(host)
+		return rc.preference(w, host)
 	})
-}
-
-// room returns how much memory a host has for a tree that comes; none if it is to get none.
-func (rc *Recovery) room(host string) int64 {
-	if h, err := rc.node.Host(host); err != nil || h.Cordoned {
-		return 0
+	if err != nil {
+		return best, err
 	}
-	return rc.fleet.Report(host).Facts.MemoryFree
+	return best, rc.protection.NoNewer(w, best, o, all.Unheard)
 }
 
 func noPoints(w record.Workload, unheard []string) error {

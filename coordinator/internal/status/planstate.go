@@ -36,7 +36,7 @@ type Excerpt struct {
 	state      plan.State // as far as the record alone says it
 }
 
-// Excerpt copies from the record what is in the scope, what moves, and the groups of both.
+// Excerpt copies from the record what is in the scope, what moves, and the groups and consistent sets of both.
 func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
 	e := Excerpt{hosts: base.Sorted(s.Hosts), workloads: map[string]record.Workload{}}
 	e.state = plan.State{Groups: s.Groups, Limit: s.PlanLimit, Owned: make(map[string]int, len(s.Hosts))}
@@ -59,6 +59,11 @@ func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
 	for _, name := range names {
 		if w, ok := s.Workloads[name]; ok {
 			e.workloads[name], apart[w.Group] = w, true
+			for i := 0; w.Protection != nil && i < len(w.Protection.With); i++ {
+				if mate, ok := s.Workloads[w.Protection.With[i]]; ok {
+					e.workloads[mate.Name] = mate
+				}
+			}
 		}
 	}
 	maps.DeleteFunc(apart, func(group string, _ bool) bool { return s.Groups[group].Apart == "" })

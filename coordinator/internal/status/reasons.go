@@ -6,14 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/record"
 	"drover/internal/reason"
 	"drover/internal/workload"
 )
 
-// HostReasons returns why a host is silent or accepts no new workloads.
+// HostReasons returns why a host is silent or accepts no new workloads, and what is wrong with its restore points.
 func (v *Status) HostReasons(h record.Host, now time.Time) (why []reason.Reason) {
 	if v.fleet.Silent(h.Name, now) {
 		why = append(why, v.fleet.WhySilent(h.Name))
@@ -22,14 +21,8 @@ func (v *Status) HostReasons(h record.Host, now time.Time) (why []reason.Reason)
 		cordoned := reason.New(reason.HostCordoned, "host %s is cordoned: it gets no new workloads", h.Name).WithCommand("drover uncordon %s", h.Name)
 		cordoned.Since = h.CordonAt
 		why = append(why, cordoned)
-		if names := v.Points.LeavingPoints(h.Name); len(names) > 0 {
-			leaving := reason.New(reason.WaitsForPoints, "restore points of %s are yet to go from %s to other hosts", base.Listed(names), h.Name).
-				WithCommand("drover points %s shows where they are", names[0])
-			leaving.Since = h.CordonAt
-			why = append(why, leaving)
-		}
 	}
-	return why
+	return append(why, v.Points.HostReasons(h)...)
 }
 
 // troubleOf passes on what the workload's host says is wrong with it.

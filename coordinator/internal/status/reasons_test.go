@@ -31,7 +31,7 @@ func codes(why []reason.Reason) (all []string) {
 type idle struct{}
 
 func (idle) LeaseReasons(record.Workload, time.Time) []reason.Reason { return nil }
-func (idle) LeavingPoints(string) []string                           { return nil }
+func (idle) HostReasons(record.Host) []reason.Reason                 { return nil }
 func (idle) PointReasons(record.Workload, workload.Status, *api.NewestPoint, time.Time) []reason.Reason {
 	return nil
 }

@@ -26,7 +26,7 @@ type Status struct {
 	}
 	Points interface {
 		PointReasons(record.Workload, workload.Status, *api.NewestPoint, time.Time) []reason.Reason
-		LeavingPoints(host string) []string
+		HostReasons(record.Host) []reason.Reason
 	}
 
 	node  *base.Node

@@ -29,6 +29,9 @@ func (v HostRemoved) WriteText(w io.Writer) {
 	for _, name := range v.Lost {
 		fmt.Fprintf(w, "%s is lost with it; drover show %s says what can be done\n", name, name)
 	}
+	for _, name := range v.LastPoints {
+		fmt.Fprintf(w, "it may have had the newest restore point of %s; drover points %[1]s lists the others\n", name)
+	}
 }
 
 // WriteText implements View.

@@ -177,10 +177,15 @@ func (v Removed) WriteText(w io.Writer) {
 	v.Confirmation.WriteText(w)
 	for _, d := range v.Files {
 		since := ""
-		if d.Older {
+		if d.Outlived {
+			since = "; they may have writes that it has lost"
+		} else if d.Older {
 			since = ", as they were before it ran elsewhere"
 		}
 		fmt.Fprintf(w, "its files stay on %s in %s%s\n", d.Host, d.Path, since)
+	}
+	for _, host := range v.Points {
+		fmt.Fprintf(w, "its restore points on %s are deleted\n", host)
 	}
 	if v.Address != "" {
 		fmt.Fprintf(w, "its host has the address %s until the next boot; add it to that host's network configuration\n", v.Address)

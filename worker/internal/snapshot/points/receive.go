@@ -121,6 +121,9 @@ func (k *kept) follows(o offer, key *atrest.Key) bool {
 func (o offer) point(at time.Time, size int64) workerapi.Point {
 	p := workerapi.Point{Workload: o.Workload, Epoch: o.Epoch, Source: o.Source, Time: at, Bytes: size, With: o.With, Apart: len(o.With) > 0}
 	p.Order, p.Line = o.Order, o.Line
+	if key, err := atrest.NewKey(o.Key); err == nil {
+		p.KeyID = key.ID()
+	}
 	return p
 }
 

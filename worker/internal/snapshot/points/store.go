@@ -327,7 +327,7 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 		}
 		newest := all[max(0, slices.IndexFunc(all, func(p workerapi.Point) bool { return !p.Apart }))]
 		sum := workerapi.KeptPoints{Workload: name, Epoch: newest.Epoch, Number: newest.Number, Newest: newest.Time, Apart: newest.Apart, Count: len(all)}
-		sum.Order = newest.Order
+		sum.Order, sum.KeyID = newest.Order, newest.KeyID
 		sum.Evicted, sum.Offsite = k.history.notes.Evicted, k.history.notes.Offsite
 		for _, p := range k.timedLocked(all) {
 			sum.Bytes, sum.Until = sum.Bytes+p.Bytes, wallclock.Later(sum.Until, p.Until)

@@ -1,0 +1,110 @@
+package protection
+
+import (
+	"maps"
+	"time"
+
+	"drover/coordinator/protect"
+	"drover/coordinator/record"
+	"drover/internal/workload"
+)
+
+const (
+	// A host that answers is replaced when it has been full, or has stored no point, for troubleLasts. Held output cannot
+	// wait so long.
+	troubleLasts, heldTroubleLasts = 20 * time.Second, 5 * time.Second
+	// troubleHolds is how long such a host is not chosen again.
+	troubleHolds = 10 * time.Minute
+	// firstJudgement is how long a new leader leaves the doctor to recoveries before it asks about the point hosts.
+	firstJudgement = time.Minute
+)
+
+// trouble is a point host's inability to store a workload's points.
+type trouble struct {
+	since, last time.Time // when the leader first and last saw it
+	failures    int       // that the owner had counted at first
+	refusal     protect.Refusal
+}
+
+// watchLocked follows the trouble of the hosts that are told to store points.
+func (p *protections) watchLocked(v protect.View) {
+	if p.troubles == nil {
+		p.troubles = map[candidate]trouble{}
+	}
+	for name, order := range v.Told {
+		w, said := v.Workloads[name], v.Status[name].Points
+		if w.Protection == nil || order.Epoch != w.Epoch || said == nil {
+			continue
+		}
+		for _, host := range order.Hosts() {
+			of := candidate{name, host, w.Epoch}
+			if t, has := p.troubles[of].next(w, v.Hosts[host], said, v.Now); has {
+				p.troubles[of] = t
+			} else {
+				delete(p.troubles, of)
+			}
+		}
+	}
+	maps.DeleteFunc(p.troubles, func(of candidate, t trouble) bool {
+		return v.Workloads[of.workload].Epoch != of.epoch || v.Now.Sub(t.last) > troubleHolds
+	})
+}
+
+// next returns what has become of a trouble. has is false if the host has none. Silence is not one: it has its own time.
+func (t trouble) next(w record.Workload, h protect.Host, said *workload.Points, now time.Time) (_ trouble, has bool) {
+	failed, failing := said.Failing[h.Name]
+	if h.Silent > 0 || !failing && !h.Full {
+		return t, false
+	}
+	if t.last = now; t.since.IsZero() {
+		t.since, t.failures = now, failed.Count
+	}
+	lasts := troubleLasts
+	if w.Protection.HoldOutput {
+		lasts = heldTroubleLasts
+	}
+	switch {
+	case now.Sub(t.since) < lasts:
+	case h.Full:
+		t.refusal = protect.Refusal{Why: "has no room for more", Mend: "free some disk on " + h.Name + ", or raise its points_limit", Stores: true}
+	case failed.Count != t.failures:
+		t.refusal = protect.Refusal{Why: "stores none: " + failed.Why, Mend: "fix that on " + h.Name, Stores: true}
+	}
+	return t, true
+}
+
+// machine is what makes the doctor's opinion of a host outdated when it changes.
+type machine struct {
+	started time.Time // its worker
+	criu    string
+	unfit   bool
+}
+
+func (pr *Protector) machine(host string) machine {
+	facts := pr.fleet.Report(host).Facts
+	return machine{facts.Started.UTC(), facts.Engine.Version, facts.Engine.Unfit != ""}
+}
+
+// dueLocked returns the hosts that store a running workload's points, and that the doctor has not judged as they are now.
+func (pr *Protector) dueLocked(v protect.View) (all []candidate) {
+	p := &pr.protections
+	for name, order := range v.Told {
+		w := v.Workloads[name]
+		if w.Protection == nil || w.Migration != "" || order.Epoch != w.Epoch || v.Status[name].State != workload.Running ||
+			v.Hosts[w.Owner].Silent > 0 {
+			continue
+		}
+		for _, host := range order.Hosts() {
+			of := candidate{name, host, w.Epoch}
+			switch o, judged := p.opinions[of]; {
+			case v.Hosts[host].Silent > 0:
+			case !judged && v.Now.Sub(pr.fleet.Since) > firstJudgement, judged && v.Now.After(o.until):
+				all = append(all, of)
+			case judged && o.of != pr.machine(host):
+				o.until = v.Now
+				p.opinions[of] = o
+			}
+		}
+	}
+	return all
+}

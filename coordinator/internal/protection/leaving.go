@@ -1,0 +1,138 @@
+package protection
+
+import (
+	"slices"
+	"time"
+
+	"drover/coordinator/internal/base"
+	"drover/coordinator/protect"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+)
+
+// A drain stops waiting for a workload's points after mostFailures hand-overs, or when nothing has been under way for
+// idleAtMost. The leader still tries to move them.
+const (
+	mostFailures = 3
+	idleAtMost   = 2 * time.Minute
+)
+
+// departure is how far a workload's points have got in leaving a cordoned host.
+type departure struct {
+	busy     time.Time // when something was last under way for them
+	failures int
+	why      string // of the last failure
+}
+
+// stuck says why nobody should wait for the points any longer, or "".
+func (d departure) stuck(now time.Time) string {
+	switch {
+	case d.failures >= mostFailures:
+		return d.why
+	case now.Sub(d.busy) > idleAtMost:
+		return "its host has taken no order to send its points elsewhere"
+	}
+	return ""
+}
+
+// stored is what the leader has last made of the points on a host.
+type stored struct {
+	judged           bool     // as a cordoned host
+	leaving, staying []string // workloads
+	why              string   // of a hand-over that fails
+	unexplained      []string
+}
+
+// surveyLocked sums up the points on each host.
+func (p *protections) surveyLocked(v protect.View) {
+	before := p.departures
+	p.departures, p.stored = map[protect.Call]departure{}, map[string]stored{}
+	for host, h := range v.Hosts {
+		s := stored{judged: h.Cordoned}
+		for _, kept := range v.Unexplained(host) {
+			s.unexplained = append(s.unexplained, kept.Workload)
+		}
+		for _, name := range v.Leaving(host) {
+			call := protect.Call{Do: protect.Move, Host: host, Workload: name}
+			d, w := before[call], v.Workloads[name]
+			if d.busy.IsZero() || w.Migration != "" && v.Hosts[w.Owner].Silent == 0 || p.busy.Taken(host+" "+name) {
+				d.busy = v.Now
+			}
+			if p.departures[call] = d; d.stuck(v.Now) == "" {
+				s.leaving = append(s.leaving, name)
+			} else {
+				s.why = d.stuck(v.Now)
+			}
+			if s.why == "" {
+				s.why = d.why
+			}
+		}
+		for _, kept := range h.Points {
+			if h.Cordoned && !slices.Contains(s.leaving, kept.Workload) && v.Needs(host, kept) {
+				s.staying = append(s.staying, kept.Workload)
+			}
+		}
+		p.stored[host] = s
+	}
+}
+
+// movedLocked notes the outcome of a hand-over.
+func (p *protections) movedLocked(call protect.Call, err error) {
+	if d, ok := p.departures[call]; ok && err != nil {
+		d.failures, d.why = d.failures+1, base.Short(err.Error())
+		p.departures[call] = d
+	}
+}
+
+func (pr *Protector) storedOn(h record.Host) stored {
+	p := &pr.protections
+	p.mu.Lock()
+	s := p.stored[h.Name]
+	p.mu.Unlock()
+	if !h.Cordoned {
+		s.leaving, s.staying = nil, nil
+	} else if !s.judged {
+		for _, kept := range pr.fleet.Report(h.Name).Facts.Points {
+			s.leaving = append(s.leaving, kept.Workload)
+		}
+	}
+	return s
+}
+
+// HostReasons says which restore points are yet to leave a host or cannot, which it keeps that nothing explains, and
+// whether it has room.
+func (pr *Protector) HostReasons(h record.Host) (all []reason.Reason) {
+	s, because := pr.storedOn(h), ""
+	if s.why != "" {
+		because = ": " + s.why
+	}
+	if len(s.leaving) > 0 {
+		why := reason.New(reason.WaitsForPoints, "restore points of %s are yet to go from %s to other hosts%s", base.Listed(s.leaving), h.Name, because).
+			WithCommand("drover points %s shows where they are", s.leaving[0])
+		why.Since = h.CordonAt
+		all = append(all, why)
+	}
+	if len(s.staying) > 0 {
+		if because == "" {
+			because = ": no other host can keep them"
+		}
+		why := reason.New(reason.PointsStay, "restore points of %s stay on %s%s", base.Listed(s.staying), h.Name, because).
+			WithCommand("drover ok-to-stop %s says whether it can go down", h.Name)
+		why.Since = h.CordonAt
+		all = append(all, why)
+	}
+	if len(s.unexplained) > 0 {
+		all = append(all, unexplained(h.Name, s.unexplained))
+	}
+	if facts := pr.fleet.Report(h.Name).Facts; facts.PointsFull && len(facts.Points) > 0 {
+		all = append(all, reason.New(reason.PointsFull, "host %s has no room for more restore points, and deletes older ones", h.Name).
+			WithCommand("free some disk on %s, or raise points_limit in its worker.yaml", h.Name))
+	}
+	return all
+}
+
+func unexplained(host string, names []string) reason.Reason {
+	return reason.New(reason.PointsUnexplained, "host %s has restore points of %s, for which the record has no protection; they are kept",
+		host, base.Listed(names)).
+		WithCommand("drover help take-over says how to use those of a lost cluster, and drover help rm how to delete them")
+}
