@@ -21,6 +21,10 @@ type fakePoints struct {
 	taking map[string]*fakeTaking       // by workload
 	kept   map[string][]workerapi.Point // by workload, the newest first
 	keys   map[string]atrest.Secret     // by directory
+
+	full    bool
+	broken  error     // is what it answers to each point
+	started time.Time // its worker
 }
 
 // opens refuses to restore from a point without its key.
@@ -49,7 +53,7 @@ func (h *fakeWorker) Protect(_ context.Context, name string, p workerapi.Protect
 		case t.state != workload.Running || t.epoch != p.Epoch:
 			return 0, errs.New(errs.Conflict, "%s is %s at epoch %d, not %d", name, t.state, t.epoch, p.Epoch)
 		}
-		now := &fakeTaking{order: p, said: workload.Points{Every: p.Every}}
+		now := &fakeTaking{order: p, said: workload.Points{Every: p.Every, Order: p.Order}}
 		h.points.taking[name] = now
 		h.takeAfter(firstPoint, name, now)
 		return 0, nil
@@ -71,11 +75,13 @@ func (h *fakeWorker) takeAfter(d time.Duration, name string, now *fakeTaking) {
 			delete(h.points.taking, name)
 			return
 		}
-		point := workerapi.Point{Workload: name, Epoch: t.epoch, Source: h.name, Time: time.Now().UTC(), Bytes: 1 << 20}
-		now.said.Late = ""
+		point := workerapi.Point{Workload: name, Epoch: t.epoch, Source: h.name, Time: time.Now().UTC(), Bytes: 1 << 20, Order: now.order.Order}
+		before := now.said.Failing
+		now.said.Late, now.said.Failing = "", map[string]workload.Failures{}
 		for _, to := range now.order.To {
 			if err := h.send(point, to, now.order); err != nil {
 				now.said.Late = err.Error()
+				now.said.Failing[to.Host] = workload.Failures{Count: before[to.Host].Count + 1, Why: err.Error()}
 			}
 		}
 		if now.said.Late == "" {
@@ -91,7 +97,7 @@ func (h *fakeWorker) send(p workerapi.Point, to workerapi.PointHost, order worke
 	if other == nil || other.dead {
 		return errs.New(errs.Unavailable, "host %s cannot be reached", to.Host)
 	}
-	if err := h.mayPass(to, migration.ID(p.Workload), p.Epoch, pki.Points); err != nil {
+	if err := cmp.Or(other.points.broken, h.mayPass(to, migration.ID(p.Workload), p.Epoch, pki.Points)); err != nil {
 		return err
 	}
 	p.Dir = fmt.Sprintf("/points/%s/%d", p.Workload, p.Time.UnixNano())
@@ -148,7 +154,9 @@ func (h *fakeWorker) MovePoints(_ context.Context, name string, m workerapi.Poin
 		}
 		other.points.kept[name] = append(other.points.kept[name], h.points.kept[name]...)
 		slices.SortFunc(other.points.kept[name], newestFirst)
-		delete(h.points.kept, name)
+		if !m.Copy {
+			delete(h.points.kept, name)
+		}
 		return 0, nil
 	})
 	return err
@@ -174,7 +182,7 @@ func newestFirst(a, b workerapi.Point) int { return cmp.Compare(b.Time.UnixNano(
 func (h *fakeWorker) keptPoints() (all []workerapi.KeptPoints) {
 	for name, points := range h.points.kept {
 		all = append(all, workerapi.KeptPoints{Workload: name, Epoch: points[0].Epoch, Newest: points[0].Time,
-			Count: len(points), Bytes: points[0].Bytes})
+			Count: len(points), Bytes: points[0].Bytes, Order: points[0].Order})
 	}
 	return all
 }

@@ -197,6 +197,7 @@ func call[T any](h *fakeWorker, name string, f func() (T, error)) (T, error) {
 func (h *fakeWorker) facts() workerapi.HostFacts {
 	f := workerapi.HostFacts{Name: h.name, Address: h.address, Boot: h.boot, CPUs: 2, MemoryTotal: 8 << 30, MemoryFree: 6 << 30, DiskFree: 1 << 40}
 	f.Engine.Version, f.Kept, f.Points = "4.2.1", h.kept, h.keptPoints()
+	f.PointsFull, f.Started = h.points.full, h.points.started
 	if h.free > 0 {
 		f.MemoryFree = h.free
 	}
@@ -216,7 +217,7 @@ func (h *fakeWorker) statuses() []workload.Status {
 		st := workload.Status{Name: name, Spec: t.spec, Epoch: t.epoch, State: t.state}
 		if taking := h.points.taking[name]; taking != nil {
 			said := taking.said
-			st.Points = &said
+			st.Points, st.OutputHeld = &said, taking.order.Hold != 0
 		}
 		out = append(out, st)
 	}

@@ -28,11 +28,11 @@ The newest point is always kept. --keep retains more: "1h" keeps all from the la
 
 --tcp, --http and --command are saved as probes for drover drill. Every viewer can read them.
 
---with protects other workloads on the same host with points of the same instant, so that they are consistent after a recovery. Each pauses as long as the slowest. If one moves away or is unprotected, the others continue without it.
+--with protects other workloads on the same host with points of the same instant, so that they are consistent after a recovery. Each pauses as long as the slowest. If one moves away or is unprotected, the others continue without it. They share their settings: those not given are taken from the protected ones, and none may lose any by joining.
 
-Points are stored on hosts that pass the doctor's checks. Such a host is replaced if it is silent for a minute, is cordoned or receives the workload. Protection follows the workload across moves until drover unprotect or drover rm.
+Points are stored on hosts that pass the doctor's checks. Such a host is replaced if it is silent for a minute, is full, stores nothing, no longer passes the checks, is cordoned or receives the workload. Protection follows the workload across moves until drover unprotect or drover rm.
 
-Running the command again changes only the settings given; --reset restores the defaults of the others. New probes replace all old ones, and a new --keep deletes the points that it does not cover.
+Running the command again changes only the settings given; --reset restores the defaults of the others. New probes replace all old ones, and a new --keep deletes the points that it does not cover. --reset deletes older points only with --force.
 
 The command waits for the first point unless --detach is given. ctrl-C ends only the wait.`,
 		example: `drover protect web
@@ -43,7 +43,7 @@ drover protect job --every 15m --keep 1h,24x1h,7x1d --to beta --to gamma`,
 		exits: exits{
 			errs.Failed:   "the host cannot take points, or the wait was interrupted",
 			errs.NotFound: "there is no such workload or host",
-			errs.Conflict: "the workload has exited or is lost",
+			errs.Conflict: "the workload has exited or is lost, a --with workload would lose a setting, or --reset would delete points",
 			errs.Refused:  "no host can store or restore the points, or a --with workload runs on another host",
 		},
 	}
@@ -60,13 +60,18 @@ drover unprotect cache`,
 func (a *app) cmdProtect() *cobra.Command {
 	var p api.Protection
 	var keep string
-	var detach, reset bool
+	var detach, reset, force bool
 	var flags *pflag.FlagSet
 	var probes probeFlags
 	var auto leaseFlags
 	cmd := a.command(pageProtect, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		if !reset {
 			if err := keepUnnamed(ctx, c, name, &p, flags.Changed); err != nil {
+				return err
+			}
+		}
+		if reset || flags.Changed("keep") {
+			if err := a.mindHistory(ctx, c, name, p, force || flags.Changed("keep")); err != nil {
 				return err
 			}
 		}
@@ -104,42 +109,8 @@ func (a *app) cmdProtect() *cobra.Command {
 		"delay its packets until a point covers them: connections survive a recovery, and every answer waits for a point")
 	flags.BoolVar(&detach, "detach", false, "do not wait for the first point")
 	flags.BoolVar(&reset, "reset", false, "reset all other protection settings to their defaults")
+	flags.BoolVar(&force, "force", false, "let --reset delete the older points")
 	return cmd
-}
-
-// keepUnnamed fills the settings that no flag names from the workload's current protection. If that has no rule for
-// keeping older points, it takes the rule from one of the workloads in p.With.
-func keepUnnamed(ctx context.Context, c *cluster, name string, p *api.Protection, named func(flag string) bool) error {
-	for _, each := range append([]string{name}, p.With...) {
-		w, err := c.Workload(ctx, each)
-		if err != nil {
-			return err
-		}
-		old := w.Protection
-		if old != nil && !named("keep") && len(p.Keep) == 0 {
-			p.Keep = old.Keep
-		}
-		if old == nil || each != name {
-			continue
-		}
-		for flag, keep := range map[string]func(){
-			"every":       func() { p.Every = old.Every },
-			"to":          func() { p.To = old.To },
-			"copies":      func() { p.Copies = old.Copies },
-			"with":        func() { p.With = old.With },
-			"hold-output": func() { p.HoldOutput = old.HoldOutput },
-			"within":      func() { p.Within = old.Within },
-		} {
-			if !named(flag) {
-				keep()
-			}
-		}
-		keepLease(p, old, named)
-		if len(p.Probes) == 0 {
-			p.Probes = old.Probes
-		}
-	}
-	return nil
 }
 
 func (a *app) cmdUnprotect() *cobra.Command {

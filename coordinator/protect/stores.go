@@ -40,6 +40,9 @@ func (v View) note(w record.Workload, all []held) (change record.PointsNote, ok 
 	raise := func(host string, kept workerapi.KeptPoints) {
 		needed[host] = true
 		to := record.Store{Host: host, Epoch: kept.Epoch, Order: kept.Order}
+		if slices.ContainsFunc(all, func(other held) bool { return other.Compare(kept) > 0 }) { // as after a single point was fetched
+			to.Behind = v.Now.UTC()
+		}
 		if i := slices.IndexFunc(stores, func(s record.Store) bool { return s.Host == host }); i < 0 {
 			stores = append(stores, to)
 		} else if to.After(stores[i].Epoch, stores[i].Order) {
@@ -86,7 +89,7 @@ func (v View) staysEmpty(w record.Workload, s record.Store) bool {
 // behind returns since when a host has missed points of the order that it shares with others.
 func (v View) behind(w record.Workload, s record.Store) time.Time {
 	said := v.Status[w.Name].Points
-	if said == nil || w.Points == nil || said.Order != w.Points.Order || len(w.Points.To) < 2 {
+	if said == nil || w.Points == nil || said.Order != w.Points.Order || len(w.Points.To) < 2 || !slices.Contains(w.Points.To, s.Host) {
 		return s.Behind
 	}
 	switch _, failing := said.Failing[s.Host]; {

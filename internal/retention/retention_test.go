@@ -57,3 +57,16 @@ func TestWhichPointsAreKept(t *testing.T) {
 		t.Errorf("of no points %v are kept", got)
 	}
 }
+
+func TestWhichRuleKeepsAllThatAnotherDoes(t *testing.T) {
+	for pair, want := range map[[2]string]bool{
+		{"", ""}: true, {"1h", ""}: true, {"", "1h"}: false, {"2h", "1h"}: true, {"1h", "2h"}: false, {"7x1d", "1h"}: false,
+		{"48x1h", "24x1h"}: true, {"12x1h", "24x1h"}: false, {"7x1d", "24x1h"}: false, {"7d", "24x1h"}: true, {"1h,7x1d", "7x1d,1h"}: true,
+	} {
+		r, _ := Parse(pair[0])
+		other, _ := Parse(pair[1])
+		if r.Covers(other) != want {
+			t.Errorf("%q covers %q: %t", pair[0], pair[1], !want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package safety
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Point is a restore point as seen by an observer of all hosts.
@@ -11,6 +12,9 @@ type Point struct {
 	Made  int  // sequence number
 	Whole bool // the workload can be started from it
 	Lives bool // its host is up and reachable
+	// Epoch and Order say under which order to which hosts it was taken, and Age how long ago.
+	Epoch, Order uint64
+	Age          time.Duration
 }
 
 // ProvenDead checks that a workload is recovered only from a host that runs no copy or was declared off.

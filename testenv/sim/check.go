@@ -217,6 +217,9 @@ func (w *world) verdict() error {
 		return err
 	}
 	c := w.copies()
+	if err := w.lead.checkStranger(); err != nil {
+		return err
+	}
 	if err := w.recoverable(); err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@
 // (leader.go), a worker that executes ops (worker.go), and a host with keeper, CRIU and tree (host.go, acts.go).
 // check.go applies internal/safety after every op. At the end all faults are fixed, and every migration must finish.
 //
-// Some schedules protect the workload. They also run protect.Next, ProofOf, SendsPoints and ChoosePoint, and
-// life.Outlived. The stored points (points.go) and the people who declare hosts off (recoveries.go) are modelled.
+// Some schedules protect the workload. They also run protect.Next, ProofOf, SendsPoints, ChoosePoint and
+// NoNewer, and life.Outlived. The stored points (points.go) and the people who declare hosts off (recoveries.go) are modelled.
 //
 // Further schedules make the workload a service (services.go). They add life.MayStart and workload.Standing, and model
 // systemd (manager.go) and what the worker does between two trees (follow.go).

@@ -41,6 +41,7 @@ type message struct {
 	start  *start
 	lead   *leader // of tell
 	order  *protect.Action
+	number uint64 // of that order
 	point  *point
 
 	do, lost func() // of an errand

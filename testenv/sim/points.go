@@ -1,12 +1,15 @@
 package sim
 
 import (
+	"errors"
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
 	"drover/coordinator/life"
 	"drover/coordinator/protect"
 	"drover/internal/migration"
+	"drover/internal/retention"
 	"drover/internal/safety"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -17,8 +20,10 @@ type point struct {
 	epoch  migration.Epoch
 	time   time.Time // by the clock of the host that it was taken on
 	source string
-	made   int // its place in the order in which points were taken
-	line   int // of the tree
+	made   int           // its place in the order in which points were taken
+	line   int           // of the tree
+	order  uint64        // that it was taken under
+	at     time.Duration // when, in truth
 }
 
 // line is what trees do from a start to the next recovery. Points of another line that are newer than the one it was started from are of a past that was
@@ -80,12 +85,13 @@ func (s *store) restarts() {
 }
 
 func (p *point) as(dir string) workerapi.Point {
-	return workerapi.Point{Workload: name, Epoch: p.epoch, Source: p.source, Time: p.time, Dir: dir}
+	return workerapi.Point{Workload: name, Epoch: p.epoch, Source: p.source, Time: p.time, Dir: dir, Order: p.order}
 }
 
 // guard is what a host does for the workload that runs there, as worker/internal/snapshot/points' Guard.
 type guard struct {
 	order  protect.Order
+	number uint64
 	next   time.Duration
 	newest time.Time
 }
@@ -103,7 +109,7 @@ func (h *host) takePoint() {
 		return
 	}
 	w.made++
-	taken := &point{epoch: g.order.Epoch, time: h.clock().Add(time.Duration(w.made)), source: h.name, made: w.made, line: w.line}
+	taken := &point{epoch: g.order.Epoch, time: h.clock().Add(time.Duration(w.made)), source: h.name, made: w.made, line: w.line, order: g.number, at: w.now}
 	if h.wrongly {
 		taken.line = h.line
 	}
@@ -156,10 +162,10 @@ func (l *leader) hear(h *host) (outlived bool) {
 	h.bury()
 	now := heard{ever: true, at: l.w.now, status: h.status()}
 	if g := h.guard; g != nil {
-		now.status.Points = &workload.Points{Every: g.order.Every, Newest: g.newest}
+		now.status.Points = &workload.Points{Every: g.order.Every, Newest: g.newest, Order: g.number}
 	}
 	if p := h.store.sides[h.store.newest()].point; p != nil {
-		now.kept = []workerapi.KeptPoints{{Workload: name, Epoch: p.epoch, Newest: p.time, Count: 1}}
+		now.kept = []workerapi.KeptPoints{{Workload: name, Epoch: p.epoch, Newest: p.time, Count: 1, Order: p.order}}
 	}
 	l.heard[h.index] = now
 	wl := l.state.Workloads[name]
@@ -221,6 +227,10 @@ func (l *leader) protect() {
 	}
 	actions, _ := protect.Next(v)
 	for _, a := range actions {
+		if a.Do == protect.Note {
+			_ = w.apply(l, a.Change) // the next look decides anew
+			continue
+		}
 		h := w.hostOf(a.Host)
 		pause := &l.pauses[h.index]
 		if a.Do == protect.Begin {
@@ -234,8 +244,29 @@ func (l *leader) protect() {
 			l.checkDrop(h)
 		}
 		a.Order.At, a.Order.Until = v.Now, v.Now.Add(24*time.Hour)
-		w.send(&message{kind: tell, to: h, lead: l, order: &a})
+		if a.Change != nil && w.apply(l, a.Change) != nil {
+			continue
+		}
+		w.send(&message{kind: tell, to: h, lead: l, order: &a, number: l.checkOrder(a)})
 	}
+}
+
+// checkOrder looks at an order to take points, and returns its number.
+func (l *leader) checkOrder(a protect.Action) uint64 {
+	recorded := l.w.state.Workloads[name].Points
+	var hosts []string
+	for _, on := range recorded.All() {
+		hosts = append(hosts, on.Host)
+	}
+	for _, to := range a.Order.Hosts() {
+		if err := safety.Recorded(hosts, to); err != nil {
+			l.w.breaks("%v", err)
+		}
+	}
+	if recorded == nil {
+		return 0
+	}
+	return recorded.Order
 }
 
 // told is an order about points, carried out by its host.
@@ -246,8 +277,11 @@ func (h *host) told(m *message) {
 	}
 	switch m.order.Do {
 	case protect.Begin:
+		if h.guard != nil && m.number < h.guard.number {
+			return
+		}
 		w.say(h.name, "is told to take points at epoch %s", m.order.Order.Epoch)
-		h.guard = &guard{order: m.order.Order, next: w.now}
+		h.guard = &guard{order: m.order.Order, number: m.number, next: w.now}
 		if !w.chance(w.faults) { // else the answer is lost
 			m.lead.orders[name], m.lead.pauses[len(w.hosts)] = m.order.Order, 0
 		}
@@ -263,11 +297,16 @@ func (w *world) points(lives func(*host) bool) (all []safety.Point) {
 	for _, h := range w.hosts {
 		for _, s := range h.store.sides {
 			if s.point != nil && w.stands(s.point) {
-				all = append(all, safety.Point{Host: h.name, Made: s.point.made, Whole: true, Lives: lives(h)})
+				all = append(all, h.observed(s.point, lives(h)))
 			}
 		}
 	}
 	return all
+}
+
+// observed returns a point on the host as the rules see it.
+func (h *host) observed(p *point, lives bool) safety.Point {
+	return safety.Point{Host: h.name, Made: p.made, Whole: true, Lives: lives, Epoch: uint64(p.epoch), Order: p.order, Age: h.w.now - p.at}
 }
 
 // stands says whether a point is of the past of what the workload is now.
@@ -297,15 +336,57 @@ func (l *leader) checkDrop(h *host) {
 			now = append(now, p)
 		}
 	}
-	if err := safety.PointKept(before, now); err != nil {
+	until := w.state.Workloads[name].Points.On(h.name).Until
+	err := errors.Join(safety.PointKept(before, now), safety.DroppedOnOrder(h.name, !until.IsZero() && !until.After(begin.Add(w.now))))
+	if kept := l.heard[h.index].kept; err == nil && len(kept) > 0 && kept[0].Epoch < w.state.Workloads[name].Epoch && !w.anyBurnt() {
+		err = safety.LastOutlives(before, now, retention.Grace(true))
+	}
+	if err != nil {
 		w.breaks("%v", err)
 	}
 }
 
+func (w *world) anyBurnt() bool {
+	return slices.ContainsFunc(w.hosts, func(h *host) bool { return h.burnt })
+}
+
+// checkStranger looks at what a leader would do whose record lacks the workload, as after the loss of all coordinators.
+func (l *leader) checkStranger() error {
+	if !l.w.protected {
+		return nil
+	}
+	v := l.view()
+	v.Workloads, v.Told = nil, nil
+	actions, _ := protect.Next(v)
+	for _, a := range actions {
+		if a.Do == protect.Drop {
+			return safety.DroppedOnOrder(a.Host, false)
+		}
+	}
+	return nil
+}
+
+// unheard are the members that may have points and do not answer, as coordinator's PointsOf finds them.
+func (l *leader) unheard() (all []protect.Unheard) {
+	wl := l.w.state.Workloads[name]
+	for _, h := range l.w.hosts {
+		u := protect.Unheard{Host: h.name}
+		if kept := l.heard[h.index].kept; len(kept) > 0 {
+			u.Said = kept[0]
+		}
+		if _, member := l.w.state.Hosts[h.name]; member && !l.reaches(h) && (u.Said.Workload != "" || wl.Points.On(h.name).Host != "") {
+			all = append(all, u)
+		}
+	}
+	return all
+}
+
+func (l *leader) reaches(h *host) bool { return l.silentFor(h) == 0 && h.heeds() }
+
 // pointsOf is coordinator's: the points on hosts that answer.
 func (l *leader) pointsOf() (all []api.Point, known int) {
 	for _, h := range l.w.hosts {
-		if len(l.heard[h.index].kept) == 0 || l.silentFor(h) > 0 || !h.heeds() {
+		if len(l.heard[h.index].kept) == 0 && l.w.state.Workloads[name].Points.On(h.name).Host == "" || !l.reaches(h) {
 			continue
 		}
 		for i, s := range h.store.sides {

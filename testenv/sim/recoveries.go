@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"drover/coordinator/api"
@@ -118,14 +119,34 @@ func (w *world) operatorRecovers() {
 	if err != nil || !w.mayStart(w.hostOf(from.Host)) {
 		return
 	}
+	if unheard := l.unheard(); protect.NoNewer(wl, from, o, unheard) != nil {
+		w.cover.try(newerAwaited)
+		if !slices.ContainsFunc(unheard, func(u protect.Unheard) bool { return w.hostOf(u.Host).burnt }) {
+			return
+		}
+		w.say("operator", "accepts the older point on %s", from.Host)
+		o.Point = from.Time
+	}
+	if w.checkChoice(from, !o.Point.IsZero()); w.broken != nil {
+		return
+	}
 	vouched := proof == protect.Vouched
 	w.takeFrom(wl, w.hostOf(from.Host), func() { w.recoverFrom(wl, from, known, o, vouched) })
+}
+
+// checkChoice looks at the point that a recovery has chosen.
+func (w *world) checkChoice(from api.Point, named bool) {
+	h := w.hostOf(from.Host)
+	p := h.store.sides[slices.Index([]string{"a", "b"}, from.Dir)].point
+	if err := safety.NoNewerUnheard(h.observed(p, true), w.points(w.lead.reaches), named); err != nil {
+		w.breaks("%v", err)
+	}
 }
 
 // recoverFrom records a recovery and orders its restore. known is the newest point that a host has reported.
 func (w *world) recoverFrom(wl record.Workload, from api.Point, known int, o api.RecoverOptions, vouched bool) {
 	l, owner, copies := w.lead, w.hostOf(wl.Owner), w.copies()
-	change := record.WorkloadRecover{Name: name, Epoch: wl.Epoch, To: from.Host, Point: from.Time, PointEpoch: from.Epoch}
+	change := record.WorkloadRecover{Name: name, Epoch: wl.Epoch, To: from.Host, Point: from.Time, PointEpoch: from.Epoch, Asked: !o.Point.IsZero()}
 	if vouched {
 		change.Off, change.Reason = o.Off, o.Reason
 	}

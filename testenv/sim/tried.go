@@ -29,6 +29,7 @@ const (
 	triedAgain
 	treeFenced
 	treeContinued
+	newerAwaited
 	attempts
 )
 
@@ -37,7 +38,7 @@ var attemptNames = [attempts]string{
 	"a host that is gone is removed", "somebody rightly says that a host is off", "somebody wrongly says so", "such a word is refused",
 	"the workload is recovered", "its new host refuses that", "the order to recover it, or the answer, is lost", "the order comes twice",
 	"the leader changes in a recovery", "the new host dies in it", "it is tried again after it has failed", "a host that is back stops its old tree",
-	"somebody lets such a tree go on",
+	"somebody lets such a tree go on", "a recovery waits for a host that may have a newer point",
 }
 
 // try notes an attempt.

@@ -1,0 +1,47 @@
+package safety
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// NoNewerUnheard checks that a recovery did not pass over a newer restore point on a host that does not answer, unless a
+// person named the point. Hosts of one order may differ by a point that was under way.
+func NoNewerUnheard(from Point, all []Point, named bool) error {
+	for _, p := range all {
+		if !named && p.Whole && !p.Lives && p.Made > from.Made && (p.Epoch != from.Epoch || p.Order != from.Order) {
+			return fmt.Errorf("it is recovered from point %d on %s, while %s has point %d and does not answer", from.Made, from.Host, p.Host, p.Made)
+		}
+	}
+	return nil
+}
+
+// Recorded checks that the record names each host before it gets a restore point. hosts are those that it names.
+func Recorded(hosts []string, to string) error {
+	if !slices.Contains(hosts, to) {
+		return fmt.Errorf("%s is to get restore points, and the record does not say so", to)
+	}
+	return nil
+}
+
+// DroppedOnOrder checks that restore points are dropped only if the record has an order for that.
+func DroppedOnOrder(host string, ordered bool) error {
+	if !ordered {
+		return fmt.Errorf("%s is told to drop its restore points, and the record has no such order", host)
+	}
+	return nil
+}
+
+// LastOutlives checks that the last restore point of each epoch stays for some time after a later epoch's first. before
+// and now list the points before and after one action of drover.
+func LastOutlives(before, now []Point, grace time.Duration) error {
+	for _, p := range before {
+		stays := slices.ContainsFunc(now, func(q Point) bool { return q.Epoch == p.Epoch && q.Made >= p.Made })
+		due := slices.ContainsFunc(before, func(q Point) bool { return q.Epoch > p.Epoch }) && p.Age >= grace
+		if p.Whole && !stays && !due {
+			return fmt.Errorf("point %d on %s was the last of epoch %d, and is removed after %s", p.Made, p.Host, p.Epoch, p.Age)
+		}
+	}
+	return nil
+}
