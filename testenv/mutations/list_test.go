@@ -106,7 +106,7 @@ var breakages = []breakage{
 	{"silence proves a host dead", []edit{{recovery, "case silent && off == \"\":", "case silent:\n\t\treturn Ended, nil\n\tcase false:"},
 		{recovered, "if r.Off != \"\" && (!was.Ended()", "if (!was.Ended()"}}, ""},
 	{"a workload is recovered from its oldest restore point", []edit{{recovery, "return b.Compare(a.Point)", "return a.Compare(b.Point)"}}, ""},
-	{"a restore point is the newest by a clock that was ahead", []edit{{"worker/api/points.go", "cmp.Or(cmp.Compare(p.Epoch, q.Epoch), p.Time.Compare(q.Time))", "p.Time.Compare(q.Time)"}}, "./coordinator/protect"},
+	{"a restore point is the newest by a clock that was ahead", []edit{{"worker/api/points.go", "cmp.Compare(p.Epoch, q.Epoch), cmp.Compare(p.Number, q.Number), ", ""}}, "./coordinator/protect"},
 	{"a recovery goes on to a time that an earlier one has undone", []edit{{recovery, "return p.Compare(back) > 0", "return false"}}, "./coordinator/protect"},
 	{"a recovery that failed cannot be repeated", []edit{{ownership, "w.Before.Owner, w.Before.Life, w.Epoch+1", "w.Before.Owner, Starting, w.Epoch+1"}}, ""},
 	{"a restore point that came damaged counts", []edit{{"worker/internal/snapshot/points/wire.go", "if end.SHA256 != f.digest() {", "if false {"}}, "./worker/internal/snapshot/points"},

@@ -88,6 +88,9 @@ func (pr *Protector) machine(host string) machine {
 // dueLocked returns the hosts that store a running workload's points, and that the doctor has not judged as they are now.
 func (pr *Protector) dueLocked(v protect.View) (all []candidate) {
 	p := &pr.protections
+	if p.opinions == nil {
+		p.opinions = map[candidate]opinion{}
+	}
 	for name, order := range v.Told {
 		w := v.Workloads[name]
 		if w.Protection == nil || w.Migration != "" || order.Epoch != w.Epoch || v.Status[name].State != workload.Running ||
@@ -98,6 +101,8 @@ func (pr *Protector) dueLocked(v protect.View) (all []candidate) {
 			of := candidate{name, host, w.Epoch}
 			switch o, judged := p.opinions[of]; {
 			case v.Hosts[host].Silent > 0:
+			case w.Protection.HoldOutput && o.refusal == (protect.Refusal{}) && (!judged || o.of == pr.machine(host)):
+				p.opinions[of] = opinion{until: v.Now.Add(opinionHolds), of: pr.machine(host)} // clients wait while the doctor looks
 			case !judged && v.Now.Sub(pr.fleet.Since) > firstJudgement, judged && v.Now.After(o.until):
 				all = append(all, of)
 			case judged && o.of != pr.machine(host):
