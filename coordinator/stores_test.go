@@ -134,6 +134,9 @@ func TestAHostThatCannotKeepPointsAnyMoreIsReplaced(t *testing.T) {
 				c.protect(api.Protection{Every: 5 * time.Second, Copies: 1})
 				c.change(func() { breaks(beta) })
 				c.waitFor("health says so", func() bool { return strings.Contains(c.why(reason.NoHostForPoints).Text, "beta") })
+				if full := c.hostSays("beta", reason.PointsFull).Code != ""; full != (what == "full") {
+					t.Errorf("beta is said to be full: %t", full)
+				}
 				gamma := c.addHost("gamma")
 				c.waitFor("gamma has taken its place", func() bool {
 					return len(gamma.redisPoints()) > 0 && len(beta.redisPoints()) == 0 && c.why(reason.NoHostForPoints).Code == ""

@@ -17,7 +17,7 @@ func TestSomeReasonsAreProblemsAtOnceSomeWhenTheyLastAndSomeNever(t *testing.T) 
 	for want, codes := range map[string][]string{
 		"error error": {
 			reason.FailoverBlocked, reason.WorkloadCrashed,
-			reason.WorkloadLost, reason.WorkloadFenced, reason.HostSilent, reason.HostDoubled, reason.NoMajority,
+			reason.WorkloadLost, reason.WorkloadFenced, reason.OutputBlocked, reason.HostSilent, reason.HostDoubled, reason.NoMajority,
 			reason.WaitsForLeader, reason.WaitsForDecision,
 		},
 		"warning warning": {reason.PointsLate, reason.NoHostForPoints, reason.WaitsForMajority, "of-a-later-release"},
@@ -29,7 +29,7 @@ func TestSomeReasonsAreProblemsAtOnceSomeWhenTheyLastAndSomeNever(t *testing.T) 
 		"ok ok": {
 			reason.HostCordoned, reason.HostSkipped, reason.PlanPaused, reason.PlanCancelled, reason.PlanStopped,
 			reason.AskedFor, reason.WorkloadExited, reason.WorkloadStopped, reason.CopyLeft, reason.MoveRefused,
-			reason.BandwidthLimited, reason.WorkloadThrottled, reason.BlackoutTooLong, reason.WaitsToStart,
+			reason.BandwidthLimited, reason.WorkloadThrottled, reason.BlackoutTooLong, reason.WaitsToStart, reason.PointsStay,
 		},
 	} {
 		for _, code := range codes {

@@ -121,7 +121,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
 	{PointsFull, "A host that stores restore points has no room for more."},
 	{PointsStay, "Restore points stay on a cordoned host, because they cannot go to another."},
-	{PointsUnexplained, "A host has restore points that belong to no protection in the record. They are kept."},
+	{PointsUnexplained, "A host keeps restore points that belong to no protection in the record."},
 	{OutputBlocked, "A workload's held output waits for restore points that do not come, so it answers nobody."},
 	{PointsApart, "Workloads that should have restore points of the same instants have them of different ones."},
 

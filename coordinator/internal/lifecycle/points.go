@@ -33,7 +33,7 @@ func (l *Lifecycle) keepsLastPoints(w record.Workload, there bool) error {
 		return nil
 	}
 	return errs.New(errs.Conflict, "the restore points of %s on %s may be its only copy, and would be deleted", w.Name, strings.Join(hosts, ", ")).
-		WithNext("drover recover %s brings it back; if it is not wanted, repeat drover rm with --force", w.Name)
+		WithNext("drover recover %s brings it back; if it is not wanted, add --force", w.Name)
 }
 
 // removePoints orders a host to drop the restore points that it has under a name, and that are of no workload in the
