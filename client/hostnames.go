@@ -14,6 +14,7 @@ import (
 type hostNames struct {
 	api.Coordinator
 	api.Services // which embedding the coordinator would hide; the Client spells their hosts
+	api.Disasters
 }
 
 // HostName returns the name of the one host that text spells, such as beta for Beta, beta.lan or beta:7202. If there is
@@ -148,4 +149,12 @@ func (n hostNames) LimitHost(ctx context.Context, host string, bytesPerSecond in
 
 func (n hostNames) RemoveHost(ctx context.Context, name string, o api.RemoveHostOptions) (api.HostRemoval, error) {
 	return n.Coordinator.RemoveHost(ctx, n.host(ctx, name), o)
+}
+
+// eachHostName applies HostName to a list.
+func (c *Client) eachHostName(ctx context.Context, texts []string) (names []string) {
+	for _, text := range texts {
+		names = append(names, c.HostName(ctx, text))
+	}
+	return names
 }

@@ -1,10 +1,12 @@
 package client
 
 import (
+	"drover/internal/atrest"
 	"drover/internal/labels"
 	"drover/internal/lease"
 	"drover/internal/migration"
 	"drover/internal/reason"
+	"drover/internal/recoverykey"
 	"drover/internal/retention"
 	"drover/internal/workload"
 )
@@ -26,6 +28,12 @@ type (
 	FinalState = migration.FinalState
 	// Role is a host's part in a migration.
 	Role = migration.Role
+	// RecoveryKey is the public half of a recovery key.
+	RecoveryKey = recoverykey.Public
+	// WrappedKey is the key of restore points, encrypted for a recovery key.
+	WrappedKey = recoverykey.Wrapped
+	// PointKeys are the keys of a workload's restore points.
+	PointKeys = atrest.Secret
 	// Spec describes a workload.
 	Spec = workload.Spec
 	// WorkloadKind is "run" or "adopt".

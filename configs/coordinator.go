@@ -49,3 +49,6 @@ func (c Coordinator) AuthorityFile() string { return filepath.Join(c.StateDir, "
 // FoundingFile returns the path of the file that holds the settings of `drover cluster init` until they are in the
 // record.
 func (c Coordinator) FoundingFile() string { return filepath.Join(c.StateDir, "founding.json") }
+
+// RecoveryKeyFile returns the path of the public half of the recovery key that `drover cluster init` has made.
+func (c Coordinator) RecoveryKeyFile() string { return filepath.Join(c.StateDir, "recovery-key.pub") }

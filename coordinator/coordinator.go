@@ -19,6 +19,7 @@ import (
 	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/pki"
+	"drover/internal/recoverykey"
 	"drover/internal/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
@@ -49,6 +50,8 @@ type Config struct {
 	Bootstrap     bool
 	Cluster       string
 	FirstOperator *api.Operator
+	// RecoveryKey, if not "", becomes the cluster's unless the record has one.
+	RecoveryKey recoverykey.Public
 
 	Reads     int                                                   // the newest format of the record that it reads; 0 is compat.Format; for tests
 	Dial      link.DialFunc                                         // nil is TCP

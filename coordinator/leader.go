@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"drover/coordinator/internal/backups"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/drills"
 	"drover/coordinator/internal/fleet"
@@ -18,6 +19,7 @@ import (
 	"drover/coordinator/internal/recovery"
 	"drover/coordinator/internal/site"
 	"drover/coordinator/internal/status"
+	"drover/coordinator/internal/takeover"
 	"drover/internal/wait"
 )
 
@@ -34,6 +36,8 @@ type lead struct {
 	drills       *drills.Drills
 	plans        *plans.Plans
 	maintenances *maintenances.Maintenances
+	takeover     *takeover.Takeover
+	backups      *backups.Backups
 	health       *health.Health
 }
 
@@ -51,7 +55,10 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills)
 	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans)
+	l.takeover = takeover.New(n, l.fleet, l.lifecycle)
+	l.backups = backups.New(n, c.members, l.fleet, c.cfg.RecoveryKey)
 	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)
+	l.health.Reporters = append(l.health.Reporters, l.takeover.Report, l.backups.Report)
 	l.status.Moves, l.status.Leases, l.status.Points = l.moves, l.recovery, l.protection
 	return l
 }
@@ -123,7 +130,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	c.lead.Store(l)
 	c.node.Log.Info("leading", "term", c.node.Term())
 	base.RunAll(ctx, c.members.Lead, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
-		l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run,
+		l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run,
 		func(ctx context.Context) { // no new calls, even while the loops are still ending
 			<-ctx.Done()
 			c.lead.Store(nil)

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -20,7 +21,9 @@ import (
 	"drover/internal/errs"
 	"drover/internal/generation"
 	"drover/internal/pki"
+	"drover/internal/recoverykey"
 	"drover/internal/rpc"
+	"drover/internal/workload"
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 )
@@ -39,6 +42,10 @@ type RebuildOptions struct {
 	Reason string
 	By     string
 	DryRun bool
+	// Hosts are the addresses of hosts that the record lacks, or has at another address; by name.
+	Hosts map[string]string
+	// RecoveryKey, if not nil, opens the keys and protections that the record lacks.
+	RecoveryKey *recoverykey.Key
 }
 
 // RebuildReport says what Rebuild has done, or would do.
@@ -50,61 +57,87 @@ type RebuildReport struct {
 	DryRun      bool     `json:"dry_run,omitempty"`
 }
 
-// rebuild is one run of Rebuild.
+// rebuild is one run of Rebuild or Restore.
 type rebuild struct {
 	RebuildOptions
-	self string
-	old  *consensus.Offline
-	pool *link.Pool
+	self  string
+	state *record.State
+	pool  *link.Pool
+	// stale says that the record is a backup, which may lack anything that has happened since.
+	stale bool
 }
 
-// Rebuild makes a stopped coordinator the only one of a cluster that has lost its majority (docs/sites.md). It checks
-// everything, fences the other coordinators, asks the hosts what they have done, and only then writes the record. If
-// it fails on the way it can be repeated.
+// Rebuild makes a stopped coordinator the only one of a cluster that has lost its majority (docs/sites.md), or whose only
+// coordinator has an old copy of its directory. It checks everything, fences the other coordinators, asks the hosts what
+// they have done, and only then writes the record. If it fails on the way it can be repeated.
 func Rebuild(ctx context.Context, cfg Config, o RebuildOptions) (report RebuildReport, err error) {
-	if err := errors.Join(cfg.validate(), cfg.notReplaced()); err != nil {
+	if err := errors.Join(cfg.validate(), cfg.notReplaced(), cfg.mayLead()); err != nil {
 		return report, err
-	}
-	if cfg.Witness {
-		return report, errs.New(errs.Refused, "%s is a witness, and would not lead", cfg.Name).
-			WithNext("set duty: full in its configuration")
 	}
 	old, err := consensus.OpenOffline(filepath.Join(cfg.DataDir, "record"), cfg.Log)
 	if err != nil {
 		return report, err
 	}
 	defer func() { err = errors.Join(err, old.Close()) }()
+	r := newRebuild(cfg, o, old.State)
+	defer r.pool.Close()
+	r.stale = len(old.State.Members) == 1
+	report = RebuildReport{Coordinator: r.self, Index: old.Index, DryRun: r.DryRun}
+	running, err := r.checkCoordinators(ctx, old)
+	if err == nil {
+		err = r.correct(ctx, &report, running)
+	}
+	if err != nil || r.DryRun {
+		return report, err
+	}
+	return report, old.Refound(consensus.Peer{Name: cfg.Name, Address: cfg.Advertise})
+}
+
+func (cfg Config) mayLead() error {
+	if cfg.Witness {
+		return errs.New(errs.Refused, "%s is a witness, and would not lead", cfg.Name).WithNext("set duty: full in its configuration")
+	}
+	return nil
+}
+
+func newRebuild(cfg Config, o RebuildOptions, s *record.State) *rebuild {
 	keys := map[string]string{} // without a majority the hosts' certificates may have expired
-	for name, h := range old.State.Hosts {
+	for name, h := range s.Hosts {
 		keys[pki.Worker(name).String()] = h.Key
 	}
 	if cfg.Dial == nil {
 		cfg.Dial = link.DialTCP
 	}
-	r := rebuild{o, cfg.Name, old, link.NewPoolFor(link.AsDaemon(cfg.Identity).Knowing(keys), link.WithDial(cfg.Dial))}
-	defer r.pool.Close()
-	return r.run(ctx, consensus.Peer{Name: cfg.Name, Address: cfg.Advertise})
+	pool := link.NewPoolFor(link.AsDaemon(cfg.Identity).Knowing(keys), link.WithDial(cfg.Dial))
+	return &rebuild{RebuildOptions: o, self: cfg.Name, state: s, pool: pool}
 }
 
-func (r rebuild) run(ctx context.Context, self consensus.Peer) (RebuildReport, error) {
-	report := RebuildReport{Coordinator: r.self, Index: r.old.Index, DryRun: r.DryRun}
-	running, err := r.checkCoordinators(ctx)
-	if err != nil {
-		return report, err
+// correct fences the old coordinators, of which those in running answer, and corrects r.state by what the hosts have.
+func (r *rebuild) correct(ctx context.Context, report *RebuildReport, running []record.Member) error {
+	now := time.Now().UTC()
+	for name, address := range r.Hosts {
+		if err := errors.Join(workload.ValidName("host", name), base.ValidAddress(address)); err != nil {
+			return err
+		}
+		h := r.state.Hosts[name]
+		h.Name, h.Address, h.Joined = name, address, cmp.Or(h.Joined, now)
+		r.state.Hosts[name] = h
+	}
+	if r.stale { // leases and orders are numbered by index, and this backup may have been restored before
+		r.state.Index = max(r.state.Index, uint64(now.UnixMicro()))
 	}
 	surveys, err := r.survey(ctx, 0)
 	if err != nil {
-		return report, err
+		return err
 	}
-	now := time.Now().UTC()
 	how := record.Rebuilt{Time: now, By: r.By, Reason: r.Reason, Off: r.Off}
-	how.Generation = max(r.old.State.Generation()+1, uint64(now.UnixMilli())) // two rebuilds never share one
+	how.Generation = max(r.state.Generation()+1, uint64(now.UnixMilli())) // two rebuilds never share one
 	for _, s := range surveys {
 		how.Generation = max(how.Generation, s.Generation+1)
 	}
 	report.Hosts = len(surveys)
-	if report.Changes, err = r.old.State.Clone().Rebuild(r.self, how, surveys); err != nil || r.DryRun {
-		return report, err
+	if report.Changes, err = r.apply(r.state.Clone(), how, surveys); err != nil || r.DryRun {
+		return err
 	}
 	for _, m := range running {
 		// It may stop before it has answered. These are no majority, and the new leader tells them again.
@@ -113,17 +146,29 @@ func (r rebuild) run(ctx context.Context, self consensus.Peer) (RebuildReport, e
 	// A host that has answered is not off, even if the coordinator of its name is. It must answer again.
 	r.Off = slices.DeleteFunc(slices.Clone(r.Off), func(name string) bool { _, on := surveys[name]; return on })
 	if surveys, err = r.survey(ctx, how.Generation); err == nil {
-		report.Changes, err = r.old.State.Rebuild(r.self, how, surveys)
+		report.Changes, err = r.apply(r.state, how, surveys)
 	}
 	if err != nil {
-		return report, errs.New(errs.KindOf(err), "the old coordinators are partly fenced, and there is no new one yet: %w",
+		return errs.New(errs.KindOf(err), "the old coordinators are partly fenced, and there is no new one yet: %w",
 			err).WithNext("repeat the command; add --off for the coordinators that have stopped")
 	}
-	return report, r.old.Refound(self)
+	return nil
+}
+
+// apply changes s by the surveys, and lists the changes.
+func (r *rebuild) apply(s *record.State, how record.Rebuilt, surveys map[string]workerapi.Survey) ([]string, error) {
+	for name := range r.Hosts {
+		h := s.Hosts[name]
+		if h.Key = cmp.Or(surveys[name].Key, h.Key); h.Key == "" {
+			return nil, errs.New(errs.Refused, "host %s is off, or runs an older release of drover", name).WithNext("upgrade it, or leave out --host")
+		}
+		s.Hosts[name] = h
+	}
+	return s.RebuildWith(r.self, how, record.Findings{Surveys: surveys, Unwrapped: unwrap(r.RecoveryKey, surveys), Stale: r.stale})
 }
 
 // ask makes a call to a machine. silent says that nothing has answered.
-func (r rebuild) ask(ctx context.Context, who pki.Principal, address, path string, in, out any) (silent bool, err error) {
+func (r *rebuild) ask(ctx context.Context, who pki.Principal, address, path string, in, out any) (silent bool, err error) {
 	within := surveyWithin
 	if slices.Contains(r.Off, who.Name) {
 		within = offWithin
@@ -141,14 +186,14 @@ func (r rebuild) ask(ctx context.Context, who pki.Principal, address, path strin
 }
 
 // checkCoordinators refuses unless the majority is lost and this record is the newest. It returns the others that run.
-func (r rebuild) checkCoordinators(ctx context.Context) (running []record.Member, err error) {
-	s := r.old.State
+func (r *rebuild) checkCoordinators(ctx context.Context, old *consensus.Offline) (running []record.Member, err error) {
+	s := r.state
 	if _, member := s.Members[r.self]; !member || s.FormatNow() < rebuildFormat {
 		return nil, errs.New(errs.Refused, "%s was removed, or its record is of a release that cannot be fenced", r.self).
 			WithNext("bring back a majority of the coordinators")
 	}
 	votes := map[string]bool{}
-	for _, server := range r.old.Servers() {
+	for _, server := range old.Servers() {
 		if server.Voter {
 			votes[server.Name] = true
 		}
@@ -172,21 +217,18 @@ func (r rebuild) checkCoordinators(ctx context.Context) (running []record.Member
 		case st.Leader != "" && st.Leader != r.self, r.isMajority(append(running, m), votes):
 			return nil, errs.New(errs.Refused, "the majority is not lost: coordinator %s answers", m.Name).
 				WithNext("start this coordinator again; drover cluster remove NAME takes out a dead one")
-		case newerLog(st, consensus.Position{Term: r.old.Term, Index: r.old.Index}):
+		case newerLog(st, consensus.Position{Term: old.Term, Index: old.Index}):
 			return nil, errs.New(errs.Refused, "coordinator %s has a newer record", m.Name).
 				WithNext("start this coordinator again, and rebuild on %s", m.Name)
 		default:
 			running = append(running, m)
 		}
 	}
-	if len(s.Members) == 1 {
-		return nil, errs.New(errs.Refused, "%s is the only coordinator already", r.self).WithNext("start it")
-	}
 	return running, unvouched("coordinators", missing)
 }
 
 // isMajority reports whether this coordinator and the others have most of the votes.
-func (r rebuild) isMajority(others []record.Member, votes map[string]bool) bool {
+func (r *rebuild) isMajority(others []record.Member, votes map[string]bool) bool {
 	n := 0
 	for name := range votes {
 		if name == r.self || slices.ContainsFunc(others, func(m record.Member) bool { return m.Name == name }) {
@@ -206,13 +248,13 @@ func newerLog(st api.ClusterStatus, own consensus.Position) bool {
 }
 
 // survey asks all hosts what they have. If generation is not 0, they refuse older coordinators from then on.
-func (r rebuild) survey(ctx context.Context, generation uint64) (map[string]workerapi.Survey, error) {
+func (r *rebuild) survey(ctx context.Context, generation uint64) (map[string]workerapi.Survey, error) {
 	var mu sync.Mutex
 	var calls errgroup.Group
 	calls.SetLimit(surveyAtOnce)
 	all, missing := map[string]workerapi.Survey{}, map[string]bool{}
-	for name, h := range r.old.State.Hosts {
-		_, coordinates := r.old.State.Members[name]
+	for name, h := range r.state.Hosts {
+		_, coordinates := r.state.Members[name]
 		off := slices.Contains(r.Off, name)
 		calls.Go(func() error {
 			var s workerapi.Survey

@@ -126,3 +126,18 @@ func TestTheReadingPathIsShort(t *testing.T) {
 		t.Errorf("parts 1 and 2 have %d words, want 1 to %d: move detail to a reference page", words, pathWords)
 	}
 }
+
+func TestEveryProcedureOfARecoveryIsRunByATest(t *testing.T) {
+	var tests strings.Builder
+	files, _ := fs.Glob(repository, "testenv/*/*_test.go")
+	deeper, _ := fs.Glob(repository, "testenv/*/*/*_test.go")
+	for _, file := range append(files, deeper...) {
+		tests.WriteString(read(t, file))
+	}
+	for _, section := range strings.Split(read(t, "docs/recovery.md"), "\n## ")[1:] {
+		heading, body, _ := strings.Cut(section, "\n")
+		if strings.Contains(body, "\n\n    ") && !strings.Contains(tests.String(), `"recovery.md", "`+heading+`"`) {
+			t.Errorf("no test runs the commands below %q: see hosttest.Follow", heading)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"drover/cmd/drover/internal/setup"
 	"drover/configs"
 	"drover/internal/errs"
+	"drover/internal/recoverykey"
 )
 
 // Where daemons look for their configuration unless --config says otherwise.
@@ -25,6 +27,8 @@ var pageClusterInit = page{
 	use:   "init CLUSTER",
 	short: "create a cluster on this machine",
 	long: `Creates a cluster with this machine as its first coordinator. The command writes the certificate authority and the coordinator's identity to --state-dir, its configuration to /etc/drover/coordinator.yaml or --config, and the first administrator's client configuration to --client-dir. It generates the administrator's key unless --key is given.
+
+It also writes a new recovery key to --recovery-key, or uses the key that is there. That key opens restore points and backups after the loss of all coordinators. The cluster gets only its public half, so move the file to a safe place.
 
 It starts no daemon and overwrites no file. If drover-coordinator.service is installed, the coordinator's files are given to that unit's user.
 
@@ -39,8 +43,9 @@ drover cluster init home --name c1 --advertise 10.0.0.1:7201 --operator alice --
 }
 
 func (a *app) cmdCluster() *cobra.Command {
-	family := &cobra.Command{Use: "cluster", Short: "create a cluster, remove a coordinator or rotate the key"}
-	family.AddCommand(a.cmdClusterInit(), a.cmdClusterRemove(), a.cmdClusterRebuild(), a.cmdClusterKeys())
+	family := &cobra.Command{Use: "cluster", Short: "create, back up or restore a cluster, and manage its coordinators and keys"}
+	family.AddCommand(a.cmdClusterInit(), a.cmdClusterRemove(), a.cmdClusterRebuild(), a.cmdClusterKeys(),
+		a.cmdClusterRecoveryKey(), a.cmdClusterBackup(), a.cmdClusterRestore())
 	return family
 }
 
@@ -55,16 +60,10 @@ func (a *app) cmdClusterInit() *cobra.Command {
 		if n.Coordinator, err = configs.LoadCoordinator("", cmd.Flags()); err != nil {
 			return err
 		}
-		if n.ClientDir == "" {
-			file, err := configs.ClientFile()
-			if err != nil {
-				return err
-			}
-			n.ClientDir = filepath.Dir(file)
+		if n.ClientDir, err = clientDir(n.ClientDir); err != nil {
+			return err
 		}
-		if n.ClientDir, err = filepath.Abs(n.ClientDir); err != nil {
-			return errs.New(errs.Invalid, "--client-dir: %w", err)
-		}
+		n.RecoveryKey = cmp.Or(n.RecoveryKey, filepath.Join(n.ClientDir, "recovery.key"))
 		authority, err := n.Create()
 		if err == nil {
 			err = handOver(n.File, n.Coordinator)
@@ -72,15 +71,34 @@ func (a *app) cmdClusterInit() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.Show(initView{n.Name, authority, n.Coordinator.HostName(), n.Coordinator.Address(), n.File, n.Operator, n.ClientFile()})
+		return a.Show(initView{n.Name, authority, n.Coordinator.HostName(), n.Coordinator.Address(), n.File, n.Operator, n.ClientFile(), n.RecoveryKey})
 	}
 	defaults := configs.DefaultCoordinator()
 	configs.Flags(cmd.Flags(), &defaults)
+	adminFlags(cmd, &n)
+	cmd.Flags().StringVar(&n.RecoveryKey, "recovery-key", "", "file of the recovery key, or its public half (default: recovery.key in --client-dir)")
+	return cmd
+}
+
+// adminFlags adds the flags for the administrator of a cluster that is founded or restored.
+func adminFlags(cmd *cobra.Command, n *setup.Cluster) {
 	cmd.Flags().StringVar(&n.ClientDir, "client-dir", "", "directory for the administrator's client.yaml and key (default: ~/.config/drover)")
 	cmd.Flags().StringVar(&n.Operator, "operator", userName(), "name of the first administrator")
 	cmd.Flag("operator").DefValue = "your user name"
 	cmd.Flags().StringVar(&n.Key, "key", "", "the administrator's public SSH key, or its file (default: generate a key pair in --client-dir)")
-	return cmd
+}
+
+// clientDir returns the absolute path of --client-dir, or its default.
+func clientDir(given string) (string, error) {
+	if given == "" {
+		file, err := configs.ClientFile()
+		if err != nil {
+			return "", err
+		}
+		given = filepath.Dir(file)
+	}
+	dir, err := filepath.Abs(given)
+	return dir, errs.WrapAs(errs.Invalid, err, "--client-dir")
 }
 
 func userName() string {
@@ -102,6 +120,7 @@ type initView struct {
 	Config      string `json:"config"`
 	Operator    string `json:"operator"`
 	Client      string `json:"client"`
+	RecoveryKey string `json:"recovery_key"` // its file, or the public half that was given
 }
 
 func (v initView) WriteText(w io.Writer) {
@@ -111,5 +130,8 @@ func (v initView) WriteText(w io.Writer) {
 	render.Fact(w, "its config", v.Config)
 	render.Fact(w, "operator", v.Operator+", admin")
 	render.Fact(w, "client", v.Client)
+	if render.Fact(w, "recovery key", v.RecoveryKey); recoverykey.Public(v.RecoveryKey).Check() != nil {
+		render.Fact(w, "", keepApart)
+	}
 	fmt.Fprintf(w, "\nnext:\n  %s\n  drover --config %s token new --role worker\n", startWith("coordinator", v.Config), v.Client)
 }

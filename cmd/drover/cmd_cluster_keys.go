@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -11,8 +13,8 @@ import (
 )
 
 var pageClusterKeys = page{
-	use:   "rotate-keys",
-	short: "replace the key of the cluster's certificate authority",
+	use:   "rotate-keys [WORKLOAD...]",
+	short: "replace the keys of the certificate authority and of restore points",
 	long: `Replaces the key of the certificate authority without downtime. Do this after removing a coordinator, after a leak, or when the key is old. drover status shows the progress of the three steps:
 
   drover cluster rotate-keys           create a new key; both keys are trusted
@@ -21,20 +23,23 @@ var pageClusterKeys = page{
 
 The first step prints the new authority line. Add it below the old one in every client.yaml before --switch. Tokens created before --switch stop working. Until --switch, --cancel abandons the rotation.
 
-A step is refused if it would lock out a member that is not ready, or break a migration that began before --switch and is still copying. With --force, such a member must join again with a token, and such a migration is rolled back.`,
+A step is refused if it would lock out a member that is not ready, or break a migration that began before --switch and is still copying. With --force, such a member must join again with a token, and such a migration is rolled back.
+
+--retire also gives every workload a new key for its restore points, because whoever had the old authority could read those keys. --points does only that, for the named workloads or all. Each workload then sends one whole point. Older points keep their keys, and stay restorable.`,
 	example: `drover cluster rotate-keys
 drover cluster rotate-keys --switch
 drover status
-drover cluster rotate-keys --retire`,
+drover cluster rotate-keys --retire
+drover cluster rotate-keys --points`,
 	exits: exits{errs.Conflict: "a member is not ready, or the rotation is at another step"},
 }
 
 func (a *app) cmdClusterKeys() *cobra.Command {
 	steps := map[string]*bool{api.KeySwitch: new(bool), api.KeyRetire: new(bool), api.KeyCancel: new(bool)}
-	var force bool
+	var force, points bool
 	step := api.KeyBegin
 	cmd := a.command(pageClusterKeys, nil)
-	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+	cmd.PreRunE = func(cmd *cobra.Command, names []string) error {
 		for name, asked := range steps {
 			switch {
 			case *asked && step != api.KeyBegin:
@@ -43,18 +48,50 @@ func (a *app) cmdClusterKeys() *cobra.Command {
 				step = name
 			}
 		}
+		if points && step != api.KeyBegin || !points && len(names) > 0 {
+			return badUse(cmd, "workloads go with --points, which goes with no other step")
+		}
 		return nil
 	}
-	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, names []string) error {
+		if points {
+			rotated, err := c.RotatePointKeys(ctx, names)
+			if err != nil {
+				return err
+			}
+			return a.Show(rotatedView{rotated})
+		}
 		status, err := c.RotateKeys(ctx, step, force)
 		if err != nil {
 			return err
+		}
+		if step == api.KeyRetire {
+			a.rotatePointKeysToo(ctx, c)
 		}
 		return a.Show(render.Cluster(status))
 	})
 	cmd.Flags().BoolVar(steps[api.KeySwitch], api.KeySwitch, false, "sign with the new key")
 	cmd.Flags().BoolVar(steps[api.KeyRetire], api.KeyRetire, false, "stop trusting the old key")
 	cmd.Flags().BoolVar(steps[api.KeyCancel], api.KeyCancel, false, "abandon the rotation; possible until --switch")
+	cmd.Flags().BoolVar(&points, "points", false, "replace only the keys of restore points")
 	cmd.Flags().BoolVar(&force, "force", false, "proceed even if that locks out members that are not ready")
 	return cmd
+}
+
+// rotatePointKeysToo follows the last step of a rotation. That step has succeeded, so a failure here is only a warning.
+func (a *app) rotatePointKeysToo(ctx context.Context, c *cluster) {
+	switch rotated, err := c.RotatePointKeys(ctx, nil); {
+	case err != nil:
+		fmt.Fprintf(a.err, "warning: %s; repeat that with drover cluster rotate-keys --points\n", render.Plain(err.Error()))
+	case len(rotated) > 0:
+		a.Say("the next restore points of %s get new keys", render.Plural(len(rotated), "workload"))
+	}
+}
+
+type rotatedView struct {
+	Workloads []string `json:"workloads"`
+}
+
+func (v rotatedView) WriteText(w io.Writer) {
+	fmt.Fprintf(w, "the next restore points of %s get new keys; older points stay restorable\n", render.Plural(len(v.Workloads), "workload"))
 }

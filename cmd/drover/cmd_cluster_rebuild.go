@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"net"
 	"os"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -21,7 +23,7 @@ import (
 var pageClusterRebuild = page{
 	use:   "rebuild",
 	short: "make this coordinator the only one after the majority is lost",
-	long: `Makes this machine's coordinator the only one of a cluster whose majority is gone for good. Stop the coordinator first, and start it afterwards. Run the command as root or as the coordinator's user.
+	long: `Makes this machine's coordinator the only one of a cluster whose majority is gone for good. It also corrects a sole coordinator whose directory is an old copy. Stop the coordinator first, and start it afterwards. Run the command as root or as the coordinator's user.
 
 Every other coordinator and every host must answer, or be named by --off. That is your word that the machine is switched off. If it is false, workloads can run twice.
 
@@ -37,17 +39,17 @@ drover cluster rebuild --off c1,c2,alpha --reason "fire in room 2"`,
 }
 
 func (a *app) cmdClusterRebuild() *cobra.Command {
-	var o coordinator.RebuildOptions
+	var flags rebuildFlags
 	cmd := a.command(pageClusterRebuild, nil)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if o.Reason == "" && !o.DryRun || len(o.Reason) > api.MaxReason {
-			return badUse(cmd, "--reason must say in at most %d bytes how you know that the machines are off", api.MaxReason)
+		o, err := flags.options(a, cmd, true)
+		if err != nil {
+			return err
 		}
 		cfg, err := configs.LoadCoordinator(a.daemonFile(coordinatorFile), cmd.Flags())
 		if err != nil {
 			return err
 		}
-		o.By = cmp.Or(os.Getenv("SUDO_USER"), userName())
 		own, err := a.stoppedCoordinator(cfg)
 		if err != nil {
 			return err
@@ -58,12 +60,45 @@ func (a *app) cmdClusterRebuild() *cobra.Command {
 		}
 		return a.Show(rebuildView(report))
 	}
+	flags.add(cmd, "; it opens the keys of restore points that the record lacks")
+	return cmd
+}
+
+// rebuildFlags are the flags of the commands that correct a record by what the hosts have.
+type rebuildFlags struct {
+	coordinator.RebuildOptions
+	hosts []string
+	key   recoveryKeyFlag
+}
+
+func (f *rebuildFlags) add(cmd *cobra.Command, ofKey string) {
 	defaults := configs.DefaultCoordinator()
 	configs.Flags(cmd.Flags(), &defaults)
-	cmd.Flags().StringSliceVar(&o.Off, "off", nil, "coordinator or host that is switched off; may be repeated, or a list")
-	cmd.Flags().StringVar(&o.Reason, "reason", "", "how you know that; it stays in the record")
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would change, and change nothing")
-	return cmd
+	cmd.Flags().StringSliceVar(&f.Off, "off", nil, "coordinator or host that is switched off; may be repeated, or a list")
+	cmd.Flags().StringVar(&f.Reason, "reason", "", "how you know that; it stays in the record")
+	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "show what would change, and change nothing")
+	cmd.Flags().StringSliceVar(&f.hosts, "host", nil, "NAME=ADDRESS of a host that the record lacks, or has at another address; may be repeated")
+	f.key.add(cmd, ofKey)
+}
+
+func (f *rebuildFlags) options(a *app, cmd *cobra.Command, needsReason bool) (o coordinator.RebuildOptions, err error) {
+	if o = f.RebuildOptions; needsReason && o.Reason == "" && !o.DryRun || len(o.Reason) > api.MaxReason {
+		return o, badUse(cmd, "--reason must say in at most %d bytes how you know that the machines are off", api.MaxReason)
+	}
+	o.By, o.Hosts = cmp.Or(os.Getenv("SUDO_USER"), userName()), map[string]string{}
+	for _, host := range f.hosts {
+		name, address, _ := strings.Cut(host, "=")
+		if name == "" || address == "" {
+			return o, badUse(cmd, "--host %q is not NAME=ADDRESS", host)
+		}
+		if _, _, err := net.SplitHostPort(address); err != nil {
+			_, port, _ := net.SplitHostPort(configs.DefaultWorker().Listen)
+			address = net.JoinHostPort(strings.Trim(address, "[]"), port)
+		}
+		o.Hosts[name] = address
+	}
+	o.RecoveryKey, err = f.key.load(a)
+	return o, err
 }
 
 // stoppedCoordinator loads the configuration of this machine's coordinator. If run as root, it switches to the user who

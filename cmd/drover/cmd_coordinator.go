@@ -79,6 +79,9 @@ func (a *app) runCoordinator(ctx context.Context, cfg configs.Coordinator) error
 		},
 	}
 	founded, err := setup.ReadFounding(cfg.FoundingFile())
+	if err == nil {
+		options.RecoveryKey, err = setup.ReadRecoveryKey(cfg.RecoveryKeyFile())
+	}
 	if err != nil {
 		l.Close()
 		return err

@@ -79,7 +79,7 @@ func (a *app) cmdProtect() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if detach {
+		if a.warnOfNoRecoveryKey(ctx, c); detach {
 			return a.Show(render.Workload(w))
 		}
 		return a.awaitPoint(ctx, c, name)

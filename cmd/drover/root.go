@@ -76,7 +76,7 @@ func newRoot(a *app) *cobra.Command {
 			a.cmdReturn(), a.cmdOKToStop(), a.cmdGroups(), a.cmdGroup()},
 		"watch": {a.cmdTop(), a.cmdHealth(), a.cmdExplain(), a.cmdMute(), a.cmdUnmute(), a.cmdWeb(), a.cmdMetrics(), a.cmdNotify()},
 		"cluster": {a.cmdCluster(), a.cmdStatus(), a.cmdToken(), a.cmdJoin(), a.cmdOperator(), a.cmdCoordinator(), a.cmdWorker(),
-			a.cmdDev()},
+			a.cmdUnknown(), a.cmdTakeOver(), a.cmdDev()},
 		"self": {a.cmdConfig(), a.cmdVersion(), a.cmdCompletion(), a.cmdHelp()},
 	} {
 		for _, c := range verbs {

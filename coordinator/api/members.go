@@ -5,6 +5,7 @@ import (
 
 	"drover/internal/migration"
 	"drover/internal/reason"
+	"drover/internal/recoverykey"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -26,6 +27,9 @@ type ClusterStatus struct {
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 	// PlanLimit is how many moves may copy or cut over before plans wait; 0 is no limit.
 	PlanLimit int `json:"plan_limit,omitempty" since:"3"`
+	// RecoveryKey is its public half, and Backups is nil without a schedule. Only the leader sets them.
+	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty" since:"5"`
+	Backups     *Backups           `json:"backups,omitempty" since:"5"`
 }
 
 // Steps of a key rotation.

@@ -9,6 +9,7 @@ import (
 	"drover/internal/lease"
 	"drover/internal/migration"
 	"drover/internal/pki"
+	"drover/internal/recoverykey"
 	"drover/internal/rpc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -167,6 +168,7 @@ var Routes = []Route{
 	named("POST /v1/workloads/{name}/doctor", NeedMember, func(ctx context.Context, c Coordinator, name string, in targetCall) (DoctorReport, error) {
 		return c.Doctor(ctx, name, in.Target)
 	}),
+	plain("POST /v1/unknown", NeedMember, func(ctx context.Context, c Coordinator) ([]Unknown, error) { return DisastersOf(c).Unknown(ctx) }),
 	{"POST /v1/workloads/{name}/logs", NeedMember, serveLogs},
 
 	route("POST /v1/workloads", NeedOperator, func(r *http.Request, c Coordinator, in RunRequest) (Workload, error) { return c.Run(r.Context(), in) }),
@@ -297,6 +299,24 @@ var Routes = []Route{
 	}),
 	route("POST /v1/cluster/keys", NeedAdmin, func(r *http.Request, c Coordinator, in stepCall) (ClusterStatus, error) {
 		return c.RotateKeys(r.Context(), in.Step, in.Force)
+	}),
+	route("POST /v1/cluster/recovery-key", NeedAdmin, func(r *http.Request, c Coordinator, in RecoveryKeyRequest) (rpc.None, error) {
+		return rpc.None{}, DisastersOf(c).SetRecoveryKey(r.Context(), in)
+	}),
+	route("POST /v1/cluster/point-keys", NeedAdmin, func(r *http.Request, c Coordinator, in namesCall) ([]string, error) {
+		return DisastersOf(c).RotatePointKeys(r.Context(), in.Workloads)
+	}),
+	stream("POST /v1/cluster/backup", NeedAdmin, func(r *http.Request, c Coordinator, _ rpc.None, send func([]byte) error) error {
+		return DisastersOf(c).Backup(r.Context(), pieces(send))
+	}),
+	route("POST /v1/cluster/backup-schedule", NeedAdmin, func(r *http.Request, c Coordinator, in BackupSchedule) (Backups, error) {
+		return DisastersOf(c).ScheduleBackups(r.Context(), in)
+	}),
+	named("POST /v1/workloads/{name}/wrapped-keys", NeedAdmin, func(ctx context.Context, c Coordinator, name string, _ rpc.None) ([]recoverykey.Wrapped, error) {
+		return DisastersOf(c).WrappedKeys(ctx, name)
+	}),
+	named("POST /v1/workloads/{name}/take-over", NeedAdmin, func(ctx context.Context, c Coordinator, name string, in TakeOverRequest) (TakenOver, error) {
+		return DisastersOf(c).TakeOver(ctx, name, in)
 	}),
 	named("DELETE /v1/coordinators/{name}", NeedAdmin, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (ClusterStatus, error) {
 		return c.RemoveCoordinator(ctx, name)

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"drover/coordinator/record"
+	"drover/internal/durable"
 	"drover/internal/errs"
 )
 
@@ -87,4 +88,25 @@ func dropCoveredLog(store *store, snapshots *snapshots) error {
 		return err
 	}
 	return store.DeleteRange(first, last)
+}
+
+// Create writes s to a new directory, as the record of a cluster whose only member is self. After a crash the directory
+// is complete or missing.
+func Create(dir string, s *record.State, self Peer, log *slog.Logger) (err error) {
+	draft := dir + ".new"
+	defer os.RemoveAll(draft)
+	o := &Offline{State: s, Term: 1}
+	if err = errors.Join(os.RemoveAll(draft), os.MkdirAll(draft, 0o700)); err == nil {
+		o.snapshots, err = openSnapshots(draft, keepSnapshots, newRaftLog(log))
+	}
+	if err == nil {
+		o.store, err = openStore(filepath.Join(draft, logFile))
+	}
+	if err == nil {
+		err = errors.Join(o.Refound(self), o.store.Close())
+	}
+	if err == nil {
+		err = errors.Join(os.Rename(draft, dir), durable.Sync(filepath.Dir(dir)))
+	}
+	return errs.WrapAs(errs.Failed, err, "write the record to %s", dir)
 }

@@ -73,6 +73,9 @@ const (
 
 	TypeRecoveryKey      Type = "recovery-key"
 	TypePointsKeysRotate Type = "points-keys-rotate"
+	TypePointsKeysLearn  Type = "points-keys-learn"
+	TypeWorkloadTakeOver Type = "workload-take-over"
+	TypeBackupsSet       Type = "backups-set"
 )
 
 // since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when
@@ -107,6 +110,9 @@ var since = map[Type]int{
 
 	TypeRecoveryKey:      5,
 	TypePointsKeysRotate: 5,
+	TypePointsKeysLearn:  5,
+	TypeWorkloadTakeOver: 5,
+	TypeBackupsSet:       5,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -200,6 +206,9 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 
 	TypeRecoveryKey:      decode[RecoveryKeySet],
 	TypePointsKeysRotate: decode[PointsKeysRotate],
+	TypePointsKeysLearn:  decode[PointsKeysLearn],
+	TypeWorkloadTakeOver: decode[WorkloadTakeOver],
+	TypeBackupsSet:       decode[BackupsSet],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {

@@ -54,9 +54,28 @@ type rebuilder struct {
 // never committed, so the hosts' surveys take precedence. Hosts without a survey are removed. It returns a
 // human-readable list of the changes. After an error s must be discarded.
 func (s *State) Rebuild(self string, how Rebuilt, surveys map[string]workerapi.Survey) ([]string, error) {
+	return s.RebuildWith(self, how, Findings{Surveys: surveys})
+}
+
+// Findings are what a rebuild has learnt from the hosts.
+type Findings struct {
+	Surveys   map[string]workerapi.Survey // by host
+	Unwrapped map[string]Unwrapped        // by workload
+	// Stale says that the record is a backup of any age. Only a person then recovers the lost workloads, which may have
+	// been removed since.
+	Stale bool
+}
+
+// RebuildWith is Rebuild with more than the surveys.
+func (s *State) RebuildWith(self string, how Rebuilt, found Findings) ([]string, error) {
 	s.Index += skippedIndexes
+	surveys := found.Surveys
 	r := &rebuilder{State: s, c: meta{index: s.Index, time: how.Time, by: how.By}, surveys: surveys}
-	r.collect()
+	if r.collect(); found.Stale {
+		if err := r.unaccounted(how.Off); err != nil {
+			return nil, err
+		}
+	}
 	if s.Rebuilt != nil {
 		how.Replaced = slices.Clone(s.Rebuilt.Replaced)
 	}
@@ -84,6 +103,7 @@ func (s *State) Rebuild(self string, how Rebuilt, surveys map[string]workerapi.S
 			return nil, err
 		}
 	}
+	r.catchUp(found)
 	r.removePlans()
 	clear(s.Tokens) // they may have been used
 	s.Retired += skippedEpochs
@@ -148,9 +168,6 @@ func (r *rebuilder) correct(name string, open *move) error {
 	}
 	was := w
 	w.Output, w.Lease, w.Since = nil, nil, r.c.time // its host may have been told otherwise since
-	if w.Protection == nil && st.Points != nil {
-		r.note("the protection of %s was not in the record: drover protect %[1]s", name)
-	}
 	if m, ok := r.Migrations[w.Migration]; ok {
 		w.Owner, w.Epoch, w.Migration = m.Source, m.Epoch, "" // its verdict may never have been given
 		if open == nil || open.Migration != m.ID {

@@ -54,6 +54,8 @@ type State struct {
 	RecoveryKey recoverykey.Public `json:"recovery_key,omitempty" since:"5"`
 	// Discards are the orders to drop restore points that are still to be carried out. The list is replaced, not changed.
 	Discards []Discard `json:"discards,omitempty" since:"5"`
+	// Backups is nil unless they are scheduled. It is replaced, not changed.
+	Backups *api.BackupSchedule `json:"backups,omitempty" since:"5"`
 
 	index index
 }
@@ -141,6 +143,8 @@ type Workload struct {
 	Line migration.Epoch `json:"line,omitempty" since:"5"`
 	// Points says where its restore points are. It is nil if it has never had any.
 	Points *Points `json:"points,omitempty" since:"5"`
+	// ByHand says that a takeover or a restored record has found it lost, so that only a person may recover it.
+	ByHand bool `json:"by_hand,omitempty" since:"5"`
 }
 
 // Ended reports whether the record considers the workload exited or lost.

@@ -154,7 +154,7 @@ func (r WorkloadStarted) apply(s *State, c meta) error {
 		w.Spec = *r.Spec
 	}
 	w.Life, w.Since, w.ExitCode, w.Signal, w.ExitedAt, w.Before = Started, c.time, nil, 0, time.Time{}, nil
-	w.FilesUnsure = false
+	w.FilesUnsure, w.ByHand = false, false
 	w.follows(w.End)
 	s.put(w)
 	return nil

@@ -24,6 +24,9 @@ const (
 	OutputBlocked     = "output-blocked"
 
 	// Codes that are only displayed; no decision depends on them.
+	TreesUnknown       = "trees-unknown"
+	RecordBehind       = "record-behind"
+	BackupFailed       = "backup-failed"
 	HostUnfit          = "host-unfit"
 	EngineUntested     = "engine-untested"
 	CertificateExpires = "certificate-expires"
@@ -139,6 +142,9 @@ var Codes = []struct{ Code, Meaning string }{
 	{FailoverBlocked, "The workload is frozen or lost, or about to be, and cannot be recovered automatically yet."},
 	{CoordinatorSilent, "A coordinator does not answer."},
 	{NoMajority, "Fewer than half of the coordinators answer, or just half, so nothing is decided."},
+	{TreesUnknown, "Hosts have trees of workloads that the record lacks, as after they have joined a new cluster."},
+	{RecordBehind, "A host has a workload at a later epoch than the record, so it is neither started nor recovered."},
+	{BackupFailed, "A scheduled backup of the record could not be stored on one of its hosts."},
 	{OlderRelease, "A coordinator runs an older release, so what is new cannot be used yet."},
 
 	{DeadlinePassed, "The time that was allowed is over."},

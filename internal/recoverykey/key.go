@@ -62,7 +62,7 @@ func (k Key) Public() Public { return Public(k.halves[0].Recipient().String()) }
 
 // Text returns the content of the key's file.
 func (k Key) Text() []byte {
-	text := []byte("# The recovery key of a drover cluster. It opens the cluster's restore points and backups.\n" +
+	text := []byte("# A recovery key, made by drover. It opens its cluster's restore points and backups.\n" +
 		"# Keep it secret, and away from the cluster's machines.\n")
 	for _, id := range k.halves {
 		text = fmt.Appendf(text, "# public key: %s\n%s\n", id.Recipient(), id)

@@ -1,7 +1,6 @@
 package install
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -74,46 +73,10 @@ systemctl start ssh`, known.String(), strings.TrimSpace(string(key))))
 	return hosts
 }
 
-// shell runs a script in root's home, as typed there, and returns all that it says.
-func shell(t *testing.T, h *host.Host, script string) string {
-	t.Helper()
-	said, err := try(t, h, script)
-	if err != nil {
-		t.Fatalf("on %s: %v\n%s\n--- said\n%s", h.Name, err, script, said)
-	}
-	return said
-}
+var shell, try = hosttest.Shell, hosttest.TryShell
 
-func try(t *testing.T, h *host.Host, script string) (string, error) {
+// manual returns the commands that docs/operations.md has below a heading.
+func manual(t *testing.T, heading string) []string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), hosttest.Patience)
-	defer cancel()
-	const home = "export DEBIAN_FRONTEND=noninteractive; cd\n"
-	said, err := h.Command(ctx, "bash", "-e", "-o", "pipefail", "-c", home+script).CombinedOutput()
-	t.Logf("%s: %s\n%s", h.Name, script, said)
-	return string(said), err
-}
-
-// manual returns the commands that docs/operations.md has below a heading: each block of them, without its indentation.
-func manual(t *testing.T, heading string) (blocks []string) {
-	t.Helper()
-	root, err := rootfs.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(filepath.Join(root, "docs", "operations.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, found := strings.Cut(string(text), "\n## "+heading+"\n")
-	if !found {
-		t.Fatalf("docs/operations.md has no heading %q", heading)
-	}
-	section, _, _ = strings.Cut(section, "\n## ")
-	for paragraph := range strings.SplitSeq(strings.Trim(section, "\n"), "\n\n") {
-		if strings.HasPrefix(paragraph, "    ") {
-			blocks = append(blocks, strings.ReplaceAll(paragraph[4:], "\n    ", "\n"))
-		}
-	}
-	return blocks
+	return hosttest.Commands(t, "operations.md", heading)
 }

@@ -38,6 +38,11 @@ var elsewhere = map[string]string{
 	"drover cluster rebuild --off c1,c2,alpha --dry-run":                 "testenv/e2e/recovery, rebuild_test.go",
 	`drover cluster rebuild --off c1,c2,alpha --reason "fire in room 2"`: "testenv/e2e/recovery, rebuild_test.go",
 
+	"drover cluster restore home.backup --recovery-key recovery.key --dry-run":                                "cmd/drover, backup.txtar",
+	`drover cluster restore home.backup --recovery-key recovery.key --off c1,alpha --reason "fire in room 2"`: "TestTheManualLeadsThroughEachDisaster",
+	"drover take-over cache --dry-run": "coordinator, takeover_test.go",
+	`drover take-over --all --recovery-key recovery.key --off alpha --reason "fire in room 2"`: "TestTheManualLeadsThroughEachDisaster",
+
 	"drover cordon -l rack=a1":                                     "cmd/drover, labels.txtar",
 	"drover hosts -l rack=a1":                                      "cmd/drover, labels.txtar",
 	"drover label host alpha beta rack=a1":                         "cmd/drover, labels.txtar",

@@ -24,6 +24,7 @@ import (
 	"drover/transfer/link"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor"
+	"drover/worker/internal/backups"
 	"drover/worker/internal/host/hostcommands"
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/network"
@@ -139,8 +140,9 @@ type Agent struct {
 	past         []journal.Record
 	guard        *points.Guard // takes restore points of local trees
 	kept         *points.Store // stores other hosts' restore points
-	images       func() error  // releases the image directory
-	nice         *pace.Nice    // of copying
+	backups      backups.Store
+	images       func() error // releases the image directory
+	nice         *pace.Nice   // of copying
 	started      time.Time
 	asked        asked
 	warden       *quarantine.Warden

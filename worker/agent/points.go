@@ -24,6 +24,7 @@ func (a *Agent) openPoints() (err error) {
 	if a.kept, err = points.OpenStore(filepath.Join(a.cfg.StateDir, "points"), a.log); err != nil {
 		return err
 	}
+	a.backups.Dir = filepath.Join(a.cfg.StateDir, "backups")
 	a.kept.Limit = a.cfg.PointsLimit
 	a.kept.Host, a.kept.Credentials = a.cfg.Name, a.cfg.OffsiteCredentials
 	a.guard = points.NewGuard(points.GuardConfig{

@@ -28,10 +28,11 @@ func (a *Agent) served() workerapi.Worker {
 	}
 	return struct {
 		workerapi.Worker
+		workerapi.Disasters
 		workerapi.Services
 		workerapi.Execer
 		workerapi.Archive
-	}{a, services{h, a}, h, archive{a.kept}}
+	}{a, a, services{h, a}, h, archive{a.kept}}
 }
 
 // Update also has a restore point taken with the new spec within seconds.

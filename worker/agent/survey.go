@@ -24,9 +24,5 @@ func (a *Agent) survey(r *http.Request, in workerapi.SurveyRequest) (out workera
 		}
 		a.log.Warn("the cluster is being rebuilt: older coordinators are refused", "generation", in.Generation)
 	}
-	out.Generation, out.Points = a.generation.Newest(), a.kept.Summary()
-	if out.Parts, err = a.Survey(r.Context()); err == nil {
-		out.Workloads, err = a.Workloads(r.Context())
-	}
-	return out, err
+	return a.surveyOf(r.Context(), func(string) bool { return true }, 2) // the keys of both copies of the newest point
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"drover/internal/migration"
+	"drover/internal/recoverykey"
 	"drover/internal/workload"
 )
 
@@ -20,6 +21,11 @@ type Survey struct {
 	Workloads  []workload.Status `json:"workloads"`
 	Parts      []Part            `json:"parts"`
 	Points     []KeptPoints      `json:"points"`
+	// Key is the host's public key, in authorized_keys form.
+	Key string `json:"key,omitempty" since:"5"`
+	// Sources are the hosts on which the newest points were taken, and Wrapped the points' keys; both by workload.
+	Sources map[string]string                `json:"sources,omitempty" since:"5"`
+	Wrapped map[string][]recoverykey.Wrapped `json:"wrapped,omitempty" since:"5"`
 }
 
 // Part is a host's part in a migration.

@@ -17,6 +17,7 @@ import (
 type permitting struct {
 	workerapi.Worker
 	fleet *Fleet
+	host  string
 }
 
 func (p permitting) Open(ctx context.Context, req workerapi.OpenRequest) (st workerapi.SessionState, err error) {
@@ -76,10 +77,10 @@ func (f *Fleet) StateOn(ctx context.Context, host, name string) (workload.State,
 // Worker reaches a host's worker. A source that it opens gets the certificate of its transfer.
 func (f *Fleet) Worker(h record.Host) workerapi.Worker {
 	if f.reach != nil {
-		return permitting{f.reach(f.node.Pool, h), f}
+		return permitting{f.reach(f.node.Pool, h), f, h.Name}
 	}
 	client := f.node.Pool.HTTP(h.Address, pki.Worker(h.Name).String())
-	return permitting{workerapi.NewClient(generation.Stamped(client, f.node.Generation())), f}
+	return permitting{workerapi.NewClient(generation.Stamped(client, f.node.Generation())), f, h.Name}
 }
 
 // Facts returns the host's last reported facts, or asks the host if it has not reported to this leader yet.

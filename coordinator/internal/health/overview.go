@@ -30,6 +30,9 @@ type Health struct {
 	plans        *plans.Plans
 	maintenances *maintenances.Maintenances
 
+	// Reporters add to the cluster's status. Set them before the first call.
+	Reporters []func(*api.ClusterStatus)
+
 	lastCluster reused[api.ClusterStatus]
 	lastFleet   reused[*overview.Fleet]
 }
@@ -45,6 +48,9 @@ func New(
 func (hl *Health) Cluster(ctx context.Context) (api.ClusterStatus, error) {
 	out := hl.members.Status(ctx, hl.fleet.LastFacts)
 	out.Reasons = append(out.Reasons, hl.status.FleetReasons(time.Now())...)
+	for _, report := range hl.Reporters {
+		report(&out)
+	}
 	return out, nil
 }
 

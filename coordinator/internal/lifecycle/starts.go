@@ -64,6 +64,9 @@ func (l *Lifecycle) ClaimAddress(spec workload.Spec) (release func(), err error)
 
 // Give records a workload's new owner, at an epoch at which no older tree can run, and returns the updated workload.
 func (l *Lifecycle) Give(ctx context.Context, name string, change record.Change) (record.Workload, error) {
+	if err := l.mayGive(ctx, name); err != nil {
+		return record.Workload{}, err
+	}
 	if err := l.node.Record(ctx, change); err != nil {
 		return record.Workload{}, err
 	}

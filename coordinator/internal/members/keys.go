@@ -91,6 +91,9 @@ func (mb *Members) Authority() (*pki.Authority, error) {
 		WithNext("take it out and join it again: drover cluster remove %s", mb.node.Name)
 }
 
+// Holder returns the authority with that public key, or nil if this coordinator lacks it; "" selects the first.
+func (mb *Members) Holder(public string) *pki.Authority { return mb.keys.holder(public) }
+
 // Trusted returns the trusted keys and the signing key. Both are nil before the first rotation.
 func Trusted(s *record.State) (trust pki.Trust, signing ssh.PublicKey) {
 	for _, k := range s.Keys {

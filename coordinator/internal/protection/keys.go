@@ -3,16 +3,17 @@ package protection
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 
+	"drover/coordinator/internal/base"
 	"drover/coordinator/protect"
 	"drover/coordinator/record"
+	"drover/internal/atrest"
+	"drover/internal/errs"
 	"drover/internal/recoverykey"
 	workerapi "drover/worker/api"
 )
-
-// RingFormat is the first format whose workers take a workload's earlier keys along with its newest.
-const RingFormat = 5
 
 // addKeys gives an order to take points the workload's keys, also wrapped for the recovery key if there is one.
 func (pr *Protector) addKeys(ctx context.Context, a protect.Action, p *workerapi.Protection) (err error) {
@@ -24,11 +25,43 @@ func (pr *Protector) addKeys(ctx context.Context, a protect.Action, p *workerapi
 		p.RecoveryKey = s.RecoveryKey
 		c.Protection, err = json.Marshal(s.Workloads[a.Workload].Protection)
 	})
-	if slices.ContainsFunc(a.Order.Hosts(), func(host string) bool { return pr.fleet.Report(host).Facts.Format < RingFormat }) {
+	if slices.ContainsFunc(a.Order.Hosts(), pr.fleet.Older) {
 		p.Key = p.Key.Newest()
 	}
 	if err == nil && p.RecoveryKey != "" {
 		p.Wrapped, err = p.RecoveryKey.Wrap(c)
 	}
 	return err
+}
+
+// RotateKeys gives the named workloads, or all, new keys for their next restore points, and returns their names. It
+// refuses while a host of an older release could be given points, or has some.
+func (pr *Protector) RotateKeys(ctx context.Context, names []string) ([]string, error) {
+	if err := pr.node.Fresh(ctx); err != nil {
+		return nil, err
+	}
+	now := pr.node.View()
+	if len(names) == 0 {
+		names = slices.Collect(maps.Keys(now.Workloads))
+	}
+	keys := map[string]atrest.Secret{}
+	for _, name := range names {
+		w, err := base.Find(now.Workloads, "workload", name, "drover workloads")
+		if err != nil {
+			return nil, err
+		}
+		if w.PointsKey != nil {
+			keys[name] = atrest.NewSecret()
+		}
+	}
+	if len(keys) == 0 {
+		return []string{}, nil
+	}
+	for _, h := range base.Sorted(now.Hosts) {
+		if pr.fleet.Older(h.Name) {
+			return nil, errs.New(errs.Unavailable, "the keys of restore points stay as they are: host %s runs an older release of drover", h.Name).
+				WithNext("upgrade drover on all hosts, then drover cluster rotate-keys --points")
+		}
+	}
+	return slices.Sorted(maps.Keys(keys)), pr.node.Record(ctx, record.PointsKeysRotate{Keys: keys})
 }

@@ -157,6 +157,9 @@ func (rc *Recovery) failOver(ctx context.Context, w casualty) error {
 	switch r := w.Recovery; {
 	case w.Migration != "":
 		return rc.abandonMigration(ctx, w)
+	case w.ByHand:
+		return errs.New(errs.Refused, "it was lost while no coordinator was there, so a person decides").
+			WithNext("drover recover %s", w.Name)
 	case w.Vouched() && w.Recovery.Epoch+1 == w.Epoch:
 		return errs.New(errs.Refused, "%s vouched that host %s was off, and that recovery failed", r.By, w.Owner).
 			WithNext("drover recover %s", w.Name)

@@ -36,6 +36,7 @@ func (v Cluster) WriteText(w io.Writer) {
 		rows = append(rows, []string{c.Name, c.Address, OrDash(until(c.CertificateUntil)), CoordinatorState(c) + v.olderRelease(c) + certificateWarning(c.CertificateUntil)})
 	}
 	Table(w, "COORDINATOR ADDRESS CERTIFICATE STATE", rows)
+	v.preparation(w)
 	v.older(w)
 	v.keys(w)
 	v.waiting(w)
@@ -53,10 +54,10 @@ func (v Cluster) olderRelease(c api.CoordinatorState) string {
 	return ", runs " + strings.Join(numbers, " or ")
 }
 
-// fleet says which hosts are silent, and which workloads are lost.
+// fleet says which hosts are silent, which workloads are lost or unknown, and which backups have failed.
 func (v Cluster) fleet(w io.Writer) {
 	for _, why := range v.Reasons {
-		if why.Code == reason.HostSilent || why.Code == reason.WorkloadLost {
+		if slices.Contains([]string{reason.HostSilent, reason.WorkloadLost, reason.TreesUnknown, reason.RecordBehind, reason.BackupFailed}, why.Code) {
 			fmt.Fprintln(w)
 			Because(w, []reason.Reason{why})
 		}

@@ -51,6 +51,7 @@ type Cluster struct {
 	Operator    string // the first administrator's name
 	Key         string // file of their public key, "" for a new key pair
 	ClientDir   string // for client.yaml, and a new key pair
+	RecoveryKey string // as for the function RecoveryKey, "" for none
 	By          string // who writes it, for the files' first line
 }
 
@@ -100,7 +101,10 @@ func (n Cluster) Create() (authority string, err error) {
 	if err := writeJSON(n.Coordinator.FoundingFile(), f); err != nil {
 		return "", err
 	}
-	return authority, n.configurations(made, authority, private)
+	if err := errors.Join(n.recoveryKey(made), n.coordinatorConfig(made)); err != nil {
+		return "", err
+	}
+	return authority, n.clientConfig(made, authority, private)
 }
 
 // check refuses existing files and invalid settings before anything is written.
@@ -145,23 +149,23 @@ func (n Cluster) operatorKey(made *undo) (public, privateFile string, err error)
 	if err := made.directory(n.ClientDir); err != nil {
 		return "", "", err
 	}
-	made.add(n.keyFile())
-	return pki.Format(key.PublicKey()), n.keyFile(), writeNew(n.keyFile(), pem)
+	return pki.Format(key.PublicKey()), n.keyFile(), made.wrote(n.keyFile(), writeNew(n.keyFile(), pem))
 }
 
-func (n Cluster) configurations(made *undo, authority, keyFile string) error {
-	if n.File != "" {
-		cfg := n.Coordinator
-		cfg.Name, cfg.Advertise = cfg.HostName(), cfg.Address()
-		if err := configs.Write(n.File, n.By, &cfg); err != nil {
-			return err
-		}
-		made.add(n.File)
+func (n Cluster) coordinatorConfig(made *undo) error {
+	if n.File == "" {
+		return nil
 	}
+	cfg := n.Coordinator
+	cfg.Name, cfg.Advertise = cfg.HostName(), cfg.Address()
+	return made.wrote(n.File, configs.Write(n.File, n.By, &cfg))
+}
+
+func (n Cluster) clientConfig(made *undo, authority, keyFile string) error {
 	client := configs.DefaultClient()
 	client.Coordinators = []string{n.Coordinator.Address()}
 	client.Authority, client.Identity = authority, keyFile
-	return configs.Write(n.ClientFile(), n.By, &client)
+	return made.wrote(n.ClientFile(), configs.Write(n.ClientFile(), n.By, &client))
 }
 
 // ReadPublicKey parses a public key, given as a file name or as text.
@@ -196,6 +200,14 @@ const maxKeyFile = 64 << 10
 type undo struct{ paths []string }
 
 func (u *undo) add(path string) { u.paths = append(u.paths, path) }
+
+// wrote records a new file, unless writing it has failed with err.
+func (u *undo) wrote(path string, err error) error {
+	if err == nil {
+		u.add(path)
+	}
+	return err
+}
 
 func (u *undo) run() {
 	for i := len(u.paths) - 1; i >= 0; i-- {

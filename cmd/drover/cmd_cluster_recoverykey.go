@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"drover/cmd/drover/internal/render"
+	"drover/cmd/drover/internal/setup"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/recoverykey"
+)
+
+var pageClusterRecoveryKey = page{
+	use:   "recovery-key FILE",
+	short: "set the key that opens restore points and backups without a coordinator",
+	long: `Makes the key in FILE the cluster's recovery key. If FILE does not exist, a new key is written to it first. FILE may also be the public half, which begins with age1. drover cluster init makes a key, so this is for older clusters and for replacing it.
+
+The cluster gets only the public half. It encrypts its backups for it, and stores each workload's key with the restore points in the same way. Each protected workload takes a point at once. Keep FILE away from the cluster's machines: with a backup it controls the cluster, and without it nothing survives the loss of all coordinators.
+
+Repeating the command changes nothing, and shows whether FILE is the cluster's key. After --replace, keep the old key as long as backups and off-site points from before.`,
+	example: `drover cluster recovery-key recovery.key
+drover cluster recovery-key new.key --replace`,
+	exits: exits{errs.Conflict: "the cluster has another recovery key"},
+}
+
+// keepApart is the advice for a new recovery key.
+const keepApart = "move it away from the cluster's machines: it is the only way back if all coordinators are lost"
+
+func (a *app) cmdClusterRecoveryKey() *cobra.Command {
+	var replace bool
+	cmd := a.command(pageClusterRecoveryKey, a.askOne(func(ctx context.Context, c *cluster, file string) error {
+		before, err := c.Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		if before.Format < render.RecoveryKeyFormat {
+			return errs.New(errs.Unavailable, "this cluster cannot have a recovery key yet: some coordinators run an older release").
+				WithNext("upgrade all coordinators; drover status shows which are older")
+		}
+		public, made, err := setup.RecoveryKey(file)
+		if err != nil {
+			return err
+		}
+		if err := c.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: public, Replace: replace}); err != nil {
+			if kind := errs.KindOf(err); made && (kind == errs.Conflict || kind == errs.Forbidden) { // else the record may have it
+				os.Remove(file)
+			}
+			return err
+		}
+		view := recoveryKeyView{Key: public, Already: before.RecoveryKey == public}
+		if made {
+			view.Written = file
+		}
+		return a.Show(view)
+	}))
+	cmd.Flags().BoolVar(&replace, "replace", false, "replace the key that the cluster has")
+	return cmd
+}
+
+type recoveryKeyView struct {
+	Key     recoverykey.Public `json:"key"`
+	Written string             `json:"written,omitempty"` // the file of a new key
+	Already bool               `json:"already"`
+}
+
+func (v recoveryKeyView) WriteText(w io.Writer) {
+	if v.Already {
+		fmt.Fprintf(w, "%s is the cluster's recovery key already\n", v.Key)
+		return
+	}
+	fmt.Fprintf(w, "the cluster's recovery key is %s\n", v.Key)
+	if v.Written != "" {
+		render.Fact(w, "secret half", v.Written+"; "+keepApart)
+	}
+	render.Fact(w, "next", "drover cluster backup --every 1h")
+}
+
+// recoveryKeyFlag is --recovery-key, for a command that opens something with the secret half.
+type recoveryKeyFlag struct{ file string }
+
+func (f *recoveryKeyFlag) add(cmd *cobra.Command, more string) {
+	cmd.Flags().StringVar(&f.file, "recovery-key", "", "file of the recovery key, or - for standard input"+more)
+}
+
+// load returns the key, or nil if the flag is not given.
+func (f recoveryKeyFlag) load(a *app) (*recoverykey.Key, error) {
+	if f.file == "" {
+		return nil, nil //nolint:nilnil // there is none
+	}
+	key, err := recoverykey.Load(f.file, a.in)
+	return &key, err
+}
+
+// warnOfNoRecoveryKey says so if a workload's points depend on the coordinators. Older ones cannot have a key.
+func (a *app) warnOfNoRecoveryKey(ctx context.Context, c *cluster) {
+	if st, err := c.Cluster(ctx); err == nil && render.Cluster(st).LacksRecoveryKey() {
+		a.Say("%s", render.NoRecoveryKey)
+	}
+}

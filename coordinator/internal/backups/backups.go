@@ -1,0 +1,119 @@
+// Package backups makes encrypted backups of the record, on request and on a schedule. It owns what the leader knows of
+// the last ones. Start with Backups; file.go has the format, and schedule.go the loop.
+package backups
+
+import (
+	"context"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/members"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/pki"
+	"drover/internal/reason"
+	"drover/internal/recoverykey"
+)
+
+// Backups is a leader's backups.
+type Backups struct {
+	node     *base.Node
+	members  *members.Members
+	fleet    *fleet.Fleet
+	founding recoverykey.Public
+
+	sending sync.Mutex // is held during a round
+
+	mu    sync.Mutex
+	hosts map[string]progress
+}
+
+// New returns the Backups of a term that begins. founding is the recovery key for a record that has none, or "".
+func New(n *base.Node, mb *members.Members, f *fleet.Fleet, founding recoverykey.Public) *Backups {
+	return &Backups{node: n, members: mb, fleet: f, founding: founding, hosts: map[string]progress{}}
+}
+
+// Write writes a backup to w.
+func (b *Backups) Write(ctx context.Context, w io.Writer) error {
+	_, data, err := b.take(ctx)
+	for piece := range slices.Chunk(data, 256<<10) {
+		if err == nil {
+			_, err = w.Write(piece)
+		}
+	}
+	return err
+}
+
+// take returns a backup of all that has been decided so far, and its encoding.
+func (b *Backups) take(ctx context.Context) (Backup, []byte, error) {
+	if err := b.node.Fresh(ctx); err != nil {
+		return Backup{}, nil, err
+	}
+	made := Backup{Time: time.Now().UTC(), Coordinator: b.node.Name, Record: b.node.View()}
+	if made.Record.RecoveryKey == "" {
+		return made, nil, errNoKey()
+	}
+	if made.Authority = b.members.Holder(made.Record.Signing()); made.Authority == nil {
+		return made, nil, errs.New(errs.Conflict, "the cluster's key is just being changed").WithNext("try again")
+	}
+	if keys := made.Record.Keys; len(keys) == 2 && !keys[1].Signs {
+		made.Next = b.members.Holder(keys[1].Key)
+	}
+	data, err := made.Encode()
+	return made, data, err
+}
+
+func errNoKey() error {
+	return errs.New(errs.Refused, "backups are encrypted for the recovery key, and this cluster has none").
+		WithNext("drover cluster recovery-key FILE")
+}
+
+// found gives the record the recovery key of drover cluster init. A record begins in a format that cannot hold one.
+func (b *Backups) found(ctx context.Context) {
+	for b.founding != "" && ctx.Err() == nil {
+		changed, has, can := b.node.Changed(), false, false
+		b.node.Read(func(s *record.State) {
+			has, can = s.RecoveryKey != "", s.Cluster != "" && s.FormatNow() >= fleet.DisasterFormat
+		})
+		if has {
+			return
+		}
+		if can {
+			if _, err := b.node.Propose(ctx, pki.Coordinator(b.node.Name).String(), record.RecoveryKeySet{Key: b.founding}); err != nil {
+				b.node.Log.Warn("the recovery key could not be recorded yet", "error", err)
+			}
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Report adds the recovery key and the backups to the cluster's status.
+func (b *Backups) Report(st *api.ClusterStatus) {
+	var schedule *api.BackupSchedule
+	if b.node.Read(func(s *record.State) { st.RecoveryKey, schedule = s.RecoveryKey, s.Backups }); schedule == nil {
+		return
+	}
+	st.Backups = &api.Backups{BackupSchedule: *schedule}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, host := range schedule.To {
+		p := b.hosts[host]
+		if p.stored.Path != "" {
+			st.Backups.Stored = append(st.Backups.Stored, p.stored)
+		}
+		if p.failed != nil {
+			why := reason.New(reason.BackupFailed, "host %s lacks the newest backup of the record: %s", host, base.Short(p.failed.Error())).
+				WithCommand("it is tried again; drover cluster backup --to HOST names other hosts")
+			why.Since = p.failing
+			st.Reasons = append(st.Reasons, why)
+		}
+	}
+}

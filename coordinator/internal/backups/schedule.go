@@ -1,0 +1,170 @@
+package backups
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/wait"
+	workerapi "drover/worker/api"
+)
+
+const (
+	lookEvery   = 10 * time.Second
+	retryAfter  = time.Minute
+	storeWithin = 5 * time.Minute
+	chosenHosts = 2 // if the schedule names none
+)
+
+// progress is what this leader has sent to one host.
+type progress struct {
+	stored  api.StoredBackup
+	basis   [sha256.Size]byte // of that backup
+	tried   time.Time
+	failed  error // of the last try
+	failing time.Time
+}
+
+// basis returns a digest of those parts of the record that a restore cannot learn from the hosts, and without which it
+// cannot reach them.
+func basis(s *record.State) [sha256.Size]byte {
+	text, _ := json.Marshal([]any{s.Members, s.Keys, s.RecoveryKey, s.Operators, s.Backups}) // these always encode
+	for _, h := range base.Sorted(s.Hosts) {
+		text = append(text, h.Name+h.Address+h.Key...)
+	}
+	return sha256.Sum256(text)
+}
+
+// Run sends the scheduled backups until ctx is done. A new leader begins with one.
+func (b *Backups) Run(ctx context.Context) {
+	base.RunAll(ctx, b.found, func(ctx context.Context) {
+		for wait.Sleep(ctx, lookEvery) {
+			if err := b.round(ctx, false); err != nil && ctx.Err() == nil {
+				b.node.Log.Warn("a backup of the record is not stored on all its hosts", "error", err)
+			}
+		}
+	})
+}
+
+// Schedule sets or ends the schedule, and stores a backup at once. The schedule stays if a host fails at that.
+func (b *Backups) Schedule(ctx context.Context, s api.BackupSchedule) (api.Backups, error) {
+	if s.Every == 0 {
+		return api.Backups{}, b.node.Record(ctx, record.BackupsSet{})
+	}
+	if err := s.Check(); err != nil {
+		return api.Backups{}, err
+	}
+	now := b.node.View()
+	if now.RecoveryKey == "" {
+		return api.Backups{}, errNoKey()
+	}
+	if len(s.To) == 0 {
+		if s.To = b.choose(now); len(s.To) == 0 {
+			return api.Backups{}, errs.New(errs.Refused, "no host can store backups: none answers, or all are cordoned or of an older release").
+				WithNext("drover hosts")
+		}
+	}
+	if err := b.node.Record(ctx, record.BackupsSet{Schedule: &s}); err != nil {
+		return api.Backups{}, err
+	}
+	if err := b.round(ctx, true); err != nil {
+		return api.Backups{}, errs.New(errs.Unavailable, "the schedule is set, but its first backup is incomplete: %w", err).
+			WithNext("it is tried again; drover status shows the result")
+	}
+	var st api.ClusterStatus
+	b.Report(&st)
+	return *cmp.Or(st.Backups, &api.Backups{}), nil
+}
+
+// choose returns hosts for the backups. It prefers those that do not share a coordinator's name, and so its machine.
+func (b *Backups) choose(s *record.State) []string {
+	var apart, shared []string
+	for _, h := range base.Sorted(s.Hosts) {
+		_, coordinates := s.Members[h.Name]
+		switch _, err := b.fleet.Disasters(h.Name); {
+		case err != nil || h.Cordoned:
+		case coordinates:
+			shared = append(shared, h.Name)
+		default:
+			apart = append(apart, h.Name)
+		}
+	}
+	all := slices.Concat(apart, shared)
+	return all[:min(len(all), chosenHosts)]
+}
+
+// round sends a backup to the hosts for which one is due, or to all.
+func (b *Backups) round(ctx context.Context, all bool) error {
+	b.sending.Lock()
+	defer b.sending.Unlock()
+	var schedule api.BackupSchedule
+	var now [sha256.Size]byte
+	b.node.Read(func(s *record.State) {
+		if s.Backups != nil {
+			schedule, now = *s.Backups, basis(s)
+		}
+	})
+	b.mu.Lock()
+	due := slices.DeleteFunc(slices.Clone(schedule.To), func(host string) bool { return !all && !b.hosts[host].due(schedule, now) })
+	b.mu.Unlock()
+	if len(due) == 0 {
+		return nil
+	}
+	began := time.Now()
+	made, data, failed := b.take(ctx)
+	results := make([]error, len(due))
+	var hosts sync.WaitGroup
+	for i, host := range due {
+		hosts.Go(func() {
+			path, err := "", failed
+			if err == nil {
+				path, err = b.store(ctx, host, workerapi.BackupPiece{Cluster: made.Record.Cluster, Time: made.Time, Keep: schedule.Keep}, data)
+			}
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			p := b.hosts[host]
+			if p.failed == nil {
+				p.failing = began.UTC()
+			}
+			if p.tried, p.failed = began, err; err == nil {
+				p.stored, p.basis = api.StoredBackup{Host: host, Path: path, Time: made.Time}, now
+			}
+			b.hosts[host], results[i] = p, errs.Wrap(err, "host %s", host)
+		})
+	}
+	hosts.Wait()
+	return errors.Join(results...)
+}
+
+func (p progress) due(s api.BackupSchedule, basis [sha256.Size]byte) bool {
+	if p.failed != nil {
+		return time.Since(p.tried) >= retryAfter
+	}
+	return p.basis != basis || time.Since(p.tried) >= s.Every
+}
+
+func (b *Backups) store(ctx context.Context, host string, piece workerapi.BackupPiece, data []byte) (path string, err error) {
+	worker, err := b.fleet.Disasters(host)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeWithin)
+	defer cancel()
+	for piece.Data = range slices.Chunk(data, workerapi.MaxBackupPiece) {
+		piece.Last = int(piece.Offset)+len(piece.Data) == len(data)
+		if path, err = worker.StoreBackup(ctx, piece); err != nil {
+			return "", err
+		}
+		piece.Offset += int64(len(piece.Data))
+	}
+	return base.Short(path), nil
+}

@@ -1,0 +1,135 @@
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"drover/coordinator/record"
+	"drover/internal/atrest"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// DisasterFormat is the first format whose workers have workerapi.Disasters, and take a workload's earlier keys along
+// with its newest.
+const DisasterFormat = 5
+
+// Trace is a tree that a host has reported, or its restore points of one workload.
+type Trace struct {
+	Workload, Host string
+	Epoch          migration.Epoch
+	State          workload.State // "" for restore points
+	Moving         bool           // a migration decides about the tree, and may have raised its epoch in advance
+}
+
+func (t Trace) String() string {
+	if t.State == "" {
+		return "host " + t.Host + " keeps restore points of " + t.Workload
+	}
+	return "host " + t.Host + " has a tree of " + t.Workload + " (" + string(t.State) + ")"
+}
+
+// Traces returns what hosts have reported of a workload, by host.
+func (p *presence) Traces(name string) (all []Trace) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for host, st := range p.trees[name] {
+		all = append(all, Trace{name, host, st.Epoch, st.State, st.Migration != "" || st.State == workload.HeldState || st.State == workload.Starting})
+	}
+	for host, kept := range p.points[name] {
+		all = append(all, Trace{Workload: name, Host: host, Epoch: kept.Epoch})
+	}
+	slices.SortFunc(all, func(a, b Trace) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(b.State, a.State)) })
+	return all
+}
+
+// Strangers returns the names of the workloads that hosts have reported and s lacks, and of those that a host has at a
+// later epoch than s. Call it while reading s.
+func (p *presence) Strangers(s *record.State) (unknown, ahead []string) {
+	var suspects []string
+	look := func(name string, epoch migration.Epoch) {
+		if w, ok := s.Workloads[name]; !ok {
+			unknown = append(unknown, name)
+		} else if epoch > w.Epoch {
+			suspects = append(suspects, name)
+		}
+	}
+	p.mu.Lock()
+	for name, trees := range p.trees {
+		for _, st := range trees {
+			look(name, st.Epoch)
+		}
+	}
+	for name, points := range p.points {
+		for _, kept := range points {
+			look(name, kept.Epoch)
+		}
+	}
+	p.mu.Unlock()
+	ahead = slices.DeleteFunc(suspects, func(name string) bool { return p.Behind(s.Workloads[name]) == nil })
+	slices.Sort(unknown)
+	slices.Sort(ahead)
+	return slices.Compact(unknown), slices.Compact(ahead)
+}
+
+// Behind returns an error if a host has a workload at an epoch that the record has not given. The record is then an old
+// copy, or the workload has the name of another cluster's.
+func (p *presence) Behind(w record.Workload) error {
+	for _, t := range p.Traces(w.Name) {
+		if t.Epoch > w.Epoch && !t.Moving && w.Migration == "" {
+			return errs.New(errs.Conflict, "%s at %s, and the record has only %s: it is an old copy, or another cluster's", t, t.Epoch, w.Epoch).
+				WithNext("stop the coordinator, and see what drover cluster rebuild --dry-run would correct")
+		}
+	}
+	return nil
+}
+
+// Disasters is like Awake, for the calls that concern the loss of a record. It refuses a host of an older release.
+func (f *Fleet) Disasters(host string) (workerapi.Disasters, error) {
+	w, err := f.Awake(host)
+	if err != nil {
+		return nil, err
+	}
+	if f.Older(host) {
+		return nil, errs.New(errs.Unavailable, "host %s runs an older release of drover, which cannot do that", host).
+			WithNext("upgrade drover on %s: its workloads run on meanwhile", host)
+	}
+	return workerapi.DisastersOf(w.(permitting).Worker), nil
+}
+
+// Older reports whether a host has said that it predates DisasterFormat.
+func (p *presence) Older(host string) bool {
+	said := p.Report(host)
+	return !said.At.IsZero() && said.Facts.Format < DisasterFormat
+}
+
+// AskAgain has a host's next pulse be a whole one. Its last report lacks the details of workloads that were unknown.
+func (p *presence) AskAgain(host string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if said, ok := p.said[host]; ok {
+		said.Pulse = 0
+		p.said[host] = said
+	}
+}
+
+// Restore gives an older worker only the newest key. It has stored no point by another since it joined.
+func (p permitting) Restore(
+	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
+) (workload.Status, error) {
+	if p.fleet.Older(p.host) {
+		key = key.Newest()
+	}
+	return p.Worker.Restore(ctx, name, dir, final, epoch, key)
+}
+
+// Drill treats the key as Restore does.
+func (p permitting) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
+	if p.fleet.Older(p.host) {
+		req.Key = req.Key.Newest()
+	}
+	return p.Worker.Drill(ctx, name, req)
+}

@@ -1,0 +1,82 @@
+package record
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"drover/coordinator/api"
+	"drover/internal/atrest"
+	"drover/internal/errs"
+)
+
+// unaccounted refuses a rebuild from an old record if a workload has gone to a host that the record lacks, and that is
+// not vouched for. It would count as lost while it runs there.
+func (r *rebuilder) unaccounted(off []string) error {
+	for _, name := range slices.Sorted(maps.Keys(r.Workloads)) {
+		_, st := r.newestTree(name)
+		if st.Epoch >= max(r.Workloads[name].Epoch, r.points[name]) && lives[st.State] == Started {
+			continue
+		}
+		host, epoch := r.lastSeen(name)
+		if _, member := r.Hosts[host]; host != "" && !member && epoch > max(st.Epoch, r.Workloads[name].Epoch) && !slices.Contains(off, host) {
+			return errs.New(errs.Refused, "%s has gone to host %s, which this record does not know", name, host).
+				WithNext("add --host %s=ADDRESS, or switch it off and add --off %[1]s", host)
+		}
+	}
+	return nil
+}
+
+// Unwrapped is what the recovery key opens of a workload's restore points.
+type Unwrapped struct {
+	Keys       atrest.Secret
+	Protection *api.Protection
+}
+
+// catchUp takes the keys and protections that the record lacks from the restore points, and says what is left to do.
+func (r *rebuilder) catchUp(found Findings) {
+	for _, name := range slices.Sorted(maps.Keys(r.Workloads)) {
+		w, has := r.Workloads[name], found.Unwrapped[name]
+		if keys := has.Keys.With(w.PointsKey); keys.Count() > w.PointsKey.Count() && keys.Check() == nil && (keys.Count() == 1 || r.FormatNow() >= 5) {
+			w.PointsKey = keys
+			r.note("the key of the restore points of %s is taken from them", name)
+		}
+		if has.Protection != nil && (w.Life == Lost || r.trees[name][w.Owner].Points != nil) {
+			r.protectAsFound(&w, *has.Protection)
+		}
+		if w.Protection == nil && r.trees[name][w.Owner].Points != nil {
+			r.note("the protection of %s was not in the record: drover protect %[1]s", name)
+		}
+		if w.PointsKey == nil && r.points[name] > 0 {
+			r.note("the restore points of %s need the recovery key: drover take-over %[1]s --recovery-key FILE", name)
+		}
+		if found.Stale && w.Life == Lost && w.Auto() {
+			r.note("%s is not recovered automatically: drover recover %[1]s", name)
+			if w.ByHand = r.FormatNow() >= 5; !w.ByHand { // an older format cannot say so
+				manual := *w.Protection
+				manual.Lease, w.Protection = 0, &manual
+			}
+		}
+		r.put(w)
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.points)) {
+		if _, known := r.Workloads[name]; !known {
+			r.note("%s is not in the record, and has restore points: drover take-over %[1]s --recovery-key FILE", name)
+		}
+	}
+}
+
+// protectAsFound gives a workload the protection of its newest restore point. Its set stays as the record has it.
+func (r *rebuilder) protectAsFound(w *Workload, p api.Protection) {
+	was := cmp.Or(w.Protection, &api.Protection{})
+	if len(p.With) > 0 && !slices.Equal(p.With, was.With) {
+		r.note("the set of %s has changed: drover protect %[1]s --with %s", w.Name, p.With[0])
+	}
+	if p.With = was.With; p.Check() != nil {
+		return
+	}
+	if p.Every != was.Every || !slices.Equal(p.Keep, was.Keep) || p.Lease != was.Lease || p.Copies != was.Copies {
+		r.note("the protection of %s is taken from its restore points", w.Name)
+	}
+	w.Protection = &p
+}
