@@ -15,6 +15,7 @@ type hostNames struct {
 	api.Coordinator
 	api.Services // which embedding the coordinator would hide; the Client spells their hosts
 	api.Disasters
+	api.Archive
 }
 
 // HostName returns the name of the one host that text spells, such as beta for Beta, beta.lan or beta:7202. If there is

@@ -208,7 +208,7 @@ func (c *Coordinator) Pulse(ctx context.Context, p api.Pulse) (api.PulseReply, e
 
 // Points asks the hosts for the restore points of a workload, or of all workloads if name is "".
 func (c *Coordinator) Points(ctx context.Context, name string) (api.PointList, error) {
-	return asLeader(c, func(l *lead) (api.PointList, error) { return l.protection.Points(ctx, name) })
+	return asLeader(c, func(l *lead) (api.PointList, error) { return l.archive.Points(ctx, name) })
 }
 
 // Protect configures the restore points of a live workload.

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"drover/coordinator/internal/archive"
 	"drover/coordinator/internal/backups"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/drills"
@@ -31,6 +32,7 @@ type lead struct {
 	moves        *moves.Moves
 	heartbeats   *heartbeats.Receiver
 	protection   *protection.Protector
+	archive      *archive.Archive
 	recovery     *recovery.Recovery
 	sites        *site.Sites
 	drills       *drills.Drills
@@ -51,6 +53,9 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.heartbeats = heartbeats.New(n, c.members, l.fleet, l.lifecycle, l.moves)
 	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
 	l.recovery = recovery.New(n, c.members, l.fleet, l.status, l.lifecycle, l.protection, term)
+	l.archive = archive.New(n, l.fleet, l.protection)
+	l.status.Offsite, l.status.Fetching = l.protection.Offsite, l.archive.Fetching
+	l.recovery.Archive = l.archive
 	l.sites = site.New(ctx, siteCalls{c})
 	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills)

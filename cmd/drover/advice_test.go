@@ -52,6 +52,7 @@ func withTypist(t *testing.T, cluster func(*fake) api.Coordinator, f func(typist
 		"--dir": "/var/tmp/web", "--point": "2026-03-07T12:00:00Z", "--address": "10.0.0.50/24", "--cron": "0 3 * * *",
 		"--key": filepath.Join(dir, "key.pub"), "--env-file": filepath.Join(dir, "env"), "--rootfs": "/srv/root",
 		"--host": "alpha", "--off": "alpha", "--to": "beta", "--vouch": "beta", "resolve --" + filled: "--" + string(api.TargetIsDead),
+		"points --from": "s3://backups", "--offsite-every": "10m", "--offsite": "s3://backups",
 		"apply": filepath.Join(dir, "plan.yaml"), "config sample": "worker", "plan limit": "20", filled + "=VALUE": "rack=a1",
 	}
 	testscript.Run(t, testscript.Params{
@@ -105,7 +106,7 @@ func (ty typist) misuse(words []string) error {
 	if err != nil {
 		return err
 	}
-	if cmd.HasSubCommands() && !slices.Contains(words, "--help") {
+	if isFamily(cmd) && !slices.Contains(words, "--help") {
 		return errors.New("it only prints its help")
 	}
 	if !asksCluster(cmd) {

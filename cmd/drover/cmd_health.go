@@ -107,6 +107,9 @@ type healthView struct {
 func (v healthView) WriteText(w io.Writer) {
 	const most = 5
 	fmt.Fprintln(w, render.HealthLine(v.Health))
+	if v.Offsite != nil {
+		fmt.Fprintln(w, render.OffsiteLine(*v.Offsite))
+	}
 	for _, c := range v.Checks {
 		fmt.Fprintf(w, "\n%s: %s", c.Severity, c.Code)
 		if c.Muted != nil {

@@ -14,7 +14,9 @@ import (
 var pagePoints = page{
 	use:   "points [WORKLOAD]",
 	short: "list restore points",
-	long:  `Lists restore points with their time, age, size on disk, the host that stores them and the host that took them. Pass a TIME value to drover recover --point. Hosts that do not answer are reported.`,
+	long: `Lists restore points with their time, age, size on disk, the host that stores them and the host that took them. Pass a TIME value to drover recover --point. Hosts that do not answer are reported.
+
+An older point shares the blocks that have not changed with those before it, and SIZE is what it adds. With WORKLOAD, all of its off-site points are listed; otherwise the newest of each workload.`,
 	example: `drover points
 drover points web --json | jq -r '.points[0].time'`,
 	exits: exits{errs.NotFound: "there is no such workload"},
@@ -22,22 +24,47 @@ drover points web --json | jq -r '.points[0].time'`,
 
 func (a *app) cmdPoints() *cobra.Command {
 	var sel selectorFlag
+	var from string
 	cmd := a.command(pagePoints, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		name := ""
 		if len(args) > 0 {
 			name = args[0]
 		}
-		points, err := c.Points(ctx, name)
+		if from == "" {
+			return a.listPoints(ctx, c, name, sel)
+		}
+		all, err := c.OffsitePoints(ctx, name, from)
 		if err != nil {
 			return err
 		}
-		chosen, err := sel.workloadFilter(ctx, c)
-		if err != nil {
-			return err
+		list := api.PointList{Points: []api.Point{}}
+		for _, p := range all {
+			list.Offsite = append(list.Offsite, api.Point{Point: p.Point, Offsite: from})
 		}
-		points.Points = slices.DeleteFunc(points.Points, func(p api.Point) bool { return !chosen(p.Workload) })
-		return a.Show(render.Points(points))
+		return a.Show(render.Points(list))
 	}))
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if from != "" && !sel.Empty() {
+			return badUse(cmd, "off-site points have no labels: --from and --selector cannot be combined")
+		}
+		return api.PointChoice{From: from}.Check()
+	}
 	addSelector(cmd, &sel, "workloads")
+	cmd.Flags().StringVar(&from, "from", "", "list what is at this off-site target instead, also of workloads that the cluster does not know")
+	cmd.AddCommand(a.cmdPointsLs(), a.cmdPointsCp())
 	return cmd
+}
+
+func (a *app) listPoints(ctx context.Context, c *cluster, name string, sel selectorFlag) error {
+	points, err := c.Points(ctx, name)
+	if err != nil {
+		return err
+	}
+	chosen, err := sel.workloadFilter(ctx, c)
+	if err != nil {
+		return err
+	}
+	other := func(p api.Point) bool { return !chosen(p.Workload) }
+	points.Points, points.Offsite = slices.DeleteFunc(points.Points, other), slices.DeleteFunc(points.Offsite, other)
+	return a.Show(render.Points(points))
 }

@@ -30,15 +30,18 @@ The newest point is always kept. --keep retains more: "1h" keeps all from the la
 
 --with protects other workloads on the same host with points of the same instant, so that they are consistent after a recovery. Each pauses as long as the slowest. If one moves away or is unprotected, the others continue without it. They share their settings: those not given are taken from the protected ones, and none may lose any by joining.
 
+--offsite also copies a point at each --offsite-every interval to a bucket or a directory, encrypted, and sends only the blocks that are not there yet. The storing hosts do that, with the keys in their /etc/drover/offsite.yaml. Off-site points go only by --offsite-keep; they stay after drover unprotect and drover rm.
+
 Points are stored on hosts that pass the doctor's checks. Such a host is replaced if it is silent for a minute, is full, stores nothing, no longer passes the checks, is cordoned or receives the workload. Protection follows the workload across moves until drover unprotect or drover rm.
 
 Running the command again changes only the settings given; --reset restores the defaults of the others. New probes replace all old ones, and a new --keep deletes the points that it does not cover. --reset deletes older points only with --force.
 
-The command waits for the first point unless --detach is given. ctrl-C ends only the wait.`,
+The command waits for the first point, and the first off-site one, unless --detach is given. ctrl-C ends only the wait.`,
 		example: `drover protect web
 drover protect cache --every 10s --copies 2
 drover protect shop --every 5s --with db --with cache
 drover protect redis --tcp 6379 --command 'redis-cli ping'
+drover protect db --offsite s3://backups/drover --offsite-every 5m
 drover protect job --every 15m --keep 1h,24x1h,7x1d --to beta --to gamma`,
 		exits: exits{
 			errs.Failed:   "the host cannot take points, or the wait was interrupted",
@@ -64,11 +67,15 @@ func (a *app) cmdProtect() *cobra.Command {
 	var flags *pflag.FlagSet
 	var probes probeFlags
 	var auto leaseFlags
+	var offsite offsiteFlags
 	cmd := a.command(pageProtect, a.askOne(func(ctx context.Context, c *cluster, name string) error {
 		if !reset {
 			if err := keepUnnamed(ctx, c, name, &p, flags.Changed); err != nil {
 				return err
 			}
+		}
+		if err := offsite.apply(&p, flags.Changed); err != nil {
+			return err
 		}
 		if reset || flags.Changed("keep") {
 			if err := a.mindHistory(ctx, c, name, p, force || flags.Changed("keep")); err != nil {
@@ -95,6 +102,9 @@ func (a *app) cmdProtect() *cobra.Command {
 		if err := auto.apply(&p); err != nil {
 			return err
 		}
+		if err := offsite.parse(cmd); err != nil {
+			return err
+		}
 		return p.Check()
 	}
 	flags = cmd.Flags()
@@ -104,6 +114,7 @@ func (a *app) cmdProtect() *cobra.Command {
 	flags.IntVar(&p.Copies, "copies", 1, "number of hosts that store each point, 1 to 3")
 	probes.add(flags)
 	auto.add(cmd)
+	offsite.add(cmd)
 	flags.StringSliceVar(&p.With, "with", nil, "workload on the same host to protect at the same instants (repeatable, or a list)")
 	flags.BoolVar(&p.HoldOutput, "hold-output", false,
 		"delay its packets until a point covers them: connections survive a recovery, and every answer waits for a point")
@@ -130,13 +141,18 @@ func (a *app) cmdUnprotect() *cobra.Command {
 const lookForPoint = 500 * time.Millisecond
 
 // awaited reports whether the wait is over: a restore point exists, or none will come.
-func awaited(w api.Workload) bool { return render.HasPoint(w) || noPoint(w) != nil }
+func awaited(w api.Workload) bool {
+	return render.HasPoint(w) && !render.AwaitsOffsite(w) || noPoint(w) != nil
+}
 
 // noPoint returns the reason why a workload will get no restore point, or nil.
 func noPoint(w api.Workload) error {
 	why := reason.Find(w.Reasons, reason.PointsRefused)
 	if why.Code == "" {
 		why = reason.Find(w.Reasons, reason.LeaseRefused)
+	}
+	if why.Code == "" && render.AwaitsOffsite(w) {
+		why = reason.Find(w.Reasons, reason.OffsiteFailing)
 	}
 	switch {
 	case w.Protection == nil:
@@ -186,13 +202,16 @@ func (a *app) awaitPoint(ctx context.Context, c *cluster, name string) error {
 			}
 		case err := <-ended:
 			switch {
+			case ctx.Err() != nil && render.HasPoint(last):
+				return errs.New(errs.Failed, "stopped waiting: %s is protected, and its first off-site point is still to come", name).
+					WithNext("drover points %s", name)
 			case ctx.Err() != nil:
 				return errs.New(errs.Failed,
 					"stopped waiting: %s is protected, and its first restore point is still to come", name).
 					WithNext("drover points %s", name)
 			case err != nil:
 				return err
-			case !render.HasPoint(last):
+			case !render.HasPoint(last) || render.AwaitsOffsite(last):
 				return noPoint(last)
 			}
 			return a.Conclude(render.Workload(last))

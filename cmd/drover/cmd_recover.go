@@ -80,7 +80,9 @@ func (a *app) cmdRecover() *cobra.Command {
 			return a.recoverSeveral(ctx, c, recovering{host, sel}, off.only(o))
 		}
 		a.announceFetch(ctx, c, args[0], o.To)
+		stop := a.followFetch(ctx, c, args[0])
 		r, err := c.Recover(ctx, args[0], off.only(o))
+		stop()
 		if err != nil {
 			return err
 		}

@@ -56,7 +56,7 @@ func (a *app) completeNames(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		a.completeNames(c)
 	}
-	if cmd.HasSubCommands() || cmd.ValidArgs != nil || cmd.ValidArgsFunction != nil {
+	if isFamily(cmd) || cmd.ValidArgs != nil || cmd.ValidArgsFunction != nil {
 		return
 	}
 	words := strings.Fields(cmd.Use)[1:]

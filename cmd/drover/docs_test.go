@@ -104,10 +104,12 @@ func verbsDoc() string {
 }
 
 func verbDoc(b *bytes.Buffer, cmd *cobra.Command) {
-	if cmd.HasSubCommands() {
+	defer func() {
 		for _, c := range cmd.Commands() {
 			verbDoc(b, c)
 		}
+	}()
+	if isFamily(cmd) {
 		return
 	}
 	fmt.Fprintf(b, "### %s\n\n%s\n\n    %s\n\n", cmd.CommandPath(), sentence(cmd.Short), usage(cmd))
@@ -308,7 +310,7 @@ func TestEveryVerbIsExplained(t *testing.T) {
 		if cmd.Short == "" || strings.HasSuffix(cmd.Short, ".") {
 			t.Errorf("%s: its short help is no short line", cmd.CommandPath())
 		}
-		if cmd.HasSubCommands() {
+		if isFamily(cmd) {
 			return
 		}
 		if cmd.Long == "" || cmd.Example == "" || cmd.Annotations[exitsKey] == "" {

@@ -166,7 +166,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 
 func usage(cmd *cobra.Command) string {
 	line := cmd.CommandPath()
-	if cmd.HasAvailableSubCommands() {
+	if isFamily(cmd) {
 		return line + " COMMAND"
 	}
 	if _, args, ok := strings.Cut(cmd.Use, " "); ok {

@@ -48,6 +48,7 @@ func inherit(p, old *api.Protection, named func(flag string) bool) {
 			keep()
 		}
 	}
+	p.Offsite = old.Offsite
 	keepLease(p, old, named)
 	if len(p.Probes) == 0 {
 		p.Probes = old.Probes
@@ -62,6 +63,7 @@ func merged(own *api.Protection, other api.Protection) *api.Protection {
 	}
 	p := *own
 	p.Every, p.Copies, p.Lease = min(p.Every, other.Every), max(p.Copies, other.Copies), cmp.Or(p.Lease, other.Lease)
+	p.Offsite = cmp.Or(p.Offsite, other.Offsite)
 	if !p.Keep.Covers(other.Keep) {
 		p.Keep = union(p.Keep, other.Keep)
 	}

@@ -92,12 +92,17 @@ func newRoot(a *app) *cobra.Command {
 	return root
 }
 
+// isFamily reports whether a command only groups others. One that takes arguments also does something itself.
+func isFamily(cmd *cobra.Command) bool {
+	return cmd.HasSubCommands() && !strings.Contains(cmd.Use, " ")
+}
+
 // families makes commands that only group others, including the root, print their help or report an unknown subcommand.
 func families(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		families(c)
 	}
-	if !cmd.HasSubCommands() {
+	if !isFamily(cmd) {
 		return
 	}
 	cmd.Args = cobra.ArbitraryArgs
@@ -125,7 +130,7 @@ func harmful(verb string) bool {
 // misspelt returns the word in the place of cmd's subcommand if it is not one, and otherwise "". Flags after that word
 // belong to the intended subcommand.
 func misspelt(cmd *cobra.Command, args []string) string {
-	if !cmd.HasSubCommands() {
+	if !isFamily(cmd) {
 		return ""
 	}
 	path := strings.Fields(cmd.CommandPath())[1:]

@@ -215,6 +215,9 @@ type Workload struct {
 	Protection *Protection  `json:"protection,omitempty" since:"2"`
 	Newest     *NewestPoint `json:"newest_point,omitempty" since:"2"`
 	Recovery   *Recovery    `json:"recovery,omitempty" since:"2"`
+	// Offsite is nil unless points are to go off-site, and Fetching unless one is being fetched from there.
+	Offsite  *workerapi.OffsiteStatus `json:"offsite,omitempty" since:"5"`
+	Fetching *Fetching                `json:"fetching,omitempty" since:"5"`
 	// Lease is nil unless the workload runs under one.
 	Lease *lease.Lease `json:"lease,omitempty" since:"3"`
 	// Reasons say what the workload waits for, or what is wrong with it.

@@ -71,6 +71,8 @@ type Health struct {
 	Checks []Check  `json:"checks"` // the worst first, muted ones last
 	// Partial is set if problems may be missing: there is no leader, or some hosts have not reported to a new one yet.
 	Partial bool `json:"partial,omitempty"`
+	// Offsite is nil if no running workload is to have off-site points.
+	Offsite *OffsiteHealth `json:"offsite,omitempty" since:"5"`
 }
 
 // Check groups all problems with the same reason code.

@@ -111,6 +111,8 @@ type WorkloadRow struct {
 	End      *workload.End `json:"end,omitempty" since:"4"`
 	Last     *workload.End `json:"last,omitempty" since:"4"`
 	Restarts int           `json:"restarts,omitempty" since:"4"`
+	// Offsite is the instant of its newest off-site point.
+	Offsite time.Time `json:"offsite,omitzero" since:"5"`
 }
 
 // MoveRow summarises a Migration.

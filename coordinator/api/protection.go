@@ -38,6 +38,8 @@ type Protection struct {
 	// OrFilesOnly lets an automatic recovery start the workload afresh on a point's files, if its processes cannot be
 	// restored.
 	OrFilesOnly bool `json:"or_files_only,omitempty" since:"5,needed"`
+	// Offsite is where the points are also copied to, or nil.
+	Offsite *workerapi.Offsite `json:"offsite,omitempty" since:"5,needed"`
 	// Since is when the workload was first protected. Requests leave it unset.
 	Since   time.Time `json:"since,omitzero"`
 	Probing           // the probes for drills
@@ -47,6 +49,11 @@ type Protection struct {
 func (p Protection) Check() error {
 	if err := p.Probing.Check(); err != nil {
 		return err
+	}
+	if p.Offsite != nil {
+		if err := p.Offsite.Check(); err != nil {
+			return err
+		}
 	}
 	if p.Every < MinEvery || p.Every > MaxEvery {
 		return errs.New(errs.Invalid, "a restore point every %s makes no sense: it can be every 1s to 24h", p.Every)
@@ -96,7 +103,7 @@ func (p Protection) Check() error {
 
 // Same reports whether two protections are equivalent.
 func (p Protection) Same(q Protection) bool {
-	return p.Every == q.Every && p.Copies == q.Copies && slices.Equal(p.Keep, q.Keep) && slices.Equal(p.To, q.To) &&
+	return p.Offsite.Same(q.Offsite) && p.Every == q.Every && p.Copies == q.Copies && slices.Equal(p.Keep, q.Keep) && slices.Equal(p.To, q.To) &&
 		slices.Equal(slices.Sorted(slices.Values(p.With)), slices.Sorted(slices.Values(q.With))) &&
 		p.HoldOutput == q.HoldOutput && p.Lease == q.Lease && p.OrFilesOnly == q.OrFilesOnly && p.Probing.Same(q.Probing)
 }
@@ -114,11 +121,17 @@ type NewestPoint struct {
 type Point struct {
 	workerapi.Point
 	Host string `json:"host"`
+	// Offsite is the target of a point that no host keeps. Host has listed it there, if it is not "".
+	Offsite string `json:"offsite,omitempty" since:"5"`
 }
 
 // PointList lists restore points.
 type PointList struct {
 	Points []Point `json:"points"` // by workload, the newest first
+	// Offsite has all off-site points of a single workload, and otherwise the newest of each. OffsiteError says why a
+	// workload's could not be listed.
+	Offsite      []Point `json:"offsite,omitempty" since:"5"`
+	OffsiteError string  `json:"offsite_error,omitempty" since:"5"`
 	// Unheard lists hosts that are believed to store points but did not answer.
 	Unheard []string `json:"unheard,omitempty"`
 }

@@ -218,6 +218,9 @@ var Routes = []Route{
 	named("POST /v1/workloads/{name}/recover", NeedOperator, func(ctx context.Context, c Coordinator, name string, in RecoverOptions) (Recovered, error) {
 		return c.Recover(ctx, name, in)
 	}),
+	stream("POST /v1/offsite", NeedOperator, serveOffsitePoints),
+	stream("POST /v1/workloads/{name}/offsite/fetch", NeedOperator, serveFetch),
+	stream("POST /v1/workloads/{name}/points/files", NeedOperator, servePointFiles),
 	route("POST /v1/recoveries/check", NeedOperator, func(r *http.Request, c Coordinator, in RecoverCheck) ([]RecoverForecast, error) {
 		return c.CheckRecover(r.Context(), in)
 	}),

@@ -33,6 +33,7 @@ type Fleet struct {
 	Partial  bool // see api.Health
 	Problems []api.Problem
 
+	offsite   *api.OffsiteHealth
 	totals    api.Totals
 	hosts     []api.HostRow
 	workloads []api.WorkloadRow
@@ -137,15 +138,28 @@ func (f *Fleet) addWorkloads(s Source) {
 		if f.totals.Workloads[w.Status.State]++; w.Protection != nil {
 			f.totals.Protected++
 		}
+		f.addOffsite(&w)
 		for _, p := range problems(api.KindWorkload, name, w.Reasons, s.Now) {
 			ofMigration := w.Migration != "" && p.Waits()
-			unknown := f.Partial && w.Newest == nil && (p.Code == reason.PointsLate || p.Code == reason.NoHostForPoints)
+			unknown := f.Partial && w.Newest == nil && (p.Code == reason.PointsLate || p.Code == reason.OffsiteLate || p.Code == reason.NoHostForPoints)
 			if !ofHost(p.Reason) && !ofMigration && !unknown {
 				f.Problems = append(f.Problems, p)
 			}
 		}
 	}
 	sortWorstFirst(f.workloads, s.Now, func(w *api.WorkloadRow) []reason.Reason { return w.Reasons })
+}
+
+func (f *Fleet) addOffsite(w *api.Workload) {
+	if w.Offsite == nil || w.Status.State == workload.Exited {
+		return
+	}
+	if f.offsite == nil {
+		f.offsite = &api.OffsiteHealth{}
+	}
+	if f.offsite.Workloads++; f.offsite.Oldest == "" || w.Offsite.Newest.Before(f.offsite.Newest) {
+		f.offsite.Oldest, f.offsite.Newest = w.Name, w.Offsite.Newest
+	}
 }
 
 func workloadRow(w *api.Workload) api.WorkloadRow {
@@ -158,6 +172,9 @@ func workloadRow(w *api.Workload) api.WorkloadRow {
 	}
 	if w.Newest != nil {
 		row.Point = w.Newest.Time
+	}
+	if w.Offsite != nil {
+		row.Offsite = w.Offsite.Newest
 	}
 	if w.Status.Points != nil {
 		row.PointPause = w.Status.Points.Pause
@@ -190,6 +207,7 @@ func sortWorstFirst[T any](rows []T, now time.Time, reasons func(*T) []reason.Re
 // Health returns all problems of the coordinators and the fleet.
 func (f *Fleet) Health(cluster api.ClusterStatus, mutes map[string]record.Mute) api.Health {
 	h := Health(append(ClusterProblems(cluster, f.Time), f.Problems...), mutes, f.Time)
+	h.Offsite = f.offsite
 	h.Partial = f.Partial
 	return h
 }

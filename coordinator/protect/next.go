@@ -68,22 +68,23 @@ type Host struct {
 
 // Order tells a workload's owner which points to take and where to send them.
 type Order struct {
-	Owner  string
-	Epoch  migration.Epoch
-	Every  time.Duration
-	Keep   retention.Rule
-	Hold   bool             // the output waits for the points
-	With   []string         // workloads whose points are of the same instants
-	To     []workerapi.Peer // the point hosts
-	Signer string           // of the permits
-	At     time.Time        // when it was sent
-	Until  time.Time        // when the permits expire
-	Wraps  [32]byte         // see View.wraps
+	Owner   string
+	Epoch   migration.Epoch
+	Every   time.Duration
+	Keep    retention.Rule
+	Hold    bool             // the output waits for the points
+	With    []string         // workloads whose points are of the same instants
+	To      []workerapi.Peer // the point hosts
+	Offsite *workerapi.Offsite
+	Signer  string    // of the permits
+	At      time.Time // when it was sent
+	Until   time.Time // when the permits expire
+	Wraps   [32]byte  // see View.wraps
 }
 
 // same says whether two orders ask for the same.
 func (o Order) same(p Order) bool {
-	return o.Owner == p.Owner && o.Epoch == p.Epoch && o.Every == p.Every && o.Signer == p.Signer && o.Wraps == p.Wraps &&
+	return o.Offsite.Same(p.Offsite) && o.Owner == p.Owner && o.Epoch == p.Epoch && o.Every == p.Every && o.Signer == p.Signer && o.Wraps == p.Wraps &&
 		slices.Equal(o.Keep, p.Keep) && slices.Equal(o.To, p.To) && slices.Equal(o.With, p.With) && o.Hold == p.Hold
 }
 
@@ -224,6 +225,7 @@ func (v View) takesPoints(name string) bool {
 func (v View) order(w record.Workload, hosts []Host) Order {
 	o := Order{Owner: w.Owner, Epoch: w.Epoch, Every: w.Protection.Every, Keep: w.Protection.Keep, Signer: v.Signer}
 	o.With, _ = v.together(w)
+	o.Offsite = w.Protection.Offsite
 	o.Hold, o.Wraps = w.Protection.HoldOutput, v.wraps(w)
 	for _, h := range hosts {
 		o.To = append(o.To, workerapi.Peer{Host: h.Name, Address: h.Address})

@@ -17,6 +17,10 @@ const (
 	NoHostForPoints   = "no-host-for-points"
 	GroupNotApart     = "group-not-apart"
 	HostInUse         = "host-in-use"
+	OffsiteLate       = "offsite-late"
+	OffsiteFailing    = "offsite-failing"
+	OffsiteDamaged    = "offsite-damaged"
+	PointsEvicted     = "points-evicted"
 	PointsApart       = "points-apart"
 	PointsFull        = "points-full"
 	PointsStay        = "points-stay"
@@ -126,6 +130,10 @@ var Codes = []struct{ Code, Meaning string }{
 	{PointsStay, "Restore points stay on a cordoned host, because they cannot go to another."},
 	{PointsUnexplained, "A host keeps restore points that belong to no protection in the record."},
 	{OutputBlocked, "A workload's held output waits for restore points that do not come, so it answers nobody."},
+	{OffsiteLate, "The newest off-site point of a workload is older than it should be."},
+	{OffsiteFailing, "A host cannot copy a workload's restore points off-site."},
+	{OffsiteDamaged, "An off-site point cannot be read, or may not be restorable."},
+	{PointsEvicted, "Within the last day, a host has removed older restore points for want of room."},
 	{PointsApart, "Workloads that should have restore points of the same instants have them of different ones."},
 
 	{HostUnfit, "The host has no CRIU or no kernel that drover can use, so no workload can move from or to it."},

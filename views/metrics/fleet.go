@@ -78,6 +78,8 @@ func writeWorkloads(w *writer, o api.Overview) {
 	t = t.where(func(r row) bool { return r.Every > 0 })
 	t.gauge("point_interval_seconds", "How often a protected workload should get a restore point.",
 		func(r row) float64 { return r.Every.Seconds() })
+	t.where(func(r row) bool { return !r.Offsite.IsZero() }).gauge("offsite_timestamp_seconds", "The instant of its newest off-site point.",
+		func(r row) float64 { return timestamp(r.Offsite) })
 	t = t.where(func(r row) bool { return !r.Point.IsZero() })
 	t.gauge("point_timestamp_seconds", "The instant of its newest restore point.",
 		func(r row) float64 { return timestamp(r.Point) })

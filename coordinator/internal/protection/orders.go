@@ -406,6 +406,7 @@ func (pr *Protector) pointsKey(ctx context.Context, name string) (atrest.Secret,
 // pointsOrder returns a workload's protection as an order for its owner, with the permit for each point host.
 func (pr *Protector) pointsOrder(owner record.Host, a protect.Action) (workerapi.Protection, error) {
 	out := workerapi.Protection{Epoch: a.Order.Epoch, Every: a.Order.Every, Keep: a.Order.Keep, With: a.Order.With}
+	out.Offsite = a.Order.Offsite
 	for _, to := range a.Order.To {
 		permitted, err := pr.permitPoints(owner, a.Workload, a.Order.Epoch, to, pki.Points, time.Until(a.Order.Until))
 		if err != nil {

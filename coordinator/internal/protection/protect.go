@@ -95,6 +95,9 @@ func (pr *Protector) Protect(ctx context.Context, name string, p api.Protection)
 		}
 		return api.Workload{}, err
 	}
+	if err := pr.mayCopyOffsite(ctx, w); err != nil {
+		return api.Workload{}, err
+	}
 	if err := pr.mayShare(ctx, w, p); err != nil {
 		return api.Workload{}, err
 	}

@@ -38,6 +38,9 @@ func (rc *Recovery) chooseFor(ctx context.Context, w record.Workload, o api.Reco
 
 // fetch copies a restore point to a host, and returns that host's copy.
 func (rc *Recovery) fetch(ctx context.Context, w record.Workload, p api.Point, to string) (api.Point, error) {
+	if p.Offsite != "" {
+		return rc.Archive.Fetch(ctx, w, p, nil)
+	}
 	if to == "" || to == p.Host {
 		return p, nil
 	}

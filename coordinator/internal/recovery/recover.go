@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/internal/archive"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/lifecycle"
@@ -29,6 +30,9 @@ import (
 
 // Recovery is a leader's recoveries and leases.
 type Recovery struct {
+	// Archive finds off-site points. Set it before the first call.
+	Archive *archive.Archive
+
 	node       *base.Node
 	members    *members.Members
 	fleet      *fleet.Fleet
@@ -143,7 +147,7 @@ func (rc *Recovery) mayRecover(
 	if vouched, err = rc.isGone(ctx, w, o); err != nil {
 		return point, vouched, err
 	}
-	if point, err = rc.chooseFor(ctx, w, o); err != nil {
+	if point, err = rc.chooseAnywhere(ctx, w, o); err != nil {
 		return point, vouched, err
 	}
 	to := cmp.Or(o.To, point.Host)

@@ -50,6 +50,10 @@ func (v *Status) WorkloadNow(w record.Workload, now time.Time) api.Workload {
 	if out.Newest = v.fleet.NewestPoint(w); w.Protection != nil && !w.Ended() {
 		out.Reasons = append(out.Reasons, v.Points.PointReasons(w, st, out.Newest, now)...)
 	}
+	if w.Protection != nil && w.Protection.Offsite != nil {
+		out.Offsite, why = v.Offsite(w, now)
+		out.Fetching, out.Reasons = v.Fetching(w.Name), append(out.Reasons, why...)
+	}
 	return out
 }
 

@@ -17,6 +17,7 @@ func (v *Status) HostReasons(h record.Host, now time.Time) (why []reason.Reason)
 	if v.fleet.Silent(h.Name, now) {
 		why = append(why, v.fleet.WhySilent(h.Name))
 	}
+	why = append(why, evicted(h.Name, v.fleet.Report(h.Name).Facts.Points, now)...)
 	if h.Cordoned {
 		cordoned := reason.New(reason.HostCordoned, "host %s is cordoned: it gets no new workloads", h.Name).WithCommand("drover uncordon %s", h.Name)
 		cordoned.Since = h.CordonAt

@@ -15,6 +15,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/reason"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
 )
 
 // Status makes the leader's views.
@@ -24,7 +25,9 @@ type Status struct {
 	Leases interface {
 		LeaseReasons(record.Workload, time.Time) []reason.Reason
 	}
-	Points interface {
+	Offsite  func(record.Workload, time.Time) (*workerapi.OffsiteStatus, []reason.Reason)
+	Fetching func(workload string) *api.Fetching
+	Points   interface {
 		PointReasons(record.Workload, workload.Status, *api.NewestPoint, time.Time) []reason.Reason
 		HostReasons(record.Host) []reason.Reason
 	}

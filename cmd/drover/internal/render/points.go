@@ -29,7 +29,10 @@ func (v Points) WriteText(w io.Writer) {
 	if shared {
 		head += " WITH"
 	}
-	for _, p := range v.Points {
+	for _, p := range slices.Concat(v.Points, v.Offsite) {
+		if p.Offsite != "" {
+			p.Host, p.Source = offsiteHost, OrDash(p.Source)
+		}
 		with := strings.Join(p.With, ",")
 		if p.Apart {
 			with = "" // it is not known to be so
@@ -45,6 +48,9 @@ func (v Points) WriteText(w io.Writer) {
 		Table(w, head, rows)
 	} else {
 		None(w, "restore points", "drover protect WORKLOAD has some taken")
+	}
+	if v.OffsiteError != "" {
+		fmt.Fprintf(w, "off-site points are not listed: %s\n", OneLine(v.OffsiteError))
 	}
 	if len(v.Unheard) > 0 {
 		fmt.Fprintf(w, "not asked, for they do not answer: %s\n", strings.Join(v.Unheard, ", "))
@@ -70,6 +76,7 @@ func protectionFacts(w io.Writer, l api.Workload) {
 			text += ", of one instant with those of " + strings.Join(p.With, ", ")
 		}
 		Fact(w, "protected", text)
+		offsiteFacts(w, l)
 		if p.HoldOutput {
 			Fact(w, "output", heldOutputText(l))
 		}
@@ -218,6 +225,9 @@ func (v PointProgress) line() string {
 }
 
 func (v PointProgress) block() []string {
+	if w := api.Workload(v); HasPoint(w) && AwaitsOffsite(w) {
+		return []string{offsiteProgress(w)}
+	}
 	if HasPoint(api.Workload(v)) {
 		return []string{v.Name + " has a restore point"}
 	}

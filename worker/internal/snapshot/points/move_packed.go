@@ -27,7 +27,7 @@ type object struct {
 func (s *Store) movePacked(ctx context.Context, k *kept, all []workerapi.Point, cfg MoveConfig) (map[string]bool, error) {
 	packed := slices.DeleteFunc(slices.Clone(all), func(p workerapi.Point) bool { _, is := packedIn(p.Dir); return !is })
 	i := slices.IndexFunc(packed, func(p workerapi.Point) bool { return !p.Time.IsZero() })
-	if i < 0 {
+	if i < 0 || !cfg.Only.IsZero() { // a single point goes whole
 		return map[string]bool{}, nil
 	}
 	done, err := k.history.write(ctx)

@@ -1,0 +1,271 @@
+// Package archive finds off-site points through the hosts, which have the credentials, fetches them, and reads the
+// files of any point. It owns the progress of fetches. Start with Archive.
+package archive
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/protection"
+	"drover/coordinator/record"
+	"drover/internal/atrest"
+	"drover/internal/errs"
+	"drover/internal/wait"
+	workerapi "drover/worker/api"
+)
+
+const (
+	listWithin = 2 * time.Minute
+	lookWithin = 10 * time.Second // for a list that the answer can do without
+	mostTried  = 3                // hosts that fail to reach a target, before it counts as unreachable
+)
+
+// Archive is a leader's access to off-site points and to the files of points.
+type Archive struct {
+	node       *base.Node
+	fleet      *fleet.Fleet
+	protection *protection.Protector
+
+	fetches sync.Map // api.Fetching, by workload
+}
+
+// New returns the Archive of a term that begins.
+func New(n *base.Node, f *fleet.Fleet, pr *protection.Protector) *Archive {
+	return &Archive{node: n, fleet: f, protection: pr}
+}
+
+// workloadFor returns the workload whose points a choice means, with the keys to use, and their off-site target or "".
+// Only the name is set in one that the record lacks.
+func (a *Archive) workloadFor(name string, c api.PointChoice) (w record.Workload, target string, err error) {
+	w, err = a.node.Workload(name)
+	switch {
+	case err != nil && len(c.Keys) > 0 && c.From != "":
+		w, err = record.Workload{Name: name}, nil
+	case err != nil && c.From != "":
+		return w, "", errs.New(errs.Refused, "this cluster does not know %s, and so has no key for its points", name).WithNext("add --recovery-key FILE")
+	case err != nil:
+		return w, "", err
+	}
+	if len(c.Keys) > 0 {
+		w.PointsKey = c.Keys
+	}
+	if target = c.From; target == "" && w.Protection != nil && w.Protection.Offsite != nil {
+		target = w.Protection.Offsite.Target
+	}
+	if target == "" && c.Offsite {
+		err = errs.New(errs.NotFound, "the protection of %s has no off-site target", name).WithNext("name an earlier one with --from TARGET")
+	}
+	return w, target, err
+}
+
+// OffsitePoints implements api.Archive.
+func (a *Archive) OffsitePoints(ctx context.Context, name, from string) ([]workerapi.OffsitePoint, error) {
+	all, _, err := a.list(ctx, record.Workload{Name: name}, from, "")
+	return all, err
+}
+
+// Points is Protector.Points with the off-site points.
+func (a *Archive) Points(ctx context.Context, name string) (api.PointList, error) {
+	list, err := a.protection.Points(ctx, name)
+	if err != nil {
+		return list, err
+	}
+	if name == "" {
+		for _, w := range base.Sorted(a.node.View().Workloads) {
+			list.Offsite = append(list.Offsite, a.reported(w)...)
+		}
+		return list, nil
+	}
+	w, target, err := a.workloadFor(name, api.PointChoice{})
+	if err != nil || target == "" {
+		return list, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	defer cancel()
+	all, _, failed := a.list(ctx, w, target, "")
+	if failed != nil {
+		list.Offsite, list.OffsiteError = a.reported(w), failed.Error()
+	}
+	for _, p := range opened(all, w.PointsKey) {
+		list.Offsite = append(list.Offsite, api.Point{Point: p.Point, Offsite: target})
+	}
+	return list, nil
+}
+
+// reported returns a workload's newest off-site point by the hosts' reports, if there is one.
+func (a *Archive) reported(w record.Workload) []api.Point {
+	st, _ := a.protection.Offsite(w, time.Now())
+	if st == nil || st.Newest.IsZero() {
+		return nil
+	}
+	return []api.Point{{Point: workerapi.Point{Workload: w.Name, Epoch: st.Epoch, Time: st.Newest}, Offsite: st.Target}}
+}
+
+// opened returns the points that a workload's keys open. The others are of another workload with that name.
+func opened(all []workerapi.OffsitePoint, keys atrest.Secret) []workerapi.OffsitePoint {
+	ring, _ := atrest.NewKey(keys) // a bad one opens nothing
+	return slices.DeleteFunc(all, func(p workerapi.OffsitePoint) bool { return ring.For(p.Key) == nil })
+}
+
+// list returns a workload's points at a target, and the host that has listed them: only, unless that is "".
+func (a *Archive) list(ctx context.Context, w record.Workload, target, only string) (_ []workerapi.OffsitePoint, host string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, listWithin)
+	defer cancel()
+	hosts := []string{only}
+	if only == "" {
+		hosts = a.hostsFor(ctx, w)
+	}
+	tried := 0
+	for _, host := range hosts {
+		worker, failed := a.fleet.Archive(host)
+		if failed == nil {
+			var all []workerapi.OffsitePoint
+			if all, failed = worker.OffsitePoints(ctx, w.Name, target); failed == nil {
+				return all, host, nil
+			}
+			if errs.KindOf(failed) != errs.Refused { // which is quick
+				tried++
+			}
+			failed = errs.Wrap(failed, "host %s cannot list %s", host, target)
+		}
+		if err = cmp.Or(err, failed); tried == mostTried || ctx.Err() != nil {
+			break
+		}
+	}
+	if err == nil {
+		err = errs.New(errs.Unavailable, "no host answers that could reach %s", target).WithNext("drover hosts")
+	}
+	return nil, "", err
+}
+
+// hostsFor returns the hosts that answer, the best one for recovering a workload first. It gives a cluster that has just
+// been founded the time to hear of them.
+func (a *Archive) hostsFor(ctx context.Context, w record.Workload) (names []string) {
+	ctx, cancel := context.WithTimeout(ctx, fleet.Silence)
+	defer cancel()
+	rank := map[string]int64{}
+	wait.Until(ctx, 100*time.Millisecond, func() bool {
+		for _, h := range a.node.Hosts() {
+			said := a.fleet.Report(h.Name)
+			if said.At.IsZero() || a.fleet.Silent(h.Name, time.Now()) {
+				continue
+			}
+			names, rank[h.Name] = append(names, h.Name), said.Facts.MemoryFree
+			if h.Cordoned || h.Name == w.Owner || w.Protection != nil && len(w.Protection.To) > 0 && !slices.Contains(w.Protection.To, h.Name) {
+				rank[h.Name] = 0
+			}
+		}
+		return len(names) > 0
+	})
+	slices.SortFunc(names, func(x, y string) int { return cmp.Or(cmp.Compare(rank[y], rank[x]), cmp.Compare(x, y)) })
+	return names
+}
+
+// Find returns the newest off-site point of a workload that is not after at, unless that is zero. Its Host can fetch it,
+// and is to unless that is "". Find takes no older point in the place of one that cannot be read, unless at is given.
+func (a *Archive) Find(ctx context.Context, w record.Workload, target string, at time.Time, to string) (api.Point, error) {
+	all, host, err := a.list(ctx, w, target, to)
+	if err != nil {
+		return api.Point{}, err
+	}
+	listed, passed := len(all), ""
+	for _, p := range opened(all, w.PointsKey) {
+		switch {
+		case p.Time.IsZero():
+			passed = cmp.Or(passed, p.Damage)
+		case at.IsZero() && passed != "":
+			return api.Point{}, errs.New(errs.Failed, "the newest off-site point of %s cannot be read: %s", w.Name, passed).
+				WithNext("to take the one before it, add --point %s", p.Time.UTC().Format(time.RFC3339))
+		case at.IsZero() || !p.Time.After(at):
+			return api.Point{Point: p.Point, Host: host, Offsite: target}, nil
+		}
+	}
+	if listed == 0 {
+		return api.Point{}, errs.New(errs.NotFound, "%s has no restore point of %s", target, w.Name).WithNext("drover points --from %s", target)
+	}
+	return api.Point{}, errs.New(errs.NotFound, "%s has no restore point of %s that is as old, can be read and has its key", target, w.Name).
+		WithNext("drover points %s --from %s", w.Name, target)
+}
+
+// FetchPoint implements api.Archive.
+func (a *Archive) FetchPoint(ctx context.Context, name string, req api.FetchRequest, progress func(api.Fetching) error) error {
+	req.Offsite = true
+	w, target, err := a.workloadFor(name, req.PointChoice)
+	if err != nil {
+		return err
+	}
+	if has, err := a.node.Workload(name); err == nil && has.PointsKey.With(w.PointsKey).Count() == has.PointsKey.Count()+w.PointsKey.Count() {
+		return errs.New(errs.Conflict, "this cluster has another workload called %s than the one at %s", name, target).
+			WithNext("recover it in a cluster that has none of that name; for its files, see drover help points cp")
+	}
+	p, err := a.Find(ctx, w, target, req.Point, req.To)
+	if err == nil {
+		p, err = a.Fetch(ctx, w, p, progress)
+	}
+	if err != nil {
+		return err
+	}
+	return progress(api.Fetching{Point: p})
+}
+
+// Fetch has the host of a result of Find copy that point, and returns the host's copy once it has reported it. progress
+// may be nil.
+func (a *Archive) Fetch(ctx context.Context, w record.Workload, p api.Point, progress func(api.Fetching) error) (api.Point, error) {
+	worker, err := a.fleet.Archive(p.Host)
+	if err != nil {
+		return p, err
+	}
+	a.node.Log.Info("an off-site point is fetched", "workload", w.Name, "from", p.Offsite, "to", p.Host, "time", p.Time, "by", base.By(ctx))
+	defer a.fetches.Delete(w.Name)
+	note := func(c workerapi.Copied) error {
+		now := api.Fetching{Point: p, Copied: c}
+		if a.fetches.Store(w.Name, now); progress == nil {
+			return nil
+		}
+		return progress(now)
+	}
+	if err = note(workerapi.Copied{}); err == nil {
+		err = worker.FetchPoint(ctx, w.Name, workerapi.PointRef{Target: p.Offsite, Dir: p.Dir, Key: w.PointsKey}, note)
+	}
+	if what := workerapi.DamageIn(err); what != "" {
+		return p, a.damaged(ctx, w, p, what)
+	}
+	if err != nil {
+		return p, errs.Wrap(err, "host %s", p.Host)
+	}
+	there, err := a.protection.PointsOn(ctx, p.Host, []record.Workload{{Name: w.Name}})
+	i := slices.IndexFunc(there, func(q api.Point) bool { return q.Compare(p.Point) == 0 && q.Damage == "" })
+	if err != nil || i < 0 {
+		return p, cmp.Or(err, error(errs.New(errs.Conflict, "the point has gone from %s since it was fetched", p.Host).WithNext("repeat the command")))
+	}
+	heard, cancel := context.WithTimeout(ctx, fleet.Silence)
+	defer cancel()
+	fetched := time.Now()
+	wait.Until(heard, 50*time.Millisecond, func() bool {
+		return a.fleet.Report(p.Host).At.After(fetched) && slices.Contains(a.fleet.PointHosts(w.Name), p.Host)
+	})
+	return there[i], ctx.Err()
+}
+
+// damaged returns the error for an off-site point that is damaged, which names the one before it.
+func (a *Archive) damaged(ctx context.Context, w record.Workload, p api.Point, what string) error {
+	err := errs.New(errs.Failed, "the off-site point of %s from %s cannot be restored: %s", w.Name, p.Time.UTC().Format(time.RFC3339), what)
+	if older, none := a.Find(ctx, w, p.Offsite, p.Time.Truncate(time.Second).Add(-1), p.Host); none == nil {
+		return err.WithNext("to try the one before it, add --point %s", older.Time.UTC().Format(time.RFC3339))
+	}
+	return err.WithNext("there is no older one: drover points %s --from %s", w.Name, p.Offsite)
+}
+
+// Fetching returns the progress of a workload's fetch, or nil.
+func (a *Archive) Fetching(name string) *api.Fetching {
+	if now, ok := a.fetches.Load(name); ok {
+		return new(now.(api.Fetching))
+	}
+	return nil
+}

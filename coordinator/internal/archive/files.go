@@ -1,0 +1,97 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+)
+
+// PointFiles implements api.Archive. The activity records a copy before it begins.
+func (a *Archive) PointFiles(ctx context.Context, name string, req api.FilesRequest, send func(api.FilesPiece) error) error {
+	w, target, err := a.workloadFor(name, req.PointChoice)
+	if err != nil {
+		return err
+	}
+	if req.Copy && w.Owner != "" {
+		if err := a.node.Record(ctx, record.WorkloadCopy{Name: name, Path: base.Short(req.Path) + " of a restore point"}); err != nil {
+			return err
+		}
+	} else if req.Copy {
+		a.node.Log.Warn("files are copied from an off-site point", "workload", name, "from", target, "path", base.Short(req.Path), "by", base.By(ctx))
+	}
+	for try := 0; ; try++ {
+		p, err := a.choose(ctx, w, target, req.PointChoice)
+		if err != nil {
+			return err
+		}
+		worker, err := a.fleet.Archive(p.Host)
+		if err != nil {
+			return err
+		}
+		begun := false
+		err = worker.PointFiles(ctx, name, workerapi.PointRef{Target: p.Offsite, Dir: p.Dir, Key: w.PointsKey}, req.FilesQuery, func(piece workerapi.FilesPiece) error {
+			if !begun {
+				if err := send(api.FilesPiece{Point: &p}); err != nil {
+					return err
+				}
+			}
+			begun = true
+			return send(api.FilesPiece{FilesPiece: piece})
+		})
+		if begun || try == 5 || errs.KindOf(err) != errs.Conflict { // which says that a newer point has replaced it
+			return errs.Wrap(err, "read the restore point of %s from %s on %s", name, p.Time.UTC().Format(time.RFC3339), cmp.Or(p.Offsite, p.Host))
+		}
+	}
+}
+
+// choose returns the point that a choice means. It takes an off-site one only if that fits better than the hosts'.
+func (a *Archive) choose(ctx context.Context, w record.Workload, target string, c api.PointChoice) (api.Point, error) {
+	if c.Offsite || c.From != "" {
+		return a.Find(ctx, w, target, c.Point, "")
+	}
+	list := a.protection.PointsOf(ctx, []record.Workload{w})
+	fit := slices.DeleteFunc(list.Points, func(p api.Point) bool {
+		return p.Damage != "" || !c.Point.IsZero() && p.Time.After(c.Point)
+	})
+	if len(fit) == 0 && target != "" {
+		return a.Find(ctx, w, target, c.Point, "")
+	}
+	if len(fit) == 0 && len(list.Unheard) > 0 {
+		return api.Point{}, errs.New(errs.Unavailable, "the restore points of %s are on %s, which does not answer", w.Name, base.Listed(list.Unheard)).WithNext("drover hosts")
+	}
+	if len(fit) == 0 {
+		return api.Point{}, errs.New(errs.NotFound, "no host keeps an intact restore point of %s that is as old", w.Name).WithNext("drover points %s", w.Name)
+	}
+	best := slices.MaxFunc(fit, func(p, q api.Point) int {
+		return cmp.Or(p.Compare(q.Point), cmp.Compare(a.fleet.Report(p.Host).Facts.Format, a.fleet.Report(q.Host).Facts.Format))
+	})
+	if far, ok := a.Better(ctx, w, best, c.Point, ""); ok {
+		return far, nil
+	}
+	return best, nil
+}
+
+// Better returns the result of Find if that is newer than a host's point. It asks only if there can be one.
+func (a *Archive) Better(ctx context.Context, w record.Workload, than api.Point, at time.Time, to string) (api.Point, bool) {
+	if w.Protection == nil || w.Protection.Offsite == nil || !at.IsZero() && at.Sub(than.Time) < time.Second {
+		return than, false
+	}
+	target := w.Protection.Offsite.Target
+	if at.IsZero() && than.Epoch == w.Epoch && a.fleet.OffsiteReports(w.Name, target)[than.Host].Target != "" { // off-site points come from there
+		return than, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	defer cancel()
+	far, err := a.Find(ctx, w, target, at, to)
+	if err != nil && errs.KindOf(err) != errs.NotFound {
+		a.node.Log.Warn("it is not known whether there is a better point off-site", "workload", w.Name, "error", err)
+	}
+	return far, err == nil && far.Compare(than.Point) > 0
+}

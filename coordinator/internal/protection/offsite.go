@@ -1,0 +1,104 @@
+package protection
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"drover/coordinator/protect"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/reason"
+	workerapi "drover/worker/api"
+)
+
+// checkWithin is how long a host may take to try an off-site target.
+const checkWithin = 20 * time.Second
+
+// mayCopyOffsite refuses a protection whose owner cannot order off-site copies, or whose point hosts cannot write them.
+func (pr *Protector) mayCopyOffsite(ctx context.Context, w record.Workload) error {
+	if w.Protection.Offsite == nil {
+		return nil
+	}
+	if _, err := pr.fleet.Archive(w.Owner); err != nil {
+		return err
+	}
+	if was, err := pr.node.Workload(w.Name); err == nil && was.Protection != nil && was.Protection.Offsite != nil &&
+		was.Protection.Offsite.Target == w.Protection.Offsite.Target {
+		return nil // an outage there must not block other changes
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	defer cancel()
+	hosts, _ := pr.View(time.Now()).PointHosts(w)
+	for _, h := range hosts {
+		host, err := pr.fleet.Archive(h.Name)
+		if err == nil {
+			err = errs.Wrap(host.CheckOffsite(ctx, w.Name, w.Protection.Offsite.Target), "%s stores the points of %s, and cannot copy them off-site", h.Name, w.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Offsite sums up what the hosts say of a workload's off-site copy, and returns its problems. The result is nil if it is
+// to have none.
+func (pr *Protector) Offsite(w record.Workload, now time.Time) (*workerapi.OffsiteStatus, []reason.Reason) {
+	if w.Protection == nil || w.Protection.Offsite == nil {
+		return nil, nil
+	}
+	said, storing := pr.fleet.OffsiteReports(w.Name, w.Protection.Offsite.Target), pr.protections.sentTo(w.Name)
+	all, best := workerapi.OffsiteStatus{Target: w.Protection.Offsite.Target}, workerapi.Point{Epoch: w.First}
+	for _, host := range slices.Sorted(maps.Keys(said)) {
+		st := said[host]
+		if p := (workerapi.Point{Epoch: st.Epoch, Time: st.Newest}); p.Compare(best) > 0 {
+			best, all.Newest, all.Epoch, all.NoRecoveryKey, all.Damage = p, st.Newest, st.Epoch, st.NoRecoveryKey, st.Damage
+		}
+		if !slices.Contains(storing, host) {
+			continue
+		}
+		if all.Sending = cmp.Or(all.Sending, st.Sending); st.Error != "" && all.Error == "" {
+			all.Error, all.Next = host+": "+st.Error, st.Next
+		}
+	}
+	if len(said) == 0 {
+		for _, host := range append(storing, w.Owner) {
+			if r := pr.fleet.Report(host); !r.At.IsZero() && r.Facts.Format < 5 {
+				all.Error, all.Next = host+" runs an older release, which knows no off-site points", "upgrade drover on "+host
+			}
+		}
+	}
+	if w.Ended() {
+		return &all, nil
+	}
+	return &all, offsiteReasons(w, all, now)
+}
+
+func offsiteReasons(w record.Workload, st workerapi.OffsiteStatus, now time.Time) (all []reason.Reason) {
+	every := max(w.Protection.Offsite.Every, w.Protection.Every)
+	age, since := w.Name+" has no off-site point yet", w.Protection.Since
+	if !st.Newest.IsZero() {
+		age, since = fmt.Sprintf("the newest off-site point of %s is from %s", w.Name, st.Newest.UTC().Format(time.RFC3339)), st.Newest
+	}
+	switch {
+	case st.Error != "":
+		all = append(all, reason.New(reason.OffsiteFailing, "%s; %s", age, st.Error).
+			WithCommand("%s", cmp.Or(st.Next, "it is tried again by itself; drover points "+w.Name+" shows what is there")))
+	case now.Sub(since) > 2*every+protect.PointSlack:
+		if st.Sending.Total > 0 {
+			age += fmt.Sprintf("; the next is %d %% there", 100*st.Sending.Done/st.Sending.Total)
+		}
+		late := reason.New(reason.OffsiteLate, "%s", age).WithCommand("if copies take too long: drover protect %s --offsite-every TIME", w.Name)
+		late.Since = since.Add(every)
+		all = append(all, late)
+	}
+	if st.Damage != "" {
+		all = append(all, reason.New(reason.OffsiteDamaged, "an off-site point of %s is damaged: %s", w.Name, st.Damage).
+			WithCommand("drover points %s shows which are intact", w.Name))
+	}
+	return all
+}

@@ -1,0 +1,32 @@
+package protection
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+	workerapi "drover/worker/api"
+)
+
+func TestAnOffsiteCopyThatIsOldFailingOrDamagedHasAReason(t *testing.T) {
+	now := time.Now()
+	w := record.Workload{Name: "db", Protection: &api.Protection{Every: time.Minute, Since: now.Add(-time.Hour), Offsite: &workerapi.Offsite{Every: 5 * time.Minute}}}
+	for st, want := range map[workerapi.OffsiteStatus]string{
+		{Newest: now.Add(-9 * time.Minute)}:  "",
+		{Newest: now.Add(-11 * time.Minute)}: reason.OffsiteLate,
+		{}:                                   reason.OffsiteLate,
+		{Newest: now, Error: "no link"}:      reason.OffsiteFailing,
+		{Newest: now, Damage: "a pack"}:      reason.OffsiteDamaged,
+	} {
+		var codes []string
+		for _, why := range offsiteReasons(w, st, now) {
+			codes = append(codes, why.Code)
+		}
+		if strings.Join(codes, " ") != want {
+			t.Errorf("%+v has the reasons %v", st, codes)
+		}
+	}
+}
