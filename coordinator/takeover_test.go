@@ -1,0 +1,122 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/atrest"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/reason"
+	"drover/internal/recoverykey"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+func (h *fakeWorker) Remains(context.Context, string) (workerapi.Remains, error) {
+	return call(h, "Remains", func() (workerapi.Remains, error) {
+		return workerapi.Remains{Survey: workerapi.Survey{Workloads: h.statuses(), Points: h.keptPoints()}}, nil
+	})
+}
+
+func (*fakeWorker) PointSpec(_ context.Context, name string, _ atrest.Secret) (workload.Spec, error) {
+	return workload.Spec{Name: name}, nil
+}
+
+func (h *fakeWorker) StoreBackup(context.Context, workerapi.BackupPiece) (string, error) {
+	return call(h, "StoreBackup", func() (string, error) { return "/backups/test", h.points.broken })
+}
+
+// plant gives a host a running tree that no record has ordered.
+func (h *fakeWorker) plant(name string, epoch migration.Epoch) workload.Spec {
+	h.world.mu.Lock()
+	defer h.world.mu.Unlock()
+	spec := workload.Spec{Name: name, Kind: workload.Run, Command: []string{"sleep", "1"}}
+	h.trees[name] = &fakeTree{spec: spec, epoch: epoch, state: workload.Running}
+	return spec
+}
+
+func (c *cluster) awaitClusterReason(code string, has bool) {
+	c.t.Helper()
+	c.waitFor("the status changes in "+code, func() bool {
+		return slices.Contains(codes(must(c.any().Cluster(c.t.Context()))(c.t).Reasons), code) == has
+	})
+}
+
+func TestAnUnknownTreeIsTakenOverOnlyOnPurposeAndWhenAllHostsAreHeard(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, beta, ctx := c.addHost("alpha"), c.addHost("beta"), t.Context()
+		spec, admin := alpha.plant("cache", 2), api.DisastersOf(c.any())
+		c.awaitClusterReason(reason.TreesUnknown, true)
+		for range 3 { // each try used to raise the epoch, until it met the tree's
+			_, err := c.any().Run(ctx, api.RunRequest{Spec: spec, Host: "alpha"})
+			wantKind(t, "run", err, errs.Conflict)
+		}
+		_, err := admin.TakeOver(ctx, "cache", api.TakeOverRequest{Off: []string{"beta"}, Reason: "it answers"})
+		wantKind(t, "a host that is not off", err, errs.Refused)
+		c.setQuiet(beta, true)
+		c.awaitClusterReason(reason.HostSilent, true)
+		_, err = admin.TakeOver(ctx, "cache", api.TakeOverRequest{})
+		wantKind(t, "a silent host", err, errs.Refused)
+		c.setQuiet(beta, false)
+		c.awaitClusterReason(reason.HostSilent, false)
+
+		must(admin.TakeOver(ctx, "cache", api.TakeOverRequest{DryRun: true}))(t)
+		if left := must(admin.Unknown(ctx))(t); len(left) != 1 || left[0].Host != "alpha" {
+			t.Fatalf("after a dry run, unknown are %+v", left)
+		}
+		for _, again := range []bool{false, true} {
+			if done := must(admin.TakeOver(ctx, "cache", api.TakeOverRequest{}))(t); done.Host != "alpha" || done.Already != again {
+				t.Errorf("taken over as %+v", done)
+			}
+		}
+		if w := must(c.any().Workload(ctx, "cache"))(t); w.Epoch != 2 || w.Status.State != workload.Running || !w.Spec.Equal(spec) {
+			t.Errorf("it is %+v", w)
+		}
+		c.awaitClusterReason(reason.TreesUnknown, false)
+	})
+}
+
+func TestARecordThatIsBehindItsHostsRecoversNothing(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, _ := c.protected()
+		c.addHost("gamma").plant("redis", 2)
+		c.awaitClusterReason(reason.RecordBehind, true)
+		c.burns(alpha)
+		_, err := c.recover(off)
+		wantKind(t, "recover", err, errs.Conflict)
+		if w := c.redisNow(); w.Epoch != 1 {
+			t.Errorf("it has %s", w.Epoch)
+		}
+	})
+}
+
+func TestScheduledBackupsFollowANewHostAndSayWhenTheyFail(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, ctx := c.addHost("alpha"), t.Context()
+		admin, hourly := api.DisastersOf(c.any()), api.BackupSchedule{Every: time.Hour}
+		_, err := admin.ScheduleBackups(ctx, hourly)
+		wantKind(t, "no recovery key", err, errs.Refused)
+		if err := admin.SetRecoveryKey(ctx, api.RecoveryKeyRequest{Key: must(recoverykey.New())(t).Public()}); err != nil {
+			t.Fatal(err)
+		}
+		first := must(admin.ScheduleBackups(ctx, hourly))(t).Stored[0]
+		breaks := func(err error) {
+			c.world.mu.Lock()
+			defer c.world.mu.Unlock()
+			alpha.points.broken = err
+		}
+		breaks(errs.New(errs.Failed, "the disk is full"))
+		c.addHost("beta")
+		c.awaitClusterReason(reason.BackupFailed, true)
+		breaks(nil)
+		time.Sleep(time.Minute)
+		c.awaitClusterReason(reason.BackupFailed, false)
+		if now := must(c.any().Cluster(ctx))(t).Backups.Stored[0]; !now.Time.After(first.Time) {
+			t.Errorf("the newest backup is still %+v", now)
+		}
+	})
+}
