@@ -26,6 +26,8 @@ If the processes cannot be restored, for example on another kind of processor, -
 
 The old tree must be known to have ended. A rebooted host reports that itself, but a silent host may still be running. Power it off or isolate it permanently, then confirm that with --off and --reason. Both are recorded with your name. If the host is in fact running, two copies run until it reconnects and stops its tree. --off is refused for a host that answers.
 
+An off-site point is fetched if no host has one that fits as well. --from with --recovery-key recovers a workload that this cluster does not know, and restores its protection. That takes the role admin, and --off must name the host on which it ran.
+
 --host recovers all protected workloads of a host in parallel and reports each result. Like -l, it skips and lists those that had finished, crashed or were stopped before; name such a workload to recover it.
 
 If a workload's host is back, drover start starts it from the files there instead, which are newer than any point.
@@ -69,6 +71,7 @@ func (a *app) cmdRecover() *cobra.Command {
 	var site []api.Group
 	var final finalState
 	var sel selectorFlag
+	var from fromFlags
 	cmd := a.command(pageRecover, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		off.know(ctx, c)
 		switch {
@@ -79,9 +82,15 @@ func (a *app) cmdRecover() *cobra.Command {
 		case len(args) == 0:
 			return a.recoverSeveral(ctx, c, recovering{host, sel}, off.only(o))
 		}
-		a.announceFetch(ctx, c, args[0], o.To)
+		one := off.only(o)
+		var err error
+		if from.target == "" {
+			a.announceFetch(ctx, c, args[0], o.To)
+		} else if one, err = from.fetchFor(ctx, a, c, args[0], one); err != nil {
+			return err
+		}
 		stop := a.followFetch(ctx, c, args[0])
-		r, err := c.Recover(ctx, args[0], off.only(o))
+		r, err := c.Recover(ctx, args[0], one)
 		stop()
 		if err != nil {
 			return err
@@ -100,10 +109,15 @@ func (a *app) cmdRecover() *cobra.Command {
 			return badUse(cmd, "WORKLOAD is missing, or --host for all of a host, or a plan")
 		case len(args) > 0 && host != "":
 			return badUse(cmd, "%s and --host %s are two things to recover", args[0], host)
+		case from.target != "" && (plan || dry || len(args) == 0):
+			return badUse(cmd, "--from recovers one WORKLOAD, and has no --dry-run")
 		case len(off.names) > 1 && !plan:
 			return badUse(cmd, "only a plan has workloads of several hosts: --off can be given once")
 		case plan && cmd.Flags().Changed("final-state"):
 			return badUse(cmd, "the workloads of a plan are to work: --final-state makes no sense")
+		}
+		if err := from.parse(a, cmd); err != nil {
+			return err
 		}
 		if o.Point, err = pointTime(point, time.Now()); err != nil {
 			return badUse(cmd, "--point: %s", err)
@@ -123,6 +137,7 @@ func (a *app) cmdRecover() *cobra.Command {
 		return off.only(o).Check()
 	}
 	addSelector(cmd, &sel, "workloads")
+	from.add(cmd, "recover from a point at this off-site target")
 	flags := cmd.Flags()
 	flags.StringVar(&host, "host", "", "recover all protected workloads of this host")
 	flags.StringVar(&point, "point", "",

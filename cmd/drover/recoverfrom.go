@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/recoverykey"
 	"drover/internal/wait"
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
 
@@ -103,4 +105,47 @@ func (a *app) followFetch(ctx context.Context, c *cluster, name string) (stop fu
 		cancel()
 		<-done
 	}
+}
+
+// fetchFor fetches a workload's point from the target, and takes the workload over if the cluster does not know it. It
+// returns the options that recover it from that point.
+func (f *fromFlags) fetchFor(ctx context.Context, a *app, c *cluster, name string, o api.RecoverOptions) (api.RecoverOptions, error) {
+	w, err := c.Workload(ctx, name)
+	known := err == nil
+	switch {
+	case !known && errs.KindOf(err) != errs.NotFound:
+		return o, err
+	case known && (w.Status.State == workload.Running || w.Status.State == workload.Stopped):
+		return o, nil // the leader says whether that is by this recovery
+	case !known && o.Off == "":
+		return o, errs.New(errs.Refused, "%s may still run in the cluster that wrote its points", name).
+			WithNext("drover points %s --from %s shows its host under FROM; see that this is off, and add --off HOST --reason TEXT", name, f.target)
+	}
+	opened, err := f.unwrap(ctx, c, name, o.Point)
+	if err != nil {
+		return o, err
+	}
+	var point api.Point
+	say, req := a.sayFetches(), api.FetchRequest{PointChoice: api.PointChoice{Point: o.Point, From: f.target, Keys: opened.Keys}, To: o.To}
+	if err := c.FetchPoint(ctx, name, req, func(now api.Fetching) error { point = now.Point; return say(now) }); err != nil {
+		return o, err
+	}
+	if f.key != nil {
+		take := api.TakeOverRequest{Keys: opened.Keys}
+		if !known {
+			take.Off, take.Reason = []string{o.Off}, o.Reason
+		}
+		if json.Unmarshal(opened.Protection, &take.Protection) != nil {
+			take.Protection = nil // the leader says that it is not protected
+		}
+		done, err := c.TakeOver(ctx, name, take)
+		if err != nil {
+			return o, err
+		}
+		for _, note := range done.Notes {
+			a.Say("note: %s", note)
+		}
+	}
+	o.To, o.Point = point.Host, point.Time
+	return o, nil
 }

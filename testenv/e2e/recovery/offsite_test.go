@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,7 +45,7 @@ func giveCredentials(t *testing.T, workers []*cluster.Member) {
 	}
 }
 
-// TestADatabaseComesBackFromTheBucket loses every host that has a point of a PostgreSQL.
+// TestADatabaseComesBackFromTheBucket loses the whole cluster of a PostgreSQL, and then every new host that has a point.
 func TestADatabaseComesBackFromTheBucket(t *testing.T) {
 	f := newField(t)
 	serveBucket(t, f.client)
@@ -57,18 +58,21 @@ func TestADatabaseComesBackFromTheBucket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer clients.Stop()
-	protect := []string{"protect", db.Name, "--every", "2s", "--to", "beta", "--offsite", bucket, "--offsite-every", "2s"}
+	protect := []string{"protect", db.Name, "--every", "3s", "--to", "beta", "--offsite", bucket, "--offsite-every", "3s"}
 	if _, err := f.Drover(t.Context(), protect...); err == nil || !strings.Contains(err.Error(), "offsite.yaml") {
 		t.Fatalf("without credentials: %v", err)
 	}
 	giveCredentials(t, f.Workers)
 	f.drover(t, protect...)
-	clients.Mark()
-	marked := time.Now()
-	hosttest.Eventually(t, "an off-site point is newer than what the clients were told of", func() bool {
-		w, err := f.Workload(t.Context(), db.Name)
-		return err == nil && w.Offsite.Newest.After(marked)
-	})
+	copied := func() {
+		clients.Mark()
+		marked := time.Now()
+		hosttest.Eventually(t, "an off-site point is newer than what the clients were told of", func() bool {
+			w, err := f.Workload(t.Context(), db.Name)
+			return err == nil && w.Offsite.Newest.After(marked)
+		})
+	}
+	copied()
 	var list api.PointList
 	if err := f.JSON(t.Context(), &list, "points", db.Name); err != nil || len(list.Offsite) == 0 {
 		t.Fatalf("it lists %+v: %v", list, err)
@@ -84,13 +88,41 @@ func TestADatabaseComesBackFromTheBucket(t *testing.T) {
 		t.Errorf("the copy has %q, not %q: %v", got, want, err)
 	}
 
+	key := hosttest.Run(t, f.Coordinators[0].Host, "sh", "-c", "cat $(find /root /etc/drover -name recovery.key)")
+	for _, m := range slices.Concat(f.Workers, f.Coordinators) {
+		if err := m.Kill(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.Cluster, err = cluster.New(t.Context(), f.Bed, cluster.Options{
+		Drover: hosttest.Build(t, "./cmd/drover"), Coordinators: []string{"vesta"}, Workers: []string{"delta", "eta", "theta"},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	giveCredentials(t, f.Workers)
+	for _, w := range f.Workers { // as an upgrade would
+		hosttest.Run(t, w.Host, "sh", "-ec", `for f in /usr/lib/*/libz.so.1.* /usr/lib/postgresql/*/bin/postgres; do cp -a $f $f.new; echo newer >>$f.new; mv $f.new $f; done`)
+	}
+	if err := os.WriteFile(f.Coordinators[0].Path("/root/old.key"), []byte(key), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		f.drover(t, "recover", db.Name, "--from", bucket, "--recovery-key", "/root/old.key", "--off", "alpha", "--reason", "fire", "--to", "delta")
+	}
+	if err := clients.Verify(t.Context(), true); err != nil {
+		t.Fatal(err)
+	}
+
+	f.drover(t, "protect", db.Name, "--to", "eta")
+	copied()
 	for _, w := range f.Workers[:2] {
 		if err := w.Kill(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	hosttest.Eventually(t, "both are silent", func() bool { return f.host(t, "alpha").State == "silent" && f.host(t, "beta").State == "silent" })
-	again := []string{"recover", db.Name, "--off", "alpha", "--reason", "killed"}
+	hosttest.Eventually(t, "both are silent", func() bool { return f.host(t, "delta").State == "silent" && f.host(t, "eta").State == "silent" })
+	again := []string{"recover", db.Name, "--off", "delta", "--reason", "killed"}
 	if _, err := f.Drover(t.Context(), again...); err == nil || !strings.Contains(err.Error(), "--point") {
 		t.Fatalf("while the host with a newer point is silent: %v", err)
 	}
