@@ -27,6 +27,8 @@ type Protection struct {
 	// Wrapped is stored with each point, so that the secret half of RecoveryKey opens it without a coordinator.
 	Wrapped     recoverykey.Wrapped `json:"wrapped,omitempty" since:"5"`
 	RecoveryKey recoverykey.Public  `json:"recovery_key,omitempty" since:"5"`
+	// Wraps changes when the content of Wrapped does. A point is then taken at once, so that the stored one is current.
+	Wraps string `json:"wraps,omitempty" since:"5"`
 	// With lists other local workloads whose restore points are always taken together with this one's, at the same
 	// instant.
 	With []string `json:"with,omitempty" since:"2,needed"`

@@ -2,6 +2,7 @@ package protection
 
 import (
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -29,6 +30,7 @@ func (pr *Protector) addKeys(ctx context.Context, a protect.Action, p *workerapi
 		p.Key = p.Key.Newest()
 	}
 	if err == nil && p.RecoveryKey != "" {
+		p.Wraps = hex.EncodeToString(a.Order.Wraps[:])
 		p.Wrapped, err = p.RecoveryKey.Wrap(c)
 	}
 	return err

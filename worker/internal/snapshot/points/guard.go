@@ -139,7 +139,7 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	if dropsHost(w.order, order) && w.cut != nil { // the point under way may wait for a dead host
 		w.cut()
 	}
-	if !bytes.Equal(order.Key, w.order.Key) || order.RecoveryKey != w.order.RecoveryKey || !order.Offsite.Same(w.order.Offsite) {
+	if !bytes.Equal(order.Key, w.order.Key) || order.RecoveryKey != w.order.RecoveryKey || order.Wraps != w.order.Wraps || !order.Offsite.Same(w.order.Offsite) {
 		w.atOnce = true
 	}
 	if order.Hold != w.order.Hold {
