@@ -142,7 +142,10 @@ func (d *disasters) takesOverInANewCluster() {
 	}
 	d.reads("third")
 	d.until("cache thaws", "! "+frozen)
-	if now := d.workload("cache"); now.Status.Pid != pid || now.Protection == nil || now.Protection.Lease == 0 {
-		d.Errorf("cache had the pid %d, and is %+v", pid, now)
+	if now := d.workload("cache"); now.Status.Pid != pid {
+		d.Errorf("cache had the pid %d, and has %d", pid, now.Status.Pid)
+	}
+	if p := d.workload("db").Protection; p == nil || p.Lease == 0 || p.Keep.String() != "2x1h" {
+		d.Errorf("db has not got its protection back: %+v", p)
 	}
 }

@@ -198,7 +198,7 @@ func (t *Takeover) protect(w *record.Workload, found map[string]workerapi.Remain
 		notes = append(notes, fmt.Sprintf("its restore points stay locked until drover take-over %s --recovery-key FILE", w.Name))
 	}
 	if req.Protection == nil {
-		if hasPoints {
+		if hasPoints || found[w.Owner].Frozen {
 			notes = append(notes, "it is not protected: drover protect "+w.Name)
 		}
 		return notes
