@@ -25,6 +25,8 @@ type Worker struct {
 	StoreSpill   string        `yaml:"store_spill" help:"disk directory for received pages that do not fit in memory, encrypted (default: refuse the move)"`
 	OutputLimit  Size          `yaml:"output_limit" help:"output to keep per workload and stream; 0 keeps everything"`
 	PointsLimit  Size          `yaml:"points_limit" help:"disk space in state_dir for other hosts' restore points (default: leave 5 % of the disk free)"`
+	VerifyEvery  time.Duration `yaml:"verify_points_every" help:"period within which each stored restore point is read and checked"`
+	VerifyShare  int           `yaml:"verify_points_share" help:"share of the time in which that may keep the disk busy, in percent"`
 	Offsite      string        `yaml:"offsite_credentials" help:"file with the endpoints and keys of the buckets of drover protect --offsite"`
 	CopyCPU      int           `yaml:"copy_cpu" help:"CPU limit for copying running trees, in percent of all CPUs (default: no limit)"`
 	CopyNice     int           `yaml:"copy_nice" help:"nice value of the worker while it copies running trees, 0 to 19; not applied to cut-overs"`
@@ -49,6 +51,8 @@ func DefaultWorker() Worker {
 		KeepStore:    10 * time.Minute,
 		OutputLimit:  1 << 30,
 		Offsite:      "/etc/drover/offsite.yaml",
+		VerifyEvery:  24 * time.Hour,
+		VerifyShare:  10,
 		Commands:     "run",
 		Log:          defaultLog,
 	}
@@ -83,6 +87,12 @@ func (c Worker) Validate() error {
 	}
 	if c.PointsLimit < 0 {
 		p.add("points_limit", "%d is negative", int64(c.PointsLimit))
+	}
+	if c.VerifyEvery < time.Second && c.VerifyEvery != 0 {
+		p.add("verify_points_every", "%s is too short: a second at least", c.VerifyEvery)
+	}
+	if c.VerifyShare < 0 || c.VerifyShare > 100 {
+		p.add("verify_points_share", "%d is not a share in percent, 1 to 100", c.VerifyShare)
 	}
 	if !filepath.IsAbs(c.Offsite) && c.Offsite != "" {
 		p.add("offsite_credentials", "%q is not an absolute path", c.Offsite)

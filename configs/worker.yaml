@@ -52,6 +52,12 @@ output_limit: 1GiB
 # disk free.
 points_limit: 0
 
+# Each stored restore point is read and checked within this period; drover health warns if one was not. 0: the default.
+verify_points_every: 24h
+
+# Share of the time in which that may keep the disk busy, in percent. 0: the default.
+verify_points_share: 10
+
 # File with the endpoints and keys of the buckets that drover protect --offsite names. Only root may read it. See
 # docs/offsite.md.
 offsite_credentials: /etc/drover/offsite.yaml

@@ -37,6 +37,9 @@ type End struct {
 // Failed reports whether nobody wanted this end, although the host lives. e may be nil.
 func (e *End) Failed() bool { return e != nil && (e.Cause == Crashed || e.Cause == Killed) }
 
+// Unfilled reports whether a recovered tree is lost because its memory could not be read. Its recovery has failed.
+func (s Status) Unfilled() bool { return s.State == Lost && s.End != nil && s.End.Cause == Killed }
+
 // Restarts reports whether another tree is on its way. e may be nil.
 func (e *End) Restarts() bool { return e != nil && e.Restarting }
 

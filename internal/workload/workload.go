@@ -144,6 +144,8 @@ type Status struct {
 	// Trouble describes a problem with the tree that its host keeps retrying, or is "".
 	Trouble      string    `json:"trouble,omitempty"`
 	TroubleSince time.Time `json:"trouble_since,omitzero" since:"2"` // when it was first seen since the worker started
+	// Filling says that a recovered tree runs, but does not have all its memory yet. It is lost if that cannot be read.
+	Filling bool `json:"filling,omitempty" since:"5"`
 	// Root is the directory on its host that has the tree's own copy of its root file system, "" if it has none.
 	Root string `json:"root,omitempty" since:"3"`
 	// Points is the status of restore points, or nil if none are taken.

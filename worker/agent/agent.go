@@ -63,6 +63,10 @@ type Config struct {
 	OutputLimit int64
 	// PointsLimit caps the disk bytes for other hosts' restore points; 0 allows all but a reserve.
 	PointsLimit int64
+	// VerifyEvery is the period within which each stored point is read, and VerifyShare the part of the time that may
+	// take, up to 1. 0 stands for a day, and for a tenth.
+	VerifyEvery time.Duration
+	VerifyShare float64
 	// OffsiteCredentials is the file with the endpoints and keys of the buckets for off-site points.
 	OffsiteCredentials string
 	// CopyCPU caps the CPU use of copying while a tree runs, in percent of all CPUs; 0 is no limit. CopyNice is the

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 
 	"drover/internal/atrest"
 	"drover/internal/errs"
@@ -34,17 +35,27 @@ func (a *Agent) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	return inv, err
 }
 
-// usePoint is points.Store.Use for a path that may be a Point.Resume, and reports whether it is.
-func (a *Agent) usePoint(name, path string, key atrest.Secret) (dir string, resume bool, release func(), err error) {
-	for range 3 { // the store may exchange its two copies between Resolve and Use
-		if dir, resume, err = a.kept.Resolve(name, path); err == nil {
-			dir, release, err = a.kept.Use(dir, key)
+// errNotNewest says that a point that was to be resumed has been followed by another.
+var errNotNewest = errors.New("it is no longer the newest")
+
+// withPoint is points.Store.With for a path that may be a Point.Resume. It tells f whether it is, and returns the
+// directory under which the point was listed.
+func (a *Agent) withPoint(name, path string, key atrest.Secret, f func(at string, resume bool) error) (dir string, release func(), err error) {
+	for range 3 { // the store may exchange its two copies between Resolve and With
+		dir, resume, err := a.kept.Resolve(name, path)
+		if err != nil {
+			return "", nil, err
 		}
-		if err != nil || !resume || a.kept.HasNewest(name, dir) {
-			return dir, resume, release, err
+		release, err := a.kept.With(dir, key, func(at string) error {
+			if resume && !a.kept.HasNewest(name, at) {
+				return errNotNewest
+			}
+			return f(at, resume)
+		})
+		if !errors.Is(err, errNotNewest) {
+			return dir, release, err
 		}
-		release()
 	}
-	return "", false, nil, errs.New(errs.Conflict, "restore points of %s still arrive", name).
+	return "", nil, errs.New(errs.Conflict, "restore points of %s still arrive", name).
 		WithNext("see that its host is off, and try again")
 }

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
@@ -27,6 +28,7 @@ func (a *Agent) openPoints() (err error) {
 	a.backups.Dir = filepath.Join(a.cfg.StateDir, "backups")
 	a.kept.Limit = a.cfg.PointsLimit
 	a.kept.Host, a.kept.Credentials = a.cfg.Name, a.cfg.OffsiteCredentials
+	a.kept.KeepVerifying(cmp.Or(a.cfg.VerifyEvery, defaultVerifyEvery), cmp.Or(a.cfg.VerifyShare, defaultVerifyShare))
 	a.guard = points.NewGuard(points.GuardConfig{
 		Host: a.cfg.Name, Log: a.log, Numbers: filepath.Join(a.cfg.StateDir, "point-number"),
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
@@ -108,40 +110,46 @@ func (a *Agent) Workloads(ctx context.Context) ([]workload.Status, error) {
 // Restore implements workerapi.Worker. It keeps the restore point unchanged while it is in use.
 func (a *Agent) Restore(
 	ctx context.Context, name, dir string, final migration.FinalState, epoch migration.Epoch, key atrest.Secret,
-) (workload.Status, error) {
-	dir, resume, release, err := a.usePoint(name, dir, key)
-	if err != nil {
-		return workload.Status{}, err
-	}
-	if key != nil { // it is a restore point
-		if err := a.endFenced(ctx, name, epoch); err != nil {
-			release()
-			return workload.Status{}, err
+) (st workload.Status, err error) {
+	dir, release, err := a.withPoint(name, dir, key, func(at string, resume bool) (err error) {
+		if key != nil { // it is a restore point
+			if err := a.endFenced(ctx, name, epoch); err != nil {
+				return err
+			}
 		}
-	}
-	restore := a.workloadCalls.Restore
-	if resume {
-		restore = a.workloads.Resume
-	}
-	st, err := restore(ctx, name, dir, final, epoch, key)
+		restore := a.workloadCalls.Restore
+		if resume {
+			restore = a.workloads.Resume
+		}
+		st, err = restore(ctx, name, at, final, epoch, key)
+		return err
+	})
 	if err != nil {
-		release()
 		return st, err
 	}
 	go func() { // the filler may still be reading the point
-		defer release()
 		a.workloads.Filled(name)
+		release()
+		a.suspectUnfilled(name, dir)
 	}()
 	return st, nil
 }
 
-// Drill implements workerapi.Worker.
+// Drill implements workerapi.Worker. It first reads all of the point, also what the probes would never touch.
 func (a *Agent) Drill(ctx context.Context, name string, req workerapi.DrillRequest) (workerapi.DrillReport, error) {
-	dir, release, err := a.kept.Use(req.Dir, req.Key)
+	release, err := a.kept.With(req.Dir, req.Key, func(at string) error {
+		req.Dir = at
+		if key, err := points.KeyFor(at, req.Key); err == nil { // else the restore says what is wrong
+			return points.Check(ctx, at, key)
+		}
+		return nil
+	})
+	if workerapi.DamageIn(err) != "" {
+		return workerapi.DrillReport{Workload: name, Host: a.cfg.Name, Began: time.Now().UTC(), Error: err.Error(), Next: errs.NextOf(err)}, nil
+	}
 	if err != nil {
 		return workerapi.DrillReport{}, err
 	}
-	req.Dir = dir
 	defer release()
 	report, err := a.workloads.Drill(ctx, name, req)
 	report.Host = a.cfg.Name

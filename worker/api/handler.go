@@ -16,6 +16,7 @@ func NewHandler(w Worker) http.Handler {
 	mux := http.NewServeMux()
 	hostCalls(mux, w)
 	workloadCalls(mux, w)
+	verifierCalls(mux, VerifierOf(w))
 	serviceCalls(mux, ServicesOf(w))
 	disasterCalls(mux, DisastersOf(w))
 	HandleExec(mux, "POST /v1/workloads/{name}/exec", ExecerOf(w))

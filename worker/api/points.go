@@ -82,6 +82,8 @@ type Point struct {
 	Sealed bool `json:"sealed,omitempty" since:"5"`
 	// Verified is when the last complete reading of this copy began, by the storing host's clock.
 	Verified time.Time `json:"verified,omitzero" since:"5"`
+	// Reading is how far a verification of this copy has come, in per cent; 0 if none is under way.
+	Reading int `json:"reading,omitempty" since:"5"`
 	// Damage says why this copy cannot be restored. If even its description is unreadable, Epoch and Time may be zero.
 	Damage string `json:"damage,omitempty" since:"5"`
 	// Order and Line are those of the Protection that the point was taken under, or 0.

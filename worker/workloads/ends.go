@@ -33,7 +33,9 @@ func (h *Host) ended(ctx context.Context, r *records.Record, s keeper.State) {
 	case supervisor.ShuttingDown(ctx):
 		end = h.wentDown(ctx, r)
 	case unfilled != nil && errs.KindOf(unfilled) == errs.Failed && r.Signal == int(syscall.SIGKILL):
-		end.Cause, end.Detail = workload.Killed, unfilled.Error()
+		if end.Cause, end.Detail = workload.Killed, unfilled.Error(); r.Migration == "" && (r.Service.Name == "" || !r.Service.Pinned || r.Service.EndBoot() == nil) {
+			r.State = workload.Lost // its recovery has failed, and another one must follow instead of a restart
+		}
 	case r.Service.Name != "":
 		if now, err := noticed(ctx, *r); err == nil { // else awaitNext asks again
 			end = serviceEnd(*r, now, end)

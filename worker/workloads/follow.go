@@ -106,6 +106,7 @@ func (h *Host) recordExit(e *entry, pid int, birth uint64, s keeper.State, ended
 		r.Service.MarkReturn()
 	}
 	h.keep(e, r)
+	e.filling.Store(false)
 	h.stayDown(h.ctx, r)
 	h.clear(h.ctx, e, r)
 	st := h.status(e)

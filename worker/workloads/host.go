@@ -94,6 +94,7 @@ type entry struct {
 	logs   output.Tender
 	// keeperYields is set when the keeper was told to quit in order to be replaced.
 	keeperYields atomic.Bool
+	filling      atomic.Bool  // Status.Filling
 	unsaved      atomic.Bool  // see keep
 	awaits       atomic.Int64 // calls of awaitNext since its goroutine began
 	output       heldOutput

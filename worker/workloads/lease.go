@@ -18,8 +18,12 @@ func (h *Host) Brief(name string) workload.Status {
 	if err != nil {
 		return workload.Status{}
 	}
+	filling := e.filling.Load() // first: it is cleared after the tree's end is recorded
 	r := h.record(e)
-	return workload.Status{Name: name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Cgroup: r.Place.Cgroup, Restartable: r.Armed(h.boot)}
+	return workload.Status{
+		Name: name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Cgroup: r.Place.Cgroup, Restartable: r.Armed(h.boot),
+		End: r.End, Filling: filling,
+	}
 }
 
 // TimedFence returns the fence for a tree's lease, not yet raised.

@@ -113,7 +113,9 @@ func (h *Host) restoreAs(
 		r.Service.MarkReturn()
 		return nil
 	}
+	e.filling.Store(m.Point)
 	if err := h.replaceTree(ctx, e, old, r, begin); err != nil {
+		e.filling.Store(false)
 		return workload.Status{}, errs.New(errs.KindOf(err), "restore workload %s from %s: %w", name, dir, errors.Join(err, h.putBack(e, old, disarmed)))
 	}
 	installed.Keep()
@@ -149,7 +151,7 @@ func (h *Host) undoRestore(ctx context.Context, e *entry, r records.Record) erro
 // not killed: there is no source to reclaim, and the filler continues when the restore point's disk responds.
 func (h *Host) watchFilling(e *entry) {
 	ails := false
-	_ = snapshot.FillerOf(h.here, e.name).Await(h.ctx, snapshot.LookRunning, func(f tree.Filling, still time.Duration) (bool, error) {
+	err := snapshot.FillerOf(h.here, e.name).Await(h.ctx, snapshot.LookRunning, func(f tree.Filling, still time.Duration) (bool, error) {
 		switch stands := still >= tree.StillFor; {
 		case stands && !ails:
 			what := snapshot.StandsStill(f, still)
@@ -165,6 +167,9 @@ func (h *Host) watchFilling(e *entry) {
 	})
 	if ails {
 		h.setTrouble(e, "")
+	}
+	if err == nil || errs.KindOf(err) != errs.Failed { // else the tree is about to end
+		e.filling.Store(false)
 	}
 }
 

@@ -55,7 +55,7 @@ func (h *Host) status(e *entry) workload.Status {
 		return s
 	}
 	s.Pid, s.Cgroup = r.Pid, r.Place.Cgroup
-	s.OutputHeld = r.OutputHeld
+	s.OutputHeld, s.Filling = r.OutputHeld, e.filling.Load()
 	s.Abandoned = r.IsAbandoned() && !isOnlyHeld(r)
 	resident := int64(0)
 	var pids []int

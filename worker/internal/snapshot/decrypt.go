@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"context"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -12,14 +13,18 @@ import (
 )
 
 // decrypt decrypts an encrypted restore point's images into a detached tmpfs, which images then returns and Close
-// frees. Files and memory are decrypted as they are read. It does nothing for a plain checkpoint.
-func (d *Dir) decrypt(secret atrest.Secret) (err error) {
+// frees. Files and memory are decrypted as they are read; it checks the seal, so that they are right or fail then. It
+// does nothing for a plain checkpoint.
+func (d *Dir) decrypt(ctx context.Context, secret atrest.Secret) (err error) {
 	defer func() {
 		if err != nil {
 			err = errs.New(errs.KindOf(err), "open the restore point in %s: %w", d.Path(), err).WithNext("%s", errs.NextOf(err))
 		}
 	}()
-	if d.key, err = points.KeyFor(files.Through(d.File), secret); err != nil || d.key == nil {
+	if d.key, err = points.KeyFor(files.Through(d.File), secret); err != nil {
+		return err
+	}
+	if err := points.CheckLayout(ctx, files.Through(d.File), d.key); err != nil || d.key == nil {
 		return err
 	}
 	file, err := unmounted(d.Path())

@@ -189,7 +189,7 @@ func Open(ctx context.Context, path string, secret atrest.Secret) (*Dir, Manifes
 		return nil, Manifest{}, notOurs(path, err)
 	}
 	var m Manifest
-	if err = dir.decrypt(secret); err == nil {
+	if err = dir.decrypt(ctx, secret); err == nil {
 		m, err = dir.images().manifest()
 	}
 	if err == nil {

@@ -170,16 +170,27 @@ func copyBack(ctx context.Context, from *Dir, planned []records.Replaced) error 
 		}
 		all = append(all, mirror.Volume{Number: f.Number, Dir: dir, Skip: files.Nothing, Key: from.key})
 	}
-	return files.CopyOnce(ctx, all, func(in io.Reader) error {
-		return mirror.Apply(ctx, in, func(v mirror.Copy) (mirror.Volume, error) {
-			i := slices.IndexFunc(planned, func(f records.Replaced) bool { return f.Number == v.Number })
-			dir, err := planned[i].OpenDir()
-			if v.Number == files.Root {
-				return mirror.Volume{Dir: dir, Skip: files.Nothing, About: mirror.Root}, err
-			}
-			return mirror.Volume{Dir: dir, Skip: volumes.Own}, err
-		})
-	})
+	open := func(v mirror.Copy) (mirror.Volume, error) {
+		i := slices.IndexFunc(planned, func(f records.Replaced) bool { return f.Number == v.Number })
+		dir, err := planned[i].OpenDir()
+		if v.Number == files.Root {
+			return mirror.Volume{Dir: dir, Skip: files.Nothing, About: mirror.Root}, err
+		}
+		return mirror.Volume{Dir: dir, Skip: volumes.Own}, err
+	}
+	if from.key == nil {
+		return files.CopyOnce(ctx, all, func(in io.Reader) error { return mirror.Apply(ctx, in, open) })
+	}
+	for _, stored := range all {
+		to, err := open(mirror.Copy{Number: stored.Number})
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(mirror.Unpack(ctx, stored, to), to.Dir.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // TakeFilesBack removes the files that a restore has brought, and puts back what it has set aside. The tree must be

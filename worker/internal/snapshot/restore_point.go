@@ -49,6 +49,9 @@ func (x Restoration) assemble(ctx context.Context, name, cgroup string) (p *poin
 		return p, err
 	}
 	if p.lazily {
+		if err := kept.ReadSmall(ctx); err != nil {
+			return p, err
+		}
 		if p.letGo, err = fill.fillFrom(ctx, cgroup, kept, images); err != nil {
 			return p, err
 		}

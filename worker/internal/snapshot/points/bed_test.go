@@ -85,6 +85,7 @@ type bed struct {
 	taken  int
 	begun  int // takers
 	key    atrest.Secret
+	volume string // the model's
 	// serving are the stores' ends of connections.
 	serving sync.WaitGroup
 }
@@ -95,12 +96,12 @@ func newBed(t *testing.T, hosts ...string) *bed {
 	for _, h := range hosts {
 		b.open(h, filepath.Join(t.TempDir(), h), log)
 	}
-	volume := t.TempDir()
+	b.volume = t.TempDir()
 	b.guard = NewGuard(GuardConfig{
 		Host: "alpha", Log: log,
 		Taker: func(context.Context, string) (Taker, error) {
 			b.begun++
-			return &model{t: t, dir: volume, files: mirror.NewSource(), memory: NewMemory(), n: &b.taken, fail: &b.fail}, nil
+			return &model{t: t, dir: b.volume, files: mirror.NewSource(), memory: NewMemory(), n: &b.taken, fail: &b.fail}, nil
 		},
 		Dial: func(ctx context.Context, to workerapi.PointHost, sent pki.Transfer) (net.Conn, error) {
 			here, there := net.Pipe()

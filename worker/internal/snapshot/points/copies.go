@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -35,6 +34,7 @@ const (
 
 var (
 	errInUse = errors.New("the copy is being restored from")
+	errBase  = errors.New("the base of the changes cannot be used")
 	errNoKey = errors.New("the key of the changes is not known yet")
 )
 
@@ -71,9 +71,9 @@ func (s *Store) mustFollow(k *kept) bool {
 // k.copying is held.
 func (s *Store) bringNewest(k *kept) error {
 	s.mu.Lock()
-	base, n, key := k.sides[k.base].point, k.shared(), k.key
+	base, n, key, damaged := k.sides[k.base].point, k.shared(), k.key, k.damagedLocked()
 	s.mu.Unlock()
-	if base == nil || base.Apart && n == 0 { // the second copy has the last point that is not
+	if base == nil || damaged || base.Apart && n == 0 { // the second copy has the last point that is not
 		return nil
 	}
 	for at := max(0, s.reached(k)); at <= n; at++ { // one after the other: the rule may want each
@@ -115,6 +115,19 @@ func (k *kept) reached() int {
 
 // bring updates the second copy to the base plus the first n changes. The caller holds k.copying.
 func (s *Store) bring(k *kept, n int, key *atrest.Key) error {
+	err := s.advance(k, n, key)
+	if errors.Is(err, errCopy) {
+		s.warn("the second copy of a workload's restore points is made anew", "dir", k.dir, "error", err)
+		err = s.advance(k, n, key)
+	}
+	return err
+}
+
+// errCopy says that intact changes did not fit the second copy, which is therefore given up.
+var errCopy = errors.New("the changes do not fit the second copy")
+
+// advance is one attempt of bring.
+func (s *Store) advance(k *kept, n int, key *atrest.Key) error {
 	s.mu.Lock()
 	from, base, to := k.sides[k.base].dir, *k.sides[k.base].point, k.copy()
 	has, todo := k.reached(), slices.Clone(k.log[:n])
@@ -129,11 +142,13 @@ func (s *Store) bring(k *kept, n int, key *atrest.Key) error {
 		return errInUse
 	}
 	defer to.use.Unlock()
-	if err := s.keepLast(k, to); err != nil {
+	if err := errors.Join(s.setAside(k, to), s.keepLast(k, to)); err != nil {
 		return err
 	}
 	s.has(to, nil)
-	if has < 0 || has > n {
+	anew := has < 0 || has > n
+	if anew {
+		to.seal = nil
 		begun := time.Now()
 		if err := copyPoint(s.ctx, from, to.dir, base.Bytes); err != nil {
 			return err
@@ -146,16 +161,47 @@ func (s *Store) bring(k *kept, n int, key *atrest.Key) error {
 	defer func(begun time.Time) { k.replayed += time.Since(begun) }(time.Now())
 	for i, c := range todo[has:] {
 		s.has(to, nil)
-		if err := c.replay(s.ctx, to.dir, key); err != nil {
-			if s.ctx.Err() == nil && errs.KindOf(err) != errs.Refused { // which is for want of room
-				s.cut(k, has+i)
-			}
-			return err
+		before := base
+		if has+i > 0 {
+			before = todo[has+i-1].Point
+		}
+		if err := c.replay(s.ctx, to, before, key); err != nil {
+			return s.blame(k, has+i, anew, key, err)
 		}
 		s.has(to, &c.Point)
 		s.measure(k, to.dir)
 	}
 	return nil
+}
+
+// blame finds out why the change at index i of the log could not be replayed, on a copy that was just made anew or not.
+// It notes damage, and returns the error for bring.
+func (s *Store) blame(k *kept, i int, anew bool, key *atrest.Key, err error) error {
+	if s.ctx.Err() != nil || errs.KindOf(err) == errs.Refused || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+		return err
+	}
+	s.mu.Lock()
+	c, base := k.log[i], *k.sides[k.base].point
+	s.mu.Unlock()
+	if failed := c.check(key, s.ctx.Err); damageIn(failed) != "" {
+		s.cut(k, i, damageIn(failed))
+		return failed
+	}
+	if !anew {
+		return errors.Join(errCopy, err)
+	}
+	failed := checkIdentity(base.Dir, base, key.Secret())
+	if failed == nil {
+		failed = check(s.ctx, base.Dir, key, mirror.Blocks)
+	}
+	if what := damageIn(failed); what != "" {
+		s.condemn(k, newestName, what)
+		return errors.Join(failed, errBase)
+	}
+	if s.ctx.Err() == nil {
+		s.cut(k, i, "its changes cannot be applied: "+err.Error())
+	}
+	return err
 }
 
 // has notes which point a side has, nil for none.
@@ -180,14 +226,16 @@ func (s *Store) measure(k *kept, dir string) {
 	k.bytes = bytes
 }
 
-// cut removes all changes but the first n: the next of them cannot be read.
-func (s *Store) cut(k *kept, n int) {
+// cut ends the log after n changes, because the next one cannot be used. The files stay until another point has come.
+func (s *Store) cut(k *kept, n int, why string) {
 	s.mu.Lock()
-	k.latest = *k.newest()
-	gone := k.log[n:]
-	k.log = k.log[:n:n]
+	if k.latest = *k.newest(); k.lost == nil {
+		k.lost = new(k.latest)
+	}
+	k.lost.Damage, k.log = why, k.log[:n:n]
 	s.mu.Unlock()
-	s.removeChanges(gone)
+	s.log.Error("the newest restore points are damaged", "dir", k.dir, "error", why)
+	s.find(k, newestName, func(f *finding) { f.Again = true })
 }
 
 func (s *Store) removeChanges(all []changes) {
@@ -259,14 +307,18 @@ func (s *Store) fold(k *kept, key *atrest.Key) error {
 		return nil
 	}
 	defer to.use.Unlock()
+	s.mu.Lock()
+	before := *to.point
+	s.mu.Unlock()
 	s.has(to, nil)
 	if err := breakPoint(to.dir); err != nil {
 		return err
 	}
 	for _, c := range done {
-		if err := c.replay(s.ctx, to.dir, key); err != nil {
+		if err := c.replay(s.ctx, to, before, key.For(keyOf(to.dir))); err != nil {
 			return err
 		}
+		before = c.Point
 	}
 	s.has(to, &done[len(done)-1].Point)
 	return nil
@@ -274,6 +326,11 @@ func (s *Store) fold(k *kept, key *atrest.Key) error {
 
 // applyTo makes changes to the directory of a point with that key.
 func applyTo(ctx context.Context, dir string, key *atrest.Key, changes io.Reader) error {
+	return (*seal)(nil).apply(ctx, dir, key, changes)
+}
+
+// apply is applyTo, and notes the changes in the seal's inventory. s may be nil.
+func (s *seal) apply(ctx context.Context, dir string, key *atrest.Key, changes io.Reader) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -284,13 +341,20 @@ func applyTo(ctx context.Context, dir string, key *atrest.Key, changes io.Reader
 		return err
 	}
 	defer end()
+	open := func(c mirror.Copy) (mirror.Volume, error) {
+		v, err := openPart(root, c.Number, key)
+		if s != nil {
+			v.Inventory = s.inventory
+		}
+		return v, err
+	}
 	for {
 		if _, err := in.Peek(1); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		if err := mirror.Apply(ctx, in, func(c mirror.Copy) (mirror.Volume, error) { return openPart(root, c.Number, key) }); err != nil {
+		if err := mirror.Apply(ctx, in, open); err != nil {
 			return err
 		}
 	}
@@ -310,7 +374,7 @@ func copyPoint(ctx context.Context, from, to string, size int64) error {
 	}
 	args := []string{"--archive", "--reflink=auto", "--target-directory", to, "--"}
 	for _, e := range entries {
-		if !strings.HasPrefix(e.Name(), stateFile) { // it may just be written
+		if !isState(e.Name()) { // it may just be written
 			args = append(args, filepath.Join(from, e.Name()))
 		}
 	}

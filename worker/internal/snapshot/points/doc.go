@@ -13,5 +13,8 @@
 // overlap. Such a point is "apart", and does not replace the previous one, until its source confirms that all were
 // stored.
 //
+// An encrypted point has a seal, which authenticates all of it (seal.go). The store reads its points again and again
+// (verify.go), and repairs or reports what is damaged (damage.go).
+//
 // Start with guard.go and store.go; wire.go defines the protocol between them.
 package points

@@ -42,7 +42,7 @@ const resumeName = "resume"
 // resumableLocked sets Resume in the newest of a workload's points, if it has connections and no later point was lost.
 func (k *kept) resumableLocked(all []workerapi.Point) []workerapi.Point {
 	newest := k.newest()
-	if newest != nil && newest.Hold != 0 && compare(all[0], *newest) == 0 && compare(*newest, k.latest) >= 0 {
+	if newest != nil && newest.Hold != 0 && all[0].Damage == "" && compare(all[0], *newest) == 0 && compare(*newest, k.latest) >= 0 {
 		all[0].Resume = filepath.Join(k.dir, resumeName)
 	}
 	return all

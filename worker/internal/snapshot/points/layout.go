@@ -24,7 +24,8 @@ const (
 	Files     = "files" // has the tree's files
 	memoryDir = "memory"
 	stateFile = "point.json"
-	keyFile   = "key-id" // says by which key the content is encrypted; there is none if it is plain
+	stateTwin = stateFile + ".copy" // has the same
+	keyFile   = "key-id"            // says by which key the content is encrypted; there is none if it is plain
 	// wrappedFile has the point's keys for the holder of the recovery key.
 	wrappedFile = "key.age"
 )
@@ -32,7 +33,7 @@ const (
 // Apart reports whether a name in a point's directory is specific to restore points: the memory, or the store's own
 // files.
 func Apart(name string) bool {
-	return name == memoryDir || name == stateFile || name == keyFile || name == wrappedFile
+	return name == memoryDir || isState(name) || name == keyFile || name == wrappedFile
 }
 
 // CopyPath returns the path of a volume's files within a point's directory.
@@ -65,6 +66,7 @@ func openPart(root *os.Root, volume int, key *atrest.Key) (v mirror.Volume, err 
 	if err := root.MkdirAll(name, 0o700); err != nil {
 		return v, err
 	}
+	v.At = name
 	v.Dir, err = root.Open(name)
 	return v, err
 }

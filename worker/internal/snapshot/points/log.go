@@ -2,16 +2,23 @@ package points
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/hmac"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"drover/internal/atrest"
 	"drover/internal/errs"
@@ -24,7 +31,8 @@ import (
 const (
 	logPrefix = "changes" // of all files of the log; a release before it had one called so
 	logState  = ".json"
-	logBlock  = 512 << 10 // is written at once
+	logNew    = logPrefix + "-new" // until it is complete
+	logBlock  = 512 << 10          // is written at once
 	// changesFormat is encrypted if its base is, and compressed by S2 or zstd. Formats 1 and 2 are zstd alone.
 	changesFormat = 3
 )
@@ -34,6 +42,8 @@ type changes struct {
 	workerapi.Point
 	Base time.Time `json:"base"` // the instant of the point before
 	Size int64     `json:"size"` // in bytes; the file may be longer
+	// Signature ties the file to this description, if the point is sealed.
+	Signature []byte `json:"signature,omitempty"`
 }
 
 // changesState is the sidecar file that marks a changes file complete.
@@ -61,40 +71,81 @@ func (k *kept) logged() (bytes int64) {
 
 func (k *kept) fullLog() int64 { return max(leastLog, k.bytes/logPart) }
 
-// loadLog finds the changes that follow the base, and removes others.
+// loadLog finds the changes that follow the base. It removes the others, unless some of them are newer: then one in
+// between cannot be read, and all stay.
 func (s *Store) loadLog(k *kept) {
-	files, _ := filepath.Glob(filepath.Join(k.dir, logPrefix+"*"))
 	var all []changes
-	for _, path := range files {
-		if c, err := readChanges(path); err == nil {
-			all = append(all, c)
+	sealed := k.newest() != nil && k.newest().Sealed
+	for _, path := range k.straysLocked() {
+		path, described := strings.CutSuffix(path, logState)
+		_, missing := os.Lstat(path + logState)
+		if !described && (missing == nil || !sealed) { // earlier releases wrote the description last
+			continue
 		}
+		c, err := readChanges(path, sealed)
+		if err != nil {
+			c = unreadableChanges(k, path, err)
+		}
+		all = append(all, c)
 	}
 	slices.SortFunc(all, func(a, b changes) int { return cmp.Or(a.Compare(b.Point), cmp.Compare(a.Dir, b.Dir)) })
+	for i, c := range all {
+		_, err := os.Lstat(c.Dir)
+		if errors.Is(err, fs.ErrNotExist) && i == len(all)-1 && k.newest() != nil && c.Compare(*k.newest()) > 0 &&
+			os.Rename(filepath.Join(k.dir, logNew), c.Dir) == nil { // a crash has undone that
+			continue
+		}
+		if err != nil {
+			all[i].Damage = "cannot read its changes: " + err.Error()
+		}
+	}
 	if len(all) > 0 {
 		k.latest = all[len(all)-1].Point
 	}
-	wanted := map[string]bool{}
 	for last := k.newest(); last != nil; last = k.newest() {
-		i := slices.IndexFunc(all, func(c changes) bool {
-			return c.Epoch == last.Epoch && c.Base.Equal(last.Time) && !wanted[c.Dir]
-		})
+		i := slices.IndexFunc(all, func(c changes) bool { return c.Epoch == last.Epoch && c.Base.Equal(last.Time) && c.Damage == "" })
 		if i < 0 {
 			break
 		}
-		k.log = append(k.log, all[i])
-		wanted[all[i].Dir], wanted[all[i].Dir+logState] = true, true
+		all[i].Sealed = last.Sealed
+		k.log, all = append(k.log, all[i]), slices.Delete(all, i, i+1)
 	}
-	for _, path := range files {
-		if !wanted[path] {
-			s.remove(path)
-		}
+	if n, newest := len(all), k.newest(); n > 0 && (newest == nil || all[n-1].Compare(*newest) > 0) {
+		k.lost = &all[n-1].Point
+		k.lost.Damage = cmp.Or(k.lost.Damage, "an earlier part of it is missing or cannot be read")
+		s.log.Error("the newest restore points are damaged", "dir", k.dir, "error", k.lost.Damage)
+		return
+	}
+	for _, path := range k.straysLocked() {
+		s.remove(path)
 	}
 }
 
-func readChanges(path string) (changes, error) {
-	b, err := os.ReadFile(path + logState)
-	if err != nil {
+// unreadableChanges describes damaged changes as well as their file's name allows.
+func unreadableChanges(k *kept, path string, why error) (c changes) {
+	at, _ := strconv.ParseInt(strings.TrimPrefix(filepath.Base(path), logPrefix+"-"), 10, 64) // else it counts as old
+	c.Point = workerapi.Point{Workload: filepath.Base(k.dir), Time: time.Unix(0, at).UTC(), Dir: path}
+	if base := k.sides[k.base].point; base != nil {
+		c.Epoch, c.Source = base.Epoch, base.Source
+	}
+	c.Damage = "cannot read the description of " + path + ": " + why.Error()
+	return c
+}
+
+// straysLocked lists the files of the log that belong to none of its changes.
+func (k *kept) straysLocked() []string {
+	files, _ := filepath.Glob(filepath.Join(k.dir, logPrefix+"*"))
+	logged := map[string]bool{}
+	for _, c := range k.log {
+		logged[c.Dir], logged[c.Dir+logState] = true, true
+	}
+	return slices.DeleteFunc(files, func(path string) bool { return logged[path] })
+}
+
+// readChanges reads the description of changes. That of sealed ones must have its checksum.
+func readChanges(path string, sealed bool) (changes, error) {
+	b, err := readChecked(path + logState)
+	if err != nil && (sealed || !errors.Is(err, errUnchecked)) {
 		return changes{}, err
 	}
 	var c changesState
@@ -109,16 +160,22 @@ func readChanges(path string) (changes, error) {
 }
 
 // write marks the changes complete.
-func (c changes) write() error { return writeJSON(c.Dir+logState, changesState{changesFormat, c}) }
+func (c changes) write() error {
+	text, err := json.Marshal(changesState{changesFormat, c})
+	if err != nil {
+		return err
+	}
+	return writeChecked(c.Dir+logState, text)
+}
 
 func (c changes) remove() error {
-	return errors.Join(os.Remove(c.Dir+logState), os.Remove(c.Dir))
+	return errors.Join(os.Remove(c.Dir), os.Remove(c.Dir+logState))
 }
 
 // appendChanges takes in the changes that follow the newest point, and returns when they are on the disk. The caller
 // has the turn.
 func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p workerapi.Point, err error) {
-	path := filepath.Join(k.dir, logPrefix+"-new")
+	path := filepath.Join(k.dir, logNew)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return p, err
@@ -128,8 +185,9 @@ func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p 
 			_ = os.Remove(path)
 		}
 	}()
-	c := changes{Base: o.Base}
-	if c.Size, err = writeLog(atrest.Open(f, key), in); err != nil {
+	c, out, sum := changes{Base: o.Base}, atrest.Open(f, key), atrest.Sum{}
+	out.Track(func(_ int64, by atrest.Sum) { sum = sum.Plus(by) })
+	if c.Size, err = writeLog(out, in); err != nil {
 		return p, err
 	}
 	end, err := in.end()
@@ -143,12 +201,15 @@ func (s *Store) appendChanges(k *kept, o offer, key *atrest.Key, in *frames) (p 
 	c.Point = o.point(end.Time, k.bytes)
 	c.Hold, c.Number, c.Contents = end.Hold, end.Number, end.Contents
 	s.mu.Unlock()
-	c.Dir = filepath.Join(k.dir, logPrefix+"-"+strconv.FormatInt(end.Time.UnixNano(), 10))
-	if err := os.Rename(path, c.Dir); err != nil {
-		return p, err
+	if c.Sealed = key != nil; c.Sealed {
+		c.Signature = key.Sign(c.signed(sum))
 	}
-	if err := c.write(); err != nil {
-		return p, errors.Join(err, os.Remove(c.Dir))
+	c.Dir = filepath.Join(k.dir, logPrefix+"-"+strconv.FormatInt(end.Time.UnixNano(), 10))
+	if err = c.write(); err == nil { // first, so that a file without its description means damage
+		err = os.Rename(path, c.Dir)
+	}
+	if err != nil {
+		return p, errors.Join(err, errs.Except(os.Remove(c.Dir+logState), fs.ErrNotExist))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -184,12 +245,90 @@ func writeLog(f *atrest.File, in io.Reader) (size int64, err error) {
 	}
 }
 
-// replay makes changes to a copy.
-func (c changes) replay(ctx context.Context, dir string, key *atrest.Key) error {
-	f, err := os.Open(c.Dir)
+// signed returns what Signature is of. sum is that of all segments of the file.
+func (c changes) signed(sum atrest.Sum) []byte {
+	return fmt.Appendf(nil, "changes %v %q %q %d %d %d %d %d %x",
+		identityOf(c.Point), c.Source, c.With, c.Order, c.Line, c.Bytes, c.Base.UnixNano(), c.Size, sum)
+}
+
+// described reports whether the description on the disk is still c.
+func (c changes) described() bool {
+	uncache(c.Dir + logState)
+	stored, err := readChanges(c.Dir, c.Sealed)
+	return err == nil && bytes.Equal(c.signed(atrest.Sum{}), stored.signed(atrest.Sum{}))
+}
+
+// open opens the file, and checks that its blocks are the right ones if they decrypt. Unless between is nil, it also
+// decrypts them from the disk, and calls that after each segment.
+func (c changes) open(key *atrest.Key, between func() error) (_ *atrest.File, err error) {
+	each, flags := func(int64, []byte) error { return nil }, unix.O_DIRECT
+	if between == nil {
+		each, flags, between = nil, 0, func() error { return nil }
+	}
+	f, err := os.OpenFile(c.Dir, os.O_RDONLY|flags, 0)
+	if errors.Is(err, unix.EINVAL) { // the file system has no O_DIRECT
+		f, err = os.Open(c.Dir)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, atrest.Damage{What: c.Dir + " is missing"}
+	} else if err != nil {
+		return nil, atrest.AsDamage(err)
+	}
+	defer func() {
+		if err != nil {
+			f.Close()
+		}
+	}()
+	in, all := atrest.Open(f, key), atrest.Sum{}
+	if size, err := in.Size(); err != nil || size < c.Size {
+		return nil, atrest.Damage{What: c.Dir + " is cut short"}
+	}
+	for n := int64(0); key != nil && n*atrest.SegmentSize < c.Size; n++ {
+		sum, err := in.ReadSegment(n, each)
+		if err = cmp.Or(err, between()); err != nil {
+			return nil, err
+		}
+		all = all.Plus(sum)
+	}
+	if c.Sealed && !hmac.Equal(c.Signature, key.Sign(c.signed(all))) {
+		return nil, atrest.Damage{What: c.Dir + " has lost blocks, or has foreign ones"}
+	}
+	return in, nil
+}
+
+// check reads all of the file; see open.
+func (c changes) check(key *atrest.Key, between func() error) error {
+	f, err := c.open(key, between)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	return applyTo(ctx, dir, key, bufio.NewReaderSize(io.NewSectionReader(atrest.Open(f, key), 0, c.Size), logBlock))
+	return f.OS().Close()
+}
+
+// replay makes the changes to a side that has the point before them.
+func (c changes) replay(ctx context.Context, to *side, before workerapi.Point, key *atrest.Key) error {
+	if c.Sealed && key == nil {
+		return errNoKey
+	}
+	f, err := c.open(key, nil)
+	if err != nil {
+		return err
+	}
+	defer f.OS().Close()
+	s := to.seal
+	if to.seal = nil; !c.Sealed {
+		s = nil
+	} else if s == nil || s.isOf(before) != nil {
+		if s, err = sealFor(to.dir, before, key); err != nil {
+			return err
+		}
+	}
+	if err := s.apply(ctx, to.dir, key, bufio.NewReaderSize(io.NewSectionReader(f, 0, c.Size), logBlock)); err != nil {
+		return err
+	}
+	if err := s.commit(to.dir, c.Point); err != nil {
+		return err
+	}
+	to.seal = s
+	return nil
 }

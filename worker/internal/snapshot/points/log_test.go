@@ -62,12 +62,14 @@ func TestChangesOfFormat2AreRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		file := atrest.Open(f, k.key)
+		c.Signature = nil
 		plain := unpack(t, io.NewSectionReader(file, 0, c.Size))
 		c.Size, err = writeLog(file, bytes.NewReader(pack(t, plain, &sending{}, false)))
 		if err = errors.Join(err, f.Close(), writeJSON(c.Dir+logState, changesState{2, c})); err != nil {
 			t.Fatal(err)
 		}
 	}
+	unseal(t, k.sides[k.base].dir)
 	dir := t.TempDir()
 	if said, err := exec.CommandContext(t.Context(), "cp", "-a", s.dir+"/.", dir).CombinedOutput(); err != nil { // it keeps holes
 		t.Fatalf("%v: %s", err, said)
@@ -78,7 +80,18 @@ func TestChangesOfFormat2AreRead(t *testing.T) {
 	}
 }
 
-// Changes that are damaged are given up, with those after them.
+// unseal makes a point one that release 0.2.0 has stored.
+func unseal(t *testing.T, dir string) {
+	t.Helper()
+	s, err := readState(dir)
+	s.Sealed, s.Number = false, 0
+	err = errors.Join(err, os.Remove(filepath.Join(dir, sealFile)), breakPoint(dir), writeJSON(filepath.Join(dir, stateFile), s))
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Changes that are damaged are listed as such, with those after them.
 func TestDamagedChangesAreNotUsed(t *testing.T) {
 	b := newBed(t, "beta")
 	b.protect(100*time.Millisecond, nil, "beta")
@@ -95,7 +108,7 @@ func TestDamagedChangesAreNotUsed(t *testing.T) {
 	if _, _, err := s.Use(s.Points("db")[0].Dir, b.key); err == nil {
 		t.Error("damaged changes were used")
 	}
-	if all := s.Points("db"); len(all) != 1 || !all[0].Time.Equal(last.Base) || b.read(all[0]) != fmt.Sprint("point ", b.taken-1) {
+	if all := s.Points("db"); len(all) != 2 || all[0].Damage == "" || !all[1].Time.Equal(last.Base) || b.read(all[1]) != fmt.Sprint("point ", b.taken-1) {
 		t.Errorf("after %d points there are %+v", b.taken, all)
 	}
 }
@@ -111,7 +124,7 @@ func TestChangesToAPointThatWasGivenUpAreNotKept(t *testing.T) {
 	s := b.quiet("beta")
 	k := s.of("db")
 	before := k.log[len(k.log)-1].Point
-	s.cut(k, len(k.log)-1)
+	s.cut(k, len(k.log)-1, "damaged")
 	var sent bytes.Buffer
 	out := &frames{rw: &sent, sum: sha256.New()}
 	_, err := out.Write([]byte("changes"))
@@ -124,7 +137,7 @@ func TestChangesToAPointThatWasGivenUpAreNotKept(t *testing.T) {
 	if p, err := s.appendChanges(k, o, nil, in); err == nil || !strings.Contains(err.Error(), "the point before") {
 		t.Errorf("%+v was kept: %v", p, err)
 	}
-	if files, _ := filepath.Glob(filepath.Join(k.dir, logPrefix+"*")); len(files) != 2*len(k.log) {
+	if files, _ := filepath.Glob(filepath.Join(k.dir, logPrefix+"*")); len(files) != 2*len(k.log)+2 { // with those that were given up
 		t.Errorf("of %d changes there are %v", len(k.log), files)
 	}
 }

@@ -2,12 +2,17 @@ package points
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"drover/engine/image"
 	"drover/engine/lazy"
@@ -325,4 +330,31 @@ func (k Kept) Index(dir string) (lazy.Index, error) {
 // deferred reports whether memory may be put in place when the tree has been rebuilt.
 func deferred(s image.Space, e image.Entry) bool {
 	return s.Kind == image.Process && e.Flags&image.PELazy != 0 && e.Flags&image.PEPresent == 0
+}
+
+// mostReadFirst is the most memory that ReadSmall reads, in bytes. That takes about as long as rebuilding a tree.
+const mostReadFirst = 256 << 20
+
+// ReadSmall reads the memory unless there is much of it, so that damage is found before the tree runs.
+func (k Kept) ReadSmall(ctx context.Context) error {
+	f, err := k.OpenPages()
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var st unix.Stat_t
+	if err := unix.Fstat(int(f.Fd()), &st); err != nil || k.Key == nil || st.Blocks*512 > mostReadFirst {
+		return err
+	}
+	in := atrest.Open(f, k.Key)
+	all, err := in.Segments()
+	var tasks errgroup.Group
+	tasks.SetLimit(runtime.GOMAXPROCS(0))
+	for _, n := range all {
+		tasks.Go(func() error {
+			_, err := in.ReadSegment(n, func(int64, []byte) error { return ctx.Err() })
+			return err
+		})
+	}
+	return cmp.Or(tasks.Wait(), err)
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"drover/internal/atrest"
@@ -54,7 +55,7 @@ func (s *Store) Move(ctx context.Context, name string, cfg MoveConfig) error {
 		return errs.Wrap(err, "move the older restore points of %s from %s to %s", name, cfg.Host, cfg.To.Host)
 	}
 	for _, p := range all {
-		if moved[p.Dir] {
+		if moved[p.Dir] || cfg.Copy && p.Damage != "" {
 			continue
 		}
 		if err := s.moveOne(ctx, p, cfg); err != nil {
@@ -122,7 +123,7 @@ func (s *sending) sendDir(ctx context.Context, dir string) error {
 	return errors.Join(err, out.Close())
 }
 
-func isState(path string) bool { return path == stateFile }
+func isState(path string) bool { return strings.HasPrefix(path, stateFile) }
 
 // receiveMoved keeps a point that another host has kept until now. It lies beside the sides, as an older one does.
 func (s *Store) receiveMoved(ctx context.Context, o offer, conn net.Conn) error {
@@ -134,12 +135,15 @@ func (s *Store) receiveMoved(ctx context.Context, o offer, conn net.Conn) error 
 	defer done()
 	p := o.Moved.Point
 	s.mu.Lock()
-	has := slices.ContainsFunc(k.points(), func(q workerapi.Point) bool { return compare(p, q) == 0 })
+	has := slices.ContainsFunc(k.points(), func(q workerapi.Point) bool { return compare(p, q) == 0 && q.Damage == "" })
+	p.Dir = k.olderDir(p)
+	if has = has || s.used[p.Dir] > 0; !has && slices.ContainsFunc(k.older, func(q workerapi.Point) bool { return q.Dir == p.Dir }) {
+		k.older = slices.DeleteFunc(slices.Clone(k.older), func(q workerapi.Point) bool { return q.Dir == p.Dir }) // it replaces a damaged copy
+	}
 	s.mu.Unlock()
 	if has {
 		return say(conn, answer{Have: true})
 	}
-	p.Dir = k.olderDir(p)
 	if err := errors.Join(discard(p.Dir), os.MkdirAll(p.Dir, 0o700)); err != nil {
 		return err
 	}
@@ -160,7 +164,9 @@ func (s *Store) receiveMoved(ctx context.Context, o offer, conn net.Conn) error 
 	}
 	s.mu.Lock()
 	k.older = append(k.older, p)
+	k.unreadable = slices.DeleteFunc(k.unreadable, func(q workerapi.Point) bool { return q.Dir == p.Dir })
 	s.mu.Unlock()
+	s.doubt(k, p.Dir)
 	return say(conn, answer{})
 }
 

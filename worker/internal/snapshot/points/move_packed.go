@@ -103,6 +103,7 @@ func (s *Store) receivePacked(ctx context.Context, o offer, conn net.Conn) (err 
 	if err := errors.Join(err, s.listPacked(s.ctx, k)); err != nil {
 		return err
 	}
+	s.doubt(k, "")
 	return say(conn, answer{})
 }
 

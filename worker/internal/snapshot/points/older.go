@@ -127,6 +127,7 @@ func (s *Store) keepOlder(k *kept, n int) {
 	}
 	k.asked, k.stop = p, stop
 	keep, ring, times, goesFar := *k.keep, k.key, timesOf(k.older, false), k.history.far.wants(p)
+	fed := k.history.fed
 	s.mu.Unlock()
 	saves := keep.Wants(times, p.Time) || goesFar
 	if saves {
@@ -134,9 +135,15 @@ func (s *Store) keepOlder(k *kept, n int) {
 		if err != nil && ctx.Err() == nil {
 			s.warn("a restore point is not kept beside the newest", "workload", p.Workload, "time", p.Time, "error", err)
 		}
+		if damageIn(err) != "" {
+			s.find(k, newestName, s.hasten)
+		}
 		if goesFar && ctx.Err() == nil {
 			s.stage(k, saved, err)
 		}
+	}
+	if !fed { // the workload may be lost, and then its history must not run out
+		return
 	}
 	unwanted := s.unwanted(k, keep)
 	removed := s.removeOlder(k, func(old workerapi.Point) bool { return unwanted[old.Dir] })

@@ -1,12 +1,12 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -79,13 +79,14 @@ func asDamage(err error) error {
 
 // contentOf returns the directory of a whole point without the store's own files.
 func contentOf(dir string, key *atrest.Key) repository.Dir {
-	return repository.Dir{Path: dir, Key: key, Skip: func(name string) bool {
-		return name != memoryDir && Apart(name) || path.Dir(name) == memoryDir && strings.HasPrefix(path.Base(name), "seal")
-	}}
+	return repository.Dir{Path: dir, Key: key, Skip: unsealed}
 }
 
 // pack stores the whole point in a directory as a snapshot. The caller may change the repository.
 func (s *Store) pack(ctx context.Context, k *kept, p workerapi.Point, from string, key *atrest.Key) error {
+	if err := cmp.Or(checkIdentity(from, p, key.Secret()), CheckLayout(ctx, from, key)); err != nil { // packing would hide it
+		return err
+	}
 	p.Dir, p.Bytes, p.Resume, p.Verified, p.Until = "", 0, "", time.Time{}, time.Time{}
 	text, err := json.Marshal(label{p, WrappedKey(from)})
 	if err != nil {
@@ -259,6 +260,9 @@ func (s *Store) unpack(ctx context.Context, k *kept, dir, to string, secret atre
 	if err == nil {
 		err = repository.Dir{Path: to, Key: key}.Fill(ctx, from)
 	}
+	if err == nil && l.Sealed {
+		err = Reseal(ctx, to, key, l.Point)
+	}
 	if err != nil {
 		return err
 	}
@@ -285,7 +289,14 @@ func (s *Store) Content(ctx context.Context, name string, of workerapi.PointRef)
 	if packed {
 		release, err = s.useOlder(k, dir)
 	} else {
-		dir, release, err = s.Use(dir, of.Key)
+		release, err = s.With(dir, of.Key, func(at string) error {
+			dir = at
+			key, err := KeyFor(at, of.Key)
+			if err != nil {
+				return err
+			}
+			return CheckLayout(ctx, at, key)
+		})
 	}
 	if err != nil {
 		return nil, nil, err

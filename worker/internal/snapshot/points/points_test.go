@@ -157,16 +157,16 @@ func TestOlderPointsAreKeptByTheRule(t *testing.T) {
 	if slices.Sort(said); len(said) < 2 || len(said) > 3 || len(slices.Compact(slices.Clone(said))) != len(said) {
 		t.Errorf("kept are %+v", said)
 	}
-	if entries, _ := filepath.Glob(filepath.Join(b.store("beta").dir, "db", "*")); len(entries) > 5 {
+	if entries, _ := filepath.Glob(filepath.Join(b.store("beta").dir, "db", "*")); len(entries) > 6 {
 		t.Errorf("there are %v", entries)
 	}
 }
 
 func TestWhatAPointsFileSays(t *testing.T) {
-	for text, want := range map[string]int{
-		`{"format":1,"workload":"db","epoch":3,"source":"alpha","time":"2026-03-10T12:00:00Z","bytes":4096}`: 1,
-		`{"format":2,"workload":"db","epoch":3,"time":"2026-03-10T12:00:00Z"}`:                               0,
-		`{"format":1,"workl`: 0,
+	for text, usable := range map[string]bool{
+		`{"format":1,"workload":"db","epoch":3,"source":"alpha","time":"2026-03-10T12:00:00Z","bytes":4096}`: true,
+		`{"format":2,"workload":"db","epoch":3,"time":"2026-03-10T12:00:00Z"}`:                               false,
+		`{"format":1,"workl`: false,
 	} {
 		dir := t.TempDir()
 		if err := errors.Join(os.MkdirAll(filepath.Join(dir, "db", "b"), 0o700), os.WriteFile(filepath.Join(dir, "db", "b", stateFile), []byte(text), 0o600)); err != nil {
@@ -176,7 +176,7 @@ func TestWhatAPointsFileSays(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if all := s.Points("db"); len(all) != want || want == 1 && (all[0].Epoch != 3 || all[0].Dir != filepath.Join(dir, "db", "b")) {
+		if all := s.Points("db"); len(all) != 1 || (all[0].Damage == "") != usable || usable && all[0].Epoch != 3 || all[0].Dir != filepath.Join(dir, "db", "b") {
 			t.Errorf("%s: there are %+v", text, all)
 		}
 		s.Close()

@@ -14,6 +14,7 @@ import (
 	"drover/internal/pki"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/files/mirror"
 )
 
 // Receive receives one point on conn. sent comes from the sender's certificate.
@@ -91,6 +92,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	}
 	s.noteOffer(k, o, key)
 	defer s.follow(k)
+	s.arrived(k)
 	if err := s.rewrap(k, o.Wrapped, key); err != nil {
 		s.warn("the key of a restore point could not be stored for the recovery key", "dir", k.dir, "error", err)
 	}
@@ -98,6 +100,20 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 		return err
 	}
 	return s.awaitVerdict(k, p, conn)
+}
+
+// arrived removes the changes that a new point has superseded, and stores its rule. The caller has the turn.
+func (s *Store) arrived(k *kept) {
+	s.mu.Lock()
+	var strays []string
+	if k.lost != nil {
+		k.lost, strays = nil, k.straysLocked()
+	}
+	s.mu.Unlock()
+	for _, path := range strays {
+		s.remove(path)
+	}
+	s.saveNotes(k)
 }
 
 // ready returns the answer that accepts an offer.
@@ -111,16 +127,18 @@ func (s *Store) ready(k *kept) answer {
 	return a
 }
 
-// follows reports whether an offer's changes are to the newest point, and under the same key. Store.mu is held.
+// follows reports whether an offer's changes are to the newest point, and under the same key. A point that is
+// damaged, or lacks the seal that it could have, is followed by a whole one. Store.mu is held.
 func (k *kept) follows(o offer, key *atrest.Key) bool {
 	newest := k.newest()
-	return newest != nil && newest.Time.Equal(o.Base) && newest.Epoch == o.Epoch && keyOf(k.sides[k.base].dir) == key.ID()
+	return newest != nil && newest.Time.Equal(o.Base) && newest.Epoch == o.Epoch && keyOf(k.sides[k.base].dir) == key.ID() &&
+		newest.Sealed == (key != nil) && !k.damagedLocked()
 }
 
 // point returns the point that an offer was of.
 func (o offer) point(at time.Time, size int64) workerapi.Point {
 	p := workerapi.Point{Workload: o.Workload, Epoch: o.Epoch, Source: o.Source, Time: at, Bytes: size, With: o.With, Apart: len(o.With) > 0}
-	p.Order, p.Line = o.Order, o.Line
+	p.Order, p.Line, p.Sealed = o.Order, o.Line, len(o.Key) > 0
 	if key, err := atrest.NewKey(o.Key); err == nil {
 		p.KeyID = key.ID()
 	}
@@ -180,7 +198,11 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 	if err := say(conn, s.ready(k)); err != nil {
 		return p, err
 	}
-	if err := applyTo(ctx, to.dir, key, in); err != nil {
+	var sealing *seal
+	if key != nil {
+		sealing = &seal{key: key, inventory: mirror.NewInventory()}
+	}
+	if err := sealing.apply(ctx, to.dir, key, in); err != nil {
 		return p, err
 	}
 	end, err := in.end()
@@ -194,6 +216,9 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 			return p, err
 		}
 	}
+	if err := sealing.commit(to.dir, p); err != nil {
+		return p, err
+	}
 	if err := s.write(to.dir, p); err != nil {
 		return p, err
 	}
@@ -202,6 +227,8 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 	s.mu.Lock()
 	gone := k.log
 	k.log, k.key, k.keep, k.bytes = nil, key, &o.Keep, p.Bytes
+	k.wholes, k.locked, to.seal = k.wholes+1, false, nil
+	k.findLocked(newestName, finding{Since: time.Now()})
 	if to.point = new(p); to == k.copy() {
 		k.base = 1 - k.base
 	}
@@ -216,10 +243,10 @@ func (s *Store) spare(k *kept, key *atrest.Key) (*side, error) {
 	k.copying.Lock()
 	defer k.copying.Unlock()
 	s.mu.Lock()
-	base, second, n := k.sides[k.base].point, k.copy().point, k.shared()
+	base, second, n, damaged := k.sides[k.base].point, k.copy().point, k.shared(), k.damagedLocked()
 	s.mu.Unlock()
 	switch {
-	case base == nil:
+	case base == nil, damaged:
 	case n > 0:
 		if err := s.settle(k, key); err != nil {
 			s.warn("the newest restore point stays in parts until the next is whole", "dir", k.dir, "error", err)
@@ -235,7 +262,7 @@ func (s *Store) spare(k *kept, key *atrest.Key) (*side, error) {
 	if !to.use.TryLock() {
 		return nil, errs.New(errs.Conflict, "the workload is just being restored from a point")
 	}
-	if err := s.keepLast(k, to); err != nil {
+	if err := errors.Join(s.setAside(k, to), s.keepLast(k, to)); err != nil {
 		to.use.Unlock()
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -39,7 +40,8 @@ type Store struct {
 	end   context.CancelFunc
 	tasks sync.WaitGroup
 	// write is writePoint.
-	write func(dir string, p workerapi.Point) error
+	write  func(dir string, p workerapi.Point) error
+	period time.Duration // see KeepVerifying
 
 	noting sync.Mutex // for the notes of histories; taken before mu
 
@@ -61,13 +63,17 @@ type kept struct {
 	looked  time.Time // when a side was last measured, which is slow; guarded by copying
 	// copied is how long the last copy of a side took, replayed how long the changes since the base did; likewise.
 	copied, replayed time.Duration
+	noting           sync.Mutex // for writing the notes; taken before Store.mu
+	noted            string     // what was written last
 
 	// guarded by Store.mu
+	condition
 	sides  [2]side
+	wholes int       // counts the points that have come whole
 	base   int       // which side has a point on the disk, unless its point is nil
 	log    []changes // from the base on, the oldest first
 	older  []workerapi.Point
-	keep   *retention.Rule // which points stay besides the newest; nil until this worker has had an offer
+	keep   *retention.Rule // which points stay besides the newest; nil if that is not known
 	asked  workerapi.Point // the last one for which keep was asked
 	latest workerapi.Point // the end of the log when it was loaded or cut: a newest point before it has lost changes
 	bytes  int64           // that a side takes
@@ -89,6 +95,7 @@ type side struct {
 	use sync.RWMutex
 	// point is what it has; nil if it is not whole. Guarded by Store.mu.
 	point *workerapi.Point
+	seal  *seal // nil until it is needed; guarded by copying
 }
 
 // OpenStore opens the store in dir, creating it if needed, and removes incomplete points.
@@ -155,7 +162,7 @@ func (s *Store) load(k *kept) {
 		case errors.Is(err, fs.ErrNotExist): // it was not whole
 			s.remove(side.dir)
 		default:
-			s.log.Warn("a restore point cannot be read", "dir", side.dir, "error", err)
+			s.keepUnreadable(k, p, err)
 		}
 	}
 	if a, b := k.sides[0].point, k.sides[1].point; a == nil || b != nil && compare(*b, *a) > 0 {
@@ -163,16 +170,26 @@ func (s *Store) load(k *kept) {
 	}
 	older, _ := filepath.Glob(filepath.Join(k.dir, olderPrefix+"*"))
 	for _, dir := range older {
-		p, err := readPoint(dir)
-		if err != nil {
+		switch p, err := readPoint(dir); {
+		case err == nil:
+			k.older = append(k.older, p)
+		case errors.Is(err, fs.ErrNotExist):
 			s.remove(dir)
-			continue
+		default:
+			s.keepUnreadable(k, p, err)
 		}
-		k.older = append(k.older, p)
+	}
+	aside, _ := filepath.Glob(filepath.Join(k.dir, unreadablePrefix+"*"))
+	for _, dir := range aside {
+		s.keepUnreadable(k, workerapi.Point{Dir: dir}, errors.New("it was set aside"))
 	}
 	s.loadLog(k)
 	s.loadHistory(k)
+	k.unreadable = slices.DeleteFunc(k.unreadable, func(p workerapi.Point) bool { // that of a packed point is made again
+		return slices.ContainsFunc(k.older, func(q workerapi.Point) bool { return q.Dir == p.Dir })
+	})
 	s.loadLast(k)
+	s.loadNotes(k)
 }
 
 // Formats of points. docs/compatibility.md lists them.
@@ -204,12 +221,23 @@ func readPoint(dir string) (workerapi.Point, error) {
 }
 
 func readState(dir string) (s state, err error) {
-	b, err := os.ReadFile(filepath.Join(dir, stateFile))
+	b, err := readChecked(filepath.Join(dir, stateFile))
+	if err != nil {
+		switch twin, failed := readChecked(filepath.Join(dir, stateTwin)); {
+		case !errors.Is(failed, fs.ErrNotExist):
+			b, err = twin, failed
+		case errors.Is(err, errUnchecked): // of an earlier release
+			err = nil
+		}
+	}
 	if err == nil {
 		err = json.Unmarshal(b, &s)
 	}
 	if err == nil && s.Format != formatOf(dir) {
 		err = errs.New(errs.Refused, "the restore point in %s has format %d, which this release does not know", dir, s.Format)
+		if s.Format == encryptedFormat {
+			err = errors.New(keyFile + " is missing")
+		}
 	}
 	s.Dir = dir
 	return s, err
@@ -227,7 +255,14 @@ func writeState(dir string, s state) error {
 	if err := unix.Syncfs(int(d.Fd())); err != nil {
 		return err
 	}
-	return writeJSON(filepath.Join(dir, stateFile), s)
+	text, err := json.Marshal(s)
+	if err == nil {
+		err = writeChecked(filepath.Join(dir, stateFile), text)
+	}
+	if err != nil {
+		return err
+	}
+	return writeChecked(filepath.Join(dir, stateTwin), text)
 }
 
 // writeJSON replaces a file by one that survives a power cut.
@@ -241,11 +276,11 @@ func writeJSON(path string, v any) error {
 
 // breakPoint marks a point's directory incomplete before it is changed.
 func breakPoint(dir string) error {
-	err := os.Remove(filepath.Join(dir, stateFile))
-	if errors.Is(err, fs.ErrNotExist) {
+	first, second := os.Remove(filepath.Join(dir, stateFile)), os.Remove(filepath.Join(dir, stateTwin))
+	if errors.Is(first, fs.ErrNotExist) && errors.Is(second, fs.ErrNotExist) {
 		return nil
 	}
-	if err != nil {
+	if err := errors.Join(errs.Except(first, fs.ErrNotExist), errs.Except(second, fs.ErrNotExist)); err != nil {
 		return err
 	}
 	return durable.Sync(dir)
@@ -301,8 +336,17 @@ func (k *kept) points() (all []workerapi.Point) {
 			all = append(all, *second)
 		}
 	}
-	all = append(all, k.older...)
-	slices.SortStableFunc(all, func(a, b workerapi.Point) int { return compare(b, a) })
+	for i := range all {
+		f := k.findings[newestName]
+		all[i].Verified, all[i].Damage, all[i].Reading = f.Verified, f.Damage, k.read[newestName]
+	}
+	for _, p := range k.older {
+		p.Reading = k.read[filepath.Base(p.Dir)]
+		all = append(all, p)
+	}
+	slices.SortStableFunc(all, func(a, b workerapi.Point) int { // of two copies, an intact one comes first
+		return cmp.Or(compare(b, a), cmp.Compare(min(1, len(a.Damage)), min(1, len(b.Damage))))
+	})
 	return slices.CompactFunc(all, func(a, b workerapi.Point) bool { return compare(a, b) == 0 })
 }
 
@@ -311,7 +355,7 @@ func (s *Store) Points(name string) []workerapi.Point {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if k := s.all[name]; k != nil {
-		return k.resumableLocked(k.timedLocked(k.points()))
+		return k.resumableLocked(k.listedLocked())
 	}
 	return nil
 }
@@ -321,7 +365,7 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, k := range s.all {
-		all := k.points()
+		all := k.listedLocked()
 		if len(all) == 0 {
 			continue
 		}
@@ -329,9 +373,10 @@ func (s *Store) Summary() (out []workerapi.KeptPoints) {
 		sum := workerapi.KeptPoints{Workload: name, Epoch: newest.Epoch, Number: newest.Number, Newest: newest.Time, Apart: newest.Apart, Count: len(all)}
 		sum.Order, sum.KeyID = newest.Order, newest.KeyID
 		sum.Evicted, sum.Offsite = k.history.notes.Evicted, k.history.notes.Offsite
-		for _, p := range k.timedLocked(all) {
+		for _, p := range all {
 			sum.Bytes, sum.Until = sum.Bytes+p.Bytes, wallclock.Later(sum.Until, p.Until)
 		}
+		s.judgeLocked(k, &sum, newest, all)
 		out = append(out, sum)
 	}
 	slices.SortFunc(out, func(a, b workerapi.KeptPoints) int { return strings.Compare(a.Workload, b.Workload) })
@@ -352,7 +397,13 @@ func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func()
 	if k == nil {
 		return "", nil, gone
 	}
-	if strings.HasPrefix(filepath.Base(dir), olderPrefix) {
+	s.mu.Lock()
+	err = k.unusableLocked(dir)
+	s.mu.Unlock()
+	if err != nil {
+		return "", nil, err
+	}
+	if isOlder(dir) {
 		return s.openOlder(k, dir, secret)
 	}
 	s.mu.Lock()
@@ -373,6 +424,12 @@ func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func()
 	s.mu.Unlock()
 	if n > 0 {
 		key, err := KeyFor(base, secret)
+		if p, _ := s.pointIn(k, base); key == nil {
+			if damage := checkIdentity(base, p, secret); damageIn(damage) != "" {
+				s.condemn(k, newestName, damageIn(damage))
+				err = damage
+			}
+		}
 		if err == nil {
 			err = s.bring(k, n, key)
 		}
@@ -380,7 +437,7 @@ func (s *Store) Use(dir string, secret atrest.Secret) (at string, release func()
 			err = gone
 		}
 		if err != nil {
-			return "", nil, err
+			return "", nil, Reported(err)
 		}
 	}
 	s.mu.Lock()
@@ -458,6 +515,7 @@ func (s *Store) drop(ctx context.Context, name string, may func([]workerapi.Poin
 	s.mu.Lock()
 	older := k.older
 	k.sides[0].point, k.sides[1].point, k.older, k.log, k.until = nil, nil, nil, nil, nil
+	k.sides[0].seal, k.sides[1].seal, k.condition, k.wholes = nil, nil, condition{}, k.wholes+1
 	s.mu.Unlock()
 	for _, p := range older {
 		s.remove(p.Dir)

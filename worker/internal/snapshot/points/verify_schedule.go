@@ -1,0 +1,162 @@
+package points
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"drover/internal/atrest"
+	"drover/internal/errs"
+	"drover/internal/wait"
+	"drover/internal/wallclock"
+	workerapi "drover/worker/api"
+)
+
+// A point is read when half of the period has passed since its last reading began, and is overdue after all of it. So
+// damage is reported within one period: as damage, or as a point that is overdue.
+
+// KeepVerifying makes the store read each point within a period, in at most that share of the time. Call it once,
+// before other methods.
+func (s *Store) KeepVerifying(period time.Duration, share float64) {
+	s.period = period
+	for _, k := range s.all { // a point that was stored without a finding is read at once
+		for _, name := range k.namesLocked() {
+			if _, known := k.findings[name]; !known {
+				k.findLocked(name, finding{Since: time.Now().Add(-period / 2)})
+			}
+		}
+	}
+	// Each kind has a reader, so that a long history cannot hold up the newest points.
+	for _, newest := range []bool{true, false} {
+		s.tasks.Go(func() {
+			for wait.Sleep(s.ctx, min(period/20, time.Second)) {
+				s.readDue(newest, share)
+			}
+		})
+	}
+}
+
+// readAgain is how long a reading that has failed is not repeated, unless the period is shorter.
+const readAgain = time.Minute
+
+// readDue reads the newest or the older points that are due, one after the other.
+func (s *Store) readDue(newest bool, share float64) {
+	for s.ctx.Err() == nil {
+		k, name := s.mostDue(newest)
+		if k == nil {
+			return
+		}
+		r := reading{s: s, k: k, name: name, share: share, shared: time.Now().Add(-s.period / 10)}
+		if err := r.run(s.ctx); err != nil && !errors.Is(err, errNoKey) {
+			s.warn("a restore point could not be verified", "dir", k.dir, "point", name, "error", err)
+		}
+		s.mu.Lock()
+		if k.tried == nil {
+			k.tried = map[string]time.Time{}
+		}
+		if delete(k.tried, name); s.dueLocked(k, name) {
+			k.tried[name] = time.Now()
+		}
+		s.mu.Unlock()
+	}
+}
+
+// mostDue returns the point that has waited longest for its reading; k is nil if none is due.
+func (s *Store) mostDue(newest bool) (k *kept, name string) {
+	var changed []*kept
+	defer func() {
+		for _, k := range changed {
+			s.saveNotes(k)
+		}
+	}()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, one := range s.all {
+		for _, point := range one.namesLocked() {
+			if _, known := one.findings[point]; !known { // it has just been written
+				one.findLocked(point, finding{Since: time.Now()})
+				changed = append(changed, one)
+			}
+			if (point == newestName) != newest || !s.dueLocked(one, point) || time.Since(one.tried[point]) < min(readAgain, s.period/4) {
+				continue
+			}
+			if k == nil || one.findings[point].Since.Before(k.findings[name].Since) {
+				k, name = one, point
+			}
+		}
+	}
+	return k, name
+}
+
+func (s *Store) dueLocked(k *kept, name string) bool {
+	f, known := k.findings[name]
+	age := time.Since(f.Since)
+	return known && (age >= s.period/2 || age < 0) // the clock may have been set back
+}
+
+// hasten makes a point due.
+func (s *Store) hasten(f *finding) { f.Since = wallclock.Earlier(f.Since, time.Now().Add(-s.period/2)) }
+
+// doubt makes the damaged points of a workload due, and also the one in dir: another host has just sent data.
+func (s *Store) doubt(k *kept, dir string) {
+	s.mu.Lock()
+	for _, name := range k.namesLocked() {
+		f := k.findings[name]
+		if name == filepath.Base(dir) {
+			f = finding{Since: time.Now()}
+		} else if f.Damage == "" || name == newestName {
+			continue
+		}
+		s.hasten(&f)
+		k.findLocked(name, f)
+	}
+	s.mu.Unlock()
+	s.saveNotes(k)
+}
+
+// Unlock gives the store a workload's key, with which it can verify the points. The key stays in memory only.
+func (s *Store) Unlock(name string, secret atrest.Secret) error {
+	s.mu.Lock()
+	k := s.all[name]
+	if k == nil {
+		s.mu.Unlock()
+		return nil
+	}
+	if all := secret.With(k.key.Ring()); all.Count() <= atrest.MaxKeys && len(secret)%atrest.SecretSize == 0 {
+		secret = all
+	}
+	key, err := atrest.NewKey(secret)
+	if err == nil && k.key == nil && key != nil {
+		defer s.follow(k) // the second copy has waited for it
+	}
+	if err == nil {
+		k.key, k.locked, k.tried = key, false, nil
+	}
+	unreadable := slices.Clone(k.unreadable)
+	s.mu.Unlock()
+	for _, p := range unreadable {
+		if _, err := os.Lstat(p.Dir); errors.Is(err, os.ErrNotExist) { // a person has removed it
+			s.mu.Lock()
+			k.unreadable = slices.DeleteFunc(k.unreadable, func(q workerapi.Point) bool { return q.Dir == p.Dir })
+			s.mu.Unlock()
+		}
+	}
+	return errs.Wrap(err, "verify the restore points of %s", name)
+}
+
+// judgeLocked adds the state of a workload's points, all of them, to their summary.
+func (s *Store) judgeLocked(k *kept, sum *workerapi.KeptPoints, newest workerapi.Point, all []workerapi.Point) {
+	sum.Verified, sum.Damage, sum.NeedsKey = newest.Verified, newest.Damage, k.key == nil || k.locked
+	for _, p := range all {
+		if p.Damage != "" {
+			sum.Damaged++
+		}
+	}
+	for _, name := range k.namesLocked() {
+		if f, known := k.findings[name]; known && s.period > 0 && time.Since(f.Since) > s.period {
+			sum.Overdue = true
+		}
+	}
+}

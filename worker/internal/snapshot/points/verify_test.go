@@ -1,0 +1,193 @@
+package points
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/internal/atrest"
+	"drover/internal/retention"
+	workerapi "drover/worker/api"
+)
+
+// zeroTable is a fault of the disk that leaves every block valid, on both sides.
+const zeroTable = `for f in [ab]/files/volume-0/d/large; do
+	was=$(stat -c %y $f); dd if=/dev/zero of=$f bs=4096 count=1 conv=notrunc status=none; touch -d "$was" $f; done`
+
+// withHistory returns a bed whose hosts have at least four points, and take no more.
+func withHistory(t *testing.T, hosts ...string) *bed {
+	b := richBed(t, hosts...)
+	b.protect(100*time.Millisecond, retention.Rule{{For: time.Hour}}, hosts...)
+	b.until("four points", func() bool { return len(b.store(hosts[0]).Points("db")) >= 4 })
+	b.unprotect()
+	return b
+}
+
+// restart closes a host's store and opens it again, after a script has run in the workload's directory.
+func (b *bed) restart(host, script string) *Store {
+	b.t.Helper()
+	b.settle(host)
+	old := b.store(host)
+	sh(b.t, filepath.Join(old.dir, "db"), script)
+	b.open(host, old.dir, old.log)
+	return b.store(host)
+}
+
+func TestTheRuleIsStoredAndOnlyANewPointEndsOlderOnes(t *testing.T) {
+	b := withHistory(t, "beta")
+	before := len(b.store("beta").Points("db"))
+	s := b.powerCut("beta")
+	k := s.of("db")
+	if k.keep == nil || !slices.Equal(*k.keep, retention.Rule{{For: time.Hour}}) {
+		t.Fatalf("after a power cut the rule is %v", k.keep)
+	}
+	k.keep = &retention.Rule{{For: time.Nanosecond}} // as if the workload had been lost for long
+	b.read(s.Points("db")[0])
+	if b.idle("beta"); len(s.Points("db")) < before {
+		t.Errorf("%d points before, and after a use of the newest %+v", before, s.Points("db"))
+	}
+	if s = b.restart("beta", `sed -i s/3600/1600/ notes.json`); s.of("db").keep != nil {
+		t.Errorf("a damaged rule is taken for %v", *s.of("db").keep)
+	}
+}
+
+func TestWhatCannotBeReadIsKeptAndReported(t *testing.T) {
+	b := richBed(t, "beta")
+	b.protect(100*time.Millisecond, nil, "beta")
+	b.next()
+	b.unprotect()
+	s := b.restart("beta", `cp -a b older-1; cp -a b older-2; rm -f older-?/point.json*; echo '{"format":9}' >older-1/point.json
+		mkdir older-2/point.json; for f in [ab]/point.json*; do echo damaged >$f; done`)
+	unreadable := len(s.Points("db"))
+	if sum := s.Summary()[0]; unreadable < 3 || sum.Damaged != unreadable || sum.Damage == "" {
+		t.Fatalf("it reports %+v of %+v", sum, s.Points("db"))
+	}
+	if _, _, err := s.Use(s.Points("db")[0].Dir, b.key); workerapi.DamageIn(err) == "" {
+		t.Errorf("a use says %v", err)
+	}
+	b.protect(100*time.Millisecond, nil, "beta")
+	b.next()
+	b.next()
+	b.unprotect()
+	s = b.restart("beta", `for d in older-1 older-2 unreadable-*; do test -s $d/files/volume-0/one; done; rm -r older-2`)
+	if sum := s.Summary()[0]; sum.Damaged != unreadable-1 || sum.Damage != "" {
+		t.Errorf("after new points it reports %+v of %+v", sum, s.Points("db"))
+	}
+	sh(t, s.dir, "rm -r db/older-1 db/unreadable-*")
+	if _, err := s.Verify(t.Context(), "db", b.key); err != nil || s.Summary()[0].Damaged != 0 {
+		t.Errorf("after their removal there are %+v: %v", s.Points("db"), err)
+	}
+}
+
+func TestDamageIsFoundInTheBackgroundAndRepairedByTheSource(t *testing.T) {
+	b := richBed(t, "beta")
+	s := b.store("beta")
+	s.KeepVerifying(200*time.Millisecond, 1)
+	b.protect(100*time.Millisecond, nil, "beta")
+	b.next()
+	b.until("a verification", func() bool { return !s.Summary()[0].Verified.IsZero() })
+	b.between(func() {
+		if b.begun != 1 {
+			t.Errorf("the points were begun %d times without any damage", b.begun)
+		}
+		sh(t, filepath.Join(s.dir, "db"), zeroTable)
+		b.until("the damage is found", func() bool { return strings.Contains(s.Summary()[0].Damage, "d/large") })
+	})
+	b.until("a whole point", func() bool { return s.Summary()[0].Damaged == 0 })
+	b.unprotect()
+	if _, err := restore(t, s, b.key); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestARestartedHostAsksForTheKeyAndRemembersDamage(t *testing.T) {
+	b := withHistory(t, "beta")
+	s := b.restart("beta", zeroTable)
+	s.KeepVerifying(200*time.Millisecond, 0.5)
+	b.until("it is overdue", func() bool { return s.Summary()[0].Overdue })
+	if _, err := s.Verify(t.Context(), "db", atrest.NewSecret()); err == nil || !s.Summary()[0].NeedsKey || s.Summary()[0].Damaged > 0 {
+		t.Errorf("with a foreign key it says %v, and %+v", err, s.Summary())
+	}
+	if err := s.Unlock("db", b.key); err != nil {
+		t.Fatal(err)
+	}
+	b.until("the damage is found", func() bool { return s.of("db").damaged(s) })
+	if s = b.restart("beta", ":"); !s.of("db").damaged(s) {
+		t.Errorf("after a restart there are %+v", s.Points("db"))
+	}
+}
+
+func (k *kept) damaged(s *Store) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return k.damagedLocked()
+}
+
+func TestDamagedPointsAreRepairedFromAnotherHost(t *testing.T) {
+	b := withHistory(t, "beta", "gamma")
+	b.idle("gamma")
+	s := b.restart("beta", zeroTable+`; for f in $(find repository -type f -size +100k); do
+		printf xx | dd of=$f bs=1 seek=50000 conv=notrunc status=none; done`)
+	if _, err := s.Verify(t.Context(), "db", b.key); err != nil || s.Summary()[0].Damaged != s.Summary()[0].Count {
+		t.Fatalf("there are %+v: %v", s.Points("db"), err)
+	}
+	err := b.store("gamma").Move(t.Context(), "db", MoveConfig{
+		Host: "gamma", Epoch: 3, To: workerapi.PointHost{Peer: workerapi.Peer{Host: "beta"}}, Key: b.key, Copy: true,
+		Dial: b.guard.cfg.Dial,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Verify(t.Context(), "db", b.key); err != nil || s.Summary()[0].Damaged > 0 {
+		t.Fatalf("after the copy there are %+v: %v", s.Points("db"), err)
+	}
+	for _, p := range s.Points("db") {
+		release, err := s.With(p.Dir, b.key, func(at string) error { _, err := restored(t, at, b.key); return err })
+		if err != nil {
+			t.Fatal(err)
+		}
+		release()
+	}
+}
+
+func TestASideOfAnEarlierPointIsNotTakenForTheNewest(t *testing.T) {
+	b := richBed(t, "beta")
+	b.protect(100*time.Millisecond, nil, "beta")
+	b.next()
+	b.next()
+	b.unprotect()
+	s := b.store("beta")
+	want, _ := restore(t, s, b.key)
+	b.idle("beta")
+	k := s.of("db")
+	sh(t, k.dir, "rm -r "+k.copy().dir+"; cp -a "+k.sides[k.base].dir+" "+k.copy().dir)
+	if got, err := restore(t, s, b.key); got != want {
+		t.Errorf("another point was restored: %v", err)
+	}
+}
+
+func TestAPointWithoutASealIsRestoredAndFollowedByAWholeOne(t *testing.T) {
+	b := richBed(t, "beta")
+	b.protect(time.Hour, nil, "beta")
+	b.until("a point", func() bool { return len(b.store("beta").Points("db")) > 0 })
+	b.settle("beta")
+	old := b.store("beta")
+	unseal(t, old.Points("db")[0].Dir)
+	s := b.restart("beta", "rm "+notesFile)
+	if _, err := s.Verify(t.Context(), "db", b.key); err != nil {
+		t.Fatal(err)
+	}
+	p := s.Points("db")[0]
+	if _, err := restore(t, s, b.key); err != nil || p.Sealed || p.Verified.IsZero() || p.Damage != "" {
+		t.Errorf("it is %+v: %v", p, err)
+	}
+	b.protect(100*time.Millisecond, nil, "beta")
+	b.next()
+	b.unprotect()
+	if _, err := os.Stat(filepath.Join(s.Points("db")[0].Dir, sealFile)); err != nil || !s.Points("db")[0].Sealed {
+		t.Errorf("the next is %+v: %v", s.Points("db")[0], err)
+	}
+}
