@@ -15,7 +15,7 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := sim chaos soak powercut repeats recoveries failovers held-output drills situations zoo service-life mutations fuzz test-vm
+LONG := sim chaos soak powercut repeats recoveries failovers held-output damages drills situations zoo service-life mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-sim test-long \
 	layers-core layers-rest $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-page bench-report bench-report-vm demo lab lint apidiff clean
@@ -120,6 +120,9 @@ failover-times: testbed ## from a host's death to the first answer elsewhere, wi
 
 lost-site: testbed ## a coordinator that has missed verdicts rebuilds a cluster whose majority is lost
 	$(GO) test -run TestASurvivor -v ./testenv/e2e/recovery
+
+damages: ## 1,000 drawn damages to a stored restore point: each is found, and none is restored
+	$(GO) test -timeout 30m -run DrawnDamage -v ./worker/internal/snapshot/points -args -damages 1000
 
 drills: testbed ## 30 workloads are drilled together on test hosts, and nothing of that is left or heard
 	$(GO) test -timeout 60m -run 'TestDrills$$' -v ./testenv/e2e/programs -args -drilled 30

@@ -135,7 +135,7 @@ func (c *Coordinator) serveTerm(ctx context.Context) {
 	c.lead.Store(l)
 	c.node.Log.Info("leading", "term", c.node.Term())
 	base.RunAll(ctx, c.members.Lead, l.fleet.Run, l.moves.Run, l.heartbeats.Run, l.protection.Run, l.recovery.Run,
-		l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run,
+		l.protection.KeepVerified, l.sites.Run, l.plans.Run, l.maintenances.Run, l.health.Run, l.backups.Run,
 		func(ctx context.Context) { // no new calls, even while the loops are still ending
 			<-ctx.Done()
 			c.lead.Store(nil)

@@ -51,7 +51,7 @@ func (a *app) cmdPoints() *cobra.Command {
 	}
 	addSelector(cmd, &sel, "workloads")
 	cmd.Flags().StringVar(&from, "from", "", "list what is at this off-site target instead, also of workloads that the cluster does not know")
-	cmd.AddCommand(a.cmdPointsLs(), a.cmdPointsCp())
+	cmd.AddCommand(a.cmdPointsLs(), a.cmdPointsCp(), a.cmdPointsVerify())
 	return cmd
 }
 

@@ -188,6 +188,9 @@ var Routes = []Route{
 	named("POST /v1/workloads/{name}/update", NeedOperator, func(ctx context.Context, c Coordinator, name string, in UpdateRequest) (Updated, error) {
 		return ServicesOf(c).UpdateWorkload(ctx, name, in)
 	}),
+	named("POST /v1/workloads/{name}/verify-points", NeedOperator, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Verified, error) {
+		return VerifierOf(c).VerifyPoints(ctx, name)
+	}),
 	named("POST /v1/workloads/{name}/release", NeedOperator, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (Removal, error) {
 		return ServicesOf(c).Release(ctx, name)
 	}),

@@ -17,6 +17,9 @@ var severities = map[string]struct {
 	reason.WorkloadCrashed:  {is: api.HealthError},
 	reason.WaitsForRestart:  {api.HealthWarning, time.Minute},
 	reason.FailoverBlocked:  {is: api.HealthError},
+	reason.PointDamaged:     {is: api.HealthError},
+	reason.OlderDamaged:     {is: api.HealthWarning},
+	reason.PointsUnverified: {is: api.HealthWarning},
 	reason.OutputBlocked:    {is: api.HealthError},
 	reason.WorkloadFenced:   {is: api.HealthError},
 	reason.HostSilent:       {is: api.HealthError}, // see hostProblems

@@ -94,6 +94,10 @@ func ChoosePoint(
 	if slices.ContainsFunc(fit, w.Output.Covers) { // no client has seen what a newer point has beyond these
 		fit = slices.DeleteFunc(fit, func(p api.Point) bool { return !w.Output.Covers(p) })
 	}
+	fit, err := intact(w, fit, o)
+	if err != nil {
+		return api.Point{}, err
+	}
 	best := fit[0]
 	for _, p := range fit {
 		if p.Compare(best.Point) == 0 && room(p.Host) > room(best.Host) {

@@ -25,6 +25,9 @@ const (
 	PointsFull        = "points-full"
 	PointsStay        = "points-stay"
 	PointsUnexplained = "points-unexplained"
+	PointDamaged      = "point-damaged"
+	OlderDamaged      = "older-point-damaged"
+	PointsUnverified  = "points-unverified"
 	OutputBlocked     = "output-blocked"
 
 	// Codes that are only displayed; no decision depends on them.
@@ -129,6 +132,9 @@ var Codes = []struct{ Code, Meaning string }{
 	{PointsFull, "A host that stores restore points has no room for more."},
 	{PointsStay, "Restore points stay on a cordoned host, because they cannot go to another."},
 	{PointsUnexplained, "A host keeps restore points that belong to no protection in the record."},
+	{PointDamaged, "A host's newest restore point of a workload is damaged, and cannot be restored."},
+	{OlderDamaged, "An older restore point on a host is damaged, or cannot be read."},
+	{PointsUnverified, "A host has not read a restore point within its verification period."},
 	{OutputBlocked, "A workload's held output waits for restore points that do not come, so it answers nobody."},
 	{OffsiteLate, "The newest off-site point of a workload is older than it should be."},
 	{OffsiteFailing, "A host cannot copy a workload's restore points off-site."},

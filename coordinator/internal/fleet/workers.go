@@ -124,3 +124,12 @@ func (f *Fleet) Services(host string) (workerapi.Services, error) {
 	}
 	return workerapi.ServicesOf(w.(permitting).Worker), nil
 }
+
+// Verifier is like Awake, for the call that verifies restore points.
+func (f *Fleet) Verifier(host string) (workerapi.Verifier, error) {
+	w, err := f.Awake(host)
+	if err != nil {
+		return nil, err
+	}
+	return workerapi.VerifierOf(w.(permitting).Worker), nil
+}

@@ -57,9 +57,8 @@ func (rc *Recovery) Run(ctx context.Context) {
 	base.RunAll(ctx, rc.checkMajorities, rc.recoverAutomatically)
 }
 
-// Recover gives a lost workload to a host that stores one of its restore points, and restores it there. If the restore
-// fails, the previous owner gets it back.
-func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptions) (api.Recovered, error) {
+// recoverOnce is one attempt of Recover.
+func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverOptions) (api.Recovered, error) {
 	var out api.Recovered
 	if err := o.Check(); err != nil {
 		return out, err

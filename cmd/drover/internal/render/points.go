@@ -29,6 +29,10 @@ func (v Points) WriteText(w io.Writer) {
 	if shared {
 		head += " WITH"
 	}
+	checked := slices.ContainsFunc(v.Points, func(p api.Point) bool { return pointState(p) != "-" })
+	if checked {
+		head += " VERIFIED"
+	}
 	for _, p := range slices.Concat(v.Points, v.Offsite) {
 		if p.Offsite != "" {
 			p.Host, p.Source = offsiteHost, OrDash(p.Source)
@@ -42,10 +46,14 @@ func (v Points) WriteText(w io.Writer) {
 		if shared {
 			row = append(row, OrDash(with))
 		}
+		if checked {
+			row = append(row, pointState(p))
+		}
 		rows = append(rows, row)
 	}
 	if len(rows) > 0 {
 		Table(w, head, rows)
+		pointFaults(w, v.Points)
 	} else {
 		None(w, "restore points", "drover protect WORKLOAD has some taken")
 	}

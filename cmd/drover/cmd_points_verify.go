@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"drover/cmd/drover/internal/render"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/wait"
+)
+
+var pagePointsVerify = page{
+	use:     "verify WORKLOAD",
+	short:   "read and check a workload's restore points now",
+	long:    `Has every host read all its restore points of a workload from the disk, at full speed. A damaged copy is repaired from another one if there is one, and a running workload sends its next point whole. Hosts also do this by themselves, in the background.`,
+	example: `drover points verify web`,
+	exits:   exits{errs.NotFound: "there is no such workload", errs.Failed: "a point is damaged, or a host could not read its points"},
+}
+
+func (a *app) cmdPointsVerify() *cobra.Command {
+	var cmd *cobra.Command
+	cmd = a.command(pagePointsVerify, a.ask(func(ctx context.Context, c *cluster, args []string) error {
+		name := args[0]
+		watching, stop := context.WithCancel(ctx)
+		stopped := make(chan struct{})
+		go func() {
+			defer close(stopped)
+			for wait.Sleep(watching, 5*time.Second) {
+				list, _ := c.Points(watching, name) // without an answer there is nothing to show
+				for _, p := range list.Points {
+					if p.Reading > 0 {
+						fmt.Fprintf(cmd.ErrOrStderr(), "%s has read %d %% of the point from %s\n", p.Host, p.Reading, p.Time.UTC().Format(time.RFC3339))
+					}
+				}
+			}
+		}()
+		found, err := api.VerifierOf(c.Coordinator).VerifyPoints(ctx, name)
+		stop()
+		if <-stopped; err != nil {
+			return err
+		}
+		if err := a.Show(render.Verified(found)); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(found.Points, func(p api.Point) bool { return p.Damage != "" }) {
+			return errs.New(errs.Failed, "%s has damaged restore points", name).
+				WithNext("check those disks; while the workload runs, a whole point follows: drover points %s", name)
+		}
+		if len(found.Unread) > 0 {
+			return errs.New(errs.Failed, "not all restore points of %s were read: %s", name, strings.Join(found.Unread, "; ")).WithNext("drover health")
+		}
+		return nil
+	}))
+	return cmd
+}

@@ -1,0 +1,166 @@
+package protection
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+	"drover/internal/rpc"
+	"drover/internal/wait"
+	workerapi "drover/worker/api"
+)
+
+// Verify has every host read its points of a workload now. A damaged one is replaced by another host's copy.
+func (pr *Protector) Verify(ctx context.Context, name string) (api.Verified, error) {
+	w, err := pr.node.Workload(name)
+	if err != nil {
+		return api.Verified{}, err
+	}
+	out := pr.verifyOn(ctx, w, pr.Hosts(w))
+	if repaired := pr.repair(ctx, w, out.Points); len(repaired) > 0 {
+		before := out.Repaired
+		out = pr.verifyOn(ctx, w, pr.Hosts(w))
+		out.Repaired = slices.Concat(before, repaired, out.Repaired)
+	}
+	return out, ctx.Err()
+}
+
+func (pr *Protector) verifyOn(ctx context.Context, w record.Workload, hosts []string) api.Verified {
+	out := api.Verified{Points: []api.Point{}}
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for _, host := range hosts {
+		all.Go(func() {
+			found, err := pr.askToVerify(ctx, host, w, false)
+			if errors.Is(err, rpc.ErrUnknownCall) {
+				err = errors.New("its release cannot verify restore points; upgrade drover there")
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				out.Unread = append(out.Unread, host+": "+err.Error())
+			}
+			for _, p := range found.Points {
+				out.Points = append(out.Points, api.Point{Point: p, Host: host})
+			}
+			for _, what := range found.Repaired {
+				out.Repaired = append(out.Repaired, host+": "+what)
+			}
+		})
+	}
+	all.Wait()
+	slices.Sort(out.Unread)
+	slices.SortStableFunc(out.Points, func(a, b api.Point) int { return b.Compare(a.Point) })
+	return out
+}
+
+func (pr *Protector) askToVerify(ctx context.Context, host string, w record.Workload, later bool) (workerapi.Verified, error) {
+	v, err := pr.fleet.Verifier(host)
+	if err != nil {
+		return workerapi.Verified{}, err
+	}
+	return v.VerifyPoints(ctx, w.Name, workerapi.VerifyRequest{Key: w.PointsKey, Later: later})
+}
+
+// repair sends an intact copy to each host that has a damaged one, and returns what was damaged.
+func (pr *Protector) repair(ctx context.Context, w record.Workload, points []api.Point) (repaired []string) {
+	for _, bad := range points {
+		if bad.Damage == "" {
+			continue
+		}
+		i := slices.IndexFunc(points, func(p api.Point) bool { return p.Damage == "" && p.Host != bad.Host && p.Compare(bad.Point) == 0 })
+		if i < 0 {
+			continue
+		}
+		if err := pr.CopyPoint(ctx, w, points[i], bad.Host); err != nil {
+			pr.node.Log.Warn("a damaged restore point could not be repaired", "workload", w.Name, "host", bad.Host, "error", err)
+			continue
+		}
+		repaired = append(repaired, bad.Host+": "+bad.Damage+"; "+points[i].Host+" has sent its copy")
+	}
+	return repaired
+}
+
+// How soon a host gets a workload's key again, and how soon a repair of its points is tried again.
+const (
+	keyAgain    = 30 * time.Second
+	repairAgain = 10 * time.Minute
+)
+
+// KeepVerified brings hosts the keys that they need to verify their points, also those of lost workloads, and repairs
+// damaged points from other hosts, until ctx is done.
+func (pr *Protector) KeepVerified(ctx context.Context) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	type task struct{ what, host, workload string }
+	var running sync.Map
+	slots := make(chan struct{}, tellAtOnce)
+	begin := func(t task, rest time.Duration, do func()) {
+		if _, busy := running.LoadOrStore(t, true); busy {
+			return
+		}
+		calls.Go(func() {
+			defer running.Delete(t)
+			slots <- struct{}{}
+			do()
+			<-slots
+			wait.Sleep(ctx, rest)
+		})
+	}
+	for wait.Sleep(ctx, time.Second) {
+		var hosts []string
+		pr.node.Read(func(s *record.State) {
+			for host := range s.Hosts {
+				hosts = append(hosts, host)
+			}
+		})
+		for _, host := range hosts {
+			for _, kept := range pr.fleet.Report(host).Facts.Points {
+				if !kept.NeedsKey && kept.Damaged == 0 || pr.fleet.Silent(host, time.Now()) {
+					continue
+				}
+				w, err := pr.node.Workload(kept.Workload)
+				if err != nil || len(w.PointsKey) == 0 || !w.Explains(host, kept) {
+					continue
+				}
+				if kept.NeedsKey {
+					begin(task{"key", host, w.Name}, keyAgain, func() {
+						ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
+						defer cancel()
+						if _, err := pr.askToVerify(ctx, host, w, true); err != nil {
+							pr.node.Log.Debug("a host has not taken the key of its restore points", "workload", w.Name, "host", host, "error", err)
+						}
+					})
+				}
+				if kept.Damaged > 0 {
+					begin(task{"repair", "", w.Name}, repairAgain, func() { pr.repair(ctx, w, pr.PointsOf(ctx, []record.Workload{w}).Points) })
+				}
+			}
+		}
+	}
+}
+
+// damageReasons says which of a host's restore points are damaged, or have not been verified in time.
+func (pr *Protector) damageReasons(host string) (all []reason.Reason) {
+	for _, kept := range pr.fleet.Report(host).Facts.Points {
+		name := kept.Workload
+		switch {
+		case kept.Damage != "":
+			all = append(all, reason.New(reason.PointDamaged, "the newest restore point of %s on %s is damaged: %s", name, host, kept.Damage).
+				WithCommand("check that disk; this repairs what another host has: drover points verify %s", name))
+		case kept.Damaged > 0:
+			all = append(all, reason.New(reason.OlderDamaged, "%d older restore points of %s on %s are damaged", kept.Damaged, name, host).
+				WithCommand("check that disk; this repairs what another host has: drover points verify %s", name))
+		case kept.Overdue:
+			all = append(all, reason.New(reason.PointsUnverified, "%s has not verified the restore points of %s within its period", host, name).
+				WithCommand("if that recurs, raise its verify_points_share; to read them now: drover points verify %s", name))
+		}
+	}
+	return all
+}
