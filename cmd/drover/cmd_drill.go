@@ -18,7 +18,7 @@ import (
 var pageDrill = page{
 	use:   "drill [WORKLOAD|PLAN.yaml...]",
 	short: "test the recovery of workloads while they keep running",
-	long: `Restores a copy of each workload from its newest restore point, probes it and removes it. The workload itself keeps running: the copy has an isolated network and its own files. Adopted workloads and those with shared volumes cannot be drilled, because the copy would write to files in use.
+	long: `Restores a copy of each workload from its newest restore point, probes it and removes it. The workload itself keeps running: the copy has an isolated network and its own files. Workloads with shared volumes cannot be drilled, because the copy would write to files in use.
 
 A copy passes if all of --tcp, --http and --command succeed. The default probes are those saved by drover protect. Without any probe, the copy only has to run.
 
@@ -39,7 +39,7 @@ drover drill web --point 14:00 --to beta`,
 		errs.Failed:   "a workload failed the drill, or the drill was interrupted",
 		errs.NotFound: "there is no such workload or host, or no workload of --host is protected",
 		errs.Conflict: "a plan called --name is still active",
-		errs.Refused:  "a workload has no restore points, was adopted, or has a shared volume",
+		errs.Refused:  "a workload has no restore points, or has a shared volume",
 	},
 }
 

@@ -19,6 +19,7 @@ var drillPage = template.Must(template.New("drills").Funcs(template.FuncMap{
 	"span":    func(d time.Duration) string { return render.OrDash(positive(d)) },
 	"probe":   api.ProbesText,
 	"outcome": func(d api.Drill) string { return render.Drill(d).Outcome() },
+	"asker":   render.Asker,
 	"late":    render.LateText,
 	"whole":   func(d api.Drill) string { return render.Drill(d).Whole() },
 }).Parse(drillPageText))
@@ -38,7 +39,9 @@ func writeDrillPage(w io.Writer, cluster, of string, drills []api.Drill) error {
 		Cluster, Of string
 		Written     time.Time
 		Drills      []api.Drill
-	}{cluster, of, time.Now(), drills})
+		Summary     render.DrillSummary
+		One         bool
+	}{cluster, of, time.Now(), drills, render.Summarize(drills...), len(drills) == 1 && drills[0].ID == of})
 	if err != nil {
 		return errs.New(errs.Failed, "write the page: %w", err)
 	}

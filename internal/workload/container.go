@@ -57,12 +57,11 @@ func (s Spec) mayBeFound(dir string) bool {
 	return ProgramDir(dir) != ""
 }
 
-// OnlyMoves returns an error unless the workload has the trait Snapshots. what names the unsupported operation, such as
-// "checkpointed" or "left stopped".
-func (s Spec) OnlyMoves(what string) error {
-	if s.Traits().Snapshots {
+// MayStayStopped returns an error unless the workload has the trait StaysStopped.
+func (s Spec) MayStayStopped() error {
+	if s.Traits().StaysStopped {
 		return nil
 	}
-	return errs.New(errs.Refused, "workload %s is a container, which can be moved but not %s", s.Name, what).
-		WithNext("start its image with `drover run NAME --rootfs PATH`, if you need that")
+	return errs.New(errs.Refused, "workload %s is a container, which cannot be left stopped", s.Name).
+		WithNext("choose another final state; or start its image with `drover run NAME --rootfs PATH`, if you need that")
 }

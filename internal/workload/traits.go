@@ -15,20 +15,31 @@ type Traits struct {
 	// Restarts says that something other than drover may start the program again, and that its processes may outlive
 	// its root. Supervised says that the user has named what does so.
 	Restarts, Supervised bool
-	// Snapshots says that it can be checkpointed, protected and left stopped.
-	Snapshots bool
+	// StaysStopped says that it can be left stopped.
+	StaysStopped bool
+	// Apart says that it is a drill's copy of a tree that drover has not started. It has a network and mounts of its own,
+	// and no manager.
+	Apart bool
 }
+
+// Nowhere is the Spec.Link of a drill's copy, whose packets reach nobody. No real link can have this name.
+const Nowhere = "/nowhere"
 
 // Traits returns those of the workload's driver.
 func (s Spec) Traits() Traits {
 	switch {
 	case s.Kind == Run:
-		return Traits{Sandboxed: true, OwnOutput: true, OwnTmpfs: true, Snapshots: true}
+		return Traits{Sandboxed: true, OwnOutput: true, OwnTmpfs: true, StaysStopped: true}
+	case s.Link == Nowhere:
+		return Traits{Apart: true}
 	case s.IsContainer():
 		return Traits{OwnTmpfs: true, Imported: true, Restarts: true, Supervised: true}
 	}
-	return Traits{Restarts: s.Kind == Adopt, Supervised: s.Find.Unit != "", Snapshots: true}
+	return Traits{Restarts: s.Kind == Adopt, Supervised: s.Find.Unit != "", StaysStopped: true}
 }
 
 // HasOwnNetwork reports whether drover makes a network namespace for the workload.
-func (s Spec) HasOwnNetwork() bool { return s.Traits().Sandboxed && s.Address != "" }
+func (s Spec) HasOwnNetwork() bool {
+	t := s.Traits()
+	return (t.Sandboxed || t.Apart) && s.Address != ""
+}

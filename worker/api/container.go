@@ -21,6 +21,9 @@ type Container struct {
 	Unit      ContainerUnit `json:"unit,omitzero"`
 	UnitFiles []string      `json:"unit_files,omitempty"` // files that can be copied; the last one defines the unit
 	UnitPaths []string      `json:"unit_paths,omitempty"` // paths that the unit needs and that do not move
+
+	// Replaces are the ids of a restoring host's containers that give way to this one, if they have ended.
+	Replaces []string `json:"replaces,omitempty" since:"5"`
 }
 
 // ContainerUnit is the unit of systemd whose main process is a container's monitor.

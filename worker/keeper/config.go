@@ -21,6 +21,8 @@ type Config struct {
 	Names string `json:"names,omitempty"`
 	CRIU  string `json:"criu,omitempty"` // path of criu, "" looks in PATH
 	Debug bool   `json:"debug,omitempty"`
+	// Apart gives the keeper IPC and UTS namespaces of its own, and keeps it and its tree from signalling others.
+	Apart bool `json:"apart,omitempty"`
 }
 
 // Dir is a keeper's run directory, with mode 0700.

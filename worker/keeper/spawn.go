@@ -71,7 +71,12 @@ func begin(ctx context.Context, dir Dir, c Config, binary string) error {
 	if c.Rootfs != "" {
 		cmd.SysProcAttr.Cloneflags = unix.CLONE_NEWNS
 	}
-	err = pace.Normally(cmd.Start)
+	if c.Apart {
+		cmd.SysProcAttr.Cloneflags |= unix.CLONE_NEWIPC | unix.CLONE_NEWUTS
+		err = withoutSignals(func() error { return pace.Normally(cmd.Start) })
+	} else {
+		err = pace.Normally(cmd.Start)
+	}
 	readyWrite.Close()
 	if err != nil {
 		return err

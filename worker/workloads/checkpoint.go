@@ -41,10 +41,13 @@ func (h *Host) Checkpoint(ctx context.Context, name, dir string, final migration
 	if err := h.cfg.Fit(); err != nil {
 		return report, errs.New(errs.KindOf(err), "checkpoint workload %s: %w", name, err)
 	}
-	if err := r.Spec.OnlyMoves("checkpointed"); err != nil {
-		return workerapi.CheckpointReport{}, err
+	if err := r.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
+		return report, err
 	}
-	if r, err = h.mayDump(ctx, e); err != nil {
+	if _, err = h.mayDump(ctx, e); err != nil {
+		return report, err
+	}
+	if r, err = h.refresh(ctx, e); err != nil {
 		return report, err
 	}
 	if err := snapshot.CheckOutsideVolumes(h.here, dir, r); err != nil {

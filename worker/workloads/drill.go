@@ -15,6 +15,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/driver/container"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/tree/probe"
@@ -47,6 +48,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 				WithNext("restart the worker of this host: it tries again"))
 		}
 	}()
+	var saved *container.Saved
 	st, failed := own.restoreAs(ctx, id, req.Dir, migration.Running, 1, req.Key, func(m *snapshot.Manifest) error {
 		if err := m.IsOf(name, "checkpoint "+req.Dir); err != nil {
 			return err
@@ -54,11 +56,18 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		report.Point = m.Made
 		report.Age = report.Began.Sub(m.Made)
 		m.Unmounted = m.Spec.Found()
+		if saved = m.Setup.Container; saved != nil && saved.Address() != "" {
+			m.Spec.Address, m.Spec.Gateway = saved.Address(), ""
+		}
 		return h.isolateSpec(&m.Spec, id)
 	})
 	if failed == nil {
 		report.Restored = time.Since(report.Began)
-		report.Probes, failed = own.prober(st).Ask(ctx, workerapi.ProbeRequest{Probes: req.Probes, Within: req.Within}, report.Began)
+		copied := own.prober(st)
+		if saved != nil {
+			copied.Inner = saved.InnerPort
+		}
+		report.Probes, failed = copied.Ask(ctx, workerapi.ProbeRequest{Probes: req.Probes, Within: req.Within}, report.Began)
 	}
 	if ctx.Err() != nil {
 		return report, ctx.Err()
@@ -73,10 +82,6 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 
 // isolateSpec turns a workload's spec into a drill's, with private volumes and an unconnected network.
 func (h *Host) isolateSpec(s *workload.Spec, id string) error {
-	if !s.Traits().Sandboxed {
-		return errs.New(errs.Refused, "workload %s was adopted: its files are those of its host, and a drill would write to them", s.Name).
-			WithNext("only workloads that drover has started can be drilled")
-	}
 	s.Volumes = slices.Clone(s.Volumes)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]

@@ -6,6 +6,7 @@ import (
 	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/workload"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/network/inflight"
 	"drover/worker/internal/snapshot"
@@ -20,9 +21,6 @@ import (
 // up.
 func (h *Host) dumpOptions(ctx context.Context, r records.Record) (engine.Options, error) {
 	opts := treestate.SafeOptions
-	if err := r.Spec.OnlyMoves("checkpointed"); err != nil && r.Role != migration.Source {
-		return opts, err
-	}
 	if h.cfg.Look != nil && !resources.GonePid(r.Pid) {
 		looked, _, err := h.cfg.Look(ctx, r.Spec, r.Tree())
 		if err != nil {
@@ -34,6 +32,19 @@ func (h *Host) dumpOptions(ctx context.Context, r records.Record) (engine.Option
 	external, err := drivers.For(r.Spec).External(ctx, h.here, r)
 	opts.External = treestate.Merge(opts.External, external)
 	return opts, err
+}
+
+// refresh brings what a workload's record says of its container up to date, and returns the record. The caller holds e's
+// turn.
+func (h *Host) refresh(ctx context.Context, e *entry) (records.Record, error) {
+	r := h.record(e)
+	if !r.Spec.Traits().Imported || r.State != workload.Running {
+		return r, nil
+	}
+	if err := drivers.For(r.Spec).Refresh(ctx, &r); err != nil {
+		return r, err
+	}
+	return r, h.store.Put(r)
 }
 
 // dumper returns the engine that dumps r's tree through its keeper k.

@@ -2,11 +2,13 @@ package workloads
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"drover/internal/errs"
 	"drover/internal/workload"
+	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/tree/records"
 )
 
@@ -15,6 +17,9 @@ import (
 
 // withFound returns r with its tree's currently discovered directories. Do not store the result.
 func (h *Host) withFound(ctx context.Context, r records.Record) (records.Record, error) {
+	if r.Spec.Traits().Imported {
+		return withNamedVolumes(ctx, r)
+	}
 	if h.cfg.Find == nil || !r.Spec.FindVolumes {
 		return r, nil
 	}
@@ -29,6 +34,22 @@ func (h *Host) withFound(ctx context.Context, r records.Record) (records.Record,
 	return r, err
 }
 
+// withNamedVolumes is withFound for a container, whose manager knows its directories.
+func withNamedVolumes(ctx context.Context, r records.Record) (records.Record, error) {
+	report, err := drivers.For(r.Spec).Examine(ctx, workload.Status{Name: r.Spec.Name, Spec: r.Spec, Pid: r.Pid, Cgroup: r.Place.Cgroup})
+	if err != nil {
+		return r, errs.New(errs.Failed, "list its volumes: %w", err) // no checkpoint is taken without them
+	}
+	dirs := r.Spec.Found()
+	for _, dir := range report.Volumes {
+		if !slices.ContainsFunc(r.Spec.Volumes, func(v workload.Volume) bool { return v.Host == dir }) {
+			dirs = append(dirs, dir)
+		}
+	}
+	err = r.AddFound(dirs)
+	return r, errs.WrapAs(errs.Failed, err, "list its volumes")
+}
+
 // The search for a protected tree's directories is repeated after searchShare times its last duration, or after
 // searchWithin if that is sooner.
 const (
@@ -40,7 +61,7 @@ const (
 // includes them.
 func (t *taker) hasAllFound(ctx context.Context) error {
 	begun, had := time.Now(), t.Record
-	if begun.Before(t.nextSearch) {
+	if begun.Before(t.nextSearch) || had.Spec.Traits().Imported { // a running container gets no more volumes
 		return nil
 	}
 	now, err := t.h.withFound(ctx, had)

@@ -61,6 +61,12 @@ func (h *Host) restoreAs(
 	if err := m.RestorableBy(h.cfg.features(ctx)); err != nil && !m.FilesOnly {
 		return workload.Status{}, workerapi.Unrestorable(err)
 	}
+	if err := m.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
+		return workload.Status{}, err
+	}
+	if !m.Spec.Traits().Sandboxed && m.Setup.Container == nil && !m.FilesOnly {
+		h.avoidPids(images.Pids())
+	}
 	if err := notRunning(ctx, old); err != nil {
 		return workload.Status{}, err
 	}
@@ -69,10 +75,13 @@ func (h *Host) restoreAs(
 	}
 	var installed resources.Undo
 	defer installed.Run(ctx, h.log)
-	if err := drivers.For(r.Spec).Install(ctx, h.here, &r, &installed, m.Stored()); err != nil {
+	if err := drivers.For(r.Spec).Install(ctx, h.here, &r, &installed, images.Stored(m)); err != nil {
 		return workload.Status{}, errs.Wrap(err, "restore workload %s from %s", name, dir)
 	}
 	service := workerapi.Inventory{Unit: m.Unit, Boots: m.Boots, Protected: m.Point || len(key) > 0 || r.Service.Pinned}
+	if c := m.Setup.Container; c != nil {
+		service.Container = &c.Needs
+	}
 	if err := drivers.For(r.Spec).ExpectService(ctx, h.here, &r, service); err != nil {
 		return workload.Status{}, err
 	}

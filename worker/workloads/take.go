@@ -58,6 +58,9 @@ func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (po
 	if err := h.Pin(ctx, name); err != nil {
 		return nil, err
 	}
+	if err := e.with(ctx, func() (err error) { r, err = h.refresh(ctx, e); return err }); err != nil {
+		return nil, err
+	}
 	if r, err = h.withFound(ctx, r); err != nil {
 		return nil, err
 	}

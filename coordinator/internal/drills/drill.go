@@ -144,9 +144,6 @@ func (ds *Drills) ToDrill(req api.DrillRequest) (all []record.Workload, err erro
 
 // noDrill says why a workload cannot be drilled, "" if it can: its copy would write to files that others use.
 func noDrill(w record.Workload) string {
-	if !w.Spec.Traits().Sandboxed {
-		return "it was adopted, and a drill would write to the files of the host"
-	}
 	for _, v := range w.Spec.Volumes {
 		if v.Shared {
 			return "volume " + v.Host + " is shared, and a drill would write to the files that the workload uses"

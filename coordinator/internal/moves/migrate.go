@@ -74,7 +74,7 @@ func (mv *Moves) Movable(name, to string) (record.Workload, error) {
 
 func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRequest, seen Examination) (api.Migration, error) {
 	stops := req.Options.FinalState == migration.Stopped || req.Options.SourceFinalState == migration.Stopped
-	if err := w.Spec.OnlyMoves("left stopped"); err != nil && stops {
+	if err := w.Spec.MayStayStopped(); err != nil && stops {
 		return api.Migration{}, err
 	}
 	req.Options = req.Options.Resolved()

@@ -27,6 +27,10 @@ func asInPoints(inv workerapi.Inventory, whole bool) workerapi.Inventory {
 	for i, f := range inv.Files {
 		inv.Files[i].Program = f.Bound
 	}
+	if inv.Container != nil { // a host that has lost it to a recovery still has it
+		needs := *inv.Container
+		needs.Replaces, inv.Container = []string{needs.ID}, &needs
+	}
 	return inv
 }
 
@@ -211,8 +215,10 @@ func (pr *Protector) examinePointHosts(
 func (pr *Protector) examinePointHost(
 	ctx context.Context, w record.Workload, host string,
 ) (none protect.Refusal, err error) {
-	if why := w.Spec.OnlyMoves("protected"); why != nil {
-		return protect.Refusal{Why: why.Error(), Mend: errs.NextOf(why)}, nil
+	for _, each := range []string{w.Owner, host} {
+		if w.Spec.Traits().Imported && pr.fleet.Report(each).Facts.Format < wholeFormat {
+			return protect.Refusal{Why: "the release of " + each + " has no restore points of containers", Mend: "upgrade drover on " + each}, nil
+		}
 	}
 	if left, _ := pr.fleet.Status(host, w.Name); w.Auto() && left.State == workload.Fenced {
 		return none, nil // it has run there. The doctor would object to the fenced tree, which a failover ends

@@ -22,7 +22,11 @@ func (rc *Recovery) bringBack(
 		if !filesOnly {
 			return host.Restore(ctx, w.Name, point.Dir, final, w.Epoch, w.PointsKey)
 		}
-		st, err := workerapi.ServicesOf(host).StartOnFiles(ctx, w.Name, workerapi.FilesRequest{Dir: point.Dir, Epoch: w.Epoch, Key: w.PointsKey})
+		services, err := rc.fleet.Services(w.Owner)
+		if err != nil {
+			return workload.Status{}, errs.New(errs.Refused, "%w", err) // nothing was ordered
+		}
+		st, err := services.StartOnFiles(ctx, w.Name, workerapi.FilesRequest{Dir: point.Dir, Epoch: w.Epoch, Key: w.PointsKey})
 		if errors.Is(err, rpc.ErrUnknownCall) {
 			err = errs.New(errs.Refused, "its release cannot start a workload on the files of a point").
 				WithNext("upgrade drover on %s, or choose another host with --to", w.Owner)

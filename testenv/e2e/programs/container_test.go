@@ -132,9 +132,8 @@ func TestAContainerThatCannotMoveStaysAsItIs(t *testing.T) {
 	const state = "podman inspect db -f '{{.State.Status}} {{.State.Pid}} {{.RestartCount}}'"
 	before := on(t, s.alpha, state)
 	s.do(t, adopt("db")...)
-	s.refuses(t, errs.Refused, []string{"not checkpointed"}, "checkpoint", "db", "--dir", "/root/db")
-	s.refuses(t, errs.Refused, []string{"not protected"}, "protect", "db", "--every", "10s")
-	s.refuses(t, errs.Refused, []string{"not left stopped"}, "migrate", "db", "--to", "beta", "--source-final-state", "stopped")
+	s.refuses(t, errs.Refused, []string{"left stopped"}, "checkpoint", "db", "--dir", "/root/db", "--final-state", "stopped")
+	s.refuses(t, errs.Refused, []string{"left stopped"}, "migrate", "db", "--to", "beta", "--source-final-state", "stopped")
 
 	s.rollsBack(t, s.beta)
 	awaitPolicy(t, s.alpha, "{always 0}")

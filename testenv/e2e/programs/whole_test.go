@@ -73,6 +73,8 @@ func TestPointsAndCheckpointsOfACommandOutliveUpgrades(t *testing.T) {
 		t.Errorf("the recovered tree has the library %s, or the host no longer has its own", version)
 	}
 	s.newestPoint(t, "job")
+	s.do(t, "stop", "job")
+	s.do(t, "recover", "job", "--to", "beta") // which has to fetch the point from alpha
 	s.do(t, "unprotect", "job")
 	s.move(t, "job", "alpha")
 
@@ -130,7 +132,10 @@ func TestAServiceIsRecoveredOnAHostWithNewerLibrariesAndWithoutItsUnit(t *testin
 	s.do(t, "adopt", "counts", "--unit", "counts", "--host", "alpha", "--volume", "/srv/counts")
 	s.do(t, "protect", "counts", "--every", "1h", "--tcp", "7070")
 	s.newestPoint(t, "counts")
-	//DRILL
+	s.do(t, "drill", "counts")
+	if left := on(t, s.beta, "ls -d /srv/counts /etc/default/counts 2>/dev/null || true; pgrep -f '[r]un.py' || true"); left != "" {
+		t.Errorf("the drill has left on its host: %s", left)
+	}
 
 	s.do(t, "stop", "counts")
 	s.do(t, "recover", "counts")
@@ -156,5 +161,62 @@ func TestAServiceIsRecoveredOnAHostWithNewerLibrariesAndWithoutItsUnit(t *testin
 	if version := versionOf(t, s.beta, countsCommand); version != "v3" {
 		t.Errorf("after a restart it has the library %s", version)
 	}
-	//FILES
+
+	t.Log("its processes cannot be restored where its pid is taken, but it can start on its files")
+	s.do(t, "protect", "counts", "--every", "1h")
+	s.newestPoint(t, "counts")
+	pid := on(t, s.beta, "systemctl show counts -P MainPID")
+	s.do(t, "stop", "counts")
+	on(t, s.beta, "echo lost >> /srv/counts/starts")
+	soon(t, s.alpha, "echo $(("+pid+" - 1)) > /proc/sys/kernel/ns_last_pid; sleep 1000 >/dev/null 2>&1 & test -e /proc/"+pid)
+	if said := s.ask(t, "recover", "counts"); said.code == 0 || !strings.Contains(said.complaint, "drover recover counts --files-only") {
+		t.Fatalf("the recovery says: %s%s", said.out, said.complaint)
+	}
+	s.do(t, "recover", "counts", "--files-only")
+	soon(t, s.alpha, `test "$(uniq -c /srv/counts/starts | xargs)" = '3 started again'`)
+	if w := s.awaitState(t, "counts", workload.Running); w.Owner != "alpha" || !w.Recovery.FilesOnly {
+		t.Errorf("it is on %s, after %+v", w.Owner, w.Recovery)
+	}
+}
+
+func TestAContainerIsDrilledRecoveredAndRestored(t *testing.T) {
+	s := containerStage(t, true)
+	on(t, s.alpha, `podman run -d --name db --restart on-failure:7 --log-driver k8s-file -p 7000:6379 -v data:/data`+redisInImage+`
+		podman exec db sh -c 'rm -r /etc/issue /etc/skel; mkdir /etc/skel; echo layer > /new; echo volume > /data/f; echo shm > /dev/shm/f'`)
+	soon(t, s.alpha, "podman exec db redis-cli config set maxclients 77 | grep -q OK")
+	const files, memory = "echo /etc/issue* /etc/skel/.[a-z]*; cat /new /data/f", "; cat /dev/shm/f; redis-cli config get maxclients"
+	want := on(t, s.alpha, "podman exec db sh -c '"+files+memory+"'")
+	has := func(m *cluster.Member, script, want string) {
+		t.Helper()
+		if got := on(t, m, "podman exec db sh -c '"+script+"'"); got != want {
+			t.Errorf("on %s it has %q, not %q", m.Name, got, want)
+		}
+		awaitPolicy(t, m, "{on-failure 7}")
+	}
+	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
+	s.do(t, "protect", "db", "--every", "1h", "--tcp", "7000", "--command", "/bin/cat /new /data/f /dev/shm/f")
+	s.newestPoint(t, "db")
+	on(t, s.alpha, "systemd-tmpfiles --boot --create --remove --dry-run /etc/tmpfiles.d/drover-*.conf 2>&1 | grep -q winsz/README")
+	if said := s.ask(t, "drill", "db"); said.code != 0 {
+		t.Errorf("the drill fails: %s%s", said.out, said.complaint)
+	}
+	hasNoContainer(t, s.beta)
+
+	s.do(t, "stop", "db")
+	s.do(t, "recover", "db")
+	has(s.beta, files+memory, want)
+	s.newestPoint(t, "db")
+
+	s.do(t, "checkpoint", "db", "--dir", "/srv/db")
+	s.do(t, "stop", "db")
+	if said := s.ask(t, "restore", "db", "--host", "beta", "--dir", "/srv/db"); said.code != 0 {
+		t.Errorf("the restore fails: %s%s", said.out, said.complaint)
+	} else {
+		has(s.beta, files+memory, want)
+		s.newestPoint(t, "db")
+		s.do(t, "stop", "db")
+	}
+
+	s.do(t, "recover", "db", "--files-only")
+	has(s.alpha, files, strings.Join(strings.Split(want, "\n")[:3], "\n"))
 }

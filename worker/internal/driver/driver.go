@@ -72,17 +72,8 @@ type Source interface {
 	Dumper(h *resources.Host, r records.Record, e engine.Engine) engine.Engine
 	// Setup returns what a checkpoint or restore point keeps for the tree's manager. The tree runs, and is not touched.
 	Setup(ctx context.Context, h *resources.Host, r records.Record) (Setup, error)
-}
-
-// Setup is what a manager needs to run a tree on a host that has never had it. It is stored in manifests.
-type Setup struct {
-	UnitFiles []container.UnitFile `json:"unit_files,omitempty"` // of a service
-}
-
-// Stored is what a Driver reads of a checkpoint or restore point.
-type Stored struct {
-	Setup
-	Unit string // the service that the tree was
+	// SaveImage writes the image of a tree with the trait Imported.
+	SaveImage(ctx context.Context, r records.Record, to io.Writer) error
 }
 
 // Target is what a Driver does for a restore.
@@ -94,8 +85,8 @@ type Target interface {
 	// Install gives this host what it lacks of a checkpoint's setup, before ExpectService. It replaces nothing. r gets notes
 	// for the user, and u what undoes it.
 	Install(ctx context.Context, h *resources.Host, r *records.Record, u *resources.Undo, from Stored) error
-	// ExpectService is the part of Expect that also applies to a checkpoint or restore point. Of inv it reads Unit, Boots
-	// and Protected.
+	// ExpectService is the part of Expect that also applies to a checkpoint or restore point. Of inv it reads Unit, Boots,
+	// Container and Protected.
 	ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
 	// Prepare makes the place that r plans, with its address fenced, and returns its keeper.
 	Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error)
@@ -105,6 +96,9 @@ type Target interface {
 
 // Arrival is the restore of one tree.
 type Arrival interface {
+	// Recreate takes the place of Receive for a checkpoint or restore point, and comes before the other methods. r gets
+	// notes for the user, and u what undoes it. It is not idempotent.
+	Recreate(ctx context.Context, r *records.Record, u *resources.Undo, from Stored) error
 	// Options maps what the dump has left out to this host's.
 	Options() engine.Options
 	// Engine returns the engine that restores the tree through k, its keeper.

@@ -82,6 +82,9 @@ func (Plain) Setup(context.Context, *resources.Host, records.Record) (Setup, err
 	return Setup{}, nil
 }
 
+// SaveImage implements Source.
+func (Plain) SaveImage(context.Context, records.Record, io.Writer) error { return nil }
+
 // Install implements Target.
 func (Plain) Install(context.Context, *resources.Host, *records.Record, *resources.Undo, Stored) error {
 	return nil
@@ -121,6 +124,11 @@ func (a PlainArrival) Options() engine.Options {
 // Engine implements Arrival.
 func (a PlainArrival) Engine(k engine.Engine) engine.Engine {
 	return volumeChecker{k, a.Record.Place.Volumes}
+}
+
+// Recreate implements Arrival.
+func (PlainArrival) Recreate(context.Context, *records.Record, *resources.Undo, Stored) error {
+	return nil
 }
 
 // Receive implements Arrival.

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/workload"
 )
 
 // eth0 is the one link, besides lo, of a namespace that Create made.
@@ -23,7 +24,7 @@ const eth0 = "eth0"
 const fresh = "drover-fresh"
 
 // Nowhere as a link name gives an isolated network, which no packet leaves. No real link can have this name.
-const Nowhere = "/nowhere"
+const Nowhere = workload.Nowhere
 
 // farEnd is the other end of a link to nowhere.
 const farEnd = "drover-far"

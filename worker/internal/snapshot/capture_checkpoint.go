@@ -46,7 +46,11 @@ func (c *Checkpoint) Close() {
 // Seal completes a checkpoint after its Dump, whether or not the tree is still held. It returns the manifest's digest
 // and the total size.
 func (c *Checkpoint) Seal(ctx context.Context, m Manifest) (digest string, size int64, err error) {
-	if err := c.copies.root.MkdirAll(points.CopyPath(files.Programs), 0o700); err != nil {
+	part := files.Programs
+	if m.Spec.Traits().Imported {
+		part = files.Image
+	}
+	if err := c.copies.root.MkdirAll(points.CopyPath(part), 0o700); err != nil {
 		return "", 0, err
 	}
 	if err := c.copies.updateCopies(ctx, func(out io.Writer) error { return c.complete(ctx, c.copies, &m, out) }); err != nil {

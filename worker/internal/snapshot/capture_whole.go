@@ -25,22 +25,31 @@ type whole struct {
 	// omitted says that the capture is for a host of an earlier release, which could not restore a whole one.
 	omitted  bool
 	programs programs.Carrier
+	image    *storedImage // nil until it has been sent
 	setup    driver.Setup
-	setupAt  time.Time
+	askAgain time.Time
 }
 
-// setupHolds is how long restore points reuse what the tree's manager has said.
-const setupHolds = 30 * time.Second
+// Restore points reuse what the tree's manager has said for setupShare times as long as it took to ask, or for
+// setupHolds if that is longer. podman copies a container's whole log when it is asked.
+const (
+	setupHolds = 30 * time.Second
+	setupShare = 500
+)
 
 // askManager brings the tree's setup up to date. The tree runs meanwhile.
 func (c *capture) askManager(ctx context.Context) (err error) {
-	if c.whole.omitted || time.Since(c.whole.setupAt) < setupHolds {
+	begun := time.Now()
+	switch {
+	case c.whole.omitted && c.Record.Spec.Traits().Imported:
+		return errs.New(errs.Refused, "a host that is to store its points could not restore a container").WithNext("upgrade drover there")
+	case c.whole.omitted || begun.Before(c.whole.askAgain):
 		return nil
 	}
 	if c.whole.setup, err = c.Driver.Setup(ctx, c.Host, c.Record); err != nil {
 		return errs.Wrap(err, "save how its manager runs it")
 	}
-	c.whole.setupAt = time.Now()
+	c.whole.askAgain = time.Now().Add(max(setupHolds, setupShare*time.Since(begun)))
 	return nil
 }
 
@@ -53,13 +62,18 @@ func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Op
 	return options
 }
 
-// complete sends the programs that the images in dir need, and adds them and the setup to m.
+// complete sends the image or the programs that the images in dir need, and adds them and the setup to m.
 func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Writer) error {
 	if c.whole.omitted {
 		m.Contents.Lacks = "programs: a host that stores it runs an earlier release"
 		return nil
 	}
 	m.Setup, m.Contents = c.whole.setup, workerapi.Contents{Whole: true}
+	if m.Spec.Traits().Imported {
+		err := c.sendImage(ctx, out)
+		m.Format, m.Image = wholeFormat, c.whole.image
+		return err
+	}
 	steps, err := mirror.NewSteps(out, files.Programs)
 	if err != nil {
 		return err

@@ -64,6 +64,7 @@ type Manifest struct {
 	Setup driver.Setup `json:"setup,omitzero"`
 	// Programs are what it has mapped or open of its host's programs and libraries.
 	Programs []programs.Kept    `json:"programs,omitempty"`
+	Image    *storedImage       `json:"image,omitempty"` // of a container
 	Contents workerapi.Contents `json:"contents,omitzero"`
 
 	// Point marks a restore point. Its memory is stored separately (package points), and its copies have no digests
@@ -154,6 +155,9 @@ func Seal(ctx context.Context, dir *Dir, m Manifest) (digest string, size int64,
 	}
 	for _, k := range m.Programs {
 		size += k.Size
+	}
+	if m.Image != nil {
+		size += m.Image.Bytes
 	}
 	if m.hasFiles() && !m.Point {
 		if err := unix.Syncfs(int(dir.File.Fd())); err != nil {
@@ -254,7 +258,7 @@ func (m Manifest) copiesFit() bool {
 	met := map[int]bool{}
 	for _, c := range m.Copies {
 		ok := c.Volume == files.Output && m.Spec.Traits().OwnOutput || c.Volume >= 0 && c.Volume < len(m.Spec.Volumes) && !m.Spec.Volumes[c.Volume].Shared
-		ok = ok || c.Volume == files.Root && m.Spec.Rootfs != ""
+		ok = ok || c.Volume == files.Root && m.Spec.Rootfs != "" || c.ofManager() && m.Spec.Traits().Imported
 		if !ok || met[c.Volume] {
 			return false
 		}
@@ -311,13 +315,24 @@ func (m Manifest) compare(ctx context.Context, d *Dir) error {
 				WithNext("restore from another one; if this one was copied, copy it anew with all attributes: rsync -aHAX --numeric-ids, as root")
 		}
 	}
+	if m.Point {
+		return nil
+	}
+	return m.comparePrograms(d)
+}
+
+// comparePrograms finds a program or an image of a checkpoint that is missing or changed.
+func (m Manifest) comparePrograms(d *Dir) error {
 	for _, k := range m.Programs {
-		if m.Point {
-			break
-		}
 		if err := k.Check(d.openProgram); err != nil {
-			return torn(dir, "its copy of "+k.Path+" cannot be used: "+err.Error())
+			return torn(d.Path(), "its copy of "+k.Path+" cannot be used: "+err.Error())
 		}
+	}
+	if m.Image == nil {
+		return nil
+	}
+	if err := d.writeImage(m, io.Discard); err != nil {
+		return torn(d.Path(), "the container's image cannot be used: "+err.Error())
 	}
 	return nil
 }
@@ -391,6 +406,3 @@ func (m Manifest) IsOf(name, what string) error {
 func (m Manifest) HasRoot() bool {
 	return slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == files.Root })
 }
-
-// Stored returns what the tree's driver reads of it.
-func (m Manifest) Stored() driver.Stored { return driver.Stored{Setup: m.Setup, Unit: m.Unit} }

@@ -49,6 +49,10 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err != nil {
 		return err
 	}
+	arrival, err := x.arrive(ctx, r, u)
+	if err != nil {
+		return err
+	}
 	staged := &files.Receiver{Workload: r.Spec.Name}
 	if len(x.Manifest.InMemory) > 0 {
 		staged.Staging = h.Staging(r.Spec.Name)
@@ -70,7 +74,7 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err != nil {
 		return workerapi.Unrestorable(err)
 	}
-	hold, err := x.rebuild(ctx, r, k, req)
+	hold, err := x.rebuild(ctx, r, k, arrival, req)
 	if err != nil {
 		return workerapi.Unrestorable(err)
 	}
@@ -94,7 +98,35 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		return err
 	}
 	r.Runs(s.Pid, s.Birth, final == migration.Stopped)
-	return Reach(ctx, h, *r)
+	if err := Reach(ctx, h, *r); err != nil || !r.Spec.Traits().Imported {
+		return err
+	}
+	starting := *r // until its manager has it
+	starting.State = workload.Starting
+	if err := h.Store.Put(starting); err != nil {
+		return err
+	}
+	return arrival.Sync(ctx)
+}
+
+// arrive has the tree's driver make what the restore needs besides the place.
+func (x Restoration) arrive(ctx context.Context, r *records.Record, u *resources.Undo) (driver.Arrival, error) {
+	checked := *r
+	if len(x.Manifest.Copies) == 0 {
+		checked.Place.Volumes = nil // they stay as they are
+	}
+	arrival := x.Driver.Arrive(x.Host, checked)
+	return arrival, arrival.Recreate(ctx, r, u, x.From.Stored(x.Manifest))
+}
+
+// Pids returns the numbers that the processes and threads of the stored tree have in their pid namespace. It returns
+// none if the images cannot be read, which their restore reports.
+func (d *Dir) Pids() (all []int) {
+	tasks, _ := image.ReadTasks(files.Through(d.images().File))
+	for _, t := range tasks {
+		all = append(all, t.Threads...)
+	}
+	return all
 }
 
 // RunFiles is Run for a workload that is then started afresh: it brings only its files back.
@@ -107,13 +139,14 @@ func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resourc
 		return err
 	}
 	r.Notes = append(r.Notes, asideNotes(r.Restoring)...)
-	return nil
+	_, err := x.arrive(ctx, r, u)
+	return err
 }
 
 // rebuild restores the images of req through the keeper k, and returns while the tree is held.
-func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.Client, req engine.RestoreRequest) (engine.Hold, error) {
-	req.Options = x.Driver.Arrive(x.Host, *r).Options()
-	if x.Host.Drill {
+func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.Client, arrival driver.Arrival, req engine.RestoreRequest) (engine.Hold, error) {
+	req.Options, req.Inherit = arrival.Options(), map[string]*os.File{} // a driver's engine may add to it
+	if x.Host.Drill && r.Spec.Traits().Sandboxed {
 		layers, err := x.Host.Cover(ctx, k, r.Spec)
 		if err := errors.Join(err, x.mountFound(r.Spec, req.Images)); err != nil {
 			return nil, err
@@ -126,13 +159,9 @@ func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.C
 			return nil, err
 		}
 		defer ns.Close()
-		req.Inherit = map[string]*os.File{treestate.NetKey: ns}
+		req.Inherit[treestate.NetKey] = ns
 	}
-	checked := *r
-	if len(x.Manifest.Copies) == 0 {
-		checked.Place.Volumes = nil // they stay as they are
-	}
-	with := treestate.NewRestorer(x.Host, *r, x.Driver.Arrive(x.Host, checked).Engine(k))
+	with := treestate.NewRestorer(x.Host, *r, arrival.Engine(k))
 	hold, err := with.Restore(ctx, req)
 	r.Notes = slices.Concat(r.Notes, asideNotes(r.Restoring), with.Missed)
 	return hold, err

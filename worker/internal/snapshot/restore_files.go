@@ -67,7 +67,7 @@ func (x Restoration) planFiles(ctx context.Context, r records.Record) (planned [
 	disks := map[uint64]int64{} // free bytes per device, minus planned copies
 	for _, c := range x.Manifest.Copies {
 		alone := !nested || c.Volume == files.Output // else it may be set aside with another one
-		if alone && x.hasCopied(ctx, r, c) {
+		if c.ofManager() || alone && x.hasCopied(ctx, r, c) {
 			continue
 		}
 		f := records.Replaced{Number: c.Volume}

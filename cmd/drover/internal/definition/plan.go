@@ -208,9 +208,6 @@ func (p *planner) protection(w Workload) Step {
 	if have != nil && have.Same(want) {
 		return s
 	}
-	if err := w.Spec.OnlyMoves("protected"); err != nil {
-		p.refuse(w, err)
-	}
 	for _, host := range want.To {
 		p.host(w, host)
 	}

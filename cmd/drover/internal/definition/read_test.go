@@ -142,7 +142,7 @@ func readBack(t *testing.T, w api.Workload, values bool) {
 func TestWhatIsWrittenHasAllOfAWorkload(t *testing.T) {
 	keep, _ := retention.Parse("90m,24x1h")
 	protections := []*api.Protection{
-		{Every: 90 * time.Minute, Keep: keep, To: []string{"b", "a"}, Copies: 2, With: []string{"y", "x"}, Lease: 1500 * time.Millisecond * 2, Since: time.Now(),
+		{Every: 90 * time.Minute, Keep: keep, To: []string{"b", "a"}, Copies: 2, With: []string{"y", "x"}, Lease: 1500 * time.Millisecond * 2, OrFilesOnly: true, Since: time.Now(),
 			Probing: api.Probing{Within: time.Minute, Probes: []workerapi.Probe{{TCP: "[::1]:80"}, {HTTP: "80/a?b"}, {Command: []string{"sh", "-c", "a | b"}}}}},
 		{Every: time.Hour, Copies: 1, HoldOutput: true},
 	}

@@ -93,6 +93,9 @@ func (v Drill) Outcome() string {
 // WriteText implements View.
 func (v Drill) WriteText(w io.Writer) {
 	fmt.Fprintf(w, "%s: %s\n", v.ID, v.Outcome())
+	if s := Summarize(api.Drill(v)); s.Verdict != "" {
+		fmt.Fprintf(w, "%s\n\n", strings.Join(slices.Insert(s.Facts, 0, s.Verdict), "\n"))
+	}
 	Fact(w, "began", Clock(v.Began))
 	Fact(w, "asked by", v.By)
 	Fact(w, "plan", v.Plan)

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -60,8 +61,29 @@ func (v Points) WriteText(w io.Writer) {
 	if v.OffsiteError != "" {
 		fmt.Fprintf(w, "off-site points are not listed: %s\n", OneLine(v.OffsiteError))
 	}
+	v.writeLacks(w)
 	if len(v.Unheard) > 0 {
 		fmt.Fprintf(w, "not asked, for they do not answer: %s\n", strings.Join(v.Unheard, ", "))
+	}
+}
+
+// writeLacks says what the points that are not whole need of the host that restores them.
+func (v Points) writeLacks(w io.Writer) {
+	type lack struct{ workload, what string }
+	var order []lack
+	newest, count := map[lack]time.Time{}, map[lack]int{}
+	for _, p := range v.Points {
+		l := lack{p.Workload, cmp.Or(p.Contents.Lacks, "programs, libraries and unit, as an earlier release has taken or stored them")}
+		if p.Contents.Whole || p.Damage != "" {
+			continue
+		}
+		if count[l]++; count[l] == 1 {
+			order, newest[l] = append(order, l), p.Time
+		}
+	}
+	for _, l := range order {
+		fmt.Fprintf(w, "%s: missing in %s up to %s: %s; the restoring host must have them\n",
+			l.workload, Plural(count[l], "point"), Clock(newest[l]), OneLine(l.what))
 	}
 }
 

@@ -52,6 +52,7 @@ func TestWhoKeepsRestorePointsIsNamed(t *testing.T) {
 
 func TestWhoSharesTheInstantOfAPointIsNamed(t *testing.T) {
 	point := api.Point{Host: "beta", Point: workerapi.Point{Workload: "web", Source: "alpha", Time: someTime}}
+	point.Contents.Whole = true
 	shared, perhaps := point, point
 	shared.With = []string{"cache", "db"}
 	perhaps.With, perhaps.Apart = shared.With, true
@@ -77,5 +78,15 @@ func TestWhoSharesTheInstantOfAPointIsNamed(t *testing.T) {
 	Recovered{Workload: api.Workload{Name: "web"}, Without: []string{"db"}}.WriteText(&out)
 	if !strings.HasPrefix(out.String(), "not back at this instant, though protected together with it: db;") {
 		t.Errorf("recovered without db, it says %s", out.String())
+	}
+}
+
+func TestPointsSayWhatTheyLack(t *testing.T) {
+	for contents, lacks := range map[workerapi.Contents]bool{{}: true, {Whole: true}: false} {
+		var out strings.Builder
+		Points{Points: []api.Point{{Point: workerapi.Point{Workload: "web", Time: someTime, Contents: contents}}}}.WriteText(&out)
+		if strings.Contains(out.String(), "libraries") != lacks {
+			t.Errorf("of %+v it says %s", contents, out.String())
+		}
 	}
 }

@@ -142,6 +142,17 @@ func (a *Arrival) inStore(path string) string {
 	return fmt.Sprintf("/proc/self/fd/%d%s", a.store.Fd(), strings.TrimPrefix(path, a.c.Store))
 }
 
+// renameInStore renames a path of a manager's directory, whatever the manager has mounted in that.
+func renameInStore(store, from, to string) error {
+	fd, err := mounts.Bare(store)
+	if err != nil {
+		return err
+	}
+	a := Arrival{c: Container{Store: store}, store: os.NewFile(uintptr(fd), store)}
+	defer a.Close()
+	return os.Rename(a.inStore(from), a.inStore(to))
+}
+
 // Place moves the received files into the container. Call it when they are complete, before the tree is restored.
 func (a *Arrival) Place() error {
 	return errs.WrapAs(errs.Failed, errors.Join(a.placeLayer(), a.placeLog()), "put the container's files in place")

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -55,8 +56,18 @@ func (p podman) Plan(ctx context.Context, inv workerapi.Inventory) (c Container,
 
 func volumeName(dir string) string { return filepath.Base(filepath.Dir(dir)) }
 
-// Export implements Manager by a checkpoint that the stand-in leaves empty.
-func (p podman) Export(ctx context.Context, c Container, dir standin.Dir) (r Records, err error) {
+// Export implements Manager.
+func (p podman) Export(ctx context.Context, c Container, dir standin.Dir) (Records, error) {
+	r, policy, err := p.export(ctx, c, dir)
+	if err == nil && policy != "" {
+		err = errs.New(errs.Conflict, "the container's restart policy was changed during the move").WithNext("try again")
+	}
+	return r, err
+}
+
+// export gets a container's records by a checkpoint that the stand-in leaves empty. policy is the restart policy that
+// they have, or "" if the container is disarmed or has none.
+func (p podman) export(ctx context.Context, c Container, dir standin.Dir) (r Records, policy string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, podmanTime)
 	defer cancel()
 	archive := filepath.Join(c.Bundle, "drover-export.tar") // on the disk: podman puts the log and /dev/shm into it
@@ -64,40 +75,44 @@ func (p podman) Export(ctx context.Context, c Container, dir standin.Dir) (r Rec
 	defer os.Remove(filepath.Join(c.Bundle, "devshm-checkpoint.tar"))
 	if err := finish(p.command(ctx, dir, "container", "checkpoint", "--leave-running", "--compress=none",
 		"--ignore-rootfs", "--ignore-volumes", "--export="+archive, c.ID)); err != nil {
-		return r, err
+		return r, policy, err
 	}
 	if r.Files, err = readRecords(archive); err != nil {
-		return r, errs.New(errs.Failed, "read what podman has exported: %w", err)
+		return r, policy, errs.New(errs.Failed, "read what podman has exported: %w", err)
 	}
 	cfg, err := c.config()
 	if err != nil {
-		return r, err
+		return r, policy, err
 	}
 	// The target's podman would look for this host's network namespace whenever the container is stopped.
 	netns, _ := cfg.namespace("network")
 	r.Files[specFile] = bytes.ReplaceAll(r.Files[specFile], []byte(`"`+netns+`"`), []byte(`""`))
 	var config struct {
 		Restart      string `json:"restart_policy"`
+		Retries      int    `json:"restart_retries"`
 		NamedVolumes []struct{ VolumeName string }
 	}
 	if err := json.Unmarshal(r.Files[configFile], &config); err != nil {
-		return r, errs.New(errs.Failed, "read what podman has exported: %w", err)
+		return r, policy, errs.New(errs.Failed, "read what podman has exported: %w", err)
 	}
-	if config.Restart != "" && config.Restart != "no" {
-		return r, errs.New(errs.Conflict, "the container's restart policy was changed during the move").WithNext("try again")
+	if config.Restart != "no" {
+		policy = config.Restart
+	}
+	if policy != "" && config.Retries > 0 {
+		policy += ":" + strconv.Itoa(config.Retries)
 	}
 	r.Labels = map[string]map[string]string{}
 	for _, v := range config.NamedVolumes {
 		volume, err := inspect[podmanVolume](ctx, "volume", v.VolumeName)
 		if err != nil {
-			return r, err
+			return r, policy, err
 		}
 		r.Labels[v.VolumeName] = volume.Labels
 	}
 	if r.Streams, err = c.streams(); err == nil {
 		r.Restart, err = readNote(c.Bundle, policyNote)
 	}
-	return r, err
+	return r, policy, err
 }
 
 func readRecords(archive string) (map[string][]byte, error) {
@@ -256,9 +271,9 @@ func startIn(ctx context.Context, dir standin.Dir, cmd *exec.Cmd, ended func(err
 	return nil
 }
 
-// Remove implements Manager.
-func (p podman) Remove(ctx context.Context, c Container, dir standin.Dir) error {
-	lock, err := lockDir(ctx, string(dir)) // a restore that goes on may not have made the container yet
+// awaitRestore waits until a restore that has failed has ended, and unmounts what its runtime has left.
+func awaitRestore(ctx context.Context, c Container, dir standin.Dir) error {
+	lock, err := lockDir(ctx, string(dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -267,12 +282,28 @@ func (p podman) Remove(ctx context.Context, c Container, dir standin.Dir) error 
 	for _, state := range []string{c.Bundle, "/run/runc/" + c.ID} {
 		_ = unix.Unmount(filepath.Join(state, "criu-root"), unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 	}
+	return nil
+}
+
+// deleteInRuntime removes the runtime's own record of a container, if it has one.
+func deleteInRuntime(ctx context.Context, c Container) {
+	_ = exec.CommandContext(ctx, filepath.Base(c.Runtime), "delete", "--force", c.ID).Run()
+}
+
+// Remove implements Manager.
+func (p podman) Remove(ctx context.Context, c Container, dir standin.Dir) error {
+	if err := awaitRestore(ctx, c, dir); err != nil { // one that goes on may not have made the container yet
+		return err
+	}
 	if err := p.ask(ctx, nil, "container", "rm", "--force", "--ignore", "--time=0", c.ID); err != nil {
 		if _, still := p.Inspect(ctx, c.ID); !isMissing(still) { // it complains of the bar or a dead monitor, and removes it
 			return err
 		}
 	}
-	_ = exec.CommandContext(ctx, filepath.Base(c.Runtime), "delete", "--force", c.ID).Run()
+	deleteInRuntime(ctx, c)
+	if err := Unpin(c.ID); err != nil {
+		return err
+	}
 	for _, name := range c.Made {
 		if err := p.ask(ctx, nil, "volume", "rm", name); err != nil && !isMissing(err) {
 			return err

@@ -162,7 +162,7 @@ func (e *examination) setup(ctx context.Context) error {
 
 // neighbours refuses a container that another one depends on: podman would not remove it.
 func (e *examination) neighbours(ctx context.Context) error {
-	others, err := e.list(ctx, e.c.ID)
+	others, err := e.list(ctx, []string{e.c.ID})
 	if err != nil || len(others) == 0 {
 		return err
 	}

@@ -60,15 +60,15 @@ func (i podmanInfo) unfit(ctx context.Context, runtime string) (found remarks) {
 	return found
 }
 
-// list returns the names of this host's containers that pass the filters, except for the one with that id.
-func (p podman) list(ctx context.Context, but string, filters ...string) (names []string, err error) {
+// list returns the names of this host's containers that pass the filters, except for those with certain ids.
+func (p podman) list(ctx context.Context, but []string, filters ...string) (names []string, err error) {
 	var all []struct {
 		ID    string
 		Names [1]string
 	}
 	err = p.ask(ctx, &all, append([]string{"container", "list", "--all", "--format=json"}, filters...)...)
 	for _, c := range all {
-		if c.ID != but {
+		if !slices.Contains(but, c.ID) {
 			names = append(names, c.Names[0])
 		}
 	}
@@ -131,7 +131,7 @@ func (p podman) Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, e
 	found = append(info.unfit(ctx, c.Runtime), judgeHost(c)...)
 	here := info.setup()
 	for _, what := range slices.Sorted(maps.Keys(here)) {
-		if here[what] != c.Setup[what] {
+		if c.Setup != nil && here[what] != c.Setup[what] {
 			found.refuse("set podman up alike on both hosts", "podman's %s is %s here, and %s on %s", what, here[what], c.Setup[what], inv.Host)
 		}
 	}
@@ -175,6 +175,9 @@ func (p podman) judgeNames(ctx context.Context, inv workerapi.Inventory, info po
 		if err != nil && !isMissing(err) {
 			return nil, err
 		}
+		if slices.Contains(c.Replaces, other.ID) && other.container().Pid == 0 {
+			continue
+		}
 		if other.ID == c.ID || other.Name == c.Name {
 			found.refuse("remove it, or choose another target", "podman has a container %s here already", other.Name)
 			break
@@ -185,7 +188,7 @@ func (p podman) judgeNames(ctx context.Context, inv workerapi.Inventory, info po
 		v, err := inspect[podmanVolume](ctx, "volume", name)
 		var users []string
 		if err == nil {
-			users, err = p.list(ctx, "", "--filter=volume="+name)
+			users, err = p.list(ctx, c.Replaces, "--filter=volume="+name)
 		}
 		switch {
 		case dir != filepath.Join(info.Store.VolumePath, name, "_data"):
@@ -217,7 +220,7 @@ func (podman) judgeNetworks(ctx context.Context, inv workerapi.Inventory, _ podm
 				found.refuse(fmt.Sprintf("podman network create --subnet %s %s", subnet, name), "podman has no network %s with %s here", name, subnet)
 			}
 			for id, other := range n.Containers {
-				if slices.Contains(n.addresses(id), address) {
+				if slices.Contains(n.addresses(id), address) && !slices.Contains(inv.Container.Replaces, id) {
 					found.refuse("start containers that move with an --ip that no other has on any host",
 						"container %s has the address %s here", other.Name, prefix.Addr())
 				}

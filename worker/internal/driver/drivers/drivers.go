@@ -4,6 +4,7 @@ package drivers
 import (
 	"drover/internal/workload"
 	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/drill"
 	"drover/worker/internal/driver/podman"
 	"drover/worker/internal/driver/process"
 	"drover/worker/internal/driver/run"
@@ -13,6 +14,7 @@ import (
 // all has one driver for each kind of workload. The first that drives a spec gets it.
 var all = []driver.Driver{
 	run.Driver{},
+	drill.Driver{},
 	podman.Driver{},
 	unit.Driver{},
 	process.Driver{},

@@ -55,13 +55,16 @@ func TestEveryDriverKeepsTheContract(t *testing.T) {
 		}
 		hosttest.Image(t, h, "small", "/usr/bin/sleep")
 		said, err := h.Command(t.Context(), inside, "-test.v", "-test.run", t.Name()).CombinedOutput()
-		if err != nil || strings.Count(string(said), "--- PASS") != len(all)+1 {
+		if err != nil || strings.Count(string(said), "--- PASS") != len(samples)+1 {
 			t.Fatalf("%v:\n%s", err, said)
 		}
 		return
 	}
 	for _, d := range all {
 		name := path.Base(reflect.TypeOf(d).PkgPath())
+		if name == "drill" { // its trees are only restored, which the tests of drills cover
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			if samples[name] == nil {
 				t.Fatal("add a sample of its workloads")

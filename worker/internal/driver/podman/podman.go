@@ -1,5 +1,5 @@
 // Package podman is the driver of podman's containers. This file adopts and dumps one, send.go sends its image and its
-// records, and target.go restores it.
+// records, and target.go restores it. restore.go does both for checkpoints and restore points.
 package podman
 
 import (
@@ -87,6 +87,13 @@ func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u
 	}
 	c.Store, c.Made = was.Store, was.Made
 	resources.RenewVolumes(r)
+	if before := r.Service; before.Pinned && (before.Unit != "" || before.Name == c.ID) {
+		defer func() { r.Service.Pinned = true }()
+	} else if before.Pinned { // the next restore point pins the new one
+		if err := before.Unpin(ctx); err != nil {
+			return err
+		}
+	}
 	return watch(ctx, h, r, u, c, report)
 }
 
@@ -155,16 +162,18 @@ func (Driver) Bar(r records.Record) error {
 // Files implements Owner. It adds the writable layer and the log.
 func (Driver) Files(_ *resources.Host, r records.Record) files.List {
 	c, list := r.Place.Container, files.Volumes(r.Place)
-	layer := files.Dir{Number: files.Layer, Inside: "/", Host: c.Layer, About: mirror.Layer}
 	if r.State == records.Reserved {
-		layer.Host = c.Staged(container.StagedLayer)
-		return append(list, layer, files.Dir{Number: files.Log, Host: c.Staged(container.StagedLog)})
+		return append(list, staged(*c)...)
 	}
-	if list = append(list, layer); c.Log == "" {
+	if list = append(list, layerDir(c.Layer)); c.Log == "" {
 		return list
 	}
 	dir := filepath.Dir(c.Log)
 	return append(list, files.Dir{Number: files.Log, Inside: dir, Host: dir, Skip: func(path string) bool { return path != filepath.Base(c.Log) }})
+}
+
+func layerDir(host string) files.Dir {
+	return files.Dir{Number: files.Layer, Inside: "/", Host: host, About: mirror.Layer}
 }
 
 // NetNS implements Owner.

@@ -47,18 +47,7 @@ func (Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record, 
 	if r.Place, err = h.Plan(r.Spec, true, r.Place); err != nil {
 		return err
 	}
-	c, err := managerOf(r.Spec).Plan(ctx, inv)
-	if err != nil {
-		return err
-	}
-	found, err := supervisor.JudgeContainer(ctx, inv.Container)
-	if err := cmp.Or(err, container.Refusal(found)); err != nil {
-		return err
-	}
-	blocked, _, err := containerService(r.Spec, inv.Container).Blocked(ctx)
-	r.Place.Container, r.Place.Cgroup, r.Place.Foreign = &c, filepath.Join(h.Mount, inv.Container.Cgroup), true
-	r.Service = records.Service{Service: containerService(r.Spec, inv.Container), Disarmed: true, Arrives: true, New: blocked.IsZero()}
-	return err
+	return expectContainer(ctx, h, r, inv)
 }
 
 // Prepare implements Target. The container's runtime makes the cgroup later.
@@ -120,35 +109,47 @@ func (s *arrival) importContainer(ctx context.Context, exported container.Record
 	if r := s.Host.Store.Get(s.Record.Spec.Name); r.Migration != s.Record.Migration || r.State != records.Reserved {
 		return nil, errs.New(errs.Conflict, "migration %s has no place for workload %s here any more", s.Record.Migration, s.Record.Spec.Name)
 	}
-	if err := exported.Check(*s.Record.Place.Container); err != nil {
-		return nil, err
-	}
-	if err := s.Host.NoteUnit(s.Record.Spec.Name, exported.Unit); err != nil {
-		return nil, err
-	}
-	dir := standIn(s.Host, s.Record.Spec.Name)
-	if err := dir.Make(s.Host.CRIU); err != nil {
-		return nil, err
-	}
-	if addr := s.addr(); addr.IsValid() {
-		if err := network.FenceFlows(addr); err != nil {
-			return nil, err
+	return s.create(ctx, exported)
+}
+
+// create makes the manager create the container, and returns once it waits for the tree.
+func (s *arrival) create(ctx context.Context, exported container.Records) (a *container.Arrival, err error) {
+	err = s.withRecords(exported, func() (err error) {
+		if addr := s.addr(); addr.IsValid() {
+			if err := network.FenceFlows(addr); err != nil {
+				return err
+			}
 		}
-	}
-	for _, volume := range s.Record.Spec.Found() { // a manager fills an empty one from the image
-		filler, err := os.MkdirTemp(volume, ".drover-")
-		if err != nil {
-			return nil, err
-		}
-		defer os.Remove(filler)
-	}
-	a, err := managerOf(s.Record.Spec).Import(ctx, *s.Record.Place.Container, exported, dir)
+		a, err = managerOf(s.Record.Spec).Import(ctx, *s.Record.Place.Container, exported, standIn(s.Host, s.Record.Spec.Name))
+		return err
+	})
 	if err == nil && !cgroup.Group(s.Record.Place.Cgroup).Exists() {
 		a.Close()
 		return nil, errs.New(errs.Refused, "the container's runtime has not made its cgroup %s", s.Record.Place.Cgroup).
 			WithNext("use crun 1.21 or later, or runc, in the same version on both hosts")
 	}
 	return a, err
+}
+
+// withRecords prepares this host for a container with those records, and calls create.
+func (s *arrival) withRecords(exported container.Records, create func() error) error {
+	if err := exported.Check(*s.Record.Place.Container); err != nil {
+		return err
+	}
+	if err := s.Host.NoteUnit(s.Record.Spec.Name, exported.Unit); err != nil {
+		return err
+	}
+	if err := standIn(s.Host, s.Record.Spec.Name).Make(s.Host.CRIU); err != nil {
+		return err
+	}
+	for _, volume := range s.Record.Spec.Found() { // a manager fills an empty one from the image
+		filler, err := os.MkdirTemp(volume, ".drover-")
+		if err != nil {
+			return err
+		}
+		defer os.Remove(filler)
+	}
+	return create()
 }
 
 // importer passes an imported container, whose manager is waiting, to the restore. A manager waits for one restore
@@ -209,7 +210,10 @@ func (r containerRebuilder) Restore(ctx context.Context, req engine.RestoreReque
 		if err != nil {
 			return false, err
 		}
-		return lazy, errors.Join(a.Place(), addFlows(r.s.addr(), req.Images), r.s.sameVolumes())
+		if !req.Options.ClosedTCP {
+			err = addFlows(r.s.addr(), req.Images)
+		}
+		return lazy, errors.Join(err, a.Place(), r.s.sameVolumes())
 	}
 	hold, i.err = r.Engine.Restore(ctx, req)
 	return hold, i.err

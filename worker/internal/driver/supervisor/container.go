@@ -143,7 +143,11 @@ func (c containers) Stop(ctx context.Context, id string) error {
 	if c.unit != "" {
 		return systemd{}.Stop(ctx, c.unit)
 	}
-	return container.Stop(ctx, id)
+	err := container.Stop(ctx, id)
+	if _, runs, unknown := c.Runs(ctx, id); err != nil && unknown == nil && !runs { // podman cannot clean up after a barred one
+		return nil
+	}
+	return err
 }
 
 // Runs implements Manager.
@@ -155,9 +159,29 @@ func (c containers) Runs(ctx context.Context, id string) (main int, runs bool, e
 	return found.Pid, found.Pid != 0, err
 }
 
-// A container has no restore points, and its manager takes part in the restore: nothing is pinned or taken over.
+// Pin implements Manager.
+func (c containers) Pin(ctx context.Context, id string) error {
+	if c.unit != "" {
+		return systemd{}.Pin(ctx, c.unit)
+	}
+	found, err := c.Inspect(ctx, id)
+	if err != nil && errs.KindOf(err) == errs.NotFound { // nothing can start it
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return container.Pin(found)
+}
+
+// Unpin implements Manager.
+func (c containers) Unpin(ctx context.Context, id string) error {
+	if c.unit != "" {
+		return systemd{}.Unpin(ctx, c.unit)
+	}
+	return container.Unpin(id)
+}
+
+// A container's manager takes part in the restore: nothing is taken over.
 
 func (containers) Offer(context.Context, string) (Offer, error) { return Offer{}, nil }
-func (containers) Unpin(context.Context, string) error          { return nil }
-func (containers) Pin(context.Context, string) error            { return errors.ErrUnsupported }
 func (containers) TakeOver(context.Context, string, int) error  { return errors.ErrUnsupported }

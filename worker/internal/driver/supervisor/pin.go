@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"drover/worker/internal/driver/container"
 )
 
 // pinned is a drop-in that lets a unit start only while a file in /run exists. A reboot removes that file.
@@ -64,13 +67,18 @@ func reloadPin(ctx context.Context, unit string, is bool) error {
 }
 
 // HasPin reports whether Pin has taken effect, and Unpin has not.
-func (s Service) HasPin() bool { return s.Manager == systemdName && exists(pinDropIn(s.Name)) }
+func (s Service) HasPin() bool {
+	if s.unit() == "" {
+		return container.HasPin(s.Name)
+	}
+	return exists(pinDropIn(s.unit()))
+}
 
 // HasDropIn reports whether the service's unit is disarmed. It is false for a container without one.
 func (s Service) HasDropIn() bool { return s.unit() != "" && exists(dropIn(s.unit())) }
 
 // EndBoot keeps a pinned service from being started from now on, as if the host had booted.
-func (s Service) EndBoot() error { return os.RemoveAll(pinToken(s.Name)) }
+func (s Service) EndBoot() error { return os.RemoveAll(pinToken(cmp.Or(s.unit(), s.Name))) }
 
 // Pin calls Manager.Pin for the service.
 func (s Service) Pin(ctx context.Context) error {

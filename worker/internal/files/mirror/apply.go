@@ -64,6 +64,8 @@ type applier struct {
 	top  Volume
 	file *atrest.File // the file being written, or nil
 	size int64        // that file's size
+	// fromLayer says that the volume is a Layer on the other side.
+	fromLayer bool
 	// listedTop and listedFile are the volume and that file in the volume's Inventory, if it has one.
 	listedTop, listedFile *item
 }
@@ -88,6 +90,7 @@ func (a *applier) do(r record) (err error) {
 	switch r.Do {
 	case doVolume:
 		a.leave()
+		a.fromLayer = r.About == Layer
 		if a.top, err = a.open(Copy{r.Volume, r.About, r.New}); err != nil {
 			return err
 		}
@@ -98,6 +101,9 @@ func (a *applier) do(r record) (err error) {
 		return a.hole(r)
 	}
 	a.closeFile()
+	if r.Attributes != nil && (a.fromLayer || a.top.About == Layer) {
+		renameMarks(r.Attributes, a.top.About == Layer)
+	}
 	s, err := a.spot(r.Path)
 	if err != nil {
 		return err

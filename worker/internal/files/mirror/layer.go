@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"io/fs"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -38,6 +39,33 @@ func (v *volume) addMarks(r record) error {
 		r.Attributes.Extended[name] = value
 	}
 	return nil
+}
+
+// storedMark is the prefix that the marks have in a copy of a layer that is no layer itself, such as a restore point's.
+// They are then attributes like any other, which every further copy keeps.
+const overlayMark, storedMark = "trusted.overlay.", "trusted.drover.overlay."
+
+// storedWhiteout is the device number of a whiteout in such a copy, which may lie on an overlay itself. No driver has it.
+const storedWhiteout = 0xff
+
+// renameMarks gives a record's marks and whiteouts the form that they have in a layer, or else in a stored copy.
+func renameMarks(a *Attributes, inLayer bool) {
+	switch isDevice := a.Mode&unix.S_IFMT == unix.S_IFCHR; {
+	case isDevice && inLayer && a.Device == storedWhiteout:
+		a.Device = 0
+	case isDevice && !inLayer && a.Device == 0:
+		a.Device = storedWhiteout
+	}
+	for _, mark := range layerMarks {
+		from, to := mark, storedMark+strings.TrimPrefix(mark, overlayMark)
+		if inLayer {
+			from, to = to, from
+		}
+		if value, has := a.Extended[from]; has {
+			a.Extended[to] = value
+			delete(a.Extended, from)
+		}
+	}
 }
 
 // dropMarks removes them, before something is dressed anew.

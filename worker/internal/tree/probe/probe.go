@@ -2,6 +2,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -26,6 +27,8 @@ type Tree struct {
 	Pid     int
 	Address address.Address
 	Status  func() workload.Status // returns its current one
+	// Inner, if set, returns the tree's own port for one that its host would publish, or "".
+	Inner func(port string) string
 }
 
 const (
@@ -112,6 +115,9 @@ func (t Tree) askOnce(ctx context.Context, p workerapi.Probe) (said string, err 
 		return said, err
 	}
 	at, path, _ := strings.Cut(p.TCP+p.HTTP, "/")
+	if t.Inner != nil {
+		at = cmp.Or(t.Inner(at[strings.LastIndex(at, ":")+1:]), at)
+	}
 	if !strings.Contains(at, ":") {
 		own, err := addressOf(t.Address)
 		if err != nil {

@@ -3,6 +3,7 @@ package resources
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/internal/workload"
 	"drover/worker/internal/files/mounts"
 	"drover/worker/keeper"
@@ -19,7 +21,7 @@ import (
 
 // Cover puts private overlay layers over the host file systems that a drill's tree sees. Without them it would affect
 // local programs: CRIU removes existing sockets that have the same names as the tree's. The layers live in the keeper's
-// mount namespace and end with it. Where an overlay is impossible, the mount is read-only. cover returns the external
+// mount namespace and end with it. Where an overlay is impossible, the mount is read-only. Cover returns the external
 // mounts for the engine.
 func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec) (external []string, err error) {
 	paths, err := h.Sees(s)
@@ -30,19 +32,17 @@ func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec) (ex
 	if err != nil {
 		return nil, err
 	}
-	dir := filepath.Join(string(h.KeeperDir(s.Name)), "layers")
 	err = mounts.Inside(pid, func() error {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
+		dir, err := h.MakeLayers(s.Name)
+		if err != nil {
 			return err
 		}
-		if err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID, "mode=700"); err != nil {
-			return err
-		}
-		if err := coverRoot(h.KeeperDir(s.Name).Root(), filepath.Join(dir, "root")); err != nil {
+		root := h.KeeperDir(s.Name).Root()
+		if err := CoverRoot(root, filepath.Join(dir, "root"), root); err != nil {
 			return errs.New(errs.Failed, "over its root: %w", err)
 		}
 		for i, path := range paths {
-			at, err := layer(path, filepath.Join(dir, strconv.Itoa(i)))
+			at, err := Layer(path, filepath.Join(dir, strconv.Itoa(i)))
 			if err != nil {
 				return errs.New(errs.Failed, "over %s: %w", path, err)
 			}
@@ -56,9 +56,24 @@ func (h *Host) Cover(ctx context.Context, k *keeper.Client, s workload.Spec) (ex
 	return external, nil
 }
 
-// coverRoot puts a layer over the mount that the tree is restored into.
-func coverRoot(root, dir string) error {
-	at, err := layer(root, dir)
+// MakeLayers mounts memory for a drill's layers, and returns where. Call it in the mount namespace of its keeper.
+func (h *Host) MakeLayers(name string) (dir string, err error) {
+	dir = filepath.Join(string(h.KeeperDir(name)), "layers")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+	return dir, unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID, "mode=700")
+}
+
+// CoverRoot mounts a view of directories, the top one first, over the mount that the tree is restored into. Changes to
+// the view go to dir.
+func CoverRoot(root, dir string, lower ...string) (err error) {
+	var at string
+	if len(lower) == 1 {
+		at, err = Layer(lower[0], dir)
+	} else {
+		at, err = overlay(dir, lower...)
+	}
 	if err == nil {
 		err = unix.Mount(at, root, "", unix.MS_BIND, "")
 	}
@@ -68,20 +83,44 @@ func coverRoot(root, dir string) error {
 	return unix.Mount("", root, "", unix.MS_PRIVATE, "")
 }
 
-// layer mounts a view of path below dir. Changes to the view do not reach path.
-func layer(path, dir string) (at string, err error) {
+// overlay mounts a view of directories below dir, the top one first. Changes to the view do not reach them.
+func overlay(dir string, lower ...string) (at string, err error) {
 	at, upper, work := filepath.Join(dir, "at"), filepath.Join(dir, "upper"), filepath.Join(dir, "work")
-	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		if err := errors.Join(os.MkdirAll(at, 0o755), os.MkdirAll(upper, 0o755), os.MkdirAll(work, 0o755)); err != nil {
-			return "", err
-		}
-		lower := strings.NewReplacer(`\`, `\\`, `:`, `\:`, `,`, `\,`).Replace(path)
-		if unix.Mount("overlay", at, "overlay", unix.MS_NOSUID, "lowerdir="+lower+",upperdir="+upper+",workdir="+work) == nil {
-			return at, errors.Join(os.Chmod(at, info.Mode()), sameOwner(at, path))
-		}
-	} else if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(at, nil, 0o600)); err != nil {
+	info, err := os.Stat(lower[0])
+	if err := errors.Join(err, os.MkdirAll(at, 0o755), os.MkdirAll(upper, 0o755), os.MkdirAll(work, 0o755)); err != nil {
 		return "", err
 	}
+	// Options have a page of room, which the paths of an image's layers can exceed. Those of descriptors are short.
+	var short []string
+	for _, path := range lower {
+		f, err := os.OpenFile(path, unix.O_PATH|unix.O_DIRECTORY, 0)
+		if err != nil {
+			return "", err
+		}
+		defer f.Close()
+		short = append(short, osfile.Path(f))
+	}
+	options := "lowerdir=" + strings.Join(short, ":") + ",upperdir=" + upper + ",workdir=" + work
+	if len(lower) == 1 || unix.Mount("overlay", at, "overlay", 0, options+",metacopy=on") != nil { // a container's layer may need that
+		if err := unix.Mount("overlay", at, "overlay", unix.MS_NOSUID, options); err != nil {
+			return "", fmt.Errorf("%w: %w", errNoOverlay, err)
+		}
+	}
+	return at, errors.Join(os.Chmod(at, info.Mode()), sameOwner(at, lower[0]))
+}
+
+var errNoOverlay = errors.New("no overlay can be mounted")
+
+// Layer mounts a view of path below dir. Changes to the view do not reach path.
+func Layer(path, dir string) (at string, err error) {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		if at, err := overlay(dir, path); !errors.Is(err, errNoOverlay) {
+			return at, err
+		}
+	} else if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "at"), nil, 0o600)); err != nil {
+		return "", err
+	}
+	at = filepath.Join(dir, "at")
 	if err := unix.Mount(path, at, "", unix.MS_BIND, ""); err != nil {
 		return "", err
 	}

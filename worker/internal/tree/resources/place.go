@@ -22,6 +22,8 @@ const EndTime = 20 * time.Second
 // Rootfs returns the directory that becomes the tree's root, or "" for a tree in the host's mount namespace.
 func Rootfs(s workload.Spec) string {
 	switch {
+	case s.Traits().Apart:
+		return "/"
 	case !s.Traits().Sandboxed:
 		return ""
 	case s.Rootfs == "":
@@ -154,7 +156,8 @@ func (h *Host) Claim(r *records.Record) error {
 		return err
 	}
 	if r.Service.Name != "" && r.Place.Cgroup != "" { // it is restored into its service's
-		p.Cgroup = r.Place.Cgroup
+		r.Place.Volumes = p.Volumes // its driver has planned the rest
+		p = r.Place
 	}
 	if err := MayUse(p); err != nil {
 		return err

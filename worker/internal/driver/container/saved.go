@@ -1,0 +1,108 @@
+package container
+
+import (
+	"encoding/json"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	workerapi "drover/worker/api"
+)
+
+// Saved is what a checkpoint or restore point keeps of a container, besides its image and its files.
+type Saved struct {
+	Needs   workerapi.Container `json:"needs"`
+	Records Records             `json:"records"`
+	// Mounts are those that its manager provides. A drill, which has no manager, makes them from this.
+	Mounts []SavedMount `json:"mounts,omitempty"`
+}
+
+// SavedMount is a mount that the images of a container leave out.
+type SavedMount struct {
+	Key  string    `json:"key"`
+	Kind MountKind `json:"kind"`
+	// Source is the host's path of a HostPath. Content and Mode are those of an OwnFile.
+	Source  string      `json:"source,omitempty"`
+	Content []byte      `json:"content,omitempty"`
+	Mode    fs.FileMode `json:"mode,omitempty"`
+}
+
+// MountKind says what is mounted.
+type MountKind string
+
+const (
+	HostPath  MountKind = "path"   // a volume, or something else of its host
+	OwnFile   MountKind = "file"   // one that the manager has written, such as /etc/hosts
+	EmptyDir  MountKind = "empty"  // it hides a directory, or is the manager's own
+	OwnCgroup MountKind = "cgroup" // the container's
+)
+
+// mostOwnFile bounds the content of an OwnFile that is kept.
+const mostOwnFile = 64 << 10
+
+// SavedMounts describes the mounts that Container.External leaves out of a dump.
+func (c Container) SavedMounts() (all []SavedMount, err error) {
+	cfg, err := c.config()
+	if err != nil {
+		return nil, err
+	}
+	provided := c.provided(cfg, "")
+	for _, destination := range slices.Sorted(maps.Keys(provided)) {
+		source := provided[destination]
+		m := SavedMount{Key: mountKey(destination), Kind: EmptyDir}
+		switch info, err := os.Stat(source); {
+		case source == "":
+			m.Kind = OwnCgroup
+		case !strings.Contains(source, c.ID):
+			m.Kind, m.Source = HostPath, source
+		case err == nil && !info.IsDir():
+			if m.Kind, m.Mode = OwnFile, info.Mode().Perm(); info.Mode().IsRegular() && info.Size() <= mostOwnFile {
+				if m.Content, err = os.ReadFile(source); err != nil {
+					return nil, err
+				}
+			}
+		}
+		all = append(all, m)
+	}
+	return all, nil
+}
+
+// Address returns the container's first address in its manager's networks, as 10.88.0.2/16, or "" if it has none.
+func (s Saved) Address() string {
+	for _, name := range slices.Sorted(maps.Keys(s.Needs.Networks)) {
+		for _, address := range s.Needs.Networks[name] {
+			if !strings.Contains(address, ":") {
+				return address
+			}
+		}
+	}
+	return ""
+}
+
+// InnerPort returns the container's TCP port to which a published one leads, or "" if it has not published that.
+func (s Saved) InnerPort(published string) string {
+	var config struct {
+		Ports []struct {
+			Inner    int `json:"container_port"`
+			Outer    int `json:"host_port"`
+			Range    int
+			Protocol string
+		} `json:"newPortMappings"`
+	}
+	port, err := strconv.Atoi(published)
+	if err != nil || json.Unmarshal(s.Records.Files[configFile], &config) != nil {
+		return ""
+	}
+	for _, p := range config.Ports {
+		if port >= p.Outer && port < p.Outer+max(p.Range, 1) && (p.Protocol == "" || strings.Contains(p.Protocol, "tcp")) {
+			return strconv.Itoa(p.Inner + port - p.Outer)
+		}
+	}
+	return ""
+}
+
+// NetKey is the name under which a restore inherits the container's network namespace.
+const NetKey = netKey

@@ -1,0 +1,133 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/container"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/treestate"
+)
+
+// makeContainer provides what a container's manager would: its root, the mounts of its bundle, and its streams. The
+// manager only lends the image's layers.
+func (a *arrival) makeContainer(ctx context.Context, keeper int, r records.Record, from driver.Stored) error {
+	name, _ := r.Spec.Container()
+	m, own := container.For(name), filepath.Join(a.Host.Store.Home(r.Spec.Name), "layer")
+	var disk unix.Statfs_t
+	if unix.Statfs(filepath.Dir(own), &disk) == nil && disk.Type == unix.OVERLAYFS_SUPER_MAGIC { // it takes no whiteouts
+		own = filepath.Join(string(a.Host.KeeperDir(r.Spec.Name)), "layer")
+	}
+	if err := errors.Join(from.LoadImage(ctx, m), os.MkdirAll(own, 0o755)); err != nil {
+		return err
+	}
+	lower, err := m.Layers(ctx, from.Container.Needs.Image)
+	if err == nil {
+		err = from.Fill(ctx, files.List{{Number: files.Layer, Host: own, About: mirror.Layer}})
+	}
+	if err == nil {
+		err = a.makeStreams(from.Container.Records.Streams)
+	}
+	if err != nil {
+		return err
+	}
+	a.root, a.external = a.Host.KeeperDir(r.Spec.Name).Root(), a.StagedTmpfs()
+	return mounts.Inside(keeper, func() error {
+		layers, err := a.Host.MakeLayers(r.Spec.Name)
+		if err != nil {
+			return err
+		}
+		if err := resources.CoverRoot(a.root, filepath.Join(layers, "root"), slices.Insert(lower, 0, own)...); err != nil {
+			return errs.New(errs.Failed, "mount its root: %w", err)
+		}
+		for i, m := range from.Container.Mounts {
+			source, err := provide(m, r, filepath.Join(layers, strconv.Itoa(i)))
+			if err != nil {
+				return err
+			}
+			a.external = append(a.external, "mnt["+m.Key+"]:"+source)
+		}
+		return nil
+	})
+}
+
+// provide returns the path of what takes a mount's place. It may make that at spare.
+func provide(m container.SavedMount, r records.Record, spare string) (string, error) {
+	switch m.Kind {
+	case container.OwnCgroup:
+		return r.Place.Cgroup, nil
+	case container.OwnFile:
+		return spare, errors.Join(os.WriteFile(spare, m.Content, 0o600), os.Chmod(spare, m.Mode.Perm()))
+	case container.EmptyDir:
+		return spare, os.Mkdir(spare, 0o755)
+	}
+	for _, v := range slices.Backward(outerFirst(r.Place.Volumes)) {
+		if mounts.Below(v.Inside, m.Source) {
+			return filepath.Join(v.At(), strings.TrimPrefix(m.Source, v.Inside)), nil
+		}
+	}
+	if _, err := os.Stat(m.Source); err != nil {
+		return "", errs.New(errs.Refused, "the container has %s mounted, which is not here", m.Source).
+			WithNext("put it here, or adopt the container with that directory as a --volume")
+	}
+	if m.Source == os.DevNull {
+		return m.Source, nil
+	}
+	return resources.Layer(m.Source, spare)
+}
+
+// makeStreams makes pipes in place of those to the container's monitor. Its input stays silent, and its output is
+// discarded.
+func (a *arrival) makeStreams(names container.Streams) error {
+	a.inherit = map[string]*os.File{}
+	for fd, name := range names {
+		if name == "" || a.inherit[name] != nil {
+			continue
+		}
+		from, to, err := os.Pipe()
+		if err != nil {
+			return err
+		}
+		if a.inherit[name] = from; fd > 0 {
+			a.inherit[name] = to
+			go func() { _, _ = io.Copy(io.Discard, from) }() // until it is closed
+		}
+		a.Host.Go(func(ctx context.Context) {
+			<-ctx.Done()
+			from.Close()
+			to.Close()
+		})
+	}
+	return nil
+}
+
+// inheritor is an engine whose restores also get a container's streams and network. streams is nil for other trees.
+type inheritor struct {
+	engine.Engine
+	streams map[string]*os.File
+}
+
+// Restore implements engine.Engine.
+func (i inheritor) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
+	if i.streams != nil {
+		req.Inherit = map[string]*os.File{container.NetKey: req.Inherit[treestate.NetKey]}
+		maps.Copy(req.Inherit, i.streams)
+	}
+	return i.Engine.Restore(ctx, req)
+}

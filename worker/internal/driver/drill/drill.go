@@ -1,0 +1,73 @@
+// Package drill is the driver of the copies that drills make of adopted trees and containers. No manager knows such a
+// copy, and it changes no file of its host. The mounts for that are made in its keeper's namespace, and end with it.
+package drill
+
+import (
+	"context"
+	"os"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+)
+
+// Driver drives the trees with the trait Apart. They are only ever restored and removed.
+type Driver struct{ driver.Plain }
+
+// Drives implements Driver.
+func (Driver) Drives(s workload.Spec) bool { return s.Traits().Apart }
+
+func onlyRestored(r *records.Record) error {
+	return errs.New(errs.Invalid, "%s is a drill's copy, which can only be restored", r.Spec.Name)
+}
+
+// Attach implements Owner.
+func (Driver) Attach(_ context.Context, _ *resources.Host, r *records.Record, _ *resources.Undo) error {
+	return onlyRestored(r)
+}
+
+// Again implements Owner.
+func (Driver) Again(_ context.Context, _ *resources.Host, r *records.Record, _ *resources.Undo) error {
+	return onlyRestored(r)
+}
+
+// Expect implements Target.
+func (Driver) Expect(_ context.Context, _ *resources.Host, r *records.Record, _ workerapi.Inventory) error {
+	return onlyRestored(r)
+}
+
+// Arrive implements Target.
+func (Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+	return &arrival{PlainArrival: driver.PlainArrival{Host: h, Record: r}}
+}
+
+// arrival is the restore of a copy. Recreate sets its other fields, for a container.
+type arrival struct {
+	driver.PlainArrival
+	root     string
+	external []string
+	inherit  map[string]*os.File
+}
+
+func (a *arrival) Recreate(ctx context.Context, r *records.Record, _ *resources.Undo, from driver.Stored) error {
+	keeper, err := a.Host.Keeper(r.Spec.Name).Pid(ctx)
+	if err != nil {
+		return err
+	}
+	if from.Container != nil {
+		return errs.Wrap(a.makeContainer(ctx, keeper, *r, from), "make a container apart from this host's")
+	}
+	return errs.Wrap(a.makeHost(keeper, *r), "keep a drill's changes apart from this host's files")
+}
+
+func (a *arrival) Options() engine.Options {
+	o := a.PlainArrival.Options()
+	o.Root, o.External = a.root, a.external
+	return o
+}
+
+func (a *arrival) Engine(k engine.Engine) engine.Engine { return inheritor{k, a.inherit} }

@@ -1,0 +1,144 @@
+package podman
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/driver/container"
+	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/files"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+)
+
+// Setup implements Source.
+func (Driver) Setup(ctx context.Context, h *resources.Host, r records.Record) (driver.Setup, error) {
+	c, dir := *r.Place.Container, standIn(h, r.Spec.Name)
+	report, err := supervisor.ExamineContainer(ctx, c.ID, r.Spec.WithFound(nil))
+	if err := cmp.Or(err, container.Refusal(report.Remarks), dir.Make(h.CRIU)); err != nil {
+		return driver.Setup{}, err
+	}
+	saved := &container.Saved{Needs: report.Needs}
+	if saved.Records, err = managerOf(r.Spec).Save(ctx, c, dir); err != nil {
+		return driver.Setup{}, err
+	}
+	if saved.Records.Unit, err = r.Service.UnitFiles(ctx); err == nil {
+		saved.Mounts, err = c.SavedMounts()
+	}
+	return driver.Setup{Container: saved}, err
+}
+
+// SaveImage implements Source.
+func (Driver) SaveImage(ctx context.Context, r records.Record, to io.Writer) error {
+	return managerOf(r.Spec).SaveImage(ctx, r.Place.Container.Image, to)
+}
+
+// Install implements Target. It refuses what the doctor would, and loads the image, which then stays.
+func (d Driver) Install(ctx context.Context, h *resources.Host, r *records.Record, _ *resources.Undo, from driver.Stored) error {
+	if from.Container == nil {
+		return errs.New(errs.Invalid, "it does not have the container's records")
+	}
+	refusal := func(needs workerapi.Container) error {
+		found, err := d.Judge(ctx, workerapi.Inventory{Host: "its former host", Spec: r.Spec, Container: givingWay(h, *r, needs)})
+		return cmp.Or(err, container.Refusal(found))
+	}
+	afresh := from.Container.Needs // without what only the processes depend on
+	afresh.Setup, afresh.Masks, afresh.AppArmor = nil, nil, ""
+	if from.FilesOnly {
+		if err := refusal(afresh); err != nil {
+			return err
+		}
+	} else if err := refusal(from.Container.Needs); err != nil {
+		return cmp.Or(refusal(afresh), workerapi.Unrestorable(err))
+	}
+	return from.LoadImage(ctx, managerOf(r.Spec))
+}
+
+// givingWay returns needs with the containers of this host that a restore replaces: the same one, and the workload's
+// last.
+func givingWay(h *resources.Host, r records.Record, needs workerapi.Container) *workerapi.Container {
+	needs.Replaces = []string{needs.ID}
+	was := h.Store.Get(r.Spec.Name)
+	if was.Restoring != nil {
+		was = was.Restoring.Before
+	}
+	if c := was.Place.Container; c != nil && c.ID != needs.ID {
+		needs.Replaces = append(needs.Replaces, c.ID)
+	}
+	return &needs
+}
+
+// ExpectService implements Target.
+func (Driver) ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
+	if inv.Container == nil {
+		return nil
+	}
+	inv.Spec, inv.Container = r.Spec, givingWay(h, *r, *inv.Container)
+	return expectContainer(ctx, h, r, inv)
+}
+
+// expectContainer plans the container and its service. It changes nothing but r.
+func expectContainer(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error {
+	c, err := managerOf(r.Spec).Plan(ctx, inv)
+	if err != nil {
+		return err
+	}
+	found, err := supervisor.JudgeContainer(ctx, inv.Container)
+	if err := cmp.Or(err, container.Refusal(found)); err != nil {
+		return err
+	}
+	s := containerService(r.Spec, inv.Container)
+	blocked, _, err := s.Blocked(ctx)
+	r.Place.Container, r.Place.Cgroup, r.Place.Foreign = &c, filepath.Join(h.Mount, inv.Container.Cgroup), true
+	r.Service = records.Service{Service: s, Disarmed: true, Arrives: true, New: blocked.IsZero(), Pinned: inv.Protected}
+	return err
+}
+
+// Recreate implements Arrival. The manager creates the container from its records, and waits for the tree.
+func (s *arrival) Recreate(ctx context.Context, r *records.Record, u *resources.Undo, from driver.Stored) error {
+	h, m, c, dir := s.Host, managerOf(r.Spec), *r.Place.Container, standIn(s.Host, r.Spec.Name)
+	if err := errors.Join(c.MakeStaging(), dir.Make(h.CRIU)); err != nil {
+		return err
+	}
+	u.Add(func(context.Context) error { return c.RemoveStaging() })
+	if err := from.Fill(ctx, staged(c)); err != nil {
+		return err
+	}
+	for _, id := range givingWay(h, *r, from.Container.Needs).Replaces {
+		aside, err := m.Displace(ctx, id, c.Store, dir)
+		if aside != "" {
+			r.Notes = append(r.Notes, "the writable layer and the log of this host's container are in "+aside)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	u.Add(func(ctx context.Context) error {
+		select {
+		case a := <-s.importer.arrived: // no restore has taken it
+			a.Close()
+		default:
+		}
+		return tearDownContainer(ctx, h, r.Spec, s.Record.Place, resources.MoveAway)
+	})
+	if from.FilesOnly {
+		return s.withRecords(from.Container.Records, func() error { return m.Create(ctx, c, from.Container.Records, dir) })
+	}
+	a, err := s.create(ctx, from.Container.Records)
+	if err == nil {
+		s.importer.arrived = make(chan *container.Arrival, 1)
+		s.importer.arrived <- a
+	}
+	return err
+}
+
+// staged lists where a container's writable layer and log are received.
+func staged(c container.Container) files.List {
+	return files.List{layerDir(c.Staged(container.StagedLayer)), {Number: files.Log, Host: c.Staged(container.StagedLog)}}
+}

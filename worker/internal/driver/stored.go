@@ -1,0 +1,46 @@
+package driver
+
+import (
+	"context"
+	"io"
+
+	"drover/internal/errs"
+	"drover/worker/internal/driver/container"
+	"drover/worker/internal/files"
+)
+
+// Setup is what a manager needs to run a tree on a host that has never had it. It is stored in manifests.
+type Setup struct {
+	UnitFiles []container.UnitFile `json:"unit_files,omitempty"` // of a service
+	Container *container.Saved     `json:"container,omitempty"`
+}
+
+// Stored is what a Driver reads of a checkpoint or restore point.
+type Stored struct {
+	Setup
+	Unit string // the service that the tree was
+	// FilesOnly says that the workload is to start afresh, without its processes.
+	FilesOnly bool
+	// Image writes a container's image, as Source.SaveImage did.
+	Image func(to io.Writer) error
+	// Fill copies stored directories into those of the same numbers. It skips any that were not stored.
+	Fill func(ctx context.Context, into files.List) error
+}
+
+// LoadImage gives the container's image to a manager, unless that has it.
+func (s Stored) LoadImage(ctx context.Context, m container.Manager) error {
+	id := s.Container.Needs.Image
+	if has, err := m.HasImage(ctx, id); err != nil || has {
+		return err
+	}
+	var unread error // it explains more than what the manager then says
+	err := files.Pipe(func(to io.Writer) error { unread = s.Image(to); return unread }, func(from io.Reader) error {
+		err := m.LoadImage(ctx, id, from)
+		_, _ = io.Copy(io.Discard, from) // Image has the error
+		return err
+	})
+	if unread != nil {
+		err = unread
+	}
+	return errs.Wrap(err, "load image %.12s", id)
+}
