@@ -168,7 +168,7 @@ var Routes = []Route{
 	named("POST /v1/workloads/{name}/doctor", NeedMember, func(ctx context.Context, c Coordinator, name string, in targetCall) (DoctorReport, error) {
 		return c.Doctor(ctx, name, in.Target)
 	}),
-	plain("POST /v1/unknown", NeedMember, func(ctx context.Context, c Coordinator) ([]Unknown, error) { return DisastersOf(c).Unknown(ctx) }),
+	plain("POST /v1/unknown", NeedOperator, func(ctx context.Context, c Coordinator) ([]Unknown, error) { return DisastersOf(c).Unknown(ctx) }),
 	{"POST /v1/workloads/{name}/logs", NeedMember, serveLogs},
 
 	route("POST /v1/workloads", NeedOperator, func(r *http.Request, c Coordinator, in RunRequest) (Workload, error) { return c.Run(r.Context(), in) }),
