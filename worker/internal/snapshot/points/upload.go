@@ -188,7 +188,7 @@ func (s *Store) upload(ctx context.Context, k *kept, far *repository.Repository,
 	s.mu.Unlock()
 	release, gone := s.useOlder(k, p.Dir)
 	if gone != nil {
-		return nil //nolint:nilerr // the next one is about to be staged
+		return nil // the next one is about to be staged
 	}
 	defer release()
 	staged, err := k.snapshotOf(ctx, p.Dir)
