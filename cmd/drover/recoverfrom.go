@@ -35,7 +35,7 @@ func (f *fromFlags) add(cmd *cobra.Command, usage string) {
 func (f *fromFlags) parse(a *app, cmd *cobra.Command) error {
 	if !cmd.Flags().Changed("from") {
 		if f.file != "" {
-			return badUse(cmd, "--recovery-key needs --from; for points on hosts, see drover take-over")
+			return badUse(cmd, "--recovery-key needs --from; for points on hosts, see drover help take-over")
 		}
 		return nil
 	}

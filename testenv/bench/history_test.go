@@ -10,15 +10,21 @@ import (
 	"drover/testenv/host/hosttest"
 )
 
-// setValues gives ARGV[1] keys a value of one page of random bytes: all of ARGV[2] keys, or drawn ones.
-const setValues = `math.randomseed(redis.call('time')[2])
-local pool = {}
+// fillPages gives ARGV[1] keys a value of one page of random bytes. changePages rewrites a part of one in a hundred in
+// place; new values would also change the pages around them.
+const (
+	fillPages = `local pool = {}
 for i = 1, 1000000 do pool[i] = string.char(math.random(0, 255)) end
 pool = table.concat(pool)
 for i = 1, tonumber(ARGV[1]) do
 	local at = math.random(1, 990000)
-	redis.call('set', 'page:' .. (ARGV[1] == ARGV[2] and i or math.random(1, tonumber(ARGV[2]))), pool:sub(at, at + 3999) .. i)
+	redis.call('set', 'page:' .. i, pool:sub(at, at + 3999) .. i)
 end`
+	changePages = `math.randomseed(redis.call('time')[2])
+for i = 1, tonumber(ARGV[1]) / 100 do
+	redis.call('setrange', 'page:' .. math.random(1, tonumber(ARGV[1])), 2000, tostring(math.random()))
+end`
+)
 
 // BenchmarkHistory measures what 24 older points of a redis take, when 1 % of it changes from each to the next.
 func BenchmarkHistory(b *testing.B) {
@@ -26,19 +32,19 @@ func BenchmarkHistory(b *testing.B) {
 	c, client := newHosts(b)
 	g := &ground{Cluster: c, client: client}
 	keys := int(*pointsSize) << 8
-	set := func(n int) {
-		hosttest.Run(b, client, "redis-cli", "-e", "-h", droverAddress, "eval", setValues, "0", strconv.Itoa(n), strconv.Itoa(keys))
+	eval := func(script string) {
+		hosttest.Run(b, client, "redis-cli", "-e", "-h", droverAddress, "eval", script, "0", strconv.Itoa(keys))
 	}
 	for b.Loop() {
 		startDrover(b, g, "redis", report.Case{Program: "redis"})
 		hosttest.Eventually(b, "redis answers", func() bool { return g.pingRedis(b.Context()) == nil })
-		set(keys)
-		if _, err := c.Drover(b.Context(), "protect", "redis", "--every", "5s", "--keep", "24x5s", "--to", c.Workers[1].Name); err != nil {
+		eval(fillPages)
+		if _, err := c.Drover(b.Context(), "protect", "redis", "--every", "3s", "--keep", "24x3s", "--to", c.Workers[1].Name); err != nil {
 			b.Fatal(err)
 		}
 		var list api.PointList
 		for range 26 {
-			set(keys / 100)
+			eval(changePages)
 			last := g.redis(b).Newest.Time
 			hosttest.Eventually(b, "there is a new point", func() bool { return g.redis(b).Newest.Time.After(last) })
 		}

@@ -92,7 +92,7 @@ func offsiteReasons(w record.Workload, st workerapi.OffsiteStatus, now time.Time
 		if st.Sending.Total > 0 {
 			age += fmt.Sprintf("; the next is %d %% there", 100*st.Sending.Done/st.Sending.Total)
 		}
-		late := reason.New(reason.OffsiteLate, "%s", age).WithCommand("if copies take too long: drover protect %s --offsite-every TIME", w.Name)
+		late := reason.New(reason.OffsiteLate, "%s", age).WithCommand("drover points %s shows what is there; if copies take too long, give its protection a longer interval for them", w.Name)
 		late.Since = since.Add(every)
 		all = append(all, late)
 	}
