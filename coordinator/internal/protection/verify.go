@@ -147,8 +147,8 @@ func (pr *Protector) KeepVerified(ctx context.Context) {
 }
 
 // damageReasons says which of a host's restore points are damaged, or have not been verified in time.
-func (pr *Protector) damageReasons(host string) (all []reason.Reason) {
-	for _, kept := range pr.fleet.Report(host).Facts.Points {
+func damageReasons(host string, points []workerapi.KeptPoints) (all []reason.Reason) {
+	for _, kept := range points {
 		name := kept.Workload
 		switch {
 		case kept.Damage != "":

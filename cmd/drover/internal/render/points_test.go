@@ -51,7 +51,7 @@ func TestWhoKeepsRestorePointsIsNamed(t *testing.T) {
 }
 
 func TestWhoSharesTheInstantOfAPointIsNamed(t *testing.T) {
-	point := api.Point{Host: "beta", Point: workerapi.Point{Workload: "web", Source: "alpha", Time: someTime}}
+	point := api.Point{Host: "beta", Point: workerapi.Point{Workload: "web", Sealed: true, Source: "alpha", Time: someTime}}
 	point.Contents.Whole = true
 	shared, perhaps := point, point
 	shared.With = []string{"cache", "db"}

@@ -131,6 +131,8 @@ func harm(r *rand.Rand, dir, earlier string, within func(path string) bool) (did
 		return name + " has another owner", os.Lchown(path, 99, 99)
 	case !info.Mode().IsRegular() || info.Size() == 0 || kind == 1:
 		return "", nil
+	case kind == 2 && isState(name) && isState(filepath.Base(other)): // they are the same
+		return "", nil
 	case kind == 2 && others.Mode().IsRegular() && !os.SameFile(info, others):
 		return name + " is swapped with " + filepath.Base(other), unix.Renameat2(unix.AT_FDCWD, path, unix.AT_FDCWD, other, unix.RENAME_EXCHANGE)
 	case kind == 3:

@@ -145,6 +145,9 @@ func readSeal(dir string, key *atrest.Key) (*seal, error) {
 	if info, err := in.OS().Stat(); err != nil || !atrest.IsSize(info.Size()) || atrest.SizeOf(info.Size()) != atrest.BlockSize+s.Size {
 		return nil, errSeal
 	}
+	if _, err := in.ReadSegment((atrest.BlockSize+s.Size-1)/atrest.SegmentSize, func(int64, []byte) error { return nil }); err != nil {
+		return nil, errSeal // it has rows beyond its end
+	}
 	stored := make([]byte, s.Size)
 	if _, err := in.ReadAt(stored, atrest.BlockSize); err != nil {
 		return nil, errSeal

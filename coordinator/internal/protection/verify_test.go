@@ -1,0 +1,20 @@
+package protection
+
+import (
+	"testing"
+
+	"drover/internal/reason"
+	workerapi "drover/worker/api"
+)
+
+func TestDamagedAndUnverifiedPointsHaveReasons(t *testing.T) {
+	for code, kept := range map[string]workerapi.KeptPoints{
+		reason.PointDamaged:     {Damage: "bits", Damaged: 1, Overdue: true},
+		reason.OlderDamaged:     {Damaged: 2},
+		reason.PointsUnverified: {Overdue: true},
+	} {
+		if all := damageReasons("beta", []workerapi.KeptPoints{{Count: 1}, kept}); len(all) != 1 || all[0].Code != code {
+			t.Errorf("%+v gives %+v, not %s", kept, all, code)
+		}
+	}
+}
