@@ -177,7 +177,7 @@ func (s *Store) advance(k *kept, n int, key *atrest.Key) error {
 // blame finds out why the change at index i of the log could not be replayed, on a copy that was just made anew or not.
 // It notes damage, and returns the error for bring.
 func (s *Store) blame(k *kept, i int, anew bool, key *atrest.Key, err error) error {
-	if s.ctx.Err() != nil || errs.KindOf(err) == errs.Refused || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+	if s.ctx.Err() != nil || errors.Is(err, errNoKey) || errs.KindOf(err) == errs.Refused || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return err
 	}
 	s.mu.Lock()

@@ -261,6 +261,9 @@ func (c changes) described() bool {
 // open opens the file, and checks that its blocks are the right ones if they decrypt. Unless between is nil, it also
 // decrypts them from the disk, and calls that after each segment.
 func (c changes) open(key *atrest.Key, between func() error) (_ *atrest.File, err error) {
+	if c.Sealed && key == nil {
+		return nil, errNoKey
+	}
 	each, flags := func(int64, []byte) error { return nil }, unix.O_DIRECT
 	if between == nil {
 		each, flags, between = nil, 0, func() error { return nil }
@@ -307,9 +310,6 @@ func (c changes) check(key *atrest.Key, between func() error) error {
 
 // replay makes the changes to a side that has the point before them.
 func (c changes) replay(ctx context.Context, to *side, before workerapi.Point, key *atrest.Key) error {
-	if c.Sealed && key == nil {
-		return errNoKey
-	}
 	f, err := c.open(key, nil)
 	if err != nil {
 		return err
