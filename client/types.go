@@ -62,6 +62,8 @@ type (
 	DirOwner = workload.Whose
 	// PointsStatus is a host's report on a workload's restore points.
 	PointsStatus = workload.Points
+	// PointFailures says how many points in a row a host has not stored.
+	PointFailures = workload.Failures
 	// RetentionRule says which restore points are kept.
 	RetentionRule = retention.Rule
 	// RetentionPart is one part of a RetentionRule.

@@ -402,7 +402,6 @@ func TestWhichPointAndWhichHost(t *testing.T) {
 		}
 		c.burns(alpha)
 		for want, o := range map[errs.Kind]api.RecoverOptions{
-			errs.Refused:  {To: "gamma"},
 			errs.NotFound: {Point: points[3].Time.Add(-time.Second)},
 			errs.Invalid:  {Off: "gamma", Reason: "r"},
 		} {

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"time"
-
 	"github.com/spf13/cobra"
 
 	"drover/configs"
@@ -21,10 +19,10 @@ type offsiteFlags struct {
 const noOffsite = "none"
 
 func (f *offsiteFlags) add(cmd *cobra.Command) {
-	flags := cmd.Flags()
+	flags, usual := cmd.Flags(), workerapi.DefaultOffsite()
 	flags.StringVar(&f.Target, "offsite", "", "copy points to s3://BUCKET/PREFIX, or to a directory on the storing hosts; none ends that")
-	configs.DurationVar(flags, &f.Every, "offsite-every", 5*time.Minute, "interval between off-site points, 1s to 168h")
-	flags.StringVar(&f.keep, "offsite-keep", "24x1h,7x1d", "older points to keep off-site, as for --keep")
+	configs.DurationVar(flags, &f.Every, "offsite-every", usual.Every, "interval between off-site points, 1s to 168h")
+	flags.StringVar(&f.keep, "offsite-keep", usual.Keep.String(), "older points to keep off-site, as for --keep")
 }
 
 // parse checks the flags that are given.

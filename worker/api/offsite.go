@@ -21,6 +21,11 @@ type Offsite struct {
 	Keep   retention.Rule `json:"keep,omitempty"` // which stay there besides the newest
 }
 
+// DefaultOffsite returns the settings that apply where only a target is named.
+func DefaultOffsite() Offsite {
+	return Offsite{Every: 5 * time.Minute, Keep: retention.Rule{{Count: 24, For: time.Hour}, {Count: 7, For: 24 * time.Hour}}}
+}
+
 // Check validates the settings.
 func (o Offsite) Check() error {
 	if o.Every < time.Second || o.Every > 7*24*time.Hour {

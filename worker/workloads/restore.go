@@ -122,7 +122,7 @@ func (h *Host) restoreAs(
 		r.Service.MarkReturn()
 		return nil
 	}
-	e.filling.Store(m.Point)
+	e.filling.Store(m.Point && !m.FilesOnly)
 	if err := h.replaceTree(ctx, e, old, r, begin); err != nil {
 		e.filling.Store(false)
 		return workload.Status{}, errs.New(errs.KindOf(err), "restore workload %s from %s: %w", name, dir, errors.Join(err, h.putBack(e, old, disarmed)))

@@ -34,7 +34,7 @@ func (pr *Protector) PointReasons(
 			since = newest.Time
 		}
 	}
-	if st.State == workload.Silent || now.Sub(since) <= 2*w.Protection.Every+protect.PointSlack || len(why) > 0 {
+	if st.State == workload.Silent || now.Sub(since) <= 2*w.Protection.Every+protect.PointSlack || len(why) > 0 && !pr.stillSends(w, now) {
 		return append(why, apart...)
 	}
 	if st.Points != nil && st.Points.Late != "" {
@@ -48,7 +48,12 @@ func (pr *Protector) PointReasons(
 		}
 	}
 	late.Since = since.Add(w.Protection.Every)
-	return append(apart, late)
+	return slices.Concat(why, apart, []reason.Reason{late})
+}
+
+// stillSends reports whether a workload's points go to a host that answers, if only for want of a better one.
+func (pr *Protector) stillSends(w record.Workload, now time.Time) bool {
+	return slices.ContainsFunc(pr.protections.sentTo(w.Name), func(host string) bool { return !pr.fleet.Silent(host, now) })
 }
 
 // outputBlocked returns a reason if a workload's packets wait for restore points that do not come.

@@ -1,6 +1,7 @@
 package definition
 
 import (
+	"cmp"
 	"regexp"
 	"strconv"
 	"strings"
@@ -239,13 +240,13 @@ func (r *reader) labels(n *yaml.Node) labels.Set {
 
 func (r *reader) protection(at *yaml.Node) *api.Protection {
 	p, auto, length, before := api.Protection{Every: time.Minute, Copies: 1}, false, lease.Default, len(r.problems)
+	offsite := workerapi.DefaultOffsite()
 	given := r.fields(at, "protect", readers{
-		"every": func(n *yaml.Node) { p.Every = r.duration(n) },
-		"keep": func(n *yaml.Node) {
-			var err error
-			p.Keep, err = retention.Parse(strings.Join(r.words(n), ","))
-			r.check(n, err)
-		},
+		"every":         func(n *yaml.Node) { p.Every = r.duration(n) },
+		"keep":          func(n *yaml.Node) { p.Keep = r.rule(n) },
+		"offsite":       func(n *yaml.Node) { offsite.Target = r.word(n) },
+		"offsite_every": func(n *yaml.Node) { offsite.Every = r.duration(n) },
+		"offsite_keep":  func(n *yaml.Node) { offsite.Keep = r.rule(n) },
 		"to":            func(n *yaml.Node) { p.To = r.words(n) },
 		"copies":        func(n *yaml.Node) { p.Copies = r.count(n) },
 		"with":          func(n *yaml.Node) { p.With = r.words(n) },
@@ -259,6 +260,11 @@ func (r *reader) protection(at *yaml.Node) *api.Protection {
 	if len(p.To) == 1 && p.To[0] == "anywhere" {
 		p.To = nil
 	}
+	if offsite.Target != "" && offsite.Target != "none" {
+		p.Offsite = &offsite
+	} else if n := cmp.Or(given["offsite_every"], given["offsite_keep"]); n != nil {
+		r.fail(n, "offsite_every and offsite_keep need a target in offsite")
+	}
 	if auto {
 		p.Lease = length
 	} else if given["lease"] != nil {
@@ -271,6 +277,12 @@ func (r *reader) protection(at *yaml.Node) *api.Protection {
 		r.check(at, p.Check())
 	}
 	return &p
+}
+
+func (r *reader) rule(n *yaml.Node) retention.Rule {
+	rule, err := retention.Parse(strings.Join(r.words(n), ","))
+	r.check(n, err)
+	return rule
 }
 
 func (r *reader) probes(n *yaml.Node) (all []workerapi.Probe) {

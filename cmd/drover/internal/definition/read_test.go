@@ -143,8 +143,9 @@ func TestWhatIsWrittenHasAllOfAWorkload(t *testing.T) {
 	keep, _ := retention.Parse("90m,24x1h")
 	protections := []*api.Protection{
 		{Every: 90 * time.Minute, Keep: keep, To: []string{"b", "a"}, Copies: 2, With: []string{"y", "x"}, Lease: 1500 * time.Millisecond * 2, OrFilesOnly: true, Since: time.Now(),
+			Offsite: &workerapi.Offsite{Target: "s3://backups/a b", Every: time.Hour, Keep: keep},
 			Probing: api.Probing{Within: time.Minute, Probes: []workerapi.Probe{{TCP: "[::1]:80"}, {HTTP: "80/a?b"}, {Command: []string{"sh", "-c", "a | b"}}}}},
-		{Every: time.Hour, Copies: 1, HoldOutput: true},
+		{Every: time.Hour, Copies: 1, HoldOutput: true, Offsite: &workerapi.Offsite{Target: "/mnt/far", Every: time.Minute}},
 	}
 	specs := []workload.Spec{
 		{Kind: workload.Run, Command: []string{"sh", "-c", "a\n\tb # \u202e"}, Tmp: workload.Hosts, Run: workload.Own, Init: true, NoIOUring: true, Restart: workload.Always},

@@ -140,6 +140,11 @@ func protectionSettings(p *api.Protection) (s settings) {
 	s.flag("auto", p.Lease > 0, false)
 	s.add("lease", span(p.Lease), span(0))
 	s.flag("or_files_only", p.OrFilesOnly, false)
+	if o := p.Offsite; o != nil {
+		s.text("offsite", o.Target)
+		s.text("offsite_every", span(o.Every))
+		s.add("offsite_keep", flowList(strings.FieldsFunc(o.Keep.String(), func(r rune) bool { return r == ',' })), "") // [] is not the default
+	}
 	var probes []string
 	for _, probe := range p.Probes {
 		var one settings
