@@ -253,6 +253,8 @@ type Removal struct {
 	Unit string `json:"unit,omitempty" since:"4"`
 	// Address is that of a released workload. Its host has it until the next boot.
 	Address string `json:"address,omitempty" since:"4"`
+	// Roots lists the hosts that have set the own root of a former tree aside.
+	Roots []string `json:"roots,omitempty" since:"5"`
 	// Points lists the hosts that are ordered to drop its restore points.
 	Points []string `json:"points,omitempty" since:"5"`
 }

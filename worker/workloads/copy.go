@@ -43,9 +43,17 @@ func (h *Host) RemoveCopy(ctx context.Context, name string, epoch migration.Epoc
 	}
 	r.Epoch = epoch
 	if keepFiles {
-		return h.forget(ctx, e, r, resources.DropOutput)
+		return h.forgetOutlived(ctx, e, r)
 	}
 	return h.forget(ctx, e, r, resources.MoveAway)
+}
+
+// forgetOutlived forgets an ended tree whose files no other host has received, and keeps those.
+func (h *Host) forgetOutlived(ctx context.Context, e *entry, r records.Record) error {
+	if err := h.here.SetRootAside(r); err != nil {
+		return err
+	}
+	return h.forget(ctx, e, r, resources.DropOutput)
 }
 
 // killCopy kills a leftover tree. exit is closed once that is recorded, and nil if no tree was alive.

@@ -70,7 +70,7 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 		if err := h.retire(ctx, &old, records.ByCession); err != nil { // no rollback may arm it on these files
 			return nil, err
 		}
-		if err := h.forget(ctx, e, old, resources.DropOutput); err != nil {
+		if err := h.forgetOutlived(ctx, e, old); err != nil {
 			return nil, err
 		}
 		old = h.record(e)

@@ -179,6 +179,9 @@ func (h *Host) Remove(ctx context.Context, name string, force bool) error {
 		return errs.New(errs.Conflict, "workload %s is %s", name, r.State).WithNext("stop it with `drover stop %s`, or remove it with --force", name)
 	}
 	r.Service.MarkReturn()
+	if err := h.here.DropRootsAside(name); err != nil {
+		return err
+	}
 	if err := h.forget(ctx, e, r, resources.DropOutput); err != nil {
 		return err
 	}

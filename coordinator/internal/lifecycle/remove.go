@@ -200,6 +200,9 @@ func (l *Lifecycle) removeCopy(ctx context.Context, w record.Workload, on string
 		for i := range stays.Files[from:] {
 			stays.Files[from+i].Outlived = outlived(w, left)
 		}
+		if left.Root != "" && !l.fleet.Older(on) {
+			stays.Roots = append(stays.Roots, on)
+		}
 	}
 	l.fleet.Drop(on, w.Name)
 	return nil

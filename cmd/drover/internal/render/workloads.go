@@ -184,6 +184,9 @@ func (v Removed) WriteText(w io.Writer) {
 		}
 		fmt.Fprintf(w, "its files stay on %s in %s%s\n", d.Host, d.Path, since)
 	}
+	for _, host := range v.Roots {
+		fmt.Fprintf(w, "its root stays on %s; drover show host/%[1]s says where\n", host)
+	}
 	for _, host := range v.Points {
 		fmt.Fprintf(w, "its restore points on %s are deleted\n", host)
 	}

@@ -55,12 +55,12 @@ func (h *Host) noteAside(name string, v volumes.Volume) error {
 	})
 }
 
-// dropOutputAside removes what restores have set aside of a workload's output.
-func (h *Host) dropOutputAside(name string) error {
+// dropAside removes what has been set aside of one of drover's own directories.
+func (h *Host) dropAside(dir string) error {
 	all, err := h.SetAside()
 	for _, a := range all {
-		if a.Volume == h.Store.Output(name) {
-			err = errors.Join(err, os.RemoveAll(a.Path))
+		if a.Volume == dir {
+			err = errors.Join(err, volumes.RemoveAll(a.Path))
 		}
 	}
 	return err
@@ -115,7 +115,7 @@ func (h *Host) AdoptEarlier(r *records.Record) (all error) {
 
 // ClearOutput removes the output of an earlier tree of that name.
 func (h *Host) ClearOutput(name string) error {
-	if err := errors.Join(h.dropOutputAside(name), os.RemoveAll(h.Store.Output(name)), h.ForgetAsides()); err != nil {
+	if err := errors.Join(h.dropAside(h.Store.Output(name)), os.RemoveAll(h.Store.Output(name)), h.ForgetAsides()); err != nil {
 		return errs.New(errs.Failed, "clear the output of workload %s: %w", name, err)
 	}
 	return nil

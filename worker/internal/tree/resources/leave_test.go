@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"drover/internal/workload"
 	"drover/worker/internal/files"
@@ -106,4 +107,28 @@ func hostIn(t *testing.T, dir string) *Host {
 	h := &Host{Store: stored, RunDir: filepath.Join(dir, "run"), Log: slog.New(slog.DiscardHandler), Peers: &Peers{}}
 	h.Peers.Join(stored)
 	return h
+}
+
+func TestTheRootOfAnOutlivedTreeStaysUntilItsOwnerRemovesIt(t *testing.T) {
+	h := hostIn(t, t.TempDir())
+	r := records.Record{Spec: workload.Spec{Name: "db", Rootfs: "/srv/image.tar"}, Started: time.Now(), Place: records.Place{Root: h.Store.Root("db")}}
+	for i, fate := range []Fate{DropOutput, MoveAway} {
+		err := errors.Join(os.MkdirAll(r.Place.Root, 0o700), os.WriteFile(filepath.Join(r.Place.Root, "rows"), []byte{byte(i)}, 0o600),
+			h.SetRootAside(r), h.SetRootAside(r), h.RetireRoot(r), h.TearDown(t.Context(), r.Spec, r.Place, fate, nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	listed, err := h.SetAside()
+	if err != nil || len(listed) != 2 || files.Exists(r.Place.Root) {
+		t.Fatalf("listed are %+v, %v; want two roots, and none in use", listed, err)
+	}
+	for i, a := range listed {
+		if rows, _ := os.ReadFile(filepath.Join(a.Path, "rows")); len(rows) != 1 || rows[0] != byte(i) {
+			t.Errorf("%s has %v", a.Path, rows)
+		}
+	}
+	if err := h.DropRootsAside("db"); err != nil || files.Exists(listed[0].Path) || files.Exists(listed[1].Path) {
+		t.Errorf("they are still there: %v", err)
+	}
 }

@@ -109,7 +109,7 @@ func (h *Host) TearDown(ctx context.Context, s workload.Spec, p records.Place, f
 		all = errors.Join(all, h.leaveVolumes(s, p))
 	}
 	if fate == DropOutput {
-		all = errors.Join(all, h.dropOutputAside(s.Name))
+		all = errors.Join(all, h.dropAside(h.Store.Output(s.Name)))
 	}
 	if fate != KeepFiles {
 		all = errors.Join(all, os.RemoveAll(h.Store.Output(s.Name)), h.DropRoot(s.Name), h.ForgetAsides())

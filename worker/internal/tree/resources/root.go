@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"drover/internal/errs"
@@ -31,6 +30,9 @@ const (
 	mostImageBytes = 64 << 30
 	mostImageNames = 1_000_000
 	imageReserve   = 256 << 20
+
+	// unpacking ends the name of a root that is only unpacked to be read.
+	unpacking = ".image"
 )
 
 func (h *Host) rootCache() string { return filepath.Join(h.Store.Dir(), "roots") }
@@ -71,7 +73,7 @@ func (h *Host) UnpackImage(ctx context.Context, r *records.Record, from oci.Sour
 // ReadImage notes an image's defaults in r's spec, and leaves r's root alone.
 func (h *Host) ReadImage(ctx context.Context, r *records.Record, from oci.Source) error {
 	apart := *r
-	apart.Place.Root += ".image" // DropRoot removes it after a crash
+	apart.Place.Root += unpacking // DropRoot removes it after a crash
 	err := errors.Join(volumes.RemoveAll(apart.Place.Root), h.UnpackImage(ctx, &apart, from), volumes.RemoveAll(apart.Place.Root))
 	if err == nil {
 		r.Spec = apart.Spec
@@ -146,16 +148,29 @@ func (h *Host) ExpireRoots(ctx context.Context) {
 	}
 }
 
-// DropRoot removes a workload's own root, and those that restores have set aside.
-func (h *Host) DropRoot(name string) (all error) {
-	entries, _ := os.ReadDir(h.Store.Home(name))
-	for _, e := range entries {
-		if dir := filepath.Join(h.Store.Home(name), e.Name()); strings.HasPrefix(dir, h.Store.Root(name)) {
-			all = errors.Join(all, volumes.RemoveAll(dir))
-		}
-	}
-	return all
+// DropRoot removes a workload's own root. Those that are set aside stay.
+func (h *Host) DropRoot(name string) error {
+	return errors.Join(volumes.RemoveAll(h.Store.Root(name)), volumes.RemoveAll(h.Store.Root(name)+unpacking))
 }
+
+// SetRootAside keeps the own root of a tree whose workload has gone on without it, as after a recovery. It may have writes
+// that exist nowhere else, so it is listed and left to the user. Idempotent.
+func (h *Host) SetRootAside(r records.Record) error {
+	if entries, _ := os.ReadDir(r.Place.Root); len(entries) == 0 || r.Started.IsZero() || h.Drill {
+		return nil
+	}
+	v, err := volumes.Incoming(workload.Volume{Host: r.Place.Root, Inside: "/"}, nil)
+	if err == nil {
+		err = h.ReceiveVolume(r.Spec.Name, &records.Place{}, &v, func() error { return nil })
+	}
+	if err != nil {
+		return errs.New(errs.Failed, "keep the root of workload %s: %w", r.Spec.Name, err).WithNext("move %s away", r.Place.Root)
+	}
+	return nil
+}
+
+// DropRootsAside removes the roots of a workload that are set aside.
+func (h *Host) DropRootsAside(name string) error { return h.dropAside(h.Store.Root(name)) }
 
 // makeRoot creates the mount points that a workload's root lacks: /proc, /dev and an empty /etc/hosts.
 func makeRoot(s workload.Spec) error {
