@@ -189,6 +189,8 @@ type Recovery struct {
 	Resumed bool `json:"resumed,omitempty" since:"3"`
 	// FilesOnly is set if the workload was started afresh on the point's files.
 	FilesOnly bool `json:"files_only,omitempty" since:"5"`
+	// PointNumber is the point's workerapi.Point.Number.
+	PointNumber uint64 `json:"point_number,omitempty" since:"5"`
 	// Before is the last recovery that had succeeded, if this one failed.
 	Before *Recovery `json:"before,omitempty"`
 }

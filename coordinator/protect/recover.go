@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	workerapi "drover/worker/api"
 )
 
 // Proof says what is known of the tree of a workload that is to be recovered.
@@ -84,7 +85,7 @@ func ChoosePoint(
 			fit = still
 		}
 	} else {
-		fit = slices.DeleteFunc(fit, func(p api.Point) bool { return p.Time.After(o.Point) })
+		fit = until(fit, o.Point)
 	}
 	if len(fit) == 0 {
 		return api.Point{}, errs.New(errs.NotFound, "%s has no restore point that is as old: the oldest is from %s",
@@ -114,7 +115,16 @@ func abandoned(w record.Workload, p api.Point) bool {
 	if r == nil || !r.Asked || p.Epoch >= r.Epoch {
 		return false
 	}
-	back := p.Point
-	back.Epoch, back.Time = r.PointEpoch, r.Point
-	return p.Compare(back) > 0
+	return p.Compare(workerapi.Point{Epoch: r.PointEpoch, Number: r.PointNumber, Time: r.Point}) > 0
+}
+
+// until returns the points that are not after at. If at names one, to the second, later ones are left out too, whatever a
+// clock that was set back has made of their times.
+func until(points []api.Point, at time.Time) []api.Point {
+	points = slices.DeleteFunc(points, func(p api.Point) bool { return p.Time.After(at) })
+	if len(points) == 0 {
+		return nil
+	}
+	named := slices.MaxFunc(points, func(a, b api.Point) int { return a.Time.Compare(b.Time) })
+	return slices.DeleteFunc(points, func(p api.Point) bool { return at.Sub(named.Time) < time.Second && p.Compare(named.Point) > 0 })
 }

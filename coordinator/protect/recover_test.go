@@ -24,6 +24,8 @@ func TestWhichPointIsGoneBackTo(t *testing.T) {
 	}
 	late := recovered(5, 3, 1)
 	late.Asked = false
+	setBack, undone := []api.Point{at("b", 3, 5), at("b", 3, 1)}, recovered(5, 3, 5) // the second is the newer one
+	setBack[0].Number, setBack[1].Number, undone.PointNumber = 7, 8, 7
 	for _, c := range []struct {
 		what   string
 		last   *api.Recovery
@@ -38,6 +40,8 @@ func TestWhichPointIsGoneBackTo(t *testing.T) {
 		{"on the host that is asked for", nil, api.RecoverOptions{To: "b"}, []api.Point{at("b", 3, 1), at("c", 3, 2)}, 0},
 		{"the newest of a time", nil, api.RecoverOptions{Point: noon.Add(2 * time.Minute)},
 			[]api.Point{at("b", 3, 1), at("b", 3, 2), at("b", 3, 3)}, 1},
+		{"the one that is named, though the clock was set back after it", nil, api.RecoverOptions{Point: setBack[0].Time}, setBack, 0},
+		{"none that a recovery has undone, though the clock was set back", undone, api.RecoverOptions{}, setBack, 0},
 		{"none that a recovery has undone", recovered(5, 3, 1), api.RecoverOptions{},
 			[]api.Point{at("b", 3, 1), at("b", 3, 2), at("c", 4, 0)}, 0},
 		{"one that came when a recovery had gone back to the newest", late, api.RecoverOptions{},

@@ -93,6 +93,8 @@ type WorkloadRecover struct {
 	Expiry *Expiry `json:"expiry,omitempty" since:"3,needed"`
 	// FilesOnly is api.Recovery.FilesOnly.
 	FilesOnly bool `json:"files_only,omitempty" since:"5"`
+	// PointNumber is api.Recovery.PointNumber.
+	PointNumber uint64 `json:"point_number,omitempty" since:"5"`
 }
 
 func (WorkloadRecover) kind() Type        { return TypeWorkloadRecover }
@@ -133,7 +135,7 @@ func (r WorkloadRecover) apply(s *State, c meta) error {
 		From: was.Owner, To: r.To, Point: r.Point, PointEpoch: r.PointEpoch, Asked: r.Asked, Epoch: w.Epoch, Time: c.time, By: c.by,
 		Off: r.Off != "", Reason: r.Reason, Expired: r.Expiry != nil,
 	}
-	w.Recovery.Resumed, w.Recovery.FilesOnly = r.Resumed, r.FilesOnly
+	w.Recovery.Resumed, w.Recovery.FilesOnly, w.Recovery.PointNumber = r.Resumed, r.FilesOnly, r.PointNumber
 	if w.Before != nil {
 		w.Before.Recovery = was.Recovery.Stands()
 	}

@@ -197,7 +197,7 @@ func (rc *Recovery) restoreCasualty(ctx context.Context, w casualty, final migra
 		return err
 	}
 	change := record.WorkloadRecover{
-		Name: w.Name, Epoch: w.Epoch, To: point.Host, Point: point.Time, PointEpoch: point.Epoch, Expiry: w.expiry,
+		Name: w.Name, Epoch: w.Epoch, To: point.Host, Point: point.Time, PointEpoch: point.Epoch, PointNumber: point.Number, Expiry: w.expiry,
 	}
 	change.FilesOnly = w.filesOnly && final == migration.Running
 	if change.Resumed = w.Output.Covers(point) && !change.FilesOnly; change.Resumed {

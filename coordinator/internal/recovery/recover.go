@@ -99,7 +99,7 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 		return out, err
 	}
 	change := record.WorkloadRecover{Name: name, Epoch: w.Epoch, To: point.Host, Point: point.Time,
-		PointEpoch: point.Epoch, Asked: !o.Point.IsZero(), FilesOnly: o.FilesOnly}
+		PointEpoch: point.Epoch, PointNumber: point.Number, Asked: !o.Point.IsZero(), FilesOnly: o.FilesOnly}
 	if vouched {
 		change.Off, change.Reason = o.Off, o.Reason
 		rc.node.Log.Warn("an operator declared a workload's host off", "workload", name, "host", o.Off, "by",
