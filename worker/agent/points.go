@@ -95,7 +95,8 @@ func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (
 
 // MovePoints implements workerapi.Worker.
 func (a *Agent) MovePoints(ctx context.Context, name string, m workerapi.PointsMove) error {
-	return a.kept.Move(ctx, name, points.MoveConfig{Host: a.cfg.Name, Epoch: m.Epoch, To: m.To, Key: m.Key, Copy: m.Copy, Only: m.Only, Dial: a.dialPoints})
+	key := *cmp.Or(m.Key, new(atrest.Secret))
+	return a.kept.Move(ctx, name, points.MoveConfig{Host: a.cfg.Name, Epoch: m.Epoch, To: m.To, Key: key, Copy: m.Copy, Only: m.Only, Dial: a.dialPoints})
 }
 
 // Workloads implements workerapi.Worker.

@@ -51,8 +51,8 @@ type PointHost struct {
 type PointsMove struct {
 	Epoch migration.Epoch `json:"epoch"` // no point is newer
 	To    PointHost       `json:"to"`    // its permit has the direction pki.MovedPoints
-	// Key is the workload's. A host that has been restarted needs it to complete its newest point.
-	Key atrest.Secret `json:"key,omitempty" since:"5"`
+	// Key is the workload's, or nil. A host that has been restarted needs it to complete its newest point.
+	Key *atrest.Secret `json:"key,omitempty" since:"5"`
 	// Copy leaves the points on this host too.
 	Copy bool `json:"copy,omitempty" since:"5,needed"`
 	// Only, with Copy, is the instant of the one point to send. Zero sends all.

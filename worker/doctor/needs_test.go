@@ -2,6 +2,8 @@ package doctor
 
 import (
 	"os"
+	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -38,6 +40,22 @@ func TestSharedCodeThatCannotBeHelpedIsNoGo(t *testing.T) {
 	}
 }
 
+// beforeItsFirstInstruction returns a process that has only what the kernel has mapped for it.
+func beforeItsFirstInstruction(t *testing.T) (pid int) {
+	t.Helper()
+	runtime.LockOSThread() // its tracer is this thread, which ends with the test
+	cmd := exec.Command("true")
+	cmd.SysProcAttr = &unix.SysProcAttr{Ptrace: true}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	if _, err := unix.Wait4(cmd.Process.Pid, nil, 0, nil); err != nil {
+		t.Fatal(err)
+	}
+	return cmd.Process.Pid
+}
+
 func TestATreeSaysWhatMemoryOlderKernelsLack(t *testing.T) {
 	release := kernelOf(t)
 	for kind, flag := range map[string]uintptr{workerapi.Droppable: unix.MAP_DROPPABLE, "": unix.MAP_PRIVATE} {
@@ -52,6 +70,9 @@ func TestATreeSaysWhatMemoryOlderKernelsLack(t *testing.T) {
 			t.Fatal(e)
 		}
 		l := &inspection{procs: []process{{pid: os.Getpid(), rss: 1 << 20}}}
+		if kind == "" { // Go maps such memory for its first random number
+			l.procs[0].pid = beforeItsFirstInstruction(t)
+		}
 		l.inv.Engine.Kernel = release
 		if err := l.needs(t.Context()); err != nil || slices.Contains(l.inv.Needs, workerapi.Droppable) != (kind != "") {
 			t.Errorf("with %q: %v, %v", kind, l.inv.Needs, err)

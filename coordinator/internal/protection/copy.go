@@ -23,5 +23,5 @@ func (pr *Protector) CopyPoint(ctx context.Context, w record.Workload, p api.Poi
 	if err != nil {
 		return err
 	}
-	return pr.fleet.Worker(from).MovePoints(ctx, w.Name, workerapi.PointsMove{Epoch: w.Epoch, To: host, Key: w.PointsKey, Copy: true, Only: p.Time})
+	return pr.fleet.Worker(from).MovePoints(ctx, w.Name, workerapi.PointsMove{Epoch: w.Epoch, To: host, Key: &w.PointsKey, Copy: true, Only: p.Time})
 }

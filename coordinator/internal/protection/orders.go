@@ -386,7 +386,7 @@ func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
 		if err != nil {
 			return err
 		}
-		return pr.fleet.Worker(h).MovePoints(ctx, a.Workload, workerapi.PointsMove{Epoch: a.Epoch, To: to, Key: w.PointsKey, Copy: a.Copy})
+		return pr.fleet.Worker(h).MovePoints(ctx, a.Workload, workerapi.PointsMove{Epoch: a.Epoch, To: to, Key: &w.PointsKey, Copy: a.Copy})
 	}
 	pr.node.Log.Info("restore points are dropped, as the record orders", "workload", a.Workload, "host", a.Host)
 	return pr.fleet.Worker(h).DropPoints(ctx, a.Workload)

@@ -23,7 +23,7 @@ import (
 	"drover/worker/internal/driver/container/standin"
 )
 
-// Manager runs containers on this host. Every method except Import and Create is idempotent, also across a crash.
+// Manager runs containers on this host. Every method except Import is idempotent, also across a crash.
 type Manager interface {
 	// Inspect finds a container by its name or id; errs.NotFound if there is none. It waits for a restore to end.
 	Inspect(ctx context.Context, name string) (Container, error)
@@ -49,27 +49,35 @@ type Manager interface {
 	HasImage(ctx context.Context, id string) (bool, error)
 	SaveImage(ctx context.Context, id string, to io.Writer) error
 	LoadImage(ctx context.Context, id string, from io.Reader) error
-	// Layers returns the directories of an image's layers, the top one first.
-	Layers(ctx context.Context, image string) ([]string, error)
 
 	// Export returns the records of a disarmed container. It does not touch the tree.
 	Export(ctx context.Context, c Container, dir standin.Dir) (Records, error)
-	// Save is Export for a container that is armed, and stays so.
-	Save(ctx context.Context, c Container, dir standin.Dir) (Records, error)
 	// Import creates a disarmed container from records, and returns once its runtime waits for the tree. Remove undoes
 	// it, even after an error.
 	Import(ctx context.Context, c Container, r Records, dir standin.Dir) (*Arrival, error)
-	// Create is Import without a tree: the container has its staged files, and has not been started.
-	Create(ctx context.Context, c Container, r Records, dir standin.Dir) error
-	// Displace removes a container that has ended, if there is one. It keeps its writable layer and its log in a new
-	// directory of store, and returns that.
-	Displace(ctx context.Context, id, store string, dir standin.Dir) (aside string, err error)
 	// Remove removes a container whose tree is dead, and the named volumes that were made for it.
 	Remove(ctx context.Context, c Container, dir standin.Dir) error
 }
 
 // For returns the manager named by a valid workload.Spec.
 func For(string) Manager { return podman{} }
+
+// Restorer is a Manager with what checkpoints and restore points need.
+type Restorer interface {
+	Manager
+	// Save is Export for a container that is armed, and stays so.
+	Save(ctx context.Context, c Container, dir standin.Dir) (Records, error)
+	// Create is Import without a tree: the container has its staged files, and has not been started.
+	Create(ctx context.Context, c Container, r Records, dir standin.Dir) error
+	// Displace removes a container that has ended, if there is one. It keeps its writable layer and its log in a new
+	// directory of store, and returns that.
+	Displace(ctx context.Context, id, store string, dir standin.Dir) (aside string, err error)
+	// Layers returns the directories of an image's layers, the top one first.
+	Layers(ctx context.Context, image string) ([]string, error)
+}
+
+// RestorerFor is For as a Restorer.
+func RestorerFor(string) Restorer { return podman{} }
 
 // Container says where a container has its parts on this host. It is stored in the workload's record.
 type Container struct {

@@ -17,7 +17,7 @@ import (
 	"drover/worker/internal/driver/container/standin"
 )
 
-// Save implements Manager.
+// Save implements Restorer.
 func (p podman) Save(ctx context.Context, c Container, dir standin.Dir) (Records, error) {
 	r, policy, err := p.export(ctx, c, dir)
 	if err != nil || policy == "" {
@@ -33,7 +33,7 @@ func (p podman) Save(ctx context.Context, c Container, dir standin.Dir) (Records
 	return r, err
 }
 
-// Displace implements Manager.
+// Displace implements Restorer.
 func (p podman) Displace(ctx context.Context, id, store string, dir standin.Dir) (aside string, err error) {
 	c, err := p.Inspect(ctx, id)
 	switch {
@@ -59,7 +59,7 @@ func (p podman) Displace(ctx context.Context, id, store string, dir standin.Dir)
 	return aside, p.Remove(ctx, c, dir)
 }
 
-// Create implements Manager by a restore that gets no tree.
+// Create implements Restorer by a restore that gets no tree.
 func (p podman) Create(ctx context.Context, c Container, r Records, dir standin.Dir) error {
 	a, err := p.Import(ctx, c, r, dir)
 	if err != nil {
@@ -77,7 +77,7 @@ func (p podman) Create(ctx context.Context, c Container, r Records, dir standin.
 	return errors.Join(err, c.RemoveStaging())
 }
 
-// Layers implements Manager.
+// Layers implements Restorer.
 func (podman) Layers(ctx context.Context, image string) ([]string, error) {
 	i, err := inspect[struct {
 		GraphDriver struct {

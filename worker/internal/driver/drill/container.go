@@ -29,7 +29,7 @@ import (
 // manager only lends the image's layers.
 func (a *arrival) makeContainer(ctx context.Context, keeper int, r records.Record, from driver.Stored) error {
 	name, _ := r.Spec.Container()
-	m, own := container.For(name), filepath.Join(a.Host.Store.Home(r.Spec.Name), "layer")
+	m, own := container.RestorerFor(name), filepath.Join(a.Host.Store.Home(r.Spec.Name), "layer")
 	var disk unix.Statfs_t
 	if unix.Statfs(filepath.Dir(own), &disk) == nil && disk.Type == unix.OVERLAYFS_SUPER_MAGIC { // it takes no whiteouts
 		own = filepath.Join(string(a.Host.KeeperDir(r.Spec.Name)), "layer")

@@ -45,9 +45,9 @@ func (Driver) Drives(s workload.Spec) bool {
 // flowsImage lies among the images, and lists the connections to the container's published ports.
 const flowsImage = "drover-flows.img"
 
-func managerOf(s workload.Spec) container.Manager {
+func managerOf(s workload.Spec) container.Restorer {
 	name, _ := s.Container()
-	return container.For(name)
+	return container.RestorerFor(name)
 }
 
 func containerService(s workload.Spec, c *workerapi.Container) supervisor.Service {

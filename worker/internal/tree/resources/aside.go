@@ -12,6 +12,7 @@ import (
 
 	"drover/internal/durable"
 	"drover/internal/errs"
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/volumes"
@@ -53,6 +54,11 @@ func (h *Host) noteAside(name string, v volumes.Volume) error {
 		}
 		return append(all, workerapi.SetAside{Path: v.SetAside, Volume: v.Host, Workload: name, Since: time.Now().UTC()})
 	})
+}
+
+// ListAside lists a directory into which a driver has put a workload's files from of.
+func (h *Host) ListAside(name, of, dir string) error {
+	return h.noteAside(name, volumes.Volume{Volume: workload.Volume{Host: of}, SetAside: dir})
 }
 
 // dropAside removes what has been set aside of one of drover's own directories.
