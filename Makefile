@@ -65,6 +65,7 @@ layers-core:
 
 layers-rest:
 	for with in 'podman mariadb' python watching jq criu-4.3 tools; do $(GO) run ./testenv/testbed build $$with || exit; done
+	-$(GO) run ./testenv/testbed s3 # without it only one test fails
 
 test-hosts: test-core test-rest ## real CRIU on real hosts: namespaces on this machine (needs root); PARALLEL=1 runs them in turn
 

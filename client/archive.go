@@ -21,6 +21,12 @@ func (c *Client) FetchPoint(ctx context.Context, name string, req api.FetchReque
 	return err
 }
 
+// VerifyOffsite implements api.Archive.
+func (c *Client) VerifyOffsite(ctx context.Context, name string, progress func(api.VerifyingOffsite) error) error {
+	_, err := orUpgrade(0, api.ArchiveOf(c.Coordinator).VerifyOffsite(ctx, name, progress))
+	return err
+}
+
 // PointFiles implements api.Archive.
 func (c *Client) PointFiles(ctx context.Context, name string, req api.FilesRequest, send func(api.FilesPiece) error) error {
 	_, err := orUpgrade(0, api.ArchiveOf(c.Coordinator).PointFiles(ctx, name, req, send))

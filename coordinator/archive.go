@@ -17,6 +17,10 @@ func (s service) FetchPoint(ctx context.Context, name string, req api.FetchReque
 	return doAsLeader(s.Coordinator, func(l *lead) error { return l.archive.FetchPoint(ctx, name, req, progress) })
 }
 
+func (s service) VerifyOffsite(ctx context.Context, name string, progress func(api.VerifyingOffsite) error) error {
+	return doAsLeader(s.Coordinator, func(l *lead) error { return l.archive.VerifyOffsite(ctx, name, progress) })
+}
+
 func (s service) PointFiles(ctx context.Context, name string, req api.FilesRequest, send func(api.FilesPiece) error) error {
 	return doAsLeader(s.Coordinator, func(l *lead) error { return l.archive.PointFiles(ctx, name, req, send) })
 }

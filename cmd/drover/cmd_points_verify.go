@@ -16,17 +16,24 @@ import (
 )
 
 var pagePointsVerify = page{
-	use:     "verify WORKLOAD",
-	short:   "read and check a workload's restore points now",
-	long:    `Has every host read all its restore points of a workload from the disk, at full speed. A damaged copy is repaired from another one if there is one, and a running workload sends its next point whole. Hosts also do this by themselves, in the background.`,
-	example: `drover points verify web`,
-	exits:   exits{errs.NotFound: "there is no such workload", errs.Failed: "a point is damaged, or a host could not read its points"},
+	use:   "verify WORKLOAD",
+	short: "read and check a workload's restore points now",
+	long: `Has every host read all its restore points of a workload from the disk, at full speed. A damaged copy is repaired from another one if there is one, and a running workload sends its next point whole. Hosts also do this by themselves, in the background.
+
+With --offsite, one host instead downloads and checks all that the workload has at its off-site target. Damage then shows in drover health, and the next copy sends again what the workload still has.`,
+	example: `drover points verify web
+drover points verify db --offsite`,
+	exits: exits{errs.NotFound: "there is no such workload", errs.Failed: "a point is damaged, or a host could not read its points"},
 }
 
 func (a *app) cmdPointsVerify() *cobra.Command {
 	var cmd *cobra.Command
+	var offsite bool
 	cmd = a.command(pagePointsVerify, a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		name := args[0]
+		if offsite {
+			return a.verifyOffsite(ctx, c, name)
+		}
 		watching, stop := context.WithCancel(ctx)
 		stopped := make(chan struct{})
 		go func() {
@@ -57,5 +64,30 @@ func (a *app) cmdPointsVerify() *cobra.Command {
 		}
 		return nil
 	}))
+	cmd.Flags().BoolVar(&offsite, "offsite", false, "read the points at its off-site target instead")
 	return cmd
+}
+
+func (a *app) verifyOffsite(ctx context.Context, c *cluster, name string) error {
+	found, said := []api.Point{}, time.Now()
+	err := c.VerifyOffsite(ctx, name, func(now api.VerifyingOffsite) error {
+		if found = append(found, now.Points...); time.Since(said) > sayEvery {
+			a.Say("%s has read %s of %s", now.Host, render.BytesOf(now.Done), render.BytesOf(now.Total))
+			said = time.Now()
+		}
+		return nil
+	})
+	if err == nil {
+		err = a.Show(render.Verified{Points: found})
+	}
+	switch {
+	case err != nil:
+		return err
+	case len(found) == 0:
+		return errs.New(errs.Failed, "the off-site target of %s has no point of it", name).WithNext("drover health")
+	case slices.ContainsFunc(found, func(p api.Point) bool { return p.Damage != "" }):
+		return errs.New(errs.Failed, "%s has damaged off-site points", name).
+			WithNext("check that store; the next copy sends again what the workload still has: drover points %s", name)
+	}
+	return nil
 }

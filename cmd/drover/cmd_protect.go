@@ -34,7 +34,7 @@ The newest point is always kept. --keep retains more: "1h" keeps all from the la
 
 Points are stored on hosts that pass the doctor's checks. Such a host is replaced if it is silent for a minute, is full, stores nothing, no longer passes the checks, is cordoned or receives the workload. Protection follows the workload across moves until drover unprotect or drover rm.
 
-Running the command again changes only the settings given; --reset restores the defaults of the others. New probes replace all old ones, and a new --keep deletes the points that it does not cover. --reset deletes older points only with --force.
+Running the command again changes only the settings given; --reset restores the defaults of the others. New probes replace all old ones, and a new --keep deletes the points that it does not cover. --reset deletes older points, or ends the off-site copying, only with --force.
 
 The command waits for the first point, and the first off-site one, unless --detach is given. ctrl-C ends only the wait.`,
 		example: `drover protect web
@@ -46,7 +46,7 @@ drover protect job --every 15m --keep 1h,24x1h,7x1d --to beta --to gamma`,
 		exits: exits{
 			errs.Failed:   "the host cannot take points, or the wait was interrupted",
 			errs.NotFound: "there is no such workload or host",
-			errs.Conflict: "the workload has exited or is lost, a --with workload would lose a setting, or --reset would delete points",
+			errs.Conflict: "the workload has exited or is lost, a --with workload would lose a setting, or --reset would delete points or end their copying",
 			errs.Refused:  "no host can store or restore the points, or a --with workload runs on another host",
 		},
 	}
@@ -79,6 +79,11 @@ func (a *app) cmdProtect() *cobra.Command {
 		}
 		if reset || flags.Changed("keep") {
 			if err := a.mindHistory(ctx, c, name, p, force || flags.Changed("keep")); err != nil {
+				return err
+			}
+		}
+		if reset || flags.Changed("offsite") || flags.Changed("offsite-keep") {
+			if err := a.mindOffsite(ctx, c, name, p, flags.Changed, force); err != nil {
 				return err
 			}
 		}
@@ -120,7 +125,7 @@ func (a *app) cmdProtect() *cobra.Command {
 		"delay its packets until a point covers them: connections survive a recovery, and every answer waits for a point")
 	flags.BoolVar(&detach, "detach", false, "do not wait for the first point")
 	flags.BoolVar(&reset, "reset", false, "reset all other protection settings to their defaults")
-	flags.BoolVar(&force, "force", false, "let --reset delete the older points")
+	flags.BoolVar(&force, "force", false, "let --reset delete older points and end the off-site copying")
 	return cmd
 }
 

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"fmt"
 	"github.com/spf13/cobra"
 
 	"drover/configs"
@@ -58,4 +60,36 @@ func (f *offsiteFlags) apply(p *api.Protection, named func(flag string) bool) er
 		return errs.New(errs.Invalid, "--offsite-every and --offsite-keep need a target").WithNext("add --offsite s3://BUCKET/PREFIX")
 	}
 	return nil
+}
+
+// mindOffsite says what a new protection ends or deletes off-site.
+func (a *app) mindOffsite(ctx context.Context, c *cluster, name string, p api.Protection, named func(flag string) bool, force bool) error {
+	w, err := c.Workload(ctx, name)
+	if err != nil || w.Protection == nil {
+		return err
+	}
+	note, err := offsiteLoss(name, w.Protection.Offsite, p.Offsite, func(flag string) bool { return force || named(flag) })
+	if note != "" {
+		a.Say("%s", note)
+	}
+	return err
+}
+
+// offsiteLoss describes what a change of the off-site settings loses. It refuses what nobody has asked for.
+func offsiteLoss(name string, was, now *workerapi.Offsite, asked func(flag string) bool) (note string, err error) {
+	switch {
+	case was == nil:
+	case now == nil && !asked("offsite"):
+		err = errs.New(errs.Conflict, "--reset would end the copying of %s to %s", name, was.Target).
+			WithNext("add --offsite %s to go on, or --offsite none", was.Target)
+	case now == nil || now.Target != was.Target:
+		note = fmt.Sprintf("%s is no longer copied to %s; the points there stay", name, was.Target)
+	case now.Keep.Covers(was.Keep):
+	case asked("offsite-keep"):
+		note = fmt.Sprintf("the next copy deletes the off-site points of %s that only %s has kept", name, was.Keep)
+	default:
+		err = errs.New(errs.Conflict, "--reset would delete the off-site points of %s that only %s keeps", name, was.Keep).
+			WithNext("add --offsite-keep %s to keep them, or --force", was.Keep)
+	}
+	return note, err
 }

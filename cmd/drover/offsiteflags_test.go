@@ -9,6 +9,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/reason"
+	"drover/internal/retention"
 	workerapi "drover/worker/api"
 )
 
@@ -49,5 +50,24 @@ func TestOnlyAFailureOfTheFirstOffsiteCopyEndsTheWaitForAPoint(t *testing.T) {
 	}
 	if w.Offsite.Newest = time.Now(); noPoint(w) != nil {
 		t.Error("a later outage fails the command")
+	}
+}
+
+func TestNoOffsiteCopyEndsOrShrinksUnasked(t *testing.T) {
+	was := &workerapi.Offsite{Target: "/far", Keep: retention.Rule{{For: time.Hour}}}
+	for _, now := range []*workerapi.Offsite{nil, {Target: "/far"}} {
+		if _, err := offsiteLoss("db", was, now, func(string) bool { return false }); err == nil {
+			t.Errorf("%+v is not refused", now)
+		}
+		if note, err := offsiteLoss("db", was, now, func(string) bool { return true }); note == "" || err != nil {
+			t.Errorf("%+v, which was asked for, says %q: %v", now, note, err)
+		}
+	}
+	if note, err := offsiteLoss("db", was, was, func(string) bool { return false }); note != "" || err != nil {
+		t.Errorf("no change says %q: %v", note, err)
+	}
+	own := &api.Protection{Offsite: &workerapi.Offsite{Target: "/far"}}
+	if set := merged(own, api.Protection{Offsite: was}); !set.Offsite.Keep.Covers(was.Keep) || len(own.Offsite.Keep) > 0 {
+		t.Errorf("a set gets %+v", set.Offsite)
 	}
 }

@@ -63,7 +63,13 @@ func merged(own *api.Protection, other api.Protection) *api.Protection {
 	}
 	p := *own
 	p.Every, p.Copies, p.Lease = min(p.Every, other.Every), max(p.Copies, other.Copies), cmp.Or(p.Lease, other.Lease)
-	p.Offsite = cmp.Or(p.Offsite, other.Offsite)
+	if p.Offsite = cmp.Or(p.Offsite, other.Offsite); other.Offsite != nil && p.Offsite.Target == other.Offsite.Target {
+		both := *p.Offsite
+		if both.Every = min(both.Every, other.Offsite.Every); !both.Keep.Covers(other.Offsite.Keep) {
+			both.Keep = union(both.Keep, other.Offsite.Keep)
+		}
+		p.Offsite = &both
+	}
 	if !p.Keep.Covers(other.Keep) {
 		p.Keep = union(p.Keep, other.Keep)
 	}

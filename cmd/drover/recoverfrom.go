@@ -71,10 +71,24 @@ func (f *fromFlags) unwrap(ctx context.Context, c *cluster, name string, at time
 		}
 		opened, failed := f.key.Unwrap(name, p.Wrapped)
 		if err = failed; err == nil {
-			return opened, nil
+			return f.withLaterKeys(opened, p, all), nil
 		}
 	}
 	return recoverykey.Contents{}, err
+}
+
+// withLaterKeys returns the contents that have most keys of those that continue opened, which is from p. After a step of
+// the clock, the point with the latest time is not the last.
+func (f *fromFlags) withLaterKeys(opened recoverykey.Contents, p workerapi.OffsitePoint, all []workerapi.OffsitePoint) recoverykey.Contents {
+	for _, q := range all {
+		if q.Key == p.Key || !q.Branch.Equal(p.Branch) || q.Compare(p.Point) < 0 {
+			continue
+		}
+		if later, err := f.key.Unwrap(opened.Workload, q.Wrapped); err == nil && later.Keys.With(opened.Keys).Count() == later.Keys.Count() {
+			opened, p = later, q
+		}
+	}
+	return opened
 }
 
 // sayFetches returns a function that notes the progress of a fetch now and then.

@@ -22,6 +22,9 @@ type Archive interface {
 	// FetchPoint copies an off-site point to a host. The last progress has the point there. A repeated call copies only what
 	// is missing.
 	FetchPoint(ctx context.Context, name string, req FetchRequest, progress func(Fetching) error) error
+	// VerifyOffsite has a host read all of a workload's points at the target of its protection. Damage is no error: the
+	// last progress lists the points.
+	VerifyOffsite(ctx context.Context, name string, progress func(VerifyingOffsite) error) error
 	// PointFiles lists or copies files of a point. The first piece says only which point that is.
 	PointFiles(ctx context.Context, name string, req FilesRequest, send func(FilesPiece) error) error
 }
@@ -56,6 +59,13 @@ type FetchRequest struct {
 type Fetching struct {
 	Point Point `json:"point"`
 	workerapi.Copied
+}
+
+// VerifyingOffsite is the progress of reading a workload's off-site points.
+type VerifyingOffsite struct {
+	Host string `json:"host"` // that reads them
+	workerapi.Copied
+	Points []Point `json:"points,omitempty"` // at the end
 }
 
 // FilesRequest asks for files of a point.
@@ -104,6 +114,10 @@ func (c client) FetchPoint(ctx context.Context, name string, req FetchRequest, p
 	return rpc.Stream(ctx, c.http, "POST", at("workloads", name, "offsite/fetch"), req, progress)
 }
 
+func (c client) VerifyOffsite(ctx context.Context, name string, progress func(VerifyingOffsite) error) error {
+	return rpc.Stream(ctx, c.http, "POST", at("workloads", name, "offsite/verify"), rpc.None{}, progress)
+}
+
 func (c client) PointFiles(ctx context.Context, name string, req FilesRequest, send func(FilesPiece) error) error {
 	return rpc.Stream(ctx, c.http, "POST", at("workloads", name, "points/files"), req, send)
 }
@@ -128,6 +142,13 @@ func serveFetch(r *http.Request, c Coordinator, in FetchRequest, send func(Fetch
 		return err
 	}
 	return ArchiveOf(c).FetchPoint(r.Context(), r.PathValue("name"), in, send)
+}
+
+func serveVerifyOffsite(r *http.Request, c Coordinator, _ rpc.None, send func(VerifyingOffsite) error) error {
+	if err := workload.ValidName("workload", r.PathValue("name")); err != nil {
+		return err
+	}
+	return ArchiveOf(c).VerifyOffsite(r.Context(), r.PathValue("name"), send)
 }
 
 func servePointFiles(r *http.Request, c Coordinator, in FilesRequest, send func(FilesPiece) error) error {

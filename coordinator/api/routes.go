@@ -223,6 +223,7 @@ var Routes = []Route{
 	}),
 	stream("POST /v1/offsite", NeedOperator, serveOffsitePoints),
 	stream("POST /v1/workloads/{name}/offsite/fetch", NeedOperator, serveFetch),
+	stream("POST /v1/workloads/{name}/offsite/verify", NeedOperator, serveVerifyOffsite),
 	stream("POST /v1/workloads/{name}/points/files", NeedOperator, servePointFiles),
 	route("POST /v1/recoveries/check", NeedOperator, func(r *http.Request, c Coordinator, in RecoverCheck) ([]RecoverForecast, error) {
 		return c.CheckRecover(r.Context(), in)

@@ -8,6 +8,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/migration"
+	"drover/internal/wallclock"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -201,6 +202,9 @@ func (r *rebuilder) correct(name string, open *move) error {
 func (r *rebuilder) lose(w Workload) Workload {
 	w.Epoch = max(w.Epoch, r.points[w.Name]) + skippedEpochs
 	w.FilesUnsure = r.FormatNow() >= 4
+	if r.FormatNow() >= 5 {
+		w.Branch = wallclock.Later(r.c.time, w.Branch.Add(1))
+	}
 	if w.Ended() {
 		return w
 	}

@@ -141,6 +141,9 @@ type Workload struct {
 	FilesUnsure bool `json:"files_unsure,omitempty" since:"4"`
 	// Line is an epoch since which the workload has only moved. It is set anew by a recovery, a restore or a start.
 	Line migration.Epoch `json:"line,omitempty" since:"5"`
+	// Branch is when this record took the workload over, or declared it lost in a rebuild; zero if it never did. Another
+	// record may have gone on with it, and its off-site points are told from this one's by that.
+	Branch time.Time `json:"branch,omitzero" since:"5"`
 	// Points says where its restore points are. It is nil if it has never had any.
 	Points *Points `json:"points,omitempty" since:"5"`
 	// ByHand says that a takeover or a restored record has found it lost, so that only a person may recover it.

@@ -80,7 +80,7 @@ func (s *State) Reconstruct(name string, surveys map[string]workerapi.Survey, of
 	if err != nil {
 		return WorkloadTakeOver{}, err
 	}
-	w := Workload{Name: name, First: 1, Life: Lost, Created: now}
+	w := Workload{Name: name, First: 1, Life: Lost, Created: now, Branch: now}
 	host, st := r.newestTree(name)
 	last, epoch := r.lastSeen(name)
 	switch open := moves[name]; {

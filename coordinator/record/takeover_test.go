@@ -39,7 +39,7 @@ func TestATakeoverGivesAWorkloadOnlyToItsNewestTree(t *testing.T) {
 		s.Format = compat.Format
 		got, err := s.Reconstruct("db", map[string]workerapi.Survey{"a": c.a, "b": c.b}, c.off, "ada", time.Now())
 		w := got.Workload
-		if w.Owner != c.owner || w.Life != c.life || w.ByHand != (c.life == Lost) || c.owner == "" && errs.KindOf(err) != c.refused {
+		if w.Owner != c.owner || w.Life != c.life || w.ByHand != (c.life == Lost) || w.Branch.IsZero() != (err != nil) || c.owner == "" && errs.KindOf(err) != c.refused {
 			t.Errorf("%s: %q on %q, by hand %t: %v", what, w.Life, w.Owner, w.ByHand, err)
 		}
 	}
@@ -57,7 +57,7 @@ func TestABackupLosesNoWorkloadThatHasGoneToAHostThatItLacks(t *testing.T) {
 	if _, err := restore(); errs.KindOf(err) != errs.Refused {
 		t.Errorf("x is unheard: %v", err)
 	}
-	if w, err := restore("x"); err != nil || w.Life != Lost || !w.ByHand {
+	if w, err := restore("x"); err != nil || w.Life != Lost || !w.ByHand || w.Branch.IsZero() {
 		t.Errorf("x is off: %s, by hand %t: %v", w.Life, w.ByHand, err)
 	}
 }

@@ -50,7 +50,7 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 	if again {
 		w.Epoch, w.Created, w.Before = max(was.Epoch, s.Retired)+1, was.Created, &Tenure{Owner: was.Owner, Life: was.Life, Spec: &was.Spec}
 		w.First, w.Protection, w.Recovery, w.PointsKey = was.First, was.Protection, was.Recovery, was.PointsKey
-		w.Points = was.Points
+		w.Points, w.Branch = was.Points, was.Branch
 	}
 	s.put(w)
 	return nil

@@ -45,3 +45,14 @@ func LastOutlives(before, now []Point, grace time.Duration) error {
 	}
 	return nil
 }
+
+// OffsiteRemovesOwn checks that a host that has copied a point off-site removes only earlier points of the same branch.
+// before and now list the points at the target.
+func OffsiteRemovesOwn(before, now []Point, copied Point) error {
+	for _, p := range before {
+		if !slices.Contains(now, p) && (p.Branch != copied.Branch || p.Made >= copied.Made) {
+			return fmt.Errorf("off-site point %d of branch %d is removed for point %d of branch %d", p.Made, p.Branch, copied.Made, copied.Branch)
+		}
+	}
+	return nil
+}

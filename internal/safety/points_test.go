@@ -23,6 +23,9 @@ func TestRulesAboutWherePointsAre(t *testing.T) {
 		"it goes in its time":                   {LastOutlives([]Point{old, next}, []Point{next}, time.Second), false},
 		"it goes though no later epoch has one": {LastOutlives([]Point{old}, nil, time.Second), true},
 		"one before the last goes":              {LastOutlives([]Point{old, sibling}, []Point{sibling}, time.Hour), false},
+		"an earlier off-site point goes":        {OffsiteRemovesOwn([]Point{old, next}, []Point{next}, next), false},
+		"a later one goes":                      {OffsiteRemovesOwn([]Point{old, next}, []Point{old}, old), true},
+		"one of another cluster goes":           {OffsiteRemovesOwn([]Point{{Branch: 1}, next}, []Point{next}, next), true},
 	} {
 		if (c.err != nil) != c.broken {
 			t.Errorf("%s: %v", what, c.err)

@@ -15,6 +15,7 @@ type Point struct {
 	// Epoch and Order say under which order to which hosts it was taken, and Age how long ago.
 	Epoch, Order uint64
 	Age          time.Duration
+	Branch       int // numbers the cluster that took it, of those that have had the workload
 }
 
 // ProvenDead checks that a workload is recovered only from a host that runs no copy or was declared off.

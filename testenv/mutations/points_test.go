@@ -1,12 +1,14 @@
 package mutations
 
 const (
-	pointOrders = "coordinator/protect/next.go"
-	pointStores = "coordinator/protect/stores.go"
-	pointsLeave = "coordinator/protect/leave.go"
-	newerPoints = "coordinator/protect/newer.go"
-	pointRecord = "coordinator/record/pointhosts.go"
-	decisions   = "./coordinator/protect"
+	pointOrders  = "coordinator/protect/next.go"
+	pointStores  = "coordinator/protect/stores.go"
+	pointsLeave  = "coordinator/protect/leave.go"
+	newerPoints  = "coordinator/protect/newer.go"
+	pointRecord  = "coordinator/record/pointhosts.go"
+	offsiteRule  = "worker/internal/snapshot/points/offsite_rule.go"
+	offsiteTests = "./worker/internal/snapshot/points -run DrawnOffsite"
+	decisions    = "./coordinator/protect"
 )
 
 func init() { breakages = append(breakages, pointBreakages...) }
@@ -31,6 +33,11 @@ var pointBreakages = []breakage{
 		"./coordinator -run PowerCut"},
 	{"points: a copy that has missed some counts as the newest", []edit{{newerPoints, " && !ours.Behind.IsZero()", " && false"}}, decisions},
 	{"points: held output does not wait for its hosts", []edit{{newerPoints, "case w.Output != nil && ", "case false && "}}, decisions},
+	{"off-site: a rule removes another cluster's points", []edit{{offsiteRule, "return !p.Branch.Equal(newest.Branch) || ", "return "}}, offsiteTests},
+	{"off-site: a host that lags removes newer points", []edit{{offsiteRule, "compare(p, newest) >= 0", "compare(p, newest) == 0"}}, offsiteTests},
+	{"off-site: the last of an epoch goes at once", []edit{{offsiteRule, "spared[all[i].Dir] = true", "spared[all[i].Dir] = false"}}, offsiteTests},
+	{"off-site: a recovery takes the points of a rehearsal", []edit{{"coordinator/internal/archive/branches.go", "return known(w) && p.Branch", "return false && p.Branch"}},
+		"./coordinator/internal/archive"},
 	{"points: they leave against --to", []edit{{pointsLeave, " || !allowed(w, h.Name)", ""}}, decisions},
 	{"points: rm deletes a lost workload's last ones without --force", []edit{{"coordinator/internal/lifecycle/points.go", "if len(hosts) == 0 || there", "if true || there"}},
 		"./coordinator -run OnlyCopy"},

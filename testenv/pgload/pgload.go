@@ -119,7 +119,7 @@ func (s *Server) answers(ctx context.Context) error {
 }
 
 func (s *Server) fill(ctx context.Context) error {
-	if err := s.answers(ctx); err != nil {
+	if err := s.answers(ctx); err != nil || s.Scale == 0 {
 		return err
 	}
 	_, err := s.Client.Run(ctx, append(s.pgbench(), "-i", "-q", "-s", strconv.Itoa(s.Scale), "postgres")...)

@@ -18,6 +18,7 @@ var verbs = []struct {
 	run               func(ctx context.Context, args []string) error
 }{
 	{"build", "build [EXTRA…]", "build the hosts' root file system, once, and extras such as mariadb", build},
+	{"s3", "s3", "install an S3 server for the hosts, once, with micromamba", installS3},
 	{"cluster", "cluster BED [FLAG…]", "open a bed with a drover cluster and keep it until ctrl-C", openCluster},
 	{"up", "up BED HOST… [FLAG…]", "open a bed of bare hosts and keep it until ctrl-C", up},
 	{"exec", "exec BED HOST COMMAND…", "run a command in a host", execute},
@@ -72,5 +73,10 @@ func build(ctx context.Context, extras []string) error {
 	}
 	defer release()
 	_, err = rootfs.Layers(ctx, os.Stderr, extras...)
+	return err
+}
+
+func installS3(ctx context.Context, _ []string) error {
+	_, err := rootfs.S3Server(ctx, os.Stderr)
 	return err
 }

@@ -24,6 +24,8 @@ type Archive interface {
 	// FetchPoint copies an off-site point to this host, where Worker.Points then lists it. A repeated call copies only
 	// what is missing.
 	FetchPoint(ctx context.Context, name string, from PointRef, progress func(Copied) error) error
+	// VerifyOffsite reads all of a workload's points at a target. Damage is no error: OffsitePoints then lists it.
+	VerifyOffsite(ctx context.Context, name string, at PointRef, progress func(Copied) error) error
 	// PointFiles lists or copies files of a point.
 	PointFiles(ctx context.Context, name string, from PointRef, q FilesQuery, send func(FilesPiece) error) error
 }
@@ -104,6 +106,10 @@ func (c client) FetchPoint(ctx context.Context, name string, from PointRef, prog
 	return rpc.Stream(ctx, c.http, "POST", "/v1/offsite/fetch", pointCall{Workload: name, From: from}, progress)
 }
 
+func (c client) VerifyOffsite(ctx context.Context, name string, at PointRef, progress func(Copied) error) error {
+	return rpc.Stream(ctx, c.http, "POST", "/v1/offsite/verify", pointCall{Workload: name, From: at}, progress)
+}
+
 func (c client) PointFiles(ctx context.Context, name string, from PointRef, q FilesQuery, send func(FilesPiece) error) error {
 	return rpc.Stream(ctx, c.http, "POST", "/v1/points/files", pointCall{name, from, q}, send)
 }
@@ -130,6 +136,12 @@ func archiveCalls(mux *http.ServeMux, a Archive) {
 			return err
 		}
 		return a.FetchPoint(r.Context(), in.Workload, in.From, send)
+	})
+	rpc.HandleStream(mux, "POST /v1/offsite/verify", func(r *http.Request, in pointCall, send func(Copied) error) error {
+		if err := workload.ValidName("workload", in.Workload); err != nil {
+			return err
+		}
+		return a.VerifyOffsite(r.Context(), in.Workload, in.From, send)
 	})
 	rpc.HandleStream(mux, "POST /v1/points/files", func(r *http.Request, in pointCall, send func(FilesPiece) error) error {
 		if err := cmp.Or(workload.ValidName("workload", in.Workload), in.Files.Check()); err != nil {

@@ -39,6 +39,9 @@ type Protection struct {
 	// since which the workload has only moved. Each point carries both.
 	Order uint64          `json:"order,omitempty" since:"5"`
 	Line  migration.Epoch `json:"line,omitempty" since:"5"`
+	// Branch is when this cluster took the workload over from a lost record, or zero. Each point carries it, so that the
+	// points of two clusters at one off-site target are told apart.
+	Branch time.Time `json:"branch,omitzero" since:"5"`
 }
 
 // PointHost is a host that keeps points, with the source's permission to send them there.
@@ -89,6 +92,8 @@ type Point struct {
 	// Order and Line are those of the Protection that the point was taken under, or 0.
 	Order uint64          `json:"order,omitempty" since:"5"`
 	Line  migration.Epoch `json:"line,omitempty" since:"5"`
+	// Branch is that of the Protection too.
+	Branch time.Time `json:"branch,omitzero" since:"5"`
 	// KeyID names the key that encrypts it. It is "" if the point is plain, or the storing host has an older release.
 	KeyID string `json:"key_id,omitempty" since:"5"`
 	// Until is set in the last point of an earlier epoch, which stays at least until then.

@@ -92,7 +92,7 @@ func (a *Archive) Points(ctx context.Context, name string) (api.PointList, error
 	if failed != nil {
 		list.Offsite, list.OffsiteError = a.reported(w), failed.Error()
 	}
-	for _, p := range opened(all, w.PointsKey) {
+	for _, p := range opened(notLater(all, w), w.PointsKey) {
 		list.Offsite = append(list.Offsite, api.Point{Point: p.Point, Offsite: target})
 	}
 	return list, nil
@@ -175,7 +175,10 @@ func (a *Archive) Find(ctx context.Context, w record.Workload, target string, at
 		return api.Point{}, err
 	}
 	listed, passed := len(all), ""
-	for _, p := range opened(all, w.PointsKey) {
+	if all, err = oneBranch(all, w, at); err != nil {
+		return api.Point{}, err
+	}
+	for _, p := range all {
 		switch {
 		case p.Time.IsZero():
 			passed = cmp.Or(passed, p.Damage)

@@ -93,5 +93,5 @@ func (a *Archive) Better(ctx context.Context, w record.Workload, than api.Point,
 	if err != nil && errs.KindOf(err) != errs.NotFound {
 		a.node.Log.Warn("it is not known whether there is a better point off-site", "workload", w.Name, "error", err)
 	}
-	return far, err == nil && far.Compare(than.Point) > 0
+	return far, err == nil && !far.Branch.Before(than.Branch) && far.Compare(than.Point) > 0
 }

@@ -78,6 +78,21 @@ func (pr *Protector) Offsite(w record.Workload, now time.Time) (*workerapi.Offsi
 	return &all, offsiteReasons(w, all, now)
 }
 
+// Copier returns a host that answers and whose report Offsite takes for a workload's off-site copy, or "".
+func (pr *Protector) Copier(w record.Workload) string {
+	st, _ := pr.Offsite(w, time.Now())
+	if st == nil {
+		return ""
+	}
+	said := pr.fleet.OffsiteReports(w.Name, st.Target)
+	for _, host := range slices.Sorted(maps.Keys(said)) {
+		if said[host].Newest.Equal(st.Newest) && !pr.fleet.Silent(host, time.Now()) {
+			return host
+		}
+	}
+	return ""
+}
+
 func offsiteReasons(w record.Workload, st workerapi.OffsiteStatus, now time.Time) (all []reason.Reason) {
 	every := max(w.Protection.Offsite.Every, w.Protection.Every)
 	age, since := w.Name+" has no off-site point yet", w.Protection.Since
@@ -98,7 +113,7 @@ func offsiteReasons(w record.Workload, st workerapi.OffsiteStatus, now time.Time
 	}
 	if st.Damage != "" {
 		all = append(all, reason.New(reason.OffsiteDamaged, "an off-site point of %s is damaged: %s", w.Name, st.Damage).
-			WithCommand("drover points %s shows which are intact", w.Name))
+			WithCommand("the next copy repairs what the workload still has; this reads all of them: drover points verify %s --offsite", w.Name))
 	}
 	return all
 }

@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/reason"
+	"drover/internal/retention"
 	workerapi "drover/worker/api"
 )
 
@@ -27,6 +28,22 @@ func TestAnOffsiteCopyThatIsOldFailingOrDamagedHasAReason(t *testing.T) {
 		}
 		if strings.Join(codes, " ") != want {
 			t.Errorf("%+v has the reasons %v", st, codes)
+		}
+	}
+}
+
+func TestNoMemberOfASetLosesItsOffsiteCopy(t *testing.T) {
+	week := retention.Rule{{Count: 7, For: 24 * time.Hour}}
+	old := api.Protection{Offsite: &workerapi.Offsite{Target: "/far", Keep: week}}
+	for want, now := range map[string][]*workerapi.Offsite{
+		"":                    {old.Offsite},
+		"--offsite /far":      {nil, {Target: "/other", Keep: week}},
+		"--offsite-keep 7x1d": {{Target: "/far"}},
+	} {
+		for _, o := range now {
+			if got := strings.Join(weakened(old, api.Protection{Offsite: o}), " "); got != want {
+				t.Errorf("with %+v it loses %q, not %q", o, got, want)
+			}
 		}
 	}
 }

@@ -27,21 +27,22 @@ func (pr *Protector) propose(ctx context.Context, change record.Change) error {
 	return nil
 }
 
-// recordOrder records the hosts of an order before they can get a point, and returns what the points are to carry.
-func (pr *Protector) recordOrder(ctx context.Context, a protect.Action) (order uint64, line migration.Epoch, err error) {
+// recordOrder records the hosts of an order before they can get a point, and adds to p what the points are to carry.
+func (pr *Protector) recordOrder(ctx context.Context, a protect.Action, p *workerapi.Protection) error {
 	if a.Change != nil {
 		if _, err := pr.node.Propose(ctx, pr.node.Self(), a.Change); err != nil {
-			return 0, 0, err
+			return err
 		}
 	}
 	w, err := pr.node.Workload(a.Workload)
 	switch {
 	case err != nil || w.Points == nil:
-		return 0, 0, err
+		return err
 	case !w.Points.Names(a.Order.Epoch, a.Order.Hosts()):
-		return 0, 0, errs.New(errs.Conflict, "%s has changed meanwhile", w.Name)
+		return errs.New(errs.Conflict, "%s has changed meanwhile", w.Name)
 	}
-	return w.Points.Order, w.Line, nil
+	p.Order, p.Line, p.Branch = w.Points.Order, w.Line, w.Branch
+	return nil
 }
 
 // recordHold records which hosts a workload's output waits for under an order, and returns the order's number. It
@@ -360,7 +361,7 @@ func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
 			err = pr.addKeys(ctx, a, &p)
 		}
 		if err == nil {
-			p.Order, p.Line, err = pr.recordOrder(ctx, a)
+			err = pr.recordOrder(ctx, a, &p)
 		}
 		if err == nil {
 			p.Hold, err = pr.recordHold(ctx, a)

@@ -46,5 +46,12 @@ func weakened(old, p api.Protection) (flags []string) {
 	if len(old.To) > 0 && (len(p.To) == 0 || slices.ContainsFunc(p.To, func(host string) bool { return !slices.Contains(old.To, host) })) {
 		flags = append(flags, "--to "+old.To[0])
 	}
+	switch was, now := old.Offsite, p.Offsite; {
+	case was == nil:
+	case now == nil || now.Target != was.Target:
+		flags = append(flags, "--offsite "+was.Target)
+	case !now.Keep.Covers(was.Keep):
+		flags = append(flags, "--offsite-keep "+was.Keep.String())
+	}
 	return flags
 }

@@ -30,7 +30,7 @@ func (v Points) WriteText(w io.Writer) {
 	if shared {
 		head += " WITH"
 	}
-	checked := slices.ContainsFunc(v.Points, func(p api.Point) bool { return pointState(p) != "-" })
+	checked := slices.ContainsFunc(slices.Concat(v.Points, v.Offsite), func(p api.Point) bool { return pointState(p) != "-" })
 	if checked {
 		head += " VERIFIED"
 	}
@@ -54,7 +54,7 @@ func (v Points) WriteText(w io.Writer) {
 	}
 	if len(rows) > 0 {
 		Table(w, head, rows)
-		pointFaults(w, v.Points)
+		pointFaults(w, slices.Concat(v.Points, v.Offsite))
 	} else {
 		None(w, "restore points", "drover protect WORKLOAD has some taken")
 	}

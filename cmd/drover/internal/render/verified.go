@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
@@ -34,7 +35,7 @@ func pointFaults(w io.Writer, all []api.Point) {
 	unsealed := 0
 	for _, p := range all {
 		if p.Damage != "" {
-			fmt.Fprintf(w, "damaged: %s of %s on %s: %s\n", p.Workload, p.Time.Local().Format("2006-01-02T15:04:05"), p.Host, p.Damage)
+			fmt.Fprintf(w, "damaged: %s of %s on %s: %s\n", p.Workload, p.Time.Local().Format("2006-01-02T15:04:05"), cmp.Or(p.Offsite, p.Host), p.Damage)
 		} else if !p.Sealed {
 			unsealed++
 		}

@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -51,4 +52,24 @@ func TestATargetIsABucketOrADirectoryThatExists(t *testing.T) {
 	if _, err := Open(dir+"/", "db", ""); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestATargetMayBeASymbolicLink(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "link")
+	if err := errors.Join(os.Symlink(t.TempDir(), link), Dir{link, "db"}.Put(t.Context(), "a", nil)); err != nil {
+		t.Fatal(err)
+	}
+	if all, err := (Dir{Top: link}).List(t.Context(), ""); len(all) != 1 || all[0].Name != "db/a" {
+		t.Errorf("it lists %v: %v", all, err)
+	}
+}
+
+func FuzzAccess(f *testing.F) {
+	f.Add([]byte("backups:\n  endpoint: https://s3.example.org\n  access_key: a\n  secret_key: hush-hush\n"))
+	f.Fuzz(func(t *testing.T, content []byte) {
+		a, err := parseAccess(content, "file", "backups")
+		if err == nil && (a.url.Host == "" || a.SecretKey == "") || err != nil && strings.Contains(err.Error()+errs.NextOf(err), "hush") {
+			t.Errorf("%+v: %v", a, err)
+		}
+	})
 }

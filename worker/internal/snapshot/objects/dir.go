@@ -83,7 +83,8 @@ func (d Dir) List(ctx context.Context, dir string) (all []Object, err error) {
 	if err := d.there(); err != nil {
 		return nil, err
 	}
-	err = filepath.WalkDir(filepath.Join(d.String(), dir), func(path string, e fs.DirEntry, err error) error {
+	root := filepath.Join(d.String(), dir) + "/" // which may be a symbolic link
+	err = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
 		var info fs.FileInfo
 		if err == nil && e.Type().IsRegular() {
 			info, err = e.Info()

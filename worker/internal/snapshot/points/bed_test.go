@@ -26,6 +26,7 @@ import (
 type model struct {
 	t      *testing.T
 	dir    string // its volume
+	about  string // as mirror.Volume has it
 	files  *mirror.Source
 	memory *Memory
 	images []string
@@ -50,7 +51,7 @@ func (m *model) Take(ctx context.Context, out io.Writer, with *Party) (Taken, er
 		return Taken{}, err
 	}
 	defer dir.Close()
-	volume := mirror.Volume{Number: 0, Dir: dir, Skip: func(string) bool { return false }}
+	volume := mirror.Volume{Number: 0, Dir: dir, About: m.about, Skip: func(string) bool { return false }}
 	look := mirror.Look{Writers: mirror.FindWriters(mirror.Running, nil, func() []int { return nil })}
 	if _, err := m.files.Pass(ctx, []mirror.Volume{volume}, look, out); err != nil {
 		return Taken{}, err
@@ -86,6 +87,7 @@ type bed struct {
 	begun  int // takers
 	key    atrest.Secret
 	volume string // the model's
+	about  string
 	// serving are the stores' ends of connections.
 	serving sync.WaitGroup
 }
@@ -101,7 +103,7 @@ func newBed(t *testing.T, hosts ...string) *bed {
 		Host: "alpha", Log: log,
 		Taker: func(context.Context, string) (Taker, error) {
 			b.begun++
-			return &model{t: t, dir: b.volume, files: mirror.NewSource(), memory: NewMemory(), n: &b.taken, fail: &b.fail}, nil
+			return &model{t: t, dir: b.volume, about: b.about, files: mirror.NewSource(), memory: NewMemory(), n: &b.taken, fail: &b.fail}, nil
 		},
 		Dial: func(ctx context.Context, to workerapi.PointHost, sent pki.Transfer) (net.Conn, error) {
 			here, there := net.Pipe()

@@ -408,7 +408,7 @@ const dialTime = 5 * time.Second
 func (g *Guard) offer(ctx context.Context, w *guarded, order workerapi.Protection) (all []*sending, lacking, err error) {
 	what := offer{
 		Workload: w.name, Epoch: order.Epoch, Source: g.cfg.Host, Base: w.base, Keep: order.Keep, With: order.With, Key: order.Key,
-		Wrapped: order.Wrapped, Offsite: order.Offsite, Order: order.Order, Line: order.Line,
+		Wrapped: order.Wrapped, Offsite: order.Offsite, Order: order.Order, Line: order.Line, Branch: order.Branch,
 	}
 	if !slices.ContainsFunc(order.To, func(to workerapi.PointHost) bool { return !time.Now().Before(w.resting[to.Host]) }) {
 		clear(w.resting) // skipping them all would spare nobody

@@ -247,8 +247,8 @@ func writeLog(f *atrest.File, in io.Reader) (size int64, err error) {
 
 // signed returns what Signature is of. sum is that of all segments of the file.
 func (c changes) signed(sum atrest.Sum) []byte {
-	return fmt.Appendf(nil, "changes %v %q %q %d %d %d %d %d %x",
-		identityOf(c.Point), c.Source, c.With, c.Order, c.Line, c.Bytes, c.Base.UnixNano(), c.Size, sum)
+	return fmt.Appendf(nil, "changes %v %q %q %d %d %d %d %d %d %x",
+		identityOf(c.Point), c.Source, c.With, c.Order, c.Line, c.Branch.Unix(), c.Bytes, c.Base.UnixNano(), c.Size, sum)
 }
 
 // described reports whether the description on the disk is still c.

@@ -35,7 +35,7 @@ func offsitePoint(name string, s repository.Snapshot) workerapi.OffsitePoint {
 	case l.Workload != name:
 		l = label{Point: workerapi.Point{Damage: "it is a point of another workload"}}
 	case s.Suspect:
-		l.Damage = "a pack that it uses is missing or damaged"
+		l.Damage = "its list of files, or a pack that it uses, is missing or damaged"
 	}
 	l.Workload, l.Bytes, l.Dir, l.Resume = name, s.Stored, path.Join(name, s.Object()), ""
 	return workerapi.OffsitePoint{Point: l.Point, Key: s.Key, Wrapped: l.Wrapped}
@@ -164,4 +164,32 @@ func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.Poin
 	k.older = slices.DeleteFunc(slices.Clone(k.older), func(q workerapi.Point) bool { return q.Dir == k.olderDir(p) }) // a damaged copy
 	s.mu.Unlock()
 	return s.listPacked(s.ctx, k)
+}
+
+// VerifyOffsite implements workerapi.Archive. If this host copies points there, it reports what is damaged, and copies
+// its last point again if that is.
+func (s *Store) VerifyOffsite(ctx context.Context, name string, at workerapi.PointRef, progress func(workerapi.Copied) error) error {
+	ring, err := atrest.NewKey(at.Key)
+	if err != nil {
+		return err
+	}
+	far, err := s.offsite(at.Target, name)
+	if err != nil {
+		return err
+	}
+	far.CacheIndexes = true
+	err = far.Verify(ctx, ring, func(done, total int64) {
+		_ = progress(workerapi.Copied{Done: done, Total: total}) // a caller that has gone ends ctx
+	})
+	if err != nil {
+		return errs.Wrap(err, "verify the restore points of %s at %s", name, at.Target)
+	}
+	all, err := far.Snapshots(ctx)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if k := s.all[name]; err == nil && k != nil && k.history.far.staged.Dir != "" && k.history.far.order.Target == at.Target {
+		k.history.notes.Offsite.Damage = damageAmong(all, k.history.far.staged, ring) // the upload stores the note
+		k.history.far.again()
+	}
+	return err
 }

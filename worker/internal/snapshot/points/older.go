@@ -13,6 +13,7 @@ import (
 	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/internal/retention"
+	"drover/internal/wallclock"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/snapshot/objects"
 	"drover/worker/internal/snapshot/repository"
@@ -178,11 +179,20 @@ func (s *Store) unwanted(k *kept, keep retention.Rule) map[string]bool {
 }
 
 // expired returns the points that a rule does not keep. A damaged point takes no intact one's place, and one of unknown
-// age stays.
+// age stays. One wrong clock removes nothing: ages count up to now or to the last point, whichever is earlier, and
+// points that are dated after the last one take no other's place.
 func expired(all []workerapi.Point, keep retention.Rule, now time.Time) []workerapi.Point {
+	if len(all) == 0 {
+		return nil
+	}
+	last := slices.MaxFunc(all, compare).Time
+	past := slices.DeleteFunc(slices.Clone(all), func(p workerapi.Point) bool { return p.Time.After(last) })
+	now = wallclock.Earlier(now, last)
 	wanted := map[int64]bool{}
-	for _, at := range slices.Concat(keep.Keeps(timesOf(all, false), now), keep.Keeps(timesOf(all, true), now)) {
-		wanted[at.UnixNano()] = len(keep) > 0
+	for _, times := range [][]time.Time{timesOf(all, false), timesOf(all, true), timesOf(past, false)} {
+		for _, at := range keep.Keeps(times, now) {
+			wanted[at.UnixNano()] = len(keep) > 0
+		}
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(p workerapi.Point) bool { return p.Time.IsZero() || wanted[p.Time.UnixNano()] })
 }

@@ -2,16 +2,13 @@ package points
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
-	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/retention"
 	workerapi "drover/worker/api"
@@ -113,75 +110,5 @@ func TestADamagedPackIsNotRestored(t *testing.T) {
 	}
 	if _, _, err := s.Use(s.Points("db")[2].Dir, b.key); workerapi.DamageIn(err) == "" {
 		t.Errorf("its use says %v", err)
-	}
-}
-
-func TestPointsGoOffsiteAfterAnOutageAndComeBackOnAnotherHost(t *testing.T) {
-	b := newBed(t, "beta", "gamma", "delta")
-	target := filepath.Join(t.TempDir(), "far")
-	order := workerapi.Protection{Epoch: 3, Every: time.Hour, Key: b.key, Offsite: &workerapi.Offsite{Target: target, Every: time.Hour}}
-	for host, s := range b.stores {
-		if s.Host = host; host != "delta" {
-			order.To = append(order.To, workerapi.PointHost{Peer: workerapi.Peer{Host: host}})
-		}
-	}
-	if err := b.guard.Protect("db", order); err != nil {
-		t.Fatal(err)
-	}
-	status := func(host string) (st workerapi.OffsiteStatus) {
-		for _, k := range b.store(host).Summary() {
-			st = k.Offsite
-		}
-		return st
-	}
-	b.until("the outage is reported", func() bool { return status("beta").Error != "" })
-	if err := os.Mkdir(target, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	for _, host := range []string{"beta", "gamma"} {
-		b.until("the point is there", func() bool { return !status(host).Newest.IsZero() && status(host).Error == "" })
-	}
-	b.unprotect()
-	delta := b.store("delta")
-	all, err := delta.OffsitePoints(t.Context(), "", target)
-	if err = errors.Join(err, b.store("beta").Drop(t.Context(), "db")); err != nil || len(all) != 1 || !all[0].Time.Equal(status("gamma").Newest) {
-		t.Fatalf("it lists %+v: %v", all, err)
-	}
-	from, quiet := workerapi.PointRef{Target: target, Dir: all[0].Dir}, func(workerapi.Copied) error { return nil }
-	if err := delta.FetchPoint(t.Context(), "db", from, quiet); err == nil || len(delta.Points("db")) > 0 {
-		t.Errorf("a fetch without the key says %v", err)
-	}
-	from.Key = b.key
-	for range 2 {
-		if err := delta.FetchPoint(t.Context(), "db", from, quiet); err != nil {
-			t.Fatal(err)
-		}
-	}
-	b.hasAll("delta", map[time.Time]string{all[0].Time.UTC(): "point 1"})
-}
-
-func TestOffsitePointsGoOnlyByTheirRule(t *testing.T) {
-	now := time.Date(2030, 1, 30, 12, 30, 0, 0, time.UTC)
-	point := func(name string, epoch migration.Epoch, age time.Duration, damage string) workerapi.Point {
-		return workerapi.Point{Dir: name, Epoch: epoch, Time: now.Add(-age), Damage: damage}
-	}
-	const day = 24 * time.Hour
-	older := []workerapi.Point{
-		point("long replaced", 1, 20*day, ""), point("early", 2, 10*day, ""), point("last of its epoch", 2, 9*day, ""),
-		point("intact", 3, 70*time.Minute, ""), point("damaged", 3, time.Hour, "a pack"), point("same hour", 3, time.Minute, ""),
-	}
-	for rule, want := range map[string][]string{
-		"2x1h": {"long replaced", "early", "same hour"},
-		"30d":  nil,
-		"":     {"long replaced", "early", "intact", "damaged", "same hour"},
-	} {
-		keep, _ := retention.Parse(rule)
-		var gone []string
-		for _, p := range expiredOffsite(older, point("newest", 3, 0, ""), keep) {
-			gone = append(gone, p.Dir)
-		}
-		if !slices.Equal(gone, want) {
-			t.Errorf("%q removes %q", rule, gone)
-		}
 	}
 }

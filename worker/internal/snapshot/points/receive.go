@@ -138,7 +138,7 @@ func (k *kept) follows(o offer, key *atrest.Key) bool {
 // point returns the point that an offer was of.
 func (o offer) point(at time.Time, size int64) workerapi.Point {
 	p := workerapi.Point{Workload: o.Workload, Epoch: o.Epoch, Source: o.Source, Time: at, Bytes: size, With: o.With, Apart: len(o.With) > 0}
-	p.Order, p.Line, p.Sealed = o.Order, o.Line, len(o.Key) > 0
+	p.Order, p.Line, p.Branch, p.Sealed = o.Order, o.Line, o.Branch, len(o.Key) > 0
 	if key, err := atrest.NewKey(o.Key); err == nil {
 		p.KeyID = key.ID()
 	}

@@ -14,7 +14,6 @@ import (
 	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/internal/recoverykey"
-	"drover/internal/retention"
 	"drover/internal/wait"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/snapshot/objects"
@@ -28,12 +27,6 @@ import (
 const (
 	firstUploadRetry = time.Second
 	lastUploadRetry  = time.Minute
-	// farWaste is the share of an off-site pack that may be unused. Thinning it means to fetch and send it.
-	farWaste = 0.3
-	// scrubPeriod is the time in which every off-site pack is read once.
-	scrubPeriod = 30 * 24 * time.Hour
-	// lastStays is how old the point after the last one of an epoch must be before that may go by the rule.
-	lastStays = 7 * 24 * time.Hour
 )
 
 // uploader is the state of a workload's off-site copy. Store.mu guards it.
@@ -130,10 +123,15 @@ func (s *Store) stage(k *kept, p workerapi.Point, failed error) {
 	defer s.mu.Unlock()
 	if u := &k.history.far; u.order != nil {
 		u.staged = p
-		select {
-		case u.wake <- struct{}{}:
-		default:
-		}
+		u.again()
+	}
+}
+
+// again has the staged point copied, unless it is intact at the target.
+func (u *uploader) again() {
+	select {
+	case u.wake <- struct{}{}:
+	default:
 	}
 }
 
@@ -199,7 +197,7 @@ func (s *Store) upload(ctx context.Context, k *kept, far *repository.Repository,
 	if err != nil {
 		return err
 	}
-	ctx, unlock, err := far.Lock(ctx, s.Host)
+	ctx, unlock, err := far.Lock(ctx, s.writerName(staged.Key, l.Branch))
 	if err != nil {
 		return err
 	}
@@ -238,57 +236,18 @@ func (s *Store) upload(ctx context.Context, k *kept, far *repository.Repository,
 	return nil
 }
 
+// writerName returns this host's name in a lock. Another cluster may write there too, and have a host of the same name.
+func (s *Store) writerName(key string, branch time.Time) string {
+	if branch.IsZero() {
+		return s.Host + "-" + key
+	}
+	return fmt.Sprintf("%s-%s-%d", s.Host, key, branch.UnixNano())
+}
+
 func (s *Store) unstage(k *kept, p workerapi.Point) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if k.history.far.staged.Dir == p.Dir {
 		k.history.far.staged = workerapi.Point{}
 	}
-}
-
-// tidyOffsite removes the points that the rule does not keep now that newest is there, and with scrub reads the packs
-// whose turn it is. It returns a description of the damage that remains. before lists the points there before newest.
-func tidyOffsite(
-	ctx context.Context, far *repository.Repository, before []repository.Snapshot, newest workerapi.Point, ring *atrest.Key, keep retention.Rule, scrub bool,
-) (damage string, err error) {
-	var own []workerapi.Point
-	snapshots := map[string]repository.Snapshot{}
-	for _, t := range before {
-		if p := offsitePoint(newest.Workload, t); ring.For(t.Key) != nil && !p.Time.IsZero() && compare(p.Point, newest) < 0 {
-			own, snapshots[p.Dir] = append(own, p.Point), t
-		}
-	}
-	slices.SortFunc(own, compare)
-	for _, p := range expiredOffsite(own, newest, keep) {
-		if err := far.Remove(ctx, snapshots[p.Dir]); err != nil {
-			return "", err
-		}
-	}
-	if err := far.Prune(ctx, repository.Pruning{Key: ring, Waste: farWaste}); err != nil {
-		return "", err
-	}
-	if len(own) > 0 && scrub {
-		if err := far.Scrub(ctx, own[len(own)-1].Time, newest.Time, scrubPeriod); err != nil {
-			return "", err
-		}
-	}
-	all, err := far.Snapshots(ctx)
-	for _, t := range all {
-		if p := offsitePoint(newest.Workload, t); p.Damage != "" && ring.For(t.Key) != nil {
-			damage = fmt.Sprintf("%s: %s", p.Dir, p.Damage)
-		}
-	}
-	return damage, err
-}
-
-// expiredOffsite returns those of the points before newest, the oldest first, that may go.
-func expiredOffsite(older []workerapi.Point, newest workerapi.Point, keep retention.Rule) []workerapi.Point {
-	all := append(slices.Clone(older), newest)
-	spared := map[string]bool{newest.Dir: true}
-	for i, p := range older {
-		if next := all[i+1]; next.Epoch != p.Epoch && newest.Time.Sub(next.Time) < lastStays {
-			spared[p.Dir] = true
-		}
-	}
-	return slices.DeleteFunc(expired(all, keep, newest.Time), func(p workerapi.Point) bool { return spared[p.Dir] })
 }

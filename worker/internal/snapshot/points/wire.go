@@ -46,9 +46,10 @@ type offer struct {
 	Packed bool `json:"packed,omitempty"`
 	// Offsite is where the host is to copy points.
 	Offsite *workerapi.Offsite `json:"offsite,omitempty"`
-	// Order and Line are as in workerapi.Protection.
-	Order uint64          `json:"order,omitempty"`
-	Line  migration.Epoch `json:"line,omitempty"`
+	// Order, Line and Branch are as in workerapi.Protection.
+	Order  uint64          `json:"order,omitempty"`
+	Line   migration.Epoch `json:"line,omitempty"`
+	Branch time.Time       `json:"branch,omitzero"`
 }
 
 // last ends a point.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strconv"
 	"time"
 
 	"drover/internal/atrest"
@@ -18,6 +17,8 @@ type Checking struct {
 	Key *atrest.Key
 	// Since skips the packs that were found whole after it. The zero time skips none.
 	Since time.Time
+	// MustMark fails with the store's error, and not with ErrDamaged, if a damaged pack cannot be marked.
+	MustMark bool
 	// Pace is told the bytes of each read, and may wait. It may be nil.
 	Pace func(ctx context.Context, bytes int64) error
 }
@@ -91,7 +92,10 @@ func (r *Repository) checkPack(ctx context.Context, o objects.Object, marked boo
 	}
 	switch {
 	case errors.Is(err, ErrDamaged) && !marked:
-		return errors.Join(err, r.store.Put(ctx, markOf(o.Name), nil))
+		if failed := r.store.Put(ctx, markOf(o.Name), nil); failed != nil && how.MustMark {
+			return failed
+		}
+		return err
 	case err != nil:
 		return err
 	case marked: // somebody has put it back
@@ -101,28 +105,4 @@ func (r *Repository) checkPack(ctx context.Context, o objects.Object, marked boo
 	defer r.mu.Unlock()
 	r.checked[o.Name] = time.Now()
 	return err
-}
-
-// Scrub checks and marks the packs whose turn lies between two instants. Each pack has one turn in every period, which
-// follows from its ID, so the callers need to share no state.
-func (r *Repository) Scrub(ctx context.Context, from, to time.Time, period time.Duration) error {
-	keys, err := r.list(ctx, "")
-	if err != nil {
-		return err
-	}
-	for _, l := range keys {
-		for id, versions := range l.packs {
-			phase, _ := strconv.ParseInt(id[:15], 16, 64) // a listed ID is hexadecimal
-			phase %= int64(period)
-			if (from.UnixNano()+phase)/int64(period) >= (to.UnixNano()+phase)/int64(period) {
-				continue
-			}
-			for _, o := range versions {
-				if err := r.checkPack(ctx, o, l.damaged[o.Name], Checking{}); err != nil && !errors.Is(err, ErrDamaged) {
-					return err
-				}
-			}
-		}
-	}
-	return nil
 }

@@ -2,7 +2,6 @@ package repository
 
 import (
 	"context"
-	"slices"
 
 	"drover/internal/errs"
 	"drover/worker/internal/snapshot/objects"
@@ -15,11 +14,7 @@ func (r *Repository) Export(ctx context.Context, send func(o objects.Object, rea
 		return err
 	}
 	for _, l := range keys {
-		var packs []objects.Object
-		for _, versions := range l.packs {
-			packs = append(packs, versions...)
-		}
-		for _, o := range slices.Concat(packs, l.points) {
+		for _, o := range l.all() {
 			if err := send(o, func() ([]byte, error) { return r.get(ctx, o.Name, 0, min(o.Size, MostObject)) }); err != nil {
 				return err
 			}

@@ -82,7 +82,8 @@ func (r *Repository) alone(ctx context.Context, mine string) error {
 	}
 	for _, o := range all {
 		if o.Name != mine && own.Written.Sub(o.Written) < staleAfter {
-			return errs.New(errs.Conflict, "%s is locked by %s: %w", r, path.Base(o.Name), ErrLocked)
+			return errs.New(errs.Conflict, "%s is locked by %s: %w", r, path.Base(o.Name), ErrLocked).
+				WithNext("it is tried again by itself; the lock of a dead host expires after %s", staleAfter)
 		}
 	}
 	return nil

@@ -181,9 +181,16 @@ func (p *pack) parse(index []byte) bool {
 	p.numbers, p.sums, p.ends = make([]uint16, n), make([]sum, n), make([]uint32, frames)
 	for i := range n {
 		p.numbers[i], p.sums[i] = binary.BigEndian.Uint16(numbers[2*i:]), sum(sums[i*len(sum{}):])
+		if p.numbers[i] >= packBlocks || i > 0 && p.numbers[i] <= p.numbers[i-1] {
+			return false
+		}
 	}
 	for i := range frames {
-		p.ends[i] = uint32(p.start(i)) + binary.BigEndian.Uint32(lengths[4*i:])
+		end := p.start(i) + int64(binary.BigEndian.Uint32(lengths[4*i:]))
+		if end > MostPack {
+			return false
+		}
+		p.ends[i] = uint32(end)
 	}
 	return true
 }

@@ -18,6 +18,8 @@ type Pruning struct {
 	// been saved since the last time, or with Now.
 	Waste float64
 	Now   bool
+	// Shared leaves alone the objects of other keys, whose writer may be about to resume a copy.
+	Shared bool
 }
 
 // Prune frees the blocks that no snapshot uses, and repairs damaged packs whose content is in others. It deletes nothing
@@ -31,11 +33,14 @@ func (r *Repository) Prune(ctx context.Context, how Pruning) error {
 	added := r.added
 	r.mu.Unlock()
 	for id, l := range keys {
+		if how.Shared && how.Key.For(id) == nil {
+			continue
+		}
 		all, err := r.headersOf(ctx, l)
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(all, func(s Snapshot) bool { return s.Err != nil }) {
+		if len(all) < len(l.points) || slices.ContainsFunc(all, func(s Snapshot) bool { return s.Err != nil }) {
 			continue
 		}
 		size, err := r.sweep(ctx, l, all)
@@ -53,6 +58,7 @@ func (r *Repository) Prune(ctx context.Context, how Pruning) error {
 func (r *Repository) sweep(ctx context.Context, l *listing, all []Snapshot) (size int64, err error) {
 	used, there := map[string]bool{}, map[string]bool{}
 	for _, s := range all {
+		there[s.Object()] = true
 		for _, id := range s.Packs {
 			used[id] = true
 		}

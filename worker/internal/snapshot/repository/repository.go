@@ -6,6 +6,7 @@
 //	points/NAME        a snapshot: a readable header, and the entries with the place of each block (snapshot.go)
 //	packs/ID-SHA256    blocks, and an index of their keyed sums (pack.go)
 //	damaged/ID-SHA256  says that this pack is damaged, so that no new snapshot relies on it
+//	damaged/NAME       says that this snapshot is damaged
 //
 // No object is changed in place. Packs are written before the snapshot that uses them and deleted after it, so every
 // interruption leaves whole snapshots, and the next save uses the packs that have arrived. A block keeps its pack's ID
@@ -68,7 +69,7 @@ func (r *Repository) String() string { return r.store.String() }
 type listing struct {
 	points  []objects.Object
 	packs   map[string][]objects.Object // by ID; several after an interrupted prune, or a move
-	damaged map[string]bool             // by the pack's object
+	damaged map[string]bool             // by the pack's or snapshot's object
 }
 
 // parts splits an object's name. ok is false for one that no repository has.
@@ -77,18 +78,21 @@ func parts(name string) (key, dir, base string, ok bool) {
 	if len(all) != 3 || !fs.ValidPath(name) || !isHex(all[0], 16) {
 		return "", "", "", false
 	}
-	id, sum, _ := strings.Cut(all[2], "-")
-	isPack := isHex(id, idDigits) && isHex(sum, 64)
-	return all[0], all[1], all[2], all[1] == pointsDir || isPack && (all[1] == packsDir || all[1] == damagedDir)
+	return all[0], all[1], all[2], all[1] == pointsDir || all[1] == damagedDir || all[1] == packsDir && isPack(all[2])
+}
+
+func isPack(base string) bool {
+	id, sum, _ := strings.Cut(base, "-")
+	return isHex(id, idDigits) && isHex(sum, 64)
 }
 
 func isHex(s string, digits int) bool {
 	return len(s) == digits && strings.Trim(s, "0123456789abcdef") == ""
 }
 
-// markOf returns the object that says that a pack is damaged.
-func markOf(pack string) string {
-	return path.Join(path.Dir(path.Dir(pack)), damagedDir, path.Base(pack))
+// markOf returns the object that says that a pack or a snapshot is damaged.
+func markOf(object string) string {
+	return path.Join(path.Dir(path.Dir(object)), damagedDir, path.Base(object))
 }
 
 // list returns the objects of one key, or of all for "", by key. It ignores foreign objects.
@@ -116,8 +120,10 @@ func (r *Repository) list(ctx context.Context, only string) (map[string]*listing
 			of(key).points = append(of(key).points, o)
 		case dir == packsDir:
 			of(key).packs[base[:idDigits]] = append(of(key).packs[base[:idDigits]], o)
-		default:
+		case isPack(base):
 			of(key).damaged[path.Join(key, packsDir, base)] = true
+		default:
+			of(key).damaged[path.Join(key, pointsDir, base)] = true
 		}
 	}
 	gone := func(name string) bool { return !there[name] && strings.HasPrefix(name, only) }
@@ -142,6 +148,7 @@ func (r *Repository) Snapshots(ctx context.Context) (all []Snapshot, err error) 
 		}
 		counted := map[string]bool{}
 		for i, s := range some {
+			some[i].Suspect = l.damaged[s.Object()]
 			for _, id := range s.Packs {
 				some[i].Suspect = some[i].Suspect || !slices.ContainsFunc(l.packs[id], func(o objects.Object) bool { return !l.damaged[o.Name] })
 				for _, o := range l.packs[id] {

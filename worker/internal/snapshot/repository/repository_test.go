@@ -347,3 +347,42 @@ func TestOneHostWritesAtATimeAndADeadOnesLockExpires(t *testing.T) {
 		t.Errorf("the lock stays: %v", err)
 	}
 }
+
+func TestVerifyMarksAllDamageAndTheSameSnapshotRepairsIt(t *testing.T) {
+	for what, spoil := range map[string]func(b *bed){
+		"a block": func(b *bed) { b.flip(b.files(packsDir)[0], 5000) },
+		"a list":  func(b *bed) { b.flip(b.files(pointsDir)[0], int(b.all()[0].size)-40) },
+		"a pack":  func(b *bed) { b.must(os.Remove(b.files(packsDir)[0])) },
+	} {
+		b := newBed(t, 10)
+		suspect := func() bool {
+			var left int64
+			b.must(b.Verify(t.Context(), b.key, func(done, total int64) { left = total - done }))
+			return b.all()[0].Suspect || left != 0
+		}
+		if b.save("1"); suspect() {
+			t.Fatal("an intact snapshot is suspect")
+		}
+		if spoil(b); !suspect() {
+			t.Errorf("damage to %s is not found", what)
+		}
+		b.save("1")
+		b.must(b.Prune(t.Context(), Pruning{Key: b.key}), b.restore(b.Repository, b.all()[0]))
+		if len(b.files(damagedDir)) > 0 || suspect() {
+			t.Errorf("damage to %s stays: %v", what, b.files("*"))
+		}
+	}
+}
+
+// forgetful is a store that lists snapshots, and then does not find them.
+type forgetful struct{ objects.Store }
+
+func (f forgetful) Get(context.Context, string, int64, int64) ([]byte, error) {
+	return nil, fs.ErrNotExist
+}
+
+func TestNothingIsPrunedOfASnapshotThatIsListedAndNotFound(t *testing.T) {
+	b := newBed(t, 2)
+	b.save("1")
+	b.must(Open(forgetful{b.store}).Prune(t.Context(), Pruning{}), b.restore(b.Repository, b.all()[0]))
+}

@@ -7,11 +7,13 @@ import (
 	"encoding/gob"
 	"encoding/json"
 	"errors"
+	"maps"
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 
 	"drover/internal/atrest"
+	"drover/worker/internal/snapshot/objects"
 )
 
 // Each save makes a pack, of which a few blocks may stay in use for ever. When there are more than mostSmall packs of
@@ -38,6 +40,7 @@ type saver struct {
 	record  record
 	next    int64 // the block of the file after the last run
 	added   int64
+	marked  bool // it replaces a damaged snapshot
 }
 
 func (r *Repository) newSaver(ctx context.Context, k *key, name string, label json.RawMessage) (*saver, error) {
@@ -50,9 +53,10 @@ func (r *Repository) newSaver(ctx context.Context, k *key, name string, label js
 		least = smallPack
 	}
 	s := &saver{r: r, key: k, known: c.contents(least), packs: map[string]int{}, header: Header{Format: Format, Name: name, Key: k.id, Label: label}}
+	s.marked = c.listing.damaged[Snapshot{Header: s.header}.Object()]
 	s.uploads, s.ctx = errgroup.WithContext(ctx)
 	s.uploads.SetLimit(2)
-	if s.z, err = zstd.NewWriter(&s.body, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20)); err != nil {
+	if s.z, err = zstd.NewWriter(&s.body, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(bodyWindow)); err != nil {
 		return nil, err
 	}
 	s.records = gob.NewEncoder(s.z)
@@ -176,12 +180,17 @@ func (s *saver) finish(ctx context.Context, failed error) error {
 	if err != nil {
 		return err
 	}
+	object := Snapshot{Header: s.header}.Object()
 	s.r.mu.Lock()
-	if clear(s.r.tried); s.r.added >= 0 { // the new packs may have what a repair needs
+	maps.DeleteFunc(s.r.headers, func(o objects.Object, _ Snapshot) bool { return o.Name == object }) // a store's times are coarse
+	if clear(s.r.tried); s.r.added >= 0 {                                                             // the new packs may have what a repair needs
 		s.r.added += s.added + int64(len(data))
 	}
 	s.r.mu.Unlock()
-	return s.r.store.Put(ctx, Snapshot{Header: s.header}.Object(), data)
+	if err := s.r.store.Put(ctx, object, data); err != nil || !s.marked {
+		return err
+	}
+	return s.r.store.Delete(ctx, markOf(object))
 }
 
 // Copy stores a snapshot of another repository here. It reads only the blocks whose content is missing here, and tells

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"path"
 	"slices"
 
@@ -49,7 +50,7 @@ type Snapshot struct {
 	Header
 	// Stored is its share of the store, in bytes. A pack counts for the first snapshot that uses it.
 	Stored int64
-	// Suspect says that it uses a pack that is missing or known to be damaged.
+	// Suspect says that it is known to be damaged, or uses a pack that is missing or known to be damaged.
 	Suspect bool
 	// Err is why its header cannot be read.
 	Err error
@@ -74,7 +75,11 @@ type run struct {
 	Count  int
 }
 
-const mostRuns = 4096 // in a record
+const (
+	mostRuns   = 4096    // in a record
+	bodyWindow = 1 << 20 // of its compression
+	lastBlock  = math.MaxInt64 / blockSize
+)
 
 func digested(out []byte, from int) []byte {
 	digest := sha256.Sum256(out[from:])
@@ -121,7 +126,7 @@ func (r *Repository) parseHeader(object string, first []byte) (h Header, err err
 	switch {
 	case h.Format > Format:
 		return h, errs.New(errs.Refused, "%s has format %d, which this release does not know", r.name(object), h.Format).WithNext("upgrade this host")
-	case err != nil || h.Format < 1:
+	case err != nil || h.Format < 1 || h.Size < 0 || h.Size%blockSize != 0:
 		return h, damaged(r.name(object), "its header cannot be read")
 	case Snapshot{Header: h}.Object() != object:
 		return h, damaged(r.name(object), "it has the content of another point")
@@ -223,12 +228,12 @@ func (r *Repository) openBody(ctx context.Context, k *key, s Snapshot) (body, er
 
 // each calls entry for each entry, and block for each block of the entries for which that returned true.
 func (b body) each(ctx context.Context, entry func(*Entry) (bool, error), block func(at int64, id string, number uint16) error) error {
-	z, err := zstd.NewReader(bytes.NewReader(b.data), zstd.WithDecoderConcurrency(1))
+	z, err := zstd.NewReader(bytes.NewReader(b.data), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(bodyWindow))
 	if err != nil {
 		return err
 	}
 	defer z.Close()
-	records, wanted, at := gob.NewDecoder(z), false, int64(0)
+	records, wanted, at, left := gob.NewDecoder(z), false, int64(0), b.Size/blockSize
 	for {
 		var rec record
 		if err := errors.Join(records.Decode(&rec), ctx.Err()); err != nil {
@@ -241,7 +246,9 @@ func (b body) each(ctx context.Context, entry func(*Entry) (bool, error), block 
 			at = 0
 		}
 		for _, run := range rec.Runs {
-			if run.Pack < 0 || run.Pack >= len(b.Packs) || run.Gap < 0 || run.Count > packBlocks-int(run.Number) {
+			left -= int64(run.Count)
+			inPack := run.Pack >= 0 && run.Pack < len(b.Packs) && run.Count > 0 && run.Count <= packBlocks-int(run.Number)
+			if !inPack || left < 0 || run.Gap < 0 || run.Gap > lastBlock-packBlocks-at {
 				return damaged(b.Name, "it names a block that cannot exist")
 			}
 			at += run.Gap

@@ -1,0 +1,65 @@
+package archive
+
+import (
+	"slices"
+	"time"
+
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+)
+
+// A cluster that takes a workload over goes on with a branch of its own at the same target. If that is a rehearsal, the
+// first cluster goes on too. Epochs then no longer say which point is the newest.
+
+// notLater returns the points without those of clusters that have taken w over from this one.
+func notLater(all []workerapi.OffsitePoint, w record.Workload) []workerapi.OffsitePoint {
+	return slices.DeleteFunc(slices.Clone(all), func(p workerapi.OffsitePoint) bool { return known(w) && p.Branch.After(w.Branch) })
+}
+
+func known(w record.Workload) bool { return w.Epoch != 0 }
+
+// oneBranch returns the points that w's keys open and that are unreadable or of one branch. That is w's own if it has a
+// point that is not after at, or else that of the latest such point. Without at, it refuses to choose between two
+// branches that have both gone on.
+func oneBranch(all []workerapi.OffsitePoint, w record.Workload, at time.Time) ([]workerapi.OffsitePoint, error) {
+	all = notLater(all, w)
+	mine := opened(slices.Clone(all), w.PointsKey)
+	fit := slices.DeleteFunc(slices.Clone(mine), func(p workerapi.OffsitePoint) bool { return p.Time.IsZero() || !at.IsZero() && p.Time.After(at) })
+	branch := w.Branch
+	if own := known(w) && !lastOf(fit, branch).IsZero(); !own && len(fit) > 0 {
+		latest := slices.MaxFunc(fit, func(p, q workerapi.OffsitePoint) int { return p.Time.Compare(q.Time) })
+		branch = latest.Branch
+		for _, p := range all {
+			if at.IsZero() && (outlives(p, branch) || outlives(latest, p.Branch)) {
+				return nil, forked(w.Name, all, branch, p.Branch)
+			}
+		}
+	}
+	return slices.DeleteFunc(mine, func(p workerapi.OffsitePoint) bool { return !p.Time.IsZero() && !p.Branch.Equal(branch) }), nil
+}
+
+// outlives reports whether a point was taken after a later branch had begun.
+func outlives(p workerapi.OffsitePoint, branch time.Time) bool {
+	return p.Branch.Before(branch) && p.Time.After(branch)
+}
+
+// lastOf returns the latest instant of a branch's points, zero if it has none.
+func lastOf(all []workerapi.OffsitePoint, branch time.Time) (last time.Time) {
+	for _, p := range all {
+		if p.Branch.Equal(branch) && p.Time.After(last) {
+			last = p.Time
+		}
+	}
+	return last
+}
+
+func forked(name string, all []workerapi.OffsitePoint, first, second time.Time) error {
+	if first.After(second) {
+		first, second = second, first
+	}
+	text := func(at time.Time) string { return at.UTC().Format(time.RFC3339Nano) }
+	return errs.New(errs.Conflict, "two clusters have copied points of %s off-site: one took it over at %s, and the first went on until %s",
+		name, second.UTC().Format(time.RFC3339), lastOf(all, first).UTC().Format(time.RFC3339)).
+		WithNext("add --point %s for the first one's newest point, or --point %s for the other's", text(lastOf(all, first)), text(lastOf(all, second)))
+}

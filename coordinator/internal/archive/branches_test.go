@@ -1,0 +1,66 @@
+package archive
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/record"
+	"drover/internal/atrest"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+)
+
+func TestARehearsalsPointsAreNeverTakenForTheNewest(t *testing.T) {
+	secret := atrest.NewSecret()
+	key, _ := atrest.NewKey(secret)
+	day := func(n int) (at time.Time) {
+		if n > 0 {
+			at = time.Date(2030, 1, n, 0, 0, 0, 0, time.UTC)
+		}
+		return at
+	}
+	point := func(branch, taken int) workerapi.OffsitePoint {
+		return workerapi.OffsitePoint{Key: key.ID(), Point: workerapi.Point{Branch: day(branch), Time: day(taken)}}
+	}
+	rotated := point(5, 6)
+	rotated.Key = "another"
+	type points = []workerapi.OffsitePoint // as they are listed: the highest epoch first
+	const unknown, refused, none = -1, -1, 0
+	for what, c := range map[string]struct {
+		all            points
+		own, at, taken int
+	}{
+		"the first cluster":                {points{point(5, 6), point(0, 9), point(0, 4)}, 0, 0, 9},
+		"the same, for an earlier time":    {points{point(5, 6), point(0, 9), point(0, 4)}, 0, 7, 4},
+		"the same, without a point":        {points{point(5, 6)}, 0, 0, none},
+		"the rehearsal":                    {points{point(5, 6), point(0, 9), point(0, 4)}, 5, 0, 6},
+		"the same, before it began":        {points{point(5, 6), point(0, 9), point(0, 4)}, 5, 4, 4},
+		"a new cluster":                    {points{point(5, 6), point(0, 9), point(0, 4)}, unknown, 0, refused},
+		"the same, if the rehearsal lasts": {points{point(5, 10), point(0, 9)}, unknown, 0, refused},
+		"the same, with a key of its own":  {points{rotated, point(0, 9)}, unknown, 0, refused},
+		"the same, told to take the first": {points{point(5, 6), point(0, 9), point(0, 4)}, unknown, 9, 9},
+		"the same, told to take the other": {points{point(5, 6), point(0, 9), point(0, 4)}, unknown, 6, 6},
+		"a restored record":                {points{point(5, 6), point(0, 9)}, 12, 0, refused},
+		"a second loss":                    {points{point(5, 6), point(0, 4)}, unknown, 0, 6},
+		"a second loss, after a rehearsal": {points{point(5, 6), point(12, 13), point(0, 9)}, unknown, 0, 13},
+	} {
+		w := record.Workload{Name: "db", PointsKey: secret}
+		if c.own != unknown {
+			w.Epoch, w.Branch = 1, day(c.own)
+		}
+		left, err := oneBranch(c.all, w, day(c.at))
+		taken := none
+		for _, p := range left {
+			if taken == none && (c.at == 0 || p.Time.Day() <= c.at) {
+				taken = p.Time.Day()
+			}
+		}
+		if strings.Contains(errs.NextOf(err), "--point 2030-01-09T00:00:00Z for the first") {
+			taken = refused
+		}
+		if taken != c.taken {
+			t.Errorf("%s takes the point of day %d, not %d: %v", what, taken, c.taken, err)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package archive
+
+import (
+	"context"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+)
+
+// VerifyOffsite implements api.Archive. It prefers the host that has copied the newest point, which can repair that.
+func (a *Archive) VerifyOffsite(ctx context.Context, name string, progress func(api.VerifyingOffsite) error) error {
+	w, target, err := a.workloadFor(name, api.PointChoice{})
+	if err != nil {
+		return err
+	}
+	if target == "" {
+		return errs.New(errs.NotFound, "the protection of %s has no off-site target", name).WithNext("drover points verify %s reads the points on hosts", name)
+	}
+	begun := time.Now().UTC()
+	_, host, err := a.list(ctx, w, target, a.protection.Copier(w))
+	if err != nil {
+		return err
+	}
+	worker, err := a.fleet.Archive(host)
+	if err != nil {
+		return err
+	}
+	now := api.VerifyingOffsite{Host: host}
+	err = worker.VerifyOffsite(ctx, name, workerapi.PointRef{Target: target, Key: w.PointsKey}, func(c workerapi.Copied) error {
+		now.Copied = c
+		return progress(now)
+	})
+	if err != nil {
+		return errs.Wrap(err, "host %s", host)
+	}
+	all, _, err := a.list(ctx, w, target, host)
+	if err != nil {
+		return err
+	}
+	for _, p := range opened(notLater(all, w), w.PointsKey) {
+		if p.Damage == "" && p.Time.Before(begun) {
+			p.Verified = begun
+		}
+		now.Points = append(now.Points, api.Point{Point: p.Point, Offsite: target})
+	}
+	return progress(now)
+}

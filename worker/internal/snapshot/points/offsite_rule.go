@@ -1,0 +1,84 @@
+package points
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"drover/internal/atrest"
+	"drover/internal/retention"
+	"drover/internal/wallclock"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/snapshot/repository"
+)
+
+const (
+	// farWaste is the share of an off-site pack that may be unused. Thinning it means to fetch and send it.
+	farWaste = 0.3
+	// scrubPeriod is the time in which every off-site object is read once.
+	scrubPeriod = 30 * 24 * time.Hour
+	// lastStays is how old the point after the last one of an epoch must be before that may go by the rule.
+	lastStays = 7 * 24 * time.Hour
+)
+
+// tidyOffsite removes the points that the rule does not keep now that newest is there, and with scrub reads the objects
+// whose turn it is. It returns a description of the damage that remains. before lists the points there before newest.
+func tidyOffsite(
+	ctx context.Context, far *repository.Repository, before []repository.Snapshot, newest workerapi.Point, ring *atrest.Key, keep retention.Rule, scrub bool,
+) (damage string, err error) {
+	var opened []workerapi.Point
+	snapshots := map[string]repository.Snapshot{}
+	for _, t := range before {
+		if p := offsitePoint(newest.Workload, t); ring.For(t.Key) != nil {
+			opened, snapshots[p.Dir] = append(opened, p.Point), t
+		}
+	}
+	for _, p := range expiredOffsite(opened, newest, keep, time.Now()) {
+		if err := far.Remove(ctx, snapshots[p.Dir]); err != nil {
+			return "", err
+		}
+	}
+	if err := far.Prune(ctx, repository.Pruning{Key: ring, Waste: farWaste, Shared: true}); err != nil {
+		return "", err
+	}
+	if own := leadingTo(opened, newest); len(own) > 0 && scrub {
+		if err := far.Scrub(ctx, own[len(own)-1].Time, newest.Time, scrubPeriod); err != nil {
+			return "", err
+		}
+	}
+	all, err := far.Snapshots(ctx)
+	return damageAmong(all, newest, ring), err
+}
+
+// damageAmong describes the newest damaged point that may be of the same branch as own, or returns "".
+func damageAmong(all []repository.Snapshot, own workerapi.Point, ring *atrest.Key) (damage string) {
+	for _, t := range all {
+		if p := offsitePoint(own.Workload, t); p.Damage != "" && ring.For(t.Key) != nil && (p.Time.IsZero() || p.Branch.Equal(own.Branch)) {
+			damage = fmt.Sprintf("%s: %s", p.Dir, p.Damage)
+		}
+	}
+	return damage
+}
+
+// leadingTo returns the readable points of newest's branch that come before it, the oldest first. Another branch may be
+// that of a cluster that still counts on its points.
+func leadingTo(all []workerapi.Point, newest workerapi.Point) []workerapi.Point {
+	own := slices.DeleteFunc(slices.Clone(all), func(p workerapi.Point) bool {
+		return !p.Branch.Equal(newest.Branch) || p.Time.IsZero() || compare(p, newest) >= 0
+	})
+	slices.SortFunc(own, compare)
+	return own
+}
+
+// expiredOffsite returns the points at a target that may go once newest is there, the oldest first.
+func expiredOffsite(there []workerapi.Point, newest workerapi.Point, keep retention.Rule, now time.Time) []workerapi.Point {
+	all := append(leadingTo(there, newest), newest)
+	spared := map[string]bool{newest.Dir: true}
+	for i, next := range all[1:] {
+		if next.Epoch != all[i].Epoch && wallclock.Earlier(now, newest.Time).Sub(next.Time) < lastStays {
+			spared[all[i].Dir] = true
+		}
+	}
+	return slices.DeleteFunc(expired(all, keep, now), func(p workerapi.Point) bool { return spared[p.Dir] })
+}
