@@ -19,7 +19,10 @@ var (
 	errChecksum  = errors.New("its checksum is wrong")
 )
 
-const checkField = `{"check":"`
+const (
+	checkField     = `{"check":"`
+	uncheckedField = `{"format":` // is the first in the objects of earlier releases
+)
 
 func withCheck(rest []byte) []byte {
 	sum := sha256.Sum256(rest)
@@ -37,7 +40,7 @@ func readChecked(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !bytes.HasPrefix(text, []byte(checkField)) {
+	if bytes.HasPrefix(text, []byte(uncheckedField)) {
 		return text, errUnchecked
 	}
 	_, rest, _ := bytes.Cut(text, []byte(","))

@@ -362,7 +362,7 @@ func (s *seal) apply(ctx context.Context, dir string, key *atrest.Key, changes i
 
 // copyPoint copies a point's directory, except the state file that marks it complete.
 func copyPoint(ctx context.Context, from, to string, size int64) error {
-	if err := errors.Join(discard(to), os.MkdirAll(to, 0o700)); err != nil {
+	if err := beginPoint(to); err != nil {
 		return err
 	}
 	if err := hasRoom(size, to); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"drover/internal/atrest"
 	"drover/internal/durable"
+	"drover/internal/errs"
 	workerapi "drover/worker/api"
 )
 
@@ -29,6 +30,21 @@ func (s *Store) keepUnreadable(k *kept, p workerapi.Point, why error) {
 	}
 	p.Damage = "cannot read " + p.Dir + ": " + why.Error()
 	k.unreadable = append(k.unreadable, p)
+}
+
+// rankUnreadable lists an unreadable side as the newest point, unless the log shows that it is not. Otherwise a recovery
+// would go back to an older one without a word. It is for loading the store.
+func (k *kept) rankUnreadable() {
+	all := k.points()
+	if len(all) == 0 || len(k.log) > 0 || k.lost != nil {
+		return
+	}
+	for i, p := range k.unreadable {
+		if p.Time.IsZero() && (p.Dir == k.sides[0].dir || p.Dir == k.sides[1].dir) {
+			p.Epoch, p.Number, p.Order, p.Source, p.Time = all[0].Epoch, all[0].Number, all[0].Order, all[0].Source, all[0].Time.Add(time.Second)
+			k.unreadable[i] = p
+		}
+	}
 }
 
 // setAside renames a side that is about to be overwritten, if it could not be read. The changes that may follow it go
@@ -254,7 +270,10 @@ func (s *Store) holdsListed(dir, at string, secret atrest.Secret) error {
 	if !isOlder(dir) {
 		dir = at
 	}
-	p, _ := s.pointIn(k, dir)
+	p, listed := s.pointIn(k, dir)
+	if !listed { // nothing would say whether it must have a seal
+		return errs.New(errs.Conflict, "the restore point in %s is just being replaced", dir).WithNext("try again")
+	}
 	return checkIdentity(at, p, secret)
 }
 

@@ -84,8 +84,8 @@ func TestChangesOfFormat2AreRead(t *testing.T) {
 func unseal(t *testing.T, dir string) {
 	t.Helper()
 	s, err := readState(dir)
-	s.Sealed, s.Number = false, 0
-	err = errors.Join(err, os.Remove(filepath.Join(dir, sealFile)), breakPoint(dir), writeJSON(filepath.Join(dir, stateFile), s))
+	s.Sealed, s.Number, s.KeyID = false, 0, ""
+	err = errors.Join(err, os.Remove(filepath.Join(dir, sealFile)), breakPoint(dir), unmark(dir), writeJSON(filepath.Join(dir, stateFile), s))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -144,7 +144,7 @@ func (s *Store) receiveMoved(ctx context.Context, o offer, conn net.Conn) error 
 	if has {
 		return say(conn, answer{Have: true})
 	}
-	if err := errors.Join(discard(p.Dir), os.MkdirAll(p.Dir, 0o700)); err != nil {
+	if err := beginPoint(p.Dir); err != nil {
 		return err
 	}
 	if err := say(conn, answer{}); err != nil {

@@ -162,7 +162,7 @@ func (s *Store) addPacked(k *kept, of repository.Snapshot, l label) error {
 	if l.Workload != filepath.Base(k.dir) {
 		return errs.New(errs.Invalid, "%s has a restore point of %q", k.history.repo, l.Workload)
 	}
-	err := errors.Join(discard(l.Dir), os.Mkdir(l.Dir, 0o700), noteWrapped(l.Dir, l.Wrapped),
+	err := errors.Join(beginPoint(l.Dir), noteWrapped(l.Dir, l.Wrapped),
 		os.WriteFile(filepath.Join(l.Dir, keyFile), []byte(of.Key), 0o600),
 		os.WriteFile(filepath.Join(l.Dir, packedFile), []byte(of.Key+"/"+of.Name), 0o600))
 	if err == nil {

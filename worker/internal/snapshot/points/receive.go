@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"net"
-	"os"
 	"slices"
 	"time"
 
@@ -192,7 +191,7 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 			s.remove(to.dir) // what has come of it takes room
 		}
 	}()
-	if err := errors.Join(discard(to.dir), os.MkdirAll(to.dir, 0o700), noteKey(to.dir, key), noteWrapped(to.dir, o.Wrapped)); err != nil {
+	if err := errors.Join(beginPoint(to.dir), noteKey(to.dir, key), noteWrapped(to.dir, o.Wrapped)); err != nil {
 		return p, err
 	}
 	if err := say(conn, s.ready(k)); err != nil {

@@ -168,20 +168,13 @@ func (s *seal) isOf(p workerapi.Point) error {
 	return atrest.Damage{What: "its files are those of another point, from " + time.Unix(0, s.Time).UTC().Format(time.DateTime) + " UTC"}
 }
 
-// sealedKey returns the key of a sealed point. Its seal tells a damaged key-id from a key that the ring lacks.
-func sealedKey(dir string, ring *atrest.Key) (*atrest.Key, error) {
-	id := keyOf(dir)
-	if key := ring.For(id); key != nil {
-		return key, nil
+// sealedKey returns the key of the sealed point p. Its description tells a damaged key-id from a key that the ring lacks.
+func sealedKey(dir string, p workerapi.Point, ring *atrest.Key) (*atrest.Key, error) {
+	if keyOf(dir) != p.KeyID {
+		return nil, atrest.Damage{What: keyFile + " is missing or damaged"}
 	}
-	for rest := ring.Ring(); len(rest) > 0; rest = rest[atrest.SecretSize:] {
-		key, _ := atrest.NewKey(rest) // it is part of a valid ring
-		if _, f, err := openSeal(dir, key); err == nil || id == "" {
-			if err == nil {
-				f.OS().Close()
-			}
-			return nil, atrest.Damage{What: keyFile + " is missing or damaged"}
-		}
+	if key := ring.For(p.KeyID); key != nil {
+		return key, nil
 	}
 	return nil, errNoKey
 }
@@ -192,7 +185,7 @@ func checkIdentity(dir string, p workerapi.Point, secret atrest.Secret) error {
 	if !p.Sealed || err != nil {
 		return err
 	}
-	key, err := sealedKey(dir, ring)
+	key, err := sealedKey(dir, p, ring)
 	if err != nil {
 		return errs.Except(err, errNoKey)
 	}
@@ -206,9 +199,13 @@ func checkIdentity(dir string, p workerapi.Point, secret atrest.Secret) error {
 
 // isSealed reports whether the point in a directory has a seal, or should have.
 func isSealed(dir string) bool {
-	_, missing := os.Lstat(filepath.Join(dir, sealFile))
 	p, _ := readPoint(dir) // only a base and the older points have a description
-	return missing == nil || p.Sealed
+	return p.Sealed || hasFile(dir, sealFile)
+}
+
+func hasFile(dir, name string) bool {
+	_, err := os.Lstat(filepath.Join(dir, name))
+	return err == nil
 }
 
 // unsealed reports whether a path in a point's directory is one of the store's own files.

@@ -154,15 +154,9 @@ func (s *Store) of(name string) *kept {
 // load finds out what is whole of a workload's points.
 func (s *Store) load(k *kept) {
 	for i := range k.sides {
-		side := &k.sides[i]
-		p, err := readPoint(side.dir)
-		switch {
-		case err == nil:
+		side, other := &k.sides[i], k.sides[1-i].dir
+		if p, ok := s.loadPoint(k, side.dir, func() bool { return spareSide(side.dir, other) }); ok {
 			side.point = &p
-		case errors.Is(err, fs.ErrNotExist): // it was not whole
-			s.remove(side.dir)
-		default:
-			s.keepUnreadable(k, p, err)
 		}
 	}
 	if a, b := k.sides[0].point, k.sides[1].point; a == nil || b != nil && compare(*b, *a) > 0 {
@@ -170,13 +164,8 @@ func (s *Store) load(k *kept) {
 	}
 	older, _ := filepath.Glob(filepath.Join(k.dir, olderPrefix+"*"))
 	for _, dir := range older {
-		switch p, err := readPoint(dir); {
-		case err == nil:
+		if p, ok := s.loadPoint(k, dir, func() bool { return unfinished(dir) }); ok {
 			k.older = append(k.older, p)
-		case errors.Is(err, fs.ErrNotExist):
-			s.remove(dir)
-		default:
-			s.keepUnreadable(k, p, err)
 		}
 	}
 	aside, _ := filepath.Glob(filepath.Join(k.dir, unreadablePrefix+"*"))
@@ -188,6 +177,7 @@ func (s *Store) load(k *kept) {
 	k.unreadable = slices.DeleteFunc(k.unreadable, func(p workerapi.Point) bool { // that of a packed point is made again
 		return slices.ContainsFunc(k.older, func(q workerapi.Point) bool { return q.Dir == p.Dir })
 	})
+	k.rankUnreadable()
 	s.loadLast(k)
 	s.loadNotes(k)
 }
@@ -262,7 +252,10 @@ func writeState(dir string, s state) error {
 	if err != nil {
 		return err
 	}
-	return writeChecked(filepath.Join(dir, stateTwin), text)
+	if err := writeChecked(filepath.Join(dir, stateTwin), text); err != nil {
+		return err
+	}
+	return unmark(dir)
 }
 
 // writeJSON replaces a file by one that survives a power cut.
@@ -272,33 +265,6 @@ func writeJSON(path string, v any) error {
 		return err
 	}
 	return durable.Replace(path, b)
-}
-
-// breakPoint marks a point's directory incomplete before it is changed.
-func breakPoint(dir string) error {
-	first, second := os.Remove(filepath.Join(dir, stateFile)), os.Remove(filepath.Join(dir, stateTwin))
-	if errors.Is(first, fs.ErrNotExist) && errors.Is(second, fs.ErrNotExist) {
-		return nil
-	}
-	if err := errors.Join(errs.Except(first, fs.ErrNotExist), errs.Except(second, fs.ErrNotExist)); err != nil {
-		return err
-	}
-	return durable.Sync(dir)
-}
-
-// discard removes what may be a point. One of which only a part is left must not count as whole.
-func discard(dir string) error {
-	if err := breakPoint(dir); err != nil && !errors.Is(err, unix.ENOTDIR) {
-		return err
-	}
-	return os.RemoveAll(dir)
-}
-
-// remove removes a directory, which is no whole point from the first moment on.
-func (s *Store) remove(dir string) {
-	if err := discard(dir); err != nil {
-		s.log.Warn("cannot remove the remains of a restore point", "dir", dir, "error", err)
-	}
 }
 
 // newest returns the newest point, nil if there is none. Store.mu is held.

@@ -149,7 +149,13 @@ func (r *reading) sealOf(ctx context.Context, dir string, p workerapi.Point) (*s
 	case r.ring.For(id) == nil:
 		return nil, errNoKey
 	}
-	s, err := sealAsFound(ctx, dir, r.ring.For(id))
+	var s *seal
+	var err error
+	if hasFile(dir, sealFile) { // a host without seals has passed it on, and a restore would check it
+		s, err = readSeal(dir, r.ring.For(id))
+	} else {
+		s, err = sealAsFound(ctx, dir, r.ring.For(id))
+	}
 	if err == nil {
 		s.identity = identityOf(p)
 	}
@@ -158,7 +164,7 @@ func (r *reading) sealOf(ctx context.Context, dir string, p workerapi.Point) (*s
 
 // sealFor reads the seal of a directory that should have the sealed point p.
 func sealFor(dir string, p workerapi.Point, ring *atrest.Key) (*seal, error) {
-	key, err := sealedKey(dir, ring)
+	key, err := sealedKey(dir, p, ring)
 	if err != nil {
 		return nil, err
 	}

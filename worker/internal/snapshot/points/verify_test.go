@@ -191,3 +191,55 @@ func TestAPointWithoutASealIsRestoredAndFollowedByAWholeOne(t *testing.T) {
 		t.Errorf("the next is %+v: %v", s.Points("db")[0], err)
 	}
 }
+
+func TestAPointThatHasLostItsDescriptionIsKept(t *testing.T) {
+	for name, c := range map[string]struct{ script, stays string }{
+		"the newer side":   {`rm $base/point.json*`, "$base"},
+		"both sides":       {`rm -f [ab]/point.json*`, "$base $copy"},
+		"an older point":   {`mv $base older-1; rm older-1/point.json*`, "older-1"},
+		"all but the copy": {`rm -r $base $copy/point.json*; : >$copy/` + unfinishedFile, "$copy"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := richBed(t, "beta")
+			b.protect(100*time.Millisecond, nil, "beta")
+			b.next()
+			b.next()
+			b.unprotect()
+			b.settle("beta")
+			k := b.store("beta").of("db")
+			names := "base=" + k.sides[k.base].dir + " copy=" + k.copy().dir + "; "
+			s := b.restart("beta", names+c.script)
+			sh(t, k.dir, names+"for d in "+c.stays+"; do test -s $d/files/volume-0/one; done")
+			if sum := s.Summary(); len(sum) != 1 || sum[0].Damaged == 0 || name != "an older point" && sum[0].Damage == "" {
+				t.Errorf("it reports %+v of %+v", sum, s.Points("db"))
+			}
+		})
+	}
+}
+
+func TestAPointThatHasLostItsSealDoesNotPassForAnOldOne(t *testing.T) {
+	for _, also := range []string{
+		":",
+		"rm [ab]/point.json.copy",
+		"rm -f [ab]/point.json*",
+		"rm [ab]/key-id",
+		`rm [ab]/point.json.copy; sed -i 's/"check"/"chuck"/; s/"sealed"/"seeled"/' [ab]/point.json`,
+	} {
+		b := richBed(t, "beta")
+		b.protect(100*time.Millisecond, nil, "beta")
+		b.next()
+		b.unprotect()
+		b.idle("beta")
+		s := b.store("beta")
+		for _, when := range []string{"while it runs", "after a restart"} {
+			if when == "while it runs" {
+				sh(t, s.of("db").dir, "rm [ab]/"+sealFile+"; "+also)
+			} else {
+				s = b.restart("beta", "rm -f "+notesFile)
+			}
+			if _, err := restore(t, s, b.key); workerapi.DamageIn(err) == "" {
+				t.Errorf("%s: %s a restore says %v", also, when, err)
+			}
+		}
+	}
+}
