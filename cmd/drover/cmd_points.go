@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -16,7 +17,7 @@ var pagePoints = page{
 	short: "list restore points",
 	long: `Lists restore points with their time, age, size on disk, the host that stores them and the host that took them. Pass a TIME value to drover recover --point. Hosts that do not answer are reported.
 
-An older point shares the blocks that have not changed with those before it, and SIZE is what it adds. With WORKLOAD, all of its off-site points are listed; otherwise the newest of each workload.`,
+An older point shares the blocks that have not changed with those before it, and SIZE is what it adds. With WORKLOAD, all of its off-site points are listed; otherwise the newest of each workload. Without further arguments, ls, cp and verify are taken as names of workloads.`,
 	example: `drover points
 drover points web --json | jq -r '.points[0].time'`,
 	exits: exits{errs.NotFound: "there is no such workload"},
@@ -51,8 +52,38 @@ func (a *app) cmdPoints() *cobra.Command {
 	}
 	addSelector(cmd, &sel, "workloads")
 	cmd.Flags().StringVar(&from, "from", "", "list what is at this off-site target instead, also of workloads that the cluster does not know")
-	cmd.AddCommand(a.cmdPointsLs(), a.cmdPointsCp(), a.cmdPointsVerify())
+	cmd.AddCommand(a.orListing(a.cmdPointsLs()), a.orListing(a.cmdPointsCp()), a.orListing(a.cmdPointsVerify()))
 	return cmd
+}
+
+// orListing makes a subcommand of points, if it gets no arguments, list the workload that has its name.
+func (a *app) orListing(sub *cobra.Command) *cobra.Command {
+	var sel selectorFlag
+	addSelector(sub, &sel, "workloads")
+	sub.Flags().Lookup("selector").Hidden = true
+	check, prepare, run := sub.Args, sub.PreRunE, sub.RunE
+	sub.Args, sub.PreRunE = cobra.ArbitraryArgs, nil
+	sub.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+				err := a.listPoints(ctx, c, sub.Name(), sel)
+				if errs.KindOf(err) == errs.NotFound && sel.Empty() {
+					return errs.New(errs.NotFound, "WORKLOAD is missing, and no workload is called %s", sub.Name()).
+						WithNext("drover help points %s", sub.Name())
+				}
+				return err
+			})(cmd, args)
+		}
+		err := cmp.Or(check(cmd, args), sel.orNames(cmd, args, "WORKLOAD"))
+		if err == nil && prepare != nil {
+			err = prepare(cmd, args)
+		}
+		if err != nil {
+			return err
+		}
+		return run(cmd, args)
+	}
+	return sub
 }
 
 func (a *app) listPoints(ctx context.Context, c *cluster, name string, sel selectorFlag) error {

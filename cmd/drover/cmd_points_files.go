@@ -57,23 +57,7 @@ type pointFiles struct {
 }
 
 func (f *pointFiles) command(p page, run func(context.Context, *cluster, []string) error) *cobra.Command {
-	verb, _, _ := strings.Cut(p.use, " ")
-	cmd := f.app.command(p, f.ask(func(ctx context.Context, c *cluster, args []string) error {
-		if len(args) > 0 {
-			return run(ctx, c, args)
-		}
-		if _, err := c.Workload(ctx, verb); err != nil { // drover points ls has always listed the points of a workload called ls
-			return errs.New(errs.Invalid, "WORKLOAD is missing").WithNext("drover help points %s", verb)
-		}
-		return f.listPoints(ctx, c, verb, selectorFlag{})
-	}))
-	all := cmd.Args
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return nil
-		}
-		return all(cmd, args)
-	}
+	cmd := f.app.command(p, f.ask(run))
 	cmd.PreRunE = f.parse
 	cmd.Flags().StringVar(&f.point, "point", "", "read the newest point at or before this time: 14:00, 10m (ago) or 2026-01-02 15:04:05")
 	cmd.Flags().BoolVar(&f.req.Offsite, "offsite", false, "read an off-site point of the workload's protection")
@@ -104,9 +88,6 @@ func (a *app) cmdPointsCp() *cobra.Command {
 }
 
 func (f *pointFiles) parse(cmd *cobra.Command, args []string) (err error) {
-	if len(args) == 0 {
-		return nil
-	}
 	name, path, _ := strings.Cut(args[0], ":")
 	if f.req.Copy {
 		_, _, remote := inWorkload(args[1])
