@@ -12,18 +12,22 @@ import (
 	"time"
 
 	"drover/testenv/cluster"
+	"drover/testenv/host"
+	"drover/testenv/host/hosttest"
 	"drover/testenv/pgload"
 )
 
-var databaseRate = flag.Int("rate", 0, "restore points of a database: transactions a second that its clients ask for; 0: as many as go")
-
-const (
-	databaseEvery = "5s"
-	databaseFor   = time.Minute
+var (
+	databaseRate = flag.Int("rate", 0, "restore points of a database: transactions a second that its clients ask for; 0: as many as go")
+	databaseFor  = flag.Duration("for", time.Minute, "restore points of a database: how long its clients work without points, and with them")
+	databaseCold = flag.Bool("cold", false, "restore points of a database: the recovery and cp read from the disk, not from the page cache")
 )
 
+const databaseEvery = "5s"
+
 // BenchmarkPointsOfADatabase takes a restore point every five seconds of a PostgreSQL that eight clients work on, and compares how much they get done
-// with how much they do without points. Then it kills the host, and looks at what is recovered.
+// with how much they do without points. Then it kills the host, looks at what is recovered, and compares the time of that
+// with copying the files.
 func BenchmarkPointsOfADatabase(b *testing.B) {
 	machine(b)
 	c, client := newHosts(b)
@@ -51,7 +55,7 @@ func BenchmarkPointsOfADatabase(b *testing.B) {
 			median(points.apart), median(points.pauses), takes(), keeps())
 		b.ReportMetric(100*(1-protected/alone), "%fewer")
 		b.ReportMetric(median(points.pauses), "ms/point")
-		back := g.dies(b, db.Name, func() {}, func(ctx context.Context) error {
+		back := g.dies(b, db.Name, func() { flush(b, g.Workers[1], "/var/lib/drover/points") }, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			_, err := db.Query(ctx, "select 1")
@@ -63,7 +67,39 @@ func BenchmarkPointsOfADatabase(b *testing.B) {
 		}
 		b.Logf("%s from the word that the host is dead to the first answer; all %d transactions before the point are whole",
 			back.Round(time.Millisecond), told)
+		copies := g.copies(b, db)
+		b.Logf("cp -a of its %s MiB of files takes %v; the recovery takes %.2f times the median, to reach: 1.3",
+			strings.Fields(hosttest.Run(b, c.Workers[1].Host, "du", "-sm", db.Dir))[0], copies, back.Seconds()*1000/median(copies))
+		b.ReportMetric(back.Seconds()*1000/median(copies), "recovery/cp")
 	}
+}
+
+// flush lets a timed copy of a directory begin with a disk that has nothing left to write. With -cold it also drops the
+// directory's files from the page cache.
+func flush(b *testing.B, m *cluster.Member, dir string) {
+	b.Helper()
+	hosttest.Run(b, m.Host, "sync", "-f", dir, host.Disk)
+	if *databaseCold { // a file may vanish meanwhile
+		hosttest.Run(b, m.Host, "sh", "-c", "find "+dir+" -type f -size +64k -exec dd if={} iflag=nocache count=0 status=none ';' || true")
+	}
+}
+
+// copies stops a recovered server, and times three copies of its files on its host. Like a recovery, cp does not wait
+// for the disk to have them.
+func (g *ground) copies(b *testing.B, db *pgload.Server) (took []time.Duration) {
+	b.Helper()
+	if _, err := g.Drover(b.Context(), "stop", db.Name); err != nil {
+		b.Fatal(err)
+	}
+	on := g.Workers[1]
+	for range 3 {
+		flush(b, on, db.Dir)
+		begun := time.Now()
+		hosttest.Run(b, on.Host, "cp", "-a", "--reflink=never", db.Dir, db.Dir+"-copy")
+		took = append(took, time.Since(begun).Round(time.Millisecond))
+		hosttest.Run(b, on.Host, "rm", "-r", db.Dir+"-copy")
+	}
+	return took
 }
 
 // processorShare returns a function that says what a host's worker has used since, in per cent of all processors.
@@ -103,7 +139,7 @@ func (g *ground) transactions(b *testing.B, db *pgload.Server, also func()) floa
 		return n
 	}
 	begun, before := time.Now(), committed()
-	for time.Since(begun) < databaseFor {
+	for time.Since(begun) < *databaseFor {
 		also()
 		<-time.After(time.Second)
 	}
