@@ -16,6 +16,7 @@ type hostNames struct {
 	api.Services // which embedding the coordinator would hide; the Client spells their hosts
 	api.Disasters
 	api.Archive
+	api.Verifier
 }
 
 // HostName returns the name of the one host that text spells, such as beta for Beta, beta.lan or beta:7202. If there is

@@ -47,7 +47,7 @@ func (a *app) cmdPointsVerify() *cobra.Command {
 				}
 			}
 		}()
-		found, err := api.VerifierOf(c.Coordinator).VerifyPoints(ctx, name)
+		found, err := c.VerifyPoints(ctx, name)
 		stop()
 		if <-stopped; err != nil {
 			return err

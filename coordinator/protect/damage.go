@@ -24,6 +24,9 @@ func intact(w record.Workload, points []api.Point, o api.RecoverOptions) ([]api.
 		return nil, err.WithNext("no older one is intact; if the disk has been repaired: drover points verify %s", w.Name)
 	}
 	command := "drover recover " + w.Name + " --point " + usable[0].Time.UTC().Format(time.RFC3339Nano)
+	if o.FilesOnly {
+		command += " --files-only"
+	}
 	if o.Off != "" {
 		command += " --off " + o.Off + " --reason " + workload.ShellWord(o.Reason)
 	}

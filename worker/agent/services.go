@@ -32,7 +32,8 @@ func (a *Agent) served() workerapi.Worker {
 		workerapi.Services
 		workerapi.Execer
 		workerapi.Archive
-	}{a, a, services{h, a}, h, archive{a.kept}}
+		workerapi.Verifier
+	}{a, a, services{h, a}, h, archive{a.kept}, a}
 }
 
 // Update also has a restore point taken with the new spec within seconds.

@@ -19,6 +19,10 @@ var _ workerapi.Verifier = (*Agent)(nil)
 
 // VerifyPoints implements workerapi.Verifier.
 func (a *Agent) VerifyPoints(ctx context.Context, name string, req workerapi.VerifyRequest) (out workerapi.Verified, err error) {
+	if req.Renew {
+		a.guard.Hurry(name)
+		return out, nil
+	}
 	if req.Later {
 		return out, a.kept.Unlock(name, req.Key)
 	}

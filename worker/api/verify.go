@@ -22,6 +22,8 @@ type VerifyRequest struct {
 	Key atrest.Secret `json:"key,omitempty"`
 	// Later returns at once, and leaves the reading to the host's schedule.
 	Later bool `json:"later,omitempty"`
+	// Renew is for the workload's own host. It reads nothing, and has the next point taken now.
+	Renew bool `json:"renew,omitempty"`
 }
 
 // Verified is what a host has found.

@@ -164,6 +164,9 @@ func (h *Host) do(ctx context.Context, s step) (o outcome, err error) {
 		if err == nil && s.Fails == "filler" {
 			o.Status, err = h.stopFiller(ctx, s.Name)
 		}
+		if err == nil && s.Fails == "filling" {
+			o.Status, err = h.killFiller(ctx, s.Name)
+		}
 	case "leave-restore":
 		err = h.leaveRestore(ctx, s)
 	case "set-aside":

@@ -13,16 +13,16 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/internal/wait"
 	"drover/internal/workload"
 )
 
-// stopFiller stops a workload's filler, returns the status once it shows the stall, and resumes the filler.
-func (h *Host) stopFiller(ctx context.Context, name string) (workload.Status, error) {
+// signalFiller signals the only filler of this test host, and returns its pid.
+func signalFiller(signal unix.Signal) (pid int, err error) {
 	commands, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
-		return workload.Status{}, err
+		return 0, err
 	}
-	pid := 0
 	for _, path := range commands {
 		if b, _ := os.ReadFile(path); bytes.HasPrefix(b, []byte("drover\x00keeper\x00fill\x00")) {
 			pid, err = strconv.Atoi(filepath.Base(filepath.Dir(path)))
@@ -32,8 +32,26 @@ func (h *Host) stopFiller(ctx context.Context, name string) (workload.Status, er
 		err = errors.New("all memory was in place too soon")
 	}
 	if err == nil {
-		err = unix.Kill(pid, unix.SIGSTOP)
+		err = unix.Kill(pid, signal)
 	}
+	return pid, err
+}
+
+// killFiller kills a workload's filler, and returns the first status that does not say Filling, as a recovery reads it.
+func (h *Host) killFiller(ctx context.Context, name string) (st workload.Status, err error) {
+	if _, err := signalFiller(unix.SIGKILL); err != nil {
+		return st, err
+	}
+	wait.Until(ctx, time.Millisecond, func() bool {
+		st = h.Brief(name)
+		return !st.Filling
+	})
+	return st, ctx.Err()
+}
+
+// stopFiller stops a workload's filler, returns the status once it shows the stall, and resumes the filler.
+func (h *Host) stopFiller(ctx context.Context, name string) (workload.Status, error) {
+	pid, err := signalFiller(unix.SIGSTOP)
 	if err != nil {
 		return workload.Status{}, err
 	}
@@ -78,7 +96,11 @@ func TestARestoredTreeSaysThatItsMemoryDoesNotCome(t *testing.T) {
 	alpha.waitCount("large")
 	point := alpha.do(step{Do: "points", Name: "large", Epoch: 1, Dir: "/root/points", Count: 1, Grace: time.Second}).Point
 	alpha.do(step{Do: "stop", Name: "large", Signal: 9})
-	st := alpha.do(step{Do: "restore", Name: "large", Dir: point.Dir, Epoch: 1, Fails: "filler"}).Status
+	st := alpha.do(step{Do: "restore", Name: "large", Dir: point.Dir, Epoch: 1, Fails: "filling"}).Status
+	if !st.Unfilled() || st.End.Restarting {
+		t.Errorf("after its filler has failed it is %s, not lost: %+v", st.State, st.End)
+	}
+	st = alpha.do(step{Do: "restore", Name: "large", Dir: point.Dir, Epoch: 1, Fails: "filler"}).Status
 	if !strings.Contains(st.Trouble, "stands still") || !strings.Contains(st.Trouble, "drover recover large") {
 		t.Errorf("it says %q", st.Trouble)
 	}

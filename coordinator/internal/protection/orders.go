@@ -379,11 +379,14 @@ func (pr *Protector) carryOut(ctx context.Context, a protect.Action) error {
 	case protect.End:
 		return pr.fleet.Worker(h).Unprotect(ctx, a.Workload)
 	case protect.Move:
-		to, err := pr.permitPoints(h, a.Workload, a.Epoch, a.To, pki.MovedPoints, moveWithin)
+		w, err := pr.node.Workload(a.Workload)
 		if err != nil {
 			return err
 		}
-		w, err := pr.node.Workload(a.Workload)
+		if !a.Copy {
+			pr.verifyHeir(ctx, w, a.Host, a.To.Host)
+		}
+		to, err := pr.permitPoints(h, a.Workload, a.Epoch, a.To, pki.MovedPoints, moveWithin)
 		if err != nil {
 			return err
 		}

@@ -68,23 +68,56 @@ func (pr *Protector) askToVerify(ctx context.Context, host string, w record.Work
 	return v.VerifyPoints(ctx, w.Name, workerapi.VerifyRequest{Key: w.PointsKey, Later: later})
 }
 
-// repair sends an intact copy to each host that has a damaged one, and returns what was damaged.
+// verifyHeir has a host read its points before another one hands the same over and deletes them. It would decline a
+// point of which it has a copy with damage that it has not noticed.
+func (pr *Protector) verifyHeir(ctx context.Context, w record.Workload, from, heir string) {
+	theirs, err := pr.PointsOn(ctx, heir, []record.Workload{w})
+	ours, _ := pr.PointsOn(ctx, from, []record.Workload{w}) // without an answer it hands nothing over
+	if err == nil && slices.ContainsFunc(theirs, func(p api.Point) bool {
+		return slices.ContainsFunc(ours, func(q api.Point) bool { return p.Compare(q.Point) == 0 })
+	}) {
+		_, err = pr.askToVerify(ctx, heir, w, false)
+	}
+	if err != nil && !errors.Is(err, rpc.ErrUnknownCall) {
+		pr.node.Log.Warn("a host takes restore points over without having verified its own", "workload", w.Name, "host", heir, "error", err)
+	}
+}
+
+// repair sends an intact copy to each host that has a damaged one, and returns what was damaged. If the newest point
+// stays damaged, it asks for a new one.
 func (pr *Protector) repair(ctx context.Context, w record.Workload, points []api.Point) (repaired []string) {
+	renew := false
 	for _, bad := range points {
 		if bad.Damage == "" {
 			continue
 		}
-		i := slices.IndexFunc(points, func(p api.Point) bool { return p.Damage == "" && p.Host != bad.Host && p.Compare(bad.Point) == 0 })
-		if i < 0 {
-			continue
-		}
-		if err := pr.CopyPoint(ctx, w, points[i], bad.Host); err != nil {
+		if i := slices.IndexFunc(points, func(p api.Point) bool { return p.Damage == "" && p.Host != bad.Host && p.Compare(bad.Point) == 0 }); i >= 0 {
+			err := pr.CopyPoint(ctx, w, points[i], bad.Host)
+			if err == nil {
+				repaired = append(repaired, bad.Host+": "+bad.Damage+"; "+points[i].Host+" has sent its copy")
+				continue
+			}
 			pr.node.Log.Warn("a damaged restore point could not be repaired", "workload", w.Name, "host", bad.Host, "error", err)
-			continue
 		}
-		repaired = append(repaired, bad.Host+": "+bad.Damage+"; "+points[i].Host+" has sent its copy")
+		renew = renew || !slices.ContainsFunc(points, func(p api.Point) bool { return p.Compare(bad.Point) > 0 })
+	}
+	if renew {
+		pr.renew(ctx, w)
 	}
 	return repaired
+}
+
+// renew has a workload's next point taken now. A host whose newest point is damaged asks for all of it.
+func (pr *Protector) renew(ctx context.Context, w record.Workload) {
+	ctx, cancel := context.WithTimeout(ctx, base.AskWithin)
+	defer cancel()
+	owner, err := pr.fleet.Verifier(w.Owner)
+	if err == nil {
+		_, err = owner.VerifyPoints(ctx, w.Name, workerapi.VerifyRequest{Renew: true})
+	}
+	if err != nil {
+		pr.node.Log.Debug("a damaged restore point is not replaced before the next is due", "workload", w.Name, "error", err)
+	}
 }
 
 // How soon a host gets a workload's key again, and how soon a repair of its points is tried again.

@@ -13,7 +13,9 @@ type Verified api.Verified
 
 // WriteText implements View.
 func (v Verified) WriteText(w io.Writer) {
-	Points{Points: v.Points}.WriteText(w)
+	if len(v.Points) > 0 || len(v.Unread) == 0 { // else it is not known that there are none
+		Points{Points: v.Points}.WriteText(w)
+	}
 	for _, what := range v.Repaired {
 		fmt.Fprintf(w, "repaired on %s\n", what)
 	}

@@ -134,7 +134,7 @@ func (s *Store) repair(k *kept, bad *side, key *atrest.Key, what string) (repair
 	if err != nil {
 		return false
 	}
-	s.log.Warn("a damaged copy of a restore point was repaired from the other copy; check the disk", "dir", bad.dir, "error", what)
+	s.log.Warn("a damaged copy of a restore point was replaced by the other copy; check the disk", "dir", bad.dir, "error", what)
 	return true
 }
 

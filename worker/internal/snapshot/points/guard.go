@@ -150,11 +150,25 @@ func (g *Guard) Protect(name string, order workerapi.Protection) error {
 	})
 	w.atOnce = w.atOnce || order.Order != w.order.Order // a recovery waits for hosts of a later order than its point's
 	w.order, w.said.Every, w.said.Order, w.said.Failing = order, order.Every, order.Order, onlyOf(order, w.said.Failing)
+	w.wake()
+	return nil
+}
+
+// Hurry has a workload's next point taken now, if it is protected here.
+func (g *Guard) Hurry(name string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if w := g.all[name]; w != nil {
+		w.atOnce = true
+		w.wake()
+	}
+}
+
+func (w *guarded) wake() {
 	select {
 	case w.changed <- struct{}{}:
 	default:
 	}
-	return nil
 }
 
 func checkOrder(name string, order workerapi.Protection) error {
