@@ -83,11 +83,17 @@ func TestAnUnknownTreeIsTakenOverOnlyOnPurposeAndWhenAllHostsAreHeard(t *testing
 func TestARecordThatIsBehindItsHostsRecoversNothing(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		alpha, _ := c.protected()
-		c.addHost("gamma").plant("redis", 2)
+		gamma := c.addHost("gamma")
+		gamma.plant("redis", 2)
 		c.awaitClusterReason(reason.RecordBehind, true)
 		c.burns(alpha)
 		_, err := c.recover(off)
 		wantKind(t, "recover", err, errs.Conflict)
+		c.world.mu.Lock()
+		gamma.trees["redis"].state = workload.Exited // its files are still the newest
+		c.world.mu.Unlock()
+		_, err = c.recover(off)
+		wantKind(t, "recover after that tree's end", err, errs.Conflict)
 		if w := c.redisNow(); w.Epoch != 1 {
 			t.Errorf("it has %s", w.Epoch)
 		}

@@ -107,7 +107,7 @@ var breakages = []breakage{
 		{recovered, "if r.Off != \"\" && (!was.Ended()", "if (!was.Ended()"}}, ""},
 	{"a workload is recovered from its oldest restore point", []edit{{recovery, "return b.Compare(a.Point)", "return a.Compare(b.Point)"}}, ""},
 	{"a restore point is the newest by a clock that was ahead", []edit{{"worker/api/points.go", "cmp.Compare(p.Epoch, q.Epoch), cmp.Compare(p.Number, q.Number), ", ""}}, "./coordinator/protect"},
-	{"a recovery goes on to a time that an earlier one has undone", []edit{{recovery, "return p.Compare(back) > 0", "return false"}}, "./coordinator/protect"},
+	{"a recovery goes on to a time that an earlier one has undone", []edit{{recovery, "Time: r.Point}) > 0", "Time: r.Point}) > 1"}}, "./coordinator/protect"},
 	{"a recovery that failed cannot be repeated", []edit{{ownership, "w.Before.Owner, w.Before.Life, w.Epoch+1", "w.Before.Owner, Starting, w.Epoch+1"}}, ""},
 	{"a restore point that came damaged counts", []edit{{"worker/internal/snapshot/points/wire.go", "if end.SHA256 != f.digest() {", "if false {"}}, "./worker/internal/snapshot/points"},
 	{"a stopped tree goes on beside a recovered one", []edit{{"coordinator/internal/lifecycle/copies.go", "if w.Ended() { // its", "if false { // its"}}, "./coordinator -run FencedTreeDoesNot"},

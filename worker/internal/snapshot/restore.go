@@ -49,8 +49,8 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err != nil {
 		return err
 	}
-	arrival, err := x.arrive(ctx, r, u)
-	if err != nil {
+	arrival := x.Driver.Arrive(h, *r)
+	if err := arrival.Recreate(ctx, r, u, x.From.Stored(x.Manifest)); err != nil {
 		return err
 	}
 	staged := &files.Receiver{Workload: r.Spec.Name}
@@ -109,16 +109,6 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	return arrival.Sync(ctx)
 }
 
-// arrive has the tree's driver make what the restore needs besides the place.
-func (x Restoration) arrive(ctx context.Context, r *records.Record, u *resources.Undo) (driver.Arrival, error) {
-	checked := *r
-	if len(x.Manifest.Copies) == 0 {
-		checked.Place.Volumes = nil // they stay as they are
-	}
-	arrival := x.Driver.Arrive(x.Host, checked)
-	return arrival, arrival.Recreate(ctx, r, u, x.From.Stored(x.Manifest))
-}
-
 // Pids returns the numbers that the processes and threads of the stored tree have in their pid namespace. It returns
 // none if the images cannot be read, which their restore reports.
 func (d *Dir) Pids() (all []int) {
@@ -139,8 +129,7 @@ func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resourc
 		return err
 	}
 	r.Notes = append(r.Notes, asideNotes(r.Restoring)...)
-	_, err := x.arrive(ctx, r, u)
-	return err
+	return x.Driver.Arrive(x.Host, *r).Recreate(ctx, r, u, x.From.Stored(x.Manifest))
 }
 
 // rebuild restores the images of req through the keeper k, and returns while the tree is held.
@@ -160,6 +149,11 @@ func (x Restoration) rebuild(ctx context.Context, r *records.Record, k *keeper.C
 		}
 		defer ns.Close()
 		req.Inherit[treestate.NetKey] = ns
+	}
+	if len(x.Manifest.Copies) == 0 { // the volumes stay as they are, so they are not checked
+		unchecked := *r
+		unchecked.Place.Volumes = nil
+		arrival = x.Driver.Arrive(x.Host, unchecked)
 	}
 	with := treestate.NewRestorer(x.Host, *r, arrival.Engine(k))
 	hold, err := with.Restore(ctx, req)

@@ -1,0 +1,27 @@
+package mutations
+
+const (
+	takeovers = "coordinator/record/takeover.go"
+	strangers = "coordinator/internal/lifecycle/strangers.go"
+)
+
+func init() { breakages = append(breakages, disasterBreakages...) }
+
+var disasterBreakages = []breakage{
+	{"disasters: a record that is behind its hosts gives a new epoch", []edit{{strangers, "return l.fleet.Behind(w)", "_ = w\nreturn nil"}},
+		"./coordinator -run BehindItsHosts"},
+	{"disasters: a new workload gets the name of an unknown tree", []edit{{strangers, "if t.Epoch > retired || lives && l.stillLives(ctx, t) {", "if false && lives && t.Epoch > retired {"}},
+		"./coordinator -run UnknownTree"},
+	{"disasters: a takeover does not wait for a silent host", []edit{{"coordinator/internal/takeover/takeover.go", "if len(unheard) > 0 {", "if false {"}},
+		"./coordinator -run UnknownTree"},
+	{"disasters: a takeover does not ask for the host of the newest point", []edit{{takeovers, `!answers && last != "" &&`, `false && !answers &&`}},
+		"./coordinator/record -run Takeover"},
+	{"disasters: a takeover chooses between two trees of one epoch", []edit{{takeovers, "other != host && twin.Epoch", "false && twin.Epoch"}},
+		"./coordinator/record -run Takeover"},
+	{"disasters: a backup loses a workload on a host that it lacks", []edit{{"coordinator/record/rebuild.go", "if r.collect(); found.Stale {", "if r.collect(); false {"}},
+		"./coordinator/record -run Backup"},
+	{"disasters: a restored record recovers by itself", []edit{{"coordinator/record/rebuild_backup.go", "if found.Stale && w.Life == Lost", "if false && w.Life == Lost"}},
+		"./coordinator/record -run Backup"},
+	{"disasters: the root of an outlived tree is deleted", []edit{{"worker/internal/tree/resources/root.go", "len(entries) == 0 || r.Started.IsZero()", "len(entries) >= 0 || r.Started.IsZero()"}},
+		"./worker/internal/tree/resources -run Outlived"},
+}
