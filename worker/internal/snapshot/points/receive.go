@@ -89,7 +89,7 @@ func (s *Store) receive(ctx context.Context, sent pki.Transfer, o offer, conn ne
 	if err != nil {
 		return err
 	}
-	s.noteOffer(k, o, key)
+	s.noteOffer(k, o, p, key)
 	defer s.follow(k)
 	s.arrived(k)
 	if err := s.rewrap(k, o.Wrapped, key); err != nil {

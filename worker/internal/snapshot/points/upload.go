@@ -34,6 +34,7 @@ type uploader struct {
 	order   *workerapi.Offsite // nil if there is none
 	ring    *atrest.Key
 	staged  workerapi.Point     // the last one; it stays, so that the next costs only its changes
+	first   workerapi.Point     // that has come with the order or its key; an earlier one is not staged
 	wrapped recoverykey.Wrapped // of the last offer
 	stop    context.CancelFunc
 	ended   chan struct{} // closed when the last task has ended; nil before the first
@@ -43,11 +44,11 @@ type uploader struct {
 // wants reports whether a new point is to be staged.
 func (u *uploader) wants(p workerapi.Point) bool {
 	period := func(p workerapi.Point) int64 { return p.Time.UnixNano() / int64(u.order.Every) }
-	return u.order != nil && (u.staged.Dir == "" || u.staged.Epoch != p.Epoch || period(u.staged) != period(p))
+	return u.order != nil && compare(p, u.first) >= 0 && (u.staged.Dir == "" || u.staged.Epoch != p.Epoch || period(u.staged) != period(p))
 }
 
 // noteOffer takes over the off-site order of a point that has arrived.
-func (s *Store) noteOffer(k *kept, o offer, ring *atrest.Key) {
+func (s *Store) noteOffer(k *kept, o offer, p workerapi.Point, ring *atrest.Key) {
 	if o.Offsite != nil && o.Offsite.Check() != nil {
 		o.Offsite = nil
 	}
@@ -55,10 +56,11 @@ func (s *Store) noteOffer(k *kept, o offer, ring *atrest.Key) {
 	u := &k.history.far
 	k.history.fed = true
 	if u.ring.ID() != ring.ID() || !bytes.Equal(u.wrapped, o.Wrapped) && o.Offsite != nil && k.history.notes.Offsite.NoRecoveryKey {
-		u.staged = workerapi.Point{} // this point goes at once
+		u.staged, u.first = workerapi.Point{}, p // it goes at once
 	}
 	if u.ring, u.wrapped = ring, o.Wrapped; !u.order.Same(o.Offsite) {
 		s.orderLocked(k, o.Offsite)
+		u.first = p
 	}
 	s.mu.Unlock()
 	s.noteHistory(k, func(n *historyNotes) {
