@@ -1,52 +1,68 @@
 package bench
 
 import (
+	"bufio"
+	cryptorand "crypto/rand"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"drover/coordinator/api"
 	"drover/testenv/bench/report"
+	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 )
 
-// fillPages gives ARGV[1] keys a value of one page of random bytes. changePages rewrites a part of one in a hundred in
-// place; new values would also change the pages around them.
-const (
-	fillPages = `local pool = {}
-for i = 1, 1000000 do pool[i] = string.char(math.random(0, 255)) end
-pool = table.concat(pool)
-for i = 1, tonumber(ARGV[1]) do
-	local at = math.random(1, 990000)
-	redis.call('set', 'page:' .. i, pool:sub(at, at + 3999) .. i)
-end`
-	changePages = `math.randomseed(redis.call('time')[2])
-for i = 1, tonumber(ARGV[1]) / 100 do
-	redis.call('setrange', 'page:' .. math.random(1, tonumber(ARGV[1])), 2000, tostring(math.random()))
-end`
-)
+var historyValue = flag.Int("history-value", 1000, "older points: bytes in each value of the redis")
 
-// BenchmarkHistory measures what 24 older points of a redis take, when 1 % of it changes from each to the next.
+// setRandomly has redis-cli set the keys with these numbers to new random bytes, which do not compress.
+func setRandomly(b *testing.B, client *host.Host, keys []int) {
+	in, out := io.Pipe()
+	go func() {
+		w, value := bufio.NewWriter(out), make([]byte, *historyValue)
+		for _, key := range keys {
+			cryptorand.Read(value)
+			fmt.Fprintf(w, "*3\r\n$3\r\nSET\r\n$12\r\nkey:%08d\r\n$%d\r\n%s\r\n", key, len(value), value)
+		}
+		out.CloseWithError(w.Flush())
+	}()
+	defer in.Close()
+	cmd := client.Command(b.Context(), "redis-cli", "-h", droverAddress, "--pipe")
+	cmd.Stdin = in
+	if said, err := cmd.CombinedOutput(); err != nil {
+		b.Fatalf("%v: %s", err, said)
+	}
+}
+
+// BenchmarkHistory measures what 24 older points of a redis take, when 1 % of its keys, drawn at random, get new values
+// from each to the next.
 func BenchmarkHistory(b *testing.B) {
 	machine(b)
 	c, client := newHosts(b)
 	g := &ground{Cluster: c, client: client}
-	keys := int(*pointsSize) << 8
-	eval := func(script string) {
-		hosttest.Run(b, client, "redis-cli", "-e", "-h", droverAddress, "eval", script, "0", strconv.Itoa(keys))
-	}
+	keys := *pointsSize << 20 / (*historyValue + 80) // redis needs about that much more for each
 	for b.Loop() {
 		startDrover(b, g, "redis", report.Case{Program: "redis"})
 		hosttest.Eventually(b, "redis answers", func() bool { return g.pingRedis(b.Context()) == nil })
-		eval(fillPages)
-		if _, err := c.Drover(b.Context(), "protect", "redis", "--every", "3s", "--keep", "24x3s", "--to", c.Workers[1].Name); err != nil {
-			b.Fatal(err)
-		}
+		setRandomly(b, client, rand.Perm(keys))
 		var list api.PointList
-		for range 26 {
-			eval(changePages)
-			last := g.redis(b).Newest.Time
-			hosttest.Eventually(b, "there is a new point", func() bool { return g.redis(b).Newest.Time.After(last) })
+		for i := range 25 { // a change of the protection leads to a point at once
+			setRandomly(b, client, rand.Perm(keys)[:keys/100])
+			changed := time.Now()
+			_, err := c.Drover(b.Context(), "protect", "redis", "--every", "1h", "--keep", strconv.Itoa(i+1)+"d", "--to", c.Workers[1].Name)
+			if err != nil {
+				b.Fatal(err)
+			}
+			hosttest.Eventually(b, "the new point is packed", func() bool {
+				packed := hosttest.Run(b, c.Workers[1].Host, "sh", "-c", "ls /var/lib/drover/points/redis/repository/*/points 2>/dev/null | wc -l")
+				return strings.TrimSpace(packed) == strconv.Itoa(i+1)
+			})
+			b.Logf("point %d has taken %s", i+1, time.Since(changed).Round(time.Millisecond))
 		}
 		if err := c.JSON(b.Context(), &list, "points", "redis"); err != nil {
 			b.Fatal(err)

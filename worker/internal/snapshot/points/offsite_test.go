@@ -142,6 +142,18 @@ func TestAClusterThatHasTakenOverRemovesNoOffsitePointOfTheFirst(t *testing.T) {
 	}
 }
 
+func TestThePointThatBringsANewTargetGoesThere(t *testing.T) {
+	b, target := newBed(t, "beta"), t.TempDir()
+	b.protect(time.Hour, nil, "beta")
+	b.until("there is a point", func() bool { return len(b.store("beta").Points("db")) > 0 })
+	b.idle("beta")
+	changed := time.Now()
+	b.copyTo(target, time.Time{}, "beta")
+	if all := b.copied(target); len(all) != 1 || all[0].Time.Before(changed) {
+		t.Errorf("after a change at %s the target has %+v", changed, all)
+	}
+}
+
 func TestOffsiteDamageIsReportedAndRepaired(t *testing.T) {
 	b, target := newBed(t, "beta", "delta"), t.TempDir()
 	b.copyTo(target, time.Time{}, "beta")
@@ -173,9 +185,9 @@ func TestTheFirstFormatOfRepositoriesIsRead(t *testing.T) {
 		t.Fatalf("it lists %+v: %v", all, err)
 	}
 	b.fetch("delta", all[0])
-	b.hasAll("delta", map[time.Time]string{all[0].Time.UTC(): "point 1"})
-	got := b.inventoryOf("delta")
-	for _, part := range []string{"Mode:33184 UID:7 GID:8 Mtime:9000000000", "Same:files/volume-0/first", "Link:first", "Device:259", "trusted.note:[1 2]"} {
+	b.hasAll("delta", map[time.Time]string{all[0].Time.UTC(): "point 2"})
+	got, patched := b.inventoryOf("delta"), fmt.Sprintf("4096: %x", sha256.Sum256([]byte("patched"+strings.Repeat("a", 4089))))
+	for _, part := range []string{patched, "Mode:33184 UID:7 GID:8 Mtime:9000000000", "Same:files/volume-0/first", "Link:first", "Device:259", "trusted.note:[1 2]"} {
 		if !strings.Contains(got, part) {
 			t.Errorf("%s is missing in\n%s", part, got)
 		}

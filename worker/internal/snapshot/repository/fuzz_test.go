@@ -91,7 +91,7 @@ func newForged(f *testing.F) forged {
 	}
 	var records bytes.Buffer
 	file := &Entry{Path: "file", Attributes: mirror.Attributes{Mode: unix.S_IFREG}, Size: 3*blockSize - 1}
-	if err != nil || gob.NewEncoder(&records).Encode(record{file, []run{{Gap: 1, Count: 2}}}) != nil {
+	if err != nil || gob.NewEncoder(&records).Encode(record{file, []run{{Gap: 1, Count: 2}}, []patch{{Gap: 2}}}) != nil {
 		f.Fatal(err)
 	}
 	g.records = records.Bytes()

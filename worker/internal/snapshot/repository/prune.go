@@ -108,8 +108,8 @@ func (r *Repository) thin(ctx context.Context, with *atrest.Key, all []Snapshot,
 		}
 		b, err := r.openBody(ctx, k, s)
 		if err == nil {
-			err = b.each(ctx, everyEntry, func(_ int64, id string, n uint16) error {
-				live[id][n/64] |= 1 << (n % 64)
+			err = b.each(ctx, everyEntry, func(block ref) error {
+				live[block.id][block.number/64] |= 1 << (block.number % 64)
 				return nil
 			})
 		}

@@ -2,6 +2,7 @@ package repository
 
 import (
 	"context"
+	"crypto/subtle"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -86,55 +87,75 @@ type step struct {
 	from, to int
 }
 
-func (r reader) Walk(ctx context.Context, q Query, to Sink) error {
-	var (
-		buf   []byte
-		steps []step
-		wants []want
-		size  int64 // of the current entry
-	)
-	flush := func() error {
-		err := r.fetch(ctx, wants)
-		for i := 0; i < len(steps) && err == nil; i++ {
-			if s := steps[i]; s.entry != nil {
-				err = to.Entry(s.entry)
-			} else {
-				err = to.Data(s.at, buf[s.from:s.to])
-			}
+// window is the blocks that a reader gathers before it asks for them.
+type window struct {
+	buf, patches []byte // a patch has the place of its block
+	used         int
+	patched      []int
+	steps        []step
+	wants        []want
+}
+
+// add adds a block of which length bytes are in its file.
+func (w *window) add(block ref, length int) {
+	if block.patch {
+		if w.patches == nil {
+			w.patches = make([]byte, len(w.buf))
 		}
-		steps, wants = steps[:0], wants[:0]
-		return err
+		from := w.used - blockSize
+		w.wants, w.patched = append(w.wants, want{id: block.id, number: block.number, into: w.patches[from:w.used]}), append(w.patched, from)
+		return
 	}
+	from, end := w.used, w.used+length
+	w.wants, w.used = append(w.wants, want{id: block.id, number: block.number, into: w.buf[from:end]}), from+blockSize
+	if n := len(w.steps) - 1; n >= 0 && w.steps[n].entry == nil && w.steps[n].at+int64(from-w.steps[n].from) == block.at {
+		w.steps[n].to = end
+	} else {
+		w.steps = append(w.steps, step{at: block.at, from: from, to: end})
+	}
+}
+
+func (w *window) flush(ctx context.Context, f *fetcher, to Sink) error {
+	err := f.fetch(ctx, w.wants)
+	for _, at := range w.patched {
+		subtle.XORBytes(w.buf[at:], w.buf[at:], w.patches[at:at+blockSize])
+	}
+	for i := 0; i < len(w.steps) && err == nil; i++ {
+		if s := w.steps[i]; s.entry != nil {
+			err = to.Entry(s.entry)
+		} else {
+			err = to.Data(s.at, w.buf[s.from:s.to])
+		}
+	}
+	w.steps, w.wants, w.patched, w.used = w.steps[:0], w.wants[:0], w.patched[:0], 0
+	return err
+}
+
+func (r reader) Walk(ctx context.Context, q Query, to Sink) error {
+	var w window
+	var size int64 // of the current entry
 	err := r.each(ctx, func(e *Entry) (bool, error) {
 		if !q.selects(e.Path) {
 			return false, nil
 		}
-		if steps, size = append(steps, step{entry: e}), e.Size; len(steps) < windowBlocks {
+		if w.steps, size = append(w.steps, step{entry: e}), e.Size; len(w.steps) < windowBlocks {
 			return q.Content, nil
 		}
-		return q.Content, flush()
-	}, func(at int64, id string, number uint16) error {
-		if at >= size {
+		return q.Content, w.flush(ctx, r.fetcher, to)
+	}, func(block ref) (err error) {
+		switch {
+		case block.at >= size:
 			return damaged(r.Name, "a file has a block beyond its end")
+		case w.buf == nil:
+			w.buf = make([]byte, min(r.Size, windowBlocks*blockSize))
+		case w.used == len(w.buf) && !block.patch:
+			err = w.flush(ctx, r.fetcher, to)
 		}
-		if buf == nil {
-			buf = make([]byte, min(r.Size, windowBlocks*blockSize))
-		}
-		from := len(wants) * blockSize
-		end := from + int(min(blockSize, size-at))
-		wants = append(wants, want{id: id, number: number, into: buf[from:end]})
-		if n := len(steps) - 1; n >= 0 && steps[n].entry == nil && steps[n].at+int64(from-steps[n].from) == at {
-			steps[n].to = end
-		} else {
-			steps = append(steps, step{at: at, from: from, to: end})
-		}
-		if from+blockSize < len(buf) {
-			return nil
-		}
-		return flush()
+		w.add(block, int(min(blockSize, size-block.at)))
+		return err
 	})
 	if err != nil {
 		return err
 	}
-	return flush()
+	return w.flush(ctx, r.fetcher, to)
 }

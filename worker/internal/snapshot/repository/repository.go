@@ -12,6 +12,8 @@
 // interruption leaves whole snapshots, and the next save uses the packs that have arrived. A block keeps its pack's ID
 // and its number for life. Pruning writes a pack anew under the same ID, without the blocks that nobody uses.
 //
+// A block that has changed little is stored as a patch (patch.go).
+//
 // Listing, checking, moving and removing need no key. Start with Repository, then save.go and read.go.
 package repository
 

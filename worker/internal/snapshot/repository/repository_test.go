@@ -386,3 +386,40 @@ func TestNothingIsPrunedOfASnapshotThatIsListedAndNotFound(t *testing.T) {
 	b.save("1")
 	b.must(Open(forgetful{b.store}).Prune(t.Context(), Pruning{}), b.restore(b.Repository, b.all()[0]))
 }
+
+// scribble changes a few bytes in so many scattered places.
+func (b *bed) scribble(places int) {
+	for range places {
+		b.rand.Read(b.large[b.rand.Uint64()%uint64(len(b.large)-40):][:40])
+	}
+	b.change(0)
+}
+
+func TestSmallChangesCostLittleAndSurvivePruningAndCopying(t *testing.T) {
+	b := newBed(t, windowBlocks+100) // more than a reader gathers, with more patches than a record has
+	b.large = b.large[:len(b.large)-5]
+	b.change(0)
+	b.save("1")
+	whole := b.stored()
+	b.scribble(3 * windowBlocks)
+	b.save("2")
+	if added := b.stored() - whole; added > whole/15 {
+		t.Errorf("a change of %d bytes takes %d", 3*windowBlocks*40, added)
+	}
+	b.scribble(100)
+	b.change(100)
+	b.save("3")
+	all, far := b.all(), Open(objects.Dir{Top: t.TempDir()})
+	b.must(b.Remove(t.Context(), all[0]), b.Remove(t.Context(), all[1]), b.Prune(t.Context(), Pruning{Key: b.key, Now: true}), far.Copy(t.Context(), b.key, b.Repository, all[2], nil))
+	all, err := far.Snapshots(t.Context())
+	b.must(err, b.restore(far, all[0]))
+}
+
+func TestASaveThatMeetsADamagedBaseDoesNotRelyOnItsPack(t *testing.T) {
+	b := newBed(t, 100)
+	b.save("1")
+	b.flip(b.files(packsDir)[0], 5000)
+	b.scribble(30)
+	b.save("2")
+	b.must(b.Check(t.Context(), b.all()[1], Checking{}), b.restore(b.Repository, b.all()[1]))
+}

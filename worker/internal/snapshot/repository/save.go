@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
@@ -28,6 +29,9 @@ type saver struct {
 	r       *Repository
 	key     *key
 	known   *table
+	catalog *catalog
+	least   int    // blocks in a pack that may be used
+	bases   *bases // nil if no block is to be patched
 	packer  *packer
 	ctx     context.Context // ends when an upload fails
 	uploads *errgroup.Group
@@ -39,6 +43,7 @@ type saver struct {
 	records *gob.Encoder
 	record  record
 	next    int64 // the block of the file after the last run
+	patched int64 // its last block with a patch
 	added   int64
 	marked  bool // it replaces a damaged snapshot
 }
@@ -52,7 +57,7 @@ func (r *Repository) newSaver(ctx context.Context, k *key, name string, label js
 	if n := len(c.packs); n > mostSmall && len(c.packs[n-1-mostSmall].sums) < smallPack {
 		least = smallPack
 	}
-	s := &saver{r: r, key: k, known: c.contents(least), packs: map[string]int{}, header: Header{Format: Format, Name: name, Key: k.id, Label: label}}
+	s := &saver{r: r, key: k, known: c.contents(least), catalog: c, least: least, packs: map[string]int{}, header: Header{Format: Format, Name: name, Key: k.id, Label: label}}
 	s.marked = c.listing.damaged[Snapshot{Header: s.header}.Object()]
 	s.uploads, s.ctx = errgroup.WithContext(ctx)
 	s.uploads.SetLimit(2)
@@ -69,29 +74,49 @@ func (r *Repository) Save(ctx context.Context, with *atrest.Key, name string, la
 	if err != nil {
 		return err
 	}
-	s, err := r.newSaver(ctx, k, name, label)
-	if err != nil {
+	save := func(patching bool) error {
+		s, err := r.newSaver(ctx, k, name, label)
+		if err != nil {
+			return err
+		}
+		if patching {
+			s.bases = s.findBases()
+		}
+		return s.finish(ctx, from.Walk(s.ctx, Query{Content: true}, s))
+	}
+	if err := save(true); !errors.Is(err, errBase) {
 		return err
 	}
-	return s.finish(ctx, from.Walk(s.ctx, Query{Content: true}, s))
+	return save(false) // without the pack that has been marked
 }
 
 func (s *saver) Entry(e *Entry) error {
 	err := s.flush()
-	s.record.Entry, s.next = e, 0
+	s.record.Entry, s.next, s.patched = e, 0, 0
+	if s.bases != nil {
+		s.bases.left = s.bases.files[e.Path]
+	}
 	return err
 }
 
 func (s *saver) Data(at int64, data []byte) error {
-	for ; len(data) > 0; at += blockSize {
-		block := data[:min(len(data), blockSize)]
-		data = data[len(block):]
+	all := make([]piece, 0, len(data)/blockSize+1)
+	for block := range slices.Chunk(data, blockSize) {
 		if len(block) < blockSize {
 			block = append(make([]byte, 0, blockSize), block...)[:blockSize]
 		}
-		where, err := s.keep(s.key.sum(block), block)
+		all, at = append(all, piece{at: at, content: block, sum: s.key.sum(block)}), at+blockSize
+	}
+	if err := s.patch(all); err != nil {
+		return err
+	}
+	for _, p := range all {
+		where, err := s.keep(p.sum, p.content)
+		if err == nil && p.base.pack != nil {
+			err = s.refer(p.at, p.base, false)
+		}
 		if err == nil {
-			err = s.refer(at, where)
+			err = s.refer(p.at, where, p.base.pack != nil)
 		}
 		if err != nil {
 			return err
@@ -138,12 +163,19 @@ func (s *saver) upload() error {
 	return s.ctx.Err()
 }
 
-// refer notes where the block at an offset of the current file is.
-func (s *saver) refer(at int64, where place) error {
+// refer notes where the block at an offset of the current file is, or then its patch.
+func (s *saver) refer(at int64, where place, isPatch bool) (err error) {
 	index, ok := s.packs[where.id]
 	if !ok {
 		index = len(s.header.Packs)
 		s.packs[where.id], s.header.Packs = index, append(s.header.Packs, where.id)
+	}
+	if isPatch {
+		s.record.Patches, s.patched = append(s.record.Patches, patch{at/blockSize - s.patched, index, where.numbers[where.i]}), at/blockSize
+		return nil
+	}
+	if max(len(s.record.Runs), len(s.record.Patches)) >= mostRuns {
+		err = s.flush()
 	}
 	now := run{Gap: at/blockSize - s.next, Pack: index, Number: where.numbers[where.i], Count: 1}
 	s.next, s.header.Size = at/blockSize+1, s.header.Size+blockSize
@@ -153,10 +185,8 @@ func (s *saver) refer(at int64, where place) error {
 			return nil
 		}
 	}
-	if s.record.Runs = append(s.record.Runs, now); len(s.record.Runs) < mostRuns {
-		return nil
-	}
-	return s.flush()
+	s.record.Runs = append(s.record.Runs, now)
+	return err
 }
 
 func (s *saver) flush() error {
@@ -164,7 +194,7 @@ func (s *saver) flush() error {
 		return nil
 	}
 	err := s.records.Encode(s.record)
-	s.record = record{Runs: s.record.Runs[:0]}
+	s.record = record{Runs: s.record.Runs[:0], Patches: s.record.Patches[:0]}
 	return err
 }
 
@@ -204,8 +234,8 @@ func (r *Repository) Copy(ctx context.Context, with *atrest.Key, from *Repositor
 	if err != nil {
 		return err
 	}
-	sumOf := func(id string, number uint16) (sum, error) {
-		w := want{id: id, number: number}
+	sumOf := func(block ref) (sum, error) {
+		w := want{id: block.id, number: block.number}
 		if err := f.locate(ctx, &w); err != nil {
 			return sum{}, err
 		}
@@ -225,14 +255,16 @@ func (r *Repository) Copy(ctx context.Context, with *atrest.Key, from *Repositor
 		}
 		return err
 	}
-	err = b.each(s.ctx, everyEntry, func(_ int64, id string, number uint16) error {
-		done += blockSize
-		content, err := sumOf(id, number)
+	err = b.each(s.ctx, everyEntry, func(block ref) error {
+		if !block.patch {
+			done += blockSize
+		}
+		content, err := sumOf(block)
 		if _, has := s.known.find(content); err != nil || has || asked[content] {
 			return err
 		}
 		asked[content] = true
-		wants, sums = append(wants, want{id: id, number: number, into: buf[len(sums)*blockSize:][:blockSize]}), append(sums, content)
+		wants, sums = append(wants, want{id: block.id, number: block.number, into: buf[len(sums)*blockSize:][:blockSize]}), append(sums, content)
 		if len(wants)*blockSize < len(buf) {
 			return nil
 		}
@@ -242,13 +274,13 @@ func (r *Repository) Copy(ctx context.Context, with *atrest.Key, from *Repositor
 		err = bring()
 	}
 	if err == nil {
-		err = b.each(s.ctx, func(e *Entry) (bool, error) { return true, s.Entry(e) }, func(at int64, id string, number uint16) error {
-			content, err := sumOf(id, number)
+		err = b.each(s.ctx, func(e *Entry) (bool, error) { return true, s.Entry(e) }, func(block ref) error {
+			content, err := sumOf(block)
 			if err != nil {
 				return err
 			}
 			where, _ := s.known.find(content) // the first pass has stored it
-			return s.refer(at, where)
+			return s.refer(block.at, where, block.patch)
 		})
 	}
 	return s.finish(ctx, err)

@@ -65,6 +65,23 @@ func (s Snapshot) Object() string { return path.Join(s.Key, pointsDir, s.Name) }
 type record struct {
 	Entry *Entry
 	Runs  []run
+	// Patches are those of the blocks in Runs.
+	Patches []patch
+}
+
+// patch says that the block Gap blocks after the file's previous patch is to be XORed with a block of a pack.
+type patch struct {
+	Gap    int64
+	Pack   int
+	Number uint16
+}
+
+// ref is a block of a pack, as a part of a file.
+type ref struct {
+	at     int64 // in the file
+	id     string
+	number uint16
+	patch  bool // of the block before
 }
 
 // run says that Count blocks of a file, from Gap blocks after the previous run, have consecutive numbers in a pack.
@@ -76,7 +93,7 @@ type run struct {
 }
 
 const (
-	mostRuns   = 4096    // in a record
+	mostRuns   = 4096    // in a record, and as many patches
 	bodyWindow = 1 << 20 // of its compression
 	lastBlock  = math.MaxInt64 / blockSize
 )
@@ -227,13 +244,13 @@ func (r *Repository) openBody(ctx context.Context, k *key, s Snapshot) (body, er
 }
 
 // each calls entry for each entry, and block for each block of the entries for which that returned true.
-func (b body) each(ctx context.Context, entry func(*Entry) (bool, error), block func(at int64, id string, number uint16) error) error {
+func (b body) each(ctx context.Context, entry func(*Entry) (bool, error), block func(ref) error) error {
 	z, err := zstd.NewReader(bytes.NewReader(b.data), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(bodyWindow))
 	if err != nil {
 		return err
 	}
 	defer z.Close()
-	records, wanted, at, left := gob.NewDecoder(z), false, int64(0), b.Size/blockSize
+	records, wanted, c := gob.NewDecoder(z), false, cursor{left: b.Size / blockSize}
 	for {
 		var rec record
 		if err := errors.Join(records.Decode(&rec), ctx.Err()); err != nil {
@@ -243,23 +260,49 @@ func (b body) each(ctx context.Context, entry func(*Entry) (bool, error), block 
 			if wanted, err = entry(rec.Entry); err != nil {
 				return err
 			}
-			at = 0
+			c.next, c.patched = 0, 0
 		}
-		for _, run := range rec.Runs {
-			left -= int64(run.Count)
-			inPack := run.Pack >= 0 && run.Pack < len(b.Packs) && run.Count > 0 && run.Count <= packBlocks-int(run.Number)
-			if !inPack || left < 0 || run.Gap < 0 || run.Gap > lastBlock-packBlocks-at {
-				return damaged(b.Name, "it names a block that cannot exist")
-			}
-			at += run.Gap
-			for i := 0; wanted && i < run.Count; i++ {
-				if err := block((at+int64(i))*blockSize, b.Packs[run.Pack], run.Number+uint16(i)); err != nil {
-					return err
-				}
-			}
-			at += int64(run.Count)
+		if !wanted {
+			continue
+		}
+		if err := c.blocks(b.Header, rec, block); err != nil {
+			return err
 		}
 	}
+}
+
+// cursor is a place in the records. It counts in blocks.
+type cursor struct {
+	next    int64 // of the file, after the last run
+	patched int64 // the file's last block with a patch
+	left    int64 // of the snapshot's size
+}
+
+func (c *cursor) blocks(h Header, rec record, block func(ref) error) error {
+	exists := func(pack int, number uint16, count int) bool {
+		return pack >= 0 && pack < len(h.Packs) && count > 0 && count <= packBlocks-int(number)
+	}
+	patches := rec.Patches
+	for _, run := range rec.Runs {
+		if c.left -= int64(run.Count); !exists(run.Pack, run.Number, run.Count) || c.left < 0 || run.Gap < 0 || run.Gap > lastBlock-packBlocks-c.next {
+			return damaged(h.Name, "it names a block that cannot exist")
+		}
+		c.next += run.Gap
+		for i := range uint16(run.Count) {
+			err := block(ref{c.next * blockSize, h.Packs[run.Pack], run.Number + i, false})
+			if err == nil && len(patches) > 0 && c.patched+patches[0].Gap == c.next && exists(patches[0].Pack, patches[0].Number, 1) {
+				err = block(ref{c.next * blockSize, h.Packs[patches[0].Pack], patches[0].Number, true})
+				c.patched, patches = c.next, patches[1:]
+			}
+			if c.next++; err != nil {
+				return err
+			}
+		}
+	}
+	if len(patches) > 0 {
+		return damaged(h.Name, "it has a patch without a block")
+	}
+	return nil
 }
 
 func everyEntry(*Entry) (bool, error) { return true, nil }

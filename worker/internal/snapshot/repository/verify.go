@@ -106,5 +106,5 @@ func (r *Repository) checkList(ctx context.Context, s Snapshot, with *atrest.Key
 	if err != nil {
 		return err
 	}
-	return b.each(ctx, everyEntry, func(_ int64, id string, number uint16) error { return f.locate(ctx, &want{id: id, number: number}) })
+	return b.each(ctx, everyEntry, func(block ref) error { return f.locate(ctx, &want{id: block.id, number: block.number}) })
 }
