@@ -25,7 +25,7 @@ var (
 
 Without --point it reads the newest point. An off-site point is used if no host has one that fits as well.`,
 		example: `drover points ls web
-drover points ls db:/var/lib/postgresql --point 14:00 --recursive`,
+drover points ls web:/srv/www --point 2h --recursive`,
 		exits: pointFileExits,
 	}
 	pagePointsCp = page{

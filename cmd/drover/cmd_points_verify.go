@@ -22,7 +22,7 @@ var pagePointsVerify = page{
 
 With --offsite, one host instead downloads and checks all that the workload has at its off-site target. Damage then shows in drover health, and the next copy sends again what the workload still has.`,
 	example: `drover points verify web
-drover points verify db --offsite`,
+drover points verify web --offsite`,
 	exits: exits{errs.NotFound: "there is no such workload", errs.Failed: "a point is damaged, or a host could not read its points"},
 }
 

@@ -43,6 +43,8 @@ var elsewhere = map[string]string{
 	"drover take-over cache --dry-run": "coordinator, takeover_test.go",
 	`drover take-over --all --recovery-key recovery.key --off alpha --reason "fire in room 2"`: "TestTheManualLeadsThroughEachDisaster",
 
+	"drover protect db --offsite s3://backups/drover --offsite-every 5m": "TestADatabaseComesBackFromTheBucket",
+
 	"drover cordon -l rack=a1":                                     "cmd/drover, labels.txtar",
 	"drover hosts -l rack=a1":                                      "cmd/drover, labels.txtar",
 	"drover label host alpha beta rack=a1":                         "cmd/drover, labels.txtar",
@@ -170,10 +172,10 @@ func TestTheExamplesRunAsPrinted(t *testing.T) {
 	}
 }
 
-// asHere puts the names and addresses that only this cluster has into an example.
+// asHere puts the names, addresses and times that only this cluster has into an example.
 func asHere(t *testing.T, c *cluster.Cluster, line string) string {
 	t.Helper()
-	line = strings.ReplaceAll(line, "10.0.0.", "10.77.0.")
+	line = strings.NewReplacer("10.0.0.", "10.77.0.", "--point 2h", "--point 1ms").Replace(line)
 	if strings.Contains(line, "4711") {
 		line = strings.ReplaceAll(line, "4711", hosttest.Run(t, c.Workers[0].Host, "pgrep", "-f", "^sleep 100001"))
 	}
