@@ -1,6 +1,18 @@
 package recoverykey
 
-import "testing"
+import (
+	"bytes"
+	"slices"
+	"testing"
+)
+
+func TestAnOldKeyCanBeAppendedHoweverTheFilesWereSaved(t *testing.T) {
+	current, _ := New()
+	old, _ := New()
+	if k, err := Parse(slices.Concat(bytes.TrimSpace(current.Text()), []byte("\ufeff"), old.Text())); err != nil || len(k.halves) != 2 {
+		t.Errorf("%d keys: %v", len(k.halves), err)
+	}
+}
 
 func FuzzParse(f *testing.F) {
 	key, err := New()

@@ -78,14 +78,16 @@ func Parse(content []byte) (k Key, err error) {
 		return k, errs.New(errs.Invalid, "it is not text")
 	}
 	for n, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n") {
-		line = strings.ToUpper(strings.Join(strings.Fields(line), ""))
-		if line == "" || line[0] == '#' {
+		line, _, _ = strings.Cut(line, "#")
+		if line = strings.ToUpper(strings.Join(strings.Fields(strings.ReplaceAll(line, "\ufeff", "")), "")); line == "" { // an appended file has its own mark
 			continue
 		}
 		id, err := age.ParseX25519Identity(line)
 		switch {
 		case err == nil:
 			k.halves = append(k.halves, id)
+		case strings.Contains(line, "\x1b"):
+			return Key{}, errs.New(errs.Invalid, "line %d has a terminal's colour codes", n+1)
 		case strings.HasPrefix(line, secretPrefix):
 			return Key{}, errs.New(errs.Invalid, "the key in line %d is mistyped or cut short", n+1)
 		case strings.HasPrefix(line, "AGE1"):

@@ -72,9 +72,12 @@ func parseAccess(content []byte, file, bucket string) (a access, err error) {
 		if line := regexp.MustCompile(`line \d+`).FindString(err.Error()); line != "" {
 			where = line + " of " + file
 		}
-		return a, errs.New(errs.Invalid, "%s cannot be understood", where).WithNext("write each bucket's name and a colon, and indented below it %s", entryHas)
+		return a, errs.New(errs.Invalid, "%s cannot be understood%s", where, likelyCause(text)).WithNext("write each bucket's name and a colon, and indented below it %s", entryHas)
 	}
 	a, ok = all[bucket]
+	for _, pasted := range []*string{&a.Endpoint, &a.Region, &a.AccessKey, &a.SecretKey} {
+		*pasted = strings.TrimSpace(*pasted)
+	}
 	if !ok || a.Endpoint == "" || a.AccessKey == "" || a.SecretKey == "" {
 		return a, errs.New(errs.Refused, "%s has no complete entry for bucket %s", file, bucket).WithNext("give it one with %s", entryHas)
 	}
@@ -86,4 +89,17 @@ func parseAccess(content []byte, file, bucket string) (a access, err error) {
 		return a, errs.New(errs.Invalid, "the endpoint of bucket %s in %s is not of the form https://HOST[:PORT]", bucket, file)
 	}
 	return a, nil
+}
+
+// likelyCause names what a text has that YAML does not allow and that is easy to overlook, after a colon.
+func likelyCause(text string) string {
+	switch {
+	case strings.Contains(text, "\u00a0"):
+		return ": the file has a no-break space, as from a web page"
+	case strings.Contains(text, "\t"):
+		return ": the file has a tab, and YAML is indented with spaces"
+	case strings.Contains(text, "```"):
+		return ": the file has a line of backquotes, as from Markdown"
+	}
+	return ""
 }

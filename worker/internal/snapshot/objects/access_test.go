@@ -22,6 +22,7 @@ func TestCredentialsComeOnlyFromTheFileAndAreNeverQuoted(t *testing.T) {
 		"good":              {good, 0o600, true},
 		"from Windows":      {"\ufeff" + strings.ReplaceAll(good, "\n", "\r\n"), 0o400, true},
 		"without a scheme":  {strings.Replace(good, "http://", "", 1), 0o600, true},
+		"pasted":            {strings.Replace(good, "007", "007\u00a0", 1), 0o600, true},
 		"readable":          {good, 0o640, false},
 		"empty":             {"", 0o600, false},
 		"another bucket":    {"x" + good, 0o600, false},
@@ -38,6 +39,14 @@ func TestCredentialsComeOnlyFromTheFileAndAreNeverQuoted(t *testing.T) {
 		a, err := readAccess(file, "backups")
 		if c.ok != (err == nil) || c.ok && a.AccessKey != "007" || err != nil && strings.Contains(err.Error()+errs.NextOf(err), "hush") {
 			t.Errorf("%s: %+v, %v", what, a, err)
+		}
+	}
+}
+
+func TestWhatIsEasyToOverlookInTheCredentialsIsNamed(t *testing.T) {
+	for cause, text := range map[string]string{"tab": "backups:\n\tregion: a", "no-break": "backups:\n  region:\u00a0a", "backquotes": "```\nbackups:\n```"} {
+		if _, err := parseAccess([]byte(text), "file", "backups"); err == nil || !strings.Contains(err.Error(), cause) {
+			t.Errorf("%q: %v", text, err)
 		}
 	}
 }
