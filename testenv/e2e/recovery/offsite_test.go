@@ -122,9 +122,9 @@ func (f *farField) outlastsAnOutage() {
 	f.health(false, reason.OffsiteFailing)
 }
 
-// repairsDamage takes away the smallest pack. Only the newest point can be repaired for sure.
+// repairsDamage takes away the largest pack. The newest point is then copied again, and the one before stays damaged.
 func (f *farField) repairsDamage() {
-	hosttest.Run(f.t, f.client, "sh", "-ec", "rm -r $(du -s /srv/s3/backups/drover/db/*/packs/* | sort -n | head -1 | cut -f2)")
+	hosttest.Run(f.t, f.client, "sh", "-ec", "rm -r $(du -s /srv/s3/backups/drover/db/*/packs/* | sort -n | tail -1 | cut -f2)")
 	if said, err := f.Drover(f.t.Context(), "points", "verify", "db", "--offsite"); err == nil || !strings.Contains(said, "DAMAGED") {
 		f.t.Fatalf("it says %q: %v", said, err)
 	}
@@ -132,6 +132,7 @@ func (f *farField) repairsDamage() {
 		var list api.PointList
 		return f.JSON(f.t.Context(), &list, "points", "db") == nil && len(list.Offsite) == 2 && list.Offsite[0].Damage == ""
 	})
+	f.health(true, reason.OffsiteDamaged)
 }
 
 func (f *farField) readsFiles() {
