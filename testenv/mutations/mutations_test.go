@@ -164,7 +164,8 @@ func (b breakage) overlay(dir string) (string, error) {
 // which therefore get a folder of their own.
 func run(ctx context.Context, overlay string, args ...string) (said string, failed bool, err error) {
 	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "-vet", "off", "-count", "1"}, args...)...)
-	cmd.Env = append(os.Environ(), "GOFLAGS=-trimpath -overlay="+overlay, "DROVER_PROGRAMS="+filepath.Join(filepath.Dir(overlay), "programs"))
+	cmd.Env = append(os.Environ(), "GOFLAGS=-trimpath -overlay="+overlay, "DROVER_PROGRAMS="+filepath.Join(filepath.Dir(overlay), "programs"),
+		"RAPID_NOFAILFILE=true") // the failures are wanted, and no regressions
 	cmd.Dir = root
 	out, err := cmd.CombinedOutput()
 	said = string(out)
