@@ -179,6 +179,12 @@ func (f *File) Segments() (all []int64, err error) {
 	}
 }
 
+// Uncache drops a segment from the page cache. After a read that will not be repeated, that frees memory for the copy.
+func (f *File) Uncache(segment int64) {
+	const stored = segmentGroups * group * BlockSize
+	_ = unix.Fadvise(int(f.os.Fd()), segment*stored, stored, unix.FADV_DONTNEED) // or the kernel drops it later
+}
+
 // groups has buffers for a table, its blocks and a tag. They are aligned, so that a file may be open with O_DIRECT.
 var groups = sync.Pool{New: func() any {
 	b := make([]byte, (group+2)*BlockSize)

@@ -58,7 +58,8 @@ func (h *Host) restoreAs(
 	if err := as(&m); err != nil {
 		return workload.Status{}, err
 	}
-	if err := m.RestorableBy(h.cfg.features(ctx)); err != nil && !m.FilesOnly {
+	can := h.cfg.features(ctx)
+	if err := m.RestorableBy(can); err != nil && !m.FilesOnly {
 		return workload.Status{}, workerapi.Unrestorable(err)
 	}
 	if err := m.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
@@ -109,7 +110,7 @@ func (h *Host) restoreAs(
 		if err := h.disarmIdle(ctx, r); err != nil {
 			return err
 		}
-		x := snapshot.Restoration{Host: h.here, Driver: drivers.For(r.Spec), From: images, Manifest: m}
+		x := snapshot.Restoration{Host: h.here, Driver: drivers.For(r.Spec), From: images, Manifest: m, Lazy: can.LazyPages}
 		if m.FilesOnly {
 			err = h.startAfresh(ctx, x, r, u)
 		} else {

@@ -28,6 +28,8 @@ type Restoration struct {
 	Driver   driver.Driver
 	From     *Dir
 	Manifest Manifest
+	// Lazy says that this host can restore a tree before its memory is there.
+	Lazy bool
 }
 
 // Run restores the tree into a new place, and leaves it in its final state. r is the record of a starting workload; it
@@ -41,8 +43,12 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	if err := h.Claim(r); err != nil {
 		return err
 	}
-	if err := x.BringFiles(ctx, r, u); err != nil {
+	point, err := x.bring(ctx, r, u)
+	if err != nil {
 		return err
+	}
+	if point != nil {
+		defer point.close()
 	}
 	u.Add(func(ctx context.Context) error { return x.Driver.Remove(ctx, h, *r, resources.KeepFiles) })
 	k, err := x.Driver.Prepare(ctx, h, r)
@@ -61,13 +67,11 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 		}
 	}
 	req := engine.RestoreRequest{Images: x.From.File, FinalState: final, Cgroup: r.Place.Cgroup}
-	if x.Manifest.Point {
-		p, err := x.assemble(ctx, r.Spec.Name, req.Cgroup)
-		if err != nil {
+	if point != nil {
+		if err := point.open(ctx, req.Cgroup); err != nil {
 			return workerapi.Unrestorable(err)
 		}
-		defer p.close()
-		req.Images, req.Lazy = p.dir, p.lazily
+		req.Images, req.Lazy = point.dir, point.lazily
 	}
 	done, err := x.usePrograms(ctx, r, &req)
 	defer done()

@@ -5,12 +5,16 @@ import (
 	"errors"
 	"os"
 
+	"golang.org/x/sync/errgroup"
+
 	"drover/engine/image"
 	"drover/engine/lazy"
 	"drover/internal/errs"
 	"drover/internal/osfile"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/files"
 	"drover/worker/internal/snapshot/points"
+	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
 )
 
@@ -22,42 +26,60 @@ type pointImages struct {
 	letGo  func() // detaches from the filler
 	h      *resources.Host
 	name   string
+	kept   points.Kept
+	stored string // the point's own images
 }
 
-// assemble puts the images of a point together. The caller closes them.
-func (x Restoration) assemble(ctx context.Context, name, cgroup string) (p *pointImages, err error) {
-	h, from, m, fill := x.Host, x.From, x.Manifest, FillerOf(x.Host, name)
-	p = &pointImages{h: h, name: name, letGo: func() {}}
-	defer func() {
-		if err != nil {
-			p.close()
-			err = errs.New(errs.KindOf(err), "put the images of a restore point together: %w", err)
+// bring is BringFiles. For a restore point it assembles the images meanwhile, which the caller closes; else they are nil.
+func (x Restoration) bring(ctx context.Context, r *records.Record, u *resources.Undo) (*pointImages, error) {
+	if !x.Manifest.Point {
+		return nil, x.BringFiles(ctx, r, u)
+	}
+	p := &pointImages{
+		h: x.Host, name: r.Spec.Name, letGo: func() {}, stored: files.Through(x.From.images().File),
+		kept:   points.Kept{Dir: files.Through(x.From.File), Key: x.From.key, Parts: x.Manifest.Memory},
+		lazily: x.Lazy && !x.Manifest.Options.ShadowStack && len(x.Manifest.Memory) > 0,
+	}
+	both, ctx := errgroup.WithContext(ctx)
+	both.Go(func() error { return x.BringFiles(ctx, r, u) })
+	both.Go(func() error {
+		if err := p.assemble(ctx); err != nil {
+			return workerapi.Unrestorable(errs.New(errs.KindOf(err), "put the images of a restore point together: %w", err))
 		}
-	}()
-	if err := h.RemoveImages(name); err != nil {
-		return p, err
+		return nil
+	})
+	if err := both.Wait(); err != nil {
+		p.close()
+		return nil, err
 	}
-	if err := h.MakeImages(name); err != nil {
-		return p, err
+	return p, nil
+}
+
+func (p *pointImages) assemble(ctx context.Context) error {
+	if err := p.h.RemoveImages(p.name); err != nil {
+		return err
 	}
-	p.lazily = !m.Options.ShadowStack && len(m.Memory) > 0 && fill.Possible(ctx) == nil
-	kept, images := points.Kept{Dir: files.Through(from.File), Key: from.key, Parts: m.Memory}, files.Through(from.images().File)
-	if err := kept.Assemble(images, h.Images(name), p.lazily); err != nil {
-		return p, err
+	if err := p.h.MakeImages(p.name); err != nil {
+		return err
 	}
-	if err := image.MapReservations(h.Images(name)); err != nil {
-		return p, err
+	if err := p.kept.Assemble(ctx, p.stored, p.h.Images(p.name), p.lazily); err != nil {
+		return err
 	}
+	if err := image.MapReservations(p.h.Images(p.name)); err != nil || !p.lazily {
+		return err
+	}
+	return p.kept.ReadSmall(ctx)
+}
+
+// open makes the images ready for the restore of a tree in that cgroup.
+func (p *pointImages) open(ctx context.Context, cgroup string) (err error) {
 	if p.lazily {
-		if err := kept.ReadSmall(ctx); err != nil {
-			return p, err
-		}
-		if p.letGo, err = fill.fillFrom(ctx, cgroup, kept, images); err != nil {
-			return p, err
+		if p.letGo, err = FillerOf(p.h, p.name).fillFrom(ctx, cgroup, p.kept, p.stored); err != nil {
+			return errs.New(errs.KindOf(err), "start reading the memory of a restore point: %w", err)
 		}
 	}
-	p.dir, err = os.Open(h.Images(name))
-	return p, err
+	p.dir, err = os.Open(p.h.Images(p.name))
+	return err
 }
 
 // fillFrom starts a filler for a restore point's memory.

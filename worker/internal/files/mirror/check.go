@@ -241,6 +241,9 @@ func (c Checker) segments(it *item, which func(*atrest.File) ([]int64, error)) e
 		return err
 	}
 	defer f.Close()
+	if c.Reading == Tables {
+		_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM) // at worst more is read
+	}
 	in := atrest.Open(f, c.Key)
 	all, err := which(in)
 	for _, n := range all {

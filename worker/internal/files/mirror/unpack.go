@@ -149,6 +149,9 @@ func (u *unpacking) fill(r record, segment int64) error {
 		}
 		return nil
 	})
+	if r.Size > atrest.SegmentSize {
+		in.Uncache(segment)
+	}
 	return err
 }
 

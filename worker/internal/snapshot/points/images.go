@@ -1,6 +1,8 @@
 package points
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -58,7 +60,7 @@ func sendFile(steps *mirror.Steps, path string) error {
 
 // Assemble combines a point's images in dir with its memory into restorable images in out, which must have none yet.
 // With lazily it omits the pages that Index lists.
-func (k Kept) Assemble(dir, out string, lazily bool) error {
+func (k Kept) Assemble(ctx context.Context, dir, out string, lazily bool) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
@@ -82,7 +84,7 @@ func (k Kept) Assemble(dir, out string, lazily bool) error {
 	}
 	defer memory.close()
 	for i, s := range spaces {
-		if err := assemble(dir, out, s, uint32(i+1), memory, lazily); err != nil {
+		if err := assemble(ctx, dir, out, s, uint32(i+1), memory, lazily); err != nil {
 			return fmt.Errorf("put the memory of %s into its images: %w", s, err)
 		}
 	}
@@ -91,7 +93,7 @@ func (k Kept) Assemble(dir, out string, lazily bool) error {
 
 // assemble writes the images of one space: pages that CRIU has written come from its images, those that it has left out
 // from the memory.
-func assemble(dir, out string, s image.Space, number uint32, memory *reader, lazily bool) (err error) {
+func assemble(ctx context.Context, dir, out string, s image.Space, number uint32, memory *reader, lazily bool) (err error) {
 	id, entries, err := image.ReadPagemap(dir, s)
 	if err != nil {
 		return err
@@ -123,7 +125,7 @@ func assemble(dir, out string, s image.Space, number uint32, memory *reader, laz
 		}
 		for addr := e.Addr; addr < e.End(); {
 			b := buf[:min(uint64(len(buf))-addr%uint64(len(buf)), e.End()-addr)] // which never leaves a part
-			if err := read(addr, b); err != nil {
+			if err := cmp.Or(read(addr, b), ctx.Err()); err != nil {
 				return err
 			}
 			if err := w.Run(addr, e.Flags&^image.PELazy|image.PEPresent, b); err != nil {
