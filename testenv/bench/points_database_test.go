@@ -20,7 +20,6 @@ import (
 var (
 	databaseRate = flag.Int("rate", 0, "restore points of a database: transactions a second that its clients ask for; 0: as many as go")
 	databaseFor  = flag.Duration("for", time.Minute, "restore points of a database: how long its clients work without points, and with them")
-	databaseCold = flag.Bool("cold", false, "restore points of a database: the recovery and cp read from the disk, not from the page cache")
 )
 
 const databaseEvery = "5s"
@@ -74,14 +73,13 @@ func BenchmarkPointsOfADatabase(b *testing.B) {
 	}
 }
 
-// flush lets a timed copy of a directory begin with a disk that has nothing left to write. With -cold it also drops the
-// directory's files from the page cache.
+// flush lets a timed copy of a directory begin with a disk that has nothing left to write, and with none of the
+// directory's files in the page cache.
 func flush(b *testing.B, m *cluster.Member, dir string) {
 	b.Helper()
 	hosttest.Run(b, m.Host, "sync", "-f", dir, host.Disk)
-	if *databaseCold { // a file may vanish meanwhile
-		hosttest.Run(b, m.Host, "sh", "-c", "find "+dir+" -type f -size +64k -exec dd if={} iflag=nocache count=0 status=none ';' || true")
-	}
+	// A file may vanish meanwhile.
+	hosttest.Run(b, m.Host, "sh", "-c", "find "+dir+" -type f -size +64k -exec dd if={} iflag=nocache count=0 status=none ';' || true")
 }
 
 // copies stops a recovered server, and times three copies of its files on its host. Like a recovery, cp does not wait
