@@ -63,6 +63,9 @@ func TestAWorkloadIsRecoveredFromItsNewestPointOnceItsHostIsSaidToBeOff(t *testi
 		if !strings.Contains(errs.NextOf(err), "drover recover redis --off alpha --reason") {
 			t.Errorf("it does not say how: %v → %s", err, errs.NextOf(err))
 		}
+		if _, err = c.recover(api.RecoverOptions{Point: time.Now()}); !strings.Contains(errs.NextOf(err), "repeat the command with --off alpha") {
+			t.Errorf("its advice drops --point: %v → %s", err, errs.NextOf(err))
+		}
 		if why := c.why(reason.HostSilent); !strings.Contains(why.Command, "drover recover redis --off alpha") {
 			t.Errorf("of what is silent it says %+v", why)
 		}

@@ -1,10 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"maps"
+	"net"
+	"net/netip"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +19,7 @@ import (
 	"drover/configs"
 	"drover/coordinator"
 	"drover/coordinator/api"
+	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/recoverykey"
 )
@@ -21,7 +27,7 @@ import (
 var pageClusterRestore = page{
 	use:   "restore FILE",
 	short: "make this machine the coordinator, from a backup",
-	long: `Makes this machine the only coordinator of a cluster that has lost all of its own. FILE is a backup, or - for standard input. The command writes --state-dir and, unless it exists, the configuration. It overwrites nothing and starts no daemon. The name and the address may be new: the coordinator tells the hosts.
+	long: `Makes this machine the only coordinator of a cluster that has lost all of its own. FILE is a backup, or - for standard input. The command writes --state-dir and, unless it exists, the configuration. It overwrites nothing and starts no daemon. The name and the address may be new: the coordinator tells the hosts. The default of --advertise is this machine's name, or its IP address if the backup knows all hosts by theirs.
 
 The backup is first corrected by what the hosts have, as in drover cluster rebuild. A workload that has moved or started since stays where it runs. Keys and protections come from the restore points. A workload that no host has is lost, and only drover recover brings it back.
 
@@ -61,7 +67,7 @@ func (a *app) cmdClusterRestore() *cobra.Command {
 		if r.ClientDir, err = clientDir(r.ClientDir); err != nil {
 			return err
 		}
-		view := restoreView{Config: file, Address: r.Coordinator.Address(), Client: r.ClientFile(), Operator: r.Operator}
+		view := restoreView{Config: file, Client: r.ClientFile(), Operator: r.Operator}
 		if there(r.ClientFile()) {
 			r.ClientDir, view.Operator = "", ""
 		}
@@ -72,7 +78,10 @@ func (a *app) cmdClusterRestore() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		view.Cluster, view.Backup = backup.Record.Cluster, backup.Time
+		if r.File != "" && r.Coordinator.Advertise == "" {
+			r.Coordinator.Advertise = addressAmong(backup.Record.Hosts, r.Coordinator.Listen)
+		}
+		view.Cluster, view.Backup, view.Address = backup.Record.Cluster, backup.Time, r.Coordinator.Address()
 		a.Say("the backup of %s is from %s; asking its %s", view.Cluster, render.Clock(backup.Time), render.Plural(len(backup.Record.Hosts), "host"))
 		ctx, stop := interruptible(cmd.Context())
 		defer stop()
@@ -87,6 +96,27 @@ func (a *app) cmdClusterRestore() *cobra.Command {
 	flags.add(cmd, "; required")
 	adminFlags(cmd, &r.Cluster)
 	return cmd
+}
+
+// addressAmong returns this machine's address on the way to a cluster's hosts, if they are all known by IP addresses. They
+// may then be unable to resolve its name. It returns "" otherwise, or if listen has an address. It sends nothing.
+func addressAmong(hosts map[string]record.Host, listen string) (own string) {
+	at, port, err := net.SplitHostPort(listen)
+	if err != nil || at != "" && !net.ParseIP(at).IsUnspecified() {
+		return ""
+	}
+	for _, name := range slices.Sorted(maps.Keys(hosts)) {
+		to, err := netip.ParseAddrPort(hosts[name].Address)
+		if err != nil {
+			return ""
+		}
+		if conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(to)); err == nil {
+			ip, _, _ := net.SplitHostPort(conn.LocalAddr().String()) // it has both
+			own = cmp.Or(own, net.JoinHostPort(ip, port))
+			conn.Close()
+		}
+	}
+	return own
 }
 
 func (a *app) readBackup(file string, key recoverykey.Key) (coordinator.Backup, error) {
@@ -148,5 +178,6 @@ func (v restoreView) WriteText(w io.Writer) {
 	} else {
 		fmt.Fprintf(w, "%s stays as it is: it must list %s\n", v.Client, v.Address)
 	}
+	fmt.Fprintf(w, "if hosts cannot reach that address, they stay silent: change advertise in %s, and restart it\n", v.Config)
 	fmt.Fprintf(w, "\nnext:\n  %s\n  drover workloads\n  drover operator list\n", startWith("coordinator", v.Config))
 }

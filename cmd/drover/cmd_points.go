@@ -10,6 +10,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/workload"
 )
 
 var pagePoints = page{
@@ -37,6 +38,9 @@ func (a *app) cmdPoints() *cobra.Command {
 		all, err := c.OffsitePoints(ctx, name, from)
 		if err != nil {
 			return err
+		}
+		if len(all) == 0 && name != "" {
+			return errs.New(errs.NotFound, "%s has no restore point of %s", from, name).WithNext("drover points --from %s", workload.ShellWord(from))
 		}
 		list := api.PointList{Points: []api.Point{}}
 		for _, p := range all {

@@ -23,7 +23,7 @@ var pagePointsVerify = page{
 With --offsite, one host instead downloads and checks all that the workload has at its off-site target. Damage then shows in drover health, and the next copy sends again what the workload still has.`,
 	example: `drover points verify web
 drover points verify web --offsite`,
-	exits: exits{errs.NotFound: "there is no such workload", errs.Failed: "a point is damaged, or a host could not read its points"},
+	exits: exits{errs.NotFound: "there is no such workload", errs.Failed: "a point is damaged, there is none, or a host could not read its points"},
 }
 
 func (a *app) cmdPointsVerify() *cobra.Command {
@@ -57,10 +57,13 @@ func (a *app) cmdPointsVerify() *cobra.Command {
 		}
 		if slices.ContainsFunc(found.Points, func(p api.Point) bool { return p.Damage != "" }) {
 			return errs.New(errs.Failed, "%s has damaged restore points", name).
-				WithNext("check those disks; while the workload runs, a whole point follows: drover points %s", name)
+				WithNext("check those disks; the points stay until --keep ends them, and a running workload sends a whole one: drover points %s", name)
 		}
 		if len(found.Unread) > 0 {
 			return errs.New(errs.Failed, "not all restore points of %s were read: %s", name, strings.Join(found.Unread, "; ")).WithNext("drover health")
+		}
+		if len(found.Points) == 0 {
+			return errs.New(errs.Failed, "%s has no restore point", name).WithNext("drover show %s", name)
 		}
 		return nil
 	}))

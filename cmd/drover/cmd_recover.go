@@ -137,7 +137,7 @@ func (a *app) cmdRecover() *cobra.Command {
 		return off.only(o).Check()
 	}
 	addSelector(cmd, &sel, "workloads")
-	from.add(cmd, "recover from a point at this off-site target")
+	from.add(cmd, "recover one workload, without --dry-run, from a point at this off-site target")
 	flags := cmd.Flags()
 	flags.StringVar(&host, "host", "", "recover all protected workloads of this host")
 	flags.StringVar(&point, "point", "",

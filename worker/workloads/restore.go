@@ -58,8 +58,7 @@ func (h *Host) restoreAs(
 	if err := as(&m); err != nil {
 		return workload.Status{}, err
 	}
-	can := h.cfg.features(ctx)
-	if err := m.RestorableBy(can); err != nil && !m.FilesOnly {
+	if err := m.RestorableBy(h.cfg.features(ctx)); err != nil && !m.FilesOnly {
 		return workload.Status{}, workerapi.Unrestorable(err)
 	}
 	if err := m.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
@@ -110,7 +109,7 @@ func (h *Host) restoreAs(
 		if err := h.disarmIdle(ctx, r); err != nil {
 			return err
 		}
-		x := snapshot.Restoration{Host: h.here, Driver: drivers.For(r.Spec), From: images, Manifest: m, Lazy: can.LazyPages}
+		x := snapshot.Restoration{Host: h.here, Driver: drivers.For(r.Spec), From: images, Manifest: m, Lazy: m.Point && h.cfg.restoresLazily(ctx)}
 		if m.FilesOnly {
 			err = h.startAfresh(ctx, x, r, u)
 		} else {

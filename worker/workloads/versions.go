@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"drover/engine"
+	"drover/engine/criu"
 	"drover/worker/internal/tree/records"
 )
 
@@ -13,6 +14,15 @@ func (c Config) features(ctx context.Context) engine.Features {
 		return engine.Features{}
 	}
 	return c.Features(ctx)
+}
+
+// restoresLazily reports whether this host's CRIU can restore a tree before its memory is there.
+func (c Config) restoresLazily(ctx context.Context) bool {
+	if c.Features != nil {
+		return c.Features(ctx).LazyPages
+	}
+	f, _ := criu.New(criu.Config{Path: c.CRIU}).Probe(ctx) // the restore reports a CRIU that does not work
+	return f.LazyPages
 }
 
 // mayHideFilter reports whether a tree's keeper can hide drover's seccomp filter from the CRIU of this host

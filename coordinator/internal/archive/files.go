@@ -61,13 +61,19 @@ func (a *Archive) choose(ctx context.Context, w record.Workload, target string, 
 		return p.Damage != "" || !c.Point.IsZero() && p.Time.After(c.Point)
 	})
 	if len(fit) == 0 && target != "" {
-		return a.Find(ctx, w, target, c.Point, "")
+		if far, err := a.Find(ctx, w, target, c.Point, ""); errs.KindOf(err) != errs.NotFound {
+			return far, err
+		}
 	}
 	if len(fit) == 0 && len(list.Unheard) > 0 {
 		return api.Point{}, errs.New(errs.Unavailable, "the restore points of %s are on %s, which does not answer", w.Name, base.Listed(list.Unheard)).WithNext("drover hosts")
 	}
 	if len(fit) == 0 {
-		return api.Point{}, errs.New(errs.NotFound, "no host keeps an intact restore point of %s that is as old", w.Name).WithNext("drover points %s", w.Name)
+		which := ""
+		if !c.Point.IsZero() {
+			which = " that is as old"
+		}
+		return api.Point{}, errs.New(errs.NotFound, "%s has no intact restore point%s", w.Name, which).WithNext("drover points %s", w.Name)
 	}
 	best := slices.MaxFunc(fit, func(p, q api.Point) int {
 		return cmp.Or(p.Compare(q.Point), cmp.Compare(a.fleet.Report(p.Host).Facts.Format, a.fleet.Report(q.Host).Facts.Format))

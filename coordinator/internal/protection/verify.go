@@ -188,8 +188,8 @@ func damageReasons(host string, points []workerapi.KeptPoints) (all []reason.Rea
 			all = append(all, reason.New(reason.PointDamaged, "the newest restore point of %s on %s is damaged: %s", name, host, kept.Damage).
 				WithCommand("check that disk; this repairs what another host has: drover points verify %s", name))
 		case kept.Damaged > 0:
-			all = append(all, reason.New(reason.OlderDamaged, "%d older restore points of %s on %s are damaged", kept.Damaged, name, host).
-				WithCommand("check that disk; this repairs what another host has: drover points verify %s", name))
+			all = append(all, reason.New(reason.OlderDamaged, "of the older restore points of %s on %s, %d cannot be restored", name, host, kept.Damaged).
+				WithCommand("check that disk; they stay until --keep ends them, and this repairs what another host has: drover points verify %s", name))
 		case kept.Overdue:
 			all = append(all, reason.New(reason.PointsUnverified, "%s has not verified the restore points of %s within its period", host, name).
 				WithCommand("if that recurs, raise its verify_points_share; to read them now: drover points verify %s", name))

@@ -41,7 +41,12 @@ func (rc *Recovery) chooseAnywhere(ctx context.Context, w record.Workload, o api
 	if !o.Point.IsZero() {
 		return far, nil
 	}
-	return far, onlyOffsite(w, far, o, rc.protection.PointsOf(ctx, []record.Workload{w}))
+	hosts := rc.protection.PointsOf(ctx, []record.Workload{w})
+	err := onlyOffsite(w, far, o, hosts)
+	if err != nil && lacks != nil && slices.ContainsFunc(hosts.Points, func(p api.Point) bool { return p.Damage == "" && p.Compare(far.Point) >= 0 }) {
+		return own, lacks // it names a point on a host that is no older
+	}
+	return far, err
 }
 
 // onlyOffsite refuses an off-site point while a host has a newer one that is damaged, or may have one and is silent.

@@ -212,6 +212,9 @@ func (rc *Recovery) isGone(
 	now := time.Now()
 	silent := unknown == nil && rc.fleet.Silent(w.Owner, now)
 	switch proof, err := protect.ProofOf(w, silent, o.Off); {
+	case errs.KindOf(err) == errs.Refused && (!o.Point.IsZero() || o.To != "" || o.FilesOnly): // its advice lacks these
+		return false, errs.New(errs.Refused, "%w", err).
+			WithNext("switch %s off, or cut it off for good, and repeat the command with --off %[1]s --reason TEXT", w.Owner)
 	case err != nil:
 		return false, err
 	case proof == protect.Ended:

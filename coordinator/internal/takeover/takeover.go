@@ -46,11 +46,12 @@ func (t *Takeover) TakeOver(ctx context.Context, name string, req api.TakeOverRe
 	t.node.Read(func(s *record.State) {
 		change, err = s.Reconstruct(name, surveys, req.Off, base.By(ctx), time.Now().UTC())
 	})
-	if err == nil && !req.DryRun {
-		err = vouched(change.Workload, found, req)
-	}
 	if err != nil {
 		return api.TakenOver{}, err
+	}
+	unvouched := vouched(change.Workload, found, req)
+	if unvouched != nil && !req.DryRun {
+		return api.TakenOver{}, unvouched
 	}
 	w := &change.Workload
 	if w.PointsKey, change.Reason = req.Keys, req.Reason; w.Spec.Name == "" {
@@ -60,7 +61,9 @@ func (t *Takeover) TakeOver(ctx context.Context, name string, req api.TakeOverRe
 	}
 	notes := t.protect(w, found, req)
 	out := result(*w, req)
-	out.Notes = notes
+	if out.Notes = append(notes, ageNotes(*w, found)...); unvouched != nil {
+		out.Notes = append(out.Notes, errs.NextOf(unvouched))
+	}
 	for _, has := range found {
 		for _, kept := range has.Points {
 			out.Points = max(out.Points, kept.Count)
@@ -70,6 +73,19 @@ func (t *Takeover) TakeOver(ctx context.Context, name string, req api.TakeOverRe
 		return out, nil
 	}
 	return out, t.record(ctx, change, found)
+}
+
+// ageNotes says how much of a workload that has no tree is left.
+func ageNotes(w record.Workload, found map[string]workerapi.Remains) []string {
+	hosts := byNewestPoint(found)
+	if w.Life != record.Lost || len(hosts) == 0 {
+		return nil
+	}
+	note := fmt.Sprintf("its newest restore point on a host is from %s", found[hosts[0]].Points[0].Newest.UTC().Format(time.RFC3339))
+	if w.Protection != nil && w.Protection.Offsite != nil {
+		note += fmt.Sprintf("; there may be a newer one off-site: drover points %s --from %s", w.Name, workload.ShellWord(w.Protection.Offsite.Target))
+	}
+	return []string{note}
 }
 
 func check(req api.TakeOverRequest) error {

@@ -25,11 +25,11 @@ func shows(t *testing.T, dir, text string) (found []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
-			return err
+			return errs.Except(err, fs.ErrNotExist) // the next point is arriving, and its files are renamed
 		}
 		f, err := os.Open(path)
 		if err != nil {
-			return err
+			return errs.Except(err, fs.ErrNotExist)
 		}
 		defer f.Close()
 		for end := int64(0); ; { // holes may be large

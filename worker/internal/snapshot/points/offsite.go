@@ -129,7 +129,7 @@ func (s *Store) findOffsite(ctx context.Context, name string, of workerapi.Point
 }
 
 // FetchPoint implements workerapi.Archive. The point is packed here. After an outage its packs stay for the next call.
-func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.PointRef, progress func(workerapi.Copied) error) error {
+func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.PointRef, progress func(workerapi.Copied) error) (err error) {
 	far, snapshot, key, err := s.findOffsite(ctx, name, from)
 	if err != nil {
 		return err
@@ -140,7 +140,13 @@ func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.Poin
 		return err
 	}
 	defer done()
-	p := offsitePoint(name, snapshot).Point
+	found := offsitePoint(name, snapshot)
+	p := found.Point
+	defer func() {
+		if err == nil {
+			s.noteFetched(k, from.Target, found)
+		}
+	}()
 	s.mu.Lock()
 	i := slices.IndexFunc(k.older, func(q workerapi.Point) bool { return q.Dir == k.olderDir(p) })
 	has := i >= 0 && k.older[i].Damage == ""
@@ -164,6 +170,16 @@ func (s *Store) FetchPoint(ctx context.Context, name string, from workerapi.Poin
 	k.older = slices.DeleteFunc(slices.Clone(k.older), func(q workerapi.Point) bool { return q.Dir == k.olderDir(p) }) // a damaged copy
 	s.mu.Unlock()
 	return s.listPacked(s.ctx, k)
+}
+
+// noteFetched notes that a point is at a target. The host that has copied it there may be lost.
+func (s *Store) noteFetched(k *kept, target string, p workerapi.OffsitePoint) {
+	s.noteHistory(k, func(n *historyNotes) {
+		known := workerapi.Point{Epoch: n.Offsite.Epoch, Time: n.Offsite.Newest}
+		if cmp.Or(n.Offsite.Target, target) == target && known.Compare(workerapi.Point{Epoch: p.Epoch, Time: p.Time}) < 0 {
+			n.Offsite.Target, n.Offsite.Epoch, n.Offsite.Newest, n.Offsite.NoRecoveryKey = target, p.Epoch, p.Time, len(p.Wrapped) == 0
+		}
+	})
 }
 
 // VerifyOffsite implements workerapi.Archive. If this host copies points there, it reports what is damaged, and copies

@@ -223,6 +223,9 @@ func TestPointsGoOffsiteAfterAnOutageAndComeBackOnAnotherHost(t *testing.T) {
 		}
 	}
 	b.hasAll("delta", map[time.Time]string{all[0].Time.UTC(): "point 1"})
+	if st := status("delta"); st.Target != target || !st.Newest.Equal(all[0].Time) {
+		t.Errorf("the host that has fetched it reports %+v", st)
+	}
 }
 
 func TestOffsitePointsGoOnlyByTheirRule(t *testing.T) {

@@ -48,7 +48,21 @@ func (s *Store) Verify(ctx context.Context, name string, secret atrest.Secret) (
 		}
 		err = errors.Join(err, errs.Wrap(failed, "verify %s", filepath.Join(k.dir, point)))
 	}
+	if what := s.damageBehind(k); what != "" {
+		repaired = append(repaired, what+"; the same point among the older ones is intact, and takes its place")
+	}
 	return repaired, err
+}
+
+// damageBehind returns the damage of the sides if no listed point shows it, because the newest is also packed. k may be
+// nil.
+func (s *Store) damageBehind(k *kept) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if k == nil || slices.ContainsFunc(k.points(), func(p workerapi.Point) bool { return p.Damage != "" && !isOlder(p.Dir) }) {
+		return ""
+	}
+	return k.findings[newestName].Damage
 }
 
 // reading is one verification of the newest point, or of an older one.

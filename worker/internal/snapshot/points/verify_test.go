@@ -120,6 +120,22 @@ func TestARestartedHostAsksForTheKeyAndRemembersDamage(t *testing.T) {
 	}
 }
 
+func TestDamageIsToldOfThoughAPackedCopyIsIntact(t *testing.T) {
+	b := richBed(t, "beta")
+	b.protect(time.Hour, retention.Rule{{For: time.Hour}}, "beta")
+	s := b.store("beta")
+	b.until("the point is packed", func() bool {
+		packed, _ := filepath.Glob(filepath.Join(s.dir, "db", olderPrefix+"*", stateFile))
+		return len(packed) > 0
+	})
+	b.unprotect()
+	s = b.restart("beta", zeroTable)
+	repaired, err := s.Verify(t.Context(), "db", b.key)
+	if err != nil || len(repaired) != 1 || !strings.Contains(repaired[0], "d/large") || s.Points("db")[0].Damage != "" {
+		t.Errorf("it says %q of %+v: %v", repaired, s.Points("db"), err)
+	}
+}
+
 func (k *kept) damaged(s *Store) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
