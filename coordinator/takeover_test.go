@@ -119,7 +119,7 @@ func TestScheduledBackupsFollowANewHostAndSayWhenTheyFail(t *testing.T) {
 		c.addHost("beta")
 		c.awaitClusterReason(reason.BackupFailed, true)
 		breaks(nil)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) //nolint:forbidigo // until the retry, in a bubble's time
 		c.awaitClusterReason(reason.BackupFailed, false)
 		if now := must(c.any().Cluster(ctx))(t).Backups.Stored[0]; !now.Time.After(first.Time) {
 			t.Errorf("the newest backup is still %+v", now)

@@ -31,11 +31,12 @@ func (f *leaseFlags) add(cmd *cobra.Command) {
 
 // apply sets the lease of a protection as the flags say.
 func (f *leaseFlags) apply(p *api.Protection) error {
-	if f.auto {
+	switch {
+	case f.auto:
 		p.Lease = f.length
-	} else if f.cmd.Flags().Changed("lease") {
+	case f.cmd.Flags().Changed("lease"):
 		return badUse(f.cmd, "--lease needs --auto")
-	} else if f.afresh {
+	case f.afresh:
 		return badUse(f.cmd, "--or-files-only needs --auto")
 	}
 	p.OrFilesOnly = f.afresh

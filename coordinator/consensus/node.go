@@ -101,7 +101,7 @@ func lockDir(dir string) (*os.File, error) {
 }
 
 func openNode(cfg Config) (*Node, error) {
-	snapshots, err := openSnapshots(cfg.Dir, keepSnapshots, newRaftLog(cfg.Log))
+	snapshots, err := openSnapshots(cfg.Dir, newRaftLog(cfg.Log))
 	if err != nil {
 		return nil, errs.New(errs.Failed, "open the snapshots in %s: %w", cfg.Dir, err)
 	}

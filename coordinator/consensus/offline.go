@@ -38,7 +38,7 @@ func OpenOffline(dir string, log *slog.Logger) (o *Offline, err error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if o.snapshots, err = openSnapshots(dir, keepSnapshots, newRaftLog(log)); err == nil {
+	if o.snapshots, err = openSnapshots(dir, newRaftLog(log)); err == nil {
 		err = verify(dir, o.snapshots)
 	}
 	if err == nil {
@@ -97,7 +97,7 @@ func Create(dir string, s *record.State, self Peer, log *slog.Logger) (err error
 	defer os.RemoveAll(draft)
 	o := &Offline{State: s, Term: 1}
 	if err = errors.Join(os.RemoveAll(draft), os.MkdirAll(draft, 0o700)); err == nil {
-		o.snapshots, err = openSnapshots(draft, keepSnapshots, newRaftLog(log))
+		o.snapshots, err = openSnapshots(draft, newRaftLog(log))
 	}
 	if err == nil {
 		o.store, err = openStore(filepath.Join(draft, logFile))

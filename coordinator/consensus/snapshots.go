@@ -29,8 +29,8 @@ const (
 	sumFile  = "meta.sha256"
 )
 
-func openSnapshots(dir string, keep int, log hclog.Logger) (*snapshots, error) {
-	files, err := raft.NewFileSnapshotStoreWithLogger(dir, keep, log)
+func openSnapshots(dir string, log hclog.Logger) (*snapshots, error) {
+	files, err := raft.NewFileSnapshotStoreWithLogger(dir, keepSnapshots, log)
 	if err != nil {
 		return nil, err
 	}

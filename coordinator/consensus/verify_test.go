@@ -37,7 +37,7 @@ func written(t *testing.T) string {
 }
 
 func look(dir string) error {
-	s, err := openSnapshots(dir, keepSnapshots, hclog.NewNullLogger())
+	s, err := openSnapshots(dir, hclog.NewNullLogger())
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func (rc *Recovery) chooseFor(ctx context.Context, w record.Workload, o api.Reco
 	case err != nil && lacks != nil:
 		return best, err
 	case err != nil, lacks == nil && own.Compare(best.Point) >= 0:
-		return own, nil
+		return own, nil //nolint:nilerr // the named host has a point that will do
 	case rc.fleet.Report(best.Host).Facts.Format < fetchFormat:
 		return own, lacks
 	}

@@ -61,7 +61,7 @@ func (t *Takeover) TakeOver(ctx context.Context, name string, req api.TakeOverRe
 	}
 	notes := t.protect(w, found, req)
 	out := result(*w, req)
-	if out.Notes = append(notes, ageNotes(*w, found)...); unvouched != nil {
+	if out.Notes = slices.Concat(notes, ageNotes(*w, found)); unvouched != nil {
 		out.Notes = append(out.Notes, errs.NextOf(unvouched))
 	}
 	for _, has := range found {

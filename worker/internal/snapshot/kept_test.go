@@ -102,7 +102,7 @@ func memoryOfPoint(t *testing.T, s *points.Store, p workerapi.Point, secret atre
 	kept.SameAsFile(t, m, filepath.Join(files.Through(d.images().File), manifestFile))
 	hasNote(t, d, note)
 	out := t.TempDir()
-	if err := (points.Kept{Dir: at, Key: d.key, Parts: m.Memory}).Assemble(t.Context(), files.Through(d.images().File), out, false); err != nil {
+	if err := (points.Kept{Dir: at, Key: d.key, Parts: m.Memory}).Assemble(files.Through(d.images().File), out, false); err != nil {
 		t.Fatal(err)
 	}
 	files, _ := filepath.Glob(filepath.Join(out, "pages-*.img"))

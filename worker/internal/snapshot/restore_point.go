@@ -62,7 +62,7 @@ func (p *pointImages) assemble(ctx context.Context) error {
 	if err := p.h.MakeImages(p.name); err != nil {
 		return err
 	}
-	if err := p.kept.Assemble(ctx, p.stored, p.h.Images(p.name), p.lazily); err != nil {
+	if err := p.kept.AssembleContext(ctx, p.stored, p.h.Images(p.name), p.lazily); err != nil {
 		return err
 	}
 	if err := image.MapReservations(p.h.Images(p.name)); err != nil || !p.lazily {

@@ -35,10 +35,10 @@ func Summarize(drills ...api.Drill) (s DrillSummary) {
 				at[r.Workload], s.Latest = len(s.Latest), append(s.Latest, LatestDrill{DrillResult: r, Drill: d.ID, Began: d.Began})
 			}
 			l := &s.Latest[at[r.Workload]]
-			switch {
-			case r.State == api.DrillPassed:
-				l.Passes, l.Tries = l.Passes+1, l.Tries+1
-			case r.State == api.DrillFailed:
+			if r.State == api.DrillPassed {
+				l.Passes++
+			}
+			if r.State == api.DrillPassed || r.State == api.DrillFailed {
 				l.Tries++
 			}
 		}

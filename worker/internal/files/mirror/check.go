@@ -84,7 +84,7 @@ func (c Checker) Check(p Piece) error {
 	if it == nil {
 		return nil
 	}
-	err := error(nil)
+	var err error
 	if p.segment == itself {
 		err = c.item(it)
 	} else {

@@ -174,7 +174,7 @@ func harm(r *rand.Rand, dir, earlier string, within func(path string) bool) (did
 			from, what = other, filepath.Base(other)
 		}
 		if info, err := os.Lstat(from); err != nil || !info.Mode().IsRegular() {
-			return "", nil //nolint:nilerr // another is drawn
+			return "", nil // another is drawn
 		}
 		g, err := os.Open(from)
 		if err != nil {

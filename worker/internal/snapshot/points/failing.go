@@ -13,11 +13,9 @@ import (
 func (g *Guard) noteHost(w *guarded, host string, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	failing := maps.Clone(w.said.Failing) // reports share the map
-	if err == nil {
+	failing := map[string]workload.Failures{} // reports share the old map
+	if maps.Copy(failing, w.said.Failing); err == nil {
 		delete(failing, host)
-	} else if failing == nil {
-		failing = map[string]workload.Failures{host: {Count: 1, Why: err.Error()}}
 	} else {
 		failing[host] = workload.Failures{Count: failing[host].Count + 1, Why: err.Error()}
 	}

@@ -60,7 +60,12 @@ func sendFile(steps *mirror.Steps, path string) error {
 
 // Assemble combines a point's images in dir with its memory into restorable images in out, which must have none yet.
 // With lazily it omits the pages that Index lists.
-func (k Kept) Assemble(ctx context.Context, dir, out string, lazily bool) error {
+func (k Kept) Assemble(dir, out string, lazily bool) error {
+	return k.AssembleContext(context.Background(), dir, out, lazily)
+}
+
+// AssembleContext is Assemble until ctx is done.
+func (k Kept) AssembleContext(ctx context.Context, dir, out string, lazily bool) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
