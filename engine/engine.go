@@ -110,6 +110,10 @@ const SamePath = "same-path:"
 // descends from that process's ancestors, and its Cgroup may contain their processes.
 const Launcher = "launcher"
 
+// Seat is the key in RestoreRequest.Inherit for a pidfd of a seat: a process for which a service manager has made the
+// sandbox of a tree with Options.Seated. The tree is restored into its namespaces. Without a seat it gets the engine's.
+const Seat = "seat"
+
 // Options are the CRIU options that a tree needs, as determined by worker/doctor. Dump and restore use the same.
 type Options struct {
 	TCPEstablished bool   `json:"tcp_established,omitempty"`
@@ -137,6 +141,12 @@ type Options struct {
 	NoRing bool `json:"no_ring,omitempty" since:"3"`
 	// Tuns is set if the tree may have /dev/net/tun open. The engine then dumps it from outside its network namespace.
 	Tuns bool `json:"tuns,omitempty" since:"4,needed"`
+	// Service is set if a service manager has started the tree. Its images then also say whether it may make memory
+	// executable, and a restore gives it a session keyring of its own.
+	Service bool `json:"service,omitempty" since:"6"`
+	// Seated is set if that manager has made its mount namespace, and perhaps others. The engine dumps it from inside, so
+	// the images describe no mounts. See Seat.
+	Seated bool `json:"seated,omitempty" since:"6,needed"`
 	// External lists CRIU's --external resources: "mnt[/inside]:key" and "net[INODE]:key" for a dump, "mnt[key]:/host"
 	// for a restore.
 	//

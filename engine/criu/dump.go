@@ -84,7 +84,10 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	opts.IrmapScanPaths = watchedPaths(req.Tree)
 	setParent(opts, req.Parent)
 	usePages(opts)
-	if err := d.configure(opts); err != nil {
+	if d.confined, err = d.engine.confine(ctx, d.s, req.Tree, req.Options, opts); err == nil {
+		err = d.configure(opts)
+	}
+	if err != nil {
 		d.s.kill()
 		return nil, err
 	}
@@ -116,10 +119,13 @@ func (d *dump) start(req engine.DumpRequest) (usePages func(*rpc.CriuOpts), err 
 		}
 		osfile.CloseAll(beside)
 	}()
-	if d.joined = joinable(d.tree); d.joined != nil {
+	if !req.Options.Seated {
+		d.joined, d.accounts = joinable(d.tree), newAccounts(d.tree)
+	}
+	if d.joined != nil {
 		prepare, beside = append(prepare, d.joined.enter), append(beside, d.joined)
 	}
-	if d.accounts = newAccounts(d.tree); d.accounts != nil {
+	if d.accounts != nil {
 		prepare, beside = append(prepare, d.accounts.prepare), append(beside, d.accounts)
 	}
 	if req.Lazy {
@@ -164,6 +170,7 @@ type dump struct {
 	left     *unseen     // nil if no memory is hidden from CRIU
 	joined   *namespaces // nil if CRIU dumps the tree's UTS and IPC namespaces itself
 	accounts *accounts   // nil if CRIU reads the real smaps
+	confined image.Confinement
 	frozen   time.Time
 	queues   []queue
 	stopped  bool // CRIU has stopped the whole tree
@@ -246,6 +253,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			}
 			if refused == nil {
 				refused = amendImages(d.tree.Pid, osfile.Path(d.s.images, "."), <-surveyed)
+			}
+			if refused == nil && (req.Options.Seated || d.confined.DenyWriteExec != 0) {
+				refused = image.WriteConfinement(osfile.Path(d.s.images, "."), d.confined)
 			}
 			if refused == nil && slices.ContainsFunc(opts.GetExternal(), hasSamePath) {
 				refused = image.DropMounts(osfile.Path(d.s.images, "."), engine.SamePath)

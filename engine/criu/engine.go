@@ -43,6 +43,7 @@ type Engine struct {
 	log      *slog.Logger
 	injector func() (*inject.Injector, error)
 	restless sync.Map // of engine.Tree; see restless.go
+	denied   sync.Map // the flags of PR_SET_MDWE, by engine.Tree
 }
 
 var _ engine.Engine = (*Engine)(nil)
@@ -83,6 +84,9 @@ func (e *Engine) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 	opts.TrackMem = new(true)
 	setParent(opts, req.Parent)
 	setPages(opts, req.Pages)
+	if _, err := e.confine(ctx, s, req.Tree, req.Options, opts); err != nil {
+		return none, err
+	}
 	resp, err := s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_SINGLE_PRE_DUMP.Enum(), Opts: opts}, goOn)
 	if err == nil && resp.GetSuccess() {
 		return s.dumpStats(), nil

@@ -38,11 +38,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	if err != nil {
 		return nil, err
 	}
-	if err := r.ready(ctx, &req); err != nil {
-		r.giveUp()
-		return nil, err
-	}
-	semaphores, err := e.giveSemaphores(ctx, r.s.cmd.Process.Pid, r.repairs.Eventfds)
+	late, err := r.prepare(ctx, &req)
 	if err != nil {
 		r.giveUp()
 		return nil, err
@@ -54,7 +50,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	opts := options(req.Options, r.s.images, restoreLog)
 	opts.External = append(opts.External, r.samePaths...)
 	opts.LeaveStopped = new(final == migration.Stopped)
-	opts.InheritFd = slices.Concat(inherit, semaphores)
+	opts.InheritFd = slices.Concat(inherit, late)
 	opts.MntnsCompatMode = new(r.repairs.terminal)
 	opts.LazyPages = new(req.Lazy)
 	if req.Options.Root != "" {
@@ -110,14 +106,18 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 	given := maps.Clone(outlets)
 	maps.Copy(given, req.Inherit)
 	delete(given, engine.Launcher)
+	delete(given, engine.Seat)
 	var files []*os.File
 	var inherit []*rpc.InheritFd
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		inherit = append(inherit, &rpc.InheritFd{Key: new(key), Fd: new(int32(firstFD + len(files)))})
 		files = append(files, given[key])
 	}
-	r := &restore{engine: e, cgroup: req.Cgroup}
+	r := &restore{engine: e, cgroup: req.Cgroup, confiner: confiner{engine: e}}
 	var prepare []func() error
+	if req.Options.Service {
+		prepare = append(prepare, ownKeyring)
+	}
 	if ns := inherited(req.Inherit); ns != nil {
 		prepare = append(prepare, enter(ns))
 		if r.network, err = osfile.Duplicate(ns); err != nil {
@@ -135,6 +135,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 		r.leaveNetwork()
 		return nil, nil, e.startFailed(err)
 	}
+	r.s.beside = append(r.s.beside, &r.confiner)
 	if r.network != nil {
 		if err := lockNetwork(osfile.Path(r.network)); err != nil {
 			r.giveUp()
@@ -150,13 +151,14 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 
 // restore is the state of one restore, from the request until the hold ends.
 type restore struct {
-	engine  *Engine
-	s       *swrk
-	cgroup  string
-	pid     int
-	relay   *lazy.Relay // nil unless the restore is lazy
-	memory  *segments   // set by ready
-	repairs repairs     // set by ready
+	engine   *Engine
+	s        *swrk
+	cgroup   string
+	pid      int
+	relay    *lazy.Relay // nil unless the restore is lazy
+	memory   *segments   // set by ready
+	repairs  repairs     // set by ready
+	confiner confiner
 	// samePaths maps the mounts that the tree shared with its old host to this host (engine.SamePath). ready sets it.
 	samePaths []string
 	// network is the namespace that the caller provided for the tree, or nil. It is locked until the hold ends.
@@ -177,10 +179,12 @@ func (r *restore) mayRun() error {
 			return err
 		}
 	}
-	if r.network == nil {
-		return nil
+	if r.network != nil {
+		if err := removeLocks(osfile.Path(r.network), ""); err != nil {
+			return err
+		}
 	}
-	return removeLocks(osfile.Path(r.network), "")
+	return r.confiner.release()
 }
 
 // leaveNetwork unlocks and closes the network namespace. It is idempotent.
@@ -192,6 +196,22 @@ func (r *restore) leaveNetwork() {
 		r.engine.log.Warn("a network namespace may be left locked", "error", err)
 	}
 	r.network = nil
+}
+
+// prepare readies CRIU for its request, and returns the files that it has got since its start.
+func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest) ([]*rpc.InheritFd, error) {
+	if err := r.confiner.begin(ctx, r.s, req.Inherit[engine.Seat]); err != nil {
+		return nil, unconfined(err)
+	}
+	if err := r.ready(ctx, req); err != nil {
+		return nil, err
+	}
+	semaphores, err := r.engine.giveSemaphores(ctx, r.s.cmd.Process.Pid, r.repairs.Eventfds)
+	if err != nil {
+		return nil, err
+	}
+	outside, err := r.confiner.prepare(ctx, r.s.cmd.Process.Pid, osfile.Path(r.s.images, "."))
+	return slices.Concat(semaphores, outside), unconfined(err)
 }
 
 // ready waits for the images and checks them. For a lazy restore, it also sets up the relay to the filler.
@@ -249,6 +269,9 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 		case "post-restore": // rebuilt, network still locked, no instruction has run
 			r.pid = int(n.GetPid())
 			if unfinished = r.memory.end(); unfinished == nil {
+				unfinished = unconfined(r.confiner.apply(ctx))
+			}
+			if unfinished == nil {
 				unfinished = r.repairs.apply(ctx, r.engine, r.pid)
 			}
 			return false, unfinished == nil
@@ -258,6 +281,9 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 	if err == nil && resp.GetType() == rpc.CriuReqType_NOTIFY {
 		r.s.beside = append(r.s.beside, r.leaveCgroup())
 		return nil
+	}
+	if errors.Is(err, engine.ErrLost) && unfinished == nil { // an usher that fails kills CRIU
+		unfinished = unconfined(r.confiner.ushered(ctx))
 	}
 	if err = failure("restore", r.s.images, restoreLog, resp, err); unfinished != nil {
 		err = unfinished

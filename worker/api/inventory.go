@@ -44,6 +44,10 @@ type Inventory struct {
 	Unit string `json:"unit,omitempty" since:"3"`
 	// Boots says that the source starts that unit when it boots. So will the target.
 	Boots bool `json:"boots,omitempty" since:"4"`
+	// Hardening lists the settings of that unit which confine it. DeniesWriteExec keeps a tree with
+	// MemoryDenyWriteExecute= from an older target, which would drop that.
+	Hardening       []string `json:"hardening,omitempty" since:"6"`
+	DeniesWriteExec bool     `json:"memory_deny_write_execute,omitempty" since:"6,needed"`
 	// Protected says that the workload has restore points: no boot of the target may start its unit. A coordinator sets
 	// it.
 	Protected bool `json:"protected,omitempty" since:"3"`
@@ -59,6 +63,8 @@ type Inventory struct {
 	// Copies says that the tree cannot move without copies of its programs (package programs).
 	Copies bool  `json:"programs_that_come_along,omitempty" since:"3,needed"`
 	Root   *Root `json:"root,omitempty" since:"3"` // nil unless the root can be copied
+	// Lends is Copies for an adopted tree.
+	Lends bool `json:"programs_that_are_lent,omitempty" since:"6,needed"`
 	// OwnRoot is true if the tree has a private root, which no directory on the target can replace.
 	OwnRoot bool `json:"own_root,omitempty" since:"3,needed"`
 	// MappedLocks and Semaphores keep the tree from an older target, which would lose POSIX locks on files that their
@@ -126,6 +132,8 @@ type File struct {
 	// Program is true if the file is copied when the target's differs. Bound is true if it already is such a copy.
 	Program bool `json:"program,omitempty" since:"3"`
 	Bound   bool `json:"bound,omitempty" since:"3"`
+	// Lent is Program for an adopted tree. An older target does not know that such a one can bring its programs.
+	Lent bool `json:"lent,omitempty" since:"6"`
 	// InPoints is true if the tree's checkpoints and restore points have a copy of the file.
 	InPoints bool `json:"in_points,omitempty" since:"5"`
 	// Origin is set for files that other hosts may see too.

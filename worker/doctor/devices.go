@@ -69,7 +69,7 @@ func isControlling(p *process, link string) bool {
 
 // lookAtTerminals finds terminals whose master side is outside the tree, and so cannot move.
 func (l *inspection) lookAtTerminals() {
-	if !l.inv.OwnMountNS {
+	if !l.hasOwnMounts() {
 		l.inv.Terminals = slices.Sorted(maps.Keys(l.masters))
 	}
 	for slave, o := range l.ptys {

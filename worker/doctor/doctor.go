@@ -51,7 +51,7 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	l.watches()
 	m := memory.Of(slices.Collect(maps.Keys(l.in)))
 	l.inv.RSS, l.inv.Distinct = m.Apart, m.Distinct
-	if l.inv.OwnMountNS {
+	if l.hasOwnMounts() {
 		l.inv.RSS += tmpfs.Used(w.Pid)
 	}
 	if err := l.needs(ctx); err != nil {

@@ -152,7 +152,7 @@ func (l *inspection) file(p *process, name, path string, st unix.Stat_t, how ope
 	}
 	l.suspectCovered(p, name, path)
 	if gone, ok := strings.CutSuffix(path, deletedMark); ok && !l.exists(p, path, st) {
-		l.lost(p, gone, st)
+		l.lost(p, name, gone, st)
 		return
 	}
 	if !l.comesAlong(name, path) {
@@ -209,7 +209,7 @@ func (l *inspection) exists(p *process, path string, st unix.Stat_t) bool {
 }
 
 // lost records an open file whose name was deleted.
-func (l *inspection) lost(p *process, path string, st unix.Stat_t) {
+func (l *inspection) lost(p *process, link, path string, st unix.Stat_t) {
 	id := inode{st.Dev, st.Ino}
 	if l.deletedIno[id] || st.Mode&unix.S_IFMT == unix.S_IFDIR {
 		return
@@ -217,7 +217,11 @@ func (l *inspection) lost(p *process, path string, st unix.Stat_t) {
 	l.deletedIno[id] = true
 	f := file{owner: p.has(""), path: path, size: st.Blocks * 512} // CRIU counts and writes no holes
 	_, f.carried = volumeOf(l.spec, path)
-	f.inPoints = !f.carried && !l.inv.OwnMountNS && programs.Is(path, st.Mode, st.Size)
+	f.carried = f.carried || l.sandbox.Carries(path)
+	if mount, _ := mountID(link); l.seen.seated {
+		f.sealed = !l.sandbox.MayWrite(path, mount)
+	}
+	f.inPoints = !f.carried && !l.hasOwnMounts() && programs.Is(path, st.Mode, st.Size)
 	if st.Nlink == 0 {
 		l.seen.deleted = append(l.seen.deleted, f)
 	} else {
@@ -234,6 +238,9 @@ func (l *inspection) comesAlong(link, path string) bool {
 	if v, ok := volumeOf(l.spec, path); ok {
 		return !v.Shared
 	}
+	if l.sandbox.Carries(path) {
+		return true
+	}
 	var fs unix.Statfs_t
 	if unix.Statfs(link, &fs) != nil {
 		return true // gone
@@ -243,7 +250,7 @@ func (l *inspection) comesAlong(link, path string) bool {
 		unix.NSFS_MAGIC, mqueueMagic, unix.DEBUGFS_MAGIC, unix.TRACEFS_MAGIC, unix.SECURITYFS_MAGIC, unix.BPF_FS_MAGIC:
 		return true
 	case unix.TMPFS_MAGIC:
-		return l.inv.OwnMountNS && !onRoot(link, l.procs[0].pid) && !l.onHost(link)
+		return l.hasOwnMounts() && !onRoot(link, l.procs[0].pid) && !l.onHost(link)
 	}
 	// A started tree's output is mounted below its /dev and carried.
 	return l.spec.Traits().Sandboxed && strings.HasPrefix(path, "/dev/")

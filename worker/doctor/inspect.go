@@ -19,6 +19,7 @@ import (
 	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/sandbox"
 )
 
 // Bounds of an inventory: it goes over the wire and a hostile tree must not make it endless.
@@ -48,6 +49,7 @@ type inspection struct {
 	identified map[inode]string        // build-ids
 	host, tree mounts.Table            // what this host and the tree have mounted; nil unless the tree sees its host's mounts
 	tables     map[string]mounts.Table // by mount namespace, as far as they were needed
+	sandbox    sandbox.Sandbox         // zero unless the tree is seated
 	opener     *filelock.Opener        // for every file of the tree that is read
 
 	injects bool // a restore can make the tree's processes issue calls
@@ -106,6 +108,7 @@ func (l *inspection) run(ctx context.Context, t engine.Tree) error {
 		l.in[p.pid] = true
 	}
 	l.namespaces(t.Pid)
+	l.lookAtSandbox(t)
 	if err := l.readMounts(t.Pid); err != nil {
 		return err
 	}
@@ -161,6 +164,26 @@ func (l *inspection) namespaces(root int) {
 		}
 	}
 }
+
+// lookAtSandbox notes whether an adopted tree is a service, and has a sandbox that another host can make for it.
+func (l *inspection) lookAtSandbox(t engine.Tree) {
+	if traits := l.spec.Traits(); !traits.Restarts || traits.Imported {
+		return
+	}
+	l.seen.service = strings.HasSuffix(t.Cgroup, ".service")
+	var living []int
+	for _, p := range l.procs {
+		if proc.Namespace(p.pid, "mnt") != "" {
+			living = append(living, p.pid)
+		}
+	}
+	if s := sandbox.Of(t.Pid); l.seen.service && s.Seated(living) {
+		l.sandbox, l.seen.seated = s, true
+	}
+}
+
+// hasOwnMounts reports whether the images describe the tree's mounts.
+func (l *inspection) hasOwnMounts() bool { return l.inv.OwnMountNS && !l.seen.seated }
 
 // address notes which MAC answers for the workload's address here, so that the target can tell it from another's.
 func (l *inspection) address() {

@@ -50,7 +50,7 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	judgeProcesses(f, inv, s)
 	judgeDescriptors(f, s)
 	o.Outlets = s.outlets
-	o.Tuns = len(s.tuns) > 0
+	o.Tuns, o.Service, o.Seated = len(s.tuns) > 0, s.service, s.seated
 	judgeTerminals(f, &o, inv, s)
 	judgeConnections(f, &o, inv, s)
 	judgeLostFiles(f, &o, s)
@@ -179,6 +179,12 @@ func judgeConnections(f *findings, o *engine.Options, inv workerapi.Inventory, s
 
 // judgeLostFiles looks at files that are in use and have lost their names. CRIU puts small ones into the images.
 func judgeLostFiles(f *findings, o *engine.Options, s seen) {
+	for _, inPoints := range []bool{false, true} {
+		if i := slices.IndexFunc(s.deleted, func(d file) bool { return d.sealed && d.inPoints == inPoints }); i >= 0 {
+			f.no("files", "restart it", "process %s uses the deleted file %s, which its sandbox would not let a restore make", s.deleted[i].owner, s.deleted[i].path)
+			f.list[len(f.list)-1].InPoints = inPoints
+		}
+	}
 	var largest file
 	for _, d := range s.deleted {
 		if d.size > largest.size {

@@ -32,6 +32,7 @@ func judgeTarget(inv workerapi.Inventory, p place) []workerapi.Finding {
 	judgeAccounts(f, inv, p)
 	judgeSettings(f, inv, p)
 	judgeUnit(f, inv, p.unit)
+	judgeHardening(f, inv, p.unit)
 	judgeOutlets(f, inv, p.outlets)
 	judgeWorker(f, p.caps)
 	judgeCapabilities(f, inv, p)

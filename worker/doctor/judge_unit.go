@@ -32,8 +32,8 @@ func remedies(inv workerapi.Inventory, s seen, w supervisor.Watch) (all []remedy
 	has := func(list []owner, what string) bool {
 		return slices.ContainsFunc(list, func(o owner) bool { return o.what == what })
 	}
-	if inv.OwnMountNS && len(w.Sandbox) > 0 { // CRIU cannot dump mounts that propagate from the host's
-		all = append(all, remedy{what: "a file system of its own", lines: w.Sandbox})
+	if inv.OwnMountNS && !s.seated && len(w.Sandbox) > 0 { // CRIU cannot dump mounts that propagate from the host's
+		all = append(all, remedy{what: "a sandbox that no other host can make for it", lines: w.Unseated()})
 	}
 	if has(s.anon, "io_uring") && w.Service.Name == "mariadb.service" { // it reserves too much for a filter: see reservations.go
 		all = append(all, byVariable(w, "an io_uring", "MYSQLD_OPTS", "--innodb-use-native-aio=0"))

@@ -35,6 +35,30 @@ func TestOneCommandSetsAllThatAUnitNeedsAndOverwritesNothing(t *testing.T) {
 	}
 }
 
+func TestATargetWhoseUnitConfinesOtherwiseIsAFinding(t *testing.T) {
+	source := []string{"PrivateTmp=yes", "NoNewPrivileges="}
+	for _, c := range []struct {
+		seated bool
+		target []string
+		want   string
+		says   string
+	}{
+		{true, source, workerapi.Go, "same sandbox"},
+		{true, source[1:], workerapi.NoGo, "PrivateTmp=yes only on alpha"},
+		{true, append([]string{"ProtectHome=yes"}, source...), workerapi.NoGo, "ProtectHome=yes only on beta"},
+		{true, source[:1], workerapi.Go, "lacks NoNewPrivileges="},
+		{false, nil, workerapi.Go, "less confined"},
+	} {
+		inv := workerapi.Inventory{Host: "alpha", Unit: "web.service", Format: 6, Hardening: source}
+		inv.Options.Seated = c.seated
+		f := &findings{host: "beta"}
+		judgeHardening(f, inv, supervisor.Offer{Cgroup: "/system.slice/web.service", Hardening: c.target})
+		if got, ok := find(f.list, "hardening", c.want); !ok || len(f.list) != 1 || !strings.Contains(got.Detail, c.says) {
+			t.Errorf("%+v: %+v", c, f.list)
+		}
+	}
+}
+
 func TestAHugeReservationIsRefusedOnlyWithAFilter(t *testing.T) {
 	huge := int64(os.Getpagesize()) << 31
 	for r, refused := range map[reservation]bool{{bytes: huge, filters: 1}: true, {bytes: huge}: false, {bytes: huge / 8, filters: 1}: false} {

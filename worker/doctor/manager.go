@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"drover/internal/errs"
@@ -21,7 +22,8 @@ func (l *inspection) manager(ctx context.Context, w workload.Status) error {
 		return err
 	}
 	l.inv.Unit = cmp.Or(watch.Service.Name, supervisor.Systemd(w.Spec.Find.Unit).Name)
-	l.inv.Boots = watch.Boots
+	l.inv.Boots, l.inv.Hardening = watch.Boots, watch.Hardening
+	l.inv.DeniesWriteExec = slices.Contains(watch.Hardening, "MemoryDenyWriteExecute=")
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	judgeManager(f, watch, err)
 	judgeRemedies(f, remedies(l.inv, l.seen, watch), watch.Service)
@@ -55,6 +57,9 @@ func judgeUnit(f *findings, inv workerapi.Inventory, o supervisor.Offer) {
 	const check = "service manager"
 	switch {
 	case inv.Unit == "":
+	case o.Cgroup == "" && inv.Options.Seated:
+		f.no(check, "install the service here, as it is on "+inv.Host, "systemd has no unit %s here, or it is masked: nothing could make the tree's sandbox", inv.Unit)
+		f.list[len(f.list)-1].InPoints = true
 	case o.Cgroup == "":
 		f.warn(check, "install the service here, as it is on "+inv.Host+", if systemd is to look after it", "systemd has no unit %s here, or it is masked: the tree runs without it", inv.Unit)
 	case o.Runs:
@@ -65,5 +70,33 @@ func judgeUnit(f *findings, inv workerapi.Inventory, o supervisor.Offer) {
 		f.warn(check, "systemctl enable "+inv.Unit+", after the move", "systemd takes the tree over as %s, and would not start it when this host boots", inv.Unit)
 	default:
 		f.ok(check, "systemd takes the tree over as %s", inv.Unit)
+	}
+}
+
+// judgeHardening compares what confines the service on both hosts. The target's unit makes the sandbox of a seated tree.
+func judgeHardening(f *findings, inv workerapi.Inventory, o supervisor.Offer) {
+	if o.Cgroup == "" || inv.Format < 6 {
+		return
+	}
+	without := func(all, others []string) []string {
+		return slices.DeleteFunc(slices.Clone(all), func(line string) bool { return slices.Contains(others, line) })
+	}
+	lacks, more := without(inv.Hardening, o.Hardening), without(o.Hardening, inv.Hardening)
+	fix := "compare `systemctl cat " + inv.Unit + "` on both hosts, and copy the drop-ins"
+	differs := false
+	if inv.Options.Seated {
+		for i, lines := range [][]string{lacks, more} {
+			if lines = slices.DeleteFunc(slices.Clone(lines), supervisor.IsKeptByTree); len(lines) > 0 && !differs {
+				differs = true
+				f.no("hardening", fix, "%s has %s only on %s, so the tree would be confined in another way", inv.Unit, some(lines), []string{inv.Host, f.host}[i])
+			}
+		}
+	}
+	switch {
+	case differs:
+	case len(lacks) > 0:
+		f.warn("hardening", fix, "%s lacks %s here, so it will be less confined after its next start", inv.Unit, some(lacks))
+	case inv.Options.Seated:
+		f.ok("hardening", "systemd makes the same sandbox here, and the tree is restored into it")
 	}
 }

@@ -17,16 +17,11 @@ import (
 
 // programs marks the program files that can be copied, and notes those that are already copies or were deleted.
 func (l *inspection) programs() error {
+	t := programs.Tree{Spec: l.spec, Pid: l.procs[0].pid, Pids: slices.Collect(maps.Keys(l.in))}
 	if !l.spec.Traits().Sandboxed || !l.inv.OwnMountNS {
-		for path, f := range l.files {
-			_, inVolume := volumeOf(l.spec, path)
-			f.InPoints = !l.inv.OwnMountNS && !inVolume && isProgram(f)
-			l.files[path] = f
-		}
+		l.lentPrograms(t)
 		return nil
 	}
-	first := &l.procs[0]
-	t := programs.Tree{Spec: l.spec, Pid: first.pid, Pids: slices.Collect(maps.Keys(l.in))}
 	seen, err := mounts.Of(strconv.Itoa(t.Pid))
 	if err != nil {
 		return err
@@ -54,6 +49,24 @@ func (l *inspection) programs() error {
 	l.namelessPrograms(t)
 	return nil
 }
+
+// lentPrograms is programs for a tree whose mounts are not drover's. It has the copies as deleted files.
+func (l *inspection) lentPrograms(t programs.Tree) {
+	lends := !l.hasOwnMounts() && l.spec.Traits().Restarts && t.OneNamespace()
+	for path, f := range l.files {
+		_, inVolume := volumeOf(l.spec, path)
+		f.InPoints = !l.hasOwnMounts() && !inVolume && isProgram(f)
+		f.Lent = f.InPoints && lends
+		l.files[path] = f
+	}
+	if lends {
+		l.namelessPrograms(t)
+		l.inv.Lends, l.inv.Copies = l.inv.Copies, false
+	}
+}
+
+// comesWith reports whether a file is copied if the target's differs.
+func comesWith(f workerapi.File) bool { return f.Program || f.Lent }
 
 func isProgram(f workerapi.File) bool { return !f.Append && programs.Is(f.Path, f.Mode, f.Size) }
 
@@ -103,7 +116,7 @@ func judgeOwnPrograms(f *findings, inv workerapi.Inventory, s seen) (ghostLimit 
 func (p *place) lacking(inv workerapi.Inventory) (paths []string, bytes int64) {
 	for _, want := range inv.Files {
 		have, here := p.files[want.Path]
-		if c := compare(inv, want, have, here); want.Program && (c.differs != "" || c.unread) {
+		if c := compare(inv, want, have, here); comesWith(want) && (c.differs != "" || c.unread) {
 			paths, bytes = append(paths, want.Path), bytes+want.Size
 		}
 	}
@@ -135,7 +148,10 @@ func orRun(inv workerapi.Inventory, want workerapi.File) string {
 	if inv.Spec.Traits().Sandboxed || !isProgram(want) {
 		return ""
 	}
-	return ", or start the workload with `drover run NAME -- COMMAND`: programs come along only with a tree that has mounts of its own"
+	if inv.Format < 6 {
+		return ", or upgrade drover on " + inv.Host + ", so that programs come along"
+	}
+	return ", or start the workload with `drover run NAME -- COMMAND`: programs do not come along with a tree that has made mounts of its own"
 }
 
 // Wants returns the programs or root that this host needs from a tree's source, or nil. It agrees with Judge.
@@ -149,12 +165,12 @@ func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) 
 		}
 		return w, nil
 	}
-	inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return !f.Program })
+	inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return !comesWith(f) })
 	p := place{files: map[string]workerapi.File{}, dirs: map[string]bool{}}
 	if err := p.lookAtFiles(ctx, inv, digests); err != nil {
 		return nil, err
 	}
-	if paths, _ := p.lacking(inv); len(paths)+len(inv.Nameless) > 0 || inv.Copies {
+	if paths, _ := p.lacking(inv); len(paths)+len(inv.Nameless) > 0 || inv.Copies || inv.Lends {
 		w = &workerapi.Wanted{Programs: paths}
 	}
 	return w, nil

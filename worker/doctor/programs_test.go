@@ -21,7 +21,7 @@ func TestAMissingProgramComesAlongWhereItCan(t *testing.T) {
 	} {
 		program := workerapi.File{Path: "/opt/app", Mode: 0o100755, Size: 9, Program: c.kind == workload.Run}
 		f := &findings{}
-		judgeFiles(f, workerapi.Inventory{Spec: workload.Spec{Kind: c.kind}, Files: []workerapi.File{program}},
+		judgeFiles(f, workerapi.Inventory{Format: 6, Spec: workload.Spec{Kind: c.kind}, Files: []workerapi.File{program}},
 			place{facts: workerapi.HostFacts{DiskFree: c.free}})
 		if got, ok := find(f.list, c.check, c.verdict); !ok || !strings.Contains(got.Detail+got.Mend, c.says) {
 			t.Errorf("%+v: %+v", c, f.list)

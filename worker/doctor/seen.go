@@ -9,6 +9,8 @@ import (
 // seen holds the facts about a source tree that the inventory does not list, as plain data for judgeSource.
 type seen struct {
 	kernelThread bool
+	service      bool    // it is in the cgroup of a service
+	seated       bool    // see engine.Options.Seated
 	strays       []owner // in the tree's cgroup, but not of the tree
 	traced       []owner // what: the tracer
 	nested       []owner // in a namespace below the root's, of a kind that CRIU cannot nest; what: which
@@ -54,6 +56,8 @@ type file struct {
 	size int64
 	// carried is true on a volume, where the target gets the name too.
 	carried bool
+	// sealed is true if its sandbox would keep CRIU from making it again.
+	sealed bool
 	// inPoints is true for a program, of which checkpoints and restore points have a copy.
 	inPoints bool
 }

@@ -40,7 +40,7 @@ func (s *source) supply(ctx context.Context) error {
 		return errs.Wrap(err, "ask %s which files it lacks", s.req.Target.Host)
 	}
 	for _, path := range w.Programs {
-		if !slices.ContainsFunc(s.req.Inventory.Files, func(f workerapi.File) bool { return f.Program && f.Path == path }) {
+		if !slices.ContainsFunc(s.req.Inventory.Files, func(f workerapi.File) bool { return (f.Program || f.Lent) && f.Path == path }) {
 			return errs.New(errs.Forbidden, "%s asks for %q, which is not one of the tree's programs", s.req.Target.Host, path)
 		}
 	}

@@ -1,7 +1,9 @@
 package workloads
 
 import (
+	"cmp"
 	"context"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -93,19 +95,40 @@ func (h *Host) orphan(ctx context.Context, e *entry, r records.Record) error {
 		if err != nil || p.Parent == 1 {
 			return err
 		}
-		k := h.here.Keeper(e.name)
-		e.keeperYields.Store(true)
-		if err := k.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {
-			return err
-		}
-		if err := keeper.Gone(ctx, k.Dir); err != nil {
-			return err
-		}
-		if err := h.replaceKeeper(ctx, e, r.Pid, r.Birth); err != nil {
+		if err := h.changeKeeper(ctx, e, r); err != nil {
 			return err
 		}
 		if time.Now().After(end) {
 			return errs.New(errs.Timeout, "process %d has the parent %d, not the host's first process", r.Pid, p.Parent)
 		}
 	}
+}
+
+// changeKeeper ends the keeper of an adopted tree, and gives it a new one.
+func (h *Host) changeKeeper(ctx context.Context, e *entry, r records.Record) error {
+	k := h.here.Keeper(e.name)
+	e.keeperYields.Store(true)
+	if err := k.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {
+		return err
+	}
+	if err := keeper.Gone(ctx, k.Dir); err != nil {
+		return err
+	}
+	return h.replaceKeeper(ctx, e, r.Pid, r.Birth)
+}
+
+// renewKeeper replaces the keeper of a running service if it is of another release, which may not know its sandbox. The
+// caller holds e's turn.
+func (h *Host) renewKeeper(ctx context.Context, e *entry) error {
+	r := h.record(e)
+	if r.State != workload.Running || !r.Place.Foreign || r.Service.Name == "" || r.Spec.Traits().Imported {
+		return nil
+	}
+	pid, unknown := h.here.Keeper(e.name).Pid(ctx) // the dump starts one that is missing
+	theirs, gone := os.Stat(proc.Path(pid, "exe"))
+	ours, err := os.Stat(cmp.Or(h.here.Binary, "/proc/self/exe"))
+	if unknown != nil || gone != nil || err != nil || os.SameFile(theirs, ours) {
+		return nil //nolint:nilerr // see above
+	}
+	return errs.Wrap(h.changeKeeper(ctx, e, r), "give workload %s a keeper of this release", e.name)
 }

@@ -76,7 +76,7 @@ func (h *Host) retryResume(e *entry, was records.Record, then func(undone bool))
 // returns the current record.
 func (h *Host) mayDump(ctx context.Context, e *entry) (records.Record, error) {
 	if !h.here.Keeper(e.name).Dumped() {
-		return h.record(e), nil
+		return h.record(e), h.renewKeeper(ctx, e)
 	}
 	_, err := h.abandonCheckpoint(ctx, e)
 	return h.record(e), err

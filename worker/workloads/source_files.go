@@ -67,6 +67,9 @@ func (l *sourceTree) list() (files.List, error) {
 	l.h.mu.Lock()
 	wanted, root := o.programs, o.root
 	l.h.mu.Unlock()
+	if wanted != nil && !l.rec.Spec.Traits().OwnOutput { // only for the programs in it
+		list = append(list, files.OutputDir(l.h.store.Output(l.e.name)))
+	}
 	for i := range list {
 		if list[i].Number == files.Output {
 			list[i].Skip = wanted.Spare
@@ -121,8 +124,13 @@ func (l *sourceTree) Carry(ctx context.Context, f func(tree.CarriedFile, io.Read
 
 // Supply implements tree.Supplier.
 func (l *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
-	if !l.rec.Spec.Traits().Sandboxed {
-		return errs.New(errs.Invalid, "workload %s is adopted: no programs come along with it", l.e.name)
+	switch t := l.rec.Spec.Traits(); {
+	case t.Imported, w.Root && !t.Sandboxed:
+		return errs.New(errs.Invalid, "workload %s is adopted: that cannot come along with it", l.e.name)
+	case !t.OwnOutput:
+		if err := os.MkdirAll(l.h.store.Output(l.e.name), 0o700); err != nil {
+			return err
+		}
 	}
 	var root *os.File
 	prepared, err := programs.Prepare(ctx, resources.ProgramTree(l.rec), l.h.store.Output(l.e.name), w.Programs)

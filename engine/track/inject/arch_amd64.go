@@ -13,6 +13,8 @@ const Supported = true
 // entryCode is the instruction `syscall`.
 var entryCode = []byte{0x0f, 0x05}
 
+const entrySize = 2
+
 // longMode is the code segment of 64-bit programs on Linux.
 const longMode = 0x33
 
@@ -45,6 +47,9 @@ func (r *registers) enter(entry, nr uint64, args []uint64) {
 
 // skip cancels the system call that the thread is entering.
 func (r *registers) skip() { r.Orig_rax = ^uint64(0) }
+
+// call returns the number and the first argument of the system call that the thread is in.
+func (r *registers) call() (nr, first uint64) { return r.Orig_rax, r.Rdi }
 
 func (r *registers) result() int64 { return int64(r.Rax) }
 

@@ -8,6 +8,8 @@ package inject
 // vdso. It must restore the registers unchanged, because that kernel rewinds an interrupted call before the stop.
 const Supported = false
 
+const entrySize = 0
+
 type registers struct{}
 
 func (*registers) read(int) error                 { return ErrMachine }
@@ -17,6 +19,7 @@ func (*registers) at() uint64                     { return 0 }
 func (*registers) freeStack() uint64              { return 0 }
 func (*registers) enter(uint64, uint64, []uint64) {}
 func (*registers) skip()                          {}
+func (*registers) call() (nr, first uint64)       { return 0, 0 }
 func (*registers) result() int64                  { return 0 }
 func (*registers) restart()                       {}
 

@@ -9,6 +9,8 @@
 // If the tracer were killed midway, the thread would resume with the injected registers. The tracer is therefore a
 // separate process, the injector. It survives its client and always restores the thread before it exits (see Serve).
 //
+// The injector makes other calls in the same way, in a tree or in CRIU. As an usher (usher.go) it follows a restore.
+//
 // The caller registers and scans memory from outside. Start with Injector in injector.go, then serve.go, userfaultfd.go
 // and thread.go. The arch files hold the architecture-specific code.
 package inject

@@ -13,9 +13,5 @@ func (i *Injector) Semaphore(ctx context.Context, pid, pidfd int) (number int, e
 }
 
 func semaphore(ctx context.Context, pid, pidfd int, a *answer) error {
-	return inThread(ctx, pid, pidfd, func(t *thread) error {
-		n, err := t.call(unix.SYS_EVENTFD2, 0, unix.EFD_SEMAPHORE)
-		a.Number = int(n)
-		return err
-	}, &a.Stopped)
+	return numberFrom(ctx, pid, pidfd, a, func(t *thread) (int64, error) { return t.call(unix.SYS_EVENTFD2, 0, unix.EFD_SEMAPHORE) })
 }

@@ -45,8 +45,9 @@ func Serve(socket *os.File) error {
 			all <- asked{r, pidfd}
 		}
 	}()
+	var ushered chan error
 	for r := range all {
-		a, fd := r.serve(ctx, r.pidfd)
+		a, fd := r.serve(ctx, r.pidfd, &ushered)
 		// If the client is gone, closing the descriptors is all the cleanup needed.
 		if fd >= 0 {
 			_ = send(c, a, fd)
@@ -63,14 +64,17 @@ func Serve(socket *os.File) error {
 	return nil
 }
 
-// serve executes the request. The caller owns the returned descriptor, which is -1 if there is none.
-func (r request) serve(ctx context.Context, pidfd int) (a answer, fd int) {
+// serve executes the request. The caller owns the returned descriptor, which is -1 if there is none. ushered
+// is for the result of an usher that is at work.
+func (r request) serve(ctx context.Context, pidfd int, ushered *chan error) (a answer, fd int) {
 	fd = -1
 	var err error
 	switch {
 	case !Supported:
 		err = ErrMachine
 	case r.Nothing:
+	case r.Ushered && *ushered != nil:
+		err, *ushered = <-*ushered, nil
 	case pidfd < 0:
 		err = fmt.Errorf("the request for pid %d has no pidfd", r.Pid)
 	case r.Close != nil:
@@ -81,6 +85,14 @@ func (r request) serve(ctx context.Context, pidfd int) (a answer, fd int) {
 		err = lock(ctx, r.Pid, pidfd, r.Locks, &a)
 	case r.Semaphore:
 		err = semaphore(ctx, r.Pid, pidfd, &a)
+	case r.Usher:
+		*ushered, err = startUsher(r.Pid, pidfd)
+	case r.Enter != nil:
+		err = inThread(ctx, r.Pid, pidfd, func(t *thread) error { return t.enter(*r.Enter) }, &a.Stopped)
+	case r.Locate != nil:
+		err = numberFrom(ctx, r.Pid, pidfd, &a, func(t *thread) (int64, error) { return t.locate(r.Locate) })
+	case r.DenyWriteExec != nil:
+		err = numberFrom(ctx, r.Pid, pidfd, &a, func(t *thread) (int64, error) { return t.denyWriteExec(*r.DenyWriteExec) })
 	case r.Filter != nil:
 		fd, err = listen(ctx, r.Pid, pidfd, r.Filter, &a)
 	default:

@@ -119,7 +119,7 @@ func (t *thread) stop(within time.Duration) error {
 
 // signalOf returns the signal to forward after a stop, or 0 if ptrace itself caused the stop.
 func signalOf(ws unix.WaitStatus) int {
-	if int(ws)>>16 == eventStop || ws.StopSignal() == syscallStop {
+	if int(ws)>>16 != 0 || ws.StopSignal() == syscallStop {
 		return 0
 	}
 	return int(ws.StopSignal())

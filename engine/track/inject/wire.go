@@ -29,6 +29,13 @@ type (
 		Locks     []Lock `json:"locks,omitempty"`     // to take
 		Semaphore bool   `json:"semaphore,omitempty"` // to create
 		Nothing   bool   `json:"nothing,omitempty"`
+
+		Enter         *Namespaces `json:"enter,omitempty"`
+		Locate        []byte      `json:"locate,omitempty"` // a path
+		DenyWriteExec *int        `json:"deny_write_exec,omitempty"`
+		// Usher comes with a file that has an Ushering, in place of the pidfd.
+		Usher   bool `json:"usher,omitempty"`
+		Ushered bool `json:"ushered,omitempty"`
 	}
 	answer struct {
 		Number  int           `json:"number"`

@@ -71,10 +71,10 @@ func TestAServiceMovesToTheSystemdOfAnotherHost(t *testing.T) {
 		}
 	}
 
-	hosttest.Run(t, s.alpha.Host, "systemd-run", "--unit=shut", "-p", "PrivateTmp=yes", "-p", "ProtectHome=yes", "sleep", "100000")
+	hosttest.Run(t, s.alpha.Host, "systemd-run", "--unit=shut", "-p", "TemporaryFileSystem=/opt", "-p", "ProtectHome=yes", "sleep", "100000")
 	s.do(t, "adopt", "shut", "--unit", "shut", "--host", "alpha")
-	if said := s.ask(t, "doctor", "shut", "--to", "beta"); said.code == 0 || !strings.Contains(said.out, "PrivateTmp=no ProtectHome=no") {
-		t.Errorf("the doctor does not say how a service with a file system of its own can move:\n%s%s", said.out, said.complaint)
+	if said := s.ask(t, "doctor", "shut", "--to", "beta"); said.code == 0 || !strings.Contains(said.out, "'[Service]' TemporaryFileSystem= >>") {
+		t.Errorf("the doctor does not say how a service with a tmpfs of its own can move:\n%s%s", said.out, said.complaint)
 	}
 
 	// A move that is undone leaves both hosts as they were.

@@ -99,12 +99,17 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 	how := start(t)
 	load := startLoad(t, r.zooProgram, s, r.address)
 	var frozen []time.Duration
+	var confined []string
+	if r.asUnit {
+		confined = confinementOf(t, s.alpha, r.unit)
+	}
 	for i := range 2 * rounds {
 		to := s.Workers[(i+1)%2]
 		frozen = append(frozen, r.move(t, s, to.Name).Blackout)
 		load.goesOn(t)
 		if r.asUnit {
 			r.isUnitOf(t, to, s.Workers[i%2])
+			isConfinedAs(t, to, r.unit, confined)
 		}
 	}
 	answers, longest := load.end(t)

@@ -23,6 +23,8 @@ type Stored struct {
 	FilesOnly bool
 	// Image writes a container's image, as Source.SaveImage did.
 	Image func(to io.Writer) error
+	// Has reports whether the directory with that number was stored.
+	Has func(number int) bool
 	// Fill copies stored directories into those of the same numbers. It skips any that were not stored.
 	Fill func(ctx context.Context, into files.List) error
 }

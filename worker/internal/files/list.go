@@ -27,6 +27,9 @@ const (
 	// Programs and Image are parts of a checkpoint or restore point that are no directories of the tree.
 	Programs = Root + 3
 	Image    = Root + 4
+	// Tmp and VarTmp are the directories of sandbox.Private.
+	Tmp    = Root + 5
+	VarTmp = Root + 6
 )
 
 // Dir is a directory whose files belong to a workload.

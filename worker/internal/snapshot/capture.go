@@ -140,7 +140,9 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 	for _, d := range c.list().Distinct() {
 		m.Format, m.Copies = 2, append(m.Copies, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host})
 	}
-	options = c.beforeDump(r, options)
+	if options = c.beforeDump(r, options); options.Seated {
+		m.Format = seatedFormat
+	}
 	options.External = treestate.Merge(options.External, c.sender.External())
 	m.Options, m.InMemory = options, c.sender.Tmpfs()
 	return m
@@ -168,7 +170,7 @@ func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest,
 		return nil, err
 	}
 	if treestate.AddsToNetwork(req.Images) {
-		m.Format = networkFormat
+		m.Format = max(m.Format, networkFormat)
 	}
 	return hold, c.sendFiles(ctx, last, c.held) // CRIU has made links to deleted open files
 }

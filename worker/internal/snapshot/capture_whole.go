@@ -56,7 +56,7 @@ func (c *capture) askManager(ctx context.Context) (err error) {
 // beforeDump returns the options for a dump of the tree, whose current record is r.
 func (c *capture) beforeDump(r records.Record, options engine.Options) engine.Options {
 	if !c.whole.omitted && !r.Spec.Traits().Imported {
-		c.whole.programs.OwnRoot = r.Place.Root != ""
+		c.whole.programs.OwnRoot, c.whole.programs.Seated = r.Place.Root != "", options.Seated
 		options.External = treestate.Merge(options.External, c.whole.programs.Begin(resources.ProgramTree(r)))
 	}
 	return options
@@ -88,7 +88,7 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 		m.Contents = workerapi.Contents{Lacks: "the other files of its root, " + m.Spec.Rootfs}
 	}
 	if len(m.Copies) == 0 || slices.ContainsFunc(m.Programs, func(k programs.Kept) bool { return k.Nameless != "" }) {
-		m.Format = wholeFormat
+		m.Format = max(m.Format, wholeFormat)
 	}
 	return steps.End()
 }

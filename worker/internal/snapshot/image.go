@@ -92,6 +92,9 @@ func (d *Dir) writeImage(m Manifest, to io.Writer) error {
 func (d *Dir) Stored(m Manifest) driver.Stored {
 	return driver.Stored{
 		Setup: m.Setup, Unit: m.Unit, FilesOnly: m.FilesOnly,
+		Has: func(number int) bool {
+			return slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == number })
+		},
 		Image: func(to io.Writer) error { return d.writeImage(m, to) },
 		Fill:  func(ctx context.Context, into files.List) error { return d.fill(ctx, m, into) },
 	}
@@ -115,5 +118,8 @@ func (d *Dir) fill(ctx context.Context, m Manifest, into files.List) error {
 	return files.CopyOnce(ctx, all, func(in io.Reader) error { return to.Update(ctx, in) })
 }
 
-// ofManager reports whether the copy is a part of a container that its driver puts in place.
-func (c fileCopy) ofManager() bool { return c.Volume == files.Layer || c.Volume == files.Log }
+// ofManager reports whether the copy is a part of a container or of a sandbox, which its driver puts in place.
+func (c fileCopy) ofManager() bool { return c.ofContainer() || c.ofSandbox() }
+
+func (c fileCopy) ofContainer() bool { return c.Volume == files.Layer || c.Volume == files.Log }
+func (c fileCopy) ofSandbox() bool   { return c.Volume == files.Tmp || c.Volume == files.VarTmp }

@@ -45,9 +45,12 @@ const networkFormat = 3
 // container. Others keep their format, and such a release takes the programs from its host.
 const wholeFormat = 4
 
+// seatedFormat is that of a hardened service, which an older release would restore without its sandbox.
+const seatedFormat = 5
+
 // Manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.
 type Manifest struct {
-	Format      int                  `json:"format"` // 1, 2 with copies of files, networkFormat or wholeFormat
+	Format      int                  `json:"format"` // 1, 2 with copies of files, or one of the constants
 	Spec        workload.Spec        `json:"spec"`
 	Epoch       migration.Epoch      `json:"epoch"`
 	Final       migration.FinalState `json:"final_state"`
@@ -241,7 +244,7 @@ func (d *Dir) manifest() (Manifest, error) {
 	}
 	err = json.Unmarshal(b, &m)
 	switch {
-	case err == nil && m.Format > wholeFormat:
+	case err == nil && m.Format > seatedFormat:
 		return m, errs.New(errs.Refused, "checkpoint %s has format %d, which this release does not know", d.Path(), m.Format).
 			WithNext("restore it on a host with the release that wrote it")
 	case err != nil || m.Format < 1 || len(m.Files) > maxImages || !m.copiesFit():
@@ -258,7 +261,7 @@ func (m Manifest) copiesFit() bool {
 	met := map[int]bool{}
 	for _, c := range m.Copies {
 		ok := c.Volume == files.Output && m.Spec.Traits().OwnOutput || c.Volume >= 0 && c.Volume < len(m.Spec.Volumes) && !m.Spec.Volumes[c.Volume].Shared
-		ok = ok || c.Volume == files.Root && m.Spec.Rootfs != "" || c.ofManager() && m.Spec.Traits().Imported
+		ok = ok || c.Volume == files.Root && m.Spec.Rootfs != "" || c.ofContainer() && m.Spec.Traits().Imported || c.ofSandbox() && m.Options.Seated
 		if !ok || met[c.Volume] {
 			return false
 		}

@@ -61,7 +61,11 @@ func (a *arrival) Recreate(ctx context.Context, r *records.Record, _ *resources.
 	if from.Container != nil {
 		return errs.Wrap(a.makeContainer(ctx, keeper, *r, from), "make a container apart from this host's")
 	}
-	return errs.Wrap(a.makeHost(keeper, *r), "keep a drill's changes apart from this host's files")
+	private, err := a.fillPrivate(ctx, *r, from)
+	if err != nil {
+		return err
+	}
+	return errs.Wrap(a.makeHost(keeper, *r, private), "keep a drill's changes apart from this host's files")
 }
 
 func (a *arrival) Options() engine.Options {

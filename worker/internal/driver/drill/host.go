@@ -17,15 +17,18 @@ import (
 	"drover/engine"
 	"drover/internal/osfile"
 	"drover/internal/workload"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
 	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
+	"drover/worker/internal/tree/sandbox"
 )
 
 // makeHost turns the keeper's mount namespace into a likeness of this host, for a tree that has no namespace of its
 // own. Each file system has a layer that takes the writes, and the copies of the volumes are at their paths.
-func (a *arrival) makeHost(keeper int, r records.Record) error {
+func (a *arrival) makeHost(keeper int, r records.Record, private files.List) error {
 	h := a.Host
 	seen, err := h.Sees(workload.Spec{Kind: workload.Run, Tmp: workload.Hosts})
 	if err != nil {
@@ -47,6 +50,9 @@ func (a *arrival) makeHost(keeper int, r records.Record) error {
 		for _, path := range append(seen, "/dev/shm", "/etc/hosts") {
 			w.cover(path)
 		}
+		for _, d := range private {
+			w.bind(d.Host, d.Inside)
+		}
 		w.bind(h.Store.Dir(), h.Store.Dir())
 		w.bind(h.RunDir, h.RunDir)
 		for _, v := range outerFirst(r.Place.Volumes) {
@@ -57,6 +63,20 @@ func (a *arrival) makeHost(keeper int, r records.Record) error {
 		}
 		return w.enter()
 	})
+}
+
+// fillPrivate makes copies of the directories that a hardened service has for itself.
+func (a *arrival) fillPrivate(ctx context.Context, r records.Record, from driver.Stored) (all files.List, err error) {
+	for i, dir := range sandbox.Private {
+		if d := (files.Dir{Number: files.Tmp + i, Inside: dir}); from.Has(d.Number) {
+			d.Host = filepath.Join(a.Host.Store.Home(r.Spec.Name), "private", strconv.Itoa(i))
+			all, err = append(all, d), errors.Join(err, os.MkdirAll(d.Host, 0o700))
+		}
+	}
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	return all, from.Fill(ctx, all)
 }
 
 // outerFirst orders volumes by where the tree sees them.

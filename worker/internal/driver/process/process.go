@@ -98,6 +98,9 @@ func (d Driver) Expect(ctx context.Context, h *resources.Host, r *records.Record
 	if r.Place, err = h.Plan(r.Spec, true, r.Place); err != nil {
 		return err
 	}
+	if err := expectPrograms(ctx, h, r, inv); err != nil {
+		return err
+	}
 	return d.ExpectService(ctx, h, r, inv)
 }
 

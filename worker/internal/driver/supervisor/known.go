@@ -48,6 +48,8 @@ type Watch struct {
 	Triggers []string
 	// Sandbox lists the unit lines that would turn off the service's private mount namespace.
 	Sandbox []string
+	// Hardening lists the settings that confine the service.
+	Hardening []string
 	// Boots says that a boot starts the service.
 	Boots bool
 	// Dirs are the directories that systemd makes for the service.
@@ -160,5 +162,8 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	if err != nil || u.main != 0 && !within(u.main, root) {
 		return w, err
 	}
-	return Watch{Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Dirs: u.dirs, Boots: u.boots(ctx, c), Command: u.command, Variables: u.env}, nil
+	return Watch{
+		Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Hardening: u.hardening, Dirs: u.dirs, Boots: u.boots(ctx, c),
+		Command: u.command, Variables: u.env,
+	}, nil
 }

@@ -1,6 +1,9 @@
 package supervisor
 
-import "reflect"
+import (
+	"reflect"
+	"slices"
+)
 
 // sandboxes are the settings that give a service a file system of its own, or users (exec_needs_mount_namespace in
 // systemd's src/core/exec-invoke.c), with what turns each off.
@@ -28,6 +31,21 @@ var sandboxes = []struct{ setting, off string }{
 	{"BindPaths", ""},
 	{"BindReadOnlyPaths", ""},
 	{"TemporaryFileSystem", ""},
+	{"RootImage", ""},
+	{"PrivateNetwork", "no"},
+	{"PrivatePIDs", "no"},
+}
+
+// unseated are those of them with which no tree can be restored into a seat's sandbox.
+var unseated = []string{"RootDirectory=", "RootImage=", "TemporaryFileSystem=", "PrivateNetwork=no", "PrivatePIDs=no"}
+
+// Unseated returns the lines of Sandbox that a tree needs if it cannot have a seat: those that may be the cause, or else
+// all.
+func (w Watch) Unseated() []string {
+	if causes := slices.DeleteFunc(slices.Clone(w.Sandbox), func(line string) bool { return !slices.Contains(unseated, line) }); len(causes) > 0 {
+		return causes
+	}
+	return w.Sandbox
 }
 
 // sandboxOf returns the lines of a unit's file that turn off what gives the service a file system of its own.

@@ -43,6 +43,13 @@ func connect(ctx context.Context) (*dbus.Conn, error) {
 	return c, nil
 }
 
+func reload(ctx context.Context, c *dbus.Conn) error {
+	if err := c.ReloadContext(ctx); err != nil {
+		return errs.New(errs.Failed, "have systemd read its units again: %w", err).WithNext("see `systemctl daemon-reload`")
+	}
+	return nil
+}
+
 // Booted reports whether systemd is this host's first process.
 func Booted() bool {
 	info, err := os.Lstat("/run/systemd/system")
@@ -77,6 +84,13 @@ ExecStopPost=
 // watchdogLine saves the service's original watchdog timeout in the drop-in, in microseconds.
 const watchdogLine = "# watchdog: %d\n"
 
+func watchdogIn(dropIn []byte) (watchdog uint64) {
+	if i := strings.LastIndex(string(dropIn), "# watchdog: "); i >= 0 {
+		_, _ = fmt.Sscanf(string(dropIn[i:]), watchdogLine, &watchdog)
+	}
+	return watchdog
+}
+
 // Disarm implements Manager.
 func (s systemd) Disarm(ctx context.Context, unit string) error {
 	c, err := connect(ctx)
@@ -98,8 +112,8 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 		return err
 	}
 	if dropped || !slices.Contains(u.dropIns, path) {
-		if err := c.ReloadContext(ctx); err != nil {
-			return errs.New(errs.Failed, "have systemd read its units again: %w", err).WithNext("see `systemctl daemon-reload`")
+		if err := reload(ctx, c); err != nil {
+			return err
 		}
 	}
 	if u, err = look(ctx, c, unit); err != nil {
@@ -121,6 +135,9 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 		return State{}, err
 	}
 	defer c.Close()
+	if err := unseat(ctx, c, unit); err != nil {
+		return State{}, err
+	}
 	u, err := look(ctx, c, unit)
 	if err != nil {
 		return State{}, err
@@ -130,11 +147,7 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return State{}, err
 	}
-	var watchdog uint64
-	if i := strings.LastIndex(string(b), "# watchdog: "); i >= 0 {
-		_, _ = fmt.Sscanf(string(b[i:]), watchdogLine, &watchdog)
-	}
-	if u.main != 0 && watchdog != 0 { // before the file with the old value is removed
+	if watchdog := watchdogIn(b); u.main != 0 && watchdog != 0 { // before the file with the old value is removed
 		if err := setWatchdog(ctx, c, unit, u.main, watchdog); err != nil {
 			return State{}, err
 		}
@@ -146,8 +159,8 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 	_ = os.Remove(pidFile(unit))      // so that a takeover drop-in that is still loaded refuses every start
 	wanted := u.refused
 	if dropReloading(unit, u) || slices.Contains(u.dropIns, path) {
-		if err := c.ReloadContext(ctx); err != nil {
-			return State{}, errs.New(errs.Failed, "have systemd read its units again: %w", err).WithNext("see `systemctl daemon-reload`")
+		if err := reload(ctx, c); err != nil {
+			return State{}, err
 		}
 		if u, err = look(ctx, c, unit); err != nil {
 			return State{}, err
@@ -242,6 +255,7 @@ type unit struct {
 	wantedBy  []string
 	file      string
 	main      int
+	seat      int // the main process, if that is a seat; the unit then counts as inactive
 	group     string
 	restart   string
 	watchdog  uint64 // µs, 0 if there is none
@@ -250,6 +264,7 @@ type unit struct {
 	started   []string // units that are started when it ends
 	triggers  []string // sockets, timers and the like that start it
 	sandbox   []string // sandboxOf
+	hardening []string // hardeningOf
 	dirs      []string // dirsOf
 	command   string   // commandLineOf
 	env       []string // variablesOf
@@ -263,6 +278,8 @@ type unit struct {
 	off       bool // no boot starts it
 	exit      Exit
 	reload    reloading
+
+	hasOpenFile bool // this systemd knows OpenFile=
 }
 
 func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
@@ -301,7 +318,11 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	if u.watchdog, _ = service["WatchdogUSec"].(uint64); u.watchdog == math.MaxUint64 {
 		u.watchdog = 0
 	}
-	u.exit, u.reload = exitOf(service), reloadingOf(service)
+	u.exit, u.reload, u.hardening = exitOf(service), reloadingOf(service), hardeningOf(service)
+	_, u.hasOpenFile = service["OpenFile"]
+	if u.main != 0 && isSeat(u.main, u.name) {
+		u.seat, u.main, u.active, u.state = u.main, 0, false, "inactive"
+	}
 	return u, nil
 }
 
@@ -375,20 +396,12 @@ const never = 100 * 365 * 24 * 3600 * 1_000_000
 // applies. A unit file cannot do it, because WatchdogSec= is read only at the start. So it notifies systemd on behalf
 // of the main process, as sd_notify(3) allows.
 func setWatchdog(ctx context.Context, c *dbus.Conn, unit string, main int, microseconds uint64) error {
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
+	if err := notify(unit, main, "WATCHDOG=1", fmt.Sprintf("WATCHDOG_USEC=%d", microseconds)); err != nil {
 		return err
-	}
-	defer unix.Close(fd)
-	from := unix.UnixCredentials(&unix.Ucred{Pid: int32(main)})
-	for _, message := range []string{"WATCHDOG=1", fmt.Sprintf("WATCHDOG_USEC=%d", microseconds)} {
-		if err := unix.Sendmsg(fd, []byte(message), from, &unix.SockaddrUnix{Name: "/run/systemd/notify"}, 0); err != nil {
-			return errs.New(errs.Failed, "tell systemd of the watchdog of %s: %w", unit, err)
-		}
 	}
 	for range 100 {
 		u, err := look(ctx, c, unit)
-		if err != nil || u.watchdog == microseconds || u.main != main {
+		if err != nil || u.watchdog == microseconds || max(u.main, u.seat) != main {
 			return err
 		}
 		if !wait.Sleep(ctx, 10*time.Millisecond) { // systemd says nothing when it has taken a message
@@ -396,6 +409,22 @@ func setWatchdog(ctx context.Context, c *dbus.Conn, unit string, main int, micro
 		}
 	}
 	return errs.New(errs.Refused, "systemd does not change the watchdog of %s", unit).WithNext("restart it without WatchdogSec=")
+}
+
+// notify sends messages of sd_notify(3) in the name of a unit's main process.
+func notify(unit string, main int, messages ...string) error {
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	from := unix.UnixCredentials(&unix.Ucred{Pid: int32(main)})
+	for _, message := range messages {
+		if err := unix.Sendmsg(fd, []byte(message), from, &unix.SockaddrUnix{Name: "/run/systemd/notify"}, 0); err != nil {
+			return errs.New(errs.Failed, "tell systemd %s for %s: %w", message, unit, err)
+		}
+	}
+	return nil
 }
 
 func writeDropIn(path, content string) error { return writeWhole(path, content, 0o644) }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/dbus"
+
 	"drover/internal/errs"
 )
 
@@ -77,6 +79,9 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 		return errs.New(errs.Conflict, "it runs as process %d", u.main).WithNext("see `systemctl status %s`", name)
 	}
 	_ = writePidFile(u.pidFile, root) // optional: systemd supervises the tree without it
+	if u.seat != 0 {
+		return takeSeat(ctx, c, u, root)
+	}
 	file := pidFile(name)
 	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -93,26 +98,33 @@ func (s systemd) TakeOver(ctx context.Context, name string, root int) error {
 	if err := writeDropIn(dropIn(name), fmt.Sprintf(takesOver, file)+s.ifMonitor(monitorTakesOver)); err != nil {
 		return err
 	}
-	if err := c.ReloadContext(ctx); err != nil {
-		return errs.New(errs.Failed, "have systemd read its units again: %w", err).WithNext("see `systemctl daemon-reload`")
-	}
-	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
-	defer cancel()
-	ended := make(chan string, 1)
-	mode := cmp.Or(s.ifMonitor("ignore-dependencies"), "replace") // image, networks and volumes exist already
-	if _, err := c.StartUnitContext(ctx, name, mode, ended); err != nil {
+	if err := reload(ctx, c); err != nil {
 		return err
 	}
-	var how string
-	select {
-	case how = <-ended:
-	case <-ctx.Done():
-		return ctx.Err()
+	how, err := startUnit(ctx, c, name, cmp.Or(s.ifMonitor("ignore-dependencies"), "replace")) // image, networks and volumes exist already
+	if err != nil {
+		return err
 	}
 	if u, err = look(ctx, c, name); err == nil && u.main != root {
 		err = errs.New(errs.Failed, "its start ended as %q, and its main process is %d", how, u.main).WithNext("see `systemctl status %s`", name)
 	}
 	return err
+}
+
+// startUnit starts a unit that runs no program of its own, and returns how that has ended.
+func startUnit(ctx context.Context, c *dbus.Conn, name, mode string) (how string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
+	defer cancel()
+	ended := make(chan string, 1)
+	if _, err := c.StartUnitContext(ctx, name, mode, ended); err != nil {
+		return "", err
+	}
+	select {
+	case how = <-ended:
+		return how, nil
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
 }
 
 // Offer implements Manager.
@@ -126,7 +138,7 @@ func (systemd) Offer(ctx context.Context, name string) (Offer, error) {
 	if err != nil || !u.known || u.masked || u.slice == "" {
 		return Offer{}, err
 	}
-	return Offer{Cgroup: filepath.Join(slicePath(u.slice), u.name), Runs: u.runs(), Off: !u.boots(ctx, c)}, nil
+	return Offer{Cgroup: filepath.Join(slicePath(u.slice), u.name), Runs: u.runs(), Off: !u.boots(ctx, c), Hardening: u.hardening}, nil
 }
 
 // slicePath returns the cgroup of a slice: each dash in its name is a level (systemd.slice(5)).

@@ -140,21 +140,37 @@ func Lend(ctx context.Context, dir, images string, all []Kept, open Opener) erro
 		return err
 	}
 	defer s.dir.Close()
-	var disk unix.Statfs_t
-	if unix.Fstatfs(int(s.dir.Fd()), &disk) == nil && disk.Flags&unix.ST_NOEXEC != 0 {
-		return errs.New(errs.Refused, "%s differs on this host, and its copy cannot run from %s, which is mounted noexec", all[0].Path, dir).
-			WithNext("mount the worker's state directory with exec")
+	if err := MayRunIn(dir, all[0].Path); err != nil {
+		return err
 	}
 	if err := s.take(ctx, all, open); err != nil {
 		return err
 	}
-	paths := map[string]string{}
+	p := &Plan{}
 	for _, k := range all {
-		if k.Nameless != "" {
-			paths[k.Nameless] = filepath.Join(dir, Dir, k.Name)
-		} else {
-			paths[k.Path] = filepath.Join(dir, Dir, k.Name)
-		}
+		p.add(k)
+	}
+	return p.Redirect(images, dir)
+}
+
+// MayRunIn fails if the copy of a program could not be executed in dir.
+func MayRunIn(dir, program string) error {
+	var disk unix.Statfs_t
+	if unix.Statfs(dir, &disk) == nil && disk.Flags&unix.ST_NOEXEC != 0 {
+		return errs.New(errs.Refused, "%s differs on this host, and its copy cannot run from %s, which is mounted noexec", program, dir).
+			WithNext("mount the worker's state directory with exec")
+	}
+	return nil
+}
+
+// Redirect is Rebind for a tree whose mounts are not drover's: it opens the copies in the store in dir. See Lend.
+func (p *Plan) Redirect(images, dir string) error {
+	paths := map[string]string{}
+	for id, name := range p.Nameless {
+		paths[id] = filepath.Join(dir, Dir, name)
+	}
+	for file, c := range p.Named {
+		paths[file] = filepath.Join(dir, Dir, c.Name)
 	}
 	return image.Redirect(images, paths)
 }

@@ -5,6 +5,8 @@
 // Before the restore, Plan.Rebind changes the images so that CRIU mounts each copy over its path. A deleted file gets
 // no mount; the tree has it open in the store.
 //
+// An adopted tree gets no mounts: Plan.Redirect makes CRIU open the copies, which are then deleted.
+//
 // A checkpoint or restore point has all of the tree's programs besides, because the host that will restore it is not
 // known: Carrier sends them. Bring and Lend take those back that the host lacks.
 //

@@ -33,6 +33,8 @@ type Place struct {
 	Stubs   []string `json:"stubs,omitempty"`
 	// Container is set if the tree is a container.
 	Container *container.Container `json:"container,omitempty"`
+	// Seat is the pid of the process for which the service's manager has made the sandbox of an arriving tree, or 0.
+	Seat int `json:"seat,omitempty"`
 	// Lock is the nftables table with which a dump locked a stopped tree's connections, or "".
 	Lock string `json:"lock,omitempty"`
 }

@@ -2,12 +2,14 @@ package resources
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/proc"
 	"drover/internal/workload"
 	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/files/programs"
@@ -19,12 +21,24 @@ func ProgramTree(r records.Record) programs.Tree {
 	return programs.Tree{Spec: r.Spec, Pid: r.Pid, Pids: r.Pids()}
 }
 
+// ForRestore returns the path by which the restore of r's tree reaches a directory of this host. A sandbox may hide it, or
+// forbid executing what is in it.
+func (h *Host) ForRestore(r records.Record, dir string) string {
+	if r.Options.Seated && !h.Drill {
+		return proc.Path(os.Getpid(), "root") + dir
+	}
+	return dir
+}
+
 // RefreshPrograms updates the copies of a tree's programs for a checkpoint or restore point, and returns the dump's
 // external mounts. Migrations use Supply instead.
 func (h *Host) RefreshPrograms(ctx context.Context, r records.Record) ([]string, error) {
 	output := h.Store.Output(r.Spec.Name)
 	if r.State != workload.Running && r.State != workload.Stopped || !programs.HasStore(output) || GonePid(r.Pid) {
 		return nil, nil
+	}
+	if !r.Spec.Traits().Sandboxed { // it has them as deleted files
+		return nil, programs.Unlink(output)
 	}
 	external, err := programs.Refresh(ctx, ProgramTree(r), output)
 	if err != nil {
@@ -43,7 +57,7 @@ func (h *Host) SweepPrograms(ctx context.Context, r records.Record) {
 // AwaitPrograms creates mount points for incoming programs. used lists the host mounts that the tree has; CRIU would
 // not find a mount point in any other.
 func (h *Host) AwaitPrograms(r *records.Record, used []string) error {
-	if r.Place.Wanted == nil {
+	if r.Place.Wanted == nil || !r.Spec.Traits().Sandboxed {
 		return nil
 	}
 	seen, err := mounts.Own()

@@ -1,0 +1,159 @@
+package inject
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/osfile"
+)
+
+// CRIU needs the host's privileges to rebuild a process, and only a process with one thread can enter a user namespace.
+// So the usher follows CRIU's children, without stopping at their system calls, until one of them makes its first thread.
+// It ends that thread before it has run, moves the process into the namespace, and lets it make the thread again.
+
+// Ushering is the work of an usher.
+type Ushering struct {
+	Into Namespaces
+	// Threads has the ids of the further threads of each process that is to get any, by its pid.
+	Threads map[int][]int
+}
+
+// Usher begins to follow a CRIU that waits for its request to restore. The caller then calls Ushered. If the injector
+// dies meanwhile, so do CRIU and its children.
+func (i *Injector) Usher(ctx context.Context, criu int, u Ushering) error {
+	order, err := osfile.InMemory("usher") // a message is too small
+	if err != nil {
+		return err
+	}
+	defer order.Close()
+	if err := json.NewEncoder(order).Encode(u); err != nil {
+		return err
+	}
+	_, _, err = i.ask(ctx, request{Pid: criu, Usher: true}, int(order.Fd()))
+	return err
+}
+
+// Ushered waits until the processes have all their threads, or CRIU has ended. Nothing is traced any more then.
+func (i *Injector) Ushered(ctx context.Context) error {
+	_, _, err := i.ask(ctx, request{Ushered: true}, -1)
+	return err
+}
+
+// usher is the state of the tracer. Its methods run on one thread.
+type usher struct {
+	Ushering
+	criu    int
+	traced  map[int]bool // the processes
+	threads map[int]bool // the ids in Threads
+	waiting map[int]bool // new threads whose first stop has been seen
+}
+
+// startUsher reads an order and attaches to CRIU. ended gets the result of the rest.
+func startUsher(criu, order int) (ended chan error, err error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/self/fd/%d", order))
+	u := &usher{criu: criu, traced: map[int]bool{criu: true}, threads: map[int]bool{}, waiting: map[int]bool{}}
+	if err := errors.Join(err, json.Unmarshal(text, &u.Ushering)); err != nil {
+		return nil, err
+	}
+	for _, all := range u.Threads {
+		for _, tid := range all {
+			u.threads[tid] = true
+		}
+	}
+	attached, ended := make(chan error), make(chan error, 1)
+	go func() {
+		runtime.LockOSThread() // never unlocked: after a failure its end kills what it traces
+		const options = unix.PTRACE_O_TRACESYSGOOD | unix.PTRACE_O_TRACEFORK | unix.PTRACE_O_TRACECLONE | unix.PTRACE_O_EXITKILL
+		err := ptrace(unix.PTRACE_SEIZE, criu, 0, options)
+		if attached <- err; err == nil {
+			if err = u.follow(); err != nil {
+				u.killAll()
+			}
+			ended <- err
+		}
+	}()
+	if err := <-attached; err != nil {
+		return nil, fmt.Errorf("trace CRIU: %w", err)
+	}
+	return ended, nil
+}
+
+func (u *usher) follow() error {
+	for len(u.Threads) > 0 {
+		pid, ws, err := nextEvent(-1)
+		switch event := int(ws) >> 16; {
+		case err != nil:
+			return err
+		case !ws.Stopped() && pid == u.criu:
+			delete(u.traced, pid)
+			u.killAll()
+			return nil // the restore says why
+		case !ws.Stopped():
+			delete(u.traced, pid)
+		case u.threads[pid] && !u.traced[pid] && u.isThread(pid):
+			u.waiting[pid] = true
+		case event == unix.PTRACE_EVENT_CLONE && u.Threads[pid] != nil:
+			if err := u.lead(pid); err != nil {
+				return err
+			}
+			delete(u.Threads, pid)
+			delete(u.traced, pid)
+		default:
+			u.traced[pid] = true
+			_ = unix.PtraceCont(pid, signalOf(ws)) // its end is the next event
+		}
+	}
+	return u.leaveAll()
+}
+
+// isThread tells a thread from a helper of CRIU that has got a thread's id.
+func (u *usher) isThread(tid int) bool {
+	return errors.Is(unix.Tgkill(tid, tid, 0), unix.ESRCH)
+}
+
+// nextEvent waits for a traced thread, or for any with -1.
+func nextEvent(tid int) (int, unix.WaitStatus, error) {
+	for {
+		var ws unix.WaitStatus
+		if pid, err := unix.Wait4(tid, &ws, unix.WALL, nil); !errors.Is(err, unix.EINTR) {
+			return pid, ws, err
+		}
+	}
+}
+
+// leaveAll detaches from the processes. They have all been forked by now.
+func (u *usher) leaveAll() error {
+	for pid := range u.traced {
+		_ = unix.PtraceInterrupt(pid) // its end is the next event
+	}
+	for len(u.traced) > 0 {
+		pid, ws, err := nextEvent(-1)
+		if err != nil {
+			return err
+		}
+		if delete(u.traced, pid); ws.Stopped() {
+			_ = ptrace(unix.PTRACE_DETACH, pid, 0, uintptr(signalOf(ws))) // it may have been killed
+		}
+	}
+	return nil
+}
+
+// killAll kills the processes, none of which may run outside the namespace, and lets their parents see that.
+func (u *usher) killAll() {
+	for pid := range u.traced {
+		_ = unix.Kill(pid, unix.SIGKILL) // it may have ended
+	}
+	for err := error(nil); err == nil; {
+		var pid int
+		var ws unix.WaitStatus
+		if pid, ws, err = nextEvent(-1); err == nil && ws.Stopped() { // it has just been forked
+			_ = unix.Kill(pid, unix.SIGKILL)
+		}
+	}
+}

@@ -1,0 +1,228 @@
+package inject
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
+	"drover/internal/wait"
+)
+
+// A process in a user namespace may not choose the ids of its threads. The usher therefore takes the wish out of each
+// clone3, and sets the kernel's last id for that moment. If another program forks just then, it tries again.
+
+const (
+	lastPid = "/proc/sys/kernel/ns_last_pid"
+	// Offsets in struct clone_args.
+	cloneSetTid, cloneSetTidSize = 64, 72
+	// A thread's id that somebody else has taken is tried so often, so far apart.
+	cloneTries, clonePause = 100, 10 * time.Millisecond
+)
+
+// lead takes a process from the stop at its first thread until it has all of them, and detaches from it.
+func (u *usher) lead(pid int) error {
+	t := &thread{tid: pid}
+	all := ^uint64(0)
+	if err := errors.Join(ptrace(ptraceGetSigMask, pid, sigSetSize, uintptr(unsafe.Pointer(&t.mask))),
+		ptrace(ptraceSetSigMask, pid, sigSetSize, uintptr(unsafe.Pointer(&all)))); err != nil {
+		return fmt.Errorf("block the signals of pid %d: %w", pid, err)
+	}
+	if _, err := u.born(t, 0); err != nil {
+		return err
+	}
+	if err := t.enter(u.Into); err != nil {
+		return err
+	}
+	last, err := os.OpenFile(lastPid, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer last.Close()
+	if err := t.again(); err != nil {
+		return err
+	}
+	back := hurry(pid)
+	for range u.Threads[pid] {
+		if err = u.makeThread(t, last); err != nil {
+			break
+		}
+	}
+	if back(); err != nil {
+		return fmt.Errorf("make a thread of pid %d: %w", pid, err)
+	}
+	return errors.Join(ptrace(ptraceSetSigMask, pid, sigSetSize, uintptr(unsafe.Pointer(&t.mask))), t.detach())
+}
+
+// born handles the thread that t has just made. It lets it run if it has the id want, and else ends it. t then stands at
+// the end of the call, with its registers saved.
+func (u *usher) born(t *thread, want int) (kept bool, err error) {
+	id, err := unix.PtraceGetEventMsg(t.tid)
+	if err != nil {
+		return false, err
+	}
+	child := &thread{tid: int(id)}
+	if !u.waiting[child.tid] {
+		_, _, err = nextEvent(child.tid)
+	}
+	if delete(u.waiting, child.tid); err == nil && child.tid == want {
+		kept, err = true, child.detach()
+	} else if err == nil {
+		err = child.exit()
+	}
+	if err == nil {
+		err = t.step()
+	}
+	if err == nil {
+		err = t.saved.read(t.tid)
+	}
+	t.entry = t.saved.at() - entrySize
+	return kept, err
+}
+
+// exit ends a thread that stands behind the call which has made it.
+func (t *thread) exit() error {
+	var r registers
+	if err := r.read(t.tid); err != nil {
+		return err
+	}
+	r.enter(r.at()-entrySize, unix.SYS_EXIT, []uint64{0})
+	if err := errors.Join(r.write(t.tid), unix.PtraceCont(t.tid, 0)); err != nil {
+		return err
+	}
+	if _, ws, err := nextEvent(t.tid); err != nil || !ws.Exited() {
+		return errors.Join(err, fmt.Errorf("thread %d has not ended as it was told", t.tid))
+	}
+	return nil
+}
+
+// again makes the thread repeat the clone3 at whose end its registers were saved.
+func (t *thread) again() error {
+	r := t.saved
+	r.enter(t.entry, unix.SYS_CLONE3, nil)
+	return r.write(t.tid)
+}
+
+// step runs a thread up to the beginning or the end of a system call.
+func (t *thread) step() error {
+	for signal := 0; ; {
+		if err := unix.PtraceSyscall(t.tid, signal); err != nil {
+			return err
+		}
+		_, ws, err := nextEvent(t.tid)
+		if err == nil && !ws.Stopped() {
+			err = fmt.Errorf("thread %d ended: %w", t.tid, unix.ESRCH)
+		}
+		if err != nil || ws.StopSignal() == syscallStop {
+			return err
+		}
+		signal = signalOf(ws)
+	}
+}
+
+// toClone runs a thread that is outside a system call up to the beginning of its next clone3, and returns the address of
+// the arguments.
+func (t *thread) toClone() (uint64, error) {
+	for {
+		var r registers
+		err := t.step()
+		if err == nil {
+			err = r.read(t.tid)
+		}
+		if nr, first := r.call(); err != nil || nr == unix.SYS_CLONE3 {
+			return first, err
+		}
+		if err := t.step(); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// makeThread runs a process to the end of its next clone3, and sees that the thread gets the id which that asks for.
+func (u *usher) makeThread(t *thread, last *os.File) error {
+	want := 0
+	for try := range cloneTries {
+		args, err := t.toClone()
+		if err == nil && try == 0 {
+			want, err = t.takeWish(args)
+		}
+		if err != nil {
+			return err
+		}
+		if err := t.cloneAs(want, last); err != nil {
+			return err
+		}
+		if kept, err := u.born(t, want); kept || err != nil {
+			return err
+		}
+		if err := t.again(); err != nil {
+			return err
+		}
+		wait.For(clonePause)
+	}
+	return fmt.Errorf("the id %d is taken by %q", want, proc.Status(want).Value("Name"))
+}
+
+// takeWish removes the id from the arguments of a clone3, and returns it.
+func (t *thread) takeWish(args uint64) (int, error) {
+	var at, id uint64
+	if !t.peek(args+cloneSetTid, &at) || !t.peek(at, &id) {
+		return 0, errors.New("CRIU asks for no id")
+	}
+	_, err := unix.PtracePokeData(t.tid, uintptr(args+cloneSetTid), make([]byte, cloneSetTidSize+8-cloneSetTid))
+	return int(int32(id)), err
+}
+
+// cloneAs runs a thread from the beginning of a clone3 until it has made a thread, while the next id is want. Meanwhile
+// this process must make none itself, so Go's scheduler is not told of the calls.
+func (t *thread) cloneAs(want int, last *os.File) error {
+	before := make([]byte, 16)
+	n, _ := last.ReadAt(before, 0) // it is shorter; without it the second write fails
+	fd, next := last.Fd(), []byte(strconv.Itoa(want-1))
+	write := func(text []byte) unix.Errno {
+		_, _, e := unix.RawSyscall6(unix.SYS_PWRITE64, fd, uintptr(unsafe.Pointer(unsafe.SliceData(text))), uintptr(len(text)), 0, 0, 0)
+		return e
+	}
+	var ws unix.WaitStatus
+	failed := write(next)
+	if failed == 0 {
+		_, _, failed = unix.RawSyscall6(unix.SYS_PTRACE, unix.PTRACE_SYSCALL, uintptr(t.tid), 0, 0, 0, 0)
+	}
+	for waits := failed == 0; waits; waits = failed == unix.EINTR {
+		_, _, failed = unix.RawSyscall6(unix.SYS_WAIT4, uintptr(t.tid), uintptr(unsafe.Pointer(&ws)), unix.WALL, 0, 0, 0)
+	}
+	if failed = cmp.Or(failed, write(before[:n])); failed != 0 {
+		return failed
+	}
+	if int(ws)>>16 == unix.PTRACE_EVENT_CLONE {
+		return nil
+	}
+	var r registers
+	if err := r.read(t.tid); err != nil {
+		return err
+	}
+	return unix.Errno(-r.result())
+}
+
+// hurry gives this thread and another one a real-time priority, so that other programs have little time to take an id.
+// Without the permission they stay as they are. back undoes it.
+func hurry(tid int) (back func()) {
+	var undo []func()
+	for _, id := range []int{unix.Gettid(), tid} {
+		was, err := unix.SchedGetAttr(id, 0)
+		if err == nil && unix.SchedSetAttr(id, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0) == nil {
+			undo = append(undo, func() { _ = unix.SchedSetAttr(id, was, 0) }) // it may have been killed
+		}
+	}
+	return func() {
+		for _, f := range undo {
+			f()
+		}
+	}
+}

@@ -1,0 +1,256 @@
+package programs
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+// tight is a service with threads and a child, which answers each line with what it may do. It counts the answers in its
+// private /tmp.
+const tight = `import mmap, os, socket, threading, time
+def may(f):
+    try:
+        f()
+        return "yes"
+    except OSError:
+        return "no"
+def confined():
+    return "wx=%s srv=%s" % (may(lambda: mmap.mmap(-1, 4096, prot=7)), may(lambda: open("/srv/open/made", "w")))
+asks, answers = socket.socketpair()
+if os.fork() == 0:
+    while asks.recv(1):
+        asks.send(confined().encode())
+def tell(what):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as s:
+        s.sendto(what, os.environ["NOTIFY_SOCKET"])
+def serve(c):
+    for _ in c.makefile():
+        count.write(b"x")
+        with open("/var/tmp/closed", "a") as closed:
+            closed.write("x")
+        answers.send(b"?")
+        print("asked", flush=True)
+        c.send(("%s; %s; %d %d\n" % (confined(), answers.recv(99).decode(), os.path.getsize("/tmp/count"), os.path.getsize("/var/tmp/closed"))).encode())
+def accept(door):
+    while True:
+        threading.Thread(target=serve, args=(door.accept()[0],)).start()
+count = open("/tmp/count", "ab", buffering=0)
+threading.Thread(target=accept, args=(socket.create_server(("", 7070)),)).start()
+tell(b"READY=1")
+while True:
+    tell(b"WATCHDOG=1")
+    time.sleep(0.5)
+`
+
+const tightUnit = `[Service]
+Type=notify
+ExecStart=/usr/bin/python3 /srv/tight.py
+User=daemon
+SupplementaryGroups=adm
+Restart=always
+WatchdogSec=20
+RuntimeDirectory=tight
+StandardOutput=append:/srv/out/tight
+StandardError=journal
+PrivateTmp=yes
+PrivateDevices=yes
+PrivateUsers=yes
+ProtectSystem=strict
+ProtectHome=yes
+ProtectProc=invisible
+ProcSubset=pid
+ProtectHostname=yes
+ProtectKernelTunables=yes
+ProtectControlGroups=yes
+NoExecPaths=/
+ExecPaths=/usr/bin/python3 /usr/lib
+MemoryDenyWriteExecute=yes
+NoNewPrivileges=yes
+CapabilityBoundingSet=
+SystemCallFilter=@system-service
+RestrictAddressFamilies=AF_UNIX AF_INET
+`
+
+// confinement prints what the kernel tells of how a unit's main process and its threads are confined, in a form that is
+// the same on all hosts. It fails if another process of the unit has other namespaces.
+const confinement = `pid=$(systemctl show $1 -P MainPID)
+for ns in mnt user uts ipc net; do
+	own=$(readlink /proc/$pid/ns/$ns)
+	test $own = $(readlink /proc/1/ns/$ns) || echo own $ns
+	for other in $(cat /sys/fs/cgroup$(systemctl show $1 -P ControlGroup)/cgroup.threads); do
+		theirs=$(readlink /proc/$other/ns/$ns) || continue
+		test $theirs = $own
+	done
+done
+test $(readlink /proc/$pid/ns/mnt) = $(readlink /proc/1/ns/mnt) || awk '$5 !~ /drover/ {print "mount", $5, $6}' /proc/$pid/mountinfo
+grep -H . /proc/$pid/uid_map /proc/$pid/gid_map /proc/$pid/setgroups | cut -d / -f 4-
+grep -shE '^(Umask|Uid|Gid|Groups|Cap|NoNewPrivs|Seccomp)' /proc/$pid/task/*/status || test $? = 2`
+
+func confinementOf(t *testing.T, m *cluster.Member, unit string) []string {
+	t.Helper()
+	lines := strings.Split(hosttest.Run(t, m.Host, "sh", "-ec", confinement, "sh", unit), "\n")
+	return slices.Compact(slices.Sorted(slices.Values(lines)))
+}
+
+// isConfinedAs compares a unit's confinement with an earlier one.
+func isConfinedAs(t *testing.T, m *cluster.Member, unit string, was []string) {
+	t.Helper()
+	now := confinementOf(t, m, unit)
+	only := func(these, others []string) []string {
+		return slices.DeleteFunc(slices.Clone(these), func(line string) bool { return slices.Contains(others, line) })
+	}
+	if !slices.Equal(now, was) {
+		t.Fatalf("on %s, %s has lost %q and gained %q", m.Name, unit, only(was, now), only(now, was))
+	}
+}
+
+// hardened is a stage with that service.
+type hardened struct {
+	*stage
+	t     *testing.T
+	conn  net.Conn
+	asked int
+	was   []string // its confinement
+}
+
+const tightAddress = "10.77.0.60"
+
+func newHardened(t *testing.T) *hardened {
+	h := &hardened{stage: newStageOf(t, cluster.Options{Systemd: true, With: []string{"python"}}), t: t}
+	for i, m := range h.Workers {
+		for path, text := range map[string]string{"/srv/tight.py": tight, "/etc/systemd/system/tight.service": tightUnit} {
+			if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		on(t, m, fmt.Sprintf("mkdir -m 777 /srv/open /srv/out; systemctl daemon-reload; echo %d > /proc/sys/kernel/ns_last_pid", 10000*(i+1)))
+		t.Cleanup(func() {
+			if t.Failed() {
+				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
+			}
+		})
+	}
+	on(t, h.alpha, "systemctl start tight")
+	h.do(t, "adopt", "tight", "--unit", "tight", "--host", "alpha", "--address", tightAddress+"/24", "--volume", "/srv/out")
+	h.conn = h.dial(t, tightAddress+":7070")
+	h.answers()
+	h.was = confinementOf(t, h.alpha, "tight")
+	return h
+}
+
+// answers fails unless the service is still confined, and has its private files.
+func (h *hardened) answers() {
+	h.t.Helper()
+	h.asked++
+	_ = h.conn.SetDeadline(time.Now().Add(hosttest.Patience))
+	fmt.Fprintln(h.conn)
+	got, err := bufio.NewReader(h.conn).ReadString('\n')
+	if want := fmt.Sprintf("wx=no srv=no; wx=no srv=no; %d %[1]d\n", h.asked); got != want {
+		h.t.Fatalf("it says %q, not %q: %v", got, want, err)
+	}
+}
+
+// runsOn waits until a host's systemd has the tree and nothing else of the arrival, and compares its confinement.
+func (h *hardened) runsOn(m *cluster.Member) {
+	h.t.Helper()
+	pid := h.workload(h.t, "tight").Status.Pid
+	want := fmt.Sprintf("MainPID=%d Type=notify WatchdogUSec=20s SubState=running", pid)
+	hosttest.Eventually(h.t, m.Name+"'s systemd has "+want, func() bool {
+		now := strings.Fields(on(h.t, m, "systemctl show tight -p MainPID,Type,WatchdogUSec,SubState,DropInPaths"))
+		for word := range strings.FieldsSeq(want) {
+			if !strings.Contains(" "+strings.Join(now, " ")+" ", " "+word+" ") {
+				return false
+			}
+		}
+		return !strings.Contains(strings.Join(now, " "), "zz-drover.conf")
+	})
+	h.hasNoSeat(m)
+	h.answers()
+	isConfinedAs(h.t, m, "tight", h.was)
+	if lines := on(h.t, m, "wc -l < /srv/out/tight"); lines != fmt.Sprint(h.asked) {
+		h.t.Errorf("its output has %s lines for %d answers", lines, h.asked)
+	}
+}
+
+const seatOfTight = "pgrep -f '^/proc/self/fd/0 .* tight.service' || true"
+
+func (h *hardened) hasNoSeat(m *cluster.Member) {
+	h.t.Helper()
+	hosttest.Eventually(h.t, m.Name+" has no seat", func() bool {
+		return on(h.t, m, seatOfTight+"; find /run/systemd/system -name '*drover-seat*'") == ""
+	})
+}
+
+func TestAHardenedServiceMovesAndIsConfinedAsBefore(t *testing.T) {
+	h := newHardened(t)
+	const looser = "/etc/systemd/system/tight.service.d/loose.conf"
+	on(t, h.beta, "mkdir -p $(dirname "+looser+"); printf '[Service]\\nProtectHome=no\\n' > "+looser+"; systemctl daemon-reload")
+	h.refuses(t, errs.Refused, []string{"ProtectHome=yes only on alpha"}, "migrate", "tight", "--to", "beta")
+	on(t, h.beta, "rm "+looser+"; systemctl daemon-reload")
+
+	const command = "/usr/bin/python3 /srv/tight.py"
+	upgrade(t, h.beta, "v2", upgraded+" /usr/bin/python3.*[0-9]")
+	h.move(t, "tight", "beta")
+	h.runsOn(h.beta)
+	if lent := on(t, h.beta, "grep -c 'libc.so.6 (deleted)' /proc/$(pgrep -oxf '"+command+"')/maps; find /var/lib/drover -name '*libc.so.6'"); len(lent) != 1 {
+		t.Errorf("its own C library is mapped so often, and lies at: %s", lent)
+	}
+
+	// The death of the seat ends the target's copy, and the source goes on.
+	back, _ := h.Migrate(t.Context(), func(m api.Migration) {
+		if seat := on(t, h.alpha, seatOfTight); seat != "" && m.Phase == migration.Released {
+			on(t, h.alpha, "kill -9 "+seat)
+		}
+	}, "tight", "alpha", "--probation", "30s")
+	if back.Phase != migration.RolledBack {
+		t.Fatalf("without its seat the move has ended as %s: %s", back.Phase, back.Reason)
+	}
+	h.hasNoSeat(h.alpha)
+	h.conn = h.dial(t, tightAddress+":7070")
+	h.runsOn(h.beta)
+
+	h.move(t, "tight", "alpha", "--final-state", "stopped")
+	h.do(t, "continue", "tight")
+	h.runsOn(h.alpha)
+
+	w := h.workload(t, "tight")
+	on(t, h.alpha, "systemctl restart tight")
+	h.awaitNext(t, w, workload.Restarted)
+	isConfinedAs(t, h.alpha, "tight", h.was)
+	on(t, h.alpha, "! grep '(deleted)' /proc/$(pgrep -oxf '"+command+"')/maps")
+}
+
+func TestAHardenedServiceIsRestoredDrilledAndRecovered(t *testing.T) {
+	h := newHardened(t)
+	h.do(t, "checkpoint", "tight", "--dir", "/srv/saved", "--final-state", "dead")
+	h.awaitState(t, "tight", workload.Exited)
+	h.do(t, "restore", "tight", "--host", "alpha", "--dir", "/srv/saved")
+	h.runsOn(h.alpha)
+
+	upgrade(t, h.alpha, "v1", upgraded)
+	h.do(t, "protect", "tight", "--every", "1h", "--command", "test -s /tmp/count")
+	h.newestPoint(t, "tight")
+	h.do(t, "drill", "tight")
+	if said := on(t, h.beta, "ls /srv/out /srv/open | grep -v :; true"); said != "" {
+		t.Errorf("the drill has left %q", said)
+	}
+
+	h.do(t, "stop", "tight")
+	h.do(t, "recover", "tight")
+	h.conn = h.dial(t, tightAddress+":7070")
+	h.runsOn(h.beta)
+	h.newestPoint(t, "tight")
+}

@@ -1,0 +1,73 @@
+package process
+
+import (
+	"context"
+	"os"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/worker/internal/driver"
+	"drover/worker/internal/files"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+	"drover/worker/keeper"
+)
+
+// Files implements Owner.
+func (Driver) Files(h *resources.Host, r records.Record) files.List {
+	list, pid := files.Volumes(r.Place), r.Pid
+	if r.State == records.Reserved || r.State == workload.Starting {
+		pid = r.Place.Seat
+	}
+	if r.State == records.Reserved && r.Place.Wanted != nil {
+		list = append(list, files.OutputDir(h.Store.Output(r.Spec.Name)))
+	}
+	return append(list, privateDirs(pid)...)
+}
+
+// Prepare implements Target.
+func (d Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error) {
+	if r.Options.Seated && r.Service.Name == "" {
+		return nil, errs.New(errs.Refused, "the tree has a sandbox, and this host lacks the unit that makes it").WithNext("install the service here")
+	}
+	if r.Place.Wanted != nil {
+		if err := os.MkdirAll(h.Store.Output(r.Spec.Name), 0o700); err != nil {
+			return nil, err
+		}
+	}
+	k, err := d.Plain.Prepare(ctx, h, r)
+	if err != nil || !r.Options.Seated {
+		return k, err
+	}
+	return k, makeSeat(ctx, h, r)
+}
+
+// Remove implements Owner.
+func (Driver) Remove(ctx context.Context, h *resources.Host, r records.Record, fate resources.Fate) error {
+	return h.TearDown(ctx, r.Spec, r.Place, fate, r.Service.Unseat)
+}
+
+// Arrive implements Target.
+func (Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
+	return arrival{driver.PlainArrival{Host: h, Record: r}}
+}
+
+type arrival struct{ driver.PlainArrival }
+
+func (a arrival) Recreate(ctx context.Context, _ *records.Record, _ *resources.Undo, from driver.Stored) error {
+	if !a.Record.Options.Seated {
+		return nil
+	}
+	return from.Fill(ctx, privateDirs(a.Record.Place.Seat))
+}
+
+func (a arrival) Engine(k engine.Engine) engine.Engine {
+	if k = a.PlainArrival.Engine(k); a.Record.Options.Seated {
+		k = seater{k, a.Record}
+	}
+	if a.Record.Place.Wanted != nil {
+		k = lender{k, a.Host, a.Record}
+	}
+	return k
+}
