@@ -114,6 +114,17 @@ const Launcher = "launcher"
 // sandbox of a tree with Options.Seated. The tree is restored into its namespaces. Without a seat it gets the engine's.
 const Seat = "seat"
 
+// Init is the key in RestoreRequest.Inherit for a pidfd of the first process of a new pid namespace. The tree is restored
+// into that and into the process's mount namespace, whose /proc must show it. The root becomes a child of the engine's
+// process. Later dumps need Options.PidNS.
+const Init = "init"
+
+// An Init keeps open what CRIU cannot reach from its namespaces.
+const (
+	InitRoot  = "/proc/1/fd/3" // the host's root directory
+	InitUsers = "/proc/1/fd/4" // the user namespace of the Seat
+)
+
 // Options are the CRIU options that a tree needs, as determined by worker/doctor. Dump and restore use the same.
 type Options struct {
 	TCPEstablished bool   `json:"tcp_established,omitempty"`
@@ -147,6 +158,9 @@ type Options struct {
 	// Seated is set if that manager has made its mount namespace, and perhaps others. The engine dumps it from inside, so
 	// the images describe no mounts. See Seat.
 	Seated bool `json:"seated,omitempty" since:"6,needed"`
+	// PidNS is set if the tree was restored beside an Init. The engine dumps it from inside that one's namespaces, so the
+	// images describe neither.
+	PidNS bool `json:"pid_ns,omitempty" since:"6,needed"`
 	// External lists CRIU's --external resources: "mnt[/inside]:key" and "net[INODE]:key" for a dump, "mnt[key]:/host"
 	// for a restore.
 	//
@@ -158,6 +172,9 @@ type Options struct {
 	// mount namespace.
 	Root string `json:"root,omitempty"`
 }
+
+// FromInside reports whether the tree is dumped from inside a mount namespace that its images do not describe.
+func (o Options) FromInside() bool { return o.Seated || o.PidNS }
 
 // Outlet is a connected unix socket of a tree whose other end is a service of the host, such as its journal.
 type Outlet struct {

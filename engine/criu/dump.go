@@ -102,7 +102,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 
 // start starts CRIU and sets up the destination of the pages. usePages adds that destination to the request.
 func (d *dump) start(req engine.DumpRequest) (usePages func(*rpc.CriuOpts), err error) {
-	prepare := []func() error{goFirst}
+	prepare := append(besideTree(req.Tree, req.Options), goFirst)
 	if d.network != "" {
 		ns, err := os.Open(d.network)
 		if err != nil {
@@ -119,7 +119,7 @@ func (d *dump) start(req engine.DumpRequest) (usePages func(*rpc.CriuOpts), err 
 		}
 		osfile.CloseAll(beside)
 	}()
-	if !req.Options.Seated {
+	if !req.Options.FromInside() {
 		d.joined, d.accounts = joinable(d.tree), newAccounts(d.tree)
 	}
 	if d.joined != nil {
@@ -254,7 +254,10 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if refused == nil {
 				refused = amendImages(d.tree.Pid, osfile.Path(d.s.images, "."), <-surveyed)
 			}
-			if refused == nil && (req.Options.Seated || d.confined.DenyWriteExec != 0) {
+			if req.Options.PidNS {
+				d.confined.HostPids = hostPids(d.tree.Pid)
+			}
+			if refused == nil && (req.Options.FromInside() || d.confined.DenyWriteExec != 0) {
 				refused = image.WriteConfinement(osfile.Path(d.s.images, "."), d.confined)
 			}
 			if refused == nil && slices.ContainsFunc(opts.GetExternal(), hasSamePath) {

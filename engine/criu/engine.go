@@ -74,7 +74,7 @@ func (e *Engine) PreDump(ctx context.Context, req engine.PreDumpRequest) (engine
 	}
 	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
 	defer cancel()
-	s, err := startFrom(nil, forked{patience: finishTime}, e.path, req.Images, pagesFile(req.Pages)...)
+	s, err := startFrom(besideTree(req.Tree, req.Options), forked{patience: finishTime}, e.path, req.Images, pagesFile(req.Pages)...)
 	if err != nil {
 		return none, e.startFailed(err)
 	}

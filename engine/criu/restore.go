@@ -31,7 +31,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	if err := mayRestore(req); err != nil {
 		return nil, err
 	}
-	if inherited(req.Inherit) != nil {
+	if inherited(req.Inherit) != nil || req.Inherit[engine.Init] != nil {
 		e.noteKernel(ctx)
 	}
 	r, inherit, err := e.startRestore(req)
@@ -48,6 +48,10 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	defer cancel()
 	begin := time.Now()
 	opts := options(req.Options, r.s.images, restoreLog)
+	if r.confiner.init != 0 {
+		r.confiner.useImages(opts)
+		r.s.beside = append(r.s.beside, r.confiner.watchRoot(r.s.cmd.Process))
+	}
 	opts.External = append(opts.External, r.samePaths...)
 	opts.LeaveStopped = new(final == migration.Stopped)
 	opts.InheritFd = slices.Concat(inherit, late)
@@ -107,6 +111,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 	maps.Copy(given, req.Inherit)
 	delete(given, engine.Launcher)
 	delete(given, engine.Seat)
+	delete(given, engine.Init)
 	var files []*os.File
 	var inherit []*rpc.InheritFd
 	for _, key := range slices.Sorted(maps.Keys(given)) {
@@ -115,6 +120,9 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 	}
 	r := &restore{engine: e, cgroup: req.Cgroup, confiner: confiner{engine: e}}
 	var prepare []func() error
+	if init := req.Inherit[engine.Init]; init != nil {
+		prepare = append(prepare, enterPids(pidOf(init)))
+	}
 	if req.Options.Service {
 		prepare = append(prepare, ownKeyring)
 	}
@@ -200,7 +208,7 @@ func (r *restore) leaveNetwork() {
 
 // prepare readies CRIU for its request, and returns the files that it has got since its start.
 func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest) ([]*rpc.InheritFd, error) {
-	if err := r.confiner.begin(ctx, r.s, req.Inherit[engine.Seat]); err != nil {
+	if err := r.confiner.begin(ctx, r.s, req.Inherit); err != nil {
 		return nil, unconfined(err)
 	}
 	if err := r.ready(ctx, req); err != nil {
@@ -262,14 +270,17 @@ func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 	defer r.memory.giveUp()
 	resp, err := r.s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_RESTORE.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
+		case "pre-restore":
+			unfinished = unconfined(r.confiner.usherRestore(ctx, r.s.cmd.Process.Pid))
+			return unfinished == nil, false
 		case "setup-namespaces":
-			r.pid = int(n.GetPid())
+			r.pid = r.confiner.onHost(n.GetPid())
 		case "post-setup-namespaces": // the namespaces are complete, but the root has no children yet
 			r.memory.begin(ctx, r.pid)
 		case "post-restore": // rebuilt, network still locked, no instruction has run
-			r.pid = int(n.GetPid())
+			r.pid = r.confiner.onHost(n.GetPid())
 			if unfinished = r.memory.end(); unfinished == nil {
-				unfinished = unconfined(r.confiner.apply(ctx))
+				unfinished = unconfined(r.confiner.apply(ctx, r.pid))
 			}
 			if unfinished == nil {
 				unfinished = r.repairs.apply(ctx, r.engine, r.pid)

@@ -28,13 +28,17 @@ import (
 // sandboxKinds are the namespaces that CRIU always enters.
 const sandboxKinds = unix.CLONE_NEWNS | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP
 
-// enter moves a CRIU that has had no request yet into namespaces.
-func (s *swrk) enter(ctx context.Context, i *inject.Injector, into inject.Namespaces) error {
-	// After an answer it is no script any more, and has its libraries.
+// started waits until CRIU has answered once. It is then no script any more, and has its libraries.
+func (s *swrk) started(ctx context.Context) error {
 	resp, err := s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_VERSION.Enum(), KeepOpen: new(true)}, goOn)
 	if err != nil || !resp.GetSuccess() {
 		return errors.New("CRIU does not start: " + s.whyNoAnswer(resp, err))
 	}
+	return nil
+}
+
+// enter moves a CRIU that has started, and has had no request yet, into namespaces.
+func (s *swrk) enter(ctx context.Context, i *inject.Injector, into inject.Namespaces) error {
 	return withPidfd(s.cmd.Process.Pid, func(pid, pidfd int) error { return i.Enter(ctx, pid, pidfd, into) })
 }
 
@@ -51,7 +55,7 @@ func withPidfd(pid int, f func(pid, pidfd int) error) error {
 // sandbox. It adds the files that CRIU would not find there to opts.
 func (e *Engine) confine(ctx context.Context, s *swrk, t engine.Tree, o engine.Options, opts *rpc.CriuOpts) (c image.Confinement, err error) {
 	known, asked := e.denied.Load(t)
-	if c.DenyWriteExec, _ = known.(int); !o.Seated && (asked || !o.Service || e.injector == nil || !inject.Supported) {
+	if c.DenyWriteExec, _ = known.(int); !o.FromInside() && (asked || !o.Service || e.injector == nil || !inject.Supported) {
 		return c, nil
 	}
 	defer func() { err = errs.Wrap(err, "dump pid %d as the service that it is", t.Pid) }()
@@ -70,7 +74,7 @@ func (e *Engine) confine(ctx context.Context, s *swrk, t engine.Tree, o engine.O
 		}
 		e.denied.Store(t, c.DenyWriteExec)
 	}
-	if !o.Seated {
+	if !o.FromInside() {
 		return c, nil
 	}
 	into := inject.Namespaces{Of: t.Pid, Kinds: sandboxKinds}
@@ -88,6 +92,17 @@ func (e *Engine) confine(ctx context.Context, s *swrk, t engine.Tree, o engine.O
 	}
 	opts.External = append(opts.External, slices.Sorted(maps.Keys(c.Outside))...)
 	e.noteKernel(ctx) // in the sandbox it would find less
+	if err := s.started(ctx); err != nil {
+		return c, err
+	}
+	if o.PidNS {
+		useImages, err := s.openImages(ctx, injector)
+		if err != nil {
+			return c, err
+		}
+		useImages(opts)
+		opts.Pid = new(int32(proc.InnerPid(t.Pid)))
+	}
 	return c, s.enter(ctx, injector, into)
 }
 

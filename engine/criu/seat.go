@@ -1,6 +1,7 @@
 package criu
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/checkpoint-restore/go-criu/v8/rpc"
 	"golang.org/x/sys/unix"
 
+	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
@@ -22,11 +24,18 @@ type confiner struct {
 	engine *Engine
 	image.Confinement
 	tasks []image.Task // those that live; only known if there is anything to do
+	pids  map[int]int  // theirs on this host, once they exist
 
 	seat     int               // 0 if there is none
 	spaces   map[string]string // the seat's namespaces, by kind
 	injector *inject.Injector  // nil until it is needed
-	ushers   bool              // its usher is at work
+	usher    *inject.Injector  // nil unless one is needed
+	ushers   bool              // it is at work
+
+	init      int   // the first process of the tree's pid namespace, 0 if that is the host's
+	depth     int   // how many pids it has
+	older     []int // this process's children before the restore
+	useImages func(*rpc.CriuOpts)
 }
 
 // ownKeyring gives the calling thread a new session keyring, unless the kernel has no keys.
@@ -39,24 +48,41 @@ func ownKeyring() error {
 
 var errSeatGone = errors.New("the process that holds its sandbox has ended")
 
-// begin prepares what needs no images: it moves CRIU into the sandbox of the seat, which may be nil.
-func (c *confiner) begin(ctx context.Context, s *swrk, seat *os.File) error {
-	if seat == nil {
+// begin prepares what needs no images: it moves CRIU into the sandbox of the seat, and into the mounts of the init.
+func (c *confiner) begin(ctx context.Context, s *swrk, given map[string]*os.File) (err error) {
+	seat, init := given[engine.Seat], given[engine.Init]
+	if seat == nil && init == nil {
 		return nil
 	}
-	if c.seat = proc.FDInfo(os.Getpid(), int(seat.Fd())).Int("Pid"); c.seat <= 0 {
-		return errSeatGone
-	}
-	if err := c.startInjector(); err != nil {
+	c.seat, c.init = pidOf(seat), pidOf(init)
+	if err := errors.Join(lives(seat, errSeatGone), lives(init, errInitGone), c.startInjector()); err != nil {
 		return err
 	}
-	c.spaces = map[string]string{"mnt": proc.Namespace(c.seat, "mnt"), "user": proc.Namespace(c.seat, "user")}
+	c.spaces = map[string]string{"mnt": proc.Namespace(cmp.Or(c.init, c.seat), "mnt"), "user": proc.Namespace(c.seat, "user")}
 	c.engine.noteKernel(ctx) // in the sandbox it would find less
-	err := s.enter(ctx, c.injector, inject.Namespaces{Of: c.seat, Kinds: sandboxKinds | unix.CLONE_NEWIPC})
-	if unix.PidfdSendSignal(int(seat.Fd()), 0, nil, 0) != nil { // its pid may be another's
-		return errSeatGone
+	if err := s.started(ctx); err != nil {
+		return err
 	}
-	return err
+	into := inject.Namespaces{Of: c.seat, Kinds: sandboxKinds | unix.CLONE_NEWIPC}
+	if init != nil {
+		c.depth, c.older = len(proc.Status(c.init).Words("NSpid")), proc.Children(os.Getpid())
+		if c.useImages, err = s.openImages(ctx, c.injector); err != nil {
+			return err
+		}
+	}
+	if seat == nil {
+		into = inject.Namespaces{Of: c.init, Kinds: unix.CLONE_NEWNS}
+	}
+	err = errors.Join(s.enter(ctx, c.injector, into), c.startUsher())
+	return cmp.Or(lives(seat, errSeatGone), lives(init, errInitGone), err) // else their pids may be others'
+}
+
+// lives returns gone if the process of a pidfd has ended. pidfd may be nil.
+func lives(pidfd *os.File, gone error) error {
+	if pidfd != nil && unix.PidfdSendSignal(int(pidfd.Fd()), 0, nil, 0) != nil {
+		return gone
+	}
+	return nil
 }
 
 func (c *confiner) startInjector() (err error) {
@@ -66,10 +92,12 @@ func (c *confiner) startInjector() (err error) {
 	return err
 }
 
-// Close ends the injector. It may be called again.
+// Close ends the injectors. It may be called again.
 func (c *confiner) Close() error {
-	if c.injector != nil {
-		c.injector.Close()
+	for _, i := range []*inject.Injector{c.injector, c.usher} {
+		if i != nil {
+			i.Close()
+		}
 	}
 	return nil
 }
@@ -78,12 +106,16 @@ func (c *confiner) Close() error {
 func (c *confiner) entersUsers() bool { return c.seat != 0 && c.Users != nil }
 
 func (c *confiner) users() inject.Namespaces {
-	return inject.Namespaces{Of: c.seat, Kinds: unix.CLONE_NEWUSER, Groups: c.Users.Groups}
+	into := inject.Namespaces{Of: c.seat, Kinds: unix.CLONE_NEWUSER, Groups: c.Users.Groups}
+	if c.init != 0 {
+		into.Users = engine.InitUsers
+	}
+	return into
 }
 
 // prepare reads the images, and readies a CRIU that waits for its request. It returns the files that the tree inherits.
 func (c *confiner) prepare(ctx context.Context, criu int, images string) (inherit []*rpc.InheritFd, err error) {
-	if c.Confinement, err = image.ReadConfinement(images); err != nil || c.seat == 0 && c.DenyWriteExec == 0 && len(c.Outside) == 0 {
+	if c.Confinement, err = image.ReadConfinement(images); err != nil || c.seat == 0 && c.init == 0 && c.DenyWriteExec == 0 && len(c.Outside) == 0 {
 		return nil, err
 	}
 	if err := c.startInjector(); err != nil {
@@ -93,9 +125,13 @@ func (c *confiner) prepare(ctx context.Context, criu int, images string) (inheri
 		return nil, err
 	}
 	c.tasks = slices.DeleteFunc(c.tasks, func(t image.Task) bool { return t.State == image.Zombie })
+	hostRoot := proc.Path(os.Getpid(), "root")
+	if c.init != 0 {
+		hostRoot = engine.InitRoot
+	}
 	for _, key := range slices.Sorted(maps.Keys(c.Outside)) {
 		err := withPidfd(criu, func(pid, pidfd int) error {
-			fd, err := c.injector.Locate(ctx, pid, pidfd, proc.Path(os.Getpid(), "root")+string(c.Outside[key]))
+			fd, err := c.injector.Locate(ctx, pid, pidfd, hostRoot+string(c.Outside[key]))
 			inherit = append(inherit, &rpc.InheritFd{Key: new(key), Fd: new(int32(fd))})
 			return err
 		})
@@ -109,16 +145,33 @@ func (c *confiner) prepare(ctx context.Context, criu int, images string) (inheri
 	if here, err := usersOf(c.seat); err != nil || here == nil || here.Maps != c.Users.Maps {
 		return nil, errs.New(errs.Refused, "its unit gives it other users on this host than it had").WithNext("make PrivateUsers=, User= and their ids the same")
 	}
-	order := inject.Ushering{Into: c.users(), Threads: map[int][]int{}}
+	return inherit, nil
+}
+
+// startUsher starts the process that usherRestore needs in a pid namespace, where it has to be too.
+func (c *confiner) startUsher() error {
+	if c.init == 0 {
+		c.usher = c.injector
+		return nil
+	}
+	return onDoomedThread([]func() error{enterPids(c.init), func() (err error) {
+		c.usher, err = c.engine.startInjector()
+		return err
+	}})
+}
+
+// usherRestore has a CRIU followed that is about to make the root, if the tree needs that.
+func (c *confiner) usherRestore(ctx context.Context, criu int) error {
+	order := inject.Ushering{Sibling: c.init != 0, Threads: map[int][]int{}}
 	for _, t := range c.tasks {
-		if len(t.Threads) > 1 {
-			order.Threads[t.Pid] = t.Threads[1:]
+		if c.entersUsers() && len(t.Threads) > 1 {
+			order.Into, order.Threads[t.Pid] = c.users(), t.Threads[1:]
 		}
 	}
-	if c.ushers = len(order.Threads) > 0; c.ushers {
-		err = c.injector.Usher(ctx, criu, order)
+	if c.ushers = order.Sibling || len(order.Threads) > 0; !c.ushers {
+		return nil
 	}
-	return inherit, err
+	return c.usher.Usher(ctx, proc.InnerPid(criu), order)
 }
 
 // ushered waits for the usher, and returns its failure.
@@ -127,16 +180,20 @@ func (c *confiner) ushered(ctx context.Context) error {
 		return nil
 	}
 	c.ushers = false
-	return c.injector.Ushered(ctx)
+	return c.usher.Ushered(ctx)
 }
 
 // apply confines the tree, which CRIU has rebuilt and holds, and checks each process.
-func (c *confiner) apply(ctx context.Context) error {
+func (c *confiner) apply(ctx context.Context, root int) error {
 	defer c.Close()
 	if err := c.ushered(ctx); err != nil {
 		return err
 	}
+	if len(c.tasks) > 0 {
+		c.pids = pidsOf(root)
+	}
 	for i, t := range c.tasks {
+		t.Pid = c.pids[t.Pid]
 		err := withPidfd(t.Pid, func(pid, pidfd int) (err error) {
 			if c.entersUsers() && len(t.Threads) == 1 {
 				err = c.injector.Enter(ctx, pid, pidfd, c.users())
@@ -149,7 +206,7 @@ func (c *confiner) apply(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if c.entersUsers() && proc.Namespace(t.Pid, "user") != c.spaces["user"] || c.seat != 0 && proc.Namespace(t.Pid, "mnt") != c.spaces["mnt"] {
+		if c.entersUsers() && proc.Namespace(t.Pid, "user") != c.spaces["user"] || c.spaces != nil && proc.Namespace(t.Pid, "mnt") != c.spaces["mnt"] {
 			return fmt.Errorf("pid %d is not in its sandbox", t.Pid)
 		}
 	}
@@ -164,7 +221,7 @@ func (c *confiner) release() (err error) {
 	}
 	for _, t := range c.tasks {
 		if c.entersUsers() {
-			err = errors.Join(err, Unrepair(t.Pid))
+			err = errors.Join(err, Unrepair(c.pids[t.Pid]))
 		}
 	}
 	return err

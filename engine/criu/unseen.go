@@ -28,6 +28,8 @@ import (
 type unseen struct {
 	standIn
 	tree engine.Tree
+	// onHost maps the pids that CRIU sees to this host's. It is nil if they are the same.
+	onHost func() map[int]int
 
 	// ownFilter is true if the tree's threads have only drover's seccomp filter, which is also hidden from CRIU.
 	ownFilter bool
@@ -84,6 +86,9 @@ func (e *Engine) newUnseen(req engine.DumpRequest) *unseen {
 			e.log.Info("cannot hide memory from CRIU: the tree has a seccomp filter", "pid", req.Tree.Pid, "reason", err)
 			return nil
 		}
+	}
+	if req.Options.PidNS {
+		u.onHost = sync.OnceValue(func() map[int]int { return pidsOf(req.Tree.Pid) }) // it is frozen by then
 	}
 	u.answer = u.scanned
 	if req.LazyShared {
@@ -214,6 +219,9 @@ func (u *unseen) space(pagemap *os.File, told uint64) (*unseenSpace, error) {
 	pid, err := strconv.Atoi(name)
 	if !ok || err != nil {
 		return nil, fmt.Errorf("%s is not the pagemap of a process", link)
+	}
+	if u.onHost != nil {
+		pid = u.onHost()[pid]
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -26,6 +26,9 @@ type Confinement struct {
 	// Outside has the paths of files that the manager has opened for the tree before it made the sandbox, by their
 	// ExternalFile. They are bytes because a path need not be text.
 	Outside map[string][]byte `json:"outside,omitempty"`
+	// HostPids maps the pids that its host saw to those of the images, if the tree had a pid namespace that these do not
+	// describe. Pid files have the former.
+	HostPids map[int]int `json:"host_pids,omitempty"`
 }
 
 // Users describes a user namespace.

@@ -19,6 +19,7 @@ import (
 	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/pidns"
 	"drover/worker/internal/tree/sandbox"
 )
 
@@ -156,6 +157,9 @@ func (l *inspection) namespaces(root int) {
 	// Not proc.Self: that is the first thread, which somebody may have left in another namespace.
 	own := func(kind string) bool { return proc.Namespace(root, kind) != proc.Namespace(proc.ThisThread, kind) }
 	l.inv.OwnPidNS, l.inv.OwnNetNS, l.inv.OwnIPCNS, l.inv.OwnMountNS = own("pid"), own("net"), own("ipc"), own("mnt")
+	if l.seen.pidNS = pidns.Has(root); l.seen.pidNS { // it does not move with the tree
+		l.inv.OwnPidNS = false
+	}
 	for _, p := range l.procs[1:] {
 		for _, kind := range []string{"pid", "user", "time", "ipc", "uts", "cgroup"} {
 			if ns := proc.Namespace(p.pid, kind); ns != "" && ns != proc.Namespace(root, kind) {
@@ -183,7 +187,7 @@ func (l *inspection) lookAtSandbox(t engine.Tree) {
 }
 
 // hasOwnMounts reports whether the images describe the tree's mounts.
-func (l *inspection) hasOwnMounts() bool { return l.inv.OwnMountNS && !l.seen.seated }
+func (l *inspection) hasOwnMounts() bool { return l.inv.OwnMountNS && !l.seen.seated && !l.seen.pidNS }
 
 // address notes which MAC answers for the workload's address here, so that the target can tell it from another's.
 func (l *inspection) address() {

@@ -50,7 +50,7 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	judgeProcesses(f, inv, s)
 	judgeDescriptors(f, s)
 	o.Outlets = s.outlets
-	o.Tuns, o.Service, o.Seated = len(s.tuns) > 0, s.service, s.seated
+	o.Tuns, o.Service, o.Seated, o.PidNS = len(s.tuns) > 0, s.service, s.seated, s.pidNS
 	judgeTerminals(f, &o, inv, s)
 	judgeConnections(f, &o, inv, s)
 	judgeLostFiles(f, &o, s)

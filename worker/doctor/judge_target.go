@@ -159,9 +159,12 @@ func judgePids(f *findings, inv workerapi.Inventory, p place) {
 		fix = "choose another target, or give the service pids that are free here: run `echo " + strconv.Itoa(p.roomyPid) +
 			" > " + pids.Counter + " && systemctl restart " + inv.Unit + "` on " + inv.Host
 	}
-	if len(taken) > 0 {
+	switch {
+	case len(taken) > 0 && p.givesPids:
+		f.ok("pids", "the tree gets a pid namespace, because these are taken here: %s", some(taken))
+	case len(taken) > 0:
 		f.no("pids", fix, "taken here: %s", some(taken))
-	} else {
+	default:
 		f.ok("pids", "none of the tree's pids is taken here")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -32,10 +33,13 @@ func TestAHostLooksAtItsOwnFilesPidsAndPorts(t *testing.T) {
 	if f, ok := find(all, "files", workerapi.Go); !ok {
 		t.Errorf("the files are here and equal: %+v", f)
 	}
-	for _, check := range []string{"pids", "ports"} { // the tree is still here
-		if _, no := find(all, check, workerapi.NoGo); !no {
-			t.Errorf("%s are taken by the tree itself, but the verdict is %+v", check, all)
-		}
+	if _, no := find(all, "ports", workerapi.NoGo); !no { // the tree is still here
+		t.Errorf("its port is taken by the tree itself, but the verdict is %+v", all)
+	}
+	if !slices.ContainsFunc(all, func(f workerapi.Finding) bool {
+		return f.Check == "pids" && strings.Contains(f.Detail, strconv.Itoa(tree.Pid))
+	}) {
+		t.Errorf("its pids are taken by the tree itself, but the findings are %+v", all)
 	}
 	log := filepath.Join(dir, "log")
 	if err := os.WriteFile(log, []byte("1234567"), 0o600); err != nil {

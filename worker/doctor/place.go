@@ -29,29 +29,30 @@ import (
 
 // place holds the facts about a target that matter for one tree, as plain data for judgeTarget.
 type place struct {
-	facts    workerapi.HostFacts
-	cpu      workerapi.CPU
-	here     []workload.Status         // this host's workloads
-	volumes  []volumeFacts             // the volumes that are carried, as their directories are here
-	found    []foundFacts              // those of them that were found
-	files    map[string]workerapi.File // those of the inventory that are here; BuildID only where it was asked for
-	dirs     map[string]bool           // the root and volume directories, whether they are here
-	packages map[string]string         // which package brings a file that is wrong here
-	taken    map[int]string            // pids that are in use here, by whom
-	roomyPid int                       // many pids after it are free
-	ptys     []string                  // terminals of the tree that are in use here
-	ports    []workerapi.Listener      // that are listened on here
-	addrs    map[netip.Addr]bool       // this host's addresses
-	caps     uint64                    // that the worker here may hand on
-	users    map[int]bool              // uids of the tree that /etc/passwd knows
-	link     string                    // for the address
-	linkErr  string                    // why there is none
-	holders  []net.HardwareAddr        // who answers for the address
-	unheard  bool                      // the source has the address, but its answer does not arrive
-	unit     supervisor.Offer          // for the tree's service
-	outlets  map[string]bool           // whether each log socket that the tree uses exists here
-	mounts   map[string]layout         // of the inventory's mounts
-	sockets  []string                  // of the inventory's that a program here listens at
+	facts     workerapi.HostFacts
+	cpu       workerapi.CPU
+	here      []workload.Status         // this host's workloads
+	volumes   []volumeFacts             // the volumes that are carried, as their directories are here
+	found     []foundFacts              // those of them that were found
+	files     map[string]workerapi.File // those of the inventory that are here; BuildID only where it was asked for
+	dirs      map[string]bool           // the root and volume directories, whether they are here
+	packages  map[string]string         // which package brings a file that is wrong here
+	taken     map[int]string            // pids that are in use here, by whom
+	givesPids bool                      // in a pid namespace they are free
+	roomyPid  int                       // many pids after it are free
+	ptys      []string                  // terminals of the tree that are in use here
+	ports     []workerapi.Listener      // that are listened on here
+	addrs     map[netip.Addr]bool       // this host's addresses
+	caps      uint64                    // that the worker here may hand on
+	users     map[int]bool              // uids of the tree that /etc/passwd knows
+	link      string                    // for the address
+	linkErr   string                    // why there is none
+	holders   []net.HardwareAddr        // who answers for the address
+	unheard   bool                      // the source has the address, but its answer does not arrive
+	unit      supervisor.Offer          // for the tree's service
+	outlets   map[string]bool           // whether each log socket that the tree uses exists here
+	mounts    map[string]layout         // of the inventory's mounts
+	sockets   []string                  // of the inventory's that a program here listens at
 
 	resources resources
 	accounts  hostAccounts
@@ -201,6 +202,7 @@ func (p *place) lookAtPids(inv workerapi.Inventory) error {
 	}
 	here, err := pids.Read()
 	p.taken, p.roomyPid = here.Taken(inv.HostPids()), here.Roomy()
+	p.givesPids = here.FitInNamespace(inv.HostPids())
 	return err
 }
 

@@ -11,6 +11,7 @@ type seen struct {
 	kernelThread bool
 	service      bool    // it is in the cgroup of a service
 	seated       bool    // see engine.Options.Seated
+	pidNS        bool    // see engine.Options.PidNS
 	strays       []owner // in the tree's cgroup, but not of the tree
 	traced       []owner // what: the tracer
 	nested       []owner // in a namespace below the root's, of a kind that CRIU cannot nest; what: which

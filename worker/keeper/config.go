@@ -23,6 +23,8 @@ type Config struct {
 	Debug bool   `json:"debug,omitempty"`
 	// Apart gives the keeper IPC and UTS namespaces of its own, and keeps it and its tree from signalling others.
 	Apart bool `json:"apart,omitempty"`
+	// OwnPids says that a pid namespace does the latter.
+	OwnPids bool `json:"own_pids,omitempty"`
 }
 
 // Dir is a keeper's run directory, with mode 0700.

@@ -20,6 +20,7 @@ import (
 	"drover/worker/internal/network/names"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/execs"
+	"drover/worker/internal/tree/pidns"
 )
 
 // readyFD is the pipe on which a new keeper reports readiness or an error.
@@ -35,6 +36,8 @@ func Main(args []string) int {
 		return fill(args[1] == "true", args[2] == "true", Dir(args[3]), args[4], args[5])
 	case len(args) == 1 && args[0] == "inject":
 		return runInjector()
+	case len(args) == 4 && args[0] == "init":
+		return pidns.Main(args[2], args[3] == "true")
 	case len(args) == 1 && args[0] == "exec":
 		return execs.Reap()
 	case len(args) == 1 && args[0] == "enter":

@@ -11,19 +11,23 @@ import (
 	"drover/internal/migration"
 	"drover/internal/proc"
 	"drover/internal/workload"
+	"drover/worker/internal/tree/pidns"
 	"drover/worker/internal/tree/pids"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
 	"drover/worker/keeper"
 )
 
-// avoidPids keeps new processes, including the keeper and CRIU, from taking an incoming tree's pids.
-func (h *Host) avoidPids(wanted []int) {
+// planPids gives an incoming tree a pid namespace if one of its pids is taken. Else it keeps new processes, including
+// the keeper and CRIU, from taking them.
+func (h *Host) planPids(r *records.Record, wanted []int) {
 	if len(wanted) == 0 {
 		return
 	}
 	here, err := pids.Read()
-	if err == nil {
+	if len(here.Taken(wanted)) > 0 && here.FitInNamespace(wanted) {
+		r.Place.PidCounter = pidns.Counter(wanted)
+	} else if err == nil {
 		err = here.Avoid(wanted)
 	}
 	if err != nil {

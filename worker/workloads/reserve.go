@@ -96,7 +96,7 @@ func (h *Host) reserve(ctx context.Context, e *entry, old records.Record, inv wo
 	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}
-	h.avoidPids(inv.HostPids())
+	h.planPids(&r, inv.HostPids())
 	var u resources.Undo
 	defer u.Run(ctx, h.log)
 	u.Add(func(context.Context) error {

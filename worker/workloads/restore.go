@@ -64,14 +64,14 @@ func (h *Host) restoreAs(
 	if err := m.Spec.MayStayStopped(); err != nil && final == migration.Stopped {
 		return workload.Status{}, err
 	}
-	if !m.Spec.Traits().Sandboxed && m.Setup.Container == nil && !m.FilesOnly {
-		h.avoidPids(images.Pids())
-	}
 	if err := notRunning(ctx, old); err != nil {
 		return workload.Status{}, err
 	}
 	r := records.Record{
 		Spec: m.Spec, Epoch: epoch, State: workload.Starting, Boot: h.boot, KeepStopped: m.KeepStopped, Options: m.Options, Service: old.ServiceFor(m.Spec),
+	}
+	if !m.Spec.Traits().Sandboxed && m.Setup.Container == nil && !m.FilesOnly {
+		h.planPids(&r, images.Pids())
 	}
 	var installed resources.Undo
 	defer installed.Run(ctx, h.log)

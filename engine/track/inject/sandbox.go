@@ -1,12 +1,15 @@
 package inject
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 )
 
 // Namespaces selects some of another process's namespaces.
@@ -15,6 +18,8 @@ type Namespaces struct {
 	Kinds int `json:"kinds"` // CLONE_NEWNS and the like
 	// Groups become the supplementary groups before a user namespace is entered, which may forbid changing them.
 	Groups []uint32 `json:"groups,omitempty"`
+	// Users is the path of the user namespace, for a process whose /proc does not show the other one.
+	Users string `json:"users,omitempty"`
 }
 
 // Enter moves a process with one thread into namespaces. Like Listen, it is not for a workload's running processes.
@@ -37,16 +42,39 @@ func (t *thread) enter(n Namespaces) error {
 			return fmt.Errorf("set the groups of pid %d: %w", t.tid, err)
 		}
 	}
-	fd, err := t.call(unix.SYS_PIDFD_OPEN, uint64(n.Of), 0)
-	if err == nil {
-		_, err = t.call(unix.SYS_SETNS, uint64(fd), uint64(n.Kinds))
-		_, closing := t.call(unix.SYS_CLOSE, uint64(fd))
-		err = errors.Join(err, closing)
+	var err error
+	for _, k := range kinds { // by their paths, because the process may be in another pid namespace
+		path := proc.Path(n.Of, "ns/"+k.name)
+		if k.flag == unix.CLONE_NEWUSER {
+			path = cmp.Or(n.Users, path)
+		}
+		if err == nil && n.Kinds&k.flag != 0 {
+			err = t.setNamespace(path)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("move pid %d into the namespaces of pid %d: %w", t.tid, n.Of, err)
 	}
 	return nil
+}
+
+// kinds are the namespaces that can be entered, in an order in which /proc and the privileges last.
+var kinds = []struct {
+	flag int
+	name string
+}{
+	{unix.CLONE_NEWUTS, "uts"}, {unix.CLONE_NEWIPC, "ipc"}, {unix.CLONE_NEWCGROUP, "cgroup"}, {unix.CLONE_NEWTIME, "time"},
+	{unix.CLONE_NEWNS, "mnt"}, {unix.CLONE_NEWUSER, "user"},
+}
+
+func (t *thread) setNamespace(path string) error {
+	fd, err := t.open([]byte(path), unix.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	_, err = t.call(unix.SYS_SETNS, uint64(fd), 0)
+	_, closing := t.call(unix.SYS_CLOSE, uint64(fd))
+	return errors.Join(err, closing)
 }
 
 // onStack writes data to the free part of the stack, and returns its address.
@@ -63,13 +91,13 @@ func (i *Injector) Locate(ctx context.Context, pid, pidfd int, path string) (num
 	return a.Number, err
 }
 
-func (t *thread) locate(path []byte) (int64, error) {
+func (t *thread) open(path []byte, flags uint64) (int64, error) {
 	at, err := t.onStack(append(path, 0))
 	if err != nil {
 		return 0, err
 	}
 	here := int64(unix.AT_FDCWD)
-	return t.call(unix.SYS_OPENAT, uint64(here), at, unix.O_PATH)
+	return t.call(unix.SYS_OPENAT, uint64(here), at, flags)
 }
 
 // DenyWriteExec adds flags to a process's PR_SET_MDWE, and returns all that it has then. With 0 it only asks. A kernel

@@ -90,7 +90,7 @@ func (r request) serve(ctx context.Context, pidfd int, ushered *chan error) (a a
 	case r.Enter != nil:
 		err = inThread(ctx, r.Pid, pidfd, func(t *thread) error { return t.enter(*r.Enter) }, &a.Stopped)
 	case r.Locate != nil:
-		err = numberFrom(ctx, r.Pid, pidfd, &a, func(t *thread) (int64, error) { return t.locate(r.Locate) })
+		err = numberFrom(ctx, r.Pid, pidfd, &a, func(t *thread) (int64, error) { return t.open(r.Locate, unix.O_PATH) })
 	case r.DenyWriteExec != nil:
 		err = numberFrom(ctx, r.Pid, pidfd, &a, func(t *thread) (int64, error) { return t.denyWriteExec(*r.DenyWriteExec) })
 	case r.Filter != nil:

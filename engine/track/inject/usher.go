@@ -2,6 +2,7 @@ package inject
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,9 +23,11 @@ type Ushering struct {
 	Into Namespaces
 	// Threads has the ids of the further threads of each process that is to get any, by its pid.
 	Threads map[int][]int
+	// Sibling makes CRIU's next child a child of its parent. Else the first process of their pid namespace would inherit it.
+	Sibling bool
 }
 
-// Usher begins to follow a CRIU that waits for its request to restore. The caller then calls Ushered. If the injector
+// Usher begins to follow a CRIU that waits for the answer to "pre-restore". The caller then calls Ushered. If the injector
 // dies meanwhile, so do CRIU and its children.
 func (i *Injector) Usher(ctx context.Context, criu int, u Ushering) error {
 	order, err := osfile.InMemory("usher") // a message is too small
@@ -71,8 +74,17 @@ func startUsher(criu, order int) (ended chan error, err error) {
 		runtime.LockOSThread() // never unlocked: after a failure its end kills what it traces
 		const options = unix.PTRACE_O_TRACESYSGOOD | unix.PTRACE_O_TRACEFORK | unix.PTRACE_O_TRACECLONE | unix.PTRACE_O_EXITKILL
 		err := ptrace(unix.PTRACE_SEIZE, criu, 0, options)
+		if err == nil && u.Sibling {
+			err = unix.PtraceInterrupt(criu)
+		}
 		if attached <- err; err == nil {
-			if err = u.follow(); err != nil {
+			if u.Sibling {
+				err = u.makeSibling()
+			}
+			if err == nil {
+				err = u.follow()
+			}
+			if err != nil {
 				u.killAll()
 			}
 			ended <- err
@@ -82,6 +94,29 @@ func startUsher(criu, order int) (ended chan error, err error) {
 		return nil, fmt.Errorf("trace CRIU: %w", err)
 	}
 	return ended, nil
+}
+
+// makeSibling runs the interrupted CRIU up to its next clone3, and adds CLONE_PARENT.
+func (u *usher) makeSibling() error {
+	if _, _, err := nextEvent(u.criu); err != nil {
+		return err
+	}
+	t := &thread{tid: u.criu}
+	args, err := t.toClone()
+	var flags uint64
+	if err != nil || !t.peek(args, &flags) {
+		return errors.Join(errors.New("CRIU has made no process"), err)
+	}
+	_, err1 := unix.PtracePokeData(u.criu, uintptr(args), binary.LittleEndian.AppendUint64(nil, flags|unix.CLONE_PARENT))
+	_, err2 := unix.PtracePokeData(u.criu, uintptr(args+cloneExitSignal), make([]byte, 8)) // it gets CRIU's
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	if len(u.Threads) > 0 {
+		return unix.PtraceCont(u.criu, 0)
+	}
+	delete(u.traced, u.criu)
+	return t.detach()
 }
 
 func (u *usher) follow() error {

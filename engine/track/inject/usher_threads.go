@@ -21,7 +21,7 @@ import (
 const (
 	lastPid = "/proc/sys/kernel/ns_last_pid"
 	// Offsets in struct clone_args.
-	cloneSetTid, cloneSetTidSize = 64, 72
+	cloneExitSignal, cloneSetTid, cloneSetTidSize = 32, 64, 72
 	// A thread's id that somebody else has taken is tried so often, so far apart.
 	cloneTries, clonePause = 100, 10 * time.Millisecond
 )

@@ -132,7 +132,7 @@ func (s *stage) do(t *testing.T, args ...string) string {
 	t.Helper()
 	a := s.ask(t, args...)
 	if a.code != 0 {
-		t.Fatalf("drover %s: exit code %d: %s", strings.Join(args, " "), a.code, a.complaint)
+		t.Fatalf("drover %s: exit code %d: %s%s", strings.Join(args, " "), a.code, a.out, a.complaint)
 	}
 	return a.out
 }

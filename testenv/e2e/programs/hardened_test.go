@@ -51,7 +51,7 @@ count = open("/tmp/count", "ab", buffering=0)
 threading.Thread(target=accept, args=(socket.create_server(("", 7070)),)).start()
 tell(b"READY=1")
 while True:
-    tell(b"WATCHDOG=1")
+    tell(b"WATCHDOG=1\nSTATUS=%d" % os.path.getsize("/tmp/count"))
     time.sleep(0.5)
 `
 
@@ -87,7 +87,8 @@ RestrictAddressFamilies=AF_UNIX AF_INET
 // confinement prints what the kernel tells of how a unit's main process and its threads are confined, in a form that is
 // the same on all hosts. It fails if another process of the unit has other namespaces.
 const confinement = `pid=$(systemctl show $1 -P MainPID)
-for ns in mnt user uts ipc net; do
+mnt=$(grep -q ' /run/systemd/incoming ' /proc/$pid/mountinfo && echo mnt || true) # else it has the host's, or a copy
+for ns in $mnt user uts ipc net; do
 	own=$(readlink /proc/$pid/ns/$ns)
 	test $own = $(readlink /proc/1/ns/$ns) || echo own $ns
 	for other in $(cat /sys/fs/cgroup$(systemctl show $1 -P ControlGroup)/cgroup.threads); do
@@ -95,7 +96,7 @@ for ns in mnt user uts ipc net; do
 		test $theirs = $own
 	done
 done
-test $(readlink /proc/$pid/ns/mnt) = $(readlink /proc/1/ns/mnt) || awk '$5 !~ /drover/ {print "mount", $5, $6}' /proc/$pid/mountinfo
+test -z "$mnt" || awk '$4 $5 !~ /drover/ {print "mount", $5, $6}' /proc/$pid/mountinfo
 grep -H . /proc/$pid/uid_map /proc/$pid/gid_map /proc/$pid/setgroups | cut -d / -f 4-
 grep -shE '^(Umask|Uid|Gid|Groups|Cap|NoNewPrivs|Seccomp)' /proc/$pid/task/*/status || test $? = 2`
 
@@ -180,6 +181,7 @@ func (h *hardened) runsOn(m *cluster.Member) {
 	h.hasNoSeat(m)
 	h.answers()
 	isConfinedAs(h.t, m, "tight", h.was)
+	soon(h.t, m, fmt.Sprintf("test $(systemctl show tight -P StatusText) = %d", h.asked))
 	if lines := on(h.t, m, "wc -l < /srv/out/tight"); lines != fmt.Sprint(h.asked) {
 		h.t.Errorf("its output has %s lines for %d answers", lines, h.asked)
 	}
@@ -203,6 +205,7 @@ func TestAHardenedServiceMovesAndIsConfinedAsBefore(t *testing.T) {
 
 	const command = "/usr/bin/python3 /srv/tight.py"
 	upgrade(t, h.beta, "v2", upgraded+" /usr/bin/python3.*[0-9]")
+	others := takePids(t, h.beta, h.pidsOf(t, "tight"))
 	h.move(t, "tight", "beta")
 	h.runsOn(h.beta)
 	if lent := on(t, h.beta, "grep -c 'libc.so.6 (deleted)' /proc/$(pgrep -oxf '"+command+"')/maps; find /var/lib/drover -name '*libc.so.6'"); len(lent) != 1 {
@@ -225,6 +228,9 @@ func TestAHardenedServiceMovesAndIsConfinedAsBefore(t *testing.T) {
 	h.move(t, "tight", "alpha", "--final-state", "stopped")
 	h.do(t, "continue", "tight")
 	h.runsOn(h.alpha)
+
+	hasNoInit(t, h.beta)
+	others.areUntouched(t)
 
 	w := h.workload(t, "tight")
 	on(t, h.alpha, "systemctl restart tight")

@@ -227,17 +227,6 @@ func TestAProtectedServiceIsKeptFromBootsAsSoonAsItHasMoved(t *testing.T) {
 	hosttest.Run(t, s.alpha.Host, "systemctl", "start", "talks")
 	s.do(t, "adopt", "talks", "--unit", "talks", "--host", "alpha", "--volume", "/srv/log")
 
-	t.Log("first the doctor's command gets it pids that are free on beta")
-	pid := strconv.Itoa(s.workload(t, "talks").Status.Pid)
-	soon(t, s.beta, "echo $(("+pid+" - 1)) > /proc/sys/kernel/ns_last_pid; sleep 9999 <>/dev/null >&0 2>&0 & test -e /proc/"+pid)
-	a := s.ask(t, "migrate", "talks", "--to", "beta")
-	if !strings.Contains(a.complaint, "taken here: "+pid) {
-		t.Fatalf("the move ends with %d: %s", a.code, a.complaint)
-	}
-	w := s.workload(t, "talks")
-	hosttest.Run(t, s.alpha.Host, "sh", "-ec", strings.Split(a.complaint, "`")[1])
-	s.awaitNext(t, w, workload.Restarted)
-
 	s.do(t, "protect", "talks", "--every", "1h")
 	s.do(t, "cordon", "alpha") // no host takes points from beta
 	s.move(t, "talks", "beta")

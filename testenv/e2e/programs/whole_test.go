@@ -113,7 +113,7 @@ func startCounts(t *testing.T, m *cluster.Member) {
 		"/etc/default/counts": "WORD=started\n",
 		"/etc/systemd/system/counts.service": fmt.Sprintf(
 			"[Service]\nEnvironmentFile=/etc/default/counts\nExecStart=%s\n[Install]\nWantedBy=multi-user.target\n", countsCommand),
-		"/etc/systemd/system/counts.service.d/more.conf": "[Service]\nEnvironment=MORE=again\n",
+		"/etc/systemd/system/counts.service.d/more.conf": "[Service]\nEnvironment=MORE=again\nWorkingDirectory=-/usr/share/counts\n",
 	} {
 		if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
@@ -156,19 +156,21 @@ func TestAServiceIsRecoveredOnAHostWithNewerLibrariesAndWithoutItsUnit(t *testin
 		t.Errorf("after another recovery and a move it has the library %s", version)
 	}
 
+	for _, m := range s.Workers {
+		on(t, m, "mkdir /usr/share/counts")
+	}
 	s.do(t, "restart", "counts")
 	soon(t, s.beta, `test "$(uniq -c /srv/counts/starts | xargs)" = '2 started again'`)
 	if version := versionOf(t, s.beta, countsCommand); version != "v3" {
 		t.Errorf("after a restart it has the library %s", version)
 	}
 
-	t.Log("its processes cannot be restored where its pid is taken, but it can start on its files")
+	t.Log("its processes cannot be restored where their directory is missing, but it can start on its files")
 	s.do(t, "protect", "counts", "--every", "1h")
 	s.newestPoint(t, "counts")
-	pid := on(t, s.beta, "systemctl show counts -P MainPID")
 	s.do(t, "stop", "counts")
+	on(t, s.alpha, "rmdir /usr/share/counts")
 	on(t, s.beta, "echo lost >> /srv/counts/starts")
-	soon(t, s.alpha, "echo $(("+pid+" - 1)) > /proc/sys/kernel/ns_last_pid; sleep 1000 >/dev/null 2>&1 & test -e /proc/"+pid)
 	if said := s.ask(t, "recover", "counts"); said.code == 0 || !strings.Contains(said.complaint, "drover recover counts --files-only") {
 		t.Fatalf("the recovery says: %s%s", said.out, said.complaint)
 	}

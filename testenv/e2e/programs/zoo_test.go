@@ -27,34 +27,45 @@ var (
 func TestZoo(t *testing.T) {
 	chosen, rounds := chooseFromZoo(t, *zooNames), *zooRounds
 	if *zooNames == "" {
-		moveZoo(t, chosen, false, 1)
+		moveZoo(t, chosen, byDrover, 1)
 		return
 	}
-	var byHand, asUnits, inContainers []string
+	var byHand, asUnits, crowded, inContainers []string
 	t.Cleanup(func() {
 		const head = "| program | %s | what moves along | answers | stood still, ms | longest wait, ms |\n|---|---|---|---|---|---|\n%s\n\n"
 		fmt.Printf(head, "started by `drover run … --`", strings.Join(byHand, "\n"))
 		fmt.Printf(head, "its unit, and what the doctor has it set", strings.Join(asUnits, "\n"))
+		fmt.Printf(head, "the same, onto taken pids and another libc", strings.Join(crowded, "\n"))
 		fmt.Printf(head, "started by `podman run`", strings.Join(inContainers, "\n"))
 	})
 	// Side by side: most of a move's time is its probation.
-	t.Run("run", func(t *testing.T) { t.Parallel(); byHand = moveZoo(t, chosen, false, rounds) })
-	t.Run("unit", func(t *testing.T) { t.Parallel(); asUnits = moveZoo(t, chosen, true, rounds) })
+	t.Run("run", func(t *testing.T) { t.Parallel(); byHand = moveZoo(t, chosen, byDrover, rounds) })
+	t.Run("unit", func(t *testing.T) { t.Parallel(); asUnits = moveZoo(t, chosen, asUnit, rounds) })
+	t.Run("crowded", func(t *testing.T) { t.Parallel(); crowded = moveZoo(t, chosen, asCrowdedUnit, rounds) })
 	t.Run("container", func(t *testing.T) { t.Parallel(); inContainers = moveZooInContainers(t, chosen, rounds) })
 	if *zooNames == "all" {
 		t.Run("kinds", func(t *testing.T) { t.Parallel(); moveContainerKinds(t) })
 	}
 }
 
+// zooWay is how a program runs.
+type zooWay int
+
+const (
+	byDrover zooWay = iota
+	asUnit
+	asCrowdedUnit // before each move, strangers take its pids on the target, and libc is upgraded there
+)
+
 // moveZoo moves the programs one after the other in a cluster of their own, and returns a row of figures for each.
-func moveZoo(t *testing.T, chosen []zooProgram, asUnits bool, rounds int) (rows []string) {
-	o := cluster.Options{Systemd: asUnits}
+func moveZoo(t *testing.T, chosen []zooProgram, way zooWay, rounds int) (rows []string) {
+	o := cluster.Options{Systemd: way != byDrover}
 	if slices.ContainsFunc(chosen, func(p zooProgram) bool { return !p.short }) {
 		o.With = zooExtras
 	}
 	s := newStageOf(t, o)
 	for i, p := range chosen {
-		r := &zooRun{zooProgram: p, s: s, address: fmt.Sprint("10.77.0.", 100+i), asUnit: asUnits}
+		r := &zooRun{zooProgram: p, s: s, address: fmt.Sprint("10.77.0.", 100+i), asUnit: way != byDrover, crowded: way == asCrowdedUnit}
 		figures := "FAILED | | | |"
 		t.Run(p.name, func(t *testing.T) { figures = r.moves(t, rounds) })
 		rows = append(rows, fmt.Sprintf("| %s | %s |", p.name, figures))
@@ -82,6 +93,7 @@ type zooRun struct {
 	s       *stage
 	address string
 	asUnit  bool
+	crowded bool
 	found   []string // directories that have moved with it
 }
 
@@ -103,8 +115,13 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 	if r.asUnit {
 		confined = confinementOf(t, s.alpha, r.unit)
 	}
+	var others []strangers
 	for i := range 2 * rounds {
 		to := s.Workers[(i+1)%2]
+		if r.crowded {
+			others = append(others, takePids(t, to, s.pidsOf(t, r.name)))
+			upgrade(t, to, fmt.Sprint(r.name, i), upgraded)
+		}
 		frozen = append(frozen, r.move(t, s, to.Name).Blackout)
 		load.goesOn(t)
 		if r.asUnit {
@@ -121,6 +138,9 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 	}
 	if r.asUnit {
 		r.obeysSystemctl(t)
+		for _, o := range others {
+			o.areUntouched(t)
+		}
 	} else {
 		s.movesAlike(t, r.name, s.alpha, s.beta)
 		s.move(t, r.name, "alpha")

@@ -38,7 +38,7 @@ func (r *zooRun) startUnit(t *testing.T) string {
 			}
 		}
 	})
-	for i, m := range s.Workers { // an adopted tree needs its pids free on the target, and a long run would reach the other host's
+	for i, m := range s.Workers { // so that its pids are free on the target
 		hosttest.Run(t, m.Host, "sh", "-c", fmt.Sprintf("echo %d > /proc/sys/kernel/ns_last_pid", 10000*(i+1)))
 	}
 	hosttest.Run(t, s.alpha.Host, "systemctl", "start", r.unit)

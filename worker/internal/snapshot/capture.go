@@ -140,7 +140,7 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 	for _, d := range c.list().Distinct() {
 		m.Format, m.Copies = 2, append(m.Copies, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host})
 	}
-	if options = c.beforeDump(r, options); options.Seated {
+	if options = c.beforeDump(r, options); options.FromInside() {
 		m.Format = seatedFormat
 	}
 	options.External = treestate.Merge(options.External, c.sender.External())

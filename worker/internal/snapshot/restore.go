@@ -16,6 +16,7 @@ import (
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/network"
+	"drover/worker/internal/tree/pids"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
 	"drover/worker/internal/tree/treestate"
@@ -113,15 +114,8 @@ func (x Restoration) Run(ctx context.Context, r *records.Record, u *resources.Un
 	return arrival.Sync(ctx)
 }
 
-// Pids returns the numbers that the processes and threads of the stored tree have in their pid namespace. It returns
-// none if the images cannot be read, which their restore reports.
-func (d *Dir) Pids() (all []int) {
-	tasks, _ := image.ReadTasks(files.Through(d.images().File))
-	for _, t := range tasks {
-		all = append(all, t.Threads...)
-	}
-	return all
-}
+// Pids returns the numbers that the processes and threads of the stored tree have in their pid namespace.
+func (d *Dir) Pids() []int { return pids.OfImages(files.Through(d.images().File)) }
 
 // RunFiles is Run for a workload that is then started afresh: it brings only its files back.
 func (x Restoration) RunFiles(ctx context.Context, r *records.Record, u *resources.Undo) error {

@@ -74,4 +74,10 @@ func (a *arrival) Options() engine.Options {
 	return o
 }
 
-func (a *arrival) Engine(k engine.Engine) engine.Engine { return inheritor{k, a.inherit} }
+func (a *arrival) Engine(k engine.Engine) engine.Engine {
+	with := inheritor{k, a.inherit}
+	if a.root != "" {
+		return with
+	}
+	return driver.PidGiver{Engine: k, Host: a.Host, Record: a.Record, With: func(records.Record) engine.Engine { return with }}
+}

@@ -63,11 +63,14 @@ func (a arrival) Recreate(ctx context.Context, _ *records.Record, _ *resources.U
 }
 
 func (a arrival) Engine(k engine.Engine) engine.Engine {
-	if k = a.PlainArrival.Engine(k); a.Record.Options.Seated {
-		k = seater{k, a.Record}
-	}
-	if a.Record.Place.Wanted != nil {
-		k = lender{k, a.Host, a.Record}
-	}
-	return k
+	return driver.PidGiver{Engine: k, Host: a.Host, Record: a.Record, With: func(r records.Record) engine.Engine {
+		with := a.PlainArrival.Engine(k)
+		if r.Options.Seated {
+			with = seater{with, r}
+		}
+		if r.Place.Wanted != nil {
+			with = lender{with, a.Host, r}
+		}
+		return with
+	}}
 }

@@ -71,6 +71,8 @@ type Offer struct {
 	Cgroup string // below the mount point; its processes live there when it runs
 	Runs   bool   // the service is already running here
 	Off    bool   // the host does not start it when it boots
+	// PidFile is the path that the manager reads its main pid from, or "".
+	PidFile string
 	// Hardening lists the settings that confine it here.
 	Hardening []string
 }

@@ -10,6 +10,10 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
+	"drover/engine/image"
+	"drover/engine/track/inject"
 	"drover/internal/proc"
 )
 
@@ -75,6 +79,12 @@ func (h Host) Taken(wanted []int) map[int]string {
 	return taken
 }
 
+// FitInNamespace reports whether a tree can get the pids in a namespace that package pidns makes.
+func (h Host) FitInNamespace(wanted []int) bool {
+	const ofInit = 10 // its threads
+	return inject.Supported && !slices.ContainsFunc(wanted, func(pid int) bool { return pid > 0 && pid <= ofInit || pid >= h.end })
+}
+
 // Roomy returns the middle of the widest range of free pids. It stays below the kernel's default limit, so that
 // another host has that pid too.
 func (h Host) Roomy() (pid int) {
@@ -106,4 +116,19 @@ func (h Host) past(wanted []int) int {
 		}
 	}
 	return min(to, h.end-1)
+}
+
+// OfImages returns the pids of the processes and threads in images. It returns none if they cannot be read, which their
+// restore reports.
+func OfImages(dir string) (all []int) {
+	tasks, _ := image.ReadTasks(dir)
+	for _, t := range tasks {
+		all = append(all, t.Threads...)
+	}
+	return all
+}
+
+// AnyInUse reports whether a thread or a process group has one of the pids. It is quicker than Read.
+func AnyInUse(pids []int) bool {
+	return slices.ContainsFunc(pids, func(pid int) bool { return pid > 1 && (unix.Kill(pid, 0) == nil || unix.Kill(-pid, 0) == nil) })
 }

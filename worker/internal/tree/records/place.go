@@ -35,6 +35,8 @@ type Place struct {
 	Container *container.Container `json:"container,omitempty"`
 	// Seat is the pid of the process for which the service's manager has made the sandbox of an arriving tree, or 0.
 	Seat int `json:"seat,omitempty"`
+	// PidCounter is not 0 if an arriving tree is to get a pid namespace; see pidns.Counter.
+	PidCounter int `json:"pid_counter,omitempty"`
 	// Lock is the nftables table with which a dump locked a stopped tree's connections, or "".
 	Lock string `json:"lock,omitempty"`
 }

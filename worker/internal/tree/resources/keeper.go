@@ -40,7 +40,7 @@ func (h *Host) Spawn(ctx context.Context, s workload.Spec, p records.Place) (*ke
 	}
 	return keeper.Spawn(ctx, h.KeeperDir(s.Name), keeper.Config{
 		Workload: s.Name, Cgroup: p.Cgroup, Rootfs: Rootfs(p.Rooted(s)), Names: names, CRIU: h.CRIU, Debug: h.Debug,
-		Apart: s.Traits().Apart,
+		Apart: s.Traits().Apart, OwnPids: p.PidCounter != 0,
 	}, h.Binary)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine"
 	"drover/internal/errs"
 	"drover/internal/proc"
 	"drover/internal/workload"
@@ -24,7 +25,11 @@ func ProgramTree(r records.Record) programs.Tree {
 // ForRestore returns the path by which the restore of r's tree reaches a directory of this host. A sandbox may hide it, or
 // forbid executing what is in it.
 func (h *Host) ForRestore(r records.Record, dir string) string {
-	if r.Options.Seated && !h.Drill {
+	switch {
+	case h.Drill:
+	case r.Place.PidCounter != 0 && r.Options.Seated:
+		return engine.InitRoot + dir
+	case r.Options.Seated:
 		return proc.Path(os.Getpid(), "root") + dir
 	}
 	return dir

@@ -12,6 +12,7 @@ import (
 	"drover/engine/track/inject"
 	"drover/internal/proc"
 	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/tree/pidns"
 )
 
 // mark is a mount point in every mount namespace that systemd makes for a service.
@@ -41,7 +42,7 @@ func Of(pid int) Sandbox {
 // Seated reports whether a tree with these processes can be restored into a sandbox that another host's systemd makes.
 func (s Sandbox) Seated(pids []int) bool {
 	shares := func(kind string) bool { return proc.Namespace(s.pid, kind) == proc.Namespace(proc.ThisThread, kind) }
-	return s.pid != 0 && inject.Supported && shares("net") && shares("pid") && s.isHosts("/") &&
+	return s.pid != 0 && inject.Supported && shares("net") && (shares("pid") || pidns.Has(s.pid)) && s.isHosts("/") &&
 		proc.InNamespace(pids, "mnt", proc.Namespace(s.pid, "mnt")) && !slices.ContainsFunc(s.table, s.losesFiles)
 }
 

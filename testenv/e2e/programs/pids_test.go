@@ -1,0 +1,121 @@
+package programs
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+// pidsOf returns the ids that the processes and threads of a workload have in its own view.
+func (s *stage) pidsOf(t *testing.T, name string) []string {
+	t.Helper()
+	w := s.workload(t, name)
+	owner := s.Workers[slices.IndexFunc(s.Workers, func(m *cluster.Member) bool { return m.Name == w.Owner })]
+	const script = `cd /sys/fs/cgroup$(sed -n 's/^0:://p' /proc/$0/cgroup)
+		for id in $(cat cgroup.threads); do awk '/^NSpid/ {print $NF}' /proc/$id/status 2>/dev/null; done; true`
+	return strings.Fields(hosttest.Run(t, owner.Host, "sh", "-c", script, strconv.Itoa(w.Status.Pid)))
+}
+
+// strangers are processes that have taken pids. Nearly every signal would end them.
+type strangers struct {
+	on   *cluster.Member
+	pids []string
+}
+
+// takePids starts a stranger with each of the pids that is free.
+func takePids(t *testing.T, m *cluster.Member, pids []string) strangers {
+	t.Helper()
+	const script = `read -r last < /proc/sys/kernel/ns_last_pid
+		for id; do
+			until test -e /proc/$id; do
+				echo $((id - 1)) > /proc/sys/kernel/ns_last_pid
+				sleep 9999 <>/dev/null >&0 2>&0 &
+				if test $! = $id; then echo $id; else kill $!; wait $!; fi
+			done
+		done
+		echo $last > /proc/sys/kernel/ns_last_pid`
+	said := hosttest.Run(t, m.Host, append([]string{"bash", "-c", "exec 2>/dev/null; " + script, "bash"}, pids...)...)
+	all := strangers{m, strings.Fields(said)}
+	t.Cleanup(func() { _, _ = m.Run(context.WithoutCancel(t.Context()), append([]string{"kill"}, all.pids...)...) })
+	return all
+}
+
+// areUntouched fails if a stranger has got a signal.
+func (s strangers) areUntouched(t *testing.T) {
+	t.Helper()
+	for _, pid := range s.pids {
+		if state := on(t, s.on, "cut -d ' ' -f 2,3 /proc/"+pid+"/stat || true"); state != "(sleep) S" && state != "(sleep) R" {
+			t.Fatalf("the stranger %s on %s is now %q", pid, s.on.Name, state)
+		}
+	}
+}
+
+// hasNoInit waits until a host has no pid namespace of drover's.
+func hasNoInit(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	soon(t, m, "! pgrep -f '^drover keeper init'")
+}
+
+func TestAServiceWhosePidsAreTakenLeadsNobodyToAStranger(t *testing.T) {
+	s := newStageOf(t, cluster.Options{Systemd: true})
+	on(t, s.alpha, "systemctl start nginx")
+	s.do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha", "--address", "10.77.0.61/24")
+	own := s.pidsOf(t, "web")
+	obeys := func(m *cluster.Member) {
+		t.Helper()
+		pid := s.workload(t, "web").Status.Pid
+		soon(t, m, fmt.Sprintf("test $(systemctl show nginx -P MainPID) = %d && ! systemctl show nginx -P DropInPaths | grep -q zz-drover.conf", pid))
+		if has := on(t, m, "cat /run/nginx.pid"); has != strconv.Itoa(pid) {
+			t.Fatalf("the pid file has %s, and the root is %d", has, pid)
+		}
+		before := on(t, m, fmt.Sprintf("pgrep -o -P %d", pid))
+		on(t, m, "systemctl reload nginx")
+		soon(t, m, fmt.Sprintf("! test -e /proc/%s && pgrep -P %d", before, pid))
+	}
+
+	others := takePids(t, s.beta, own)
+	s.move(t, "web", "beta")
+	obeys(s.beta)
+	pid := strconv.Itoa(s.workload(t, "web").Status.Pid)
+	if seen := on(t, s.beta, "nsenter -t "+pid+" -m -p cat /proc/"+own[0]+"/comm"); seen != "nginx" {
+		t.Errorf("in its own /proc its pid is that of %q", seen)
+	}
+	t.Log("what the tree writes to its pid file is corrected")
+	on(t, s.beta, "echo "+own[0]+" > /run/nginx.new; mv /run/nginx.new /run/nginx.pid")
+	soon(t, s.beta, "grep -qx "+pid+" /run/nginx.pid")
+
+	t.Log("so is what it tells systemd")
+	on(t, s.beta, `mkdir -p /run/systemd/system/nginx.service.d; printf '[Service]\nNotifyAccess=all\n' > /run/systemd/system/nginx.service.d/tell.conf
+		systemctl daemon-reload; echo $$ > /sys/fs/cgroup/system.slice/nginx.service/cgroup.procs
+		NOTIFY_SOCKET=/run/systemd/notify nsenter -t `+pid+` -m -p systemd-notify --status told MAINPID=`+own[0])
+	soon(t, s.beta, `test "$(systemctl show nginx -p StatusText,MainPID | xargs)" = 'MainPID=`+pid+` StatusText=told'`)
+	on(t, s.beta, "rm -r /run/systemd/system/nginx.service.d/tell.conf; systemctl daemon-reload")
+
+	t.Log("where its pids are free it has no namespace")
+	on(t, s.alpha, "echo 25000 > /proc/sys/kernel/ns_last_pid")
+	s.move(t, "web", "alpha")
+	obeys(s.alpha)
+	hasNoInit(t, s.beta)
+
+	t.Log("it is drilled and recovered where they are taken")
+	s.do(t, "protect", "web", "--every", "1h")
+	s.newestPoint(t, "web")
+	s.do(t, "drill", "web")
+	hasNoInit(t, s.beta)
+	s.do(t, "stop", "web")
+	s.do(t, "recover", "web")
+	obeys(s.beta)
+	s.newestPoint(t, "web")
+
+	t.Log("systemd sees how it ends")
+	on(t, s.beta, "systemctl kill -s SEGV --kill-whom=main nginx")
+	soon(t, s.beta, "test $(systemctl show nginx -P ExecMainStatus) = 11")
+	hasNoInit(t, s.beta)
+	others.areUntouched(t)
+}

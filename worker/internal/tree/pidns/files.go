@@ -1,0 +1,243 @@
+package pidns
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/osfile"
+	"drover/internal/proc"
+)
+
+// file is a file whose first line is a pid of the tree.
+type file struct {
+	Path        string // on the host, without symbolic links
+	Inner, Host int    // the pid in the tree's namespace, and on the host
+	// Covered says that the tree sees a copy with its own pid there.
+	Covered bool
+}
+
+const (
+	largest = 4096 // bytes of a pid file
+	// A search for pid files ends so deep below a volume, or after so many entries.
+	deepest, mostEntries = 2, 4000
+	// rereads is the one whose server reads it again, and stops if it finds another pid.
+	rereads = "postmaster.pid"
+)
+
+// isNamed reports whether a name is that of a pid file, or of the lock of PostgreSQL's socket.
+func isNamed(name string) bool {
+	return name == "pid" || strings.HasSuffix(name, ".pid") || strings.HasPrefix(name, ".s.PGSQL.") && strings.HasSuffix(name, ".lock")
+}
+
+// search returns the files that have such names in the upper levels of volumes. A volume may be a file.
+func search(volumes []string) (found []string) {
+	for _, top := range volumes {
+		top = resolved(top)
+		if isNamed(filepath.Base(top)) {
+			found = append(found, top)
+		}
+		left, level := mostEntries, []string{top}
+		for range deepest {
+			var next []string
+			for _, dir := range level {
+				for _, e := range entries(dir, &left) {
+					if path := filepath.Join(dir, e.Name()); e.IsDir() {
+						next = append(next, path)
+					} else if isNamed(e.Name()) {
+						found = append(found, path)
+					}
+				}
+			}
+			level = next
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(found)))
+}
+
+// entries reads at most left entries of a directory, and counts them.
+func entries(dir string, left *int) []os.DirEntry {
+	if *left <= 0 {
+		return nil
+	}
+	d, err := os.OpenFile(dir, unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return nil
+	}
+	defer d.Close()
+	all, _ := d.ReadDir(*left) // it may be empty
+	*left -= len(all)
+	return all
+}
+
+// resolved returns a path without the symbolic links in its directory, such as /var/run.
+func resolved(path string) string {
+	if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
+		return filepath.Join(dir, filepath.Base(path))
+	}
+	return path
+}
+
+// open opens a path below the directory root. The tree's user may own the directories, so it follows no link.
+func open(root int, path string, flags uint64) (*os.File, error) {
+	fd, err := unix.Openat2(root, path[1:], &unix.OpenHow{Flags: flags | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_SYMLINKS})
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), path), nil
+}
+
+// read returns the pid in a file, 0 if it has none, and what follows it.
+func (f file) read(root int) (pid int, rest []byte, stat unix.Stat_t) {
+	at, err := open(root, f.Path, unix.O_RDONLY|unix.O_NONBLOCK)
+	if err != nil {
+		return 0, nil, stat
+	}
+	defer at.Close()
+	if unix.Fstat(int(at.Fd()), &stat) != nil || stat.Mode&unix.S_IFMT != unix.S_IFREG || stat.Nlink != 1 || stat.Size > largest {
+		return 0, nil, stat
+	}
+	text, _ := io.ReadAll(io.LimitReader(at, largest)) // then it has no pid
+	line, _, _ := bytes.Cut(text, []byte("\n"))
+	pid, _ = strconv.Atoi(string(bytes.TrimSpace(line)))
+	return max(pid, 0), text[len(line):], stat
+}
+
+// replace changes the pid in the file, if it is from. The file stays the same one, because the tree may have locked it.
+func (f file) replace(root, from, to int) error {
+	pid, rest, was := f.read(root)
+	if pid != from || from == to {
+		return nil
+	}
+	at, err := open(root, f.Path, unix.O_WRONLY|unix.O_NONBLOCK)
+	if err != nil {
+		return err
+	}
+	defer at.Close()
+	var is unix.Stat_t
+	if err := unix.Fstat(int(at.Fd()), &is); err != nil || is.Ino != was.Ino || is.Dev != was.Dev {
+		return err
+	}
+	text := append([]byte(strconv.Itoa(to)), rest...)
+	_, err = at.WriteAt(text, 0)
+	return errors.Join(err, at.Truncate(int64(len(text))))
+}
+
+// watch asks for an event when the file is written or replaced, and reports whether it will get one.
+func (f file) watch(events int) bool {
+	dir, err := open(rootFD, filepath.Dir(f.Path), unix.O_PATH)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	if _, err = unix.InotifyAddWatch(events, osfile.Path(dir), unix.IN_CREATE|unix.IN_MOVED_TO); err != nil {
+		return false
+	}
+	_, err = unix.InotifyAddWatch(events, osfile.Path(dir, filepath.Base(f.Path)), unix.IN_MODIFY|unix.IN_DONT_FOLLOW)
+	return err == nil || errors.Is(err, unix.ENOENT)
+}
+
+// removeIfStopped removes a covered file, which its server cannot do, if that has shut down in order. After a crash the
+// file must stay: it tells the next server which memory the old processes use.
+func (f file) removeIfStopped() {
+	if !f.Covered {
+		return
+	}
+	own, _ := os.ReadFile(f.Path) // the copy
+	dir, err := open(rootFD, filepath.Dir(f.Path), unix.O_PATH)
+	if err != nil {
+		return
+	}
+	defer dir.Close()
+	if pid, _, _ := f.read(rootFD); pid == f.Host && bytes.Contains(own, []byte("\nstopping")) && onlyZombies() {
+		_ = unix.Unmount(f.Path, unix.MNT_DETACH)
+		_ = unix.Unlinkat(int(dir.Fd()), filepath.Base(f.Path), 0) // a stale one does no harm
+	}
+}
+
+// onlyZombies reports whether all other processes of this namespace have ended.
+func onlyZombies() bool {
+	all, err := proc.All()
+	return err == nil && !slices.ContainsFunc(all, func(pid int) bool {
+		p, err := proc.Stat(pid)
+		return pid != 1 && err == nil && !p.Zombie()
+	})
+}
+
+// Tree is a restored tree that has not run yet.
+type Tree struct {
+	Root    int      // on this host
+	Volumes []string // where its files are on this host
+	// Before maps the pids that it had on its last host to its own, if they differed.
+	Before map[int]int
+	// PidFile is where its service manager is about to write the root's pid, or "".
+	PidFile string
+	// Unseen says that only the tree sees its files, as in a drill.
+	Unseen bool
+}
+
+// Settle gives the tree's pid files the pids of this host. n is its namespace, or nil if it has none.
+func (t Tree) Settle(n *Namespace) (err error) {
+	if n == nil && len(t.Before) == 0 {
+		return nil
+	}
+	defer func() { err = errs.Wrap(err, "correct the tree's pid files") }()
+	root, err := unix.Open("/", unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(root)
+	o, hostPids := order{Root: proc.InnerPid(t.Root)}, map[int]int{}
+	for _, pid := range proc.Below(t.Root) {
+		hostPids[proc.InnerPid(pid)], o.Last = pid, max(o.Last, proc.InnerPid(pid))
+	}
+	for _, path := range search(t.Volumes) {
+		f := file{Path: path}
+		has, _, _ := f.read(root)
+		if f.Inner = t.Before[has]; f.Inner == 0 {
+			f.Inner = has
+		}
+		if f.Host = hostPids[f.Inner]; f.Host == 0 {
+			continue
+		}
+		if t.Unseen {
+			f.Host = f.Inner
+		}
+		if err := f.replace(root, has, f.Host); err != nil {
+			return err
+		}
+		if f.Covered = f.Host != f.Inner && filepath.Base(path) == rereads; f.Covered {
+			if err := f.cover(root, n, filepath.Join(n.home, "pid-"+strconv.Itoa(len(o.Files)))); err != nil {
+				return err
+			}
+		}
+		o.Files = append(o.Files, f)
+	}
+	if n == nil {
+		return nil
+	}
+	if path := resolved(t.PidFile); t.PidFile != "" && !slices.ContainsFunc(o.Files, func(f file) bool { return f.Path == path }) {
+		o.Files = append(o.Files, file{Path: path, Inner: o.Root, Host: t.Root})
+	}
+	return n.tell(o)
+}
+
+// cover mounts a copy with the tree's own pid over the file, for the tree alone.
+func (f file) cover(root int, n *Namespace, copied string) error {
+	_, rest, stat := f.read(root)
+	_ = os.Remove(copied) // of an earlier tree
+	err := errors.Join(os.WriteFile(copied, append([]byte(strconv.Itoa(f.Inner)), rest...), 0o600),
+		os.Chown(copied, int(stat.Uid), int(stat.Gid)), unix.Chmod(copied, stat.Mode&0o777))
+	if err != nil {
+		return err
+	}
+	return n.mount(copied, f.Path)
+}
