@@ -147,6 +147,11 @@ type Options struct {
 	ShadowStack bool `json:"shadow_stack,omitempty" since:"2"`
 	// Outlets are the tree's connections to services that every host has. A restore reconnects them on the new host.
 	Outlets []Outlet `json:"outlets,omitempty" since:"3,needed"`
+	// HostSockets are the paths of the host's services whose connections with the tree a dump takes without their other
+	// end. ResetConnections adds all other unix connections that were made through an address. The caller must take them
+	// out of the images (image.Cut).
+	HostSockets      []string `json:"host_sockets,omitempty" since:"6"`
+	ResetConnections bool     `json:"reset_connections,omitempty" since:"6"`
 	// NoRing is set if the tree was started with io_uring disabled. The first seccomp filter of its threads is then the
 	// one from internal/iouring.
 	NoRing bool `json:"no_ring,omitempty" since:"3"`

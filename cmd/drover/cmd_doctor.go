@@ -66,7 +66,7 @@ func (a *app) cmdDoctor() *cobra.Command {
 		var report api.DoctorReport
 		var err error
 		if spec.Name == "" {
-			report, err = a.examine(ctx, c, args[0], to)
+			report, err = a.examine(ctx, c, args[0], to, tree.given.ResetConnections)
 		} else {
 			report, err = a.examineTree(ctx, c, api.ExamineRequest{Spec: spec, Host: tree.host, Target: to})
 		}
@@ -90,6 +90,17 @@ func (a *app) cmdDoctor() *cobra.Command {
 	return cmd
 }
 
+// withResets returns a report as it holds for a move with --reset-connections.
+func withResets(r api.DoctorReport) api.DoctorReport {
+	r.Findings, r.Verdict = workerapi.AcceptResets(r.Findings), workerapi.Go
+	for _, f := range r.Findings {
+		if f.Verdict == workerapi.NoGo || r.Verdict == workerapi.Go {
+			r.Verdict = f.Verdict
+		}
+	}
+	return r
+}
+
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
 // nameFor returns a workload's name that resembles the tree's.
@@ -99,9 +110,15 @@ func nameFor(f workload.Find) string {
 	return cmp.Or(strings.Trim(fmt.Sprintf("%.63s", notInName.ReplaceAllString(strings.ToLower(name), "-")), "-"), "tree")
 }
 
-// examine calls the doctor for a workload.
-func (a *app) examine(ctx context.Context, c *cluster, name, to string) (api.DoctorReport, error) {
-	return a.untilRead(func() (api.DoctorReport, error) { return c.Doctor(ctx, name, to) })
+// examine calls the doctor for a workload, whose move may reset connections or not.
+func (a *app) examine(ctx context.Context, c *cluster, name, to string, resets bool) (api.DoctorReport, error) {
+	return a.untilRead(func() (api.DoctorReport, error) {
+		report, err := c.Doctor(ctx, name, to)
+		if resets {
+			report = withResets(report)
+		}
+		return report, err
+	})
 }
 
 // examineTree calls the doctor for a tree that is not adopted.

@@ -19,6 +19,7 @@ type moveFlags struct {
 	final       finalState
 	sourceFinal finalState
 	strict      bool
+	reset       bool
 	patience    time.Duration
 	throttle    int
 	freeze      time.Duration
@@ -40,6 +41,7 @@ func (m *moveFlags) common(flags *pflag.FlagSet) {
 	flags.StringVar(&m.migrate.Compression, "compression", d.Compression, "none, s2 or zstd (default: adapt to the link and the CPUs)")
 	flags.StringVar(&m.migrate.Fill, "fill", d.Fill, "fill in memory before the tree runs (held) or while it runs (running) (default: chosen by size)")
 	flags.Var(&m.migrate.Bandwidth, "bandwidth", "bytes per second during rounds, such as 100MB, or 0 for no limit (default: set by --policy)")
+	flags.BoolVar(&m.reset, "reset-connections", false, "reset the connections that cannot move, instead of refusing the move")
 	configs.DurationVar(flags, &m.migrate.Probation, "probation", d.Probation, "how long the source is held after the release")
 }
 
@@ -90,7 +92,7 @@ func (m *moveFlags) options(cfg configs.Migrate) workerapi.MoveOptions {
 	o := workerapi.MoveOptions{
 		Policy: migration.Policy(cfg.Policy), FinalState: migration.FinalState(m.final), SourceFinalState: migration.FinalState(m.sourceFinal),
 		FreezeDeadline: m.freeze, Downtime: cfg.Downtime, MaxRounds: cfg.MaxRounds, Tracker: cfg.Tracker, Compression: cfg.Compression, Fill: cfg.Fill,
-		Bandwidth: int64(cfg.Bandwidth), Probation: cfg.Probation, Deadline: cfg.Deadline,
+		Bandwidth: int64(cfg.Bandwidth), Probation: cfg.Probation, Deadline: cfg.Deadline, ResetConnections: m.reset,
 	}
 	for name, take := range map[string]func(){
 		"policy":      func() { o.Policy = migration.Policy(m.migrate.Policy) },

@@ -57,6 +57,7 @@ type planOptions struct {
 	Compression      string               `yaml:"compression"`
 	Fill             string               `yaml:"fill"`
 	Bandwidth        *planSize            `yaml:"bandwidth"`
+	ResetConnections bool                 `yaml:"reset_connections"`
 	Probation        *planSpan            `yaml:"probation"`
 	Deadline         *planSpan            `yaml:"deadline"`
 	FreezeDeadline   *planSpan            `yaml:"freeze_deadline"`
@@ -244,7 +245,7 @@ func (o planOptions) options() workerapi.MoveOptions {
 		Policy: word(o.Policy), FinalState: word(o.FinalState), SourceFinalState: word(o.SourceFinalState), MaxRounds: int(o.MaxRounds),
 		Downtime: span(o.Downtime), DowntimeStrict: o.Strict, Patience: (*time.Duration)(o.Patience), Throttle: (*int)(o.Throttle),
 		Tracker: word(o.Tracker), Compression: word(o.Compression), Fill: word(o.Fill),
-		Probation: span(o.Probation), Deadline: span(o.Deadline), FreezeDeadline: span(o.FreezeDeadline),
+		Probation: span(o.Probation), Deadline: span(o.Deadline), FreezeDeadline: span(o.FreezeDeadline), ResetConnections: o.ResetConnections,
 	}
 	if o.Bandwidth != nil {
 		out.Bandwidth = limitOf(configs.Size(*o.Bandwidth))

@@ -14,8 +14,10 @@ type treeFlags struct {
 	noFind bool
 }
 
-// treeFlagNames are the flags that treeFlags adds.
+// treeFlagNames are the flags of treeFlags that are only for a tree that is not adopted.
 var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "address", "link"}
+
+const resetUsage = "let its moves reset the connections that cannot move with it"
 
 func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&t.host, "host", "", "host that runs the tree (default: this machine)")
@@ -25,6 +27,7 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&t.given.Find.Container, "container", "", "running container, as podman:NAME or podman:ID")
 	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory that the tree writes to, as DIRECTORY[:shared]; moves with the tree unless shared (repeatable)")
 	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
+	flags.BoolVar(&t.given.ResetConnections, "reset-connections", false, resetUsage)
 	flags.StringVar(&t.given.Address, "address", "", "host address that moves with the tree, such as 10.0.0.51/24")
 	flags.StringVar(&t.given.Link, "link", "", "host interface for --address (default: the one that has the address)")
 }

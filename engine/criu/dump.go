@@ -232,6 +232,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if d.joined != nil {
 				d.joined.lookFrozen()
 			}
+			if d.s.external, refused = looseEnds(d.tree, req.Options); refused != nil {
+				return false, false
+			}
 			go func() { surveyed <- surveyOf(d.tree) }()
 			if d.reading = true; req.AtFreeze != nil {
 				ended := make(chan error, 1)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"slices"
 	"unsafe"
 
@@ -124,19 +123,10 @@ func socketBeside(pid int, k socketKind) (fd int, err error) {
 		return -1, err
 	}
 	defer theirs.Close()
-	runtime.LockOSThread()
-	ours, err := os.Open("/proc/thread-self/ns/net")
-	if err == nil {
-		defer ours.Close()
-		err = enter(theirs)()
-	}
-	if err == nil {
+	err = inNetwork(theirs, func() (err error) {
 		fd, err = unix.Socket(k.family, k.kind|unix.SOCK_CLOEXEC, k.protocol)
-		if stuck := enter(ours)(); stuck != nil {
-			return -1, stuck // the thread ends with its goroutine
-		}
-	}
-	runtime.UnlockOSThread()
+		return err
+	})
 	return fd, err
 }
 

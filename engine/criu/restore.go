@@ -101,13 +101,23 @@ func mayRestore(req engine.RestoreRequest) error {
 // startRestore starts CRIU and moves it into the tree's cgroup, so that its children are created there. The move costs
 // a kernel grace period, 10 ms or more. CLONE_INTO_CGROUP would avoid that, but Linux 6.18 kills a process created that
 // way in a cgroup that has ever been killed (kill_seq).
-func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.InheritFd, error) {
+func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.InheritFd, err error) {
 	outlets, err := connectOutlets(req.Options.Outlets)
 	if err != nil {
 		return nil, nil, errs.Wrap(err, "restore")
 	}
 	defer closeFiles(outlets)
+	blank, err := osfile.InMemory(image.BlankKey)
+	if err != nil {
+		return nil, nil, errs.New(errs.Failed, "restore: %w", err)
+	}
+	defer func() {
+		if err != nil {
+			blank.Close()
+		}
+	}()
 	given := maps.Clone(outlets)
+	given[image.BlankKey] = blank
 	maps.Copy(given, req.Inherit)
 	delete(given, engine.Launcher)
 	delete(given, engine.Seat)
@@ -118,7 +128,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 		inherit = append(inherit, &rpc.InheritFd{Key: new(key), Fd: new(int32(firstFD + len(files)))})
 		files = append(files, given[key])
 	}
-	r := &restore{engine: e, cgroup: req.Cgroup, confiner: confiner{engine: e}}
+	r := &restore{engine: e, cgroup: req.Cgroup, blank: blank, confiner: confiner{engine: e}}
 	var prepare []func() error
 	if init := req.Inherit[engine.Init]; init != nil {
 		prepare = append(prepare, enterPids(pidOf(init)))
@@ -143,7 +153,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (*restore, []*rpc.Inher
 		r.leaveNetwork()
 		return nil, nil, e.startFailed(err)
 	}
-	r.s.beside = append(r.s.beside, &r.confiner)
+	r.s.beside = append(r.s.beside, &r.confiner, blank)
 	if r.network != nil {
 		if err := lockNetwork(osfile.Path(r.network)); err != nil {
 			r.giveUp()
@@ -166,6 +176,7 @@ type restore struct {
 	relay    *lazy.Relay // nil unless the restore is lazy
 	memory   *segments   // set by ready
 	repairs  repairs     // set by ready
+	blank    *os.File    // see image.Blank; ready fills it
 	confiner confiner
 	// samePaths maps the mounts that the tree shared with its old host to this host (engine.SamePath). ready sets it.
 	samePaths []string
@@ -246,6 +257,9 @@ func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err er
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
 	if r.repairs, err = readRepairs(osfile.Path(r.s.images, ".")); err != nil {
+		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
+	}
+	if err := image.FillBlank(osfile.Path(r.s.images, "."), r.blank); err != nil {
 		return errs.New(errs.Invalid, "restore: %w", err).WithNext("take the images again")
 	}
 	if req.Lazy {

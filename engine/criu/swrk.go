@@ -41,6 +41,8 @@ type swrk struct {
 	beside     []io.Closer // kept open while the process lives
 	closeFiles sync.Once
 
+	external []string // resources that the next answer adds to those of the request
+
 	forked   forked
 	workers  *os.File // pipe that reaches EOF when CRIU and all its children have exited; nil without patience
 	cutShort bool     // its children were killed when patience ran out; valid once gone is closed
@@ -250,7 +252,11 @@ func (s *swrk) lost(err error) error {
 // answer answers a notification. An abort must be sent as false, because parts of CRIU treat a closed socket as "go
 // on".
 func (s *swrk) answer(ok bool) error {
-	return s.send(&rpc.CriuReq{Type: rpc.CriuReqType_NOTIFY.Enum(), NotifySuccess: new(ok)})
+	req := &rpc.CriuReq{Type: rpc.CriuReqType_NOTIFY.Enum(), NotifySuccess: new(ok)}
+	if len(s.external) > 0 {
+		req.Opts, s.external = &rpc.CriuOpts{ImagesDirFd: new(int32(-1)), External: s.external}, nil
+	}
+	return s.send(req)
 }
 
 // receive waits for the next message until ctx is done. It fails with engine.ErrLost when CRIU has ended.

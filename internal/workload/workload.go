@@ -49,6 +49,9 @@ type Spec struct {
 	// FindVolumes makes each move discover the tree's directories and carry them as volumes.
 	FindVolumes bool `json:"find_volumes,omitempty" since:"3"`
 
+	// ResetConnections lets every move reset the connections that cannot move with the tree.
+	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
+
 	// Init (kind run) starts the command under drover's init, which reaps orphans and forwards signals.
 	Init bool `json:"init,omitempty" since:"2"`
 	// NoIOUring (kind run) disables io_uring, because a tree with a ring cannot be dumped.

@@ -383,4 +383,6 @@ type Finding struct {
 	Grade   string `json:"grade,omitempty" since:"2"`
 	// InPoints says that it is about programs that restore points hold, so that it hinders only moves.
 	InPoints bool `json:"in_points,omitempty" since:"5"`
+	// Resettable says that it is about connections, and does not hinder a move that may reset them.
+	Resettable bool `json:"resettable,omitempty" since:"6"`
 }

@@ -73,6 +73,10 @@ type Inventory struct {
 	Semaphores  bool `json:"eventfd_semaphores,omitempty" since:"4,needed"`
 	// Mounts lists the host mount points that the tree uses and the target must have too, outermost first.
 	Mounts []string `json:"mounts,omitempty" since:"3,needed"`
+	// HostServices names the services of its host, such as SSSD, to which the tree will connect anew. CutsServices keeps it
+	// from an older target, which cannot restore it without their connections and caches.
+	HostServices []string `json:"host_services,omitempty" since:"6"`
+	CutsServices bool     `json:"connections_to_host_services,omitempty" since:"6,needed"`
 	// Terminals lists the host pseudo-terminals that the tree has open, such as "/dev/pts/3".
 	Terminals []string `json:"terminals,omitempty" since:"3"`
 	// Found lists the tree's discovered directories. All other fields treat them as volumes.
@@ -155,4 +159,6 @@ type Listener struct {
 	Proto   string `json:"proto"` // tcp, tcp6, udp, udp6, mptcp
 	Address string `json:"address"`
 	Port    int    `json:"port"`
+	// Connected is true for a UDP socket that has a peer.
+	Connected bool `json:"connected,omitempty" since:"6"`
 }

@@ -33,6 +33,8 @@ type MoveOptions struct {
 	Probation        time.Duration        `json:"probation_ns,omitempty"`       // default migration.DefaultProbation
 	Deadline         time.Duration        `json:"deadline_ns,omitempty"`        // for the whole migration up to the verdict; default migration.DefaultDeadline
 	FreezeDeadline   time.Duration        `json:"freeze_deadline_ns,omitempty"` // from the freeze to the verdict; the default depends on the predicted blackout
+	// ResetConnections accepts that connections which cannot move are reset. The workload's spec may say so too.
+	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
 }
 
 // policyDefaults are the option values that a policy implies.

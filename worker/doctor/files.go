@@ -143,7 +143,7 @@ type opening struct {
 
 // file notes a file that is open or mapped, at most once.
 func (l *inspection) file(p *process, name, path string, st unix.Stat_t, how opening) {
-	if unnamed(path) {
+	if unnamed(path) || l.isHostCache(path, st, how) {
 		return
 	}
 	if l.isCopy(path, st) {

@@ -53,6 +53,7 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	o.Tuns, o.Service, o.Seated, o.PidNS = len(s.tuns) > 0, s.service, s.seated, s.pidNS
 	judgeTerminals(f, &o, inv, s)
 	judgeConnections(f, &o, inv, s)
+	judgeStaying(f, inv, "sockets", s.unixStaying, "close them before the move, or adopt the tree's common parent")
 	judgeLostFiles(f, &o, s)
 	o.GhostLimit = max(o.GhostLimit, judgeOwnPrograms(f, inv, s))
 	judgeDatabases(f, s)
@@ -156,25 +157,25 @@ func judgeConnections(f *findings, o *engine.Options, inv workerapi.Inventory, s
 		return
 	}
 	o.TCPEstablished = true
-	f.flag("tcp", "--tcp-established", "established connections that move with it: %d", len(s.connections))
-	if inv.OwnNetNS {
-		return
-	}
 	address, _ := prefixOf(inv.Spec)
 	inTree := func(c connection) bool {
 		return slices.ContainsFunc(s.connections, func(d connection) bool { return d.local == c.remote && d.remote == c.local })
 	}
 	var bound []owner
 	for _, c := range s.connections {
-		if c.local.Addr() != address.Addr() && !(c.local.Addr().IsLoopback() && inTree(c)) {
-			c.what = fmt.Sprintf("%s to %s", c.local, c.remote)
+		if !inv.OwnNetNS && c.local.Addr() != address.Addr() && !(c.local.Addr().IsLoopback() && inTree(c)) {
+			c.what = fmt.Sprintf("from %s to %s", c.local, c.remote)
 			bound = append(bound, c.owner)
 		}
 	}
-	if len(bound) > 0 {
-		f.no("tcp", "give the workload an address of its own with --address, and let its peers use that; or close the connections",
-			"%d connections end when it leaves this host, the first of %s: %s", len(bound), who(bound[:1]), bound[0].what)
+	if moving := len(s.connections) - len(bound); moving > 0 {
+		f.flag("tcp", "--tcp-established", "established connections that move with it: %d", moving)
 	}
+	otherwise := "give the workload an address of its own with --address, and let its peers use that; or close the connections"
+	if address.IsValid() {
+		otherwise = fmt.Sprintf("have both ends use its address %s, or close the connections", address.Addr())
+	}
+	judgeStaying(f, inv, "tcp", bound, otherwise)
 }
 
 // judgeLostFiles looks at files that are in use and have lost their names. CRIU puts small ones into the images.

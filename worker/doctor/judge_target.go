@@ -34,6 +34,7 @@ func judgeTarget(inv workerapi.Inventory, p place) []workerapi.Finding {
 	judgeUnit(f, inv, p.unit)
 	judgeHardening(f, inv, p.unit)
 	judgeOutlets(f, inv, p.outlets)
+	judgeHostServices(f, inv, provides)
 	judgeWorker(f, p.caps)
 	judgeCapabilities(f, inv, p)
 	return f.list
@@ -195,7 +196,10 @@ func judgeNetwork(f *findings, inv workerapi.Inventory, p place) {
 			f.no("ports", "end what listens there, or give the workload an address of its own", "%s port %d is taken here, on %s", l.Proto, l.Port, p.ports[i].Address)
 		}
 		if addr, ok := addressNeeded(l); ok && !p.addrs[addr] && addr != address.Addr() {
-			clear = false
+			if clear = false; l.Connected {
+				f.resettable("ports", inv, "have it use an address that moves with it", "a connected UDP socket of it has the address %s, which this host does not have", addr)
+				continue
+			}
 			f.no("ports", "let it listen on all addresses, or give the workload this one with --address", "it listens on %s, which this host does not have", addr)
 		}
 	}

@@ -19,12 +19,7 @@ type remedy struct {
 	byHand string // a manual step, if lines are not enough
 }
 
-// epmdPort is where a host's name server for Erlang listens.
-const epmdPort = 4369
-
-// The commands of Debian's units.
-const rabbitCommand = "/usr/lib/rabbitmq/bin/rabbitmq-server"
-
+// postgresCommand is that of Debian's units.
 var postgresCommand = regexp.MustCompile(`^/usr/bin/pg_ctlcluster --skip-systemctl-redirect \S+ start$`)
 
 // remedies returns all that a service's unit has to set, so that one restart is enough.
@@ -51,13 +46,6 @@ func remedies(inv workerapi.Inventory, s seen, w supervisor.Watch) (all []remedy
 		// PrivateIPC= would give it a file system of its own. By default it keeps more memory in the host's /dev/shm.
 		all = append(all, remedy{what: "shared memory among the host's", lines: []string{"ExecStart=",
 			"ExecStart=-/usr/bin/unshare --ipc /usr/bin/pg_ctlcluster --skip-systemctl-redirect -o --dynamic_shared_memory_type=sysv %i start"}})
-	}
-	if w.Command == rabbitCommand && slices.ContainsFunc(s.connections, func(c connection) bool { return c.remote.Port() == epmdPort }) {
-		all = append(all, remedy{
-			what: "a connection to the host's epmd (with one of its own, rabbitmqctl and other nodes need ERL_EPMD_PORT=4370)",
-			lines: []string{"Environment=ERL_EPMD_PORT=4370", "ExecStart=",
-				`ExecStart=/bin/sh -c "epmd & until epmd -names; do sleep 0.1; done; exec ` + rabbitCommand + `"`},
-		})
 	}
 	return all
 }

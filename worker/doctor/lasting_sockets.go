@@ -10,6 +10,7 @@ import (
 
 	"drover/internal/osfile"
 	"drover/internal/proc"
+	"drover/internal/unixdiag"
 )
 
 const acceptFix = "see why the program does not accept its connections, and try again when it has"
@@ -74,16 +75,16 @@ func unaccepted(table string, port uint16) map[string]bool {
 
 // suspectUnix looks for hindrances in the queues of unix listeners. CRIU dumps a connection that waits there only if
 // the tree has both ends, and the client has neither sent anything nor closed it.
-func (l *inspection) suspectUnix(all map[uint32]unixSocket) {
+func (l *inspection) suspectUnix(all map[uint32]unixdiag.Socket) {
 	for inode, listener := range all {
 		server, ours := l.sockets[socketName(inode)]
-		for _, client := range listener.waiting {
+		for _, client := range listener.Waiting {
 			held, calls := l.sockets[socketName(client)]
 			o := held.owner
 			switch {
 			case ours && client == 0:
 				o = owner{server.pid, server.comm, "its client has closed it"}
-			case ours && calls && all[client].unread > 0:
+			case ours && calls && all[client].Unread > 0:
 				o.what = "it has data"
 			case !ours && calls:
 				o.what = "its listener stays behind"
@@ -92,7 +93,7 @@ func (l *inspection) suspectUnix(all map[uint32]unixSocket) {
 			}
 			l.suspect(unacceptedUnix, o, func() bool {
 				now, _ := l.unixSockets() // without a list, nothing is known to last
-				return slices.Contains(now[inode].waiting, client)
+				return slices.Contains(now[inode].Waiting, client)
 			})
 			break // the oldest stands for the queue
 		}

@@ -58,10 +58,15 @@ func (l *inspection) lookAtOtherEnds() {
 				continue
 			}
 			delete(wanted, name)
+			address := o.what
 			o.what = "process " + strconv.Itoa(pid) + " (" + commOf(pid) + ")"
-			if strings.HasPrefix(name, "pipe:") {
+			switch {
+			case strings.HasPrefix(name, "pipe:"):
 				l.seen.pipes = append(l.seen.pipes, o)
-			} else {
+			case address != "":
+				o.what = "with " + o.what + " at " + strconv.Quote(address)
+				l.seen.unixStaying = append(l.seen.unixStaying, o)
+			default:
 				l.seen.unixPeers = append(l.seen.unixPeers, o)
 			}
 		}

@@ -27,6 +27,7 @@ type seen struct {
 	leadOutside  []owner // whose session's leader is outside their pid namespace, where the session has no number
 	pipes        []owner // whose other end is held outside the tree
 	unixPeers    []owner // connected unix sockets whose other end is outside the tree
+	unixStaying  []owner // those apart from them that can be reset; what: with whom, and where
 	outlets      []engine.Outlet
 	locks        []owner // file locks held
 	sharedLocks  []owner // exclusive ones that other hosts see; what: the path

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/osfile"
 	"drover/internal/proc"
+	"drover/internal/unixdiag"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/network"
 )
@@ -54,6 +56,7 @@ func (l *inspection) lookAtSockets(ctx context.Context) error {
 			return err
 		}
 	}
+	l.dropServicePorts()
 	return l.findPeers()
 }
 
@@ -117,7 +120,8 @@ func (l *inspection) internet(o owner, fd, family, kind, protocol int, listens b
 		l.inv.Truncated = true
 		return
 	}
-	l.inv.Listeners = append(l.inv.Listeners, workerapi.Listener{Proto: name, Address: local.Addr().String(), Port: int(local.Port())})
+	connected := addressOf(unix.Getpeername(fd)).IsValid()
+	l.inv.Listeners = append(l.inv.Listeners, workerapi.Listener{Proto: name, Address: local.Addr().String(), Port: int(local.Port()), Connected: connected})
 }
 
 // isConnection reports whether a TCP state (net/tcp_states.h) is one that CRIU dumps only as an established connection.
@@ -182,9 +186,12 @@ func (l *inspection) findPeers() error {
 	all, err := l.unixSockets()
 	for own, s := range all {
 		mine, ok := l.sockets[socketName(own)]
-		other := socketName(s.peer)
+		other := socketName(s.Peer)
 		outlet := slices.ContainsFunc(l.seen.outlets, func(o engine.Outlet) bool { return o.Inode == own })
-		if _, inTree := l.sockets[other]; ok && !inTree && s.peer != 0 && !outlet {
+		if _, inTree := l.sockets[other]; ok && !inTree && s.Peer != 0 && !outlet && !l.isToService(all[s.Peer]) {
+			if !s.Datagram { // nobody could connect a socket pair again
+				mine.what = cmp.Or(all[s.Peer].Name, s.Name)
+			}
 			l.peers[other] = mine.owner
 		}
 	}
@@ -197,13 +204,13 @@ func (l *inspection) findPeers() error {
 }
 
 // unixSockets lists the unix sockets of the tree's network namespace.
-func (l *inspection) unixSockets() (all map[uint32]unixSocket, err error) {
+func (l *inspection) unixSockets() (all map[uint32]unixdiag.Socket, err error) {
 	ns := ""
 	if l.inv.OwnNetNS {
 		ns = proc.Path(l.procs[0].pid, "ns/net")
 	}
 	err = network.Within(ns, func() error {
-		all, err = listUnix()
+		all, err = unixdiag.List()
 		return err
 	})
 	return all, err

@@ -148,6 +148,7 @@ func (s *session) decide(ctx context.Context, v migration.Verdict, epoch migrati
 	s.update(func(*rules.Session) { s.ruling = rules.Ruling{Verdict: v, Epoch: epoch} })
 	op, err := s.run(ctx, program)
 	if src, ok := s.side.(*source); ok && err == nil && v == migration.Commit && len(program) > 0 {
+		src.resetConnections()
 		src.fillCache()
 	}
 	if err == nil || op.Writes() {

@@ -204,6 +204,7 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 		s.host.Forget(s.req.Spec.Name) // the tree stays here
 		err = s.tree.Return(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
 	case rules.EndTree:
+		s.resetConnections() // the worker may have died at COMMIT
 		err = engine.ErrLost // the keeper lost the hold; the frozen cgroup still holds the tree
 		if s.hold != nil {
 			_, err = s.hold.Commit(ctx)
@@ -216,7 +217,9 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 		err = s.tree.Fence(ctx)
 	case rules.Leave:
 		s.ending.Wait()
-		err = s.tree.Leave(ctx, s.final)
+		if err = s.tree.Leave(ctx, s.final); err == nil && s.final == migration.Dead {
+			s.remindPeers()
+		}
 	case rules.DropImages:
 		return removeImages(s.dir)
 	default:

@@ -40,7 +40,7 @@ func (s *source) costs() cutover.Costs {
 // dumpLazy makes the final dump without memory. sendMemory later reads that from the frozen tree.
 func (s *source) dumpLazy(ctx context.Context, dir *os.File) (engine.Hold, error) {
 	return s.tree.Engine().Dump(ctx, engine.DumpRequest{
-		Tree: s.tree.Tree(), Options: s.tree.Options(), FinalState: s.final, Images: dir, Lazy: true, LazyShared: true,
+		Tree: s.tree.Tree(), Options: s.dumpOptions(), FinalState: s.final, Images: dir, Lazy: true, LazyShared: true,
 		BeforeFreeze: s.catchUp,
 		AtFreeze:     func(frozen context.Context) error { return s.atFreeze(ctx, frozen) },
 	})

@@ -214,7 +214,7 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 		served <- err
 	}()
 	hold, err := s.tree.Engine().Dump(ctx, engine.DumpRequest{
-		Tree: s.tree.Tree(), Options: s.tree.Options(), FinalState: s.final,
+		Tree: s.tree.Tree(), Options: s.dumpOptions(), FinalState: s.final,
 		Images: dir, Parent: s.tracker.Parent(), Pages: theirs,
 		AtFreeze: func(frozen context.Context) error { return s.atFreeze(ctx, frozen) },
 	})

@@ -43,11 +43,11 @@ func (mv *Moves) DryRun(ctx context.Context, req api.MigrateRequest, f func(api.
 		return errDryRun(w.Name)
 	}
 	defer end()
-	seen, err := mv.Examine(ctx, w, req.To)
+	seen, err := mv.Examine(ctx, w, req.To, req.Options)
 	if err != nil {
 		return err
 	}
-	d := dryRun{Moves: mv, id: newMigrationID(w.Name), workload: w, seen: seen, options: req.Options.Resolved()}
+	d := dryRun{Moves: mv, id: newMigrationID(w.Name), workload: w, seen: seen, options: seen.options(req.Options)}
 	forget, _ := mv.dryIDs.Take(string(d.id)) // the ID is new: nobody else has it
 	defer forget()
 	deadline := d.options.Deadline

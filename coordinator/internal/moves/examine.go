@@ -25,26 +25,34 @@ type Examination struct {
 	judged     bool                // by the target, too
 	sourceBoot string
 	targetBoot string
+	older      string // a host of the two that cannot reset connections, or ""
+	resets     bool   // the move may reset them
 }
 
 // Examine has the source inspect the tree and the target judge it. For "anywhere" it tries the next best host as long
-// as the doctor refuses.
-func (mv *Moves) Examine(ctx context.Context, w record.Workload, to string) (Examination, error) {
+// as the doctor refuses. Of the move's options, only ResetConnections counts.
+func (mv *Moves) Examine(ctx context.Context, w record.Workload, to string, o workerapi.MoveOptions) (Examination, error) {
 	inv, err := mv.Inspect(ctx, w)
 	if err != nil {
 		return Examination{}, err
 	}
-	return mv.judgeFor(ctx, w, to, inv)
+	return mv.judgeFor(ctx, w, to, inv, o.ResetConnections)
 }
 
 // judgeFor is the target's part of Examine.
-func (mv *Moves) judgeFor(ctx context.Context, w record.Workload, to string, inv workerapi.Inventory) (Examination, error) {
-	if to != Anywhere {
-		seen, err := mv.Judge(ctx, w, to, inv)
-		if err == nil {
-			err = seen.refusal(w.Name)
+func (mv *Moves) judgeFor(ctx context.Context, w record.Workload, to string, inv workerapi.Inventory, resets bool) (Examination, error) {
+	judge := func(target string) (Examination, error) {
+		seen, err := mv.Judge(ctx, w, target, inv)
+		if err != nil {
+			return seen, err
 		}
-		return seen, err
+		if resets {
+			seen.acceptResets()
+		}
+		return seen, seen.refusal(w.Name)
+	}
+	if to != Anywhere {
+		return judge(to)
 	}
 	refused := map[plan.Move]string{}
 	for {
@@ -52,10 +60,7 @@ func (mv *Moves) judgeFor(ctx context.Context, w record.Workload, to string, inv
 		if err != nil {
 			return Examination{}, err
 		}
-		seen, err := mv.Judge(ctx, w, target, inv)
-		if err == nil {
-			err = seen.refusal(w.Name)
-		}
+		seen, err := judge(target)
 		if err == nil || ctx.Err() != nil || seen.Unfinished() {
 			return seen, err
 		}
@@ -101,12 +106,15 @@ func (mv *Moves) Judge(ctx context.Context, w record.Workload, to string, inv wo
 	if err != nil {
 		return seen, err
 	}
-	seen.sourceBoot, seen.targetBoot = source.Boot, here.Boot
+	seen.sourceBoot, seen.targetBoot, seen.older = source.Boot, here.Boot, olderOf(source, here)
 	judged, err := target.Judge(ctx, inv)
 	if err != nil {
 		return seen, errs.New(errs.KindOf(err), "ask host %s whether it can take %s: %w", to, w.Name, err)
 	}
 	seen.Findings, seen.judged = slices.Concat(inv.Findings, judged, notLookedAt(inv, here), settingsNotKept(inv, here), networkNotKept(inv, here)), true
+	if w.Spec.ResetConnections {
+		seen.acceptResets()
+	}
 	return seen, nil
 }
 
@@ -170,7 +178,7 @@ func (mv *Moves) Doctor(ctx context.Context, name, to string) (api.DoctorReport,
 	if err != nil {
 		return api.DoctorReport{}, err
 	}
-	seen, err := mv.Examine(ctx, w, to)
+	seen, err := mv.Examine(ctx, w, to, workerapi.MoveOptions{})
 	return report(w, seen, err)
 }
 
@@ -194,7 +202,7 @@ func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (a
 	if err != nil {
 		return api.DoctorReport{}, errs.New(errs.KindOf(err), "look at %s on %s: %w", req.Spec.Find.Text(), req.Host, err)
 	}
-	seen, err := mv.judgeFor(ctx, w, cmp.Or(req.Target, Anywhere), inv)
+	seen, err := mv.judgeFor(ctx, w, cmp.Or(req.Target, Anywhere), inv, false)
 	return report(w, seen, err)
 }
 

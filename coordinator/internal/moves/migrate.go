@@ -37,7 +37,7 @@ func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees f
 	if err != nil {
 		return api.Migration{}, err
 	}
-	seen, err := mv.Examine(ctx, w, req.To)
+	seen, err := mv.Examine(ctx, w, req.To, req.Options)
 	if err == nil {
 		err = agrees(seen.Inventory)
 	}
@@ -77,7 +77,7 @@ func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRe
 	if err := w.Spec.MayStayStopped(); err != nil && stops {
 		return api.Migration{}, err
 	}
-	req.Options = req.Options.Resolved()
+	req.Options = seen.options(req.Options)
 	id := newMigrationID(w.Name)
 	deadline := req.Options.Deadline
 	if deadline == 0 {

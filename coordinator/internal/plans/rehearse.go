@@ -13,6 +13,7 @@ import (
 	"drover/coordinator/plan"
 	"drover/internal/errs"
 	"drover/internal/reason"
+	workerapi "drover/worker/api"
 )
 
 const (
@@ -45,6 +46,10 @@ type rehearsal struct {
 func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) (api.DrainReport, error) {
 	s.Refused = map[plan.Move]string{}
 	r := rehearsal{looked: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, seen: map[string]plan.Seen{}}
+	options := map[string]workerapi.MoveOptions{}
+	for _, item := range spec.Migrations {
+		options[item.Workload] = item.Options
+	}
 	for {
 		report := plan.Rehearse(spec, s, r.seen)
 		ask, sources := r.annotate(report.Items)
@@ -60,7 +65,7 @@ func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) 
 				var seen moves.Examination
 				w, err := ps.moves.Movable(move.Workload, moves.Anywhere) // a return would lift its target's cordon
 				if err == nil {
-					seen, err = ps.moves.Examine(once, w, move.Host)
+					seen, err = ps.moves.Examine(once, w, move.Host, options[move.Workload])
 				}
 				r.note(move, seen, err)
 				return ctx.Err()

@@ -1,7 +1,7 @@
 //go:build amd64 || arm64
 
 // Package pid1 provides the init of a workload's pid namespace. It reaps orphans, forwards signals to the workload's
-// command, copies the tree's syslog messages to standard error, and exits when the command does.
+// command, copies the tree's syslog messages to standard error and the journal, and exits when the command does.
 //
 // It is dumped and restored with its tree, also on hosts of other releases, so it has no dependencies: a few dozen
 // instructions, system calls and a little stack. It is written in Go assembly (program_GOARCH.s), and Program copies

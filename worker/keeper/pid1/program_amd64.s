@@ -53,6 +53,20 @@ message:
 	CMPQ	AX, $0
 	JLT	copied
 	JEQ	message
+	MOVQ	AX, DX                    // sendto(LogFD, buffer, length, MSG_DONTWAIT, &journal, size)
+	LEAQ	-const_journalSize(SI), R8
+	MOVQ	$const_journal0, AX
+	MOVQ	AX, 0(R8)
+	MOVQ	$const_journal1, AX
+	MOVQ	AX, 8(R8)
+	MOVQ	$const_journal2, AX
+	MOVQ	AX, 16(R8)
+	MOVQ	$const_journal3, AX
+	MOVQ	AX, 24(R8)
+	MOVL	$const_journalSize, R9
+	MOVL	$44, AX
+	SYSCALL
+	MOVQ	DX, AX
 	CMPB	-1(SI)(AX*1), $10         // the sender may end it with a newline or a zero
 	JHI	line
 	DECQ	AX

@@ -51,6 +51,21 @@ message:
 	CMP	$0, R0
 	BLT	copied
 	BEQ	message
+	MOVD	R0, R2                    // sendto(LogFD, buffer, length, MSG_DONTWAIT, &journal, size)
+	SUB	$const_journalSize, R1, R4
+	MOVD	$const_journal0, R0
+	MOVD	R0, 0(R4)
+	MOVD	$const_journal1, R0
+	MOVD	R0, 8(R4)
+	MOVD	$const_journal2, R0
+	MOVD	R0, 16(R4)
+	MOVD	$const_journal3, R0
+	MOVD	R0, 24(R4)
+	MOVD	$const_journalSize, R5
+	MOVD	$const_LogFD, R0
+	MOVD	$206, R8
+	SVC
+	MOVD	R2, R0
 	SUB	$1, R0, R2                // the sender may end it with a newline or a zero
 	MOVBU	(R1)(R2), R3
 	CMP	$10, R3

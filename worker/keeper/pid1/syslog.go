@@ -6,8 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// LogFD is the descriptor from which the program reads syslog messages. It writes each as a line to standard error.
-// Because the socket and its reader are part of the tree, they move with it and need nothing of a host.
+// LogFD is the descriptor from which the program reads syslog messages. It writes each as a line to standard error,
+// and sends it to the host's journal if that can take it at once. The socket and its reader are part of the tree and are
+// connected to nothing, so they move with it and need nothing of a host.
 const LogFD = 4
 
 //nolint:unused // program_GOARCH.s uses them
@@ -15,6 +16,13 @@ const (
 	messageRoom = 8192 // for a message and its newline; longer ones are cut
 	// messagesInTurn keeps a flood of messages from delaying signals. It is more than a socket queues.
 	messagesInTurn = 1024
+
+	// The struct sockaddr_un of /run/systemd/journal/dev-log, as little-endian words.
+	journalSize = 32
+	journal0    = 0x732f6e75722f0001
+	journal1    = 0x6a2f646d65747379
+	journal2    = 0x642f6c616e72756f
+	journal3    = 0x676f6c2d7665
 )
 
 // ListenForLog replaces LogFD with a datagram socket at path, which is closed on exec. The calling process is to become

@@ -99,6 +99,7 @@ func specSettings(spec workload.Spec) (s settings) {
 	s.flag("init", spec.Init, usual.Init)
 	s.flag("io_uring", !spec.NoIOUring, !usual.NoIOUring)
 	s.flag("find_volumes", spec.FindVolumes, usual.FindVolumes)
+	s.flag("reset_connections", spec.ResetConnections, usual.ResetConnections)
 	return s
 }
 

@@ -30,6 +30,7 @@ func StartLine(s workload.Spec, host string) string {
 		add("volume", definition.VolumeText(v, s.Traits().Sandboxed))
 	}
 	set("no-find-volumes", !s.FindVolumes)
+	set("reset-connections", s.ResetConnections)
 	if !s.Traits().Sandboxed {
 		add("unit", s.Find.Unit)
 		add("cgroup", s.Find.Cgroup)

@@ -1,4 +1,4 @@
-package doctor
+package unixdiag
 
 import (
 	"testing"
@@ -27,13 +27,13 @@ func TestUnixSocketsOfAnyTypeAreFoundWithTheirPeers(t *testing.T) {
 			pairs = append(pairs, pair)
 		}
 	}
-	peers, err := listUnix()
+	peers, err := List()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, p := range pairs {
-		if peers[inode(p[0])].peer != inode(p[1]) || peers[inode(p[1])].peer != inode(p[0]) {
-			t.Errorf("pair %d: the peer of %d is %d, not %d", i, inode(p[0]), peers[inode(p[0])].peer, inode(p[1]))
+		if peers[inode(p[0])].Peer != inode(p[1]) || peers[inode(p[1])].Peer != inode(p[0]) {
+			t.Errorf("pair %d: the peer of %d is %d, not %d", i, inode(p[0]), peers[inode(p[0])].Peer, inode(p[1]))
 		}
 	}
 }

@@ -1,0 +1,77 @@
+package criu
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+
+	"drover/engine"
+	"drover/internal/errs"
+	"drover/internal/proc"
+	"drover/internal/unixdiag"
+)
+
+// looseEnds returns the unix connections of a frozen tree that the options let CRIU dump without their other end, in the
+// format of --external. They are looked for so late because connections come and go.
+func looseEnds(t engine.Tree, o engine.Options) (external []string, err error) {
+	if len(o.HostSockets) == 0 && !o.ResetConnections {
+		return nil, nil
+	}
+	all, err := unixSocketsOf(t.Pid)
+	if err != nil {
+		return nil, errs.New(errs.Failed, "dump pid %d: list unix sockets: %w", t.Pid, err)
+	}
+	leave := func(inode uint64) { external = append(external, fmt.Sprintf("unix[%d]", inode)) }
+	resettable := map[uint64]bool{}
+	for inode, s := range all {
+		switch peer := all[s.Peer]; {
+		case s.Peer == 0 || s.Datagram:
+		case slices.Contains(o.HostSockets, peer.Name): // CRIU ignores it if it is not the tree's
+			leave(uint64(inode))
+		case o.ResetConnections && s.Name+peer.Name != "":
+			resettable[uint64(inode)] = true
+		}
+	}
+	if len(resettable) == 0 {
+		return external, nil
+	}
+	for d := range proc.Descriptors(proc.Tree(t.Pid, t.Cgroup)...) { // the host may have more than a request can hold
+		if inode, _ := proc.SocketInode(d.Object()); resettable[inode] {
+			leave(inode)
+			delete(resettable, inode)
+		}
+	}
+	return external, nil
+}
+
+// unixSocketsOf lists the unix sockets in the network namespace of a process.
+func unixSocketsOf(pid int) (all map[uint32]unixdiag.Socket, err error) {
+	ns, err := os.Open(proc.Path(pid, "ns/net"))
+	if err != nil {
+		return nil, err
+	}
+	defer ns.Close()
+	err = inNetwork(ns, func() (err error) { all, err = unixdiag.List(); return err })
+	return all, errs.Except(err, netlink.ErrDumpInterrupted) // others' sockets came or went
+}
+
+// inNetwork calls f in a network namespace.
+func inNetwork(ns *os.File, f func() error) error {
+	runtime.LockOSThread()
+	ours, err := os.Open("/proc/thread-self/ns/net")
+	if err == nil {
+		defer ours.Close()
+		err = enter(ns)()
+	}
+	if err == nil {
+		err = f()
+		if stuck := enter(ours)(); stuck != nil {
+			return stuck // the thread ends with its goroutine
+		}
+	}
+	runtime.UnlockOSThread()
+	return err
+}

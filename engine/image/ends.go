@@ -1,0 +1,181 @@
+package image
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"drover/internal/unixdiag"
+)
+
+const (
+	tcpClose   = 7
+	unixExtern = 1 // USK_EXTERN in criu/include/sk-unix.h: the entry stands for a socket outside the tree
+)
+
+// Transport is the kind of an End.
+type Transport string
+
+// The transports of connections that Cut can take apart.
+const (
+	TCP        Transport = "tcp"
+	UDP        Transport = "udp"
+	UnixStream Transport = "unix" // also with SOCK_SEQPACKET
+)
+
+// End is a dumped tree's end of a connection.
+type End struct {
+	ID        uint64    `json:"id"` // of the open file
+	Inode     uint32    `json:"inode"`
+	Transport Transport `json:"transport"`
+	// Local and Peer are set for TCP and UDP. Accepted is as in Connection.
+	Local    netip.AddrPort `json:"local,omitzero"`
+	Peer     netip.AddrPort `json:"peer,omitzero"`
+	Accepted bool           `json:"accepted,omitempty"`
+	// Path is the address through which a unix connection was made, as unixdiag.Name has it. A socket pair has none.
+	Path string `json:"path,omitempty"`
+	// Inside says that the tree has the other end of a TCP connection too.
+	Inside bool `json:"-"`
+}
+
+// Ends lists a dump's connected TCP and UDP sockets, and the unix streams whose peer is outside the tree.
+func Ends(dir string) (all []End, err error) {
+	var f, s fields
+	var local []End                  // unix sockets
+	peers := map[uint64]uint32{}     // of those, by id
+	outside := map[uint32]string{}   // the names of their peers outside the tree
+	listens := map[uint16]bool{}     // ports
+	tcp := map[Connection]struct{}{} // without Accepted
+	err = eachRecordIfAny(dir, filesImage, magicFiles, func(b []byte) error {
+		var ok bool
+		if f, ok = parseInto(f, b); !ok || len(f) == 0 {
+			return bad(filesImage, "its entry cannot be read")
+		}
+		kind := f.number(1)
+		if kind != typeInet && kind != typeUnix {
+			return nil
+		}
+		if s, ok = parseInto(s, f[len(f)-1].bytes); !ok {
+			return bad(filesImage, "the entry of a socket cannot be read")
+		}
+		e := End{ID: f.number(2), Inode: uint32(s.number(2))}
+		switch { // the numbers of fields are those of images/sk-inet.proto and images/sk-unix.proto
+		case kind == typeInet && s.number(6) == tcpListen:
+			listens[uint16(s.number(7))] = true
+		case kind == typeInet:
+			if e = inetEnd(e, s); e.Transport == TCP {
+				tcp[Connection{Local: e.Local, Peer: e.Peer}] = struct{}{}
+			}
+			if e.Transport != "" {
+				all = append(all, e)
+			}
+		case s.number(6)&unixExtern != 0:
+			outside[e.Inode] = unixdiag.Name(s.text(11))
+		case s.number(3) != unix.SOCK_DGRAM:
+			e.Transport, e.Path = UnixStream, unixdiag.Name(s.text(11))
+			local, peers[e.ID] = append(local, e), uint32(s.number(8))
+		}
+		return nil
+	})
+	for i, e := range all {
+		if e.Transport == TCP {
+			_, all[i].Inside = tcp[Connection{Local: e.Peer, Peer: e.Local}]
+			all[i].Accepted = listens[e.Local.Port()]
+		}
+	}
+	for _, e := range local {
+		if name, is := outside[peers[e.ID]]; is {
+			e.Path = cmp.Or(name, e.Path)
+			all = append(all, e)
+		}
+	}
+	return all, err
+}
+
+// inetEnd completes e from an inet_sk_entry. It sets no Transport unless that is of a connected TCP or UDP socket.
+func inetEnd(e End, s fields) End {
+	e.Local, _ = address(s, 11, 7)
+	e.Peer, _ = address(s, 12, 8)
+	switch kind, protocol := s.number(4), s.number(5); {
+	case !e.Local.IsValid() || e.Peer.Port() == 0:
+	case kind == unix.SOCK_STREAM && protocol == unix.IPPROTO_TCP:
+		e.Transport = TCP
+	case kind == unix.SOCK_DGRAM && protocol == unix.IPPROTO_UDP:
+		e.Transport = UDP
+	}
+	return e
+}
+
+// Cut rewrites the images so that these sockets are restored without address, peer and queued data. A UDP socket keeps
+// its peer, and gets the local address and port that its new host chooses.
+func Cut(dir string, ends []End) error {
+	if len(ends) == 0 {
+		return nil
+	}
+	changes := map[uint64]func([]byte) []byte{}
+	for _, e := range ends {
+		changes[e.ID] = e.Transport.cut
+		if err := os.Remove(filepath.Join(dir, fmt.Sprintf("tcp-stream-%x.img", e.Inode))); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("remove the state of a connection: %w", err)
+		}
+	}
+	return changeFiles(dir, changes)
+}
+
+// cut returns the entry of a socket for Cut.
+func (t Transport) cut(entry []byte) []byte {
+	switch t {
+	case TCP:
+		return withNumbers(without(entry, 19), 6, tcpClose, 7, 0, 8, 0)
+	case UDP:
+		s, _ := parse(entry)
+		entry = withNumber(without(entry, 11), 7, 0)
+		for range s.numbers(11) {
+			entry = withNumber(entry, 11, 0)
+		}
+		return entry
+	}
+	return withText(withNumbers(without(entry, 12, 13, 14, 15), 4, tcpClose, 8, 0), 11, "")
+}
+
+// changeFiles rewrites the entries of open files, by id.
+func changeFiles(dir string, changes map[uint64]func(entry []byte) []byte) error {
+	out := imageHead(magicFiles)
+	err := eachRecord(dir, filesImage, magicFiles, func(record []byte) error {
+		f, ok := parse(record)
+		if !ok || len(f) == 0 {
+			return bad(filesImage, "its entry cannot be read")
+		}
+		if change, inner := changes[f.number(2)], f[len(f)-1]; change != nil {
+			record = withText(withNumbers(nil, 1, f.number(1), 2, f.number(2)), inner.num, string(change(inner.bytes)))
+		}
+		out = withRecord(out, record)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return replace(filepath.Join(dir, filesImage), out)
+}
+
+// without returns a message that can be parsed without some of its fields.
+func without(message []byte, dropped ...protowire.Number) (out []byte) {
+	for len(message) > 0 {
+		num, _, n := protowire.ConsumeField(message)
+		if n < 0 {
+			break
+		}
+		if !slices.Contains(dropped, num) {
+			out = append(out, message[:n]...)
+		}
+		message = message[n:]
+	}
+	return out
+}

@@ -1,0 +1,46 @@
+package image
+
+import (
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// connectedFiles has an outgoing TCP connection, and a unix stream whose peer is outside.
+func connectedFiles() []byte {
+	const unixField, loopback = 16, 0x0100007f
+	tcp := withNumbers(nil, 1, 1, 2, 11, 4, unix.SOCK_STREAM, 5, unix.IPPROTO_TCP, 6, tcpEstablished, 7, 4000, 8, 5432, 11, loopback, 12, loopback)
+	client := withNumbers(nil, 1, 2, 2, 12, 3, unix.SOCK_STREAM, 4, tcpEstablished, 8, 13)
+	server := withText(withNumbers(nil, 1, 3, 2, 13, 6, unixExtern), 11, "/run/service\x00")
+	out := withRecord(imageHead(magicFiles), withText(withNumbers(nil, 1, typeInet, 2, 1), 4, string(tcp)))
+	out = withRecord(out, withText(withNumbers(nil, 1, typeUnix, 2, 2), unixField, string(client)))
+	return withRecord(out, withText(withNumbers(nil, 1, typeUnix, 2, 3), unixField, string(server)))
+}
+
+func TestACutTakesOnlyItsConnectionOutOfTheImages(t *testing.T) {
+	dir := dirWithFiles(t, connectedFiles())
+	all, err := Ends(dir)
+	if err != nil || len(all) != 2 || all[0].Peer.Port() != 5432 || all[0].Inside || all[1].Path != "/run/service" {
+		t.Fatalf("the ends are %+v: %v", all, err)
+	}
+	for len(all) > 0 {
+		if err := Cut(dir, all[:1]); err != nil {
+			t.Fatal(err)
+		}
+		all = all[1:]
+		if left, err := Ends(dir); err != nil || len(left) != len(all) || len(all) > 0 && left[0] != all[0] {
+			t.Fatalf("%+v are left, not %+v: %v", left, all, err)
+		}
+	}
+}
+
+func FuzzEnds(f *testing.F) {
+	f.Add(connectedFiles())
+	f.Fuzz(func(t *testing.T, image []byte) { // nothing may panic
+		dir := dirWithFiles(t, image)
+		if all, err := Ends(dir); err == nil {
+			_ = Cut(dir, all)
+		}
+		_ = Blank(dir, func(string) bool { return true }, nil)
+	})
+}

@@ -1,0 +1,210 @@
+package programs
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+// tied answers each line with its value as a Python expression. It asks nobody but SSSD for users.
+const tied = `import ctypes, errno, pwd, socket, syslog, threading
+ctypes.CDLL(None).__nss_configure_lookup(b"passwd", b"sss")
+held = {}
+def call(name, family, kind, address):
+    held[name] = socket.socket(family, kind)
+    held[name].connect(address)
+def reads(name):
+    try:
+        return held[name].recv(99, socket.MSG_DONTWAIT).decode() or "EOF"
+    except OSError as e:
+        return errno.errorcode[e.errno]
+def serve(c):
+    for line in c.makefile():
+        try:
+            said = eval(line)
+        except Exception as e:
+            said = repr(e)
+        c.send(b"%s\n" % str(said).encode())
+door = socket.create_server(("", 7070))
+while True:
+    threading.Thread(target=serve, args=(door.accept()[0],)).start()
+`
+
+// withSSSD starts an SSSD that serves the host's own users, among them one whose comment is the host's name.
+const withSSSD = `umask 077
+printf '[sssd]\nservices = nss\ndomains = example\n[domain/example]\nid_provider = proxy\nproxy_lib_name = files\nauth_provider = none\n' > /etc/sssd/sssd.conf
+for n in 1 2; do echo "user$n:x:500$n:500$n:$(hostname):/:/bin/false"; done >> /etc/passwd
+systemctl restart sssd`
+
+// tiedTree is a connection with that program.
+type tiedTree struct {
+	t    *testing.T
+	conn net.Conn
+}
+
+func (p tiedTree) ask(expression string) string {
+	p.t.Helper()
+	_ = p.conn.SetDeadline(time.Now().Add(hosttest.Patience))
+	fmt.Fprintln(p.conn, expression)
+	got, err := bufio.NewReader(p.conn).ReadString('\n')
+	if err != nil {
+		p.t.Fatalf("%s: %v", expression, err)
+	}
+	return strings.TrimSpace(got)
+}
+
+func (p tiedTree) says(expression, want string) {
+	p.t.Helper()
+	if got := p.ask(expression); got != want {
+		p.t.Fatalf("%s is %s, not %s", expression, got, want)
+	}
+}
+
+// usesServicesOf fails unless the program gets its users from a host's SSSD and logs to its journal. Its own socket to
+// the log, unlike the C library's, is never connected again by the program.
+func (p tiedTree) usesServicesOf(m *cluster.Member) {
+	p.t.Helper()
+	for range 2 { // the second answers are from the cache
+		p.says(`pwd.getpwnam("user1").pw_gecos + " " + pwd.getpwuid(5002).pw_gecos`, m.Name+" "+m.Name)
+	}
+	p.says(`any(l.endswith("/var/lib/sss/mc/passwd\n") for l in open("/proc/self/maps"))`, "True")
+	mark := fmt.Sprint(time.Now().UnixNano())
+	p.says(`syslog.syslog("libc `+mark+`") or held["log"].send(b"<14>tied: own `+mark+`") > 0`, "True")
+	soon(p.t, m, `test $(journalctl -o cat --since -5min | grep -c `+mark+`) = 2`)
+}
+
+// peerOf lets the program connect to a listener, and returns the listener's end.
+func (p tiedTree) peerOf(l net.Listener, call string) net.Conn {
+	p.t.Helper()
+	p.says(call, "None")
+	c, err := l.Accept()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(func() { c.Close() })
+	_ = c.SetDeadline(time.Now().Add(hosttest.Patience))
+	return c
+}
+
+func TestConnectionsThatCannotMoveAreMadeAnewOrReset(t *testing.T) {
+	s := newStageOf(t, cluster.Options{Systemd: true, With: []string{"python", "tools"}})
+	for i, m := range s.Workers {
+		for path, text := range map[string]string{"/srv/tied.py": tied, "/etc/systemd/system/tied.service": "[Service]\nExecStart=/usr/bin/python3 /srv/tied.py\nProtectSystem=strict\n"} {
+			if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		on(t, m, fmt.Sprintf("systemctl daemon-reload; echo %d > /proc/sys/kernel/ns_last_pid", 10000*(i+1)))
+		t.Cleanup(func() {
+			if t.Failed() {
+				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
+			}
+		})
+	}
+	on(t, s.alpha, withSSSD)
+	hostServicesAreConnectedAnew(t, s)
+	connectionsAreReset(t, s)
+}
+
+const callLog = `call("log", socket.AF_UNIX, socket.SOCK_DGRAM, "/dev/log")`
+
+func hostServicesAreConnectedAnew(t *testing.T, s *stage) {
+	s.do(t, "run", "own", "--host", "alpha", "--address", "10.77.0.61/24", "--", "python3", "/srv/tied.py")
+	p := tiedTree{t, s.dial(t, "10.77.0.61:7070")}
+	p.says(callLog, "None")
+	p.usesServicesOf(s.alpha)
+	s.refuses(t, errs.Refused, []string{"SSSD, which does not run here"}, "migrate", "own", "--to", "beta")
+	on(t, s.beta, withSSSD)
+
+	on(t, s.alpha, "rm /var/lib/sss/mc/passwd; systemctl restart sssd") // the tree has a deleted cache now
+	s.move(t, "own", "beta")
+	s.move(t, "own", "alpha") // with the empty one that it has got instead
+	p.usesServicesOf(s.alpha)
+
+	s.do(t, "protect", "own", "--every", "1h")
+	s.newestPoint(t, "own")
+	p.usesServicesOf(s.alpha)
+	s.do(t, "stop", "own", "--grace", "0s")
+	s.do(t, "recover", "own")
+	tiedTree{t, s.dial(t, "10.77.0.61:7070")}.usesServicesOf(s.beta)
+	s.do(t, "rm", "--force", "own")
+}
+
+func connectionsAreReset(t *testing.T, s *stage) {
+	on(t, s.alpha, "systemctl start tied")
+	s.do(t, "adopt", "tied", "--unit", "tied", "--host", "alpha", "--address", "10.77.0.60/24")
+	p := tiedTree{t, s.dial(t, "10.77.0.60:7070")}
+	p.says(callLog, "None")
+	p.usesServicesOf(s.alpha)
+
+	far, err := s.client.Listen(t.Context(), "tcp", "10.77.0.40:5432")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer far.Close()
+	const callFar = `call("far", socket.AF_INET, socket.SOCK_STREAM, ("10.77.0.40", 5432))`
+	peer := p.peerOf(far, callFar)
+	p.says(`call("bus", socket.AF_UNIX, socket.SOCK_STREAM, "/run/dbus/system_bus_socket") or held["bus"].send(b"\0")`, "1")
+	p.says(`call("udp", socket.AF_INET, socket.SOCK_DGRAM, ("10.77.0.40", 8125))`, "None")
+	s.refuses(t, errs.Refused, []string{"to 10.77.0.40:5432", "system_bus_socket", "UDP"}, "migrate", "tied", "--to", "beta")
+	if said := s.ask(t, "doctor", "tied", "--to", "beta", "--reset-connections"); said.code != 0 || !strings.Contains(said.out, "to 10.77.0.40:5432") {
+		t.Fatalf("the doctor does not accept and list what would be reset:\n%s", said.out)
+	}
+
+	// A move that fails after the dump resets nothing.
+	on(t, s.beta, "ip route add prohibit 10.77.0.40/32")
+	if m, _ := s.Migrate(t.Context(), nil, "tied", "beta", "--reset-connections"); m.Phase != migration.RolledBack {
+		t.Fatalf("without a route to its peers the move has ended as %s: %s", m.Phase, m.Reason)
+	}
+	on(t, s.beta, "ip route del prohibit 10.77.0.40/32")
+	p.says(`reads("bus") + " " + reads("far") + " " + str(held["far"].send(b"x"))`, "EAGAIN EAGAIN 1")
+	if n, err := peer.Read(make([]byte, 9)); n != 1 {
+		t.Fatalf("after a rollback the peer reads %d bytes: %v", n, err)
+	}
+
+	// The peer learns of it while the source is still held. A source that is reclaimed finds its end reset too.
+	killed := false
+	back, _ := s.Migrate(t.Context(), func(m api.Migration) {
+		if m.Phase == migration.Released && !killed {
+			killed = true
+			isReset(t, peer)
+			on(t, s.beta, "kill -9 $(pgrep -xf '/usr/bin/python3 /srv/tied.py')")
+		}
+	}, "tied", "beta", "--reset-connections", "--probation", "10m")
+	if back.Phase != migration.RolledBack || !killed {
+		t.Fatalf("the move has ended as %s: %s", back.Phase, back.Reason)
+	}
+	p = tiedTree{t, s.dial(t, "10.77.0.60:7070")}
+	p.says(`reads("far") + " " + reads("bus")`, "ECONNRESET EOF")
+
+	peer = p.peerOf(far, callFar)
+	p.says(`call("bus", socket.AF_UNIX, socket.SOCK_STREAM, "/run/dbus/system_bus_socket") or held["bus"].send(b"\0")`, "1")
+	p.usesServicesOf(s.alpha)
+	s.do(t, "update", "tied", "--reset-connections")
+	s.move(t, "tied", "beta")
+	isReset(t, peer)
+	p.says(`" ".join(reads(name) for name in ["far", "far", "bus", "bus"])`, "ECONNRESET EOF ECONNRESET EOF")
+	p.says(`held["udp"].getsockname()[0]`, on(t, s.beta, `ip -o route get 10.77.0.40 | grep -oP "src \K\S+"`))
+	p.usesServicesOf(s.beta)
+	s.move(t, "tied", "alpha") // with sockets that were reset and never closed
+	p.usesServicesOf(s.alpha)
+}
+
+func isReset(t *testing.T, c net.Conn) {
+	t.Helper()
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("an idle peer is not told of the reset: %v", err)
+	}
+}

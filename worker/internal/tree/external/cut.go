@@ -1,0 +1,110 @@
+package external
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"drover/engine"
+	"drover/engine/image"
+	"drover/internal/errs"
+	"drover/internal/workload"
+	"drover/worker/internal/network/sockets"
+)
+
+// cutImage lists the connections that were taken out of a dump, if any were. mostCut bounds what is read of it, in bytes.
+const (
+	cutImage = "drover-cut.img"
+	mostCut  = 256 << 20
+)
+
+// Policy says which connections a dump leaves behind.
+type Policy struct {
+	Spec    workload.Spec
+	Options engine.Options // of the dump
+	// Leaves says that the tree moves away from the network that it is in, except for Address. A checkpoint does not: it
+	// may be restored on this host, with its TCP connections.
+	Leaves  bool
+	Address netip.Addr
+	// OwnNetwork says that its network comes along.
+	OwnNetwork bool
+}
+
+// cuts reports whether a connection is left behind.
+func (p Policy) cuts(e image.End) bool {
+	local, agreed := e.Local.Addr(), p.Options.ResetConnections
+	switch e.Transport {
+	case image.TCP:
+		_, service := AtPort(e.Peer)
+		return p.Leaves && !p.OwnNetwork && local != p.Address && (!local.IsLoopback() || !e.Inside) && (agreed || service)
+	case image.UDP:
+		return agreed && !p.OwnNetwork && local != p.Address && !local.IsLoopback() && !local.IsUnspecified()
+	}
+	_, service := AtPath(e.Path)
+	return (agreed || service) && !slices.ContainsFunc(p.Options.Outlets, func(o engine.Outlet) bool { return o.Inode == e.Inode })
+}
+
+// end is a tree's end of a connection that was left behind.
+type end struct {
+	image.End
+	At sockets.Descriptor `json:"at"`
+}
+
+// Cut takes what a policy leaves behind out of the images of a dump, and the caches of the host's services too. It does
+// not touch the tree.
+func Cut(images string, p Policy) error {
+	if err := image.Blank(images, func(path string) bool { _, is := OfCache(p.Spec, path); return is }, staleCache()); err != nil {
+		return errs.WrapAs(errs.Failed, err, "take the host's caches out of the images")
+	}
+	return errs.WrapAs(errs.Failed, cutConnections(images, p), "take connections out of the images")
+}
+
+func cutConnections(images string, p Policy) error {
+	all, err := image.Ends(images)
+	if all = slices.DeleteFunc(all, func(e image.End) bool { return !p.cuts(e) }); err != nil || len(all) == 0 {
+		return err
+	}
+	descriptors, err := image.Descriptors(images)
+	if err != nil {
+		return err
+	}
+	var list []end
+	for _, e := range all {
+		if d, has := descriptors[e.ID]; has && e.Transport != image.UDP {
+			list = append(list, end{e, sockets.Descriptor(d)})
+		}
+	}
+	text, err := json.Marshal(list)
+	return errors.Join(err, image.Cut(images, all), os.WriteFile(filepath.Join(images, cutImage), text, 0o600))
+}
+
+// Connections are those that Cut has taken out of a dump.
+type Connections []end
+
+// Read returns them from its images.
+func Read(images string) (all Connections, err error) {
+	f, err := os.Open(filepath.Join(images, cutImage))
+	if err == nil {
+		defer f.Close()
+		err = json.NewDecoder(io.LimitReader(f, mostCut)).Decode(&all)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, errs.New(errs.Invalid, "read %s: %w", cutImage, err).WithNext("take the images again")
+	}
+	return all, nil
+}
+
+// TCP returns those that are TCP connections.
+func (all Connections) TCP() (tcp []image.Connection) {
+	for _, e := range all {
+		if e.Transport == image.TCP {
+			tcp = append(tcp, image.Connection{Local: e.Local, Peer: e.Peer, Accepted: e.Accepted})
+		}
+	}
+	return tcp
+}

@@ -1,0 +1,54 @@
+package treestate
+
+import (
+	"context"
+	"errors"
+
+	"drover/engine"
+	"drover/internal/migration"
+	"drover/internal/proc"
+	"drover/worker/internal/files"
+	"drover/worker/internal/tree/external"
+	"drover/worker/internal/tree/records"
+	"drover/worker/internal/tree/resources"
+)
+
+// cutter is an engine whose images lack the connections that cannot leave the host. See package external.
+type cutter struct {
+	engine.Engine
+	h   *resources.Host
+	rec records.Record
+}
+
+// Dump implements engine.Engine.
+func (c cutter) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
+	spec := c.rec.Spec
+	req.Options.HostSockets = external.Sockets()
+	req.Options.ResetConnections = req.Options.ResetConnections || spec.ResetConnections
+	policy := external.Policy{
+		Spec: spec, Options: req.Options, Leaves: c.rec.Role == migration.Source, Address: c.h.Address(spec).Addr(),
+		OwnNetwork: proc.Namespace(req.Tree.Pid, "net") != proc.Namespace(proc.ThisThread, "net"),
+	}
+	hold, err := c.Engine.Dump(ctx, req)
+	if err != nil {
+		return hold, err
+	}
+	if err := external.Cut(files.Through(req.Images), policy); err != nil {
+		return nil, errors.Join(err, hold.Abort(context.WithoutCancel(ctx)))
+	}
+	return hold, nil
+}
+
+// Restore implements engine.Engine. A socket that cannot be prepared stays unconnected, which its program notices too.
+func (c cutter) Restore(ctx context.Context, req engine.RestoreRequest) (engine.Hold, error) {
+	var cut external.Connections
+	OnceReady(&req, func() (err error) { cut, err = external.Read(files.Through(req.Images)); return err })
+	hold, err := c.Engine.Restore(ctx, req)
+	if err != nil || len(cut) == 0 {
+		return hold, err
+	}
+	if err := cut.Resume(proc.Below(hold.Pid())); err != nil {
+		c.h.Log.Warn("a socket of a rebuilt tree is left unconnected", "workload", c.rec.Spec.Name, "error", err)
+	}
+	return hold, nil
+}
