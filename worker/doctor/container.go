@@ -16,6 +16,7 @@ import (
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/network"
+	"drover/worker/internal/tree/external"
 )
 
 const checkContainer = "container"
@@ -47,7 +48,7 @@ func lookAtContainer(ctx context.Context, w workload.Status, report *container.R
 		}
 	}
 	if l.inv.OwnNetNS {
-		judgeForwarded(f, l.seen.connections, flows)
+		judgeForwarded(f, l.inv, l.seen.connections, flows)
 	}
 	l.seen.strays = nil
 	l.seen.pipes = slices.DeleteFunc(l.seen.pipes, func(o owner) bool {
@@ -78,18 +79,15 @@ func (l *inspection) watchersOfRoot() (all []owner) {
 }
 
 // judgeForwarded refuses the connections of a container behind NAT that depend on its host's own address.
-func judgeForwarded(f *findings, all []connection, flows []network.Flow) {
-	moves := map[connection]bool{}
-	for _, flow := range flows {
-		moves[connection{local: flow.Inner, remote: flow.Client}] = true
+func judgeForwarded(f *findings, inv workerapi.Inventory, all []connection, flows []network.Flow) {
+	nat := external.NewNAT(flows)
+	var bound []owner
+	for _, c := range all {
+		if c.what = fmt.Sprintf("from %s to %s", c.local, c.remote); nat.Binds(c.local, c.remote) {
+			bound = append(bound, c.owner)
+		}
 	}
-	bound := slices.DeleteFunc(slices.Clone(all), func(c connection) bool {
-		return moves[connection{local: c.local, remote: c.remote}] || c.remote.Addr().IsLoopback() || c.remote.Addr() == c.local.Addr()
-	})
-	if len(bound) > 0 {
-		f.no("tcp", "close them; only those move that other machines have made to a published port at the workload's --address",
-			"%d connections end when it leaves this host, the first of process %s: %s to %s", len(bound), bound[0].owner, bound[0].local, bound[0].remote)
-	}
+	judgeStaying(f, inv, "tcp", bound, "close them: only those move that other machines have made to a published port at the workload's --address")
 }
 
 // hostPath returns where the host has a file of the container that does not move with it; "" for one that does.

@@ -146,9 +146,12 @@ func (s *session) decide(ctx context.Context, v migration.Verdict, epoch migrati
 		return err
 	}
 	s.update(func(*rules.Session) { s.ruling = rules.Ruling{Verdict: v, Epoch: epoch} })
+	src, commits := s.side.(*source)
+	if commits = commits && v == migration.Commit && len(program) > 0; commits {
+		src.resetConnections() // before the journal is written: the peers should know when the target's copy connects again
+	}
 	op, err := s.run(ctx, program)
-	if src, ok := s.side.(*source); ok && err == nil && v == migration.Commit && len(program) > 0 {
-		src.resetConnections()
+	if commits && err == nil {
 		src.fillCache()
 	}
 	if err == nil || op.Writes() {

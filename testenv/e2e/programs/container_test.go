@@ -144,7 +144,7 @@ func TestAContainerThatCannotMoveStaysAsItIs(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.refuses(t, errs.Refused, []string{
-		"exec session", "1 connections end", "a container db here already", "volume data belongs to", "address 10.88.0.9", "port 6379 is taken",
+		"exec session", "1 connection ends", "a container db here already", "volume data belongs to", "address 10.88.0.9", "port 6379 is taken",
 	}, "migrate", "db", "--to", "beta")
 	if now := on(t, s.alpha, state); now != before {
 		t.Errorf("the container was %s and is %s", before, now)

@@ -48,7 +48,7 @@ printf '[sssd]\nservices = nss\ndomains = example\n[domain/example]\nid_provider
 for n in 1 2; do echo "user$n:x:500$n:500$n:$(hostname):/:/bin/false"; done >> /etc/passwd
 systemctl restart sssd`
 
-// tiedTree is a connection with that program.
+// tiedTree is a connection with that program, or another that answers a line with a line.
 type tiedTree struct {
 	t    *testing.T
 	conn net.Conn
@@ -200,6 +200,40 @@ func connectionsAreReset(t *testing.T, s *stage) {
 	p.usesServicesOf(s.beta)
 	s.move(t, "tied", "alpha") // with sockets that were reset and never closed
 	p.usesServicesOf(s.alpha)
+}
+
+func TestAContainerLosesOnlyItsOutgoingConnection(t *testing.T) {
+	s := containerStage(t, false)
+	far, err := s.client.Listen(t.Context(), "tcp", "10.77.0.40:6000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer far.Close()
+	on(t, s.alpha, "podman run -d --name db -p 6379:6379 -v data:/data"+redisInImage)
+	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", "10.77.0.62/24", "--reset-connections")
+	client := tiedTree{t, s.dial(t, "10.77.0.62:6379")}
+	client.says("REPLICAOF 10.77.0.40 6000", "+OK")
+	accept := func() net.Conn {
+		c, err := far.Accept()
+		if err == nil {
+			t.Cleanup(func() { c.Close() })
+			_ = c.SetDeadline(time.Now().Add(hosttest.Patience))
+			_, err = c.Read(make([]byte, 99)) // the replica's greeting
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	defer time.AfterFunc(2*hosttest.Patience, func() { far.Close() }).Stop()
+	client.says("CONFIG SET repl-timeout 3600", "+OK")
+	peer := accept()
+	s.move(t, "db", "beta")
+	isReset(t, peer)
+	if from := accept().RemoteAddr().String(); !strings.HasPrefix(from, strings.Split(s.beta.Options.Address, "/")[0]+":") {
+		t.Errorf("it has connected again from %s", from)
+	}
+	client.says("PING", "+PONG")
 }
 
 func isReset(t *testing.T, c net.Conn) {

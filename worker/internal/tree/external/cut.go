@@ -33,6 +33,8 @@ type Policy struct {
 	Address netip.Addr
 	// OwnNetwork says that its network comes along.
 	OwnNetwork bool
+	// NAT is set if that network is behind its host's, and connections may be reset.
+	NAT NAT
 }
 
 // cuts reports whether a connection is left behind.
@@ -40,6 +42,9 @@ func (p Policy) cuts(e image.End) bool {
 	local, agreed := e.Local.Addr(), p.Options.ResetConnections
 	switch e.Transport {
 	case image.TCP:
+		if p.NAT != nil {
+			return p.NAT.Binds(e.Local, e.Peer)
+		}
 		_, service := AtPort(e.Peer)
 		return p.Leaves && !p.OwnNetwork && local != p.Address && (!local.IsLoopback() || !e.Inside) && (agreed || service)
 	case image.UDP:

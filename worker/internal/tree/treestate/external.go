@@ -8,6 +8,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/proc"
 	"drover/worker/internal/files"
+	"drover/worker/internal/network"
 	"drover/worker/internal/tree/external"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
@@ -28,6 +29,16 @@ func (c cutter) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, 
 	policy := external.Policy{
 		Spec: spec, Options: req.Options, Leaves: c.rec.Role == migration.Source, Address: c.h.Address(spec).Addr(),
 		OwnNetwork: proc.Namespace(req.Tree.Pid, "net") != proc.Namespace(proc.ThisThread, "net"),
+	}
+	if spec.Traits().Imported && policy.OwnNetwork && policy.Leaves && req.Options.ResetConnections {
+		AlsoAtFreeze(&req, func() (err error) {
+			var flows []network.Flow
+			if policy.Address.IsValid() {
+				flows, err = network.Flows(policy.Address)
+			}
+			policy.NAT = external.NewNAT(flows)
+			return err
+		})
 	}
 	hold, err := c.Engine.Dump(ctx, req)
 	if err != nil {

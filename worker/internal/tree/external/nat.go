@@ -1,0 +1,25 @@
+package external
+
+import (
+	"net/netip"
+
+	"drover/engine/image"
+	"drover/worker/internal/network"
+)
+
+// NAT holds the connections that a host forwards to a container from the workload's address. They move with it.
+type NAT map[image.Connection]bool
+
+// NewNAT returns the NAT of those flows, which is never nil.
+func NewNAT(flows []network.Flow) NAT {
+	n := NAT{}
+	for _, f := range flows {
+		n[image.Connection{Local: f.Inner, Peer: f.Client}] = true
+	}
+	return n
+}
+
+// Binds reports whether a TCP connection of the container depends on its host's own address.
+func (n NAT) Binds(local, peer netip.AddrPort) bool {
+	return !n[image.Connection{Local: local, Peer: peer}] && !peer.Addr().IsLoopback() && peer.Addr() != local.Addr()
+}
