@@ -151,7 +151,7 @@ func (a *app) cmdRun() *cobra.Command {
 	flags.StringVar(&spec.Address, "address", "", "address that moves with the tree, such as 10.0.0.50/24; creates a network namespace")
 	flags.StringVar(&spec.Gateway, "gateway", "", "default route, with --address")
 	flags.StringVar(&spec.Link, "link", "", "host interface for --address (default: the one in the same subnet)")
-	flags.StringArrayVar(&volumes, "volume", nil, "host directory to mount, as HOST:INSIDE[:shared]; created if missing; moves with the tree unless shared (repeatable)")
+	flags.StringArrayVar(&volumes, "volume", nil, "host directory or file to mount, as HOST:INSIDE[:shared]; a missing directory is created; moves with the tree unless shared (repeatable)")
 	flags.BoolVar(&noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
 	flags.StringArrayVar(&vars, "env", nil, "environment variable as KEY=value, or KEY to copy it from your environment (repeatable)")
 	flags.StringVar(&envFile, "env-file", "", "file of KEY=value lines, or - for standard input; --env takes precedence")

@@ -25,7 +25,7 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&t.given.Find.Cgroup, "cgroup", "", "cgroup v2 path below the mount point; its topmost process is the root")
 	flags.StringVar(&t.given.Find.Unit, "unit", "", "systemd unit, such as postgresql@17-main.service; its main process is the root")
 	flags.StringVar(&t.given.Find.Container, "container", "", "running container, as podman:NAME or podman:ID")
-	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory that the tree writes to, as DIRECTORY[:shared]; moves with the tree unless shared (repeatable)")
+	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory or file of the tree, as PATH[:shared]; moves with the tree unless shared (repeatable)")
 	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
 	flags.BoolVar(&t.given.ResetConnections, "reset-connections", false, resetUsage)
 	flags.StringVar(&t.given.Address, "address", "", "host address that moves with the tree, such as 10.0.0.51/24")

@@ -381,7 +381,7 @@ type Finding struct {
 	Flag    string `json:"flag,omitempty"` // with GO-WITH-FLAG
 	Mend    string `json:"mend,omitempty"` // how to fix a NO-GO or a warning
 	Grade   string `json:"grade,omitempty" since:"2"`
-	// InPoints says that it is about programs that restore points hold, so that it hinders only moves.
+	// InPoints says that it hinders only moves, as when it is about programs that restore points hold.
 	InPoints bool `json:"in_points,omitempty" since:"5"`
 	// Resettable says that it is about connections, and does not hinder a move that may reset them.
 	Resettable bool `json:"resettable,omitempty" since:"6"`

@@ -81,6 +81,10 @@ type Inventory struct {
 	Terminals []string `json:"terminals,omitempty" since:"3"`
 	// Found lists the tree's discovered directories. All other fields treat them as volumes.
 	Found []FoundVolume `json:"found,omitempty" since:"3"`
+	// Configuration is nil if the workload takes none from its host.
+	Configuration *Configuration `json:"configuration,omitempty" since:"6"`
+	// SingleFiles are the host paths of the carried volumes that are a file each, and no directory.
+	SingleFiles []string `json:"volumes_that_are_files,omitempty" since:"6,needed"`
 	// Sockets are the paths of the tree's unix sockets in directories that do not move with it.
 	Sockets []string `json:"sockets,omitempty" since:"3"`
 	// Network outlines the firewall rules, links, addresses and routes that the tree has added to its network namespace, as

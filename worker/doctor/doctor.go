@@ -66,6 +66,9 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if err := l.manager(ctx, w); err != nil {
 		return workerapi.Inventory{}, errs.Wrap(err, "look for the service manager of workload %s", name)
 	}
+	if err := l.configuration(ctx); err != nil {
+		return workerapi.Inventory{}, errs.Wrap(err, "look at the configuration of workload %s", name)
+	}
 	if err := l.settings(w); err != nil {
 		return workerapi.Inventory{}, errs.Wrap(err, "look at the settings of workload %s", name)
 	}
@@ -94,6 +97,7 @@ func (l *inspection) volumes(ctx context.Context, w workload.Status, here []work
 	}
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	judgeSourceVolumes(f, all)
+	l.singleFiles(f)
 	if len(all) > 0 && len(unsearched) > 0 {
 		f.ok("volumes", "not checked whether these workloads write to its volumes, because they have too many descriptors: %s", some(unsearched))
 	}

@@ -276,7 +276,7 @@ func (l *inspection) workingDirectory(p *process) {
 // volumeOf returns the innermost volume that contains a path of the tree.
 func volumeOf(spec workload.Spec, path string) (v workload.Volume, ok bool) {
 	for _, each := range spec.Volumes {
-		if (path == each.Inside || strings.HasPrefix(path, each.Inside+"/")) && len(each.Inside) > len(v.Inside) {
+		if (path == each.Inside || strings.HasPrefix(path, each.Inside+"/") || inFamily(each, path)) && len(each.Inside) > len(v.Inside) {
 			v, ok = each, true
 		}
 	}
@@ -291,7 +291,7 @@ func weigh(ctx context.Context, spec workload.Spec) (map[string]int64, error) {
 			continue
 		}
 		counted := map[inode]bool{}
-		err := filepath.WalkDir(v.Host, func(path string, d fs.DirEntry, err error) error {
+		add := func(path string, d fs.DirEntry, err error) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
@@ -307,9 +307,11 @@ func weigh(ctx context.Context, spec workload.Spec) (map[string]int64, error) {
 			}
 			weights[v.Host] += min(st.Size, st.Blocks*512)
 			return nil
-		})
-		if err != nil {
-			return nil, errs.Wrap(err, "add up volume %s", v.Host)
+		}
+		for _, member := range volumes.Members(v.Host) {
+			if err := filepath.WalkDir(member, add); err != nil {
+				return nil, errs.Wrap(err, "add up volume %s", v.Host)
+			}
 		}
 	}
 	return weights, nil

@@ -83,8 +83,13 @@ func (l *inspection) findVolumes(
 			return discover.Result{}, err
 		}
 		t.Names, t.UnitDirs = append(t.Names, strings.TrimSuffix(watch.Service.Name, ".service")), resolved(watch.Dirs)
+		t.PidFile = mounts.Resolve(watch.PidFile) // older units have it in /var/run
+	}
+	if !l.inv.OwnPidNS {
+		t.Pids = l.pids()
 	}
 	return discover.Find(ctx, t, discover.Host{
+		Wrote: wrote,
 		Local: func(dir string) bool {
 			m, ok := host.At(dir)
 			return seesOurs(w.Pid, dir) && ok && !slices.Contains(distributed, m.FSType)

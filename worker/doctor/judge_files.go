@@ -12,6 +12,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/discover"
 	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/files/volumes"
 )
 
 // judgeFiles compares the open and mapped files that do not move with the tree. The first few mismatches each get a
@@ -126,7 +127,7 @@ func compareContent(inv workerapi.Inventory, want, have workerapi.File) comparis
 func fixFile(inv workerapi.Inventory, p place, want workerapi.File) string {
 	switch pkg := p.packages[want.Path]; {
 	case want.Append:
-		return "it is open for writing: " + carryWritten(inv, path.Dir(want.Path))
+		return "it is open for writing: " + carryWritten(inv, want.Path)
 	case want.Mode&unix.S_IFMT == unix.S_IFDIR && pkg == "" && !discover.IsSystem(want.Path):
 		return "copy it from " + inv.Host + "; or, for it to move along, " + inv.Spec.AgainWith([]string{want.Path})
 	case pkg != "":
@@ -135,9 +136,9 @@ func fixFile(inv workerapi.Inventory, p place, want workerapi.File) string {
 	return "copy it from " + inv.Host
 }
 
-// carryWritten says how a file that the tree writes in dir can move with it.
-func carryWritten(inv workerapi.Inventory, dir string) string {
-	spec := inv.Spec
+// carryWritten says how a file that the tree writes can move with it.
+func carryWritten(inv workerapi.Inventory, file string) string {
+	spec, dir := inv.Spec, path.Dir(file)
 	spec.Name = inv.Workload
 	for _, own := range []string{"run", "tmp"} {
 		if spec.SeesMounts() && mounts.Below("/"+own, dir) {
@@ -146,6 +147,9 @@ func carryWritten(inv workerapi.Inventory, dir string) string {
 	}
 	if !discover.IsSystem(dir) {
 		return "put its directory on a volume, which moves with the tree: " + spec.AgainWith([]string{dir})
+	}
+	if !discover.IsHosts(file) && volumes.MayReplace(file) == nil {
+		return "if no other program uses it, put the file on a volume of its own: " + spec.AgainWith([]string{volumes.Head(file)})
 	}
 	own := discover.OwnDir(dir, spec.Name)
 	return fmt.Sprintf("%s belongs to the host and cannot move. Have the program keep the file in a directory of its own, such as %s, and put that on a volume: %s",

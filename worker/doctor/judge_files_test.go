@@ -85,9 +85,9 @@ func TestFilesThatAreNotOnAVolumeAreComparedByWhatTheyAreFor(t *testing.T) {
 
 func TestNoDirectoryOfTheSystemIsAdvisedAsAVolume(t *testing.T) {
 	for file, volume := range map[string]string{
-		"/var/log/scribe.log": "/var/log/web", "/run/crond.pid": "/run/web", "/dev/shm/queue": "/var/lib/web",
-		"/etc/app.state": "/var/lib/web", "/tmp/x": "/var/lib/web", "/home/ada/notes": "/var/lib/web", "/x": "/var/lib/web",
-		"/run/user/1000/x": "/var/lib/web", "/var/lib/misc/leases": "/var/lib/web", "/usr/local/bin/x": "/var/lib/web",
+		"/var/log/scribe.log": "/var/log/scribe.log", "/run/crond.pid": "/run/crond.pid", "/dev/shm/queue": "/var/lib/web",
+		"/etc/app.state": "/etc/app.state", "/tmp/x": "/tmp/x", "/home/ada/notes": "/home/ada/notes", "/x": "/x",
+		"/run/user/1000/x": "/run/user/1000/x", "/var/lib/misc/leases": "/var/lib/web", "/usr/local/bin/x": "/usr/local/bin/x",
 		"/var/log/app/app.log": "/var/log/app", "/data/db": "/data",
 	} {
 		inv := workerapi.Inventory{Workload: "web", Spec: workload.Spec{Kind: workload.Adopt}}

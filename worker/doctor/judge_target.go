@@ -33,6 +33,7 @@ func judgeTarget(inv workerapi.Inventory, p place) []workerapi.Finding {
 	judgeSettings(f, inv, p)
 	judgeUnit(f, inv, p.unit)
 	judgeHardening(f, inv, p.unit)
+	judgeConfiguration(f, inv, p)
 	judgeOutlets(f, inv, p.outlets)
 	judgeHostServices(f, inv, provides)
 	judgeWorker(f, p.caps)

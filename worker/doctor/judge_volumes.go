@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"drover/internal/errs"
@@ -29,8 +30,12 @@ func judgeSourceVolumes(f *findings, all []volumeFacts) {
 // judgeTargetVolumes says what the workload's volumes would meet in their directories on this host.
 func judgeTargetVolumes(f *findings, inv workerapi.Inventory, all []volumeFacts) {
 	for _, v := range all {
-		if v.notDir {
+		switch isFile := slices.Contains(inv.SingleFiles, v.dir); {
+		case v.notDir && !isFile:
 			f.no("volumes", "move it away", "%s is not a directory here", v.dir)
+			continue
+		case v.isDir && isFile:
+			f.no("volumes", "move it away", "%s is a directory here, and a file on %s", v.dir, inv.Host)
 			continue
 		}
 		if there, ok := inv.Carried[v.dir]; ok && sameFile(&there, v.origin, false) {
@@ -51,7 +56,7 @@ func judgeTargetVolumes(f *findings, inv workerapi.Inventory, all []volumeFacts)
 	}
 }
 
-// judgeReach refuses a volume that lies behind a link which others than root may change.
+// judgeReach refuses a volume that is the host's own, or lies behind a link which others than root may change.
 func judgeReach(f *findings, v volumeFacts) {
 	if v.barred != nil {
 		f.no("volumes", errs.NextOf(v.barred), "volume %s: %s", v.dir, v.barred)

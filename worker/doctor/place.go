@@ -54,6 +54,8 @@ type place struct {
 	mounts    map[string]layout         // of the inventory's mounts
 	sockets   []string                  // of the inventory's that a program here listens at
 
+	configuration workerapi.Configuration // at the paths of the inventory's
+
 	resources resources
 	accounts  hostAccounts
 
@@ -107,7 +109,8 @@ func survey(ctx context.Context, inv workerapi.Inventory, facts workerapi.HostFa
 	if p.unit, err = supervisor.Systemd(inv.Unit).Offer(ctx); err != nil {
 		return p, err
 	}
-	return p, ctx.Err()
+	err = cmp.Or(p.lookAtConfiguration(ctx, inv), ctx.Err())
+	return p, err
 }
 
 func (p *place) lookAtFiles(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) error {

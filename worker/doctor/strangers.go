@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"drover/internal/errs"
 	"drover/internal/proc"
 	"drover/internal/workload"
 	"drover/worker/internal/files/discover"
@@ -29,22 +28,15 @@ func outside(w workload.Status) func(pid int) bool {
 // strangersIn is like usersOf, but also finds users with no open file in the directory: processes with a socket bound
 // there, and programs known to open files there briefly.
 func strangersIn(ctx context.Context, dirs []string, which func(pid int) bool) ([][]use, error) {
-	if !anyExists(dirs) {
+	if !anyMember(dirs) {
 		return make([][]use, len(dirs)), nil
 	}
 	host, err := mounts.Own()
 	if err != nil {
 		return nil, err
 	}
-	places := make([]mounts.Place, len(dirs))
-	for i, dir := range dirs {
-		var ok bool
-		if places[i], ok = host.Place(mounts.Resolve(dir)); !ok {
-			return nil, errs.New(errs.Failed, "the mount that %s is on is not among this host's mounts", dir)
-		}
-	}
 	var pids []int
-	found, err := usersOf(ctx, places, func(pid int) bool {
+	found, err := usersOfVolumes(ctx, host, dirs, func(pid int) bool {
 		if !which(pid) {
 			return false
 		}

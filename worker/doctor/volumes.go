@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -26,6 +27,7 @@ type volumeFacts struct {
 	barred  error             // why the worker will not go there
 	disk    disk              // that its files lie or will lie on
 	notDir  bool              // something that is no directory stands there
+	isDir   bool              // a directory does
 	others  []string          // this host's other workloads that have a volume there, above it or below it
 	mounts  []string          // file systems that are mounted below it, with their type
 	own     []string          // those of them that are volumes of the workload themselves
@@ -39,7 +41,6 @@ type volumeFacts struct {
 // this host; mine says whether a process belongs to the workload.
 func lookAtVolumes(ctx context.Context, spec workload.Spec, here []workload.Status, mine func(pid int) bool) ([]volumeFacts, error) {
 	var all []volumeFacts
-	var places []mounts.Place
 	var dirs []string
 	m, err := mounts.Own()
 	if err != nil {
@@ -50,12 +51,8 @@ func lookAtVolumes(ctx context.Context, spec workload.Spec, here []workload.Stat
 			continue
 		}
 		path := mounts.Resolve(v.Host)
-		at, ok := m.Place(path)
-		if !ok {
-			return nil, errs.New(errs.Failed, "the mount that volume %s is on is not among this host's mounts", v.Host)
-		}
 		s := volumeFacts{dir: v.Host, inner: volumes.IsInner(v, spec.Volumes), others: neighbours(spec.Name, path, here, m)}
-		s.barred, s.disk = owned.Reachable(filepath.Dir(v.Host)), diskOf(path)
+		s.barred, s.disk = cmp.Or(volumes.MayReplace(v.Host), owned.Reachable(filepath.Dir(v.Host))), diskOf(path)
 		if o, ok := originOf("/", m, path); ok && isDistributed(&o) {
 			s.origin = &o
 		}
@@ -68,13 +65,13 @@ func lookAtVolumes(ctx context.Context, spec workload.Spec, here []workload.Stat
 			}
 		}
 		info, err := os.Lstat(v.Host)
-		s.notDir = err == nil && !info.IsDir()
-		all, places, dirs = append(all, s), append(places, at), append(dirs, v.Host)
+		s.notDir, s.isDir = err == nil && !info.IsDir(), err == nil && info.IsDir()
+		all, dirs = append(all, s), append(dirs, v.Host)
 	}
-	if !anyExists(dirs) {
+	if !anyMember(dirs) {
 		return all, nil
 	}
-	uses, err := usersOf(ctx, places, func(pid int) bool { return !mine(pid) })
+	uses, err := usersOfVolumes(ctx, m, dirs, func(pid int) bool { return !mine(pid) })
 	if err != nil {
 		return nil, err
 	}
@@ -126,6 +123,11 @@ const maxCounted = 10_000
 
 // measure counts what is below a directory, except drover's own entries. A missing directory is empty.
 func measure(ctx context.Context, top string) (e extent, err error) {
+	for _, member := range volumes.Members(top) {
+		if info, err := os.Lstat(member); err == nil && !info.IsDir() {
+			e.entries, e.bytes = e.entries+1, e.bytes+info.Size()
+		}
+	}
 	dirs := []string{top}
 	for len(dirs) > 0 && !e.more && err == nil {
 		dir := dirs[len(dirs)-1]
@@ -139,7 +141,7 @@ func measure(ctx context.Context, top string) (e extent, err error) {
 
 // count adds what is in one directory, and returns the directories in it.
 func (e *extent) count(ctx context.Context, dir string, isTop bool) (below []string, err error) {
-	d, err := os.Open(dir)
+	d, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return nil, ignoreGone(err)
 	}

@@ -45,7 +45,7 @@ func buildMounts(p plan) error {
 		return err
 	}
 	for i, m := range mounts {
-		if err := os.MkdirAll(m.Inside, 0o755); err != nil {
+		if err := makeMountPoint(m.Inside, handles[i]); err != nil {
 			return fmt.Errorf("make the mount point of volume %s: %w", m.Inside, err)
 		}
 		if err := unix.MoveMount(handles[i], "", unix.AT_FDCWD, m.Inside, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
@@ -54,6 +54,18 @@ func buildMounts(p plan) error {
 		unix.Close(handles[i])
 	}
 	return nil
+}
+
+// makeMountPoint makes a directory or a file at which a mount can be attached, unless it is there.
+func makeMountPoint(at string, mount int) error {
+	var st unix.Stat_t
+	if unix.Fstat(mount, &st) != nil || st.Mode&unix.S_IFMT == unix.S_IFDIR {
+		return os.MkdirAll(at, 0o755)
+	}
+	if err := os.MkdirAll(filepath.Dir(at), 0o755); err != nil {
+		return err
+	}
+	return errs.Except(unix.Mknod(at, unix.S_IFREG, 0), unix.EEXIST)
 }
 
 // changeRoot pivots into the mount point root. With the same directory for both arguments, pivot_root(2) stacks the old

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"time"
 
 	"drover/internal/errs"
@@ -59,7 +57,7 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 		if saved = m.Setup.Container; saved != nil && saved.Address() != "" {
 			m.Spec.Address, m.Spec.Gateway = saved.Address(), ""
 		}
-		return h.isolateSpec(&m.Spec, id)
+		return h.isolateSpec(m, id)
 	})
 	if failed == nil {
 		report.Restored = time.Since(report.Began)
@@ -81,17 +79,13 @@ func (h *Host) Drill(ctx context.Context, name string, req workerapi.DrillReques
 }
 
 // isolateSpec turns a workload's spec into a drill's, with private volumes and an unconnected network.
-func (h *Host) isolateSpec(s *workload.Spec, id string) error {
-	s.Volumes = slices.Clone(s.Volumes)
-	for i := range s.Volumes {
-		v := &s.Volumes[i]
-		if v.Shared {
-			return errs.New(errs.Refused, "volume %s of workload %s is shared: a drill would write to the files that the workload uses", v.Host, s.Name)
-		}
-		v.Host, v.Found = filepath.Join(h.drillState(id), "volumes", strconv.Itoa(i)), false
+func (h *Host) isolateSpec(m *snapshot.Manifest, id string) error {
+	if shared := m.Spec.Shared(); len(shared) > 0 {
+		return errs.New(errs.Refused, "volume %s of workload %s is shared: a drill would write to the files that the workload uses", shared[0], m.Spec.Name)
 	}
-	s.Name = id
-	return address.Isolate(s)
+	m.Isolate(filepath.Join(h.drillState(id), "volumes"))
+	m.Spec.Name = id
+	return address.Isolate(&m.Spec)
 }
 
 // openDrill makes the Host of a drill.

@@ -88,7 +88,7 @@ func (h *Host) reserve(ctx context.Context, e *entry, old records.Record, inv wo
 		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: h.boot,
 		Migration: id, Role: migration.Target, KeepStopped: inv.StoppedPids, Options: inv.Options, Service: old.ServiceFor(inv.Spec),
 	}
-	r.Probation = r.Spec.Restart != ""
+	r.Probation, r.Place = r.Spec.Restart != "", resources.Awaited(inv.SingleFiles)
 	d := drivers.For(r.Spec)
 	if err := d.Expect(ctx, h.here, &r, inv); err != nil {
 		return nil, err

@@ -56,14 +56,18 @@ func HasVolumes(pid int, all []volumes.Volume) error {
 				here++
 			}
 		}
-		if v.Shared || here != 1 && !v.Found {
+		if v.Shared || here != 1 && (!v.Found || v.File) {
 			continue
 		}
-		dir, err := files.OpenIn(root, v.Inside)
+		open, is := files.OpenIn, v.Is
+		if v.File {
+			open, is = files.OpenFileIn, v.IsMounted
+		}
+		dir, err := open(root, v.Inside)
 		if err != nil {
 			return errs.New(errs.Failed, "look at volume %s of the tree that was rebuilt: %w", v.Inside, err)
 		}
-		err = v.Is(dir)
+		err = is(dir)
 		unix.Close(dir)
 		if err != nil {
 			return err

@@ -67,12 +67,21 @@ func RootDir(host string) Dir {
 func Volumes(p records.Place) (all List) {
 	for i, v := range p.Volumes {
 		if !v.Shared {
-			d := Dir{Number: i, Inside: v.Inside, Host: v.Host, Skip: volumes.Own, Opener: v.OpenDir, Volume: &v}
+			d := OfVolume(i, v)
 			d.inner, d.again = within(p, i)
 			all = append(all, d)
 		}
 	}
 	return all
+}
+
+// OfVolume returns the directory that has a volume's files.
+func OfVolume(number int, v volumes.Volume) Dir {
+	d := Dir{Number: number, Inside: v.Inside, Host: v.Host, Skip: volumes.Own, Opener: v.OpenDir, Volume: &v}
+	if v.File {
+		d.About, d.Skip = mirror.Part, func(name string) bool { return name != "." && !v.Has(name) }
+	}
+	return d
 }
 
 // Find returns the directory with that number.

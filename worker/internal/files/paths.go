@@ -16,6 +16,17 @@ func OpenIn(root int, path string) (int, error) {
 	})
 }
 
+// OpenFileIn is OpenIn for what is no directory.
+func OpenFileIn(root int, path string) (int, error) {
+	fd, err := unix.Openat2(root, path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS})
+	var st unix.Stat_t
+	if err == nil && unix.Fstat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR {
+		unix.Close(fd)
+		return -1, unix.EISDIR
+	}
+	return fd, err
+}
+
 // Exists reports whether anything is at path. It follows no link.
 func Exists(path string) bool {
 	_, err := os.Lstat(path)

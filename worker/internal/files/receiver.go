@@ -41,6 +41,9 @@ func (r *Receiver) Update(ctx context.Context, in io.Reader) error {
 	}()
 	err := mirror.Apply(ctx, in, func(c mirror.Copy) (mirror.Volume, error) {
 		if d, listed := r.List.Find(c.Number); listed {
+			if (d.About == mirror.Part) != (c.About == mirror.Part) {
+				return mirror.Volume{}, errs.New(errs.Conflict, "%s was a file and is a directory now, or the reverse", d.Host).WithNext("restart the workload")
+			}
 			return d.OpenCopy()
 		}
 		t, err := r.openTmpfs(ctx, c)

@@ -138,7 +138,10 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 		m.KeepStopped = resources.StoppedIn(r.Pids())
 	}
 	for _, d := range c.list().Distinct() {
-		m.Format, m.Copies = 2, append(m.Copies, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host})
+		m.Format, m.Copies = max(m.Format, 2), append(m.Copies, fileCopy{Volume: d.Number, Inside: d.Inside, Host: d.Host, File: d.About == mirror.Part})
+		if d.About == mirror.Part {
+			m.Format = seatedFormat
+		}
 	}
 	if options = c.beforeDump(r, options); options.FromInside() {
 		m.Format = seatedFormat

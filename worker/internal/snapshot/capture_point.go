@@ -89,7 +89,7 @@ func (p *Points) Dump(
 	m := p.describe(r, options, migration.Running)
 	req := engine.DumpRequest{Tree: r.Tree(), Options: m.Options, FinalState: migration.Running, Images: dir.File, Lazy: true, LazyShared: true}
 	req.Options.ClosedTCP, req.Options.QuietTCP = !connections, connections
-	m.Format, m.Point, m.Options.ClosedTCP = 2, true, true // the connections move on, so only a special restore resumes them
+	m.Format, m.Point, m.Options.ClosedTCP = max(m.Format, 2), true, true // the connections move on, so only a special restore resumes them
 	hold, err := p.dump(ctx, req, &m, frozen)
 	if err == nil {
 		err = p.keepsNames(r)

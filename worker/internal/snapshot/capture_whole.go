@@ -71,7 +71,7 @@ func (c *capture) complete(ctx context.Context, dir *Dir, m *Manifest, out io.Wr
 	m.Setup, m.Contents = c.whole.setup, workerapi.Contents{Whole: true}
 	if m.Spec.Traits().Imported {
 		err := c.sendImage(ctx, out)
-		m.Format, m.Image = wholeFormat, c.whole.image
+		m.Format, m.Image = max(m.Format, wholeFormat), c.whole.image
 		return err
 	}
 	steps, err := mirror.NewSteps(out, files.Programs)

@@ -45,7 +45,8 @@ const networkFormat = 3
 // container. Others keep their format, and such a release takes the programs from its host.
 const wholeFormat = 4
 
-// seatedFormat is that of a hardened service, which an older release would restore without its sandbox.
+// seatedFormat is that of a hardened service, which an older release would restore without its sandbox, and of a
+// workload with a volume that is a single file.
 const seatedFormat = 5
 
 // Manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.
@@ -96,6 +97,8 @@ type fileCopy struct {
 	Host   string `json:"host"`   // where it was on the checkpoint's host
 	Bytes  int64  `json:"bytes"`
 	SHA256 string `json:"sha256"` // mirror.Fingerprint
+	// File says that the volume is a single file. The copy is a directory with that file and its family.
+	File bool `json:"file,omitempty"`
 }
 
 const (

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"drover/internal/errs"
@@ -25,7 +26,11 @@ func PlacesIn(ctx context.Context, point repository.Source) (map[string]string, 
 	}
 	places := map[string]string{}
 	for _, c := range m.Copies {
-		if path.IsAbs(c.Inside) {
+		if c.File {
+			if err := familyIn(ctx, point, c, places); err != nil {
+				return nil, err
+			}
+		} else if path.IsAbs(c.Inside) {
 			places[path.Clean(c.Inside)] = points.CopyPath(c.Volume)
 		}
 		for i, v := range m.Spec.Volumes { // one that lies in another has no copy of its own
@@ -37,6 +42,25 @@ func PlacesIn(ctx context.Context, point repository.Source) (map[string]string, 
 	}
 	return places, nil
 }
+
+// familyIn adds a place for each file in the copy of a single file.
+func familyIn(ctx context.Context, point repository.Source, c fileCopy, places map[string]string) error {
+	return point.Walk(ctx, repository.Query{Path: points.CopyPath(c.Volume), Shallow: true}, eachEntry(func(at string) {
+		if rest, ok := strings.CutPrefix(at, path.Join(points.CopyPath(c.Volume), path.Base(c.Host))); ok && path.IsAbs(c.Inside) {
+			places[path.Clean(c.Inside+rest)] = at
+		}
+	}))
+}
+
+// eachEntry is a repository.Sink for paths.
+type eachEntry func(path string)
+
+func (f eachEntry) Entry(e *repository.Entry) error {
+	f(e.Path)
+	return nil
+}
+
+func (eachEntry) Data(int64, []byte) error { return nil }
 
 // manifestText is a repository.Sink for the manifest.
 type manifestText []byte
@@ -51,4 +75,16 @@ func (*manifestText) Entry(e *repository.Entry) error {
 func (t *manifestText) Data(_ int64, data []byte) error {
 	*t = append(*t, data...)
 	return nil
+}
+
+// Isolate gives each of the workload's volumes a place of its own in dir, for a drill.
+func (m *Manifest) Isolate(dir string) {
+	m.Spec.Volumes = slices.Clone(m.Spec.Volumes)
+	for i, v := range m.Spec.Volumes {
+		own := path.Join(dir, strconv.Itoa(i))
+		if slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == i && c.File }) {
+			own = path.Join(own, path.Base(v.Host))
+		}
+		m.Spec.Volumes[i].Host, m.Spec.Volumes[i].Found = own, false
+	}
 }

@@ -85,7 +85,11 @@ func (x Restoration) planFiles(ctx context.Context, r records.Record) (planned [
 			if err := x.Host.MayReplace(ctx, v); err != nil {
 				return nil, err
 			}
-			f.Volume, err = volumes.Incoming(v, r.Spec.Volumes)
+			if c.File {
+				f.Volume, err = volumes.IncomingFile(v)
+			} else {
+				f.Volume, err = volumes.Incoming(v, r.Spec.Volumes)
+			}
 		}
 		if err != nil {
 			return nil, err
@@ -129,7 +133,9 @@ func (x Restoration) hasCopied(ctx context.Context, r records.Record, c fileCopy
 // original SetAside, so that the host gets its own files back when the workload leaves, not the workload's older ones.
 func afterRestore(f records.Replaced, was volumes.Volume) volumes.Volume {
 	v := f.Volume
-	if was.Brought && was.Within == v.Within {
+	if was.Brought && was.File && v.File {
+		v.Within, v.SetAside = was.Within, was.SetAside
+	} else if was.Brought && was.Within == v.Within {
 		v.SetAside, v.Was = was.SetAside, was.Was
 	}
 	return v
@@ -172,11 +178,11 @@ func copyBack(ctx context.Context, from *Dir, planned []records.Replaced) error 
 	}
 	open := func(v mirror.Copy) (mirror.Volume, error) {
 		i := slices.IndexFunc(planned, func(f records.Replaced) bool { return f.Number == v.Number })
-		dir, err := planned[i].OpenDir()
+		d := files.OfVolume(v.Number, planned[i].Volume)
 		if v.Number == files.Root {
-			return mirror.Volume{Dir: dir, Skip: files.Nothing, About: mirror.Root}, err
+			d.Skip, d.About = nil, mirror.Root
 		}
-		return mirror.Volume{Dir: dir, Skip: volumes.Own}, err
+		return d.OpenCopy()
 	}
 	if from.key == nil {
 		return files.CopyOnce(ctx, all, func(in io.Reader) error { return mirror.Apply(ctx, in, open) })

@@ -56,7 +56,11 @@ func (a *arrival) makeHost(keeper int, r records.Record, private files.List) err
 		w.bind(h.Store.Dir(), h.Store.Dir())
 		w.bind(h.RunDir, h.RunDir)
 		for _, v := range outerFirst(r.Place.Volumes) {
-			w.bind(v.At(), v.Inside)
+			for _, part := range volumes.Members(v.At()) {
+				if files.Exists(part) {
+					w.bind(part, v.Inside+strings.TrimPrefix(part, v.At()))
+				}
+			}
 		}
 		for _, o := range r.Options.Outlets {
 			w.sink(h, o)

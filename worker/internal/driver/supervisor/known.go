@@ -54,6 +54,8 @@ type Watch struct {
 	Boots bool
 	// Dirs are the directories that systemd makes for the service.
 	Dirs []string
+	// PidFile is its PIDFile=.
+	PidFile string
 	// Command is the service's ExecStart=, and Variables are the names in its Environment=.
 	Command   string
 	Variables []string
@@ -164,6 +166,6 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	}
 	return Watch{
 		Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Hardening: u.hardening, Dirs: u.dirs, Boots: u.boots(ctx, c),
-		Command: u.command, Variables: u.env,
+		Command: u.command, Variables: u.env, PidFile: u.pidFile,
 	}, nil
 }

@@ -75,7 +75,7 @@ func (s *search) checkContent(ctx context.Context, dir string) error {
 func (s *search) leadsOut(file string, d fs.DirEntry) string {
 	switch {
 	case d.Type().IsRegular() && strings.HasSuffix(file, tableLink):
-		if file = s.firstLine(file); !path.IsAbs(file) {
+		if file = firstLine(s.Root + file); !path.IsAbs(file) {
 			return ""
 		}
 	case d.Type() != fs.ModeSymlink:
@@ -100,8 +100,8 @@ func (s *search) leadsOut(file string, d fs.DirEntry) string {
 }
 
 // firstLine returns the first line of a file, "" if it cannot be read.
-func (s *search) firstLine(file string) string {
-	f, err := os.OpenFile(s.Root+file, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+func firstLine(file string) string {
+	f, err := os.OpenFile(file, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return ""
 	}

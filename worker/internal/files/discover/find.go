@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"drover/internal/workload"
 	"drover/worker/internal/files/mounts"
@@ -26,6 +27,8 @@ type Tree struct {
 	UnitDirs []string // StateDirectory= and the like
 	Volumes  []string // where it sees its volumes, Kept among them
 	Kept     []string // discovered for an earlier move
+	Pids     []int    // of its processes, if they are the host's
+	PidFile  string   // that its unit names
 }
 
 // Host is where a tree runs.
@@ -35,6 +38,8 @@ type Host struct {
 	Owner func(file string) int
 	// Local reports whether the tree sees the host's directory at that path, and no other host does.
 	Local func(dir string) bool
+	// Wrote reports whether a process is old enough to have written a file at that time.
+	Wrote func(pid int, at time.Time) bool
 	// Obstacles says for each directory what keeps it on the host, as "process 7 (cron) uses it too"; "" if nothing does.
 	Obstacles func(ctx context.Context, dirs []string) ([]string, error)
 }
@@ -68,7 +73,7 @@ func Find(ctx context.Context, t Tree, h Host) (Result, error) {
 	if err := s.addVisited(ctx); err != nil {
 		return Result{}, err
 	}
-	lasts := func(dir string) bool { return !mounts.Below("/run", dir) }
+	lasts := func(dir string) bool { return !mounts.Below("/run", dir) && s.isDir(dir) }
 	if slices.ContainsFunc(slices.Concat(Paths(s.Taken), s.Kept), lasts) {
 		s.addSurroundings()
 	}
@@ -78,6 +83,9 @@ func Find(ctx context.Context, t Tree, h Host) (Result, error) {
 	if len(s.Doubts) > 0 {
 		s.Splits = s.Splits || len(s.Taken) > 0 || slices.ContainsFunc(s.Doubts, s.hasData)
 		s.Taken = nil
+	}
+	if err := s.addLoose(ctx); err != nil {
+		return Result{}, err
 	}
 	for _, cwd := range s.Cwds {
 		if !isGeneral(cwd) && s.isOpen(cwd) && !s.holdsCluster(cwd) && !within(s.Left, cwd) && len(s.entries(cwd)) > 0 && len(s.Doubts) == 0 {

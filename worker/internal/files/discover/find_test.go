@@ -54,7 +54,9 @@ const (
 var findCases = []findCase{
 	{name: "a program's name alone takes nothing", files: "/var/lib/redis/dump /srv/job/", program: "redis-server", cwd: "/srv/job"},
 	{name: "a socket alone takes nothing", files: clusters, program: "postgres", sockets: "/run/postgresql/s"},
-	{name: "no general directory is taken", files: "/var/log/x /srv/x /tmp/x /home/u/x /etc/a/x", writes: "/var/log/x /srv/x /tmp/x /home/u/x /etc/a/x"},
+	{name: "no general directory is taken", files: "/srv/x /tmp/x /home/u/x /etc/a/x", writes: "/srv/x /tmp/x /home/u/x /etc/a/x"},
+	{name: "a single log and a lock", files: "/var/log/x.1 /var/lib/x/ /run/lock/y", writes: "/var/log/x.1 /run/lock/y", taken: "/run/lock/y /var/log/x"},
+	{name: "the host's logs stay, and those of others", files: "/var/log/syslog /var/log/x", writes: "/var/log/syslog /var/log/x", busy: "/var/log/x"},
 	{name: "one file takes the whole directory", files: "/var/lib/mysql/db/t", program: "mariadbd", writes: "/var/lib/mysql/db/t", taken: "/var/lib/mysql"},
 	{name: "a log takes the closed data too", files: "/var/log/a/log /var/lib/a/db /run/a/", program: "a", writes: "/var/log/a/log", taken: "/run/a /var/lib/a /var/log/a"},
 	{name: "the working directory is its state", files: "/var/lib/redis/dump", program: "redis-server", cwd: "/var/lib/redis", taken: "/var/lib/redis"},

@@ -22,12 +22,17 @@ func stem(program string) string {
 	return name
 }
 
+// NamesOf returns the names that these programs' directories may have.
+func NamesOf(programs []string) (names []string) {
+	for _, p := range programs {
+		names = append(append(names, p, stem(p)), aliases[p]...)
+	}
+	return names
+}
+
 // isNamedAfter reports whether a directory has the name of one of the programs.
 func isNamedAfter(dir string, programs []string) bool {
-	name := path.Base(dir)
-	return slices.ContainsFunc(programs, func(p string) bool {
-		return name == p || name == stem(p) || slices.Contains(aliases[p], name)
-	})
+	return slices.Contains(NamesOf(programs), path.Base(dir))
 }
 
 // Directories that programs use without keeping anything open in them.

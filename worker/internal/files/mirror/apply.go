@@ -100,7 +100,9 @@ func (a *applier) do(r record) (err error) {
 	case doHole:
 		return a.hole(r)
 	}
-	a.closeFile()
+	if a.closeFile(); a.top.About == Part && r.Path == "." && r.Do == doDress {
+		return nil
+	}
 	if r.Attributes != nil && (a.fromLayer || a.top.About == Layer) {
 		renameMarks(r.Attributes, a.top.About == Layer)
 	}
@@ -140,7 +142,7 @@ func (a *applier) change(s spot, r record) error {
 // spot opens the directory that a path is in.
 func (a *applier) spot(name string) (spot, error) {
 	top, _, _ := strings.Cut(name, "/")
-	if a.top.Dir == nil || !filepath.IsLocal(name) || len(name) > maxPath || path.Clean(name) != name || a.top.Skip(top) {
+	if a.top.Dir == nil || !filepath.IsLocal(name) || len(name) > maxPath || path.Clean(name) != name || a.top.Skip(top) && !isKept(name) {
 		return spot{}, errs.New(errs.Invalid, "it is not a path below a volume")
 	}
 	return inParent(a.top.Dir, name, unix.RESOLVE_NO_XDEV)

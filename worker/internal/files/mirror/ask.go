@@ -25,6 +25,10 @@ const (
 // Root is the Volume.About of a root file system. Ask asks for its small files too: a target is likely to have them.
 const Root = "root"
 
+// Part is the Volume.About of some files in a directory that is not the copy's own. Apply leaves the directory's
+// attributes as they are.
+const Part = "part"
+
 // earlier is an earlier version of a file, which the copy holds under a temporary name.
 type earlier struct {
 	number  int
@@ -54,7 +58,7 @@ func (s *Source) Ask(ctx context.Context, all []Volume, lend func(need int64) in
 		}
 	}()
 	for _, v := range all {
-		if tmpfs, err := onTmpfs(v.Dir); err != nil || tmpfs { // what was there went with the mount
+		if tmpfs, err := onTmpfs(v.Dir); err != nil || tmpfs || v.About == Part { // a tmpfs went with the mount
 			continue
 		}
 		entries, err := scan(ctx, v.Dir, v.Skip)

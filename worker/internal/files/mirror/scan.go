@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -154,4 +155,8 @@ func inParent(top *os.File, name string, how uint64) (spot, error) {
 
 func (s spot) close() { unix.Close(s.dir) }
 
-func keptName(n int) string { return ".drover-kept-" + strconv.Itoa(n) }
+const keptPrefix = ".drover-kept-"
+
+func keptName(n int) string { return keptPrefix + strconv.Itoa(n) }
+
+func isKept(name string) bool { return path.Dir(name) == "." && strings.HasPrefix(name, keptPrefix) }

@@ -5,5 +5,6 @@
 // a mount point, each entry into a subdirectory. PutBack reverses that. It can be interrupted and repeated at any step,
 // because the state on disk shows its progress.
 //
-// Only files that arrived with the workload are ever removed. Start at volume.go.
+// Only files that arrived with the workload are ever removed. Start at volume.go; file.go has volumes that are
+// a single file.
 package volumes

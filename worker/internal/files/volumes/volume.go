@@ -31,6 +31,8 @@ type Volume struct {
 	// holds its previous owner and mode.
 	Within bool      `json:"within,omitempty"`
 	Was    Ownership `json:"was,omitzero"`
+	// File is true for a single file; see file.go. Within and Dir then refer to the directory that it is in.
+	File bool `json:"file,omitempty"`
 	// Inner is true if the directory is inside another volume of the workload, and moves with that.
 	Inner bool `json:"inner,omitempty"`
 	// Dir identifies the directory that was created for the workload.
@@ -46,7 +48,7 @@ const asideName = ".drover-set-aside"
 // Incoming plans a volume whose files come with a migration. It changes nothing. all are the workload's volumes.
 func Incoming(v workload.Volume, all []workload.Volume) (Volume, error) {
 	out := Volume{Volume: v, Brought: true, Inner: IsInner(v, all)}
-	if err := owned.Reachable(filepath.Dir(v.Host)); err != nil {
+	if err := errors.Join(MayReplace(v.Host), owned.Reachable(filepath.Dir(v.Host))); err != nil {
 		return out, errs.Wrap(err, "volume %s", v.Host)
 	}
 	if !there(v.Host) {
@@ -126,6 +128,8 @@ func free(path string) string {
 // Receive sets any existing content aside and creates the empty directory for the volume's files.
 func (v *Volume) Receive() error {
 	switch {
+	case v.File:
+		return v.receiveFile()
 	case v.Inner:
 		return MakeAll(v.Host, 0o700, nil)
 	case v.Within:
@@ -165,7 +169,7 @@ func asMade(d *os.File) error {
 
 // OpenDir opens the volume's directory. It fails if the directory created for the workload has been replaced.
 func (v *Volume) OpenDir() (*os.File, error) {
-	d, err := openDir(v.At())
+	d, err := openDir(v.directory())
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +182,7 @@ func (v *Volume) OpenDir() (*os.File, error) {
 
 // OpenAside opens what was set aside for the volume; nil if nothing was.
 func (v *Volume) OpenAside() (*os.File, error) {
-	if v.SetAside == "" || v.Inner || !there(v.SetAside) {
+	if v.SetAside == "" || v.Inner || v.File || !there(v.SetAside) {
 		return nil, nil //nolint:nilnil // there is none
 	}
 	return openDir(v.SetAside)
@@ -209,13 +213,15 @@ func (v *Volume) Is(dir int) error {
 
 // Replaced reports whether the directory that was created for the workload is known to be gone.
 func (v *Volume) Replaced() bool {
-	now, err := identify(v.Host)
+	now, err := identify(v.directory())
 	return v.Staged == "" && (errors.Is(err, fs.ErrNotExist) || err == nil && !now.same(v.Dir))
 }
 
 // PutBack removes the files that arrived and restores what was set aside. Idempotent.
 func (v *Volume) PutBack() error {
 	switch {
+	case v.File:
+		return v.putFileBack()
 	case v.Inner:
 		return nil
 	case v.Within:
@@ -261,7 +267,7 @@ func (v *Volume) Sync() error {
 	if v.Shared { // nothing is written to it here
 		open = os.Open
 	}
-	d, err := open(v.At())
+	d, err := open(v.directory())
 	if err != nil {
 		return errs.New(errs.Failed, "sync volume %s: %w", v.Host, err)
 	}
@@ -269,7 +275,7 @@ func (v *Volume) Sync() error {
 	if err := unix.Syncfs(int(d.Fd())); err != nil {
 		return errs.New(errs.Failed, "sync the file system of volume %s: %w", v.Host, err)
 	}
-	if v.Within || v.Shared {
+	if v.Within || v.File || v.Shared {
 		return nil
 	}
 	return syncDir(filepath.Dir(v.Host)) // its name may stand on another file system

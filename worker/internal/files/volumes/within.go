@@ -21,9 +21,17 @@ func Own(name string) bool {
 	return name == "lost+found" || name == underWay || strings.HasPrefix(name, asideName)
 }
 
+// underWay returns the path of that directory.
+func (v *Volume) underWay() string {
+	if v.File {
+		return v.beside("~")
+	}
+	return filepath.Join(v.Host, underWay)
+}
+
 // clear moves what the directory holds into SetAside. What was set aside there earlier stays where it is.
 func (v *Volume) clear() error {
-	moving := filepath.Join(v.Host, underWay)
+	moving := v.underWay()
 	if there(moving) { // left by a worker whose record was lost
 		if err := v.restore(); err != nil {
 			return err
@@ -32,10 +40,12 @@ func (v *Volume) clear() error {
 	if err := mkdir(moving); err != nil {
 		return errs.New(errs.Failed, "set aside what is in volume %s: %w", v.Host, err)
 	}
-	if err := closeToOthers(v.Host); err != nil { // also blocks changes through open descriptors
-		return err
+	if !v.File {
+		if err := closeToOthers(v.Host); err != nil { // also blocks changes through open descriptors
+			return err
+		}
 	}
-	if err := moveEntries(v.Host, moving, func(name string) bool { return !Own(name) }); err != nil {
+	if err := moveEntries(v.directory(), moving, v.Has); err != nil {
 		return err
 	}
 	err := rename(moving, v.SetAside)
@@ -44,7 +54,7 @@ func (v *Volume) clear() error {
 
 // restore removes what was brought and moves what is in SetAside back.
 func (v *Volume) restore() error {
-	moving := filepath.Join(v.Host, underWay)
+	moving := v.underWay()
 	if !there(moving) {
 		if !there(v.SetAside) {
 			return nil
@@ -56,10 +66,10 @@ func (v *Volume) restore() error {
 			return errs.New(errs.Failed, "put back what was in volume %s: %w", v.Host, err)
 		}
 	}
-	if err := moveEntries(moving, v.Host, func(string) bool { return true }); err != nil {
+	if err := moveEntries(moving, v.directory(), func(string) bool { return true }); err != nil {
 		return err
 	}
-	if err := errors.Join(v.Was.putOn(v.Host), syncDir(v.Host)); err != nil {
+	if err := errors.Join(v.Was.putOn(v.Host), syncDir(v.directory())); err != nil {
 		return err
 	}
 	return Remove(moving)
@@ -67,6 +77,9 @@ func (v *Volume) restore() error {
 
 // removeEntries removes all that was brought into the directory.
 func (v *Volume) removeEntries() error {
+	if v.File {
+		return v.RemoveFamily()
+	}
 	names, err := namesIn(v.Host)
 	if err != nil {
 		return err

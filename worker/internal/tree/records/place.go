@@ -70,7 +70,7 @@ func (r *Record) AddFound(dirs []string) error {
 		return err
 	}
 	for _, v := range spec.Volumes[len(r.Spec.Volumes):] {
-		r.Place.Volumes = append(slices.Clip(r.Place.Volumes), volumes.Volume{Volume: v})
+		r.Place.Volumes = append(slices.Clip(r.Place.Volumes), volumes.Volume{Volume: v, File: volumes.IsFile(v.Host)})
 		r.Added++
 	}
 	r.Spec = spec

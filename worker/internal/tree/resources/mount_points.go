@@ -12,6 +12,7 @@ import (
 	"drover/internal/workload"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/files/programs"
 	"drover/worker/internal/tree/records"
 )
 
@@ -40,7 +41,7 @@ func (h *Host) makeMountPoints(s workload.Spec, p *records.Place) error {
 			continue
 		}
 		for _, dir := range ancestry(v.Inside) {
-			made, err := makeIn(root, dir)
+			made, err := makeIn(root, dir, v.File && dir == v.Inside)
 			if err != nil {
 				return errs.New(errs.Failed, "make the mount point %s in the root of workload %s: %w", v.Inside, s.Name, err)
 			}
@@ -73,7 +74,7 @@ func (h *Host) removeMountPoints(s workload.Spec, p records.Place) error {
 			continue
 		}
 		if parent, err := files.OpenIn(root, filepath.Dir(dir)); err == nil {
-			_ = unix.Unlinkat(parent, filepath.Base(dir), unix.AT_REMOVEDIR) // one with something in it stays
+			programs.RemoveStub(parent, "/"+filepath.Base(dir)) // one with something in it stays
 			unix.Close(parent)
 		}
 	}
@@ -132,9 +133,13 @@ func (h *Host) anyOther(name string, f func(records.Record) bool) bool {
 	return slices.ContainsFunc(h.Peers.all, func(s *records.Store) bool { return slices.ContainsFunc(s.Others(name), f) })
 }
 
-// makeIn makes a directory in a root unless it is there. The directory above it must be there.
-func makeIn(root int, path string) (made bool, err error) {
-	fd, err := files.OpenIn(root, path)
+// makeIn makes a directory or a stub of a file in a root, unless it is there. The directory above it must be there.
+func makeIn(root int, path string, file bool) (made bool, err error) {
+	open := files.OpenIn
+	if file {
+		open = files.OpenFileIn
+	}
+	fd, err := open(root, path)
 	if err == nil {
 		return false, unix.Close(fd)
 	}
@@ -146,6 +151,9 @@ func makeIn(root int, path string) (made bool, err error) {
 		return false, err
 	}
 	defer unix.Close(parent)
+	if file {
+		return true, unix.Mknodat(parent, filepath.Base(path), unix.S_IFREG, 0)
+	}
 	return true, unix.Mkdirat(parent, filepath.Base(path), 0o755)
 }
 

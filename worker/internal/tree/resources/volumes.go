@@ -28,24 +28,21 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 		seen, _ = mounts.Own() // without them, HasData checks less
 	}
 	for _, v := range s.Volumes {
-		info, err := os.Lstat(v.Host)
-		switch {
-		case err == nil && !info.IsDir():
-			return nil, errs.New(errs.Refused, "volume %s of workload %s is not a directory on this host", v.Host, s.Name)
-		case err != nil && !errors.Is(err, fs.ErrNotExist):
-			return nil, errs.New(errs.Failed, "volume %s of workload %s: %w", v.Host, s.Name, err)
-		case err != nil && v.Shared:
-			return nil, errs.New(errs.NotFound, "shared volume %s of workload %s is not on this host", v.Host, s.Name).WithNext("mount it here as on the other hosts")
-		}
 		vol := volumes.Volume{Volume: v}
-		if i := slices.IndexFunc(before.Volumes, func(b volumes.Volume) bool { return b.Host == v.Host }); i >= 0 && !incoming {
+		if i := slices.IndexFunc(before.Volumes, func(b volumes.Volume) bool { return b.Host == v.Host }); i >= 0 {
 			vol = before.Volumes[i]
 			vol.Volume = v
 		}
-		if incoming && !v.Shared {
-			if vol, err = volumes.Incoming(v, s.Volumes); err != nil {
-				return nil, err
-			}
+		err := lookAtVolume(s, &vol, incoming)
+		switch {
+		case err != nil || !incoming || v.Shared:
+		case vol.File:
+			vol, err = volumes.IncomingFile(v)
+		default:
+			vol, err = volumes.Incoming(v, s.Volumes)
+		}
+		if err != nil {
+			return nil, err
 		}
 		if m, ok := seen.At(v.Host); ok && m.FSType != "tmpfs" {
 			vol.On = m.Mountpoint
@@ -53,6 +50,44 @@ func planVolumes(s workload.Spec, incoming bool, before records.Place) ([]volume
 		all = append(all, vol)
 	}
 	return all, nil
+}
+
+// lookAtVolume notes whether a volume is a single file. What is yet to come says that itself.
+func lookAtVolume(s workload.Spec, v *volumes.Volume, incoming bool) error {
+	info, err := os.Lstat(v.Host)
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return errs.New(errs.Failed, "volume %s of workload %s: %w", v.Host, s.Name, err)
+	case err != nil && v.Shared:
+		return errs.New(errs.NotFound, "shared volume %s of workload %s is not on this host", v.Host, s.Name).WithNext("mount it here as on the other hosts")
+	case err != nil:
+	case incoming && !v.Shared:
+		if !v.File && !info.IsDir() {
+			return errs.New(errs.Refused, "volume %s of workload %s is not a directory on this host", v.Host, s.Name).WithNext("move it away")
+		}
+	case !info.IsDir() && !info.Mode().IsRegular():
+		return errs.New(errs.Refused, "volume %s of workload %s is not a directory on this host, nor a regular file", v.Host, s.Name).
+			WithNext("for a symbolic link, name what it leads to, or the directory that it is in")
+	case v.File != !info.IsDir():
+		*v = volumes.Volume{Volume: v.Volume, File: !info.IsDir()}
+	}
+	if !v.File || v.Shared {
+		return nil
+	}
+	for _, other := range s.Volumes {
+		if other != v.Volume && !other.Shared && (mounts.Below(mounts.Resolve(other.Host), mounts.Resolve(v.Host)) || volumes.InFamily(other.Host, v.Host)) {
+			return errs.New(errs.Invalid, "workload %s: the file %s moves with volume %s already", s.Name, v.Host, other.Host).WithNext("name only one of the two")
+		}
+	}
+	return nil
+}
+
+// Awaited returns the place from which to plan an incoming workload's. files are those of its volumes that are single files.
+func Awaited(files []string) (p records.Place) {
+	for _, file := range files {
+		p.Volumes = append(p.Volumes, volumes.Volume{Volume: workload.Volume{Host: file}, File: true})
+	}
+	return p
 }
 
 // ReceiveVolumes makes the directories that r's volumes are received in. save is called before anything is done that r
@@ -84,7 +119,7 @@ func (h *Host) ReceiveVolume(workload string, p *records.Place, v *volumes.Volum
 		return errs.New(errs.Failed, "make the directory above volume %s: %w", v.Host, err)
 	}
 	err := v.Receive()
-	if errors.Is(err, unix.EXDEV) { // a directory of an overlay's lower layer cannot be renamed
+	if errors.Is(err, unix.EXDEV) && !v.File { // a directory of an overlay's lower layer cannot be renamed
 		if err = v.StayWithin(); err != nil {
 			return err
 		}
@@ -102,7 +137,13 @@ func (h *Host) ReceiveVolume(workload string, p *records.Place, v *volumes.Volum
 // makeVolumes makes the directories of volumes that are not there. They belong to the user who runs the workload.
 func makeVolumes(p *records.Place, s workload.Spec) error {
 	for _, v := range p.Volumes {
-		if files.Exists(v.At()) {
+		if files.Exists(v.At()) || v.File && v.Found {
+			continue
+		}
+		if v.File {
+			if err := v.MakeFile(); err != nil {
+				return errs.New(errs.Failed, "make volume %s of workload %s: %w", v.Host, s.Name, err)
+			}
 			continue
 		}
 		made := len(p.Made)
@@ -140,6 +181,8 @@ func (h *Host) leaveVolumes(s workload.Spec, p records.Place) (all error) {
 			err = volumes.RemoveAll(v.Staged)
 		case v.Brought:
 			err = v.PutBack()
+		case v.File && v.Found && mounts.Below("/run", v.Host): // a pid file that stayed would name a stranger
+			err = v.RemoveFamily()
 		case slices.Contains(p.Made, v.Host):
 			err = volumes.RemoveAll(v.Host)
 		}
@@ -177,8 +220,8 @@ func (h *Host) UserOf(name, path string) string {
 // previous tree here.
 func OwnVolumes(s workload.Spec, before records.Place) ([]volumes.Volume, error) {
 	for _, v := range s.Volumes {
-		if !files.Exists(v.Host) {
-			return nil, errs.New(errs.NotFound, "there is no directory %s on this host, which is to be a volume of workload %s", v.Host, s.Name)
+		if !files.Exists(v.Host) && !slices.ContainsFunc(before.Volumes, func(b volumes.Volume) bool { return b.File && b.Host == v.Host }) {
+			return nil, errs.New(errs.NotFound, "there is no directory or file %s on this host, which is to be a volume of workload %s", v.Host, s.Name)
 		}
 	}
 	return planVolumes(s, false, before)
@@ -221,10 +264,12 @@ func RenewVolumes(r *records.Record) {
 	r.Place.Volumes = slices.Clone(r.Place.Volumes)
 	for i, v := range r.Place.Volumes {
 		if !v.Dir.IsZero() && v.Replaced() {
-			r.Place.Volumes[i] = volumes.Volume{Volume: v.Volume}
+			r.Place.Volumes[i] = volumes.Volume{Volume: v.Volume, File: v.File}
 		}
 	}
-	gone := func(v workload.Volume) bool { return v.Found && !files.Exists(v.Host) }
+	gone := func(v workload.Volume) bool {
+		return v.Found && !slices.ContainsFunc(volumes.Members(v.Host), files.Exists)
+	}
 	r.Spec.Volumes = slices.DeleteFunc(slices.Clone(r.Spec.Volumes), gone)
 	r.Place.Volumes = slices.DeleteFunc(r.Place.Volumes, func(v volumes.Volume) bool { return gone(v.Volume) })
 }

@@ -1,0 +1,80 @@
+package discover
+
+import (
+	"context"
+	"os"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"drover/internal/workload"
+	"drover/worker/internal/files/volumes"
+)
+
+// looseDirs are where programs keep single files among those of others.
+var looseDirs = []string{"/var/log", "/run", "/run/lock"}
+
+// hostsFiles are the names of files there that tell of the host, whoever writes them.
+var hostsFiles = []string{
+	"alternatives.log", "auth.log", "boot.log", "btmp", "cron.log", "daemon.log", "debug", "dpkg.log", "faillog", "kern.log",
+	"lastlog", "messages", "secure", "syslog", "user.log", "utmp", "wtmp", "wtmp.db", "xtables.lock",
+}
+
+// IsHosts reports whether a file in a system directory must stay on its host, or cannot be a volume.
+func IsHosts(file string) bool {
+	return slices.Contains(hostsFiles, path.Base(volumes.Head(file))) || below([]string{"/dev", "/proc", "/sys"}, file) ||
+		strings.HasPrefix(file, JavaCounters) || slices.Contains(conventional, path.Dir(path.Dir(file))) && workload.ProgramDir(file) == ""
+}
+
+// addLoose takes the single files that the tree writes in looseDirs, and its pid files there. One that others use is
+// left to be compared on the target.
+func (s *search) addLoose(ctx context.Context) error {
+	var all []Dir
+	note := func(file, why string) {
+		isLoose := slices.Contains(looseDirs, path.Dir(file)) && workload.ProgramDir(file) == file && !IsHosts(file)
+		if isLoose && volumes.IsFile(s.Root+file) && !within(all, file) && !below(s.Volumes, file) && s.Local(path.Dir(file)) {
+			all = append(all, Dir{file, why})
+		}
+	}
+	for _, file := range s.Writes {
+		note(volumes.Head(file), "it writes "+file)
+	}
+	for _, file := range s.pidFiles() {
+		note(file, "it has the pid of one of its processes")
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	obstacles, err := s.Obstacles(ctx, Paths(all))
+	for i, why := range obstacles {
+		if why == "" && len(s.Taken)+len(s.Kept) < workload.MostFound {
+			s.Taken = append(s.Taken, all[i])
+		}
+	}
+	return err
+}
+
+// pidFiles returns the files directly in /run that name a process of the tree, except the one that its manager writes.
+func (s *search) pidFiles() (all []string) {
+	if len(s.Pids) == 0 {
+		return nil
+	}
+	for _, file := range s.entries("/run") {
+		if pid, written := PidIn(s.Root + file); file != s.PidFile && slices.Contains(s.Pids, pid) && s.Wrote(pid, written) {
+			all = append(all, file)
+		}
+	}
+	return all
+}
+
+// PidIn returns the pid in a pid file and when it was written, or 0 for any other file.
+func PidIn(file string) (pid int, written time.Time) {
+	info, err := os.Lstat(file)
+	if err != nil || !info.Mode().IsRegular() || path.Ext(file) != ".pid" {
+		return 0, written
+	}
+	pid, _ = strconv.Atoi(strings.TrimSpace(firstLine(file)))
+	return pid, info.ModTime()
+}

@@ -1,0 +1,158 @@
+package volumes
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/owned"
+	"drover/internal/workload"
+)
+
+// A volume may be a single file in a directory that stays the host's. It then has a family: the file, and those beside it
+// that are useless without it, or it without them. Programs replace and rename such files, so they count by their names.
+//
+// A family that the host has is set aside entry by entry, as in within.go. If it has none, Volume.Dir says that the
+// names are the workload's.
+
+// relatives matches what follows a file's name in the names of its rotated logs and of SQLite's journals.
+var relatives = regexp.MustCompile(`(\.[0-9]{1,3}|-[0-9]{8}[0-9-]*|[.-][0-9]{4}-[0-9]{2}-[0-9]{2}[0-9_-]*)(\.(gz|bz2|xz|zst))?$|-(wal|shm|journal)$`)
+
+// Head returns the file to whose family a path belongs by its name; that may be the path itself.
+func Head(path string) string { return strings.TrimSuffix(path, relatives.FindString(path)) }
+
+// InFamily reports whether path is file, or one of its family.
+func InFamily(file, path string) bool { return path == file || Head(path) == file }
+
+// IsFile reports whether an existing volume at path is a single file. One that is missing is: logs and pid files come and
+// go.
+func IsFile(path string) bool {
+	info, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular()
+}
+
+// Members returns what a volume at path consists of: a directory, or a file and what exists of its family.
+func Members(path string) []string {
+	all := []string{path}
+	if !IsFile(path) {
+		return all
+	}
+	entries, _ := os.ReadDir(filepath.Dir(path)) // a directory that is missing has none
+	for _, e := range entries {
+		if other := filepath.Join(filepath.Dir(path), e.Name()); other != path && !e.IsDir() && InFamily(path, other) {
+			all = append(all, other)
+		}
+	}
+	return all
+}
+
+// Has reports whether a name in the volume's directory is the workload's.
+func (v *Volume) Has(name string) bool {
+	if v.File {
+		return InFamily(filepath.Base(v.Host), name)
+	}
+	return !Own(name)
+}
+
+// directory returns the path of the directory that has the volume's files.
+func (v *Volume) directory() string {
+	if v.File {
+		return filepath.Dir(v.Host)
+	}
+	return v.At()
+}
+
+// beside returns the path of one of drover's directories for a single file. It is hidden, so that a program which reads all
+// of a directory such as conf.d does not find the file in it.
+func (v *Volume) beside(kind string) string {
+	return filepath.Join(v.directory(), asideName+kind+filepath.Base(v.Host))
+}
+
+// IncomingFile is Incoming for a single file.
+func IncomingFile(v workload.Volume) (Volume, error) {
+	out := Volume{Volume: v, Brought: true, File: true}
+	if err := errors.Join(MayReplace(v.Host), owned.Reachable(out.directory())); err != nil {
+		return out, errs.Wrap(err, "volume %s", v.Host)
+	}
+	if info, err := os.Lstat(v.Host); err == nil && info.IsDir() {
+		return out, errs.New(errs.Refused, "volume %s is a file, and this host has a directory there", v.Host).WithNext("move it away")
+	}
+	had, err := out.family()
+	if len(had) > 0 {
+		out.Within, out.SetAside = true, free(out.beside("-"))
+	}
+	return out, err
+}
+
+// family lists the names of the file's family that exist.
+func (v *Volume) family() ([]string, error) {
+	names, err := namesIn(v.directory())
+	return slices.DeleteFunc(names, func(name string) bool { return !v.Has(name) }), errs.Except(err, fs.ErrNotExist)
+}
+
+// receiveFile is Receive for a single file.
+func (v *Volume) receiveFile() (err error) {
+	if v.Within {
+		if err := v.clear(); err != nil {
+			return err
+		}
+	}
+	if had, err := v.family(); err != nil {
+		return err
+	} else if len(had) > 0 {
+		return errs.New(errs.Conflict, "make volume %s: somebody has just made %s", v.Host, had[0]).WithNext("try again")
+	}
+	v.Dir, err = identify(v.directory())
+	return err
+}
+
+// putFileBack is PutBack for a single file.
+func (v *Volume) putFileBack() error {
+	switch {
+	case v.Within:
+		return v.restore()
+	case v.Dir.IsZero() || v.Replaced():
+		return nil
+	}
+	return v.RemoveFamily()
+}
+
+// RemoveFamily removes a single file and its family. A directory of such a name stays, unless it is empty.
+func (v *Volume) RemoveFamily() error {
+	names, err := v.family()
+	for _, name := range names {
+		changing()
+		err = errors.Join(err, in("remove", filepath.Join(v.directory(), name), func(dir int, name string) error {
+			err := unix.Unlinkat(dir, name, 0)
+			if errors.Is(err, unix.EISDIR) {
+				err = unix.Unlinkat(dir, name, unix.AT_REMOVEDIR)
+			}
+			return errs.Except(err, unix.ENOENT, unix.ENOTEMPTY)
+		}))
+	}
+	return err
+}
+
+// MakeFile makes an empty file for a single file that is yet to arrive, so that it can be mounted.
+func (v *Volume) MakeFile() error {
+	return in("create", v.Host, func(dir int, name string) error {
+		return errs.Except(unix.Mknodat(dir, name, unix.S_IFREG|0o600, 0), unix.EEXIST)
+	})
+}
+
+// IsMounted checks that an open file is the volume's single file, and not what a link in its place leads to.
+func (v *Volume) IsMounted(file int) error {
+	seen, err1 := identityOf(file, "")
+	own, err2 := identify(v.Host)
+	if err := errors.Join(err1, err2); err != nil || seen == own {
+		return err
+	}
+	return errs.New(errs.Conflict, "volume %s: somebody has put another file in its place", v.Host).WithNext("see who may write the directory above it")
+}
