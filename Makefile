@@ -75,6 +75,7 @@ test-race: ## the unit tests of packages that start goroutines, with the race de
 test-sim: ## as many simulated schedules as it takes to try every fault in every phase
 	$(GO) test -timeout 30m -count 1 -run Whatever ./testenv/sim -schedules 200000
 	$(GO) test -timeout 30m -count 1 ./testenv/sim/leasesim -schedules 5000
+	$(GO) test -timeout 30m -count 1 ./testenv/sim/setsim -schedules 1000
 
 test-long: ## hours of repetitions; runs the targets that LONG lists in turn, and names those that fail
 	@for part in $(LONG); do $(MAKE) $$part || failed="$$failed $$part"; done; \
@@ -83,6 +84,7 @@ test-long: ## hours of repetitions; runs the targets that LONG lists in turn, an
 sim: ## a million simulated schedules from a new seed, and what they have tried; SEED=1 repeats those of an earlier run
 	$(GO) test -timeout 120m -count 1 -run Whatever ./testenv/sim -schedules 1000000 -seed $(SEED) -v
 	$(GO) test -timeout 60m -count 1 ./testenv/sim/leasesim -schedules 100000 -seed $(SEED) -v
+	$(GO) test -timeout 60m -count 1 ./testenv/sim/setsim -schedules 50000 -seed $(SEED) -v
 
 repeats: testbed ## 100 moves in a row, drawn programs for the trackers and for kernel state, and thousands of kills in dumps and injections
 	$(GO) test -timeout 24h -count 1 -run TestMovesInARow -v ./testenv/e2e/moves -args -moves 100

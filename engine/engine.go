@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"net/netip"
 	"os"
 	"time"
 
@@ -139,6 +140,12 @@ type Options struct {
 	// QuietTCP says that the caller keeps packets from the tree's sockets during a dump, which then locks no network.
 	// Connections that the tree has not accepted yet are left out.
 	QuietTCP bool `json:"quiet_tcp,omitempty" since:"3,needed"`
+	// InSet makes a dump read nothing of the frozen tree until DumpRequest.AtFreeze has returned, so that the caller can
+	// wait there for other trees to freeze. An older keeper would not wait.
+	InSet bool `json:"in_set,omitempty" since:"6"`
+	// SetEnds are where the members of that set listen, and with port 0 the addresses that they take along. No connection
+	// at one of these is reset. The engine does not need them.
+	SetEnds []netip.AddrPort `json:"-"`
 	// WriteLeases is set in a dump of a tree that has write leases on files. An engine finds them by itself; the field
 	// keeps the request from an older one, which would break them.
 	WriteLeases bool `json:"write_leases,omitempty" since:"4,needed"`

@@ -22,6 +22,8 @@ The command shows progress, followed by a table of rounds and the measured black
 
 ctrl-C offers to abort and waits for the rollback; without a terminal it aborts at once. A second ctrl-C exits, and the cluster finishes on its own.
 
+Workloads that talk over loopback or share an address have to stay on one host. --with moves them as a set: all are frozen together, their connections to each other survive, and one verdict decides for all. They get the label drover/set, so later moves, drains and recoveries keep them together. The doctor refuses a move that would part such workloads, unless you give --alone. See docs/sets.md.
+
 --policy sets defaults for other flags:
 
     gentle     send 32 MB/s, rest between rounds, wait up to 30s for a quiet moment,
@@ -36,6 +38,7 @@ Throttling ends before the freeze or when the move is abandoned.
 
 Defaults come from the migrate section of the client configuration.`,
 	example: `drover migrate web --to beta
+drover migrate web --to beta --with shop,cache
 drover migrate cache --to anywhere --downtime 100ms --strict
 drover migrate cache --to beta --policy must-move --dry-run
 drover migrate job --to beta --final-state stopped --source-final-state stopped`,
@@ -53,10 +56,14 @@ func (a *app) cmdMigrate() *cobra.Command {
 	var to string
 	var detach, dry bool
 	var move moveFlags
+	var set api.SetRequest
 	cmd := a.command(pageMigrate, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if to == "" {
 			return badUse(cmd, "--to is missing")
+		}
+		if _, err := set.Checked(); err != nil {
+			return err
 		}
 		if dry {
 			if err := dryRunFlags(detach, cmd.Flags().Changed); err != nil {
@@ -66,13 +73,13 @@ func (a *app) cmdMigrate() *cobra.Command {
 		return move.check()
 	}
 	cmd.RunE = a.steer(func(ctx context.Context, c *cluster, args []string) error {
-		req := api.MigrateRequest{Workload: args[0], To: to, Options: move.options(c.defaults)}
+		req := api.MigrateRequest{Workload: args[0], To: to, Options: move.options(c.defaults), Set: setRequest(set)}
 		if dry {
 			return a.dryRun(ctx, c, req)
 		}
 		m, err := a.admit(ctx, c, req)
 		if errs.KindOf(err) == errs.Invalid && move.final != finalState(migration.Stopped) {
-			if w, failed := c.Workload(ctx, req.Workload); failed == nil && isAt(w, c.HostName(ctx, req.To)) {
+			if w, failed := c.Workload(ctx, req.Workload); failed == nil && isAt(w, c.HostName(ctx, req.To)) && allAt(ctx, c, set.With, w.Owner) {
 				a.Say("%s is on %s already", w.Name, w.Owner)
 				return a.Show(render.Workload(w))
 			}
@@ -81,6 +88,7 @@ func (a *app) cmdMigrate() *cobra.Command {
 			return err
 		}
 		a.warn(m.Findings)
+		a.sayMates(ctx, c, m)
 		if detach {
 			return a.Show(render.Admitted(m))
 		}
@@ -90,6 +98,8 @@ func (a *app) cmdMigrate() *cobra.Command {
 	flags.StringVar(&to, "to", "", `target host, or "anywhere" to let the cluster choose; required`)
 	flags.BoolVar(&detach, "detach", false, "return once the migration is admitted; follow it with drover watch")
 	flags.BoolVar(&dry, "dry-run", false, "send two rounds and predict the result, without freezing the tree")
+	flags.StringSliceVar(&set.With, "with", nil, "workload on the same host to move along, under the same verdict (repeatable, or a list)")
+	flags.BoolVar(&set.Alone, "alone", false, "leave behind the other workloads of its set, and those that it talks to")
 	move.single(flags)
 	move.common(flags)
 	return cmd

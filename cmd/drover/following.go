@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"os"
 	"os/signal"
@@ -61,7 +62,7 @@ func (f *following) run(ctx context.Context) error {
 				return err
 			}
 			f.awaitAnswer()
-			return f.end()
+			return f.end(ctx)
 		case <-f.interrupts:
 			if f.asked {
 				return f.leave()
@@ -141,11 +142,11 @@ func (f *following) abort(ctx context.Context) {
 	}()
 }
 
-func (f *following) end() error {
+func (f *following) end(ctx context.Context) error {
 	if err := f.Conclude(render.Migration(f.last)); err != nil {
 		return err
 	}
-	return outcome(f.last)
+	return cmp.Or(outcome(f.last), f.awaitMates(ctx, f.last.With))
 }
 
 // outcome returns nil if the migration moved its workload, and an error otherwise.

@@ -295,6 +295,7 @@ type MigrateRequest struct {
 	To       string                `json:"to"` // a host, or "anywhere"
 	Options  workerapi.MoveOptions `json:"options"`
 	Plan     string                `json:"plan,omitempty"`
+	Set      *SetRequest           `json:"set,omitempty" since:"6,needed"`
 }
 
 // Migration combines a migration's record with the leader's view of its progress.
@@ -320,6 +321,8 @@ type Migration struct {
 	// Reasons lists what it waits for, followed by the cause of an Abort or Reclaim.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 	Copied  Copied          `json:"copied,omitzero" since:"3"` // until the freeze
+	// With are the migrations of the other members of its set, which get the same verdict.
+	With []migration.ID `json:"with,omitempty" since:"6"`
 }
 
 // DryRun is the state of a dry run. Forecast is set when it has ended.

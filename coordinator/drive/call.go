@@ -195,7 +195,7 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 		st, err := w.Open(ctx, workerapi.OpenRequest{
 			Migration: m.ID, Role: a.Role, Epoch: a.Epoch, Boot: m.Boot(a.Role), Spec: spec, Inventory: told, Options: m.Options, Past: past,
 			Source: workerapi.Peer{Host: src.Name, Address: src.Address}, Target: workerapi.Peer{Host: dst.Name, Address: dst.Address},
-			HostLimit: &src.Bandwidth,
+			HostLimit: &src.Bandwidth, With: m.With,
 		})
 		if err != nil {
 			return answer{role: a.Role, inv: inv, err: err}

@@ -90,6 +90,9 @@ func (v *View) forward() []Action {
 	}
 	source := rank[v.Source.step()]
 	if m.Phase == migration.Copying {
+		if m.Ballot != nil {
+			return []Action{v.waitForMates("are ready to freeze")}
+		}
 		if source == rank[workerapi.StepReady] {
 			return []Action{v.grant()}
 		}
@@ -103,6 +106,9 @@ func (v *View) forward() []Action {
 	}
 	if v.Target.step() != workerapi.StepHeld {
 		return nil
+	}
+	if m.Ballot != nil {
+		return nil // the last member of its set to be held brings the verdict
 	}
 	return []Action{v.step(record.Step{Events: toCommit[m.Phase], Note: v.digestNote()})}
 }
@@ -206,6 +212,11 @@ func (v *View) probation() []Action {
 	acts := v.tellSource()
 	end := m.Entered(migration.Released).Add(probationOf(m))
 	switch {
+	case m.Proven != nil:
+		if !v.Target.Known {
+			acts = append(acts, Action{Do: Look, Role: migration.Target})
+		}
+		return append(acts, v.waitForMates("have passed probation"))
 	case !m.ProbationOver && v.Now.Before(end):
 		if !v.Target.Known {
 			acts = append(acts, Action{Do: Look, Role: migration.Target})
@@ -265,7 +276,7 @@ func (v *View) undoAbort() []Action {
 }
 
 // undoCommit brings the source back after RECLAIM, once nothing of the tree is left on the target: a dead root may have
-// left children behind.
+// left children behind, and in a set the tree may be alive.
 func (v *View) undoCommit() []Action {
 	reclaim := func(s Side, role migration.Role) []Action {
 		return append(v.waitForHost(s), Action{Do: Decide, Role: role, Verdict: migration.Reclaim, Epoch: v.Migration.Epoch + 2})
@@ -320,13 +331,13 @@ func (v *View) step(s record.Step) Action {
 // source's memory no longer matches them. Then the source stays held until a person decides.
 func (v *View) goBack(proof reason.Reason) []Action {
 	m := v.Migration
-	if len(v.Shared) > 0 && proof.Code != reason.NeverRan {
+	if shared := v.changed(proof); len(shared) > 0 {
 		return v.wait(reason.New(reason.WaitsForDecision, "%s; it ran there on the shared files in %s, and the copy that %s holds remembers them as they were before the move: going on with it may damage them",
-			proof.Text, strings.Join(v.Shared, " and "), m.Source).WithCommand("decide with drover resolve %s", m.ID))
+			proof.Text, strings.Join(shared, " and "), m.Source).WithCommand("decide with drover resolve %s", m.ID))
 	}
-	return []Action{v.step(record.Step{
+	return v.reclaim(record.Step{
 		Events: []migration.Event{migration.EvReclaim}, Reason: proof.Text, Code: proof.Code, Next: "see the workload's log on " + m.Target,
-	})}
+	})
 }
 
 // blackout returns how long no copy of the tree ran. It prefers the target's measurement, based on a duration that the

@@ -37,7 +37,7 @@ func (t *Turns) Ask(m record.Migration, ready bool, pause time.Duration, now tim
 		t.endLocked(m)
 		return nil
 	}
-	if m.Phase == migration.Admitted || m.Phase == migration.Copying && !ready {
+	if m.Phase == migration.Admitted || m.Phase == migration.Copying && (!ready || len(m.With) > 0) { // a set does not wait
 		return nil
 	}
 	begun := m.Entered(migration.Frozen)

@@ -18,6 +18,7 @@ type View struct {
 	Target    Side
 	Now       time.Time
 	Ahead     *Turn // the turn to wait for before the freeze, or nil
+	Mates     Mates
 }
 
 // Side is the driver's knowledge of one host's session.
@@ -52,6 +53,7 @@ func (v *View) Refresh(s *record.State, id migration.ID, boot func(host string) 
 	m := v.Migration
 	w := s.Workloads[m.Workload]
 	v.Epoch, v.Shared, v.Now = w.Epoch, w.Spec.Shared(), now
+	v.Mates = matesOf(s, m)
 	for _, role := range []migration.Role{migration.Source, migration.Target} {
 		side, host := v.side(role), m.Host(role)
 		_, in := s.Hosts[host]

@@ -66,6 +66,9 @@ func (a *assessment) because(format string, args ...any) {
 }
 
 func (a *assessment) may(d api.Decision, host, first, then string) {
+	if len(a.m.With) > 0 && d == api.TargetIsDead && a.m.Verdict() == migration.Commit && !a.m.ProbationOver {
+		then += ". The other workloads of its set go back too, if " + a.m.Source + " answers; look at their shared files as well"
+	}
 	a.Choices = append(a.Choices, api.Choice{Decision: d, Host: host, First: first, Then: then})
 }
 
@@ -187,6 +190,9 @@ func (a *assessment) undoing() {
 		first, then := "nothing: the copy there has never had leave to run, and never will", "the migration ends"
 		if m.Phase == migration.Reclaimed {
 			first = fmt.Sprintf("see that %s is off, or that nothing of %s runs there: its root is proved dead, children of it may be left", m.Target, m.Workload)
+			if len(m.With) > 0 {
+				first = fmt.Sprintf("see that %s is off, or that nothing of %s runs there: it goes back with its set, and may be alive", m.Target, m.Workload)
+			}
 			then = m.Source + " lets its tree go on"
 		}
 		a.may(api.TargetIsDead, m.Target, first, fmt.Sprintf("%s. Should %s come back, it removes what it has of the tree then", then, m.Target))

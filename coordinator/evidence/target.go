@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/record"
 	"drover/internal/migration"
 	workerapi "drover/worker/api"
 )
@@ -31,10 +32,14 @@ func (c *inquiry) target() {
 		c.lived(*c.m.Passed)
 	}
 	if reclaim, ok := c.entry(migration.Reclaimed); ok {
-		c.shows("what proved that no copy runs on %s: %s", c.m.Target, c.m.Reason)
 		if c.m.Passed != nil && c.m.Passed.Index < reclaim.Index {
 			c.wrong("RECLAIM at index %d comes after probation was over at index %d: the source may have been dead", reclaim.Index, c.m.Passed.Index)
 		}
+		if reclaim.Note == record.WithSet {
+			c.shows("%s could go on only once %s had ended its copy, which may have been alive at RECLAIM: %s", c.m.Source, c.m.Target, c.m.Reason)
+			return
+		}
+		c.shows("what proved that no copy runs on %s: %s", c.m.Target, c.m.Reason)
 		a, ok := answer(reclaim, migration.Target)
 		if !ok {
 			c.lacks("what %s had said when RECLAIM was proposed", c.m.Target)

@@ -36,6 +36,7 @@ type index struct {
 	workloads  map[string]*api.Workload
 	byOwner    map[string][]*api.Workload
 	members    map[string][]*api.Workload // by group, of those that are kept apart
+	sets       map[string][]string        // the members, by api.SetLabel
 	migrations map[migration.ID]*api.Migration
 }
 
@@ -47,12 +48,15 @@ func (s State) Indexed() State {
 	}
 	x := &index{
 		hosts: placement.NewFleet(s.Hosts), workloads: make(map[string]*api.Workload, len(s.Workloads)),
-		byOwner: map[string][]*api.Workload{}, members: map[string][]*api.Workload{},
+		byOwner: map[string][]*api.Workload{}, members: map[string][]*api.Workload{}, sets: map[string][]string{},
 		migrations: make(map[migration.ID]*api.Migration, len(s.Migrations)),
 	}
 	for i := range s.Workloads {
 		w := &s.Workloads[i]
 		x.workloads[w.Name], x.byOwner[w.Owner] = w, append(x.byOwner[w.Owner], w)
+		if set := w.Labels[api.SetLabel]; set != "" {
+			x.sets[set] = append(x.sets[set], w.Name)
+		}
 		if s.Groups[w.Group].Apart != "" {
 			x.members[w.Group] = append(x.members[w.Group], w)
 		}

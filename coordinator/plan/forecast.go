@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/coordinator/api"
@@ -20,6 +21,7 @@ const admission = 500 * time.Millisecond
 type Seen struct {
 	Target string // a host that accepts it
 	Files  int64  // bytes of volumes that would be carried
+	With   string // the workloads that would move with it, between spaces
 }
 
 // Rehearse predicts a plan that starts now: each workload's target, what cannot move and why, and the duration. seen is
@@ -67,12 +69,15 @@ func (d *decision) eventualTarget(item api.PlanResult, w *api.Workload, seen See
 	if why := refusedEverywhere(q); why.Code != "" {
 		return "", why
 	}
+	if host := d.leader(w, strings.Fields(seen.With)); host != "" && q.Exclude[host] == "" {
+		return host, reason.Reason{}
+	}
 	if seen.Target != "" && len(q.Mates) == 0 { // one refusal must not have all others placed and looked at anew
 		if _, ok := d.fleet.Host(seen.Target).Fit(q); ok {
 			return seen.Target, reason.Reason{}
 		}
 	}
-	if c := d.fleet.Choose(q); c.Soon != "" || c.Now != "" {
+	if c := d.choose(q, item, w); c.Soon != "" || c.Now != "" {
 		return cmp.Or(c.Soon, c.Now), reason.Reason{}
 	}
 	text, _ := d.fleet.WhyNot(q)

@@ -194,6 +194,9 @@ func (d *decision) beginItem(i int, item api.PlanResult) {
 		d.setItem(i, item, d.cannot(), why)
 	case w.Migration != "":
 		d.setItem(i, item, waiting, d.moves(w))
+	case d.leader(w, nil) != "":
+		d.awaited[AnyMove] = true
+		d.hold(i, reason.New(reason.WaitsForSet, "it moves with another workload of its set"))
 	case w.Status.End.Restarts():
 		d.setItem(i, item, waiting, restarting(w))
 	default:

@@ -2,19 +2,37 @@ package plan
 
 import (
 	"maps"
+	"slices"
 
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
 	"drover/internal/workload"
 )
 
-// set returns where the other living members of a workload's consistent set are: the hosts to which they have gone or
-// are going, and those members that are still beside it.
-func (d *decision) set(w *api.Workload) (hosts []string, beside []*api.Workload) {
-	if w.Protection == nil {
-		return nil, nil
+// mates returns the other members of a workload's set.
+func (d *decision) mates(w *api.Workload) []string {
+	return slices.DeleteFunc(slices.Clone(d.sets[w.Labels[api.SetLabel]]), func(name string) bool { return name == w.Name })
+}
+
+// leader returns the host to which another workload is about to take w along, or "". found are those that the doctor
+// has tied to it.
+func (d *decision) leader(w *api.Workload, found []string) string {
+	for _, name := range append(d.mates(w), found...) {
+		if host, moves := d.bound[name]; moves && d.workload(name).Owner == w.Owner {
+			return host
+		}
 	}
-	for _, name := range w.Protection.With {
+	return ""
+}
+
+// set returns where the other living members of a workload's set, or of its consistent set, are: the hosts to which they
+// have gone or are going, and those members that are still beside it.
+func (d *decision) set(w *api.Workload) (hosts []string, beside []*api.Workload) {
+	names := d.mates(w)
+	if w.Protection != nil {
+		names = append(names, w.Protection.With...)
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		mate := d.workload(name)
 		host, moves := d.bound[name]
 		if !moves {
@@ -31,7 +49,7 @@ func (d *decision) set(w *api.Workload) (hosts []string, beside []*api.Workload)
 	return hosts, beside
 }
 
-// choose asks for a workload's target. The first member of a consistent set to leave goes where all of them fit, if
+// choose asks for a workload's target. The first member of a set to leave goes where all of them fit, if
 // there is such a host; the others follow it by their rank.
 func (d *decision) choose(q placement.Question, item api.PlanResult, w *api.Workload) placement.Choice {
 	if hosts, beside := d.set(w); len(hosts) == 0 && len(beside) > 0 {

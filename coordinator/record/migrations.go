@@ -26,12 +26,25 @@ type Admit struct {
 	Findings   []workerapi.Finding   `json:"findings,omitempty"`
 	// Found are the volumes that were found for this move. They replace those of the last one in the workload's spec.
 	Found []string `json:"found,omitempty" since:"3,needed"`
+	// With are the other members of its set, which get the same verdict.
+	With []Admit `json:"with,omitempty" since:"6,needed"`
 }
 
 func (Admit) kind() Type        { return TypeAdmit }
 func (a Admit) subject() string { return string(a.Migration) }
 
 func (a Admit) apply(s *State, c meta) error {
+	if len(a.With) > 0 {
+		return a.applyToSet(s, c)
+	}
+	if err := a.check(s); err != nil {
+		return err
+	}
+	a.admit(s, c)
+	return nil
+}
+
+func (a Admit) check(s *State) error {
 	if err := a.Migration.Valid(); err != nil {
 		return err
 	}
@@ -58,9 +71,11 @@ func (a Admit) apply(s *State, c meta) error {
 	case target.Cordoned:
 		return conflict("host %s is cordoned", a.Target).WithNext("drover uncordon %s", a.Target)
 	}
-	if err := s.GroupAllows(w); err != nil {
-		return err
-	}
+	return s.GroupAllows(w)
+}
+
+func (a Admit) admit(s *State, c meta) {
+	w := s.Workloads[a.Workload]
 	s.Migrations[a.Migration] = Migration{
 		ID: a.Migration, Workload: a.Workload, Source: a.Source, Target: a.Target, SourceBoot: a.SourceBoot, TargetBoot: a.TargetBoot,
 		Epoch: a.Epoch, Phase: migration.Admitted, Options: a.Options, Plan: a.Plan, By: c.by, Deadline: a.Deadline, Findings: a.Findings,
@@ -69,7 +84,6 @@ func (a Admit) apply(s *State, c meta) error {
 	w.Migration = a.Migration
 	w.Spec = w.Spec.WithFound(a.Found)
 	s.put(w)
-	return nil
 }
 
 // Step applies one or more events to a migration, if it is in phase From and the workload is at Epoch.
@@ -88,35 +102,71 @@ type Step struct {
 	Answers   []api.Answer       `json:"answers,omitempty"`        // the hosts' reports to the proposer
 
 	Copied api.Copied `json:"copied,omitzero" since:"3"` // freeze: by the rounds so far
+	// Alone takes a RECLAIM for this member of a set only. The others end each by itself.
+	Alone bool `json:"alone,omitempty" since:"6,needed"`
 }
 
 func (Step) kind() Type        { return TypeStep }
 func (t Step) subject() string { return string(t.Migration) }
 
 func (t Step) apply(s *State, c meta) error {
+	m, w, err := t.result(s, c)
+	if err != nil {
+		return err
+	}
+	before := s.Migrations[m.ID]
+	others, waits := t.ofMates(s, before)
+	if waits {
+		before.Ballot = &t
+		s.Migrations[m.ID] = before
+		return nil
+	}
+	moves, workloads := []Migration{m}, []Workload{w}
+	for _, other := range others {
+		m, w, err := other.result(s, c)
+		if err != nil {
+			return err
+		}
+		moves, workloads = append(moves, m), append(workloads, w)
+	}
+	for i, m := range moves {
+		s.Migrations[m.ID] = m
+		s.put(workloads[i])
+	}
+	if t.Alone && m.Phase == migration.Reclaimed {
+		s.dissolve(m.ID)
+	}
+	if m.Phase.Final() {
+		s.forgetOldMigrations()
+	}
+	return nil
+}
+
+// result returns the migration and its workload after the step, and changes nothing.
+func (t Step) result(s *State, c meta) (m Migration, w Workload, err error) {
 	m, ok := s.Migrations[t.Migration]
 	if !ok {
-		return unknown("migration", string(t.Migration))
+		return m, w, unknown("migration", string(t.Migration))
 	}
-	w, ok := s.Workloads[m.Workload]
+	w, ok = s.Workloads[m.Workload]
 	switch {
 	case m.Phase != t.From:
-		return conflict("migration %s is %s, not %s", m.ID, m.Phase, t.From)
+		return m, w, conflict("migration %s is %s, not %s", m.ID, m.Phase, t.From)
 	case !ok || w.Migration != m.ID:
-		return conflict("migration %s is not the one under way for %s", m.ID, m.Workload)
+		return m, w, conflict("migration %s is not the one under way for %s", m.ID, m.Workload)
 	case w.Epoch != t.Epoch:
-		return conflict("%s is at epoch %d, not %d", w.Name, w.Epoch, t.Epoch)
+		return m, w, conflict("%s is at epoch %d, not %d", w.Name, w.Epoch, t.Epoch)
 	case len(t.Events) == 0:
-		return errs.New(errs.Invalid, "a step of migration %s has no event", m.ID)
+		return m, w, errs.New(errs.Invalid, "a step of migration %s has no event", m.ID)
 	}
 	m.Transitions = slices.Clip(m.Transitions) // earlier views keep what they saw
 	for i, ev := range t.Events {
 		to, err := migration.Next(m.Phase, ev)
 		if err != nil {
-			return err
+			return m, w, err
 		}
 		if ev == migration.EvReclaim && m.ProbationOver {
-			return conflict("migration %s cannot be reclaimed: probation is over and the source may be dead", m.ID)
+			return m, w, conflict("migration %s cannot be reclaimed: probation is over and the source may be dead", m.ID)
 		}
 		m, w = t.effect(ev, m, w)
 		tr := c.transition(to, w, "", nil)
@@ -130,12 +180,8 @@ func (t Step) apply(s *State, c meta) error {
 	if m.Phase == migration.Done {
 		w.Drained = s.drainedAfter(m, w)
 	}
-	s.Migrations[m.ID] = m
-	s.put(w)
-	if m.Phase.Final() {
-		s.forgetOldMigrations()
-	}
-	return nil
+	m.Ballot, m.Proven = nil, nil
+	return m, w, nil
 }
 
 // transition returns a migration's record of one log entry. w is the workload after that entry.
@@ -240,11 +286,10 @@ func (n Note) apply(s *State, c meta) error {
 	case n.ProbationOver && m.Phase != migration.Released:
 		return conflict("migration %s is %s: it has no probation to end", m.ID, m.Phase)
 	}
-	if n.ProbationOver && !m.ProbationOver {
-		tr := c.transition(m.Phase, s.Workloads[m.Workload], probationOver, n.Answers)
-		m.Passed, m.ProbationOver = &tr, true
-	}
 	m.Note, m.NoteCode, m.NoteSince = n.Note, n.Code, n.Since
 	s.Migrations[m.ID] = m
+	if n.ProbationOver && !m.ProbationOver {
+		s.passes(m, c.transition(m.Phase, s.Workloads[m.Workload], probationOver, n.Answers))
+	}
 	return nil
 }

@@ -101,7 +101,7 @@ func (r *rebuilder) outcome(m *move) migration.Phase {
 		return migration.Committed
 	case !hasTarget && m.heard(migration.Commit):
 		return migration.Reclaimed
-	case m.heard(migration.Commit):
+	case m.heard(migration.Commit), m.target.Step == workerapi.StepHeld && r.setCommitted(m):
 		return migration.Committed
 	case !hasSource && m.target.Step == workerapi.StepHeld && r.Migrations[m.Migration].Phase == migration.Committed:
 		return migration.Committed
@@ -134,6 +134,11 @@ func (r *rebuilder) reopen(w Workload, m *move) error {
 	}.apply(r.State, r.c)
 	if err == nil && phase == migration.Released {
 		err = Note{Migration: m.Migration, Phase: phase, ProbationOver: true}.apply(r.State, r.c)
+	}
+	if err == nil && phase == migration.Reclaimed && len(before.With) > 0 { // for SourceWaits; it has no step left to share
+		now := r.Migrations[m.Migration]
+		now.With = before.With
+		r.Migrations[m.Migration] = now
 	}
 	r.note("migration %s of %s goes on from %s", m.Migration, w.Name, phase)
 	w = r.Workloads[w.Name]

@@ -44,6 +44,7 @@ func (r Resolve) apply(s *State, c meta) error {
 		step := Step{Migration: m.ID, From: r.From, Epoch: r.Epoch, Events: events, Note: "on the word of " + c.by, Answers: r.Answers}
 		if r.Decision == api.TargetIsDead {
 			step.Reason = c.by + " vouches that host " + r.Host + " is fenced: " + r.Reason
+			step.Alone = m.sourceIsGone(r.Answers)
 		}
 		if err := step.apply(s, c); err != nil {
 			return err
@@ -54,6 +55,8 @@ func (r Resolve) apply(s *State, c meta) error {
 	}
 	entry := c.transition(m.Phase, s.Workloads[m.Workload], "", r.Answers)
 	if r.Decision != api.TargetIsDead && m.reclaimable() { // nobody goes on with the source's tree
+		s.dissolve(m.ID) // the person's word is about this workload only
+		m = s.Migrations[m.ID]
 		entry.Note = probationOver
 		m.Passed, m.ProbationOver = &entry, true
 	}

@@ -197,6 +197,12 @@ type Migration struct {
 	Findings    []workerapi.Finding `json:"findings,omitempty"`
 
 	Copied api.Copied `json:"copied,omitzero" since:"3"` // until the freeze
+
+	// With are the migrations that share its verdict. Ballot is its freeze or its COMMIT, and Proven the end of its
+	// probation, while that waits for them.
+	With   []migration.ID  `json:"with,omitempty" since:"6"`
+	Ballot *Step           `json:"ballot,omitempty" since:"6"`
+	Proven *api.Transition `json:"proven,omitempty" since:"6"`
 }
 
 // Host returns the host of that role.

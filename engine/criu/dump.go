@@ -241,7 +241,10 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 				go func() { ended <- req.AtFreeze(looking) }()
 				looked = sync.OnceValue(func() error { return <-ended })
 			}
-			if d.accounts != nil {
+			if req.Options.InSet {
+				refused = looked()
+			}
+			if refused == nil && d.accounts != nil {
 				refused = d.accounts.write()
 			}
 			return refused == nil, false

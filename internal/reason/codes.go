@@ -108,6 +108,7 @@ const (
 	WaitsForQuiet     = "waits-for-quiet"
 	WaitsForTurn      = "waits-for-turn"
 	WaitsForGroup     = "waits-for-group"
+	WaitsForSet       = "waits-for-set"
 	WaitsForDoctor    = "waits-for-doctor"
 	WaitsForMigration = "waits-for-migration"
 	WaitsForPoints    = "waits-for-points"
@@ -209,6 +210,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{WaitsForQuiet, "The workload would stand still for longer than its move may take, as a rule because it writes so much."},
 	{WaitsForTurn, "A plan, a link or the fleet moves only so many workloads at once, and a host cuts over one at a time."},
 	{WaitsForGroup, "As many of the workload's group are moving as may at once."},
+	{WaitsForSet, "The workload moves with others, which have not come as far yet."},
 	{WaitsForDoctor, "The doctor is looking whether the workload can move."},
 	{WaitsForMigration, "Another migration is moving the workload."},
 	{WaitsForPoints, "Restore points that a cordoned host keeps are yet to go to other hosts."},

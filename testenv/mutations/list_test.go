@@ -35,8 +35,11 @@ var breakages = []breakage{
 	{"COMMIT before the target is held", []edit{{next,
 		"if v.Target.step() != workerapi.StepHeld {", "if v.Target.step() != workerapi.StepHeld && v.Target.step() != workerapi.StepStaged {"}}, ""},
 	{"the verdict is not compared and set", []edit{
-		{steps, "case m.Phase != t.From:\n\t\treturn conflict(\"migration %s is %s, not %s\", m.ID, m.Phase, t.From)\n\tcase !ok || w.Migration", "case !ok || w.Migration"},
+		{steps, "case m.Phase != t.From:\n\t\treturn m, w, conflict(\"migration %s is %s, not %s\", m.ID, m.Phase, t.From)\n\tcase !ok || w.Migration", "case !ok || w.Migration"},
 		{steps, "m.Transitions = slices.Clip(m.Transitions)", "m.Transitions, m.Phase = slices.Clip(m.Transitions), t.From"}}, ""},
+	{"a set has COMMIT before all are held", []edit{{"coordinator/record/sets.go", "\t\t\treturn nil, true\n", "\t\t\tcontinue\n"}}, "./testenv/sim/setsim"},
+	{"a source of a set resumes while its copy lives", []edit{{"coordinator/record/sets.go",
+		"return m.Phase == migration.Reclaimed && len(m.With) > 0", "return false"}}, "./testenv/sim/setsim"},
 	{"ABORT after COMMIT", []edit{{table,
 		"\t{Held, EvAbort, Aborted,", "\t{Committed, EvAbort, Aborted, \"\", \"\", \"\", \"\"},\n\t{Held, EvAbort, Aborted,"},
 		{steps, "case w.Epoch != t.Epoch:", "case false:"}}, ""},
@@ -69,7 +72,7 @@ var breakages = []breakage{
 	{"a target that has lost its tree ends probation", []edit{{next,
 		"case !m.ProbationOver && v.Target.step() != workerapi.StepReleased:", "case !m.ProbationOver && v.Target.Absent:"}}, "./coordinator/drive"},
 	{"RECLAIM because the target is silent", []edit{{proof, "\tcase t.Rebooted:\n", "\tcase !t.Lost.IsZero():\n\t\treturn reason.New(reason.HostSilent, \"it is silent\")\n\tcase t.Rebooted:\n"}}, ""},
-	{"a source goes on by itself on files that are newer than its memory", []edit{{next, "if len(v.Shared) > 0 && proof.Code != reason.NeverRan {", "if false {"}}, ""},
+	{"a source goes on by itself on files that are newer than its memory", []edit{{next, "shared := v.changed(proof); len(shared) > 0 {", "shared := v.changed(proof); false {"}}, ""},
 	{"a source is given up that has the last files", []edit{{"coordinator/evidence/situation.go", "len(carried) > 0 && !a.target.Files", "false"}}, ""},
 	{"a tree that ended with an exit code has done its work", []edit{{proof, "t.Session.ExitCode != nil && *t.Session.ExitCode != 0", "false"}}, ""},
 	{"RECLAIM after probation", []edit{

@@ -9,6 +9,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/doctor"
 	"drover/worker/doctor/digest"
+	"drover/worker/internal/network/peers"
 	"drover/worker/internal/snapshot/leases"
 	"drover/worker/internal/tree"
 	"drover/worker/keeper"
@@ -44,7 +45,7 @@ func (a *Agent) makeParts() error {
 	a.workloadCalls = a.workloads
 	a.doctorCalls = p.Doctor
 	if a.doctorCalls == nil {
-		a.doctorCalls = doctor.Doctor{Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests}
+		a.doctorCalls = doctor.Doctor{Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}}
 	}
 	return nil
 }

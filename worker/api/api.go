@@ -208,6 +208,8 @@ type OpenRequest struct {
 	// Boot is the host's boot id in the migration's record, or "" if unknown. A host that has rebooted since refuses,
 	// because the coordinator would take the reboot as proof that the new session is dead.
 	Boot string `json:"boot,omitempty"`
+	// With are the migrations of the other members of its set. All are frozen before any is dumped.
+	With []migration.ID `json:"with,omitempty" since:"6,needed"`
 }
 
 // Peer is a worker's name and address.
@@ -385,4 +387,6 @@ type Finding struct {
 	InPoints bool `json:"in_points,omitempty" since:"5"`
 	// Resettable says that it is about connections, and does not hinder a move that may reset them.
 	Resettable bool `json:"resettable,omitempty" since:"6"`
+	// With names another workload of the source. The finding is no objection if that one moves along.
+	With string `json:"with,omitempty" since:"6"`
 }

@@ -85,6 +85,8 @@ type Inventory struct {
 	Configuration *Configuration `json:"configuration,omitempty" since:"6"`
 	// SingleFiles are the host paths of the carried volumes that are a file each, and no directory.
 	SingleFiles []string `json:"volumes_that_are_files,omitempty" since:"6,needed"`
+	// SetAddresses are those that other members of its set bring into the target's network. A coordinator sets them.
+	SetAddresses []string `json:"set_addresses,omitempty" since:"6"`
 	// Sockets are the paths of the tree's unix sockets in directories that do not move with it.
 	Sockets []string `json:"sockets,omitempty" since:"3"`
 	// Network outlines the firewall rules, links, addresses and routes that the tree has added to its network namespace, as

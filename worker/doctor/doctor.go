@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -11,16 +12,18 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/doctor/digest"
 	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/network/peers"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/execs"
 	"drover/worker/internal/tree/memory"
 )
 
-// Doctor checks this host and its workloads. All fields must be set.
+// Doctor checks this host and its workloads. All fields but Peers must be set.
 type Doctor struct {
 	Workloads func(ctx context.Context) ([]workload.Status, error)
 	Facts     func(ctx context.Context) (workerapi.HostFacts, error)
 	Digests   *digest.Cache // of files that were compared
+	Peers     *peers.Finder // remembers which workloads have talked to each other
 }
 
 // Inspect returns a local workload's inventory. It fails with errs.NotFound for an unknown workload, and with
@@ -74,6 +77,9 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	}
 	if err := l.network(w); err != nil {
 		return workerapi.Inventory{}, errs.Wrap(err, "look at the network of workload %s", name)
+	}
+	if err := l.set(ctx, cmp.Or(d.Peers, &peers.Finder{}), w, all); err != nil {
+		return workerapi.Inventory{}, errs.Wrap(err, "look for the workloads that %s talks to", name)
 	}
 	if l.accounts(); l.container != nil {
 		l.asOnHost()

@@ -196,7 +196,7 @@ func judgeNetwork(f *findings, inv workerapi.Inventory, p place) {
 			clear = false
 			f.no("ports", "end what listens there, or give the workload an address of its own", "%s port %d is taken here, on %s", l.Proto, l.Port, p.ports[i].Address)
 		}
-		if addr, ok := addressNeeded(l); ok && !p.addrs[addr] && addr != address.Addr() {
+		if addr, ok := addressNeeded(l); ok && !p.addrs[addr] && addr != address.Addr() && !slices.Contains(inv.SetAddresses, addr.String()) {
 			if clear = false; l.Connected {
 				f.resettable("ports", inv, "have it use an address that moves with it", "a connected UDP socket of it has the address %s, which this host does not have", addr)
 				continue

@@ -17,6 +17,7 @@ import (
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/host/pace"
+	"drover/worker/internal/meeting"
 	"drover/worker/internal/tree"
 	"drover/worker/journal"
 	"drover/worker/session/hostmem"
@@ -63,9 +64,10 @@ type Registry struct {
 	opened    atomic.Uint64 // sessions opened since the start
 	bandwidth bandwidth
 	memory    *hostmem.Account
+	sets      meeting.Rooms
 
 	takingUp   sync.WaitGroup // goroutines that recover sessions
-	background sync.WaitGroup // goroutines that fill the page cache
+	background sync.WaitGroup // goroutines that fill the page cache, or remove the lock of a set
 
 	mu       sync.Mutex
 	sessions map[migration.ID]*session

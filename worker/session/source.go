@@ -19,6 +19,7 @@ import (
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
 	"drover/worker/internal/host/pace"
+	"drover/worker/internal/meeting"
 	"drover/worker/internal/tree"
 	"drover/worker/session/cutover"
 	"drover/worker/session/rules"
@@ -58,6 +59,9 @@ type source struct {
 
 	gate   tree.Gate // set just before the freeze; nil if the tree has none
 	drains int       // one for each freeze attempt
+
+	set      *meeting.Member // set while work runs; nil if it moves alone
+	deserted atomic.Bool     // the freeze has failed because another member has
 
 	mayFreeze chan struct{} // closed by CutOver
 	once      sync.Once
@@ -113,6 +117,8 @@ func (s *source) connect(ctx context.Context) error {
 
 // work copies while the tree runs, freezes it once that is allowed, and sends the rest.
 func (s *source) work(ctx context.Context) error {
+	s.set = s.host.sets.Join(s.req.Migration, s.req.With)
+	defer s.set.Leave()
 	defer context.AfterFunc(ctx, s.out.cut)()
 	defer s.pacer.end()
 	defer context.AfterFunc(ctx, s.pacer.end)()
@@ -258,14 +264,23 @@ const (
 )
 
 // freeze dumps the tree and returns with it held. If no dump reaches its hold, the tree keeps running.
-func (s *source) freeze(ctx context.Context) error {
-	defer s.shutGate()()
+func (s *source) freeze(ctx context.Context) (err error) {
+	defer s.awaitVerdict(ctx)
+	if err := s.meet(ctx, allGranted); err != nil {
+		return err
+	}
+	s.shutGate()
+	defer func() {
+		if err != nil || s.set == nil { // else stopCopying does: another member may not have been dumped yet
+			s.openGate()
+		}
+	}()
 	for try := 1; ; try++ {
 		if err := s.drain(ctx); err != nil {
 			return err
 		}
 		_, err := s.run(ctx, rules.Freezing)
-		if !errors.Is(err, engine.ErrMoment) || !s.lazy() || try == freezeTries { // a full dump may have mapped pages already
+		if !errors.Is(err, engine.ErrMoment) || !s.lazy() || try == freezeTries || !s.set.Again(allClear) { // a full dump may have mapped pages already
 			return err
 		}
 		s.publish(fmt.Sprintf("freeze attempt %d failed, retrying: %s", try, err), func(*workerapi.SessionState) {})
@@ -283,6 +298,9 @@ func (s *source) freeze(ctx context.Context) error {
 func (s *source) dumpAndHold(ctx context.Context) error {
 	s.host.bandwidth.leave(s.req.Migration)
 	s.setLimit(0)
+	if err := s.meet(ctx, allDrained); err != nil {
+		return err
+	}
 	hold, err := s.dump(ctx)
 	s.hold = hold
 	s.update(func(st *rules.Session) { st.Holds = hold != nil })
@@ -344,6 +362,7 @@ func (s *source) stopCopying() {
 		tracker = nil
 	}
 	s.copyStopped = true
+	s.openGate()
 	s.ending.Go(func() {
 		early.end()
 		if asked != nil { // the mirror must not be closed while Ask uses it

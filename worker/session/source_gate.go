@@ -14,14 +14,21 @@ import (
 // eventually.
 const gateTries = 5
 
-// shutGate holds back the tree's new connections until open is called. A frozen tree does not wait for open.
-func (s *source) shutGate() (open func()) {
-	gated, ok := s.tree.(tree.Gated)
-	if !ok {
-		return func() {}
+// shutGate holds back the tree's new connections until openGate is called.
+func (s *source) shutGate() {
+	if member, ok := s.tree.(tree.SetMember); ok && s.set != nil {
+		s.gate = member.ShutInSet()
+	} else if gated, ok := s.tree.(tree.Gated); ok {
+		s.gate = gated.Shut()
 	}
-	s.gate = gated.Shut()
-	return func() { s.ending.Go(s.gate.Open) }
+}
+
+// openGate admits new connections again. A frozen tree does not wait for that. It is idempotent.
+func (s *source) openGate() {
+	if gate := s.gate; gate != nil {
+		s.gate = nil
+		s.ending.Go(gate.Open)
+	}
 }
 
 // drain lets the connections in flight finish before a freeze, while the tree runs.

@@ -41,7 +41,7 @@ func (s *source) costs() cutover.Costs {
 func (s *source) dumpLazy(ctx context.Context, dir *os.File) (engine.Hold, error) {
 	return s.tree.Engine().Dump(ctx, engine.DumpRequest{
 		Tree: s.tree.Tree(), Options: s.dumpOptions(), FinalState: s.final, Images: dir, Lazy: true, LazyShared: true,
-		BeforeFreeze: s.catchUp,
+		BeforeFreeze: s.beforeFreeze,
 		AtFreeze:     func(frozen context.Context) error { return s.atFreeze(ctx, frozen) },
 	})
 }

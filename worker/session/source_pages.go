@@ -195,6 +195,9 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 		s.log.Warn("lazy dump refused; falling back to a full CRIU dump", "reason", err)
 		s.whole = true
 	}
+	if err := s.meet(ctx, allCaughtUp); err != nil {
+		return nil, err
+	}
 	begun := time.Now()
 	defer func() { s.spent("CRIU's dump of its memory", time.Since(begun)) }()
 	ours, theirs, err := socketPair()
@@ -252,7 +255,13 @@ func (s *source) atFreeze(ctx, frozen context.Context) error {
 	if err := s.tree.Fence(frozen); err != nil {
 		return err
 	}
+	if err := s.meet(frozen, allFrozen); err != nil {
+		return err
+	}
 	if err := s.checkStranded(); err != nil {
+		return err
+	}
+	if err := s.meet(frozen, allClear); err != nil {
 		return err
 	}
 	return s.early.wait(frozen)

@@ -14,6 +14,7 @@ import (
 func (s *source) dumpOptions() engine.Options {
 	o := s.tree.Options()
 	o.ResetConnections = s.req.Options.ResetConnections
+	o.InSet, o.SetEnds = s.set != nil, s.setEnds()
 	return o
 }
 

@@ -155,6 +155,11 @@ func (t *target) tellFiles(ctx context.Context, conn net.Conn) error {
 // work receives the copy, rebuilds the tree from it and holds it.
 func (t *target) work(ctx context.Context) error {
 	defer close(t.copied)
+	held, unlock, err := t.lockSet(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	in := &incoming{ctx: ctx, reservation: t.reservation, migration: t.req.Migration, epoch: t.req.Epoch, tree: t.req.Inventory.Memory(), room: t.host.memory.StoreRoom(t.req.Migration), take: t.setPriority}
 	in.shared, in.begun = sharedmem.New(t.req.Inventory.Memory().Distinct), make(chan struct{})
 	in.lean = t.lean
@@ -192,7 +197,9 @@ func (t *target) work(ctx context.Context) error {
 		t.pacer.end()
 		return err
 	}
-	_, err = t.run(ctx, rules.Rebuilding)
+	if _, err = t.run(ctx, rules.Rebuilding); err == nil {
+		held()
+	}
 	return err
 }
 

@@ -323,3 +323,6 @@ func (l *sourceTree) Memory() (tree.Memory, error) { return track.OpenStill(l.Tr
 
 // Shut implements tree.Gated.
 func (l *sourceTree) Shut() tree.Gate { return l.h.shut(l.rec, l.rec.Spec.Address == "") }
+
+// ShutInSet implements tree.SetMember.
+func (l *sourceTree) ShutInSet() tree.Gate { return l.h.shut(l.rec, false) }

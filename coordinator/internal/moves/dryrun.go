@@ -43,7 +43,7 @@ func (mv *Moves) DryRun(ctx context.Context, req api.MigrateRequest, f func(api.
 		return errDryRun(w.Name)
 	}
 	defer end()
-	seen, err := mv.Examine(ctx, w, req.To, req.Options)
+	seen, err := mv.Examine(ctx, w, req)
 	if err != nil {
 		return err
 	}

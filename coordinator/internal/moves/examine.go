@@ -27,27 +27,26 @@ type Examination struct {
 	targetBoot string
 	older      string // a host of the two that cannot reset connections, or ""
 	resets     bool   // the move may reset them
+	mates      []mate // the other members of its set
 }
 
-// Examine has the source inspect the tree and the target judge it. For "anywhere" it tries the next best host as long
-// as the doctor refuses. Of the move's options, only ResetConnections counts.
-func (mv *Moves) Examine(ctx context.Context, w record.Workload, to string, o workerapi.MoveOptions) (Examination, error) {
-	inv, err := mv.Inspect(ctx, w)
+// Examine has the source inspect the tree and the target judge it, and all that have to move with it. For "anywhere" it
+// tries the next best host as long as the doctor refuses. Of the move's options, only ResetConnections counts.
+func (mv *Moves) Examine(ctx context.Context, w record.Workload, req api.MigrateRequest) (Examination, error) {
+	all, err := mv.gather(ctx, w, req)
 	if err != nil {
 		return Examination{}, err
 	}
-	return mv.judgeFor(ctx, w, to, inv, o.ResetConnections)
+	return mv.judgeFor(ctx, all, req.To)
 }
 
 // judgeFor is the target's part of Examine.
-func (mv *Moves) judgeFor(ctx context.Context, w record.Workload, to string, inv workerapi.Inventory, resets bool) (Examination, error) {
+func (mv *Moves) judgeFor(ctx context.Context, all *set, to string) (Examination, error) {
+	w := all.members[0].Workload
 	judge := func(target string) (Examination, error) {
-		seen, err := mv.Judge(ctx, w, target, inv)
+		seen, err := mv.judgeSet(ctx, all, target)
 		if err != nil {
 			return seen, err
-		}
-		if resets {
-			seen.acceptResets()
 		}
 		return seen, seen.refusal(w.Name)
 	}
@@ -129,10 +128,15 @@ func (e Examination) refusal(workload string) error {
 		return errs.New(errs.Timeout, "%s cannot move to %s yet: %s", workload, e.target, no).WithNext("%s", next)
 	}
 	err := errs.New(errs.Refused, "%s cannot move to %s: %s", workload, e.target, no).WithNext("%s", next)
-	if slices.ContainsFunc(e.Inventory.Findings, func(f workerapi.Finding) bool { return f.Verdict == workerapi.NoGo && f.Grade != workerapi.Unfinished }) {
+	if e.unmovable() || slices.ContainsFunc(e.mates, func(m mate) bool { return m.seen.unmovable() }) {
 		return UnmovableError{err}
 	}
 	return err
+}
+
+// unmovable reports whether the source itself objects.
+func (e Examination) unmovable() bool {
+	return slices.ContainsFunc(e.Inventory.Findings, func(f workerapi.Finding) bool { return f.Verdict == workerapi.NoGo && f.Grade != workerapi.Unfinished })
 }
 
 // Objections returns what the doctor's NO-GOs say, "" if there is none, and how to fix the first.
@@ -178,7 +182,7 @@ func (mv *Moves) Doctor(ctx context.Context, name, to string) (api.DoctorReport,
 	if err != nil {
 		return api.DoctorReport{}, err
 	}
-	seen, err := mv.Examine(ctx, w, to, workerapi.MoveOptions{})
+	seen, err := mv.Examine(ctx, w, api.MigrateRequest{To: to})
 	return report(w, seen, err)
 }
 
@@ -202,7 +206,7 @@ func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (a
 	if err != nil {
 		return api.DoctorReport{}, errs.New(errs.KindOf(err), "look at %s on %s: %w", req.Spec.Find.Text(), req.Host, err)
 	}
-	seen, err := mv.judgeFor(ctx, w, cmp.Or(req.Target, Anywhere), inv, false)
+	seen, err := mv.judgeFor(ctx, &set{members: []member{{w, inv, true}}}, cmp.Or(req.Target, Anywhere))
 	return report(w, seen, err)
 }
 
@@ -222,7 +226,7 @@ func report(w record.Workload, seen Examination, err error) (api.DoctorReport, e
 
 // chooseTarget returns the best host for a workload that is to move.
 func (mv *Moves) chooseTarget(w record.Workload, refused map[plan.Move]string) (string, error) {
-	s := mv.status.PlanState(status.Scope{Group: w.Group})
+	s := mv.status.PlanState(status.Scope{Group: w.Group, Workloads: []string{w.Name}})
 	s.Refused = refused
 	host, not := plan.Suggest(mv.status.WorkloadNow(w, time.Now()), s)
 	if host == "" {

@@ -1,6 +1,7 @@
 package moves
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"strings"
@@ -37,7 +38,7 @@ func (mv *Moves) MigrateIf(ctx context.Context, req api.MigrateRequest, agrees f
 	if err != nil {
 		return api.Migration{}, err
 	}
-	seen, err := mv.Examine(ctx, w, req.To, req.Options)
+	seen, err := mv.Examine(ctx, w, req)
 	if err == nil {
 		err = agrees(seen.Inventory)
 	}
@@ -74,26 +75,33 @@ func (mv *Moves) Movable(name, to string) (record.Workload, error) {
 
 func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRequest, seen Examination) (api.Migration, error) {
 	stops := req.Options.FinalState == migration.Stopped || req.Options.SourceFinalState == migration.Stopped
-	if err := w.Spec.MayStayStopped(); err != nil && stops {
+	deadline := time.Now().UTC().Add(cmp.Or(req.Options.Resolved().Deadline, migration.DefaultDeadline))
+	members := append([]mate{{w, seen}}, seen.mates...)
+	var all []record.Admit
+	for _, m := range members {
+		if err := m.Spec.MayStayStopped(); err != nil && stops {
+			return api.Migration{}, err
+		}
+		all = append(all, record.Admit{
+			Migration: newMigrationID(m.Name), Workload: m.Name, Source: m.Owner, Target: seen.target, Epoch: m.Epoch,
+			SourceBoot: seen.sourceBoot, TargetBoot: seen.targetBoot, Options: m.seen.options(req.Options), Plan: req.Plan,
+			Deadline: deadline, Findings: m.seen.notable(), Found: m.seen.Inventory.Spec.Found(),
+		})
+	}
+	for i, m := range members {
+		mv.drivers.Inspected(all[i].Migration, m.seen.Inventory)
+	}
+	first := all[0]
+	if len(all) > 1 {
+		first.With = all[1:]
+	}
+	if err := mv.node.Record(ctx, first); err != nil {
+		for _, one := range all {
+			mv.drivers.NotAdmitted(one.Migration)
+		}
 		return api.Migration{}, err
 	}
-	req.Options = seen.options(req.Options)
-	id := newMigrationID(w.Name)
-	deadline := req.Options.Deadline
-	if deadline == 0 {
-		deadline = migration.DefaultDeadline
-	}
-	mv.drivers.Inspected(id, seen.Inventory)
-	err := mv.node.Record(ctx, record.Admit{
-		Migration: id, Workload: w.Name, Source: w.Owner, Target: seen.target, Epoch: w.Epoch,
-		SourceBoot: seen.sourceBoot, TargetBoot: seen.targetBoot, Options: req.Options, Plan: req.Plan,
-		Deadline: time.Now().UTC().Add(deadline), Findings: seen.notable(), Found: seen.Inventory.Spec.Found(),
-	})
-	if err != nil {
-		mv.drivers.NotAdmitted(id)
-		return api.Migration{}, err
-	}
-	return mv.status.Migration(ctx, id)
+	return mv.status.Migration(ctx, first.Migration)
 }
 
 // newMigrationID returns the workload's name, for readability, with a random suffix that makes it unique.

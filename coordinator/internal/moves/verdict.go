@@ -89,6 +89,9 @@ func (mv *Moves) Verdict(ctx context.Context, id migration.ID) (api.VerdictReply
 	if err != nil {
 		return api.VerdictReply{}, err
 	}
+	if p, _ := link.PeerFrom(ctx); p == pki.Worker(m.Source) && m.SourceWaits() {
+		return api.VerdictReply{Phase: migration.Held}, nil
+	}
 	out := api.VerdictReply{Phase: m.Phase, Verdict: m.Verdict()}
 	mv.node.Read(func(s *record.State) {
 		w := s.Workloads[m.Workload]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -65,7 +66,7 @@ func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) 
 				var seen moves.Examination
 				w, err := ps.moves.Movable(move.Workload, moves.Anywhere) // a return would lift its target's cordon
 				if err == nil {
-					seen, err = ps.moves.Examine(once, w, move.Host, options[move.Workload])
+					seen, err = ps.moves.Examine(once, w, api.MigrateRequest{To: move.Host, Options: options[move.Workload], Plan: spec.Name})
 				}
 				r.note(move, seen, err)
 				return ctx.Err()
@@ -99,7 +100,7 @@ func (r *rehearsal) note(move plan.Move, seen moves.Examination, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.looked[move] = err; !plan.Refusal(err) {
-		r.seen[move.Workload] = plan.Seen{Target: move.Host, Files: seen.Inventory.Dirty}
+		r.seen[move.Workload] = plan.Seen{Target: move.Host, Files: seen.Inventory.Dirty, With: strings.Join(seen.Mates(), " ")}
 		return
 	}
 	for _, m := range refusedMoves(move, err) {

@@ -80,6 +80,9 @@ func (rc *Recovery) recoverOnce(ctx context.Context, name string, o api.RecoverO
 		out.Recovery, out.Already = *w.Recovery, true
 		return out, err
 	}
+	if o.To == "" {
+		o.To = rc.hostOfSet(w, o.Off)
+	}
 	point, vouched, err := rc.mayRecover(ctx, w, o)
 	if errors.Is(err, errEndUnrecorded) && rc.awaitEnd(ctx, &w) {
 		point, vouched, err = rc.mayRecover(ctx, w, o)

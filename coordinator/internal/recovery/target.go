@@ -2,31 +2,59 @@ package recovery
 
 import (
 	"math"
+	"slices"
+	"time"
 
 	"drover/coordinator/record"
 )
 
-// crowded is the part of a host's memory that must be free for a consistent set to prefer it.
+// crowded is the part of a host's memory that must be free for a set to prefer it.
 const crowded = 10
 
 // preference ranks the hosts that have the same restore point of a workload; more is better. It is their free memory.
-// The members of a consistent set are recovered one by one and must agree, so they follow one that has been recovered,
+// The members of a set are recovered one by one and must agree, so they follow one that has been recovered,
 // and otherwise go by the size of the hosts, which their recoveries do not change.
 func (rc *Recovery) preference(w record.Workload, host string) int64 {
 	if h, err := rc.node.Host(host); err != nil || h.Cordoned {
 		return 0
 	}
 	facts := rc.fleet.Report(host).Facts
-	if w.Protection == nil || len(w.Protection.With) == 0 {
+	mates := rc.mates(w)
+	if len(mates) == 0 {
 		return facts.MemoryFree
 	}
-	for _, name := range w.Protection.With {
-		if other, err := rc.node.Workload(name); err == nil && other.Owner == host && !other.Ended() {
-			return math.MaxInt64
-		}
+	if slices.ContainsFunc(mates, func(other record.Workload) bool { return other.Owner == host && !other.Ended() }) {
+		return math.MaxInt64
 	}
 	if facts.MemoryFree < facts.MemoryTotal/crowded {
 		return 1
 	}
 	return facts.MemoryTotal
+}
+
+// mates returns the other members of w's set and of its consistent set.
+func (rc *Recovery) mates(w record.Workload) (all []record.Workload) {
+	rc.node.Read(func(s *record.State) {
+		all = s.SetOf(w)
+		for i := 0; w.Protection != nil && i < len(w.Protection.With); i++ {
+			if other, ok := s.Workloads[w.Protection.With[i]]; ok {
+				all = append(all, other)
+			}
+		}
+	})
+	return all
+}
+
+// hostOfSet returns an open host that answers, and on which another member of w's set lives; "" if there is none.
+// off is a host that was declared off.
+func (rc *Recovery) hostOfSet(w record.Workload, off string) string {
+	var mates []record.Workload
+	rc.node.Read(func(s *record.State) { mates = s.SetOf(w) })
+	for _, other := range mates {
+		h, err := rc.node.Host(other.Owner)
+		if err == nil && !other.Ended() && !h.Cordoned && !rc.fleet.Silent(h.Name, time.Now()) && h.Name != off {
+			return h.Name
+		}
+	}
+	return ""
 }

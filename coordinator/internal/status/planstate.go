@@ -36,7 +36,7 @@ type Excerpt struct {
 	state      plan.State // as far as the record alone says it
 }
 
-// Excerpt copies from the record what is in the scope, what moves, and the groups and consistent sets of both.
+// Excerpt copies from the record what is in the scope, what moves, and the groups and sets of both.
 func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
 	e := Excerpt{hosts: base.Sorted(s.Hosts), workloads: map[string]record.Workload{}}
 	e.state = plan.State{Groups: s.Groups, Limit: s.PlanLimit, Owned: make(map[string]int, len(s.Hosts))}
@@ -67,9 +67,15 @@ func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
 		}
 	}
 	maps.DeleteFunc(apart, func(group string, _ bool) bool { return s.Groups[group].Apart == "" })
-	if len(apart) > 0 {
+	sets := map[string]bool{}
+	for _, w := range e.workloads {
+		if set := w.Labels[api.SetLabel]; set != "" {
+			sets[set] = true
+		}
+	}
+	if len(apart)+len(sets) > 0 {
 		for name, w := range s.Workloads {
-			if apart[w.Group] {
+			if apart[w.Group] || sets[w.Labels[api.SetLabel]] {
 				e.workloads[name] = w
 			}
 		}

@@ -69,6 +69,12 @@ type Gated interface {
 	Shut() Gate
 }
 
+// SetMember is a tree that can move together with the clients that it has on its host.
+type SetMember interface {
+	// ShutInSet is Gated.Shut, but does not count on closed connections to finish on this host.
+	ShutInSet() Gate
+}
+
 // Gate is the interface of inflight.Gate.
 type Gate interface {
 	Drain(ctx context.Context) error

@@ -5,5 +5,7 @@
 // A Gate holds back requests for new connections, which clients repeat by themselves, and waits for the others while
 // the tree runs. The kernel removes it when its process dies.
 //
+// Lock holds back all segments between the members of a set, while their sockets are restored one by one.
+//
 // Start at gate.go.
 package inflight

@@ -56,7 +56,7 @@ func shut(t Tree, lifetime time.Duration) (*Gate, error) {
 		}
 		if t.NetNS == "" {
 			own := inodesOf(t.Pids)
-			g.listeners = slices.DeleteFunc(g.listeners, func(s socket) bool { return !own[s.inode] })
+			g.listeners = slices.DeleteFunc(g.listeners, func(s socket) bool { return !own[s.Inode] })
 		}
 		if len(g.listeners) > 0 {
 			g.filter, err = dropRequests(t, g.listeners, lifetime)
@@ -90,11 +90,11 @@ func (g *Gate) Drain(ctx context.Context) error {
 			return err
 		}
 		all = slices.DeleteFunc(all, func(s socket) bool {
-			return g.givenUp[s.cookie] || !s.queues() && !s.stranded() && (waited >= ackTime || !s.closed())
+			return g.givenUp[s.Cookie] || !s.queues() && !s.stranded() && (waited >= ackTime || !s.closed())
 		})
 		if len(all) == 0 || waited >= g.patience {
 			for _, s := range all {
-				g.givenUp[s.cookie] = true
+				g.givenUp[s.Cookie] = true
 			}
 			break
 		}
@@ -117,9 +117,9 @@ func (g *Gate) Stranded() (all, fresh int, err error) {
 		if s.stranded() {
 			n = 1
 		} else if s.queues() { // in the host's network a handshake may end after CRIU has looked
-			n = int(s.waiting)
+			n = int(s.Waiting)
 		}
-		if all += n; !g.givenUp[s.cookie] {
+		if all += n; !g.givenUp[s.Cookie] {
 			fresh += n
 		}
 	}

@@ -46,12 +46,22 @@ func (p Policy) cuts(e image.End) bool {
 			return p.NAT.Binds(e.Local, e.Peer)
 		}
 		_, service := AtPort(e.Peer)
-		return p.Leaves && !p.OwnNetwork && local != p.Address && (!local.IsLoopback() || !e.Inside) && (agreed || service)
+		return p.Leaves && !p.OwnNetwork && local != p.Address && (!local.IsLoopback() || !e.Inside) && (agreed || service) && !p.inSet(e)
 	case image.UDP:
 		return agreed && !p.OwnNetwork && local != p.Address && !local.IsLoopback() && !local.IsUnspecified()
 	}
 	_, service := AtPath(e.Path)
 	return (agreed || service) && !slices.ContainsFunc(p.Options.Outlets, func(o engine.Outlet) bool { return o.Inode == e.Inode })
+}
+
+// inSet reports whether a TCP connection may live on because other trees move with this one.
+func (p Policy) inSet(e image.End) bool {
+	return slices.ContainsFunc(p.Options.SetEnds, func(at netip.AddrPort) bool {
+		if at.Port() == 0 {
+			return at.Addr() == e.Local.Addr()
+		}
+		return e.Local.Addr().IsLoopback() && (at.Port() == e.Local.Port() || at.Port() == e.Peer.Port())
+	})
 }
 
 // end is a tree's end of a connection that was left behind.

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"strings"
+
+	"drover/cmd/drover/internal/render"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/migration"
+)
+
+// setRequest returns what --with and --alone ask for, or nil.
+func setRequest(flags api.SetRequest) *api.SetRequest {
+	if len(flags.With) == 0 && !flags.Alone {
+		return nil
+	}
+	return &flags
+}
+
+// allAt reports whether all these workloads run on that host.
+func allAt(ctx context.Context, c *cluster, names []string, host string) bool {
+	for _, name := range names {
+		if w, err := c.Workload(ctx, name); err != nil || !isAt(w, host) {
+			return false
+		}
+	}
+	return true
+}
+
+// sayMates names the workloads that move with an admitted one.
+func (a *app) sayMates(ctx context.Context, c *cluster, m api.Migration) {
+	var names []string
+	for _, id := range m.With {
+		if mate, err := c.Migration(ctx, id); err == nil {
+			names = append(names, mate.Workload)
+		}
+	}
+	if len(names) > 0 {
+		a.Say("%s moves with %s: all of them, or none", m.Workload, strings.Join(names, " and "))
+	}
+}
+
+// awaitMates waits for the end of the other migrations of a set, and returns the first failure.
+func (f *following) awaitMates(ctx context.Context, with []migration.ID) (failed error) {
+	for _, id := range with {
+		var last api.Migration
+		events, ended := watchMigration(ctx, f.cluster, id)
+		for ended != nil {
+			select {
+			case e := <-events:
+				if e.note == "" {
+					last = e.value
+				}
+			case err := <-ended:
+				if ended = nil; err != nil {
+					return err
+				}
+			case <-f.interrupts:
+				return errs.New(errs.Failed, "stopped watching: %s goes on in the cluster", id).WithNext("drover watch %s", id)
+			}
+		}
+		if err := outcome(last); err == nil {
+			f.Say("%s has moved too, with a blackout of %s", last.Workload, render.Span(last.Blackout))
+		} else if failed == nil {
+			failed = err
+		}
+	}
+	return failed
+}

@@ -1,0 +1,53 @@
+package drive
+
+import (
+	"slices"
+	"strings"
+
+	"drover/coordinator/record"
+	"drover/internal/migration"
+	"drover/internal/reason"
+)
+
+// Mates is what a driver knows of the migrations that share its verdict. It is zero for a workload that moves alone.
+type Mates struct {
+	Awaited []string // the workloads that have yet to ask for the set's next step
+	Shared  []string // their volumes whose files every host sees
+}
+
+func matesOf(s *record.State, m record.Migration) (mates Mates) {
+	for _, mate := range s.Mates(m) {
+		if mate.Ballot == nil && mate.Proven == nil {
+			mates.Awaited = append(mates.Awaited, mate.Workload)
+		}
+		mates.Shared = append(mates.Shared, s.Workloads[mate.Workload].Spec.Shared()...)
+	}
+	return mates
+}
+
+// waitForMates waits until the other members have come as far as this one. until ends the sentence that says so.
+func (v *View) waitForMates(until string) Action {
+	why := reason.New(reason.WaitsForSet, "%s moves with %s, and waits until all %s", v.Migration.Workload, strings.Join(v.Mates.Awaited, ", "), until)
+	return Action{Do: Wake, At: v.Now.Add(idle), Why: why}
+}
+
+// reclaim proposes RECLAIM. In a set that ends the other members' trees on the target, so their source must be there to
+// take over. If it is gone, those trees are the last copies, and only the dead member goes back.
+func (v *View) reclaim(step record.Step) []Action {
+	switch s := v.Source; {
+	case len(v.Migration.With) == 0 || v.Target.Rebooted:
+	case s.Removed || s.Rebooted || s.Absent || !s.Lost.IsZero() && v.Now.Sub(s.Lost) >= patienceCopying:
+		step.Alone = true
+	case !s.Known || !s.Lost.IsZero():
+		return append(v.waitForHost(s), Action{Do: Look, Role: migration.Source})
+	}
+	return []Action{v.step(step)}
+}
+
+// changed returns the shared volumes that the set may have changed on the target.
+func (v *View) changed(proof reason.Reason) []string {
+	if proof.Code == reason.NeverRan {
+		return v.Mates.Shared
+	}
+	return slices.Concat(v.Shared, v.Mates.Shared)
+}

@@ -1,0 +1,243 @@
+package moves
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+)
+
+// setFormat is the first format whose record and workers move sets.
+const setFormat = 6
+
+// member is a workload that is to move, as its source has seen it.
+type member struct {
+	record.Workload
+	inv workerapi.Inventory
+	// asked is false if only the doctor has brought it in, and the request does not take such ones.
+	asked bool
+}
+
+// set is the workloads of one move. The first is the one that was named.
+type set struct {
+	members []member
+	alone   bool // the others were left behind on purpose
+	resets  bool // the move may reset connections
+}
+
+func (s *set) has(name string) bool {
+	return slices.ContainsFunc(s.members, func(m member) bool { return m.Name == name })
+}
+
+// gather inspects w and all that have to move with it: those that req names, the members of their sets on this host, and
+// those that the doctor finds tied to any of them. Only a plan takes the last kind along without being asked.
+func (mv *Moves) gather(ctx context.Context, w record.Workload, req api.MigrateRequest) (*set, error) {
+	want, err := req.Set.Checked()
+	if err != nil {
+		return nil, err
+	}
+	s := &set{members: []member{{Workload: w, asked: true}}, alone: want.Alone, resets: req.Options.ResetConnections}
+	if err := mv.enlist(s, want.With, true); err != nil {
+		return nil, err
+	}
+	for done, asked := 0, true; done < len(s.members); asked = req.Plan != "" {
+		for i := done; i < len(s.members) && !s.alone; i++ {
+			if err := mv.enlist(s, mv.beside(s.members[i].Workload), asked); err != nil {
+				return nil, err
+			}
+		}
+		fresh := s.members[done:]
+		if err := mv.inspectAll(ctx, fresh); err != nil || s.alone {
+			return s, err
+		}
+		done = len(s.members)
+		if err := mv.enlist(s, mv.tiedTo(fresh), req.Plan != ""); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// beside returns the living members of w's set on its host.
+func (mv *Moves) beside(w record.Workload) (names []string) {
+	mv.node.Read(func(s *record.State) {
+		for _, mate := range s.SetOf(w) {
+			if mate.Owner == w.Owner && !mate.Ended() {
+				names = append(names, mate.Name)
+			}
+		}
+	})
+	return names
+}
+
+// tiedTo returns the workloads that the members' findings name. It leaves out trees that the record has elsewhere.
+func (mv *Moves) tiedTo(members []member) (names []string) {
+	for _, m := range members {
+		for _, f := range m.inv.Findings {
+			if f.With == "" {
+				continue
+			}
+			if w, err := mv.node.Workload(f.With); err == nil && w.Owner == m.Owner && !w.Ended() {
+				names = append(names, f.With)
+			}
+		}
+	}
+	return names
+}
+
+// enlist adds workloads to a set.
+func (mv *Moves) enlist(s *set, names []string, asked bool) error {
+	first := s.members[0]
+	for _, name := range names {
+		if s.has(name) {
+			continue
+		}
+		w, err := mv.Movable(name, Anywhere)
+		switch {
+		case err != nil:
+			return errs.New(errs.KindOf(err), "%s moves with %s: %w", first.Name, name, err)
+		case w.Owner != first.Owner:
+			return errs.New(errs.Conflict, "%s cannot move with %s: it is on %s, not on %s", name, first.Name, w.Owner, first.Owner).
+				WithNext("leave it out, or bring it there first: drover migrate %s --to %s", name, first.Owner)
+		case mv.dryRuns.Taken(name):
+			return errDryRun(name)
+		case len(s.members) == api.MaxSet:
+			return errs.New(errs.Refused, "%s is tied to more than %d workloads, and no more can move together", first.Name, api.MaxSet-1).
+				WithNext("give some of them an address of their own, and let the others use that")
+		}
+		s.members = append(s.members, member{Workload: w, asked: asked})
+	}
+	return nil
+}
+
+func (mv *Moves) inspectAll(ctx context.Context, members []member) error {
+	var looks errgroup.Group
+	for i := range members {
+		looks.Go(func() (err error) {
+			members[i].inv, err = mv.Inspect(ctx, members[i].Workload)
+			return err
+		})
+	}
+	return looks.Wait()
+}
+
+// judgeSet has a target judge all members. The result is the first one's, with the findings of all.
+func (mv *Moves) judgeSet(ctx context.Context, s *set, to string) (Examination, error) {
+	all := make([]Examination, len(s.members))
+	var looks errgroup.Group
+	for i, m := range s.members {
+		m.inv.Findings, m.inv.SetAddresses = s.weigh(m.inv.Findings), s.addressesBeside(m.Name)
+		looks.Go(func() (err error) {
+			if all[i], err = mv.Judge(ctx, m.Workload, to, m.inv); err == nil && s.resets {
+				all[i].acceptResets()
+			}
+			return err
+		})
+	}
+	if err := looks.Wait(); err != nil || len(all) == 1 {
+		all[0].judged = all[0].judged && err == nil
+		return all[0], err
+	}
+	seen := all[0]
+	seen.Findings = slices.Concat(mv.judgeCompany(s, to), seen.Findings)
+	for i, m := range s.members[1:] {
+		seen.mates = append(seen.mates, mate{m.Workload, all[i+1]})
+		for _, f := range all[i+1].Findings {
+			if f.Verdict != workerapi.Go || f.Grade != "" {
+				f.Detail = m.Name + ": " + f.Detail
+				seen.Findings = append(seen.Findings, f)
+			}
+		}
+	}
+	return seen, nil
+}
+
+// mate is another member of an examined workload's set.
+type mate struct {
+	record.Workload
+	seen Examination
+}
+
+// Mates returns the workloads that move with the examined one.
+func (e Examination) Mates() (names []string) {
+	for _, m := range e.mates {
+		names = append(names, m.Name)
+	}
+	return names
+}
+
+// weigh returns a member's findings, without the objections that the set's other members settle by moving along.
+func (s *set) weigh(findings []workerapi.Finding) (left []workerapi.Finding) {
+	for _, f := range findings {
+		switch {
+		case f.With == "" || !s.has(f.With):
+		case f.Check == workerapi.CheckSet:
+			f.Grade, f.Mend = "", ""
+		default:
+			f = workerapi.Finding{Check: f.Check, Host: f.Host, Verdict: workerapi.Go, Detail: "its connections that need " + f.With + " move with both"}
+		}
+		left = append(left, f)
+	}
+	return left
+}
+
+// addressesBeside returns the addresses that other members bring into the target's own network.
+func (s *set) addressesBeside(name string) (all []string) {
+	for _, m := range s.members {
+		if prefix, err := netip.ParsePrefix(m.Spec.Address); err == nil && m.Name != name && !m.inv.OwnNetNS {
+			all = append(all, prefix.Addr().String())
+		}
+	}
+	return all
+}
+
+// judgeCompany says whether the members can move together at all.
+func (mv *Moves) judgeCompany(s *set, to string) (all []workerapi.Finding) {
+	first := s.members[0]
+	refuse := func(host, fix, format string, args ...any) {
+		all = append(all, workerapi.Finding{Check: workerapi.CheckSet, Host: host, Verdict: workerapi.NoGo, Mend: fix, Detail: fmt.Sprintf(format, args...)})
+	}
+	var others, unasked, containers, how []string
+	for _, m := range s.members {
+		if m.Name != first.Name {
+			others = append(others, m.Name)
+		}
+		if !m.asked {
+			unasked = append(unasked, m.Name)
+		}
+		if m.inv.Container != nil {
+			containers = append(containers, m.Name)
+		}
+		for _, f := range m.inv.Findings {
+			if f.Check == workerapi.CheckSet && !slices.Contains(how, f.Detail) {
+				how = append(how, f.Detail)
+			}
+		}
+	}
+	if len(unasked) > 0 {
+		refuse(first.Owner, fmt.Sprintf("move them together: drover migrate %s --to %s --with %s", first.Name, to, strings.Join(others, ",")),
+			"it would leave %s behind: %s", strings.Join(unasked, " and "), strings.Join(how, "; "))
+	}
+	if len(containers) > 1 {
+		refuse(first.Owner, "move them one by one, with --alone", "only one container can move in a set, not %s", strings.Join(containers, " and "))
+	}
+	for _, host := range []string{first.Owner, to} {
+		if mv.fleet.Report(host).Facts.Format < setFormat {
+			refuse(host, "upgrade it first", "this host's older release of drover cannot move a set")
+		}
+	}
+	if len(all) == 0 {
+		all = append(all, workerapi.Finding{
+			Check: workerapi.CheckSet, Host: first.Owner, Verdict: workerapi.Go, Detail: "it moves with " + strings.Join(others, " and ") + ", under one verdict",
+		})
+	}
+	return all
+}

@@ -1,0 +1,163 @@
+package record
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/labels"
+	"drover/internal/migration"
+)
+
+// A set moves as one migration for each member. They take four steps together, each in one entry of the log. The
+// freeze, COMMIT and the end of probation wait until every member has asked for them. ABORT and RECLAIM of one member
+// are those of all.
+
+// SetOf returns the other workloads of w's set, by name, wherever they are.
+func (s *State) SetOf(w Workload) (mates []Workload) {
+	set := w.Labels[api.SetLabel]
+	if set == "" {
+		return nil
+	}
+	for _, other := range s.Workloads {
+		if other.Name != w.Name && other.Labels[api.SetLabel] == set {
+			mates = append(mates, other)
+		}
+	}
+	slices.SortFunc(mates, func(a, b Workload) int { return strings.Compare(a.Name, b.Name) })
+	return mates
+}
+
+// applyToSet admits the migrations of all members, or none, and labels the members as one set.
+func (a Admit) applyToSet(s *State, c meta) error {
+	all := append([]Admit{a}, a.With...)
+	label := labels.Set{api.SetLabel: s.setName(all)}
+	var ids []migration.ID
+	for i, one := range all {
+		again := slices.ContainsFunc(all[:i], func(b Admit) bool { return b.Workload == one.Workload || b.Migration == one.Migration })
+		if again || one.Source != a.Source || one.Target != a.Target || i > 0 && len(one.With) > 0 {
+			return errs.New(errs.Invalid, "%s cannot move with %s: the members of a set differ, and have one source and one target", one.Workload, a.Workload)
+		}
+		if err := one.check(s); err != nil {
+			return err
+		}
+		if err := s.Workloads[one.Workload].Labels.With(label).Check(); err != nil {
+			return errs.New(errs.Invalid, "label %s as a member of a set: %w", one.Workload, err)
+		}
+		ids = append(ids, one.Migration)
+	}
+	for i, one := range all {
+		one.admit(s, c)
+		m, w := s.Migrations[one.Migration], s.Workloads[one.Workload]
+		m.With, w.Labels = slices.Delete(slices.Clone(ids), i, i+1), w.Labels.With(label)
+		s.Migrations[m.ID] = m
+		s.put(w)
+	}
+	return nil
+}
+
+// setName returns the set of the first member that has one, or else an unused name like the first member's.
+func (s *State) setName(members []Admit) string {
+	for _, a := range members {
+		if set := s.Workloads[a.Workload].Labels[api.SetLabel]; set != "" {
+			return set
+		}
+	}
+	used := map[string]bool{}
+	for _, w := range s.Workloads {
+		used[w.Labels[api.SetLabel]] = true
+	}
+	first := members[0].Workload
+	first = strings.TrimRight(first[:min(len(first), 48)], "-")
+	name := first
+	for n := 2; used[name]; n++ {
+		name = first + "-" + strconv.Itoa(n)
+	}
+	return name
+}
+
+// Mates returns the migrations that share m's verdict and have not ended.
+func (s *State) Mates(m Migration) (mates []Migration) {
+	for _, id := range m.With {
+		if mate, ok := s.Migrations[id]; ok && !mate.Phase.Final() {
+			mates = append(mates, mate)
+		}
+	}
+	return mates
+}
+
+// ofMates returns the steps that the other members of m's set take in the same entry as t. waits is true if t has to
+// wait for one of them.
+func (t Step) ofMates(s *State, m Migration) (steps []Step, waits bool) {
+	has := func(ev migration.Event) bool { return slices.Contains(t.Events, ev) }
+	for _, mate := range s.Mates(m) {
+		switch {
+		case has(migration.EvAbort), has(migration.EvReclaim) && !t.Alone:
+			steps = append(steps, Step{
+				Migration: mate.ID, From: mate.Phase, Epoch: s.Workloads[mate.Workload].Epoch, Events: t.Events[len(t.Events)-1:],
+				Reason: "it moves with " + m.Workload + ": " + t.Reason, Next: t.Next, Code: t.Code, Note: WithSet,
+			})
+		case !has(migration.EvFreeze) && !has(migration.EvCommit):
+		case mate.Ballot == nil:
+			return nil, true
+		default:
+			steps = append(steps, *mate.Ballot)
+		}
+	}
+	return steps, false
+}
+
+// WithSet is the note of a verdict that a migration has got because of another member of its set.
+const WithSet = "with its set"
+
+// passes notes that a migration's target has lived through probation, which ends once that is so for its whole set.
+// entry is the evidence.
+func (s *State) passes(m Migration, entry api.Transition) {
+	m.Proven = &entry
+	s.Migrations[m.ID] = m
+	all := append(s.Mates(m), m)
+	if slices.ContainsFunc(all, func(one Migration) bool { return one.Proven == nil }) {
+		return
+	}
+	for _, one := range all {
+		passed := *one.Proven
+		passed.Index, passed.Term, passed.Time = entry.Index, entry.Term, entry.Time
+		one.Passed, one.ProbationOver, one.Proven = &passed, true, nil
+		s.Migrations[one.ID] = one
+	}
+}
+
+// dissolve lets the committed migrations of a set end each by itself.
+func (s *State) dissolve(id migration.ID) {
+	m := s.Migrations[id]
+	for _, one := range append(s.Mates(m), m) {
+		one.With, one.Proven = nil, nil
+		s.Migrations[one.ID] = one
+	}
+}
+
+// SourceWaits reports whether the source must learn the verdict from the leader's order, and not by asking. The RECLAIM
+// of a set comes while most of its trees still run on the target, and only the leader sees when they have ended.
+func (m Migration) SourceWaits() bool { return m.Phase == migration.Reclaimed && len(m.With) > 0 }
+
+// sourceIsGone reports whether the answers show that m's source may no longer hold its trees.
+func (m Migration) sourceIsGone(answers []api.Answer) bool {
+	return slices.ContainsFunc(answers, func(a api.Answer) bool {
+		return a.Role == migration.Source && (a.Removed || a.Absent || !a.Silent.IsZero() || m.Rebooted(a.Role, a.Boot))
+	})
+}
+
+// setCommitted reports whether a host has heard COMMIT, and none RECLAIM, for another member of m's set.
+func (r *rebuilder) setCommitted(m *move) (committed bool) {
+	all := r.moves()
+	for _, id := range r.Migrations[m.Migration].With {
+		mate := all[id]
+		if mate != nil && mate.heard(migration.Reclaim) {
+			return false
+		}
+		committed = committed || mate != nil && mate.heard(migration.Commit)
+	}
+	return committed
+}

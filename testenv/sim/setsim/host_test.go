@@ -1,0 +1,208 @@
+package setsim
+
+import (
+	"slices"
+	"time"
+
+	"drover/coordinator/drive"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	workerapi "drover/worker/api"
+	"drover/worker/session/rules"
+)
+
+type host struct {
+	name        string
+	boot        int
+	silentUntil time.Time
+}
+
+// part is what one host has of a member.
+type part struct {
+	session     *rules.Session // nil until it is opened
+	granted     bool
+	alive, runs bool // its tree
+	wasHeld     bool
+
+	// A verdict or a confirmation that is being carried out.
+	program rules.Program
+	verdict migration.Verdict
+	then    func(reply)
+}
+
+type reply struct {
+	state *workerapi.SessionState
+	err   error
+}
+
+func (p *part) reply() reply {
+	st := p.session.SessionState
+	return reply{state: &st}
+}
+
+func (w *world) silent(role migration.Role) bool { return w.now.Before(w.hosts[role].silentUntil) }
+
+// called is the arrival of a driver's call.
+func (w *world) called(m *member, a drive.Action, answer func(reply)) {
+	p := m.parts[a.Role]
+	if a.Do == drive.Open && p.session == nil && !w.state.Migrations[m.id].Phase.Decided() && w.hosts[a.Role].boot == 0 {
+		s := rules.New(workerapi.OpenRequest{Migration: m.id, Role: a.Role, Epoch: a.Epoch})
+		p.session = &s
+	}
+	switch {
+	case p.session == nil:
+		answer(reply{err: errs.New(errs.NotFound, "no such session")})
+	case a.Do == drive.CutOver:
+		err := p.session.CutOver(a.Epoch)
+		p.granted = p.granted || err == nil
+		answer(reply{err: err})
+	case a.Do == drive.Decide:
+		program, err := p.session.Decide(a.Verdict, a.Epoch)
+		p.begin(program, a.Verdict, err, answer)
+	case a.Do == drive.Confirm:
+		program, err := p.session.Confirm(a.Epoch)
+		p.begin(program, migration.Commit, err, answer)
+	default:
+		answer(p.reply())
+	}
+}
+
+func (p *part) begin(program rules.Program, v migration.Verdict, err error, answer func(reply)) {
+	switch {
+	case len(p.program) > 0:
+		answer(reply{err: errs.New(errs.Conflict, "it is busy")})
+	case err != nil:
+		answer(reply{err: err})
+	case len(program) == 0:
+		answer(p.reply())
+	default:
+		p.program, p.verdict, p.then = program, v, answer
+	}
+}
+
+// ask has a worker ask for the verdict, as it does when no leader calls. The answer may come late.
+func (w *world) ask(m *member, role migration.Role) {
+	p, at := m.parts[role], w.state.Migrations[m.id]
+	if p.session == nil || w.silent(role) || role == migration.Source && at.SourceWaits() {
+		return
+	}
+	phase := at.Phase
+	if at.Verdict() == migration.Reclaim {
+		phase = migration.Reclaimed
+	}
+	w.net = append(w.net, message{arrive: func() {
+		if v, epoch, _ := p.session.Learn(phase); v != migration.Undecided {
+			program, err := p.session.Decide(v, epoch)
+			p.begin(program, v, err, func(reply) {})
+		}
+	}})
+}
+
+// work lets a session take its next step.
+func (w *world) work(m *member, role migration.Role) {
+	p := m.parts[role]
+	s := p.session
+	all := func(is func(*part) bool) bool {
+		return !slices.ContainsFunc(w.members, func(m *member) bool { return !is(m.parts[migration.Source]) })
+	}
+	switch source := role == migration.Source; {
+	case len(p.program) > 0:
+		w.operate(m, role)
+	case s == nil || s.Verdict != migration.Undecided:
+		return
+	case source && s.Step == workerapi.StepOpen:
+		s.Step = workerapi.StepReady
+	case source && s.Step == workerapi.StepReady && p.runs && all(func(p *part) bool { return p.granted }):
+		p.runs = false
+		s.Frozen(w.now)
+	case source && s.Step == workerapi.StepReady && all(func(p *part) bool { return !p.runs }):
+		s.Done(rules.Dump, "")
+		s.Done(rules.TellStaged, "")
+	case !source && s.Step == workerapi.StepOpen && m.parts[migration.Source].session != nil && m.parts[migration.Source].session.Holds:
+		p.alive, p.wasHeld = true, true
+		s.Done(rules.Restore, "")
+		s.Done(rules.TellHeld, "")
+	default:
+		return
+	}
+	w.tell(m, role)
+}
+
+// operate carries out the next operation of a program.
+func (w *world) operate(m *member, role migration.Role) {
+	p := m.parts[role]
+	op := p.program[0]
+	if p.program = p.program[1:]; op == rules.Deny {
+		p.program = nil
+		p.then(reply{err: errs.New(errs.Failed, "the tree cannot be released")})
+		return
+	}
+	p.session.Begin(op)
+	switch op {
+	case rules.LetRun, rules.Thaw:
+		w.say("%s may run on the %s", m.name, role)
+		p.runs = p.alive
+	case rules.Discard, rules.EndTree:
+		w.say("%s is ended on the %s", m.name, role)
+		p.alive, p.runs = false, false
+	}
+	if p.session.Done(op, p.verdict); op == rules.SeeAlive && !p.alive {
+		p.session.Passed(nil, 9)
+	}
+	if len(p.program) == 0 {
+		p.then(p.reply())
+	}
+}
+
+// tell sends a session's state to the driver that follows it.
+func (w *world) tell(m *member, role migration.Role) {
+	side, st := &m.view.Source, m.parts[role].session.SessionState
+	if role == migration.Target {
+		side = &m.view.Target
+	}
+	if side.Known && !w.silent(role) {
+		w.net = append(w.net, message{arrive: func() { side.Hear(st, w.now) }})
+	}
+}
+
+// kill ends a member's tree that runs on the target.
+func (w *world) kill(m *member) {
+	if p := m.parts[migration.Target]; p.runs {
+		w.say("%s is killed on the target", m.name)
+		p.alive, p.runs, m.killed = false, false, true
+		p.session.Passed(nil, 9)
+		w.tell(m, migration.Target)
+	}
+}
+
+// fail ends a session's work with an error. A target loses its copy.
+func (w *world) fail(m *member, role migration.Role) {
+	p := m.parts[role]
+	if s := p.session; s != nil && s.MayFail() && len(p.program) == 0 {
+		w.say("the %s of %s fails", role, m.name)
+		s.Step, s.Broken = workerapi.StepFailed, true
+		if role == migration.Target {
+			p.alive, s.Gone = false, true
+			s.Look()
+		}
+		w.tell(m, role)
+	}
+}
+
+// reboot ends all trees of a host.
+func (w *world) reboot(role migration.Role) {
+	w.say("the %s reboots", role)
+	w.hosts[role].boot++
+	w.sourceGone = w.sourceGone || role == migration.Source
+	for _, m := range w.members {
+		p := m.parts[role]
+		if len(p.program) > 0 {
+			p.then(reply{err: errs.New(errs.Unavailable, "the host has gone down")})
+		}
+		p.alive, p.runs, p.program = false, false, nil
+		if s := p.session; s != nil && !s.Ended() {
+			s.Step, s.Nothing, s.Gone, s.Holds = workerapi.StepFailed, true, true, false
+			s.Look()
+		}
+	}
+}

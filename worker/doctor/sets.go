@@ -1,0 +1,186 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/engine"
+	"drover/internal/proc"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/peers"
+	"drover/worker/internal/network/tcpdiag"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// ties says how a tree depends on other workloads, or they on it: some words for each, by workload.
+type ties map[string][]string
+
+func (t ties) add(other, format string, args ...any) {
+	if how := fmt.Sprintf(format, args...); !slices.Contains(t[other], how) {
+		t[other] = append(t[other], how)
+	}
+}
+
+// set looks for the workloads that have to stay on one host with this one. here lists this host's workloads.
+func (l *inspection) set(ctx context.Context, finder *peers.Finder, w workload.Status, here []workload.Status) error {
+	here = slices.DeleteFunc(slices.Clone(here), func(o workload.Status) bool {
+		return o.Pid == 0 || o.Cgroup == "" || !alive(o.State) || o.State == workload.Fenced
+	})
+	all := ties{}
+	l.unixTies(all, w.Name, here)
+	l.bridgeTies(all, w.Name, here)
+	if !l.inv.OwnNetNS {
+		neighbours := inHostNetwork(here)
+		found, err := finder.Find(ctx, neighbours)
+		if err != nil {
+			return err
+		}
+		loopbackTies(all, w.Name, found.Ties)
+		l.splitConnections(all, found)
+		l.judgeClientsLeft(found.Ties, len(neighbours) > 1)
+	}
+	f := &findings{host: l.inv.Host, list: l.inv.Findings}
+	for _, other := range slices.Sorted(maps.Keys(all)) {
+		slices.Sort(all[other])
+		f.warn(workerapi.CheckSet, "move both to the same host", "%s", some(all[other]))
+		f.list[len(f.list)-1].With = other
+	}
+	l.inv.Findings = f.list
+	return nil
+}
+
+func inHostNetwork(here []workload.Status) (all []peers.Workload) {
+	for _, w := range here {
+		if proc.Namespace(w.Pid, "net") == proc.Namespace(proc.ThisThread, "net") {
+			address, _ := prefixOf(w.Spec)
+			all = append(all, peers.Workload{Name: w.Name, Epoch: w.Epoch, Cgroup: w.Cgroup, Address: address.Addr()})
+		}
+	}
+	return all
+}
+
+func loopbackTies(all ties, name string, found []peers.Tie) {
+	for _, t := range found {
+		other := t.Owner
+		if t.Owner == name {
+			other = t.User
+		} else if t.User != name {
+			continue
+		}
+		if t.At.Port() == 0 {
+			all.add(other, "%s uses %s, the address of %s", t.User, t.At.Addr(), t.Owner)
+		} else {
+			all.add(other, "%s talks to %s at %s", t.User, t.Owner, t.At)
+		}
+	}
+}
+
+// unixTies finds the workloads that have the other end of one of the tree's unix sockets.
+func (l *inspection) unixTies(all ties, name string, here []workload.Status) {
+	for _, other := range here {
+		if other.Name == name || len(l.seen.unixPeers) == 0 {
+			continue
+		}
+		pids, _ := cgroup.Group(other.Cgroup).Pids() // one that has ended has none
+		for d := range proc.Descriptors(pids...) {
+			if _, ours := l.peers[d.Object()]; ours {
+				all.add(other.Name, "%s and %s talk over a unix socket", min(name, other.Name), max(name, other.Name))
+				break
+			}
+		}
+	}
+}
+
+// bridgeTies finds the containers that have the other end of one of a container's connections.
+func (l *inspection) bridgeTies(all ties, name string, here []workload.Status) {
+	if l.container == nil || !l.inv.OwnNetNS {
+		return
+	}
+	theirs := map[peers.Ends]bool{}
+	for _, c := range l.seen.connections {
+		if !c.remote.Addr().IsLoopback() {
+			theirs[peers.Ends{Local: c.remote, Remote: c.local}] = true
+		}
+	}
+	for _, other := range here {
+		if other.Name == name || !other.Spec.Traits().Imported || len(theirs) == 0 {
+			continue
+		}
+		var open []tcpdiag.Socket
+		_ = network.Within(proc.Path(other.Pid, "ns/net"), func() (err error) { // one that has ended has none
+			open, err = tcpdiag.List(1 << unix.BPF_TCP_ESTABLISHED)
+			return err
+		})
+		if slices.ContainsFunc(open, func(s tcpdiag.Socket) bool { return theirs[peers.Ends{Local: s.Local, Remote: s.Remote}] }) {
+			all.add(other.Name, "%s and %s talk over a container network", min(name, other.Name), max(name, other.Name))
+		}
+	}
+}
+
+// splitConnections gives the connections that survive if other workloads move along a finding of their own.
+func (l *inspection) splitConnections(all ties, found *peers.Found) {
+	needs := map[string][]connection{} // by workload; "" for the rest
+	for _, c := range l.seen.connections {
+		other := found.Needs(l.spec.Name, peers.Ends{Local: c.local, Remote: c.remote})
+		if needs[other] = append(needs[other], c); other != "" && all[other] == nil {
+			all.add(other, "%s has a connection from %s to %s that needs %s", l.spec.Name, c.local, c.remote, other)
+		}
+	}
+	if len(needs[""]) == len(l.seen.connections) {
+		return
+	}
+	for _, was := range l.refusalsOf(l.seen.connections) {
+		l.inv.Findings = slices.DeleteFunc(l.inv.Findings, func(f workerapi.Finding) bool { return f == was })
+	}
+	for _, other := range slices.Sorted(maps.Keys(needs)) {
+		for _, f := range l.refusalsOf(needs[other]) {
+			if f.With = other; other != "" {
+				f.Mend = "move it together with " + other + ", by --with"
+			}
+			l.inv.Findings = append(l.inv.Findings, f)
+		}
+	}
+}
+
+// refusalsOf returns the objections to a move of the tree alone that these connections raise.
+func (l *inspection) refusalsOf(connections []connection) []workerapi.Finding {
+	f := &findings{host: l.inv.Host}
+	judgeConnections(f, &engine.Options{}, l.inv, seen{connections: connections})
+	return slices.DeleteFunc(f.list, func(f workerapi.Finding) bool { return f.Verdict != workerapi.NoGo })
+}
+
+// judgeClientsLeft warns of the ports whose clients cannot follow the tree, unless those are known to be workloads.
+// neighbours says that other workloads could be among them.
+func (l *inspection) judgeClientsLeft(found []peers.Tie, neighbours bool) {
+	var local, ofHost []string
+	for _, at := range l.inv.Listeners {
+		addr, _ := netip.ParseAddr(at.Address)
+		known := slices.ContainsFunc(found, func(t peers.Tie) bool { return t.Owner == l.spec.Name && int(t.At.Port()) == at.Port })
+		switch port := strconv.Itoa(at.Port); {
+		case !strings.HasPrefix(at.Proto, "tcp"): // a client's UDP socket looks like a server's
+		case addr.IsLoopback() && !known && (neighbours || l.spec.Address == ""):
+			local = append(local, port)
+		case addr.IsUnspecified() && l.spec.Address == "":
+			ofHost = append(ofHost, port)
+		}
+	}
+	ports := func(list []string) string { return some(slices.Compact(slices.Sorted(slices.Values(list)))) }
+	f := &findings{host: l.inv.Host, list: l.inv.Findings}
+	if len(local) > 0 {
+		f.warn("clients", "move the workloads that use it along, with --with", "programs that stay on this host lose its loopback port %s", ports(local))
+	}
+	if len(ofHost) > 0 {
+		f.warn("clients", "give the workload an address of its own with --address, and let its clients use that",
+			"no address moves with it: clients that use this host's address or loopback lose its port %s", ports(ofHost))
+	}
+	l.inv.Findings = f.list
+}

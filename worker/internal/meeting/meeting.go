@@ -1,0 +1,145 @@
+// Package meeting lets the sessions of a set wait for each other on one host. They pass the points of an attempt
+// together, and if one of them has to begin again, all do. Start with Rooms.
+package meeting
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"drover/internal/migration"
+	"drover/internal/notify"
+)
+
+var (
+	// ErrAgain means that another member has begun the next attempt.
+	ErrAgain = errors.New("another workload of its set has to begin again")
+	// ErrLeft means that another member will not come.
+	ErrLeft = errors.New("another workload of its set has failed")
+)
+
+// Point is a place in an attempt at which all members meet.
+type Point string
+
+// Rooms holds the sets of a host. The zero value is ready to use.
+type Rooms struct {
+	mu    sync.Mutex
+	bySet map[migration.ID]*room // by the least of a set's migrations
+}
+
+// room is the state of one set. Rooms.mu guards it.
+type room struct {
+	size    int
+	members []*Member // that have joined, including those that have left
+	attempt int       // the latest that a member has begun
+	left    int
+	arrived map[stop][]*Member
+	changed notify.Signal
+}
+
+// stop is a point of one attempt.
+type stop struct {
+	attempt int
+	point   Point
+}
+
+// Member is one session's part in a set. A nil Member moves alone, and never waits.
+type Member struct {
+	rooms   *Rooms
+	set     migration.ID
+	room    *room
+	attempt int
+	left    bool
+}
+
+// Join enters a migration that moves with others, and returns nil if there are none. The caller must Leave.
+func (r *Rooms) Join(id migration.ID, with []migration.ID) *Member {
+	if len(with) == 0 {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m := &Member{rooms: r, set: min(id, slices.Min(with))}
+	if m.room = r.bySet[m.set]; m.room == nil {
+		m.room = &room{size: len(with) + 1, arrived: map[stop][]*Member{}}
+		if r.bySet == nil {
+			r.bySet = map[migration.ID]*room{}
+		}
+		r.bySet[m.set] = m.room
+	}
+	m.room.members = append(m.room.members, m)
+	return m
+}
+
+// Meet returns nil once all members have come to p in this attempt. It fails with ErrAgain or ErrLeft if they never
+// will.
+func (m *Member) Meet(ctx context.Context, p Point) error {
+	for m != nil {
+		changed, err := m.arrive(p)
+		if changed == nil {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// arrive notes that m is at p. It returns the result of the meeting, or a channel to wait on.
+func (m *Member) arrive(p Point) (<-chan struct{}, error) {
+	m.rooms.mu.Lock()
+	defer m.rooms.mu.Unlock()
+	r, at := m.room, stop{m.attempt, p}
+	if r.left == 0 && r.attempt == m.attempt && !slices.Contains(r.arrived[at], m) {
+		r.arrived[at] = append(r.arrived[at], m)
+		r.changed.Broadcast()
+	}
+	switch {
+	case len(r.arrived[at]) == r.size:
+		return nil, nil
+	case r.left > 0:
+		return nil, ErrLeft
+	case r.attempt > m.attempt:
+		return nil, ErrAgain
+	}
+	return r.changed.Next(), nil
+}
+
+// Again begins the next attempt, and makes the others do so. It returns false if that is too late, because all have met
+// at last, the final point of an attempt.
+func (m *Member) Again(last Point) bool {
+	if m == nil {
+		return true
+	}
+	m.rooms.mu.Lock()
+	defer m.rooms.mu.Unlock()
+	r := m.room
+	if len(r.arrived[stop{m.attempt, last}]) == r.size {
+		return false
+	}
+	m.attempt++
+	r.attempt = max(r.attempt, m.attempt)
+	r.changed.Broadcast()
+	return true
+}
+
+// Leave ends m's part, so that nobody waits for it. It is idempotent.
+func (m *Member) Leave() {
+	if m == nil {
+		return
+	}
+	m.rooms.mu.Lock()
+	defer m.rooms.mu.Unlock()
+	if m.left {
+		return
+	}
+	m.left = true
+	if m.room.left++; m.room.left == len(m.room.members) {
+		delete(m.rooms.bySet, m.set)
+	}
+	m.room.changed.Broadcast()
+}

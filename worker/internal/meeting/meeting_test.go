@@ -1,0 +1,44 @@
+package meeting
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"drover/internal/migration"
+)
+
+func TestMembersPassAPointTogetherOrNotAtAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var rooms Rooms
+		a, b := rooms.Join("a", []migration.ID{"b"}), rooms.Join("b", []migration.ID{"a"})
+		waits := func(m *Member, p Point) <-chan error {
+			met := make(chan error, 1)
+			go func() { met <- m.Meet(t.Context(), p) }()
+			if synctest.Wait(); len(met) > 0 {
+				t.Fatalf("one member passed %s alone: %v", p, <-met)
+			}
+			return met
+		}
+
+		met := waits(a, "last")
+		if !b.Again("last") || !errors.Is(<-met, ErrAgain) {
+			t.Fatal("a member goes on waiting in an attempt that another has given up")
+		}
+		met = waits(b, "last") // a has been there, but in the attempt before
+		if !a.Again("last") || a.Meet(t.Context(), "last") != nil || <-met != nil {
+			t.Fatal("the members did not meet in their second attempt")
+		}
+		if a.Again("last") {
+			t.Error("a member may begin again while the other has gone on")
+		}
+
+		met = waits(a, "later")
+		if b.Leave(); !errors.Is(<-met, ErrLeft) {
+			t.Error("a member waits for one that has left")
+		}
+		if a.Leave(); len(rooms.bySet) > 0 {
+			t.Error("the set is kept after all have left")
+		}
+	})
+}

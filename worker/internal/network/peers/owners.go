@@ -1,0 +1,46 @@
+package peers
+
+import (
+	"io/fs"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
+	"drover/worker/internal/network/tcpdiag"
+	"drover/worker/internal/tree/cgroup"
+)
+
+// owners says which workload has a socket. A socket remembers the cgroup in which it was made, which tells of those that
+// are newer than the look at the descriptors. That does not do for older ones: a tree can change its cgroup.
+type owners struct {
+	bySocket map[uint32]string
+	byCgroup map[uint64]string
+}
+
+func ownersOf(all []Workload) owners {
+	o := owners{map[uint32]string{}, map[uint64]string{}}
+	for _, w := range all {
+		pids, _ := cgroup.Group(w.Cgroup).Pids() // one that has ended has none
+		for d := range proc.Descriptors(pids...) {
+			if inode, is := proc.SocketInode(d.Object()); is {
+				o.bySocket[uint32(inode)] = w.Name
+			}
+		}
+		_ = filepath.WalkDir(w.Cgroup, func(path string, d fs.DirEntry, err error) error {
+			var st unix.Stat_t
+			if err == nil && d.IsDir() && unix.Stat(path, &st) == nil {
+				o.byCgroup[st.Ino] = w.Name
+			}
+			return nil
+		})
+	}
+	return o
+}
+
+func (o owners) of(s tcpdiag.Socket) string {
+	if name, ok := o.bySocket[s.Inode]; ok {
+		return name
+	}
+	return o.byCgroup[s.Cgroup]
+}

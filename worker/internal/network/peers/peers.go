@@ -1,0 +1,220 @@
+// Package peers finds out which workloads in the host's network depend on each other: those that talk over loopback,
+// and those that use an address which moves with another. It looks at the host's TCP sockets. Start with Finder.
+package peers
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/migration"
+	"drover/internal/wait"
+	"drover/worker/internal/network/tcpdiag"
+)
+
+const (
+	// A connection that serves one request is seen only by luck, but leaves a socket in TIME_WAIT for a minute. Where there
+	// are such, Find watches for leastWatch, and up to mostWatch while a port's client is unknown.
+	leastWatch = 150 * time.Millisecond
+	mostWatch  = time.Second
+	lookEvery  = 2 * time.Millisecond
+	// remembered is how long a tie counts after it was last seen.
+	remembered = time.Hour
+
+	anyState  = 1<<(unix.BPF_TCP_CLOSING+1) - 1
+	ofClients = anyState &^ (1<<unix.BPF_TCP_LISTEN | 1<<unix.BPF_TCP_TIME_WAIT | 1<<unix.BPF_TCP_SYN_RECV | 1<<unix.BPF_TCP_FIN_WAIT2)
+)
+
+// Workload is a workload whose tree is in the host's network.
+type Workload struct {
+	Name    string
+	Epoch   migration.Epoch
+	Cgroup  string
+	Address netip.Addr // that moves with it; zero if it has none
+}
+
+// Tie says that User depends on Owner.
+type Tie struct {
+	User, Owner string
+	// At is where Owner listens on loopback. Its port is 0 if it is Owner's address that User uses.
+	At netip.AddrPort
+}
+
+// Ends identifies a connection, as one of its sockets sees it.
+type Ends struct{ Local, Remote netip.AddrPort }
+
+// Found is what Find has seen.
+type Found struct {
+	Ties []Tie
+
+	listeners []listener
+	clients   map[Ends]string // who has the client's end of a connection to one of those; "" is no workload
+	holders   map[netip.Addr]string
+}
+
+type listener struct {
+	tcpdiag.Socket
+	owner string
+}
+
+// Finder finds ties, and remembers them while both workloads stay on this host. The zero value is ready to use.
+type Finder struct {
+	mu   sync.Mutex
+	seen map[stay]time.Time
+}
+
+// stay is a tie during one stay of its workloads on this host.
+type stay struct {
+	Tie
+	user, owner migration.Epoch
+}
+
+// Find returns the ties between these workloads.
+func (f *Finder) Find(ctx context.Context, here []Workload) (*Found, error) {
+	found := &Found{clients: map[Ends]string{}, holders: map[netip.Addr]string{}}
+	if len(here) < 2 {
+		return found, nil
+	}
+	for _, w := range here {
+		if w.Address.IsValid() {
+			found.holders[w.Address] = w.Name
+		}
+	}
+	found.Ties = f.recall(here, nil)
+	fresh, err := found.watch(ctx, here)
+	found.Ties = f.recall(here, fresh)
+	return found, err
+}
+
+// recall notes the ties that were just seen, and returns all that count.
+func (f *Finder) recall(here []Workload, fresh []Tie) (all []Tie) {
+	epochs := map[string]migration.Epoch{}
+	for _, w := range here {
+		epochs[w.Name] = w.Epoch
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.seen == nil {
+		f.seen = map[stay]time.Time{}
+	}
+	maps.DeleteFunc(f.seen, func(_ stay, at time.Time) bool { return time.Since(at) > remembered })
+	for _, t := range fresh {
+		f.seen[stay{t, epochs[t.User], epochs[t.Owner]}] = time.Now()
+	}
+	for s := range f.seen {
+		user, hasUser := epochs[s.User]
+		owner, hasOwner := epochs[s.Owner]
+		if hasUser && hasOwner && s.user == user && s.owner == owner {
+			all = append(all, s.Tie)
+		}
+	}
+	return all
+}
+
+// watch looks at the sockets until it knows who uses the workloads' ports, and returns the ties that it has seen.
+func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err error) {
+	all, err := tcpdiag.List(anyState)
+	if err != nil || !slices.ContainsFunc(all, f.matters) {
+		return nil, err
+	}
+	owners := ownersOf(here)
+	for _, s := range all {
+		if owner := owners.bySocket[s.Inode]; s.State == unix.BPF_TCP_LISTEN && owner != "" {
+			f.listeners = append(f.listeners, listener{s, owner})
+		}
+	}
+	unknown := map[netip.AddrPort]bool{} // listeners that have had a client lately
+	for _, s := range all {
+		for _, end := range []netip.AddrPort{s.Local, s.Remote} {
+			if l, ok := f.listenerAt(end); ok && s.State == unix.BPF_TCP_TIME_WAIT && s.Remote.Addr().IsLoopback() {
+				unknown[l.Local] = true
+			}
+		}
+	}
+	briefOnes := len(unknown) > 0
+	for _, t := range f.Ties {
+		if l, ok := f.listenerAt(t.At); ok {
+			delete(unknown, l.Local)
+		}
+	}
+	for begun := time.Now(); ; {
+		for _, s := range all {
+			if t, ok := f.note(s, owners, unknown); ok && !slices.Contains(ties, t) {
+				ties = append(ties, t)
+			}
+		}
+		if took := time.Since(begun); !briefOnes || took >= mostWatch || took >= leastWatch && len(unknown) == 0 {
+			return ties, nil
+		}
+		if !wait.Sleep(ctx, lookEvery) {
+			return ties, ctx.Err()
+		}
+		if all, err = tcpdiag.List(ofClients); err != nil {
+			return ties, err
+		}
+	}
+}
+
+// matters reports whether a socket could show a tie.
+func (f *Found) matters(s tcpdiag.Socket) bool {
+	return s.Remote.Addr().IsLoopback() || f.holders[s.Local.Addr()] != ""
+}
+
+// note returns the tie that a socket shows, if any. It takes a listener whose client it has found out of unknown.
+func (f *Found) note(s tcpdiag.Socket, owners owners, unknown map[netip.AddrPort]bool) (Tie, bool) {
+	if s.Inode == 0 || !f.matters(s) {
+		return Tie{}, false
+	}
+	user := owners.of(s)
+	if holder := f.holders[s.Local.Addr()]; holder != "" {
+		return Tie{user, holder, netip.AddrPortFrom(s.Local.Addr(), 0)}, user != "" && user != holder
+	}
+	l, ok := f.listenerAt(s.Remote)
+	if !ok {
+		return Tie{}, false
+	}
+	f.clients[Ends{s.Local, s.Remote}] = user
+	delete(unknown, l.Local)
+	return Tie{user, l.owner, s.Remote}, user != "" && user != l.owner
+}
+
+func (f *Found) listenerAt(at netip.AddrPort) (listener, bool) {
+	if i := slices.IndexFunc(f.listeners, func(l listener) bool { return l.Takes(at) }); i >= 0 {
+		return f.listeners[i], true
+	}
+	return listener{}, false
+}
+
+// Needs returns the other workload with which a connection of the named one would have to move, or "" if there is none
+// that could keep it alive.
+func (f *Found) Needs(name string, c Ends) string {
+	other := f.holders[c.Local.Addr()]
+	if other == "" && c.Local.Addr().IsLoopback() && c.Remote.Addr().IsLoopback() {
+		other = f.otherEnd(name, c)
+	}
+	if other == name {
+		return ""
+	}
+	return other
+}
+
+// otherEnd returns who has the other end of a loopback connection.
+func (f *Found) otherEnd(name string, c Ends) string {
+	if l, ok := f.listenerAt(c.Remote); ok {
+		return l.owner
+	}
+	if client, seen := f.clients[Ends{c.Remote, c.Local}]; seen {
+		return client
+	}
+	for _, t := range f.Ties { // its client has closed it
+		if t.Owner == name && t.At == c.Local {
+			return t.User
+		}
+	}
+	return ""
+}

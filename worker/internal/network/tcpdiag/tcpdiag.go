@@ -1,0 +1,96 @@
+// Package tcpdiag lists TCP sockets through sock_diag(7). Start with List.
+package tcpdiag
+
+import (
+	"encoding/binary"
+	"errors"
+	"net/netip"
+	"unsafe"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// Socket is a TCP socket as the kernel shows it.
+type Socket struct {
+	State, Retries uint8
+	Local, Remote  netip.AddrPort
+	Cookie         uint64
+	Inode          uint32 // 0 if no process has it
+	Cgroup         uint64 // the id of the cgroup in which it was made
+	Waiting        uint32 // a listener's connections that it has not accepted
+	Unsent         uint32 // bytes; the FIN counts as one
+	Lost           uint32 // segments that have to be sent again
+}
+
+// Takes reports whether s, a listener, would get a connection to that address.
+func (s Socket) Takes(at netip.AddrPort) bool {
+	return at == s.Local || at.Port() == s.Local.Port() && s.Local.Addr().IsUnspecified()
+}
+
+// Of include/uapi/linux/inet_diag.h: the sizes of inet_diag_req_v2 and inet_diag_msg, INET_DIAG_INFO and
+// INET_DIAG_CGROUP_ID.
+const (
+	requestSize = 56
+	messageSize = 72
+	tcpInfo     = 2
+	cgroupID    = 21
+)
+
+// List returns the TCP sockets of the calling thread's network that are in one of these states, a bit for each. The
+// libraries ask for all states, and a server may have a million established connections.
+func List(states uint32) (all []Socket, err error) {
+	c, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+		request := make([]byte, requestSize)
+		copy(request, []byte{family, unix.IPPROTO_TCP, 1 << (tcpInfo - 1)})
+		binary.NativeEndian.PutUint32(request[4:], states)
+		answers, err := c.Execute(netlink.Message{
+			Header: netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request | netlink.Dump}, Data: request,
+		})
+		if err != nil {
+			return nil, err
+		}
+		for _, a := range answers {
+			s, err := parse(a.Data)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, s)
+		}
+	}
+	return all, nil
+}
+
+// parse reads an inet_diag_msg and its attributes.
+func parse(b []byte) (Socket, error) {
+	if len(b) < messageSize {
+		return Socket{}, errors.New("the kernel's description of a socket is too short")
+	}
+	end := func(portAt, addrAt int) netip.AddrPort {
+		addr := netip.AddrFrom16([16]byte(b[addrAt:])).Unmap()
+		if b[0] == unix.AF_INET {
+			addr = netip.AddrFrom4([4]byte(b[addrAt:]))
+		}
+		return netip.AddrPortFrom(addr, binary.BigEndian.Uint16(b[portAt:]))
+	}
+	word := binary.NativeEndian.Uint32
+	s := Socket{
+		State: b[1], Retries: b[3], Local: end(4, 8), Remote: end(6, 24),
+		Cookie: binary.NativeEndian.Uint64(b[44:]), Waiting: word(b[56:]), Inode: word(b[68:]),
+	}
+	const lostAt, unsentAt = unsafe.Offsetof(unix.TCPInfo{}.Lost), unsafe.Offsetof(unix.TCPInfo{}.Notsent_bytes)
+	attributes, err := netlink.UnmarshalAttributes(b[messageSize:])
+	for _, a := range attributes {
+		if a.Type == tcpInfo && len(a.Data) >= int(unsentAt)+4 {
+			s.Lost, s.Unsent = word(a.Data[lostAt:]), word(a.Data[unsentAt:])
+		} else if a.Type == cgroupID && len(a.Data) == 8 {
+			s.Cgroup = binary.NativeEndian.Uint64(a.Data)
+		}
+	}
+	return s, err
+}

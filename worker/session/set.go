@@ -1,0 +1,110 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
+
+	"drover/engine"
+	"drover/internal/errs"
+	workerapi "drover/worker/api"
+	"drover/worker/internal/meeting"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/inflight"
+)
+
+// The points at which the sources of a set meet in each attempt to freeze, and the one at which its targets meet.
+//
+// A connection between two members survives only if neither runs from when the first is dumped. Otherwise the other
+// could write to it and close it, and no dump would have that data.
+const (
+	allGranted  meeting.Point = "granted"   // nobody holds back connections before all may freeze
+	allDrained  meeting.Point = "drained"   // nobody starts CRIU before that
+	allCaughtUp meeting.Point = "caught up" // nobody stands still while another copies
+	allFrozen   meeting.Point = "frozen"
+	allClear    meeting.Point = "clear" // of connections in flight; from here on no dump is repeated
+	allHeld     meeting.Point = "held"
+)
+
+// meet waits for the other members of the set. If one of them repeats its freeze, the error makes this one do so too.
+func (s *source) meet(ctx context.Context, points ...meeting.Point) error {
+	for _, p := range points {
+		err := s.set.Meet(ctx, p)
+		if errors.Is(err, meeting.ErrAgain) {
+			return errs.New(errs.Failed, "%w: %w", err, engine.ErrMoment)
+		} else if err != nil {
+			s.deserted.Store(errors.Is(err, meeting.ErrLeft))
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitVerdict delays the failure of a member that has failed only because another has, so that the verdict names the
+// cause. The tree runs meanwhile.
+func (s *source) awaitVerdict(ctx context.Context) {
+	if s.deserted.Load() {
+		<-ctx.Done()
+	}
+}
+
+// beforeFreeze catches up with the running tree, and waits until the other members have.
+func (s *source) beforeFreeze(ctx context.Context) error {
+	if err := s.catchUp(ctx); err != nil {
+		return err
+	}
+	return s.meet(ctx, allCaughtUp)
+}
+
+// setEnds returns engine.Options.SetEnds.
+func (s *source) setEnds() (ends []netip.AddrPort) {
+	for _, id := range s.req.With {
+		mate, err := s.host.find(id)
+		if err != nil {
+			continue // the set will not meet
+		}
+		ends = append(ends, tcpPorts(mate.req.Inventory)...)
+		if own, err := netip.ParsePrefix(mate.req.Spec.Address); err == nil {
+			ends = append(ends, netip.AddrPortFrom(own.Addr(), 0))
+		}
+	}
+	if s.set != nil {
+		ends = append(ends, tcpPorts(s.req.Inventory)...)
+	}
+	return ends
+}
+
+// lockSet keeps the members of a set from talking over this host's loopback until all are rebuilt. A restored socket
+// would otherwise get a reset from a peer that does not exist yet. The caller runs held once its tree is held, and unlock
+// in any case.
+func (t *target) lockSet(ctx context.Context) (held, unlock func(), err error) {
+	member := t.host.sets.Join(t.req.Migration, t.req.With)
+	held = func() { _ = member.Meet(ctx, allHeld) } // if another has failed, the verdict is ABORT
+	ports := tcpPorts(t.req.Inventory)
+	if member == nil || len(ports) == 0 {
+		return held, member.Leave, nil
+	}
+	if err := network.PrimeLoopback(); err != nil {
+		t.log.Warn("a connection within the set may stall for 3 s after the move", "error", err)
+	}
+	lock, err := inflight.Lock(t.req.Spec.Name, ports)
+	if err != nil {
+		member.Leave()
+		return nil, nil, err
+	}
+	return held, func() {
+		member.Leave()
+		t.host.background.Go(func() { lock.Close() }) // it waits for the kernel, and the blackout must not
+	}, nil
+}
+
+// tcpPorts returns where a tree listens in its host's network.
+func tcpPorts(inv workerapi.Inventory) (ports []netip.AddrPort) {
+	for _, l := range inv.Listeners {
+		if addr, err := netip.ParseAddr(l.Address); err == nil && !inv.OwnNetNS && strings.HasPrefix(l.Proto, "tcp") {
+			ports = append(ports, netip.AddrPortFrom(addr, uint16(l.Port)))
+		}
+	}
+	return ports
+}
