@@ -47,15 +47,15 @@ type rehearsal struct {
 func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) (api.DrainReport, error) {
 	s.Refused = map[plan.Move]string{}
 	r := rehearsal{looked: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, seen: map[string]plan.Seen{}}
-	options := map[string]workerapi.MoveOptions{}
-	for _, item := range spec.Migrations {
-		options[item.Workload] = item.Options
-	}
 	for {
 		report := plan.Rehearse(spec, s, r.seen)
 		ask, sources := r.annotate(report.Items)
 		if len(ask) == 0 {
 			return report, ctx.Err()
+		}
+		options := map[string]workerapi.MoveOptions{}
+		for _, item := range report.Items {
+			options[item.Workload] = item.Options
 		}
 		var looks errgroup.Group
 		looks.SetLimit(min(sources*looksPerHost, mostLooks))

@@ -163,6 +163,10 @@ func connectionsAreReset(t *testing.T, s *stage) {
 		t.Fatalf("the doctor does not accept and list what would be reset:\n%s", said.out)
 	}
 
+	if said := s.do(t, "drain", "alpha", "--reset-connections", "--dry-run"); !strings.Contains(said, "beta") || strings.Contains(said, "skipped") {
+		t.Errorf("the dry run of a drain does not accept the resets:\n%s", said)
+	}
+
 	// A move that fails after the dump resets nothing.
 	on(t, s.beta, "ip route add prohibit 10.77.0.40/32")
 	if m, _ := s.Migrate(t.Context(), nil, "tied", "beta", "--reset-connections"); m.Phase != migration.RolledBack {
@@ -193,6 +197,7 @@ func connectionsAreReset(t *testing.T, s *stage) {
 	p.says(`call("bus", socket.AF_UNIX, socket.SOCK_STREAM, "/run/dbus/system_bus_socket") or held["bus"].send(b"\0")`, "1")
 	p.usesServicesOf(s.alpha)
 	s.do(t, "update", "tied", "--reset-connections")
+	takePids(t, s.beta, s.pidsOf(t, "tied"))
 	s.move(t, "tied", "beta")
 	isReset(t, peer)
 	p.says(`" ".join(reads(name) for name in ["far", "far", "bus", "bus"])`, "ECONNRESET EOF ECONNRESET EOF")
