@@ -173,6 +173,13 @@ type Options struct {
 	// PidNS is set if the tree was restored beside an Init. The engine dumps it from inside that one's namespaces, so the
 	// images describe neither.
 	PidNS bool `json:"pid_ns,omitempty" since:"6,needed"`
+	// Segments are System V segments that the tree has in its host's IPC namespace. If there are any, a dump takes them
+	// and all others that are the tree's by then, and nothing else of that namespace. It fails if another process has one
+	// attached. A restore makes them in the engine's namespace, or with OwnIPC in a new one. They outlast a dead tree.
+	Segments []Segment `json:"segments,omitempty" since:"6,needed"`
+	OwnIPC   bool      `json:"own_ipc,omitempty" since:"6,needed"`
+	// HostFiles are files that the tree keeps among its host's in /dev/shm or /tmp. The caller takes them along.
+	HostFiles []HostFile `json:"host_files,omitempty" since:"6,needed"`
 	// External lists CRIU's --external resources: "mnt[/inside]:key" and "net[INODE]:key" for a dump, "mnt[key]:/host"
 	// for a restore.
 	//
@@ -187,6 +194,18 @@ type Options struct {
 
 // FromInside reports whether the tree is dumped from inside a mount namespace that its images do not describe.
 func (o Options) FromInside() bool { return o.Seated || o.PidNS }
+
+// Segment names a System V shared memory segment.
+type Segment struct {
+	ID  int   `json:"id"`
+	Key int32 `json:"key,omitempty"` // that a restore needs to be free; 0 if any will do
+}
+
+// HostFile is a file that a tree has, with the bytes that it takes.
+type HostFile struct {
+	Path  string `json:"path"`
+	Bytes int64  `json:"bytes,omitempty"`
+}
 
 // Outlet is a connected unix socket of a tree whose other end is a service of the host, such as its journal.
 type Outlet struct {

@@ -85,7 +85,7 @@ func (d *dump) run(ctx context.Context, req engine.DumpRequest) (engine.Hold, er
 	setParent(opts, req.Parent)
 	usePages(opts)
 	if d.confined, err = d.engine.confine(ctx, d.s, req.Tree, req.Options, opts); err == nil {
-		err = d.configure(opts)
+		err = errors.Join(d.configure(opts), d.filterLate())
 	}
 	if err != nil {
 		d.s.kill()
@@ -121,6 +121,9 @@ func (d *dump) start(req engine.DumpRequest) (usePages func(*rpc.CriuOpts), err 
 	}()
 	if !req.Options.FromInside() {
 		d.joined, d.accounts = joinable(d.tree), newAccounts(d.tree)
+	}
+	if d.proxies = newProxies(req); d.proxies != nil {
+		prepare, beside = append(prepare, d.proxies.prepare), append(beside, d.proxies)
 	}
 	if d.joined != nil {
 		prepare, beside = append(prepare, d.joined.enter), append(beside, d.joined)
@@ -169,6 +172,7 @@ type dump struct {
 	pages    *os.File    // CRIU's end of the page connection, nil if pages go into the images directory
 	left     *unseen     // nil if no memory is hidden from CRIU
 	joined   *namespaces // nil if CRIU dumps the tree's UTS and IPC namespaces itself
+	proxies  *proxies    // nil unless it has System V memory among its host's
 	accounts *accounts   // nil if CRIU reads the real smaps
 	confined image.Confinement
 	frozen   time.Time
@@ -247,12 +251,16 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if refused == nil && d.accounts != nil {
 				refused = d.accounts.write()
 			}
+			refused = errors.Join(refused, d.proxies.make(d.left))
 			return refused == nil, false
 		case "post-dump":
 			freezer.EndDump(d.tree.Cgroup)
 			refused = looked()
 			if refused == nil && d.left != nil {
 				refused = d.left.describe(osfile.Path(d.s.images, "."))
+			}
+			if refused == nil {
+				refused = d.proxies.describe(osfile.Path(d.s.images, "."), d.left)
 			}
 			if refused == nil && d.joined != nil {
 				refused = d.joined.describe(osfile.Path(d.s.images, "."))

@@ -103,6 +103,9 @@ func (l *lateStandIn) attach(ctx context.Context, s *standIn, pid, pidfd int) (e
 		}
 	}
 	filter := scanFilter()
+	if !sharesIPC(pid) { // it was put where it is to dump; see proxies
+		filter = append(stayInIPC(), filter...)
+	}
 	fd, err := l.injector.Listen(ctx, pid, pidfd, bytesOf(&filter[0], len(filter)))
 	if err != nil {
 		return err

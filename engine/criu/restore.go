@@ -133,6 +133,9 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.I
 	if init := req.Inherit[engine.Init]; init != nil {
 		prepare = append(prepare, enterPids(pidOf(init)))
 	}
+	if req.Options.OwnIPC {
+		prepare = append(prepare, leaveIPC)
+	}
 	if req.Options.Service {
 		prepare = append(prepare, ownKeyring)
 	}
@@ -282,6 +285,9 @@ func (r *restore) killTree() error {
 func (r *restore) toHold(ctx context.Context, opts *rpc.CriuOpts) error {
 	var unfinished error
 	defer r.memory.giveUp()
+	if err := r.memory.create(ctx, r.s.cmd.Process.Pid); err != nil {
+		return errors.Join(err, r.sweep(context.WithoutCancel(ctx)))
+	}
 	resp, err := r.s.talk(ctx, &rpc.CriuReq{Type: rpc.CriuReqType_RESTORE.Enum(), Opts: opts}, func(n *rpc.CriuNotify) (ok, hold bool) {
 		switch n.GetScript() {
 		case "pre-restore":
@@ -345,7 +351,7 @@ func (r *restore) sweep(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	r.s.kill()
-	err := kill(ctx, r.cgroup)
+	err := errors.Join(kill(ctx, r.cgroup), r.memory.remove())
 	r.leaveNetwork()
 	return err
 }

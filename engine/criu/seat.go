@@ -63,7 +63,7 @@ func (c *confiner) begin(ctx context.Context, s *swrk, given map[string]*os.File
 	if err := s.started(ctx); err != nil {
 		return err
 	}
-	into := inject.Namespaces{Of: c.seat, Kinds: sandboxKinds | unix.CLONE_NEWIPC}
+	into := inject.Namespaces{Of: c.seat, Kinds: sandboxKinds | ownIPC(c.seat)}
 	if init != nil {
 		c.depth, c.older = len(proc.Status(c.init).Words("NSpid")), proc.Children(os.Getpid())
 		if c.useImages, err = s.openImages(ctx, c.injector); err != nil {

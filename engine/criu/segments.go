@@ -2,12 +2,10 @@ package criu
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"sync"
 	"sync/atomic"
-	"unsafe"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -15,11 +13,15 @@ import (
 	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
+	"drover/internal/sysv"
 )
 
 // segments fills System V shared memory from files that the caller gives to a restore. CRIU creates the segments empty,
-// with the tree's IPC namespace, and rebuilds the processes while they are being filled.
+// with the tree's IPC namespace, and rebuilds the processes while they are being filled. Those of the host's
+// namespace are in segments_host.go.
 type segments struct {
+	dir    string // of the images
+	host   []*hostSegment
 	files  map[uint64]*os.File // by segment id; the caller owns them
 	copied atomic.Uint64       // in bytes
 	stop   context.CancelFunc
@@ -33,7 +35,14 @@ func newSegments(dir string, files map[string]*os.File) (*segments, error) {
 	if err != nil {
 		return nil, errs.New(errs.Invalid, "restore: %w", err)
 	}
-	s := &segments{files: map[uint64]*os.File{}}
+	host, err := sysv.Load(dir)
+	if err != nil {
+		return nil, errs.New(errs.Invalid, "restore: %w", err)
+	}
+	s := &segments{dir: dir, files: map[uint64]*os.File{}}
+	for _, h := range host {
+		s.host = append(s.host, &hostSegment{Segment: h})
+	}
 	for id, name := range names {
 		if s.files[id] = files[image.MemfdKey(name)]; s.files[id] == nil {
 			return nil, errs.New(errs.Invalid, "restore: the content of System V memory %d is missing", id)
@@ -42,9 +51,9 @@ func newSegments(dir string, files map[string]*os.File) (*segments, error) {
 	return s, nil
 }
 
-// begin starts filling the segments in the IPC namespace of pid, in the background.
+// begin starts filling the segments in the IPC namespace of pid, in the background, unless that has begun.
 func (s *segments) begin(ctx context.Context, pid int) {
-	if len(s.files) == 0 {
+	if len(s.files) == 0 || s.ended != nil {
 		return
 	}
 	ctx, s.stop = context.WithCancel(ctx)
@@ -55,21 +64,23 @@ func (s *segments) begin(ctx context.Context, pid int) {
 
 // end waits until the segments are filled, and returns the error if that failed.
 func (s *segments) end() error {
-	if s.ended == nil {
-		if len(s.files) > 0 {
-			return errs.New(errs.Failed, "restore: CRIU has not said that it has made the System V memory")
-		}
-		return nil
+	if s.ended == nil && len(s.files) > 0 {
+		return errs.New(errs.Failed, "restore: CRIU has not said that it has made the System V memory")
 	}
-	return s.ended()
+	if s.ended != nil && s.ended() != nil {
+		return s.ended()
+	}
+	s.renewGuards()
+	return nil
 }
 
-// giveUp cancels the filling and waits for it to stop.
+// giveUp cancels the filling, waits for it to stop, and lets go of the segments.
 func (s *segments) giveUp() {
 	if s.ended != nil {
 		s.stop()
 		_ = s.ended()
 	}
+	s.detach()
 }
 
 func (s *segments) fill(ctx context.Context, pid int) error {
@@ -93,17 +104,9 @@ func openSegment(pid, id int) (file *os.File, err error) {
 		return nil, err
 	}
 	defer ns.Close()
-	err = onDoomedThread([]func() error{
-		func() error { return unix.Setns(int(ns.Fd()), unix.CLONE_NEWIPC) },
-		func() error {
-			memory, err := unix.SysvShmAttach(id, 0, 0)
-			if err != nil {
-				return err
-			}
-			at := uintptr(unsafe.Pointer(&memory[0]))
-			file, err = os.OpenFile(fmt.Sprintf("/proc/self/map_files/%x-%x", at, at+uintptr(len(memory))), os.O_RDWR, 0)
-			return errors.Join(err, unix.SysvShmDetach(memory))
-		},
+	err = inIPC(ns, func() (err error) {
+		file, err = sysv.Open(id, os.O_RDWR)
+		return err
 	})
 	return file, err
 }

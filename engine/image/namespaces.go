@@ -77,7 +77,7 @@ func partFromRoot(dir string) (uts, ipc uint64, err error) {
 		if uts == 0 || ipc == 0 {
 			return bad(name, "it does not record CRIU's own UTS and IPC namespaces")
 		}
-		record, err := withOtherIDs(b, rootIDs, uts+ipc) // a new id, since both are above 0
+		record, err := withOtherIDs(b, rootIDs, uts+ipc, idOfIPC, idOfUTS) // a new id, since both are above 0
 		content = append(binary.LittleEndian.AppendUint32(content, uint32(len(record))), record...)
 		return err
 	})
@@ -88,8 +88,8 @@ func partFromRoot(dir string) (uts, ipc uint64, err error) {
 	return uts, ipc, replace(filepath.Join(dir, name), append(head, content...))
 }
 
-// withOtherIDs returns an inventory entry in which the given field has id for both the UTS and the IPC namespace.
-func withOtherIDs(entry []byte, field protowire.Number, id uint64) (out []byte, err error) {
+// withOtherIDs returns an inventory entry in which the given field has id for these kinds of namespace.
+func withOtherIDs(entry []byte, field protowire.Number, id uint64, kinds ...protowire.Number) (out []byte, err error) {
 	for len(entry) > 0 {
 		num, typ, n := protowire.ConsumeField(entry)
 		if n < 0 {
@@ -104,7 +104,7 @@ func withOtherIDs(entry []byte, field protowire.Number, id uint64) (out []byte, 
 		_, _, tag := protowire.ConsumeTag(whole)
 		ids, _ := protowire.ConsumeBytes(whole[tag:])
 		ids = ids[:len(ids):len(ids)]
-		for _, kind := range []protowire.Number{idOfIPC, idOfUTS} { // the last value of a field counts
+		for _, kind := range kinds { // the last value of a field counts
 			ids = protowire.AppendVarint(protowire.AppendTag(ids, kind, protowire.VarintType), id)
 		}
 		out = protowire.AppendBytes(protowire.AppendTag(out, field, protowire.BytesType), ids)

@@ -84,6 +84,9 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if l.accounts(); l.container != nil {
 		l.asOnHost()
 	}
+	if err := l.sharers(w); err != nil {
+		return workerapi.Inventory{}, errs.Wrap(err, "look who shares the memory of workload %s", name)
+	}
 	if err := l.volumes(ctx, w, all); err != nil {
 		return workerapi.Inventory{}, errs.Wrap(err, "look at the volumes of workload %s", name)
 	}
@@ -134,7 +137,7 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	}
 	first, err := judgeContainer(ctx, inv, facts.Name)
 	first = append(first, judgeOwnNetwork(inv, facts.Name)...)
-	return append(first, judgeTarget(inv, p)...), err
+	return slices.Concat(first, judgeTarget(inv, p), judgeRoomForMemory(inv, facts.Name)), err
 }
 
 // host returns what this host says of its workloads and of itself.

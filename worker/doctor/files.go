@@ -155,7 +155,7 @@ func (l *inspection) file(p *process, name, path string, st unix.Stat_t, how ope
 		l.lost(p, name, gone, st)
 		return
 	}
-	if !l.comesAlong(name, path) {
+	if !l.comesAlong(name, path) && !l.seen.memory.has(st) {
 		l.keep(name, path, st, how)
 	}
 }
@@ -217,7 +217,7 @@ func (l *inspection) lost(p *process, link, path string, st unix.Stat_t) {
 	l.deletedIno[id] = true
 	f := file{owner: p.has(""), path: path, size: st.Blocks * 512} // CRIU counts and writes no holes
 	_, f.carried = volumeOf(l.spec, path)
-	f.carried = f.carried || l.sandbox.Carries(path)
+	f.carried = f.carried || l.sandbox.Carries(path) || l.seen.memory.has(st)
 	if mount, _ := mountID(link); l.seen.seated {
 		f.sealed = !l.sandbox.MayWrite(path, mount)
 	}

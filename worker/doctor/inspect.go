@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -110,7 +111,7 @@ func (l *inspection) run(ctx context.Context, t engine.Tree) error {
 	}
 	l.namespaces(t.Pid)
 	l.lookAtSandbox(t)
-	if err := l.readMounts(t.Pid); err != nil {
+	if err := errors.Join(l.readMounts(t.Pid), l.lookAtHostMemory(t.Pid)); err != nil {
 		return err
 	}
 	for i := range l.procs {

@@ -51,13 +51,20 @@ func TestWhatCannotBeDumpedIsNamedWithAWayOut(t *testing.T) {
 		{"mptcp", "sockets", "MPTCP cannot be dumped: process %d", "GODEBUG=multipathtcp=0"},
 		{"vsock", "sockets", "AF_VSOCK cannot be dumped: process %d", "close such sockets"},
 		{"device", "devices", "device /dev/fuse cannot be dumped: process %d", "close the device"},
-		{"shm", "shm", "process %d", "unshare --ipc"},
 	} {
 		tree, _ := victim(t, c.what)
 		f, ok := find(inspect(t, tree, adopted()).Findings, c.check, workerapi.NoGo)
 		if want := fmt.Sprintf(strings.ReplaceAll(c.detail, "%d", "%[1]d"), tree.Pid); !ok || !strings.Contains(f.Detail, want) || !strings.Contains(f.Mend, c.fix) {
 			t.Errorf("%s: got %+v, want NO-GO on %s with %q, mended by %q", c.what, f, c.check, want, c.fix)
 		}
+	}
+}
+
+func TestASegmentAmongTheHostsIsInTheOptions(t *testing.T) {
+	tree, _ := victim(t, "shm")
+	inv := inspect(t, tree, adopted())
+	if f, no := find(inv.Findings, "shm", workerapi.NoGo); no || len(inv.Options.Segments) != 1 {
+		t.Errorf("segments %v, %+v", inv.Options.Segments, f)
 	}
 }
 

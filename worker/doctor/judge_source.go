@@ -54,6 +54,7 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	judgeTerminals(f, &o, inv, s)
 	judgeConnections(f, &o, inv, s)
 	judgeStaying(f, inv, "sockets", s.unixStaying, "close them before the move, or adopt the tree's common parent")
+	judgeHostMemory(f, &o, inv, s)
 	judgeLostFiles(f, &o, s)
 	o.GhostLimit = max(o.GhostLimit, judgeOwnPrograms(f, inv, s))
 	judgeDatabases(f, s)
@@ -91,10 +92,6 @@ func judgeProcesses(f *findings, inv workerapi.Inventory, s seen) {
 	}
 	if len(s.sharedCode) > 0 {
 		f.no("processes", engine.SharedCodeMend, "its first executable memory is shared and read-only, where CRIU cannot begin: %s", who(s.sharedCode))
-	}
-	if len(s.shm) > 0 && !inv.OwnIPCNS {
-		f.no("shm", "start it with `drover run NAME -- COMMAND`, which gives it its own IPC namespace, or under `unshare --ipc`",
-			"process %s has System V shared memory and shares the host's IPC namespace", s.shm[0])
 	}
 }
 

@@ -2,14 +2,12 @@ package doctor
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/supervisor"
-	"drover/worker/internal/files/discover"
 )
 
 // remedy is an obstacle to moving a service, with the unit lines that remove it.
@@ -18,9 +16,6 @@ type remedy struct {
 	lines  []string
 	byHand string // a manual step, if lines are not enough
 }
-
-// postgresCommand is that of Debian's units.
-var postgresCommand = regexp.MustCompile(`^/usr/bin/pg_ctlcluster --skip-systemctl-redirect \S+ start$`)
 
 // remedies returns all that a service's unit has to set, so that one restart is enough.
 func remedies(inv workerapi.Inventory, s seen, w supervisor.Watch) (all []remedy) {
@@ -37,15 +32,6 @@ func remedies(inv workerapi.Inventory, s seen, w supervisor.Watch) (all []remedy
 	}
 	if has(s.families, "MPTCP") {
 		all = append(all, byVariable(w, "sockets for multipath TCP", "GODEBUG", "multipathtcp=0"))
-	}
-	if slices.ContainsFunc(inv.Files, func(f workerapi.File) bool { return f.Append && strings.HasPrefix(f.Path, discover.JavaCounters) }) {
-		all = append(all, byVariable(w, "counters for jps and jstat in /tmp", "_JAVA_OPTIONS", "-XX:+PerfDisableSharedMem"))
-	}
-	// A command is replaced only where it is Debian's own.
-	if len(s.shm) > 0 && !inv.OwnIPCNS && postgresCommand.MatchString(w.Command) && strings.HasPrefix(w.Service.Name, "postgresql@") {
-		// PrivateIPC= would give it a file system of its own. By default it keeps more memory in the host's /dev/shm.
-		all = append(all, remedy{what: "shared memory among the host's", lines: []string{"ExecStart=",
-			"ExecStart=-/usr/bin/unshare --ipc /usr/bin/pg_ctlcluster --skip-systemctl-redirect -o --dynamic_shared_memory_type=sysv %i start"}})
 	}
 	return all
 }

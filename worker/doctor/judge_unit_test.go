@@ -11,7 +11,6 @@ import (
 
 func TestOneCommandSetsAllThatAUnitNeedsAndOverwritesNothing(t *testing.T) {
 	ring, shm := seen{anon: []owner{{what: "io_uring"}}}, seen{shm: []owner{{}}}
-	const debians = "/usr/bin/pg_ctlcluster --skip-systemctl-redirect 17-main start"
 	for _, c := range []struct {
 		unit  string
 		seen  seen
@@ -23,8 +22,7 @@ func TestOneCommandSetsAllThatAUnitNeedsAndOverwritesNothing(t *testing.T) {
 		{"web", ring, supervisor.Watch{Sandbox: []string{"PrivateTmp=no"}}, "PrivateTmp=no 'SystemCallFilter=~io_uring_setup:ENOSYS' >>"},
 		{"mariadb", ring, supervisor.Watch{}, "Environment=MYSQLD_OPTS="},
 		{"mariadb", ring, supervisor.Watch{Variables: []string{"MYSQLD_OPTS"}}, "to the unit's MYSQLD_OPTS"},
-		{"postgresql@17-main", shm, supervisor.Watch{Command: debians}, "unshare --ipc"},
-		{"postgresql@17-main", shm, supervisor.Watch{Command: "numactl " + debians}, ""},
+		{"postgresql@17-main", shm, supervisor.Watch{}, ""},
 	} {
 		c.watch.Service = supervisor.Systemd(c.unit)
 		f := &findings{}

@@ -39,6 +39,8 @@ type seen struct {
 	connections  []connection
 	caps         uint64 // that the worker here may hand on
 
+	memory hostMemory
+
 	droppedEvents []owner // whose inotify queue has events, and also gets them for reads
 
 	copiesStuck    bool  // it has copies of programs, and they cannot come along

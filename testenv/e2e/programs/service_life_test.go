@@ -84,26 +84,11 @@ func (l *life) sql(statement string) (string, error) {
 	return strings.TrimSpace(said), err
 }
 
-// begin adopts the unit, and follows the doctor's advice on every host.
+// begin adopts the unit and protects it.
 func (l *life) begin() {
 	t := l.t
 	on(t, l.alpha, "systemctl -q enable --now "+lifeUnit)
 	l.do(t, "adopt", "db", "--unit", lifeUnit, "--host", "alpha", "--address", lifeAddress+"/24")
-	var report api.DoctorReport
-	if a := l.ask(t, "doctor", "db", "--to", "beta", "--json"); json.Unmarshal([]byte(a.out), &report) != nil {
-		t.Fatalf("the doctor says %s%s", a.out, a.complaint)
-	}
-	for _, f := range report.Findings {
-		if f.Check != "unit" {
-			continue
-		}
-		w, command := l.workload(t, "db"), strings.Split(f.Mend, "`")[1]
-		on(t, l.alpha, command)
-		l.awaitNext(t, w, workload.Restarted)
-		for _, m := range l.Workers[1:] {
-			on(t, m, command+"; systemctl stop "+lifeUnit)
-		}
-	}
 	hosttest.Eventually(t, "it takes a table", func() bool { _, err := l.sql("create table if not exists t (n int)"); return err == nil })
 	l.do(t, "protect", "db", "--every", "2s")
 }

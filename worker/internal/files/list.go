@@ -30,6 +30,9 @@ const (
 	// Tmp and VarTmp are the directories of sandbox.Private.
 	Tmp    = Root + 5
 	VarTmp = Root + 6
+	// Loose and LooseTmp are the host's /dev/shm and /tmp, as far as they have files of the tree (package loose).
+	Loose    = Root + 20
+	LooseTmp = Root + 21
 )
 
 // Dir is a directory whose files belong to a workload.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"drover/engine"
@@ -145,6 +146,9 @@ func (c *capture) describe(r records.Record, options engine.Options, final migra
 	}
 	if options = c.beforeDump(r, options); options.FromInside() {
 		m.Format = seatedFormat
+	}
+	if len(options.Segments) > 0 || slices.ContainsFunc(m.Copies, fileCopy.isLoose) {
+		m.Format = max(m.Format, seatedFormat)
 	}
 	options.External = treestate.Merge(options.External, c.sender.External())
 	m.Options, m.InMemory = options, c.sender.Tmpfs()

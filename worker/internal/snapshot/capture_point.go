@@ -14,6 +14,8 @@ import (
 	"drover/engine/track"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/loose"
 	"drover/worker/internal/files/mounts"
 	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/tree/records"
@@ -92,7 +94,7 @@ func (p *Points) Dump(
 	m.Format, m.Point, m.Options.ClosedTCP = max(m.Format, 2), true, true // the connections move on, so only a special restore resumes them
 	hold, err := p.dump(ctx, req, &m, frozen)
 	if err == nil {
-		err = p.keepsNames(r)
+		err = p.keepsNames(r, m)
 	}
 	if err == nil {
 		err = p.tracked.rest(r.Tree(), p.Images, p.held)
@@ -126,7 +128,7 @@ func (p *Points) Send(ctx context.Context, m *Manifest, out io.Writer) error {
 
 // keepsNames rejects a point that could not be restored: a file is open under a deleted name, and CRIU's temporary link
 // to it is outside every volume.
-func (p *Points) keepsNames(r records.Record) error {
+func (p *Points) keepsNames(r records.Record, m Manifest) error {
 	named, err := image.LinkRemaps(p.Images)
 	if err != nil {
 		return err
@@ -135,8 +137,11 @@ func (p *Points) keepsNames(r records.Record) error {
 	for _, v := range r.Spec.Volumes {
 		copied = append(copied, v.Inside)
 	}
-	for _, m := range p.sender.Tmpfs() {
-		copied = append(copied, m.Inside)
+	for _, t := range p.sender.Tmpfs() {
+		copied = append(copied, t.Inside)
+	}
+	if slices.ContainsFunc(m.Copies, func(c fileCopy) bool { return c.Volume == files.Loose }) {
+		copied = append(copied, loose.Memory)
 	}
 	for _, path := range named {
 		if !slices.ContainsFunc(copied, func(dir string) bool { return mounts.Below(dir, path) }) {

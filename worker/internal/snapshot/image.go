@@ -118,8 +118,9 @@ func (d *Dir) fill(ctx context.Context, m Manifest, into files.List) error {
 	return files.CopyOnce(ctx, all, func(in io.Reader) error { return to.Update(ctx, in) })
 }
 
-// ofManager reports whether the copy is a part of a container or of a sandbox, which its driver puts in place.
-func (c fileCopy) ofManager() bool { return c.ofContainer() || c.ofSandbox() }
+// ofManager reports whether the copy is a part of a container, a sandbox or the host, which its driver puts in place.
+func (c fileCopy) ofManager() bool { return c.ofContainer() || c.ofSandbox() || c.isLoose() }
 
 func (c fileCopy) ofContainer() bool { return c.Volume == files.Layer || c.Volume == files.Log }
+func (c fileCopy) isLoose() bool     { return c.Volume == files.Loose || c.Volume == files.LooseTmp }
 func (c fileCopy) ofSandbox() bool   { return c.Volume == files.Tmp || c.Volume == files.VarTmp }

@@ -265,7 +265,7 @@ func (m Manifest) copiesFit() bool {
 	for _, c := range m.Copies {
 		ok := c.Volume == files.Output && m.Spec.Traits().OwnOutput || c.Volume >= 0 && c.Volume < len(m.Spec.Volumes) && !m.Spec.Volumes[c.Volume].Shared
 		ok = ok || c.Volume == files.Root && m.Spec.Rootfs != "" || c.ofContainer() && m.Spec.Traits().Imported || c.ofSandbox() && m.Options.Seated
-		if !ok || met[c.Volume] {
+		if !ok && !c.isLoose() || met[c.Volume] {
 			return false
 		}
 		met[c.Volume] = true

@@ -5,6 +5,7 @@ import (
 	"drover/internal/workload"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/drill"
+	"drover/worker/internal/driver/hostmemory"
 	"drover/worker/internal/driver/podman"
 	"drover/worker/internal/driver/process"
 	"drover/worker/internal/driver/run"
@@ -14,10 +15,10 @@ import (
 // all has one driver for each kind of workload. The first that drives a spec gets it.
 var all = []driver.Driver{
 	run.Driver{},
-	drill.Driver{},
+	hostmemory.Driver{Driver: drill.Driver{}},
 	podman.Driver{},
-	unit.Driver{},
-	process.Driver{},
+	hostmemory.Driver{Driver: unit.Driver{}},
+	hostmemory.Driver{Driver: process.Driver{}},
 }
 
 // For returns a workload's driver. Of one that is gone only the name is known, and any driver can remove its
@@ -28,5 +29,5 @@ func For(s workload.Spec) driver.Driver {
 			return d
 		}
 	}
-	return process.Driver{}
+	return all[len(all)-1]
 }

@@ -13,6 +13,7 @@ import (
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/worker/internal/driver/drivertest"
+	"drover/worker/internal/driver/hostmemory"
 	"drover/worker/keeper"
 )
 
@@ -62,6 +63,9 @@ func TestEveryDriverKeepsTheContract(t *testing.T) {
 	}
 	for _, d := range all {
 		name := path.Base(reflect.TypeOf(d).PkgPath())
+		if outer, is := d.(hostmemory.Driver); is {
+			name = path.Base(reflect.TypeOf(outer.Driver).PkgPath())
+		}
 		if name == "drill" { // its trees are only restored, which the tests of drills cover
 			continue
 		}

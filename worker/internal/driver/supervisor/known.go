@@ -56,8 +56,7 @@ type Watch struct {
 	Dirs []string
 	// PidFile is its PIDFile=.
 	PidFile string
-	// Command is the service's ExecStart=, and Variables are the names in its Environment=.
-	Command   string
+	// Variables are the names in the service's Environment=.
 	Variables []string
 	// Parent names a living process that started the tree and may restart it, or is "".
 	Parent    string
@@ -166,6 +165,6 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	}
 	return Watch{
 		Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Hardening: u.hardening, Dirs: u.dirs, Boots: u.boots(ctx, c),
-		Command: u.command, Variables: u.env, PidFile: u.pidFile,
+		Variables: u.env, PidFile: u.pidFile,
 	}, nil
 }

@@ -1,0 +1,216 @@
+package programs
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+// systemV gives a Python program the calls for System V memory.
+const systemV = `import ctypes, mmap, os, socket, sys, time
+c = ctypes.CDLL(None)
+c.shmat.restype = c.sem_open.restype = ctypes.c_void_p
+def attach(id, size, flags=0):
+    return (ctypes.c_char * size).from_address(c.shmat(id, None, flags))
+def mapped(path, size):
+    fd = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+    os.ftruncate(fd, size)
+    return mmap.mmap(fd, size)
+`
+
+// sharer counts the questions that it gets in each kind of shared memory, and answers with the counts as its child sees
+// them by their names.
+const sharer = systemV + `large, odd, idle = c.shmget(7001, 1 << 20, 0o1600), c.shmget(0, 100, 0o1600), c.shmget(7002, 4096, 0o1600)
+counters = "/tmp/hsperfdata_daemon/%d" % os.getpid()
+os.makedirs(os.path.dirname(counters), exist_ok=True)
+own = [attach(large, 1 << 20), attach(odd, 4096), mapped("/dev/shm/ring", 1 << 20), mapped(counters, 4096)]
+c.shmctl(odd, 0, None)
+c.mprotect(ctypes.byref(own[0], 4096), 4096, mmap.PROT_READ)
+log, semaphore = open("/dev/shm/log", "ab", buffering=0), ctypes.c_void_p(c.sem_open(b"/sharer", os.O_CREAT, 0o600, 0))
+def seen():
+    value = ctypes.c_int()
+    c.sem_getvalue(ctypes.c_void_p(c.sem_open(b"/sharer", 0)), ctypes.byref(value))
+    by_key = [attach(c.shmget(key, 0, 0), size, 0o10000)[-1][0] for key, size in ((7001, 1 << 20), (7002, 4096))]
+    by_name = [open(path, "rb").read()[-1] for path in ("/dev/shm/ring", counters)]
+    return by_key + by_name + [own[1][-1][0], os.path.getsize("/dev/shm/log"), value.value]
+door, n = socket.create_server(("", 7071)), 0
+while True:
+    with door.accept()[0] as client:
+        n += 1
+        brief = attach(idle, 4096)
+        for memory in own + [brief]:
+            memory[-1:] = bytes([n])
+        c.shmdt(brief)
+        log.write(b"x")
+        c.sem_post(semaphore)
+        if os.fork() == 0:
+            client.send(str(sorted(set(seen()))).encode())
+            os._exit(0)
+        os.wait()
+`
+
+const sharerUnit = `[Service]
+ExecStart=/usr/bin/python3 /srv/sharer.py
+User=daemon
+ProtectSystem=full
+ProtectKernelTunables=yes
+SystemCallFilter=~@reboot
+`
+
+// othersMemory gives a host a segment, a semaphore set, a queue and a file that are another program's, though of the same user.
+const othersMemory = `setpriv --reuid daemon python3 -c '` + systemV + `
+attach(c.shmget(7100, 4096, 0o1600), 4096)[:8] = mapped("/dev/shm/theirs", 4096)[:8] = b"STRANGER"[::-1]
+c.semget(7101, 1, 0o1600), c.msgget(7102, 0o1600)'`
+
+// sharedMemory lists what a host has of all that.
+func sharedMemory(t *testing.T, m *cluster.Member) string {
+	t.Helper()
+	return on(t, m, `awk 'FNR > 1 {print FILENAME, $1, $2}' /proc/sysvipc/*; find /dev/shm /tmp -mindepth 1 '(' -path '/dev/shm/*' -o -path '/tmp/hsperfdata_*/*' -o -name '.drover*' ')' | sort`)
+}
+
+func (s *stage) hasSharedMemory(t *testing.T, m *cluster.Member, want string) {
+	t.Helper()
+	now := ""
+	defer func() {
+		if now != want {
+			t.Logf("%s has\n%s\nand not\n%s", m.Name, now, want)
+		}
+	}()
+	hosttest.Eventually(t, m.Name+" has the shared memory that it should", func() bool { now = sharedMemory(t, m); return now == want })
+}
+
+func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
+	s := newStageOf(t, cluster.Options{Systemd: true, With: []string{"python"}})
+	before := map[*cluster.Member]string{}
+	for i, m := range s.Workers {
+		for path, text := range map[string]string{"/srv/sharer.py": sharer, "/etc/systemd/system/sharer.service": sharerUnit} {
+			if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		on(t, m, fmt.Sprintf("systemctl daemon-reload; echo %d > /proc/sys/kernel/ns_last_pid; %s", 10000*(i+1), othersMemory))
+		before[m] = sharedMemory(t, m)
+	}
+	on(t, s.alpha, "systemctl start sharer")
+	asked := 0
+	const ask = "timeout 30 bash -c 'cat < /dev/tcp/127.0.0.1/7071'"
+	answers := func(m *cluster.Member) {
+		t.Helper()
+		asked++
+		if got, want := on(t, m, ask), fmt.Sprintf("[%d]", asked); got != want {
+			t.Fatalf("on %s it counts %s, not %s", m.Name, got, want)
+		}
+	}
+	soon(t, s.alpha, "ss -Hltn sport = 7071 | grep -q .")
+	answers(s.alpha)
+	s.do(t, "adopt", "sharer", "--unit", "sharer", "--host", "alpha")
+	all := sharedMemory(t, s.alpha)
+
+	for _, c := range [][2]string{{"attach(c.shmget(7001, 0, 0), 1)", "is also attached by"}, {`mapped("/dev/shm/ring", 1 << 20)`, "ring is also used by"}} {
+		on(t, s.alpha, "systemd-run -q -u nosy python3 -c '"+systemV+"kept = "+c[0]+"; open(\"/run/nosy\", \"w\"); time.sleep(600)'")
+		soon(t, s.alpha, "rm /run/nosy")
+		s.refuses(t, errs.Refused, []string{c[1]}, "migrate", "sharer", "--to", "beta")
+		on(t, s.alpha, "systemctl stop nosy")
+	}
+	on(t, s.beta, "echo mine > /dev/shm/ring")
+	s.refuses(t, errs.Refused, []string{"the tree has /dev/shm/ring, and so has this host"}, "migrate", "sharer", "--to", "beta")
+	on(t, s.beta, "grep mine /dev/shm/ring; rm /dev/shm/ring")
+
+	s.move(t, "sharer", "beta")
+	answers(s.beta)
+	s.hasSharedMemory(t, s.beta, all)
+	s.hasSharedMemory(t, s.alpha, before[s.alpha])
+
+	// A target whose copy dies gives everything up, and the source has it all still.
+	killed := false
+	back, err := s.Migrate(t.Context(), func(m api.Migration) {
+		if m.Phase == migration.Released && !killed {
+			killed = true
+			on(t, s.alpha, "echo 1 > /sys/fs/cgroup/system.slice/sharer.service/cgroup.kill")
+		}
+	}, "sharer", "alpha", "--probation", "1m")
+	if !killed || back.Phase != migration.RolledBack {
+		t.Fatalf("the move has ended as %s: %s: %v", back.Phase, back.Reason, err)
+	}
+	answers(s.beta)
+	s.hasSharedMemory(t, s.alpha, before[s.alpha])
+
+	s.do(t, "checkpoint", "sharer", "--dir", "/srv/saved", "--final-state", "dead")
+	s.awaitState(t, "sharer", workload.Exited)
+	s.hasSharedMemory(t, s.beta, before[s.beta])
+	on(t, s.beta, "! grep -rl REGNARTS /srv/saved; ! find /srv/saved | grep -E 'ipcns-(sem|msg)|theirs'")
+	s.do(t, "restore", "sharer", "--host", "beta", "--dir", "/srv/saved")
+	answers(s.beta)
+
+	s.do(t, "protect", "sharer", "--every", "1h", "--command", fmt.Sprintf(`bash -c 'grep -Fx [%d] < /dev/tcp/127.0.0.1/7071'`, asked+1))
+	s.newestPoint(t, "sharer")
+	s.do(t, "drill", "sharer")
+	s.hasSharedMemory(t, s.alpha, before[s.alpha])
+
+	// The id of one of its segments is taken on the host that recovers it.
+	on(t, s.alpha, "echo 1 > /proc/sys/kernel/shm_next_id; ipcmk -M 4096")
+	s.doctorSays(t, "sharer", "alpha", "gets an IPC namespace of its own")
+	taken := on(t, s.alpha, "cat /proc/sysvipc/shm")
+	s.do(t, "stop", "sharer")
+	s.do(t, "recover", "sharer")
+	answers(s.alpha)
+	if now := on(t, s.alpha, "cat /proc/sysvipc/shm"); now != taken {
+		t.Errorf("alpha's own segments were\n%s\nand are\n%s", taken, now)
+	}
+}
+
+func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
+	s := serviceStage(t, "true")
+	const data = "/var/lib/postgresql/17/main"
+	sql := func(m *cluster.Member, statements string) string {
+		t.Helper()
+		return on(t, m, "runuser -u postgres -- /usr/lib/postgresql/17/bin/psql -XAtq -v ON_ERROR_STOP=1 -c "+workload.ShellWord(statements))
+	}
+	works := func(m *cluster.Member) {
+		t.Helper()
+		plan := sql(m, "set debug_parallel_query = on; explain analyze select sum(n) from t")
+		if sum := sql(m, "select sum(n) from t, pg_stat_user_tables"); !strings.Contains(plan, "Workers Launched: 1") || sum != "5050" {
+			t.Fatalf("on %s the sum is %s, by\n%s", m.Name, sum, plan)
+		}
+	}
+	on(t, s.alpha, "systemctl start "+lifeUnit)
+	sql(s.alpha, "create table t as select generate_series(1, 100) as n")
+	s.do(t, "adopt", "db", "--unit", lifeUnit, "--host", "alpha")
+	for _, way := range [][2]*cluster.Member{{s.alpha, s.beta}, {s.beta, s.alpha}, {s.alpha, s.beta}} {
+		had := strings.Split(sharedMemory(t, way[0]), "\n")
+		s.move(t, "db", way[1].Name)
+		s.hasSharedMemory(t, way[0], "")
+		if has := strings.Split(sharedMemory(t, way[1]), "\n"); len(has) < 3 || !slices.Equal(has[1:], had[1:]) { // the segment has another key
+			t.Errorf("it had %q, and has %q", had, has)
+		}
+		works(way[1])
+	}
+
+	// A second server finds the backends by their segment alone: by the id in the pid file, and without that by the key.
+	second := "runuser -u postgres -- timeout 10 /usr/lib/postgresql/17/bin/postgres -D " + data + " -c config_file=/etc/postgresql/17/main/postgresql.conf -p 5439"
+	for _, hide := range []string{"sed -i 1s/.*/4000000/", "rm"} {
+		said := on(t, s.beta, "cd "+data+"; cp -p postmaster.pid /run/kept; "+hide+" postmaster.pid; "+second+" 2>&1 || true; cp -p /run/kept postmaster.pid")
+		if !strings.Contains(said, "pre-existing shared memory block") {
+			t.Fatalf("after %s postmaster.pid a second server says: %s", hide, said)
+		}
+	}
+
+	sql(s.beta, "alter system set work_mem = '5MB'")
+	soon(t, s.beta, "systemctl reload "+lifeUnit)
+	hosttest.Eventually(t, "it has reloaded", func() bool { return sql(s.beta, "show work_mem") == "5MB" })
+	w := s.workload(t, "db")
+	on(t, s.beta, "systemctl restart "+lifeUnit)
+	s.awaitNext(t, w, workload.Restarted)
+	works(s.beta)
+	on(t, s.beta, "systemctl stop "+lifeUnit+"; ! grep 'not properly shut down' /var/log/postgresql/*.log")
+	s.hasSharedMemory(t, s.beta, "")
+}

@@ -1,0 +1,89 @@
+package hostmemory
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/sysv"
+	"drover/worker/internal/files/loose"
+	"drover/worker/internal/tree/resources"
+)
+
+// ledger lists what a workload's last dump or restore on this host has had of the host's memory. Nothing else is ever
+// removed. Like that memory, it ends with a reboot.
+type ledger struct {
+	Root     int            `json:"root,omitempty"` // of the tree; a later one may not want what this one has left
+	Birth    uint64         `json:"birth,omitempty"`
+	Segments []sysv.Segment `json:"segments,omitempty"`
+	Files    []loose.File   `json:"files,omitempty"`
+	Dirs     []string       `json:"dirs,omitempty"` // that a restore has made for those
+}
+
+func ledgerPath(h *resources.Host, name string) string {
+	return filepath.Join(h.RunDir, "memory-"+name+".json")
+}
+
+func readLedger(h *resources.Host, name string) (l ledger, err error) {
+	text, err := os.ReadFile(ledgerPath(h, name))
+	if err == nil {
+		err = json.Unmarshal(text, &l)
+	}
+	return l, errs.WrapAs(errs.Failed, errs.Except(err, fs.ErrNotExist), "read which shared memory it has")
+}
+
+// save replaces the workload's ledger. It runs in the blackout, so it does not wait for a disk.
+func (l ledger) save(h *resources.Host, name string) error {
+	path := ledgerPath(h, name)
+	if len(l.Segments)+len(l.Files) == 0 {
+		return errs.Except(os.Remove(path), fs.ErrNotExist)
+	}
+	text, err := json.Marshal(l)
+	if err == nil {
+		err = os.WriteFile(path+".new", text, 0o600)
+	}
+	if err == nil {
+		err = os.Rename(path+".new", path)
+	}
+	return errs.WrapAs(errs.Failed, err, "note which shared memory it has")
+}
+
+// existing returns those of its segments that are still there, as they are now.
+func (l ledger) existing() ([]sysv.Segment, error) {
+	if len(l.Segments) == 0 {
+		return nil, nil
+	}
+	all, err := sysv.List()
+	return slices.DeleteFunc(all, func(s sysv.Segment) bool { return !slices.ContainsFunc(l.Segments, s.Is) }), err
+}
+
+// sweep removes what the ledger of a workload without a tree lists, unless another program has begun to use it.
+// killed is the root of the tree that has just been ended, or 0.
+func sweep(h *resources.Host, name string, killed int) error {
+	l, err := readLedger(h, name)
+	if err != nil {
+		return err
+	}
+	if l.Root != 0 && l.Root != killed && !resources.GonePid(l.Root) && resources.SameProcess(l.Root, l.Birth) {
+		return ledger{}.save(h, name) // that tree was released, and still runs
+	}
+	segments, err := l.existing()
+	for _, s := range segments {
+		if s.Attached == 0 {
+			err = errors.Join(err, sysv.Remove(s.ID))
+		}
+	}
+	if err = errors.Join(err, loose.Remove(l.Files)); err != nil {
+		return errs.New(errs.Failed, "remove the shared memory of workload %s: %w", name, err)
+	}
+	for _, dir := range l.Dirs {
+		_ = unix.Rmdir(dir) // one with something in it stays
+	}
+	return ledger{}.save(h, name)
+}
