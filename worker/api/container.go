@@ -22,6 +22,9 @@ type Container struct {
 	UnitFiles []string      `json:"unit_files,omitempty"` // files that can be copied; the last one defines the unit
 	UnitPaths []string      `json:"unit_paths,omitempty"` // paths that the unit needs and that do not move
 
+	// Secrets has a digest of each of its secrets, by name.
+	Secrets map[string]string `json:"secrets,omitempty" since:"6,needed"`
+
 	// Replaces are the ids of a restoring host's containers that give way to this one, if they have ended.
 	Replaces []string `json:"replaces,omitempty" since:"5"`
 }

@@ -68,13 +68,17 @@ func (s *stage) rollsBack(t *testing.T, to *cluster.Member) {
 func TestAContainerMovesAndPodmanKnowsIt(t *testing.T) {
 	s := containerStage(t, true)
 	on(t, s.alpha, `mkdir /srv/own; podman volume create --label team=shop data
-		podman run -d --name db --restart on-failure:7 --log-driver k8s-file -p 6379:6379 --sysctl net.core.somaxconn=777 \
+		printf '\377key\n' | podman secret create key -; for s in word var; do echo $s | podman secret create $s -; done
+		podman run -d --name db --secret key,uid=7,mode=400 --secret word --secret=var,type=env \
+			--restart on-failure:7 --log-driver k8s-file -p 6379:6379 --sysctl net.core.somaxconn=777 \
 			-v data:/data -v /srv/own:/own -v /etc/redis:/conf:ro --tmpfs /scratch`+redisInImage+`
 		podman exec db sh -c 'rm -r /etc/issue /etc/skel; mkdir /etc/skel; for f in /etc/debian_version /new /data/f /own/f /dev/shm/f /scratch/f; do echo $f >> $f; done'`)
+	on(t, s.beta, "echo other | podman secret create word -")
 	// All that podman and the container say of it which a move must keep.
 	const look = `podman inspect db -f '{{.Id}} {{.Image}} {{.ImageName}} {{.State.Status}} {{.NetworkSettings.IPAddress}} {{.NetworkSettings.MacAddress}}'
 		podman top db pid comm seccomp capeff; podman logs db 2>&1; podman volume inspect data -f '{{.Labels}}'
 		cat /var/lib/containers/storage/overlay-containers/*/userdata/shm/f
+		podman exec db sh -c 'echo $var; cat /run/secrets/*'; stat -c %u:%a /var/lib/containers/storage/overlay-containers/*/userdata/secrets/*
 		podman exec db sh -c 'echo /etc/* /etc/skel/.[a-z]* /conf/* /data/.[a-z]* /sys/firmware/*; cat /proc/1/cgroup /proc/keys /proc/sys/net/core/somaxconn \
 			/etc/debian_version /new /data/f /own/f /dev/shm/f /scratch/f'`
 	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha", "--address", containerAddress+"/24", "--volume", "/srv/own")
@@ -106,6 +110,9 @@ func TestAContainerMovesAndPodmanKnowsIt(t *testing.T) {
 	}
 	if left := on(t, s.beta, "podman volume ls --quiet; ls /srv"); left != "" {
 		t.Errorf("beta still has the volumes %s", left)
+	}
+	if left := on(t, s.beta, "podman secret inspect --showsecret -f '{{.SecretData}}' $(podman secret ls --quiet)"); left != "other" {
+		t.Errorf("beta has the secrets %q", left)
 	}
 	load.end(t)
 	if code := on(t, s.alpha, "podman stop db >/dev/null; podman inspect db -f '{{.State.Status}} {{.State.ExitCode}}'"); code != "exited 0" {

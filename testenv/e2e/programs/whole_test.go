@@ -183,10 +183,11 @@ func TestAServiceIsRecoveredOnAHostWithNewerLibrariesAndWithoutItsUnit(t *testin
 
 func TestAContainerIsDrilledRecoveredAndRestored(t *testing.T) {
 	s := containerStage(t, true)
-	on(t, s.alpha, `podman run -d --name db --restart on-failure:7 --log-driver k8s-file -p 7000:6379 -v data:/data`+redisInImage+`
+	on(t, s.alpha, `echo secret | podman secret create key -
+		podman run -d --name db --secret key --restart on-failure:7 --log-driver k8s-file -p 7000:6379 -v data:/data`+redisInImage+`
 		podman exec db sh -c 'rm -r /etc/issue /etc/skel; mkdir /etc/skel; echo layer > /new; echo volume > /data/f; echo shm > /dev/shm/f'`)
 	soon(t, s.alpha, "podman exec db redis-cli config set maxclients 77 | grep -q OK")
-	const files, memory = "echo /etc/issue* /etc/skel/.[a-z]*; cat /new /data/f", "; cat /dev/shm/f; redis-cli config get maxclients"
+	const files, memory = "echo /etc/issue* /etc/skel/.[a-z]*; cat /new /data/f /run/secrets/key", "; cat /dev/shm/f; redis-cli config get maxclients"
 	want := on(t, s.alpha, "podman exec db sh -c '"+files+memory+"'")
 	has := func(m *cluster.Member, script, want string) {
 		t.Helper()
@@ -196,7 +197,7 @@ func TestAContainerIsDrilledRecoveredAndRestored(t *testing.T) {
 		awaitPolicy(t, m, "{on-failure 7}")
 	}
 	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
-	s.do(t, "protect", "db", "--every", "1h", "--tcp", "7000", "--command", "/bin/cat /new /data/f /dev/shm/f")
+	s.do(t, "protect", "db", "--every", "1h", "--tcp", "7000", "--command", "/bin/cat /new /data/f /dev/shm/f /run/secrets/key")
 	s.newestPoint(t, "db")
 	on(t, s.alpha, "systemd-tmpfiles --boot --create --remove --dry-run /etc/tmpfiles.d/drover-*.conf 2>&1 | grep -q winsz/README")
 	if said := s.ask(t, "drill", "db"); said.code != 0 {
@@ -220,5 +221,5 @@ func TestAContainerIsDrilledRecoveredAndRestored(t *testing.T) {
 	}
 
 	s.do(t, "recover", "db", "--files-only")
-	has(s.alpha, files, strings.Join(strings.Split(want, "\n")[:3], "\n"))
+	has(s.alpha, files, strings.Join(strings.Split(want, "\n")[:4], "\n"))
 }

@@ -104,6 +104,8 @@ type Container struct {
 	Store string                  `json:"store,omitempty"` // the manager's directory on a disk
 	Made  []string                `json:"made,omitempty"`  // named volumes that this host did not have
 	Unit  workerapi.ContainerUnit `json:"unit,omitzero"`
+	// Brought are the secrets that this host did not have.
+	Brought []string `json:"brought_secrets,omitempty"`
 }
 
 // Records are the data from which a target's manager creates the container.
@@ -111,6 +113,7 @@ type Records struct {
 	Files   map[string][]byte            `json:"files"` // the manager's own
 	Restart string                       `json:"restart,omitempty"`
 	Labels  map[string]map[string]string `json:"labels,omitempty"` // of its named volumes
+	Secrets map[string]Secret            `json:"secrets,omitempty"`
 	Streams Streams                      `json:"streams"`
 	Unit    []UnitFile                   `json:"unit,omitempty"`
 }

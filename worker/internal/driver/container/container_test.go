@@ -20,7 +20,6 @@ func TestOptionsThatCannotMoveAreRefusedByName(t *testing.T) {
 		`{"ProcessLabel":"system_u:system_r:container_t:s0"}`:           "SELinux",
 		`{"Config":{"sdNotifyMode":"container","sdNotifySocket":"/n"}}`: "socket to this host's systemd",
 		`{"Config":{"HealthcheckOnFailureAction":"restart"}}`:           "podman would restart it",
-		`{"Config":{"Secrets":[{"Name":"key"}]}}`:                       "secrets",
 		`{"HostConfig":{"NetworkMode":"pasta"}}`:                        "network pasta",
 	} {
 		var c podmanContainer

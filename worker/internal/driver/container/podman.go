@@ -73,7 +73,7 @@ func failure(cmd *exec.Cmd, err error, said []byte) error {
 		return errs.New(errs.Unavailable, "this host has no podman").WithNext("install podman 5.4 or later")
 	}
 	text, kind := strings.Join(strings.Fields(string(said[max(0, len(said)-1000):])), " "), errs.Failed
-	for _, words := range []string{"no such container", "no such volume", "image not known", "network not found"} {
+	for _, words := range []string{"no such container", "no such volume", "no such secret", "image not known", "network not found"} {
 		if strings.Contains(text, words) {
 			kind = errs.NotFound
 		}
@@ -117,10 +117,10 @@ type podmanContainer struct {
 	GraphDriver struct{ Data struct{ UpperDir string } }
 	Mounts      []struct{ Type, Name, Source string }
 	Config      struct {
+		secretUse
 		Tty, SystemdMode             bool
 		Timeout                      int
 		Labels                       map[string]string
-		Secrets                      []struct{}
 		StartupHealthCheck           *struct{}
 		SdNotifyMode, SdNotifySocket string
 		HealthcheckOnFailureAction   string

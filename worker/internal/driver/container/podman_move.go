@@ -51,7 +51,8 @@ func (p podman) Plan(ctx context.Context, inv workerapi.Inventory) (c Container,
 			c.Made = append(c.Made, volumeName(dir))
 		}
 	}
-	return c, nil
+	c.Brought, _, err = p.compareSecrets(ctx, in)
+	return c, err
 }
 
 func volumeName(dir string) string { return filepath.Base(filepath.Dir(dir)) }
@@ -108,6 +109,9 @@ func (p podman) export(ctx context.Context, c Container, dir standin.Dir) (r Rec
 			return r, policy, err
 		}
 		r.Labels[v.VolumeName] = volume.Labels
+	}
+	if err := p.exportSecrets(ctx, c, &r); err != nil {
+		return r, policy, err
 	}
 	if r.Streams, err = c.streams(); err == nil {
 		r.Restart, err = readNote(c.Bundle, policyNote)
@@ -199,7 +203,7 @@ func (p podman) Import(ctx context.Context, c Container, r Records, dir standin.
 	if err := p.nameImage(ctx, c, r); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(p.labelVolumes(ctx, c, r), writeRecords(archive, r.Files)); err != nil {
+	if err := errors.Join(p.labelVolumes(ctx, c, r), p.makeSecrets(ctx, r), writeRecords(archive, r.Files)); err != nil {
 		return nil, err
 	}
 	// It outlives this worker, as the hold does. It ends when the stand-in does.
@@ -220,7 +224,7 @@ func (p podman) Import(ctx context.Context, c Container, r Records, dir standin.
 	defer conn.Close()
 	cfg, err := c.config()
 	if err == nil {
-		err = errors.Join(p.Bar(c), noteForRearm(c, r))
+		err = errors.Join(p.Bar(c), noteForRearm(c, r), c.keepSecrets(cfg, r))
 	}
 	if err != nil {
 		return nil, err
@@ -309,5 +313,5 @@ func (p podman) Remove(ctx context.Context, c Container, dir standin.Dir) error 
 			return err
 		}
 	}
-	return nil
+	return p.removeSecrets(ctx, c)
 }

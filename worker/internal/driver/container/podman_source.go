@@ -51,7 +51,7 @@ func (p podman) Examine(ctx context.Context, id string, spec workload.Spec) (_ R
 	e.report.Monitor = e.is.State.ConmonPid
 	e.report.Needs = workerapi.Container{ID: id, Name: e.is.Name, Image: e.c.Image, Runtime: e.c.Runtime, AppArmor: e.is.AppArmorProfile}
 	e.remarks = e.is.remarks()
-	for _, look := range []func(context.Context) error{e.process, e.setup, e.neighbours, e.volumes, e.networks} {
+	for _, look := range []func(context.Context) error{e.process, e.setup, e.neighbours, e.volumes, e.secrets, e.networks} {
 		if err := look(ctx); err != nil {
 			return Report{}, errs.New(errs.KindOf(err), "look at container %s: %w", e.is.Name, err)
 		}
@@ -82,7 +82,6 @@ func (i podmanContainer) remarks() (found remarks) {
 		{i.HostConfig.Privileged, "is privileged", "start it without --privileged"},
 		{i.Config.SystemdMode, "runs systemd, whose cgroups do not move", "start its program directly"},
 		{i.Config.Timeout > 0, "has a time limit, which would begin anew", "start it without --timeout"},
-		{len(i.Config.Secrets) > 0, "has secrets of this host's podman", "mount them from a read-only directory that both hosts have"},
 		{i.ProcessLabel != "", "has an SELinux label", "start it with --security-opt label=disable"},
 		{strings.HasPrefix(log.Type, "passthrough"), "writes to the streams of who started it", "start it with another --log-driver"},
 		{action != "" && action != "none", "would fail its health check while it is held, and podman would " + action + " it",

@@ -135,7 +135,7 @@ func (p podman) Judge(ctx context.Context, inv workerapi.Inventory) ([]Remark, e
 			found.refuse("set podman up alike on both hosts", "podman's %s is %s here, and %s on %s", what, here[what], c.Setup[what], inv.Host)
 		}
 	}
-	for _, judge := range []func(context.Context, workerapi.Inventory, podmanInfo) (remarks, error){p.judgeNames, p.judgeNetworks, p.judgeImage} {
+	for _, judge := range []func(context.Context, workerapi.Inventory, podmanInfo) (remarks, error){p.judgeNames, p.judgeNetworks, p.judgeImage, p.judgeSecrets} {
 		more, err := judge(ctx, inv, info)
 		if err != nil {
 			return nil, err

@@ -28,6 +28,8 @@ type SavedMount struct {
 	Source  string      `json:"source,omitempty"`
 	Content []byte      `json:"content,omitempty"`
 	Mode    fs.FileMode `json:"mode,omitempty"`
+	// Points are the paths in an EmptyDir at which files are mounted.
+	Points []string `json:"points,omitempty"`
 }
 
 // MountKind says what is mounted.
@@ -52,7 +54,7 @@ func (c Container) SavedMounts() (all []SavedMount, err error) {
 	provided := c.provided(cfg, "")
 	for _, destination := range slices.Sorted(maps.Keys(provided)) {
 		source := provided[destination]
-		m := SavedMount{Key: mountKey(destination), Kind: EmptyDir}
+		m := SavedMount{Key: mountKey(destination), Kind: EmptyDir, Points: c.secretsIn(cfg, destination)}
 		switch info, err := os.Stat(source); {
 		case source == "":
 			m.Kind = OwnCgroup

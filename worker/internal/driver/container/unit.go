@@ -52,6 +52,11 @@ func (r Records) Check(c Container) error {
 	if !restartPolicy.MatchString(r.Restart) {
 		return errs.New(errs.Invalid, "the container's records have the restart policy %q", r.Restart)
 	}
+	for name := range r.Secrets {
+		if !isSecretName(name) {
+			return errs.New(errs.Invalid, "the container's records have the secret %q", name)
+		}
+	}
 	for _, f := range r.Unit {
 		if !MayCarry(c.Unit.Name, f.Path) || f.Mode != f.Mode.Perm() {
 			return errs.New(errs.Invalid, "the container's records have the file %q, which is not its unit's", f.Path)

@@ -75,7 +75,7 @@ func provide(m container.SavedMount, r records.Record, spare string) (string, er
 	case container.OwnFile:
 		return spare, errors.Join(os.WriteFile(spare, m.Content, 0o600), os.Chmod(spare, m.Mode.Perm()))
 	case container.EmptyDir:
-		return spare, os.Mkdir(spare, 0o755)
+		return spare, errors.Join(os.Mkdir(spare, 0o755), container.MakeMountPoints(spare, m.Points))
 	}
 	for _, v := range slices.Backward(outerFirst(r.Place.Volumes)) {
 		if mounts.Below(v.Inside, m.Source) {

@@ -85,7 +85,7 @@ func (Driver) Again(ctx context.Context, h *resources.Host, r *records.Record, u
 	if err != nil {
 		return err
 	}
-	c.Store, c.Made = was.Store, was.Made
+	c.Store, c.Made, c.Brought = was.Store, was.Made, was.Brought
 	resources.RenewVolumes(r)
 	if before := r.Service; before.Pinned && (before.Unit != "" || before.Name == c.ID) {
 		defer func() { r.Service.Pinned = true }()
@@ -149,7 +149,7 @@ func (Driver) Refresh(ctx context.Context, r *records.Record) error {
 	if c.Pid != r.Pid {
 		return errs.New(errs.Conflict, "%s does not know process %d as container %.12s", r.Service.Manager, r.Pid, c.ID)
 	}
-	c.Store, c.Made, c.Unit = was.Store, was.Made, was.Unit
+	c.Store, c.Made, c.Brought, c.Unit = was.Store, was.Made, was.Brought, was.Unit
 	r.Place.Container = &c
 	return nil
 }
