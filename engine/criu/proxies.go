@@ -125,7 +125,7 @@ func (p *proxies) make(left *unseen) error {
 	for _, h := range held {
 		if h.Shared() {
 			return errs.New(errs.Refused, "dump pid %d: another program has attached its System V segment %d: %w", p.tree.Pid, h.ID, engine.ErrMoment).
-				WithNext("drover doctor WORKLOAD names that program")
+				WithNext("`ipcs -mp` shows the process that has attached it last")
 		}
 		hidden := left != nil && left.shared != nil && h.Mappings > 0 && h.Size%image.PageSize == 0
 		if err := p.add(h, hidden); err != nil {
@@ -149,7 +149,7 @@ func (p *proxies) add(h sysv.Held, empty bool) error {
 	if err != nil {
 		return err
 	}
-	defer unix.SysvShmDetach(memory)
+	defer func() { _ = unix.SysvShmDetach(memory) }() // it is attached
 	if p.made = append(p.made, h.Segment); empty {
 		p.empty = append(p.empty, h.ID)
 		return nil

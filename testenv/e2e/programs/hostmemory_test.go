@@ -185,9 +185,9 @@ func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
 	on(t, s.alpha, "systemctl start "+lifeUnit)
 	sql(s.alpha, "create table t as select generate_series(1, 100) as n")
 	s.do(t, "adopt", "db", "--unit", lifeUnit, "--host", "alpha")
-	for _, way := range [][2]*cluster.Member{{s.alpha, s.beta}, {s.beta, s.alpha}, {s.alpha, s.beta}} {
+	for i, way := range [][2]*cluster.Member{{s.alpha, s.beta}, {s.beta, s.alpha}, {s.alpha, s.beta}} {
 		had := strings.Split(sharedMemory(t, way[0]), "\n")
-		s.move(t, "db", way[1].Name)
+		s.move(t, "db", way[1].Name, [][]string{nil, {"--fill", "held"}, {"--tracker", "hash"}}[i]...)
 		s.hasSharedMemory(t, way[0], "")
 		if has := strings.Split(sharedMemory(t, way[1]), "\n"); len(has) < 3 || !slices.Equal(has[1:], had[1:]) { // the segment has another key
 			t.Errorf("it had %q, and has %q", had, has)

@@ -46,7 +46,7 @@ const networkFormat = 3
 const wholeFormat = 4
 
 // seatedFormat is that of a hardened service, which an older release would restore without its sandbox, and of a
-// workload with a volume that is a single file.
+// workload with a volume that is a single file or with shared memory among its host's.
 const seatedFormat = 5
 
 // Manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.

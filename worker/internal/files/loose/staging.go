@@ -182,7 +182,7 @@ func Remove(all []File) error {
 func removeCounters(f File) error {
 	dir, err := os.OpenFile(path.Dir(f.Path), os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
-		return nil //nolint:nilerr // it is gone, or not the directory that it was
+		return nil // it is gone, or not the directory that it was
 	}
 	defer dir.Close()
 	if there, ok := At(osfile.Path(dir, path.Base(f.Path))); !ok || there.ID != f.ID {
