@@ -64,7 +64,9 @@ type Registry struct {
 	opened    atomic.Uint64 // sessions opened since the start
 	bandwidth bandwidth
 	memory    *hostmem.Account
-	sets      meeting.Rooms
+
+	sets        meeting.Rooms
+	setRestores sync.RWMutex // see takeTurn
 
 	takingUp   sync.WaitGroup // goroutines that recover sessions
 	background sync.WaitGroup // goroutines that fill the page cache, or remove the lock of a set

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"drover/engine"
@@ -97,6 +98,21 @@ func (t *target) lockSet(ctx context.Context) (held, unlock func(), err error) {
 		member.Leave()
 		t.host.background.Go(func() { lock.Close() }) // it waits for the kernel, and the blackout must not
 	}, nil
+}
+
+// takeTurn keeps the restores of a set from spoiling each other, until done is called. A tree with users of its own gets
+// its thread ids through the host's counter, and any thread that another restore starts just then would take one.
+func (t *target) takeTurn() (done func()) {
+	turns := &t.host.setRestores
+	switch {
+	case len(t.req.With) == 0:
+		return func() {}
+	case slices.ContainsFunc(t.req.Inventory.Hardening, func(setting string) bool { return strings.HasPrefix(setting, "PrivateUsers") }):
+		turns.Lock()
+		return turns.Unlock
+	}
+	turns.RLock()
+	return turns.RUnlock
 }
 
 // tcpPorts returns where a tree listens in its host's network.

@@ -269,6 +269,7 @@ func (t *target) restoreAhead(ctx context.Context) *restoring {
 
 // restore completes the restore and returns with the tree held before its first instruction.
 func (t *target) restore(ctx context.Context) error {
+	defer t.takeTurn()()
 	begun := time.Now()
 	select {
 	case err := <-t.ahead.ended: // it failed to start, so retry; a later death shows only below
