@@ -99,7 +99,8 @@ func TestASiteOnLoopbackIsDrainedUnderLoad(t *testing.T) {
 		return strings.Contains(s.ask(t, "doctor", "web", "--to", "beta").out, "drover migrate web --to beta --with shop,cache")
 	})
 
-	t.Log(s.do(t, "drain", "alpha"))
+	s.do(t, "drain", "alpha")
+	t.Log(s.do(t, "migrations")) // it says why, if the drain needed a second attempt
 	answered()
 	host := together()
 	if host == s.alpha {
