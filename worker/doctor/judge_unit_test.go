@@ -50,7 +50,7 @@ func TestATargetWhoseUnitConfinesOtherwiseIsAFinding(t *testing.T) {
 		inv := workerapi.Inventory{Host: "alpha", Unit: "web.service", Format: 6, Hardening: source}
 		inv.Options.Seated = c.seated
 		f := &findings{host: "beta"}
-		judgeHardening(f, inv, supervisor.Offer{Cgroup: "/system.slice/web.service", Hardening: c.target})
+		judgeHardening(f, inv, supervisor.Offer{Cgroup: "/system.slice/web.service", Hardening: strings.Join(c.target, "\n")})
 		if got, ok := find(f.list, "hardening", c.want); !ok || len(f.list) != 1 || !strings.Contains(got.Detail, c.says) {
 			t.Errorf("%+v: %+v", c, f.list)
 		}

@@ -81,7 +81,8 @@ func judgeHardening(f *findings, inv workerapi.Inventory, o supervisor.Offer) {
 	without := func(all, others []string) []string {
 		return slices.DeleteFunc(slices.Clone(all), func(line string) bool { return slices.Contains(others, line) })
 	}
-	lacks, more := without(inv.Hardening, o.Hardening), without(o.Hardening, inv.Hardening)
+	here := strings.FieldsFunc(o.Hardening, func(r rune) bool { return r == '\n' })
+	lacks, more := without(inv.Hardening, here), without(here, inv.Hardening)
 	fix := "compare `systemctl cat " + inv.Unit + "` on both hosts, and copy the drop-ins"
 	differs := false
 	if inv.Options.Seated {

@@ -71,7 +71,6 @@ PrivateUsers=yes
 ProtectSystem=strict
 ProtectHome=yes
 ProtectProc=invisible
-ProcSubset=pid
 ProtectHostname=yes
 ProtectKernelTunables=yes
 ProtectControlGroups=yes
@@ -96,7 +95,7 @@ for ns in $mnt user uts ipc net; do
 		test $theirs = $own
 	done
 done
-test -z "$mnt" || awk '$4 $5 !~ /drover/ {print "mount", $5, $6}' /proc/$pid/mountinfo
+test -z "$mnt" || awk '$4 $5 !~ /drover/ {top[$5] = $6} END {for (at in top) print "mount", at, top[at]}' /proc/$pid/mountinfo
 grep -H . /proc/$pid/uid_map /proc/$pid/gid_map /proc/$pid/setgroups | cut -d / -f 4-
 grep -shE '^(Umask|Uid|Gid|Groups|Cap|NoNewPrivs|Seccomp)' /proc/$pid/task/*/status || test $? = 2`
 

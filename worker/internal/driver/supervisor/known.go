@@ -56,7 +56,8 @@ type Watch struct {
 	Dirs []string
 	// PidFile is its PIDFile=.
 	PidFile string
-	// Variables are the names in the service's Environment=.
+	// Command is the service's ExecStart=, and Variables are the names in its Environment=.
+	Command   string
 	Variables []string
 	// Parent names a living process that started the tree and may restart it, or is "".
 	Parent    string
@@ -165,6 +166,6 @@ func ofSystemd(ctx context.Context, root int) (w Watch, err error) {
 	}
 	return Watch{
 		Service: Systemd(u.name), Starts: u.started, Triggers: u.triggers, Sandbox: u.sandbox, Hardening: u.hardening, Dirs: u.dirs, Boots: u.boots(ctx, c),
-		Variables: u.env, PidFile: u.pidFile,
+		Command: u.command, Variables: u.env, PidFile: u.pidFile,
 	}, nil
 }

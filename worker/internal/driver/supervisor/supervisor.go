@@ -73,8 +73,8 @@ type Offer struct {
 	Off    bool   // the host does not start it when it boots
 	// PidFile is the path that the manager reads its main pid from, or "".
 	PidFile string
-	// Hardening lists the settings that confine it here.
-	Hardening []string
+	// Hardening has a line for each setting that confines it here.
+	Hardening string
 }
 
 // State describes a service that has been rearmed.

@@ -266,6 +266,7 @@ type unit struct {
 	sandbox   []string // sandboxOf
 	hardening []string // hardeningOf
 	dirs      []string // dirsOf
+	command   string   // commandLineOf
 	env       []string // variablesOf
 	envFiles  []string // envFilesOf
 	variables []string // variableFilesOf
@@ -311,7 +312,7 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	u.group, _ = service["ControlGroup"].(string)
 	u.slice, _ = service["Slice"].(string)
 	u.sandbox = sandboxOf(service)
-	u.dirs, u.env = dirsOf(service), variablesOf(service)
+	u.dirs, u.command, u.env = dirsOf(service), commandLineOf(service), variablesOf(service)
 	u.pidFile, _ = service["PIDFile"].(string)
 	u.restart, _ = service["Restart"].(string)
 	if u.watchdog, _ = service["WatchdogUSec"].(uint64); u.watchdog == math.MaxUint64 {

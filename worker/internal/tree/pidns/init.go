@@ -77,6 +77,9 @@ func replaceProc() error {
 	if !ok || old.FSType != "proc" {
 		return errors.New("nothing is mounted at /proc")
 	}
+	if err := unix.Mount("", "/proc", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil { // else its unmount would reach the copies
+		return fmt.Errorf("make /proc private: %w", err)
+	}
 	inner := slices.DeleteFunc(slices.Clone(table), func(m *mountinfo.Info) bool { return m.Parent != old.ID })
 	slices.SortStableFunc(inner, func(a, b *mountinfo.Info) int { return strings.Compare(a.Mountpoint, b.Mountpoint) })
 	var copies []int
