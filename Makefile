@@ -15,7 +15,7 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := sim chaos soak powercut repeats recoveries failovers held-output damages drills situations zoo service-life mutations fuzz test-vm
+LONG := sim chaos soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd service-life mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-sim test-long \
 	layers-core layers-rest $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-page bench-report bench-report-vm demo lab lint apidiff clean
@@ -64,7 +64,7 @@ layers-core:
 	$(GO) run ./testenv/testbed build podman
 
 layers-rest:
-	for with in 'podman mariadb' python watching jq criu-4.3 tools; do $(GO) run ./testenv/testbed build $$with || exit; done
+	for with in 'podman mariadb' python watching jq criu-4.3 tools 'python tools'; do $(GO) run ./testenv/testbed build $$with || exit; done
 	-$(GO) run ./testenv/testbed s3 # without it only one test fails
 
 test-hosts: test-core test-rest ## real CRIU on real hosts: namespaces on this machine (needs root); PARALLEL=1 runs them in turn
@@ -130,8 +130,11 @@ damages: ## 1,000 drawn damages to a stored restore point: each is found, and no
 drills: testbed ## 30 workloads are drilled together on test hosts, and nothing of that is left or heard
 	$(GO) test -timeout 60m -run 'TestDrills$$' -v ./testenv/e2e/programs -args -drilled 30
 
-zoo: testbed ## fifteen programs as Debian ships them move there and back three times, under load, by hand and as units, nine in containers; ZOO=nginx,redis chooses
-	$(GO) test -timeout 90m -count 1 -parallel 2 -run 'TestZoo$$' -v ./testenv/e2e/programs -args -zoo '$(or $(ZOO),all)'
+zoo: testbed ## fifteen programs as Debian ships them move there and back three times, under load, by hand and as units, also onto taken pids, nine in containers; ZOO=nginx,redis chooses
+	$(GO) test -timeout 150m -count 1 -parallel 2 -run 'TestZoo$$' -v ./testenv/e2e/programs -args -zoo '$(or $(ZOO),all)'
+
+older-systemd: testbed ## hardened services, taken pids and PostgreSQL on Debian 12's systemd 252
+	$(GO) test -timeout 30m -count 1 -run 'HardenedService|PidsAreTaken|TestZoo$$/^(unit|crowded)$$' -v ./testenv/e2e/programs -args -older-systemd -zoo redis,postgres,nginx -zoo-rounds 1
 
 fuzz: ## every decoder (docs/security.md lists them), FUZZTIME each; by default about an hour in all
 	@set -e; for file in $$(grep -rl --include='*_test.go' '^func Fuzz' . | sort); do \

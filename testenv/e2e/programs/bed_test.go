@@ -5,10 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +60,9 @@ func newStageOf(t *testing.T, o cluster.Options, programs ...string) *stage {
 	o.Drover, o.Coordinators = cmp.Or(o.Drover, program(t, "drover")), []string{"ceres"}
 	if o.Workers == nil {
 		o.Workers = []string{"alpha", "beta"}
+	}
+	if o.Systemd && *olderSystemd {
+		o.With = append(slices.Clone(o.With), rootfs.OlderSystemd)
 	}
 	bed := hosttest.Bed(t)
 	if _, err := rootfs.Layers(t.Context(), os.Stderr, o.With...); err != nil { // the first time takes minutes
@@ -261,3 +266,5 @@ func kept(line string) bool {
 	}
 	return false
 }
+
+var olderSystemd = flag.Bool("older-systemd", false, "hosts with systemd have Debian 12's")

@@ -195,6 +195,33 @@ func (h *hardened) hasNoSeat(m *cluster.Member) {
 	})
 }
 
+// killsTracer kills the first injector that traces a process of the tree while CRIU rebuilds it.
+const killsTracer = `import glob, os, time
+while True:
+    time.sleep(0.0005)
+    for path in glob.glob("/sys/fs/cgroup/system.slice/tight.service/cgroup.procs"):
+        try:
+            pids = open(path).read().split()
+            tracer = len(pids) > 1 and int(open("/proc/%s/status" % pids[-1]).read().split("TracerPid:")[1].split()[0])
+            if tracer and "inject" in open("/proc/%d/cmdline" % tracer).read():
+                os.kill(tracer, 9)
+                os._exit(0)
+        except OSError:
+            pass`
+
+// staysOnBeta moves the service to alpha, which must be rolled back and leave nothing there.
+func (h *hardened) staysOnBeta(without string, at func(api.Migration)) {
+	h.t.Helper()
+	if back, _ := h.Migrate(h.t.Context(), at, "tight", "alpha", "--probation", "30s"); back.Phase != migration.RolledBack {
+		h.t.Fatalf("without %s the move has ended as %s: %s", without, back.Phase, back.Reason)
+	}
+	h.hasNoSeat(h.alpha)
+	hasNoInit(h.t, h.alpha)
+	soon(h.t, h.alpha, "! pgrep -f '^/usr/bin/python3 /srv/tight.py'")
+	h.conn = h.dial(h.t, tightAddress+":7070")
+	h.runsOn(h.beta)
+}
+
 func TestAHardenedServiceMovesAndIsConfinedAsBefore(t *testing.T) {
 	h := newHardened(t)
 	const looser = "/etc/systemd/system/tight.service.d/loose.conf"
@@ -211,18 +238,21 @@ func TestAHardenedServiceMovesAndIsConfinedAsBefore(t *testing.T) {
 		t.Errorf("its own C library is mapped so often, and lies at: %s", lent)
 	}
 
-	// The death of the seat ends the target's copy, and the source goes on.
-	back, _ := h.Migrate(t.Context(), func(m api.Migration) {
-		if seat := on(t, h.alpha, seatOfTight); seat != "" && m.Phase == migration.Released {
-			on(t, h.alpha, "kill -9 "+seat)
-		}
-	}, "tight", "alpha", "--probation", "30s")
-	if back.Phase != migration.RolledBack {
-		t.Fatalf("without its seat the move has ended as %s: %s", back.Phase, back.Reason)
+	t.Log("the death of whatever holds the target's copy ends that, and the source goes on")
+	here := takePids(t, h.alpha, h.pidsOf(t, "tight"))
+	for _, victim := range []string{seatOfTight, "pgrep -f '^drover keeper init'"} {
+		h.staysOnBeta(victim, func(m api.Migration) {
+			if m.Phase == migration.Released {
+				on(t, h.alpha, "for pid in $("+victim+"); do kill -9 $pid; done")
+			}
+		})
 	}
-	h.hasNoSeat(h.alpha)
-	h.conn = h.dial(t, tightAddress+":7070")
-	h.runsOn(h.beta)
+	if err := os.WriteFile(h.alpha.Path("/srv/killer.py"), []byte(killsTracer), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	on(t, h.alpha, "systemd-run -q --unit killer -p Nice=-20 python3 /srv/killer.py")
+	h.staysOnBeta("the usher", nil)
+	here.areUntouched(t)
 
 	h.move(t, "tight", "alpha", "--final-state", "stopped")
 	h.do(t, "continue", "tight")

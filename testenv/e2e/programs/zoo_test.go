@@ -43,9 +43,23 @@ func TestZoo(t *testing.T) {
 	t.Run("unit", func(t *testing.T) { t.Parallel(); asUnits = moveZoo(t, chosen, asUnit, rounds) })
 	t.Run("crowded", func(t *testing.T) { t.Parallel(); crowded = moveZoo(t, chosen, asCrowdedUnit, rounds) })
 	t.Run("container", func(t *testing.T) { t.Parallel(); inContainers = moveZooInContainers(t, chosen, rounds) })
+	if i := slices.IndexFunc(chosen, func(p zooProgram) bool { return p.name == "redis" }); i >= 0 {
+		t.Run("hardening", func(t *testing.T) { // before the others, and alone
+			fmt.Println(strings.Join(moveZoo(t, []zooProgram{chosen[i], unhardened(chosen[i])}, asUnit, rounds), "\n"))
+		})
+	}
 	if *zooNames == "all" {
 		t.Run("kinds", func(t *testing.T) { t.Parallel(); moveContainerKinds(t) })
 	}
+}
+
+// unhardened returns a program whose unit lacks all that confines it.
+func unhardened(p zooProgram) zooProgram {
+	p.name += "-unhardened"
+	p.configure = fmt.Sprintf(`grep -vE '^(Protect|Private|Restrict|SystemCall|(No)?ExecPaths|Read(Write|Only)|MemoryDeny|Lock|Capab|NoNewPriv|Alias)' \
+		/usr/lib/systemd/system/%s.service > /etc/systemd/system/%s.service; systemctl daemon-reload`, p.unit, p.name)
+	p.unit = p.name
+	return p
 }
 
 // zooWay is how a program runs.
@@ -145,8 +159,8 @@ func (r *zooRun) moves(t *testing.T, rounds int) string {
 		s.movesAlike(t, r.name, s.alpha, s.beta)
 		s.move(t, r.name, "alpha")
 	}
-	return fmt.Sprintf("%s | %s | %d | %d to %d | %d", how, asCode(r.found), answers,
-		slices.Min(frozen).Milliseconds(), slices.Max(frozen).Milliseconds(), longest.Milliseconds())
+	return fmt.Sprintf("%s | %s | %d | %d to %d, median %d | %d", how, asCode(r.found), answers, slices.Min(frozen).Milliseconds(),
+		slices.Max(frozen).Milliseconds(), slices.Sorted(slices.Values(frozen))[len(frozen)/2].Milliseconds(), longest.Milliseconds())
 }
 
 // startByHand has drover start the program, and returns its command.
