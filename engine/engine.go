@@ -141,8 +141,8 @@ type Options struct {
 	// Connections that the tree has not accepted yet are left out.
 	QuietTCP bool `json:"quiet_tcp,omitempty" since:"3,needed"`
 	// InSet makes a dump read nothing of the frozen tree until DumpRequest.AtFreeze has returned, so that the caller can
-	// wait there for other trees to freeze. An older keeper would not wait.
-	InSet bool `json:"in_set,omitempty" since:"6"`
+	// wait there for other trees to freeze.
+	InSet bool `json:"in_set,omitempty" since:"6,needed"`
 	// SetEnds are where the members of that set listen, and with port 0 the addresses that they take along. No connection
 	// at one of these is reset. The engine does not need them.
 	SetEnds []netip.AddrPort `json:"-"`

@@ -26,7 +26,7 @@ A systemd unit stays under systemd, and drover follows it through restarts and r
 
 A rootful podman container moves with its image, writable layer and named volumes, and keeps its ID and name. See docs/containers.md.
 
-A tree in the host's namespaces needs a target where its pids and ports are free and its files are identical; drover doctor checks this. Its own directories, such as /var/lib/NAME, move with it. Name any other directory that it writes to with --volume.`,
+A tree in the host's namespaces needs a target where its ports are free and the files that it has open are identical; drover doctor checks this. Programs and libraries that differ come along. Its own directories, such as /var/lib/NAME, move with it. Name any other directory that it writes to with --volume.`,
 	example: `drover adopt db --pid 4711 --host alpha
 drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages`,
 	exits: exits{
