@@ -14,7 +14,7 @@ import (
 func TestAFailingStartSaysWhyAndLeavesNothing(t *testing.T) {
 	bed, sites := newSites(t, "alpha", "beta")
 	alpha := sites[0]
-	alpha.sh("echo hello > /srv/file; mkdir /srv/empty")
+	alpha.sh("echo hello > /srv/file; mkdir /srv/empty; mkfifo /srv/pipe")
 	before := lookOf(t, bed)
 	with := func(f func(*workload.Spec)) workload.Spec { s := sleeper("w"); f(&s); return s }
 	for _, c := range []struct {
@@ -32,9 +32,9 @@ func TestAFailingStartSaysWhyAndLeavesNothing(t *testing.T) {
 		{"a user that is not there", with(func(s *workload.Spec) { s.User = "nosuch" }), "not-found", `no user "nosuch"`},
 		{"a user that the root lacks", with(func(s *workload.Spec) { s.User, s.Rootfs = "root", "/srv/empty" }), "not-found", "of its root"},
 		{"an image that is not there", with(func(s *workload.Spec) { s.Command, s.Rootfs = nil, "/srv/no.tar" }), "not-found", "/srv/no.tar"},
-		{"a volume that is a file", with(func(s *workload.Spec) {
-			s.Volumes = []workload.Volume{{Host: "/srv/file", Inside: "/data"}}
-		}), "refused", "/srv/file"},
+		{"a volume that is a pipe", with(func(s *workload.Spec) {
+			s.Volumes = []workload.Volume{{Host: "/srv/pipe", Inside: "/data"}}
+		}), "refused", "/srv/pipe"},
 		{"a shared volume that is not there", with(func(s *workload.Spec) {
 			s.Volumes = []workload.Volume{{Host: "/srv/nfs", Inside: "/data", Shared: true}}
 		}), "not-found", "/srv/nfs"},
