@@ -53,7 +53,7 @@ func say(err error) {
 	if err != nil {
 		text = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
-	fmt.Println(text) //nolint:forbidigo // to the worker
+	fmt.Println(text) // to the worker
 }
 
 // alone reports whether the namespace has no other process.
