@@ -32,6 +32,8 @@ var elsewhere = map[string]string{
 
 	"drover exec -i --user postgres db -- psql -h 127.0.0.1 shop < dump.sql": "testenv/e2e/programs, exec_test.go",
 
+	"drover migrate web --to beta --with shop,cache": "TestASiteOnLoopbackIsDrainedUnderLoad",
+
 	"drover host stopping --within 5m": "testenv/e2e/programs, shutdown_test.go",
 	"drover host started":              "testenv/e2e/programs, shutdown_test.go",
 
