@@ -53,12 +53,12 @@ func TestZoo(t *testing.T) {
 	}
 }
 
-// unhardened returns a program whose unit lacks all that confines it.
+// unhardened returns redis with a unit that lacks all that confines it, and without the data of the other one.
 func unhardened(p zooProgram) zooProgram {
 	p.name += "-unhardened"
 	p.configure = fmt.Sprintf(`grep -vE '^(Protect|Private|Restrict|SystemCall|(No)?ExecPaths|Read(Write|Only)|MemoryDeny|Lock|Capab|NoNewPriv|Alias)' \
 		/usr/lib/systemd/system/%s.service > /etc/systemd/system/%s.service; systemctl daemon-reload`, p.unit, p.name)
-	p.unit = p.name
+	p.unit, p.prepare = p.name, "rm -r /var/lib/redis/*"
 	return p
 }
 
