@@ -17,6 +17,7 @@ type hostNames struct {
 	api.Disasters
 	api.Archive
 	api.Verifier
+	api.Discoverer
 }
 
 // HostName returns the name of the one host that text spells, such as beta for Beta, beta.lan or beta:7202. If there is

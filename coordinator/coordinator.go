@@ -203,7 +203,9 @@ func (c *Coordinator) listen() (net.Listener, error) {
 }
 
 func (c *Coordinator) found(ctx context.Context) error {
-	return c.node.Found(ctx, record.Found{Cluster: c.cfg.Cluster, Name: c.cfg.Name, Address: c.cfg.Advertise, Operator: c.cfg.FirstOperator})
+	return c.node.FoundAt(ctx, c.cfg.Reads, record.Found{
+		Cluster: c.cfg.Cluster, Name: c.cfg.Name, Address: c.cfg.Advertise, Operator: c.cfg.FirstOperator, RefuseUnmanaged: true,
+	})
 }
 
 func (c *Coordinator) shutdown() (err error) {

@@ -141,10 +141,12 @@ type fakeWorker struct {
 	boot       string
 	sessions   map[migration.ID]*fakeSession
 	trees      map[string]*fakeTree
-	findings   []workerapi.Finding     // of Judge
-	found      []workerapi.FoundVolume // for every tree
-	carries    int64                   // bytes of volumes, of each tree
-	objects    []workerapi.Finding     // of its look at each tree
+	findings   []workerapi.Finding            // of Judge
+	found      []workerapi.FoundVolume        // for every tree
+	carries    int64                          // bytes of volumes, of each tree
+	objects    []workerapi.Finding            // of its look at each tree
+	services   []workerapi.Service            // that are no workloads
+	examined   map[string][]workerapi.Finding // of its look at those, by the name that they would get
 	judgeFor   time.Duration
 	copyFor    time.Duration
 	restoreFor time.Duration

@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/internal/archive"
 	"drover/coordinator/internal/backups"
 	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/discovery"
 	"drover/coordinator/internal/drills"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/health"
@@ -30,6 +31,7 @@ type lead struct {
 	status       *status.Status
 	lifecycle    *lifecycle.Lifecycle
 	moves        *moves.Moves
+	discovery    *discovery.Discovery
 	heartbeats   *heartbeats.Receiver
 	protection   *protection.Protector
 	archive      *archive.Archive
@@ -50,6 +52,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.status = status.New(n, l.fleet)
 	l.lifecycle = lifecycle.New(n, l.fleet, l.status)
 	l.moves = moves.New(n, c.members, l.fleet, l.status)
+	l.discovery = discovery.New(n, l.fleet, l.moves)
 	l.heartbeats = heartbeats.New(n, c.members, l.fleet, l.lifecycle, l.moves)
 	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
 	l.recovery = recovery.New(n, c.members, l.fleet, l.status, l.lifecycle, l.protection, term)
@@ -58,8 +61,8 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.recovery.Archive = l.archive
 	l.sites = site.New(ctx, siteCalls{c})
 	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
-	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills)
-	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans)
+	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills, l.discovery)
+	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans, l.discovery)
 	l.takeover = takeover.New(n, l.fleet, l.lifecycle)
 	l.backups = backups.New(n, c.members, l.fleet, c.cfg.RecoveryKey)
 	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)

@@ -14,13 +14,15 @@ import (
 )
 
 var pageAdopt = page{
-	use:   "adopt NAME",
+	use:   "adopt [NAME]",
 	short: "manage a running process tree as a workload",
 	long: `Registers a running process tree as the workload NAME. The tree stays in its namespaces and is placed in its own cgroup, so that it can be frozen as a whole. drover doctor checks a tree before that, and drover release reverses it.
 
 Repeating the command changes nothing, also after a move. With other volumes or flags it changes the adoption in place.
 
-Select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by docker, supervisord, runit or s6, which would start a second copy after a move.
+--all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label and --reset-connections apply to each. See docs/discovery.md.
+
+Otherwise, select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by docker, supervisord, runit or s6, which would start a second copy after a move.
 
 A systemd unit stays under systemd, and drover follows it through restarts and reboots. After a move the target's systemd manages it under the same name, so install the unit there. On the source the unit cannot be started until the workload returns, or until drover rearm. See docs/services.md.
 
@@ -28,7 +30,8 @@ A rootful podman container moves with its image, writable layer and named volume
 
 A tree in the host's namespaces needs a target where its ports are free and the files that it has open are identical; drover doctor checks this. Programs and libraries that differ come along. Its own directories, such as /var/lib/NAME, move with it. Name any other directory that it writes to with --volume.`,
 	example: `drover adopt db --pid 4711 --host alpha
-drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages`,
+drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages
+drover adopt --all --dry-run`,
 	exits: exits{
 		errs.NotFound: "there is no such host, process, cgroup, unit or container",
 		errs.Conflict: "the name is taken, or the tree is already a workload",
@@ -39,14 +42,21 @@ drover adopt web --unit nginx.service --address 10.0.0.51/24 --volume /srv/pages
 func (a *app) cmdAdopt() *cobra.Command {
 	var spec workload.Spec
 	var tree treeFlags
+	var all adoptAll
 	var group string
 	var labelled labels.Set
 	cmd := a.command(pageAdopt, nil)
-	cmd.PreRunE = func(_ *cobra.Command, args []string) (err error) {
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
+		if err := all.check(cmd, args); err != nil || all.on {
+			return err
+		}
 		spec, err = tree.spec(args[0])
 		return err
 	}
-	cmd.RunE = a.askOne(func(ctx context.Context, c *cluster, _ string) error {
+	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, _ []string) error {
+		if all.on {
+			return a.adoptEverything(ctx, c, api.RunRequest{Spec: tree.given, Host: tree.host, Group: group, Labels: labelled}, all.dry)
+		}
 		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: tree.host, Group: group, Labels: labelled})
 		if errs.KindOf(err) == errs.NotFound && errs.NextOf(err) == "drover hosts" && !cmd.Flags().Changed("host") {
 			return errs.New(errs.NotFound, "%w", err).WithNext("add --host, with the host that runs the tree")
@@ -61,6 +71,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 	})
 	addLabels(cmd, &labelled)
 	tree.add(cmd.Flags())
+	all.add(cmd.Flags())
 	cmd.Flags().StringVar(&group, "group", "", groupUsage)
 	return cmd
 }

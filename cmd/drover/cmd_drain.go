@@ -18,6 +18,8 @@ var pageDrain = page{
 	short: "move all workloads off hosts",
 	long: `Cordons hosts and moves their workloads away. Targets are chosen by group rules, utilization and the doctor's checks. Workloads that cannot move are listed with the reason. A drain is a plan: it survives a change of leader, and drover plan pauses, resumes or cancels it.
 
+Services that drover does not manage stay behind, and are named. Unless drover cluster unmanaged says "warn", the drain is refused until they are adopted or marked with drover host keep.
+
 By default, enough moves run at once to keep the links busy, and each host cuts over one at a time. --max-parallel sets a fixed number. With --bandwidth the default is 2 per host and 4 in total.
 
 --dry-run prints the targets, the expected duration, the longest pause and the workloads that cannot move. It exits with 0 whatever it finds.
@@ -34,7 +36,8 @@ drover drain alpha --cron "0 3 * * 6"`,
 		errs.Failed:      "a workload could not be moved, or watching was interrupted",
 		errs.NotFound:    "there is no such host",
 		errs.Conflict:    "the host is already being drained, or has such a schedule",
-		errs.Unavailable: "the host's worker or the coordinators do not answer",
+		errs.Refused:     "the host has unmanaged services",
+		errs.Unavailable: "the host's worker or the coordinators do not answer, or the worker cannot list its services",
 	},
 }
 
@@ -77,7 +80,11 @@ func (a *app) cmdDrain() *cobra.Command {
 		if req.DryRun || detach || !req.At.IsZero() || req.Cron != "" {
 			return a.Show(render.Drain(report))
 		}
-		return a.followPlan(ctx, c, report.Plan)
+		if err := a.followPlan(ctx, c, report.Plan); err != nil {
+			a.sayLeft(report.Unmanaged)
+			return err
+		}
+		return a.confirmEmpty(ctx, c, hosts)
 	})
 	flags := cmd.Flags()
 	configs.DurationVar(flags, &req.Deadline, "deadline", 0, "start no move after this time (default: no deadline)")

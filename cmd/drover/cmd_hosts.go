@@ -51,8 +51,8 @@ func (a *app) cmdHosts() *cobra.Command {
 }
 
 func (a *app) cmdHost() *cobra.Command {
-	family := &cobra.Command{Use: "host", Short: "limit a host's bandwidth, remove it, or drain it at shutdown"}
-	family.AddCommand(a.cmdHostLimit(), a.cmdHostRemove(), a.cmdHostStopping(), a.cmdHostStarted())
+	family := &cobra.Command{Use: "host", Short: "limit a host's bandwidth, keep its services, remove it, or drain it at shutdown"}
+	family.AddCommand(a.cmdHostLimit(), a.cmdHostKeep(), a.cmdHostRemove(), a.cmdHostStopping(), a.cmdHostStarted())
 	return family
 }
 

@@ -22,6 +22,8 @@ var pageMaintain = page{
 
 The command runs under /bin/sh -c, at most once per host, and only on an empty host. It must reboot the host unless --no-reboot is given.
 
+Services that drover does not manage are named. Unless drover cluster unmanaged says "warn", they must be adopted or marked with drover host keep. Each host is checked again before its command.
+
 The maintenance stops if a drain or the command fails, or a host is not back within --timeout. That host stays cordoned; continue with drover maintenance resume. A host that runs a coordinator goes down only if a majority of coordinators remains.
 
 With --window, work starts only inside the window, and the rest waits for the next one.
@@ -34,7 +36,7 @@ drover maintain alpha --do 'fstrim --all' --no-reboot --return`,
 		errs.Failed:   "the maintenance failed or was cancelled, or watching was interrupted",
 		errs.NotFound: "there is no such host, or none matches",
 		errs.Conflict: "a host is in another maintenance, or --name is taken",
-		errs.Refused:  "a host refuses commands, or the coordinators have no majority without it",
+		errs.Refused:  "a host refuses commands or has unmanaged services, or the coordinators have no majority without it",
 	},
 }
 
@@ -96,6 +98,7 @@ func (a *app) cmdMaintain() *cobra.Command {
 		case detach:
 			return a.Show(render.Maintenance(m))
 		}
+		a.sayLeft(m.Unmanaged)
 		return a.followMaintenance(ctx, c, m.Spec.Name, true)
 	}))
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,8 @@ var pageOKToStop = page{
 	use:   "ok-to-stop [HOST...]",
 	short: "check whether hosts can be powered off now",
 	long: `Checks whether the hosts can be powered off together now. The check fails if one of them has a live workload, takes part in a migration or is silent. It also fails if only they store a workload's newest restore point, or if the coordinators would lose their majority.
+
+Services that drover does not manage are always named. They fail the check too, unless drover host keep has marked them or drover cluster unmanaged says "warn".
 
 The command changes nothing, so the answer stays valid only for cordoned hosts. To see whether a drain would empty them, use drover drain --dry-run.`,
 	example: `drover ok-to-stop alpha`,
@@ -47,10 +50,16 @@ func (a *app) cmdOKToStop() *cobra.Command {
 type stopView api.StopReport
 
 func (v stopView) WriteText(w io.Writer) {
-	if render.Because(w, v.Reasons); !v.OK {
+	render.Because(w, v.Reasons)
+	render.LeftBehind(w, v.Unmanaged, v.Reasons)
+	switch {
+	case !v.OK:
 		return
+	case slices.ContainsFunc(v.Unmanaged, func(u api.Unmanaged) bool { return u.Reason().Code != "" }):
+		fmt.Fprintf(w, "no workload would end with %s\n", strings.Join(v.Hosts, ", "))
+	default:
+		fmt.Fprintf(w, "%s can be switched off\n", strings.Join(v.Hosts, ", "))
 	}
-	fmt.Fprintf(w, "%s can be switched off\n", strings.Join(v.Hosts, ", "))
 	for _, host := range v.Uncordoned {
 		fmt.Fprintf(w, "%s may get workloads at any moment: drover cordon %s\n", host, host)
 	}

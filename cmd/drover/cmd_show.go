@@ -20,7 +20,7 @@ var pageShow = page{
 	long: `Shows the details of the named object:
 
   workload   command, address, state and processes
-  host       kernel, engine, memory and missing requirements
+  host       kernel, engine, memory, missing requirements and unmanaged services
   migration  phases, rounds, blackout and the doctor's findings
   plan       the state of each move
 
@@ -48,6 +48,9 @@ func (a *app) cmdShow() *cobra.Command {
 		v, err := find(ctx, c, name)
 		if err != nil {
 			return err
+		}
+		if h, is := v.(render.Host); is && !yaml.on {
+			v = withServices(ctx, c, h)
 		}
 		if !yaml.on {
 			return a.Show(v)

@@ -30,6 +30,7 @@ type fake struct {
 	migrations []api.Migration
 	plans      map[string]api.Plan
 	operators  []api.Operator
+	rules      api.UnmanagedRules
 	drills     []api.Drill // oldest first
 	aborted    chan struct{}
 	watched    chan struct{} // closed when whoever watched late has seen its end

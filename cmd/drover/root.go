@@ -66,7 +66,7 @@ func newRoot(a *app) *cobra.Command {
 	root.PersistentFlags().StringVar(&a.config, "config", "", "configuration file (default: DROVER_CONFIG, ~/.config/drover/client.yaml or /etc/drover/client.yaml; for daemons, their file in /etc/drover)")
 	root.AddGroup(groups...)
 	for id, verbs := range map[string][]*cobra.Command{
-		"trees": {a.cmdRun(), a.cmdAdopt(), a.cmdWorkloads(), a.cmdShow(), a.cmdLogs(), a.cmdStop(), a.cmdStart(), a.cmdRestart(),
+		"trees": {a.cmdRun(), a.cmdDiscover(), a.cmdAdopt(), a.cmdWorkloads(), a.cmdShow(), a.cmdLogs(), a.cmdStop(), a.cmdStart(), a.cmdRestart(),
 			a.cmdUpdate(), a.cmdContinue(), a.cmdRemove(), a.cmdRelease(), a.cmdRearm(),
 			a.cmdCheckpoint(), a.cmdRestore(), a.cmdProtect(), a.cmdUnprotect(), a.cmdPoints(), a.cmdRecover(),
 			a.cmdDrill(), a.cmdDrills(), a.cmdExec(), a.cmdCp()},

@@ -93,6 +93,8 @@ type Maintenance struct {
 	Hosts   []MaintainedHost `json:"hosts"`
 	// Reasons say what it waits for. They are not recorded.
 	Reasons []reason.Reason `json:"reasons,omitempty"`
+	// Unmanaged has the hosts on which more than workloads runs, or that cannot tell. Only Maintain returns it.
+	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
 }
 
 // FindMaintenance returns the named maintenance, or errs.NotFound.
@@ -143,6 +145,8 @@ type MaintainedHost struct {
 	Command workerapi.CommandState `json:"command,omitzero"`
 	Took    time.Duration          `json:"took_ns,omitempty"` // from the order until it was back
 	Why     reason.Reason          `json:"why,omitzero"`      // it failed or was skipped
+	// Unmanaged names the services that ran there without drover when it got its order.
+	Unmanaged string `json:"unmanaged,omitempty" since:"7"`
 }
 
 // Steering is an operator's instruction to a maintenance.

@@ -110,8 +110,10 @@ type DrainReport struct {
 	Host  string       `json:"host"`
 	Plan  string       `json:"plan,omitempty"`
 	Items []PlanResult `json:"items"` // state "waiting" with a target in To, or "skipped" with the reason it cannot move
-	// Reasons explain why the host's workloads are unknown.
+	// Reasons explain why the host's workloads are unknown, and what else would stay there.
 	Reasons  []reason.Reason `json:"reasons,omitempty" since:"2"`
 	Also     []string        `json:"also,omitempty" since:"3"`     // further hosts
 	Forecast *PlanForecast   `json:"forecast,omitempty" since:"3"` // nil if nothing would move
+	// Unmanaged has the hosts on which more than workloads runs, or that cannot tell.
+	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
 }

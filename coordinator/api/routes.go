@@ -278,6 +278,18 @@ var Routes = []Route{
 	route("POST /v1/stops/check", NeedMember, func(r *http.Request, c Coordinator, in StopCheck) (StopReport, error) {
 		return c.CheckStop(r.Context(), in)
 	}),
+	route("POST /v1/unmanaged", NeedMember, func(r *http.Request, c Coordinator, in UnmanagedQuery) ([]Unmanaged, error) {
+		return DiscovererOf(c).Unmanaged(r.Context(), in)
+	}),
+	route("POST /v1/unmanaged/examine", NeedOperator, func(r *http.Request, c Coordinator, in UnmanagedQuery) ([]Unmanaged, error) {
+		return DiscovererOf(c).Discover(r.Context(), in)
+	}),
+	plain("GET /v1/unmanaged/rules", NeedMember, func(ctx context.Context, c Coordinator) (UnmanagedRules, error) {
+		return DiscovererOf(c).UnmanagedRules(ctx)
+	}),
+	route("POST /v1/unmanaged/rules", NeedOperator, func(r *http.Request, c Coordinator, in UnmanagedChange) (UnmanagedRules, error) {
+		return DiscovererOf(c).ChangeUnmanaged(r.Context(), in)
+	}),
 	route("POST /v1/mutes", NeedMover, func(r *http.Request, c Coordinator, in MuteRequest) (Health, error) {
 		return c.Mute(r.Context(), in)
 	}),

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/coordinator/record"
+	"drover/internal/compat"
 	"drover/internal/durable"
 	"drover/internal/errs"
 )
@@ -191,6 +192,11 @@ func (n *Node) Close() error {
 // Found bootstraps a single-node cluster and writes the first command. It does nothing if the node already has a
 // record.
 func (n *Node) Found(ctx context.Context, f record.Found) error {
+	return n.FoundAt(ctx, compat.First, f)
+}
+
+// FoundAt is Found for a record that begins at a format, so that f keeps its fields of that format.
+func (n *Node) FoundAt(ctx context.Context, format int, f record.Found) error {
 	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.self.Name), Address: n.self.raft()}}}
 	if err := n.raft.BootstrapCluster(only).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 		return errs.New(errs.Failed, "found the cluster: %w", err)
@@ -199,7 +205,7 @@ func (n *Node) Found(ctx context.Context, f record.Found) error {
 		if n.cluster() != "" {
 			return nil
 		}
-		if _, err := n.Propose(ctx, "", f); err == nil || errs.KindOf(err) == errs.Conflict {
+		if err := n.begin(ctx, format, f); err == nil || errs.KindOf(err) == errs.Conflict {
 			return nil
 		} else if errs.KindOf(err) != errs.Unavailable {
 			return err
@@ -211,6 +217,21 @@ func (n *Node) Found(ctx context.Context, f record.Found) error {
 		case <-time.After(100 * time.Millisecond): // until it has elected itself
 		}
 	}
+}
+
+// begin makes a new record's first entries. A record that only seems empty, because its log is yet to be applied, must keep
+// its format: older coordinators may share it.
+func (n *Node) begin(ctx context.Context, format int, f record.Found) error {
+	if err := n.Fresh(ctx); err != nil || n.cluster() != "" {
+		return err
+	}
+	if n.format() < format {
+		if _, err := n.Propose(ctx, "", record.Format{To: format}); err != nil && errs.KindOf(err) != errs.Conflict {
+			return err
+		}
+	}
+	_, err := n.Propose(ctx, "", f)
+	return err
 }
 
 func (n *Node) cluster() (name string) {

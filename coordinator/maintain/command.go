@@ -23,7 +23,7 @@ func (d *decider) order(wave []int) {
 	for _, i := range wave {
 		h := &d.m.Hosts[i]
 		h.Order, h.Boot = d.newName(d.Now.UTC().Format("060102")), d.Hosts[h.Name].Boot
-		h.Ordered, h.Due = d.Now, d.Now.Add(d.m.Spec.Timeout)
+		h.Ordered, h.Due, h.Unmanaged = d.Now, d.Now.Add(d.m.Spec.Timeout), d.Hosts[h.Name].Unmanaged
 		d.move(i, api.StepRunning)
 		d.cordon(i, record.ForCommand)
 	}

@@ -30,6 +30,7 @@ type Host struct {
 	Heard     time.Time // its last heartbeat
 	Unfit     string    // why it cannot move trees
 	InUse     string    // why it must not go down; only needed once its drain is done
+	Unmanaged string    // the services that go down with it; likewise
 }
 
 // Answer is the result of the last attempt to send a host its order.

@@ -76,6 +76,8 @@ const (
 	TypePointsKeysLearn  Type = "points-keys-learn"
 	TypeWorkloadTakeOver Type = "workload-take-over"
 	TypeBackupsSet       Type = "backups-set"
+
+	TypeUnmanagedSet Type = "unmanaged-set"
 )
 
 // since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when
@@ -113,6 +115,8 @@ var since = map[Type]int{
 	TypePointsKeysLearn:  5,
 	TypeWorkloadTakeOver: 5,
 	TypeBackupsSet:       5,
+
+	TypeUnmanagedSet: UnmanagedFormat,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -209,6 +213,8 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypePointsKeysLearn:  decode[PointsKeysLearn],
 	TypeWorkloadTakeOver: decode[WorkloadTakeOver],
 	TypeBackupsSet:       decode[BackupsSet],
+
+	TypeUnmanagedSet: decode[UnmanagedSet],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {

@@ -17,6 +17,8 @@ type Found struct {
 	Name     string        `json:"name"`
 	Address  string        `json:"address"`
 	Operator *api.Operator `json:"operator,omitempty"` // the first administrator
+	// RefuseUnmanaged is the first value of api.UnmanagedRules.Refuse.
+	RefuseUnmanaged bool `json:"refuse_unmanaged,omitempty" since:"7"`
 }
 
 func (Found) kind() Type        { return TypeFound }
@@ -34,7 +36,7 @@ func (f Found) apply(s *State, c meta) error {
 			return err
 		}
 	}
-	s.Cluster = f.Cluster
+	s.Cluster, s.Unmanaged.Refuse = f.Cluster, f.RefuseUnmanaged
 	s.Members[f.Name] = Member{Name: f.Name, Address: f.Address, Joined: c.time}
 	return nil
 }

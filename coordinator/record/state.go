@@ -56,6 +56,8 @@ type State struct {
 	Discards []Discard `json:"discards,omitempty" since:"5"`
 	// Backups is nil unless they are scheduled. It is replaced, not changed.
 	Backups *api.BackupSchedule `json:"backups,omitempty" since:"5"`
+	// Unmanaged are the rules for services that are no workloads. Its lists are replaced, not changed.
+	Unmanaged api.UnmanagedRules `json:"unmanaged,omitzero" since:"7"`
 
 	index index
 }
@@ -90,6 +92,8 @@ type Host struct {
 	Labels labels.Set `json:"labels,omitempty" since:"3"`
 	// CordonFor is set while the cordon is a maintenance's or a shutdown's.
 	CordonFor CordonFor `json:"cordon_for,omitempty" since:"3"`
+	// Keep names the unmanaged services that may go down with it. The list is replaced, not changed.
+	Keep []string `json:"keep,omitempty" since:"7"`
 }
 
 // Life is a workload's lifecycle state in the record.

@@ -17,6 +17,8 @@ const (
 	NoHostForPoints   = "no-host-for-points"
 	GroupNotApart     = "group-not-apart"
 	HostInUse         = "host-in-use"
+	ServicesUnmanaged = "services-unmanaged"
+	ServicesUnknown   = "services-unknown"
 	OffsiteLate       = "offsite-late"
 	OffsiteFailing    = "offsite-failing"
 	OffsiteDamaged    = "offsite-damaged"
@@ -130,6 +132,8 @@ var Codes = []struct{ Code, Meaning string }{
 	{NoHostForPoints, "Fewer hosts can keep restore points of a protected workload than should."},
 	{GroupNotApart, "Members of a group share, or would share, a host or a label's value that should keep them apart."},
 	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
+	{ServicesUnmanaged, "Services that drover does not manage would go down with the host."},
+	{ServicesUnknown, "The host is silent or runs an older release, so the services that drover does not manage there are not known."},
 	{PointsFull, "A host that stores restore points has no room for more."},
 	{PointsStay, "Restore points stay on a cordoned host, because they cannot go to another."},
 	{PointsUnexplained, "A host keeps restore points that belong to no protection in the record."},

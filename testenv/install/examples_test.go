@@ -34,6 +34,14 @@ var elsewhere = map[string]string{
 
 	"drover migrate web --to beta --with shop,cache": "TestASiteOnLoopbackIsDrainedUnderLoad",
 
+	"drover discover":                                                  "TestAHostsServicesAreFoundAndAdopted",
+	"drover discover alpha --own":                                      "TestAHostsServicesAreFoundAndAdopted",
+	"drover adopt --all --dry-run":                                     "TestAHostsServicesAreFoundAndAdopted",
+	"drover host keep alpha exim4 'backup-*'":                          "cmd/drover, discover.txtar",
+	"drover host keep alpha exim4 --remove":                            "cmd/drover, discover.txtar",
+	"drover cluster unmanaged refuse":                                  "cmd/drover, discover.txtar",
+	"drover cluster unmanaged --own 'zabbix-agent*' --not-own rpcbind": "cmd/drover, discover.txtar",
+
 	"drover host stopping --within 5m": "testenv/e2e/programs, shutdown_test.go",
 	"drover host started":              "testenv/e2e/programs, shutdown_test.go",
 

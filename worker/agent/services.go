@@ -33,7 +33,8 @@ func (a *Agent) served() workerapi.Worker {
 		workerapi.Execer
 		workerapi.Archive
 		workerapi.Verifier
-	}{a, a, services{h, a}, h, archive{a.kept}, a}
+		workerapi.Discoverer
+	}{a, a, services{h, a}, h, archive{a.kept}, a, services{h, a}}
 }
 
 // Update also has a restore point taken with the new spec within seconds.

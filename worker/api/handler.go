@@ -17,6 +17,7 @@ func NewHandler(w Worker) http.Handler {
 	hostCalls(mux, w)
 	workloadCalls(mux, w)
 	verifierCalls(mux, VerifierOf(w))
+	discovererCalls(mux, DiscovererOf(w))
 	serviceCalls(mux, ServicesOf(w))
 	disasterCalls(mux, DisastersOf(w))
 	HandleExec(mux, "POST /v1/workloads/{name}/exec", ExecerOf(w))

@@ -20,9 +20,21 @@ import (
 func outside(w workload.Status) func(pid int) bool {
 	mount, _ := cgroup.Mount() // without it every process is outside
 	return func(pid int) bool {
+		if w.Cgroup == "" && w.Pid != 0 && descends(pid, w.Pid) { // a tree that is not adopted may share its cgroup
+			return false
+		}
 		group, err := cgroup.Of(strconv.Itoa(pid))
 		return err == nil && pid != os.Getpid() && !execs.IsGroup(w.Name, group) && (w.Cgroup == "" || !mounts.Below(w.Cgroup, mount+group))
 	}
+}
+
+// descends reports whether a process is root or below it.
+func descends(pid, root int) bool {
+	for pid > 1 && pid != root {
+		p, _ := proc.Stat(pid) // one that has ended has no parent
+		pid = p.Parent
+	}
+	return pid == root
 }
 
 // strangersIn is like usersOf, but also finds users with no open file in the directory: processes with a socket bound

@@ -70,6 +70,7 @@ func (ms *Maintenances) advanceMaintenance(
 		ms.status.Foresee(ms.node.Maintenances())
 		facts := ms.maintenanceFacts(m)
 		facts.Quorum, facts.Answers = q, answers
+		ms.noteUnmanaged(ctx, m, facts)
 		d := maintain.Next(m, facts)
 		if err = ms.recordDecision(ctx, m, d); err != nil {
 			d.Waits = append(d.Waits, reason.Reason{Code: reason.WaitsToRetry, Text: err.Error(), Command: errs.NextOf(err)})

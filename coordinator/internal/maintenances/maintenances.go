@@ -14,6 +14,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/discovery"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/members"
 	"drover/coordinator/internal/plans"
@@ -34,15 +35,16 @@ type Maintenances struct {
 	fleet   *fleet.Fleet
 	status  *status.Status
 	plans   *plans.Plans
+	others  *discovery.Discovery
 
 	waits      sync.Map // a waitsAt by the maintenance's name
 	voterBoots sync.Map // the last boot id of each coordinator, for when it answers late
 }
 
 // New returns the Maintenances of a term that begins.
-func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, ps *plans.Plans) *Maintenances {
+func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, ps *plans.Plans, d *discovery.Discovery) *Maintenances {
 	v.Foresee(n.Maintenances())
-	return &Maintenances{node: n, members: mb, fleet: f, status: v, plans: ps}
+	return &Maintenances{node: n, members: mb, fleet: f, status: v, plans: ps, others: d}
 }
 
 // Maintain checks that every host could be maintained, and records the maintenance. The leader's loop begins it.
@@ -67,6 +69,10 @@ func (ms *Maintenances) Maintain(ctx context.Context, spec api.MaintenanceSpec, 
 	if ms.node.Read(func(s *record.State) { err = ms.drainable(s, forecast) }); err != nil {
 		return api.Maintenance{}, err
 	}
+	forecast.Unmanaged = ms.others.Left(ctx, spec.Hosts)
+	if err := api.RefuseUnmanaged(forecast.Unmanaged); err != nil {
+		return api.Maintenance{}, err
+	}
 	if dryRun {
 		return forecast, nil
 	}
@@ -75,7 +81,9 @@ func (ms *Maintenances) Maintain(ctx context.Context, spec api.MaintenanceSpec, 
 	}
 	ms.node.Log.Warn("a maintenance will run a command as root", "maintenance", spec.Name, "by", base.By(ctx),
 		"hosts", base.Listed(spec.Hosts), "command", spec.Command)
-	return ms.Maintenance(ctx, spec.Name)
+	m, err := ms.Maintenance(ctx, spec.Name)
+	m.Unmanaged = forecast.Unmanaged
+	return m, err
 }
 
 func nextMaintenanceName(all []api.Maintenance) string {

@@ -51,6 +51,12 @@ func (ms *Maintenances) CheckStop(ctx context.Context, req api.StopCheck) (api.S
 		report.Reasons = append(report.Reasons, reason.New(reason.NoMajority, "%s", why).
 			WithCommand("stop fewer hosts at once; drover status shows the coordinators"))
 	}
+	report.Unmanaged = ms.others.Left(ctx, report.Hosts)
+	for _, u := range report.Unmanaged {
+		if u.Refuses && ms.status.DrainedUnheard(u.Host).Code == "" {
+			report.Reasons = append(report.Reasons, u.Reason())
+		}
+	}
 	report.OK = len(report.Reasons) == 0
 	return report, nil
 }

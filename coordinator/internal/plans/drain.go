@@ -33,6 +33,12 @@ func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.Dr
 		return report, errs.New(errs.Invalid, "these hosts have %d workloads, and a plan moves %d at most", workloads, record.MaxPlanItems).
 			WithNext("drain fewer hosts at a time")
 	}
+	left := ps.others.Left(ctx, hosts)
+	// A host that cannot tell is drained all the same, since it may be failing.
+	known := slices.DeleteFunc(slices.Clone(left), func(u api.Unmanaged) bool { return u.Unknown != "" })
+	if err := api.RefuseUnmanaged(known); err != nil && !req.DryRun {
+		return report, err
+	}
 	report, err = ps.beginOrRehearse(ctx, spec, s, req.DryRun)
 	if err == nil && !req.DryRun && req.At.IsZero() && req.Cron == "" {
 		err = ps.takeOverCordons(ctx, hosts)
@@ -41,8 +47,15 @@ func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.Dr
 	for _, host := range hosts {
 		if why := ps.status.DrainedUnheard(host); why.Code != "" {
 			report.Reasons = append(report.Reasons, why)
+			left = slices.DeleteFunc(left, func(u api.Unmanaged) bool { return u.Host == host })
 		}
 	}
+	for _, u := range left {
+		if why := u.Reason(); why.Code != "" {
+			report.Reasons = append(report.Reasons, why)
+		}
+	}
+	report.Unmanaged = left
 	return report, err
 }
 

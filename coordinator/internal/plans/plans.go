@@ -10,6 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/discovery"
 	"drover/coordinator/internal/drills"
 	"drover/coordinator/internal/fleet"
 	"drover/coordinator/internal/moves"
@@ -27,14 +28,15 @@ type Plans struct {
 	status *status.Status
 	moves  *moves.Moves
 	drills *drills.Drills
+	others *discovery.Discovery
 
 	// waits maps a plan's name to a map[int]reason.Reason: why each item waits, as of the plan's last decision.
 	waits sync.Map
 }
 
 // New returns the Plans of a term that begins.
-func New(n *base.Node, f *fleet.Fleet, v *status.Status, mv *moves.Moves, ds *drills.Drills) *Plans {
-	return &Plans{node: n, fleet: f, status: v, moves: mv, drills: ds}
+func New(n *base.Node, f *fleet.Fleet, v *status.Status, mv *moves.Moves, ds *drills.Drills, d *discovery.Discovery) *Plans {
+	return &Plans{node: n, fleet: f, status: v, moves: mv, drills: ds, others: d}
 }
 
 // Run does what the plans call for, and removes old ones, until ctx is done.

@@ -51,10 +51,16 @@ func (v Maintenance) WriteText(w io.Writer) {
 	Fact(w, "maintenance", v.Spec.Name)
 	Fact(w, "state", fmt.Sprintf("%s, %s done", v.State, v.done()))
 	Because(w, v.Reasons)
+	LeftBehind(w, v.Unmanaged, nil)
 	maintenanceSpecFacts(w, v.Spec)
 	Fact(w, "by", v.By)
 	Fact(w, "created", Clock(v.Created))
 	Fact(w, "ended", Clock(v.Ended))
+	for _, h := range v.Hosts {
+		if h.Unmanaged != "" {
+			Fact(w, "unmanaged", "on "+h.Name+" at its command: "+h.Unmanaged)
+		}
+	}
 	var rows [][]string
 	for _, h := range v.Hosts {
 		wave, took := "-", "-"
@@ -122,6 +128,7 @@ func (v Waves) WriteText(w io.Writer) {
 		opens, closes := open.Next(time.Now())
 		Fact(w, "open", DayAndZone(opens)+" to "+DayAndZone(closes))
 	}
+	LeftBehind(w, v.Unmanaged, nil)
 	waves := map[int][]string{}
 	for _, h := range v.Hosts {
 		waves[h.Wave] = append(waves[h.Wave], h.Name)

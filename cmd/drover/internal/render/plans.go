@@ -82,9 +82,12 @@ func ItemReason(item api.PlanResult) string {
 // WriteText implements View.
 func (v Drain) WriteText(w io.Writer) {
 	Because(w, v.Reasons)
+	LeftBehind(w, v.Unmanaged, v.Reasons)
 	switch {
 	case len(v.Items) > 0:
 		moves(w, v.Items)
+	case len(v.Unmanaged) > 0:
+		fmt.Fprintf(w, "there is no workload to move off %s\n", v.Hosts())
 	case len(v.Reasons) == 0:
 		fmt.Fprintf(w, "nothing runs on %s\n", v.Hosts())
 	}

@@ -74,6 +74,9 @@ func (Driver) Locate(_ context.Context, h *resources.Host, s workload.Spec) (eng
 	return Locate(h, s.Find)
 }
 
+// ErrSharedGroup is the error of Locate for a tree that it has found, but that has no cgroup to itself.
+var ErrSharedGroup = errors.New("shares its cgroup with others")
+
 // Locate returns the tree that f names by its pid or cgroup. It must have a cgroup to itself.
 func Locate(h *resources.Host, f workload.Find) (t engine.Tree, err error) {
 	ps, err := resources.ReadProcesses()
@@ -87,7 +90,7 @@ func Locate(h *resources.Host, f workload.Find) (t engine.Tree, err error) {
 		return t, err
 	}
 	if t.Cgroup, err = ownGroup(h, ps.Tree(t.Pid)); err == nil && t.Cgroup == "" {
-		err = errs.New(errs.Refused, "process %d shares its cgroup with others, and gets its own only when it is adopted", t.Pid).
+		err = errs.New(errs.Refused, "process %d %w, and gets its own only when it is adopted", t.Pid, ErrSharedGroup).
 			WithNext("adopt it and ask the doctor; drover release WORKLOAD undoes that, and leaves it running")
 	}
 	return t, err

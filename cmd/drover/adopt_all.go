@@ -1,0 +1,162 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"drover/cmd/drover/internal/render"
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/labels"
+	workerapi "drover/worker/api"
+)
+
+// adoptAll is drover adopt --all.
+type adoptAll struct {
+	on, dry bool
+}
+
+func (o *adoptAll) add(flags *pflag.FlagSet) {
+	flags.BoolVar(&o.on, "all", false, "adopt all that drover discover lists, on every host or on --host")
+	flags.BoolVar(&o.dry, "dry-run", false, "with --all: print what would be adopted")
+}
+
+// check refuses arguments and flags that do not fit --all, or its absence.
+func (o adoptAll) check(cmd *cobra.Command, args []string) error {
+	ofOne := func(flag string) bool { return flag != "host" && cmd.Flags().Changed(flag) }
+	switch stray := slices.IndexFunc(treeFlagNames, ofOne); {
+	case !o.on && len(args) == 0:
+		return badUse(cmd, "NAME is missing")
+	case !o.on && o.dry:
+		return badUse(cmd, "--dry-run is for --all; drover doctor checks one tree without adopting it")
+	case o.on && len(args) > 0:
+		return badUse(cmd, "NAME and --all exclude each other")
+	case o.on && stray >= 0:
+		return badUse(cmd, "--%s is for one tree, not for --all", treeFlagNames[stray])
+	}
+	return nil
+}
+
+// adoptable reports whether drover adopt --all takes a service.
+func adoptable(s api.Service) bool { return s.Spec != nil && !s.Kept }
+
+// adoption is what has become of one service.
+type adoption struct {
+	Host string `json:"host"`
+	api.Service
+	Result string `json:"result"`
+	Error  string `json:"error,omitempty"`
+	Next   string `json:"next,omitempty"`
+}
+
+// The results of an adoption.
+const (
+	resultAdopted = "adopted"
+	resultWould   = "would be adopted"
+	resultKept    = "kept"
+	resultLeft    = "cannot be adopted"
+	resultFailed  = "failed"
+)
+
+// adoptEverything adopts the unmanaged services of like.Host, or of all hosts. Each gets the rest of like too. A service
+// that fails does not stop the others.
+func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunRequest, dry bool) error {
+	var q api.UnmanagedQuery
+	if like.Host != "" {
+		q.Hosts = []string{like.Host}
+	}
+	all, err := c.Discover(ctx, q)
+	if err != nil {
+		return err
+	}
+	done, failures := adoptions{}, 0
+	for _, u := range all {
+		for _, s := range u.Services {
+			one := adoption{Host: u.Host, Service: s, Result: resultAdopted}
+			switch {
+			case s.Kept:
+				one.Result = resultKept
+			case s.Spec == nil:
+				one.Result = resultLeft
+			case dry:
+				one.Result = resultWould
+			case ctx.Err() != nil:
+				continue
+			default:
+				if err := a.adoptFound(ctx, c, like, u, s); err != nil {
+					one.Result, one.Error, one.Next, failures = resultFailed, err.Error(), errs.NextOf(err), failures+1
+				}
+			}
+			done = append(done, one)
+		}
+	}
+	unknown := allKnown(all)
+	if len(done) > 0 || unknown == nil || a.json {
+		if err := a.Show(done); err != nil {
+			return err
+		}
+	}
+	switch {
+	case ctx.Err() != nil:
+		return errs.New(errs.Failed, "interrupted").WithNext("repeat the command to adopt the rest; drover release WORKLOAD undoes an adoption")
+	case failures > 0:
+		return errs.New(errs.Failed, "%s could not be adopted", render.Plural(failures, "service")).WithNext("fix what is said above, and repeat the command")
+	}
+	return unknown
+}
+
+// adoptFound adopts one service of a host, as a member of its set.
+func (a *app) adoptFound(ctx context.Context, c *cluster, req api.RunRequest, u api.Unmanaged, s api.Service) error {
+	req.Host = u.Host
+	req.Spec.Name, req.Spec.Kind, req.Spec.Find, req.Spec.FindVolumes = s.Spec.Name, s.Spec.Kind, s.Spec.Find, s.Spec.FindVolumes
+	if s.Set != "" {
+		set := labels.Set{api.SetLabel: s.Set}
+		req.Labels = set.With(req.Labels)
+		for _, name := range s.With { // first, so that a repetition finds the set's name
+			if w, err := c.Workload(ctx, name); err == nil && w.Labels[api.SetLabel] == "" {
+				if err := c.Label(ctx, api.LabelRequest{Workloads: []string{name}, Set: labels.Set{api.SetLabel: req.Labels[api.SetLabel]}}); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	w, err := c.Run(ctx, req)
+	for _, note := range w.Status.Notes {
+		a.Say("note: %s: %s", w.Name, note)
+	}
+	return err
+}
+
+type adoptions []adoption
+
+func (v adoptions) WriteText(w io.Writer) {
+	if len(v) == 0 {
+		fmt.Fprintln(w, "there is no unmanaged service to adopt")
+		return
+	}
+	var rows [][]string
+	for _, one := range v {
+		name := "-"
+		if adoptable(one.Service) {
+			name = one.Spec.Name
+		}
+		rows = append(rows, []string{one.Host, one.Name, name, render.OrDash(one.Set), string(one.Moves), one.Result})
+	}
+	render.Table(w, "HOST SERVICE WORKLOAD SET MOVES RESULT", rows)
+	for _, one := range v {
+		why := one.Why
+		if one.Error != "" {
+			why = []workerapi.Finding{{Check: "adoption", Host: one.Host, Verdict: strings.ToUpper(resultFailed), Detail: one.Error, Mend: one.Next}}
+		}
+		if len(why) > 0 && !one.Kept {
+			fmt.Fprintf(w, "\n%s on %s\n", one.Name, one.Host)
+			render.Objections(w, why)
+		}
+	}
+}

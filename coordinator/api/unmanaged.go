@@ -1,0 +1,198 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/internal/reason"
+	"drover/internal/rpc"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// Discoverer is the calls about what runs on hosts without drover. The result of NewClient has them; use DiscovererOf. A
+// coordinator of release 0.2.0 answers each with errs.NotFound.
+type Discoverer interface {
+	// Unmanaged asks hosts for their services. It changes nothing. A host that cannot tell is no error: the result says so.
+	Unmanaged(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error)
+	// Discover is Unmanaged, with the doctor's word on each service and the spec that would adopt it.
+	Discover(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error)
+	// UnmanagedRules returns the rules, and ChangeUnmanaged returns them as it has left them.
+	UnmanagedRules(ctx context.Context) (UnmanagedRules, error)
+	ChangeUnmanaged(ctx context.Context, change UnmanagedChange) (UnmanagedRules, error)
+}
+
+// UnmanagedQuery names the hosts to ask.
+type UnmanagedQuery struct {
+	Hosts []string `json:"hosts,omitempty"` // none is all
+	Own   bool     `json:"own,omitempty"`   // also list the host's own services
+}
+
+// Unmanaged is what runs on one host without drover.
+type Unmanaged struct {
+	Host     string    `json:"host"`
+	Services []Service `json:"services"`
+	// Unknown says why the host has not told. Services is then empty, and proves nothing.
+	Unknown string `json:"unknown,omitempty"`
+	// Refuses says that the cluster does not let the host go down like this.
+	Refuses bool `json:"refuses,omitempty"`
+}
+
+// Way is how a service could leave its host.
+type Way string
+
+const (
+	WayLive    Way = "live"
+	WayCold    Way = "cold"
+	WayNone    Way = "no"
+	WayUnknown Way = "unknown"
+)
+
+// Service is a service that is no workload.
+type Service struct {
+	workerapi.Service
+	Own  bool `json:"own,omitempty"`  // it is part of the host
+	Kept bool `json:"kept,omitempty"` // it may go down with the host
+
+	// The rest is set by Discover, and not for the host's own.
+
+	Moves Way    `json:"moves,omitempty"`
+	To    string `json:"to,omitempty"` // the host that would take it, or else the best of those that refuse
+	// Why are the doctor's objections to a live move, and its warnings.
+	Why []workerapi.Finding `json:"why,omitempty"`
+	// Spec adopts it under a free name. It is nil if it cannot be adopted.
+	Spec *workload.Spec `json:"spec,omitempty"`
+	// With has the workloads that must stay on one host with it, also those that are yet to be adopted. Set is the value of
+	// SetLabel for all of them.
+	With []string `json:"with,omitempty"`
+	Set  string   `json:"set,omitempty"`
+}
+
+// Names returns the services that are not the host's own: those that are kept, or the others.
+func (u Unmanaged) Names(kept bool) (names []string) {
+	for _, s := range u.Services {
+		if !s.Own && s.Kept == kept {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+// Reason says what nobody has agreed to lose with the host, or that this is not known. It has no code otherwise.
+func (u Unmanaged) Reason() reason.Reason {
+	if u.Unknown != "" {
+		return reason.New(reason.ServicesUnknown, "what else runs on %s is not known: %s", u.Host, u.Unknown).
+			WithCommand("start or upgrade its worker; or let everything there go down with it: drover host keep %s '*'", u.Host)
+	}
+	names := u.Names(false)
+	if len(names) == 0 {
+		return reason.Reason{}
+	}
+	const most = 20
+	list := strings.Join(names[:min(most, len(names))], ", ")
+	if len(names) > most {
+		list += fmt.Sprintf(" and %d more", len(names)-most)
+	}
+	return reason.New(reason.ServicesUnmanaged, "%s would end with %s, and drover does not manage that", list, u.Host).
+		WithCommand("drover adopt --all --host %s; or name what may go down with it: drover host keep %[1]s SERVICE", u.Host)
+}
+
+// RefuseUnmanaged returns the error for hosts that may not go down for their services, or nil.
+func RefuseUnmanaged(all []Unmanaged) error {
+	var texts []string
+	var first reason.Reason
+	for _, u := range slices.Backward(all) {
+		if u.Refuses {
+			first = u.Reason()
+			texts = slices.Insert(texts, 0, first.Text)
+		}
+	}
+	switch first.Code {
+	case "":
+		return nil
+	case reason.ServicesUnknown:
+		return errs.New(errs.Unavailable, "%s", errs.List(texts)).WithNext("%s", first.Command)
+	}
+	return errs.New(errs.Refused, "%s", errs.List(texts)).WithNext("%s", first.Command)
+}
+
+// UnmanagedRules say which services matter when a host goes down. The lists hold patterns; see MatchesService.
+type UnmanagedRules struct {
+	// Refuse makes drains, maintenances and stop checks refuse a host with a service that is neither its own nor kept.
+	Refuse bool `json:"refuse"`
+	// Own are part of every host, besides Builtin. NotOwn are the exceptions to both.
+	Own    []string `json:"own,omitempty"`
+	NotOwn []string `json:"not_own,omitempty"`
+	// Builtin is the leader's list, and Kept has what may go down with each host. The record stores neither here.
+	Builtin []string            `json:"builtin,omitempty"`
+	Kept    map[string][]string `json:"kept,omitempty"`
+}
+
+// MatchesService reports whether one of the patterns names a service. They are those of path.Match, and a unit's ".service" or a
+// program's port may be left out.
+func MatchesService(patterns []string, s workerapi.Service) bool {
+	name := strings.ReplaceAll(s.Name, "/", "\x00") // so that * matches it
+	short := strings.TrimSuffix(name, ".service")
+	if i := strings.LastIndex(name, ":"); s.Kind == workerapi.ServiceProgram && i >= 0 {
+		short = name[:i]
+	}
+	return slices.ContainsFunc(patterns, func(p string) bool {
+		whole, _ := path.Match(p, name)
+		part, _ := path.Match(p, short)
+		return whole || part || p == s.Name
+	})
+}
+
+// UnmanagedChange changes the rules.
+type UnmanagedChange struct {
+	Refuse *bool `json:"refuse,omitempty"`
+	// Add and Remove are patterns: of what these hosts keep, or, without hosts, of every host's own services.
+	Hosts  []string `json:"hosts,omitempty"`
+	Add    []string `json:"add,omitempty"`
+	Remove []string `json:"remove,omitempty"`
+}
+
+// MaxPatterns is how many patterns one list of the rules has at most.
+const MaxPatterns = 256
+
+// Check validates the change.
+func (c UnmanagedChange) Check() error {
+	for _, p := range slices.Concat(c.Add, c.Remove) {
+		if _, err := path.Match(p, ""); err != nil || p == "" || len(p) > 255 {
+			return errs.New(errs.Invalid, "%.80q is neither a service's name nor a pattern such as 'backup-*'", p).WithNext("drover discover lists the names")
+		}
+		if slices.Contains(c.Add, p) && slices.Contains(c.Remove, p) {
+			return errs.New(errs.Invalid, "%s is both added and removed", p)
+		}
+	}
+	return nil
+}
+
+// DiscovererOf returns the Discoverer of c. If it has none, each call fails with errs.Unavailable.
+func DiscovererOf(c Coordinator) Discoverer {
+	if d, ok := c.(Discoverer); ok {
+		return d
+	}
+	return client{&http.Client{Transport: rpc.Refusing{Err: errs.New(errs.Unavailable, "this coordinator knows only the workloads of its hosts")}}}
+}
+
+func (c client) Unmanaged(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error) {
+	return post[[]Unmanaged](ctx, c, "/v1/unmanaged", q)
+}
+
+func (c client) Discover(ctx context.Context, q UnmanagedQuery) ([]Unmanaged, error) {
+	return post[[]Unmanaged](ctx, c, "/v1/unmanaged/examine", q)
+}
+
+func (c client) UnmanagedRules(ctx context.Context) (UnmanagedRules, error) {
+	return get[UnmanagedRules](ctx, c, "/v1/unmanaged/rules")
+}
+
+func (c client) ChangeUnmanaged(ctx context.Context, change UnmanagedChange) (UnmanagedRules, error) {
+	return post[UnmanagedRules](ctx, c, "/v1/unmanaged/rules", change)
+}

@@ -1,0 +1,150 @@
+package discovery
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/moves"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// examinedAtOnce is how many hosts Discover has the doctor look at together, and how many sets of each are judged.
+const examinedAtOnce = 4
+
+// Discover is Unmanaged with the doctor's word on each service.
+func (d *Discovery) Discover(ctx context.Context, q api.UnmanagedQuery) ([]api.Unmanaged, error) {
+	all, err := d.Unmanaged(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	d.node.Read(func(s *record.State) {
+		name(all, func(name, host string) bool {
+			_, known := s.Workloads[name]
+			return known || slices.ContainsFunc(s.Left, func(f record.LeftFiles) bool { return f.Name == name && f.Host != host })
+		})
+	})
+	var looks errgroup.Group
+	looks.SetLimit(examinedAtOnce)
+	for _, u := range all {
+		looks.Go(func() error { d.examine(ctx, u); return ctx.Err() })
+	}
+	return all, looks.Wait()
+}
+
+// examine fills in the services of one host.
+func (d *Discovery) examine(ctx context.Context, u api.Unmanaged) {
+	var specs []workload.Spec
+	byName, seen := map[string]*api.Service{}, map[string]workerapi.Inventory{}
+	for i := range u.Services {
+		switch s := &u.Services[i]; {
+		case s.Spec != nil:
+			specs, byName[s.Spec.Name] = append(specs, *s.Spec), s
+		case s.Kind == workerapi.ServiceTree:
+			give(s, api.WayNone, u.Host, "it is the tree of a workload that this cluster does not know", "drover unknown")
+		case !s.Own:
+			give(s, api.WayNone, u.Host, "drover moves only the containers of root's podman", "")
+		}
+	}
+	if len(specs) == 0 {
+		return
+	}
+	w, err := d.fleet.Discoverer(u.Host)
+	if err == nil {
+		err = w.ExamineAll(ctx, specs, func(e workerapi.Examined) error {
+			switch s := byName[e.Name]; {
+			case s == nil || s.Spec == nil:
+			case e.Refused:
+				give(s, api.WayNone, u.Host, e.Error, e.Next)
+				s.Spec = nil
+			case e.Error != "":
+				give(s, api.WayUnknown, u.Host, e.Error, e.Next)
+			default:
+				seen[e.Name] = e.Inventory
+			}
+			return nil
+		})
+	}
+	for name, s := range byName {
+		if _, ok := seen[name]; !ok && s.Moves == "" {
+			err := cmp.Or(err, error(errs.New(errs.Failed, "its host has not looked at it")))
+			give(s, api.WayUnknown, u.Host, err.Error(), errs.NextOf(err))
+		}
+	}
+	var sets errgroup.Group
+	sets.SetLimit(examinedAtOnce)
+	for _, names := range tied(seen, func(name string) bool {
+		if s := byName[name]; s != nil {
+			return !s.Kept && s.Spec != nil
+		}
+		w, err := d.node.Workload(name)
+		return err == nil && w.Owner == u.Host && !w.Ended()
+	}) {
+		sets.Go(func() error { d.judge(ctx, u.Host, names, byName, seen); return nil })
+	}
+	_ = sets.Wait() // each has its error in its services
+}
+
+// give says how a service moves, for one reason.
+func give(s *api.Service, way api.Way, host, why, fix string) {
+	s.Moves = way
+	s.Why = []workerapi.Finding{{Check: "tree", Host: host, Verdict: workerapi.NoGo, Detail: base.Short(why), Mend: base.Short(fix)}}
+}
+
+// tied parts the examined trees into those that must stay together, each part sorted. A part also has the workloads that
+// its trees are tied to. Only ties between trees that can move count.
+func tied(seen map[string]workerapi.Inventory, moves func(name string) bool) (parts [][]string) {
+	ties := map[string][]string{}
+	for name, inv := range seen {
+		for _, f := range inv.Findings {
+			if f.With != "" && moves(name) && moves(f.With) {
+				ties[name], ties[f.With] = append(ties[name], f.With), append(ties[f.With], name)
+			}
+		}
+	}
+	placed := map[string]bool{}
+	for _, first := range slices.Sorted(maps.Keys(seen)) {
+		var part []string
+		for next := []string{first}; len(next) > 0; next = next[1:] {
+			if name := next[0]; !placed[name] {
+				placed[name], part, next = true, append(part, name), append(next, ties[name]...)
+			}
+		}
+		if slices.Sort(part); len(part) > 0 {
+			parts = append(parts, part)
+		}
+	}
+	return parts
+}
+
+// judge asks targets whether they could take these trees and workloads together.
+func (d *Discovery) judge(ctx context.Context, host string, names []string, byName map[string]*api.Service, seen map[string]workerapi.Inventory) {
+	var trees []moves.Tree
+	var adopted []string
+	var set string
+	for _, name := range names {
+		if inv, ok := seen[name]; ok {
+			trees = append(trees, moves.Tree{Spec: *byName[name].Spec, Inventory: inv})
+		} else if w, err := d.node.Workload(name); err == nil {
+			adopted, set = append(adopted, name), cmp.Or(set, w.Labels[api.SetLabel])
+		}
+	}
+	outlook, err := d.moves.Foresee(ctx, host, trees, adopted)
+	for _, t := range trees {
+		s := byName[t.Spec.Name]
+		if len(names) > 1 {
+			s.With, s.Set = slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == t.Spec.Name }), cmp.Or(set, names[0])
+		}
+		if s.Moves, s.To, s.Why = outlook.Way, outlook.To, outlook.Why[t.Spec.Name]; err != nil {
+			give(s, api.WayUnknown, host, err.Error(), errs.NextOf(err))
+		}
+	}
+}

@@ -1,0 +1,12 @@
+package fleet
+
+import workerapi "drover/worker/api"
+
+// Discoverer is like Awake, for the calls about services that are no workloads.
+func (f *Fleet) Discoverer(host string) (workerapi.Discoverer, error) {
+	w, err := f.Awake(host)
+	if err != nil {
+		return nil, err
+	}
+	return workerapi.DiscovererOf(w.(permitting).Worker), nil
+}

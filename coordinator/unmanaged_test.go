@@ -1,0 +1,221 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"drover/coordinator/api"
+	"drover/internal/compat"
+	"drover/internal/errs"
+	"drover/internal/reason"
+	"drover/internal/rpc"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+func (h *fakeWorker) Unmanaged(context.Context) ([]workerapi.Service, error) {
+	return call(h, "Unmanaged", func() ([]workerapi.Service, error) {
+		if h.older {
+			return nil, errs.New(errs.Unavailable, "%w", rpc.ErrUnknownCall)
+		}
+		return h.services, nil
+	})
+}
+
+func (h *fakeWorker) ExamineAll(_ context.Context, specs []workload.Spec, f func(workerapi.Examined) error) error {
+	for _, spec := range specs {
+		inv := workerapi.Inventory{Workload: spec.Name, Host: h.name, Spec: spec, Findings: h.examined[spec.Name]}
+		if err := f(workerapi.Examined{Name: spec.Name, Inventory: inv}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (*modelHost) Unmanaged(context.Context) ([]workerapi.Service, error) { return nil, nil }
+
+func (*modelHost) ExamineAll(context.Context, []workload.Spec, func(workerapi.Examined) error) error {
+	return nil
+}
+
+// startUnits makes units run on a host, without drover.
+func (c *cluster) startUnits(host string, names ...string) {
+	c.world.mu.Lock()
+	defer c.world.mu.Unlock()
+	h := c.world.hosts[host]
+	for _, name := range names {
+		name += ".service"
+		h.services = append(slices.Clip(h.services), workerapi.Service{Name: name, Kind: workerapi.ServiceUnit, Find: workload.Find{Unit: name}})
+	}
+}
+
+func (c *cluster) changeUnmanaged(change api.UnmanagedChange) api.UnmanagedRules {
+	c.t.Helper()
+	return must(api.DiscovererOf(c.any()).ChangeUnmanaged(c.t.Context(), change))(c.t)
+}
+
+func patchOf(hosts ...string) api.MaintenanceSpec {
+	return api.MaintenanceSpec{Hosts: hosts, AtOnce: 1, Command: "true", NoReboot: true, Timeout: time.Minute}
+}
+
+func TestANewClusterLetsNoHostGoDownUnderUnmanagedServices(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		ctx, alpha := t.Context(), []string{"alpha"}
+		c.withHosts("alpha", "beta")
+		c.run("w", "alpha")
+		c.startUnits("alpha", "cron", "db", "backup-1")
+		_, err := c.any().Drain(ctx, api.DrainRequest{Host: "alpha"})
+		if wantKind(t, "a drain", err, errs.Refused); !strings.Contains(err.Error(), "db.service") || strings.Contains(err.Error(), "cron") {
+			t.Errorf("the drain is refused with: %v", err)
+		}
+		if h := must(c.any().Hosts(ctx))(t)[0]; h.Cordoned || c.world.runsOn("w") != "alpha" {
+			t.Errorf("a drain that was refused has changed something: %+v", h)
+		}
+		dry := must(c.any().Drain(ctx, api.DrainRequest{Host: "alpha", DryRun: true}))(t)
+		if reason.Find(dry.Reasons, reason.ServicesUnmanaged).Code == "" || len(dry.Items) != 1 {
+			t.Errorf("a dry run says %+v", dry)
+		}
+
+		c.changeUnmanaged(api.UnmanagedChange{Hosts: alpha, Add: []string{"backup-*"}})
+		c.changeUnmanaged(api.UnmanagedChange{Hosts: []string{"beta"}, Add: []string{"db"}})
+		_, err = c.any().Drain(ctx, api.DrainRequest{Host: "alpha"})
+		wantKind(t, "a drain with a service that only another host keeps", err, errs.Refused)
+		c.changeUnmanaged(api.UnmanagedChange{Add: []string{"db"}})
+		c.succeeds(c.any().Drain(ctx, api.DrainRequest{Host: "alpha"}))
+		stop := func() api.StopReport { return must(c.any().CheckStop(ctx, api.StopCheck{Hosts: alpha}))(t) }
+		if r := stop(); !r.OK || !slices.Equal(r.Unmanaged[0].Names(true), []string{"backup-1.service"}) {
+			t.Errorf("with all services kept or the host's own: %+v", r)
+		}
+
+		if rules := c.changeUnmanaged(api.UnmanagedChange{Remove: []string{"db", "cron"}}); rules.Own != nil || !slices.Equal(rules.NotOwn, []string{"cron"}) {
+			t.Errorf("the rules are %+v", rules)
+		}
+		if r := stop(); r.OK || !slices.Equal(r.Unmanaged[0].Names(false), []string{"cron.service", "db.service"}) {
+			t.Errorf("with a shorter list of the host's own: %+v", r)
+		}
+		c.changeUnmanaged(api.UnmanagedChange{Refuse: new(false)})
+		if r := stop(); !r.OK || r.Unmanaged[0].Reason().Code != reason.ServicesUnmanaged {
+			t.Errorf("a cluster that only warns says %+v", r)
+		}
+	})
+}
+
+func TestAnUpgradedClusterOnlyNamesUnmanagedServices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClusterOf(t, 1, compat.First)
+		defer c.close()
+		old := c.coordinators["c1"]
+		old.stop()
+		old.cfg.Reads = compat.Format
+		c.start(old.cfg)
+		c.leader()
+		c.withHosts("alpha", "beta")
+		c.startUnits("alpha", "db")
+		report := must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha"}))(t)
+		if c.succeeds(report, nil); reason.Find(report.Reasons, reason.ServicesUnmanaged).Code == "" {
+			t.Errorf("the drain says %+v", report)
+		}
+		if r := must(c.any().CheckStop(t.Context(), api.StopCheck{Hosts: []string{"alpha"}}))(t); !r.OK || len(r.Unmanaged) != 1 {
+			t.Errorf("ok-to-stop says %+v", r)
+		}
+	})
+}
+
+func TestAHostThatCannotTellIsNotEmpty(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		ctx, alpha := t.Context(), []string{"alpha"}
+		c.withHosts("alpha", "beta")
+		c.world.mu.Lock()
+		c.world.hosts["alpha"].older = true
+		c.world.mu.Unlock()
+		report := must(c.any().Drain(ctx, api.DrainRequest{Host: "alpha"}))(t)
+		if c.succeeds(report, nil); reason.Find(report.Reasons, reason.ServicesUnknown).Code == "" {
+			t.Errorf("the drain says %+v", report)
+		}
+		stop := func() api.StopReport { return must(c.any().CheckStop(ctx, api.StopCheck{Hosts: alpha}))(t) }
+		if r := stop(); r.OK || r.Reasons[0].Code != reason.ServicesUnknown {
+			t.Errorf("ok-to-stop says %+v", r)
+		}
+		_, err := c.any().Maintain(ctx, patchOf("alpha"), false)
+		wantKind(t, "a maintenance", err, errs.Unavailable)
+		c.changeUnmanaged(api.UnmanagedChange{Hosts: alpha, Add: []string{"*"}})
+		if r := stop(); !r.OK || r.Unmanaged[0].Unknown == "" {
+			t.Errorf("with everything kept, ok-to-stop says %+v", r)
+		}
+	})
+}
+
+func TestAMaintenanceLooksAgainBeforeEachCommand(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		ctx := t.Context()
+		c.withHosts("alpha", "beta", "gamma")
+		c.run("w", "alpha")
+		c.startUnits("beta", "db")
+		_, err := c.any().Maintain(ctx, patchOf("alpha", "beta"), false)
+		wantKind(t, "a maintenance", err, errs.Refused)
+
+		name := must(c.any().Maintain(ctx, patchOf("alpha"), false))(t).Spec.Name
+		c.startUnits("alpha", "late")
+		var m api.Maintenance
+		reaches := func(state api.PlanState) {
+			t.Helper()
+			if err := c.any().WatchMaintenance(ctx, name, func(now api.Maintenance) error { m = now; return nil }); err != nil || m.State != state {
+				t.Fatalf("the maintenance ends as %+v: %v", m, err)
+			}
+		}
+		if reaches(api.PlanFailed); m.Hosts[0].Order != "" || !strings.Contains(m.Hosts[0].Why.Text, "late.service") {
+			t.Errorf("alpha is %+v", m.Hosts[0])
+		}
+		c.changeUnmanaged(api.UnmanagedChange{Hosts: []string{"alpha"}, Add: []string{"late"}})
+		must(c.any().SteerMaintenance(ctx, name, api.SteerResume))(t)
+		if reaches(api.PlanDone); m.Hosts[0].Unmanaged != "late.service" {
+			t.Errorf("alpha is %+v", m.Hosts[0])
+		}
+	})
+}
+
+func TestDiscoveryNamesServicesAndFindsTheirSets(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		ctx := t.Context()
+		c.withHosts("alpha", "beta")
+		c.run("cache", "alpha")
+		c.run("db", "beta")
+		must(0, c.any().Label(ctx, api.LabelRequest{Workloads: []string{"cache"}, Set: map[string]string{api.SetLabel: "site"}}))(t)
+		c.startUnits("alpha", "App@2", "db", "nginx", "ring", "ssh", "web")
+		c.startUnits("beta", "nginx")
+		tie := func(with string) []workerapi.Finding {
+			return []workerapi.Finding{{Check: workerapi.CheckSet, Verdict: workerapi.Go, Grade: workerapi.Warning, With: with}}
+		}
+		c.world.hosts["alpha"].examined = map[string][]workerapi.Finding{
+			"web": tie("app-2"), "app-2": tie("cache"),
+			"ring": {{Check: "descriptors", Verdict: workerapi.NoGo, Detail: "io_uring"}}, "db-alpha": tie("ring"),
+		}
+		var got []string
+		for _, u := range must(api.DiscovererOf(c.any()).Discover(ctx, api.UnmanagedQuery{}))(t) {
+			for _, s := range u.Services {
+				line := []string{u.Host, s.Spec.Name, string(s.Moves), s.Set, strings.Join(s.With, ",")}
+				for _, f := range s.Why {
+					line = append(line, f.Detail)
+				}
+				got = append(got, strings.Join(strings.Fields(strings.Join(line, " ")), " "))
+			}
+		}
+		want := []string{
+			"alpha app-2 live site cache,web",
+			"alpha db-alpha no db-alpha ring ring: io_uring",
+			"alpha nginx-alpha live",
+			"alpha ring no db-alpha db-alpha io_uring",
+			"alpha web live site app-2,cache",
+			"beta nginx-beta live",
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Error(diff)
+		}
+	})
+}

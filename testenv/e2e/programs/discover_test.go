@@ -1,0 +1,95 @@
+package programs
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+// ordinaryHost installs an application that keeps a connection to its cache, a service with an io_uring, and a job.
+const ordinaryHost = `cd /etc/systemd/system
+printf '[Service]\nType=notify\nExecStart=redis-server --port 6399 --save "" --supervised systemd\n' > cache.service
+printf '[Unit]\nAfter=cache.service\n[Service]\nExecStart=bash -c "exec sleep infinity 3<>/dev/tcp/127.0.0.1/6399"\n' > app@.service
+printf '[Service]\nExecStart=perl /srv/ring.pl\n' > ring.service
+printf '[Service]\nType=oneshot\nExecStart=sleep infinity\n' > job.service
+echo 'syscall(425, 1, my $params = chr(0) x 120) > 0 or die; sleep' > /srv/ring.pl
+systemctl daemon-reload`
+
+// discovered returns a line for each unmanaged service.
+func (s *stage) discovered(t *testing.T) (lines []string) {
+	t.Helper()
+	var all []api.Unmanaged
+	if err := s.JSON(t.Context(), &all, "discover"); err != nil {
+		t.Fatal(err)
+	}
+	for _, u := range all {
+		for _, found := range u.Services {
+			lines = append(lines, strings.Join(slices.Concat([]string{u.Host, found.Name, string(found.Moves)}, found.With), " "))
+		}
+	}
+	return lines
+}
+
+func TestAHostsServicesAreFoundAndAdopted(t *testing.T) {
+	s := newStageOf(t, cluster.Options{With: []string{"podman"}, Systemd: true})
+	hosttest.Image(t, s.alpha.Host, "small", "/bin/sleep")
+	on(t, s.beta, ordinaryHost)
+	on(t, s.alpha, ordinaryHost+`
+		systemctl start cache app@1 ring; systemctl start --no-block job
+		podman run -d --name box --network none small sleep infinity
+		cd /; setsid redis-server --port 6400 --save '' </dev/null >/dev/null 2>&1 &`)
+	soon(t, s.alpha, `redis-cli -p 6400 ping && ls -l /proc/$(systemctl show -P MainPID ring)/fd | grep io_uring &&
+		redis-cli -p 6399 info clients | grep connected_clients:2`)
+	const pids = "systemctl show -P MainPID cache app@1 ring; pidof redis-server"
+	before := on(t, s.alpha, pids)
+
+	t.Log(s.do(t, "discover", "alpha", "--own"))
+	want := []string{
+		"alpha app@1.service live cache", "alpha cache.service live app-1", "alpha podman:box live",
+		"alpha redis-server:6400 live", "alpha ring.service no",
+	}
+	if diff := cmp.Diff(want, s.discovered(t)); diff != "" {
+		t.Fatal(diff)
+	}
+	names := []string{"cache.service", "podman:box", "redis-server:6400"}
+	s.refuses(t, errs.Refused, names, "drain", "alpha")
+	s.refuses(t, errs.Refused, names, "maintain", "alpha", "--do", "true")
+	for _, args := range [][]string{{"ok-to-stop", "alpha"}, {"drain", "alpha", "--dry-run"}, {"show", "host/alpha"}, {"adopt", "--all", "--dry-run"}} {
+		if said := s.ask(t, args...); !strings.Contains(said.out, "cache.service") || (said.code != 0) != (args[0] == "ok-to-stop") {
+			t.Errorf("drover %v says %+v", args, said)
+		}
+	}
+
+	s.do(t, "host", "keep", "alpha", "ring")
+	t.Log(s.do(t, "adopt", "--all"))
+	s.do(t, "adopt", "--all")
+	var all []api.Workload
+	if err := s.JSON(t.Context(), &all, "workloads"); err != nil {
+		t.Fatal(err)
+	}
+	var adopted []string
+	for _, w := range all {
+		adopted = append(adopted, w.Name+"/"+w.Labels[api.SetLabel])
+	}
+	if diff := cmp.Diff([]string{"app-1/app-1", "box/", "cache/app-1", "redis-server-6400/"}, adopted); diff != "" {
+		t.Error(diff)
+	}
+	if after := on(t, s.alpha, pids); after != before {
+		t.Errorf("the services had the pids %q, and have %q", before, after)
+	}
+
+	s.do(t, "drain", "alpha", "--probation", "100ms")
+	if said := s.do(t, "ok-to-stop", "alpha"); !strings.Contains(said, "ring.service") {
+		t.Errorf("ok-to-stop does not name what is kept: %s", said)
+	}
+	if diff := cmp.Diff([]string{"alpha ring.service no"}, s.discovered(t)); diff != "" {
+		t.Errorf("after the drain: %s", diff)
+	}
+}

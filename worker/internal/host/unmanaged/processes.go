@@ -1,0 +1,63 @@
+package unmanaged
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/internal/proc"
+)
+
+// Processes reads the host's processes, but for its init, the kernel's, drover's own, and those in the cgroups that
+// managed accepts.
+func Processes(managed func(cgroup string) bool) (all []Process, err error) {
+	pids, err := proc.All()
+	if err != nil {
+		return nil, errs.New(errs.Failed, "list processes: %w", err)
+	}
+	listening := map[string]map[uint64]Port{} // by network namespace and inode
+	for _, pid := range pids {
+		st, err := proc.Stat(pid)
+		if err != nil || pid == 1 || st.Kernel || st.Zombie() && st.Threads < 2 {
+			continue
+		}
+		group, err := proc.Cgroup(strconv.Itoa(pid))
+		if err != nil || managed(group) || isDrover(pid) {
+			continue
+		}
+		p, network := Process{Pid: pid, Parent: st.Parent, Comm: st.Comm, Cgroup: group}, proc.Namespace(pid, "net")
+		if len(listening[network]) == 0 { // also if the last one ended while it was read
+			listening[network] = listeners(pid)
+		}
+		for d := range proc.Descriptors(pid) {
+			inode, _ := proc.SocketInode(d.Object())
+			if port, ok := listening[network][inode]; ok {
+				p.Ports = append(p.Ports, port)
+			}
+		}
+		if st.Comm == "conmon" {
+			p.Monitors = monitored(pid)
+		}
+		all = append(all, p)
+	}
+	return all, nil
+}
+
+// isDrover reports whether a process runs drover, also one that has been upgraded since.
+func isDrover(pid int) bool {
+	exe, _ := os.Readlink(proc.Path(pid, "exe"))
+	return pid == os.Getpid() || filepath.Base(strings.TrimSuffix(exe, " (deleted)")) == "drover"
+}
+
+// monitored returns the id of a conmon's container, if podman has started it.
+func monitored(pid int) string {
+	line, _ := os.ReadFile(proc.Path(pid, "cmdline"))
+	args := strings.Split(string(line), "\x00")
+	if i := slices.Index(args, "-c"); i > 0 && i+1 < len(args) && slices.Contains(args, "--exit-command") {
+		return args[i+1]
+	}
+	return ""
+}

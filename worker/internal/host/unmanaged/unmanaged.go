@@ -1,0 +1,193 @@
+// Package unmanaged finds the services on a host that are no workloads: units of systemd, containers, and other programs
+// that listen on a port. It goes by cgroups and /proc, so it also sees what no manager admits to. Start with Host.
+package unmanaged
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// Process is a living process that is neither drover's nor a workload's.
+type Process struct {
+	Pid, Parent int
+	Comm        string
+	Cgroup      string // below the mount point
+	Ports       []Port
+	// Monitors is the id of the container for which it holds the streams and the published ports, or "".
+	Monitors string
+}
+
+// Host is what Services decides by.
+type Host struct {
+	Processes []Process
+	// Systemd says that the units in the cgroups' names exist. Jobs are those that run once and are not done yet.
+	Systemd bool
+	Jobs    map[string]bool
+	// Containers has the names of root's podman containers, by id.
+	Containers map[string]string
+	// Managed has the units and the ids of containers that are workloads.
+	Managed map[string]bool
+}
+
+var (
+	// containerGroup matches the part of a cgroup's path that its manager makes for a container.
+	containerGroup = regexp.MustCompile(`/(libpod|docker|cri-containerd|crio|nerdctl|kubepods[^/]*(?:/[^/]+)*)[-/](?:payload-)?([0-9a-f]{64})`)
+	machineGroup   = regexp.MustCompile(`/(?:(lxc)(?:\.payload[./]|/)([^/]+)|(machine)-([^/]+)\.scope|systemd-(nspawn)@([^/]+)\.service)`)
+	unitGroup      = regexp.MustCompile(`^(?:/[^/]+\.slice)+/([^/]+\.service)(?:/|$)`)
+	// launcher matches the units in which people and schedules start programs of their own.
+	launcher = regexp.MustCompile(`^(ssh|sshd|cron|crond|cronie|atd|user|getty|serial-getty|console-getty|cloud-final)(@.*)?\.service$`)
+	// healthCheck matches the unit in which podman runs a container's health check.
+	healthCheck = regexp.MustCompile(`^[0-9a-f]{64}[-.]`)
+)
+
+// Services returns the host's services by name.
+func (h Host) Services() (all []workerapi.Service) {
+	byPid, members := map[int]Process{}, map[workerapi.ServiceKind]map[string][]Process{}
+	add := func(kind workerapi.ServiceKind, key string, p Process) {
+		if members[kind] == nil {
+			members[kind] = map[string][]Process{}
+		}
+		members[kind][key] = append(members[kind][key], p)
+	}
+	ofContainers := map[string]bool{} // units that only run a container
+	for _, p := range h.Processes {
+		if unit := h.unitOf(p); p.Monitors != "" && !launcher.MatchString(unit) && !slices.ContainsFunc(h.Processes, func(o Process) bool {
+			return h.unitOf(o) == unit && o.Monitors == "" && containerOf(o) == "" && len(o.Ports) > 0
+		}) {
+			ofContainers[unit] = true
+		}
+	}
+	for _, p := range h.Processes {
+		unit := h.unitOf(p)
+		if key := containerOf(p); key != "" {
+			add(workerapi.ServiceContainer, key, p)
+			continue
+		}
+		if unit != "" && !ofContainers[unit] && !h.Jobs[unit] && !h.Managed[unit] && !healthCheck.MatchString(unit) {
+			add(workerapi.ServiceUnit, unit, p)
+		}
+		if unit == "" || launcher.MatchString(unit) || h.Jobs[unit] {
+			byPid[p.Pid] = p
+		}
+	}
+	for _, p := range byPid {
+		if len(p.Ports) > 0 {
+			add(workerapi.ServiceProgram, strconv.Itoa(rootOf(p, byPid).Pid), p)
+		}
+	}
+	for kind, byKey := range members {
+		for key, ps := range byKey {
+			if s, ok := h.service(kind, key, ps, byPid); ok {
+				all = append(all, s)
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b workerapi.Service) int { return cmp.Or(strings.Compare(a.Name, b.Name), a.Pid-b.Pid) })
+	return all
+}
+
+// service describes the service that these processes make up. ok is false if it is none after all.
+func (h Host) service(kind workerapi.ServiceKind, key string, ps []Process, byPid map[int]Process) (s workerapi.Service, ok bool) {
+	ports := portsOf(ps)
+	s = workerapi.Service{Name: key, Kind: kind, Pid: topmost(ps)}
+	for _, p := range ports {
+		if text := p.String(); !slices.Contains(s.Ports, text) {
+			s.Ports = append(s.Ports, text)
+		}
+	}
+	switch kind {
+	case workerapi.ServiceUnit:
+		s.Find.Unit = key
+	case workerapi.ServiceProgram:
+		s.Pid, _ = strconv.Atoi(key)
+		s.Name, s.Find.Pid = byPid[s.Pid].Comm+":"+strconv.Itoa(int(ports[0].At.Port())), s.Pid
+	case workerapi.ServiceContainer:
+		manager, id, _ := strings.Cut(key, ":")
+		if h.Managed[id] || s.Pid == 0 { // a monitor outlives its container for a moment
+			return s, false
+		}
+		if len(id) == 64 {
+			s.Name = manager + ":" + cmp.Or(h.Containers[id], id[:12])
+		}
+		if manager == workload.Podman && h.Containers[id] != "" {
+			s.Find.Container = s.Name
+		}
+	}
+	return s, true
+}
+
+// unitOf returns the unit of the host's systemd that has a process, or "".
+func (h Host) unitOf(p Process) string {
+	if m := unitGroup.FindStringSubmatch(p.Cgroup); h.Systemd && m != nil {
+		return strings.TrimPrefix(m[1], "_") // systemd's escape of names that the kernel uses
+	}
+	return ""
+}
+
+// containerOf returns the manager and the id or name of the container that a process belongs to, as "podman:ID", or "".
+func containerOf(p Process) string {
+	if p.Monitors != "" {
+		return workload.Podman + ":" + p.Monitors
+	}
+	if m := containerGroup.FindStringSubmatch(p.Cgroup); m != nil {
+		manager := m[1]
+		switch {
+		case manager == "libpod":
+			manager = workload.Podman
+		case strings.HasPrefix(manager, "kubepods"):
+			manager = "kubernetes"
+		}
+		return manager + ":" + m[2]
+	}
+	if m := machineGroup.FindStringSubmatch(p.Cgroup); m != nil {
+		return m[1] + m[3] + m[5] + ":" + strings.ReplaceAll(m[2]+m[4]+m[6], `\x2d`, "-")
+	}
+	return ""
+}
+
+// rootOf returns the first process of a listener's program: it goes up while the parent is the same program or has the
+// same socket. So the workers of a server count as one, and neither a shell nor sshd owns what it has started.
+func rootOf(p Process, byPid map[int]Process) Process {
+	for range len(byPid) {
+		parent, ok := byPid[p.Parent]
+		shares := slices.ContainsFunc(parent.Ports, func(port Port) bool { return slices.Contains(p.Ports, port) })
+		if !ok || parent.Cgroup != p.Cgroup || parent.Comm != p.Comm && !shares {
+			break
+		}
+		p = parent
+	}
+	return p
+}
+
+// topmost returns the lowest pid among the processes whose parent is none of them. Monitors do not count.
+func topmost(ps []Process) (pid int) {
+	in := map[int]int{}
+	for _, p := range ps {
+		if p.Monitors == "" {
+			in[p.Pid] = p.Parent
+		}
+	}
+	for _, pid := range slices.Sorted(maps.Keys(in)) {
+		if _, below := in[in[pid]]; !below {
+			return pid
+		}
+	}
+	return 0
+}
+
+func portsOf(ps []Process) (all []Port) {
+	for _, p := range ps {
+		all = append(all, p.Ports...)
+	}
+	slices.SortFunc(all, func(a, b Port) int {
+		return cmp.Or(cmp.Compare(a.At.Port(), b.At.Port()), strings.Compare(a.String(), b.String()))
+	})
+	return all
+}

@@ -1,0 +1,60 @@
+package workloads
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	workerapi "drover/worker/api"
+	"drover/worker/internal/driver/container"
+	"drover/worker/internal/driver/supervisor"
+	"drover/worker/internal/files/mounts"
+	"drover/worker/internal/host/unmanaged"
+	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/records"
+)
+
+// managersWithin is how long Unmanaged waits for systemd and podman. Without them it lists more, under plainer names.
+const managersWithin = 5 * time.Second
+
+// Unmanaged implements workerapi.Discoverer.
+func (h *Host) Unmanaged(ctx context.Context) (_ []workerapi.Service, err error) {
+	host := unmanaged.Host{Systemd: supervisor.Booted(), Managed: map[string]bool{}}
+	ours := []string{string(cgroup.For(h.here.Mount, ""))}
+	note := func() {
+		for _, r := range h.store.All() {
+			if r.State == records.Gone {
+				continue
+			}
+			host.Managed[r.Service.Name], host.Managed[r.Service.Unit] = true, true // also between two trees
+			if r.Place.Cgroup != "" && (r.Alive() || r.State == records.Reserved) {
+				ours = append(ours, r.Place.Cgroup)
+			}
+		}
+	}
+	managed := func(group string) bool {
+		return slices.ContainsFunc(ours, func(top string) bool { return mounts.Below(top, filepath.Join(h.here.Mount, group)) })
+	}
+	note()
+	if host.Processes, err = unmanaged.Processes(managed); err != nil {
+		return nil, err
+	}
+	note() // a workload may have arrived meanwhile
+	host.Processes = slices.DeleteFunc(host.Processes, func(p unmanaged.Process) bool { return managed(p.Cgroup) })
+
+	ctx, cancel := context.WithTimeout(ctx, managersWithin)
+	defer cancel()
+	if host.Systemd {
+		if host.Jobs, err = supervisor.Jobs(ctx); err != nil {
+			h.log.Warn("cannot tell systemd's jobs from its services", "error", err)
+		}
+	}
+	if slices.ContainsFunc(host.Processes, func(p unmanaged.Process) bool { return strings.Contains(p.Cgroup, "/libpod-") && p.Monitors == "" }) {
+		if host.Containers, err = container.Names(ctx); err != nil {
+			h.log.Warn("cannot name podman's containers", "error", err)
+		}
+	}
+	return host.Services(), nil
+}
