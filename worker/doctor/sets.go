@@ -33,7 +33,7 @@ func (t ties) add(other, format string, args ...any) {
 // set looks for the workloads that have to stay on one host with this one. here lists this host's workloads.
 func (l *inspection) set(ctx context.Context, finder *peers.Finder, w workload.Status, here []workload.Status) error {
 	here = slices.DeleteFunc(slices.Clone(here), func(o workload.Status) bool {
-		return o.Pid == 0 || o.Cgroup == "" || !alive(o.State) || o.State == workload.Fenced
+		return o.Pid == 0 || !alive(o.State) || o.State == workload.Fenced
 	})
 	all := ties{}
 	l.unixTies(all, w.Name, here)
@@ -62,7 +62,7 @@ func inHostNetwork(here []workload.Status) (all []peers.Workload) {
 	for _, w := range here {
 		if proc.Namespace(w.Pid, "net") == proc.Namespace(proc.ThisThread, "net") {
 			address, _ := prefixOf(w.Spec)
-			all = append(all, peers.Workload{Name: w.Name, Epoch: w.Epoch, Cgroup: w.Cgroup, Address: address.Addr()})
+			all = append(all, peers.Workload{Name: w.Name, Epoch: w.Epoch, Pid: w.Pid, Cgroup: w.Cgroup, Address: address.Addr()})
 		}
 	}
 	return all

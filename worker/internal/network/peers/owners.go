@@ -8,7 +8,6 @@ import (
 
 	"drover/internal/proc"
 	"drover/worker/internal/network/tcpdiag"
-	"drover/worker/internal/tree/cgroup"
 )
 
 // owners says which workload has a socket. A socket remembers the cgroup in which it was made, which tells of those that
@@ -21,8 +20,7 @@ type owners struct {
 func ownersOf(all []Workload) owners {
 	o := owners{map[uint32]string{}, map[uint64]string{}}
 	for _, w := range all {
-		pids, _ := cgroup.Group(w.Cgroup).Pids() // one that has ended has none
-		for d := range proc.Descriptors(pids...) {
+		for d := range proc.Descriptors(proc.Tree(w.Pid, w.Cgroup)...) {
 			if inode, is := proc.SocketInode(d.Object()); is {
 				o.bySocket[uint32(inode)] = w.Name
 			}

@@ -33,6 +33,7 @@ const (
 // Workload is a workload whose tree is in the host's network.
 type Workload struct {
 	Name    string
+	Pid     int // its root, which counts only without a Cgroup
 	Epoch   migration.Epoch
 	Cgroup  string
 	Address netip.Addr // that moves with it; zero if it has none
