@@ -15,7 +15,7 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := sim chaos soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd service-life mutations fuzz test-vm
+LONG := sim chaos soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd service-life cold-moves mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-sim test-long \
 	layers-core layers-rest $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-page bench-report bench-report-vm demo lab lint apidiff clean
@@ -98,10 +98,14 @@ test-hosts: testbed ## real CRIU on real hosts: namespaces on this machine (need
 	$(GO) test -p 1 -timeout 30m $(hosts)
 
 chaos: testbed ## whoever dies, one copy lives: every kill point three times, some hours; CHAOS='-points target.*CRIU -stop 2s' chooses
-	$(GO) test -timeout 24h -count 1 -run TestKillPoints -v ./testenv/e2e/moves -args -rounds 3 -stop 30s -beat 5ms $(CHAOS)
+	$(GO) test -timeout 24h -count 1 -run 'TestKillPoints$$' -v ./testenv/e2e/moves -args -rounds 3 -stop 30s -beat 5ms $(CHAOS)
 
 soak: testbed ## 500 moves of ten trees between three hosts in a row, under random faults; SOAK='-seed 7' draws those of an earlier one
 	$(GO) test -timeout 24h -count 1 -run TestMovesUnderRandomFaults -v ./testenv/e2e/moves -args -soak 500 -beat 5ms $(SOAK)
+
+cold-moves: testbed ## every kill point of a cold move; a root, a protected PostgreSQL, and a container that does not start
+	$(GO) test -timeout 2h -count 1 -run KillPointsOfAColdMove -v ./testenv/e2e/moves -args -rounds 1
+	$(GO) test -timeout 30m -count 1 -run 'MovesColdOrStays|AContainerMovesAndPodmanKnowsIt' -v ./testenv/e2e/programs -args -all-cold
 
 service-life: testbed ## PostgreSQL as a protected unit through 50 drawn restarts, crashes, reboots, moves and recoveries; SEED=7 draws others
 	$(GO) test -timeout 2h -count 1 -run LivesThroughDrawnEvents -v ./testenv/e2e/programs -args -life-events 50 -life-seed $(or $(SEED),1)

@@ -57,7 +57,7 @@ A plan is an ordered list of migrations, with limits and a rule for failures. It
     cron: "0 3 * * 6"         # or repeat; UTC, unless it names a zone: 0 3 * * 6 Europe/Paris
     deadline: 30m             # start no move after this time
 
-Options of a move: policy, downtime, strict, patience, throttle, max_rounds, tracker, compression, bandwidth, probation, deadline, freeze_deadline, reset_connections, final_state, source_final_state.
+Options of a move: mode, policy, downtime, strict, patience, throttle, max_rounds, tracker, compression, bandwidth, probation, deadline, freeze_deadline, reset_connections, final_state, source_final_state.
 
 The command follows the plan to its end, unless start_at or cron schedules it for later. ctrl-C stops watching; the plan continues.`,
 	example: `drover apply workloads.yaml --dry-run

@@ -13,6 +13,7 @@ import (
 	"drover/cmd/drover/internal/render"
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -43,6 +44,7 @@ drover doctor web --to beta --json | jq '.findings[] | select(.verdict == "NO-GO
 
 func (a *app) cmdDoctor() *cobra.Command {
 	var to string
+	var mode migration.Mode
 	var tree treeFlags
 	var spec workload.Spec // of a tree that is not adopted
 	cmd := a.command(pageDoctor, nil)
@@ -60,15 +62,16 @@ func (a *app) cmdDoctor() *cobra.Command {
 		case named:
 			spec, err = tree.spec(args[0])
 		}
-		return err
+		mode = word(mode)
+		return cmp.Or(err, workerapi.MoveOptions{Mode: mode}.Check())
 	}
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		var report api.DoctorReport
 		var err error
 		if spec.Name == "" {
-			report, err = a.examine(ctx, c, args[0], to, tree.given.ResetConnections)
+			report, err = a.examine(ctx, c, args[0], to, workerapi.MoveOptions{Mode: mode, ResetConnections: tree.given.ResetConnections})
 		} else {
-			report, err = a.examineTree(ctx, c, api.ExamineRequest{Spec: spec, Host: tree.host, Target: to})
+			report, err = a.examineTree(ctx, c, api.ExamineRequest{Spec: spec, Host: tree.host, Target: to, Mode: mode})
 		}
 		if err != nil {
 			return err
@@ -87,6 +90,7 @@ func (a *app) cmdDoctor() *cobra.Command {
 	})
 	tree.add(cmd.Flags())
 	cmd.Flags().StringVar(&to, "to", "", "target host; required")
+	cmd.Flags().StringVar((*string)(&mode), "mode", "", modeUsage)
 	return cmd
 }
 
@@ -110,11 +114,14 @@ func nameFor(f workload.Find) string {
 	return cmp.Or(strings.Trim(fmt.Sprintf("%.63s", notInName.ReplaceAllString(strings.ToLower(name), "-")), "-"), "tree")
 }
 
-// examine calls the doctor for a workload, whose move may reset connections or not.
-func (a *app) examine(ctx context.Context, c *cluster, name, to string, resets bool) (api.DoctorReport, error) {
+// examine calls the doctor for a workload that is to move with those options.
+func (a *app) examine(ctx context.Context, c *cluster, name, to string, o workerapi.MoveOptions) (api.DoctorReport, error) {
 	return a.untilRead(func() (api.DoctorReport, error) {
+		if o.Mode == migration.Cold || o.Mode == migration.Auto {
+			return c.Examine(ctx, api.ExamineRequest{Workload: name, Target: to, Mode: o.Mode, Spec: workload.Spec{ResetConnections: o.ResetConnections}})
+		}
 		report, err := c.Doctor(ctx, name, to)
-		if resets {
+		if o.ResetConnections {
 			report = withResets(report)
 		}
 		return report, err

@@ -17,7 +17,7 @@ import (
 var pageOKToStop = page{
 	use:   "ok-to-stop [HOST...]",
 	short: "check whether hosts can be powered off now",
-	long: `Checks whether the hosts can be powered off together now. The check fails if one of them has a live workload, takes part in a migration or is silent. It also fails if only they store a workload's newest restore point, or if the coordinators would lose their majority.
+	long: `Checks whether the hosts can be powered off together now. The check fails if one of them has a live workload without --fallback stay, takes part in a migration or is silent. It also fails if only they store a workload's newest restore point, or if the coordinators would lose their majority.
 
 Services that drover does not manage are always named. They fail the check too, unless drover host keep has marked them or drover cluster unmanaged says "warn".
 
@@ -59,6 +59,9 @@ func (v stopView) WriteText(w io.Writer) {
 		fmt.Fprintf(w, "no workload would end with %s\n", strings.Join(v.Hosts, ", "))
 	default:
 		fmt.Fprintf(w, "%s can be switched off\n", strings.Join(v.Hosts, ", "))
+	}
+	for _, name := range v.Staying {
+		fmt.Fprintf(w, "%s goes down with its host, and starts when that has booted\n", name)
 	}
 	for _, host := range v.Uncordoned {
 		fmt.Fprintf(w, "%s may get workloads at any moment: drover cordon %s\n", host, host)

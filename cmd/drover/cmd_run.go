@@ -159,6 +159,7 @@ func (a *app) cmdRun() *cobra.Command {
 	configs.DurationVar(flags, &protect.Every, "protect", 0, "take restore points at this interval, 1s to 24h; see drover protect")
 	flags.Var((*limitsFlag)(&spec.Limits), "limit", "resource limits: any of memory=2GiB,cpu=1.5,pids=500,cpu-weight=200")
 	flags.BoolVar(&spec.ResetConnections, "reset-connections", false, resetUsage)
+	flags.Var((*fallbackFlag)(&spec.Fallback), "fallback", fallbackUsage)
 	flags.Var((*restartFlag)(&spec.Restart), "restart", restartUsage+" (default no)")
 	flags.BoolVar(&fresh, "fresh", false, "start although a lost or removed workload of this name has files on another host, or restore points")
 	flags.BoolVar(&noInit, "no-init", false, "run COMMAND as process 1, without drover's init")

@@ -19,11 +19,11 @@ var pageUpdate = page{
 	short: "change a workload's command, environment, limits or volumes",
 	long: `Changes what the flags name, and the command if one follows --. Everything else stays, as do the workload's files, output and restore points.
 
-A running tree is restarted if it cannot take the change. --limit, --restart, --no-find-volumes and --reset-connections need no restart. If the new tree does not start, the old settings run again. A workload that has ended stays so.
+A running tree is restarted if it cannot take the change. --limit, --restart, --no-find-volumes, --fallback and --reset-connections need no restart. If the new tree does not start, the old settings run again. A workload that has ended stays so.
 
 The command prints each difference, and whether it restarted the tree. It never prints a value of the environment.
 
-Of an adopted workload only the volumes and --reset-connections can be changed, without a restart. Its --volume has the form DIRECTORY[:shared].`,
+Of an adopted workload only the volumes, --fallback and --reset-connections can be changed, without a restart. Its --volume has the form DIRECTORY[:shared].`,
 	example: `drover update job --env SEED=8 --restart on-failure
 drover update job --limit memory=1GiB,cpu=none --dry-run
 drover update job --volume /srv/results:/srv/results -- ./work --verbose`,
@@ -81,7 +81,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 		case dash == len(args):
 			return badUse(cmd, "COMMAND is missing after --")
 		}
-		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "no-find-volumes", "reset-connections"}), e.flags.Changed) {
+		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "no-find-volumes", "reset-connections", "fallback"}), e.flags.Changed) {
 			return badUse(cmd, "nothing is to be changed: give a flag such as --env, or a command after --")
 		}
 		var warnings []string
@@ -105,6 +105,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 	e.flags.StringArrayVar(&e.removeVolumes, "remove-volume", nil, "volume to remove, by either of its paths; its files stay on the host (repeatable)")
 	e.flags.BoolVar(&e.noFind, "no-find-volumes", false, "stop detecting the tree's directories; =false detects them again")
 	e.flags.BoolVar(&e.to.ResetConnections, "reset-connections", false, resetUsage+"; =false refuses such moves again")
+	e.flags.Var((*fallbackFlag)(&e.to.Fallback), "fallback", fallbackUsage)
 	e.flags.StringVar(&e.to.User, "user", "", "USER[:GROUP], as names or numbers")
 	e.flags.StringVar(&e.to.Dir, "dir", "", "working directory inside the root")
 	e.flags.StringVar((*string)(&e.to.Tmp), "tmp", "", "which /tmp to use: own or host")
@@ -135,7 +136,7 @@ func (e *specEdit) check(cmd *cobra.Command) error {
 func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 	s = have.WithFound(nil).Unresolved()
 	if !s.Traits().Sandboxed && (len(e.command) > 0 || slices.ContainsFunc(sandboxFlags, e.flags.Changed)) {
-		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes and --reset-connections", s.Name).
+		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --fallback and --reset-connections", s.Name).
 			WithNext("change its unit or container, then drover restart %s", s.Name)
 	}
 	if len(e.command) > 0 {
@@ -147,6 +148,7 @@ func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 		"tmp":               func() { s.Tmp = e.to.Tmp },
 		"run":               func() { s.Run = e.to.Run },
 		"restart":           func() { s.Restart = e.to.Restart },
+		"fallback":          func() { s.Fallback = e.to.Fallback },
 		"no-find-volumes":   func() { s.FindVolumes = !e.noFind },
 		"reset-connections": func() { s.ResetConnections = e.to.ResetConnections },
 	} {

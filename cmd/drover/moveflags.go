@@ -20,6 +20,7 @@ type moveFlags struct {
 	sourceFinal finalState
 	strict      bool
 	reset       bool
+	mode        migration.Mode
 	patience    time.Duration
 	throttle    int
 	freeze      time.Duration
@@ -31,12 +32,13 @@ func (m *moveFlags) common(flags *pflag.FlagSet) {
 	m.flags = flags
 	d := configs.DefaultClient().Migrate
 	configs.DurationVar(flags, &m.migrate.Downtime, "downtime", d.Downtime, "blackout budget; the tree is frozen once the prediction fits it")
+	flags.StringVar((*string)(&m.mode), "mode", "", modeUsage)
 	flags.StringVar(&m.migrate.Policy, "policy", d.Policy, "gentle, fast or must-move; sets the defaults of other flags")
 	flags.BoolVar(&m.strict, "strict", false, "give up if --downtime cannot be met; a freeze may overrun it by a quarter (default: set by --policy)")
 	configs.DurationVar(flags, &m.patience, "patience", 0, "time to wait for a quiet moment if --downtime cannot be met (default: set by --policy)")
 	flags.IntVar(&m.throttle, "throttle", 0, "maximum slowdown of a write-heavy tree in percent, up to 80 (default: set by --policy)")
 	flags.IntVar(&m.migrate.MaxRounds, "max-rounds", d.MaxRounds, "maximum number of rounds before waiting, throttling or freezing, 1 to 64 (default: set by --policy)")
-	configs.DurationVar(flags, &m.freeze, "freeze-deadline", 0, "roll back if no verdict comes this long after the freeze (default: 10 times the predicted blackout, at least 30s)")
+	configs.DurationVar(flags, &m.freeze, "freeze-deadline", 0, "roll back if no verdict comes this long after the freeze (default: 10 times the predicted blackout, at least 30s; 5m if cold)")
 	flags.StringVar(&m.migrate.Tracker, "tracker", d.Tracker, "how to find changed pages: wp, softdirty or hash (default: the best available)")
 	flags.StringVar(&m.migrate.Compression, "compression", d.Compression, "none, s2 or zstd (default: adapt to the link and the CPUs)")
 	flags.StringVar(&m.migrate.Fill, "fill", d.Fill, "fill in memory before the tree runs (held) or while it runs (running) (default: chosen by size)")
@@ -92,7 +94,7 @@ func (m *moveFlags) options(cfg configs.Migrate) workerapi.MoveOptions {
 	o := workerapi.MoveOptions{
 		Policy: migration.Policy(cfg.Policy), FinalState: migration.FinalState(m.final), SourceFinalState: migration.FinalState(m.sourceFinal),
 		FreezeDeadline: m.freeze, Downtime: cfg.Downtime, MaxRounds: cfg.MaxRounds, Tracker: cfg.Tracker, Compression: cfg.Compression, Fill: cfg.Fill,
-		Bandwidth: int64(cfg.Bandwidth), Probation: cfg.Probation, Deadline: cfg.Deadline, ResetConnections: m.reset,
+		Bandwidth: int64(cfg.Bandwidth), Probation: cfg.Probation, Deadline: cfg.Deadline, ResetConnections: m.reset, Mode: word(m.mode),
 	}
 	for name, take := range map[string]func(){
 		"policy":      func() { o.Policy = migration.Policy(m.migrate.Policy) },

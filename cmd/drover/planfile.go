@@ -46,6 +46,7 @@ type planMove struct {
 
 type planOptions struct {
 	Policy           migration.Policy     `yaml:"policy"`
+	Mode             migration.Mode       `yaml:"mode"`
 	FinalState       migration.FinalState `yaml:"final_state"`
 	SourceFinalState migration.FinalState `yaml:"source_final_state"`
 	MaxRounds        planCount            `yaml:"max_rounds"`
@@ -244,7 +245,7 @@ func (o planOptions) options() workerapi.MoveOptions {
 	out := workerapi.MoveOptions{
 		Policy: word(o.Policy), FinalState: word(o.FinalState), SourceFinalState: word(o.SourceFinalState), MaxRounds: int(o.MaxRounds),
 		Downtime: span(o.Downtime), DowntimeStrict: o.Strict, Patience: (*time.Duration)(o.Patience), Throttle: (*int)(o.Throttle),
-		Tracker: word(o.Tracker), Compression: word(o.Compression), Fill: word(o.Fill),
+		Tracker: word(o.Tracker), Compression: word(o.Compression), Fill: word(o.Fill), Mode: word(o.Mode),
 		Probation: span(o.Probation), Deadline: span(o.Deadline), FreezeDeadline: span(o.FreezeDeadline), ResetConnections: o.ResetConnections,
 	}
 	if o.Bandwidth != nil {

@@ -15,7 +15,7 @@ type treeFlags struct {
 }
 
 // treeFlagNames are the flags of treeFlags that are only for a tree that is not adopted.
-var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "address", "link"}
+var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "address", "link", "fallback"}
 
 const resetUsage = "let its moves reset the connections that cannot move with it"
 
@@ -28,6 +28,7 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&t.dirs, "volume", nil, "host directory or file of the tree, as PATH[:shared]; moves with the tree unless shared (repeatable)")
 	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
 	flags.BoolVar(&t.given.ResetConnections, "reset-connections", false, resetUsage)
+	flags.Var((*fallbackFlag)(&t.given.Fallback), "fallback", fallbackUsage)
 	flags.StringVar(&t.given.Address, "address", "", "host address that moves with the tree, such as 10.0.0.51/24")
 	flags.StringVar(&t.given.Link, "link", "", "host interface for --address (default: the one that has the address)")
 }

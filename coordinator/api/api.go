@@ -380,4 +380,6 @@ type DoctorReport struct {
 	Target   string              `json:"target"`
 	Verdict  string              `json:"verdict"` // the worst of the findings
 	Findings []workerapi.Finding `json:"findings"`
+	// Cold says that the findings are those of a cold move.
+	Cold bool `json:"cold,omitempty" since:"7"`
 }

@@ -127,6 +127,8 @@ type StopReport struct {
 	Reasons []reason.Reason `json:"reasons,omitempty"` // why not
 	// Uncordoned are the hosts that may be given workloads at any moment.
 	Uncordoned []string `json:"uncordoned,omitempty"`
+	// Staying are the workloads that go down with the hosts and come back with them, as their fallback says.
+	Staying []string `json:"staying,omitempty" since:"7"`
 	// Unmanaged has the hosts on which more than workloads runs, or that cannot tell.
 	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/internal/migration"
 	"drover/internal/rpc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -48,6 +49,9 @@ type ExamineRequest struct {
 	Spec   workload.Spec `json:"spec"`
 	Host   string        `json:"host"`
 	Target string        `json:"target"` // as for Doctor
+	// Mode is that of the move. Workload names one that exists, in place of Host; of Spec only ResetConnections counts then.
+	Mode     migration.Mode `json:"mode,omitempty" since:"7,needed"`
+	Workload string         `json:"workload,omitempty" since:"7,needed"`
 }
 
 // ServicesOf returns the Services of c. If it has none, each call fails with errs.Unavailable.

@@ -179,7 +179,11 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 	m, spec, inv := d.view.Migration, d.workload.Spec, d.inventory
 	protected := d.workload.Protection != nil
 	var past []workerapi.PastMove
-	d.log.Read(func(s *record.State) { past = Past(s, m.Source, m.Target) })
+	d.log.Read(func(s *record.State) {
+		if past = Past(s, m.Source, m.Target); m.Options.IsCold() {
+			past = PastCold(s, m.Workload)
+		}
+	})
 	source, src, dst := d.worker(migration.Source), d.host(migration.Source), d.host(migration.Target)
 	return func(ctx context.Context) answer {
 		if inv == nil {

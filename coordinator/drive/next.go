@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -212,6 +213,8 @@ func (v *View) probation() []Action {
 	acts := v.tellSource()
 	end := m.Entered(migration.Released).Add(probationOf(m))
 	switch {
+	case v.cold() && !m.ProbationOver: // it has passed its probe, and its clients rule a RECLAIM out
+		return append(acts, Action{Do: Record, Change: record.Note{Migration: m.ID, Phase: m.Phase, ProbationOver: true, Answers: v.answers()}})
 	case m.Proven != nil:
 		if !v.Target.Known {
 			acts = append(acts, Action{Do: Look, Role: migration.Target})
@@ -331,13 +334,15 @@ func (v *View) step(s record.Step) Action {
 // source's memory no longer matches them. Then the source stays held until a person decides.
 func (v *View) goBack(proof reason.Reason) []Action {
 	m := v.Migration
-	if shared := v.changed(proof); len(shared) > 0 {
+	if shared := v.changed(proof); len(shared) > 0 && !v.cold() {
 		return v.wait(reason.New(reason.WaitsForDecision, "%s; it ran there on the shared files in %s, and the copy that %s holds remembers them as they were before the move: going on with it may damage them",
 			proof.Text, strings.Join(shared, " and "), m.Source).WithCommand("decide with drover resolve %s", m.ID))
 	}
-	return v.reclaim(record.Step{
-		Events: []migration.Event{migration.EvReclaim}, Reason: proof.Text, Code: proof.Code, Next: "see the workload's log on " + m.Target,
-	})
+	next := "see the workload's log on " + m.Target
+	if v.cold() {
+		next = cmp.Or(v.Target.Session.Next, next)
+	}
+	return v.reclaim(record.Step{Events: []migration.Event{migration.EvReclaim}, Reason: proof.Text, Code: proof.Code, Next: next})
 }
 
 // blackout returns how long no copy of the tree ran. It prefers the target's measurement, based on a duration that the

@@ -15,7 +15,7 @@ const mostPast = 16
 func Past(s *record.State, source, target string) []workerapi.PastMove {
 	var moves []record.Migration
 	for _, m := range s.Migrations {
-		if m.Source == source && m.Target == target && m.Blackout > 0 && m.Expected.Own > 0 {
+		if m.Source == source && m.Target == target && m.Blackout > 0 && m.Expected.Own > 0 && !m.Options.IsCold() {
 			moves = append(moves, m)
 		}
 	}

@@ -62,6 +62,9 @@ func freezeLimit(m record.Migration) time.Duration {
 	if asked := m.Options.FreezeDeadline; asked > 0 {
 		return asked
 	}
+	if m.Options.IsCold() {
+		return max(migration.DefaultStopTime, 10*m.Predicted)
+	}
 	return max(leastFreezeLimit, 10*m.Predicted)
 }
 
@@ -106,6 +109,8 @@ func patience(p migration.Phase) time.Duration {
 func (v *View) targetDead() reason.Reason {
 	t, host := v.Target, v.Migration.Target
 	switch {
+	case v.cold():
+		return v.neverServed()
 	case t.Rebooted:
 		return reason.New(reason.HostRebooted, "host %s has rebooted", host)
 	case !t.Known || t.Absent:

@@ -108,6 +108,10 @@ func (a *assessment) undetermined() {
 	}
 	first := fmt.Sprintf("power %s off and keep it off, by its management board, its hypervisor or its plug; that its network is cut is not enough: clients near it may still reach it, and it may come back. "+
 		"If it can be booted again, do that instead and start its worker: another boot id is proof, and nobody's word is needed", m.Target)
+	boot, holds, resumes := m.TargetBoot, "its own, frozen, whole and with its connections", "lets it go on as it was when it was frozen"
+	if m.Options.IsCold() { // a reboot does not show that it has served nobody
+		boot, holds, resumes = "", "its files as they were when it stopped", "starts it on those"
+	}
 	switch {
 	case a.target.Absent && a.target.answers() && a.target.Lives:
 		a.because("host %s knows nothing of this migration, and says that %s lives there: only that it does may be decided", m.Target, m.Workload)
@@ -116,14 +120,14 @@ func (a *assessment) undetermined() {
 	case a.target.Absent && a.target.answers():
 		a.because("host %s answers, and knows nothing of this migration: its state directory was lost or is another one, and a tree may run there that its worker does not know", m.Target)
 		first = fmt.Sprintf("look on %s for processes of %s, and end them all", m.Target, m.Workload)
-	case a.speaks(a.target, m.TargetBoot):
+	case a.speaks(a.target, boot):
 		return
 	default:
-		a.because("host %s does not answer since %s, and COMMIT gave %s to it: the tree %s there and may run now. %s still holds its own, frozen, whole and with its connections", m.Target, at(a.target.Silent), m.Workload, ran, m.Source)
+		a.because("host %s does not answer since %s, and COMMIT gave %s to it: the tree %s there and may run now. %s still holds %s", m.Target, at(a.target.Silent), m.Workload, ran, m.Source, holds)
 	}
-	then := fmt.Sprintf("RECLAIM: %s owns %s again, at epoch %d, and lets it go on as it was when it was frozen. What the tree has done on %s since is lost. If it still runs there, there are two",
-		m.Source, m.Workload, m.Epoch+2, m.Target)
-	if shared := a.spec.Shared(); len(shared) > 0 {
+	then := fmt.Sprintf("RECLAIM: %s owns %s again, at epoch %d, and %s. What the tree has done on %s since is lost. If it still runs there, there are two",
+		m.Source, m.Workload, m.Epoch+2, resumes, m.Target)
+	if shared := a.spec.Shared(); len(shared) > 0 && !m.Options.IsCold() {
 		then += fmt.Sprintf(". Its shared files in %s may be newer than its memory, which damages a database", strings.Join(shared, " and "))
 	}
 	a.may(api.TargetIsDead, m.Target, first, then)

@@ -81,6 +81,8 @@ func (c *inquiry) ran(released api.Transition) {
 	switch {
 	case c.Released.IsZero():
 		c.lacks("when the tree's first instruction ran on %s: its worker was restarted, or is older; it ran before index %d, at %s", c.m.Target, released.Index, at(released.Time))
+	case c.m.Options.IsCold():
+		c.shows("the program was started on %s, and clients could reach it by %s (its clock), %s after its stop began on %s", c.m.Target, at(c.Released), c.m.Blackout.Round(time.Millisecond), c.m.Source)
 	case c.m.Blackout > 0:
 		c.shows("the tree's first instruction on %s ran by %s (its clock), %s after the last on %s", c.m.Target, at(c.Released), c.m.Blackout.Round(100*time.Microsecond), c.m.Source)
 	default:

@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/placement"
 	"drover/internal/migration"
+	"drover/internal/workload"
 )
 
 // decision is the working state of one call of Next: the plan with the actions so far applied, and the counters.
@@ -211,8 +212,8 @@ func largestFirst(a, b *api.Workload) int {
 	return cmp.Or(cmp.Compare(b.Status.RSS, a.Status.RSS), strings.Compare(a.Name, b.Name))
 }
 
-// empty says whether a host has been heard of and has no workload left that lives.
+// empty says whether a host has been heard of and has no workload left that lives and must leave.
 func (d *decision) empty(host string) bool {
 	return d.fleet.Host(host).State != "silent" &&
-		!slices.ContainsFunc(d.byOwner[host], func(w *api.Workload) bool { return gone(w).Code == "" })
+		!slices.ContainsFunc(d.byOwner[host], func(w *api.Workload) bool { return gone(w).Code == "" && w.Spec.Fallback != workload.Stay })
 }

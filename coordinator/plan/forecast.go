@@ -22,6 +22,7 @@ type Seen struct {
 	Target string // a host that accepts it
 	Files  int64  // bytes of volumes that would be carried
 	With   string // the workloads that would move with it, between spaces
+	Cold   bool   // it would move cold
 }
 
 // Rehearse predicts a plan that starts now: each workload's target, what cannot move and why, and the duration. seen is
@@ -44,6 +45,7 @@ func Rehearse(spec api.PlanSpec, s State, seen map[string]Seen) api.DrainReport 
 			why = d.moves(w)
 		default:
 			to, why = d.eventualTarget(item, w, seen[w.Name])
+			why = d.orStays(w, why)
 		}
 		if to == "" {
 			if items[i].Reason, items[i].Reasons = why.Text, []reason.Reason{why}; why.Code != reason.WaitsForMigration {
@@ -51,7 +53,9 @@ func Rehearse(spec api.PlanSpec, s State, seen map[string]Seen) api.DrainReport 
 			}
 			continue
 		}
-		items[i].From, items[i].To, d.bound[w.Name] = w.Owner, to, to
+		if items[i].From, items[i].To, d.bound[w.Name] = w.Owner, to, to; seen[w.Name].Cold {
+			items[i].Options.Mode, items[i].Reason = migration.Cold, "cold: it is stopped, and started there"
+		}
 		h := d.fleet.Host(to)
 		h.Reserved += workload.Rebuilt(w.Status.Memory()) // the next move can wait until the store is gone
 		h.Workloads++
@@ -86,7 +90,7 @@ func (d *decision) eventualTarget(item api.PlanResult, w *api.Workload, seen See
 
 // forecast adds up the work of every link, group and limit. The plan takes as long as the busiest of them.
 func (d *decision) forecast(items []api.PlanResult, seen map[string]Seen) *api.PlanForecast {
-	f, spec, last := &api.PlanForecast{}, &d.plan.Spec, d.lastMoves()
+	f, spec, last := &api.PlanForecast{}, &d.plan.Spec, d.lastMoves(seen)
 	work, rest := map[string]time.Duration{}, map[string]time.Duration{}
 	for _, item := range items {
 		if item.From == "" {
@@ -94,6 +98,9 @@ func (d *decision) forecast(items []api.PlanResult, seen map[string]Seen) *api.P
 		}
 		w, options, source := d.workload(item.Workload), item.Options.Resolved(), d.fleet.Host(item.From)
 		bytes, pause := w.Status.RSS+seen[w.Name].Files, cmp.Or(options.Downtime, migration.DefaultDowntime)
+		if options.IsCold() {
+			bytes, pause = seen[w.Name].Files, migration.ColdGuess
+		}
 		if m := last[w.Name]; m != nil {
 			pause = m.Blackout
 		}
@@ -143,12 +150,12 @@ func (d *decision) forecast(items []api.PlanResult, seen map[string]Seen) *api.P
 	return f
 }
 
-// lastMoves returns the newest migration of each workload whose pause was measured.
-func (d *decision) lastMoves() map[string]*api.Migration {
+// lastMoves returns the newest migration of each workload whose pause was measured, of the kind that it would make.
+func (d *decision) lastMoves(seen map[string]Seen) map[string]*api.Migration {
 	last := map[string]*api.Migration{}
 	for i := range d.s.Migrations {
 		m := &d.s.Migrations[i]
-		if m.Blackout > 0 && began(m).After(began(last[m.Workload])) && !began(m).Before(d.workload(m.Workload).Created) {
+		if m.Blackout > 0 && m.Options.IsCold() == seen[m.Workload].Cold && began(m).After(began(last[m.Workload])) && !began(m).Before(d.workload(m.Workload).Created) {
 			last[m.Workload] = m
 		}
 	}

@@ -19,8 +19,17 @@ func (d *decision) place(i int, item api.PlanResult, w *api.Workload) {
 	case passing:
 		d.setItem(i, item, waiting, why)
 	default:
-		d.setItem(i, item, d.cannot(), why)
+		d.setItem(i, item, d.cannot(), d.orStays(w, why))
 	}
+}
+
+// orStays returns why a workload cannot move, unless a drain leaves it on its host on purpose.
+func (d *decision) orStays(w *api.Workload, why reason.Reason) reason.Reason {
+	if !d.isDrain() || w.Spec.Fallback != workload.Stay {
+		return why
+	}
+	return reason.New(reason.WorkloadStays, "it cannot move, and stays: it goes down with %s, and starts when that has booted", w.Owner).
+		WithCommand("drover doctor %s --to anywhere says why", w.Name)
 }
 
 // target returns the host for an item, or "" with the reason and whether it may pass by itself.

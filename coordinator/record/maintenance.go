@@ -10,6 +10,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/errs"
+	"drover/internal/workload"
 )
 
 // maxMaintenances is how many the record keeps. The oldest that has ended makes room.
@@ -168,7 +169,7 @@ func (s *State) InUse(host string) string {
 	}
 	var why []string
 	for _, name := range s.Owned(host) {
-		if s.Workloads[name].Active() {
+		if w := s.Workloads[name]; w.Active() && !w.Stays() {
 			why = append(why, "workload "+name+" is there")
 		}
 	}
@@ -182,6 +183,9 @@ func (s *State) InUse(host string) string {
 	}
 	return slices.Min(why)
 }
+
+// Stays reports whether a workload may go down with its host, and starts again when that has booted.
+func (w Workload) Stays() bool { return w.Spec.Fallback == workload.Stay }
 
 // HostsOut returns the hosts that a maintenance's command may take down at any moment, with that maintenance's name.
 func (s *State) HostsOut() map[string]string {

@@ -95,6 +95,7 @@ const (
 	NoSuchWorkload    = "no-such-workload"
 	WorkloadExited    = "workload-exited"
 	WorkloadFenced    = "workload-fenced"
+	WorkloadStays     = "workload-stays"
 	WorkloadElsewhere = "workload-elsewhere"
 	PlanStopped       = "plan-stopped"
 	PlanCancelled     = "plan-cancelled"
@@ -194,6 +195,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{WaitsForRestart, "The workload's tree has ended, and the next one does not run yet."},
 	{WorkloadExited, "The workload has ended, so there is nothing to move."},
 	{WorkloadFenced, "What the host has of the workload is a stopped copy: it lives elsewhere."},
+	{WorkloadStays, "The workload cannot move, and goes down with its host, as its --fallback says."},
 	{WorkloadElsewhere, "Somebody has moved the workload to another host meanwhile."},
 	{PlanStopped, "The plan stops, or undoes what it did, because one of its moves failed."},
 	{PlanCancelled, "Somebody has cancelled the plan."},

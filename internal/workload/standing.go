@@ -8,6 +8,7 @@ type Standing struct {
 	SameBoot bool // the host has not booted since the tree lived
 	Stopping bool // drover has ended the tree on purpose, or has given the workload up
 	Again    bool // somebody has asked for a restart
+	Stays    bool // its fallback is Stay
 	Source   bool // a migration has yet to say whether the workload leaves this host
 
 	// Service says that a service manager starts it. The other fields describe that service.
@@ -39,6 +40,8 @@ func (s Standing) StartsAfterBoot(enabled bool) bool {
 	switch {
 	case s.Stopping && !s.Again:
 		return false
+	case s.Stays && s.State == Lost:
+		return !s.Ends
 	case s.Service:
 		return enabled && !s.Ends
 	}

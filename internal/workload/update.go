@@ -44,7 +44,7 @@ func (s Spec) Updated(want Spec) (next Spec, restart bool, err error) {
 	}
 	live := s
 	live.Restart, live.Limits, live.FindVolumes = next.Restart, next.Limits, next.FindVolumes
-	live.ResetConnections = next.ResetConnections
+	live.ResetConnections, live.Fallback = next.ResetConnections, next.Fallback
 	return next, sandboxed && !live.Equal(next), next.Validate()
 }
 

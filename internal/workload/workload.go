@@ -51,6 +51,8 @@ type Spec struct {
 
 	// ResetConnections lets every move reset the connections that cannot move with the tree.
 	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
+	// Fallback says what a drain does if it cannot move live.
+	Fallback Fallback `json:"fallback,omitempty" since:"7,needed"`
 
 	// Init (kind run) starts the command under drover's init, which reaps orphans and forwards signals.
 	Init bool `json:"init,omitempty" since:"2"`
@@ -263,7 +265,7 @@ func (s Spec) Validate() error {
 	if err := s.checkOwnDirs(); err != nil {
 		return err
 	}
-	if err := cmp.Or(s.checkLimits(), s.checkRestart()); err != nil {
+	if err := cmp.Or(s.checkLimits(), s.checkRestart(), s.checkFallback()); err != nil {
 		return err
 	}
 	for _, e := range s.Env {

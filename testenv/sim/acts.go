@@ -58,6 +58,11 @@ func (h *host) do(t *task, op rules.Op) error {
 	case rules.Deny:
 		return errs.New(errs.Failed, "it cannot be released: %w", engine.ErrLost)
 	default:
+		if s.Cold {
+			if differs, err := h.actCold(s, op); differs {
+				return err
+			}
+		}
 		if s.Role == migration.Source {
 			return h.actSource(s, op)
 		}
@@ -157,6 +162,7 @@ func (h *host) lend(s *session) error {
 		return errs.New(errs.Conflict, "there is no tree to move")
 	default:
 		p.state, p.id, p.role, p.epoch = migrating, s.Migration, s.Role, s.req.Epoch
+		p.coldPart = coldPart{cold: s.Cold}
 	}
 	if k := p.hold; k != nil && !k.restore {
 		s.hold, s.Holds = k, true
@@ -336,7 +342,7 @@ func (h *host) reserve(s *session) error {
 	}
 	h.disk.receives()
 	*p = place{state: reserved, epoch: s.req.Epoch, id: s.Migration, role: s.Role, boot: h.boot, keeper: true}
-	p.probation = h.w.policy != ""
+	p.probation, p.cold = h.w.policy != "", s.Cold
 	return nil
 }
 

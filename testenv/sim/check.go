@@ -146,6 +146,9 @@ func (w *world) checkRecord(before record.Workload, verdicts [4]migration.Verdic
 			w.breaks("%s: %v", id(i+1), err)
 		}
 		if v == migration.Reclaim && verdicts[i] != v {
+			if w.state.Migrations[id(i+1)].Options.IsCold() {
+				w.checkReclaimedCold(w.hostOf(now.Owner))
+			}
 			w.reclaimed(w.hostOf(now.Owner))
 		}
 	}

@@ -10,7 +10,13 @@ type choices struct {
 	replay bool
 	calm   bool // nothing goes wrong any more
 
-	services bool // the workload outlasts its trees; such a schedule makes other choices
+	variety
+}
+
+// variety is the kind of a schedule. Each makes other choices.
+type variety struct {
+	services bool // the workload outlasts its trees
+	cold     bool // and most of its moves are cold
 }
 
 // draw is a number below n; 0 is what happens when nothing goes wrong.

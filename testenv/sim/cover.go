@@ -224,8 +224,10 @@ func (c *Coverage) Missed() (all []string) {
 	return all
 }
 
-// never is an op that the simulator's programs do not have: it is within Copy.
-func never(op rules.Op) bool { return op == rules.WriteThrottle || op == rules.WriteThrottled }
+// never is an op that the simulator's programs do not have: it is within Copy, or only in a cold move.
+func never(op rules.Op) bool {
+	return op == rules.WriteThrottle || op == rules.WriteThrottled || slices.Contains(coldOps, op)
+}
 
 // unreachable is why a failure cannot come in a phase, "" if it can.
 func unreachable(p migration.Phase, f fault) string {

@@ -11,7 +11,8 @@
 // NoNewer, and life.Outlived. The stored points (points.go) and the people who declare hosts off (recoveries.go) are modelled.
 //
 // Further schedules make the workload a service (services.go). They add life.MayStart and workload.Standing, and model
-// systemd (manager.go) and what the worker does between two trees (follow.go).
+// systemd (manager.go) and what the worker does between two trees (follow.go). In some of them most moves are
+// cold (cold.go).
 //
 // All choices go through choices.draw, where 0 means no fault. shrink.go minimizes a failing tape by zeroing and
 // removing choices. The tapes in testdata are replayed as tests.

@@ -66,7 +66,7 @@ func (w *world) do(e event) {
 
 // sees is what a session's watchers would do now: watchHold, watchFilling and probation of worker/session.
 func (h *host) sees(s *session) func() {
-	if s.Role != migration.Target || s.Nothing {
+	if s.Role != migration.Target || s.Nothing || s.Cold {
 		return nil
 	}
 	t := h.place.tree

@@ -18,11 +18,11 @@ func TestSchedulesThatOnceBrokeAPromise(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			tape, services, err := readTape(file)
+			tape, v, err := readTape(file)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if trace, err := replay(tape, services); err != nil {
+			if trace, err := replay(tape, v); err != nil {
 				t.Errorf("%v\n%s", err, strings.Join(trace, "\n"))
 			}
 		})
@@ -30,25 +30,26 @@ func TestSchedulesThatOnceBrokeAPromise(t *testing.T) {
 }
 
 // readTape reads the choices of a kept schedule: the line that begins with "tape:".
-func readTape(file string) (tape []uint16, services bool, err error) {
+func readTape(file string) (tape []uint16, v variety, err error) {
 	raw, err := os.ReadFile(file)
 	if err != nil {
-		return nil, false, err
+		return nil, v, err
 	}
 	for line := range strings.Lines(string(raw)) {
 		choices, ok := strings.CutPrefix(line, "tape:")
 		if !ok {
 			continue
 		}
-		choices, services = strings.CutPrefix(choices, " "+servicesWord)
+		choices, v.services = strings.CutPrefix(choices, " "+servicesWord)
+		choices, v.cold = strings.CutPrefix(choices, " "+coldWord)
 		for _, word := range strings.Fields(choices) {
 			n, err := strconv.ParseUint(word, 10, 16)
 			if err != nil {
-				return nil, false, fmt.Errorf("%s: %w", file, err)
+				return nil, v, fmt.Errorf("%s: %w", file, err)
 			}
 			tape = append(tape, uint16(n))
 		}
-		return tape, services, nil
+		return tape, v, nil
 	}
-	return nil, false, fmt.Errorf("%s has no tape", file)
+	return nil, v, fmt.Errorf("%s has no tape", file)
 }

@@ -36,6 +36,7 @@ type place struct {
 	mute    bool // but is stopped: a worker that starts cannot ask it
 	hold    *hold
 	between // of a service
+	coldPart
 }
 
 // tree is one copy: processes in a cgroup.
@@ -362,10 +363,13 @@ func (h *host) findUnknown() {
 		return
 	}
 	u := rules.Unknown{Req: workerapi.OpenRequest{Migration: p.id, Role: p.role, Epoch: p.epoch, Spec: spec()}}
+	if p.cold {
+		u.Req.Options.Mode = migration.Cold
+	}
 	here := workerapi.Peer{Host: h.name, Address: h.name + ":1"}
 	switch t := p.tree; p.role {
 	case migration.Target:
-		if u.Req.Target = here; t != nil && t.alive {
+		if u.Req.Target = here; t != nil && t.alive && !p.cold {
 			u.Held = &rules.Held{Pid: 1}
 		}
 	default:

@@ -13,6 +13,7 @@ type Failure struct {
 	Seed     uint64
 	Tape     []uint16 // its choices
 	Services bool     // the schedule is one of a service
+	Cold     bool     // with cold moves
 	Err      error
 	Trace    []string // what happened
 }
@@ -20,12 +21,20 @@ type Failure struct {
 // servicesWord begins the tape of a service in its written form.
 const servicesWord = "service"
 
+// coldWord follows it if the schedule has cold moves.
+const coldWord = "cold"
+
+func (f *Failure) variety() variety { return variety{f.Services, f.Cold} }
+
 // String formats the failure as in testdata: the violation, the tape and the trace.
 func (f *Failure) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %v (%d choices)\ntape:", f.Seed, f.Err, len(f.Tape))
 	if f.Services {
 		b.WriteString(" " + servicesWord)
+	}
+	if f.Cold {
+		b.WriteString(" " + coldWord)
 	}
 	for _, v := range f.Tape {
 		fmt.Fprintf(&b, " %d", v)
@@ -37,12 +46,19 @@ func (f *Failure) String() string {
 }
 
 // Run tries n seeds starting at first, on all CPUs. It stops at a failure and shrinks it.
-func Run(first uint64, n int) (*Coverage, *Failure) { return runSeeds(first, n, false) }
+func Run(first uint64, n int) (*Coverage, *Failure) { return runSeeds(first, n, variety{}) }
 
 // RunServices is like Run, but the workload is a service that its supervisor restarts.
-func RunServices(first uint64, n int) (*Coverage, *Failure) { return runSeeds(first, n, true) }
+func RunServices(first uint64, n int) (*Coverage, *Failure) {
+	return runSeeds(first, n, variety{services: true})
+}
 
-func runSeeds(first uint64, n int, services bool) (*Coverage, *Failure) {
+// RunCold is like RunServices, but most moves are cold.
+func RunCold(first uint64, n int) (*Coverage, *Failure) {
+	return runSeeds(first, n, variety{services: true, cold: true})
+}
+
+func runSeeds(first uint64, n int, v variety) (*Coverage, *Failure) {
 	var next atomic.Uint64
 	var failed atomic.Pointer[Failure]
 	total := &Coverage{}
@@ -55,7 +71,7 @@ func runSeeds(first uint64, n int, services bool) (*Coverage, *Failure) {
 			for failed.Load() == nil {
 				from := next.Add(batch) - batch
 				for i := from; i < min(from+batch, uint64(n)); i++ {
-					if f := try(first+i, services, mine); f != nil {
+					if f := try(first+i, v, mine); f != nil {
 						failed.CompareAndSwap(nil, f)
 						break
 					}
@@ -78,21 +94,21 @@ func runSeeds(first uint64, n int, services bool) (*Coverage, *Failure) {
 }
 
 // try runs the schedule of a seed.
-func try(seed uint64, services bool, cover *Coverage) *Failure {
-	w := newWorld(bySeed(seed, services), cover, false)
+func try(seed uint64, v variety, cover *Coverage) *Failure {
+	w := newWorld(bySeed(seed, v), cover, false)
 	err := w.run()
 	w.end()
 	if err == nil {
 		return nil
 	}
-	return &Failure{Seed: seed, Tape: w.tape, Services: services, Err: err}
+	return &Failure{Seed: seed, Tape: w.tape, Services: v.services, Cold: v.cold, Err: err}
 }
 
 // Replay runs a tape and returns its trace.
-func Replay(tape []uint16) (trace []string, err error) { return replay(tape, false) }
+func Replay(tape []uint16) (trace []string, err error) { return replay(tape, variety{}) }
 
-func replay(tape []uint16, services bool) (trace []string, err error) {
-	w := newWorld(byTape(tape, services), &Coverage{}, true)
+func replay(tape []uint16, v variety) (trace []string, err error) {
+	w := newWorld(byTape(tape, v), &Coverage{}, true)
 	err = w.run()
 	return w.trace, err
 }

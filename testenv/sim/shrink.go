@@ -10,7 +10,7 @@ func (f *Failure) shrink() {
 		if tries++; tries > mostTries {
 			return false
 		}
-		w := newWorld(byTape(tape, f.Services), &Coverage{}, false)
+		w := newWorld(byTape(tape, f.variety()), &Coverage{}, false)
 		return w.run() != nil
 	}
 	tape := f.Tape
@@ -44,7 +44,7 @@ func (f *Failure) shrink() {
 		tape = tape[:len(tape)-1]
 	}
 	f.Tape = tape
-	f.Trace, f.Err = replay(tape, f.Services)
+	f.Trace, f.Err = replay(tape, f.variety())
 }
 
 // calmed is the tape with nothing going wrong from at to end, nil if nothing did.

@@ -38,6 +38,21 @@ func TestWhateverGoesWrongOneCopyLivesOn(t *testing.T) {
 	}
 }
 
+// Cold moves get a sixteenth of the schedules.
+func TestWhateverGoesWrongAColdMoveLosesNoWrite(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800))
+	cover, failure := RunCold(*firstSeed, *schedules/16)
+	if failure != nil {
+		t.Fatal(failure)
+	}
+	if *schedules < enough {
+		return
+	}
+	for _, m := range cover.MissedCold() {
+		t.Errorf("in a cold move never tried: %s", m)
+	}
+}
+
 // A service gets a sixteenth of the schedules.
 func TestWhateverGoesWrongAServiceRunsOnItsOwner(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800))

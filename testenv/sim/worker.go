@@ -321,9 +321,9 @@ func (t *task) moreWork() rules.Program {
 		t.gaveUp, t.all = true, true
 		return s.WorkFailed()
 	case s.Role == migration.Target && s.Step == workerapi.StepStaged:
-		return rules.Rebuilding
+		return s.Rebuilding()
 	case s.Role == migration.Source && s.Step == workerapi.StepReady:
-		return rules.Freezing
+		return s.Freezing()
 	case s.Role == migration.Source && s.Step == workerapi.StepFrozen:
 		return rules.Staging
 	}

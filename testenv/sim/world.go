@@ -98,18 +98,18 @@ func newWorld(c choices, cover *Coverage, tracing bool) *world {
 }
 
 // bySeed are the choices of a seed.
-func bySeed(seed uint64, services bool) choices {
-	return choices{services: services, random: rand.NewPCG(seed, 0x9e3779b97f4a7c15), tape: make([]uint16, 0, 1024)}
+func bySeed(seed uint64, v variety) choices {
+	return choices{variety: v, random: rand.NewPCG(seed, 0x9e3779b97f4a7c15), tape: make([]uint16, 0, 1024)}
 }
 
 // byTape are choices that were made before.
-func byTape(tape []uint16, services bool) choices {
-	return choices{services: services, tape: tape, replay: true}
+func byTape(tape []uint16, v variety) choices {
+	return choices{variety: v, tape: tape, replay: true}
 }
 
 // run is a whole schedule: chaos, then mending. It ends at the first rule that is broken.
 func (w *world) run() error {
-	if w.profile(); !w.services || w.draw(2) == 1 {
+	if w.profile(); !w.services || w.cold || w.draw(2) == 1 {
 		w.admit()
 	}
 	for range 1 + w.draw(mostChaos) {
@@ -249,7 +249,7 @@ func (w *world) admit() {
 	boots := [2]string{w.lead.boot(owner.name), w.lead.boot(target.name)}
 	err := w.apply(w.lead, record.Admit{
 		Migration: id, Workload: name, Source: owner.name, Target: target.name, Epoch: wl.Epoch, SourceBoot: boots[0], TargetBoot: boots[1],
-		Options: w.options, Deadline: w.lead.clock().Add(w.deadline()),
+		Options: w.nextOptions(), Deadline: w.lead.clock().Add(w.deadline()),
 	})
 	if err != nil {
 		return

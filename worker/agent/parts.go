@@ -6,6 +6,7 @@ import (
 	"drover/engine"
 	"drover/engine/criu"
 	"drover/engine/track"
+	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/doctor"
 	"drover/worker/doctor/digest"
@@ -29,10 +30,12 @@ func (a *Agent) makeParts() error {
 	}
 	digests := digest.New()
 	a.workloads = p.Workloads
+	var mayMoveCold func(context.Context, workload.Status) error
 	if a.workloads == nil {
 		h, err := workloads.Open(context.Background(), workloads.Config{
 			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Look: doctor.Look, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
 			Find: doctor.FindToCopy, Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
+			Listening: doctor.Listening,
 			Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
 				return doctor.Wants(ctx, inv, digests)
 			},
@@ -40,12 +43,12 @@ func (a *Agent) makeParts() error {
 		if err != nil {
 			return err
 		}
-		a.workloads = h
+		a.workloads, mayMoveCold = h, h.MayMoveCold
 	}
 	a.workloadCalls = a.workloads
 	a.doctorCalls = p.Doctor
 	if a.doctorCalls == nil {
-		a.doctorCalls = doctor.Doctor{Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}}
+		a.doctorCalls = doctor.Doctor{Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}, MayMoveCold: mayMoveCold}
 	}
 	return nil
 }

@@ -260,7 +260,8 @@ type SessionState struct {
 	ExitSignal int  `json:"exit_signal,omitempty"`
 	// ExitCode is the root's exit code, or nil if it still runs or the code is unknown. Only 0 counts as a normal end.
 	ExitCode *int `json:"exit_code,omitempty" since:"2"`
-	// NeverRan is true on a target whose tree has not executed an instruction and never will.
+	// NeverRan is true on a target whose tree has not executed an instruction and never will. In a cold move: whose
+	// program has not been reachable and never will be.
 	NeverRan bool `json:"never_ran,omitempty"`
 	// Filling is a target's fill progress, or nil once complete. The migration must not be confirmed before then.
 	Filling *Filling `json:"filling,omitempty"`
@@ -389,4 +390,6 @@ type Finding struct {
 	Resettable bool `json:"resettable,omitempty" since:"6"`
 	// With names another workload of the source. The finding is no objection if that one moves along.
 	With string `json:"with,omitempty" since:"6"`
+	// Live says that it does not concern a cold move, although others of its check do.
+	Live bool `json:"live,omitempty" since:"7"`
 }

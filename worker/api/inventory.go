@@ -93,6 +93,11 @@ type Inventory struct {
 	// a netstate.State in JSON. NetworkSettings names the lesser things that it has set, such as "sysctls".
 	Network         []byte   `json:"network,omitempty" since:"4,needed"`
 	NetworkSettings []string `json:"network_settings,omitempty" since:"4"`
+	// OwnListeners are those in a network of its own, and ColdFindings the source's findings that count only for a cold
+	// move. Cold says that this is the result of ForCold.
+	OwnListeners []Listener `json:"own_listeners,omitempty" since:"7"`
+	ColdFindings []Finding  `json:"cold_findings,omitempty" since:"7"`
+	Cold         bool       `json:"cold,omitempty" since:"7,needed"`
 }
 
 // Memory returns the tree's memory size.

@@ -35,6 +35,8 @@ type MoveOptions struct {
 	FreezeDeadline   time.Duration        `json:"freeze_deadline_ns,omitempty"` // from the freeze to the verdict; the default depends on the predicted blackout
 	// ResetConnections accepts that connections which cannot move are reset. The workload's spec may say so too.
 	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
+	// Mode chooses between a live and a cold move.
+	Mode migration.Mode `json:"mode,omitempty" since:"7,needed"`
 }
 
 // policyDefaults are the option values that a policy implies.
@@ -99,6 +101,9 @@ func (o MoveOptions) Check() error {
 		return err
 	}
 	if _, err := o.SourceFinalState.Resolve(migration.OpMigrationDump); err != nil {
+		return err
+	}
+	if err := o.checkMode(); err != nil {
 		return err
 	}
 	bad := func(what string, have any, want string) error {

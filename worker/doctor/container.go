@@ -36,9 +36,11 @@ func lookAtContainer(ctx context.Context, w workload.Status, report *container.R
 	f.remarks(report.Remarks)
 	if len(l.seen.strays) > 0 {
 		f.no(checkContainer, "try again when it has ended", "an exec session or a health check would stay behind: %s", who(l.seen.strays))
+		f.onlyLive()
 	}
 	if watchers := l.watchersOfRoot(); len(watchers) > 0 {
 		f.no(checkContainer, "put what it watches on a volume", "CRIU cannot dump an inotify watch in the container's root: %s", who(watchers))
+		f.onlyLive()
 	}
 	var flows []network.Flow
 	if address, ok := prefixOf(w.Spec); ok && l.inv.OwnNetNS {

@@ -18,12 +18,14 @@ import (
 	"drover/worker/internal/tree/memory"
 )
 
-// Doctor checks this host and its workloads. All fields but Peers must be set.
+// Doctor checks this host and its workloads. All fields but Peers and MayMoveCold must be set.
 type Doctor struct {
 	Workloads func(ctx context.Context) ([]workload.Status, error)
 	Facts     func(ctx context.Context) (workerapi.HostFacts, error)
 	Digests   *digest.Cache // of files that were compared
 	Peers     *peers.Finder // remembers which workloads have talked to each other
+	// MayMoveCold fails if a tree could not be stopped and started again here.
+	MayMoveCold func(context.Context, workload.Status) error
 }
 
 // Inspect returns a local workload's inventory. It fails with errs.NotFound for an unknown workload, and with
@@ -90,6 +92,7 @@ func (d Doctor) Inspect(ctx context.Context, name string) (workerapi.Inventory, 
 	if err := l.volumes(ctx, w, all); err != nil {
 		return workerapi.Inventory{}, errs.Wrap(err, "look at the volumes of workload %s", name)
 	}
+	l.inv.ColdFindings = d.coldFindings(ctx, w, facts.Name)
 	return l.inv, nil
 }
 
@@ -136,6 +139,9 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 		return nil, errs.Wrap(err, "look whether %s can take workload %s", facts.Name, inv.Workload)
 	}
 	first, err := judgeContainer(ctx, inv, facts.Name)
+	if inv.Cold {
+		return append(first, judgeCold(inv, p)...), err
+	}
 	first = append(first, judgeOwnNetwork(inv, facts.Name)...)
 	return slices.Concat(first, judgeTarget(inv, p), judgeRoomForMemory(inv, facts.Name)), err
 }

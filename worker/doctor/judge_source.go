@@ -104,7 +104,7 @@ func judgeStrays(f *findings, s seen) {
 
 // anonymousFixes say how to do without what CRIU cannot dump.
 var anonymousFixes = map[string]string{
-	"io_uring":    "start it with `drover run NAME -- COMMAND`, without --io-uring; else keep it from using io_uring by innodb_use_native_aio=0 for MariaDB, sysctl kernel.io_uring_disabled=2 or a seccomp filter",
+	"io_uring":    "start it with `drover run NAME -- COMMAND`, without --io-uring; else keep it from using io_uring by innodb_use_native_aio=0 for MariaDB, sysctl kernel.io_uring_disabled=2 or a seccomp filter; or move it with --mode cold",
 	"userfaultfd": "keep it from using userfaultfd",
 	"perf_event":  "stop profiling it",
 	"kvm-vm":      "move the virtual machine by its own means",

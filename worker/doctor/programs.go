@@ -159,11 +159,14 @@ func Wants(ctx context.Context, inv workerapi.Inventory, digests *digest.Cache) 
 	if takesRoot(inv) {
 		w = &workerapi.Wanted{Root: true}
 		for _, f := range inv.Files {
-			if f.Bound { // the root has another file beneath it
+			if f.Bound && !inv.Cold { // the root has another file beneath it
 				w.Programs = append(w.Programs, f.Path)
 			}
 		}
 		return w, nil
+	}
+	if inv.Cold {
+		return nil, nil
 	}
 	inv.Files = slices.DeleteFunc(slices.Clone(inv.Files), func(f workerapi.File) bool { return !comesWith(f) })
 	p := place{files: map[string]workerapi.File{}, dirs: map[string]bool{}}

@@ -113,15 +113,19 @@ func (l *inspection) internet(o owner, fd, family, kind, protocol int, listens b
 	} else if family == unix.AF_INET6 && name != "" {
 		name += "6"
 	}
-	if l.inv.OwnNetNS || name == "" || local.Port() == 0 || kind == unix.SOCK_STREAM && !listens {
+	if name == "" || local.Port() == 0 || kind == unix.SOCK_STREAM && !listens {
 		return
 	}
-	if len(l.inv.Listeners) >= maxListeners {
-		l.inv.Truncated = true
+	list := &l.inv.Listeners
+	if l.inv.OwnNetNS {
+		list = &l.inv.OwnListeners
+	}
+	if len(*list) >= maxListeners {
+		l.inv.Truncated = l.inv.Truncated || !l.inv.OwnNetNS
 		return
 	}
 	connected := addressOf(unix.Getpeername(fd)).IsValid()
-	l.inv.Listeners = append(l.inv.Listeners, workerapi.Listener{Proto: name, Address: local.Addr().String(), Port: int(local.Port()), Connected: connected})
+	*list = append(*list, workerapi.Listener{Proto: name, Address: local.Addr().String(), Port: int(local.Port()), Connected: connected})
 }
 
 // isConnection reports whether a TCP state (net/tcp_states.h) is one that CRIU dumps only as an established connection.

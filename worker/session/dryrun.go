@@ -13,6 +13,9 @@ const dryRounds = 2
 // dryRun makes real rounds and publishes a forecast from them. The tree is never frozen, and the session then waits to
 // be aborted.
 func (s *source) dryRun(ctx context.Context) error {
+	if s.cold() {
+		return s.forecastCold(ctx)
+	}
 	if err := s.mayThrottle(); err != nil {
 		return err
 	}

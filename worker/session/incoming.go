@@ -33,6 +33,7 @@ type incoming struct {
 	begun       chan struct{}     // closed after shared.Begin
 	spaces      uint32            // opened so far
 	take        func(pace.Stance) // sets the target's priority
+	updated     func() error      // is called after each pass of files; it may be nil
 	told        time.Time         // when the source last sent its priority
 	since       time.Time         // upper bound on when the tree was frozen
 }
@@ -162,7 +163,12 @@ func (in *incoming) File(kind string, meta []byte) (io.WriteCloser, error) {
 		return receiving(func(r io.Reader) error { return in.reservation.Receive(in.ctx, f, r) }), nil
 	case kindChanges:
 		if files, ok := in.reservation.(tree.Copy); ok {
-			return receiving(func(r io.Reader) error { return files.Update(in.ctx, r) }), nil
+			return receiving(func(r io.Reader) error {
+				if err := files.Update(in.ctx, r); err != nil || in.updated == nil {
+					return err
+				}
+				return in.updated()
+			}), nil
 		}
 	case kindShared:
 		var pieces []sharedmem.Piece

@@ -271,7 +271,7 @@ func resumeTarget(ctx context.Context, s *session, reservation tree.Reservation,
 		t.update(func(*rules.Session) { t.digest = p.Held.Digest })
 	}
 	filling, err := t.lookFilling()
-	t.fills = !filling.Over && errs.KindOf(err) != errs.NotFound // otherwise filled, or restored from images
+	t.fills = !t.cold() && !filling.Over && errs.KindOf(err) != errs.NotFound // otherwise filled, or restored from images
 	if t.fills && err != nil {
 		t.update(func(*rules.Session) { t.filling = tree.Filling{All: 1} }) // watchFilling corrects this
 	}
@@ -291,6 +291,9 @@ func (g gone) do(ctx context.Context, op rules.Op) error {
 	case rules.Deny:
 		return errs.New(errs.Failed, "nothing of it is left here: %w", engine.ErrLost)
 	case rules.NoteDead: // only changes the session's state
+		return nil
+	case rules.TellHeld, rules.TellReleased: // a cold move's program has served here
+		g.publishStep(op, g.takenUp)
 		return nil
 	case rules.Discard, rules.Leave:
 		return g.host.cfg.Trees.Vacate(ctx, g.req.Migration)

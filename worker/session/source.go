@@ -80,7 +80,7 @@ func newSource(s *session) *source {
 
 // lend borrows the tree.
 func (s *source) lend(ctx context.Context) (err error) {
-	if s.tree, err = s.host.cfg.Trees.Lend(ctx, s.req.Spec.Name, s.req.Epoch, s.req.Migration); err != nil {
+	if s.tree, err = s.borrow(ctx); err != nil {
 		return errs.Wrap(err, "acquire the tree for the migration")
 	}
 	if l, ok := s.tree.(tree.Extensible); ok {
@@ -90,19 +90,22 @@ func (s *source) lend(ctx context.Context) (err error) {
 }
 
 // connect creates the tracker and opens the stream to the target.
-func (s *source) connect(ctx context.Context) error {
-	rounds := filepath.Join(s.dir, "rounds")
-	if err := os.MkdirAll(rounds, 0o700); err != nil {
-		return errs.New(errs.Failed, "make image directory: %w", err)
-	}
-	var err error
-	if s.tracker, err = s.host.cfg.Tracker(ctx, s.req.Options.Tracker, s.tree, rounds); err != nil {
-		return errs.Wrap(err, "track dirty pages")
+func (s *source) connect(ctx context.Context) (err error) {
+	tracker, shared := "", []track.Piece(nil)
+	if !s.cold() {
+		rounds := filepath.Join(s.dir, "rounds")
+		if err := os.MkdirAll(rounds, 0o700); err != nil {
+			return errs.New(errs.Failed, "make image directory: %w", err)
+		}
+		if s.tracker, err = s.host.cfg.Tracker(ctx, s.req.Options.Tracker, s.tree, rounds); err != nil {
+			return errs.Wrap(err, "track dirty pages")
+		}
+		tracker, shared = s.tracker.Name(), track.FindShared(s.tree.Tree()).Pieces()
 	}
 	if s.out, err = s.newOutgoing(ctx, s.host.ctx); err != nil {
 		return err
 	}
-	if err := s.out.announceShared(track.FindShared(s.tree.Tree()).Pieces()); err != nil {
+	if err := s.out.announceShared(shared); err != nil {
 		return errs.Wrap(err, "send the list of shared memory")
 	}
 	own := max(0, s.req.Options.Resolved().Bandwidth)
@@ -110,7 +113,7 @@ func (s *source) connect(ctx context.Context) error {
 	kept := s.out.Progress().PagesKept
 	s.update(func(st *rules.Session) {
 		p := &st.Progress
-		p.Bandwidth, p.PagesKept, p.Tracker, p.Compression = own, kept, s.tracker.Name(), s.req.Options.Compression
+		p.Bandwidth, p.PagesKept, p.Tracker, p.Compression = own, kept, tracker, s.req.Options.Compression
 	})
 	return nil
 }
@@ -170,7 +173,12 @@ func (s *source) do(ctx context.Context, op rules.Op) error {
 	case rules.Disarm:
 		return s.tree.Disarm(ctx)
 	case rules.Copy:
+		if s.cold() {
+			return s.copyFiles(ctx)
+		}
 		return s.copyRounds(ctx)
+	case rules.Stop:
+		return s.stopProgram(ctx)
 	case rules.Dump:
 		return s.dumpAndHold(ctx)
 	case rules.WriteFrozen: // while the rest is sent
@@ -179,6 +187,9 @@ func (s *source) do(ctx context.Context, op rules.Op) error {
 	case rules.AwaitFrozen:
 		return s.sendingRest(<-s.noted)
 	case rules.SendRest:
+		if s.cold() {
+			return s.sendingRest(s.sendLastFiles(ctx))
+		}
 		return s.sendingRest(s.sendRest(ctx))
 	case rules.Finish:
 		return s.finish(ctx)
@@ -208,7 +219,7 @@ func (s *source) settle(ctx context.Context, op rules.Op) (err error) {
 	case rules.Return:
 		s.ending.Wait()
 		s.host.Forget(s.req.Spec.Name) // the tree stays here
-		err = s.tree.Return(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
+		err = s.giveBack(ctx, max(s.currentRuling().Epoch, s.req.Epoch))
 	case rules.EndTree:
 		s.resetConnections() // the worker may have died at COMMIT
 		err = engine.ErrLost // the keeper lost the hold; the frozen cgroup still holds the tree
@@ -265,6 +276,10 @@ const (
 
 // freeze dumps the tree and returns with it held. If no dump reaches its hold, the tree keeps running.
 func (s *source) freeze(ctx context.Context) (err error) {
+	if s.cold() {
+		_, err := s.run(ctx, s.snapshot().Freezing())
+		return err
+	}
 	defer s.awaitVerdict(ctx)
 	if err := s.meet(ctx, allGranted); err != nil {
 		return err

@@ -29,7 +29,7 @@ type caching struct {
 // probation are not cached. It keeps to the CPU share for copying, but does not lower a single thread's priority: such
 // a thread would stall all others while it holds a lock or the runtime stops the world.
 func (s *source) fillCache() {
-	if s.caching != nil || s.final != migration.Dead || s.host.cfg.Stores.Keep <= 0 {
+	if s.caching != nil || s.cold() || s.final != migration.Dead || s.host.cfg.Stores.Keep <= 0 {
 		return
 	}
 	ctx, stop := context.WithCancel(s.host.ctx)

@@ -151,7 +151,7 @@ func (s *source) reporting(n int, stage *atomic.Int32) (stop func()) {
 // report publishes the progress of round n.
 func (s *source) report(n int, r roundSoFar) {
 	s.publishProgress(func(p *workerapi.Progress) {
-		if p.PagesTotal == 0 { // no round has counted them yet
+		if p.PagesTotal == 0 && !s.cold() { // no round has counted them yet
 			p.PagesTotal = uint64(max(s.req.Inventory.RSS, 0)) / image.PageSize
 		}
 		r.pages, r.limit = p.PagesTotal, p.Limit

@@ -74,7 +74,7 @@ func (s *session) do(ctx context.Context, op rules.Op) error {
 		return s.write(op, s.currentRuling())
 	case rules.WriteEnded: // opening failed
 		return s.write(op, rules.Ruling{Verdict: migration.Abort, Epoch: s.req.Epoch})
-	case rules.WriteOpened, rules.WriteFreeze, rules.WriteThawed, rules.WriteHold, rules.WriteConfirm, rules.WriteConfirmed:
+	case rules.WriteOpened, rules.WriteFreeze, rules.WriteThawed, rules.WriteHold, rules.WriteServes, rules.WriteConfirm, rules.WriteConfirmed:
 		return s.write(op, nil)
 	case rules.TellOpen:
 		s.publishStep(op, "opened")

@@ -64,7 +64,9 @@ func newTarget(s *session) *target {
 
 // reserve reserves what the tree will need.
 func (t *target) reserve(ctx context.Context) (err error) {
-	if err := t.reserveMemory(); err != nil {
+	if t.cold() {
+		t.req.Inventory = t.req.Inventory.ForCold()
+	} else if err := t.reserveMemory(); err != nil {
 		return err
 	}
 	if t.reservation, err = t.host.cfg.Trees.Reserve(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration); err != nil {
@@ -83,6 +85,8 @@ func (t *target) do(ctx context.Context, op rules.Op) error {
 		return t.receive(ctx, t.stream, t.in)
 	case rules.Restore:
 		return t.restore(ctx)
+	case rules.Settle, rules.Start, rules.Probe, rules.Serve:
+		return t.doCold(ctx, op)
 	case rules.VouchFor:
 		return t.vouchFor(ctx, t.in.fill)
 	case rules.WriteHeld:
@@ -155,6 +159,9 @@ func (t *target) tellFiles(ctx context.Context, conn net.Conn) error {
 // work receives the copy, rebuilds the tree from it and holds it.
 func (t *target) work(ctx context.Context) error {
 	defer close(t.copied)
+	if t.cold() {
+		return t.receiveFiles(ctx)
+	}
 	held, unlock, err := t.lockSet(ctx)
 	if err != nil {
 		return err
@@ -331,7 +338,9 @@ func (t *target) vouchFor(ctx context.Context, memory *memory) error {
 
 // publishHeld publishes that the tree is held, and starts watching the hold and the filler.
 func (t *target) publishHeld() {
-	t.publishStep(rules.TellHeld, t.takenUp)
+	if t.publishStep(rules.TellHeld, t.takenUp); t.cold() {
+		return
+	}
 	go t.watchHold(t.host.ctx)
 	if t.fills {
 		go t.watchFilling(t.host.ctx)

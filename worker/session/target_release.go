@@ -31,13 +31,16 @@ func (t *target) settle(ctx context.Context, op rules.Op) error {
 		_, err := t.seeAlive(ctx)
 		return err
 	case rules.TellReleased:
-		t.update(func(*rules.Session) { t.unsynced = true })
-		t.publishStep(op, t.takenUp)
+		t.update(func(*rules.Session) { t.unsynced = !t.cold() })
+		if t.publishStep(op, t.takenUp); t.cold() { // from now on its end is like any workload's
+			return nil
+		}
 		go t.probation(t.host.ctx)
 		go t.syncFiles(t.host.ctx)
 	case rules.Refuse:
 		t.refuse(ctx)
 	case rules.Discard:
+		t.decided()
 		return t.discard(ctx)
 	case rules.Kill:
 		return t.reservation.Engine().Kill(ctx, engine.Tree{Pid: t.pid, Cgroup: t.reservation.Cgroup()})
@@ -59,14 +62,17 @@ func (t *target) letRun(ctx context.Context) error {
 	}
 	t.decided()
 	t.cachePages(false)
+	t.noteRelease()
+	return nil
+}
+
+// noteRelease records that the blackout ends now.
+func (t *target) noteRelease() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.freed = time.Now()
-	if t.frozeAt.IsZero() {
-		return nil
+	if t.freed = time.Now(); !t.frozeAt.IsZero() {
+		t.blackout = time.Since(t.frozeAt)
 	}
-	t.blackout = time.Since(t.frozeAt)
-	return nil
 }
 
 // deny returns the reason why the tree cannot be released.

@@ -32,6 +32,9 @@ func (r *Registry) findUnknown() {
 func (r *Registry) takeUpUnknown(part tree.Part) {
 	here := workerapi.Peer{Host: r.cfg.Host}
 	u := rules.Unknown{Req: workerapi.OpenRequest{Migration: part.Migration, Role: part.Role, Epoch: part.Epoch, Spec: part.Spec}}
+	if part.Cold {
+		u.Req.Options.Mode = migration.Cold
+	}
 	switch part.Role {
 	case migration.Source:
 		u.Req.Source = here

@@ -47,13 +47,13 @@ func (s *reservation) Keep(ctx context.Context) error {
 		return nil
 	}
 	s.h.here.SweepPrograms(ctx, r)
-	if !r.Service.Arrives && !r.Probation {
+	if !r.Service.Arrives && !r.Probation && r.Cold == nil {
 		return nil
 	}
 	if r.Service.Arrives && !r.Service.Ends {
 		r.Service.MarkReturn()
 	}
-	r.Service.Arrives, r.Service.New, r.Probation = false, false, false
+	r.Service.Arrives, r.Service.New, r.Probation, r.Cold = false, false, false, nil
 	if err := s.h.store.Put(r); err != nil {
 		return err
 	}

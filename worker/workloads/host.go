@@ -49,6 +49,8 @@ type Config struct {
 	Vacant func(ctx context.Context, dir string) error
 	// Fit checks that this host can dump and restore trees. It is called before anything is changed, and may be nil.
 	Fit func() error
+	// Listening returns the listeners in the network of a process, or in the host's for 0. Cold moves need it.
+	Listening func(pid int) []workerapi.Listener
 	// Features returns those of this host's CRIU. It may be nil.
 	Features func(context.Context) engine.Features
 	// Prober finds out whether another machine has a workload's address. Open makes one if it is nil.

@@ -20,8 +20,9 @@ func (h *Host) Brief(name string) workload.Status {
 	}
 	filling := e.filling.Load() // first: it is cleared after the tree's end is recorded
 	r := h.record(e)
+	again := r.Armed(h.boot) || r.IsSource() && r.Cold != nil // a rollback starts another tree, which needs the lease
 	return workload.Status{
-		Name: name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Cgroup: r.Place.Cgroup, Restartable: r.Armed(h.boot),
+		Name: name, Spec: r.Spec, Epoch: r.Epoch, State: r.State, Cgroup: r.Place.Cgroup, Restartable: again,
 		End: r.End, Filling: filling,
 	}
 }

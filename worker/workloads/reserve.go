@@ -55,7 +55,7 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 	if err := old.NotOlder(epoch); err != nil {
 		return nil, err
 	}
-	if err := h.cfg.Fit(); err != nil {
+	if err := h.cfg.Fit(); err != nil && !inv.Cold {
 		return nil, errs.New(errs.KindOf(err), "make place for workload %s: %w", e.name, err)
 	}
 	switch {
@@ -96,7 +96,11 @@ func (h *Host) reserve(ctx context.Context, e *entry, old records.Record, inv wo
 	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}
-	h.planPids(&r, inv.HostPids())
+	if !inv.Cold {
+		h.planPids(&r, inv.HostPids())
+	} else if err := expectCold(&r, inv); err != nil {
+		return nil, err
+	}
 	var u resources.Undo
 	defer u.Run(ctx, h.log)
 	u.Add(func(context.Context) error {
@@ -194,6 +198,9 @@ func (s *reservation) Accept(ctx context.Context, pid int, epoch migration.Epoch
 	if err := r.NotOlder(epoch); err != nil {
 		return err
 	}
+	if r.Cold != nil {
+		return s.acceptStarted(ctx, r, epoch)
+	}
 	first := r.State == records.Reserved
 	if first {
 		st, err := s.client.State(ctx)
@@ -267,8 +274,13 @@ func (s *reservation) Discard(ctx context.Context) error {
 		return nil
 	}
 	// From here on, the tree's death is not reported as a workload's exit.
-	r.State = records.Reserved
+	if r.State = records.Reserved; r.Cold != nil {
+		r.ChangeCold(func(c *records.Cold) { c.Discarded = true })
+	}
 	if err := s.h.store.Put(r); err != nil {
+		return err
+	}
+	if err := s.h.endStart(ctx, r); err != nil {
 		return err
 	}
 	return s.h.forget(ctx, s.e, r, resources.MoveAway)

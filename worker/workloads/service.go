@@ -130,7 +130,7 @@ func (h *Host) giveBackLocked(ctx context.Context, e *entry) error {
 		r.Service.Returns = false
 		return h.store.Put(r)
 	}
-	if s.Boots && s.Disarmed && r.Listed() && !r.Place.Foreign { // it has come from another host
+	if s.Boots && s.Disarmed && r.Listed() && (!r.Place.Foreign || s.Enables) { // it has come from another host
 		if err := s.Enable(ctx); err != nil {
 			return err
 		}

@@ -37,6 +37,11 @@ type sourceTree struct {
 
 // Lend implements tree.Host. It is idempotent for the same migration.
 func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID) (tree.SourceTree, error) {
+	return h.lend(ctx, name, epoch, id, nil)
+}
+
+// lend is Lend, for a cold move unless cold is nil.
+func (h *Host) lend(ctx context.Context, name string, epoch migration.Epoch, id migration.ID, cold *records.Cold) (tree.SourceTree, error) {
 	if err := id.Valid(); err != nil {
 		return nil, err
 	}
@@ -62,7 +67,7 @@ func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id 
 	if r.State != workload.Running && r.State != workload.Stopped {
 		return nil, errs.New(errs.Conflict, "workload %s is %s: there is no tree to move", name, r.State).WithNext("see `drover show %s`", name)
 	}
-	if err := h.cfg.Fit(); err != nil {
+	if err := h.mayLend(ctx, r, cold); err != nil {
 		return nil, errs.New(errs.KindOf(err), "move workload %s: %w", name, err)
 	}
 	if err := h.releaseOutput(e); err != nil { // no points are taken during a migration
@@ -78,6 +83,7 @@ func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id 
 		return nil, err
 	}
 	r.Before, r.State, r.Migration, r.Role, r.Epoch = r.State, workload.Migrating, id, migration.Source, epoch
+	r.Cold, r.Service.Cold = cold, cold != nil
 	l, err := h.sourceOf(ctx, e, r)
 	if err != nil {
 		return nil, err
@@ -91,6 +97,9 @@ func (h *Host) Lend(ctx context.Context, name string, epoch migration.Epoch, id 
 // sourceOf builds a sourceTree from r, with its dump options and its keeper's hold.
 func (h *Host) sourceOf(ctx context.Context, e *entry, r records.Record) (*sourceTree, error) {
 	l := &sourceTree{h: h, e: e, id: r.Migration, rec: r, driver: drivers.For(r.Spec), client: h.here.Keeper(e.name)}
+	if r.Cold != nil && r.IsSource() {
+		return l, nil
+	}
 	if _, err := h.here.Spawn(ctx, r.Spec, r.Place); err != nil {
 		return nil, err
 	}
@@ -205,7 +214,8 @@ func (l *sourceTree) Return(ctx context.Context, epoch migration.Epoch) error {
 // Leave implements tree.SourceTree. It advances the epoch by one, as the verdict did.
 func (l *sourceTree) Leave(ctx context.Context, final migration.FinalState) error {
 	return l.settle(ctx, func(r *records.Record) error {
-		if !r.Service.Disarmed { // its migration was begun by an earlier release
+		if !r.Service.Disarmed || r.Service.Cold { // its migration was begun by an earlier release, or has kept its commands
+			r.Service.Cold = false
 			if err := l.h.disarm(ctx, r, false); err != nil {
 				return err
 			}
@@ -255,7 +265,7 @@ func (l *sourceTree) settle(ctx context.Context, f func(*records.Record) error, 
 		return errs.New(errs.KindOf(err), "%s workload %s: %w", what, l.e.name, err)
 	}
 	r.Migration, r.Role, r.Before = "", "", ""
-	r.Added = 0
+	r.Added, r.Cold, r.Service.Cold = 0, nil, false
 	l.h.mu.Lock()
 	l.e.outgoing.close()
 	l.e.outgoing = nil
@@ -288,8 +298,10 @@ func (h *Host) Parts(ctx context.Context) (all []tree.Part) {
 		if !r.IsSource() && (r.Role != migration.Target || r.State != records.Reserved) {
 			continue
 		}
-		p := tree.Part{Migration: r.Migration, Role: r.Role, Epoch: r.Epoch, Spec: r.Spec}
-		if r.Role == migration.Source {
+		p := tree.Part{Migration: r.Migration, Role: r.Role, Epoch: r.Epoch, Spec: r.Spec, Cold: r.Cold != nil}
+		if p.Cold {
+			p.Frozen = r.Cold.Stopped
+		} else if r.Role == migration.Source {
 			p.Frozen = cgroup.Group(r.Place.Cgroup).Frozen()
 		} else if s, err := h.here.Keeper(r.Spec.Name).State(ctx); err == nil && !s.Exited {
 			p.Pid = s.Pid

@@ -63,7 +63,7 @@ func (l *sourceTree) outgoing() *outgoing {
 
 // list flushes the shared volumes, and returns the directories to send, adjusted to what the target wants.
 func (l *sourceTree) list() (files.List, error) {
-	o, list := l.outgoing(), l.driver.Files(l.h.here, l.rec)
+	o, list := l.outgoing(), l.files()
 	l.h.mu.Lock()
 	wanted, root := o.programs, o.root
 	l.h.mu.Unlock()
@@ -94,7 +94,7 @@ func (l *sourceTree) Mirror(ctx context.Context, look mirror.Look, out io.Writer
 
 // Tmpfs implements tree.Mirrored.
 func (l *sourceTree) Tmpfs() (changed bool, err error) {
-	if !l.rec.Spec.Traits().OwnTmpfs {
+	if !l.rec.Spec.Traits().OwnTmpfs || l.rec.Cold != nil {
 		return false, nil
 	}
 	here, err := l.driver.Tmpfs(l.rec, l.opts)
@@ -133,7 +133,11 @@ func (l *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 		}
 	}
 	var root *os.File
-	prepared, err := programs.Prepare(ctx, resources.ProgramTree(l.rec), l.h.store.Output(l.e.name), w.Programs)
+	var prepared *programs.Prepared
+	var err error
+	if l.rec.Cold == nil {
+		prepared, err = programs.Prepare(ctx, resources.ProgramTree(l.rec), l.h.store.Output(l.e.name), w.Programs)
+	}
 	if err == nil && w.Root && l.rec.Place.Root == "" {
 		root, err = mounts.RootOf(l.rec.Pid)
 	}
@@ -153,7 +157,7 @@ func (l *sourceTree) Supply(ctx context.Context, w workerapi.Wanted) error {
 
 // AddFound implements tree.Extensible.
 func (l *sourceTree) AddFound(ctx context.Context, dirs []string) error {
-	if slices.Equal(l.rec.Spec.Found(), dirs) {
+	if dirs = l.withStaying(dirs); slices.Equal(l.rec.Spec.Found(), dirs) {
 		return nil
 	}
 	done, err := l.e.take(ctx)

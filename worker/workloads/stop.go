@@ -101,14 +101,8 @@ func (h *Host) signal(ctx context.Context, e *entry, sig unix.Signal, prepare fu
 		h.bar(r)
 	}
 	e.output.setStopping(r.OutputHeld && r.State == workload.Running)
-	if fd, err := unix.PidfdOpen(r.Pid, 0); err == nil {
-		if resources.SameProcess(r.Pid, r.Birth) {
-			err = unix.PidfdSendSignal(fd, sig, nil, 0)
-		}
-		unix.Close(fd)
-		if err != nil && !errors.Is(err, unix.ESRCH) {
-			return r, nil, errs.New(errs.Forbidden, "signal the root of workload %s, pid %d: %w", r.Spec.Name, r.Pid, err).WithNext("give the worker CAP_KILL")
-		}
+	if err := signalRoot(r, sig); err != nil {
+		return r, nil, err
 	}
 	return r, e.exit, nil
 }

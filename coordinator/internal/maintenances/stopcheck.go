@@ -36,6 +36,11 @@ func (ms *Maintenances) CheckStop(ctx context.Context, req api.StopCheck) (api.S
 			if by := out[host]; by != "" {
 				report.Reasons = append(report.Reasons, reason.New(reason.HostInUse, "maintenance %s is at work on %s", by, host))
 			}
+			for _, name := range slices.Sorted(slices.Values(s.Owned(host))) {
+				if w := s.Workloads[name]; w.Active() && w.Stays() {
+					report.Staying = append(report.Staying, name)
+				}
+			}
 			if !s.Hosts[host].Cordoned {
 				report.Uncordoned = append(report.Uncordoned, host)
 			}
@@ -81,7 +86,7 @@ func (ms *Maintenances) mayRunAgain(s *record.State, host string) (all []reason.
 func (ms *Maintenances) inUse(s *record.State, host string, stopping []string) (all []reason.Reason) {
 	var living, points []string
 	for _, name := range s.Owned(host) {
-		if s.Workloads[name].Active() {
+		if w := s.Workloads[name]; w.Active() && !w.Stays() {
 			living = append(living, name)
 		}
 	}

@@ -90,7 +90,11 @@ func (d *dryRun) run(ctx context.Context, f func(api.DryRun) error) error {
 		Source: workerapi.Peer{Host: src.Name, Address: src.Address}, Target: workerapi.Peer{Host: dst.Name, Address: dst.Address},
 		HostLimit: &src.Bandwidth,
 	}
-	d.node.Read(func(s *record.State) { req.Past = drive.Past(s, src.Name, dst.Name) })
+	d.node.Read(func(s *record.State) {
+		if req.Past = drive.Past(s, src.Name, dst.Name); d.options.IsCold() {
+			req.Past = drive.PastCold(s, d.workload.Name)
+		}
+	})
 	source, target := d.fleet.Worker(src), d.fleet.Worker(dst)
 	if err := d.open(ctx, target, req, migration.Target); err != nil {
 		return err

@@ -31,7 +31,7 @@ type Examination struct {
 }
 
 // Examine has the source inspect the tree and the target judge it, and all that have to move with it. For "anywhere" it
-// tries the next best host as long as the doctor refuses. Of the move's options, only ResetConnections counts.
+// tries the next best host as long as the doctor refuses. Of the move's options, only ResetConnections and Mode count.
 func (mv *Moves) Examine(ctx context.Context, w record.Workload, req api.MigrateRequest) (Examination, error) {
 	all, err := mv.gather(ctx, w, req)
 	if err != nil {
@@ -40,8 +40,8 @@ func (mv *Moves) Examine(ctx context.Context, w record.Workload, req api.Migrate
 	return mv.judgeFor(ctx, all, req.To)
 }
 
-// judgeFor is the target's part of Examine.
-func (mv *Moves) judgeFor(ctx context.Context, all *set, to string) (Examination, error) {
+// judgeAmong has the target judge a set as its inventories are.
+func (mv *Moves) judgeAmong(ctx context.Context, all *set, to string) (Examination, error) {
 	w := all.members[0].Workload
 	judge := func(target string) (Examination, error) {
 		seen, err := mv.judgeSet(ctx, all, target)
@@ -106,6 +106,10 @@ func (mv *Moves) Judge(ctx context.Context, w record.Workload, to string, inv wo
 		return seen, err
 	}
 	seen.sourceBoot, seen.targetBoot, seen.older = source.Boot, here.Boot, olderOf(source, here)
+	if old := mv.tooOldForCold(source, here); inv.Cold && len(old) > 0 {
+		seen.Findings, seen.judged = slices.Concat(old, inv.Findings), true
+		return seen, nil
+	}
 	judged, err := target.Judge(ctx, inv)
 	if err != nil {
 		return seen, errs.New(errs.KindOf(err), "ask host %s whether it can take %s: %w", to, w.Name, err)
@@ -178,16 +182,27 @@ func (e Examination) notable() (out []workerapi.Finding) {
 
 // Doctor runs Migrate's checks without starting a migration.
 func (mv *Moves) Doctor(ctx context.Context, name, to string) (api.DoctorReport, error) {
-	w, err := mv.Movable(name, to)
+	return mv.doctor(ctx, api.MigrateRequest{Workload: name, To: to})
+}
+
+func (mv *Moves) doctor(ctx context.Context, req api.MigrateRequest) (api.DoctorReport, error) {
+	w, err := mv.Movable(req.Workload, req.To)
 	if err != nil {
 		return api.DoctorReport{}, err
 	}
-	seen, err := mv.Examine(ctx, w, api.MigrateRequest{To: to})
+	seen, err := mv.Examine(ctx, w, req)
 	return report(w, seen, err)
 }
 
-// DoctorUnadopted is Doctor for a running tree that is no workload.
+// DoctorUnadopted is Doctor for a running tree that is no workload, or for a move with options.
 func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (api.DoctorReport, error) {
+	options := workerapi.MoveOptions{Mode: req.Mode, ResetConnections: req.Spec.ResetConnections}
+	if err := options.Check(); err != nil {
+		return api.DoctorReport{}, err
+	}
+	if req.Workload != "" {
+		return mv.doctor(ctx, api.MigrateRequest{Workload: req.Workload, To: req.Target, Options: options})
+	}
 	w := record.Workload{Name: req.Spec.Name, Spec: req.Spec, Owner: req.Host, Life: record.Started}
 	if err := req.Spec.Validate(); err != nil {
 		return api.DoctorReport{}, err
@@ -206,7 +221,7 @@ func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (a
 	if err != nil {
 		return api.DoctorReport{}, errs.New(errs.KindOf(err), "look at %s on %s: %w", req.Spec.Find.Text(), req.Host, err)
 	}
-	seen, err := mv.judgeFor(ctx, &set{members: []member{{w, inv, true}}}, cmp.Or(req.Target, Anywhere))
+	seen, err := mv.judgeFor(ctx, &set{members: []member{{w, inv, true}}, mode: req.Mode}, cmp.Or(req.Target, Anywhere))
 	return report(w, seen, err)
 }
 
@@ -215,7 +230,7 @@ func report(w record.Workload, seen Examination, err error) (api.DoctorReport, e
 	if err != nil && !seen.judged {
 		return api.DoctorReport{}, err
 	}
-	out := api.DoctorReport{Workload: w.Name, Source: w.Owner, Target: seen.target, Verdict: workerapi.Go, Findings: seen.Findings}
+	out := api.DoctorReport{Workload: w.Name, Source: w.Owner, Target: seen.target, Verdict: workerapi.Go, Findings: seen.Findings, Cold: seen.Cold()}
 	for _, f := range seen.Findings {
 		if f.Verdict == workerapi.NoGo || out.Verdict == workerapi.Go {
 			out.Verdict = f.Verdict

@@ -3,6 +3,7 @@ package moves
 import (
 	"slices"
 
+	"drover/internal/migration"
 	workerapi "drover/worker/api"
 )
 
@@ -34,6 +35,8 @@ func olderOf(hosts ...workerapi.HostFacts) string {
 
 // options returns the options with which the examined move is made.
 func (e Examination) options(asked workerapi.MoveOptions) workerapi.MoveOptions {
-	asked.ResetConnections = e.resets
+	if asked.ResetConnections, asked.Mode = e.resets, ""; e.Cold() {
+		asked.Mode = migration.Cold
+	}
 	return asked.Resolved()
 }

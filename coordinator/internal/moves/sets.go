@@ -12,6 +12,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/migration"
 	workerapi "drover/worker/api"
 )
 
@@ -31,6 +32,8 @@ type set struct {
 	members []member
 	alone   bool // the others were left behind on purpose
 	resets  bool // the move may reset connections
+	mode    migration.Mode
+	picks   bool // see picksTargets
 }
 
 func (s *set) has(name string) bool {
@@ -45,6 +48,7 @@ func (mv *Moves) gather(ctx context.Context, w record.Workload, req api.MigrateR
 		return nil, err
 	}
 	s := &set{members: []member{{Workload: w, asked: true}}, alone: want.Alone, resets: req.Options.ResetConnections}
+	s.mode, s.picks = modeOf(w, req), mv.picksTargets(req)
 	if err := mv.enlist(s, want.With, true); err != nil {
 		return nil, err
 	}

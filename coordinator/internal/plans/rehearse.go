@@ -100,7 +100,7 @@ func (r *rehearsal) note(move plan.Move, seen moves.Examination, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.looked[move] = err; !plan.Refusal(err) {
-		r.seen[move.Workload] = plan.Seen{Target: move.Host, Files: seen.Inventory.Dirty, With: strings.Join(seen.Mates(), " ")}
+		r.seen[move.Workload] = plan.Seen{Target: move.Host, Files: seen.Inventory.Dirty, With: strings.Join(seen.Mates(), " "), Cold: seen.Cold()}
 		return
 	}
 	for _, m := range refusedMoves(move, err) {

@@ -123,6 +123,7 @@ func TestAContainerMovesAndPodmanKnowsIt(t *testing.T) {
 	if text := on(t, s.alpha, "podman start db >/dev/null; podman exec db cat /new /data/f"); text != "/new\nbeta\nalpha\n/data/f" {
 		t.Errorf("started again, it has %q", text)
 	}
+	s.containerMovesCold(t)
 }
 
 func TestAContainerThatCannotMoveStaysAsItIs(t *testing.T) {

@@ -90,6 +90,9 @@ type Target interface {
 	ExpectService(ctx context.Context, h *resources.Host, r *records.Record, inv workerapi.Inventory) error
 	// Prepare makes the place that r plans, with its address fenced, and returns its keeper.
 	Prepare(ctx context.Context, h *resources.Host, r *records.Record) (*keeper.Client, error)
+	// Launch starts the program of a cold move in that place, and publishes its address. A service stays disarmed, and
+	// may still be starting. It is not idempotent.
+	Launch(ctx context.Context, h *resources.Host, r *records.Record) error
 	// Arrive returns what restores one tree into that place.
 	Arrive(h *resources.Host, r records.Record) Arrival
 }
@@ -105,6 +108,8 @@ type Arrival interface {
 	Engine(k engine.Engine) engine.Engine
 	// Receive takes what Source.Send sends. It holds making while it adds to the tree's place.
 	Receive(ctx context.Context, stage Stage, conn io.ReadWriter, making sync.Locker) error
+	// Settle takes the place of the restore in a cold move, once all files have come. Nothing runs afterwards.
+	Settle(ctx context.Context) error
 	// Sync returns once the manager has the released tree on its disk.
 	Sync(ctx context.Context) error
 }

@@ -105,6 +105,14 @@ func (Plain) Prepare(ctx context.Context, h *resources.Host, r *records.Record) 
 	return h.Make(ctx, r.Spec, &r.Place, true, cgroup.Group(r.Place.Cgroup).Make)
 }
 
+// Launch implements Target for a service.
+func (Plain) Launch(ctx context.Context, h *resources.Host, r *records.Record) error {
+	if err := h.Address(r.Spec).Publish(ctx); err != nil {
+		return err
+	}
+	return r.Service.StartDisarmed(ctx)
+}
+
 // Arrive implements Target.
 func (Plain) Arrive(h *resources.Host, r records.Record) Arrival { return PlainArrival{h, r} }
 
@@ -133,6 +141,9 @@ func (PlainArrival) Recreate(context.Context, *records.Record, *resources.Undo, 
 
 // Receive implements Arrival.
 func (PlainArrival) Receive(context.Context, Stage, io.ReadWriter, sync.Locker) error { return nil }
+
+// Settle implements Arrival.
+func (PlainArrival) Settle(context.Context) error { return nil }
 
 // Sync implements Arrival.
 func (PlainArrival) Sync(context.Context) error { return nil }

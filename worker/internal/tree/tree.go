@@ -43,6 +43,7 @@ type Part struct {
 	Epoch     migration.Epoch
 	Spec      workload.Spec
 	Frozen    bool // source: the tree is frozen
+	Cold      bool // the move is cold; Frozen then says that the tree has ended
 	Pid       int  // target: the restored tree's root, or 0
 }
 

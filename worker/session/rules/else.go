@@ -31,6 +31,11 @@ func (s *Session) Else(op Op, err error) (p Program, instead bool) {
 		}
 		// Otherwise the copy is still held and the verdict is redelivered. Do not report a failure, which would rule
 		// out reporting a release later.
+	case Start, Probe, Accept: // after any other error the verdict is redelivered
+		if errors.Is(err, ErrNoStart) {
+			s.Broken = true
+			return giveUp, false
+		}
 	case EndTree: // the keeper has lost its hold; the cgroup still keeps the tree from running
 		if s.Final == migration.Dead {
 			return Program{Kill}, true
@@ -45,7 +50,7 @@ func (s *Session) Else(op Op, err error) (p Program, instead bool) {
 func (s *Session) WorkFailed() Program {
 	p := Program{StopCopying}
 	if s.Role == migration.Target {
-		p = removeCopy
+		p = s.removing()
 	}
 	if s.MayFail() {
 		s.Broken = true

@@ -19,7 +19,7 @@ func Listed() []Named {
 		return &Session{SessionState: workerapi.SessionState{Role: r, Verdict: v, Step: workerapi.StepHeld}, Holds: true}
 	}
 	decide := func(s *Session, a act) Program { return join(Program{WriteVerdict, TellVerdict}, s.carryOut(a)) }
-	return []Named{
+	return append([]Named{
 		{source, "it is opened", openSource},
 		{source, "it copies, freezes, sends", join(Copying, Freezing, Staging)},
 		{source, "the dump fails", Program{Unfence, WriteThawed}},
@@ -32,5 +32,5 @@ func Listed() []Named {
 		{target, "COMMIT, but its engine has died", join(makeDead, Program{TellFailed})},
 		{target, "ABORT or RECLAIM", decide(held(target, ""), undo)},
 		{target, "it is confirmed", join(Program{EndWork, WriteConfirm}, endTarget, Program{WriteConfirmed, TellDone})},
-	}
+	}, listedCold()...)
 }

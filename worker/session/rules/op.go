@@ -73,6 +73,14 @@ const (
 	Refuse   // aborts CRIU's hold, which kills the copy
 	Discard  // kills and removes whatever is left of the copy
 	NoteDead // records that a copy which may have run is dead
+
+	// Only in a cold move.
+	Stop        // source: ends the program in its own way, and fences its address
+	Settle      // target: puts the files in their place and on the disk
+	Start       // starts the program behind a barrier
+	Probe       // waits until it listens
+	WriteServes // journal: clients are about to reach it
+	Serve       // removes the barrier
 )
 
 // ops defines every op. A new op needs a constant, a row here, and an implementation in worker/session and testenv/sim.
@@ -142,6 +150,13 @@ var ops = [...]struct {
 	Refuse:   {name: "answer no to CRIU"},
 	Discard:  {name: "kill and remove the copy"},
 	NoteDead: {name: "note that it is dead"},
+
+	Stop:        {name: "stop the program"},
+	Settle:      {name: "put the files on the disk"},
+	Start:       {name: "start it behind a barrier"},
+	Probe:       {name: "probe it"},
+	WriteServes: {name: "journal: about to serve", journal: stepServe},
+	Serve:       {name: "let its clients in"},
 }
 
 // Ops lists every op.

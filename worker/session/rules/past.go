@@ -21,6 +21,7 @@ const (
 	stepVerdict  = "verdict"  // before and after: Ruling
 	stepConfirm  = "confirm"
 	stepFound    = "found" // after: Unknown
+	stepServe    = "serve" // target of a cold move; before, no data
 )
 
 // Ruling is a verdict with the epoch it came with.
@@ -88,6 +89,7 @@ type Past struct {
 	ruled     bool // the verdict had been acted on
 	committed bool // a Commit was recorded, even if a Reclaim followed
 	confirmed bool
+	serves    bool // clients may have reached the program of a cold move
 }
 
 // Over returns the final step of an ended session, or "".
@@ -149,6 +151,8 @@ func (p *Past) add(r journal.Record) error {
 	case r.Step == stepHold:
 		p.Held = &Held{}
 		return json.Unmarshal(r.Data, p.Held)
+	case r.Step == stepServe:
+		p.serves = true
 	case r.Step == stepVerdict:
 		p.ruled = r.Done
 		err := json.Unmarshal(r.Data, &p.Ruling)

@@ -54,6 +54,8 @@ func Opening(r migration.Role) Program {
 // carryOut returns the program for a verdict's action.
 func (s *Session) carryOut(a act) Program {
 	switch {
+	case a == release && s.Cold:
+		return join(Program{AwaitWork}, s.releasingCold())
 	case a == release && s.Nothing:
 		return Program{AwaitWork, Deny}
 	case a == release && s.Broken && !s.Gone: // it could not be removed when it failed
@@ -78,9 +80,11 @@ func (s *Session) undoing() Program {
 	case s.Nothing:
 		return Program{Return} // a tree that died in a reboot has left its service disarmed
 	case s.Role == migration.Target:
-		return removeCopy
+		return s.removing()
 	case s.Returned:
 		return Program{StopCopying, DropImages}
+	case s.Cold:
+		return restart
 	}
 	return resumeTree // whether there is a hold is known only after EndWork
 }

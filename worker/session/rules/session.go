@@ -14,27 +14,28 @@ import (
 type Session struct {
 	workerapi.SessionState
 	Final migration.FinalState // the tree's final state
+	Cold  bool                 // the move is
 
 	Ruled    bool // its verdict has been acted on
 	Holds    bool // the keeper holds the tree
 	Broken   bool // it has failed permanently; Error says why
 	Nothing  bool // this host has nothing of the migration any more
 	Returned bool // source: the tree has been given back
-	Ran      bool // target: the tree may have run
+	Ran      bool // target: the tree may have run; in a cold move, clients may have reached it
 	Gone     bool // target: no process of it is left
 }
 
 // New returns the initial state for a request.
 func New(req workerapi.OpenRequest) Session {
 	final, _ := Outcome(req.Role, req.Options) // Registry has checked it
-	return Session{Final: final, SessionState: workerapi.SessionState{
+	return Session{Final: final, Cold: req.Options.IsCold(), SessionState: workerapi.SessionState{
 		Migration: req.Migration, Workload: req.Spec.Name, Role: req.Role, Epoch: req.Epoch, Step: workerapi.StepOpen, DryRun: req.DryRun,
 	}}
 }
 
 // Begin updates the state before op is executed.
 func (s *Session) Begin(op Op) {
-	if op == LetRun {
+	if op == LetRun || op == WriteServes {
 		s.Ran = true // from here on it may have run
 	}
 }
@@ -46,7 +47,7 @@ func (s *Session) Done(op Op, v migration.Verdict) {
 		s.Verdict, s.Ruled = v, false
 	case WriteRuled:
 		s.Ruled = true
-	case Dump, Restore:
+	case Dump, Restore, Stop, Settle:
 		s.Holds = true
 	case Return:
 		s.Returned = true

@@ -50,6 +50,8 @@ func TakeUp(p *Past, f Found) TakenUp {
 	case over == workerapi.StepUndone:
 		s.Nothing, s.Gone = true, true
 		return TakenUp{Session: s, Program: Program{TellUndone}}
+	case s.Cold:
+		return s.takeUpCold(p, f)
 	case !f.Tree:
 		// Any copy here is dead: a reboot ended it, or the previous worker did and died before recording that.
 		s.Nothing, s.Gone = true, true

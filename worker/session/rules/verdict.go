@@ -100,6 +100,8 @@ func (s *Session) Confirm(epoch migration.Epoch) (Program, error) {
 		end = nil
 	case s.Role == migration.Target:
 		end = endTarget
+	case s.Cold:
+		end = leaveStopped
 	}
 	// EndWork stops a source that still waits for a lost acknowledgement of its stream.
 	return join(Program{EndWork, WriteConfirm}, end, Program{WriteConfirmed, TellDone}), nil

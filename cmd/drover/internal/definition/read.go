@@ -132,6 +132,7 @@ func (r *reader) workload(at *yaml.Node) Workload {
 		"volumes":           func(n *yaml.Node) { volumes = r.list(n) },
 		"find_volumes":      func(n *yaml.Node) { s.FindVolumes = r.flag(n) },
 		"reset_connections": func(n *yaml.Node) { s.ResetConnections = r.flag(n) },
+		"fallback":          func(n *yaml.Node) { s.Fallback = r.fallback(n) },
 		"tmp":               func(n *yaml.Node) { s.Tmp = workload.Whose(r.keyword(n)) },
 		"run":               func(n *yaml.Node) { s.Run = workload.Whose(r.keyword(n)) },
 		"init":              func(n *yaml.Node) { s.Init = r.flag(n) },
@@ -209,6 +210,12 @@ func (r *reader) restart(n *yaml.Node) workload.Restart {
 	policy, err := workload.ParseRestart(text)
 	r.check(n, err)
 	return policy
+}
+
+func (r *reader) fallback(n *yaml.Node) workload.Fallback {
+	fallback, err := workload.ParseFallback(r.keyword(n))
+	r.check(n, err)
+	return fallback
 }
 
 func (r *reader) limits(n *yaml.Node) (l workload.Limits) {

@@ -100,6 +100,7 @@ func specSettings(spec workload.Spec) (s settings) {
 	s.flag("io_uring", !spec.NoIOUring, !usual.NoIOUring)
 	s.flag("find_volumes", spec.FindVolumes, usual.FindVolumes)
 	s.flag("reset_connections", spec.ResetConnections, usual.ResetConnections)
+	s.text("fallback", string(spec.Fallback))
 	return s
 }
 

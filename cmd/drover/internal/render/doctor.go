@@ -22,7 +22,15 @@ func (v Doctor) WriteText(w io.Writer) {
 		Table(w, "VERDICT CHECK HOST FINDING", rows)
 		fmt.Fprintln(w)
 	}
-	fmt.Fprintf(w, "%s: %s from %s to %s\n", v.Verdict, v.Workload, v.Source, v.Target)
+	fmt.Fprintf(w, "%s: %s%s from %s to %s\n", v.Verdict, v.Workload, ifCold(v.Cold), v.Source, v.Target)
+}
+
+// ifCold returns the word that follows the name of a workload that moves cold.
+func ifCold(cold bool) string {
+	if cold {
+		return " cold"
+	}
+	return ""
 }
 
 // verdictOf formats a finding's verdict.

@@ -27,7 +27,7 @@ func (v DryRun) WriteText(w io.Writer) {
 		fmt.Fprintln(w, v.line())
 		return
 	}
-	fmt.Fprintf(w, "%s from %s to %s: %s\n", v.Workload, v.Source, v.Target, v.ends())
+	fmt.Fprintf(w, "%s%s from %s to %s: %s\n", v.Workload, ifCold(v.Options.IsCold()), v.Source, v.Target, v.ends())
 	Fact(w, "policy", string(v.Options.Policy))
 	Fact(w, "blackout", fmt.Sprintf("%s expected, %s allowed", Span(f.Blackout), Span(v.Options.Downtime)))
 	if f.File != "" {
@@ -36,7 +36,9 @@ func (v DryRun) WriteText(w io.Writer) {
 	Fact(w, "rounds", fmt.Sprint(f.Rounds))
 	Fact(w, "time", Span(f.Took)+" up to the freeze")
 	Fact(w, "bytes", BytesOf(f.WireBytes)+" on the wire, at "+rateOf(f.Rate))
-	Fact(w, "writes", count(uint64(f.DirtyRate))+" pages/s")
+	if !v.Options.IsCold() {
+		Fact(w, "writes", count(uint64(f.DirtyRate))+" pages/s")
+	}
 	Fact(w, "tracker", v.Progress.Tracker)
 	if rows := roundRows(v.Progress.Rounds); len(rows) > 0 {
 		fmt.Fprintln(w, "\nmeasured")

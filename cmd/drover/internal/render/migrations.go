@@ -31,7 +31,7 @@ func (v Migrations) WriteText(w io.Writer) {
 	for _, m := range v {
 		blackout := "-"
 		if m.Blackout > 0 {
-			blackout = Span(m.Blackout)
+			blackout = Span(m.Blackout) + ifCold(m.Options.IsCold())
 		}
 		rows = append(rows, []string{string(m.ID), m.Workload, m.Source, m.Target, string(m.Phase), Clock(began(m)), Span(lasted(m)), blackout, m.Reason})
 	}
@@ -89,7 +89,9 @@ func (v Migration) WriteText(w io.Writer) {
 	for _, f := range m.Findings {
 		fmt.Fprintf(w, "%s %s on %s: %s\n", verdictOf(f), f.Check, f.Host, FindingText(f))
 	}
-	if m.Blackout > 0 {
+	if m.Blackout > 0 && m.Options.IsCold() {
+		fmt.Fprintf(w, "\ndown for %s, from the order to stop until it served; %s was predicted\n", Span(m.Blackout), Span(m.Downtime.Predicted))
+	} else if m.Blackout > 0 {
 		fmt.Fprintf(w, "\n%s\n", blackoutText(m.Downtime))
 	}
 }
@@ -135,7 +137,7 @@ func foundText(m api.Migration) string {
 func headline(m api.Migration) string {
 	switch m.Phase {
 	case migration.Done:
-		return fmt.Sprintf("moved %s from %s to %s in %s", m.Workload, m.Source, m.Target, Span(lasted(m)))
+		return fmt.Sprintf("moved %s%s from %s to %s in %s", m.Workload, ifCold(m.Options.IsCold()), m.Source, m.Target, Span(lasted(m)))
 	case migration.RolledBack:
 		return fmt.Sprintf("%s stays on %s: rolled back after %s", m.Workload, m.Source, Span(lasted(m)))
 	}

@@ -31,6 +31,7 @@ func StartLine(s workload.Spec, host string) string {
 	}
 	set("no-find-volumes", !s.FindVolumes)
 	set("reset-connections", s.ResetConnections)
+	add("fallback", string(s.Fallback))
 	if !s.Traits().Sandboxed {
 		add("unit", s.Find.Unit)
 		add("cgroup", s.Find.Cgroup)

@@ -71,6 +71,7 @@ func ExitOf(s workload.Status) string {
 // restartFacts writes a workload's policy, its restarts, and the end of the tree before the present or coming one.
 func restartFacts(w io.Writer, l api.Workload) {
 	Fact(w, "restart", string(l.Spec.Restart))
+	Fact(w, "fallback", string(l.Spec.Fallback))
 	if l.Restarts > 0 {
 		Fact(w, "restarts", fmt.Sprint(l.Restarts))
 	}

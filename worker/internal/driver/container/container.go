@@ -98,6 +98,7 @@ type Container struct {
 	StoppedByUser bool      `json:"-"`
 	ExitCode      int       `json:"-"` // of its last tree; 128 and more stand for a signal
 	OutOfMemory   bool      `json:"-"`
+	AutoRemove    bool      `json:"-"` // the manager removes it when it ends
 	Finished      time.Time `json:"-"` // when its last tree ended
 
 	// Set for a container that moved or is moving here:

@@ -128,7 +128,7 @@ type podmanContainer struct {
 	HostConfig struct {
 		NetworkMode, CgroupManager string
 		ContainerIDFile            string
-		Privileged                 bool
+		Privileged, AutoRemove     bool
 		LogConfig                  struct{ Type, Path string }
 		RestartPolicy              struct {
 			Name              string
@@ -147,7 +147,7 @@ func (i podmanContainer) container() Container {
 		Shm: filepath.Join(i.StaticDir, "shm"), IDFile: i.HostConfig.ContainerIDFile,
 		Restart:  strings.Replace(i.HostConfig.RestartPolicy.Name, "unless-stopped", "always", 1),
 		Restarts: i.RestartCount, StoppedByUser: i.State.StoppedByUser, Finished: i.State.FinishedAt,
-		ExitCode: i.State.ExitCode, OutOfMemory: i.State.OOMKilled,
+		ExitCode: i.State.ExitCode, OutOfMemory: i.State.OOMKilled, AutoRemove: i.HostConfig.AutoRemove,
 	}
 	if i.State.Running || i.State.Paused {
 		c.Pid, c.Monitor = i.State.Pid, i.State.ConmonPid
@@ -284,6 +284,18 @@ func (p podman) restorePolicy(ctx context.Context, i podmanContainer) (string, e
 // Start implements Manager.
 func (p podman) Start(ctx context.Context, id string) error {
 	return p.ask(ctx, nil, "container", "start", id)
+}
+
+// StartBarred lifts a container's bar and starts it. It stays disarmed.
+func StartBarred(ctx context.Context, id string) error {
+	c, err := podman{}.Inspect(ctx, id)
+	if err == nil {
+		err = podman{}.unbar(ctx, c)
+	}
+	if err != nil {
+		return err
+	}
+	return podman{}.Start(ctx, id)
 }
 
 // Stop ends a container, if it is there.

@@ -12,16 +12,15 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"drover/engine"
 	"drover/internal/errs"
-	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/container"
 	"drover/worker/internal/driver/supervisor"
 	"drover/worker/internal/files"
-	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/records"
@@ -92,6 +91,10 @@ func (s *arrival) takeRecords(ctx context.Context, conn io.ReadWriter, making sy
 	if err := json.NewDecoder(io.LimitReader(conn, mostRecords)).Decode(&exported); err != nil {
 		return answerSource(conn, false, errs.New(errs.Invalid, "the container's records do not parse: %w", err))
 	}
+	if s.Record.Cold != nil {
+		s.importer.records.Store(&exported)
+		return answerSource(conn, false, exported.Check(*s.Record.Place.Container))
+	}
 	err := error(errs.New(errs.Conflict, "the container's records came twice"))
 	s.importer.once.Do(func() {
 		var a *container.Arrival
@@ -160,6 +163,7 @@ type importer struct {
 	ready   chan struct{} // closed when CRIU waits for the images
 	over    chan struct{} // closed when the restore has returned err
 	err     error
+	records atomic.Pointer[container.Records] // of a cold move, for Settle
 }
 
 func newImporter() *importer {
@@ -252,6 +256,9 @@ func (s *arrival) addr() netip.Addr { return s.Host.Address(s.Record.Spec).Addr(
 // Sync waits until the manager has recorded the released tree as its container, and flushes that to disk. The
 // source is kept until then.
 func (s *arrival) Sync(ctx context.Context) error {
+	if s.Record.Cold != nil {
+		return s.syncStore()
+	}
 	r := s.Host.Store.Get(s.Record.Spec.Name)
 	c := s.Record.Place.Container
 	err := Driver{}.Refresh(ctx, &r)
@@ -263,6 +270,5 @@ func (s *arrival) Sync(ctx context.Context) error {
 	if err != nil && !resources.GonePid(r.Pid) { // probation handles an exited tree
 		return err
 	}
-	disk := volumes.Volume{Volume: workload.Volume{Host: c.Store, Shared: true}}
-	return errors.Join(c.RemoveStaging(), disk.Sync())
+	return errors.Join(c.RemoveStaging(), s.syncStore())
 }

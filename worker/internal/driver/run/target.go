@@ -37,6 +37,15 @@ func (Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Record)
 	return makePlace(ctx, h, r.Spec, &r.Place, true)
 }
 
+// Launch implements Target.
+func (d Driver) Launch(ctx context.Context, h *resources.Host, r *records.Record) error {
+	r.Place.Wanted = nil // its root is here by now
+	if err := d.CheckAgain(ctx, h, r); err != nil {
+		return err
+	}
+	return start(ctx, h, r)
+}
+
 // Arrive implements Target.
 func (Driver) Arrive(h *resources.Host, r records.Record) driver.Arrival {
 	return arrival{driver.PlainArrival{Host: h, Record: r}}

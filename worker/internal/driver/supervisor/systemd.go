@@ -32,6 +32,7 @@ const units = "/etc/systemd/system"
 type systemd struct {
 	// monitor says that the main process of the unit is the monitor of a container.
 	monitor bool
+	cold    bool // Disarm is for a cold move
 }
 
 // connect opens systemd's own socket.
@@ -104,14 +105,11 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 	}
 	dropped := dropReloading(unit, u)
 	path := dropIn(unit)
-	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-		if err := writeDropIn(path, fmt.Sprintf(disarmed, path)+s.ifMonitor(monitorDisarmed)+fmt.Sprintf(watchdogLine, u.watchdog)); err != nil {
-			return errs.New(errs.Failed, "write %s: %w", path, err).WithNext("let the worker write below %s", units)
-		}
-	} else if err != nil {
+	written, err := s.writeDisarming(unit, u.watchdog)
+	if err != nil {
 		return err
 	}
-	if dropped || !slices.Contains(u.dropIns, path) {
+	if dropped || written || u.stale || !slices.Contains(u.dropIns, path) {
 		if err := reload(ctx, c); err != nil {
 			return err
 		}
@@ -122,7 +120,7 @@ func (s systemd) Disarm(ctx context.Context, unit string) error {
 	if u.waits { // a restart that is scheduled survives Restart=no, and skips the assertion
 		return s.Stop(ctx, unit)
 	}
-	if u.main == 0 || u.watchdog == 0 {
+	if u.main == 0 || u.watchdog == 0 || s.cold {
 		return nil
 	}
 	return setWatchdog(ctx, c, unit, u.main, never)
@@ -166,7 +164,7 @@ func (systemd) Rearm(ctx context.Context, unit string) (State, error) {
 			return State{}, err
 		}
 	}
-	return State{Restart: u.restart, Wanted: wanted, Exit: u.exit}, nil
+	return State{Restart: u.restart, Wanted: wanted, Exit: u.exit}, os.RemoveAll(startToken(unit))
 }
 
 // Runs implements Manager.
@@ -242,6 +240,7 @@ type unit struct {
 	name    string
 	known   bool // it has a file
 	masked  bool
+	stale   bool // its files have changed since systemd read them
 	active  bool
 	state   string // ActiveState=
 	waits   bool   // for RestartSec=
@@ -293,6 +292,7 @@ func look(ctx context.Context, c *dbus.Conn, name string) (u unit, err error) {
 	}
 	u.name, _ = general["Id"].(string)
 	u.known = general["LoadState"] != "not-found"
+	u.stale, _ = general["NeedDaemonReload"].(bool)
 	u.masked = general["LoadState"] == "masked"
 	u.active = general["ActiveState"] == "active" || general["ActiveState"] == "reloading"
 	u.lookAtRun(general, service)

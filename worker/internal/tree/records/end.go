@@ -57,6 +57,7 @@ func (r Record) Standing(boot string) workload.Standing {
 	return workload.Standing{
 		State: r.State, End: r.End, Policy: r.Spec.Restart, SameBoot: r.Boot == boot, Stopping: r.Stopping != "", Source: r.Role == migration.Source,
 		Service: s.Name != "", Pinned: s.Pinned, Disarmed: s.Disarmed, Returns: s.Returns, Ends: s.Ends, Arrives: s.Arrives, Again: r.Again,
+		Stays: r.Spec.Fallback == workload.Stay,
 	}
 }
 

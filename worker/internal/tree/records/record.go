@@ -37,6 +37,8 @@ type Record struct {
 
 	Migration migration.ID   `json:"migration,omitempty"`
 	Role      migration.Role `json:"role,omitempty"`
+	// Cold is set while that migration is a cold move.
+	Cold *Cold `json:"cold,omitempty"`
 	// Options are the options of the tree's dump, which its restore must match.
 	Options engine.Options `json:"options,omitzero"`
 	// Restoring is what to undo if the restore in progress does not finish. It is nil otherwise.

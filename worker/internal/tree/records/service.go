@@ -21,6 +21,9 @@ type Service struct {
 	Pinned bool `json:"pinned,omitempty"`
 	// Boots says that a boot started it where it last ran under its manager. So will this host's, after the handover.
 	Boots bool `json:"boots,omitempty"`
+	// Cold says that it is disarmed for a cold move. Enables says that Boots applies although this host has started it.
+	Cold    bool `json:"cold,omitempty"`
+	Enables bool `json:"enables,omitempty"`
 	// Data are the directories that the workload had when it left.
 	Data []string `json:"data,omitempty"`
 }

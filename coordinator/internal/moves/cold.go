@@ -1,0 +1,104 @@
+package moves
+
+import (
+	"context"
+	"strings"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+	workerapi "drover/worker/api"
+)
+
+// coldFormat is the first format whose record and workers move workloads cold.
+const coldFormat = 7
+
+// Cold reports whether the examination is that of a cold move.
+func (e Examination) Cold() bool { return e.Inventory.Cold }
+
+// modeOf returns how a request may move a workload. Only a plan uses the workload's fallback.
+func modeOf(w record.Workload, req api.MigrateRequest) migration.Mode {
+	mode, planned := req.Options.Mode, req.Plan != ""
+	switch {
+	case mode == migration.Cold:
+		return mode
+	case req.Options.LeavesStopped(), planned && w.Spec.Fallback == workload.Stay:
+		return migration.Live
+	case mode == "" && planned && w.Spec.Fallback == workload.MoveCold:
+		return migration.Auto
+	}
+	return mode
+}
+
+// judgeFor is the target's part of Examine, for the kinds of move that the set's mode allows.
+func (mv *Moves) judgeFor(ctx context.Context, all *set, to string) (Examination, error) {
+	if all.mode == migration.Cold {
+		return mv.judgeAmong(ctx, all.forCold(""), to)
+	}
+	live, refused := mv.judgeAmong(ctx, all, to)
+	if all.mode != migration.Auto || refused == nil || errs.KindOf(refused) != errs.Refused {
+		return live, refused
+	}
+	if all.picks && !live.unmovable() {
+		if _, err := mv.judgeAmong(ctx, all, Anywhere); err == nil { // the plan goes on to that host
+			return live, refused
+		}
+	}
+	why, _ := live.Objections()
+	if why == "" {
+		why = refused.Error()
+	}
+	return mv.judgeAmong(ctx, all.forCold(why), to)
+}
+
+// picksTargets reports whether a request is from a plan that tries another host after a refusal. One that is only rehearsed
+// counts as such.
+func (mv *Moves) picksTargets(req api.MigrateRequest) (picks bool) {
+	mv.node.Read(func(s *record.State) {
+		p, recorded := s.Plans[req.Plan]
+		picks = req.Plan != "" && (!recorded || p.Spec.Drain != "")
+	})
+	return picks
+}
+
+// forCold returns the set with the inventories of a cold move. notLive says why it falls back to that, if it does.
+func (s *set) forCold(notLive string) *set {
+	first := s.members[0]
+	first.inv = first.inv.ForCold()
+	add := func(f workerapi.Finding) {
+		f.Check, f.Host = workerapi.CheckCold, first.Owner
+		first.inv.Findings = append([]workerapi.Finding{f}, first.inv.Findings...)
+	}
+	var others []string
+	for _, m := range s.members[1:] {
+		others = append(others, m.Name)
+	}
+	if len(others) > 0 {
+		add(workerapi.Finding{
+			Verdict: workerapi.NoGo, Mend: "move them live; or one by one, with --alone",
+			Detail: "it has to move with " + strings.Join(others, " and ") + ", and a set cannot move cold",
+		})
+	}
+	if notLive != "" {
+		add(workerapi.Finding{Verdict: workerapi.Go, Grade: workerapi.Warning, Detail: "it cannot move live: " + notLive})
+	}
+	return &set{members: []member{first}, mode: migration.Cold}
+}
+
+// tooOldForCold returns a NO-GO for each part of the cluster whose release knows no cold moves.
+func (mv *Moves) tooOldForCold(hosts ...workerapi.HostFacts) (all []workerapi.Finding) {
+	refuse := func(host, detail, fix string) {
+		all = append(all, workerapi.Finding{Check: workerapi.CheckCold, Host: host, Verdict: workerapi.NoGo, Detail: detail, Mend: fix})
+	}
+	if mv.node.Format() < coldFormat {
+		refuse(mv.node.Name, "some coordinators run an older release, which cannot move a workload cold", "upgrade all coordinators; drover status shows which are older")
+	}
+	for _, h := range hosts {
+		if h.Format < coldFormat {
+			refuse(h.Name, "this host's older release of drover cannot move a workload cold", "upgrade it first")
+		}
+	}
+	return all
+}

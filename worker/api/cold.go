@@ -1,0 +1,74 @@
+package api
+
+import (
+	"slices"
+	"strings"
+
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/internal/workload"
+)
+
+// CheckCold is the check of the findings that say whether and why a move is cold.
+const CheckCold = "cold"
+
+// WayCold is the Expected.Way of a cold move, whose Own is the program's stop and start.
+const WayCold = "cold"
+
+// IsCold reports whether these are the options of a cold move.
+func (o MoveOptions) IsCold() bool { return o.Mode == migration.Cold }
+
+// LeavesStopped reports whether a tree is to be left stopped on one of the hosts, which only a live move can do.
+func (o MoveOptions) LeavesStopped() bool {
+	return o.FinalState == migration.Stopped || o.SourceFinalState == migration.Stopped
+}
+
+func (o MoveOptions) checkMode() error {
+	switch {
+	case !slices.Contains([]migration.Mode{"", migration.Live, migration.Cold, migration.Auto}, o.Mode):
+		return errs.New(errs.Invalid, "--mode %v makes no sense", o.Mode).WithNext("choose live, cold or auto")
+	case o.IsCold() && o.LeavesStopped():
+		return errs.New(errs.Invalid, "a cold move cannot leave a tree stopped").WithNext("leave the final states out, or use --mode live")
+	}
+	return nil
+}
+
+// aboutDumps are the source's checks that say only whether its processes can be dumped.
+var aboutDumps = []string{
+	"tree", "processes", "namespaces", "descriptors", "sockets", "devices", "pipes", "terminal", "session", "tcp", "files", "locks",
+	"shared locks", "memory", "shm", "inotify", "sqlite", "unit", "network", "settings", "journal", "host services",
+}
+
+// ForCold returns the inventory as it counts for a cold move: without what only the processes need, and without the
+// volumes that are Volatile.
+func (i Inventory) ForCold() Inventory {
+	if i.Cold {
+		return i
+	}
+	cold := Inventory{
+		Cold: true, Workload: i.Workload, Host: i.Host, Epoch: i.Epoch, Format: i.Format, Spec: i.Spec, Protected: i.Protected,
+		Processes: i.Processes, Files: i.Files, Mounts: i.Mounts, Sockets: i.Sockets, Accounts: i.Accounts, RSS: i.RSS, Distinct: i.Distinct,
+		OwnNetNS: i.OwnNetNS, OwnPidNS: i.OwnPidNS, MAC: i.MAC, Listeners: unconnected(i.Listeners), OwnListeners: unconnected(i.OwnListeners),
+		Dirty: i.Dirty, Carried: i.Carried, Weights: i.Weights, SingleFiles: i.SingleFiles, Root: i.Root, OwnRoot: i.OwnRoot,
+		Unit: i.Unit, Boots: i.Boots, Hardening: i.Hardening, Container: i.Container, Configuration: i.Configuration,
+	}
+	cold.Spec.Volumes = slices.DeleteFunc(slices.Clone(i.Spec.Volumes), Volatile)
+	cold.Found = slices.DeleteFunc(slices.Clone(i.Found), func(f FoundVolume) bool { return inRun(f.Dir) })
+	cold.Findings = append(slices.Clone(i.ColdFindings), slices.DeleteFunc(slices.Clone(i.Findings), func(f Finding) bool {
+		return f.Live || slices.Contains(aboutDumps, f.Check) || f.Check == "volumes" && f.Verdict == Go && f.Grade == "" && inRun(f.Detail)
+	})...)
+	return cold
+}
+
+// Volatile reports whether a volume stays behind in a cold move. What was found in /run describes processes that end, and
+// a start after a boot does without it too.
+func Volatile(v workload.Volume) bool { return v.Found && inRun(v.Host) }
+
+func inRun(path string) bool { return strings.HasPrefix(path, "/run/") }
+
+func unconnected(all []Listener) []Listener {
+	return slices.DeleteFunc(slices.Clone(all), func(l Listener) bool { return l.Connected })
+}
+
+// IsUDP reports whether the listener takes datagrams.
+func (l Listener) IsUDP() bool { return strings.HasPrefix(l.Proto, "udp") }

@@ -1,0 +1,113 @@
+package inflight
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/nft"
+	"drover/worker/internal/network"
+)
+
+// Barrier keeps the clients of a starting program out, while the program can use the network. It outlasts this process,
+// but not a boot. Loopback passes, except to an address that the host holds for the program.
+type Barrier struct {
+	Workload string
+	NetNS    string     // "" is the host's
+	Address  netip.Addr // takes no TCP connection at any port; it may be zero
+	TCP, UDP []netip.AddrPort
+}
+
+func (b Barrier) table() *nftables.Table {
+	return &nftables.Table{Family: nftables.TableFamilyINet, Name: "drover-starting-" + b.Workload}
+}
+
+// change replaces the barrier's table by what fill adds, in one transaction.
+func (b Barrier) change(fill func(*nftables.Conn) error) error {
+	return network.Within(b.NetNS, func() error {
+		c, done, err := nft.Open()
+		if err != nil {
+			return err
+		}
+		defer done()
+		c.DelTable(c.AddTable(b.table()))
+		if err := fill(c); err != nil {
+			return err
+		}
+		return c.Flush()
+	})
+}
+
+// Raise puts the barrier up. It is idempotent.
+func (b Barrier) Raise() error {
+	return errs.WrapAs(errs.Failed, b.change(b.fill), "keep the clients of workload %s out", b.Workload)
+}
+
+// Lift removes the barrier, if it is up.
+func (b Barrier) Lift() error {
+	err := b.change(func(*nftables.Conn) error { return nil })
+	if err != nil && errs.KindOf(err) == errs.NotFound { // it has gone with its namespace
+		return nil
+	}
+	return errs.WrapAs(errs.Failed, err, "remove the barrier of workload %s", b.Workload)
+}
+
+// fill adds the rules. They come before NAT, which forwards a container's ports.
+func (b Barrier) fill(c *nftables.Conn) error {
+	local, err := net.InterfaceAddrs()
+	if err != nil {
+		return err
+	}
+	t := c.AddTable(b.table())
+	chain := func(name string, hook *nftables.ChainHook) *nftables.Chain {
+		return c.AddChain(&nftables.Chain{Table: t, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityRaw})
+	}
+	add := func(to *nftables.Chain, verdict expr.VerdictKind, matches ...[]expr.Any) {
+		c.AddRule(&nftables.Rule{Table: t, Chain: to, Exprs: append(slices.Concat(matches...), &expr.Verdict{Kind: verdict})})
+	}
+	in := chain("in", nftables.ChainHookPrerouting)
+	add(in, expr.VerdictAccept, viaLoopback())
+	if b.Address.IsValid() {
+		add(in, expr.VerdictDrop, requests(), addressIs(destination, b.Address))
+	}
+	if b.Address.IsValid() && b.NetNS == "" {
+		add(chain("out", nftables.ChainHookOutput), expr.VerdictDrop, requests(), addressIs(destination, b.Address))
+	}
+	for _, kind := range []struct {
+		packets []expr.Any
+		at      []netip.AddrPort
+	}{{requests(), b.TCP}, {meta(expr.MetaKeyL4PROTO, unix.IPPROTO_UDP), b.UDP}} {
+		for _, at := range kind.at {
+			for _, addr := range reachedAt(at.Addr(), local) {
+				add(in, expr.VerdictDrop, kind.packets, portIs(at.Port()), addressIs(destination, addr))
+			}
+		}
+	}
+	return nil
+}
+
+// reachedAt returns the addresses that lead to a listener. A wildcard in a rule would also match what the host forwards.
+func reachedAt(listener netip.Addr, local []net.Addr) (all []netip.Addr) {
+	if listener.IsValid() && !listener.IsUnspecified() {
+		return []netip.Addr{listener}
+	}
+	for _, a := range local {
+		if prefix, err := netip.ParsePrefix(a.String()); err == nil && !prefix.Addr().IsLoopback() {
+			all = append(all, prefix.Addr().Unmap())
+		}
+	}
+	return all
+}
+
+// portIs matches packets to a port.
+func portIs(port uint16) []expr.Any {
+	return []expr.Any{
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2 * uint32(destination), Len: 2},
+		&expr.Cmp{Register: 1, Data: []byte{byte(port >> 8), byte(port)}},
+	}
+}

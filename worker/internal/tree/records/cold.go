@@ -1,0 +1,38 @@
+package records
+
+import (
+	"context"
+	"time"
+
+	workerapi "drover/worker/api"
+)
+
+// Cold is what a host remembers of its part in a cold move.
+type Cold struct {
+	// Stops is when the source began to stop the program. Stopped says that no process of it is left.
+	Stops   time.Time `json:"stops,omitzero"`
+	Stopped bool      `json:"stopped,omitempty"`
+
+	// Barred are the ports that the target's barrier closes, and Probed those that the program is to listen on. They differ
+	// for a container.
+	Barred []workerapi.Listener `json:"barred,omitempty"`
+	Probed []workerapi.Listener `json:"probed,omitempty"`
+	// Starts is when the target began to start the program. Discarded says that its files may be gone in part.
+	Starts    time.Time `json:"starts,omitzero"`
+	Discarded bool      `json:"discarded,omitempty"`
+}
+
+// ChangeCold applies f to a copy of r.Cold, which copies of the record share.
+func (r *Record) ChangeCold(f func(*Cold)) {
+	c := *r.Cold
+	f(&c)
+	r.Cold = &c
+}
+
+// Disarm disarms the service's manager, in the way that the present move needs.
+func (s Service) Disarm(ctx context.Context) error {
+	if s.Cold {
+		return s.DisarmCold(ctx)
+	}
+	return s.Service.Disarm(ctx)
+}
