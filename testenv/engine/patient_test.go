@@ -113,9 +113,15 @@ func unless(e, expected unix.Errno) error {
 // patientMask are the signals that the main thread blocks.
 const patientMask = 1 << (unix.SIGTERM - 1)
 
+// A patient acts on the main thread, which is looked for first. After initialization the main goroutine may be on any.
+func init() {
+	if os.Getenv(patientEnv) != "" {
+		runtime.LockOSThread()
+	}
+}
+
 // patient is the life of one; it ends with SIGTERM and says what it has seen.
 func patient(what string) {
-	runtime.LockOSThread() // the main thread: the one that is looked for first
 	var turns, faults atomic.Uint64
 	end := make(chan os.Signal, 1)
 	signal.Notify(end, unix.SIGTERM)

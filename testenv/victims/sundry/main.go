@@ -22,12 +22,14 @@ type kind struct {
 	make func(*rand.Rand)
 }
 
+// The state is the main thread's. After initialization the main goroutine may be on any.
+func init() { runtime.LockOSThread() }
+
 func main() {
 	seed := flag.Uint64("seed", 0, "draws the kinds of state and their values")
 	dir := flag.String("dir", ".", "directory for its files")
 	only := flag.String("only", "", "the name of one kind, instead of drawn ones")
 	flag.Parse()
-	runtime.LockOSThread()
 	must(os.Chdir(*dir))
 	draw := rand.New(rand.NewPCG(*seed, 0))
 	all := slices.Concat(files, timers, sockets, memory, process)
