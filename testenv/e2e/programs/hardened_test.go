@@ -20,15 +20,19 @@ import (
 
 // tight is a service with threads and a child, which answers each line with what it may do. It counts the answers in its
 // private /tmp.
-const tight = `import mmap, os, socket, threading, time
+const tight = `import ctypes, mmap, os, socket, threading, time
 def may(f):
     try:
         f()
         return "yes"
     except OSError:
         return "no"
+def keyring():
+    about = ctypes.create_string_buffer(99)
+    ctypes.CDLL(None).syscall(250, 6, -3, about, 99) # KEYCTL_DESCRIBE of the session's
+    return about.value.decode().split(";")[-1]
 def confined():
-    return "wx=%s srv=%s" % (may(lambda: mmap.mmap(-1, 4096, prot=7)), may(lambda: open("/srv/open/made", "w")))
+    return "wx=%s srv=%s %s" % (may(lambda: mmap.mmap(-1, 4096, prot=7)), may(lambda: open("/srv/open/made", "w")), keyring())
 asks, answers = socket.socketpair()
 if os.fork() == 0:
     while asks.recv(1):
@@ -128,10 +132,10 @@ type hardened struct {
 
 const tightAddress = "10.77.0.60"
 
-func newHardened(t *testing.T) *hardened {
+func newHardened(t *testing.T, settings string) *hardened {
 	h := &hardened{stage: newStageOf(t, cluster.Options{Systemd: true, With: []string{"python"}}), t: t}
 	for i, m := range h.Workers {
-		for path, text := range map[string]string{"/srv/tight.py": tight, "/etc/systemd/system/tight.service": tightUnit} {
+		for path, text := range map[string]string{"/srv/tight.py": tight, "/etc/systemd/system/tight.service": tightUnit + settings} {
 			if err := os.WriteFile(m.Path(path), []byte(text), 0o644); err != nil {
 				t.Fatal(err)
 			}
@@ -158,7 +162,7 @@ func (h *hardened) answers() {
 	_ = h.conn.SetDeadline(time.Now().Add(hosttest.Patience))
 	fmt.Fprintln(h.conn)
 	got, err := bufio.NewReader(h.conn).ReadString('\n')
-	if want := fmt.Sprintf("wx=no srv=no; wx=no srv=no; %d %[1]d\n", h.asked); got != want {
+	if want := fmt.Sprintf("wx=no srv=no _ses; wx=no srv=no _ses; %d %[1]d\n", h.asked); got != want {
 		h.t.Fatalf("it says %q, not %q: %v", got, want, err)
 	}
 }
@@ -223,7 +227,7 @@ func (h *hardened) staysOnBeta(without string, at func(api.Migration)) {
 }
 
 func TestAHardenedServiceMovesAndIsConfinedAsBefore(t *testing.T) {
-	h := newHardened(t)
+	h := newHardened(t, "")
 	const looser = "/etc/systemd/system/tight.service.d/loose.conf"
 	on(t, h.beta, "mkdir -p $(dirname "+looser+"); printf '[Service]\\nProtectHome=no\\n' > "+looser+"; systemctl daemon-reload")
 	h.refuses(t, errs.Refused, []string{"ProtectHome=yes only on alpha"}, "migrate", "tight", "--to", "beta")
@@ -269,7 +273,7 @@ func TestAHardenedServiceMovesAndIsConfinedAsBefore(t *testing.T) {
 }
 
 func TestAHardenedServiceIsRestoredDrilledAndRecovered(t *testing.T) {
-	h := newHardened(t)
+	h := newHardened(t, "ProcSubset=pid\n") // the other test has mounts below /proc instead
 	h.do(t, "checkpoint", "tight", "--dir", "/srv/saved", "--final-state", "dead")
 	h.awaitState(t, "tight", workload.Exited)
 	h.do(t, "restore", "tight", "--host", "alpha", "--dir", "/srv/saved")

@@ -90,6 +90,13 @@ func TestAServiceWhosePidsAreTakenLeadsNobodyToAStranger(t *testing.T) {
 	on(t, s.beta, "echo "+own[0]+" > /run/nginx.new; mv /run/nginx.new /run/nginx.pid")
 	soon(t, s.beta, "grep -qx "+pid+" /run/nginx.pid")
 
+	inside := "nsenter -t " + pid + " -m -p sh -c "
+	on(t, s.beta, "echo "+own[0]+" > /run/stranger.pid; "+inside+`'echo $0 > /run/other.pid
+		cd /run; echo $0 > renamed.pid.new; mv renamed.pid.new renamed.pid
+		cd /var/lib/nginx/body; echo $0 > pidfile; echo $0 > count' `+own[0])
+	soon(t, s.beta, "test $(cat /run/other.pid /run/renamed.pid /var/lib/nginx/body/pidfile | grep -cx "+pid+") = 3")
+	on(t, s.beta, "test $(cat /run/stranger.pid /var/lib/nginx/body/count | grep -cx "+own[0]+") = 2")
+
 	t.Log("so is what it tells systemd")
 	on(t, s.beta, `mkdir -p /run/systemd/system/nginx.service.d; printf '[Service]\nNotifyAccess=all\n' > /run/systemd/system/nginx.service.d/tell.conf
 		systemctl daemon-reload; echo $$ > /sys/fs/cgroup/system.slice/nginx.service/cgroup.procs
@@ -101,6 +108,7 @@ func TestAServiceWhosePidsAreTakenLeadsNobodyToAStranger(t *testing.T) {
 	on(t, s.alpha, "echo 25000 > /proc/sys/kernel/ns_last_pid")
 	s.move(t, "web", "alpha")
 	obeys(s.alpha)
+	on(t, s.alpha, "grep -qx "+own[0]+" /var/lib/nginx/body/pidfile")
 	hasNoInit(t, s.beta)
 
 	t.Log("it is drilled and recovered where they are taken")
@@ -112,6 +120,17 @@ func TestAServiceWhosePidsAreTakenLeadsNobodyToAStranger(t *testing.T) {
 	s.do(t, "recover", "web")
 	obeys(s.beta)
 	s.newestPoint(t, "web")
+
+	t.Log("it outlasts the worker, and drover's care")
+	if err := s.beta.Restart(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	soon(t, s.beta, "pgrep -f '^drover keeper init'")
+	s.do(t, "unprotect", "web")
+	hosttest.Eventually(t, "it is released", func() bool { return s.ask(t, "release", "web").code == 0 })
+	on(t, s.beta, "test $(systemctl show nginx -P MainPID) = $(cat /run/nginx.pid)")
+	s.do(t, "adopt", "web", "--unit", "nginx", "--host", "beta")
+	obeys(s.beta)
 
 	t.Log("systemd sees how it ends")
 	on(t, s.beta, "systemctl kill -s SEGV --kill-whom=main nginx")

@@ -6,14 +6,15 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
-	"drover/internal/osfile"
 	"drover/internal/proc"
 )
 
@@ -27,55 +28,57 @@ type file struct {
 
 const (
 	largest = 4096 // bytes of a pid file
-	// A search for pid files ends so deep below a volume, or after so many entries.
-	deepest, mostEntries = 2, 4000
+	// A search for pid files is part of the pause. It ends so deep below a volume, or after so many entries or directories.
+	deepest, mostEntries, mostDirectories = 4, 4000, 100
 	// rereads is the one whose server reads it again, and stops if it finds another pid.
 	rereads = "postmaster.pid"
 )
 
-// isNamed reports whether a name is that of a pid file, or of the lock of PostgreSQL's socket.
+// names matches those of pid files. The content alone would not do: a file of data may begin with the same number.
+var names = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?i)(^|[-_.])pid(file|\.txt)?$|.\.pid\.|^\.s\.PGSQL\.\d+\.lock$|^mongod\.lock$`)
+})
+
 func isNamed(name string) bool {
-	return name == "pid" || strings.HasSuffix(name, ".pid") || strings.HasPrefix(name, ".s.PGSQL.") && strings.HasSuffix(name, ".lock")
+	return (strings.Contains(strings.ToLower(name), "pid") || strings.HasSuffix(name, ".lock")) && names().MatchString(name)
 }
 
-// search returns the files that have such names in the upper levels of volumes. A volume may be a file.
-func search(volumes []string) (found []string) {
+// search returns the files that have such names in the upper levels of volumes, and the directories that it has read.
+// A volume may be a file.
+func search(volumes []string) (found, read []string) {
 	for _, top := range volumes {
 		top = resolved(top)
 		if isNamed(filepath.Base(top)) {
 			found = append(found, top)
 		}
-		left, level := mostEntries, []string{top}
-		for range deepest {
-			var next []string
-			for _, dir := range level {
-				for _, e := range entries(dir, &left) {
-					if path := filepath.Join(dir, e.Name()); e.IsDir() {
-						next = append(next, path)
-					} else if isNamed(e.Name()) {
-						found = append(found, path)
-					}
+		left, queue := mostEntries, []string{top}
+		for i := 0; i < len(queue) && i < mostDirectories && left > 0; i++ {
+			all, ok := entries(queue[i], left)
+			if left -= len(all); ok {
+				read = append(read, queue[i])
+			}
+			for _, e := range all {
+				switch path := filepath.Join(queue[i], e.Name()); {
+				case e.IsDir() && strings.Count(path[len(top):], "/") < deepest:
+					queue = append(queue, path)
+				case !e.IsDir() && isNamed(e.Name()):
+					found = append(found, path)
 				}
 			}
-			level = next
 		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(found)))
+	return slices.Compact(slices.Sorted(slices.Values(found))), read
 }
 
-// entries reads at most left entries of a directory, and counts them.
-func entries(dir string, left *int) []os.DirEntry {
-	if *left <= 0 {
-		return nil
-	}
+// entries reads some entries of a directory. One large directory leaves room for the others.
+func entries(dir string, left int) (_ []os.DirEntry, ok bool) {
 	d, err := os.OpenFile(dir, unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
-		return nil
+		return nil, false
 	}
 	defer d.Close()
-	all, _ := d.ReadDir(*left) // it may be empty
-	*left -= len(all)
-	return all
+	all, _ := d.ReadDir(max(left/2, 1)) // it may be empty
+	return all, true
 }
 
 // resolved returns a path without the symbolic links in its directory, such as /var/run.
@@ -102,6 +105,11 @@ func (f file) read(root int) (pid int, rest []byte, stat unix.Stat_t) {
 		return 0, nil, stat
 	}
 	defer at.Close()
+	return pidIn(at)
+}
+
+// pidIn is read for a file that is open.
+func pidIn(at *os.File) (pid int, rest []byte, stat unix.Stat_t) {
 	if unix.Fstat(int(at.Fd()), &stat) != nil || stat.Mode&unix.S_IFMT != unix.S_IFREG || stat.Nlink != 1 || stat.Size > largest {
 		return 0, nil, stat
 	}
@@ -126,23 +134,13 @@ func (f file) replace(root, from, to int) error {
 	if err := unix.Fstat(int(at.Fd()), &is); err != nil || is.Ino != was.Ino || is.Dev != was.Dev {
 		return err
 	}
-	text := append([]byte(strconv.Itoa(to)), rest...)
-	_, err = at.WriteAt(text, 0)
-	return errors.Join(err, at.Truncate(int64(len(text))))
+	return write(at, to, rest)
 }
 
-// watch asks for an event when the file is written or replaced, and reports whether it will get one.
-func (f file) watch(events int) bool {
-	dir, err := open(rootFD, filepath.Dir(f.Path), unix.O_PATH)
-	if err != nil {
-		return false
-	}
-	defer dir.Close()
-	if _, err = unix.InotifyAddWatch(events, osfile.Path(dir), unix.IN_CREATE|unix.IN_MOVED_TO); err != nil {
-		return false
-	}
-	_, err = unix.InotifyAddWatch(events, osfile.Path(dir, filepath.Base(f.Path)), unix.IN_MODIFY|unix.IN_DONT_FOLLOW)
-	return err == nil || errors.Is(err, unix.ENOENT)
+func write(at *os.File, pid int, rest []byte) error {
+	text := append([]byte(strconv.Itoa(pid)), rest...)
+	_, err := at.WriteAt(text, 0)
+	return errors.Join(err, at.Truncate(int64(len(text))))
 }
 
 // removeIfStopped removes a covered file, which its server cannot do, if that has shut down in order. After a crash the
@@ -199,13 +197,16 @@ func (t Tree) Settle(n *Namespace) (err error) {
 	for _, pid := range proc.Below(t.Root) {
 		hostPids[proc.InnerPid(pid)], o.Last = pid, max(o.Last, proc.InnerPid(pid))
 	}
-	for _, path := range search(t.Volumes) {
+	var found []string
+	found, o.Directories = search(t.Volumes)
+	for _, path := range found {
 		f := file{Path: path}
 		has, _, _ := f.read(root)
 		if f.Inner = t.Before[has]; f.Inner == 0 {
 			f.Inner = has
 		}
 		if f.Host = hostPids[f.Inner]; f.Host == 0 {
+			o.Files = append(o.Files, file{Path: path}) // the tree may write it later
 			continue
 		}
 		if t.Unseen {
@@ -224,7 +225,10 @@ func (t Tree) Settle(n *Namespace) (err error) {
 	if n == nil {
 		return nil
 	}
-	if path := resolved(t.PidFile); t.PidFile != "" && !slices.ContainsFunc(o.Files, func(f file) bool { return f.Path == path }) {
+	if o.Unseen = t.Unseen; o.Unseen {
+		o.Files, o.Directories = nil, nil
+	}
+	if path := resolved(t.PidFile); t.PidFile != "" && !slices.ContainsFunc(o.Files, func(f file) bool { return f.Path == path && f.Host != 0 }) {
 		o.Files = append(o.Files, file{Path: path, Inner: o.Root, Host: t.Root})
 	}
 	return n.tell(o)

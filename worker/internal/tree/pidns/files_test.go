@@ -12,16 +12,25 @@ func TestPidFilesGetTheHostsPidsAndOtherFilesStay(t *testing.T) {
 	dir, other, own := t.TempDir(), filepath.Join(t.TempDir(), "other.pid"), strconv.Itoa(os.Getpid())
 	const before = "99999999"
 	files := map[string][2]string{
-		"a.pid":              {before + "\n", own + "\n"},
-		"run/pid":            {before, own},
-		"postmaster.pid":     {before + "\n/data\nready\n", own + "\n/data\nready\n"},
-		"windows.pid":        {" " + before + "\r\n", own + "\n"},
-		".s.PGSQL.5432.lock": {before + "\n", own + "\n"},
-		"stranger.pid":       {"1\n", "1\n"},
-		"count":              {before, before},
-		"words.pid":          {"none\n", "none\n"},
-		"empty.pid":          {"", ""},
-		"too/deep/a.pid":     {before, before},
+		"a.pid":                   {before + "\n", own + "\n"},
+		"run/pid":                 {before, own},
+		"postmaster.pid":          {before + "\n/data\nready\n", own + "\n/data\nready\n"},
+		"windows.pid":             {" " + before + "\r\n", own + "\n"},
+		".s.PGSQL.5432.lock":      {before + "\n", own + "\n"},
+		"stranger.pid":            {"1\n", "1\n"},
+		"count":                   {before, before},
+		"words.pid":               {"none\n", "none\n"},
+		"empty.pid":               {"", ""},
+		"tmp/pids/a.pid":          {before, own},
+		"much/too/far/down/a.pid": {before, before},
+		"PID":                     {before, own},
+		"pidfile":                 {before, own},
+		"worker_pid":              {before, own},
+		"a.pid.oldbin":            {before, own},
+		"mongod.lock":             {before, own},
+		"rapid":                   {before, before},
+		"pid.log":                 {before, before},
+		"yarn.lock":               {before, before},
 	}
 	for name, text := range files {
 		path := filepath.Join(dir, name)

@@ -112,28 +112,3 @@ func replaceProc() error {
 	}
 	return nil
 }
-
-// follow answers the order, and then corrects the pid files whenever the tree writes them, until its root has ended.
-func (o order) follow() {
-	root, err1 := unix.PidfdOpen(o.Root, 0)
-	events, err2 := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
-	if say(err1); err1 != nil {
-		return
-	}
-	watched := []unix.PollFd{{Fd: int32(root), Events: unix.POLLIN}, {Fd: int32(events), Events: unix.POLLIN}}
-	room := make([]byte, 4096)
-	for watched[0].Revents == 0 {
-		timeout := -1
-		for _, f := range o.Files {
-			if err2 != nil || !f.watch(events) {
-				timeout = 100 // milliseconds
-			}
-			_ = f.replace(rootFD, f.Inner, f.Host) // it may be gone
-		}
-		_, _ = unix.Poll(watched, timeout) // an interruption is one more look
-		_, _ = unix.Read(events, room)
-	}
-	for _, f := range o.Files {
-		f.removeIfStopped()
-	}
-}

@@ -156,8 +156,10 @@ func (n *Namespace) answer() error {
 
 // order tells an init of its tree.
 type order struct {
-	Root, Last int // pids in the namespace
-	Files      []file
+	Root, Last  int // pids in the namespace
+	Files       []file
+	Directories []string // on the host: the tree's own, in which it may make further pid files
+	Unseen      bool     // nobody outside reads its files
 }
 
 func (n *Namespace) tell(o order) error {
