@@ -169,7 +169,8 @@ func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
 }
 
 func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
-	s := serviceStage(t, "true")
+	s := serviceStage(t, `pg_conftool 17 main set listen_addresses '*'
+		echo host replication postgres samenet trust >> /etc/postgresql/17/main/pg_hba.conf`)
 	const data = "/var/lib/postgresql/17/main"
 	sql := func(m *cluster.Member, statements string) string {
 		t.Helper()
@@ -203,6 +204,27 @@ func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
 			t.Fatalf("after %s postmaster.pid a second server says: %s", hide, said)
 		}
 	}
+
+	t.Log("a standby moves onto taken pids, connects again, and is back after a power cut")
+	primary, _, _ := strings.Cut(s.beta.Options.Address, "/")
+	gamma := s.Workers[2]
+	on(t, gamma, "rm -r "+data+"; runuser -u postgres -- /usr/lib/postgresql/17/bin/pg_basebackup -R -c fast -h "+primary+" -D "+data+`
+		systemctl enable --now `+lifeUnit)
+	follows := func(m *cluster.Member, value string) {
+		t.Helper()
+		sql(s.beta, "comment on table t is '"+value+"'")
+		soon(t, m, `runuser -u postgres -- /usr/lib/postgresql/17/bin/psql -XAtc "select obj_description('t'::regclass)" | grep -x `+value)
+	}
+	follows(gamma, "before")
+	s.do(t, "adopt", "standby", "--unit", lifeUnit, "--host", "gamma")
+	s.refuses(t, errs.Refused, []string{primary + ":5432"}, "migrate", "standby", "--to", "alpha")
+	others := takePids(t, s.alpha, s.pidsOf(t, "standby"))
+	s.move(t, "standby", "alpha", "--reset-connections")
+	follows(s.alpha, "moved")
+	others.areUntouched(t)
+	powerOff(t, s.alpha)
+	powerOn(t, s.alpha)
+	follows(s.alpha, "booted")
 
 	sql(s.beta, "alter system set work_mem = '5MB'")
 	soon(t, s.beta, "systemctl reload "+lifeUnit)

@@ -341,6 +341,36 @@ func TestAContainerIsFollowedThroughRestartsAndReboots(t *testing.T) {
 	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "1" })
 }
 
+// keepsNewKindsFrom fails unless moves from alpha are refused beforehand that a host of the last release cannot take.
+func (s *stage) keepsNewKindsFrom(t *testing.T, older *cluster.Member) {
+	t.Helper()
+	far, err := s.client.Listen(t.Context(), "tcp", "10.77.0.40:5432")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer far.Close()
+	on(t, s.alpha, `systemd-run -q --unit plain sleep 100000; systemd-run -q --unit hard -p PrivateTmp=yes sleep 100000
+		systemd-run -q --unit tied bash -c 'exec 3<>/dev/tcp/10.77.0.40/5432; exec sleep 100000'`)
+	soon(t, s.alpha, "ss -Htn dst 10.77.0.40:5432 | grep ESTAB")
+	for _, name := range []string{"plain", "hard", "tied"} {
+		s.do(t, "adopt", name, "--unit", name, "--host", "alpha")
+		defer s.do(t, "rm", "--force", name)
+	}
+	hosttest.Eventually(t, "a plain service could move", func() bool { return s.ask(t, "doctor", "plain", "--to", older.Name).code == 0 })
+	for _, how := range [][]string{{"hard"}, {"tied", "--reset-connections"}, {"plain", "--with", "shop"}} {
+		if said := s.ask(t, slices.Concat([]string{"migrate", "--to", older.Name}, how)...); said.code == 0 || !strings.Contains(said.complaint, "upgrade") {
+			t.Errorf("the move of %s ends with %d: %s", how, said.code, said.complaint)
+		} else {
+			t.Log(said.complaint)
+		}
+	}
+	takePids(t, older, s.pidsOf(t, "plain"))
+	s.refuses(t, errs.Refused, []string{"taken here"}, "migrate", "plain", "--to", older.Name)
+	if said := s.do(t, "migrations", "--json"); strings.Contains(said, older.Name) {
+		t.Errorf("a move has begun: %s", said)
+	}
+}
+
 func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
 	old, err := release.Build(t.Context(), release.Commits[len(release.Commits)-1], release.Drover)
 	if err != nil {
@@ -359,13 +389,17 @@ func TestWorkloadsOfTheLastReleaseBecomeServices(t *testing.T) {
 	s.awaitState(t, "job", workload.Exited)
 	on(t, s.alpha, "ip addr replace "+shopAddress+"/24 dev eth0; systemctl start shop")
 
-	for _, m := range slices.Concat(s.Workers, s.Coordinators) {
+	for _, m := range slices.Concat(s.Coordinators, s.Workers) {
+		if m.Name == "gamma" {
+			hosttest.Eventually(t, "the cluster is back", func() bool { return s.ask(t, "workloads").code == 0 })
+			s.awaitState(t, "shop", workload.Running)
+			s.keepsNewKindsFrom(t, m)
+		}
 		if err := errors.Join(m.Install(program(t, "drover"), on(t, m, "command -v drover")), m.Restart(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 	}
-	hosttest.Eventually(t, "the cluster is back", func() bool { return s.ask(t, "workloads").code == 0 })
-	s.awaitState(t, "shop", workload.Running)
+	hosttest.Eventually(t, "gamma is back", func() bool { return s.ask(t, "doctor", "shop", "--to", "gamma").code == 0 })
 	s.move(t, "shop", "gamma")
 	if got := s.redis(t, "get", "orders"); got != "1" {
 		t.Errorf("it has %q", got)

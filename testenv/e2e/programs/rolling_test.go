@@ -45,6 +45,7 @@ func TestAdoptedTreesOutliveARollingUpgrade(t *testing.T) {
 		s.move(t, "loop", to.Name)
 		have(to, "v1")
 	}
+	others := takePids(t, s.beta, s.pidsOf(t, "loop"))
 	both(s.beta)
 	patch(t, s.alpha, "v3")
 	both(s.alpha)
@@ -71,6 +72,7 @@ func TestAdoptedTreesOutliveARollingUpgrade(t *testing.T) {
 	s.do(t, "unprotect", "web")
 	s.move(t, "loop", "beta")
 	have(s.beta, "v1")
+	others.areUntouched(t)
 
 	w := s.workload(t, "web")
 	on(t, s.beta, "systemctl reload nginx; systemctl restart nginx")
