@@ -45,7 +45,7 @@ func (a *Agent) makeParts() error {
 	a.workloadCalls = a.workloads
 	a.doctorCalls = p.Doctor
 	if a.doctorCalls == nil {
-		a.doctorCalls = doctor.Doctor{Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}}
+		a.doctorCalls = doctor.Doctor{Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}, RunDir: a.cfg.RunDir}
 	}
 	return nil
 }

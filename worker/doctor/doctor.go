@@ -24,6 +24,7 @@ type Doctor struct {
 	Facts     func(ctx context.Context) (workerapi.HostFacts, error)
 	Digests   *digest.Cache // of files that were compared
 	Peers     *peers.Finder // remembers which workloads have talked to each other
+	RunDir    string        // the worker's
 }
 
 // Inspect returns a local workload's inventory. It fails with errs.NotFound for an unknown workload, and with
@@ -137,7 +138,7 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 	}
 	first, err := judgeContainer(ctx, inv, facts.Name)
 	first = append(first, judgeOwnNetwork(inv, facts.Name)...)
-	return slices.Concat(first, judgeTarget(inv, p), judgeRoomForMemory(inv, facts.Name)), err
+	return slices.Concat(first, judgeTarget(inv, p), judgeRoomForMemory(inv, facts.Name, d.RunDir)), err
 }
 
 // host returns what this host says of its workloads and of itself.

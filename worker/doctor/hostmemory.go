@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -110,6 +111,24 @@ func (l *inspection) sharers(w workload.Status) error {
 		}
 	}
 	l.inv.Findings = f.list
+	return errors.Join(err, l.closedMemory())
+}
+
+// closedMemory warns of files in the host's /dev/shm that may be the tree's, and would stay.
+func (l *inspection) closedMemory() error {
+	if t := l.spec.Traits(); t.Sandboxed || t.Imported {
+		return nil
+	}
+	closed, err := loose.Closed(l.spec, l.pids(), l.seen.memory.files)
+	var paths []string
+	for _, file := range closed {
+		paths = append(paths, file.Path)
+	}
+	if len(paths) > 0 {
+		f := &findings{host: l.inv.Host, list: l.inv.Findings}
+		f.warn("shm", "if it needs them, "+l.spec.AgainWith(paths), "its user has files that no process has open, which would stay behind: %s", some(paths))
+		l.inv.Findings = f.list
+	}
 	return err
 }
 
@@ -130,9 +149,10 @@ func attachedTo(segments []sysv.Held, which func(pid int) bool) (all []owner) {
 }
 
 // judgeRoomForMemory checks whether this host has the names and the room for a tree's shared memory.
-func judgeRoomForMemory(inv workerapi.Inventory, host string) []workerapi.Finding {
+func judgeRoomForMemory(inv workerapi.Inventory, host, runDir string) []workerapi.Finding {
 	f := &findings{host: host}
-	if why, _ := hostmemory.Displaced(inv.Options.Segments); why != "" { // the move reports an error
+	left, _ := hostmemory.LeftBy(runDir, inv.Workload) // then nothing gives way
+	if why, _ := left.Displaces(inv.Options.Segments); why != "" { // the move reports an error
 		f.warn("shm", "choose another target, or restart it after the move; `ipcs -mp` shows whose that segment is", "%s", why)
 	}
 	var need int64
@@ -140,7 +160,7 @@ func judgeRoomForMemory(inv workerapi.Inventory, host string) []workerapi.Findin
 		dir, counters := path.Dir(file.Path), loose.IsCounters(file.Path)
 		var st unix.Stat_t
 		isUser := func(p workerapi.Process) bool { return p.UID == int(st.Uid) }
-		if _, err := os.Lstat(file.Path); err == nil && (!counters || loose.InUse(file.Path)) {
+		if _, err := os.Lstat(file.Path); err == nil && !left.Has(file.Path) && (!counters || loose.InUse(file.Path)) {
 			f.no("shm", loose.Aside(file.Path), "the tree has %s, and so has this host", file.Path)
 		} else if counters && unix.Lstat(dir, &st) == nil && (st.Mode&unix.S_IFMT != unix.S_IFDIR || !slices.ContainsFunc(inv.Processes, isUser)) {
 			f.no("shm", loose.Aside(dir), "%s is not a directory of the tree's user here", dir)

@@ -125,6 +125,7 @@ func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
 	s.refuses(t, errs.Refused, []string{"the tree has /dev/shm/ring, and so has this host"}, "migrate", "sharer", "--to", "beta")
 	on(t, s.beta, "grep mine /dev/shm/ring; rm /dev/shm/ring")
 
+	s.doctorSays(t, "sharer", "beta", "would stay behind: /dev/shm/theirs")
 	s.move(t, "sharer", "beta")
 	answers(s.beta)
 	s.hasSharedMemory(t, s.beta, all)
@@ -166,6 +167,11 @@ func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
 	if now := on(t, s.alpha, "cat /proc/sysvipc/shm"); now != taken {
 		t.Errorf("alpha's own segments were\n%s\nand are\n%s", taken, now)
 	}
+
+	on(t, s.alpha, "setpriv --reuid daemon sh -c 'echo kept > /dev/shm/closed'")
+	s.do(t, "update", "sharer", "--volume", "/dev/shm/closed")
+	s.move(t, "sharer", "beta")
+	on(t, s.beta, "grep kept /dev/shm/closed")
 }
 
 func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {

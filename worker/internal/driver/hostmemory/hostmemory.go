@@ -76,7 +76,7 @@ func (d Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Recor
 	if err := errors.Join(loose.Staging{Workload: r.Spec.Name}.Clear(), sweep(h, r.Spec.Name, 0)); err != nil {
 		return nil, err
 	}
-	why, err := Displaced(r.Options.Segments)
+	why, err := Left{}.Displaces(r.Options.Segments)
 	if err != nil {
 		return nil, err
 	}
@@ -87,12 +87,14 @@ func (d Driver) Prepare(ctx context.Context, h *resources.Host, r *records.Recor
 	return d.Driver.Prepare(ctx, h, r)
 }
 
-// Displaced says why a tree's segments cannot be among this host's, and what follows from that. It returns "" if they can.
-func Displaced(segments []engine.Segment) (string, error) {
+// Displaces says why a tree's segments cannot be among this host's once l is gone, and what follows from that. It returns
+// "" if they can.
+func (l Left) Displaces(segments []engine.Segment) (string, error) {
 	if len(segments) == 0 {
 		return "", nil
 	}
 	here, err := sysv.List()
+	here = slices.DeleteFunc(here, func(s sysv.Segment) bool { return slices.ContainsFunc(l.Segments, s.Is) })
 	for _, s := range segments {
 		if other, taken := sysv.InTheWay(here, s.ID, s.Key); taken {
 			return fmt.Sprintf("this host's System V segment %d is in the way of the tree's %d, so the tree gets an IPC namespace of its own until it is restarted: "+

@@ -63,6 +63,36 @@ func (l ledger) existing() ([]sysv.Segment, error) {
 	return slices.DeleteFunc(all, func(s sysv.Segment) bool { return !slices.ContainsFunc(l.Segments, s.Is) }), err
 }
 
+// lives reports whether its tree still runs, as one does that was released.
+func (l ledger) lives() bool {
+	return l.Root != 0 && !resources.GonePid(l.Root) && resources.SameProcess(l.Root, l.Birth)
+}
+
+// Left is what an earlier tree of a workload has left on this host. It gives way when the workload comes back.
+type Left struct {
+	Segments []sysv.Segment
+	Files    []loose.File
+}
+
+// LeftBy returns what an arrival of the workload would remove. runDir is the worker's.
+func LeftBy(runDir, name string) (left Left, err error) {
+	l, err := readLedger(&resources.Host{RunDir: runDir}, name)
+	if err != nil || l.lives() {
+		return left, err
+	}
+	segments, err1 := l.existing()
+	users, err2 := loose.Users(l.Files, func(int) bool { return true })
+	left.Segments = slices.DeleteFunc(segments, func(s sysv.Segment) bool { return s.Attached > 0 })
+	left.Files = slices.DeleteFunc(l.Files, func(f loose.File) bool { return users[f.ID] != 0 })
+	return left, errors.Join(err1, err2)
+}
+
+// Has reports whether the file at a path is among them.
+func (l Left) Has(path string) bool {
+	f, there := loose.At(path)
+	return there && slices.ContainsFunc(l.Files, func(own loose.File) bool { return own.ID == f.ID })
+}
+
 // sweep removes what the ledger of a workload without a tree lists, unless another program has begun to use it.
 // killed is the root of the tree that has just been ended, or 0.
 func sweep(h *resources.Host, name string, killed int) error {
@@ -70,8 +100,8 @@ func sweep(h *resources.Host, name string, killed int) error {
 	if err != nil {
 		return err
 	}
-	if l.Root != 0 && l.Root != killed && !resources.GonePid(l.Root) && resources.SameProcess(l.Root, l.Birth) {
-		return ledger{}.save(h, name) // that tree was released, and still runs
+	if l.Root != killed && l.lives() {
+		return ledger{}.save(h, name)
 	}
 	segments, err := l.existing()
 	for _, s := range segments {

@@ -82,11 +82,22 @@ func Of(spec workload.Spec, pids []int) []File {
 	s.mappings()
 	s.dynamicSegments()
 	s.descriptors()
-	maps.DeleteFunc(s.named, func(file string, f File) bool {
-		return !s.written[f.ID] || !s.isUser(f.Owner) ||
-			slices.ContainsFunc(spec.Volumes, func(v workload.Volume) bool { return mounts.Below(v.Inside, file) })
-	})
+	maps.DeleteFunc(s.named, func(_ string, f File) bool { return !s.written[f.ID] || !s.isUser(f.Owner) || f.inVolume(spec) })
 	return slices.SortedFunc(maps.Values(s.named), func(a, b File) int { return strings.Compare(a.Path, b.Path) })
+}
+
+// Closed returns the files in Memory that the processes may have made, and that nobody has open: those of their users,
+// other than root. moving is the result of Of.
+func Closed(spec workload.Spec, pids []int, moving []File) ([]File, error) {
+	s := search{pids: pids, users: map[uint32]bool{0: false}}
+	isMoving := func(f File) bool { return slices.ContainsFunc(moving, func(m File) bool { return m.ID == f.ID }) }
+	all := slices.DeleteFunc(inMemory(), func(f File) bool { return !s.isUser(f.Owner) || isMoving(f) || f.inVolume(spec) })
+	users, err := Users(all, func(int) bool { return true })
+	return slices.DeleteFunc(all, func(f File) bool { return users[f.ID] != 0 }), err
+}
+
+func (f File) inVolume(spec workload.Spec) bool {
+	return slices.ContainsFunc(spec.Volumes, func(v workload.Volume) bool { return mounts.Below(v.Inside, f.Path) })
 }
 
 // search is one run of Of.
