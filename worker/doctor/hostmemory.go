@@ -151,7 +151,7 @@ func attachedTo(segments []sysv.Held, which func(pid int) bool) (all []owner) {
 // judgeRoomForMemory checks whether this host has the names and the room for a tree's shared memory.
 func judgeRoomForMemory(inv workerapi.Inventory, host, runDir string) []workerapi.Finding {
 	f := &findings{host: host}
-	left, _ := hostmemory.LeftBy(runDir, inv.Workload) // then nothing gives way
+	left, _ := hostmemory.LeftBy(runDir, inv.Workload)             // then nothing gives way
 	if why, _ := left.Displaces(inv.Options.Segments); why != "" { // the move reports an error
 		f.warn("shm", "choose another target, or restart it after the move; `ipcs -mp` shows whose that segment is", "%s", why)
 	}

@@ -70,6 +70,7 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 		if err := h.retire(ctx, &old, records.ByCession); err != nil { // no rollback may arm it on these files
 			return nil, err
 		}
+		old.Stopping = records.ByCession // also if it was stopped before: its shared memory gives way
 		if err := h.forgetOutlived(ctx, e, old); err != nil {
 			return nil, err
 		}
