@@ -182,21 +182,31 @@ type recovering struct {
 
 // recoverSeveral recovers all selected protected workloads, including those that were recovered before.
 func (a *app) recoverSeveral(ctx context.Context, c *cluster, which recovering, o api.RecoverOptions) error {
-	host, names, left, err := c.protectedOn(ctx, which)
+	host, chosen, left, err := c.protectedOn(ctx, which)
 	if err != nil {
 		return err
 	}
 	var results render.Recoveries
-	for _, name := range names {
-		results = append(results, render.RecoveryResult{Name: name})
+	addressed := map[string]*sync.WaitGroup{} // the members of each set that bring an address, which the others may use
+	for _, w := range chosen {
+		results = append(results, render.RecoveryResult{Name: w.Name})
+		if set := w.Labels[api.SetLabel]; set != "" && w.Spec.Address != "" {
+			addressed[set] = cmp.Or(addressed[set], &sync.WaitGroup{})
+			addressed[set].Add(1)
+		}
 	}
 	slots := make(chan struct{}, recoverAtOnce)
 	var work sync.WaitGroup
-	for i := range results {
+	for i, w := range chosen {
 		work.Go(func() {
+			if first := addressed[w.Labels[api.SetLabel]]; first != nil && w.Spec.Address != "" {
+				defer first.Done()
+			} else if first != nil {
+				first.Wait()
+			}
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			r, err := c.Recover(ctx, results[i].Name, o)
+			r, err := c.Recover(ctx, w.Name, o)
 			results[i].Record(r, err)
 		})
 	}
@@ -243,7 +253,7 @@ func hadEnded(s workload.Status) bool {
 }
 
 // protectedOn returns the host's name, its workloads that can be or have been recovered, and its other workloads.
-func (c *cluster) protectedOn(ctx context.Context, which recovering) (host string, names []string, left leftOut, err error) {
+func (c *cluster) protectedOn(ctx context.Context, which recovering) (host string, chosen []api.Workload, left leftOut, err error) {
 	all, err := which.sel.workloads(ctx, c)
 	if err == nil && len(all) == 0 && !which.sel.Empty() {
 		err = which.sel.matchesNo("workload")
@@ -261,13 +271,13 @@ func (c *cluster) protectedOn(ctx context.Context, which recovering) (host strin
 		case protected && hadEnded(w.Status):
 			left.ended = append(left.ended, w)
 		case recovered || protected:
-			names = append(names, w.Name)
+			chosen = append(chosen, w)
 		case there:
 			left.unprotected = append(left.unprotected, w.Name)
 		}
 	}
-	if !known && len(names) == 0 {
+	if !known && len(chosen) == 0 {
 		_, err = c.knownHost(ctx, host)
 	}
-	return host, names, left, err
+	return host, chosen, left, err
 }

@@ -22,7 +22,11 @@ func (a *app) checkRecover(
 	case site != nil:
 		names, runsOn, err = c.toRecover(ctx, site, off, o)
 	case len(args) == 0:
-		_, names, left, err = c.protectedOn(ctx, which)
+		var chosen []api.Workload
+		_, chosen, left, err = c.protectedOn(ctx, which)
+		for _, w := range chosen {
+			names = append(names, w.Name)
+		}
 	}
 	if err != nil {
 		return err

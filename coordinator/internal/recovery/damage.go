@@ -18,6 +18,11 @@ const mostCopies = 6
 // fails, the previous owner gets it back. A host that meets damage lists its copy as damaged, so the next attempt takes
 // another copy, or says which older point there is.
 func (rc *Recovery) Recover(ctx context.Context, name string, o api.RecoverOptions) (out api.Recovered, err error) {
+	done, err := rc.awaitTurn(ctx, name, o)
+	if err != nil {
+		return out, err
+	}
+	defer done()
 	for range mostCopies {
 		if out, err = rc.recoverOnce(ctx, name, o); err == nil {
 			if err = rc.awaitMemory(ctx, out.Workload); workerapi.DamageIn(err) != "" {

@@ -41,6 +41,7 @@ type Recovery struct {
 	protection *protection.Protector
 
 	leases   *leases
+	sets     base.Claims // of which a member is being recovered
 	learning base.Claims // hosts whose confirmations of leases are being recorded
 }
 

@@ -1,11 +1,14 @@
 package recovery
 
 import (
+	"context"
 	"math"
 	"slices"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/coordinator/record"
+	"drover/internal/wait"
 )
 
 // crowded is the part of a host's memory that must be free for a set to prefer it.
@@ -43,6 +46,20 @@ func (rc *Recovery) mates(w record.Workload) (all []record.Workload) {
 		}
 	})
 	return all
+}
+
+// awaitTurn waits until no other member of a workload's set is being recovered, if the workload is to follow them. Members
+// that chose at the same time could choose different hosts. The caller runs done afterwards.
+func (rc *Recovery) awaitTurn(ctx context.Context, name string, o api.RecoverOptions) (done func(), err error) {
+	w, _ := rc.node.Workload(name) // the recovery reports an unknown one
+	set := w.Labels[api.SetLabel]
+	if set == "" || o.To != "" {
+		return func() {}, nil
+	}
+	if !wait.Until(ctx, 20*time.Millisecond, func() (free bool) { done, free = rc.sets.Take(set); return free }) {
+		return nil, ctx.Err()
+	}
+	return done, nil
 }
 
 // hostOfSet returns an open host that answers, and on which another member of w's set lives; "" if there is none.
