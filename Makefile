@@ -89,6 +89,7 @@ sim: ## a million simulated schedules from a new seed, and what they have tried;
 repeats: testbed ## 100 moves in a row, drawn programs for the trackers and for kernel state, and thousands of kills in dumps and injections
 	$(GO) test -timeout 24h -count 1 -run TestMovesInARow -v ./testenv/e2e/moves -args -moves 100
 	$(GO) test -timeout 24h -count 1 -run 'LikeItsSource|SQLiteKeeps|Awkward' -v ./testenv/e2e/programs -args -states 100 -state-moves 100
+	$(GO) test -timeout 24h -count 1 -run ASetKeeps -v ./testenv/e2e/programs -args -set-unix -set-moves 10
 	$(GO) test -timeout 24h -count 1 -run 'DrawnChurn|IsKilled' -v ./testenv/engine -args -churn 500 -kills 100 -injection-kills 1000
 
 mutations: testbed ## breaks the protocol on purpose, each rule in turn, and fails if a breakage is not caught

@@ -120,6 +120,10 @@ const Seat = "seat"
 // process. Later dumps need Options.PidNS.
 const Init = "init"
 
+// Lender is the key in RestoreRequest.Inherit for a pidfd of a process with further files to inherit, which need not exist
+// before AtReady returns. The process lists them with image.Lend, and keeps them open until the hold.
+const Lender = "lender"
+
 // An Init keeps open what CRIU cannot reach from its namespaces.
 const (
 	InitRoot  = "/proc/1/fd/3" // the host's root directory
@@ -141,7 +145,7 @@ type Options struct {
 	// Connections that the tree has not accepted yet are left out.
 	QuietTCP bool `json:"quiet_tcp,omitempty" since:"3,needed"`
 	// InSet makes a dump read nothing of the frozen tree until DumpRequest.AtFreeze has returned, so that the caller can
-	// wait there for other trees to freeze.
+	// wait there for other trees to freeze. It takes all unix connections without their other end, as for HostSockets.
 	InSet bool `json:"in_set,omitempty" since:"6,needed"`
 	// SetEnds are where the members of that set listen, and with port 0 the addresses that they take along. No connection
 	// at one of these is reset. The engine does not need them.

@@ -236,8 +236,10 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 			if d.joined != nil {
 				d.joined.lookFrozen()
 			}
-			if d.s.external, refused = looseEnds(d.tree, req.Options); refused != nil {
-				return false, false
+			if !req.Options.InSet {
+				if d.s.external, refused = looseEnds(d.tree, req.Options); refused != nil {
+					return false, false
+				}
 			}
 			go func() { surveyed <- surveyOf(d.tree) }()
 			if d.reading = true; req.AtFreeze != nil {
@@ -246,7 +248,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 				looked = sync.OnceValue(func() error { return <-ended })
 			}
 			if req.Options.InSet {
-				refused = looked()
+				if refused = looked(); refused == nil { // until then another tree could accept a connection
+					d.s.external, refused = looseEnds(d.tree, req.Options)
+				}
 			}
 			if refused == nil && d.accounts != nil {
 				refused = d.accounts.write()

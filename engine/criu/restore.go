@@ -38,7 +38,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	if err != nil {
 		return nil, err
 	}
-	late, err := r.prepare(ctx, &req)
+	late, err := r.prepare(ctx, &req, inherit)
 	if err != nil {
 		r.giveUp()
 		return nil, err
@@ -221,7 +221,7 @@ func (r *restore) leaveNetwork() {
 }
 
 // prepare readies CRIU for its request, and returns the files that it has got since its start.
-func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest) ([]*rpc.InheritFd, error) {
+func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest, given []*rpc.InheritFd) ([]*rpc.InheritFd, error) {
 	if err := r.confiner.begin(ctx, r.s, req.Inherit); err != nil {
 		return nil, unconfined(err)
 	}
@@ -232,8 +232,12 @@ func (r *restore) prepare(ctx context.Context, req *engine.RestoreRequest) ([]*r
 	if err != nil {
 		return nil, err
 	}
+	borrowed, err := r.borrow(ctx, given)
+	if err != nil {
+		return nil, err
+	}
 	outside, err := r.confiner.prepare(ctx, r.s.cmd.Process.Pid, osfile.Path(r.s.images, "."))
-	return slices.Concat(semaphores, outside), unconfined(err)
+	return slices.Concat(semaphores, borrowed, outside), unconfined(err)
 }
 
 // ready waits for the images and checks them. For a lazy restore, it also sets up the relay to the filler.

@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +20,7 @@ import (
 
 	"drover/engine"
 	"drover/internal/osfile"
+	"drover/internal/thread"
 )
 
 // maxMessage bounds one message from CRIU; error texts are the largest and stay below 4 KiB.
@@ -171,28 +171,8 @@ func (s *swrk) endGroup() {
 	_ = unix.Kill(-pid, unix.SIGKILL) // the group still contains CRIU's zombie
 }
 
-// onDoomedThread runs steps in order, until one fails, on a thread that exits afterwards. It avoids the main thread,
-// which Go parks forever instead of ending it. The whole process would then appear to have that thread's state, such as
-// a seccomp filter or the tree's network namespace.
-func onDoomedThread(steps []func() error) error {
-	done := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
-		if unix.Gettid() == unix.Getpid() {
-			defer runtime.UnlockOSThread()
-			done <- onDoomedThread(steps) // runs on another thread, since this goroutine occupies the main one
-			return
-		}
-		for _, step := range steps {
-			if err := step(); err != nil {
-				done <- err
-				return
-			}
-		}
-		done <- nil
-	}()
-	return <-done
-}
+// onDoomedThread runs steps on a thread that exits afterwards.
+func onDoomedThread(steps []func() error) error { return thread.Doomed(steps...) }
 
 // connect creates the RPC socket and returns CRIU's end.
 func (s *swrk) connect() (theirs *os.File, err error) {

@@ -13,13 +13,14 @@ import (
 type request struct{}
 
 const (
-	requestLen       = 24
-	messageLen       = 16                     // of struct unix_diag_msg, before the attributes
-	shown            = 0x1 | 0x4 | 0x8 | 0x10 // UDIAG_SHOW_NAME, _PEER, _ICONS and _RQLEN
-	nameAttribute    = 0                      // UNIX_DIAG_NAME
-	peerAttribute    = 2                      // UNIX_DIAG_PEER
-	waitingAttribute = 3                      // UNIX_DIAG_ICONS
-	queuesAttribute  = 4                      // UNIX_DIAG_RQLEN
+	requestLen        = 24
+	messageLen        = 16                     // of struct unix_diag_msg, before the attributes
+	shown             = 0x1 | 0x4 | 0x8 | 0x10 // UDIAG_SHOW_NAME, _PEER, _ICONS and _RQLEN
+	nameAttribute     = 0                      // UNIX_DIAG_NAME
+	peerAttribute     = 2                      // UNIX_DIAG_PEER
+	waitingAttribute  = 3                      // UNIX_DIAG_ICONS
+	queuesAttribute   = 4                      // UNIX_DIAG_RQLEN
+	shutdownAttribute = 6                      // UNIX_DIAG_SHUTDOWN
 )
 
 func (request) Len() int { return requestLen }
@@ -39,6 +40,8 @@ type Socket struct {
 	Peer     uint32
 	Waiting  []uint32 // a listener's clients that it has not accepted; 0 for one that was closed
 	Unread   uint32   // bytes that a client has sent and nobody has read
+	Queued   uint32   // bytes that a connected socket has received and not read
+	Shutdown uint8    // 1 if it receives no more, plus 2 if it sends no more
 }
 
 // Name returns a socket's address as text: a path, "@" and an abstract name, or "".
@@ -73,7 +76,9 @@ func List() (map[uint32]Socket, error) {
 			case a.Attr.Type == peerAttribute && len(a.Value) >= 4:
 				s.Peer = binary.NativeEndian.Uint32(a.Value)
 			case a.Attr.Type == queuesAttribute && len(a.Value) >= 8:
-				s.Unread = binary.NativeEndian.Uint32(a.Value[4:])
+				s.Queued, s.Unread = binary.NativeEndian.Uint32(a.Value), binary.NativeEndian.Uint32(a.Value[4:])
+			case a.Attr.Type == shutdownAttribute && len(a.Value) >= 1:
+				s.Shutdown = a.Value[0]
 			case a.Attr.Type == waitingAttribute:
 				for b := a.Value; len(b) >= 4; b = b[4:] {
 					s.Waiting = append(s.Waiting, binary.NativeEndian.Uint32(b))

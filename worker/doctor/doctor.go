@@ -105,6 +105,9 @@ func (l *inspection) volumes(ctx context.Context, w workload.Status, here []work
 	if err != nil {
 		return err
 	}
+	if err := l.judgeCommonVolumes(all, here); err != nil {
+		return err
+	}
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	judgeSourceVolumes(f, all)
 	l.singleFiles(f)

@@ -35,7 +35,7 @@ func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status,
 	var found discover.Result
 	kept := w.Spec.Found()
 	if w.State != workload.Migrating && w.State != workload.HeldState { // a migration's volumes are settled
-		if found, err = l.findVolumes(ctx, w, here, func(use) bool { return false }); err != nil {
+		if found, err = l.findForMove(ctx, w, here); err != nil {
 			return nil, errs.Wrap(err, "look for the directories of workload %s", w.Name)
 		}
 	}
@@ -55,6 +55,13 @@ func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status,
 	if err != nil {
 		return nil, err
 	}
+	host, err := mounts.Own()
+	if err != nil {
+		return nil, err
+	}
+	for i, dir := range kept {
+		_, users[i] = besides(sharersOf(w.Name, dir, here, host), here, users[i])
+	}
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	judgeKept(f, kept, users)
 	judgeFound(f, l.inv, found)
@@ -65,6 +72,22 @@ func lookAndFind(ctx context.Context, w workload.Status, here []workload.Status,
 // searches reports whether volume discovery applies to a workload.
 func searches(s workload.Spec) bool {
 	return s.FindVolumes && (!s.Traits().Sandboxed || s.SeesMounts())
+}
+
+// findForMove is findVolumes. If the tree could not move without a directory in which another workload has a volume, it
+// takes that too. The two then move only together.
+func (l *inspection) findForMove(ctx context.Context, w workload.Status, here []workload.Status) (discover.Result, error) {
+	none := func(use) bool { return false }
+	alone, err := l.findVolumes(ctx, w, here, none)
+	if err != nil || !alone.Splits {
+		return alone, err
+	}
+	l.together = true
+	defer func() { l.together = false }()
+	if found, err := l.findVolumes(ctx, w, here, none); err != nil || !found.Splits {
+		return found, err
+	}
+	return alone, nil
 }
 
 // findVolumes searches for the directories that belong to the tree. harmless picks the uses by others that do not
@@ -95,7 +118,7 @@ func (l *inspection) findVolumes(
 			return seesOurs(w.Pid, dir) && ok && !slices.Contains(distributed, m.FSType)
 		},
 		Obstacles: func(ctx context.Context, dirs []string) ([]string, error) {
-			return obstacles(ctx, dirs, w, here, host, harmless)
+			return l.obstacles(ctx, dirs, w, here, host, harmless)
 		},
 	})
 }
@@ -153,7 +176,7 @@ func resolved(words []string) (paths []string) {
 }
 
 // obstacles says for each directory why it cannot leave this host with w; "" if it can.
-func obstacles(
+func (l *inspection) obstacles(
 	ctx context.Context, dirs []string, w workload.Status, here []workload.Status, host mounts.Table, harmless func(use) bool,
 ) ([]string, error) {
 	users, err := strangersIn(ctx, dirs, outside(w))
@@ -163,7 +186,11 @@ func obstacles(
 	why := make([]string, len(dirs))
 	for i, dir := range dirs {
 		users[i] = slices.DeleteFunc(users[i], harmless)
-		switch others, below := neighbours(w.Name, dir, here, host), host.Under(dir); {
+		rest := here
+		if l.together {
+			rest, users[i] = besides(sharersOf(w.Name, dir, here, host), here, users[i])
+		}
+		switch others, below := neighbours(w.Name, dir, rest, host), host.Under(dir); {
 		case len(users[i]) > 0:
 			why[i] = "it is also used by " + who(ownersOf(users[i]))
 		case len(others) > 0:

@@ -54,7 +54,11 @@ type inspection struct {
 	sandbox    sandbox.Sandbox         // zero unless the tree is seated
 	opener     *filelock.Opener        // for every file of the tree that is read
 
-	injects bool // a restore can make the tree's processes issue calls
+	datagrams map[string]bool    // those of peers that are no streams
+	otherEnds map[owner]otherEnd // of seen.unixPeers and seen.unixStaying
+
+	together bool // see findForMove
+	injects  bool // a restore can make the tree's processes issue calls
 
 	suspects  []suspect
 	suspected map[*hindrance]int
@@ -93,6 +97,7 @@ func newInspection(spec workload.Spec) *inspection {
 		pipes: map[string]pipeEnds{}, peers: map[string]owner{}, masters: map[string]bool{}, ptys: map[string]owner{},
 		deletedIno: map[inode]bool{}, locked: map[lockedFile]bool{}, identified: map[inode]string{}, tables: map[string]mounts.Table{},
 		suspected: map[*hindrance]int{}, uncovered: map[onMount]bool{}, injects: inject.Supported,
+		datagrams: map[string]bool{}, otherEnds: map[owner]otherEnd{},
 	}
 	l.opener = filelock.Sparing(l.pids)
 	return l

@@ -53,7 +53,7 @@ func judgeSource(inv workerapi.Inventory, s seen) (engine.Options, []workerapi.F
 	o.Tuns, o.Service, o.Seated, o.PidNS = len(s.tuns) > 0, s.service, s.seated, s.pidNS
 	judgeTerminals(f, &o, inv, s)
 	judgeConnections(f, &o, inv, s)
-	judgeStaying(f, inv, "sockets", s.unixStaying, "close them before the move, or adopt the tree's common parent")
+	judgeUnixStaying(f, inv, s)
 	judgeHostMemory(f, &o, inv, s)
 	judgeLostFiles(f, &o, s)
 	o.GhostLimit = max(o.GhostLimit, judgeOwnPrograms(f, inv, s))
@@ -130,6 +130,14 @@ func judgeDescriptors(f *findings, s seen) {
 	if len(s.pipes) > 0 {
 		f.no("pipes", "start it with its output in files, or adopt the tree's common parent", "the other end of a pipe of %s stays behind, with %s", who(s.pipes[:1]), s.pipes[0].what)
 	}
+	judgeUnixPeers(f, s)
+}
+
+func judgeUnixStaying(f *findings, inv workerapi.Inventory, s seen) {
+	judgeStaying(f, inv, "sockets", s.unixStaying, "close them before the move, or adopt the tree's common parent")
+}
+
+func judgeUnixPeers(f *findings, s seen) {
 	if len(s.unixPeers) > 0 {
 		f.no("sockets", "close the connection (a log or a bus, mostly) before the move, or adopt the tree's common parent",
 			"the other end of a unix socket of %s stays behind, with %s", who(s.unixPeers[:1]), s.unixPeers[0].what)

@@ -66,8 +66,10 @@ func (l *inspection) lookAtOtherEnds() {
 			case address != "":
 				o.what = "with " + o.what + " at " + strconv.Quote(address)
 				l.seen.unixStaying = append(l.seen.unixStaying, o)
+				l.noteOtherEnd(o, name, pid)
 			default:
 				l.seen.unixPeers = append(l.seen.unixPeers, o)
+				l.noteOtherEnd(o, name, pid)
 			}
 		}
 	}

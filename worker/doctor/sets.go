@@ -18,7 +18,6 @@ import (
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/peers"
 	"drover/worker/internal/network/tcpdiag"
-	"drover/worker/internal/tree/cgroup"
 )
 
 // ties says how a tree depends on other workloads, or they on it: some words for each, by workload.
@@ -84,22 +83,6 @@ func loopbackTies(all ties, name string, found []peers.Tie) {
 	}
 }
 
-// unixTies finds the workloads that have the other end of one of the tree's unix sockets.
-func (l *inspection) unixTies(all ties, name string, here []workload.Status) {
-	for _, other := range here {
-		if other.Name == name || len(l.seen.unixPeers) == 0 {
-			continue
-		}
-		pids, _ := cgroup.Group(other.Cgroup).Pids() // one that has ended has none
-		for d := range proc.Descriptors(pids...) {
-			if _, ours := l.peers[d.Object()]; ours {
-				all.add(other.Name, "%s and %s talk over a unix socket", min(name, other.Name), max(name, other.Name))
-				break
-			}
-		}
-	}
-}
-
 // bridgeTies finds the containers that have the other end of one of a container's connections.
 func (l *inspection) bridgeTies(all ties, name string, here []workload.Status) {
 	if l.container == nil || !l.inv.OwnNetNS {
@@ -142,12 +125,17 @@ func (l *inspection) splitConnections(all ties, found *peers.Found) {
 		l.inv.Findings = slices.DeleteFunc(l.inv.Findings, func(f workerapi.Finding) bool { return f == was })
 	}
 	for _, other := range slices.Sorted(maps.Keys(needs)) {
-		for _, f := range l.refusalsOf(needs[other]) {
-			if f.With = other; other != "" {
-				f.Mend = "move it together with " + other + ", by --with"
-			}
-			l.inv.Findings = append(l.inv.Findings, f)
+		l.addNeeding(other, l.refusalsOf(needs[other]))
+	}
+}
+
+// addNeeding adds objections that are none if another workload moves along. With "" they stay as they are.
+func (l *inspection) addNeeding(other string, objections []workerapi.Finding) {
+	for _, f := range objections {
+		if f.With = other; other != "" {
+			f.Mend = "move it together with " + other + ", by --with"
 		}
+		l.inv.Findings = append(l.inv.Findings, f)
 	}
 }
 

@@ -192,7 +192,7 @@ func (l *inspection) findPeers() error {
 			if !s.Datagram { // nobody could connect a socket pair again
 				mine.what = cmp.Or(all[s.Peer].Name, s.Name)
 			}
-			l.peers[other] = mine.owner
+			l.peers[other], l.datagrams[other] = mine.owner, s.Datagram
 		}
 	}
 	l.suspectUnix(all)

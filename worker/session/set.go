@@ -15,31 +15,40 @@ import (
 	"drover/worker/internal/network/inflight"
 )
 
-// The points at which the sources of a set meet in each attempt to freeze, and the one at which its targets meet.
+// The points at which the sources of a set meet in each attempt to freeze, and those at which its targets meet.
 //
 // A connection between two members survives only if neither runs from when the first is dumped. Otherwise the other
 // could write to it and close it, and no dump would have that data.
 const (
-	allGranted  meeting.Point = "granted"   // nobody holds back connections before all may freeze
-	allDrained  meeting.Point = "drained"   // nobody starts CRIU before that
-	allCaughtUp meeting.Point = "caught up" // nobody stands still while another copies
+	allGranted  meeting.Point = "granted"      // nobody holds back connections before all may freeze
+	allDrained  meeting.Point = "drained"      // nobody starts CRIU before that
+	allCaughtUp meeting.Point = "caught up"    // nobody stands still while another copies
+	firstFrozen meeting.Point = "first frozen" // only if some freeze before the others; see pairs.Order
 	allFrozen   meeting.Point = "frozen"
-	allClear    meeting.Point = "clear" // of connections in flight; from here on no dump is repeated
+	allClear    meeting.Point = "clear"  // of connections in flight; from here on no dump is repeated
+	allDumped   meeting.Point = "dumped" // only those wait that have a volume in common
+	allStaged   meeting.Point = "staged"
 	allHeld     meeting.Point = "held"
 )
 
 // meet waits for the other members of the set. If one of them repeats its freeze, the error makes this one do so too.
 func (s *source) meet(ctx context.Context, points ...meeting.Point) error {
 	for _, p := range points {
-		err := s.set.Meet(ctx, p)
-		if errors.Is(err, meeting.ErrAgain) {
-			return errs.New(errs.Failed, "%w: %w", err, engine.ErrMoment)
-		} else if err != nil {
-			s.deserted.Store(errors.Is(err, meeting.ErrLeft))
+		if err := s.met(s.set.Meet(ctx, p)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// met returns the error of meet for that of a meeting.
+func (s *source) met(err error) error {
+	if errors.Is(err, meeting.ErrAgain) {
+		return errs.New(errs.Failed, "%w: %w", err, engine.ErrMoment)
+	} else if err != nil {
+		s.deserted.Store(errors.Is(err, meeting.ErrLeft))
+	}
+	return err
 }
 
 // awaitVerdict delays the failure of a member that has failed only because another has, so that the verdict names the
@@ -55,7 +64,15 @@ func (s *source) beforeFreeze(ctx context.Context) error {
 	if err := s.catchUp(ctx); err != nil {
 		return err
 	}
-	return s.meet(ctx, allCaughtUp)
+	return s.meetRunning(ctx)
+}
+
+// meetRunning waits until all members are ready to freeze, and then for this one's turn.
+func (s *source) meetRunning(ctx context.Context) error {
+	if err := s.meet(ctx, allCaughtUp); err != nil {
+		return err
+	}
+	return s.awaitClients(ctx)
 }
 
 // setEnds returns engine.Options.SetEnds.
@@ -81,6 +98,7 @@ func (s *source) setEnds() (ends []netip.AddrPort) {
 // in any case.
 func (t *target) lockSet(ctx context.Context) (held, unlock func(), err error) {
 	member := t.host.sets.Join(t.req.Migration, t.req.With)
+	t.set = member
 	held = func() { _ = member.Meet(ctx, allHeld) } // if another has failed, the verdict is ABORT
 	ports := tcpPorts(t.req.Inventory)
 	if member == nil || len(ports) == 0 {

@@ -21,6 +21,7 @@ import (
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/meeting"
 	"drover/worker/internal/tree"
+	"drover/worker/internal/tree/pairs"
 	"drover/worker/session/cutover"
 	"drover/worker/session/rules"
 )
@@ -60,8 +61,11 @@ type source struct {
 	gate   tree.Gate // set just before the freeze; nil if the tree has none
 	drains int       // one for each freeze attempt
 
-	set      *meeting.Member // set while work runs; nil if it moves alone
-	deserted atomic.Bool     // the freeze has failed because another member has
+	set       *meeting.Member // set while work runs; nil if it moves alone
+	order     pairs.Order     // in which the members freeze
+	inCompany bool            // it has volumes in common with other members
+	allStill  time.Time       // when those were frozen too
+	deserted  atomic.Bool     // the freeze has failed because another member has
 
 	mayFreeze chan struct{} // closed by CutOver
 	once      sync.Once
@@ -123,6 +127,9 @@ func (s *source) work(ctx context.Context) error {
 	defer s.pacer.end()
 	defer context.AfterFunc(ctx, s.pacer.end)()
 	if err := s.setPriority(s.yielding()); err != nil {
+		return err
+	}
+	if err := s.joinCompany(ctx); err != nil {
 		return err
 	}
 	if err := s.supply(ctx); err != nil {
@@ -298,7 +305,7 @@ func (s *source) freeze(ctx context.Context) (err error) {
 func (s *source) dumpAndHold(ctx context.Context) error {
 	s.host.bandwidth.leave(s.req.Migration)
 	s.setLimit(0)
-	if err := s.meet(ctx, allDrained); err != nil {
+	if _, err := s.meetAndLook(ctx, allDrained); err != nil {
 		return err
 	}
 	hold, err := s.dump(ctx)

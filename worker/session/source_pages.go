@@ -195,7 +195,7 @@ func (s *source) dump(ctx context.Context) (engine.Hold, error) {
 		s.log.Warn("lazy dump refused; falling back to a full CRIU dump", "reason", err)
 		s.whole = true
 	}
-	if err := s.meet(ctx, allCaughtUp); err != nil {
+	if err := s.meetRunning(ctx); err != nil {
 		return nil, err
 	}
 	begun := time.Now()
@@ -249,14 +249,17 @@ func (s *source) atFreeze(ctx, frozen context.Context) error {
 	if err := s.sameTmpfs(); err != nil {
 		return err
 	}
-	if s.lazy() {
+	if s.lazy() && !s.inCompany {
 		s.early = s.sendEarly(ctx)
 	}
 	if err := s.tree.Fence(frozen); err != nil {
 		return err
 	}
-	if err := s.meet(frozen, allFrozen); err != nil {
+	if err := s.meetFrozen(frozen); err != nil {
 		return err
+	}
+	if s.allStill = time.Now(); s.lazy() && s.inCompany {
+		s.early = s.sendEarly(ctx)
 	}
 	if err := s.checkStranded(); err != nil {
 		return err
@@ -292,7 +295,14 @@ func (s *source) openImages() (*os.File, error) {
 
 // sendRest sends what remains after the dump: the last file changes, CRIU's images and, after a lazy dump, the memory.
 func (s *source) sendRest(ctx context.Context) error {
-	if _, err := s.carry(ctx, mirror.Look{When: s.still, Last: true, Since: s.snapshot().FrozenAt}); err != nil {
+	if err := s.meetDumped(ctx); err != nil {
+		return err
+	}
+	still := s.snapshot().FrozenAt
+	if s.inCompany {
+		still = s.allStill
+	}
+	if _, err := s.carry(ctx, mirror.Look{When: s.still, Last: true, Since: still}); err != nil {
 		return errs.Wrap(err, "carry files")
 	}
 	path := filepath.Join(s.dir, "dump")

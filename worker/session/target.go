@@ -19,6 +19,7 @@ import (
 	"drover/transfer"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/host/pace"
+	"drover/worker/internal/meeting"
 	"drover/worker/internal/tree"
 	"drover/worker/session/rules"
 	"drover/worker/session/sharedmem"
@@ -29,11 +30,13 @@ type target struct {
 	*session
 	final       migration.FinalState
 	reservation tree.Reservation
+	inCompany   bool // it has volumes in common with other members
 
 	channels   chan *channel
 	stream     *transfer.Receiver // set while work runs
 	in         *incoming          // unpacks the stream; set while work runs
 	ahead      *restoring         // the restore; set while work runs
+	set        *meeting.Member    // set while work runs; nil if it moves alone
 	lazyMemory bool               // the filler supplies the memory, not the images
 	fills      bool               // the filler had not finished at the hold
 	hold       engine.Hold
@@ -67,7 +70,7 @@ func (t *target) reserve(ctx context.Context) (err error) {
 	if err := t.reserveMemory(); err != nil {
 		return err
 	}
-	if t.reservation, err = t.host.cfg.Trees.Reserve(ctx, t.req.Inventory, t.req.Epoch, t.req.Migration); err != nil {
+	if t.reservation, err = t.makeReservation(ctx); err != nil {
 		t.host.memory.Release(t.req.Migration)
 		return errs.New(errs.KindOf(err), "make a reservation for the tree: %w", err)
 	}
@@ -269,6 +272,11 @@ func (t *target) restoreAhead(ctx context.Context) *restoring {
 
 // restore completes the restore and returns with the tree held before its first instruction.
 func (t *target) restore(ctx context.Context) error {
+	release, err := t.meetStaged(ctx)
+	defer release()
+	if err != nil {
+		return err
+	}
 	defer t.takeTurn()()
 	begun := time.Now()
 	select {
@@ -304,6 +312,11 @@ func (t *target) rebuild(ctx context.Context, complete <-chan struct{}) error {
 	}
 	given := t.in.shared.Inherit()
 	maps.Copy(given, inherit)
+	lent, err := t.lendTo(given)
+	if err != nil {
+		return err
+	}
+	defer lent()
 	t.hold, err = t.reservation.Engine().Restore(ctx, engine.RestoreRequest{
 		Images: dir, Options: t.reservation.Options(), FinalState: t.final, Cgroup: t.reservation.Cgroup(), Inherit: given,
 		AtReady: func(ctx context.Context) (lazy bool, err error) {

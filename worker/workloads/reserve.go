@@ -16,6 +16,7 @@ import (
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/files"
+	"drover/worker/internal/files/volumes"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/records"
@@ -39,6 +40,11 @@ type reservation struct {
 
 // Reserve implements tree.Host. It first removes an exited workload of the same name.
 func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (tree.Reservation, error) {
+	return h.ReserveInCompany(ctx, inv, epoch, id, nil)
+}
+
+// ReserveInCompany implements tree.CompanyHost.
+func (h *Host) ReserveInCompany(ctx context.Context, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Company) (tree.Reservation, error) {
 	if err := errors.Join(inv.Spec.Validate(), id.Valid()); err != nil {
 		return nil, err
 	}
@@ -76,14 +82,16 @@ func (h *Host) Reserve(ctx context.Context, inv workerapi.Inventory, epoch migra
 		}
 		old = h.record(e)
 	}
-	s, err := h.reserve(ctx, e, old, inv, epoch, id)
+	s, err := h.reserve(ctx, e, old, inv, epoch, id, c)
 	if err != nil {
 		return nil, errs.New(errs.KindOf(err), "make place for workload %s: %w", e.name, err)
 	}
 	return s, nil
 }
 
-func (h *Host) reserve(ctx context.Context, e *entry, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID) (*reservation, error) {
+func (h *Host) reserve(
+	ctx context.Context, e *entry, old records.Record, inv workerapi.Inventory, epoch migration.Epoch, id migration.ID, c *volumes.Company,
+) (*reservation, error) {
 	old.Service.Returns = false // the service stays disarmed for the incoming tree
 	r := records.Record{
 		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: h.boot,
@@ -97,6 +105,7 @@ func (h *Host) reserve(ctx context.Context, e *entry, old records.Record, inv wo
 	if err := resources.MayUse(r.Place); err != nil {
 		return nil, err
 	}
+	resources.PlanCompany(&r.Place, c)
 	h.planPids(&r, inv.HostPids())
 	var u resources.Undo
 	defer u.Run(ctx, h.log)
@@ -112,7 +121,7 @@ func (h *Host) reserve(ctx context.Context, e *entry, old records.Record, inv wo
 			return nil, err
 		}
 	}
-	if err := h.here.ReceiveVolumes(&r, func() error { return h.store.Put(r) }); err != nil {
+	if err := h.here.ReceiveInCompany(ctx, &r, func() error { return h.store.Put(r) }); err != nil {
 		return nil, err
 	}
 	if err := h.store.Put(r); err != nil { // record drover's directories before filling them

@@ -63,7 +63,7 @@ func (l *sourceTree) outgoing() *outgoing {
 
 // list flushes the shared volumes, and returns the directories to send, adjusted to what the target wants.
 func (l *sourceTree) list() (files.List, error) {
-	o, list := l.outgoing(), l.driver.Files(l.h.here, l.rec)
+	o, list := l.outgoing(), l.driver.Files(l.h.here, l.rec).In(l.company())
 	l.h.mu.Lock()
 	wanted, root := o.programs, o.root
 	l.h.mu.Unlock()
@@ -87,7 +87,7 @@ func (l *sourceTree) list() (files.List, error) {
 func (l *sourceTree) Mirror(ctx context.Context, look mirror.Look, out io.Writer) (found mirror.Found, err error) {
 	list, err := l.list()
 	if err == nil {
-		found, err = l.outgoing().sender.Pass(ctx, list, l.rec.Pids, look, out)
+		found, err = l.outgoing().sender.Pass(ctx, list, l.writers, look, out)
 	}
 	return found, errs.Wrap(err, "carry the files of workload %s", l.e.name)
 }
@@ -119,7 +119,7 @@ func (l *sourceTree) Carry(ctx context.Context, f func(tree.CarriedFile, io.Read
 	if err != nil {
 		return errs.New(errs.KindOf(err), "carry the files of workload %s: %w", l.e.name, err)
 	}
-	return l.outgoing().whole.Pass(ctx, l.e.name, list, l.rec.Pids, f)
+	return l.outgoing().whole.Pass(ctx, l.e.name, list, l.writers, f)
 }
 
 // Supply implements tree.Supplier.

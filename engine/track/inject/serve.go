@@ -85,6 +85,8 @@ func (r request) serve(ctx context.Context, pidfd int, ushered *chan error) (a a
 		err = lock(ctx, r.Pid, pidfd, r.Locks, &a)
 	case r.Semaphore:
 		err = semaphore(ctx, r.Pid, pidfd, &a)
+	case r.Borrow != nil:
+		err = borrow(ctx, r.Pid, pidfd, *r.Borrow, &a)
 	case r.Usher:
 		*ushered, err = startUsher(r.Pid, pidfd)
 	case r.Enter != nil:

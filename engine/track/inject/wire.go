@@ -28,6 +28,7 @@ type (
 		Filter    []byte `json:"filter,omitempty"`
 		Locks     []Lock `json:"locks,omitempty"`     // to take
 		Semaphore bool   `json:"semaphore,omitempty"` // to create
+		Borrow    *loan  `json:"borrow,omitempty"`
 		Nothing   bool   `json:"nothing,omitempty"`
 
 		Enter         *Namespaces `json:"enter,omitempty"`
@@ -39,6 +40,7 @@ type (
 	}
 	answer struct {
 		Number  int           `json:"number"`
+		Numbers []int         `json:"numbers,omitempty"` // of borrowed descriptors
 		Stopped time.Duration `json:"stopped_ns"`
 		Error   string        `json:"error,omitempty"`
 		Is      []int         `json:"is,omitempty"` // indexes into known of the errors that Error wraps

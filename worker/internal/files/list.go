@@ -100,6 +100,16 @@ func (l List) Distinct() List {
 	return slices.DeleteFunc(slices.Clone(l), func(d Dir) bool { return d.again })
 }
 
+// In leaves the files that other members of a company send to them. c may be nil.
+func (l List) In(c *volumes.Company) List {
+	for i, d := range l {
+		if d.Volume != nil && c.Shares(d.Host) {
+			l[i].inner, l[i].again = append(d.inner, c.Inside(d.Host)...), d.again || c.Borrows(d.Host)
+		}
+	}
+	return l
+}
+
 // Open opens each distinct directory for reading. The caller closes them, even after an error.
 func (l List) Open() (all []mirror.Volume, err error) {
 	for _, d := range l.Distinct() {

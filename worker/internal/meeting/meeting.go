@@ -35,6 +35,7 @@ type room struct {
 	attempt int       // the latest that a member has begun
 	left    int
 	arrived map[stop][]*Member
+	pools   map[stop]*pool
 	changed notify.Signal
 }
 
@@ -62,7 +63,7 @@ func (r *Rooms) Join(id migration.ID, with []migration.ID) *Member {
 	defer r.mu.Unlock()
 	m := &Member{rooms: r, set: min(id, slices.Min(with))}
 	if m.room = r.bySet[m.set]; m.room == nil {
-		m.room = &room{size: len(with) + 1, arrived: map[stop][]*Member{}}
+		m.room = &room{size: len(with) + 1, arrived: map[stop][]*Member{}, pools: map[stop]*pool{}}
 		if r.bySet == nil {
 			r.bySet = map[migration.ID]*room{}
 		}

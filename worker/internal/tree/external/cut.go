@@ -3,6 +3,7 @@ package external
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net/netip"
@@ -15,6 +16,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	"drover/worker/internal/network/sockets"
+	"drover/worker/internal/tree/pairs"
 )
 
 // cutImage lists the connections that were taken out of a dump, if any were. mostCut bounds what is read of it, in bytes.
@@ -51,7 +53,11 @@ func (p Policy) cuts(e image.End) bool {
 		return agreed && !p.OwnNetwork && local != p.Address && !local.IsLoopback() && !local.IsUnspecified()
 	}
 	_, service := AtPath(e.Path)
-	return (agreed || service) && !slices.ContainsFunc(p.Options.Outlets, func(o engine.Outlet) bool { return o.Inode == e.Inode })
+	return (agreed || service) && !p.isOutlet(e)
+}
+
+func (p Policy) isOutlet(e image.End) bool {
+	return slices.ContainsFunc(p.Options.Outlets, func(o engine.Outlet) bool { return o.Inode == e.Inode })
 }
 
 // inSet reports whether a TCP connection may live on because other trees move with this one.
@@ -81,6 +87,9 @@ func Cut(images string, p Policy) error {
 
 func cutConnections(images string, p Policy) error {
 	all, err := image.Ends(images)
+	if err == nil && p.Options.InSet {
+		all, err = cutPairs(images, all, p)
+	}
 	if all = slices.DeleteFunc(all, func(e image.End) bool { return !p.cuts(e) }); err != nil || len(all) == 0 {
 		return err
 	}
@@ -96,6 +105,31 @@ func cutConnections(images string, p Policy) error {
 	}
 	text, err := json.Marshal(list)
 	return errors.Join(err, image.Cut(images, all), os.WriteFile(filepath.Join(images, cutImage), text, 0o600))
+}
+
+// cutPairs takes out the unix connections with other members of the set, which the target makes anew (package pairs). It
+// returns the other connections, and fails if one of them is a unix connection that must not be left behind.
+func cutPairs(images string, all []image.End, p Policy) (others []image.End, err error) {
+	ends, err := pairs.Read(images)
+	if err != nil {
+		return nil, err
+	}
+	inSet := map[uint32]bool{}
+	for _, e := range ends {
+		inSet[e.Inode] = true
+	}
+	var paired []image.End
+	for _, e := range all {
+		switch {
+		case e.Transport == image.UnixStream && inSet[e.Inode]:
+			paired = append(paired, e)
+		case e.Transport == image.UnixStream && !p.isOutlet(e) && (e.Path == "" || !p.cuts(e)):
+			return nil, fmt.Errorf("the other end of its unix socket at %q is outside its set: %w", e.Path, engine.ErrUnsupported)
+		default:
+			others = append(others, e)
+		}
+	}
+	return others, image.Cut(images, paired)
 }
 
 // Connections are those that Cut has taken out of a dump.

@@ -18,6 +18,8 @@ type Place struct {
 	// Foreign says that the cgroup is an adopted tree's own, which drover did not make and does not remove.
 	Foreign bool             `json:"foreign,omitempty"`
 	Volumes []volumes.Volume `json:"volumes,omitempty"`
+	// Company is set if the tree has volumes in common with others that move with it. It counts only in that migration.
+	Company *volumes.Company `json:"company,omitempty"`
 	// Made are directories that drover made in the host's file system, outermost first; they go with the tree if they
 	// are empty.
 	Made []string `json:"made,omitempty"`

@@ -47,9 +47,10 @@ type Host struct {
 	// LeavesNetwork is called before a workload's network namespace is deleted.
 	LeavesNetwork func(name string)
 
-	spawning sync.Map   // a *sync.Mutex for each workload, so that a hung keeper blocks no other
-	asides   sync.Mutex // guards the list of what was set aside
-	roots    sync.Mutex // is held while the root cache is changed
+	spawning   sync.Map   // a *sync.Mutex for each workload, so that a hung keeper blocks no other
+	asides     sync.Mutex // guards the list of what was set aside
+	departures sync.Mutex // guards the list of members that have left their company
+	roots      sync.Mutex // is held while the root cache is changed
 }
 
 // Address returns a workload's address on this host.

@@ -98,14 +98,18 @@ func (h *Host) ReceiveVolumes(r *records.Record, save func() error) error {
 			continue
 		}
 		if other := h.UserOf(r.Spec.Name, v.Host); other != "" {
-			return errs.New(errs.Conflict, "volume %s is also workload %s's on this host", v.Host, other).
-				WithNext("move one of the two elsewhere, or mark the volume :shared if every host sees the same files")
+			return errVolumeTaken(v.Host, other)
 		}
 		if err := h.ReceiveVolume(r.Spec.Name, &r.Place, v, save); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func errVolumeTaken(dir, other string) error {
+	return errs.New(errs.Conflict, "volume %s is also workload %s's on this host", dir, other).
+		WithNext("move one of the two elsewhere, or mark the volume :shared if every host sees the same files")
 }
 
 // ReceiveVolume makes the directory that one volume is received in.
@@ -175,27 +179,30 @@ func (h *Host) leaveVolumes(s workload.Spec, p records.Place) (all error) {
 			h.Log.Warn("a volume's files stay: another workload uses them", "volume", v.Host, "workload", s.Name, "other", other)
 			continue
 		}
-		var err error
-		switch {
-		case v.Staged != "":
-			err = volumes.RemoveAll(v.Staged)
-		case v.Brought:
-			err = v.PutBack()
-		case v.File && v.Found && mounts.Below("/run", v.Host): // a pid file that stayed would name a stranger
-			err = v.RemoveFamily()
-		case slices.Contains(p.Made, v.Host):
-			err = volumes.RemoveAll(v.Host)
-		}
-		all = errors.Join(all, err)
+		all = errors.Join(all, leaveVolume(p, v))
 	}
 	return all
+}
+
+func leaveVolume(p records.Place, v volumes.Volume) error {
+	switch {
+	case v.Staged != "":
+		return volumes.RemoveAll(v.Staged)
+	case v.Brought:
+		return v.PutBack()
+	case v.File && v.Found && mounts.Below("/run", v.Host): // a pid file that stayed would name a stranger
+		return v.RemoveFamily()
+	case slices.Contains(p.Made, v.Host):
+		return volumes.RemoveAll(v.Host)
+	}
+	return nil
 }
 
 // SharedWith returns a note for each private volume that another local workload also uses.
 func (h *Host) SharedWith(s workload.Spec) (notes []string) {
 	for _, v := range s.Volumes {
 		if other := h.UserOf(s.Name, v.Host); other != "" && !v.Shared {
-			notes = append(notes, "volume "+v.Host+" is also workload "+other+"'s: neither can move while both have it, unless it is :shared")
+			notes = append(notes, "volume "+v.Host+" is also workload "+other+"'s: they can move only together, unless it is :shared")
 		}
 	}
 	return notes
@@ -204,12 +211,17 @@ func (h *Host) SharedWith(s workload.Spec) (notes []string) {
 // UserOf returns another local workload whose volumes overlap path (volumes.Meets), or "". Exited workloads count,
 // because their files still matter.
 func (h *Host) UserOf(name, path string) string {
+	return h.userBesides(name, path, func(records.Record) bool { return false })
+}
+
+// userBesides is UserOf without the workloads that skip selects.
+func (h *Host) userBesides(name, path string, skip func(records.Record) bool) string {
 	seen, err := mounts.Own()
 	if err != nil {
 		h.Log.Warn("cannot read the mounts; comparing volumes by path only", "error", err)
 	}
 	for _, other := range h.Store.Others(name) {
-		if volumes.Meets(seen, other.Spec, path) {
+		if !skip(other) && volumes.Meets(seen, other.Spec, path) {
 			return other.Spec.Name
 		}
 	}

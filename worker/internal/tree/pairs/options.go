@@ -1,0 +1,76 @@
+package pairs
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Option is the value of an option of the level SOL_SOCKET.
+type Option struct {
+	Name  int    `json:"name"`
+	Value []byte `json:"value"`
+}
+
+// kept are the options that matter to a unix stream and that CRIU would restore. The engine repairs the others.
+var kept = []int{
+	unix.SO_SNDBUF, unix.SO_RCVBUF, unix.SO_SNDTIMEO, unix.SO_RCVTIMEO, unix.SO_RCVLOWAT, unix.SO_PASSCRED, unix.SO_PASSSEC,
+	unix.SO_KEEPALIVE, unix.SO_LINGER, unix.SO_OOBINLINE, unix.SO_PRIORITY,
+}
+
+// forced names the options that set a buffer's size beyond the host's limit. The kernel doubles their value.
+var forced = map[int]int{unix.SO_SNDBUF: unix.SO_SNDBUFFORCE, unix.SO_RCVBUF: unix.SO_RCVBUFFORCE}
+
+// option returns the value of an option, which is at most room bytes long.
+func option(fd, name, room int) ([]byte, error) {
+	value, size := make([]byte, room), uint32(room)
+	_, _, e := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, uintptr(name), uintptr(unsafe.Pointer(&value[0])), uintptr(unsafe.Pointer(&size)), 0)
+	if e != 0 {
+		return nil, e
+	}
+	return value[:size], nil
+}
+
+// optionsOf returns those of the kept options that this kernel has.
+func optionsOf(fd int) (all []Option) {
+	for _, name := range kept {
+		if value, err := option(fd, name, 16); err == nil {
+			all = append(all, Option{name, value})
+		}
+	}
+	return all
+}
+
+func (o Option) set(fd int) error {
+	var err error
+	if force, is := forced[o.Name]; is && len(o.Value) == 4 {
+		err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, force, int(binary.NativeEndian.Uint32(o.Value)/2))
+	} else {
+		err = unix.SetsockoptString(fd, unix.SOL_SOCKET, o.Name, string(o.Value))
+	}
+	if err != nil && !errors.Is(err, unix.EOPNOTSUPP) { // SO_PASSSEC without security modules
+		return fmt.Errorf("set option %d: %w", o.Name, err)
+	}
+	return nil
+}
+
+// peerUser returns the user who has made the other end.
+func peerUser(fd int) (User, error) {
+	peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
+	if err != nil {
+		return User{}, err
+	}
+	const few, most = 64, 65536 // groups
+	groups, err := option(fd, unix.SO_PEERGROUPS, 4*few)
+	if errors.Is(err, unix.ERANGE) {
+		groups, err = option(fd, unix.SO_PEERGROUPS, 4*most)
+	}
+	u := User{UID: peer.Uid, GID: peer.Gid}
+	for ; len(groups) >= 4; groups = groups[4:] {
+		u.Groups = append(u.Groups, int(binary.NativeEndian.Uint32(groups)))
+	}
+	return u, err
+}

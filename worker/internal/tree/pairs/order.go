@@ -1,0 +1,44 @@
+package pairs
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"drover/internal/wait"
+)
+
+// acceptTime bounds how long clients stand still while their servers accept connections.
+const acceptTime = 250 * time.Millisecond
+
+// Order decides which members of a set freeze before the others, so that a busy server can empty its backlog. It is the
+// same for all members that have learnt from the same sights. The zero value lets all freeze at once.
+type Order struct{ seen []waiting }
+
+// Learn notes the connections that were not accepted.
+func (o *Order) Learn(s *Sight) {
+	for _, w := range s.waiting {
+		if !slices.Contains(o.seen, w) {
+			o.seen = append(o.seen, w)
+		}
+	}
+}
+
+// Staged reports whether some members have to wait.
+func (o *Order) Staged() bool { return len(o.seen) > 0 }
+
+// First reports whether a tree freezes before the others. Those run on, because a server may need any of them.
+func (o *Order) First(tree string) bool {
+	return slices.ContainsFunc(o.seen, func(w waiting) bool { return w.client == tree }) &&
+		!slices.ContainsFunc(o.seen, func(w waiting) bool { return w.server == tree })
+}
+
+// AwaitAccepted waits a short while for those backlogs to be empty.
+func (o *Order) AwaitAccepted(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, acceptTime)
+	defer cancel()
+	wait.Until(ctx, time.Millisecond, func() bool {
+		now, _ := list() // the look at the frozen trees decides
+		return !slices.ContainsFunc(o.seen, func(w waiting) bool { return len(now[w.listener].Waiting) > 0 })
+	})
+}
