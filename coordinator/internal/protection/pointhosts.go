@@ -3,6 +3,7 @@ package protection
 import (
 	"context"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -32,6 +33,18 @@ func asInPoints(inv workerapi.Inventory, whole bool) workerapi.Inventory {
 		needs.Replaces, inv.Container = []string{needs.ID}, &needs
 	}
 	return inv
+}
+
+// addressesOfSet returns those of the other members of w's set, which are recovered on the same host.
+func (pr *Protector) addressesOfSet(w record.Workload) (all []string) {
+	pr.node.Read(func(s *record.State) {
+		for _, mate := range s.SetOf(w) {
+			if prefix, err := netip.ParsePrefix(mate.Spec.Address); err == nil {
+				all = append(all, prefix.Addr().String())
+			}
+		}
+	})
+	return all
 }
 
 // wholeFormat is the first format of workers whose restore points have the tree's programs.
@@ -229,6 +242,7 @@ func (pr *Protector) examinePointHost(
 			return none, err
 		}
 		whole := pr.fleet.Report(host).Facts.Format >= wholeFormat
+		inv.SetAddresses = pr.addressesOfSet(w)
 		seen, err := pr.moves.Judge(ctx, w, host, asInPoints(inv, whole))
 		if err != nil {
 			return none, err
