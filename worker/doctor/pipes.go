@@ -3,13 +3,16 @@ package doctor
 import (
 	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/osfile"
 	"drover/internal/proc"
+	"drover/internal/wait"
 	"drover/worker/internal/tree/execs"
 )
 
@@ -47,14 +50,15 @@ func (l *inspection) lookAtOtherEnds() {
 		return
 	}
 	pids, _ := proc.All()
-	for _, pid := range pids {
+	self := os.Getpid() // it has duplicates of the descriptors that it looks at just now, for another workload
+	for _, pid := range append(slices.DeleteFunc(pids, func(pid int) bool { return pid == self }), self) {
 		if l.in[pid] || len(wanted) == 0 {
 			continue
 		}
 		for d := range proc.Descriptors(pid) {
 			name := d.Object()
 			o, ours := wanted[name]
-			if !ours || execs.Has(l.spec.Name, pid) {
+			if !ours || execs.Has(l.spec.Name, pid) || pid == self && !lasts(d, name) {
 				continue
 			}
 			delete(wanted, name)
@@ -73,6 +77,12 @@ func (l *inspection) lookAtOtherEnds() {
 			}
 		}
 	}
+}
+
+// lasts reports whether a descriptor of the worker is more than a duplicate that it has for a moment.
+func lasts(d proc.Descriptor, object string) bool {
+	wait.For(50 * time.Millisecond)
+	return d.Object() == object
 }
 
 // otherIsClosed reports whether nobody has the end that the tree lacks, which saves looking through the host for it.
