@@ -45,9 +45,7 @@ func (s *source) awaitClients(ctx context.Context) error {
 
 // meetFrozen waits until all members are frozen, and adds this one's unix connections with the others to its images.
 func (s *source) meetFrozen(ctx context.Context) error {
-	if s.order.First(s.req.Spec.Name) {
-		s.set.Bring(firstFrozen, nil)
-	}
+	s.set.Bring(firstFrozen, nil)
 	sight, err := s.meetAndLook(ctx, allFrozen)
 	if sight == nil {
 		return err

@@ -147,7 +147,11 @@ func (s *source) work(ctx context.Context) error {
 	if err := s.setPriority(pace.Hurrying); err != nil {
 		return err
 	}
-	return s.cutOver(ctx)
+	if err := s.cutOver(ctx); err != nil {
+		return err
+	}
+	_ = s.set.Meet(ctx, allDumped) // to leave sooner would fail those that wait there; if another has failed, the verdict is ABORT
+	return nil
 }
 
 // yielding returns the priority for ordinary rounds, in which the hosts' other programs come first.
