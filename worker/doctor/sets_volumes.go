@@ -4,6 +4,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
+	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mounts"
@@ -42,6 +45,27 @@ func besides(sharers, here []workload.Status, uses []use) ([]workload.Status, []
 	return here, uses
 }
 
+// commonFIFO returns a named pipe that both these processes and a workload have open, or "".
+func commonFIFO(pids []int, w workload.Status) string {
+	fifos := func(pids []int) map[inode]string {
+		all := map[inode]string{}
+		for d := range proc.Descriptors(pids...) {
+			var st unix.Stat_t
+			if d.Object() == "" && unix.Fstatat(d.Dir, d.Name, &st, 0) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
+				all[inode{st.Dev, st.Ino}] = d.Target()
+			}
+		}
+		return all
+	}
+	theirs := fifos(proc.InCgroup(w.Cgroup))
+	for id, path := range fifos(pids) {
+		if theirs[id] != "" {
+			return path
+		}
+	}
+	return ""
+}
+
 // judgeCommonVolumes ties the tree to the workloads with which it has a volume in common, and takes them out of the facts.
 func (l *inspection) judgeCommonVolumes(all []volumeFacts, here []workload.Status) error {
 	m, err := mounts.Own()
@@ -57,8 +81,14 @@ func (l *inspection) judgeCommonVolumes(all []volumeFacts, here []workload.Statu
 			f := &findings{host: l.inv.Host}
 			f.warn(workerapi.CheckSet, "move both to the same host", "%s and %s have a volume in common", min(l.spec.Name, w.Name), max(l.spec.Name, w.Name))
 			f.no("volumes", "move it together with "+w.Name+", by --with", "the directory of volume %s also has a volume of workload %s", v.dir, w.Name)
+			for i := range f.list {
+				f.list[i].With = w.Name
+			}
+			if fifo := commonFIFO(l.pids(), w); fifo != "" {
+				f.no("pipes", "close it in one of them before the move", "workload %s has the FIFO %s open too, whose data would arrive twice", w.Name, fifo)
+			}
 			for _, finding := range f.list {
-				if finding.With = w.Name; !slices.Contains(l.inv.Findings, finding) {
+				if !slices.Contains(l.inv.Findings, finding) {
 					l.inv.Findings = append(l.inv.Findings, finding)
 				}
 			}

@@ -166,7 +166,11 @@ func unixAndVolumesMove(t *testing.T, s *stage) {
 
 	s.refuses(t, errs.Refused, []string{"talk over a unix socket", "have a volume in common"}, "migrate", "server", "--to", "beta")
 	s.refuses(t, errs.Refused, []string{"also has a volume of workload server"}, "migrate", "client", "--to", "beta", "--alone", "--reset-connections")
-	server.does(`forever(answer)`)
+	server.does(`os.mkfifo("/both/fifo"), keep("fifo", open("/both/fifo", "rb+", 0))`)
+	client.does(`keep("fifo", open("/both/fifo", "rb+", 0))`)
+	s.refuses(t, errs.Refused, []string{"the FIFO /both/fifo"}, "migrate", "server", "--to", "beta", "--with", "client")
+	client.does(`held["fifo"].close()`)
+	server.does(`held["fifo"].close(), forever(answer)`)
 	client.does(`[forever(request, i) for i in range(4)]`)
 
 	// A descriptor in flight cannot be kept.
