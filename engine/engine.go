@@ -150,6 +150,11 @@ type Options struct {
 	// SetEnds are where the members of that set listen, and with port 0 the addresses that they take along. No connection
 	// at one of these is reset. The engine does not need them.
 	SetEnds []netip.AddrPort `json:"-"`
+	// SetAddresses are all addresses that a set with containers on bridges has on any host, including their gateways.
+	// SetPeers are those at which the other members have their ends of connections across a bridge. The engine needs
+	// neither.
+	SetAddresses []netip.Addr `json:"-"`
+	SetPeers     []netip.Addr `json:"-"`
 	// WriteLeases is set in a dump of a tree that has write leases on files. An engine finds them by itself; the field
 	// keeps the request from an older one, which would break them.
 	WriteLeases bool `json:"write_leases,omitempty" since:"4,needed"`

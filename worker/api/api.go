@@ -130,6 +130,8 @@ type HostFacts struct {
 	SignedBy string   `json:"signed_by,omitempty"`
 	// Lean is true if the host can accept a tree with only workload.LeanNeed free.
 	Lean bool `json:"lean,omitempty" since:"3"`
+	// Bridges is true if the host can move a set whose members talk over a bridge of containers.
+	Bridges bool `json:"bridges,omitempty" since:"6"`
 }
 
 // Stores is a host's room for page stores, if that differs from its free memory.

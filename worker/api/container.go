@@ -1,5 +1,7 @@
 package api
 
+import "net/netip"
+
 // Container is what a target needs to know about an incoming container.
 type Container struct {
 	ID     string `json:"id"`
@@ -25,8 +27,35 @@ type Container struct {
 	// Secrets has a digest of each of its secrets, by name.
 	Secrets map[string]string `json:"secrets,omitempty" since:"6,needed"`
 
+	// Gateways are the host's addresses in its networks. Resolving names those of them that resolve the names of containers.
+	Gateways  []netip.Addr `json:"gateways,omitempty" since:"6"`
+	Resolving []string     `json:"resolving,omitempty" since:"6"`
+
 	// Replaces are the ids of a restoring host's containers that give way to this one, if they have ended.
 	Replaces []string `json:"replaces,omitempty" since:"5"`
+}
+
+// Addresses returns the container's addresses on bridges. A nil Container has none.
+func (c *Container) Addresses() (all []netip.Addr) {
+	if c == nil {
+		return nil
+	}
+	for _, addresses := range c.Networks {
+		for _, address := range addresses {
+			if p, err := netip.ParsePrefix(address); err == nil {
+				all = append(all, p.Addr())
+			}
+		}
+	}
+	return all
+}
+
+// HostAddresses returns the addresses that a host has while the container is there. A nil Container has none.
+func (c *Container) HostAddresses() []netip.Addr {
+	if c == nil {
+		return nil
+	}
+	return c.Gateways
 }
 
 // ContainerUnit is the unit of systemd whose main process is a container's monitor.

@@ -40,15 +40,14 @@ func lookAtContainer(ctx context.Context, w workload.Status, report *container.R
 	if watchers := l.watchersOfRoot(); len(watchers) > 0 {
 		f.no(checkContainer, "put what it watches on a volume", "CRIU cannot dump an inotify watch in the container's root: %s", who(watchers))
 	}
-	var flows []network.Flow
 	if address, ok := prefixOf(w.Spec); ok && l.inv.OwnNetNS {
 		var err error
-		if flows, err = network.Flows(address.Addr()); err != nil {
+		if l.seen.flows, err = network.Flows(address.Addr()); err != nil {
 			return nil, err
 		}
 	}
 	if l.inv.OwnNetNS {
-		judgeForwarded(f, l.inv, l.seen.connections, flows)
+		judgeForwarded(f, l.inv, l.seen.connections, l.seen.flows)
 	}
 	l.seen.strays = nil
 	l.seen.pipes = slices.DeleteFunc(l.seen.pipes, func(o owner) bool {

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"drover/engine"
+	"drover/worker/internal/network"
 )
 
 // seen holds the facts about a source tree that the inventory does not list, as plain data for judgeSource.
@@ -37,7 +38,8 @@ type seen struct {
 	unlinked     []file  // open under a name that is gone, while another name is left
 	databases    []owner // of SQLite that are open for writing; what: the path
 	connections  []connection
-	caps         uint64 // that the worker here may hand on
+	flows        []network.Flow // that the host forwards to a container from its address
+	caps         uint64         // that the worker here may hand on
 
 	memory hostMemory
 

@@ -9,15 +9,11 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"drover/engine"
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/network"
 	"drover/worker/internal/network/peers"
-	"drover/worker/internal/network/tcpdiag"
 )
 
 // ties says how a tree depends on other workloads, or they on it: some words for each, by workload.
@@ -36,17 +32,19 @@ func (l *inspection) set(ctx context.Context, finder *peers.Finder, w workload.S
 	})
 	all := ties{}
 	l.unixTies(all, w.Name, here)
-	l.bridgeTies(all, w.Name, here)
-	if !l.inv.OwnNetNS {
+	if !l.inv.OwnNetNS || l.container != nil {
 		neighbours := inHostNetwork(here)
-		found, err := finder.Find(ctx, neighbours)
+		found, err := finder.Find(ctx, append(onBridges(here), neighbours...))
 		if err != nil {
 			return err
 		}
 		loopbackTies(all, w.Name, found.Ties)
 		l.splitConnections(all, found)
-		l.judgeClientsLeft(found.Ties, len(neighbours) > 1)
+		if !l.inv.OwnNetNS {
+			l.judgeClientsLeft(found.Ties, len(neighbours) > 1)
+		}
 	}
+	l.networkTies(all, w.Name, here)
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	for _, other := range slices.Sorted(maps.Keys(all)) {
 		slices.Sort(all[other])
@@ -79,32 +77,6 @@ func loopbackTies(all ties, name string, found []peers.Tie) {
 			all.add(other, "%s uses %s, the address of %s", t.User, t.At.Addr(), t.Owner)
 		} else {
 			all.add(other, "%s talks to %s at %s", t.User, t.Owner, t.At)
-		}
-	}
-}
-
-// bridgeTies finds the containers that have the other end of one of a container's connections.
-func (l *inspection) bridgeTies(all ties, name string, here []workload.Status) {
-	if l.container == nil || !l.inv.OwnNetNS {
-		return
-	}
-	theirs := map[peers.Ends]bool{}
-	for _, c := range l.seen.connections {
-		if !c.remote.Addr().IsLoopback() {
-			theirs[peers.Ends{Local: c.remote, Remote: c.local}] = true
-		}
-	}
-	for _, other := range here {
-		if other.Name == name || !other.Spec.Traits().Imported || len(theirs) == 0 {
-			continue
-		}
-		var open []tcpdiag.Socket
-		_ = network.Within(proc.Path(other.Pid, "ns/net"), func() (err error) { // one that has ended has none
-			open, err = tcpdiag.List(1 << unix.BPF_TCP_ESTABLISHED)
-			return err
-		})
-		if slices.ContainsFunc(open, func(s tcpdiag.Socket) bool { return theirs[peers.Ends{Local: s.Local, Remote: s.Remote}] }) {
-			all.add(other.Name, "%s and %s talk over a container network", min(name, other.Name), max(name, other.Name))
 		}
 	}
 }
@@ -142,6 +114,9 @@ func (l *inspection) addNeeding(other string, objections []workerapi.Finding) {
 // refusalsOf returns the objections to a move of the tree alone that these connections raise.
 func (l *inspection) refusalsOf(connections []connection) []workerapi.Finding {
 	f := &findings{host: l.inv.Host}
+	if l.inv.OwnNetNS {
+		judgeForwarded(f, l.inv, connections, l.seen.flows)
+	}
 	judgeConnections(f, &engine.Options{}, l.inv, seen{connections: connections})
 	return slices.DeleteFunc(f.list, func(f workerapi.Finding) bool { return f.Verdict != workerapi.NoGo })
 }

@@ -102,8 +102,9 @@ func (l *inspection) socket(ctx context.Context, name string, s heldSocket) erro
 func (l *inspection) internet(o owner, fd, family, kind, protocol int, listens bool) {
 	local := addressOf(unix.Getsockname(fd))
 	if protocol == unix.IPPROTO_TCP && !listens {
-		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && isConnection(int(info.State)) {
-			l.seen.connections = append(l.seen.connections, connection{o, local, addressOf(unix.Getpeername(fd))})
+		remote := addressOf(unix.Getpeername(fd)) // it has none if it has just ended, or has not begun
+		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && isConnection(int(info.State)) && remote.IsValid() {
+			l.seen.connections = append(l.seen.connections, connection{o, local, remote})
 		}
 		return
 	}

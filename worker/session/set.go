@@ -20,6 +20,7 @@ import (
 // A connection between two members survives only if neither runs from when the first is dumped. Otherwise the other
 // could write to it and close it, and no dump would have that data.
 const (
+	allCopied   meeting.Point = "copied"       // no container waits on the target while another member copies; passed once
 	allGranted  meeting.Point = "granted"      // nobody holds back connections before all may freeze
 	allDrained  meeting.Point = "drained"      // nobody starts CRIU before that
 	allCaughtUp meeting.Point = "caught up"    // nobody stands still while another copies
@@ -75,15 +76,21 @@ func (s *source) meetRunning(ctx context.Context) error {
 	return s.awaitClients(ctx)
 }
 
+// mates returns the inventories of the other members.
+func (s *source) mates() (all []workerapi.Inventory) {
+	for _, id := range s.req.With {
+		if mate, err := s.host.find(id); err == nil { // else the set will not meet
+			all = append(all, mate.req.Inventory)
+		}
+	}
+	return all
+}
+
 // setEnds returns engine.Options.SetEnds.
 func (s *source) setEnds() (ends []netip.AddrPort) {
-	for _, id := range s.req.With {
-		mate, err := s.host.find(id)
-		if err != nil {
-			continue // the set will not meet
-		}
-		ends = append(ends, tcpPorts(mate.req.Inventory)...)
-		if own, err := netip.ParsePrefix(mate.req.Spec.Address); err == nil {
+	for _, mate := range s.mates() {
+		ends = append(ends, tcpPorts(mate)...)
+		if own, err := netip.ParsePrefix(mate.Spec.Address); err == nil {
 			ends = append(ends, netip.AddrPortFrom(own.Addr(), 0))
 		}
 	}
@@ -133,10 +140,10 @@ func (t *target) takeTurn() (done func()) {
 	return turns.RUnlock
 }
 
-// tcpPorts returns where a tree listens in its host's network.
+// tcpPorts returns where a tree listens in its host's network. For a container on a bridge those are its published ports.
 func tcpPorts(inv workerapi.Inventory) (ports []netip.AddrPort) {
 	for _, l := range inv.Listeners {
-		if addr, err := netip.ParseAddr(l.Address); err == nil && !inv.OwnNetNS && strings.HasPrefix(l.Proto, "tcp") {
+		if addr, err := netip.ParseAddr(l.Address); err == nil && strings.HasPrefix(l.Proto, "tcp") {
 			ports = append(ports, netip.AddrPortFrom(addr, uint16(l.Port)))
 		}
 	}

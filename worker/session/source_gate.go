@@ -17,7 +17,7 @@ const gateTries = 5
 // shutGate holds back the tree's new connections until openGate is called.
 func (s *source) shutGate() {
 	if member, ok := s.tree.(tree.SetMember); ok && s.set != nil {
-		s.gate = member.ShutInSet()
+		s.gate = member.ShutInSet(s.bridged())
 	} else if gated, ok := s.tree.(tree.Gated); ok {
 		s.gate = gated.Shut()
 	}

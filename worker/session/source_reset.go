@@ -15,6 +15,7 @@ func (s *source) dumpOptions() engine.Options {
 	o := s.tree.Options()
 	o.ResetConnections = s.req.Options.ResetConnections
 	o.InSet, o.SetEnds = s.set != nil, s.setEnds()
+	o.SetAddresses, o.SetPeers = s.setAddresses()
 	return o
 }
 

@@ -42,7 +42,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 		if do == cutover.GiveUp {
 			return s.tooLong(next, expected)
 		}
-		if do == cutover.Freeze && recordsDue { // send the container's records last, then catch up with one more round
+		if do == cutover.Freeze && s.set.Reach(allCopied) && recordsDue { // send the container's records last, then catch up with one more round
 			if err := s.sendRecords(ctx); err != nil {
 				return err
 			}
@@ -53,7 +53,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 			return err
 		}
 		s.sayWait(do, next)
-		if state = next; do == cutover.Freeze && !asked {
+		if state = next; do == cutover.Freeze && !asked && !recordsDue {
 			asked = true
 			note := s.overBudget(state, expected)
 			s.publish(note, func(st *workerapi.SessionState) { st.Step, st.Progress.Note = workerapi.StepReady, note })
@@ -62,7 +62,7 @@ func (s *source) copyRounds(ctx context.Context) (err error) {
 		if !asked || s.limits.Strict && do != cutover.Freeze { // not ready yet, or no longer quiet
 			granted = nil
 		}
-		if asked {
+		if asked || do == cutover.Freeze {
 			wait = max(wait, cutover.MinRest)
 		}
 		select {

@@ -9,6 +9,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
+	"drover/worker/internal/network/inflight"
 	"drover/worker/internal/snapshot"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/records"
@@ -150,7 +151,7 @@ func (h *Host) beginCheckpoint(ctx context.Context, e *entry, dir *snapshot.Dir)
 func (h *Host) dumpCheckpoint(
 	ctx context.Context, e *entry, c *snapshot.Checkpoint, options engine.Options, final migration.FinalState,
 ) (hold engine.Hold, m snapshot.Manifest, err error) {
-	gate := h.shut(c.Record, final == migration.Running || c.Record.Spec.Address == "")
+	gate := h.shut(c.Record, final == migration.Running || c.Record.Spec.Address == "", inflight.Bridged{})
 	defer h.tasks.Go(gate.Open) // the frozen tree does not wait for it
 	err = c.Retry(ctx, func() (err error) {
 		if _, err = h.mayDump(ctx, e); err == nil {

@@ -93,10 +93,10 @@ func (h *Host) unlockDead(ctx context.Context, k *keeper.Client, r records.Recor
 
 // shut holds back new connections to r's tree; stays sets inflight.Tree.Stays. If that fails, the tree is dumped
 // without a gate, which most trees do not need.
-func (h *Host) shut(r records.Record, stays bool) *inflight.Gate {
+func (h *Host) shut(r records.Record, stays bool, b inflight.Bridged) *inflight.Gate {
 	netns := drivers.For(r.Spec).NetNS(h.here, r)
 	stays = stays && (netns == "" || r.Spec.HasOwnNetwork()) // the address in a manager's namespace moves with the tree
-	g, err := inflight.Shut(inflight.Tree{Name: r.Spec.Name, NetNS: netns, Pids: r.Pids(), Stays: stays})
+	g, err := inflight.Shut(inflight.Tree{Name: r.Spec.Name, NetNS: netns, Pids: r.Pids(), Stays: stays, Bridged: b})
 	if err != nil {
 		h.log.Warn("connections that open or close at the freeze may break", "workload", r.Spec.Name, "error", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"drover/worker/internal/driver"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/files/hostmounts"
+	"drover/worker/internal/network/inflight"
 	"drover/worker/internal/tree"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/records"
@@ -322,7 +323,9 @@ func (h *Host) foundOf(ctx context.Context, e *entry, r records.Record) (tree.So
 func (l *sourceTree) Memory() (tree.Memory, error) { return track.OpenStill(l.Tree()) }
 
 // Shut implements tree.Gated.
-func (l *sourceTree) Shut() tree.Gate { return l.h.shut(l.rec, l.rec.Spec.Address == "") }
+func (l *sourceTree) Shut() tree.Gate {
+	return l.h.shut(l.rec, l.rec.Spec.Address == "", inflight.Bridged{})
+}
 
 // ShutInSet implements tree.SetMember.
-func (l *sourceTree) ShutInSet() tree.Gate { return l.h.shut(l.rec, false) }
+func (l *sourceTree) ShutInSet(b inflight.Bridged) tree.Gate { return l.h.shut(l.rec, false, b) }

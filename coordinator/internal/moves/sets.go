@@ -195,8 +195,25 @@ func (s *set) addressesBeside(name string) (all []string) {
 		if prefix, err := netip.ParsePrefix(m.Spec.Address); err == nil && m.Name != name && !m.inv.OwnNetNS {
 			all = append(all, prefix.Addr().String())
 		}
+		for _, gateway := range m.inv.Container.HostAddresses() {
+			all = append(all, gateway.String())
+		}
 	}
 	return all
+}
+
+// isBridged reports whether the set has several containers, or one on a bridge that is tied to another workload.
+func (s *set) isBridged() bool {
+	containers := 0
+	for _, m := range s.members {
+		if m.inv.Container != nil {
+			containers++
+		}
+		if len(m.inv.Container.Addresses()) > 0 && slices.ContainsFunc(m.inv.Findings, func(f workerapi.Finding) bool { return f.With != "" }) {
+			return true
+		}
+	}
+	return containers > 1
 }
 
 // judgeCompany says whether the members can move together at all.
@@ -205,16 +222,13 @@ func (mv *Moves) judgeCompany(s *set, to string) (all []workerapi.Finding) {
 	refuse := func(host, fix, format string, args ...any) {
 		all = append(all, workerapi.Finding{Check: workerapi.CheckSet, Host: host, Verdict: workerapi.NoGo, Mend: fix, Detail: fmt.Sprintf(format, args...)})
 	}
-	var others, unasked, containers, how []string
+	var others, unasked, how []string
 	for _, m := range s.members {
 		if m.Name != first.Name {
 			others = append(others, m.Name)
 		}
 		if !m.asked {
 			unasked = append(unasked, m.Name)
-		}
-		if m.inv.Container != nil {
-			containers = append(containers, m.Name)
 		}
 		for _, f := range m.inv.Findings {
 			if f.Check == workerapi.CheckSet && !slices.Contains(how, f.Detail) {
@@ -226,12 +240,11 @@ func (mv *Moves) judgeCompany(s *set, to string) (all []workerapi.Finding) {
 		refuse(first.Owner, fmt.Sprintf("move them together: drover migrate %s --to %s --with %s", first.Name, to, strings.Join(others, ",")),
 			"it would leave %s behind: %s", strings.Join(unasked, " and "), strings.Join(how, "; "))
 	}
-	if len(containers) > 1 {
-		refuse(first.Owner, "move them one by one, with --alone", "only one container can move in a set, not %s", strings.Join(containers, " and "))
-	}
 	for _, host := range []string{first.Owner, to} {
-		if mv.fleet.Report(host).Facts.Format < setFormat {
+		if facts := mv.fleet.Report(host).Facts; facts.Format < setFormat {
 			refuse(host, "upgrade it first", "this host's older release of drover cannot move a set")
+		} else if !facts.Bridges && s.isBridged() {
+			refuse(host, "upgrade it first", "this host's older release of drover cannot move a set with these containers")
 		}
 	}
 	if len(all) == 0 {

@@ -90,6 +90,15 @@ func (m *Member) Meet(ctx context.Context, p Point) error {
 	return nil
 }
 
+// Reach is Meet without the wait. It reports whether all members have come to p.
+func (m *Member) Reach(p Point) bool {
+	if m == nil {
+		return true
+	}
+	changed, err := m.arrive(p)
+	return changed == nil && err == nil
+}
+
 // arrive notes that m is at p. It returns the result of the meeting, or a channel to wait on.
 func (m *Member) arrive(p Point) (<-chan struct{}, error) {
 	m.rooms.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/netip"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -15,7 +16,7 @@ import (
 	"drover/internal/errs"
 )
 
-// Flow is a connection from another machine that this host forwards by destination NAT, as to a published port.
+// Flow is a connection as this host tracks it, such as one that it forwards to a published port.
 type Flow struct {
 	Proto  uint8          `json:"proto"`
 	Client netip.AddrPort `json:"client"`
@@ -23,17 +24,22 @@ type Flow struct {
 	Inner  netip.AddrPort `json:"inner"`  // the translated destination
 	State  uint8          `json:"state"`  // of TCP, as the connection tracker numbers them
 	Life   uint32         `json:"life"`   // seconds until it is forgotten
+	// Masked is the translated source, if it is not Client.
+	Masked netip.AddrPort `json:"masked,omitzero"`
 }
 
 // From linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_tcp.h.
 const (
+	ctaNATSrc         = 6
 	ctaNATDst         = 13
 	ctaNATv4, ctaNAT6 = 1, 4
 	ctaNATProto       = 3
 	ctaNATPort        = 1
 	ctaFilter         = 25
 	ctaFilterOrig     = 1
+	filterBySrc       = 1 << 0
 	filterByDst       = 1 << 1
+	tcpEstablished    = 3
 	tcpBeLiberal      = 8
 	tcpTimeWait       = 7 // and above: the connection is over
 )
@@ -62,16 +68,8 @@ func Flows(public netip.Addr) (all []Flow, err error) {
 		return nil, errs.New(errs.Failed, "list the forwarded connections to %s: %w", public, err)
 	}
 	for _, m := range messages {
-		entry := m.Data[min(nl.SizeofNfgenmsg, len(m.Data)):]
-		f := Flow{
-			Proto: uint8(number(entry, nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM)),
-			State: uint8(number(entry, nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)),
-			Life:  number(entry, nl.CTA_TIMEOUT),
-		}
-		var answered netip.AddrPort
-		f.Client, f.Public = ends(attribute(entry, nl.CTA_TUPLE_ORIG), public)
-		f.Inner, answered = ends(attribute(entry, nl.CTA_TUPLE_REPLY), public)
-		forwarded := f.Public.Addr() == public && f.Inner != f.Public && answered == f.Client && f.Client.Addr() != public
+		f := flowIn(m, public)
+		forwarded := f.Public.Addr() == public && f.Inner != f.Public && f.Peer() == f.Client && f.Client.Addr() != public
 		if forwarded && (f.Proto == unix.IPPROTO_TCP || f.Proto == unix.IPPROTO_UDP) {
 			all = append(all, f)
 		}
@@ -79,16 +77,36 @@ func Flows(public netip.Addr) (all []Flow, err error) {
 	return all, nil
 }
 
+// flowIn reads an entry of the connection tracker whose addresses are of the family of like.
+func flowIn(m netlink.Message, like netip.Addr) Flow {
+	entry := m.Data[min(nl.SizeofNfgenmsg, len(m.Data)):]
+	f := Flow{
+		Proto: uint8(number(entry, nl.CTA_TUPLE_ORIG, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM)),
+		State: uint8(number(entry, nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)),
+		Life:  number(entry, nl.CTA_TIMEOUT),
+	}
+	f.Client, f.Public = ends(attribute(entry, nl.CTA_TUPLE_ORIG), like)
+	if f.Inner, f.Masked = ends(attribute(entry, nl.CTA_TUPLE_REPLY), like); f.Masked == f.Client {
+		f.Masked = netip.AddrPort{}
+	}
+	return f
+}
+
+// fits reports whether the kernel could be told of a flow.
+func (f Flow) fits() bool {
+	return (f.Proto == unix.IPPROTO_TCP || f.Proto == unix.IPPROTO_UDP) &&
+		!slices.ContainsFunc([]netip.AddrPort{f.Client, f.Public, f.Inner, f.Peer()}, func(a netip.AddrPort) bool {
+			return !a.IsValid() || a.Addr().BitLen() != f.Public.Addr().BitLen() || a.Addr().Zone() != ""
+		})
+}
+
 // ParseFlows reads the flows that another host has listed for an address, in JSON.
 func ParseFlows(b []byte, public netip.Addr) (all []Flow, err error) {
 	if err := json.Unmarshal(b, &all); err != nil {
 		return nil, err
 	}
-	fits := func(a netip.AddrPort) bool {
-		return a.IsValid() && a.Addr().BitLen() == public.BitLen() && a.Addr().Zone() == ""
-	}
 	for _, f := range all {
-		if f.Public.Addr() != public || !fits(f.Client) || !fits(f.Inner) || f.Proto != unix.IPPROTO_TCP && f.Proto != unix.IPPROTO_UDP {
+		if f.Public.Addr() != public || !f.fits() || f.Masked.IsValid() {
 			return nil, errs.New(errs.Invalid, "%s to %s is no forwarded connection to %s", f.Client, f.Public, public)
 		}
 	}
@@ -106,17 +124,33 @@ func AddFlows(all []Flow) error {
 	}
 	defer func() { go c.Close() }()
 	for _, f := range all {
-		_, err := track(c, nl.IPCTNL_MSG_CT_DELETE, netlink.Acknowledge, f.Public.Addr(), func(e *netlink.AttributeEncoder) {
-			f.tuple(e, nl.CTA_TUPLE_ORIG, f.Client, f.Public)
-		})
-		if err == nil || errors.Is(err, unix.ENOENT) {
-			_, err = track(c, nl.IPCTNL_MSG_CT_NEW, netlink.Acknowledge|netlink.Create, f.Public.Addr(), f.entry)
-		}
-		if err != nil {
+		if err := f.replace(c); err != nil {
 			return errs.New(errs.Failed, "forward the connection from %s to %s: %w", f.Client, f.Public, err)
 		}
 	}
 	return nil
+}
+
+// replace installs a flow. The restore of another member of a set may add an entry for it at the same time.
+func (f Flow) replace(c *netlink.Conn) (err error) {
+	const tries = 5
+	for range tries {
+		if err = f.forget(c); err == nil {
+			_, err = track(c, nl.IPCTNL_MSG_CT_NEW, netlink.Acknowledge|netlink.Create|netlink.Excl, f.Public.Addr(), f.entry)
+		}
+		if !errors.Is(err, unix.EEXIST) {
+			break
+		}
+	}
+	return err
+}
+
+// forget removes the entry that the client's packets match, if there is one.
+func (f Flow) forget(c *netlink.Conn) error {
+	_, err := track(c, nl.IPCTNL_MSG_CT_DELETE, netlink.Acknowledge, f.Public.Addr(), func(e *netlink.AttributeEncoder) {
+		f.tuple(e, nl.CTA_TUPLE_ORIG, f.Client, f.Public)
+	})
+	return errs.Except(err, unix.ENOENT)
 }
 
 // FenceFlows extends the host's fence to FINs and resets that get the address through NAT on their way out, so that
@@ -149,10 +183,18 @@ func (f Flow) entry(e *netlink.AttributeEncoder) {
 	f.tuple(e, nl.CTA_TUPLE_ORIG, f.Client, f.Public)
 	f.tuple(e, nl.CTA_TUPLE_REPLY, f.Public, f.Client)
 	e.Uint32(nl.CTA_TIMEOUT, max(f.Life, 1))
-	nest(e, ctaNATDst, func(e *netlink.AttributeEncoder) {
-		e.Bytes(byFamily[uint16](f.Inner.Addr(), ctaNATv4, ctaNAT6), f.Inner.Addr().AsSlice())
-		nest(e, ctaNATProto, func(e *netlink.AttributeEncoder) { e.Uint16(ctaNATPort, f.Inner.Port()) })
-	})
+	translate := func(kind uint16, to netip.AddrPort) {
+		nest(e, kind, func(e *netlink.AttributeEncoder) {
+			e.Bytes(byFamily[uint16](to.Addr(), ctaNATv4, ctaNAT6), to.Addr().AsSlice())
+			nest(e, ctaNATProto, func(e *netlink.AttributeEncoder) { e.Uint16(ctaNATPort, to.Port()) })
+		})
+	}
+	if f.Inner != f.Public {
+		translate(ctaNATDst, f.Inner)
+	}
+	if f.Masked.IsValid() {
+		translate(ctaNATSrc, f.Masked)
+	}
 	if f.Proto != unix.IPPROTO_TCP {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
+	"drover/worker/internal/network/inflight"
 )
 
 // worker/workloads implements every interface in this file. They are apart only because SourceTree and Reservation are
@@ -72,7 +73,7 @@ type Gated interface {
 // SetMember is a tree that can move together with the clients that it has on its host.
 type SetMember interface {
 	// ShutInSet is Gated.Shut, but does not count on closed connections to finish on this host.
-	ShutInSet() Gate
+	ShutInSet(inflight.Bridged) Gate
 }
 
 // Gate is the interface of inflight.Gate.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -56,6 +57,8 @@ type Arrival struct {
 	// Root and Inherit are for the engine.RestoreRequest.
 	Root    string
 	Inherit map[string]*os.File
+	// Addresses are those in its own network.
+	Addresses []netip.Prefix
 
 	c     Container
 	cfg   config
@@ -111,6 +114,12 @@ func (a *Arrival) openNetwork() (err error) {
 		return nil
 	}
 	if a.Inherit[netKey], err = os.Open(path); err != nil {
+		return err
+	}
+	if a.Addresses, err = network.Addresses(path); err == nil && len(a.Addresses) > 0 {
+		err = network.ForgetFlows(a.Addresses)
+	}
+	if err != nil {
 		return err
 	}
 	return network.Within(path, func() (all error) {

@@ -125,7 +125,12 @@ type Report struct {
 	Binds   []Bind   // what it has mounted of its host's files
 	Monitor int      // the process that has the other ends of its standard streams
 	Remarks []Remark
+
+	Neighbours []Neighbour
 }
+
+// Neighbour is another running container in one of a container's networks.
+type Neighbour struct{ ID, Name, Network string }
 
 // Bind is a file or directory of the host that a container has mounted.
 type Bind struct {

@@ -34,6 +34,8 @@ type examination struct {
 	is     podmanContainer
 	c      Container
 	cfg    config
+
+	resolves bool // this host has podman's name server
 }
 
 // Examine implements Manager.
@@ -140,7 +142,7 @@ func (e *examination) setup(ctx context.Context) error {
 		return err
 	}
 	needs := &e.report.Needs
-	info.Host.CgroupManager = e.is.HostConfig.CgroupManager
+	info.Host.CgroupManager, e.resolves = e.is.HostConfig.CgroupManager, info.resolves()
 	needs.Setup, e.remarks = info.setup(), append(e.remarks, info.unfit(ctx, e.c.Runtime)...)
 	if e.c.Image == "" || e.c.Layer == "" { // it was refused for that
 		return nil
@@ -248,8 +250,18 @@ func (e *examination) networks(ctx context.Context) error {
 			return err
 		}
 		needs.Networks[name], e.remarks = n.addresses(e.c.ID), append(e.remarks, n.remarks()...)
-		if len(n.Containers) > 1 {
-			e.note("have them use a published port", "other containers in network %s stay here, and will not reach it there", name)
+		for _, s := range n.Subnets {
+			if s.Gateway.IsValid() {
+				needs.Gateways = append(needs.Gateways, s.Gateway)
+			}
+		}
+		if n.DNS && e.resolves {
+			needs.Resolving = append(needs.Resolving, name)
+		}
+		for _, id := range slices.Sorted(maps.Keys(n.Containers)) {
+			if id != e.c.ID {
+				e.report.Neighbours = append(e.report.Neighbours, Neighbour{id, n.Containers[id].Name, name})
+			}
 		}
 	}
 	for _, inner := range slices.Sorted(maps.Keys(e.is.NetworkSettings.Ports)) {

@@ -21,7 +21,10 @@ import (
 
 // podmanInfo is what drover reads of `podman info`.
 type podmanInfo struct {
-	Host  struct{ CgroupManager, CgroupVersion string }
+	Host struct {
+		CgroupManager, CgroupVersion string
+		NetworkBackendInfo           struct{ DNS struct{ Path string } }
+	}
 	Store struct {
 		GraphDriverName, GraphRoot, RunRoot, VolumePath string
 		GraphStatus                                     map[string]string
@@ -33,6 +36,9 @@ func (p podman) info(ctx context.Context) (info podmanInfo, err error) {
 	err = p.ask(ctx, &info, "system", "info", "--format=json")
 	return info, err
 }
+
+// resolves reports whether podman has a name server for its networks.
+func (i podmanInfo) resolves() bool { return i.Host.NetworkBackendInfo.DNS.Path != "" }
 
 // setup returns the settings that a container's records and its writable layer depend on.
 func (i podmanInfo) setup() map[string]string {
@@ -79,12 +85,18 @@ func (p podman) list(ctx context.Context, but []string, filters ...string) (name
 type podmanNetwork struct {
 	Name, Driver string
 	Bridge       string `json:"network_interface"`
-	Subnets      []struct{ Subnet netip.Prefix }
+	DNS          bool   `json:"dns_enabled"`
+	Subnets      []podmanSubnet
 	Options      struct{ Mode string }
 	Containers   map[string]struct {
 		Name       string
 		Interfaces map[string]struct{ Subnets []struct{ IPNet string } }
 	}
+}
+
+type podmanSubnet struct {
+	Subnet  netip.Prefix
+	Gateway netip.Addr
 }
 
 const fixNetwork = "start it in a bridge network with published ports, or with --network host; adopt it with --address"
@@ -109,6 +121,28 @@ func (n podmanNetwork) remarks() (found remarks) {
 	}
 	if open {
 		found.refuse(fixNetwork, "network %s (%s) reaches beyond this host: two hosts would answer for the container's address", n.Name, n.Driver)
+	}
+	return found
+}
+
+// differences compares a network with the source's. They refuse a container that is tied to other workloads.
+func (n podmanNetwork) differences(inv workerapi.Inventory, info podmanInfo) (found remarks) {
+	say := found.note
+	if slices.ContainsFunc(inv.Findings, func(f workerapi.Finding) bool { return f.Check == workerapi.CheckSet }) {
+		say = found.refuse
+	}
+	switch resolving := slices.Contains(inv.Container.Resolving, n.Name); {
+	case resolving && !n.DNS:
+		say("create it anew without --disable-dns", "network %s does not resolve the names of containers here", n.Name)
+	case resolving && !info.resolves():
+		say("install aardvark-dns", "podman has no name server for network %s here", n.Name)
+	}
+	for _, s := range n.Subnets {
+		for _, gateway := range inv.Container.Gateways {
+			if s.Subnet.Contains(gateway) && s.Gateway != gateway {
+				say("create it anew with --gateway "+gateway.String(), "network %s has the gateway %s here, and %s on %s", n.Name, s.Gateway, gateway, inv.Host)
+			}
+		}
 	}
 	return found
 }
@@ -206,17 +240,17 @@ func (p podman) judgeNames(ctx context.Context, inv workerapi.Inventory, info po
 }
 
 // judgeNetworks checks that the container's networks exist and its addresses are free.
-func (podman) judgeNetworks(ctx context.Context, inv workerapi.Inventory, _ podmanInfo) (found remarks, err error) {
+func (podman) judgeNetworks(ctx context.Context, inv workerapi.Inventory, info podmanInfo) (found remarks, err error) {
 	for _, name := range slices.Sorted(maps.Keys(inv.Container.Networks)) {
 		n, err := inspect[podmanNetwork](ctx, "network", name)
 		if err == nil {
-			found = append(found, n.remarks()...)
+			found = slices.Concat(found, n.remarks(), n.differences(inv, info))
 		} else if !isMissing(err) {
 			return nil, err
 		}
 		for _, address := range inv.Container.Networks[name] {
 			prefix, _ := netip.ParsePrefix(address)
-			if subnet := prefix.Masked(); !slices.Contains(n.Subnets, struct{ Subnet netip.Prefix }{subnet}) {
+			if subnet := prefix.Masked(); !slices.ContainsFunc(n.Subnets, func(s podmanSubnet) bool { return s.Subnet == subnet }) {
 				found.refuse(fmt.Sprintf("podman network create --subnet %s %s", subnet, name), "podman has no network %s with %s here", name, subnet)
 			}
 			for id, other := range n.Containers {

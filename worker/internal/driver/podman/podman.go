@@ -28,6 +28,7 @@ import (
 	"drover/worker/internal/files/tmpfs"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
+	"drover/worker/internal/tree/external"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
 	"drover/worker/internal/tree/treestate"
@@ -44,6 +45,9 @@ func (Driver) Drives(s workload.Spec) bool {
 
 // flowsImage lies among the images, and lists the connections to the container's published ports.
 const flowsImage = "drover-flows.img"
+
+// setFlowsImage lists its connections with the other members of its set, if it has any.
+const setFlowsImage = "drover-set-flows.img"
 
 func managerOf(s workload.Spec) container.Restorer {
 	name, _ := s.Container()
@@ -193,11 +197,11 @@ func (Driver) Tmpfs(r records.Record, dump engine.Options) ([]tmpfs.Opened, erro
 
 // External implements Source.
 func (Driver) External(_ context.Context, _ *resources.Host, r records.Record) ([]string, error) {
-	external, err := r.Place.Container.External()
+	all, err := r.Place.Container.External()
 	if resources.GonePid(r.Pid) {
-		return external, nil
+		return all, nil
 	}
-	return external, err
+	return all, err
 }
 
 // Dumper implements Source.
@@ -215,7 +219,7 @@ type containerDumper struct {
 
 // Dump implements engine.Engine.
 func (d containerDumper) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, error) {
-	treestate.AlsoAtFreeze(&req, func() error { return errors.Join(d.saveFlows(req.Images), noSessions(req.Tree)) })
+	treestate.AlsoAtFreeze(&req, func() error { return errors.Join(d.saveFlows(req.Images), d.saveSetFlows(req), noSessions(req.Tree)) })
 	return d.Engine.Dump(ctx, req)
 }
 
@@ -228,6 +232,18 @@ func (d containerDumper) saveFlows(images *os.File) (err error) {
 	}
 	b, err := json.Marshal(slices.DeleteFunc(flows, network.Flow.Over))
 	return errors.Join(err, os.WriteFile(filepath.Join(files.Through(images), flowsImage), b, 0o600))
+}
+
+func (d containerDumper) saveSetFlows(req engine.DumpRequest) error {
+	if d.c.NetNS() == "" {
+		return nil
+	}
+	flows, err := external.SetFlows(d.c.NetNS(), req.Options)
+	if err != nil || len(flows) == 0 {
+		return err
+	}
+	b, err := json.Marshal(flows)
+	return errors.Join(err, os.WriteFile(filepath.Join(files.Through(req.Images), setFlowsImage), b, 0o600))
 }
 
 // noSessions refuses a container with a process that was started from outside: it would die with the source.

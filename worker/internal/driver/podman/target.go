@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"io/fs"
 	"maps"
 	"net/http/httputil"
 	"net/netip"
@@ -211,7 +212,7 @@ func (r containerRebuilder) Restore(ctx context.Context, req engine.RestoreReque
 			return false, err
 		}
 		if !req.Options.ClosedTCP {
-			err = addFlows(r.s.addr(), req.Images)
+			err = errors.Join(addFlows(r.s.addr(), req.Images), addSetFlows(a.Addresses, req.Images))
 		}
 		return lazy, errors.Join(err, a.Place(), r.s.sameVolumes())
 	}
@@ -243,6 +244,19 @@ func addFlows(addr netip.Addr, images *os.File) error {
 	}
 	if err != nil {
 		return errs.New(errs.Invalid, "read %s: %w", flowsImage, err)
+	}
+	return network.AddFlows(flows)
+}
+
+// addSetFlows tracks the connections between a container and the other members of its set, as the source has.
+func addSetFlows(container []netip.Prefix, images *os.File) error {
+	var flows []network.Flow
+	b, err := os.ReadFile(filepath.Join(files.Through(images), setFlowsImage))
+	if err == nil {
+		flows, err = network.ParseFlowsOf(b, container)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return errs.New(errs.Invalid, "read %s: %w", setFlowsImage, err)
 	}
 	return network.AddFlows(flows)
 }

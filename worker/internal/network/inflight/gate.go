@@ -33,6 +33,8 @@ type Tree struct {
 	Pids []int
 	// Stays is true if no address moves with the tree, so its closed connections can finish on this host.
 	Stays bool
+	// Bridged is set for a container in a set.
+	Bridged Bridged
 }
 
 // Gate holds back new connections to one tree. It is used by one goroutine at a time. A nil Gate does nothing.
@@ -137,6 +139,14 @@ func (g *Gate) sockets() (all []socket, err error) {
 		all, err = list(states)
 		return err
 	})
+	for i, s := range all {
+		all[i].near = g.tree.Bridged.isNear(s)
+	}
+	if err == nil {
+		var onHost []socket
+		onHost, err = g.tree.Bridged.closedOnHost()
+		all = append(all, onHost...)
+	}
 	if err != nil {
 		return nil, errs.New(errs.Failed, "list the connections of workload %s: %w", g.tree.Name, err)
 	}

@@ -17,7 +17,10 @@ const (
 const mostRetries = 3
 
 // socket is a TCP socket that may be in flight.
-type socket struct{ tcpdiag.Socket }
+type socket struct {
+	tcpdiag.Socket
+	near bool // its peer may have been locked before it was closed; see Bridged
+}
 
 // queues reports whether connections wait for a listener to accept them. CRIU refuses such a listener.
 func (s socket) queues() bool { return s.State == listening && s.Waiting > 0 }
@@ -27,7 +30,7 @@ func (s socket) closed() bool { return s.Inode == 0 && closingStates&(uint32(1)<
 
 // stranded reports whether the peer needs more from a socket that no dump holds.
 func (s socket) stranded() bool {
-	return s.State == synReceived || s.closed() && (s.Unsent > 0 || s.Lost > 0)
+	return s.State == synReceived || s.closed() && (s.Unsent > 0 || s.Lost > 0 || s.near)
 }
 
 // silent reports whether the peer has stopped answering.
@@ -45,7 +48,7 @@ func (s socket) isOf(listener socket) bool {
 func list(states uint32) (all []socket, err error) {
 	found, err := tcpdiag.List(states)
 	for _, s := range found {
-		all = append(all, socket{s})
+		all = append(all, socket{Socket: s})
 	}
 	return all, err
 }

@@ -1,5 +1,5 @@
-// Package peers finds out which workloads in the host's network depend on each other: those that talk over loopback,
-// and those that use an address which moves with another. It looks at the host's TCP sockets. Start with Finder.
+// Package peers finds out which workloads of a host depend on each other: those that talk over loopback or a bridge of
+// containers, and those that use an address which moves with another. It looks at TCP sockets. Start with Finder.
 package peers
 
 import (
@@ -30,18 +30,19 @@ const (
 	ofClients = anyState &^ (1<<unix.BPF_TCP_LISTEN | 1<<unix.BPF_TCP_TIME_WAIT | 1<<unix.BPF_TCP_SYN_RECV | 1<<unix.BPF_TCP_FIN_WAIT2)
 )
 
-// Workload is a workload whose tree is in the host's network.
+// Workload is a workload whose tree is in the host's network, or a container behind a bridge.
 type Workload struct {
 	Name    string
 	Epoch   migration.Epoch
 	Cgroup  string
 	Address netip.Addr // that moves with it; zero if it has none
+	NetNS   string     // the path of such a container's network
 }
 
 // Tie says that User depends on Owner.
 type Tie struct {
 	User, Owner string
-	// At is where Owner listens on loopback. Its port is 0 if it is Owner's address that User uses.
+	// At is where User connects to. Its port is 0 if it is Owner's address that User uses.
 	At netip.AddrPort
 }
 
@@ -52,6 +53,7 @@ type Ends struct{ Local, Remote netip.AddrPort }
 type Found struct {
 	Ties []Tie
 
+	bridges
 	listeners []listener
 	clients   map[Ends]string // who has the client's end of a connection to one of those; "" is no workload
 	holders   map[netip.Addr]string
@@ -81,9 +83,13 @@ func (f *Finder) Find(ctx context.Context, here []Workload) (*Found, error) {
 		return found, nil
 	}
 	for _, w := range here {
-		if w.Address.IsValid() {
+		if w.Address.IsValid() && w.NetNS == "" {
 			found.holders[w.Address] = w.Name
 		}
+	}
+	var err error
+	if found.bridges, err = lookAtBridges(here); err != nil {
+		return found, err
 	}
 	found.Ties = f.recall(here, nil)
 	fresh, err := found.watch(ctx, here)
@@ -119,9 +125,10 @@ func (f *Finder) recall(here []Workload, fresh []Tie) (all []Tie) {
 // watch looks at the sockets until it knows who uses the workloads' ports, and returns the ties that it has seen.
 func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err error) {
 	all, err := tcpdiag.List(anyState)
-	if err != nil || !slices.ContainsFunc(all, f.matters) {
+	if err != nil || len(f.flows) == 0 && !slices.ContainsFunc(all, f.matters) {
 		return nil, err
 	}
+	here = slices.DeleteFunc(slices.Clone(here), func(w Workload) bool { return w.NetNS != "" })
 	owners := ownersOf(here)
 	for _, s := range all {
 		if owner := owners.bySocket[s.Inode]; s.State == unix.BPF_TCP_LISTEN && owner != "" {
@@ -136,7 +143,8 @@ func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err err
 			}
 		}
 	}
-	briefOnes := len(unknown) > 0
+	ties = f.tiesOfContainers(unknown)
+	briefOnes := len(unknown) > 0 && len(here) > 0
 	for _, t := range f.Ties {
 		if l, ok := f.listenerAt(t.At); ok {
 			delete(unknown, l.Local)
@@ -162,7 +170,7 @@ func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err err
 
 // matters reports whether a socket could show a tie.
 func (f *Found) matters(s tcpdiag.Socket) bool {
-	return s.Remote.Addr().IsLoopback() || f.holders[s.Local.Addr()] != ""
+	return s.Remote.Addr().IsLoopback() || f.holders[s.Local.Addr()] != "" || f.doors[s.Remote] != ""
 }
 
 // note returns the tie that a socket shows, if any. It takes a listener whose client it has found out of unknown.
@@ -171,7 +179,7 @@ func (f *Found) note(s tcpdiag.Socket, owners owners, unknown map[netip.AddrPort
 		return Tie{}, false
 	}
 	user := owners.of(s)
-	if holder := f.holders[s.Local.Addr()]; holder != "" {
+	if holder := f.holders[s.Local.Addr()]; holder != "" && f.doors[s.Remote] == "" {
 		return Tie{user, holder, netip.AddrPortFrom(s.Local.Addr(), 0)}, user != "" && user != holder
 	}
 	l, ok := f.listenerAt(s.Remote)
@@ -184,6 +192,9 @@ func (f *Found) note(s tcpdiag.Socket, owners owners, unknown map[netip.AddrPort
 }
 
 func (f *Found) listenerAt(at netip.AddrPort) (listener, bool) {
+	if container := f.doors[at]; container != "" {
+		return listener{tcpdiag.Socket{Local: at}, container}, true
+	}
 	if i := slices.IndexFunc(f.listeners, func(l listener) bool { return l.Takes(at) }); i >= 0 {
 		return f.listeners[i], true
 	}
@@ -193,6 +204,9 @@ func (f *Found) listenerAt(at netip.AddrPort) (listener, bool) {
 // Needs returns the other workload with which a connection of the named one would have to move, or "" if there is none
 // that could keep it alive.
 func (f *Found) Needs(name string, c Ends) string {
+	if flow, ok := f.flows[c]; ok {
+		return f.across(name, c, flow)
+	}
 	other := f.holders[c.Local.Addr()]
 	if other == "" && c.Local.Addr().IsLoopback() && c.Remote.Addr().IsLoopback() {
 		other = f.otherEnd(name, c)
@@ -208,6 +222,11 @@ func (f *Found) otherEnd(name string, c Ends) string {
 	if l, ok := f.listenerAt(c.Remote); ok {
 		return l.owner
 	}
+	return f.clientOf(name, c)
+}
+
+// clientOf returns who in the host's network has opened a connection that the named workload has accepted.
+func (f *Found) clientOf(name string, c Ends) string {
 	if client, seen := f.clients[Ends{c.Remote, c.Local}]; seen {
 		return client
 	}

@@ -45,7 +45,7 @@ func (p Policy) cuts(e image.End) bool {
 	switch e.Transport {
 	case image.TCP:
 		if p.NAT != nil {
-			return p.NAT.Binds(e.Local, e.Peer)
+			return p.NAT.Binds(e.Local, e.Peer) && !isPeer(e.Peer, p.Options)
 		}
 		_, service := AtPort(e.Peer)
 		return p.Leaves && !p.OwnNetwork && local != p.Address && (!local.IsLoopback() || !e.Inside) && (agreed || service) && !p.inSet(e)
@@ -62,7 +62,7 @@ func (p Policy) isOutlet(e image.End) bool {
 
 // inSet reports whether a TCP connection may live on because other trees move with this one.
 func (p Policy) inSet(e image.End) bool {
-	return slices.ContainsFunc(p.Options.SetEnds, func(at netip.AddrPort) bool {
+	return isPeer(e.Peer, p.Options) || slices.ContainsFunc(p.Options.SetEnds, func(at netip.AddrPort) bool {
 		if at.Port() == 0 {
 			return at.Addr() == e.Local.Addr()
 		}

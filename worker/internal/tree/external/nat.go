@@ -7,14 +7,16 @@ import (
 	"drover/worker/internal/network"
 )
 
-// NAT holds the connections that a host forwards to a container from the workload's address. They move with it.
+// NAT holds the connections that a host forwards to a container from the workload's address, or within its set. They move
+// with it.
 type NAT map[image.Connection]bool
 
 // NewNAT returns the NAT of those flows, which is never nil.
 func NewNAT(flows []network.Flow) NAT {
 	n := NAT{}
 	for _, f := range flows {
-		n[image.Connection{Local: f.Inner, Peer: f.Client}] = true
+		n[image.Connection{Local: f.Inner, Peer: f.Peer()}] = true
+		n[image.Connection{Local: f.Client, Peer: f.Public}] = true
 	}
 	return n
 }

@@ -36,8 +36,9 @@ func (c cutter) Dump(ctx context.Context, req engine.DumpRequest) (engine.Hold, 
 			if policy.Address.IsValid() {
 				flows, err = network.Flows(policy.Address)
 			}
-			policy.NAT = external.NewNAT(flows)
-			return err
+			within, unknown := external.SetFlows(proc.Path(req.Tree.Pid, "ns/net"), policy.Options)
+			policy.NAT = external.NewNAT(append(flows, within...))
+			return errors.Join(err, unknown)
 		})
 	}
 	hold, err := c.Engine.Dump(ctx, req)

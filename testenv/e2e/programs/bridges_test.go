@@ -1,0 +1,123 @@
+package programs
+
+import (
+	"flag"
+	"strings"
+	"testing"
+
+	"drover/coordinator/api"
+	"drover/internal/errs"
+	"drover/internal/migration"
+	"drover/testenv/cluster"
+	"drover/testenv/host/hosttest"
+)
+
+var bridgeMoves = flag.Int("bridge-moves", 0, "how often more the set of containers and services moves under load")
+
+// bridgedSite installs a site with a connection of each kind that crosses a bridge:
+//
+//	nginx → a published port, for each request → the container app → a name → the container db
+//	app → its gateway → the service relay → a published port → db
+//
+// app counts in db, and reads the count back through relay. Neither connects twice.
+const bridgedSite = `mkdir /srv/site; cat > /srv/site/app <<'END'
+use IO::Socket::INET;
+sub dial { my $c; select(undef, undef, undef, 0.1) until $c = IO::Socket::INET->new($_[0]); $c }
+($db, $relay) = (dial("database:6379"), dial("10.89.37.1:7000"));
+$listener = IO::Socket::INET->new(LocalPort => 8000, Listen => 64, ReuseAddr => 1);
+while ($c = $listener->accept) {
+	sysread($c, $request, 4096) or next;
+	$key = (split " ", $request)[1];
+	print $db "INCR $key\r\n"; $count = <$db>;
+	print $relay "INCRBY $key 0\r\n"; <$relay> eq $count or $count = ":lost";
+	printf $c "HTTP/1.0 200 OK\r\n\r\n%20000s", substr($count, 1);
+	close $c;
+}
+END
+cat > /srv/site/relay <<'END'
+use IO::Socket::INET;
+select(undef, undef, undef, 0.1) until $db = IO::Socket::INET->new("127.0.0.1:6380");
+$listener = IO::Socket::INET->new(LocalAddr => "10.89.37.1:7000", Listen => 1, ReuseAddr => 1);
+$c = $listener->accept;
+while (<$c>) { print $db $_; print $c scalar <$db> }
+END
+printf '[Service]\nExecStart=/usr/bin/perl /srv/site/relay\n' > /etc/systemd/system/relay.service
+echo 'server { listen 80; access_log off; location / { proxy_pass http://127.0.0.1:8000; } }' > /etc/nginx/sites-available/default
+systemctl daemon-reload`
+
+func TestContainersOnABridgeStayTogether(t *testing.T) {
+	s := newStageOf(t, cluster.Options{With: []string{"podman", "tools"}, Systemd: true, Workers: []string{"alpha", "beta", "gamma"}})
+	gamma := s.Workers[2]
+	t.Cleanup(func() {
+		for _, m := range s.Workers {
+			if t.Failed() {
+				t.Logf("--- the journal of %s\n%s", m.Name, m.Journal())
+			}
+		}
+	})
+	for _, m := range s.Workers {
+		on(t, m, bridgedSite+"\npodman network create --subnet 10.89.37.0/24 shop "+map[*cluster.Member]string{gamma: "--disable-dns"}[m])
+	}
+	hosttest.Image(t, s.alpha.Host, "small", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/usr/bin/perl", on(t, s.alpha, "echo /usr/lib/*/perl-base"), "/srv/site")
+	on(t, s.alpha, `podman run -d --name db --network shop --network-alias database -p 127.0.0.1:6380:6379 small redis-server --protected-mode no --save ''
+		podman run -d --name app --network shop -p 127.0.0.1:8000:8000 small perl /srv/site/app
+		systemctl start relay nginx`)
+	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
+	s.do(t, "adopt", "app", "--container", "podman:app", "--host", "alpha")
+	s.do(t, "adopt", "relay", "--unit", "relay", "--host", "alpha")
+	s.do(t, "adopt", "web", "--unit", "nginx", "--host", "alpha", "--address", "10.77.0.63/24")
+	soon(t, s.alpha, "podman exec app perl -e 'open F, q(/proc/net/tcp); exit !grep /:1F40 00000000:0000 0A/, <F>'")
+	answered, stop := s.shoppers(t, "10.77.0.63:80")
+	areOn := func(m *cluster.Member, names ...string) {
+		t.Helper()
+		for _, name := range names {
+			if w := s.workload(t, name); w.Owner != m.Name || w.Migration != "" {
+				t.Fatalf("%s is on %s, not on %s\n%s", name, w.Owner, m.Name, s.do(t, "migrations"))
+			}
+		}
+		if reply := on(t, m, "podman exec app redis-cli -h db ping; podman exec app redis-cli -h database ping"); reply != "PONG\nPONG" {
+			t.Fatalf("on %s, db answers by its names: %s", m.Name, reply)
+		}
+	}
+	all := []string{"web", "app", "relay", "db"}
+	answered()
+
+	s.refuses(t, errs.Refused, []string{"app talks to db at 10.89.37.", "relay talks to db at 127.0.0.1:6380", "app talks to relay at 10.89.37.1:7000"},
+		"migrate", "db", "--to", "beta")
+	s.refuses(t, errs.Refused, []string{"when it leaves this host"}, "migrate", "db", "--to", "beta", "--alone")
+	hosttest.Eventually(t, "the doctor has seen nginx use the published port, and misses the names on gamma", func() bool {
+		said := s.ask(t, "doctor", "web", "--to", "gamma").out
+		return strings.Contains(said, "web talks to app at 127.0.0.1:8000") && strings.Contains(said, "does not resolve the names")
+	})
+
+	s.do(t, "cordon", "gamma")
+	s.do(t, "drain", "alpha")
+	t.Log(s.do(t, "migrations"))
+	answered()
+	areOn(s.beta, all...)
+	hasNoContainer(t, s.alpha)
+	s.do(t, "uncordon", "alpha")
+	for i := range 1 + 2**bridgeMoves { // resets must spare the connections within the set
+		m := s.move(t, "db", s.Workers[i%2].Name, "--with", "app", "--reset-connections="+map[int]string{0: "true", 1: "false"}[i%2])
+		t.Logf("move %d: blackout %s", i, m.Blackout)
+		answered()
+		areOn(s.Workers[i%2], all...)
+	}
+	stop()
+
+	killed := false
+	back, err := s.Migrate(t.Context(), func(m api.Migration) {
+		if m.Phase == migration.Released && !killed {
+			on(t, s.beta, "pid=$(podman inspect db -f '{{.State.Pid}}'); [ $pid -gt 1 ]; kill -9 $pid")
+			killed = true
+		}
+	}, "db", "beta", "--probation", "1m")
+	if err == nil || back.Verdict != migration.Reclaim || len(back.With) != 3 {
+		t.Fatalf("the migration of db with %v ended as %s: %v", back.With, back.Phase, err)
+	}
+	areOn(s.alpha, all...)
+	hasNoContainer(t, s.beta)
+	if got, err := visit(t, s, "10.77.0.63:80").page("/again"); strings.TrimSpace(string(got)) != "1" {
+		t.Errorf("after the rollback the site answers %.40q: %v", strings.TrimSpace(string(got)), err)
+	}
+}

@@ -1,0 +1,135 @@
+package peers
+
+import (
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/tcpdiag"
+)
+
+// bridges is what is known of the containers behind this host's bridges.
+type bridges struct {
+	inner map[netip.Addr]string     // the containers, by their addresses
+	host  []netip.Prefix            // this host's addresses
+	takes map[string][]netip.Addr   // the addresses that are wherever a workload is: its own, and its gateways
+	flows map[Ends]network.Flow     // their connections, by either end
+	doors map[netip.AddrPort]string // the containers, by where this host's programs have connected to them
+}
+
+// lookAtBridges looks at the connections of the containers among these workloads.
+func lookAtBridges(here []Workload) (b bridges, err error) {
+	b = bridges{map[netip.Addr]string{}, nil, map[string][]netip.Addr{}, map[Ends]network.Flow{}, map[netip.AddrPort]string{}}
+	if !slices.ContainsFunc(here, func(w Workload) bool { return w.NetNS != "" }) {
+		return b, nil
+	}
+	if b.host, err = network.Addresses(""); err != nil {
+		return b, err
+	}
+	for _, w := range here {
+		if b.takes[w.Name] = []netip.Addr{w.Address}; w.NetNS == "" {
+			continue
+		}
+		if err := b.lookInto(w); err != nil && errs.KindOf(err) != errs.NotFound { // one that has ended has none
+			return b, err
+		}
+	}
+	for _, f := range b.flows {
+		if server := b.inner[f.Inner.Addr()]; server != "" && b.isHost(f.Client.Addr()) {
+			b.doors[f.Public] = server
+		}
+	}
+	return b, nil
+}
+
+// lookInto notes one container's addresses and connections. The host tracks those that it translates, but not always
+// those that stay on a bridge.
+func (b *bridges) lookInto(w Workload) error {
+	own, err := network.Addresses(w.NetNS)
+	if err != nil {
+		return errs.New(errs.NotFound, "%w", err)
+	}
+	for _, p := range own {
+		b.inner[p.Addr()], b.takes[w.Name] = w.Name, append(b.takes[w.Name], p.Addr())
+		for _, gateway := range b.host {
+			if p.Contains(gateway.Addr()) {
+				b.takes[w.Name] = append(b.takes[w.Name], gateway.Addr())
+			}
+		}
+	}
+	var sockets []tcpdiag.Socket
+	if err := network.Within(w.NetNS, func() (err error) { sockets, err = tcpdiag.List(anyState); return err }); err != nil {
+		return err
+	}
+	tracked, err := network.FlowsOf(own)
+	for _, f := range tracked {
+		b.add(f)
+	}
+	listeners := slices.DeleteFunc(slices.Clone(sockets), func(s tcpdiag.Socket) bool { return s.State != unix.BPF_TCP_LISTEN })
+	for _, s := range sockets {
+		if _, known := b.flows[Ends{s.Local, s.Remote}]; known || !s.Remote.Addr().IsGlobalUnicast() {
+			continue
+		}
+		client, server := s.Local, s.Remote
+		if slices.ContainsFunc(listeners, func(l tcpdiag.Socket) bool { return l.Takes(s.Local) }) {
+			client, server = server, client
+		}
+		b.add(network.Flow{Client: client, Public: server, Inner: server})
+	}
+	return err
+}
+
+func (b *bridges) add(f network.Flow) {
+	b.flows[Ends{f.Client, f.Public}], b.flows[Ends{f.Inner, f.Peer()}] = f, f
+}
+
+func (b *bridges) isHost(a netip.Addr) bool {
+	return a.IsLoopback() || slices.ContainsFunc(b.host, func(p netip.Prefix) bool { return p.Addr() == a })
+}
+
+// survives reports whether a connection between two workloads needs no address that stays on this host.
+func (b *bridges) survives(f network.Flow, one, other string) bool {
+	return !slices.ContainsFunc([]netip.AddrPort{f.Client, f.Public, f.Inner, f.Peer()}, func(at netip.AddrPort) bool {
+		return !at.Addr().IsLoopback() && !slices.Contains(b.takes[one], at.Addr()) && !slices.Contains(b.takes[other], at.Addr())
+	})
+}
+
+// serverOf returns the workload that has accepted a connection, or "".
+func (f *Found) serverOf(flow network.Flow) string {
+	if !f.isHost(flow.Inner.Addr()) {
+		return f.inner[flow.Inner.Addr()]
+	}
+	l, _ := f.listenerAt(flow.Inner)
+	return l.owner
+}
+
+// tiesOfContainers returns the ties whose users are containers. It adds the doors that have had a brief connection to
+// unknown.
+func (f *Found) tiesOfContainers(unknown map[netip.AddrPort]bool) (ties []Tie) {
+	for _, flow := range f.flows {
+		t := Tie{f.inner[flow.Client.Addr()], f.serverOf(flow), flow.Public}
+		if t.User != "" && t.Owner != "" && t.User != t.Owner && !slices.Contains(ties, t) {
+			ties = append(ties, t)
+		}
+		if f.doors[flow.Public] != "" && f.isHost(flow.Client.Addr()) && flow.Over() {
+			unknown[flow.Public] = true
+		}
+	}
+	return ties
+}
+
+// across is Needs for an end of a container's connection.
+func (f *Found) across(name string, c Ends, flow network.Flow) (other string) {
+	if c == (Ends{flow.Client, flow.Public}) {
+		other = f.serverOf(flow)
+	} else if other = f.inner[flow.Client.Addr()]; other == "" && f.isHost(flow.Client.Addr()) {
+		other = f.clientOf(name, Ends{flow.Public, flow.Client})
+	}
+	if other == name || !f.survives(flow, name, other) {
+		return ""
+	}
+	return other
+}
