@@ -64,7 +64,7 @@ layers-core:
 	$(GO) run ./testenv/testbed build podman
 
 layers-rest:
-	for with in 'podman mariadb' python watching jq criu-4.3 tools 'python tools'; do $(GO) run ./testenv/testbed build $$with || exit; done
+	for with in 'podman mariadb' 'podman tools' python watching jq criu-4.3 tools 'python tools'; do $(GO) run ./testenv/testbed build $$with || exit; done
 	-$(GO) run ./testenv/testbed s3 # without it only one test fails
 
 test-hosts: test-core test-rest ## real CRIU on real hosts: namespaces on this machine (needs root); PARALLEL=1 runs them in turn
@@ -90,6 +90,7 @@ repeats: testbed ## 100 moves in a row, drawn programs for the trackers and for 
 	$(GO) test -timeout 24h -count 1 -run TestMovesInARow -v ./testenv/e2e/moves -args -moves 100
 	$(GO) test -timeout 24h -count 1 -run 'LikeItsSource|SQLiteKeeps|Awkward' -v ./testenv/e2e/programs -args -states 100 -state-moves 100
 	$(GO) test -timeout 24h -count 1 -run ASetKeeps -v ./testenv/e2e/programs -args -set-unix -set-moves 10
+	$(GO) test -timeout 2h -count 1 -run OnABridge -v ./testenv/e2e/programs -args -bridge-moves 20
 	$(GO) test -timeout 24h -count 1 -run 'DrawnChurn|IsKilled' -v ./testenv/engine -args -churn 500 -kills 100 -injection-kills 1000
 
 mutations: testbed ## breaks the protocol on purpose, each rule in turn, and fails if a breakage is not caught

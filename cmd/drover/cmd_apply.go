@@ -127,6 +127,7 @@ func (a *app) cmdApply() *cobra.Command {
 func (a *app) followPlan(ctx context.Context, c *cluster, name string) error {
 	events, ended := watch(ctx, c, func(c *client.Client, f func(api.Plan) error) error { return c.WatchPlan(ctx, name, f) })
 	var last api.Plan
+	said := warned{}
 	for {
 		select {
 		case e := <-events:
@@ -135,6 +136,7 @@ func (a *app) followPlan(ctx context.Context, c *cluster, name string) error {
 				continue
 			}
 			last = e.value
+			last.Warnings = said.sayNew(a, last.Warnings)
 			if err := a.Update(render.PlanProgress(last)); err != nil {
 				return err
 			}

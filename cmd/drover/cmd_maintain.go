@@ -192,6 +192,7 @@ func (a *app) followMaintenance(ctx context.Context, c *cluster, name string, un
 		return c.WatchMaintenance(ctx, name, f)
 	})
 	var last api.Maintenance
+	said := warned{}
 	for {
 		select {
 		case e := <-events:
@@ -199,6 +200,7 @@ func (a *app) followMaintenance(ctx context.Context, c *cluster, name string, un
 				a.Say("%s", e.note)
 				continue
 			}
+			e.value.Warnings = said.sayNew(a, e.value.Warnings)
 			if last = e.value; !a.json && last.Ended.IsZero() && len(last.Reasons) == 0 {
 				continue // the leader is between two steps
 			}

@@ -93,6 +93,8 @@ type Maintenance struct {
 	Hosts   []MaintainedHost `json:"hosts"`
 	// Reasons say what it waits for. They are not recorded.
 	Reasons []reason.Reason `json:"reasons,omitempty"`
+	// Warnings are those of its plans.
+	Warnings []Warning `json:"warnings,omitempty" since:"6"`
 }
 
 // FindMaintenance returns the named maintenance, or errs.NotFound.

@@ -75,6 +75,8 @@ type Plan struct {
 	Paused  time.Time    `json:"paused,omitzero" since:"2"` // when it was paused; zero if it is not, or if an older release did it
 	// Reasons explain why it starts no move. They are not recorded.
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
+	// Warnings are the doctor's about its moves. They are recorded with the migrations.
+	Warnings []Warning `json:"warnings,omitempty" since:"6"`
 }
 
 // PlanResult is the status of one item.
@@ -114,4 +116,5 @@ type DrainReport struct {
 	Reasons  []reason.Reason `json:"reasons,omitempty" since:"2"`
 	Also     []string        `json:"also,omitempty" since:"3"`     // further hosts
 	Forecast *PlanForecast   `json:"forecast,omitempty" since:"3"` // nil if nothing would move
+	Warnings []Warning       `json:"warnings,omitempty" since:"6"` // the doctor's, in a dry run
 }

@@ -200,6 +200,7 @@ type SiteResult struct {
 	Waits    string        `json:"waits,omitempty"`   // what it is waiting for
 	Error    string        `json:"error,omitempty"`
 	Next     string        `json:"next,omitempty"`
+	Notes    string        `json:"notes,omitempty" since:"6"` // of its recovery, one on each line
 }
 
 // ProbesText lists probes as a person has specified them.

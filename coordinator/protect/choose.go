@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/engine"
 	"drover/internal/reason"
@@ -14,7 +15,7 @@ import (
 
 // PointHosts chooses the hosts that store a workload's points, sorted by name, with as few changes as possible. It
 // prefers hosts with newer points or more free disk. If it finds too few, it also returns the reason. The members of a
-// consistent set get the same hosts if there are enough that suit all, so that they can be recovered on one.
+// set or a consistent set get the same hosts if there are enough that suit all, so that they can be recovered on one.
 func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 	if set := v.set(w); len(set) > 1 {
 		if hosts, why := v.choose(set); why.Code == "" {
@@ -24,10 +25,11 @@ func (v View) PointHosts(w record.Workload) ([]Host, reason.Reason) {
 	return v.choose([]record.Workload{w})
 }
 
-// set returns w and the workloads on its host that share its protection, by name.
+// set returns w and the workloads on its host that share its protection, or are in its set and ask as much of their
+// hosts, by name.
 func (v View) set(w record.Workload) []record.Workload {
 	set := []record.Workload{w}
-	for _, name := range w.Protection.With {
+	for _, name := range slices.Concat(w.Protection.With, v.alike(w)) {
 		if other := v.Workloads[name]; other.Protection != nil && other.Life == record.Started && other.Owner == w.Owner {
 			other.Protection = w.Protection // which may be one that is only asked for
 			set = append(set, other)
@@ -35,6 +37,22 @@ func (v View) set(w record.Workload) []record.Workload {
 	}
 	slices.SortFunc(set, func(a, b record.Workload) int { return strings.Compare(a.Name, b.Name) })
 	return set
+}
+
+// alike returns the members of w's set that are protected apart from it, but could have the same point hosts.
+func (v View) alike(w record.Workload) (names []string) {
+	set, own := w.Labels[api.SetLabel], w.Protection
+	if set == "" {
+		return nil
+	}
+	for name, other := range v.Workloads {
+		p := other.Protection
+		if other.Labels[api.SetLabel] == set && name != w.Name && p != nil && !slices.Contains(own.With, name) &&
+			p.Copies == own.Copies && p.HoldOutput == own.HoldOutput && slices.Equal(p.To, own.To) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // choose is PointHosts for workloads with one owner and one protection. The hosts of the first are preferred.

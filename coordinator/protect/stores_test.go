@@ -9,6 +9,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/labels"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -88,6 +89,13 @@ func TestTheMembersOfASetGetTheSamePointHosts(t *testing.T) {
 	}
 	if got := both(); !slices.Equal(got, []string{"b", "b"}) {
 		t.Errorf("they are on %v", got)
+	}
+	for name, w := range v.Workloads { // a label does the same
+		w.Protection.With, w.Labels = nil, labels.Set{api.SetLabel: "site"}
+		v.Workloads[name] = w
+	}
+	if got := both(); !slices.Equal(got, []string{"b", "b"}) {
+		t.Errorf("protected apart, they are on %v", got)
 	}
 	v.Refused = map[string]map[string]Refusal{"zoo": {"b": {Why: "libc"}, "c": {Why: "libc"}}}
 	if got := both(); !slices.Equal(got, []string{"d", "d"}) {

@@ -78,6 +78,31 @@ func (s *State) setName(members []Admit) string {
 	return name
 }
 
+// Joining returns the change that makes one set of a workload, those of the others that are on its host, and their sets.
+// It names no workload if there is nothing to change.
+func (s *State) Joining(name string, others []string) (l Label) {
+	first, known := s.Workloads[name]
+	members := []Admit{{Workload: name}}
+	for _, other := range others {
+		if w, ok := s.Workloads[other]; ok && known && w.Owner == first.Owner && !w.Ended() {
+			members = append(members, Admit{Workload: other})
+		}
+	}
+	if len(members) == 1 {
+		return l
+	}
+	l.Set = labels.Set{api.SetLabel: s.setName(members)}
+	for _, m := range members {
+		if w := s.Workloads[m.Workload]; w.Labels[api.SetLabel] != l.Set[api.SetLabel] {
+			for _, one := range append(s.SetOf(w), w) {
+				l.Workloads = append(l.Workloads, one.Name)
+			}
+		}
+	}
+	l.Workloads = slices.Compact(slices.Sorted(slices.Values(l.Workloads)))
+	return l
+}
+
 // Mates returns the migrations that share m's verdict and have not ended.
 func (s *State) Mates(m Migration) (mates []Migration) {
 	for _, id := range m.With {

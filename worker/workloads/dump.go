@@ -7,6 +7,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/network/inflight"
 	"drover/worker/internal/snapshot"
@@ -58,7 +59,10 @@ func (h *Host) dumper(k *keeper.Client, r records.Record) engine.Engine {
 
 // subject returns r's tree for a checkpoint or for restore points.
 func (h *Host) subject(ctx context.Context, r records.Record) snapshot.Subject {
-	return snapshot.Subject{Host: h.here, Driver: drivers.For(r.Spec), Record: r, Engine: h.dumper(h.here.Keeper(r.Spec.Name), r), CRIU: h.cfg.features(ctx).Version}
+	return snapshot.Subject{
+		Host: h.here, Driver: drivers.For(r.Spec), Record: r, Engine: h.dumper(h.here.Keeper(r.Spec.Name), r), CRIU: h.cfg.features(ctx).Version,
+		Configuration: func(ctx context.Context) *workerapi.Configuration { return h.configuration(ctx, r) },
+	}
 }
 
 // recordNetworkLock notes the network lock of a dump that left the tree stopped, and removes the lock of any earlier

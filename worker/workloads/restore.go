@@ -130,7 +130,7 @@ func (h *Host) restoreAs(
 	installed.Keep()
 	h.giveBack(e)
 	st := h.status(e)
-	st.Notes = notes
+	st.Notes = append(notes, h.reconfigured(ctx, m)...)
 	return st, nil
 }
 

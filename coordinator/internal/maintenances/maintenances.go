@@ -185,6 +185,7 @@ func (ms *Maintenances) Maintenances(ctx context.Context) ([]api.Maintenance, er
 				m.Hosts[i].Command.Output = ""
 			}
 		}
+		ms.node.Read(func(s *record.State) { m.Warnings = s.MaintenanceWarnings(m) })
 		out = append(out, m)
 	}
 	return out, nil

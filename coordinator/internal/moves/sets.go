@@ -174,6 +174,13 @@ func (e Examination) Mates() (names []string) {
 	return names
 }
 
+// OwnFindings returns the findings without those about the other members.
+func (e Examination) OwnFindings() []workerapi.Finding {
+	return slices.DeleteFunc(slices.Clone(e.Findings), func(f workerapi.Finding) bool {
+		return slices.ContainsFunc(e.mates, func(m mate) bool { return strings.HasPrefix(f.Detail, m.Name+": ") })
+	})
+}
+
 // weigh returns a member's findings, without the objections that the set's other members settle by moving along.
 func (s *set) weigh(findings []workerapi.Finding) (left []workerapi.Finding) {
 	for _, f := range findings {

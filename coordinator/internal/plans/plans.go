@@ -44,6 +44,7 @@ func (ps *Plans) Run(ctx context.Context) { base.RunAll(ctx, ps.runPlans, ps.rem
 func (ps *Plans) Plans(context.Context) ([]api.Plan, error) {
 	plans := base.Sorted(ps.node.View().Plans)
 	for i, p := range plans {
+		ps.node.Read(func(s *record.State) { p.Warnings = s.PlanWarnings(p) })
 		plans[i] = ps.PlanNow(p)
 	}
 	return plans, nil
@@ -51,7 +52,10 @@ func (ps *Plans) Plans(context.Context) ([]api.Plan, error) {
 
 // Plan returns the named plan.
 func (ps *Plans) Plan(_ context.Context, name string) (p api.Plan, err error) {
-	ps.node.Read(func(s *record.State) { p, err = base.Find(s.Plans, "plan", name, "drover plans") })
+	ps.node.Read(func(s *record.State) {
+		p, err = base.Find(s.Plans, "plan", name, "drover plans")
+		p.Warnings = s.PlanWarnings(p)
+	})
 	return ps.PlanNow(p), err
 }
 

@@ -40,6 +40,7 @@ type rehearsal struct {
 	refused  map[plan.Move]string
 	refusals map[string]int // by workload
 	seen     map[string]plan.Seen
+	warnings map[plan.Move][]api.Warning
 }
 
 // rehearse reports what a plan would do, with the doctor's word on each move. While the doctor refuses moves, their
@@ -47,10 +48,14 @@ type rehearsal struct {
 func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) (api.DrainReport, error) {
 	s.Refused = map[plan.Move]string{}
 	r := rehearsal{looked: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, seen: map[string]plan.Seen{}}
+	r.warnings = map[plan.Move][]api.Warning{}
 	for {
 		report := plan.Rehearse(spec, s, r.seen)
 		ask, sources := r.annotate(report.Items)
 		if len(ask) == 0 {
+			for _, item := range report.Items {
+				report.Warnings = append(report.Warnings, r.warnings[plan.Move{Workload: item.Workload, Host: item.To}]...)
+			}
 			return report, ctx.Err()
 		}
 		options := map[string]workerapi.MoveOptions{}
@@ -100,6 +105,7 @@ func (r *rehearsal) note(move plan.Move, seen moves.Examination, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.looked[move] = err; !plan.Refusal(err) {
+		r.warnings[move] = api.WarningsOf(move.Workload, seen.OwnFindings())
 		r.seen[move.Workload] = plan.Seen{Target: move.Host, Files: seen.Inventory.Dirty, With: strings.Join(seen.Mates(), " ")}
 		return
 	}

@@ -241,6 +241,7 @@ func (pr *Protector) examinePointHost(
 		if err != nil {
 			return none, err
 		}
+		pr.noteSet(ctx, w, inv.Findings)
 		whole := pr.fleet.Report(host).Facts.Format >= wholeFormat
 		inv.SetAddresses = pr.addressesOfSet(w)
 		seen, err := pr.moves.Judge(ctx, w, host, asInPoints(inv, whole))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -168,6 +169,7 @@ func (s *run) start(ctx context.Context, i int, w api.Workload, until time.Time)
 	if err == nil {
 		s.set(i, func(r *api.SiteResult) {
 			r.Host, r.Point, r.Already = done.Workload.Owner, done.Recovery.Point, done.Already
+			r.Notes = strings.Join(done.Workload.Status.Notes, "\n")
 		})
 	}
 	if err != nil && errs.KindOf(err) == errs.Refused && said == workload.Silent && !slices.Contains(s.req.Off, w.Owner) {

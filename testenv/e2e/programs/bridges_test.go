@@ -91,7 +91,11 @@ func TestContainersOnABridgeStayTogether(t *testing.T) {
 	})
 
 	s.do(t, "cordon", "gamma")
-	s.do(t, "drain", "alpha")
+	on(t, s.beta, "echo Nice=1 >> /etc/systemd/system/relay.service; systemctl daemon-reload")
+	const warning = "warning: relay: configuration on beta"
+	if a := s.ask(t, "drain", "alpha"); a.code != 0 || strings.Count(a.complaint, warning) != 1 || !strings.Contains(s.do(t, "plan", "show", "drain-alpha"), warning) {
+		t.Fatalf("the drain says:\n%s%s", a.out, a.complaint)
+	}
 	t.Log(s.do(t, "migrations"))
 	answered()
 	areOn(s.beta, all...)
@@ -119,5 +123,29 @@ func TestContainersOnABridgeStayTogether(t *testing.T) {
 	hasNoContainer(t, s.beta)
 	if got, err := visit(t, s, "10.77.0.63:80").page("/again"); strings.TrimSpace(string(got)) != "1" {
 		t.Errorf("after the rollback the site answers %.40q: %v", strings.TrimSpace(string(got)), err)
+	}
+
+	t.Log("containers that only know each other's names are recovered together")
+	for _, name := range []string{"web", "app", "relay"} {
+		s.do(t, "rm", "--force", name)
+	}
+	s.do(t, "label", "workload", "db", api.SetLabel+"-")
+	on(t, gamma, "podman network rm shop; podman network create --subnet 10.89.37.0/24 shop")
+	s.do(t, "uncordon", "gamma")
+	on(t, s.alpha, "podman run -d --replace --name app --network shop small perl -e sleep")
+	s.do(t, "adopt", "app", "--container", "podman:app", "--host", "alpha")
+	s.refuses(t, errs.Refused, []string{"app and db find each other by name"}, "migrate", "db", "--to", "beta")
+	s.do(t, "protect", "app", "--every", "1h", "--to", "beta")
+	s.do(t, "protect", "db", "--every", "1h", "--to", "gamma")
+	s.newestPoint(t, "app")
+	s.newestPoint(t, "db")
+	if err := s.alpha.Kill(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s.do(t, "recover", "--host", "alpha", "--off", "alpha", "--reason", "a test has killed it")
+	host := map[string]*cluster.Member{"beta": s.beta, "gamma": gamma}[s.workload(t, "db").Owner]
+	areOn(host, "app", "db")
+	if count := on(t, host, "podman exec app redis-cli -h db get /again"); count != "1" {
+		t.Errorf("the recovered db has counted %q", count)
 	}
 }

@@ -78,7 +78,10 @@ func TestConfigurationIsComparedAndMovesAlong(t *testing.T) {
 	on(t, s.beta, "grep -rq later /var/log/.drover-set-aside*")
 	s.newestPoint(t, "scribe")
 	s.do(t, "stop", "scribe")
-	s.do(t, "recover", "scribe")
+	on(t, s.alpha, "echo Nice=1 >> /etc/systemd/system/scribe.service; systemctl daemon-reload")
+	if a := s.ask(t, "recover", "scribe"); a.code != 0 || !strings.Contains(a.complaint, "scribe.service would start with other settings here") {
+		t.Fatalf("the recovery says:\n%s%s", a.out, a.complaint)
+	}
 	s.do(t, "unprotect", "scribe")
 	writes(s.alpha)
 

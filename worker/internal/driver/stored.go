@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"drover/internal/errs"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/container"
 	"drover/worker/internal/files"
 )
@@ -13,6 +14,8 @@ import (
 type Setup struct {
 	UnitFiles []container.UnitFile `json:"unit_files,omitempty"` // of a service
 	Container *container.Saved     `json:"container,omitempty"`
+	// Configuration is only compared with that of the restoring host.
+	Configuration *workerapi.Configuration `json:"configuration,omitempty"`
 }
 
 // Stored is what a Driver reads of a checkpoint or restore point.

@@ -16,6 +16,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/wait"
 	"drover/internal/workload"
+	workerapi "drover/worker/api"
 	"drover/worker/internal/driver"
 	"drover/worker/internal/files"
 	"drover/worker/internal/files/mirror"
@@ -31,6 +32,8 @@ type Subject struct {
 	Record records.Record // with its discovered directories
 	Engine engine.Engine  // that dumps it
 	CRIU   string         // its version
+	// Configuration outlines the files that configure it on this host. It may be nil.
+	Configuration func(context.Context) *workerapi.Configuration
 }
 
 // capture saves a tree with its files as of one instant: most of it in rounds while the tree runs, and the rest while it

@@ -49,6 +49,9 @@ func (c *capture) askManager(ctx context.Context) (err error) {
 	if c.whole.setup, err = c.Driver.Setup(ctx, c.Host, c.Record); err != nil {
 		return errs.Wrap(err, "save how its manager runs it")
 	}
+	if c.Configuration != nil {
+		c.whole.setup.Configuration = c.Configuration(ctx)
+	}
 	c.whole.askAgain = time.Now().Add(max(setupHolds, setupShare*time.Since(begun)))
 	return nil
 }

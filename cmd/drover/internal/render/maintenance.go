@@ -68,6 +68,7 @@ func (v Maintenance) WriteText(w io.Writer) {
 	}
 	fmt.Fprintln(w)
 	Table(w, "HOST WAVE STEP COMMAND TOOK", rows)
+	warnings(w, v.Warnings)
 	for _, h := range v.Hosts {
 		if h.Why.Code == "" {
 			continue

@@ -57,6 +57,7 @@ func (v Plan) WriteText(w io.Writer) {
 		fmt.Fprintln(w)
 		moves(w, v.Items)
 	}
+	warnings(w, v.Warnings)
 }
 
 func moves(w io.Writer, items []api.PlanResult) {
@@ -88,6 +89,7 @@ func (v Drain) WriteText(w io.Writer) {
 	case len(v.Reasons) == 0:
 		fmt.Fprintf(w, "nothing runs on %s\n", v.Hosts())
 	}
+	warnings(w, v.Warnings)
 	if v.Forecast != nil {
 		planForecast(w, *v.Forecast)
 	}

@@ -195,6 +195,7 @@ type RecoveryResult struct {
 	Already bool      `json:"already,omitempty"`
 	Error   string    `json:"error,omitempty"`
 	Next    string    `json:"next,omitempty"`
+	Notes   []string  `json:"notes,omitempty"`
 }
 
 // Record stores the outcome of a recovery.
@@ -204,6 +205,7 @@ func (r *RecoveryResult) Record(done api.Recovered, err error) {
 		return
 	}
 	r.Host, r.Point, r.Already = done.Workload.Owner, done.Recovery.Point, done.Already
+	r.Notes = done.Workload.Status.Notes
 }
 
 // Failed returns how many recoveries failed.
@@ -237,6 +239,11 @@ func (v Recoveries) WriteText(w io.Writer) {
 		rows = append(rows, []string{r.Name, OrDash(r.Host), OrDash(Clock(r.Point)), said})
 	}
 	Table(w, "NAME HOST POINT RESULT", rows)
+	for _, r := range v {
+		for _, note := range r.Notes {
+			fmt.Fprintf(w, "note: %s: %s\n", r.Name, note)
+		}
+	}
 }
 
 // WriteText implements View.

@@ -39,6 +39,9 @@ func (v Site) WriteText(w io.Writer) {
 	}
 	Table(w, "GROUP WORKLOAD RESULT HOST POINT TOOK", rows)
 	for _, r := range v {
+		for note := range strings.Lines(r.Notes) {
+			fmt.Fprintf(w, "note: %s: %s\n", r.Workload, strings.TrimSpace(note))
+		}
 		if r.State != api.SiteFailed {
 			continue
 		}

@@ -44,8 +44,9 @@ func (d Driver) Install(ctx context.Context, h *resources.Host, r *records.Recor
 	if from.Container == nil {
 		return errs.New(errs.Invalid, "it does not have the container's records")
 	}
-	refusal := func(needs workerapi.Container) error {
-		found, err := d.Judge(ctx, workerapi.Inventory{Host: "its former host", Spec: r.Spec, Container: givingWay(h, *r, needs)})
+	var found []container.Remark
+	refusal := func(needs workerapi.Container) (err error) {
+		found, err = d.Judge(ctx, workerapi.Inventory{Host: "its former host", Spec: r.Spec, Container: givingWay(h, *r, needs)})
 		return cmp.Or(err, container.Refusal(found))
 	}
 	afresh := from.Container.Needs // without what only the processes depend on
@@ -56,6 +57,11 @@ func (d Driver) Install(ctx context.Context, h *resources.Host, r *records.Recor
 		}
 	} else if err := refusal(from.Container.Needs); err != nil {
 		return cmp.Or(refusal(afresh), workerapi.Unrestorable(err))
+	}
+	for _, remark := range found {
+		if remark.Mend != "" {
+			r.Notes = append(r.Notes, remark.Detail+"  → "+remark.Mend)
+		}
 	}
 	return from.LoadImage(ctx, managerOf(r.Spec))
 }

@@ -78,6 +78,11 @@ func (s *arrival) Receive(ctx context.Context, stage driver.Stage, conn io.ReadW
 
 func (s *arrival) takeImage(ctx context.Context, conn io.ReadWriter) error {
 	m, id := managerOf(s.Record.Spec), s.Record.Place.Container.Image
+	done, err := awaitImage(ctx, id)
+	if err != nil {
+		return answerSource(conn, false, err)
+	}
+	defer done()
 	has, err := m.HasImage(ctx, id)
 	if err := answerSource(conn, !has, err); err != nil || has {
 		return err

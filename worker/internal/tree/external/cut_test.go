@@ -6,6 +6,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/image"
+	"drover/worker/internal/network"
 )
 
 func TestOnlyConnectionsThatCannotMoveAreCut(t *testing.T) {
@@ -39,6 +40,33 @@ func TestOnlyConnectionsThatCannotMoveAreCut(t *testing.T) {
 	} {
 		if got := [4]bool{move.cuts(c.end), agreed.cuts(c.end), checkpoint.cuts(c.end), apart.cuts(c.end)}; got != c.want {
 			t.Errorf("%s: cut %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestConnectionsAcrossABridgeWithinASetAreNotCut(t *testing.T) {
+	at, addr := netip.MustParseAddrPort, netip.MustParseAddr
+	app, db, gateway := addr("10.89.0.2"), addr("10.89.0.3"), addr("10.89.0.1")
+	o := engine.Options{ResetConnections: true, SetAddresses: []netip.Addr{app, db, gateway}, SetPeers: []netip.Addr{app}}
+	published := func(client, public string) network.Flow {
+		return network.Flow{Client: at(client), Public: at(public), Inner: at("10.89.0.3:5432"), Masked: at("10.89.0.1:4000")}
+	}
+	for name, c := range map[string]struct {
+		flow network.Flow
+		cut  bool
+	}{
+		"from a member":                  {network.Flow{Client: at("10.89.0.2:4000"), Public: at("10.89.0.3:5432"), Inner: at("10.89.0.3:5432")}, false},
+		"from another container":         {network.Flow{Client: at("10.89.0.4:4000"), Public: at("10.89.0.3:5432"), Inner: at("10.89.0.3:5432")}, true},
+		"from a member, by the gateway":  {published("10.89.0.2:4000", "10.89.0.1:15432"), false},
+		"by the source's own address":    {published("10.89.0.2:4000", "10.0.0.1:15432"), true},
+		"from a host that has no member": {published("127.0.0.1:4000", "127.0.0.1:15432"), true},
+	} {
+		p := Policy{Leaves: true, OwnNetwork: true, Options: o, NAT: NAT{}}
+		if inSet(c.flow, o) {
+			p.NAT = NewNAT([]network.Flow{c.flow})
+		}
+		if got := p.cuts(image.End{Transport: image.TCP, Local: c.flow.Inner, Peer: c.flow.Peer()}); got != c.cut {
+			t.Errorf("%s: cut is %t", name, got)
 		}
 	}
 }
