@@ -93,6 +93,8 @@ type Maintenance struct {
 	Hosts   []MaintainedHost `json:"hosts"`
 	// Reasons say what it waits for. They are not recorded.
 	Reasons []reason.Reason `json:"reasons,omitempty"`
+	// Warnings are those of its plans.
+	Warnings []Warning `json:"warnings,omitempty" since:"6"`
 	// Unmanaged has the hosts on which more than workloads runs, or that cannot tell. Only Maintain returns it.
 	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
 }

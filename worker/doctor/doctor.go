@@ -24,6 +24,7 @@ type Doctor struct {
 	Facts     func(ctx context.Context) (workerapi.HostFacts, error)
 	Digests   *digest.Cache // of files that were compared
 	Peers     *peers.Finder // remembers which workloads have talked to each other
+	RunDir    string        // the worker's
 	// MayMoveCold fails if a tree could not be stopped and started again here.
 	MayMoveCold func(context.Context, workload.Status) error
 }
@@ -107,6 +108,9 @@ func (l *inspection) volumes(ctx context.Context, w workload.Status, here []work
 	if err != nil {
 		return err
 	}
+	if err := l.judgeCommonVolumes(all, here); err != nil {
+		return err
+	}
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	judgeSourceVolumes(f, all)
 	l.singleFiles(f)
@@ -143,7 +147,7 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 		return append(first, judgeCold(inv, p)...), err
 	}
 	first = append(first, judgeOwnNetwork(inv, facts.Name)...)
-	return slices.Concat(first, judgeTarget(inv, p), judgeRoomForMemory(inv, facts.Name)), err
+	return slices.Concat(first, judgeTarget(inv, p), judgeRoomForMemory(inv, facts.Name, d.RunDir)), err
 }
 
 // host returns what this host says of its workloads and of itself.

@@ -9,16 +9,11 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"drover/engine"
 	"drover/internal/proc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
-	"drover/worker/internal/network"
 	"drover/worker/internal/network/peers"
-	"drover/worker/internal/network/tcpdiag"
-	"drover/worker/internal/tree/cgroup"
 )
 
 // ties says how a tree depends on other workloads, or they on it: some words for each, by workload.
@@ -37,17 +32,19 @@ func (l *inspection) set(ctx context.Context, finder *peers.Finder, w workload.S
 	})
 	all := ties{}
 	l.unixTies(all, w.Name, here)
-	l.bridgeTies(all, w.Name, here)
-	if !l.inv.OwnNetNS {
+	if !l.inv.OwnNetNS || l.container != nil {
 		neighbours := inHostNetwork(here)
-		found, err := finder.Find(ctx, neighbours)
+		found, err := finder.Find(ctx, append(onBridges(here), neighbours...))
 		if err != nil {
 			return err
 		}
 		loopbackTies(all, w.Name, found.Ties)
 		l.splitConnections(all, found)
-		l.judgeClientsLeft(found.Ties, len(neighbours) > 1)
+		if !l.inv.OwnNetNS {
+			l.judgeClientsLeft(found.Ties, len(neighbours) > 1)
+		}
 	}
+	l.networkTies(all, w.Name, here)
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	for _, other := range slices.Sorted(maps.Keys(all)) {
 		slices.Sort(all[other])
@@ -84,48 +81,6 @@ func loopbackTies(all ties, name string, found []peers.Tie) {
 	}
 }
 
-// unixTies finds the workloads that have the other end of one of the tree's unix sockets.
-func (l *inspection) unixTies(all ties, name string, here []workload.Status) {
-	for _, other := range here {
-		if other.Name == name || len(l.seen.unixPeers) == 0 {
-			continue
-		}
-		pids, _ := cgroup.Group(other.Cgroup).Pids() // one that has ended has none
-		for d := range proc.Descriptors(pids...) {
-			if _, ours := l.peers[d.Object()]; ours {
-				all.add(other.Name, "%s and %s talk over a unix socket", min(name, other.Name), max(name, other.Name))
-				break
-			}
-		}
-	}
-}
-
-// bridgeTies finds the containers that have the other end of one of a container's connections.
-func (l *inspection) bridgeTies(all ties, name string, here []workload.Status) {
-	if l.container == nil || !l.inv.OwnNetNS {
-		return
-	}
-	theirs := map[peers.Ends]bool{}
-	for _, c := range l.seen.connections {
-		if !c.remote.Addr().IsLoopback() {
-			theirs[peers.Ends{Local: c.remote, Remote: c.local}] = true
-		}
-	}
-	for _, other := range here {
-		if other.Name == name || !other.Spec.Traits().Imported || len(theirs) == 0 {
-			continue
-		}
-		var open []tcpdiag.Socket
-		_ = network.Within(proc.Path(other.Pid, "ns/net"), func() (err error) { // one that has ended has none
-			open, err = tcpdiag.List(1 << unix.BPF_TCP_ESTABLISHED)
-			return err
-		})
-		if slices.ContainsFunc(open, func(s tcpdiag.Socket) bool { return theirs[peers.Ends{Local: s.Local, Remote: s.Remote}] }) {
-			all.add(other.Name, "%s and %s talk over a container network", min(name, other.Name), max(name, other.Name))
-		}
-	}
-}
-
 // splitConnections gives the connections that survive if other workloads move along a finding of their own.
 func (l *inspection) splitConnections(all ties, found *peers.Found) {
 	needs := map[string][]connection{} // by workload; "" for the rest
@@ -142,18 +97,26 @@ func (l *inspection) splitConnections(all ties, found *peers.Found) {
 		l.inv.Findings = slices.DeleteFunc(l.inv.Findings, func(f workerapi.Finding) bool { return f == was })
 	}
 	for _, other := range slices.Sorted(maps.Keys(needs)) {
-		for _, f := range l.refusalsOf(needs[other]) {
-			if f.With = other; other != "" {
-				f.Mend = "move it together with " + other + ", by --with"
-			}
-			l.inv.Findings = append(l.inv.Findings, f)
+		l.addNeeding(other, l.refusalsOf(needs[other]))
+	}
+}
+
+// addNeeding adds objections that are none if another workload moves along. With "" they stay as they are.
+func (l *inspection) addNeeding(other string, objections []workerapi.Finding) {
+	for _, f := range objections {
+		if f.With = other; other != "" {
+			f.Mend = "move it together with " + other + ", by --with"
 		}
+		l.inv.Findings = append(l.inv.Findings, f)
 	}
 }
 
 // refusalsOf returns the objections to a move of the tree alone that these connections raise.
 func (l *inspection) refusalsOf(connections []connection) []workerapi.Finding {
 	f := &findings{host: l.inv.Host}
+	if l.inv.OwnNetNS {
+		judgeForwarded(f, l.inv, connections, l.seen.flows)
+	}
 	judgeConnections(f, &engine.Options{}, l.inv, seen{connections: connections})
 	return slices.DeleteFunc(f.list, func(f workerapi.Finding) bool { return f.Verdict != workerapi.NoGo })
 }

@@ -125,6 +125,7 @@ func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
 	s.refuses(t, errs.Refused, []string{"the tree has /dev/shm/ring, and so has this host"}, "migrate", "sharer", "--to", "beta")
 	on(t, s.beta, "grep mine /dev/shm/ring; rm /dev/shm/ring")
 
+	s.doctorSays(t, "sharer", "beta", "would stay behind: /dev/shm/theirs")
 	s.move(t, "sharer", "beta")
 	answers(s.beta)
 	s.hasSharedMemory(t, s.beta, all)
@@ -166,10 +167,16 @@ func TestSharedMemoryAmongTheHostsMovesAndNoOtherProgramsDoes(t *testing.T) {
 	if now := on(t, s.alpha, "cat /proc/sysvipc/shm"); now != taken {
 		t.Errorf("alpha's own segments were\n%s\nand are\n%s", taken, now)
 	}
+
+	on(t, s.alpha, "setpriv --reuid daemon sh -c 'echo kept > /dev/shm/closed'")
+	s.do(t, "update", "sharer", "--volume", "/dev/shm/closed")
+	s.move(t, "sharer", "beta")
+	on(t, s.beta, "grep kept /dev/shm/closed")
 }
 
 func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
-	s := serviceStage(t, "true")
+	s := serviceStage(t, `pg_conftool 17 main set listen_addresses '*'
+		echo host replication postgres samenet trust >> /etc/postgresql/17/main/pg_hba.conf`)
 	const data = "/var/lib/postgresql/17/main"
 	sql := func(m *cluster.Member, statements string) string {
 		t.Helper()
@@ -203,6 +210,27 @@ func TestDebiansPostgreSQLMovesUnchangedAndKeepsItsGuard(t *testing.T) {
 			t.Fatalf("after %s postmaster.pid a second server says: %s", hide, said)
 		}
 	}
+
+	t.Log("a standby moves onto taken pids, connects again, and is back after a power cut")
+	primary, _, _ := strings.Cut(s.beta.Options.Address, "/")
+	gamma := s.Workers[2]
+	on(t, gamma, "rm -r "+data+"; runuser -u postgres -- /usr/lib/postgresql/17/bin/pg_basebackup -R -c fast -h "+primary+" -D "+data+`
+		systemctl enable --now `+lifeUnit)
+	follows := func(m *cluster.Member, value string) {
+		t.Helper()
+		sql(s.beta, "comment on table t is '"+value+"'")
+		soon(t, m, `runuser -u postgres -- /usr/lib/postgresql/17/bin/psql -XAtc "select obj_description('t'::regclass)" | grep -x `+value)
+	}
+	follows(gamma, "before")
+	s.do(t, "adopt", "standby", "--unit", lifeUnit, "--host", "gamma")
+	s.refuses(t, errs.Refused, []string{primary + ":5432"}, "migrate", "standby", "--to", "alpha")
+	others := takePids(t, s.alpha, s.pidsOf(t, "standby"))
+	s.move(t, "standby", "alpha", "--reset-connections")
+	follows(s.alpha, "moved")
+	others.areUntouched(t)
+	powerOff(t, s.alpha)
+	powerOn(t, s.alpha)
+	follows(s.alpha, "booted")
 
 	sql(s.beta, "alter system set work_mem = '5MB'")
 	soon(t, s.beta, "systemctl reload "+lifeUnit)
