@@ -197,7 +197,7 @@ func (c *cluster) addHost(name string) *fakeWorker {
 func (h *fakeWorker) connect(c *cluster, id *pki.Identity, coordinators []string) {
 	c.t.Helper()
 	links := link.NewServer(id, link.Options{Log: c.log})
-	calls := workerapi.NewHandler(h)
+	calls := workerapi.NewHandler(h.served())
 	server := &http.Server{ConnContext: link.ConnContext, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h.older && (strings.HasSuffix(r.URL.Path, "/withdraw") || strings.HasSuffix(r.URL.Path, "/probe")) {
 			http.NotFound(w, r)

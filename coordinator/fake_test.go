@@ -27,8 +27,10 @@ type world struct {
 	running map[string]string // workload → the host on which its code runs
 	died    map[string]string // workload → the host on which a signal ended it
 	faults  []*fault
-	twice   bool     // every call is delivered twice
-	history []string // verdicts and runs, in order
+	twice   bool                               // every call is delivered twice
+	history []string                           // verdicts and runs, in order
+	stale   []string                           // workloads that map replaced files
+	serve   func(*fakeWorker) workerapi.Worker // if set, it adds calls to each new host
 	changed chan struct{}
 	trust   pki.Trust // the cluster's, by which permits to send points are checked
 }

@@ -62,7 +62,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.sites = site.New(ctx, siteCalls{c})
 	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills, l.discovery)
-	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans, l.discovery)
+	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans, l.discovery, l.lifecycle)
 	l.takeover = takeover.New(n, l.fleet, l.lifecycle)
 	l.backups = backups.New(n, c.members, l.fleet, c.cfg.RecoveryKey)
 	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)

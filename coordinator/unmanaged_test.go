@@ -38,6 +38,8 @@ func (h *fakeWorker) ExamineAll(_ context.Context, specs []workload.Spec, f func
 	return nil
 }
 
+func (*modelHost) Stale(context.Context) (map[string][]string, error) { return nil, nil }
+
 func (*modelHost) Unmanaged(context.Context) ([]workerapi.Service, error) { return nil, nil }
 
 func (*modelHost) ExamineAll(context.Context, []workload.Spec, func(workerapi.Examined) error) error {

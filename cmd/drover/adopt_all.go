@@ -34,7 +34,7 @@ func (o adoptAll) check(cmd *cobra.Command, args []string) error {
 	case !o.on && len(args) == 0:
 		return badUse(cmd, "NAME is missing")
 	case !o.on && o.dry:
-		return badUse(cmd, "--dry-run is for --all; drover doctor checks one tree without adopting it")
+		return badUse(cmd, "--dry-run is only for --all")
 	case o.on && len(args) > 0:
 		return badUse(cmd, "NAME and --all exclude each other")
 	case o.on && stray >= 0:

@@ -26,6 +26,8 @@ Services that drover does not manage are named. Unless drover cluster unmanaged 
 
 The maintenance stops if a drain or the command fails, or a host is not back within --timeout. That host stays cordoned; continue with drover maintenance resume. A host that runs a coordinator goes down only if a majority of coordinators remains.
 
+A workload that has moved live still runs its old libraries. The summary names those that map replaced files, and --restart-stale restarts them at the end, one at a time. Their clients are disconnected.
+
 With --window, work starts only inside the window, and the rest waits for the next one.
 
 ctrl-C stops watching. The maintenance continues, and survives a change of leader. Manage it with drover maintenance. See docs/fleets.md.`,
@@ -119,6 +121,7 @@ func (a *app) cmdMaintain() *cobra.Command {
 	flags.IntVar(&spec.AtOnce, "by", 1, "number of hosts at a time")
 	flags.BoolVar(&spec.NoReboot, "no-reboot", false, "expect no reboot; continue when the command exits with 0")
 	flags.BoolVar(&spec.Return, "return", false, "bring a host's workloads back when it is done")
+	flags.BoolVar(&spec.RestartStale, "restart-stale", false, "at the end, restart the workloads on these hosts that map replaced files")
 	flags.StringVar(&spec.Window, "window", "", "maintenance window, such as 'Sat 02:00-06:00 Europe/Paris' or 'Mon-Fri 22:00-04:00 UTC'")
 	configs.DurationVar(flags, &spec.Timeout, "timeout", 30*time.Minute, "time allowed from the start of the command until the host is back")
 	flags.StringVar(&spec.Name, "name", "", "name of the maintenance (default: maint-1, maint-2, …)")
@@ -236,6 +239,13 @@ func maintenanceOutcome(m api.Maintenance) error {
 	case m.State == api.PlanFailed && i >= 0:
 		why := m.Hosts[i].Why
 		return errs.New(errs.Failed, "maintenance %s has stopped: %s", m.Spec.Name, why.Text).WithNext("%s", why.Command)
+	case m.State == api.PlanFailed && m.Stale != nil:
+		for _, w := range slices.Backward(m.Stale.Workloads) {
+			if w.Step == api.StaleFailed {
+				return errs.New(errs.Failed, "maintenance %s has stopped at the restart of %s: %s", m.Spec.Name, w.Name, w.Why).
+					WithNext("drover explain %s; then drover maintenance resume %s restarts the others", w.Name, m.Spec.Name)
+			}
+		}
 	}
 	return errs.New(errs.Failed, "maintenance %s was %s", m.Spec.Name, m.State)
 }

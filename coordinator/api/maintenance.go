@@ -47,6 +47,8 @@ type MaintenanceSpec struct {
 	// MaxParallel and Options are those of its drains.
 	MaxParallel int                   `json:"max_parallel,omitempty"`
 	Options     workerapi.MoveOptions `json:"options"`
+	// RestartStale restarts, at the end, the workloads on these hosts that map replaced files.
+	RestartStale bool `json:"restart_stale,omitempty" since:"7,needed"`
 }
 
 // Check validates the spec. The record checks the hosts.
@@ -91,6 +93,8 @@ type Maintenance struct {
 	Version uint64           `json:"version"`        // the log index of its last change
 	Plan    string           `json:"plan,omitempty"` // the last one that it began
 	Hosts   []MaintainedHost `json:"hosts"`
+	// Stale is nil until it is done with all hosts. It is replaced, not changed.
+	Stale *Staleness `json:"stale,omitempty" since:"7"`
 	// Reasons say what it waits for. They are not recorded.
 	Reasons []reason.Reason `json:"reasons,omitempty"`
 	// Unmanaged has the hosts on which more than workloads runs, or that cannot tell. Only Maintain returns it.

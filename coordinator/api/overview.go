@@ -113,6 +113,8 @@ type WorkloadRow struct {
 	Restarts int           `json:"restarts,omitempty" since:"4"`
 	// Offsite is the instant of its newest off-site point.
 	Offsite time.Time `json:"offsite,omitzero" since:"5"`
+	// Stale says that it maps files which its host has replaced.
+	Stale bool `json:"stale,omitempty" since:"7"`
 }
 
 // MoveRow summarises a Migration.

@@ -165,7 +165,7 @@ func (f *Fleet) addOffsite(w *api.Workload) {
 func workloadRow(w *api.Workload) api.WorkloadRow {
 	row := api.WorkloadRow{
 		Name: w.Name, Host: w.Owner, State: w.Status.State, Memory: w.Status.RSS, Migration: w.Migration,
-		Reasons: w.Reasons, End: w.Status.End, Last: w.Status.Last, Restarts: w.Restarts,
+		Reasons: w.Reasons, End: w.Status.End, Last: w.Status.Last, Restarts: w.Restarts, Stale: len(w.Status.Stale) > 0,
 	}
 	if w.Protection != nil {
 		row.Every = w.Protection.Every

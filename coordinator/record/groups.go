@@ -72,13 +72,13 @@ func (s *State) setGroup(workloads []string, group string) {
 	}
 }
 
-// GroupAllows returns an error if w's group is at its limit of concurrent moves.
+// GroupAllows returns an error if w's group is at its limit of concurrent moves. A maintenance's restart counts as one.
 func (s *State) GroupAllows(w Workload) error {
 	limit := s.Groups[w.Group].Moving
 	if limit == 0 {
 		return nil
 	}
-	var moving []string
+	moving := s.restarting(w.Group)
 	for _, m := range s.Migrations {
 		if !m.Phase.Final() && s.Workloads[m.Workload].Group == w.Group {
 			moving = append(moving, m.Workload)

@@ -100,6 +100,9 @@ type MaintenanceStep struct {
 	Plan *api.Plan `json:"plan,omitempty"`
 	// By is the admin who takes the maintenance over from a former one.
 	By string `json:"by,omitempty" since:"4,needed"`
+	// Stale sets its stale workloads, and Restart changes one of them.
+	Stale   *api.Staleness     `json:"stale,omitempty" since:"7"`
+	Restart *api.StaleWorkload `json:"restart,omitempty" since:"7"`
 }
 
 func (MaintenanceStep) kind() Type { return TypeMaintenanceStep }
@@ -108,6 +111,9 @@ func (p MaintenanceStep) subject() string {
 	said := []string{p.Name + " " + string(p.State)}
 	for _, i := range slices.Sorted(maps.Keys(p.Hosts)) {
 		said = append(said, p.Hosts[i].Name+" "+string(p.Hosts[i].Step))
+	}
+	if p.Restart != nil {
+		said = append(said, p.Restart.Name+" "+string(p.Restart.Step))
 	}
 	return strings.Join(said, ", ")
 }
@@ -131,6 +137,12 @@ func (p MaintenanceStep) apply(s *State, c meta) error {
 		}
 		m.Hosts[i] = h
 	}
+	if p.Restart != nil && p.Restart.Step == api.StaleRestarting {
+		if err := s.GroupAllows(s.Workloads[p.Restart.Name]); err != nil {
+			return err
+		}
+	}
+	m.Stale = p.staleAfter(m.Stale)
 	if p.Plan != nil {
 		if err := (PlanPut{Plan: *p.Plan}).apply(s, meta{time: c.time, by: m.By}); err != nil {
 			return err

@@ -40,6 +40,7 @@ const (
 	EngineUntested     = "engine-untested"
 	CertificateExpires = "certificate-expires"
 	WorkloadStopped    = "workload-stopped"
+	WorkloadStale      = "workload-stale"
 	CopyLeft           = "copy-left"
 	DrillFailed        = "drill-failed"
 	MoveRefused        = "move-refused"
@@ -152,6 +153,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{EngineUntested, "The host's CRIU is newer than those that its release of drover was tested with."},
 	{CertificateExpires, "A worker or a coordinator could not renew its certificates, which expire within six hours."},
 	{WorkloadStopped, "All processes of the workload are stopped, and can be continued."},
+	{WorkloadStale, "The workload maps programs or libraries that its host has replaced, so a patch has not reached it."},
 	{CopyLeft, "A host that does not own the workload still has a stopped, fenced copy of it."},
 	{DrillFailed, "The last drill of a protected workload has failed, so a recovery may fail too."},
 	{MoveRefused, "Somebody asked to move the workload within the last hour, and that was refused."},

@@ -168,6 +168,9 @@ type Status struct {
 	Last *End `json:"last,omitempty" since:"4"`
 	// AsksToStart is set after a boot, if the workload is to start as soon as the record confirms its owner.
 	AsksToStart bool `json:"asks_to_start,omitempty" since:"4"`
+	// Stale names programs and libraries that the tree maps, and that its host has replaced or has in another version. An
+	// older worker reports none.
+	Stale []string `json:"stale,omitempty" since:"7"`
 	// Notes are the host's remarks on a workload that it has just started.
 	Notes []string `json:"notes,omitempty" since:"2"`
 }

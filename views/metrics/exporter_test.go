@@ -83,6 +83,14 @@ func TestTheManualNamesEveryMetricAndAlert(t *testing.T) {
 	}
 }
 
+func TestOnlyAStaleWorkloadHasItsSample(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := viewstest.New(4, "")
+		f.All.Workloads[11].Stale = true
+		expect(t, New(viewstest.Only(f).Snapshot, slog.Default()), `workload_stale{workload="redis-11"} 1`, `!workload_stale{workload="nginx-12"`)
+	})
+}
+
 func TestACrashIsAProblemWithACause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := New(viewstest.Only(viewstest.New(4, "").WithCrashes()).Snapshot, slog.Default())

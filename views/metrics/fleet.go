@@ -75,6 +75,8 @@ func writeWorkloads(w *writer, o api.Overview) {
 	}
 	type row = api.WorkloadRow
 	t := table[row]{w, o.Workloads, func(r row) []string { return []string{"workload", r.Name} }}
+	t.where(func(r row) bool { return r.Stale }).gauge("workload_stale", "1 for each workload that maps files which its host has replaced.",
+		func(row) float64 { return 1 })
 	t = t.where(func(r row) bool { return r.Every > 0 })
 	t.gauge("point_interval_seconds", "How often a protected workload should get a restore point.",
 		func(r row) float64 { return r.Every.Seconds() })

@@ -17,6 +17,7 @@ import (
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/driver/drivers"
+	"drover/worker/internal/files/programs"
 	"drover/worker/internal/network"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/execs"
@@ -93,6 +94,7 @@ type entry struct {
 	troubleSince time.Time     // Status.TroubleSince
 
 	memory memory.Gauge
+	stale  programs.StaleGauge
 	logs   output.Tender
 	// keeperYields is set when the keeper was told to quit in order to be replaced.
 	keeperYields atomic.Bool

@@ -72,6 +72,7 @@ func (h *Host) status(e *entry) workload.Status {
 	}
 	m := e.memory.Read(pids, resident, r.State == workload.Running || r.State == workload.Stopped)
 	s.RSS, s.Apart = m.Distinct, m.Apart
+	s.Stale = e.stale.Read(programsOf(r, pids), r.Started, r.State == workload.Running || r.State == workload.Stopped)
 	if s.State != workload.Migrating && s.State != workload.HeldState && r.Role != "" {
 		s.Migration = ""
 	}

@@ -27,6 +27,7 @@ const (
 // sees which coordinators' machines the others are taking down.
 func (ms *Maintenances) Run(ctx context.Context) {
 	ctx = link.WithPeer(ctx, pki.Coordinator(ms.node.Name))
+	defer ms.restarts.work.Wait()
 	answers := map[string]map[string]maintain.Answer{} // by maintenance and host
 	for {
 		changed, tick := ms.node.Changed(), (<-chan time.Time)(nil)
@@ -71,7 +72,7 @@ func (ms *Maintenances) advanceMaintenance(
 		facts := ms.maintenanceFacts(m)
 		facts.Quorum, facts.Answers = q, answers
 		ms.noteUnmanaged(ctx, m, facts)
-		d := maintain.Next(m, facts)
+		d := ms.finish(ctx, m, facts, maintain.Next(m, facts))
 		if err = ms.recordDecision(ctx, m, d); err != nil {
 			d.Waits = append(d.Waits, reason.Reason{Code: reason.WaitsToRetry, Text: err.Error(), Command: errs.NextOf(err)})
 		}

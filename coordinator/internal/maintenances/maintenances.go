@@ -37,14 +37,17 @@ type Maintenances struct {
 	plans   *plans.Plans
 	others  *discovery.Discovery
 
+	lifecycle Restarter
+	restarts  restarts
+
 	waits      sync.Map // a waitsAt by the maintenance's name
 	voterBoots sync.Map // the last boot id of each coordinator, for when it answers late
 }
 
 // New returns the Maintenances of a term that begins.
-func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, ps *plans.Plans, d *discovery.Discovery) *Maintenances {
+func New(n *base.Node, mb *members.Members, f *fleet.Fleet, v *status.Status, ps *plans.Plans, d *discovery.Discovery, r Restarter) *Maintenances {
 	v.Foresee(n.Maintenances())
-	return &Maintenances{node: n, members: mb, fleet: f, status: v, plans: ps, others: d}
+	return &Maintenances{node: n, members: mb, fleet: f, status: v, plans: ps, others: d, lifecycle: r}
 }
 
 // Maintain checks that every host could be maintained, and records the maintenance. The leader's loop begins it.

@@ -81,7 +81,7 @@ func (v *Status) statusNow(w record.Workload, now time.Time) (st workload.Status
 	case v.fleet.Silent(w.Owner, now):
 		st.State, why = workload.Silent, append(why, v.orRecover(w, v.fleet.WhySilent(w.Owner)))
 	case said:
-		why = troubleOf(w, st)
+		why = append(troubleOf(w, st), staleOf(w, st)...)
 	case w.Life == record.Starting:
 		st.State, why = workload.Starting, append(why, unconfirmed(w))
 	case w.Migration == "" && host.At.Sub(w.Since) > life.Late:

@@ -92,4 +92,49 @@ func TestAHostsServicesAreFoundAndAdopted(t *testing.T) {
 	if diff := cmp.Diff([]string{"alpha ring.service no"}, s.discovered(t)); diff != "" {
 		t.Errorf("after the drain: %s", diff)
 	}
+	t.Run("a patch reaches the workloads by their restarts", func(t *testing.T) { staleOnesAreRestarted(t, s) })
+}
+
+// staleOnesAreRestarted patches a library of redis on beta, and returns the workloads there with the old one.
+func staleOnesAreRestarted(t *testing.T, s *stage) {
+	const patch = `f=$(readlink -f /usr/lib/*/liblzf.so.1) && cp $f $f.new && echo patched >> $f.new && mv $f.new $f`
+	s.do(t, "run", "kv", "--host", "beta", "--", "redis-server", "--port", "6401", "--save", "")
+	s.do(t, "uncordon", "alpha")
+	areStale := func(names ...string) {
+		t.Helper()
+		hosttest.Eventually(t, "the stale workloads are "+strings.Join(names, ", "), func() bool {
+			var all []api.Workload
+			var stale []string
+			err := s.JSON(t.Context(), &all, "workloads")
+			for _, w := range all {
+				if len(w.Status.Stale) > 0 {
+					stale = append(stale, w.Name)
+				}
+			}
+			return err == nil && slices.Equal(stale, names)
+		})
+	}
+	areStale()
+	s.do(t, "stop", "box") // it would only add moves
+	s.do(t, "rm", "box")
+	t.Log(s.do(t, "maintain", "beta", "--name", "patch", "--do", patch, "--no-reboot", "--return", "--restart-stale", "--probation", "100ms"))
+	var m api.Maintenance
+	if err := s.JSON(t.Context(), &m, "maintenance", "show", "patch"); err != nil || m.Stale == nil {
+		t.Fatalf("the maintenance is %+v: %v", m, err)
+	}
+	var steps []string
+	for _, w := range m.Stale.Workloads {
+		if steps = append(steps, w.Name+" "+string(w.Step)); len(w.Files) != 1 || !strings.HasPrefix(w.Files[0], "liblzf.so") {
+			t.Errorf("%s maps %v", w.Name, w.Files)
+		}
+	}
+	if diff := cmp.Diff([]string{"cache restarted", "kv restarted", "redis-server-6400 stale"}, steps); diff != "" {
+		t.Error(diff)
+	}
+	areStale("redis-server-6400") // nothing knows how to start it
+	for _, args := range [][]string{{"workloads"}, {"health"}} {
+		if said := s.ask(t, args...).out; !strings.Contains(said, "liblzf.so") {
+			t.Errorf("drover %v says:\n%s", args, said)
+		}
+	}
 }

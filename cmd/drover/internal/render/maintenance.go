@@ -74,6 +74,7 @@ func (v Maintenance) WriteText(w io.Writer) {
 	}
 	fmt.Fprintln(w)
 	Table(w, "HOST WAVE STEP COMMAND TOOK", rows)
+	staleness(w, v.Stale)
 	for _, h := range v.Hosts {
 		if h.Why.Code == "" {
 			continue
@@ -99,6 +100,9 @@ func maintenanceSpecFacts(w io.Writer, s api.MaintenanceSpec) {
 	Fact(w, "hosts", fmt.Sprintf("%d at a time, each to be %s within %s", s.AtOnce, end, Roughly(s.Timeout)))
 	if s.Return {
 		Fact(w, "workloads", "return to their hosts")
+	}
+	if s.RestartStale {
+		Fact(w, "at the end", "workloads that map replaced files are restarted")
 	}
 	Fact(w, "window", s.Window)
 }

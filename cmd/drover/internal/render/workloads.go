@@ -41,7 +41,7 @@ func (v Workloads) WriteText(w io.Writer) {
 		}
 		rows = append(rows, row)
 	}
-	labelledTable(w, head, rows, func(i int) labels.Set { return v[i].Labels })
+	labelledTable(w, staleColumn(head, rows, v), rows, func(i int) labels.Set { return v[i].Labels })
 }
 
 // StateOf formats a workload's state, with the cause if it has exited.
