@@ -29,7 +29,7 @@ func (o *adoptAll) add(flags *pflag.FlagSet) {
 
 // check refuses arguments and flags that do not fit --all, or its absence.
 func (o adoptAll) check(cmd *cobra.Command, args []string) error {
-	ofOne := func(flag string) bool { return flag != "host" && cmd.Flags().Changed(flag) }
+	ofOne := func(flag string) bool { return flag != "host" && flag != "fallback" && cmd.Flags().Changed(flag) }
 	switch stray := slices.IndexFunc(treeFlagNames, ofOne); {
 	case !o.on && len(args) == 0:
 		return badUse(cmd, "NAME is missing")
@@ -89,6 +89,7 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 			case ctx.Err() != nil:
 				continue
 			default:
+				s.Spec.Fallback = like.Spec.Fallback
 				if err := a.adoptFound(ctx, c, like, u, s); err != nil {
 					one.Result, one.Error, one.Next, failures = resultFailed, err.Error(), errs.NextOf(err), failures+1
 				}
@@ -115,6 +116,10 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 func (a *app) adoptFound(ctx context.Context, c *cluster, req api.RunRequest, u api.Unmanaged, s api.Service) error {
 	req.Host = u.Host
 	req.Spec.Name, req.Spec.Kind, req.Spec.Find, req.Spec.FindVolumes = s.Spec.Name, s.Spec.Kind, s.Spec.Find, s.Spec.FindVolumes
+	if req.Spec.Fallback != "" && !req.Spec.Traits().Supervised {
+		req.Spec.Fallback = ""
+		a.Say("note: %s gets no --fallback, because nothing knows how to start it", s.Spec.Name)
+	}
 	if s.Set != "" {
 		set := labels.Set{api.SetLabel: s.Set}
 		req.Labels = set.With(req.Labels)
@@ -157,6 +162,9 @@ func (v adoptions) WriteText(w io.Writer) {
 		if len(why) > 0 && !one.Kept {
 			fmt.Fprintf(w, "\n%s on %s\n", one.Name, one.Host)
 			render.Objections(w, why)
+		}
+		if one.Moves == api.WayCold && one.Result == resultAdopted && one.Spec.Fallback == "" {
+			fmt.Fprintf(w, "  a drain moves it only after: drover update %s --fallback cold\n", one.Spec.Name)
 		}
 	}
 }

@@ -20,7 +20,7 @@ var pageAdopt = page{
 
 Repeating the command changes nothing, also after a move. With other volumes or flags it changes the adoption in place.
 
---all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label and --reset-connections apply to each. See docs/discovery.md.
+--all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. See docs/discovery.md.
 
 Otherwise, select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by docker, supervisord, runit or s6, which would start a second copy after a move.
 

@@ -7,6 +7,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	"drover/internal/migration"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -58,7 +59,11 @@ func (mv *Moves) Foresee(ctx context.Context, host string, trees []Tree, workloa
 			}
 		}
 	}
-	out.To = seen.target
+	if out.To = seen.target; out.Way == api.WayNone && len(all.members) == 1 && trees[0].Spec.Traits().Supervised {
+		if cold, err := mv.judgeFor(ctx, &set{members: all.members, mode: migration.Cold}, Anywhere); err == nil {
+			out.Way, out.To = api.WayCold, cold.target
+		}
+	}
 	for i, t := range trees {
 		findings := seen.Findings
 		if !seen.judged { // no host is there to ask

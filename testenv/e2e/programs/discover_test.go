@@ -53,7 +53,7 @@ func TestAHostsServicesAreFoundAndAdopted(t *testing.T) {
 	t.Log(s.do(t, "discover", "alpha", "--own"))
 	want := []string{
 		"alpha app@1.service live cache", "alpha cache.service live app-1", "alpha podman:box live",
-		"alpha redis-server:6400 live", "alpha ring.service no",
+		"alpha redis-server:6400 live", "alpha ring.service cold",
 	}
 	if diff := cmp.Diff(want, s.discovered(t)); diff != "" {
 		t.Fatal(diff)
@@ -89,7 +89,7 @@ func TestAHostsServicesAreFoundAndAdopted(t *testing.T) {
 	if said := s.do(t, "ok-to-stop", "alpha"); !strings.Contains(said, "ring.service") {
 		t.Errorf("ok-to-stop does not name what is kept: %s", said)
 	}
-	if diff := cmp.Diff([]string{"alpha ring.service no"}, s.discovered(t)); diff != "" {
+	if diff := cmp.Diff([]string{"alpha ring.service cold"}, s.discovered(t)); diff != "" {
 		t.Errorf("after the drain: %s", diff)
 	}
 	t.Run("a patch reaches the workloads by their restarts", func(t *testing.T) { staleOnesAreRestarted(t, s) })
