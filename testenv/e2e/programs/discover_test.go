@@ -98,6 +98,7 @@ func TestAHostsServicesAreFoundAndAdopted(t *testing.T) {
 // staleOnesAreRestarted patches a library of redis on beta, and returns the workloads there with the old one.
 func staleOnesAreRestarted(t *testing.T, s *stage) {
 	const patch = `f=$(readlink -f /usr/lib/*/liblzf.so.1) && cp $f $f.new && echo patched >> $f.new && mv $f.new $f`
+	s.do(t, "rm", "box", "--force") // it would only add moves
 	s.do(t, "run", "kv", "--host", "beta", "--", "redis-server", "--port", "6401", "--save", "")
 	s.do(t, "uncordon", "alpha")
 	areStale := func(names ...string) {
@@ -115,8 +116,6 @@ func staleOnesAreRestarted(t *testing.T, s *stage) {
 		})
 	}
 	areStale()
-	s.do(t, "stop", "box") // it would only add moves
-	s.do(t, "rm", "box")
 	t.Log(s.do(t, "maintain", "beta", "--name", "patch", "--do", patch, "--no-reboot", "--return", "--restart-stale", "--probation", "100ms"))
 	var m api.Maintenance
 	if err := s.JSON(t.Context(), &m, "maintenance", "show", "patch"); err != nil || m.Stale == nil {
