@@ -205,3 +205,74 @@ func TestACancelledMaintenanceLeavesItsHostsToTheNext(t *testing.T) {
 		must(c.any().Maintain(t.Context(), reboots("alpha"), true))(t)
 	})
 }
+
+func TestADryRunOfAMaintenanceForeseesItsMoves(t *testing.T) {
+	for _, back := range []bool{false, true} {
+		inBubble(t, 1, func(t *testing.T, c *cluster) {
+			spec := reboots("h1", "h2", "h3", "h4")
+			for _, host := range spec.Hosts {
+				c.addHost(host)
+				c.run("of-"+host, host)
+			}
+			spec.Return = back
+			ways := func(all []api.MaintenanceMove) (lines []string) {
+				for _, m := range all {
+					lines = append(lines, fmt.Sprint(m.Workload, " leaves ", m.From, " ", m.Way))
+				}
+				return slices.Sorted(slices.Values(lines))
+			}
+			f := must(c.any().Maintain(t.Context(), spec, true))(t).Forecast
+			if moves := must(c.any().Migrations(t.Context(), ""))(t); len(moves) > 0 || f.Waves != 4 || f.HostMeasured || f.Takes <= 4*f.HostTakes {
+				t.Fatalf("%d moves were made, and it foresees %+v", len(moves), f)
+			}
+			must(c.any().Maintain(t.Context(), spec, false))(t)
+			c.maintained(isDone)
+			if made := must(c.any().Maintenances(t.Context()))(t)[0].Moves; len(made) < 5 || !slices.Equal(ways(made), ways(f.Moves)) {
+				t.Errorf("it has foreseen %+v, and made %+v", f.Moves, made)
+			}
+			spec.Name = "again"
+			if f = must(c.any().Maintain(t.Context(), spec, true))(t).Forecast; !f.HostMeasured || f.HostTakes >= spec.Timeout {
+				t.Errorf("the second time it foresees %+v", f)
+			}
+		})
+	}
+}
+
+func TestADrainKeepsToItsTargetsAndLeavesNoClientsBehindUnasked(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		for _, host := range []string{"alpha", "beta", "gamma"} {
+			c.addHost(host)
+		}
+		c.run("web", "alpha")
+		c.run("db", "alpha")
+		c.world.mu.Lock()
+		c.world.hosts["alpha"].objects = []workerapi.Finding{{Check: "clients", Verdict: workerapi.Go, Grade: workerapi.Warning, Detail: "port 80", Strands: true}}
+		c.world.mu.Unlock()
+		for _, m := range must(c.any().Maintain(t.Context(), reboots("beta", "alpha"), true))(t).Forecast.Moves {
+			if m.Way != api.WayNone || m.Wave != 2 || !strings.Contains(m.Why.Text, "port 80") {
+				t.Errorf("a dry run foresees %+v", m)
+			}
+		}
+		drain := func(req api.DrainRequest, want string) {
+			t.Helper()
+			name := must(c.any().Drain(t.Context(), req))(t).Plan
+			c.waitFor("the drain ends", func() bool { return !must(c.any().Plan(t.Context(), name))(t).Ended.IsZero() })
+			if on := c.world.runsOn("web") + " " + c.world.runsOn("db"); on != want {
+				t.Fatalf("after %+v they are on %s, not %s", req, on, want)
+			}
+		}
+		req := api.DrainRequest{Host: "alpha", To: []string{"gamma"}}
+		drain(req, "alpha alpha")
+		if err := c.any().Label(t.Context(), api.LabelRequest{Workloads: []string{"db"}, Set: labels.Set{api.LeaveClientsLabel: "yes"}}); err != nil {
+			t.Fatal(err)
+		}
+		drain(req, "alpha gamma")
+		req.Options.Clients = workerapi.LeaveClients
+		drain(req, "gamma gamma")
+		for to, kind := range map[string]errs.Kind{"alpha": errs.Invalid, "nowhere": errs.NotFound} {
+			if _, err := c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha", To: []string{to}}); errs.KindOf(err) != kind {
+				t.Errorf("a drain to %s: %v", to, err)
+			}
+		}
+	})
+}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,7 +19,7 @@ var pageDrain = page{
 	short: "move all workloads off hosts",
 	long: `Cordons hosts and moves their workloads away. Targets are chosen by group rules, utilization and the doctor's checks. Workloads that cannot move are listed with the reason. A drain is a plan: it survives a change of leader, and drover plan pauses, resumes or cancels it.
 
-Services that drover does not manage stay behind, and are named. Unless drover cluster unmanaged says "warn", the drain is refused until they are adopted or marked with drover host keep.
+Services that drover does not manage stay behind, and are named. Unless drover cluster unmanaged says "warn", the drain is refused until they are adopted or marked with drover host keep. It then also leaves a workload whose clients use the host's address, unless --leave-clients is given.
 
 By default, enough moves run at once to keep the links busy, and each host cuts over one at a time. --max-parallel sets a fixed number. With --bandwidth the default is 2 per host and 4 in total.
 
@@ -52,6 +53,9 @@ func (a *app) cmdDrain() *cobra.Command {
 		if at != "" && req.Cron != "" {
 			return badUse(cmd, "--at and --cron exclude each other")
 		}
+		if cmd.Flags().Changed("to") && (len(req.To) == 0 || slices.Contains(req.To, "")) {
+			return badUse(cmd, "--to names no host")
+		}
 		if req.At, err = parseAt(at, time.Now()); err != nil {
 			return badUse(cmd, "--at: %s", err)
 		}
@@ -64,6 +68,9 @@ func (a *app) cmdDrain() *cobra.Command {
 		}
 		if req.Host = hosts[0]; len(hosts) > 1 {
 			req.Also = hosts[1:]
+		}
+		for i, host := range req.To {
+			req.To[i] = c.HostName(ctx, host)
 		}
 		req.Options = move.options(c.defaults)
 		report, err := c.Drain(ctx, req)
@@ -89,12 +96,14 @@ func (a *app) cmdDrain() *cobra.Command {
 	flags := cmd.Flags()
 	configs.DurationVar(flags, &req.Deadline, "deadline", 0, "start no move after this time (default: no deadline)")
 	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "number of concurrent moves (default: enough to keep the links busy)")
+	flags.StringSliceVar(&req.To, "to", nil, "the only hosts that may get the workloads (default: any)")
 	flags.BoolVar(&req.DryRun, "dry-run", false, "print what would happen without doing it")
 	flags.StringVar(&at, "at", "", "start time in the local time zone: 15:04, tomorrow 3am, 2030-01-02 15:04 or +90m")
 	flags.StringVar(&req.Cron, "cron", "", cronUsage)
 	flags.BoolVar(&detach, "detach", false, "return once the plan is recorded; follow it with drover watch")
 	addSelector(cmd, &sel, "hosts")
 	move.common(flags)
+	move.draining(flags)
 	return cmd
 }
 

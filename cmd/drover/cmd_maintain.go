@@ -126,9 +126,10 @@ func (a *app) cmdMaintain() *cobra.Command {
 	configs.DurationVar(flags, &spec.Timeout, "timeout", 30*time.Minute, "time allowed from the start of the command until the host is back")
 	flags.StringVar(&spec.Name, "name", "", "name of the maintenance (default: maint-1, maint-2, …)")
 	flags.IntVar(&spec.MaxParallel, "max-parallel", 0, "number of concurrent moves in a drain (default: chosen by the cluster)")
-	flags.BoolVar(&dry, "dry-run", false, "check the hosts and print the waves without changing anything")
+	flags.BoolVar(&dry, "dry-run", false, "print each workload's way and pause, the obstacles and the end time, and change nothing")
 	flags.BoolVar(&detach, "detach", false, "return once the maintenance is recorded")
 	move.common(flags)
+	move.draining(flags)
 	return cmd
 }
 

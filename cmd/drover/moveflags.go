@@ -20,6 +20,7 @@ type moveFlags struct {
 	sourceFinal finalState
 	strict      bool
 	reset       bool
+	leave       bool
 	mode        migration.Mode
 	patience    time.Duration
 	throttle    int
@@ -45,6 +46,11 @@ func (m *moveFlags) common(flags *pflag.FlagSet) {
 	flags.Var(&m.migrate.Bandwidth, "bandwidth", "bytes per second during rounds, such as 100MB, or 0 for no limit (default: set by --policy)")
 	flags.BoolVar(&m.reset, "reset-connections", false, "reset the connections that cannot move, instead of refusing the move")
 	configs.DurationVar(flags, &m.migrate.Probation, "probation", d.Probation, "how long the source is held after the release")
+}
+
+// draining adds the flags of commands that empty hosts.
+func (m *moveFlags) draining(flags *pflag.FlagSet) {
+	flags.BoolVar(&m.leave, "leave-clients", false, "also move workloads whose clients use the host's address, which stays behind")
 }
 
 // single adds the flags of commands that move one workload.
@@ -95,6 +101,9 @@ func (m *moveFlags) options(cfg configs.Migrate) workerapi.MoveOptions {
 		Policy: migration.Policy(cfg.Policy), FinalState: migration.FinalState(m.final), SourceFinalState: migration.FinalState(m.sourceFinal),
 		FreezeDeadline: m.freeze, Downtime: cfg.Downtime, MaxRounds: cfg.MaxRounds, Tracker: cfg.Tracker, Compression: cfg.Compression, Fill: cfg.Fill,
 		Bandwidth: int64(cfg.Bandwidth), Probation: cfg.Probation, Deadline: cfg.Deadline, ResetConnections: m.reset, Mode: word(m.mode),
+	}
+	if m.leave {
+		o.Clients = workerapi.LeaveClients
 	}
 	for name, take := range map[string]func(){
 		"policy":      func() { o.Policy = migration.Policy(m.migrate.Policy) },

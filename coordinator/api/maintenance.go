@@ -17,7 +17,7 @@ import (
 // the command and its output. Only admins may start or steer a maintenance.
 type Maintainer interface {
 	// Maintain records a maintenance, which begins at once or with its window. A dry run makes the same checks, numbers
-	// the waves as they would be now, and records nothing.
+	// the waves as they would be now, predicts their moves, and records nothing.
 	Maintain(ctx context.Context, spec MaintenanceSpec, dryRun bool) (Maintenance, error)
 	SteerMaintenance(ctx context.Context, name string, how Steering) (Maintenance, error)
 	// Maintenances returns the recorded maintenances, oldest first.
@@ -97,10 +97,41 @@ type Maintenance struct {
 	Stale *Staleness `json:"stale,omitempty" since:"7"`
 	// Reasons say what it waits for. They are not recorded.
 	Reasons []reason.Reason `json:"reasons,omitempty"`
+	// Moves are those that it has made, once it has ended or failed. They are recorded as migrations.
+	Moves []MaintenanceMove `json:"moves,omitempty" since:"7"`
+	// Forecast is the result of a dry run.
+	Forecast *MaintenanceForecast `json:"forecast,omitempty" since:"7"`
 	// Warnings are those of its plans.
 	Warnings []Warning `json:"warnings,omitempty" since:"6"`
 	// Unmanaged has the hosts on which more than workloads runs, or that cannot tell. Only Maintain returns it.
 	Unmanaged []Unmanaged `json:"unmanaged,omitempty" since:"7"`
+}
+
+// WayStays is the way of a workload that goes down with its host. One with WayNone stops a maintenance.
+const WayStays Way = "stays"
+
+// MaintenanceMove is what a maintenance does with a workload on one host.
+type MaintenanceMove struct {
+	Workload string        `json:"workload"`
+	Wave     int           `json:"wave,omitempty"` // in a forecast
+	From     string        `json:"from"`
+	To       string        `json:"to,omitempty"`
+	Way      Way           `json:"way"`
+	Pause    time.Duration `json:"pause_ns,omitempty"`
+	// Measured says that Pause is that of this move or, in a forecast, of the workload's last one.
+	Measured bool          `json:"measured,omitempty"`
+	Why      reason.Reason `json:"why,omitzero"` // it does not move, or has to wait
+}
+
+// MaintenanceForecast predicts a maintenance that begins now.
+type MaintenanceForecast struct {
+	Moves []MaintenanceMove `json:"moves"`
+	Waves int               `json:"waves"` // how many of the first ones Moves covers
+	// HostTakes is the time from a host's command until it is back. It is a guess unless HostMeasured is set.
+	HostTakes    time.Duration `json:"host_takes_ns"`
+	HostMeasured bool          `json:"host_measured,omitempty"`
+	Takes        time.Duration `json:"takes_ns"` // without the waits for a window
+	Ends         time.Time     `json:"ends"`
 }
 
 // FindMaintenance returns the named maintenance, or errs.NotFound.

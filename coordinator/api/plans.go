@@ -32,6 +32,8 @@ type PlanSpec struct {
 	// ByLinks runs as many moves at once as it takes to keep the links busy. It replaces Parallel, PerSource and
 	// PerTarget.
 	ByLinks bool `json:"by_links,omitempty" since:"3"`
+	// DrainTo are the only hosts to which a drain moves workloads, if there are any.
+	DrainTo []string `json:"drain_to,omitempty" since:"7,needed"`
 }
 
 // Drained returns the hosts that the plan empties.
@@ -90,6 +92,9 @@ type PlanResult struct {
 	Reasons []reason.Reason `json:"reasons,omitempty" since:"2"`
 }
 
+// LeaveClientsLabel with the value "yes" lets every drain take a workload whose clients use its host's address.
+const LeaveClientsLabel = "drover/leave-clients"
+
 // DrainRequest empties hosts.
 type DrainRequest struct {
 	Host        string                `json:"host"`
@@ -100,6 +105,7 @@ type DrainRequest struct {
 	Cron        string                `json:"cron,omitempty"`
 	Options     workerapi.MoveOptions `json:"options"`
 	Also        []string              `json:"also,omitempty" since:"3,needed"` // further hosts
+	To          []string              `json:"to,omitempty" since:"7,needed"`   // see PlanSpec.DrainTo
 }
 
 // Hosts returns the hosts that are to be emptied, by name.

@@ -74,10 +74,7 @@ func (d *decider) beginWave() {
 		d.move(i, api.StepDraining)
 		d.cordon(i, record.ForDrain)
 	}
-	hosts := d.names(wave)
-	spec := plan.Drain(api.DrainRequest{
-		Host: hosts[0], Also: hosts[1:], MaxParallel: d.m.Spec.MaxParallel, Options: d.m.Spec.Options,
-	})
+	spec := drainOf(d.m.Spec, d.names(wave))
 	spec.Name, d.Begin = d.newName("drain"), &spec
 }
 

@@ -25,6 +25,7 @@ type Question struct {
 	With    []string          // the hosts to which other members of its consistent set have gone or are going
 	Tried   []string          // hosts where a move of it was rolled back
 	Exclude map[string]string // excluded hosts with reasons, such as the doctor's refusals
+	Only    []string          // if there are any, all other hosts are excluded
 }
 
 // Needing returns q with the memory needs of a tree. lean allows workload.LeanNeed.

@@ -3,6 +3,7 @@ package placement
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"drover/coordinator/api"
@@ -28,6 +29,7 @@ const (
 	engineUnknown
 	isSilent
 	isCordoned
+	notNamed
 	isSource
 )
 
@@ -35,6 +37,8 @@ func (h *Host) fit(q *Question) fit {
 	switch criu := &h.Facts.Engine; {
 	case h.Name == q.Source:
 		return isSource
+	case len(q.Only) > 0 && !slices.Contains(q.Only, h.Name):
+		return notNamed
 	case len(q.Exclude) > 0 && q.Exclude[h.Name] != "":
 		return refused
 	case h.Cordoned:
@@ -116,6 +120,8 @@ func (h *Host) why(f fit, q *Question) reason.Reason {
 	case refused:
 		return reason.New(reason.DoctorRefuses, "%s", q.Exclude[h.Name]).
 			WithCommand("drover doctor %s --to %s says all that is against it", q.Workload, h.Name)
+	case notNamed:
+		return reason.New(reason.NoHostFits, "it is not among the targets that were named")
 	case isCordoned:
 		return h.said(reason.HostCordoned, "it is cordoned")
 	case isSilent:

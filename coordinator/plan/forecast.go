@@ -28,6 +28,11 @@ type Seen struct {
 // Rehearse predicts a plan that starts now: each workload's target, what cannot move and why, and the duration. seen is
 // keyed by workload.
 func Rehearse(spec api.PlanSpec, s State, seen map[string]Seen) api.DrainReport {
+	report, _ := rehearse(spec, s, seen)
+	return report
+}
+
+func rehearse(spec api.PlanSpec, s State, seen map[string]Seen) (api.DrainReport, *decision) {
 	d := newDecision(api.Plan{Spec: withDefaults(spec), Started: s.Now}, s)
 	d.liftLimits()
 	for _, host := range spec.Drained() {
@@ -60,7 +65,7 @@ func Rehearse(spec api.PlanSpec, s State, seen map[string]Seen) api.DrainReport 
 		h.Reserved += workload.Rebuilt(w.Status.Memory()) // the next move can wait until the store is gone
 		h.Workloads++
 	}
-	return api.DrainReport{Items: items, Forecast: d.forecast(items, seen)}
+	return api.DrainReport{Items: items, Forecast: d.forecast(items, seen)}, d
 }
 
 // eventualTarget returns where an item would go after the moves under way, or why it could not.
@@ -97,12 +102,9 @@ func (d *decision) forecast(items []api.PlanResult, seen map[string]Seen) *api.P
 			continue
 		}
 		w, options, source := d.workload(item.Workload), item.Options.Resolved(), d.fleet.Host(item.From)
-		bytes, pause := w.Status.RSS+seen[w.Name].Files, cmp.Or(options.Downtime, migration.DefaultDowntime)
+		bytes, pause := w.Status.RSS+seen[w.Name].Files, pauseOf(item, last[w.Name])
 		if options.IsCold() {
-			bytes, pause = seen[w.Name].Files, migration.ColdGuess
-		}
-		if m := last[w.Name]; m != nil {
-			pause = m.Blackout
+			bytes = seen[w.Name].Files
 		}
 		if f.Moves, f.Bytes = f.Moves+1, f.Bytes+bytes; pause > f.Pause {
 			f.Pause, f.PauseOf, f.PauseMeasured = pause, w.Name, last[w.Name] != nil
@@ -148,6 +150,17 @@ func (d *decision) forecast(items []api.PlanResult, seen map[string]Seen) *api.P
 		f.Assumed = assumedSpeed
 	}
 	return f
+}
+
+// pauseOf predicts a move's blackout. last is the workload's last move of that kind, or nil.
+func pauseOf(item api.PlanResult, last *api.Migration) time.Duration {
+	switch {
+	case last != nil:
+		return last.Blackout
+	case item.Options.IsCold():
+		return migration.ColdGuess
+	}
+	return cmp.Or(item.Options.Resolved().Downtime, migration.DefaultDowntime)
 }
 
 // lastMoves returns the newest migration of each workload whose pause was measured, of the kind that it would make.

@@ -113,6 +113,7 @@ func (d *decision) question(item api.PlanResult, w *api.Workload) placement.Ques
 	source := &d.fleet.Host(w.Owner).Facts
 	q := placement.Question{
 		Workload: w.Name, Source: w.Owner, Version: source.Engine.Version, Exclude: d.refused[w.Name], Rules: d.s.Groups[w.Group],
+		Only: d.plan.Spec.DrainTo,
 	}
 	for _, m := range d.failures[w.Name] {
 		q.Tried = append(q.Tried, m.Target)

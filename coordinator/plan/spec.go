@@ -89,6 +89,14 @@ func Validate(s api.PlanSpec) error {
 	if s.Drain == "" && len(s.DrainAlso) > 0 {
 		bad("drain_also names further hosts, and drain names none")
 	}
+	if s.Drain == "" && len(s.DrainTo) > 0 {
+		bad("drain_to names targets, and drain names no host")
+	}
+	for _, host := range s.Drained() {
+		if slices.Contains(s.DrainTo, host) {
+			bad("%s is drained, so it cannot be a target", host)
+		}
+	}
 	seen := map[string]bool{}
 	for i, m := range s.Migrations {
 		if err := workload.ValidName("workload", m.Workload); err != nil {

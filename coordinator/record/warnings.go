@@ -32,7 +32,37 @@ func (s *State) warningsOf(m Migration, listed func(migration.ID) bool) []api.Wa
 
 // MaintenanceWarnings returns the warnings of a maintenance's plans, from the oldest on.
 func (s *State) MaintenanceWarnings(m api.Maintenance) (all []api.Warning) {
-	var plans []api.Plan
+	for _, p := range s.plansOf(m) {
+		all = append(all, s.PlanWarnings(p)...)
+	}
+	return all
+}
+
+// MaintenanceMoves returns the moves that a maintenance has completed and the workloads that it has left on their hosts,
+// as long as the record has them.
+func (s *State) MaintenanceMoves(m api.Maintenance) (all []api.MaintenanceMove) {
+	for _, p := range s.plansOf(m) {
+		for _, item := range p.Items {
+			made, known := s.Migrations[item.Migration]
+			move := api.MaintenanceMove{Workload: item.Workload, From: made.Source, To: made.Target, Way: api.WayLive, Pause: made.Blackout, Measured: true}
+			switch w := s.Workloads[item.Workload]; {
+			case known && made.Phase == migration.Done:
+				if made.Options.IsCold() {
+					move.Way = api.WayCold
+				}
+			case item.State == "skipped" && w.Stays() && slices.Contains(p.Spec.Drained(), w.Owner):
+				move = api.MaintenanceMove{Workload: w.Name, From: w.Owner, Way: api.WayStays}
+			default:
+				continue
+			}
+			all = append(all, move)
+		}
+	}
+	return all
+}
+
+// plansOf returns a maintenance's plans, from the oldest on.
+func (s *State) plansOf(m api.Maintenance) (plans []api.Plan) {
 	for name, p := range s.Plans {
 		rest, its := strings.CutPrefix(name, m.Spec.Name+"-")
 		what, _, _ := strings.Cut(rest, "-")
@@ -41,8 +71,5 @@ func (s *State) MaintenanceWarnings(m api.Maintenance) (all []api.Warning) {
 		}
 	}
 	slices.SortFunc(plans, func(a, b api.Plan) int { return a.Created.Compare(b.Created) })
-	for _, p := range plans {
-		all = append(all, s.PlanWarnings(p)...)
-	}
-	return all
+	return plans
 }

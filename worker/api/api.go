@@ -394,4 +394,6 @@ type Finding struct {
 	With string `json:"with,omitempty" since:"6"`
 	// Live says that it does not concern a cold move, although others of its check do.
 	Live bool `json:"live,omitempty" since:"7"`
+	// Strands says that it is about clients on other machines, which a move would leave behind.
+	Strands bool `json:"strands,omitempty" since:"7"`
 }

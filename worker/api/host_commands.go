@@ -35,6 +35,10 @@ type CommandState struct {
 	Exit   int          `json:"exit,omitempty"`
 	Output string       `json:"output,omitempty"`
 	Log    string       `json:"log,omitempty"` // the host's file with all of the output
+	// Patched has a line for each of the first packages that have changed since the command began: the name, the old version
+	// and the new one, of which one may be "-". Packages counts all of them.
+	Patched  string `json:"patched,omitempty" since:"7"`
+	Packages int    `json:"packages,omitempty" since:"7"`
 }
 
 func (c client) Command(ctx context.Context, order CommandOrder) (out CommandState, err error) {

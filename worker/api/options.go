@@ -37,7 +37,16 @@ type MoveOptions struct {
 	ResetConnections bool `json:"reset_connections,omitempty" since:"6,needed"`
 	// Mode chooses between a live and a cold move.
 	Mode migration.Mode `json:"mode,omitempty" since:"7,needed"`
+	// Clients says what becomes of a workload that would leave its clients behind. "" is like LeaveClients, except in a
+	// drain, where the cluster's rule decides.
+	Clients string `json:"clients,omitempty" since:"7"`
 }
+
+// The values of MoveOptions.Clients.
+const (
+	KeepClients  = "keep" // it is refused
+	LeaveClients = "leave"
+)
 
 // policyDefaults are the option values that a policy implies.
 type policyDefaults struct {
@@ -128,6 +137,8 @@ func (o MoveOptions) Check() error {
 		return bad("compression", o.Compression, "choose one of "+strings.Join(compressions[1:], ", "))
 	case !slices.Contains(fills, o.Fill):
 		return bad("fill", o.Fill, "choose one of "+strings.Join(fills[1:], ", "))
+	case !slices.Contains([]string{"", KeepClients, LeaveClients}, o.Clients):
+		return errs.New(errs.Invalid, "clients is %.40q, not keep or leave", o.Clients)
 	case o.Bandwidth < Unlimited:
 		return bad("bandwidth", o.Bandwidth, "choose bytes a second, or -1 for no limit")
 	case o.Probation < 0 || o.Probation > migration.MaxProbation:

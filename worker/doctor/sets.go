@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
-	"strconv"
-	"strings"
 
 	"drover/engine"
 	"drover/internal/proc"
@@ -40,9 +37,7 @@ func (l *inspection) set(ctx context.Context, finder *peers.Finder, w workload.S
 		}
 		loopbackTies(all, w.Name, found.Ties)
 		l.splitConnections(all, found)
-		if !l.inv.OwnNetNS {
-			l.judgeClientsLeft(found.Ties, len(neighbours) > 1)
-		}
+		l.judgeClientsLeft(found.Ties, len(neighbours) > 1)
 	}
 	l.networkTies(all, w.Name, here)
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
@@ -119,31 +114,4 @@ func (l *inspection) refusalsOf(connections []connection) []workerapi.Finding {
 	}
 	judgeConnections(f, &engine.Options{}, l.inv, seen{connections: connections})
 	return slices.DeleteFunc(f.list, func(f workerapi.Finding) bool { return f.Verdict != workerapi.NoGo })
-}
-
-// judgeClientsLeft warns of the ports whose clients cannot follow the tree, unless those are known to be workloads.
-// neighbours says that other workloads could be among them.
-func (l *inspection) judgeClientsLeft(found []peers.Tie, neighbours bool) {
-	var local, ofHost []string
-	for _, at := range l.inv.Listeners {
-		addr, _ := netip.ParseAddr(at.Address)
-		known := slices.ContainsFunc(found, func(t peers.Tie) bool { return t.Owner == l.spec.Name && int(t.At.Port()) == at.Port })
-		switch port := strconv.Itoa(at.Port); {
-		case !strings.HasPrefix(at.Proto, "tcp"): // a client's UDP socket looks like a server's
-		case addr.IsLoopback() && !known && (neighbours || l.spec.Address == ""):
-			local = append(local, port)
-		case addr.IsUnspecified() && l.spec.Address == "":
-			ofHost = append(ofHost, port)
-		}
-	}
-	ports := func(list []string) string { return some(slices.Compact(slices.Sorted(slices.Values(list)))) }
-	f := &findings{host: l.inv.Host, list: l.inv.Findings}
-	if len(local) > 0 {
-		f.warn("clients", "move the workloads that use it along, with --with", "programs that stay on this host lose its loopback port %s", ports(local))
-	}
-	if len(ofHost) > 0 {
-		f.warn("clients", "give the workload an address of its own with --address, and let its clients use that",
-			"no address moves with it: clients that use this host's address or loopback lose its port %s", ports(ofHost))
-	}
-	l.inv.Findings = f.list
 }

@@ -58,6 +58,7 @@ func (ms *Maintenances) Maintain(ctx context.Context, spec api.MaintenanceSpec, 
 	if spec.Name == "" {
 		spec.Name = nextMaintenanceName(ms.node.Maintenances())
 	}
+	spec.Options = ms.plans.ForClients(spec.Options)
 	put := record.MaintenancePut{Spec: spec}
 	var all []api.Maintenance
 	var err error
@@ -77,7 +78,7 @@ func (ms *Maintenances) Maintain(ctx context.Context, spec api.MaintenanceSpec, 
 		return api.Maintenance{}, err
 	}
 	if dryRun {
-		return forecast, nil
+		return ms.rehearse(ctx, forecast)
 	}
 	if err := ms.node.Record(ctx, put); err != nil {
 		return api.Maintenance{}, err
@@ -196,7 +197,11 @@ func (ms *Maintenances) Maintenances(ctx context.Context) ([]api.Maintenance, er
 				m.Hosts[i].Command.Output = ""
 			}
 		}
-		ms.node.Read(func(s *record.State) { m.Warnings = s.MaintenanceWarnings(m) })
+		ms.node.Read(func(s *record.State) {
+			if m.Warnings = s.MaintenanceWarnings(m); record.PlanEnded(m.State) {
+				m.Moves = s.MaintenanceMoves(m)
+			}
+		})
 		out = append(out, m)
 	}
 	return out, nil

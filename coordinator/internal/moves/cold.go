@@ -58,7 +58,7 @@ func (mv *Moves) judgeFor(ctx context.Context, all *set, to string) (Examination
 func (mv *Moves) picksTargets(req api.MigrateRequest) (picks bool) {
 	mv.node.Read(func(s *record.State) {
 		p, recorded := s.Plans[req.Plan]
-		picks = req.Plan != "" && (!recorded || p.Spec.Drain != "")
+		picks = req.Plan != "" && (!recorded || p.Spec.Drain != "" && len(p.Spec.DrainTo) != 1)
 	})
 	return picks
 }
@@ -84,7 +84,7 @@ func (s *set) forCold(notLive string) *set {
 	if notLive != "" {
 		add(workerapi.Finding{Verdict: workerapi.Go, Grade: workerapi.Warning, Detail: "it cannot move live: " + notLive})
 	}
-	return &set{members: []member{first}, mode: migration.Cold}
+	return &set{members: []member{first}, mode: migration.Cold, keeps: s.keeps}
 }
 
 // tooOldForCold returns a NO-GO for each part of the cluster whose release knows no cold moves.

@@ -34,6 +34,7 @@ type set struct {
 	resets  bool // the move may reset connections
 	mode    migration.Mode
 	picks   bool // see picksTargets
+	keeps   bool // see workerapi.KeepClients
 }
 
 func (s *set) has(name string) bool {
@@ -48,7 +49,7 @@ func (mv *Moves) gather(ctx context.Context, w record.Workload, req api.MigrateR
 		return nil, err
 	}
 	s := &set{members: []member{{Workload: w, asked: true}}, alone: want.Alone, resets: req.Options.ResetConnections}
-	s.mode, s.picks = modeOf(w, req), mv.picksTargets(req)
+	s.mode, s.picks, s.keeps = modeOf(w, req), mv.picksTargets(req), req.Options.Clients == workerapi.KeepClients
 	if err := mv.enlist(s, want.With, true); err != nil {
 		return nil, err
 	}
@@ -138,7 +139,7 @@ func (mv *Moves) judgeSet(ctx context.Context, s *set, to string) (Examination, 
 	all := make([]Examination, len(s.members))
 	var looks errgroup.Group
 	for i, m := range s.members {
-		m.inv.Findings, m.inv.SetAddresses = s.weigh(m.inv.Findings), s.addressesBeside(m.Name)
+		m.inv.Findings, m.inv.SetAddresses = s.weigh(s.forClients(m)), s.addressesBeside(m.Name)
 		looks.Go(func() (err error) {
 			if all[i], err = mv.Judge(ctx, m.Workload, to, m.inv); err == nil && s.resets {
 				all[i].acceptResets()

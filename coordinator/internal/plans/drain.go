@@ -8,16 +8,19 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/moves"
 	"drover/coordinator/internal/status"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
 	"drover/internal/errs"
+	workerapi "drover/worker/api"
 )
 
 // Drain records a plan that empties hosts. A dry run only reports what it would do.
 func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.DrainReport, err error) {
+	req.Options = ps.ForClients(req.Options)
 	hosts, spec := req.Hosts(), plan.Drain(req)
-	if err := ps.node.CheckHosts(hosts); err != nil {
+	if err := ps.node.CheckHosts(slices.Concat(hosts, req.To)); err != nil {
 		return report, err
 	}
 	if err := cmp.Or(req.Options.Check(), plan.Validate(spec)); err != nil {
@@ -57,6 +60,14 @@ func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.Dr
 	}
 	report.Unmanaged = left
 	return report, err
+}
+
+// ForClients returns the options of a drain, with the cluster's rule for workloads whose clients cannot follow.
+func (ps *Plans) ForClients(o workerapi.MoveOptions) workerapi.MoveOptions {
+	if o.Clients == "" && ps.others.Rules().Refuse && ps.node.Format() >= moves.ClientsFormat {
+		o.Clients = workerapi.KeepClients
+	}
+	return o
 }
 
 // takeOverCordons makes the cordons that a maintenance has set in advance the operator's, so that it does not lift them.

@@ -5,6 +5,7 @@ package plans
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -116,7 +117,7 @@ func (ps *Plans) put(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
 // knows says whether the workloads and hosts that a plan names exist.
 func (ps *Plans) knows(p api.Plan) (err error) {
 	ps.node.Read(func(s *record.State) {
-		for _, host := range p.Spec.DrainAlso {
+		for _, host := range slices.Concat(p.Spec.DrainAlso, p.Spec.DrainTo) {
 			if _, ok := s.Hosts[host]; !ok {
 				err = errs.New(errs.NotFound, "plan %s: no host is called %q", p.Spec.Name, host).WithNext("drover hosts")
 				return

@@ -1,6 +1,7 @@
 package plans
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/moves"
+	"drover/coordinator/internal/status"
 	"drover/coordinator/plan"
 	"drover/internal/errs"
 	"drover/internal/reason"
@@ -43,23 +45,66 @@ type rehearsal struct {
 	warnings map[plan.Move][]api.Warning
 }
 
-// rehearse reports what a plan would do, with the doctor's word on each move. While the doctor refuses moves, their
-// workloads are placed anew: the plan does the same.
-func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) (api.DrainReport, error) {
+// rehearse reports what a plan would do, with the doctor's word on each move.
+func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) (report api.DrainReport, err error) {
+	warnings, err := ps.consult(ctx, spec.Name, s, func(s plan.State, seen map[string]plan.Seen) []api.PlanResult {
+		report = plan.Rehearse(spec, s, seen)
+		return report.Items
+	})
+	report.Warnings = warnings
+	return report, err
+}
+
+// RehearseWaves is rehearse for drains that follow each other. The doctor sees each tree where it is now.
+func (ps *Plans) RehearseWaves(ctx context.Context, name string, ws plan.Waves) (all []plan.Wave, warnings []api.Warning, err error) {
+	scope := status.Scope{Past: true}
+	for _, spec := range ws.Drains {
+		scope.Hosts = append(scope.Hosts, spec.Drained()...)
+	}
+	var items []api.PlanResult
+	warnings, err = ps.consult(ctx, name, ps.status.PlanState(scope), func(s plan.State, seen map[string]plan.Seen) []api.PlanResult {
+		all, items = ws.Rehearse(s, seen), nil
+		for _, wave := range all {
+			items = append(items, wave.Items...)
+		}
+		return items
+	})
+	unchecked := map[plan.Move]reason.Reason{}
+	for _, item := range items {
+		if item.From != "" && len(item.Reasons) > 0 {
+			unchecked[plan.Move{Workload: item.Workload, Host: item.To}] = item.Reasons[0]
+		}
+	}
+	for _, wave := range all {
+		for i, m := range wave.Moves {
+			wave.Moves[i].Why = cmp.Or(m.Why, unchecked[plan.Move{Workload: m.Workload, Host: m.To}])
+		}
+	}
+	return all, warnings, err
+}
+
+// consult has the doctor look at the moves that predict returns, and returns its warnings. While it refuses moves,
+// their workloads are placed anew: a plan does the same.
+func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict func(plan.State, map[string]plan.Seen) []api.PlanResult) (warnings []api.Warning, _ error) {
 	s.Refused = map[plan.Move]string{}
 	r := rehearsal{looked: map[plan.Move]error{}, refused: s.Refused, refusals: map[string]int{}, seen: map[string]plan.Seen{}}
 	r.warnings = map[plan.Move][]api.Warning{}
 	for {
-		report := plan.Rehearse(spec, s, r.seen)
-		ask, sources := r.annotate(report.Items)
+		items := predict(s, r.seen)
+		ask, sources := r.annotate(items)
 		if len(ask) == 0 {
-			for _, item := range report.Items {
-				report.Warnings = append(report.Warnings, r.warnings[plan.Move{Workload: item.Workload, Host: item.To}]...)
+			said := map[api.Warning]bool{} // a workload may move twice
+			for _, item := range items {
+				for _, w := range r.warnings[plan.Move{Workload: item.Workload, Host: item.To}] {
+					if !said[w] {
+						warnings, said[w] = append(warnings, w), true
+					}
+				}
 			}
-			return report, ctx.Err()
+			return warnings, ctx.Err()
 		}
 		options := map[string]workerapi.MoveOptions{}
-		for _, item := range report.Items {
+		for _, item := range items {
 			options[item.Workload] = item.Options
 		}
 		var looks errgroup.Group
@@ -70,15 +115,18 @@ func (ps *Plans) rehearse(ctx context.Context, spec api.PlanSpec, s plan.State) 
 				defer cancel()
 				var seen moves.Examination
 				w, err := ps.moves.Movable(move.Workload, moves.Anywhere) // a return would lift its target's cordon
-				if err == nil {
-					seen, err = ps.moves.Examine(once, w, api.MigrateRequest{To: move.Host, Options: options[move.Workload], Plan: spec.Name})
+				if err == nil && w.Owner == move.Host {                   // an earlier wave would have taken it away
+					r.accept(move)
+					return ctx.Err()
+				} else if err == nil {
+					seen, err = ps.moves.Examine(once, w, api.MigrateRequest{To: move.Host, Options: options[move.Workload], Plan: name})
 				}
 				r.note(move, seen, err)
 				return ctx.Err()
 			})
 		}
 		if err := looks.Wait(); err != nil {
-			return report, err
+			return nil, err
 		}
 	}
 }
@@ -99,6 +147,12 @@ func (r *rehearsal) annotate(items []api.PlanResult) (ask []plan.Move, sources i
 		}
 	}
 	return ask, len(from)
+}
+
+func (r *rehearsal) accept(move plan.Move) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.looked[move] = nil
 }
 
 func (r *rehearsal) note(move plan.Move, seen moves.Examination, err error) {

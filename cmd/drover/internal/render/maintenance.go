@@ -74,8 +74,11 @@ func (v Maintenance) WriteText(w io.Writer) {
 	}
 	fmt.Fprintln(w)
 	Table(w, "HOST WAVE STEP COMMAND TOOK", rows)
+	patched(w, v.Hosts)
+	ways(w, v.Moves)
 	warnings(w, v.Warnings)
 	staleness(w, v.Stale)
+	v.leftToDo(w)
 	for _, h := range v.Hosts {
 		if h.Why.Code == "" {
 			continue
@@ -140,6 +143,10 @@ func (v Waves) WriteText(w io.Writer) {
 	}
 	for n := 1; waves[n] != nil; n++ {
 		Fact(w, "wave "+strconv.Itoa(n), strings.Join(waves[n], " "))
+	}
+	if v.Forecast != nil {
+		v.forecast(w, len(waves))
+		return
 	}
 	fmt.Fprintf(w, "nothing was done; drover drain --dry-run %s says whether the first wave's workloads can move\n",
 		strings.Join(waves[1], " "))

@@ -33,6 +33,8 @@ const (
 	notRunFile = "not-run" // why it was refused; empty if it was withdrawn
 	outputFile = "output"
 	exitFile   = "exit"
+	beforeFile = "packages" // as they were
+	changeFile = "patched"
 )
 
 // supervise runs the command $1 and writes its exit code to $2. The command gets neither the lock, which is descriptor
@@ -47,6 +49,7 @@ var environment = []string{
 type Runner struct {
 	Dir  string // survives a reboot
 	Boot string // the host's boot id
+	Dpkg string // dpkg's database; "" is the host's
 	// Objection returns why no command may begin now, or nil.
 	Objection func() error
 	Log       *slog.Logger
@@ -69,7 +72,11 @@ func (r *Runner) Order(o api.CommandOrder) (api.CommandState, error) {
 	if err != nil {
 		return api.CommandState{}, errs.New(errs.Failed, "take order %s: %w", o.ID, err)
 	}
-	return stateOf(dir), nil
+	st := stateOf(dir)
+	if st.Phase == api.CommandExited || st.Phase == api.CommandKilled {
+		st.Patched, st.Packages = r.patched(dir)
+	}
+	return st, nil
 }
 
 // decide makes the order's directory, and begins the command if it may run.
@@ -79,6 +86,8 @@ func (r *Runner) decide(o api.CommandOrder, dir string) error {
 		files[notRunFile] = ""
 	} else if err := r.mayBegin(o); err != nil {
 		files[notRunFile] = err.Error()
+	} else {
+		files[beforeFile] = r.packages()
 	}
 	if err := durable.CreateDir(dir, files); err != nil {
 		return err

@@ -1,0 +1,29 @@
+package maintenances
+
+import (
+	"context"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/maintain"
+	"drover/coordinator/plan"
+	"drover/coordinator/record"
+)
+
+// mostRehearsed is the number of waves that a dry run rehearses. Each costs a look at the whole fleet.
+const mostRehearsed = 200
+
+// rehearse adds a forecast to a maintenance whose waves are numbered.
+func (ms *Maintenances) rehearse(ctx context.Context, m api.Maintenance) (api.Maintenance, error) {
+	drains, first := maintain.Drains(m), 0
+	ms.node.Read(func(s *record.State) {
+		for workloads := 0; first < min(len(drains), mostRehearsed) && workloads < record.MaxPlanItems; first++ {
+			for _, host := range drains[first].Drained() {
+				workloads += len(s.Owned(host))
+			}
+		}
+	})
+	waves, warnings, err := ms.plans.RehearseWaves(ctx, m.Spec.Name, plan.Waves{Drains: drains[:first], Return: m.Spec.Return})
+	m.Forecast, m.Warnings = maintain.Predict(m.Spec, len(drains), waves, ms.node.Maintenances(), time.Now().UTC()), warnings
+	return m, err
+}

@@ -1,0 +1,70 @@
+package doctor
+
+import (
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"drover/worker/internal/network/peers"
+	"drover/worker/internal/network/tcpdiag"
+)
+
+// judgeClientsLeft warns of the ports whose clients cannot follow the tree, unless those are known to be workloads.
+// neighbours says that other workloads could be among them.
+func (l *inspection) judgeClientsLeft(found []peers.Tie, neighbours bool) {
+	var local, ofHost []int
+	listeners := l.inv.Listeners
+	if l.inv.OwnNetNS {
+		listeners = l.inv.Container.Ports
+	}
+	for _, at := range listeners {
+		addr, _ := netip.ParseAddr(at.Address) // a published port may have none
+		known := slices.ContainsFunc(found, func(t peers.Tie) bool { return t.Owner == l.spec.Name && int(t.At.Port()) == at.Port })
+		switch {
+		case !strings.HasPrefix(at.Proto, "tcp"): // a client's UDP socket looks like a server's
+		case addr.IsLoopback() && !known && (neighbours || l.spec.Address == ""):
+			local = append(local, at.Port)
+		case (addr.IsUnspecified() || !addr.IsValid()) && l.spec.Address == "":
+			ofHost = append(ofHost, at.Port)
+		}
+	}
+	f := &findings{host: l.inv.Host, list: l.inv.Findings}
+	if len(local) > 0 {
+		f.warn("clients", "move the workloads that use it along, with --with", "programs that stay on this host lose its loopback port %s", l.withClients(local))
+	}
+	if len(ofHost) > 0 {
+		f.warn("clients", "give the workload an address of its own with --address, and let its clients use that",
+			"no address moves with it: clients that use this host's address or loopback lose its port %s", l.withClients(ofHost))
+		f.list[len(f.list)-1].Strands = true
+	}
+	l.inv.Findings = f.list
+}
+
+// withClients lists ports, each with the addresses that are connected to it or have just been.
+func (l *inspection) withClients(ports []int) string {
+	clients := map[int][]string{}
+	add := func(local, remote netip.AddrPort) {
+		if port, from := int(local.Port()), remote.Addr().Unmap().String(); slices.Contains(ports, port) && len(clients[port]) < 100 && !slices.Contains(clients[port], from) {
+			clients[port] = append(clients[port], from)
+		}
+	}
+	for _, c := range l.seen.connections {
+		add(c.local, c.remote)
+	}
+	closed, _ := tcpdiag.List(1 << unix.BPF_TCP_TIME_WAIT) // the warning stands without them
+	for _, c := range closed {
+		add(c.Local, c.Remote)
+	}
+	var texts []string
+	for _, port := range slices.Compact(slices.Sorted(slices.Values(ports))) {
+		text := strconv.Itoa(port)
+		if from := clients[port]; len(from) > 0 {
+			text += " (used by " + some(slices.Sorted(slices.Values(from))) + ")"
+		}
+		texts = append(texts, text)
+	}
+	return strings.Join(texts, ", ")
+}
