@@ -20,6 +20,13 @@ var unseen = []string{
 	"hugetlbfs", "mqueue", "nfsd", "nsfs", "proc", "pstore", "rpc_pipefs", "securityfs", "selinuxfs", "sysfs", "tracefs",
 }
 
+// passing are the directories below which other programs make mount points for a time. Removing one would take the mount
+// from a tree that had it, which could then not be dumped.
+var passing = []string{
+	"/run/containerd", "/run/containers", "/run/credentials", "/run/docker", "/var/lib/containers/storage/overlay",
+	"/var/lib/containers/storage/overlay-containers", "/var/lib/docker/containers", "/var/lib/docker/overlay2", "/var/lib/kubelet/pods",
+}
+
 // Mounts lists the host mount points that a tree sees, outermost first. It omits those in the directories apart.
 func Mounts(s workload.Spec, apart ...string) ([]string, error) {
 	if !s.SeesMounts() {
@@ -33,7 +40,7 @@ func Mounts(s workload.Spec, apart ...string) ([]string, error) {
 }
 
 func visible(s workload.Spec, host mounts.Table, apart []string) (paths []string) {
-	apart = slices.Concat([]string{"/proc", "/sys", "/dev", "/etc/hosts"}, apart, s.OwnDirs())
+	apart = slices.Concat([]string{"/proc", "/sys", "/dev", "/etc/hosts"}, passing, apart, s.OwnDirs())
 	for _, v := range s.Named() {
 		apart = append(apart, v.Inside)
 	}

@@ -24,6 +24,8 @@ const host = `
 30 29 254:3 / /srv/db rw - ext4 /dev/vda3 rw
 31 20 0:12 / /home rw - tmpfs hidden rw
 32 31 0:13 / /home rw - nfs4 server:/home rw
+33 20 0:14 / /var/lib/containers/storage/overlay-containers/0a/userdata/shm rw - tmpfs shm rw
+34 24 0:15 / /run/credentials/db.service ro - tmpfs tmpfs rw
 `
 
 func table(t *testing.T, text string) mounts.Table {
