@@ -61,6 +61,8 @@ var belowOperator = map[string][]struct{ path, body string }{
 	"POST /v1/returns":                   {{"", `{"hosts":["gamma"]}`}},
 	"POST /v1/cluster/limit":             {{"", `{}`}},
 	"POST /v1/stops/check":               {{"", `{"hosts":["alpha"]}`}},
+	"POST /v1/unmanaged":                 {{"", `{"own":true}`}},
+	"GET /v1/unmanaged/rules":            {{}},
 	"POST /v1/mutes":                     {{"", `{"code":"host-silent"}`}},
 	"POST /v1/drains":                    {{"", `{"host":"alpha","dry_run":true}`}, {"", `{"host":"alpha","cron":"0 3 * * 0"}`}},
 	"POST /v1/heartbeat":                 {{"", `{"facts":{"name":"spare","address":"spare:7202"}}`}},

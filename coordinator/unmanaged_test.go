@@ -116,7 +116,7 @@ func TestAnUpgradedClusterOnlyNamesUnmanagedServices(t *testing.T) {
 		old.stop()
 		old.cfg.Reads = compat.Format
 		c.start(old.cfg)
-		c.leader()
+		c.waitFor("the record has the newest format", func() bool { return c.leader() != nil && c.leader().node.Format() == compat.Format })
 		c.withHosts("alpha", "beta")
 		c.startUnits("alpha", "db")
 		report := must(c.any().Drain(t.Context(), api.DrainRequest{Host: "alpha"}))(t)

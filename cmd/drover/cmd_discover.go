@@ -79,14 +79,19 @@ func allKnown(all []api.Unmanaged) error {
 		WithNext("start or upgrade their workers; drover hosts shows which it is")
 }
 
-// showWithin is how long drover show waits for the doctor's word on a host's services.
-const showWithin = 10 * time.Second
+// drover show waits so long for a host's services, and for the doctor's word on them. The host may just have died.
+const (
+	listedWithin = 5 * time.Second
+	showWithin   = 10 * time.Second
+)
 
 // withServices adds to a host what runs there besides its workloads. That is without the doctor's word if this takes
 // long, or if the caller's role does not allow it.
 func withServices(ctx context.Context, c *cluster, h render.Host) render.View {
 	q := api.UnmanagedQuery{Hosts: []string{h.Name}}
-	all, err := c.Unmanaged(ctx, q)
+	soon, cancel := context.WithTimeout(ctx, listedWithin)
+	defer cancel()
+	all, err := c.Unmanaged(soon, q)
 	if err != nil {
 		all = []api.Unmanaged{{Host: h.Name, Services: []api.Service{}, Unknown: err.Error()}}
 	}

@@ -61,7 +61,8 @@ func TestAHostsServicesAreFoundAndAdopted(t *testing.T) {
 	names := []string{"cache.service", "podman:box", "redis-server:6400"}
 	s.refuses(t, errs.Refused, names, "drain", "alpha")
 	s.refuses(t, errs.Refused, names, "maintain", "alpha", "--do", "true")
-	for _, args := range [][]string{{"ok-to-stop", "alpha"}, {"drain", "alpha", "--dry-run"}, {"show", "host/alpha"}, {"adopt", "--all", "--dry-run"}} {
+	hosttest.Eventually(t, "the host shows them", func() bool { return strings.Contains(s.do(t, "show", "host/alpha"), "cache.service") })
+	for _, args := range [][]string{{"ok-to-stop", "alpha"}, {"drain", "alpha", "--dry-run"}, {"adopt", "--all", "--dry-run"}} {
 		if said := s.ask(t, args...); !strings.Contains(said.out, "cache.service") || (said.code != 0) != (args[0] == "ok-to-stop") {
 			t.Errorf("drover %v says %+v", args, said)
 		}
