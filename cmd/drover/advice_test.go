@@ -202,7 +202,7 @@ func TestTheCommandThatStartsALostWorkloadAnewHasAllOfItsSpec(t *testing.T) {
 			Restart: workload.OnFailure, Resolved: &workload.Resolved{Groups: []int{7}},
 		},
 		{Kind: workload.Adopt, Find: workload.Find{Unit: "postgresql@17-main.service"}, Volumes: volumes, Address: "10.0.0.50/24"},
-		{Kind: workload.Adopt, Find: workload.Find{Container: "podman:web"}, FindVolumes: true},
+		{Kind: workload.Adopt, Find: workload.Find{Container: "podman:web"}, FindVolumes: true, Fallback: workload.Stay},
 		{Kind: workload.Adopt, Find: workload.Find{Cgroup: "/web.slice"}, ResetConnections: true},
 		{Kind: workload.Adopt, Find: workload.Find{Pid: 1}},
 	}

@@ -46,7 +46,7 @@ func (v *View) reclaim(step record.Step) []Action {
 
 // changed returns the shared volumes that the set may have changed on the target.
 func (v *View) changed(proof reason.Reason) []string {
-	if proof.Code == reason.NeverRan {
+	if proof.Code == reason.NeverRan || v.cold() { // a program that starts anew remembers nothing
 		return v.Mates.Shared
 	}
 	return slices.Concat(v.Shared, v.Mates.Shared)

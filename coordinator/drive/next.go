@@ -334,7 +334,7 @@ func (v *View) step(s record.Step) Action {
 // source's memory no longer matches them. Then the source stays held until a person decides.
 func (v *View) goBack(proof reason.Reason) []Action {
 	m := v.Migration
-	if shared := v.changed(proof); len(shared) > 0 && !v.cold() {
+	if shared := v.changed(proof); len(shared) > 0 {
 		return v.wait(reason.New(reason.WaitsForDecision, "%s; it ran there on the shared files in %s, and the copy that %s holds remembers them as they were before the move: going on with it may damage them",
 			proof.Text, strings.Join(shared, " and "), m.Source).WithCommand("decide with drover resolve %s", m.ID))
 	}

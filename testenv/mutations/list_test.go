@@ -40,6 +40,8 @@ var breakages = []breakage{
 	{"a set has COMMIT before all are held", []edit{{"coordinator/record/sets.go", "\t\t\treturn nil, true\n", "\t\t\tcontinue\n"}}, "./testenv/sim/setsim"},
 	{"a source of a set resumes while its copy lives", []edit{{"coordinator/record/sets.go",
 		"return m.Phase == migration.Reclaimed && len(m.With) > 0", "return false"}}, "./testenv/sim/setsim"},
+	{"a reboot of the target reclaims a cold move", []edit{{proof, "case v.cold():", "case v.cold() && !t.Rebooted:"}}, ""},
+	{"a cold move serves before the journal says so", []edit{{"worker/session/rules/cold.go", "Program{WriteServes, Serve,", "Program{Serve, WriteServes,"}}, ""},
 	{"ABORT after COMMIT", []edit{{table,
 		"\t{Held, EvAbort, Aborted,", "\t{Committed, EvAbort, Aborted, \"\", \"\", \"\", \"\"},\n\t{Held, EvAbort, Aborted,"},
 		{steps, "case w.Epoch != t.Epoch:", "case false:"}}, ""},

@@ -54,6 +54,7 @@ func (s *reservation) Keep(ctx context.Context) error {
 		r.Service.MarkReturn()
 	}
 	r.Service.Arrives, r.Service.New, r.Probation, r.Cold = false, false, false, nil
+	r.Service.Cold = false
 	if err := s.h.store.Put(r); err != nil {
 		return err
 	}

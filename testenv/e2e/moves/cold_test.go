@@ -61,7 +61,6 @@ var coldMatrix = []row{
 // coldDeaths are those of its points that every run of the tests goes through.
 var coldDeaths = []row{
 	{theWorker, src, killed, coldStopped[:1], here},
-	{theWorker, dst, killed, coldTrial[:1], there},
 	{theHost, dst, killed, coldTrial[2:], here},
 	{theHost, dst, killed, coldServes[2:3], there},
 }

@@ -14,7 +14,7 @@ import (
 	"drover/testenv/host/hosttest"
 )
 
-var allCold = flag.Bool("all-cold", false, "also move a root and a protected PostgreSQL cold, and roll a container back")
+var allCold = flag.Bool("all-cold", false, "more cold moves: a reboot, a maintenance, a root, a protected PostgreSQL, a container that fails")
 
 const (
 	// savingShop keeps its data in memory, and writes it only when its unit's own command stops it.
@@ -125,8 +125,42 @@ func TestWhatCannotMoveLiveMovesColdOrStays(t *testing.T) {
 	s.do(t, "adopt", "nap", "--pid", pid, "--host", "alpha")
 	s.refuses(t, errs.Refused, []string{"cannot start it"}, "migrate", "nap", "--to", "beta", "--mode", "cold")
 	if *allCold {
+		t.Run("a maintenance", s.maintainsCold)
+		t.Run("a reboot behind the barrier", s.rebootsBehindBarrier)
 		t.Run("a root", s.rootMovesCold)
 		t.Run("a protected database", s.databaseMovesCold)
+	}
+}
+
+// rebootsBehindBarrier cuts the power of beta while shop starts there. It is enabled on beta, and must not start at the boot.
+func (s *stage) rebootsBehindBarrier(t *testing.T) {
+	on(t, s.beta, `mkdir -p /etc/systemd/system/shop.service.d
+		printf '[Service]\nExecStartPost=sleep infinity\n' > /etc/systemd/system/shop.service.d/slow.conf; systemctl daemon-reload`)
+	var m api.Migration
+	if err := json.Unmarshal([]byte(s.do(t, "migrate", "shop", "--to", "beta", "--mode", "cold", "--detach", "--json")), &m); err != nil {
+		t.Fatal(err)
+	}
+	hosttest.Eventually(t, "it listens on beta", func() bool { return on(t, s.beta, "redis-cli ping 2>/dev/null || true") == "PONG" })
+	if said := s.redis(t, "set", "orders", "4") + on(t, s.beta, "timeout 1 redis-cli -h "+shopAddress+" ping || true"); said != "" {
+		t.Errorf("behind its barrier it answers %q", said)
+	}
+	powerOff(t, s.beta)
+	powerOn(t, s.beta)
+	hosttest.Eventually(t, "alpha has it again", func() bool { return s.redis(t, "get", "orders") == "3" && s.workload(t, "shop").Migration == "" })
+	if state := on(t, s.beta, "systemctl show -P ActiveState shop; rm /etc/systemd/system/shop.service.d/slow.conf; systemctl daemon-reload"); state != "inactive" {
+		t.Errorf("on beta it is %s", state)
+	}
+}
+
+// maintainsCold maintains ring's host, which it leaves and comes back to, and then stays on.
+func (s *stage) maintainsCold(t *testing.T) {
+	for _, fallback := range []string{"cold", "stay"} {
+		s.do(t, "update", "ring", "--fallback", fallback)
+		s.do(t, "maintain", "beta", "--name", fallback, "--do", "true", "--no-reboot")
+		if starts := on(t, s.beta, "wc -l < /srv/ring/starts"); starts != "6" || s.workload(t, "ring").Owner != "beta" {
+			t.Errorf("with %s it has started %s times", fallback, starts)
+		}
+		s.dial(t, "10.77.0.63:7000")
 	}
 }
 

@@ -157,7 +157,7 @@ func TestWhatIsWrittenHasAllOfAWorkload(t *testing.T) {
 		},
 		{Kind: workload.Run, Command: []string{"of-the-first-release"}},
 		{Kind: workload.Adopt, Find: workload.Find{Unit: `a\x2db@1.service`}, Volumes: []workload.Volume{{Host: "/a:b", Inside: "/a:b"}}},
-		{Kind: workload.Adopt, Find: workload.Find{Container: "podman:web"}, FindVolumes: true},
+		{Kind: workload.Adopt, Find: workload.Find{Container: "podman:web"}, FindVolumes: true, Fallback: workload.MoveCold},
 		{Kind: workload.Adopt, Find: workload.Find{Cgroup: "/web.slice"}, ResetConnections: true},
 		{Kind: workload.Adopt, Find: workload.Find{Pid: 1}},
 	}
