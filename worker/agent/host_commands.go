@@ -25,12 +25,16 @@ func (a *Agent) takesCommands() error {
 }
 
 // objectToCommand returns why no command may begin. Whatever the record says, a host with a living tree is not empty.
+// Only a workload that stays may go down with its host, and not while it migrates.
 func (a *Agent) objectToCommand() error {
 	here, err := a.Workloads(context.Background())
 	if err != nil {
 		return err
 	}
 	for _, w := range here {
+		if w.Spec.Fallback == workload.Stay && w.Migration == "" && w.State != workload.HeldState {
+			continue
+		}
 		if w.State != workload.Exited && w.State != workload.Lost && w.State != workload.Fenced {
 			return errs.New(errs.Conflict, "workload %s is %s there", w.Name, w.State)
 		}

@@ -156,7 +156,7 @@ func (s *stage) rebootsBehindBarrier(t *testing.T) {
 func (s *stage) maintainsCold(t *testing.T) {
 	for _, fallback := range []string{"cold", "stay"} {
 		s.do(t, "update", "ring", "--fallback", fallback)
-		s.do(t, "maintain", "beta", "--name", fallback, "--do", "true", "--no-reboot")
+		s.do(t, "maintain", "beta", "--name", fallback, "--do", "true", "--no-reboot", "--return")
 		if starts := on(t, s.beta, "wc -l < /srv/ring/starts"); starts != "6" || s.workload(t, "ring").Owner != "beta" {
 			t.Errorf("with %s it has started %s times", fallback, starts)
 		}
