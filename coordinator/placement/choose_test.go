@@ -128,6 +128,9 @@ func TestARejectionHasItsCode(t *testing.T) {
 			t.Errorf("got %+v, want %s", not, c.want)
 		}
 	}
+	if r, ok := Fit(host("beta", gib), Question{Only: []string{"gamma"}}); ok || r.Code != reason.NoHostFits {
+		t.Errorf("a host that was not named: %+v", r)
+	}
 	if _, not := choose([]api.Host{gone}, asked{}); !not[0].Since.Equal(since) || not[0].Command != "see" || not[0].String() != "beta: it is silent" {
 		t.Errorf("a silent host is rejected since %s: %+v", not[0].Since, not[0])
 	}

@@ -116,7 +116,7 @@ func (h Host) service(kind workerapi.ServiceKind, key string, ps []Process, byPi
 		if len(id) == 64 {
 			s.Name = manager + ":" + cmp.Or(h.Containers[id], id[:12])
 		}
-		if manager == workload.Podman && h.Containers[id] != "" {
+		if h.Containers[id] != "" { // a driver knows it
 			s.Find.Container = s.Name
 		}
 	}
