@@ -23,7 +23,7 @@ A running tree is restarted if it cannot take the change. --limit, --restart, --
 
 The command prints each difference, and whether it restarted the tree. It never prints a value of the environment.
 
-Of an adopted workload only the volumes, --fallback and --reset-connections can be changed, without a restart. Its --volume has the form DIRECTORY[:shared].`,
+Of an adopted workload only the volumes, --fallback and --reset-connections can be changed, and an --address added, without a restart. Its --volume has the form DIRECTORY[:shared].`,
 	example: `drover update job --env SEED=8 --restart on-failure
 drover update job --limit memory=1GiB,cpu=none --dry-run
 drover update job --volume /srv/results:/srv/results -- ./work --verbose`,
@@ -81,7 +81,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 		case dash == len(args):
 			return badUse(cmd, "COMMAND is missing after --")
 		}
-		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "no-find-volumes", "reset-connections", "fallback"}), e.flags.Changed) {
+		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "no-find-volumes", "reset-connections", "fallback", "address"}), e.flags.Changed) {
 			return badUse(cmd, "nothing is to be changed: give a flag such as --env, or a command after --")
 		}
 		var warnings []string
@@ -106,6 +106,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 	e.flags.BoolVar(&e.noFind, "no-find-volumes", false, "stop detecting the tree's directories; =false detects them again")
 	e.flags.BoolVar(&e.to.ResetConnections, "reset-connections", false, resetUsage+"; =false refuses such moves again")
 	e.flags.Var((*fallbackFlag)(&e.to.Fallback), "fallback", fallbackUsage)
+	e.flags.StringVar(&e.to.Address, "address", "", "address that moves with the tree, such as 10.0.0.50/24")
 	e.flags.StringVar(&e.to.User, "user", "", "USER[:GROUP], as names or numbers")
 	e.flags.StringVar(&e.to.Dir, "dir", "", "working directory inside the root")
 	e.flags.StringVar((*string)(&e.to.Tmp), "tmp", "", "which /tmp to use: own or host")
@@ -126,6 +127,9 @@ func (e *specEdit) check(cmd *cobra.Command) error {
 			return badUse(cmd, "%s is both set and unset", key)
 		}
 	}
+	if e.flags.Changed("address") && e.to.Address == "" {
+		return badUse(cmd, "--address needs a value, such as 10.0.0.50/24")
+	}
 	if e.flags.Changed("tmp") && e.to.Tmp == "" || e.flags.Changed("run") && e.to.Run == "" {
 		return badUse(cmd, "--tmp and --run need a value: host or own")
 	}
@@ -136,7 +140,7 @@ func (e *specEdit) check(cmd *cobra.Command) error {
 func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 	s = have.WithFound(nil).Unresolved()
 	if !s.Traits().Sandboxed && (len(e.command) > 0 || slices.ContainsFunc(sandboxFlags, e.flags.Changed)) {
-		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --fallback and --reset-connections", s.Name).
+		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --address, --fallback and --reset-connections", s.Name).
 			WithNext("change its unit or container, then drover restart %s", s.Name)
 	}
 	if len(e.command) > 0 {
@@ -144,6 +148,7 @@ func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 	}
 	for flag, set := range map[string]func(){
 		"user":              func() { s.User = e.to.User },
+		"address":           func() { s.Address = e.to.Address },
 		"dir":               func() { s.Dir = definition.Directory(e.to.Dir) },
 		"tmp":               func() { s.Tmp = e.to.Tmp },
 		"run":               func() { s.Run = e.to.Run },

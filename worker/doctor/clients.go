@@ -36,7 +36,7 @@ func (l *inspection) judgeClientsLeft(found []peers.Tie, neighbours bool) {
 		f.warn("clients", "move the workloads that use it along, with --with", "programs that stay on this host lose its loopback port %s", l.withClients(local))
 	}
 	if len(ofHost) > 0 {
-		f.warn("clients", "give the workload an address of its own with --address, and let its clients use that",
+		f.warn("clients", "for an address of its own, "+l.spec.UpdateWith("--address ADDRESS/PREFIX")+", and let its clients use that",
 			"no address moves with it: clients that use this host's address or loopback lose its port %s", l.withClients(ofHost))
 		f.list[len(f.list)-1].Strands = true
 	}

@@ -55,7 +55,26 @@ func (l *inspection) configuration(ctx context.Context) error {
 	if c.Unit = unit; len(c.Files)+len(unit) > 0 {
 		l.inv.Configuration = &c
 	}
+	l.judgeContent(h, c.Own)
 	return err
+}
+
+// judgeContent warns of the directories that the tree's configuration names, and that do not move. staying is the part of
+// that configuration which is in no volume.
+func (l *inspection) judgeContent(h configuration.Host, staying []string) {
+	spec, roots := l.spec.WithFound(append(l.spec.Found(), l.inv.FoundDirs()...)), slices.Clone(staying)
+	for _, v := range spec.Volumes {
+		if mounts.Below("/etc", v.Host) {
+			roots = append(roots, v.Host)
+		}
+	}
+	dirs := slices.DeleteFunc(h.Content(roots), func(dir string) bool { _, has := volumeOf(spec, dir); return has })
+	if len(dirs) > 0 {
+		f := &findings{host: l.inv.Host, list: l.inv.Findings}
+		f.warn(checkConfiguration, "see that the target has the same; or, for that to move along, "+l.spec.AgainWith(dirs),
+			"its configuration names %s, which stays behind", some(dirs))
+		l.inv.Findings = f.list
+	}
 }
 
 // lookAtConfiguration reads what this host has in the place of the tree's configuration.

@@ -18,7 +18,8 @@ sleep 100000 & while :; do wait; done
 
 func TestConfigurationIsComparedAndMovesAlong(t *testing.T) {
 	s := newStageOf(t, cluster.Options{Systemd: true})
-	on(t, s.alpha, `rm /etc/nginx/sites-enabled/default; echo 'server { listen 80; return 200 shop; }' > /etc/nginx/sites-enabled/shop
+	on(t, s.alpha, `rm /etc/nginx/sites-enabled/default; echo 'server { listen 80; root /var/www/shop; return 200 shop; }' > /etc/nginx/sites-enabled/shop
+		mkdir /var/www/shop; echo page > /var/www/shop/index.html
 		echo 20000 > /proc/sys/kernel/ns_last_pid; systemctl start nginx`)
 	on(t, s.beta, `mkdir /etc/systemd/system/nginx.service.d; printf '[Service]\nNice=1\n' > /etc/systemd/system/nginx.service.d/nice.conf`)
 	const etc = "find /etc/nginx* -printf '%p:%m:%l\\n' | sort | cksum"
@@ -30,7 +31,13 @@ func TestConfigurationIsComparedAndMovesAlong(t *testing.T) {
 		t.Fatalf("the doctor says:\n%s", said)
 	}
 	s.do(t, "update", "web", "--volume", "/etc/nginx")
+	said = s.ask(t, "doctor", "web", "--to", "beta").out
+	if !strings.Contains(said, "drover update web --volume /var/www/shop`") || !strings.Contains(said, "drover update web --address") {
+		t.Fatalf("the doctor says:\n%s", said)
+	}
+	s.do(t, "update", "web", "--volume", "/var/www/shop", "--address", "10.77.0.61/24")
 	s.move(t, "web", "beta")
+	on(t, s.beta, "grep page /var/www/shop/index.html; ip address | grep 10.77.0.61")
 	soon(t, s.beta, "systemctl reload nginx")
 	on(t, s.beta, "nginx -T 2>&1 | grep -q 'return 200 shop'")
 	s.move(t, "web", "alpha")
