@@ -212,7 +212,7 @@ func (l *sourceTree) startAgain(ctx context.Context, r *records.Record, epoch mi
 func signalRoot(r records.Record, sig unix.Signal) error {
 	fd, err := unix.PidfdOpen(r.Pid, 0)
 	if err != nil {
-		return nil //nolint:nilerr // it has ended
+		return nil // it has ended
 	}
 	defer unix.Close(fd)
 	if !resources.SameProcess(r.Pid, r.Birth) {

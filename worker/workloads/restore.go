@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"drover/internal/atrest"
@@ -130,7 +131,7 @@ func (h *Host) restoreAs(
 	installed.Keep()
 	h.giveBack(e)
 	st := h.status(e)
-	st.Notes = append(notes, h.reconfigured(ctx, m)...)
+	st.Notes = slices.Concat(notes, h.reconfigured(ctx, m))
 	return st, nil
 }
 

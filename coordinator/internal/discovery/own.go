@@ -17,6 +17,6 @@ var builtin = strings.Fields(`
 	dm-event rasdaemon watchdog zfs-zed
 	qemu-guest-agent open-vm-tools vgauth hv-* amazon-ssm-agent google-guest-agent google-osconfig-agent walinuxagent
 	podman netavark-* aardvark-dns pasta* slirp4netns rootlessport
-	docker containerd lxcfs lxc-monitord libvirtd virtlogd virtlockd
+	docker containerd lxcfs lxc-monitor* libvirtd virtlogd virtlockd
 	prometheus-node-exporter
 `)

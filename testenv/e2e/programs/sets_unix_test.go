@@ -63,7 +63,9 @@ func postgresMovesWithItsClient(t *testing.T) {
 			t.Log("blackout", s.move(t, "db", host.Name, "--with", "app").Blackout)
 			awaitSettled(t, s, "app")
 		}
-		ask := func(query string) string { return on(t, host, "cd /; runuser -u postgres -- psql -Atc '"+query+"' || true") }
+		ask := func(query string) string {
+			return on(t, host, "cd /; runuser -u postgres -- psql -Atc '"+query+"' || true")
+		}
 		before := ask("select count(*) from t where lasts")
 		hosttest.Eventually(t, "the application writes", func() bool {
 			now := ask("select count(*) from t where lasts")

@@ -13,9 +13,9 @@ import (
 	workerapi "drover/worker/api"
 )
 
-// zeroTable is a fault of the disk that leaves every block valid, on both sides.
+// zeroTable is a fault of the disk that leaves every block valid, on both sides. A side may be removed as soon as it has it.
 const zeroTable = `for f in [ab]/files/volume-0/d/large; do
-	was=$(stat -c %y $f); dd if=/dev/zero of=$f bs=4096 count=1 conv=notrunc status=none; touch -d "$was" $f; done`
+	was=$(stat -c %y $f); dd if=/dev/zero of=$f bs=4096 count=1 conv=notrunc status=none; touch -c -d "$was" $f; done`
 
 // withHistory returns a bed whose hosts have at least four points, and take no more.
 func withHistory(t *testing.T, hosts ...string) *bed {
