@@ -86,7 +86,10 @@ func TestAHostsServicesAreFoundAndAdopted(t *testing.T) {
 		t.Errorf("the services had the pids %q, and have %q", before, after)
 	}
 
-	s.do(t, "drain", "alpha", "--probation", "100ms")
+	if said := s.do(t, "drain", "alpha", "--dry-run"); !strings.Contains(said, "lose its port 6400") || !strings.Contains(said, "skipped") {
+		t.Errorf("a drain would leave clients behind unasked:\n%s", said)
+	}
+	s.do(t, "drain", "alpha", "--leave-clients", "--probation", "100ms")
 	if said := s.do(t, "ok-to-stop", "alpha"); !strings.Contains(said, "ring.service") {
 		t.Errorf("ok-to-stop does not name what is kept: %s", said)
 	}
@@ -117,7 +120,7 @@ func staleOnesAreRestarted(t *testing.T, s *stage) {
 		})
 	}
 	areStale()
-	t.Log(s.do(t, "maintain", "beta", "--name", "patch", "--do", patch, "--no-reboot", "--return", "--restart-stale", "--probation", "100ms"))
+	t.Log(s.do(t, "maintain", "beta", "--name", "patch", "--do", patch, "--no-reboot", "--return", "--restart-stale", "--leave-clients", "--probation", "100ms"))
 	var m api.Maintenance
 	if err := s.JSON(t.Context(), &m, "maintenance", "show", "patch"); err != nil || m.Stale == nil {
 		t.Fatalf("the maintenance is %+v: %v", m, err)

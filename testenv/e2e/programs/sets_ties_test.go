@@ -263,7 +263,7 @@ func tiedByAddressMove(t *testing.T, s *stage) {
 	back.says(`reads("far"), held["far"].close()`, "('ECONNRESET', None)")
 	others.areUntouched(t)
 
-	s.do(t, "maintain", "beta", "--do", "! pgrep -f '^python3 /srv/member.py'", "--no-reboot", "--return", "--probation", "500ms")
+	s.do(t, "maintain", "beta", "--do", "! pgrep -f '^python3 /srv/member.py'", "--no-reboot", "--return", "--leave-clients", "--probation", "500ms")
 	talk(s.beta)
 
 	// The members are recovered on one host, although their points are on two.
