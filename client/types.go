@@ -26,6 +26,8 @@ type (
 	Policy = migration.Policy
 	// FinalState is the state in which a tree is left: "running", "stopped" or "dead".
 	FinalState = migration.FinalState
+	// Mode chooses between a live and a cold move.
+	Mode = migration.Mode
 	// Role is a host's part in a migration.
 	Role = migration.Role
 	// RecoveryKey is the public half of a recovery key.
@@ -48,6 +50,8 @@ type (
 	EndCause = workload.Cause
 	// RestartPolicy is "", "on-failure" or "always".
 	RestartPolicy = workload.Restart
+	// Fallback says what a drain does with a workload that cannot move live.
+	Fallback = workload.Fallback
 	// Resolved is what a workload's first host has looked up for it.
 	Resolved = workload.Resolved
 	// Image holds the defaults of an OCI image.
