@@ -26,6 +26,11 @@ type Wave struct {
 // Rehearse is the function Rehearse for each drain, from the state that the earlier ones would leave.
 func (ws Waves) Rehearse(s State, seen map[string]Seen) (all []Wave) {
 	s.Hosts, s.Workloads, s.Owned = slices.Clone(s.Hosts), slices.Clone(s.Workloads), maps.Clone(s.Owned)
+	seen = maps.Clone(seen)
+	for name, one := range seen {
+		one.Target = "" // it may be that of another wave
+		seen[name] = one
+	}
 	turn, hosts := map[string]int{}, map[string]*api.Host{}
 	for n, spec := range ws.Drains {
 		for _, host := range spec.Drained() {
