@@ -28,7 +28,12 @@ func (h *fakeWorker) Command(_ context.Context, o workerapi.CommandOrder) (worke
 			return workerapi.CommandState{Phase: workerapi.CommandWithdrawn}, nil
 		default:
 			for name, on := range h.world.running {
-				if on == h.name {
+				switch {
+				case on != h.name:
+				case h.trees[name].spec.Fallback == workload.Stay:
+					h.trees[name].state = workload.Lost
+					h.world.halt(name, on)
+				default:
 					h.world.t.Errorf("%s reboots under %s", h.name, name)
 				}
 			}

@@ -153,7 +153,7 @@ const (
 	StepRunning   HostStep = "running"   // it has the order to run the command
 	StepRebooting HostStep = "rebooting" // the command has ended; a new boot id is awaited
 	StepChecking  HostStep = "checking"  // a healthy worker is awaited
-	StepBack      HostStep = "back"      // uncordoned; its workloads are yet to return
+	StepBack      HostStep = "back"      // uncordoned; its workloads are yet to start or to return
 	StepReturning HostStep = "returning"
 	StepDone      HostStep = "done"
 	StepFailed    HostStep = "failed"

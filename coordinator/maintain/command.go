@@ -125,10 +125,6 @@ func (d *decider) awaitHealth(i int) (awaited string) {
 	}
 	h.Took = min(max(d.Now.Sub(h.Ordered), time.Nanosecond), d.m.Spec.Timeout)
 	d.cordon(i, record.ForNothing)
-	if staysCordoned := now.Cordoned && now.CordonFor == record.ForNothing; d.m.Spec.Return && !staysCordoned {
-		d.move(i, api.StepBack)
-	} else {
-		d.move(i, api.StepDone)
-	}
+	d.comeBack(i)
 	return ""
 }

@@ -20,6 +20,7 @@ type Facts struct {
 	Quorum  Quorum
 	Owners  map[string]string // of the living workloads that are to return
 	Answers map[string]Answer // by host
+	Staying Staying
 }
 
 // Host is what is known of a host.
@@ -31,6 +32,7 @@ type Host struct {
 	Unfit     string    // why it cannot move trees
 	InUse     string    // why it must not go down; only needed once its drain is done
 	Unmanaged string    // the services that go down with it; likewise
+	Down      []Down    // only needed once it is back
 }
 
 // Answer is the result of the last attempt to send a host its order.
@@ -83,7 +85,7 @@ func Next(m api.Maintenance, f Facts) Decision {
 		d.followReturn()
 	case d.Step != nil || d.anyOut(): // what follows is decided by facts that know of this step
 	case len(d.at(api.StepBack)) > 0 && !record.PlanEnded(d.m.State):
-		d.beginReturn()
+		d.followBack()
 	case len(d.at(api.StepWaiting)) > 0 && !record.PlanEnded(d.m.State):
 		d.beginWave()
 	default:

@@ -33,6 +33,7 @@ type machine struct {
 	boots, down, runs, exit int  // down: for how many more turns
 	stays, deaf             bool // its command does not reboot it; it gets no orders
 	orders                  map[string]workerapi.CommandState
+	staying                 []Down
 }
 
 func newModel(t interface{ Fatalf(string, ...any) }, hosts int, spec api.MaintenanceSpec) *model {
@@ -74,7 +75,7 @@ func (w *model) steer(how api.Steering) error {
 func (w *model) facts() Facts {
 	f := Facts{Now: w.now, Hosts: map[string]Host{}, Plan: w.s.Plans[w.m().Plan], Answers: w.answers, Owners: map[string]string{"db": "away"}}
 	for name, h := range w.s.Hosts {
-		host := Host{Cordoned: h.Cordoned, CordonFor: h.CordonFor, InUse: w.s.InUse(name)}
+		host := Host{Cordoned: h.Cordoned, CordonFor: h.CordonFor, InUse: w.s.InUse(name), Down: w.hosts[name].staying}
 		if w.hosts[name].down <= 0 {
 			host.Boot, host.Heard = strconv.Itoa(w.hosts[name].boots), w.now
 		}
@@ -346,5 +347,33 @@ func TestAFailedDrainNamesAWorkloadThatLives(t *testing.T) {
 	}}})
 	if got := d.planTrouble(); got != "db did not move: no room (plan p)" {
 		t.Error(got)
+	}
+}
+
+func TestAHostWhoseWorkloadDoesNotStartInTimeFails(t *testing.T) {
+	w := newModel(t, 3, api.MaintenanceSpec{Return: true})
+	w.hosts["h0"].staying = []Down{{Why: reason.Reason{Text: "db has not started again"}}}
+	w.waitsFor(reason.WaitsForRestart)
+	w.ends(api.PlanFailed, reason.StartFailed, "1 0 0")
+	w.steer(api.SteerSkip)
+	w.ends(api.PlanDone, reason.StartFailed, "1 1 1")
+}
+
+func TestAWaveTakesNoMoreMembersDownThanTheirGroupAllows(t *testing.T) {
+	w := newModel(t, 6, api.MaintenanceSpec{AtOnce: 6})
+	f := w.facts()
+	f.Quorum = nil
+	f.Staying = Staying{Limit: map[string]int{"db": 2}, On: map[string]map[string]int{}}
+	for host, members := range []int{3, 1, 1, 1, 1, 1} {
+		f.Staying.On["h"+strconv.Itoa(host)] = map[string]int{"db": members}
+	}
+	for i, h := range ForecastWith(w.m(), f.Quorum, f.Staying).Hosts {
+		if want := []int{1, 2, 2, 3, 3, 4}[i]; h.Wave != want {
+			t.Errorf("%s is in wave %d, not %d", h.Name, h.Wave, want)
+		}
+	}
+	f.Staying.Elsewhere = map[string]int{"db": 2}
+	if d := Next(w.m(), f); d.Step != nil || d.Waits[0].Code != reason.WaitsForGroup {
+		t.Errorf("while another maintenance has two down: %+v", d)
 	}
 }

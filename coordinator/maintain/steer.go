@@ -56,7 +56,7 @@ func (d *decider) resume(i int, how api.Steering) error {
 			why.Command = "once it is mended: drover uncordon " + h.Name
 		}
 		d.leave(i, api.StepSkipped, why)
-	case why.Code == reason.ReturnFailed:
+	case why.Code == reason.ReturnFailed, why.Code == reason.StartFailed:
 		d.move(i, api.StepBack)
 	case how == api.SteerAgain || h.Order == "":
 		h.Ran = h.Ran || h.Order != ""

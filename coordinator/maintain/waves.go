@@ -30,6 +30,8 @@ func (d *decider) choose(q Quorum) (wave []int, why reason.Reason) {
 			why = cmp.Or(why, reason.New(reason.WaitsForHost, "%s is next, once its worker is heard of steadily", name))
 		} else if costs := q.Without(append(d.names(wave), name)...); costs != "" {
 			why = cmp.Or(why, forMajority(costs))
+		} else if group := d.Staying.exceeded(d.names(wave), name); group != "" {
+			why = cmp.Or(why, reason.New(reason.WaitsForGroup, "%s is next, once fewer members of group %s are down with their hosts", name, group))
 		} else {
 			wave = append(wave, i)
 		}
@@ -42,8 +44,12 @@ func forMajority(costs string) reason.Reason {
 }
 
 // Forecast returns a new maintenance with the wave that each host has if all hosts and coordinators are up in time.
-func Forecast(m api.Maintenance, q Quorum) api.Maintenance {
-	d := newDecider(m, Facts{Hosts: map[string]Host{}})
+func Forecast(m api.Maintenance, q Quorum) api.Maintenance { return ForecastWith(m, q, Staying{}) }
+
+// ForecastWith is Forecast for hosts with workloads that stay. It expects other maintenances to be out of the way.
+func ForecastWith(m api.Maintenance, q Quorum, s Staying) api.Maintenance {
+	s.Elsewhere = nil
+	d := newDecider(m, Facts{Hosts: map[string]Host{}, Staying: s})
 	for _, h := range m.Hosts {
 		d.Hosts[h.Name] = Host{Boot: "up"}
 	}

@@ -52,6 +52,7 @@ const (
 	DrainFailed      = "drain-failed"
 	CommandFailed    = "command-failed"
 	HostNotBack      = "host-not-back"
+	StartFailed      = "start-failed"
 	ReturnFailed     = "return-failed"
 	HostSkipped      = "host-skipped"
 	WaitsForPlan     = "waits-for-plan"
@@ -206,6 +207,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{DrainFailed, "A maintenance could not empty the host."},
 	{CommandFailed, "The command of a maintenance has failed on the host, or the host has refused it."},
 	{HostNotBack, "The host did not end the command, reboot and show a healthy worker in time."},
+	{StartFailed, "The host is maintained, and a workload that went down with it has not started again."},
 	{ReturnFailed, "The host is maintained, and not all of its workloads could be brought back."},
 	{HostSkipped, "A maintenance waits no longer for the host."},
 

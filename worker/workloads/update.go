@@ -93,7 +93,7 @@ func (h *Host) updateInPlace(ctx context.Context, r records.Record, next workloa
 		if !end.Restarting { // a new policy does not revive what has ended before it
 			r.Stopping = cmp.Or(r.Stopping, records.ByOrder)
 		}
-		r.Asks = r.Asks && next.Restart != ""
+		r.Asks = r.Asks && (next.Restart != "" || next.Fallback == workload.Stay)
 		end.Restarting, r.End = r.Asks || r.Armed(h.boot), &end
 	}
 	return h.store.Put(r)

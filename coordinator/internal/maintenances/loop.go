@@ -72,6 +72,7 @@ func (ms *Maintenances) advanceMaintenance(
 		facts := ms.maintenanceFacts(m)
 		facts.Quorum, facts.Answers = q, answers
 		ms.noteUnmanaged(ctx, m, facts)
+		ms.noteDown(m, facts)
 		d := ms.finish(ctx, m, facts, maintain.Next(m, facts))
 		if err = ms.recordDecision(ctx, m, d); err != nil {
 			d.Waits = append(d.Waits, reason.Reason{Code: reason.WaitsToRetry, Text: err.Error(), Command: errs.NextOf(err)})
@@ -89,7 +90,7 @@ func (ms *Maintenances) advanceMaintenance(
 func (ms *Maintenances) maintenanceFacts(m api.Maintenance) maintain.Facts {
 	f := maintain.Facts{Now: time.Now().UTC(), Hosts: map[string]maintain.Host{}, Owners: map[string]string{}}
 	ms.node.Read(func(s *record.State) {
-		f.Plan = s.Plans[m.Plan]
+		f.Plan, f.Staying = s.Plans[m.Plan], stayingOf(s, m)
 		for name, h := range s.Hosts {
 			said := ms.fleet.Report(name)
 			host := maintain.Host{Cordoned: h.Cordoned, CordonFor: h.CordonFor, Heard: said.At, Unfit: base.Short(said.Facts.Engine.Unfit)}

@@ -69,7 +69,10 @@ func (ms *Maintenances) Maintain(ctx context.Context, spec api.MaintenanceSpec, 
 	if err := ms.maintainable(ctx, spec, q); err != nil {
 		return api.Maintenance{}, err
 	}
-	forecast := maintain.Forecast(all[len(all)-1], q)
+	forecast := all[len(all)-1]
+	var staying maintain.Staying
+	ms.node.Read(func(s *record.State) { staying = stayingOf(s, forecast) })
+	forecast = maintain.ForecastWith(forecast, q, staying)
 	if ms.node.Read(func(s *record.State) { err = ms.drainable(s, forecast) }); err != nil {
 		return api.Maintenance{}, err
 	}

@@ -2,10 +2,12 @@ package maintenances
 
 import (
 	"testing"
+	"time"
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
 	"drover/internal/pki"
+	"drover/internal/workload"
 )
 
 // operators is a record that has only users.
@@ -27,6 +29,26 @@ func TestAFormerAdminsMaintenanceStopsOnlyBeforeFurtherCommands(t *testing.T) {
 	} {
 		if why := orphaned(operators{"ada": {Role: c.role}}, c.m); (why.Code != "") != c.stops {
 			t.Errorf("%s: %+v", c.what, why)
+		}
+	}
+}
+
+func TestWhichWorkloadsThatHaveStayedAreWaitedFor(t *testing.T) {
+	exited := func(end workload.End) workload.Status { return workload.Status{State: workload.Exited, End: &end} }
+	for _, c := range []struct {
+		status       workload.Status
+		lasted       time.Duration
+		down, failed bool
+	}{
+		{workload.Status{State: workload.Running}, steadyFor, false, false},
+		{workload.Status{State: workload.Running}, steadyFor / 2, true, false},
+		{workload.Status{State: workload.Lost}, time.Hour, true, false},
+		{exited(workload.End{Cause: workload.Crashed, Restarting: true}), time.Hour, true, false},
+		{exited(workload.End{Cause: workload.Crashed}), 0, true, true},
+		{exited(workload.End{Cause: workload.StoppedBy}), 0, false, false},
+	} {
+		if got, down := downOf(api.Workload{Name: "db", Status: c.status}, c.lasted); down != c.down || got.Failed != c.failed {
+			t.Errorf("%+v: down is %t, %+v", c, down, got)
 		}
 	}
 }
