@@ -8,6 +8,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/labels"
 	"drover/internal/pki"
+	"drover/internal/reason"
 	"drover/internal/wait"
 	"drover/transfer/link"
 )
@@ -39,6 +40,7 @@ func TestAHostHasItselfDrainedOnlyIfItIsAllowedTo(t *testing.T) {
 		must(0, c.any().Label(t.Context(), api.LabelRequest{Hosts: []string{"alpha"}, Set: labels.Set{api.ShutdownLabel: "yes"}}))(t)
 
 		copies(5 * time.Second)
+		c.startUnits("alpha", "mail") // a shutdown is not refused for it
 		must(says(api.ShutdownBegins))(t)
 		must(says(api.ShutdownBegins))(t)
 		c.waitFor("it moves", func() bool { return must(c.leader().node.Workload("db"))(t).Migration != "" })
@@ -51,6 +53,9 @@ func TestAHostHasItselfDrainedOnlyIfItIsAllowedTo(t *testing.T) {
 		must(c.any().Cordon(t.Context(), "alpha", true))(t)
 		must(says(api.ShutdownBegins))(t)
 		stands("drained", "beta", true)
+		if p := must(c.any().Plan(t.Context(), "shutdown-alpha"))(t); reason.Find(p.Reasons, reason.ServicesUnmanaged).Code == "" {
+			t.Errorf("the drain does not name the unmanaged service: %+v", p)
+		}
 		must(says(api.ShutdownOver))(t)
 		stands("with an operator's cordon", "beta", true)
 	})

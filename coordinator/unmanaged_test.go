@@ -221,3 +221,50 @@ func TestDiscoveryNamesServicesAndFindsTheirSets(t *testing.T) {
 		}
 	})
 }
+
+func TestAScheduledDrainLooksAgainWhenItBegins(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		ctx := t.Context()
+		c.withHosts("alpha", "beta")
+		c.run("w", "alpha")
+		once := must(c.any().Drain(ctx, api.DrainRequest{Host: "alpha", At: time.Now().Add(5 * time.Second)}))(t).Plan
+		cron := must(c.any().Drain(ctx, api.DrainRequest{Host: "alpha", Cron: "* * * * *"}))(t).Plan
+		c.startUnits("alpha", "late")
+		names := func(all []reason.Reason) bool {
+			return strings.Contains(reason.Find(all, reason.ServicesUnmanaged).Text, "late.service")
+		}
+		if p := c.ends(once); p.State != api.PlanFailed || !names(p.Reasons) || !names(p.Items[0].Reasons) {
+			t.Errorf("the drain ends as %+v", p)
+		}
+		c.awaitCause(once, reason.ServicesUnmanaged)
+		var p api.Plan
+		c.waitFor("a run is refused", func() bool { p = must(c.any().Plan(ctx, cron))(t); return len(p.Items) > 0 })
+		if h := must(c.any().Hosts(ctx))(t)[0]; h.Cordoned || p.State != api.PlanScheduled || !names(p.Items[0].Reasons) {
+			t.Errorf("alpha is %+v after %+v", h, p)
+		}
+		c.changeUnmanaged(api.UnmanagedChange{Refuse: new(false)})
+		c.waitFor("the next run moves it", func() bool { return c.world.runsOn("w") == "beta" })
+		if p = must(c.any().Plan(ctx, cron))(t); !names(p.Reasons) {
+			t.Errorf("a cluster that only warns says %+v", p)
+		}
+	})
+}
+
+func TestAnAppliedDrainIsCheckedLikeAnyOther(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.withHosts("alpha", "beta")
+		c.run("w", "alpha")
+		c.startUnits("alpha", "db")
+		spec := api.PlanSpec{Name: "p", Drain: "alpha"}
+		_, err := c.any().Apply(t.Context(), spec)
+		wantKind(t, "the plan", err, errs.Refused)
+		c.changeUnmanaged(api.UnmanagedChange{Add: []string{"db"}})
+		c.change(func() {
+			c.world.hosts["alpha"].objects = []workerapi.Finding{{Check: "clients", Verdict: workerapi.Go, Grade: workerapi.Warning, Strands: true}}
+		})
+		must(c.any().Apply(t.Context(), spec))(t)
+		if p := c.ends("p"); p.State != api.PlanFailed || c.world.runsOn("w") != "alpha" {
+			t.Errorf("it has left clients behind: %+v", p)
+		}
+	})
+}

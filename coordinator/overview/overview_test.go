@@ -127,6 +127,18 @@ func TestAFailedDrainIsAProblemUntilSomebodyDealsWithIt(t *testing.T) {
 	}
 }
 
+func TestADrainThatWasRefusedIsAProblemWithoutACordon(t *testing.T) {
+	s := source(nil)
+	s.Record.Hosts["alpha"] = record.Host{Name: "alpha"}
+	s.Record.Plans["p"] = api.Plan{
+		Spec: api.PlanSpec{Name: "p", Drain: "alpha"}, State: api.PlanFailed, Ended: noon.Add(-time.Minute),
+		Items: []api.PlanResult{item("w0", "skipped", reason.Reason{Code: reason.ServicesUnmanaged})},
+	}
+	if got := New(s).Problems; len(got) != 1 {
+		t.Errorf("the problems are %+v", got)
+	}
+}
+
 func TestAPlanEndsAtThePaceOfItsMovesWithoutItsPauses(t *testing.T) {
 	s := source(nil)
 	for name, ago := range map[string]time.Duration{"w0": time.Hour, "w1": time.Hour, "w2": time.Minute} {

@@ -84,7 +84,8 @@ func Outstanding(s *record.State, p *api.Plan, item *api.PlanResult, now time.Ti
 	case p.State != api.PlanFailed && p.State != api.PlanScheduled || p.Ended.IsZero():
 		return true
 	}
-	return now.Sub(p.Ended) < failureLasts && !w.Since.After(p.Ended) && (p.Spec.Drain == "" || s.Hosts[w.Owner].Cordoned)
+	cordons := p.Spec.Drain != "" && reason.Find(item.Reasons, reason.ServicesUnmanaged).Code == "" // else it did not begin
+	return now.Sub(p.Ended) < failureLasts && !w.Since.After(p.Ended) && (!cordons || s.Hosts[w.Owner].Cordoned)
 }
 
 // planProblems returns a warning for each workload that a plan cannot move.

@@ -31,6 +31,8 @@ type State struct {
 	Starting map[Move]string
 	// Delayed holds the moves that failed to start for a temporary reason.
 	Delayed map[Move]Delay
+	// Forbidden says why a scheduled plan must not begin. That run fails, and changes nothing.
+	Forbidden reason.Reason
 
 	index *index
 	links links
@@ -86,13 +88,23 @@ func (d *decision) launch() {
 	if Asleep(d.plan, d.s.Now) {
 		return
 	}
+	items := d.firstItems()
+	items = items[:min(len(items), maxItems)]
+	if d.s.Forbidden.Code != "" {
+		for i, item := range items {
+			items[i] = d.as(item, skipped, d.s.Forbidden)
+		}
+		set := d.ending(api.PlanFailed)
+		set.Items = items
+		d.do(set)
+		return
+	}
 	for _, host := range d.plan.Spec.Drained() {
 		if h := d.fleet.Host(host); h.Name != "" && !h.Cordoned {
 			d.do(Cordon{host})
 		}
 	}
-	items := d.firstItems()
-	d.do(SetState{From: d.plan.State, To: api.PlanRunning, Items: items[:min(len(items), maxItems)]})
+	d.do(SetState{From: d.plan.State, To: api.PlanRunning, Items: items})
 }
 
 // settle updates the items from the outcome of their migrations. It first adopts migrations that no item refers to,
@@ -236,16 +248,21 @@ func (d *decision) end() {
 	d.finish(to)
 }
 
-// finish ends the run; a plan with a cron form waits for its next tick instead.
+// finish ends the run.
 func (d *decision) finish(to api.PlanState) {
+	d.finished = true
+	d.do(d.ending(to))
+}
+
+// ending returns the change that ends a run; a plan with a cron form waits for its next tick instead.
+func (d *decision) ending(to api.PlanState) SetState {
 	set := SetState{From: d.plan.State, To: to}
 	if to != api.PlanMovingBack && d.plan.Spec.Cron != "" {
 		if next, err := nextTick(d.plan.Spec.Cron, d.s.Now); err == nil {
 			set.To, set.NextRun = api.PlanScheduled, next
 		}
 	}
-	d.finished = true
-	d.do(set)
+	return set
 }
 
 // moveBack returns what moved, the last one first. The deadline does not count: it is the undoing.

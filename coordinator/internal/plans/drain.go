@@ -37,9 +37,7 @@ func (ps *Plans) Drain(ctx context.Context, req api.DrainRequest) (report api.Dr
 			WithNext("drain fewer hosts at a time")
 	}
 	left := ps.others.Left(ctx, hosts)
-	// A host that cannot tell is drained all the same, since it may be failing.
-	known := slices.DeleteFunc(slices.Clone(left), func(u api.Unmanaged) bool { return u.Unknown != "" })
-	if err := api.RefuseUnmanaged(known); err != nil && !req.DryRun {
+	if err := api.RefuseUnmanaged(refusing(left)); err != nil && !req.DryRun {
 		return report, err
 	}
 	report, err = ps.beginOrRehearse(ctx, spec, s, req.DryRun)
@@ -87,7 +85,7 @@ func (ps *Plans) beginOrRehearse(ctx context.Context, spec api.PlanSpec, s plan.
 		return ps.rehearse(ctx, spec, s)
 	}
 	report := plan.Rehearse(spec, s, nil)
-	p, err := ps.Apply(ctx, spec)
+	p, err := ps.put(ctx, spec)
 	report.Plan = p.Spec.Name
 	return report, err
 }

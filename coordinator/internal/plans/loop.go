@@ -90,6 +90,10 @@ func (p *planner) turn(ctx context.Context, tick bool) (took time.Duration) {
 	took = time.Since(begun)
 	for _, pl := range due {
 		name, begun := pl.Spec.Name, time.Now()
+		var known bool
+		if state.Forbidden, known = p.surveyed(ctx, pl); !known {
+			continue
+		}
 		state.Refused, state.Delayed = p.known(pl), p.delays(name)
 		actions := plan.Next(pl, state)
 		p.waits.Store(name, plan.Waits(actions))
@@ -227,6 +231,11 @@ func (p *planner) settle(name string, m plan.Move, err error) {
 		}
 		p.delayed[name][m] = plan.Delay{Why: why, Until: time.Now().Add(planTick)}
 	}
+	p.stirLocked(name)
+}
+
+// stirLocked has a plan decide again soon.
+func (p *planner) stirLocked(name string) {
 	p.settled = append(p.settled, name)
 	select {
 	case p.stirred <- struct{}{}:
@@ -260,6 +269,9 @@ func (p *planner) start(ctx context.Context, pl api.Plan, a plan.Start) {
 	asked, cancel := context.WithTimeout(link.WithPeer(ctx, caller(pl)), startLimit)
 	defer cancel()
 	req := api.MigrateRequest{Workload: a.Item.Workload, To: a.To, Options: a.Item.Options, Plan: name}
+	if isScheduledDrain(pl.Spec) { // the cluster's rule may be newer than the plan
+		req.Options = p.ForClients(req.Options)
+	}
 	m, err := p.moves.MigrateIf(asked, req, func(inv workerapi.Inventory) error { return p.weigh(pl, move.Workload, inv.Dirty) })
 	if errors.Is(err, errHeavier) {
 		p.settle(name, move, nil)

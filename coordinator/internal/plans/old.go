@@ -32,6 +32,7 @@ func (ps *Plans) removeOldPlans(ctx context.Context) {
 				ps.node.Log.Info("an old plan was not removed", "plan", name, "error", err)
 				break
 			}
+			ps.surveys.Delete(name)
 		}
 	}
 }

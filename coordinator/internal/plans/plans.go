@@ -33,6 +33,8 @@ type Plans struct {
 
 	// waits maps a plan's name to a map[int]reason.Reason: why each item waits, as of the plan's last decision.
 	waits sync.Map
+	// surveys maps the name of a drain that has begun with nobody looking to its survey.
+	surveys sync.Map
 }
 
 // New returns the Plans of a term that begins.
@@ -79,6 +81,11 @@ func (ps *Plans) PlanNow(p api.Plan) api.Plan {
 			}
 		}
 	}
+	for _, u := range ps.surveyOf(p).left {
+		if why := u.Reason(); why.Code != "" {
+			p.Reasons = append(p.Reasons, why)
+		}
+	}
 	return p
 }
 
@@ -91,13 +98,31 @@ func (ps *Plans) WatchPlan(ctx context.Context, name string, f func(api.Plan) er
 		}, f)
 }
 
-// Apply puts a plan into the record; the plan loop begins it.
+// Apply puts a plan into the record; the plan loop begins it. One that drains is checked as by Drain.
 func (ps *Plans) Apply(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {
 	if spec.Drill != nil { // that takes another role
 		return api.Plan{}, errs.New(errs.Invalid, "plan %s drills, and moves nothing", spec.Name).
 			WithNext("drover drill WORKLOAD --name NAME --cron SCHEDULE makes such a plan")
 	}
-	return ps.put(ctx, spec)
+	if spec.Drain == "" {
+		return ps.put(ctx, spec)
+	}
+	if err := cmp.Or(plan.Validate(spec), ps.node.CheckHosts(spec.Drained())); err != nil {
+		return api.Plan{}, err
+	}
+	spec.DrainOptions = ps.ForClients(spec.DrainOptions)
+	left := ps.others.Left(ctx, spec.Drained())
+	if err := api.RefuseUnmanaged(refusing(left)); err != nil {
+		return api.Plan{}, err
+	}
+	p, err := ps.put(ctx, spec)
+	if err != nil {
+		return p, err
+	}
+	if !isScheduledDrain(spec) { // that makes its own survey
+		ps.surveys.Store(spec.Name, survey{created: p.Created, done: true, left: left})
+	}
+	return ps.Plan(ctx, spec.Name)
 }
 
 func (ps *Plans) put(ctx context.Context, spec api.PlanSpec) (api.Plan, error) {

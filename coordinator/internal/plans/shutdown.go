@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"time"
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
@@ -12,6 +13,9 @@ import (
 	"drover/internal/errs"
 	"drover/transfer/link"
 )
+
+// surveyAtShutdown is how long a host that shuts down has for naming its unmanaged services. Its drain runs meanwhile.
+const surveyAtShutdown = 2 * time.Second
 
 // Shutdown starts or cancels a drain of the calling host and returns the plan's name.
 func (ps *Plans) Shutdown(ctx context.Context, step api.ShutdownStep) (string, error) {
@@ -48,10 +52,16 @@ func (ps *Plans) drainForShutdown(ctx context.Context, h record.Host) error {
 	}
 	spec := plan.Drain(api.DrainRequest{Host: h.Name})
 	spec.Name = shutdownPlan(h.Name)
-	if _, err := ps.put(ctx, spec); errs.KindOf(err) != errs.Conflict {
+	p, err := ps.put(ctx, spec)
+	switch {
+	case err == nil:
+		ctx, cancel := context.WithTimeout(ctx, surveyAtShutdown)
+		defer cancel()
+		ps.survey(ctx, p)
+	case errs.KindOf(err) != errs.Conflict: // else it has asked before
 		return err
 	}
-	return nil // it has asked before
+	return nil
 }
 
 func mayDrainItself(h record.Host) error {
