@@ -33,10 +33,11 @@ func (o MoveOptions) checkMode() error {
 	return nil
 }
 
-// aboutDumps are the source's checks that say only whether its processes can be dumped.
+// aboutDumps are the source's checks that say only whether its processes can be dumped. A test of the doctor
+// fails for a check of which nobody has decided that.
 var aboutDumps = []string{
 	"tree", "processes", "namespaces", "descriptors", "sockets", "devices", "pipes", "terminal", "session", "tcp", "files", "locks",
-	"shared locks", "memory", "shm", "inotify", "sqlite", "unit", "network", "settings", "journal", "host services",
+	"shared locks", "memory", "shm", "inotify", "sqlite", "unit", "network", "settings", "journal", "host services", "mounts",
 }
 
 // ForCold returns the inventory as it counts for a cold move: without what only the processes need, and without the

@@ -74,11 +74,13 @@ func (l *inspection) singleFiles(f *findings) {
 			if m, ok := seen.At(v.Inside); ok && m.Mountpoint == v.Inside {
 				f.no("volumes", "have the unit name the directory that it is in, in ReadWritePaths= and the like",
 					"the sandbox has a mount for the file %s, which another host cannot make before the file is there", v.Host)
+				f.onlyLive()
 			}
 		case l.spec.Traits().Sandboxed && !v.Found:
 			ours, err1 := os.Stat(v.Host)
 			if its, err2 := os.Stat(proc.Path(root, "root") + v.Inside); err1 != nil || err2 != nil || !os.SameFile(ours, its) {
 				f.no("volumes", "drover restart "+l.spec.Name, "%s was replaced on this host, and the workload still has the earlier file at %s", v.Host, v.Inside)
+				f.onlyLive()
 			}
 		}
 	}

@@ -1,0 +1,86 @@
+package doctor
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	workerapi "drover/worker/api"
+)
+
+// aboutStarts are the checks of a source that count for a cold move. Such a check marks those of its findings that
+// concern only a dump or a restore with onlyLive.
+var aboutStarts = []string{"clients", "cold", "configuration", "container", "service manager", "set", "volumes", "worker"}
+
+// ofTargets are the checks that only a target makes. judgeCold chooses among them.
+var ofTargets = []string{"address", "capabilities", "cpu", "criu", "directories", "disk", "hardening", "kernel", "name", "pids", "ports", "root", "users"}
+
+// checksInSource returns the name of every check that this package's code makes.
+func checksInSource(t *testing.T) []string {
+	found := map[string]bool{workerapi.CheckClients: true, workerapi.CheckCold: true, workerapi.CheckSet: true}
+	add := func(e ast.Expr) {
+		if pair, ok := e.(*ast.KeyValueExpr); ok {
+			e = pair.Value
+		}
+		if text, ok := e.(*ast.BasicLit); ok && text.Kind == token.STRING {
+			name, _ := strconv.Unquote(text.Value)
+			found[name] = true
+		}
+	}
+	named := func(e ast.Expr, names ...string) bool {
+		if field, ok := e.(*ast.SelectorExpr); ok {
+			e = field.Sel
+		}
+		id, ok := e.(*ast.Ident)
+		return ok && slices.Contains(names, id.Name)
+	}
+	paths, _ := filepath.Glob("*.go")
+	for _, path := range slices.DeleteFunc(paths, func(p string) bool { return strings.HasSuffix(p, "_test.go") }) {
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ast.Inspect(file, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.CallExpr:
+				if named(n.Fun, "ok", "flag", "no", "warn", "resettable", "say", "each") && len(n.Args) > 1 {
+					add(n.Args[0])
+				}
+			case *ast.CompositeLit:
+				if named(n.Type, "hindrance", "Finding") && len(n.Elts) > 0 {
+					add(n.Elts[0])
+				}
+			case *ast.ValueSpec:
+				if strings.HasPrefix(n.Names[0].Name, "check") && len(n.Values) > 0 {
+					add(n.Values[0])
+				}
+			}
+			return true
+		})
+	}
+	return slices.Sorted(maps.Keys(found))
+}
+
+func TestEveryCheckSaysWhetherItCountsForAColdMove(t *testing.T) {
+	all := checksInSource(t)
+	for _, check := range all {
+		inv := workerapi.Inventory{Findings: []workerapi.Finding{{Check: check, Verdict: workerapi.NoGo}}}
+		switch counts := len(inv.ForCold().Findings) > 0; {
+		case counts && !slices.Contains(aboutStarts, check) && !slices.Contains(ofTargets, check):
+			t.Errorf("%q would refuse a cold move: add it to aboutDumps in worker/api, or to a list of this test", check)
+		case !counts && slices.Contains(aboutStarts, check):
+			t.Errorf("%q does not count for a cold move", check)
+		}
+	}
+	for _, check := range slices.Concat(aboutStarts, ofTargets) {
+		if !slices.Contains(all, check) {
+			t.Errorf("no check is called %q, or this test does not find it", check)
+		}
+	}
+}
