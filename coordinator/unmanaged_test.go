@@ -196,23 +196,23 @@ func TestDiscoveryNamesServicesAndFindsTheirSets(t *testing.T) {
 		}
 		c.world.hosts["alpha"].examined = map[string][]workerapi.Finding{
 			"web": tie("app-2"), "app-2": tie("cache"),
-			"ring": {{Check: "descriptors", Verdict: workerapi.NoGo, Detail: "io_uring"}}, "db-alpha": tie("ring"),
+			"ring": {{Check: "descriptors", Verdict: workerapi.NoGo, Detail: "io_uring", Mend: workload.Spec{Name: "ring"}.UpdateWith("--fallback cold")}}, "db-alpha": tie("ring"),
 		}
 		var got []string
 		for _, u := range must(api.DiscovererOf(c.any()).Discover(ctx, api.UnmanagedQuery{}))(t) {
 			for _, s := range u.Services {
 				line := []string{u.Host, s.Spec.Name, string(s.Moves), s.Set, strings.Join(s.With, ",")}
 				for _, f := range s.Why {
-					line = append(line, f.Detail)
+					line = append(line, f.Detail, f.Mend)
 				}
 				got = append(got, strings.Join(strings.Fields(strings.Join(line, " ")), " "))
 			}
 		}
 		want := []string{
 			"alpha app-2 live site cache,web",
-			"alpha db-alpha no db-alpha ring ring: io_uring",
+			"alpha db-alpha no db-alpha ring",
 			"alpha nginx-alpha live",
-			"alpha ring no db-alpha db-alpha io_uring",
+			"alpha ring no db-alpha db-alpha io_uring once ring is adopted, run `drover update ring --fallback cold`",
 			"alpha web live site app-2,cache",
 			"beta nginx-beta live",
 		}

@@ -45,6 +45,7 @@ drover doctor web --to beta --json | jq '.findings[] | select(.verdict == "NO-GO
 func (a *app) cmdDoctor() *cobra.Command {
 	var to string
 	var mode migration.Mode
+	var set api.SetRequest
 	var tree treeFlags
 	var spec workload.Spec // of a tree that is not adopted
 	cmd := a.command(pageDoctor, nil)
@@ -55,6 +56,8 @@ func (a *app) cmdDoctor() *cobra.Command {
 			return badUse(cmd, "WORKLOAD is missing, or --unit, --container, --cgroup or --pid for a tree that is not adopted")
 		case !named && stray >= 0:
 			return badUse(cmd, "--%s is for a tree that is not adopted: give --unit, --container, --cgroup or --pid", treeFlagNames[stray])
+		case named && setRequest(set) != nil:
+			return badUse(cmd, "--with and --alone are for a workload; a tree that is not adopted is checked alone")
 		case to == "":
 			return badUse(cmd, "--to is missing")
 		case named && len(args) == 0:
@@ -63,13 +66,15 @@ func (a *app) cmdDoctor() *cobra.Command {
 			spec, err = tree.spec(args[0])
 		}
 		mode = word(mode)
-		return cmp.Or(err, workerapi.MoveOptions{Mode: mode}.Check())
+		_, contradicts := set.Checked()
+		return cmp.Or(err, contradicts, workerapi.MoveOptions{Mode: mode}.Check())
 	}
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, args []string) error {
 		var report api.DoctorReport
 		var err error
 		if spec.Name == "" {
-			report, err = a.examine(ctx, c, args[0], to, workerapi.MoveOptions{Mode: mode, ResetConnections: tree.given.ResetConnections})
+			options := workerapi.MoveOptions{Mode: mode, ResetConnections: tree.given.ResetConnections}
+			report, err = a.examine(ctx, c, api.MigrateRequest{Workload: args[0], To: to, Options: options, Set: setRequest(set)})
 		} else {
 			report, err = a.examineTree(ctx, c, api.ExamineRequest{Spec: spec, Host: tree.host, Target: to, Mode: mode})
 		}
@@ -91,6 +96,8 @@ func (a *app) cmdDoctor() *cobra.Command {
 	tree.add(cmd.Flags())
 	cmd.Flags().StringVar(&to, "to", "", "target host; required")
 	cmd.Flags().StringVar((*string)(&mode), "mode", "", modeUsage)
+	cmd.Flags().StringSliceVar(&set.With, "with", nil, "check a move together with this workload (repeatable, or a list)")
+	cmd.Flags().BoolVar(&set.Alone, "alone", false, "check a move without the other workloads of its set, and those that it talks to")
 	return cmd
 }
 
@@ -114,11 +121,13 @@ func nameFor(f workload.Find) string {
 	return cmp.Or(strings.Trim(fmt.Sprintf("%.63s", notInName.ReplaceAllString(strings.ToLower(name), "-")), "-"), "tree")
 }
 
-// examine calls the doctor for a workload that is to move with those options.
-func (a *app) examine(ctx context.Context, c *cluster, name, to string, o workerapi.MoveOptions) (api.DoctorReport, error) {
+// examine calls the doctor for a move of a workload.
+func (a *app) examine(ctx context.Context, c *cluster, req api.MigrateRequest) (api.DoctorReport, error) {
+	name, to, o := req.Workload, req.To, req.Options
 	return a.untilRead(func() (api.DoctorReport, error) {
-		if o.Mode == migration.Cold || o.Mode == migration.Auto {
-			return c.Examine(ctx, api.ExamineRequest{Workload: name, Target: to, Mode: o.Mode, Spec: workload.Spec{ResetConnections: o.ResetConnections}})
+		if o.Mode == migration.Cold || o.Mode == migration.Auto || req.Set != nil {
+			spec := workload.Spec{ResetConnections: o.ResetConnections}
+			return c.Examine(ctx, api.ExamineRequest{Workload: name, Target: to, Mode: o.Mode, Set: req.Set, Spec: spec})
 		}
 		report, err := c.Doctor(ctx, name, to)
 		if o.ResetConnections {

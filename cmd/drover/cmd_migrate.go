@@ -118,7 +118,7 @@ func (a *app) admit(ctx context.Context, c *cluster, req api.MigrateRequest) (ap
 	defer stop()
 	m, err := c.Migrate(ctx, req)
 	if errs.KindOf(err) == errs.Timeout { // usually the doctor is still reading files
-		if _, failed := a.examine(ctx, c, req.Workload, req.To, req.Options); failed == nil {
+		if _, failed := a.examine(ctx, c, req); failed == nil {
 			m, err = c.Migrate(ctx, req)
 		}
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -98,7 +99,9 @@ func (f *fake) Rearm(_ context.Context, host string, req workerapi.RearmRequest)
 // Examine refuses a tree without volumes.
 func (f *fake) Examine(_ context.Context, req api.ExamineRequest) (api.DoctorReport, error) {
 	r := api.DoctorReport{Workload: req.Spec.Name, Source: req.Host, Target: req.Target, Verdict: workerapi.Go}
-	if len(req.Spec.Volumes) == 0 {
+	if req.Set != nil {
+		r.Findings = []workerapi.Finding{{Check: "set", Verdict: workerapi.Go, Detail: fmt.Sprintf("%s: %+v", req.Workload, *req.Set)}}
+	} else if len(req.Spec.Volumes) == 0 {
 		r.Verdict = workerapi.NoGo
 		r.Findings = []workerapi.Finding{{Check: "files", Verdict: workerapi.NoGo, Detail: "it writes", Mend: req.Spec.AgainWith([]string{"/data"})}}
 	}

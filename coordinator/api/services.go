@@ -52,6 +52,8 @@ type ExamineRequest struct {
 	// Mode is that of the move. Workload names one that exists, in place of Host; of Spec only ResetConnections counts then.
 	Mode     migration.Mode `json:"mode,omitempty" since:"7,needed"`
 	Workload string         `json:"workload,omitempty" since:"7,needed"`
+	// Set says which others move along with Workload.
+	Set *SetRequest `json:"set,omitempty" since:"7,needed"`
 }
 
 // ServicesOf returns the Services of c. If it has none, each call fails with errs.Unavailable.

@@ -10,30 +10,47 @@ import (
 
 // PlanWarnings returns what the doctor has said of the moves of a plan, as long as the record has their migrations.
 func (s *State) PlanWarnings(p api.Plan) (all []api.Warning) {
+	said := map[migration.ID]bool{}
 	for _, item := range p.Items {
-		if m, ok := s.Migrations[item.Migration]; ok {
-			all = append(all, s.warningsOf(m, func(id migration.ID) bool {
-				return slices.ContainsFunc(p.Items, func(other api.PlanResult) bool { return other.Migration == id })
-			})...)
+		m, ok := s.Migrations[item.Migration]
+		if !ok || said[item.Migration] {
+			continue
+		}
+		set := slices.Sorted(slices.Values(append([]migration.ID{item.Migration}, m.With...))) // the others may not be marked yet
+		for _, id := range set {
+			said[id] = true
+		}
+		all = append(all, s.warningsOf(set)...)
+	}
+	return all
+}
+
+// warningsOf returns the warnings of migrations that move together, each once. The first of a set also has those of the
+// others, after their names; these are left out.
+func (s *State) warningsOf(set []migration.ID) (all []api.Warning) {
+	for _, id := range set {
+		m := s.Migrations[id]
+		for _, w := range api.WarningsOf(m.Workload, m.Findings) {
+			ofMate := func(mate migration.ID) bool {
+				return mate != id && strings.HasPrefix(w.Detail, s.Migrations[mate].Workload+": ")
+			}
+			if !slices.ContainsFunc(set, ofMate) && !slices.ContainsFunc(all, func(o api.Warning) bool { return o.Finding == w.Finding }) {
+				all = append(all, w)
+			}
 		}
 	}
 	return all
 }
 
-// warningsOf returns a migration's warnings. The first of a set also has those of the others, after their names. They are
-// left out for those that are listed anyway.
-func (s *State) warningsOf(m Migration, listed func(migration.ID) bool) []api.Warning {
-	return slices.DeleteFunc(api.WarningsOf(m.Workload, m.Findings), func(w api.Warning) bool {
-		return slices.ContainsFunc(m.With, func(id migration.ID) bool {
-			return strings.HasPrefix(w.Detail, s.Migrations[id].Workload+": ") && listed(id)
-		})
-	})
-}
-
-// MaintenanceWarnings returns the warnings of a maintenance's plans, from the oldest on.
+// MaintenanceWarnings returns the warnings of a maintenance's plans, from the oldest on, each once.
 func (s *State) MaintenanceWarnings(m api.Maintenance) (all []api.Warning) {
+	said := map[api.Warning]bool{}
 	for _, p := range s.plansOf(m) {
-		all = append(all, s.PlanWarnings(p)...)
+		for _, w := range s.PlanWarnings(p) {
+			if !said[w] {
+				all, said[w] = append(all, w), true
+			}
+		}
 	}
 	return all
 }

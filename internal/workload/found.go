@@ -111,3 +111,9 @@ func (s Spec) UpdateWith(flags string) string {
 func (s Spec) BeforeAdoption(text string) string {
 	return strings.ReplaceAll(text, strings.TrimSuffix(s.UpdateWith(""), "`"), "repeat the command with `")
 }
+
+// AfterAdoption rewrites the advice of UpdateWith in a text, for a tree that is adopted along with others.
+func (s Spec) AfterAdoption(text string) string {
+	update := strings.TrimSuffix(s.UpdateWith(""), "`")
+	return strings.ReplaceAll(text, update, "once "+s.Name+" is adopted, "+update)
+}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	workerapi "drover/worker/api"
 	"drover/worker/internal/network/peers"
 	"drover/worker/internal/network/tcpdiag"
 )
@@ -15,7 +16,7 @@ import (
 // judgeClientsLeft warns of the ports whose clients cannot follow the tree, unless those are known to be workloads.
 // neighbours says that other workloads could be among them.
 func (l *inspection) judgeClientsLeft(found []peers.Tie, neighbours bool) {
-	var local, ofHost []int
+	var local, ofHost, tied []int
 	listeners := l.inv.Listeners
 	if l.inv.OwnNetNS {
 		listeners = l.inv.Container.Ports
@@ -23,6 +24,9 @@ func (l *inspection) judgeClientsLeft(found []peers.Tie, neighbours bool) {
 	for _, at := range listeners {
 		addr, _ := netip.ParseAddr(at.Address) // a published port may have none
 		known := slices.ContainsFunc(found, func(t peers.Tie) bool { return t.Owner == l.spec.Name && int(t.At.Port()) == at.Port })
+		if known {
+			tied = append(tied, at.Port)
+		}
 		switch {
 		case !strings.HasPrefix(at.Proto, "tcp"): // a client's UDP socket looks like a server's
 		case addr.IsLoopback() && !known && (neighbours || l.spec.Address == ""):
@@ -33,20 +37,28 @@ func (l *inspection) judgeClientsLeft(found []peers.Tie, neighbours bool) {
 	}
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	if len(local) > 0 {
-		f.warn("clients", "move the workloads that use it along, with --with", "programs that stay on this host lose its loopback port %s", l.withClients(local))
+		f.warn(workerapi.CheckClients, "move the workloads that use it along, with --with", "programs that stay on this host lose its loopback port %s", l.withClients(local, nil))
 	}
 	if len(ofHost) > 0 {
-		f.warn("clients", "for an address of its own, "+l.spec.UpdateWith("--address ADDRESS/PREFIX")+", and let its clients use that",
-			"no address moves with it: clients that use this host's address or loopback lose its port %s", l.withClients(ofHost))
+		by := "address"
+		if slices.ContainsFunc(ofHost, func(port int) bool { return !slices.Contains(tied, port) }) {
+			by += " or loopback"
+		}
+		f.warn(workerapi.CheckClients, "for an address of its own, "+l.spec.UpdateWith("--address ADDRESS/PREFIX")+", and let its clients use that",
+			"no address moves with it: clients that use this host's %s lose its port %s", by, l.withClients(ofHost, tied))
 		f.list[len(f.list)-1].Strands = true
 	}
 	l.inv.Findings = f.list
 }
 
-// withClients lists ports, each with the addresses that are connected to it or have just been.
-func (l *inspection) withClients(ports []int) string {
+// withClients lists ports, each with the addresses that are connected to it or have just been. It leaves out
+// loopback for the ports that are tied to workloads, which move along.
+func (l *inspection) withClients(ports, tied []int) string {
 	clients := map[int][]string{}
 	add := func(local, remote netip.AddrPort) {
+		if remote.Addr().Unmap().IsLoopback() && slices.Contains(tied, int(local.Port())) {
+			return
+		}
 		if port, from := int(local.Port()), remote.Addr().Unmap().String(); slices.Contains(ports, port) && len(clients[port]) < 100 && !slices.Contains(clients[port], from) {
 			clients[port] = append(clients[port], from)
 		}

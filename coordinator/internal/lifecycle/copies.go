@@ -34,7 +34,7 @@ func (l *Lifecycle) Continue(ctx context.Context, name string, o api.ContinueOpt
 	}
 	st, err := host.Continue(ctx, name, w.Epoch)
 	if err != nil {
-		return api.Workload{}, errs.New(errs.KindOf(err), "continue %s on %s: %w", name, w.Owner, err)
+		return api.Workload{}, failedOn("continue", w, err)
 	}
 	l.fleet.Note(w.Owner, st)
 	out, err := l.status.Workload(ctx, name)

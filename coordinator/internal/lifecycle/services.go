@@ -125,7 +125,7 @@ func (l *Lifecycle) Restart(ctx context.Context, name string, grace time.Duratio
 	}
 	st, err := host.Restart(ctx, name, grace)
 	if err != nil {
-		return api.Workload{}, errs.New(errs.KindOf(err), "restart %s on %s: %w", name, w.Owner, err)
+		return api.Workload{}, failedOn("restart", w, err)
 	}
 	out, err := l.restarted(ctx, w, st)
 	return out, started(out, err)
@@ -201,7 +201,7 @@ func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec,
 	st, err := host.Update(ctx, next, w.Epoch, grace)
 	if err != nil {
 		l.fleet.RefreshHosts(ctx, name, w.Owner)
-		return nil, errs.New(errs.KindOf(err), "update %s on %s: %w", name, w.Owner, err)
+		return nil, failedOn("update", w, err)
 	}
 	if st.Spec.Unresolved().User == next.Unresolved().User { // only the host can look the names up
 		next.User, next.UserName, next.Resolved = st.Spec.User, st.Spec.UserName, st.Spec.Resolved
@@ -244,7 +244,7 @@ func (l *Lifecycle) Release(ctx context.Context, name string) (stays api.Removal
 		return stays, err
 	}
 	if err := host.Release(ctx, name, w.Epoch); err != nil && (errs.KindOf(err) != errs.NotFound || errors.Is(err, rpc.ErrUnknownCall)) {
-		return stays, errs.New(errs.KindOf(err), "release %s on %s: %w", name, w.Owner, err)
+		return stays, failedOn("release", w, err)
 	}
 	l.fleet.Drop(w.Owner, name)
 	keep(&stays, w.Owner, w.Spec, false)

@@ -104,7 +104,7 @@ func (l *Lifecycle) Order(ctx context.Context, w record.Workload, what string, d
 	case lives && errs.KindOf(failed) != errs.Conflict: // else the tree is one that the host has restarted meanwhile
 		return l.Current(ctx, w.Name)
 	}
-	return api.Workload{}, errs.New(errs.KindOf(failed), "%s %s on %s: %w", what, w.Name, w.Owner, failed)
+	return api.Workload{}, failedOn(what, w, failed)
 }
 
 // settle finds and records the outcome of the order to start w's tree at its epoch. refused is true if the host has

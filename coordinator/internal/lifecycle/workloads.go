@@ -140,7 +140,7 @@ func (l *Lifecycle) Stop(ctx context.Context, name string, signal int, grace tim
 	}
 	st, err := host.Stop(ctx, name, signal, grace)
 	if err != nil {
-		return api.Workload{}, errs.New(errs.KindOf(err), "stop %s on %s: %w", name, w.Owner, err).WithNext("%s", cmp.Or(errs.NextOf(err), fleet.SeeWorker))
+		return api.Workload{}, failedOn("stop", w, err).WithNext("%s", cmp.Or(errs.NextOf(err), fleet.SeeWorker))
 	}
 	l.fleet.Note(w.Owner, st)
 	if st.End != nil && st.End.Cause == workload.StoppedBy && st.End.By == "" && !(st.End.Same(w.End) && w.End.By != "") {
@@ -169,7 +169,7 @@ func (l *Lifecycle) Checkpoint(ctx context.Context, name, dir string, final migr
 	report, err := host.Checkpoint(ctx, name, dir, final)
 	l.fleet.RefreshHosts(ctx, name, w.Owner) // also after a failure: a heartbeat may have seen the tree held
 	if err != nil {
-		return report, errs.New(errs.KindOf(err), "checkpoint %s on %s: %w", name, w.Owner, err)
+		return report, failedOn("checkpoint", w, err)
 	}
 	if report.Final == migration.Dead {
 		end := workload.End{Cause: workload.StoppedBy, At: time.Now().UTC(), By: base.By(ctx), Detail: "after a checkpoint"}

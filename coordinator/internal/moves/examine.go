@@ -201,7 +201,7 @@ func (mv *Moves) DoctorUnadopted(ctx context.Context, req api.ExamineRequest) (a
 		return api.DoctorReport{}, err
 	}
 	if req.Workload != "" {
-		return mv.doctor(ctx, api.MigrateRequest{Workload: req.Workload, To: req.Target, Options: options})
+		return mv.doctor(ctx, api.MigrateRequest{Workload: req.Workload, To: req.Target, Options: options, Set: req.Set})
 	}
 	w := record.Workload{Name: req.Spec.Name, Spec: req.Spec, Owner: req.Host, Life: record.Started}
 	if err := req.Spec.Validate(); err != nil {

@@ -2,7 +2,7 @@ package moves
 
 import (
 	"context"
-	"strings"
+	"slices"
 
 	"drover/coordinator/api"
 	"drover/coordinator/record"
@@ -22,7 +22,7 @@ type Tree struct {
 type Outlook struct {
 	Way api.Way
 	To  string                         // the host that takes them, or else the best of those that refuse
-	Why map[string][]workerapi.Finding // by tree: the objections to a live move, and the warnings
+	Why map[string][]workerapi.Finding // by tree: the objections to a live move, and the warnings; each once
 }
 
 // Foresee says how a drain could move trees of a host if they were adopted, together with each other and with these
@@ -64,46 +64,37 @@ func (mv *Moves) Foresee(ctx context.Context, host string, trees []Tree, workloa
 			out.Way, out.To = api.WayCold, cold.target
 		}
 	}
+	var said []workerapi.Finding
 	for i, t := range trees {
-		findings := seen.Findings
-		if !seen.judged { // no host is there to ask
-			findings = append(all.weigh(t.Inventory.Findings), workerapi.Finding{
-				Check: "target", Host: host, Verdict: workerapi.NoGo, Detail: err.Error(), Mend: "uncordon a host, or let another one join",
-			})
-		} else if i > 0 {
-			findings = asSeenBy(seen, i-1)
-		}
-		for _, f := range findings {
-			if f.Mend = t.Spec.BeforeAdoption(f.Mend); f.Verdict == workerapi.NoGo || f.Grade != "" && !isMates(f, seen) {
-				out.Why[t.Spec.Name] = append(out.Why[t.Spec.Name], f)
+		for _, f := range all.findingsOf(i, len(trees), seen, err) {
+			if f.Verdict != workerapi.NoGo && f.Grade == "" || slices.Contains(said, f) {
+				continue
 			}
+			said, f.Mend = append(said, f), t.Spec.AfterAdoption(f.Mend)
+			out.Why[t.Spec.Name] = append(out.Why[t.Spec.Name], f)
 		}
 	}
 	return out, nil
 }
 
-// asSeenBy returns the findings of one of the mates, followed by the objections to the other members.
-func asSeenBy(seen Examination, i int) []workerapi.Finding {
-	m := seen.mates[i]
-	findings := append([]workerapi.Finding{}, m.seen.Findings...)
-	for _, f := range seen.Findings {
-		if f.Verdict != workerapi.NoGo || strings.HasPrefix(f.Detail, m.Name+": ") {
-			continue
+// findingsOf returns the findings about one of the first members, which are trees that are not adopted. The very first
+// also has those about the set, and the objections to its workloads. err is the examination's.
+func (s *set) findingsOf(i, trees int, seen Examination, err error) []workerapi.Finding {
+	switch m := s.members[i]; {
+	case !seen.judged: // no host is there to ask
+		return append(s.weigh(m.inv.Findings), workerapi.Finding{
+			Check: "target", Host: m.Owner, Verdict: workerapi.NoGo, Detail: err.Error(), Mend: "uncordon a host, or let another one join",
+		})
+	case i > 0:
+		return seen.mates[i-1].seen.Findings
+	}
+	findings := seen.OwnFindings()
+	for _, m := range seen.mates[trees-1:] {
+		for _, f := range m.seen.Findings {
+			if f.Detail = m.Name + ": " + f.Detail; f.Verdict == workerapi.NoGo {
+				findings = append(findings, f)
+			}
 		}
-		if f.Check != workerapi.CheckSet && !isMates(f, seen) {
-			f.Detail = seen.Inventory.Workload + ": " + f.Detail
-		}
-		findings = append(findings, f)
 	}
 	return findings
-}
-
-// isMates reports whether a finding of a set is about another member than the first.
-func isMates(f workerapi.Finding, seen Examination) bool {
-	for _, m := range seen.mates {
-		if strings.HasPrefix(f.Detail, m.Name+": ") {
-			return true
-		}
-	}
-	return false
 }

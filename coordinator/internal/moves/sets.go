@@ -190,6 +190,8 @@ func (e Examination) OwnFindings() []workerapi.Finding {
 func (s *set) weigh(findings []workerapi.Finding) (left []workerapi.Finding) {
 	for _, f := range findings {
 		switch {
+		case f.Check == workerapi.CheckClients && f.Grade == workerapi.Warning && !f.Strands && len(s.members) > 1:
+			f.Grade, f.Mend, f.Detail = "", "", "the members of its set still reach it; "+f.Detail
 		case f.With == "" || !s.has(f.With):
 		case f.Check == workerapi.CheckSet:
 			f.Grade, f.Mend = "", ""

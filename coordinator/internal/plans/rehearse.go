@@ -99,6 +99,9 @@ func (ps *Plans) consult(ctx context.Context, name string, s plan.State, predict
 					if !said[w] {
 						warnings, said[w] = append(warnings, w), true
 					}
+					for mate := range strings.FieldsSeq(r.seen[item.Workload].With) { // a set's members may share one
+						said[api.Warning{Workload: mate, Finding: w.Finding}] = true
+					}
 				}
 			}
 			return warnings, ctx.Err()

@@ -1,0 +1,36 @@
+package record
+
+import (
+	"slices"
+	"testing"
+
+	"drover/coordinator/api"
+	"drover/internal/migration"
+	workerapi "drover/worker/api"
+)
+
+func TestASetsWarningsAreGivenOnceEachForItsOwnWorkload(t *testing.T) {
+	warnings := func(details ...string) (all []workerapi.Finding) {
+		for _, detail := range details {
+			all = append(all, workerapi.Finding{Grade: workerapi.Warning, Detail: detail})
+		}
+		return all
+	}
+	s := &State{Migrations: map[migration.ID]Migration{
+		"a": {Workload: "app", With: []migration.ID{"d"}, Findings: warnings("/common", "db: /common", "db: /db")},
+		"d": {Workload: "db", With: []migration.ID{"a"}, Findings: warnings("/common", "/db")},
+	}}
+	for _, items := range [][]api.PlanResult{{{}, {Migration: "a"}}, {{Migration: "d"}, {Migration: "a"}}} { // db's is marked later
+		p := api.Plan{Items: items}
+		s.Plans = map[string]api.Plan{"m-drain-1": p, "m-drain-2": p}
+		for _, all := range [][]api.Warning{s.PlanWarnings(p), s.MaintenanceWarnings(api.Maintenance{Spec: api.MaintenanceSpec{Name: "m"}})} {
+			var got []string
+			for _, w := range all {
+				got = append(got, w.Workload+" "+w.Detail)
+			}
+			if !slices.Equal(got, []string{"app /common", "db /db"}) {
+				t.Errorf("with %+v the warnings are %q", items, got)
+			}
+		}
+	}
+}
