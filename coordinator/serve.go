@@ -51,7 +51,9 @@ func (c *Coordinator) Handler() http.Handler {
 			panic(http.ErrAbortHandler) //nolint:forbidigo // net/http's way to hang up: the caller connects again, and is told then
 		}
 		if err == nil && forwarded {
-			err = c.members.StillMay(caller)
+			if err = c.members.StillMay(caller); err != nil && c.lead.Load() == nil {
+				err = c.node.NoLeader() // its record may lag, and is empty after a start
+			}
 		}
 		if err != nil {
 			rpc.WriteError(w, err)
