@@ -3,6 +3,7 @@ package points
 import (
 	"log/slog"
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -43,5 +44,30 @@ func TestAPointThatIsNotWhatWasSentIsNotKept(t *testing.T) {
 	}
 	if kept := s.Points("web"); len(kept) > 0 {
 		t.Errorf("it keeps %+v", kept)
+	}
+}
+
+// A source offers a point before it finds that the workload has been removed, and after its points were dropped.
+func TestAFirstPointThatNeverComesLeavesNothing(t *testing.T) {
+	dir := t.TempDir()
+	s, err := OpenStore(dir, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	near, far := net.Pipe()
+	received := make(chan error, 1)
+	go func() {
+		received <- s.Receive(t.Context(), pki.Transfer{Migration: "web", Epoch: 1, Source: "a", Target: "b", Direction: pki.Points}, far)
+	}()
+	if _, err := offerTo(t.Context(), "b", near, offer{Workload: "web", Epoch: 1, Source: "a"}); err != nil {
+		t.Fatal(err)
+	}
+	near.Close()
+	if err := <-received; err == nil {
+		t.Error("nothing was taken for a point")
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("left: %v, %v", left, err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"syscall"
 	"time"
 
 	"drover/internal/atrest"
@@ -188,7 +189,8 @@ func (s *Store) receiveWhole(ctx context.Context, k *kept, o offer, key *atrest.
 	defer to.use.Unlock()
 	defer func() {
 		if err != nil {
-			s.remove(to.dir) // what has come of it takes room
+			s.remove(to.dir)         // what has come of it takes room
+			_ = syscall.Rmdir(k.dir) // if it is empty: nobody orders that dropped
 		}
 	}()
 	if err := errors.Join(beginPoint(to.dir), noteKey(to.dir, key), noteWrapped(to.dir, o.Wrapped)); err != nil {
