@@ -20,9 +20,12 @@ import (
 // askWithin bounds a question to a service manager.
 const askWithin = 5 * time.Second
 
+// shuttingDown is replaced by tests.
+var shuttingDown = supervisor.ShuttingDown
+
 // ended notes in r that its tree has exited, and why. Call it before the tree's cgroup and keeper are removed.
 func (h *Host) ended(ctx context.Context, r *records.Record, s keeper.State) {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askWithin) // a shutdown ends the worker and the tree at once
 	defer cancel()
 	r.Ended(s)
 	end := workload.OwnEnd(r.Exited, r.ExitCode, r.Signal)
@@ -30,7 +33,7 @@ func (h *Host) ended(ctx context.Context, r *records.Record, s keeper.State) {
 	switch {
 	case r.Stopping != "":
 		end = stopped(*r)
-	case supervisor.ShuttingDown(ctx):
+	case shuttingDown(ctx):
 		end = h.wentDown(ctx, r)
 	case unfilled != nil && errs.KindOf(unfilled) == errs.Failed && r.Signal == int(syscall.SIGKILL):
 		if end.Cause, end.Detail = workload.Killed, unfilled.Error(); r.Migration == "" && (r.Service.Name == "" || !r.Service.Pinned || r.Service.EndBoot() == nil) {
