@@ -34,6 +34,10 @@ func (a *Agent) openPoints() (err error) {
 		Taker: func(ctx context.Context, name string) (points.Taker, error) {
 			return a.workloads.PointsOf(ctx, name, a.tracker)
 		},
+		Gone: func(name string) bool {
+			h, own := a.workloads.(*workloads.Host)
+			return own && !h.Has(name)
+		},
 		Dial: a.dialPoints,
 	})
 	return nil

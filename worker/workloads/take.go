@@ -30,6 +30,9 @@ type taker struct {
 	nextSearch time.Time
 }
 
+// Has reports whether the host lists a workload, in whatever state.
+func (h *Host) Has(name string) bool { return h.store.Get(name).Listed() }
+
 // PointsOf returns a Taker for a workload's restore points.
 func (h *Host) PointsOf(ctx context.Context, name string, tracking Tracking) (points.Taker, error) {
 	e, err := h.known(name)

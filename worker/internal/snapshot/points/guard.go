@@ -51,6 +51,8 @@ type GuardConfig struct {
 	Host string // this one
 	// Taker returns a Taker for a local workload.
 	Taker func(ctx context.Context, name string) (Taker, error)
+	// Gone reports whether a workload has left this host, or was removed. It may be nil.
+	Gone func(name string) bool
 	// Dial opens a channel to a host that keeps points.
 	Dial func(ctx context.Context, to workerapi.PointHost, t pki.Transfer) (net.Conn, error)
 	Log  *slog.Logger
@@ -194,6 +196,14 @@ func (g *Guard) Unprotect(ctx context.Context, name string) error {
 	return wait.On(ctx, w.ended)
 }
 
+// dismissLocked ends the order of a workload of which no more points can be taken.
+func (g *Guard) dismissLocked(w *guarded) {
+	if g.all[w.name] == w {
+		delete(g.all, w.name)
+	}
+	w.end()
+}
+
 // Pause cancels the current point and detaches from a tree that is about to move. Points resume if it runs here again.
 func (g *Guard) Pause(name string) {
 	g.mu.Lock()
@@ -300,10 +310,7 @@ func (g *Guard) once(w *guarded, with *Party) (next time.Time) {
 	case err == nil:
 		w.said.Late = ""
 	case errors.Is(err, ErrOver):
-		if g.all[w.name] == w {
-			delete(g.all, w.name)
-		}
-		w.end()
+		g.dismissLocked(w)
 	case w.rests.After(begun):
 		w.said.Late = errMoved.Error()
 	default:

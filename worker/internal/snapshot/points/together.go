@@ -25,6 +25,12 @@ const lookForOthers = time.Second
 
 // round takes a point of w, and of those that share its instants, and says when w's loop is to do so again.
 func (g *Guard) round(w *guarded) (next time.Time) {
+	if g.cfg.Gone != nil && g.cfg.Gone(w.name) { // it might wait for the others for ever, and nobody sees its order
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.dismissLocked(w)
+		return time.Now().Add(w.order.Every)
+	}
 	all, missing := g.together(w)
 	switch {
 	case len(missing) > 0:
