@@ -55,6 +55,7 @@ func New(s Source) *Fleet {
 	for _, g := range s.Groups {
 		f.Problems = append(f.Problems, problems(api.KindGroup, g.Name, g.Reasons, s.Now)...)
 	}
+	f.Problems = append(f.Problems, SetsApart(s.Record)...)
 	slices.SortStableFunc(f.Problems, func(a, b api.Problem) int { return cmp.Compare(a.Name, b.Name) })
 	return f
 }

@@ -16,6 +16,7 @@ const (
 	PointsRefused     = "points-refused"
 	NoHostForPoints   = "no-host-for-points"
 	GroupNotApart     = "group-not-apart"
+	SetApart          = "set-apart"
 	HostInUse         = "host-in-use"
 	ServicesUnmanaged = "services-unmanaged"
 	ServicesUnknown   = "services-unknown"
@@ -134,6 +135,7 @@ var Codes = []struct{ Code, Meaning string }{
 	{PointsRefused, "The host of a protected workload cannot take restore points of it."},
 	{NoHostForPoints, "Fewer hosts can keep restore points of a protected workload than should."},
 	{GroupNotApart, "Members of a group share, or would share, a host or a label's value that should keep them apart."},
+	{SetApart, "Members of a set live on different hosts, so they may not reach each other."},
 	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
 	{ServicesUnmanaged, "Services that drover does not manage would go down with the host."},
 	{ServicesUnknown, "The host is silent or runs an older release, so the services that drover does not manage there are not known."},

@@ -147,6 +147,15 @@ func (e *explainer) workload(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	e.add(api.KindWorkload, name, w.Reasons...)
+	if set := w.Labels[api.SetLabel]; set != "" {
+		e.node.Read(func(s *record.State) {
+			for _, p := range overview.SetsApart(s) {
+				if s.Workloads[p.Name].Labels[api.SetLabel] == set {
+					e.add(p.Kind, p.Name, p.Reason)
+				}
+			}
+		})
+	}
 	state := fmt.Sprintf("%s on %s", w.Status.State, w.Owner)
 	if len(moves) > 0 && moves[0].ID == w.Migration {
 		state += fmt.Sprintf(", moving from %s to %s (%s)", moves[0].Source, moves[0].Target, moves[0].Phase)

@@ -1,0 +1,43 @@
+package overview
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+)
+
+// SetsApart returns a problem for each set whose living members are on several hosts, and none of which is moving. Its
+// advice moves a part to the host that has the most of them, unless that is cordoned.
+func SetsApart(s *record.State) (all []api.Problem) {
+	sets, moving := map[string]map[string][]string{}, map[string]bool{} // the members, by set and host
+	for _, w := range s.Workloads {
+		if set := w.Labels[api.SetLabel]; set != "" && !w.Ended() {
+			if sets[set] == nil {
+				sets[set] = map[string][]string{}
+			}
+			sets[set][w.Owner] = append(sets[set][w.Owner], w.Name)
+			moving[set] = moving[set] || w.Migration != ""
+		}
+	}
+	for set, members := range sets {
+		if len(members) < 2 || moving[set] {
+			continue
+		}
+		hosts := slices.Sorted(maps.Keys(members))
+		slices.SortStableFunc(hosts, func(a, b string) int {
+			return cmp.Or(trueFirst(!s.Hosts[a].Cordoned, !s.Hosts[b].Cordoned), len(members[b])-len(members[a]))
+		})
+		home, away := hosts[0], hosts[len(hosts)-1]
+		name := slices.Min(members[away])
+		all = append(all, api.Problem{
+			Subject: api.Subject{Kind: api.KindWorkload, Name: name}, Severity: api.HealthWarning,
+			Reason: reason.New(reason.SetApart, "%s is on %s, and %s of its set %s on %s", name, away, slices.Min(members[home]), set, home).
+				WithCommand("drover migrate %s --to %s; if it needs none of them: drover label workload %[1]s %[3]s-", name, home, api.SetLabel),
+		})
+	}
+	return all
+}
