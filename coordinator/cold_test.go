@@ -31,3 +31,17 @@ func TestADrainMovesColdOnlyWhatItMustAndNotToAnOlderHost(t *testing.T) {
 		}
 	})
 }
+
+func TestASetThatCannotMoveLiveSaysWhyAlsoIfItMayMoveCold(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha").objects = []workerapi.Finding{{Check: "descriptors", Verdict: workerapi.NoGo, Detail: "a ring"}}
+		c.withHosts("beta")
+		c.run("redis", "alpha")
+		c.run("web", "alpha")
+		req := api.MigrateRequest{Workload: "redis", To: "beta", Options: workerapi.MoveOptions{Mode: migration.Auto}}
+		req.Set = &api.SetRequest{With: []string{"web"}}
+		if _, err := c.any().Migrate(t.Context(), req); errs.KindOf(err) != errs.Refused || !strings.Contains(err.Error(), "a ring") {
+			t.Error(err)
+		}
+	})
+}

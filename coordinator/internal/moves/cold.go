@@ -38,7 +38,7 @@ func (mv *Moves) judgeFor(ctx context.Context, all *set, to string) (Examination
 		return mv.judgeAmong(ctx, all.forCold(""), to)
 	}
 	live, refused := mv.judgeAmong(ctx, all, to)
-	if all.mode != migration.Auto || refused == nil || errs.KindOf(refused) != errs.Refused {
+	if all.mode != migration.Auto || refused == nil || errs.KindOf(refused) != errs.Refused || len(all.members) > 1 { // no set moves cold
 		return live, refused
 	}
 	if all.picks && !live.unmovable() {
