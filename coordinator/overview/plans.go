@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"drover/coordinator/api"
@@ -95,7 +96,7 @@ func planProblems(s Source, p api.Plan) []api.Problem {
 		item := &p.Items[i]
 		if len(item.Reasons) > 0 && SeverityOf(item.Reasons[0], s.Now) != api.HealthOK &&
 			Outstanding(s.Record, &p, item, s.Now) {
-			reasons = append(reasons, itemReason(item))
+			reasons = append(reasons, withRetry(itemReason(item), s.Record, &p, item))
 		}
 	}
 	all := problems(api.KindPlan, p.Spec.Name, slices.DeleteFunc(reasons, ofHost), s.Now)
@@ -103,6 +104,19 @@ func planProblems(s Source, p api.Plan) []api.Problem {
 		all[i].Severity = api.HealthWarning
 	}
 	return all
+}
+
+// withRetry adds the move that ends the problem of a failed plan's item. Nothing else tries it again.
+func withRetry(why reason.Reason, s *record.State, p *api.Plan, item *api.PlanResult) reason.Reason {
+	if p.State != api.PlanFailed || strings.Contains(why.Command, "drover migrate ") || strings.Contains(why.Command, "drover drain ") {
+		return why
+	}
+	to := item.To
+	if h, known := s.Hosts[to]; !known || h.Cordoned || p.Spec.Drain != "" {
+		to = "anywhere"
+	}
+	why.Command = strings.TrimPrefix(why.Command+"; to try again: drover migrate "+item.Workload+" --to "+to, "; ")
+	return why
 }
 
 // moveOverhead is what any move costs, as bytes: without it, a plan of small workloads would seem to take no time.

@@ -1,0 +1,22 @@
+package overview
+
+import (
+	"testing"
+
+	"drover/coordinator/api"
+	"drover/coordinator/record"
+	"drover/internal/reason"
+)
+
+func TestTheAdviceForAFailedPlanEndsItsProblem(t *testing.T) {
+	for to, want := range map[string]string{"beta": "beta", "removed": "anywhere"} {
+		s := source(nil)
+		s.Record.Hosts["beta"] = record.Host{Name: "beta"}
+		failed := item("w0", "failed", reason.Reason{Code: reason.DoctorRefuses, Command: "look"})
+		failed.To = to
+		s.Record.Plans["p"] = api.Plan{Spec: api.PlanSpec{Name: "p"}, State: api.PlanFailed, Ended: noon, Items: []api.PlanResult{failed}}
+		if got := New(s).Problems; len(got) != 1 || got[0].Command != "look; to try again: drover migrate w0 --to "+want {
+			t.Errorf("to %s: %+v", to, got)
+		}
+	}
+}
