@@ -2,7 +2,10 @@ package workloads
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 
 	"drover/engine"
@@ -172,7 +175,14 @@ func (l *sourceTree) Unfence(ctx context.Context) error {
 	if l.h.record(l.e).IsAbandoned() {
 		return nil
 	}
-	return l.h.here.Address(l.rec.Spec).Publish(ctx)
+	address := l.h.here.Address(l.rec.Spec)
+	if path := address.NetNS(); path != "" && !lives(l.rec) {
+		// A rollback removes an ended tree's network before it writes the record. It is repeated if that fails.
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+	}
+	return address.Publish(ctx)
 }
 
 // Return implements tree.SourceTree. Any hold must have been ended, or the tree would run while CRIU is still attached.
