@@ -3,6 +3,7 @@ package drive
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"drover/coordinator/record"
 	"drover/internal/migration"
@@ -27,6 +28,18 @@ func TestOnlyTheTargetsWordReclaimsAColdMove(t *testing.T) {
 			return slices.Contains(step.Events, migration.EvReclaim)
 		}); got != c.reclaims {
 			t.Errorf("%s: %s", name, words(acts))
+		}
+	}
+}
+
+func TestAColdTargetThatServesAfterAFailureIsBelieved(t *testing.T) {
+	for cold, want := range map[bool]workerapi.Step{true: workerapi.StepReleased, false: workerapi.StepFailed} {
+		s := Side{cold: cold}
+		for _, step := range []workerapi.Step{workerapi.StepFailed, workerapi.StepHeld, workerapi.StepReleased, workerapi.StepFailed} {
+			s.Hear(workerapi.SessionState{Role: migration.Target, Step: step}, time.Now())
+		}
+		if s.step() != want {
+			t.Errorf("cold is %t, and the step is %s", cold, s.step())
 		}
 	}
 }

@@ -42,6 +42,8 @@ type Side struct {
 	Removed    bool      // the host was removed from the record and will not return
 	Fenced     bool      // a recorded resolution declares the host dead
 	Rebooted   bool      // the host has rebooted since admission, which killed its trees
+
+	cold bool // the migration is a cold move
 }
 
 // Refresh updates the view from the record and reports whether the migration is in it. boot returns a host's last
@@ -59,7 +61,7 @@ func (v *View) Refresh(s *record.State, id migration.ID, boot func(host string) 
 		_, in := s.Hosts[host]
 		said := boot(host)
 		side.Host, side.Removed, side.Boot = host, !in, said
-		side.Fenced, side.Rebooted = m.Fenced(role), m.Rebooted(role, said)
+		side.Fenced, side.Rebooted, side.cold = m.Fenced(role), m.Rebooted(role, said), v.cold()
 	}
 	return true
 }
@@ -106,7 +108,7 @@ func (v *View) Answered(a Action, of migration.Role, st *workerapi.SessionState,
 // Hear records a host's report on its session. A stale report does not change the step.
 func (s *Side) Hear(st workerapi.SessionState, now time.Time) {
 	s.Lost, s.Trouble, s.Absent, s.Seen = time.Time{}, nil, false, now
-	if s.Known && rank[st.Step] < rank[s.Session.Step] {
+	if s.Known && s.precedes(st.Step, s.Session.Step) {
 		// After a restart of its worker, a source reports the step frozen again, whatever it had sent. A target of an
 		// earlier release may report held after failed. Take only the verdict and the proof of death from such a report.
 		s.Session.NeverRan = s.Session.NeverRan || st.NeverRan
@@ -125,6 +127,16 @@ func (s *Side) Hear(st workerapi.SessionState, now time.Time) {
 	if s.ReleasedAt.IsZero() && st.Role == migration.Target && st.Step == workerapi.StepReleased {
 		s.ReleasedAt = now
 	}
+}
+
+// precedes reports whether a session reaches step a before step b. The target of a cold move may serve after it has failed:
+// if it could not write that down, its next worker tries the start again.
+func (s *Side) precedes(a, b workerapi.Step) bool {
+	const released, failed = workerapi.StepReleased, workerapi.StepFailed
+	if s.cold && (a == released && b == failed || a == failed && b == released) {
+		return a == failed
+	}
+	return rank[a] < rank[b]
 }
 
 // fail records that a call to the host failed.
