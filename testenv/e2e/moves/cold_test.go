@@ -56,6 +56,16 @@ var coldMatrix = []row{
 	{theHost, src, killed, join(coldTrial[:1], coldServes[2:3], coldLeaves[2:3]), there},
 	{theHost, dst, killed, join(coldStaged[1:2], coldHeld[1:], coldTrial), here},
 	{theHost, dst, killed, coldServes, there},
+
+	{theDisk, src, full, join(coldRunning[1:], coldStopped[1:], coldLeaves[:3]), either},
+	{theDisk, src, full, coldUndoSrc[:3], here},
+	{theDisk, dst, full, join(coldStaged[1:], coldHeld[1:], coldTrial[2:], coldServes[1:2]), either},
+	{theDisk, dst, full, coldUndoDst[:1], here},
+
+	{theVolumes, src, full, coldStopped[1:], there},
+	{theVolumes, src, full, coldUndoSrc[2:3], here},
+	{theVolumes, dst, full, join(coldRunning[:1], coldStopped[1:], coldHeld[2:]), either},
+	{theVolumes, dst, full, coldUndoDst[:1], here},
 }
 
 // coldDeaths are those of its points that every run of the tests goes through.
@@ -63,6 +73,7 @@ var coldDeaths = []row{
 	{theWorker, src, killed, coldStopped[:1], here},
 	{theHost, dst, killed, coldTrial[2:], here},
 	{theHost, dst, killed, coldServes[2:3], there},
+	{theDisk, src, full, coldUndoSrc[1:2], here},
 }
 
 const tillAddress = "10.77.0.71"
@@ -179,6 +190,17 @@ func (a *arena) coldTrial(t *testing.T, p point) *trial {
 		}
 	})
 	return tr
+}
+
+// fillVolumes leaves no block free on the disk that has a host's volumes.
+func (c *trial) fillVolumes(m *cluster.Member) (repair func(), err error) {
+	const filler = volumesDir + "/filler"
+	const fill = `sync -f $0; fallocate -l 1G $1; cat /dev/zero >> $1; [ $(df --output=avail $0 | tail -n 1) = 0 ]`
+	_, err = m.Run(c.t.Context(), "sh", "-c", fill, volumesDir, filler)
+	return func() {
+		_, err := m.Run(c.t.Context(), "rm", filler)
+		c.complain(err)
+	}, err
 }
 
 // judge waits for the end of a cold move. One server must then go on counting, on the owner, and nothing must be left on the

@@ -43,6 +43,8 @@ func (c *trial) strike(p point) (repair func(), err error) {
 		return c.strikeLink(p)
 	case theDisk:
 		return c.fillDisk(c.side(p.role))
+	case theVolumes:
+		return c.fillVolumes(c.side(p.role))
 	case theWorker:
 		return c.strikeDaemon(c.side(p.role), p.what)
 	case theLeader:

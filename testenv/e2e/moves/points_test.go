@@ -48,6 +48,8 @@ const (
 	theLink   party = "link"
 	theDisk   party = "disk"
 
+	theVolumes party = "volumes' disk"
+
 	theMajority party = "majority of the coordinators"
 	theCommand  party = "operator's command"
 
