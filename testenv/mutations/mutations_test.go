@@ -84,9 +84,13 @@ func (b breakage) try(t *testing.T) (catch, error) {
 		return catch{}, err
 	}
 	which, n := "OneCopy", *schedules
-	if b.test == serviceSim {
+	switch b.test {
+	case "":
+	case serviceSim:
 		which, n = "AService", 16*n // it runs a sixteenth of them
-	} else if b.test != "" {
+	case coldSim:
+		which, n = "AColdMove", 16*n // likewise
+	default:
 		return b.tested(t, overlay)
 	}
 	said, failed, err := run(t.Context(), overlay, "-run", which, "./testenv/sim", "-schedules", fmt.Sprint(n))

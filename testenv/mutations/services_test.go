@@ -8,6 +8,9 @@ const (
 	serviceLeaseSim = "./testenv/sim/leasesim -run AService -schedules 20000"
 )
 
+// coldSim stands for the simulator's schedules with cold moves. No others have any.
+const coldSim = "cold"
+
 func init() { breakages = append(breakages, serviceBreakages...) }
 
 var serviceBreakages = []breakage{
