@@ -15,7 +15,7 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := sim chaos soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd service-life cold-moves mutations fuzz test-vm
+LONG := sim chaos soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd service-life cold-moves year year-faults mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-sim test-long \
 	layers-core layers-rest $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-page bench-report bench-report-vm demo lab lint apidiff clean
@@ -111,6 +111,12 @@ cold-moves: testbed ## every kill point of a cold move; a root, a protected Post
 
 service-life: testbed ## PostgreSQL as a protected unit through 50 drawn restarts, crashes, reboots, moves and recoveries; SEED=7 draws others
 	$(GO) test -timeout 2h -count 1 -run LivesThroughDrawnEvents -v ./testenv/e2e/programs -args -life-events 50 -life-seed $(or $(SEED),1)
+
+year: testbed ## 5,000 drawn steps of operators and of the world, checked from outside; YEAR='-seed 7 -seeds 1' or '-script FILE' chooses
+	$(GO) test -timeout 24h -count 1 -run AYear -v ./testenv/year -args -seeds 10 -steps 500 -shrink 10 $(YEAR)
+
+year-faults: testbed ## puts old faults back, one at a time, and fails if the year of operations does not find one
+	$(GO) test -timeout 2h -count 1 -run OldFaults -v ./testenv/mutations -year
 
 powercut: testbed ## 100 moves between hosts whose disks are looked at as power cuts leave them; POWERCUT='-seed 7 -cuts 100' chooses
 	$(GO) test -timeout 24h -count 1 -run TestPowerCuts -v ./testenv/e2e/moves -args -powermoves 100 -beat 5ms $(POWERCUT)

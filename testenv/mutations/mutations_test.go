@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -23,7 +24,7 @@ var (
 const root = "../.."
 
 func TestTheBreakagesAreOfFilesAsTheyAre(t *testing.T) {
-	for _, b := range breakages {
+	for _, b := range slices.Concat(breakages, oldFaults) {
 		if _, err := b.broken(); err != nil {
 			t.Errorf("%s: %v", b.name, err)
 		}
@@ -39,6 +40,10 @@ func TestEveryBreakageIsCaught(t *testing.T) {
 		t.Log("the breakages themselves are tried by `make mutations`")
 		return
 	}
+	tryAll(t, breakages)
+}
+
+func tryAll(t *testing.T, breakages []breakage) {
 	const row = "%-76s %-24s %9s %6s  %s\n"
 	fmt.Printf(row, "breakage", "caught by", "schedules", "trace", "as")
 	for _, b := range breakages {
@@ -118,6 +123,9 @@ func (b breakage) tested(t *testing.T, overlay string) (catch, error) {
 		return catch{}, err
 	}
 	m := test.FindStringSubmatch(said)
+	if strings.HasPrefix(b.test, yearTest) { // a failure of the test bed does not count
+		m = brokenRule.FindStringSubmatch(said)
+	}
 	if !failed || m == nil {
 		return catch{}, fmt.Errorf("not caught by %s:\n%s", b.test, said)
 	}

@@ -1,0 +1,66 @@
+package mutations
+
+import (
+	"flag"
+	"regexp"
+	"testing"
+)
+
+var year = flag.Bool("year", false, "put old faults back, and let the year of operations find them, which takes test hosts")
+
+// TestTheYearFindsOldFaults fails for a fault that breaks none of the year's rules.
+func TestTheYearFindsOldFaults(t *testing.T) {
+	if !*year {
+		t.Log("the old faults themselves are tried by `make year-faults`")
+		return
+	}
+	tryAll(t, oldFaults)
+}
+
+const yearTest = "./testenv/year -run AYear"
+
+var brokenRule = regexp.MustCompile(`(rule \d is broken: .*)`)
+
+// drawn returns a run of the year that is narrowed to some events around a workload, so that it takes a minute.
+func drawn(workload, events string) string {
+	return yearTest + " -patience 40s -steps 48 -workload " + workload + " -events " + events
+}
+
+const (
+	ends        = "worker/workloads/ends.go"
+	wholePoints = "worker/internal/snapshot/capture_whole.go"
+	supervisors = "worker/internal/driver/supervisor/"
+)
+
+// oldFaults are faults of services, restore points and patch days that drover has had.
+var oldFaults = []breakage{
+	{"a host that a unit has left can start it", []edit{{supervisors + "systemd.go", "AssertPathExists=!%s", "# %s"}},
+		drawn("web", "migrate|stray-start|reboot")},
+	{"a unit that was recovered elsewhere starts at boot", []edit{{supervisors + "pin.go", "AssertPathExists=%s", "# %s"}},
+		drawn("db", "dead-host|label.workload")},
+	{"a shutdown counts as the workload's own end", []edit{{ends, "case shuttingDown(ctx):", "case false:"}},
+		drawn("box", "reboot|label.workload")},
+	{"a service lacks its address after a boot", []edit{{"worker/workloads/next.go", "if err := h.takeAddress(ctx, r.Spec); err != nil {\n\t\t\t", "if err := error(nil); err != nil {\n\t\t\t"}},
+		drawn("web", "power-cut|label.workload")},
+	{"restore points hold no programs", []edit{{wholePoints, "if !c.whole.omitted && ", "if false && "}, {wholePoints, "if c.whole.omitted {", "if true {"}},
+		drawn("job", "package-upgrade|label.workload")},
+	{"a stored point is never read", []edit{{"worker/internal/snapshot/points/verify.go", "\t\tnames = k.namesLocked()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel", "\t\treturn nil, func() error { s.mu.Unlock(); return nil }()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel"}},
+		drawn("job", "damaged-point|label.workload")},
+	{"ok-to-stop overlooks the only restore points", []edit{{"coordinator/internal/maintenances/stopcheck.go", "if len(points) > 0 {", "if false {"}},
+		drawn("job", "ok-to-stop|cordon")},
+	{"a restart ends an adopted workload", []edit{
+		{lives, "case w.Life != record.Starting && follows(w, st):", "case false:"},
+		{lives, "w.Life != record.Started && now.Sub(w.Since) > Late", "false"}},
+		drawn("box", "service-restart|ok-to-stop")},
+	{"a workload that is run anew misses its data", []edit{{ownership, "\ts.leave(w)\n", ""}}, drawn("job", "migrate|rm")},
+	{"a crash is not restarted, and raises no alarm", []edit{
+		{"internal/workload/restart.go", "c == Crashed || ", ""},
+		{"coordinator/internal/status/ends.go", "\t\twhy.Code = reason.WorkloadCrashed\n", ""}},
+		drawn("job", "crash|label.workload")},
+	{"a crash is not restarted, and the advice is to remove the workload", []edit{
+		{"internal/workload/restart.go", "c == Crashed || ", ""},
+		{"coordinator/internal/status/ends.go", "if !w.Spec.Traits().Sandboxed && !w.Spec.Supervised() && !end.Armed {", "if pointed = false; true {"}},
+		drawn("job", "crash|label.workload")},
+	{"a drain parts a site, and health is ok", []edit{{"coordinator/overview/sets.go", "if len(members) < 2 || ", "if true || "}},
+		drawn("store", "stop|drain")},
+}

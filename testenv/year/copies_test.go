@@ -1,0 +1,134 @@
+package year
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// treeCopy is a ledger's process, as this machine's /proc shows it.
+type treeCopy struct {
+	workload, host string
+	pid            int
+	count          string // in its name
+	streak         int    // in how many looks in a row it has counted on
+	idle           int    // in how many it has not
+}
+
+// copies has those of the last look, but for drills' copies. It is safe for concurrent use.
+type copies struct {
+	mu  sync.Mutex
+	all map[int]treeCopy
+}
+
+// together is in how many looks in a row two copies must have executed. A look is not of one instant, and a move or its
+// rollback fits between two.
+const together = 3
+
+var ledgerName = regexp.MustCompile(`^L\.([a-z]+)\.(\d+)`)
+
+// watchCopies looks once, and checks the first half of rule 1.
+func (w *world) watchCopies() {
+	w.copies.mu.Lock()
+	defer w.copies.mu.Unlock()
+	now := map[int]treeCopy{}
+	entries, _ := os.ReadDir("/proc")
+	for _, e := range entries {
+		pid, err := strconv.Atoi(e.Name())
+		if err != nil {
+			continue
+		}
+		name, _ := os.ReadFile("/proc/" + e.Name() + "/comm")
+		m := ledgerName.FindStringSubmatch(string(name))
+		if m == nil {
+			continue
+		}
+		groups, _ := os.ReadFile("/proc/" + e.Name() + "/cgroup")
+		_, group, ours := strings.Cut(string(groups), "/"+w.bed.ID+"/")
+		if !ours || strings.Contains(group, "drill") {
+			continue
+		}
+		c := treeCopy{workload: m[1], pid: pid, count: m[2]}
+		c.host, _, _ = strings.Cut(group, "/")
+		if was, known := w.copies.all[pid]; known && was.count != c.count {
+			c.streak = was.streak + 1
+		} else if known {
+			c.idle = was.idle + 1
+		} else {
+			w.trace.note("(%s appears on %s)", c.workload, c.host)
+		}
+		for _, other := range now {
+			if other.workload == c.workload && min(other.streak, c.streak) >= together {
+				w.broke(1, "%s executes on %s and on %s", c.workload, other.host, c.host)
+			}
+		}
+		now[pid] = c
+	}
+	for pid, c := range w.copies.all {
+		if _, still := now[pid]; !still {
+			w.trace.note("(%s is gone from %s)", c.workload, c.host)
+		}
+	}
+	w.copies.all = now
+}
+
+func (c *copies) where(holds func(treeCopy) bool) (some []treeCopy) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, one := range c.all {
+		if holds(one) {
+			some = append(some, one)
+		}
+	}
+	return some
+}
+
+func (c *copies) executing(workload string) []treeCopy {
+	return c.where(func(one treeCopy) bool { return one.workload == workload && one.streak > 0 })
+}
+
+// armedElsewhere checks the second half of rule 1. It describes a unit that a boot would start on a host where it does not
+// execute, or returns "".
+func (w *world) armedElsewhere() (what string) {
+	for _, d := range definitions {
+		for _, m := range w.workers {
+			if d.kind == unit && !slices.ContainsFunc(w.copies.executing(d.name), func(c treeCopy) bool { return c.host == m.Name }) {
+				m.read(func() {
+					if m.startsAtBoot(d.name + ".service") {
+						what = fmt.Sprintf("a boot of %s would start %s, which does not run there", m.Name, d.name)
+					}
+				})
+			}
+		}
+	}
+	return what
+}
+
+// startsAtBoot reports whether a unit is enabled, and its assertions would hold with an empty /run.
+func (m *machine) startsAtBoot(unit string) bool {
+	if _, err := os.Lstat(m.Path("/etc/systemd/system/multi-user.target.wants/" + unit)); err != nil {
+		return false
+	}
+	var assertions []string
+	dropIns, _ := filepath.Glob(m.Path("/etc/systemd/system/" + unit + ".d/*.conf"))
+	for _, file := range dropIns {
+		text, _ := os.ReadFile(file)
+		for line := range strings.Lines(string(text)) {
+			if path, is := strings.CutPrefix(strings.TrimSpace(line), "AssertPathExists="); is && path == "" {
+				assertions = nil
+			} else if is {
+				assertions = append(assertions, path)
+			}
+		}
+	}
+	return !slices.ContainsFunc(assertions, func(assertion string) bool {
+		path, negated := strings.CutPrefix(assertion, "!")
+		_, err := os.Stat(m.Path(path))
+		return negated == (err == nil && !strings.HasPrefix(path, "/run/"))
+	})
+}

@@ -1,0 +1,183 @@
+package year
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"drover/coordinator/api"
+)
+
+// crash kills a workload's process where it executes.
+func (w *world) crash(args []string) {
+	for _, c := range w.copies.executing(args[0]) {
+		w.trace.note("%s is killed on %s", args[0], c.host)
+		unix.Kill(c.pid, unix.SIGKILL)
+	}
+}
+
+// restartService restarts a unit or a container where it executes, without drover. During a move that stops it, as the
+// start is refused.
+func (w *world) restartService(args []string) {
+	script := "systemctl restart " + args[0]
+	if defined(args[0]).kind == container {
+		script = "podman restart " + args[0]
+	}
+	for _, c := range w.copies.executing(args[0]) {
+		w.restartOn(w.machine(c.host), script, args[0])
+	}
+}
+
+// restartOn runs a script that restarts services. Whoever sees it fail knows that they may be stopped.
+func (w *world) restartOn(m *machine, script string, services ...string) {
+	if !w.on(m, script) {
+		for _, name := range services {
+			w.intents.add(ended, name)
+		}
+	}
+}
+
+// strayStart tries to start a unit on each host on which it has been enabled.
+func (w *world) strayStart(args []string) {
+	for _, m := range w.workers {
+		w.on(m, "! systemctl -q is-enabled "+args[0]+" || systemctl start "+args[0])
+	}
+}
+
+// upgradePackage replaces the workloads' program, and restarts its units as a package does.
+func (w *world) upgradePackage(args []string) {
+	for _, m := range w.workers {
+		if args[0] == m.Name || args[0] == "all" {
+			w.restartOn(m, "patch; systemctl daemon-reload; systemctl try-restart db web store", "db", "web", "store")
+		}
+	}
+}
+
+func (w *world) reboot(args []string) {
+	m := w.machine(args[0])
+	defer w.seize(m)()
+	w.on(m, "systemctl reboot")
+	w.insist(m.Name+" shuts down", func() bool { return !m.Up() })
+}
+
+func (w *world) powerCut(args []string) {
+	m := w.machine(args[0])
+	defer w.seize(m)()
+	w.cutPowerLocked(m)
+	w.lasts(args)
+}
+
+// deadHost cuts a worker's power, and leaves it off until the operator has done what health says about it.
+func (w *world) deadHost(args []string) {
+	m := w.machine(args[0])
+	defer w.seize(m)()
+	w.cutPowerLocked(m)
+	w.within(attention/2, func() (noticed bool) {
+		var health api.Health
+		w.ask(&health, "health", "--all")
+		for _, c := range health.Checks {
+			for _, p := range c.Problems {
+				if p.Name == m.Name {
+					noticed = true
+					w.obey(p.Command, m.Name)
+				}
+			}
+		}
+		return noticed
+	})
+}
+
+func (w *world) blackout(args []string) {
+	defer w.seize(w.machines...)()
+	for _, m := range w.machines {
+		w.cutPowerLocked(m)
+	}
+	w.lasts(args)
+}
+
+func (w *world) partition(args []string) {
+	m := w.machine(args[0])
+	defer w.seize(m)()
+	w.trace.note("%s is cut off", m.Name)
+	w.must(m.Link().Cut())
+	w.lasts(args)
+	w.must(m.Link().Heal())
+	w.trace.note("%s is connected", m.Name)
+}
+
+var anything = regexp.MustCompile("")
+
+// fullDisk lets a machine's daemon, and what that starts, write to no file.
+func (w *world) fullDisk(args []string) {
+	m := w.machine(args[0])
+	defer w.seize(m)()
+	limit := func(pids []int, size uint64) {
+		for _, pid := range pids {
+			unix.Prlimit(pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: size, Max: unix.RLIM_INFINITY}, nil)
+		}
+	}
+	w.trace.note("the disk of %s is full", m.Name)
+	limit(m.daemons(), 0)
+	w.lasts(args)
+	for range 2 { // a process may have started another meanwhile
+		limit(m.Processes(anything), unix.RLIM_INFINITY)
+	}
+	w.trace.note("the disk of %s has room", m.Name)
+	if !m.Options.Systemd && len(m.daemons()) == 0 { // as its unit would
+		w.must(m.Restart(w.ctx))
+	}
+}
+
+const pointsDir = "/var/lib/drover/points/"
+
+// damagePoint overwrites a sector of a workload's memory in its points on one host.
+func (w *world) damagePoint(args []string) {
+	m := w.machine(w.record.host("%" + args[0]))
+	w.intents.add(damaged, args[0])
+	m.read(func() {
+		files, _ := filepath.Glob(m.Path(pointsDir + args[0] + "/*/memory/pages"))
+		for _, file := range files {
+			if f, err := os.OpenFile(file, os.O_WRONLY, 0); err == nil {
+				f.WriteAt(slices.Repeat([]byte("rot!"), 1024), 8192)
+				f.Close()
+				w.trace.note("damaged on %s: %s", m.Name, file)
+			}
+		}
+	})
+}
+
+// stepClock does what is nearest to a step of a clock, which test hosts share with this machine. The host is suspended,
+// so its programs see their clocks leap, and its workloads' files get the times of a clock that was wrong.
+func (w *world) stepClock(args []string) {
+	m := w.machine(args[0])
+	defer w.seize(m)()
+	step, err := time.ParseDuration(args[1])
+	w.must(err)
+	for _, pattern := range []string{"/srv/*/ledger", "/var/lib/*/ledger"} {
+		files, _ := filepath.Glob(m.Path(pattern))
+		for _, file := range files {
+			os.Chtimes(file, time.Time{}, time.Now().Add(step))
+		}
+	}
+	w.trace.note("%s is suspended", m.Name)
+	w.must(m.Pause(w.ctx))
+	w.lasts(args)
+	w.must(m.Resume(w.ctx))
+	w.trace.note("%s goes on", m.Name)
+}
+
+func (w *world) killDaemon(args []string) {
+	m := w.machine(args[0])
+	if !m.Options.Systemd {
+		defer w.seize(m)()
+		w.must(m.Restart(w.ctx))
+		return
+	}
+	for _, pid := range m.daemons() {
+		unix.Kill(pid, unix.SIGKILL)
+	}
+}

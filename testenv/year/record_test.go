@@ -1,0 +1,117 @@
+package year
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/migration"
+	"drover/testenv/year/script"
+)
+
+// record is what drover has told the operator. It aims the steps and names the losses that drover has owned up to, and
+// proves nothing else. It is safe for concurrent use.
+type record struct {
+	mu        sync.Mutex
+	asked     time.Time               // when the look began that last has the newest of
+	last      map[string]api.Workload // also of those that are gone
+	rollbacks map[string]rollback
+}
+
+// rollback is a time whose writes to a workload drover has given up.
+type rollback struct {
+	workload, kind string
+	from, to       time.Time
+}
+
+func newRecord() *record {
+	return &record{last: map[string]api.Workload{}, rollbacks: map[string]rollback{}}
+}
+
+// look returns the workloads, or nil if the cluster does not answer.
+func (w *world) look() map[string]api.Workload {
+	var list []api.Workload
+	asked := time.Now()
+	if !w.ask(&list, "workloads") {
+		return nil
+	}
+	all := map[string]api.Workload{}
+	for _, one := range list {
+		all[one.Name] = one
+		for r := one.Recovery; r != nil; r = r.Before {
+			back := rollback{one.Name, "a recovery", r.Point, r.Time}
+			if r.Failed {
+				back.to = back.from
+			}
+			w.record.gaveUp(fmt.Sprint(one.Name, r.Time.UnixNano()), back)
+		}
+	}
+	w.record.mu.Lock()
+	defer w.record.mu.Unlock()
+	if asked.After(w.record.asked) {
+		w.record.asked = asked
+		maps.Copy(w.record.last, all)
+	}
+	return all
+}
+
+// lookAtMigrations notes each probation that ended with RECLAIM: the source goes on from its freeze.
+func (w *world) lookAtMigrations() bool {
+	var all []api.Migration
+	ok := w.ask(&all, "migrations")
+	for _, m := range all {
+		back := rollback{workload: m.Workload, kind: "a reclaimed move"}
+		for _, t := range m.Transitions {
+			switch t.Phase {
+			case migration.Committed:
+				back.from = t.Time
+			case migration.Reclaimed:
+				back.to = t.Time
+				w.record.gaveUp(string(m.ID), back)
+			}
+		}
+	}
+	return ok
+}
+
+func (r *record) gaveUp(id string, back rollback) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.rollbacks[id] = back
+}
+
+// excuse returns the kind of rollback that a lost write falls into, or "".
+func (r *record) excuse(workload string, n note) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, back := range r.rollbacks {
+		if back.workload == workload && back.from.Before(back.to) && n.acknowledged.After(back.from) && n.sent.Before(back.to) {
+			return back.kind
+		}
+	}
+	return ""
+}
+
+func (r *record) workload(name string) api.Workload {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.last[name]
+}
+
+// host returns the host that an argument such as @db stands for; see script.Step. Any other argument stays.
+func (r *record) host(arg string) string {
+	name := strings.TrimLeft(arg, "@~%")
+	if name == arg {
+		return arg
+	}
+	w := r.workload(name)
+	if arg[0] == '%' && w.Newest != nil && len(w.Newest.Hosts) > 0 {
+		return w.Newest.Hosts[0]
+	}
+	owner := max(slices.Index(script.Workers, w.Owner), 0)
+	return script.Workers[(owner+strings.Count(arg, "~")+strings.Count(arg, "%"))%len(script.Workers)]
+}

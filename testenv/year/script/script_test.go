@@ -1,0 +1,101 @@
+package script
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestASeedDrawsOneScriptThatIsReadAsItIsPrinted(t *testing.T) {
+	for seed := range uint64(2) {
+		s := Draw(seed, 500, Pairs{}, Among{})
+		text := s.String()
+		if s.Steps() != 500 || Draw(seed, 500, Pairs{}, Among{}).String() != text || Draw(seed+2, 500, Pairs{}, Among{}).String() == text {
+			t.Errorf("seed %d does not draw 500 steps of its own", seed)
+		}
+		if strings.ContainsAny(text, "${|}") {
+			t.Errorf("a form is not filled in:\n%s", text)
+		}
+		if read, err := Parse("# a comment\n" + text); err != nil || read.String() != text {
+			t.Errorf("seed %d is read as\n%s%v", seed, read, err)
+		}
+	}
+}
+
+func TestADrawingCanBeNarrowed(t *testing.T) {
+	s := Draw(1, 10, Pairs{}, Among{regexp.MustCompile("^crash$"), "db"})
+	if strings.Count(s.String(), " crash: db\n") != 10 || len(s[0]) != most[Fault] {
+		t.Error(s)
+	}
+	if s := Draw(1, 10, Pairs{}, Among{Events: regexp.MustCompile("earthquake")}); s != nil {
+		t.Error(s)
+	}
+}
+
+func TestAWrongLineIsNamed(t *testing.T) {
+	for _, line := range []string{"crash: job", "soon crash: job", "1s earthquake: job", "1s stop: job [ctrl-C now]"} {
+		if _, err := Parse("settle\n" + line); err == nil || !strings.Contains(err.Error(), "line 2") {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+func TestAllPairsMeetInTenSeeds(t *testing.T) {
+	met := Pairs{}
+	for seed := range uint64(10) {
+		Draw(seed+1, 500, met, Among{})
+	}
+	if len(met) != Possible() {
+		t.Error(met)
+	}
+}
+
+func TestEventsMeetOnlyWithinARound(t *testing.T) {
+	met := Pairs{}
+	met.Add(Round{{Event: "stop"}, {Event: "crash"}, {Event: "stop"}})
+	met.Add(Round{{Event: "start"}})
+	if len(met) != 1 || !met.Has("crash", "stop") || !met.Has("stop", "crash") || strings.Count(met.String(), ".2.") != 1 {
+		t.Error(met)
+	}
+}
+
+func TestShrinkingLeavesTheStepsThatFail(t *testing.T) {
+	s := Draw(1, 160, Pairs{}, Among{})
+	first, second := s[2][5].String(), s[9][11].String()
+	calls := 0
+	fails := func(part Script) bool {
+		calls++
+		lines := strings.Split(part.String(), "\n")
+		return slices.Contains(lines, first) && slices.Contains(lines, second)
+	}
+	if got, want := Shrink(s, 100, fails).String(), first+"\nsettle\n"+second+"\nsettle\n"; got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+	calls = 0
+	if part := Shrink(s, 3, fails); calls != 3 || !fails(part) {
+		t.Errorf("after %d of 3 tries:\n%s", calls, part)
+	}
+}
+
+func TestAdviceIsTypedAsItStands(t *testing.T) {
+	const silent = "start its worker; if the machine is off for good: drover recover --host beta --off beta --reason TEXT"
+	for _, c := range []struct{ advice, dead, want string }{
+		{"drover logs job may say why; then: drover start job", "", "start job"},
+		{"drover recover db brings it back from its newest restore point, without what it wrote since", "", "recover db"},
+		{"drover logs job shows its output; drover rm job forgets it", "", ""},
+		{"once it is not needed: drover rm db --host alpha", "", "rm db --host alpha"},
+		{"drover rm db --host alpha --force, if it is not wanted", "", ""},
+		{"mend that, then: drover maintenance resume maint-1; with --skip it goes on", "", "maintenance resume maint-1"},
+		{"accept the older point: drover recover db --point 2030-01-02T03:04:05Z", "", "recover db --point 2030-01-02T03:04:05Z"},
+		{"if they take too long: drover protect job --every TIME", "", ""},
+		{"drover update --help says how to change it", "", ""},
+		{silent, "", ""},
+		{silent, "alpha", ""},
+		{silent, "beta", "recover --host beta --off beta --reason no-power"},
+	} {
+		if got := strings.Join(Advised(c.advice, c.dead), " "); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.advice, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,319 @@
+package year
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/reason"
+	"drover/internal/workload"
+	"drover/testenv/host/hosttest"
+	"drover/testenv/year/script"
+)
+
+var patience = flag.Duration("patience", hosttest.Patience, "how long a cluster may take to settle")
+
+// obstacle is why a cluster has not settled. It breaks its rule if it stays.
+type obstacle struct {
+	rule int
+	what string
+}
+
+func hindered(rule int, format string, args ...any) *obstacle {
+	return &obstacle{rule, fmt.Sprintf(format, args...)}
+}
+
+// settling is the time after a round. The operator undoes what they have asked for, and otherwise only follows advice.
+type settling struct {
+	*world
+	began     time.Time
+	workloads map[string]api.Workload
+	typed     map[string]time.Time // when each command or advice was last tried
+	followed  map[string]int       // how often each advice was
+}
+
+// settle returns when all rules hold, or one is broken.
+func (w *world) settle() {
+	w.trace.note("--- settling")
+	s := &settling{world: w, began: time.Now(), typed: map[string]time.Time{}, followed: map[string]int{}}
+	var last obstacle
+	var since time.Time
+	settled := w.within(*patience, func() bool {
+		o := s.attempt()
+		if o == nil {
+			return true
+		}
+		if *o != last {
+			last, since = *o, time.Now()
+			w.trace.note("not yet: %s", o.what)
+		}
+		if o.rule != 5 && time.Since(since) > *patience/4 { // health has been ok all that time
+			w.broke(o.rule, "%s", o.what)
+		}
+		return false
+	})
+	if !settled {
+		w.broke(last.rule, "after %s: %s", *patience, last.what)
+		return
+	}
+	w.intents.Clear()
+	w.removeScratch()
+	w.measure()
+}
+
+func (s *settling) attempt() *obstacle {
+	if s.workloads = s.look(); s.workloads == nil {
+		return hindered(5, "the cluster does not answer")
+	}
+	if o := cmp.Or(s.undo(), s.endPlans(), s.followAdvice()); o != nil {
+		return o
+	}
+	for _, check := range []func() *obstacle{s.allAnswer, s.noneFrozen, s.noneArmed, s.nothingLost, s.pointsRestore} {
+		if o := check(); o != nil {
+			return o
+		}
+	}
+	return nil
+}
+
+// due reports whether something was not tried within the last seconds, and counts it as tried.
+func (s *settling) due(what string) bool {
+	if time.Since(s.typed[what]) < 3*time.Second {
+		return false
+	}
+	s.typed[what] = time.Now()
+	return true
+}
+
+// try types a command, unless it has just done so.
+func (s *settling) try(args ...string) bool {
+	return s.due(strings.Join(args, " ")) && s.doAndObey(attention, args...).ok()
+}
+
+// undo ends the states that the operator has asked for.
+func (s *settling) undo() (o *obstacle) {
+	for _, name := range append([]string{"plan"}, script.Workers...) {
+		if !s.intents.has(limited, name) {
+			continue
+		}
+		args := []string{"host", "limit", name, "none"}
+		if name == "plan" {
+			args = []string{"plan", "limit", "none"}
+		}
+		if s.try(args...) {
+			s.intents.drop(limited, name)
+		}
+	}
+	for _, d := range definitions {
+		o = cmp.Or(s.undoOf(d), o)
+	}
+	return o
+}
+
+func (s *settling) undoOf(d definition) *obstacle {
+	w, exists := s.workloads[d.name]
+	asked := func(what intent) bool { return s.intents.has(what, d.name) }
+	switch state := w.Status.State; {
+	case !exists && !asked(removed):
+		return hindered(5, "%s is gone, and nobody has removed it", d.name)
+	case !exists:
+		if s.due("create " + d.name) {
+			s.create(d, s.homeOf(d), false)
+		}
+		return hindered(5, "%s is removed", d.name)
+	case w.Migration != "":
+		s.try("limit", d.name, "none")
+		return hindered(5, "%s is moving: %v", d.name, w.Reasons)
+	case state == workload.Exited && asked(ended):
+		s.try("start", d.name)
+		return hindered(5, "%s is stopped", d.name)
+	case state == workload.Stopped && asked(paused):
+		s.try("continue", d.name)
+		return hindered(5, "%s is paused", d.name)
+	case w.Protection == nil && d.protection != "":
+		if !asked(unprotected) && !s.intents.has(forgotten, "record") {
+			return hindered(5, "%s has lost its protection", d.name)
+		}
+		if s.due("protect " + d.name) {
+			s.protect(d)
+		}
+		return hindered(5, "%s is not protected", d.name)
+	case (d.name == "web" || d.name == "store") && w.Labels[api.SetLabel] == "":
+		if s.due("label") {
+			s.labelSet()
+		}
+		return hindered(5, "%s is in no set", d.name)
+	case asked(damaged) && w.Protection != nil: // a host reads its points once a day, and that day has passed
+		if a := s.do("points", "verify", d.name); !a.unavailable() {
+			s.intents.drop(damaged, d.name)
+		}
+		return hindered(5, "the points of %s are not verified", d.name)
+	}
+	for _, r := range w.Reasons {
+		if r.Code == reason.CopyLeft {
+			s.follow(r.Command)
+			return hindered(5, "%s", r.Text)
+		}
+	}
+	return nil
+}
+
+func (s *settling) follow(advice string) {
+	if !s.due(advice) {
+		return
+	}
+	if s.followed[advice]++; s.followed[advice] > 2 && strings.Contains(advice, "with --skip") { // its second offer
+		s.do(append(script.Advised(advice, ""), "--skip")...)
+	} else {
+		s.obey(advice, "")
+	}
+}
+
+// endPlans resumes what is paused, cancels what is scheduled, and waits for the rest.
+func (s *settling) endPlans() (o *obstacle) {
+	var plans []api.Plan
+	var maintenances []api.Maintenance
+	if !s.ask(&plans, "plans") || !s.ask(&maintenances, "maintenance", "list") {
+		return hindered(5, "the cluster does not list its plans")
+	}
+	for _, p := range plans {
+		switch p.State {
+		case api.PlanDone, api.PlanFailed, api.PlanCancelled:
+			continue
+		case api.PlanPaused:
+			s.try("plan", "resume", p.Spec.Name)
+		case api.PlanScheduled:
+			s.try("plan", "cancel", p.Spec.Name)
+		}
+		o = hindered(5, "plan %s is %s: %v %v", p.Spec.Name, p.State, p.Reasons, p.Items)
+	}
+	draining := o != nil
+	var maintained []string
+	for _, m := range maintenances {
+		if m.State == api.PlanPaused {
+			s.try("maintenance", "resume", m.Spec.Name)
+		}
+		if m.Ended.IsZero() && m.State != api.PlanFailed {
+			maintained = append(maintained, m.Spec.Hosts...)
+			o = hindered(5, "maintenance %s is %s: %v", m.Spec.Name, m.State, m.Reasons)
+		}
+	}
+	if draining && time.Since(s.began) < attention/2 {
+		return o
+	}
+	return cmp.Or(o, s.uncordon(maintained))
+}
+
+func (s *settling) uncordon(except []string) (o *obstacle) {
+	var hosts []api.Host
+	if !s.ask(&hosts, "hosts") {
+		return hindered(5, "the cluster does not list its hosts")
+	}
+	for _, h := range hosts {
+		if h.Cordoned && !slices.Contains(except, h.Name) {
+			s.try("uncordon", h.Name)
+			o = hindered(5, "%s is cordoned", h.Name)
+		}
+	}
+	return o
+}
+
+// followAdvice does what health says. The news of a restart is no problem: it has no cure, and goes after five minutes.
+func (s *settling) followAdvice() (o *obstacle) {
+	var health api.Health
+	if !s.ask(&health, "health", "--all") || health.Status == "" || health.Partial {
+		return hindered(5, "health does not know all hosts")
+	}
+	for _, c := range health.Checks {
+		if c.Muted != nil {
+			s.try("unmute", c.Code)
+		}
+		for _, p := range c.Problems {
+			if c.Code != reason.WorkloadRestarted {
+				s.follow(p.Command)
+				o = cmp.Or(o, hindered(5, "health says %s of %s: %s → %s", c.Code, p.Name, p.Text, p.Command))
+			}
+		}
+	}
+	return o
+}
+
+func (s *settling) allAnswer() *obstacle {
+	asked := time.Now()
+	for _, c := range s.clients {
+		if !s.within(time.Second, func() bool { return c.answered(asked) }) {
+			w := s.workloads[c.name]
+			return hindered(3, "health is ok, and %s does not answer; it is %s on %s", c.name, w.Status.State, w.Owner)
+		}
+	}
+	return nil
+}
+
+func (s *settling) noneFrozen() *obstacle {
+	for _, c := range s.copies.where(func(c treeCopy) bool { return c.idle > 0 }) {
+		if !s.within(time.Second, func() bool {
+			return s.copies.where(func(now treeCopy) bool { return now.pid == c.pid && now.idle > 0 }) == nil
+		}) {
+			return hindered(5, "a copy of %s stands still on %s", c.workload, c.host)
+		}
+	}
+	return nil
+}
+
+func (s *settling) noneArmed() *obstacle {
+	if what := s.armedElsewhere(); what != "" {
+		return hindered(1, "%s", what)
+	}
+	return nil
+}
+
+// nothingLost checks rule 2.
+func (s *settling) nothingLost() *obstacle {
+	for _, c := range s.clients {
+		lost, err := c.audit(s.ctx)
+		if err != nil {
+			return hindered(3, "health is ok, and %s does not show its ledger", c.name)
+		}
+		if len(lost) > 0 {
+			s.insist("ask what was rolled back", func() bool { return s.look() != nil && s.lookAtMigrations() })
+		}
+		lost = slices.DeleteFunc(lost, func(n note) bool {
+			excuse := s.record.excuse(cmp.Or(c.keeper, c.name), n)
+			if excuse != "" {
+				s.trace.count("writes that were lost by "+excuse, 1)
+			}
+			return excuse != ""
+		})
+		if len(lost) > 0 {
+			first, last := lost[0], lost[len(lost)-1]
+			s.broke(2, "%s has lost %d writes, from number %s at %s to %s at %s; its last recovery is %+v", c.name, len(lost),
+				first.number, first.acknowledged.Format(clock), last.number, last.acknowledged.Format(clock), s.record.workload(c.name).Recovery)
+		}
+	}
+	return nil
+}
+
+// pointsRestore has a copy of each protected workload restored from its newest point, which must take a connection.
+func (s *settling) pointsRestore() *obstacle {
+	for _, d := range definitions {
+		w := s.workloads[d.name]
+		if w.Protection == nil || s.typed["drilled "+d.name] != (time.Time{}) {
+			continue
+		}
+		if w.Newest == nil {
+			return hindered(3, "health is ok, and %s has no restore point", d.name)
+		}
+		if a := s.do("drill", d.name, "--tcp", cmp.Or(d.address, "127.0.0.1")+":"+d.port, "--within", "10s"); a.unavailable() {
+			return hindered(3, "health is ok, and %s cannot be drilled", d.name)
+		} else if !a.ok() {
+			s.broke(3, "health is ok, and the drill of %s fails:\n%s%s", d.name, a.out, a.complaint)
+		}
+		s.typed["drilled "+d.name] = time.Now()
+		s.trace.count("restore points that were restored", 1)
+	}
+	return nil
+}

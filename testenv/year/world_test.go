@@ -1,0 +1,199 @@
+package year
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"drover/internal/wait"
+	"drover/testenv/built"
+	"drover/testenv/cluster"
+	"drover/testenv/host"
+	"drover/testenv/host/hosttest"
+	"drover/testenv/release"
+	"drover/testenv/rootfs"
+	"drover/testenv/year/script"
+)
+
+const (
+	program     = "/usr/local/bin/drover"
+	ledger      = "/usr/local/bin/ledger"
+	daemonLog   = "/var/log/drover.log"
+	operatorDir = "/root/.config/drover"
+	recoveryKey = "/root/recovery.key"
+)
+
+// world is a cluster with its workloads, their clients, and an operator at a desk.
+type world struct {
+	t    *testing.T
+	ctx  context.Context // ends with the first breach, which is its cause
+	stop context.CancelCauseFunc
+	bed  *host.Bed
+	desk *host.Host // of the operator and the clients; nothing happens to it
+
+	machines, coordinators, workers []*machine
+	present                         string     // drover's program
+	members                         sync.Mutex // held by whoever changes the cluster's members
+
+	trace      *trace
+	record     *record
+	intents    *intents
+	copies     *copies
+	clients    []*client
+	footprints []footprint
+	empty      host.Snapshot // the hosts before the first workload
+	background sync.WaitGroup
+}
+
+// breach is a broken rule.
+type breach struct {
+	rule int // 0 is an event that could not be played
+	what string
+}
+
+func (b *breach) Error() string {
+	if b.rule == 0 {
+		return "an event cannot go on: " + b.what
+	}
+	return fmt.Sprintf("rule %d is broken: %s", b.rule, b.what)
+}
+
+// broke ends the run.
+func (w *world) broke(rule int, format string, args ...any) {
+	if w.ctx.Err() == nil {
+		b := &breach{rule, fmt.Sprintf(format, args...)}
+		w.trace.note("%v", b)
+		w.stop(b)
+	}
+}
+
+func (w *world) breach() (b *breach) {
+	errors.As(context.Cause(w.ctx), &b)
+	return b
+}
+
+// must ends the run if the test bed has failed.
+func (w *world) must(err error) {
+	if err != nil {
+		w.broke(0, "%v", err)
+	}
+}
+
+// workerSetUp keeps the worker's log across boots, lets no shutdown wait long for a frozen tree, and installs what a
+// maintenance runs. patch upgrades the workloads' package: it replaces their program by a longer file.
+const workerSetUp = `mkdir -p /etc/systemd/system/drover-worker.service.d
+printf '[Service]\nStandardOutput=append:` + daemonLog + `\n' > /etc/systemd/system/drover-worker.service.d/log.conf
+printf '[Unit]\nStartLimitIntervalSec=0\n' > /etc/systemd/system/drover-worker.service.d/limit.conf
+mkdir -p /etc/systemd/system.conf.d; printf '[Manager]\nDefaultTimeoutStopSec=10\n' > /etc/systemd/system.conf.d/stop.conf
+cd /usr/local/bin
+printf '#!/bin/sh -e\ncp ` + ledger + ` ` + ledger + `.$$; echo >> ` + ledger + `.$$; mv ` + ledger + `.$$ ` + ledger + `\n' > patch
+printf '#!/bin/sh -e\n/usr/local/bin/patch; systemctl reboot\n' > patch-and-reboot
+chmod +x patch patch-and-reboot
+`
+
+// open makes a world in which all workloads run, under the last release if old is set.
+func open(t *testing.T, old bool) *world {
+	fatal := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	w := &world{t: t, present: hosttest.Build(t, built.Drover), trace: &trace{counts: map[string]int{}}, record: newRecord(), intents: &intents{}}
+	o := cluster.Options{Drover: w.present, Coordinators: script.Coordinators, Workers: script.Workers, Systemd: true, With: []string{"podman"}}
+	server := hosttest.Build(t, "./testenv/victims/ledger")
+	_, err := rootfs.Layers(t.Context(), os.Stderr, o.With...)
+	fatal(err)
+	if old {
+		o.Drover, err = release.Build(t.Context(), release.Commits[len(release.Commits)-1], release.Drover)
+		fatal(err)
+	}
+	w.ctx, w.stop = context.WithCancelCause(t.Context())
+	w.bed, err = host.NewBed(w.ctx, "year")
+	fatal(err)
+	t.Cleanup(w.close)
+	c, err := cluster.New(w.ctx, w.bed, o)
+	fatal(err)
+	for _, m := range slices.Concat(c.Coordinators, c.Workers) {
+		w.machines = append(w.machines, &machine{Member: m})
+	}
+	w.coordinators, w.workers = w.machines[:len(c.Coordinators)], w.machines[len(c.Coordinators):]
+	fatal(w.furnishDesk(o.Drover))
+	for _, m := range w.workers {
+		fatal(m.Install(server, ledger))
+		_, err := m.sh(w.ctx, workerSetUp+unitFiles()+"systemctl daemon-reload; systemctl restart drover-worker")
+		fatal(err)
+	}
+	hosttest.Image(t, w.machine(defined("box").home).Host, "ledger", ledger)
+	w.empty, err = w.bed.Snapshot(w.ctx)
+	fatal(err)
+
+	w.copies = &copies{}
+	w.every(100*time.Millisecond, w.watchCopies)
+	w.every(100*time.Millisecond, w.bootWhatIsOff)
+	w.populate(old)
+	w.every(time.Second, func() { w.look() })
+	return w
+}
+
+// furnishDesk gives the operator drover, the administrator's key, the recovery key and a colleague's key.
+func (w *world) furnishDesk(drover string) (err error) {
+	if w.desk, err = w.bed.Host(w.ctx, "desk", host.Options{Address: "10.77.0.40/24"}); err != nil {
+		return err
+	}
+	public, _, _ := ed25519.GenerateKey(nil)
+	alice, _ := ssh.NewPublicKey(public)
+	return errors.Join(
+		w.desk.Install(drover, program),
+		os.CopyFS(w.desk.Path(operatorDir), os.DirFS(w.coordinators[0].Path(operatorDir))),
+		os.WriteFile(w.desk.Path("/root/alice.pub"), ssh.MarshalAuthorizedKey(alice), 0o644),
+		// A client that has missed the announcement of an address would take half a minute to ask again.
+		w.atDesk("chmod -R go= "+operatorDir+"; cp -p "+operatorDir+"/recovery.key "+recoveryKey+` || true
+			cd /proc/sys/net/ipv4/neigh/eth0; echo 2000 > base_reachable_time_ms; echo 1 > delay_first_probe_time`),
+	)
+}
+
+func (w *world) atDesk(script string) error {
+	_, err := w.desk.Run(w.ctx, "sh", "-ec", script)
+	return err
+}
+
+// every calls do in the background, with that rest between two calls.
+func (w *world) every(rest time.Duration, do func()) {
+	w.background.Go(func() {
+		for wait.Sleep(w.ctx, rest) {
+			do()
+		}
+	})
+}
+
+// close may be called twice.
+func (w *world) close() {
+	w.stop(nil)
+	w.background.Wait()
+	if err := w.bed.Close(); err != nil {
+		w.t.Error(err)
+	}
+}
+
+func (w *world) machine(name string) *machine {
+	return w.machines[slices.IndexFunc(w.machines, func(m *machine) bool { return m.Name == name })]
+}
+
+// within reports whether holds becomes true in that time.
+func (w *world) within(limit time.Duration, holds func() bool) bool {
+	for began := time.Now(); !holds(); {
+		if time.Since(began) > limit || !wait.Sleep(w.ctx, min(100*time.Millisecond+time.Since(began)/10, time.Second)) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,114 @@
+package year
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/testenv/year/script"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "the first seed")
+	seeds     = flag.Uint64("seeds", 1, "how many seeds are played, each in a cluster of its own")
+	steps     = flag.Int("steps", 48, "how many steps a seed draws")
+	events    = flag.String("events", ".*", "draw only the events whose whole name this regular expression matches")
+	about     = flag.String("workload", "", "draw steps about this workload where possible")
+	replay    = flag.String("script", "", "play the script in this file instead")
+	shrinks   = flag.Int("shrink", 0, "how many parts of a failing script may be played to shrink it")
+	keep      = flag.String("keep", "", "a directory for the trace of each run, and the script and the logs of a failing one")
+	linger    = flag.Duration("linger", 0, "how long a cluster that has broken a rule stays, for testbed exec")
+)
+
+func TestAYearOfOperations(t *testing.T) {
+	total := &tally{met: script.Pairs{}, counts: map[string]int{}}
+	began := time.Now()
+	defer func() { t.Logf("in %s:\n%s", time.Since(began).Round(time.Second), total) }()
+	if *replay != "" {
+		text, err := os.ReadFile(*replay)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := script.Parse(string(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		judge(t, s, total)
+		return
+	}
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		s := script.Draw(seed, *steps, maps.Clone(total.met), script.Among{Events: regexp.MustCompile("^(" + *events + ")$"), Workload: *about})
+		if len(s) == 0 {
+			t.Fatal("no step was drawn")
+		}
+		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) { judge(t, s, total) })
+	}
+}
+
+// judge plays a script. If that breaks a rule, it fails with the shortest script that it finds for the same rule.
+func judge(t *testing.T, s script.Script, total *tally) {
+	played, broken := play(t, s, total)
+	if broken == nil {
+		return
+	}
+	t.Error(broken)
+	shrunk := script.Shrink(played, *shrinks, func(part script.Script) bool {
+		_, again := play(t, part, &tally{met: script.Pairs{}, counts: map[string]int{}})
+		return again != nil && again.rule == broken.rule
+	})
+	t.Logf("-script FILE repeats it, with these %d of %d steps:\n%s", shrunk.Steps(), played.Steps(), shrunk)
+}
+
+// play makes a cluster and plays the rounds, until one breaks a rule. It returns those that it has begun.
+func play(t *testing.T, s script.Script, total *tally) (played script.Script, _ *breach) {
+	w := open(t, len(s) > 0 && len(s[0]) > 0 && s[0][0].Event == script.Upgrade)
+	defer w.close()
+	for i, round := range s {
+		played = s[:i+1]
+		began := time.Now()
+		w.trace.note("=== round %d", i+1)
+		w.playRound(round)
+		acted := time.Since(began)
+		if w.settle(); w.breach() != nil {
+			break
+		}
+		t.Logf("round %d: %d steps in %.1f s, settled in %.1f s", i+1, len(round), acted.Seconds(), (time.Since(began) - acted).Seconds())
+		total.steps += len(round)
+		total.met.Add(round)
+	}
+	if w.breach() == nil {
+		w.end()
+	}
+	for what, n := range w.trace.counted() {
+		total.counts[what] += n
+	}
+	if w.breach() != nil {
+		w.tell(played)
+	} else if *keep != "" {
+		w.must(errors.Join(os.MkdirAll(*keep, 0o755), os.WriteFile(filepath.Join(*keep, w.bed.ID+".trace"), []byte(w.trace.String()), 0o644)))
+	}
+	return played, w.breach()
+}
+
+// tally is what the rounds that broke no rule have covered.
+type tally struct {
+	steps  int
+	met    script.Pairs
+	counts map[string]int
+}
+
+func (t *tally) String() string {
+	var b strings.Builder
+	for _, what := range slices.Sorted(maps.Keys(t.counts)) {
+		fmt.Fprintf(&b, "%7d %s\n", t.counts[what], what)
+	}
+	return fmt.Sprintf("%s%s%d steps without a broken rule", &b, t.met, t.steps)
+}
