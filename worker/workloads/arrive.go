@@ -15,7 +15,6 @@ import (
 	"drover/worker/internal/tree/pids"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/resources"
-	"drover/worker/keeper"
 )
 
 // planPids gives an incoming tree a pid namespace if one of its pids is taken. Else it keeps new processes, including
@@ -111,12 +110,8 @@ func (h *Host) orphan(ctx context.Context, e *entry, r records.Record) error {
 
 // changeKeeper ends the keeper of an adopted tree, and gives it a new one.
 func (h *Host) changeKeeper(ctx context.Context, e *entry, r records.Record) error {
-	k := h.here.Keeper(e.name)
 	e.keeperYields.Store(true)
-	if err := k.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {
-		return err
-	}
-	if err := keeper.Gone(ctx, k.Dir); err != nil {
+	if err := h.here.QuitKeeper(ctx, e.name); err != nil {
 		return err
 	}
 	return h.replaceKeeper(ctx, e, r.Pid, r.Birth)

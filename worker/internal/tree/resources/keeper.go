@@ -26,9 +26,7 @@ func (h *Host) Keeper(name string) *keeper.Client {
 
 // Spawn returns a client for the workload's keeper, starting one if none is alive. A replacement watches the same tree.
 func (h *Host) Spawn(ctx context.Context, s workload.Spec, p records.Place) (*keeper.Client, error) {
-	lock, _ := h.spawning.LoadOrStore(s.Name, &sync.Mutex{})
-	lock.(*sync.Mutex).Lock()
-	defer lock.(*sync.Mutex).Unlock()
+	defer h.lockSpawning(s.Name)()
 	if p.Root != "" { // a worker may have died before it made the root, or after it removed it
 		if err := os.MkdirAll(p.Root, 0o700); err != nil {
 			return nil, err
@@ -42,6 +40,25 @@ func (h *Host) Spawn(ctx context.Context, s workload.Spec, p records.Place) (*ke
 		Workload: s.Name, Cgroup: p.Cgroup, Rootfs: Rootfs(p.Rooted(s)), Names: names, CRIU: h.CRIU, Debug: h.Debug,
 		Apart: s.Traits().Apart, OwnPids: p.PidCounter != 0,
 	}, h.Binary)
+}
+
+func (h *Host) lockSpawning(name string) (unlock func()) {
+	lock, _ := h.spawning.LoadOrStore(name, &sync.Mutex{})
+	lock.(*sync.Mutex).Lock()
+	return lock.(*sync.Mutex).Unlock
+}
+
+// QuitKeeper ends the keeper of a tree that lives on, and waits until it is gone. Spawn waits meanwhile: whoever follows
+// the tree replaces its keeper at once, and the new one would be taken for the old.
+func (h *Host) QuitKeeper(ctx context.Context, name string) error {
+	defer h.lockSpawning(name)()
+	ctx, cancel := context.WithTimeout(ctx, EndTime)
+	defer cancel()
+	c := h.Keeper(name)
+	if err := c.Quit(ctx); err != nil && errs.KindOf(err) != errs.Unavailable {
+		return err
+	}
+	return keeper.Gone(ctx, c.Dir)
 }
 
 // EndKeeper ends the workload's keeper and filler, and removes their directory. It aborts any remaining hold, since the
