@@ -112,6 +112,8 @@ func OpenStore(dir string, log *slog.Logger) (*Store, error) {
 	for _, n := range names {
 		if n.IsDir() && workload.ValidName("workload", n.Name()) == nil {
 			s.load(s.of(n.Name()))
+		} else if strings.HasPrefix(n.Name(), droppedPrefix) {
+			s.remove(filepath.Join(dir, n.Name()))
 		}
 	}
 	return s, nil
@@ -443,6 +445,10 @@ func (s *Store) releases(k *kept, side *side) func() {
 	}
 }
 
+// droppedPrefix begins the name of a workload's directory while it is removed. What a crash leaves of it would otherwise
+// count as damaged points.
+const droppedPrefix = ".dropped-"
+
 // Drop removes all points of a workload.
 func (s *Store) Drop(ctx context.Context, name string) error {
 	return s.drop(ctx, name, func([]workerapi.Point) error { return nil })
@@ -474,6 +480,12 @@ func (s *Store) drop(ctx context.Context, name string, may func([]workerapi.Poin
 	for i := range k.sides {
 		k.sides[i].use.Lock()
 		defer k.sides[i].use.Unlock()
+	}
+	dropped := filepath.Join(s.dir, droppedPrefix+name)
+	if os.RemoveAll(dropped) == nil && os.Rename(k.dir, dropped) == nil { // or, on a full disk, they are removed in place
+		_ = durable.Sync(s.dir)
+	}
+	for i := range k.sides {
 		if err := breakPoint(k.sides[i].dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return errs.New(errs.Failed, "remove the restore points of %s: %w", name, err)
 		}
@@ -486,8 +498,10 @@ func (s *Store) drop(ctx context.Context, name string, may func([]workerapi.Poin
 	for _, p := range older {
 		s.remove(p.Dir)
 	}
-	if err := os.RemoveAll(k.dir); err != nil {
-		return errs.New(errs.Failed, "remove the restore points of %s: %w", name, err).WithNext("remove %s by hand", k.dir)
+	for _, dir := range []string{k.dir, dropped} {
+		if err := os.RemoveAll(dir); err != nil {
+			return errs.New(errs.Failed, "remove the restore points of %s: %w", name, err).WithNext("remove %s by hand", dir)
+		}
 	}
 	return nil
 }
