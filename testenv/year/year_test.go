@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seeds     = flag.Uint64("seeds", 1, "how many seeds are played, each in a cluster of its own")
+	seeds     = flag.Uint64("seeds", 1, "how many seeds are played, each in a cluster of its own; go test's -parallel says how many at a time")
 	steps     = flag.Int("steps", 48, "how many steps a seed draws")
 	events    = flag.String("events", ".*", "draw only the events whose whole name this regular expression matches")
 	about     = flag.String("workload", "", "draw steps about this workload where possible")
@@ -31,7 +32,7 @@ var (
 func TestAYearOfOperations(t *testing.T) {
 	total := &tally{met: script.Pairs{}, counts: map[string]int{}}
 	began := time.Now()
-	defer func() { t.Logf("in %s:\n%s", time.Since(began).Round(time.Second), total) }()
+	t.Cleanup(func() { t.Logf("in %s:\n%s", time.Since(began).Round(time.Second), total) })
 	if *replay != "" {
 		text, err := os.ReadFile(*replay)
 		if err != nil {
@@ -44,12 +45,16 @@ func TestAYearOfOperations(t *testing.T) {
 		judge(t, s, total)
 		return
 	}
+	drawn := script.Pairs{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-		s := script.Draw(seed, *steps, maps.Clone(total.met), script.Among{Events: regexp.MustCompile("^(" + *events + ")$"), Workload: *about})
+		s := script.Draw(seed, *steps, drawn, script.Among{Events: regexp.MustCompile("^(" + *events + ")$"), Workload: *about})
 		if len(s) == 0 {
 			t.Fatal("no step was drawn")
 		}
-		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) { judge(t, s, total) })
+		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
+			t.Parallel()
+			judge(t, s, total)
+		})
 	}
 }
 
@@ -81,15 +86,12 @@ func play(t *testing.T, s script.Script, total *tally) (played script.Script, _ 
 			break
 		}
 		t.Logf("round %d: %d steps in %.1f s, settled in %.1f s", i+1, len(round), acted.Seconds(), (time.Since(began) - acted).Seconds())
-		total.steps += len(round)
-		total.met.Add(round)
+		total.addRound(round)
 	}
 	if w.breach() == nil {
 		w.end()
 	}
-	for what, n := range w.trace.counted() {
-		total.counts[what] += n
-	}
+	total.addCounts(w.trace.counted())
 	if w.breach() != nil {
 		w.tell(played)
 	} else if *keep != "" {
@@ -98,11 +100,27 @@ func play(t *testing.T, s script.Script, total *tally) (played script.Script, _ 
 	return played, w.breach()
 }
 
-// tally is what the rounds that broke no rule have covered.
+// tally is what the rounds that broke no rule have covered. Seeds may add to it concurrently.
 type tally struct {
+	mu     sync.Mutex
 	steps  int
 	met    script.Pairs
 	counts map[string]int
+}
+
+func (t *tally) addRound(round script.Round) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.steps += len(round)
+	t.met.Add(round)
+}
+
+func (t *tally) addCounts(counts map[string]int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for what, n := range counts {
+		t.counts[what] += n
+	}
 }
 
 func (t *tally) String() string {
