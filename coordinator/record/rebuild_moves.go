@@ -94,8 +94,10 @@ func (r *rebuilder) outcome(m *move) migration.Phase {
 		return migration.Reclaimed
 	case m.heard(migration.Abort):
 		return migration.Aborted
-	case m.target.Step == workerapi.StepDone, arrived && !m.target.Open(),
+	case m.source.Step == workerapi.StepDone, m.target.Step == workerapi.StepDone, arrived && !m.target.Open(),
 		m.target.Step == workerapi.StepReleased && !m.source.Open():
+		return migration.Released
+	case m.target.Verdict == migration.Commit && r.Migrations[m.Migration].ProbationOver: // no host can tell, if both have rebooted
 		return migration.Released
 	case !hasTarget && frozen && len(m.Spec.Shared()) > 0: // the target may have changed those files: a person decides
 		return migration.Committed

@@ -45,6 +45,7 @@ func TestARebuildFollowsTheHostsWhateverTheRecordSaw(t *testing.T) {
 		{"the source has heard COMMIT", "held 1 staged commit", "held 1 held", "b 2 started", migration.Committed},
 		{"the target runs", "held 1 staged", "running 2 released commit", "b 2 started", migration.Committed},
 		{"the source is dead", "", "running 2 released commit", "b 2 started", migration.Released},
+		{"the source has finished, the target has rebooted", "fenced 2 done commit", "lost 2 failed commit", "b 2 started", migration.Released},
 		{"the target has finished", "held 1 staged", "running 2", "b 2 started", migration.Released},
 		{"the target is off", "held 1 staged commit", "off", "a 3 started", migration.Reclaimed},
 		{"shared files, the target is off", "held 1 staged", "off", "b 2 started", migration.Committed},
@@ -64,6 +65,19 @@ func TestARebuildFollowsTheHostsWhateverTheRecordSaw(t *testing.T) {
 				t.Errorf("%s, record %d: got %s %s (%v), want %s %s", c.what, i, got, phase, err, c.want, c.phase)
 			}
 		}
+	}
+}
+
+// The source was down when probation ended, and the target has served until it went down too.
+func TestARebuildDoesNotPutAMoveOnProbationAgain(t *testing.T) {
+	b := settled(t).do(Format{To: 3}, admit("m"),
+		step(migration.Admitted, 1, migration.EvBegin, migration.EvFreeze, migration.EvStaged, migration.EvHeld, migration.EvCommit, migration.EvReleased),
+		Note{Migration: "m", Phase: migration.Released, ProbationOver: true})
+	_, err := b.Rebuild("c1", Rebuilt{Generation: 1, Off: []string{"c"}}, map[string]workerapi.Survey{
+		"a": surveyed(migration.Source, "lost 1 failed commit", false), "b": surveyed(migration.Target, "lost 2 failed commit", false),
+	})
+	if m := b.Migrations["m"]; err != nil || !m.ProbationOver || b.Workloads["w"].Owner != "b" {
+		t.Errorf("a RECLAIM can take back what the target has written: %+v, %v", m, err)
 	}
 }
 
