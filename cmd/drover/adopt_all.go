@@ -19,7 +19,8 @@ import (
 
 // adoptAll is drover adopt --all.
 type adoptAll struct {
-	on, dry bool
+	on, dry   bool
+	addresses addresses
 }
 
 func (o *adoptAll) add(flags *pflag.FlagSet) {
@@ -27,9 +28,11 @@ func (o *adoptAll) add(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.dry, "dry-run", false, "with --all: print what would be adopted")
 }
 
-// check refuses arguments and flags that do not fit --all, or its absence.
-func (o adoptAll) check(cmd *cobra.Command, args []string) error {
-	ofOne := func(flag string) bool { return flag != "host" && flag != "fallback" && cmd.Flags().Changed(flag) }
+// check refuses arguments and flags that do not fit --all, or its absence. It reads the list of addresses.
+func (o *adoptAll) check(cmd *cobra.Command, args []string, address string) (err error) {
+	ofOne := func(flag string) bool {
+		return !slices.Contains([]string{"host", "fallback", "address"}, flag) && cmd.Flags().Changed(flag)
+	}
 	switch stray := slices.IndexFunc(treeFlagNames, ofOne); {
 	case !o.on && len(args) == 0:
 		return badUse(cmd, "NAME is missing")
@@ -39,8 +42,10 @@ func (o adoptAll) check(cmd *cobra.Command, args []string) error {
 		return badUse(cmd, "NAME and --all exclude each other")
 	case o.on && stray >= 0:
 		return badUse(cmd, "--%s is for one tree, not for --all", treeFlagNames[stray])
+	case o.on:
+		o.addresses, err = parseAddresses(address)
 	}
-	return nil
+	return err
 }
 
 // adoptable reports whether drover adopt --all takes a service.
@@ -66,13 +71,16 @@ const (
 
 // adoptEverything adopts the unmanaged services of like.Host, or of all hosts. Each gets the rest of like too. A service
 // that fails does not stop the others.
-func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunRequest, dry bool) error {
+func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunRequest, o adoptAll) error {
 	var q api.UnmanagedQuery
 	if like.Host != "" {
 		q.Hosts = []string{like.Host}
 	}
 	all, err := c.Discover(ctx, q)
 	if err != nil {
+		return err
+	}
+	if err := o.addresses.assign(ctx, c, all); err != nil {
 		return err
 	}
 	done, failures := adoptions{}, 0
@@ -84,7 +92,7 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 				one.Result = resultKept
 			case s.Spec == nil:
 				one.Result = resultLeft
-			case dry:
+			case o.dry:
 				one.Result = resultWould
 			case ctx.Err() != nil:
 				continue
@@ -114,7 +122,7 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 
 // adoptFound adopts one service of a host, as a member of its set.
 func (a *app) adoptFound(ctx context.Context, c *cluster, req api.RunRequest, u api.Unmanaged, s api.Service) error {
-	req.Host = u.Host
+	req.Host, req.Spec.Address = u.Host, s.Spec.Address
 	req.Spec.Name, req.Spec.Kind, req.Spec.Find, req.Spec.FindVolumes = s.Spec.Name, s.Spec.Kind, s.Spec.Find, s.Spec.FindVolumes
 	if req.Spec.Fallback != "" && !req.Spec.Traits().Supervised {
 		req.Spec.Fallback = ""
@@ -156,6 +164,9 @@ func (v adoptions) WriteText(w io.Writer) {
 	render.Table(w, "HOST SERVICE WORKLOAD SET MOVES RESULT", rows)
 	for _, one := range v {
 		why := one.Why
+		if adoptable(one.Service) && one.Spec.Address != "" { // the doctor has seen it without
+			why = slices.DeleteFunc(slices.Clone(why), func(f workerapi.Finding) bool { return f.Strands })
+		}
 		if one.Error != "" {
 			why = []workerapi.Finding{{Check: "adoption", Host: one.Host, Verdict: strings.ToUpper(resultFailed), Detail: one.Error, Mend: one.Next}}
 		}

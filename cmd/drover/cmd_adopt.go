@@ -20,7 +20,7 @@ var pageAdopt = page{
 
 Repeating the command changes nothing, also after a move. With other volumes or flags it changes the adoption in place.
 
---all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. See docs/discovery.md.
+--all adopts every service that drover discover lists, under the name shown there, and labels those that are tied as a set. It leaves out those that drover host keep has marked. --group, --label, --fallback and --reset-connections apply to each. --address takes WORKLOAD=ADDRESS here, once for each service that other machines reach. See docs/discovery.md.
 
 Otherwise, select the tree with exactly one of --pid, --cgroup, --unit and --container. drover refuses its own processes, kernel threads and the host's init. It also refuses trees managed by docker, supervisord, runit or s6, which would start a second copy after a move.
 
@@ -47,7 +47,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 	var labelled labels.Set
 	cmd := a.command(pageAdopt, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
-		if err := all.check(cmd, args); err != nil || all.on {
+		if err := all.check(cmd, args, tree.given.Address); err != nil || all.on {
 			return err
 		}
 		spec, err = tree.spec(args[0])
@@ -55,7 +55,7 @@ func (a *app) cmdAdopt() *cobra.Command {
 	}
 	cmd.RunE = a.ask(func(ctx context.Context, c *cluster, _ []string) error {
 		if all.on {
-			return a.adoptEverything(ctx, c, api.RunRequest{Spec: tree.given, Host: tree.host, Group: group, Labels: labelled}, all.dry)
+			return a.adoptEverything(ctx, c, api.RunRequest{Spec: tree.given, Host: tree.host, Group: group, Labels: labelled}, all)
 		}
 		w, err := a.runOnce(ctx, c, api.RunRequest{Spec: spec, Host: tree.host, Group: group, Labels: labelled})
 		if errs.KindOf(err) == errs.NotFound && errs.NextOf(err) == "drover hosts" && !cmd.Flags().Changed("host") {

@@ -29,7 +29,7 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.BoolVar(&t.noFind, "no-find-volumes", false, "do not detect the tree's directories; move only those named by --volume")
 	flags.BoolVar(&t.given.ResetConnections, "reset-connections", false, resetUsage)
 	flags.Var((*fallbackFlag)(&t.given.Fallback), "fallback", fallbackUsage)
-	flags.StringVar(&t.given.Address, "address", "", "host address that moves with the tree, such as 10.0.0.51/24")
+	flags.Var((*addressFlag)(&t.given.Address), "address", "host address that moves with the tree, such as 10.0.0.51/24")
 	flags.StringVar(&t.given.Link, "link", "", "host interface for --address (default: the one that has the address)")
 }
 
