@@ -54,7 +54,10 @@ func inHostNetwork(here []workload.Status) (all []peers.Workload) {
 	for _, w := range here {
 		if proc.Namespace(w.Pid, "net") == proc.Namespace(proc.ThisThread, "net") {
 			address, _ := prefixOf(w.Spec)
-			all = append(all, peers.Workload{Name: w.Name, Epoch: w.Epoch, Pid: w.Pid, Cgroup: w.Cgroup, Address: address.Addr()})
+			all = append(all, peers.Workload{
+				Name: w.Name, Epoch: w.Epoch, Pid: w.Pid, Cgroup: w.Cgroup, Address: address.Addr(),
+				Names: func() []string { return endpointsOf(w) },
+			})
 		}
 	}
 	return all
@@ -68,9 +71,12 @@ func loopbackTies(all ties, name string, found []peers.Tie) {
 		} else if t.User != name {
 			continue
 		}
-		if t.At.Port() == 0 {
+		switch {
+		case t.Path != "":
+			all.add(other, "%s talks to %s at %s", t.User, t.Owner, t.Path)
+		case t.At.Port() == 0:
 			all.add(other, "%s uses %s, the address of %s", t.User, t.At.Addr(), t.Owner)
-		} else {
+		default:
 			all.add(other, "%s talks to %s at %s", t.User, t.Owner, t.At)
 		}
 	}

@@ -53,21 +53,7 @@ var divided = []string{"/etc/postgresql", "/etc/php"}
 // Find returns a program's configuration.
 func (h Host) Find(ctx context.Context, p Program) (c workerapi.Configuration, err error) {
 	pkg := h.ownerOf(p.Unit)
-	names := append(slices.Clone(p.Names), pkg)
-	entries, _ := os.ReadDir(h.Root + "/etc") // a host without it has no configuration
-	for _, e := range entries {
-		name, isFile := strings.CutSuffix(e.Name(), ".conf")
-		if (isFile || e.IsDir()) && slices.ContainsFunc(names, func(n string) bool { return beginsWithWord(n, name) }) {
-			c.Own = append(c.Own, "/etc/"+e.Name())
-		}
-	}
-	for _, arg := range p.Args {
-		if i := slices.IndexFunc(c.Own, func(dir string) bool { return mounts.Below(dir, arg) }); i < 0 {
-			c.Own = append(c.Own, arg)
-		} else if slices.Contains(divided, c.Own[i]) && strings.Count(arg, "/") > 3 {
-			c.Own[i] = path.Dir(arg)
-		}
-	}
+	c.Own = h.own(append(slices.Clone(p.Names), pkg), p.Args)
 	if pkg != "" {
 		c.Packaged = true
 		for file, of := range h.conffiles() {
@@ -79,6 +65,25 @@ func (h Host) Find(ctx context.Context, p Program) (c workerapi.Configuration, e
 	}
 	c.Own, c.Others = slices.DeleteFunc(c.Own, h.ignores), slices.DeleteFunc(c.Others, h.ignores)
 	return h.Read(ctx, c)
+}
+
+// own returns what in /etc has one of the names, and the paths among args that are elsewhere.
+func (h Host) own(names, args []string) (own []string) {
+	entries, _ := os.ReadDir(h.Root + "/etc") // a host without it has no configuration
+	for _, e := range entries {
+		name, isFile := strings.CutSuffix(e.Name(), ".conf")
+		if (isFile || e.IsDir()) && slices.ContainsFunc(names, func(n string) bool { return beginsWithWord(n, name) }) {
+			own = append(own, "/etc/"+e.Name())
+		}
+	}
+	for _, arg := range args {
+		if i := slices.IndexFunc(own, func(dir string) bool { return mounts.Below(dir, arg) }); i < 0 {
+			own = append(own, arg)
+		} else if slices.Contains(divided, own[i]) && strings.Count(arg, "/") > 3 {
+			own[i] = path.Dir(arg)
+		}
+	}
+	return own
 }
 
 // beginsWithWord reports whether word is name, or a part of it before something other than a letter.

@@ -110,7 +110,7 @@ func (f *Found) serverOf(flow network.Flow) string {
 // unknown.
 func (f *Found) tiesOfContainers(unknown map[netip.AddrPort]bool) (ties []Tie) {
 	for _, flow := range f.flows {
-		t := Tie{f.inner[flow.Client.Addr()], f.serverOf(flow), flow.Public}
+		t := Tie{User: f.inner[flow.Client.Addr()], Owner: f.serverOf(flow), At: flow.Public}
 		if t.User != "" && t.Owner != "" && t.User != t.Owner && !slices.Contains(ties, t) {
 			ties = append(ties, t)
 		}

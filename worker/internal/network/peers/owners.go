@@ -42,3 +42,13 @@ func (o owners) of(s tcpdiag.Socket) string {
 	}
 	return o.byCgroup[s.Cgroup]
 }
+
+// listeners returns those of the sockets on which a workload listens.
+func (o owners) listeners(all []tcpdiag.Socket) (found []listener) {
+	for _, s := range all {
+		if owner := o.bySocket[s.Inode]; s.State == unix.BPF_TCP_LISTEN && owner != "" {
+			found = append(found, listener{s, owner})
+		}
+	}
+	return found
+}

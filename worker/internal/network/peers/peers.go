@@ -1,5 +1,6 @@
 // Package peers finds out which workloads of a host depend on each other: those that talk over loopback or a bridge of
-// containers, and those that use an address which moves with another. It looks at TCP sockets. Start with Finder.
+// containers, and those that use an address which moves with another. It looks at TCP sockets, and at
+// the endpoints that their settings name. Start with Finder.
 package peers
 
 import (
@@ -38,13 +39,16 @@ type Workload struct {
 	Cgroup  string
 	Address netip.Addr // that moves with it; zero if it has none
 	NetNS   string     // the path of such a container's network
+	// Names returns the endpoints that its settings name, as HOST:PORT on loopback or a Unix socket's path. It may be nil.
+	Names func() []string
 }
 
 // Tie says that User depends on Owner.
 type Tie struct {
 	User, Owner string
 	// At is where User connects to. Its port is 0 if it is Owner's address that User uses.
-	At netip.AddrPort
+	At   netip.AddrPort
+	Path string // of a Unix socket, instead of At
 }
 
 // Ends identifies a connection, as one of its sockets sees it.
@@ -69,6 +73,9 @@ type listener struct {
 type Finder struct {
 	mu   sync.Mutex
 	seen map[stay]time.Time
+
+	naming sync.Mutex
+	named  map[tree]names
 }
 
 // stay is a tie during one stay of its workloads on this host.
@@ -92,9 +99,13 @@ func (f *Finder) Find(ctx context.Context, here []Workload) (*Found, error) {
 	if found.bridges, err = lookAtBridges(here); err != nil {
 		return found, err
 	}
-	found.Ties = f.recall(here, nil)
+	named, err := f.namedTies(here, found)
+	if err != nil {
+		return found, err
+	}
+	found.Ties = append(f.recall(here, nil), named...)
 	fresh, err := found.watch(ctx, here)
-	found.Ties = f.recall(here, fresh)
+	found.Ties = append(f.recall(here, fresh), named...)
 	return found, err
 }
 
@@ -131,11 +142,7 @@ func (f *Found) watch(ctx context.Context, here []Workload) (ties []Tie, err err
 	}
 	here = slices.DeleteFunc(slices.Clone(here), func(w Workload) bool { return w.NetNS != "" })
 	owners := ownersOf(here)
-	for _, s := range all {
-		if owner := owners.bySocket[s.Inode]; s.State == unix.BPF_TCP_LISTEN && owner != "" {
-			f.listeners = append(f.listeners, listener{s, owner})
-		}
-	}
+	f.listeners = owners.listeners(all)
 	unknown := map[netip.AddrPort]bool{} // listeners that have had a client lately
 	for _, s := range all {
 		for _, end := range []netip.AddrPort{s.Local, s.Remote} {
@@ -181,7 +188,7 @@ func (f *Found) note(s tcpdiag.Socket, owners owners, unknown map[netip.AddrPort
 	}
 	user := owners.of(s)
 	if holder := f.holders[s.Local.Addr()]; holder != "" && f.doors[s.Remote] == "" {
-		return Tie{user, holder, netip.AddrPortFrom(s.Local.Addr(), 0)}, user != "" && user != holder
+		return Tie{User: user, Owner: holder, At: netip.AddrPortFrom(s.Local.Addr(), 0)}, user != "" && user != holder
 	}
 	l, ok := f.listenerAt(s.Remote)
 	if !ok {
@@ -189,7 +196,7 @@ func (f *Found) note(s tcpdiag.Socket, owners owners, unknown map[netip.AddrPort
 	}
 	f.clients[Ends{s.Local, s.Remote}] = user
 	delete(unknown, l.Local)
-	return Tie{user, l.owner, s.Remote}, user != "" && user != l.owner
+	return Tie{User: user, Owner: l.owner, At: s.Remote}, user != "" && user != l.owner
 }
 
 func (f *Found) listenerAt(at netip.AddrPort) (listener, bool) {
