@@ -146,7 +146,7 @@ func (p *place) lookAtFiles(ctx context.Context, inv workerapi.Inventory, digest
 // lookAtVolumes looks at the directories that the workload's volumes would take. What a workload of its name has left
 // here is replaced.
 func (p *place) lookAtVolumes(ctx context.Context, inv workerapi.Inventory) error {
-	replaced := map[int]bool{}
+	replaced := map[int]bool{os.Getpid(): true} // the worker may be measuring the directory for another check
 	for _, w := range p.here {
 		if w.Name == inv.Workload && w.Cgroup != "" {
 			members, _ := cgroup.Group(w.Cgroup).Pids()
