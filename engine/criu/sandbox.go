@@ -95,6 +95,11 @@ func (e *Engine) confine(ctx context.Context, s *swrk, t engine.Tree, o engine.O
 	if err := s.started(ctx); err != nil {
 		return c, err
 	}
+	if c.Users != nil {
+		if err := skipFunction(s.cmd.Process.Pid, dumpsFormats); err != nil {
+			return c, errs.New(errs.Failed, "keep CRIU from mounting binfmt_misc: %w", err).WithNext("set PrivateUsers=no in its unit")
+		}
+	}
 	if o.PidNS {
 		useImages, err := s.openImages(ctx, injector)
 		if err != nil {
