@@ -64,7 +64,7 @@ layers-core:
 	$(GO) run ./testenv/testbed build podman
 
 layers-rest:
-	for with in 'podman mariadb' 'podman tools' python watching jq criu-4.3 tools 'python tools'; do $(GO) run ./testenv/testbed build $$with || exit; done
+	for with in 'podman mariadb' 'podman tools' python watching jq criu-4.3 patches tools 'python tools'; do $(GO) run ./testenv/testbed build $$with || exit; done
 	-$(GO) run ./testenv/testbed s3 # without it only one test fails
 
 test-hosts: test-core test-rest ## real CRIU on real hosts: namespaces on this machine (needs root); PARALLEL=1 runs them in turn
@@ -181,7 +181,7 @@ bench-report: testbed ## docs/benchmarks: moves by hand and by drover side by si
 bench-report-vm: testbed ## its part about kernels with soft-dirty, CRIU's pre-dump and phaul beside drover; KEEP=1 adds to what is there
 	$(GO) test -timeout 180m -run '^$$' -bench CompareEmulated -benchtime 1x ./testenv/vm -args $(if $(BENCH),-bench '$(BENCH)') $(if $(KEEP),-keep) -report $(CURDIR)/docs/benchmarks
 
-demo: testbed ## a redis moves between three hosts while a client counts; DEMO=--keep keeps its page open
+demo: testbed ## a redis moves between three hosts while a client counts, and two hosts are patched; DEMO=--keep keeps its page open
 	$(GO) build -o bin/demo ./testenv/demo
 	bin/demo $(DEMO)
 

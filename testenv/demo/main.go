@@ -2,8 +2,9 @@
 // a client on another host that counts continuously over one connection.
 //
 // The demo moves Redis between hosts, kills the leader during a move, drains a host and rolls back a failed restore. It
-// moves PostgreSQL under writes and prints what the first client saw. Finally it kills Redis's host and recovers Redis
-// on another. It needs root, takes about three minutes and removes everything that it created.
+// moves PostgreSQL under writes and prints what the first client saw. It kills Redis's host and recovers Redis on
+// another. Finally it patches and reboots two ordinary hosts. It needs root, takes about four minutes and removes
+// everything that it created.
 package main
 
 import (
@@ -14,6 +15,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -29,7 +31,7 @@ const (
 	workload = "redis"
 	address  = "10.77.0.50"
 	data     = 200 << 20
-	deadline = 10 * time.Minute
+	deadline = 15 * time.Minute
 )
 
 func main() {
@@ -85,6 +87,9 @@ func run(keep bool) (err error) {
 	if err := d.loseHost(ctx); err != nil {
 		return err
 	}
+	if err := patchDay(ctx, drover); err != nil {
+		return err
+	}
 	d.linger(interrupted, keep)
 	return nil
 }
@@ -104,6 +109,9 @@ func title(format string, args ...any) { fmt.Printf("\n== "+format+"\n", args...
 func (d *demo) print(ctx context.Context, args ...string) error {
 	fmt.Print("$ drover")
 	for _, a := range args {
+		if strings.Contains(a, " ") {
+			a = "'" + a + "'"
+		}
 		fmt.Print(" ", a)
 	}
 	fmt.Println()

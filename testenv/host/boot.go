@@ -175,12 +175,11 @@ func nameHost(p plan) error {
 		return err
 	}
 	// Victims ask this link where they are. The doctor would refuse one that it finds with /etc/hostname open.
-	_ = os.Remove("/etc/host-name") // it is there after a reboot
-	if err := os.Symlink(p.Name, "/etc/host-name"); err != nil {
-		return err
+	err := os.Symlink(p.Name, "/etc/host-name")
+	if err == nil { // the first boot
+		err = os.WriteFile("/etc/hosts", []byte("127.0.0.1 localhost "+p.Name+"\n::1 localhost\n"), 0o644)
 	}
-	hosts := "127.0.0.1 localhost " + p.Name + "\n::1 localhost\n"
-	if err := os.WriteFile("/etc/hosts", []byte(hosts), 0o644); err != nil {
+	if err != nil && !os.IsExist(err) {
 		return err
 	}
 	return unix.Sethostname([]byte(p.Name))

@@ -42,13 +42,19 @@ func debianPackage(t *testing.T) string {
 // into root's home.
 func bareHosts(t *testing.T, names ...string) map[string]*host.Host {
 	t.Helper()
+	return bareHostsWith(t, nil, names...)
+}
+
+// bareHostsWith is bareHosts with extras.
+func bareHostsWith(t *testing.T, extras []string, names ...string) map[string]*host.Host {
+	t.Helper()
 	pkg := debianPackage(t)
 	bed, hosts := hosttest.Bed(t), map[string]*host.Host{}
 	var known strings.Builder
 	for i, name := range names {
 		address := fmt.Sprintf("10.0.0.%d", i+1)
 		fmt.Fprintf(&known, "%s %s\n", address, name)
-		h, err := bed.Host(t.Context(), name, host.Options{Address: address + "/24", Systemd: true})
+		h, err := bed.Host(t.Context(), name, host.Options{Address: address + "/24", Systemd: true, With: extras})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,6 +36,7 @@ var extras = []extra{
 	{name: "watching", packages: []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}},              // for testenv/e2e/watching
 	{name: "tools", packages: []string{"tmux", "logrotate", "aardvark-dns", "sssd-proxy", "libnss-sss"}},
 	{name: OlderSystemd, packages: []string{"libgcrypt20", "libkmod2", "libip4tc2"}, suite: olderSystemdSuite, args: olderSystemdArgs},
+	{name: Patches, packages: []string{"apt"}, args: patchesArgs()},
 	// This one stays last, so that hosts with and without it share all other layers.
 	{name: NewerCRIU, packages: []string{"criu", "libcompel1"}, suite: newerCRIUSuite, args: newerCRIUArgs, check: checkNewerCRIU},
 }

@@ -26,6 +26,7 @@ var coreTests = map[string][]string{
 	"testenv/engine":       {"TestRealEngineKeepsTheContract"},
 
 	// These have unit tests, but import the test bed.
+	"testenv/patchday":           nil,
 	"testenv/release/kept":       nil,
 	"testenv/rootfs":             nil,
 	"testenv/suite":              nil,

@@ -1,7 +1,6 @@
 package programs
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"strings"
@@ -26,7 +25,11 @@ func rebootingStage(t *testing.T, workers ...string) *stage {
 	}
 	var firmware sync.WaitGroup
 	for _, m := range c.Workers {
-		firmware.Go(func() { bootWhenDown(t, m) })
+		firmware.Go(func() {
+			if err := m.BootWhenDown(t.Context()); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 	t.Cleanup(func() {
 		firmware.Wait()
@@ -37,24 +40,6 @@ func rebootingStage(t *testing.T, workers ...string) *stage {
 		}
 	})
 	return &stage{Cluster: c, alpha: c.Workers[0], beta: c.Workers[1]}
-}
-
-func bootWhenDown(t *testing.T, m *cluster.Member) {
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for ; t.Context().Err() == nil; <-tick.C {
-		if m.Up() {
-			continue
-		}
-		err := m.Kill(context.Background())
-		if err == nil {
-			err = m.Boot(t.Context())
-		}
-		if err != nil && t.Context().Err() == nil {
-			t.Error(err)
-			return
-		}
-	}
 }
 
 // countedRedis starts a redis on a host with a client that counts over one connection. unbroken checks that the

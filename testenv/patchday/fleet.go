@@ -1,0 +1,101 @@
+// Package patchday puts ordinary services on test hosts with systemd, and checks their answers while the hosts are
+// patched. The test of docs/operations.md and the demo use it.
+//
+// Install knows nothing of drover. Visit starts the clients once the services have their addresses.
+package patchday
+
+import (
+	"context"
+	_ "embed"
+	"fmt"
+	"os"
+
+	"golang.org/x/sync/errgroup"
+
+	"drover/testenv/host"
+)
+
+var (
+	//go:embed files/shop.py
+	shop []byte
+	//go:embed files/ring.pl
+	ring []byte
+)
+
+// Fleet says where the services run at first. A host may have several roles.
+type Fleet struct {
+	Hosts []*host.Host // all get the units
+	Site  *host.Host   // nginx, the application shop, redis and PostgreSQL
+	Ring  *host.Host   // ring, which needs an io_uring
+	Box   *host.Host   // tally, a redis in a container of podman; may be nil
+}
+
+const (
+	units = `cd /etc/systemd/system
+printf '[Unit]\nAfter=redis-server.service postgresql@17-main.service\n[Service]\nExecStart=/usr/bin/python3 /srv/shop.py\n' >shop.service
+printf '[Service]\nExecStart=/usr/bin/perl /srv/ring.pl\nStateDirectory=ring\n' >ring.service
+printf '[Install]\nWantedBy=multi-user.target\n' | tee -a shop.service >>ring.service
+echo 'server { listen 80; keepalive_requests 1000000; location / { proxy_pass http://127.0.0.1:8000; } }' >/etc/nginx/sites-available/default
+systemctl daemon-reload`
+
+	startSite = `systemctl -q enable --now nginx redis-server postgresql@17-main
+runuser -u postgres -- psql -q -c "create user shop password 'shop'" -c 'create database shop owner shop' \
+	-c '\c shop' -c 'set role shop' -c 'create table visits (key text primary key, n int)'
+systemctl -q enable --now shop
+until bash -c 'exec 3<>/dev/tcp/127.0.0.1/80; echo GET /first >&3; grep -q "1 1" <&3'; do sleep .1; done`
+
+	startBox = `set /usr/bin/redis-server
+tar -ch "$@" $(ldd "$@" | grep -o '/[^ :]* ') 2>/dev/null | podman import --quiet - redis
+podman run -d --name tally --restart always --ip 10.88.5.1 -p 6380:6379 -v tally:/data redis redis-server --protected-mode no --dir /data`
+)
+
+// Install gives all hosts the units, and starts each service on its host.
+func (f Fleet) Install(ctx context.Context) error {
+	for _, h := range f.Hosts {
+		for path, text := range map[string][]byte{"/srv/shop.py": shop, "/srv/ring.pl": ring} {
+			if err := os.WriteFile(h.Path(path), text, 0o644); err != nil {
+				return err
+			}
+		}
+		if err := run(ctx, h, units); err != nil {
+			return err
+		}
+	}
+	if err := run(ctx, f.Site, startSite); err != nil {
+		return err
+	}
+	if f.Box != nil {
+		if err := run(ctx, f.Box, startBox); err != nil {
+			return err
+		}
+	}
+	return run(ctx, f.Ring, "systemctl -q enable --now ring")
+}
+
+// Offer lets every host's apt find the packages of a patch day, an index of rootfs.Patched.
+func (f Fleet) Offer(ctx context.Context, day int) error {
+	for _, h := range f.Hosts {
+		if err := h.OfferPatches(ctx, day); err != nil {
+			return fmt.Errorf("offer patches to %s: %w", h.Name, err)
+		}
+	}
+	return nil
+}
+
+// AllowReboots boots the hosts whenever they have shut down, until stop is called.
+func (f Fleet) AllowReboots(ctx context.Context) (stop func() error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var firmware errgroup.Group
+	for _, h := range f.Hosts {
+		firmware.Go(func() error { return h.BootWhenDown(ctx) })
+	}
+	return func() error {
+		cancel()
+		return firmware.Wait()
+	}
+}
+
+func run(ctx context.Context, h *host.Host, script string) error {
+	_, err := h.Run(ctx, "sh", "-ec", script)
+	return err
+}
