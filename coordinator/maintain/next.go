@@ -21,6 +21,7 @@ type Facts struct {
 	Owners  map[string]string // of the living workloads that are to return
 	Answers map[string]Answer // by host
 	Staying Staying
+	Down    map[string][]Down // by host; only needed for those that are back
 }
 
 // Host is what is known of a host.
@@ -32,7 +33,6 @@ type Host struct {
 	Unfit     string    // why it cannot move trees
 	InUse     string    // why it must not go down; only needed once its drain is done
 	Unmanaged string    // the services that go down with it; likewise
-	Down      []Down    // only needed once it is back
 }
 
 // Answer is the result of the last attempt to send a host its order.

@@ -74,8 +74,10 @@ func (w *model) steer(how api.Steering) error {
 
 func (w *model) facts() Facts {
 	f := Facts{Now: w.now, Hosts: map[string]Host{}, Plan: w.s.Plans[w.m().Plan], Answers: w.answers, Owners: map[string]string{"db": "away"}}
+	f.Down = map[string][]Down{}
 	for name, h := range w.s.Hosts {
-		host := Host{Cordoned: h.Cordoned, CordonFor: h.CordonFor, InUse: w.s.InUse(name), Down: w.hosts[name].staying}
+		host := Host{Cordoned: h.Cordoned, CordonFor: h.CordonFor, InUse: w.s.InUse(name)}
+		f.Down[name] = w.hosts[name].staying
 		if w.hosts[name].down <= 0 {
 			host.Boot, host.Heard = strconv.Itoa(w.hosts[name].boots), w.now
 		}

@@ -41,7 +41,7 @@ func (s Staying) exceeded(wave []string, host string) string {
 func (d *decider) followBack() {
 	awaits := false
 	for _, i := range d.at(api.StepBack) {
-		switch h, down := d.m.Hosts[i], d.Hosts[d.m.Hosts[i].Name].Down; {
+		switch h, down := d.m.Hosts[i], d.Down[d.m.Hosts[i].Name]; {
 		case len(down) > 0:
 			d.awaitStart(i, down)
 			awaits = true
@@ -77,7 +77,7 @@ func (d *decider) comeBack(i int) {
 	if !returns {
 		h.Moved = nil
 	}
-	if returns || len(now.Down) > 0 && d.m.State != api.PlanCancelled {
+	if returns || len(d.Down[h.Name]) > 0 && d.m.State != api.PlanCancelled {
 		d.move(i, api.StepBack)
 	} else {
 		d.move(i, api.StepDone)

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -106,9 +107,11 @@ func planProblems(s Source, p api.Plan) []api.Problem {
 	return all
 }
 
+var advisesMove = regexp.MustCompile(`\bdrover (migrate|drain) `)
+
 // withRetry adds the move that ends the problem of a failed plan's item. Nothing else tries it again.
 func withRetry(why reason.Reason, s *record.State, p *api.Plan, item *api.PlanResult) reason.Reason {
-	if p.State != api.PlanFailed || strings.Contains(why.Command, "drover migrate ") || strings.Contains(why.Command, "drover drain ") {
+	if p.State != api.PlanFailed || advisesMove.MatchString(why.Command) {
 		return why
 	}
 	to := item.To

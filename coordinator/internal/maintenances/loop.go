@@ -88,7 +88,7 @@ func (ms *Maintenances) advanceMaintenance(
 }
 
 func (ms *Maintenances) maintenanceFacts(m api.Maintenance) maintain.Facts {
-	f := maintain.Facts{Now: time.Now().UTC(), Hosts: map[string]maintain.Host{}, Owners: map[string]string{}}
+	f := maintain.Facts{Now: time.Now().UTC(), Hosts: map[string]maintain.Host{}, Owners: map[string]string{}, Down: map[string][]maintain.Down{}}
 	ms.node.Read(func(s *record.State) {
 		f.Plan, f.Staying = s.Plans[m.Plan], stayingOf(s, m)
 		for name, h := range s.Hosts {

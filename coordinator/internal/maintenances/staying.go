@@ -30,8 +30,7 @@ func (ms *Maintenances) noteDown(m api.Maintenance, f maintain.Facts) {
 			continue
 		}
 		if down, is := downOf(ms.status.WorkloadNow(w, f.Now), host.Heard.Sub(w.Since)); is {
-			host.Down = append(host.Down, down)
-			f.Hosts[w.Owner] = host
+			f.Down[w.Owner] = append(f.Down[w.Owner], down)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"drover/internal/workload"
 )
 
-// Foresee tells placement which hosts the maintenances will drain.
+// Foresee tells views and single moves which hosts the maintenances will drain.
 func (v *Status) Foresee(all []api.Maintenance) { v.drainsNext.Store(maintain.DrainsNext(all)) }
 
 // waveOf returns api.Host.DrainsNext of a host.

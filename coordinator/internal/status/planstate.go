@@ -8,6 +8,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
+	"drover/coordinator/maintain"
 	"drover/coordinator/plan"
 	"drover/coordinator/record"
 )
@@ -31,6 +32,7 @@ func (sc *Scope) Add(p api.Plan) {
 // Excerpt is what a decision needs of the record.
 type Excerpt struct {
 	hosts      []record.Host
+	drainsNext map[string]int // Foresee may lag behind the step that has begun a drain
 	workloads  map[string]record.Workload
 	migrations []record.Migration
 	state      plan.State // as far as the record alone says it
@@ -38,7 +40,7 @@ type Excerpt struct {
 
 // Excerpt copies from the record what is in the scope, what moves, and the groups and sets of both.
 func (v *Status) Excerpt(s *record.State, sc Scope) Excerpt {
-	e := Excerpt{hosts: base.Sorted(s.Hosts), workloads: map[string]record.Workload{}}
+	e := Excerpt{hosts: base.Sorted(s.Hosts), drainsNext: maintain.DrainsNext(s.Maintenances), workloads: map[string]record.Workload{}}
 	e.state = plan.State{Groups: s.Groups, Limit: s.PlanLimit, Owned: make(map[string]int, len(s.Hosts))}
 	for name := range s.Hosts {
 		e.state.Owned[name] = len(s.Owned(name))
@@ -90,7 +92,9 @@ func (v *Status) Join(e Excerpt) plan.State {
 	s.Hosts, s.Workloads = make([]api.Host, 0, len(e.hosts)), make([]api.Workload, 0, len(e.workloads))
 	s.Migrations = make([]api.Migration, 0, len(e.migrations))
 	for _, h := range e.hosts {
-		s.Hosts = append(s.Hosts, v.HostNow(h, s.Now))
+		host := v.HostNow(h, s.Now)
+		host.DrainsNext = e.drainsNext[h.Name]
+		s.Hosts = append(s.Hosts, host)
 	}
 	for _, w := range base.Sorted(e.workloads) {
 		s.Workloads = append(s.Workloads, v.WorkloadNow(w, s.Now))
