@@ -113,7 +113,7 @@ func New(cfg Config) (*Coordinator, error) {
 	peers := c.members.Links.Listener(link.ChannelRaft, func(p pki.Principal) bool { return p.Role == pki.RoleCoordinator })
 	node, err := consensus.Open(consensus.Config{
 		Self: consensus.Peer{Name: cfg.Name, Address: cfg.Advertise}, Dir: filepath.Join(cfg.DataDir, "record"),
-		Listener: peers, Dial: c.dialPeer, Log: c.node.Log, Heartbeat: cfg.Heartbeat,
+		Listener: peers, Dial: c.dialPeer, Log: c.node.Log, Heartbeat: cfg.Heartbeat, Key: pki.Format(cfg.Identity.Signer.PublicKey()),
 	})
 	if err != nil {
 		return nil, errors.Join(err, c.node.Pool.Close())

@@ -34,6 +34,8 @@ type Config struct {
 	// Heartbeat is how long a follower waits for its leader before it starts an election. The default of 500 ms
 	// replaces a dead leader within 3 s, even if the first election has no winner.
 	Heartbeat time.Duration
+	// Key is the node's public key, as the record has those of members. With it, a node that joins is a novice at first.
+	Key string
 }
 
 // Node is one coordinator's Raft node. It is safe for concurrent use.
@@ -46,6 +48,7 @@ type Node struct {
 	lock      *os.File
 	detours   *detours
 	unapplied atomic.Pointer[logged] // see ReadLatest
+	novitiate novitiate
 
 	asking  sync.Mutex
 	closing bool           // refuse further leadership checks
@@ -141,15 +144,20 @@ func (n *Node) start(cfg Config, snapshots raft.SnapshotStore) error {
 	if err != nil {
 		return err
 	}
+	config := raftConfig(cfg)
+	if err := n.novitiate.begin(cfg, config, n.store, snapshots); err != nil {
+		return err
+	}
 	dial := func(ctx context.Context, p Peer) (net.Conn, error) { return cfg.Dial(ctx, n.detours.follow(p)) }
 	n.transport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: newStreams(cfg.Listener, dial), MaxPool: 3, Timeout: streamTimeout, Logger: log,
 	})
-	n.raft, err = raft.NewRaft(raftConfig(cfg), n.fsm, cache, n.store, snapshots, advertised{n.transport, cfg.Self.raft()})
+	n.raft, err = raft.NewRaft(config, n.fsm, cache, n.store, snapshots, advertised{n.transport, cfg.Self.raft()})
 	if err != nil {
 		n.transport.Close()
 		return errs.New(errs.Failed, "start consensus from %s: %w", cfg.Dir, err)
 	}
+	n.watchNovice(cfg.Key)
 	return nil
 }
 
@@ -184,6 +192,7 @@ func (n *Node) Close() error {
 		_ = wait(ctx, n.raft.LeadershipTransfer()) // nobody took it: the others elect one
 		cancel()
 	}
+	n.novitiate.close()
 	n.answered()
 	err := n.raft.Shutdown().Error()
 	return errors.Join(err, n.transport.Close(), n.store.Close(), n.lock.Close())
@@ -198,6 +207,9 @@ func (n *Node) Found(ctx context.Context, f record.Found) error {
 // FoundAt is Found for a record that begins at a format, so that f keeps its fields of that format.
 func (n *Node) FoundAt(ctx context.Context, format int, f record.Found) error {
 	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.self.Name), Address: n.self.raft()}}}
+	if err := n.endNovitiate(); err != nil {
+		return err
+	}
 	if err := n.raft.BootstrapCluster(only).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 		return errs.New(errs.Failed, "found the cluster: %w", err)
 	}

@@ -77,7 +77,8 @@ func mayRepeat(s *record.State, t record.Token) bool {
 func (mb *Members) removed(p pki.Principal, key ssh.PublicKey) (gone bool) {
 	text := pki.Format(key)
 	look := func(s *record.State) {
-		if gone = false; s.Cluster == "" { // it has not got the record yet
+		// It has not got the record yet, or one from before its leader joined.
+		if gone = false; s.Cluster == "" || p.Role == pki.RoleCoordinator && mb.node.Novice() {
 			return
 		}
 		switch p.Role {
