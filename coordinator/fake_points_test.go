@@ -22,9 +22,10 @@ type fakePoints struct {
 	kept   map[string][]workerapi.Point // by workload, the newest first
 	keys   map[string]atrest.Secret     // by directory
 
-	full    bool
-	broken  error     // is what it answers to each point
-	started time.Time // its worker
+	released bool // it has given its services back to their managers
+	full     bool
+	broken   error     // is what it answers to each point
+	started  time.Time // its worker
 }
 
 // opens refuses to restore from a point without its key.
@@ -129,7 +130,14 @@ func (h *fakeWorker) Points(_ context.Context, name string) ([]workerapi.Point, 
 	return call(h, "Points", func() ([]workerapi.Point, error) { return slices.Clone(h.points.kept[name]), nil })
 }
 
-func (*fakeWorker) Cede(context.Context, string) error { return nil }
+func (h *fakeWorker) Cede(_ context.Context, name string) error {
+	h.world.mu.Lock()
+	defer h.world.mu.Unlock()
+	if h.points.released {
+		return errs.New(errs.NotFound, "there is no workload %s", name)
+	}
+	return nil
+}
 
 func (h *fakeWorker) Holder(context.Context, string, workerapi.Address) (string, error) {
 	return call(h, "Holder", func() (string, error) { return "", nil })

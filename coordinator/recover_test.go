@@ -121,6 +121,23 @@ func TestAHostThatHasRebootedNeedsNobodysWord(t *testing.T) {
 	})
 }
 
+func TestAServiceThatItsHostHasLetGoOfStartsNowhereElse(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		alpha, _ := c.protected()
+		spec := workload.Spec{Name: "redis", Kind: workload.Adopt}
+		spec.Find.Unit = "redis.service"
+		must(c.leader().node.Propose(t.Context(), "ada", record.WorkloadUpdate{Epoch: 1, Spec: spec}))(t)
+		c.world.mu.Lock()
+		alpha.trees["redis"].state, alpha.boot, alpha.points.released = workload.Lost, "boot-2-alpha", true
+		c.world.halt("redis", "alpha")
+		c.world.mu.Unlock()
+		_, err := c.recover(api.RecoverOptions{})
+		if wantKind(t, "its recovery on beta", err, errs.Refused); !strings.Contains(fmt.Sprint(err), "may start a second copy") {
+			t.Error(err)
+		}
+	})
+}
+
 // TestAHostThatIsOnlyCutOffKeepsItsTree: the three ways to see that it lives, and what becomes of a tree whose host was
 // taken for dead on a false word.
 func TestAHostThatIsOnlyCutOffKeepsItsTree(t *testing.T) {

@@ -192,7 +192,8 @@ const cedeWithin = 30 * time.Second
 // Cede asks the owner of an ended workload not to start it again. It runs before the workload is given to another host.
 // If the owner may restart it, it must answer, unless the caller has declared it off.
 func (l *Lifecycle) Cede(ctx context.Context, w record.Workload, to string, vouched bool) error {
-	if _, removed := l.node.Host(w.Owner); removed != nil || w.Owner == to || !w.Spec.Traits().Restarts && !w.MayRestart() && !w.End.Restarts() {
+	host, removed := l.node.Host(w.Owner)
+	if removed != nil || w.Owner == to || !w.Spec.Traits().Restarts && !w.MayRestart() && !w.End.Restarts() {
 		return nil // a host that was removed is off
 	}
 	owner, err := l.fleet.Awake(w.Owner)
@@ -203,6 +204,11 @@ func (l *Lifecycle) Cede(ctx context.Context, w record.Workload, to string, vouc
 		ctx, cancel := context.WithTimeout(ctx, cedeWithin)
 		defer cancel()
 		err = owner.Cede(ctx, w.Name)
+	}
+	// The host has let go of it, and the record has missed that. One that has joined since is another installation.
+	if errs.KindOf(err) == errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) && w.Spec.Supervised() && !host.Joined.After(w.Since) {
+		return errs.New(errs.Refused, "host %s manages %s no longer, so its systemd or podman may start a second copy", w.Owner, w.Name).
+			WithNext("drover recover %s --to %s, and move it from there; or drover rm %[1]s, and adopt it anew", w.Name, w.Owner)
 	}
 	if err != nil && errs.KindOf(err) != errs.NotFound && !errors.Is(err, rpc.ErrUnknownCall) { // of an earlier release
 		return errs.New(errs.KindOf(err), "take %s from host %s: %w", w.Name, w.Owner, err).WithNext("%s", errs.NextOf(err))
