@@ -48,7 +48,7 @@ type Node struct {
 	lock      *os.File
 	detours   *detours
 	unapplied atomic.Pointer[logged] // see ReadLatest
-	novitiate novitiate
+	novitiate *novitiate
 
 	asking  sync.Mutex
 	closing bool           // refuse further leadership checks
@@ -128,7 +128,7 @@ func openNode(cfg Config) (*Node, error) {
 	if err := durable.Write(begunMark(cfg.Dir), nil); err != nil {
 		return nil, errors.Join(errs.New(errs.Failed, "note that a record was begun: %w", err), store.Close())
 	}
-	n := &Node{self: cfg.Self, store: store, fsm: newFSM(), detours: &detours{byName: map[string]detour{}}}
+	n := &Node{self: cfg.Self, store: store, fsm: newFSM(), novitiate: &novitiate{}, detours: &detours{byName: map[string]detour{}}}
 	if l, err := replay(store, snapshots); err == nil && l.changed.Index > 0 { // Raft meets the same errors, and reports them
 		n.unapplied.Store(&l)
 	}

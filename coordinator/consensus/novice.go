@@ -118,7 +118,7 @@ func (n *Node) hasJoined(key string) bool {
 }
 
 func (n *Node) endNovitiate() error {
-	v := &n.novitiate
+	v := n.novitiate
 	if !v.lasts.Load() {
 		return nil
 	}
