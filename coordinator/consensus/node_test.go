@@ -26,13 +26,19 @@ type lab struct {
 
 func (l lab) open(name, dir string) *Node {
 	l.t.Helper()
+	return l.openAs(name, "", dir)
+}
+
+// openAs opens a node that has a key.
+func (l lab) openAs(name, key, dir string) *Node {
+	l.t.Helper()
 	p := Peer{Name: name, Address: name + ":1"}
 	listener, err := l.net.Listen(p.Address)
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	from := l.net.From(name)
-	n, err := Open(Config{Self: p, Dir: dir, Listener: listener, Log: slog.New(slog.DiscardHandler),
+	n, err := Open(Config{Self: p, Key: key, Dir: dir, Listener: listener, Log: slog.New(slog.DiscardHandler),
 		Dial: func(ctx context.Context, p Peer) (net.Conn, error) { return from(ctx, p.Address) }})
 	if err != nil {
 		l.t.Fatal(err)

@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"context"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"testing"
@@ -10,23 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 )
-
-// openAs opens a node that has a key.
-func (l lab) openAs(name, key, dir string) *Node {
-	l.t.Helper()
-	p := Peer{Name: name, Address: name + ":1"}
-	listener, err := l.net.Listen(p.Address)
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	from := l.net.From(name)
-	n, err := Open(Config{Self: p, Key: key, Dir: dir, Listener: listener, Log: slog.New(slog.DiscardHandler),
-		Dial: func(ctx context.Context, p Peer) (net.Conn, error) { return from(ctx, p.Address) }})
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	return n
-}
 
 // pastOf sends a node the first entries of a founder's log, as a leader does that then falls silent.
 func (l lab) pastOf(founder *store, to Peer) {
