@@ -42,7 +42,8 @@ type Dir struct {
 	Host   string // where this host has it
 	About  string // see mirror.Volume
 	// Skip selects the paths that are not the workload's. It may be nil.
-	Skip func(path string) bool
+	Skip   func(path string) bool
+	Picked bool // see mirror.Volume
 	// Opener opens it. If it is nil, Host is opened.
 	Opener func() (*os.File, error)
 	// Volume is nil unless it is one of the spec's volumes.
@@ -133,7 +134,7 @@ func (d Dir) Open() (mirror.Volume, error) {
 
 // OpenCopy opens the directory for receiving files.
 func (d Dir) OpenCopy() (v mirror.Volume, err error) {
-	if v = (mirror.Volume{Number: d.Number, Skip: d.Skip, About: d.About}); v.Skip == nil {
+	if v = (mirror.Volume{Number: d.Number, Skip: d.Skip, Picked: d.Picked, About: d.About}); v.Skip == nil {
 		v.Skip = Nothing
 	}
 	if d.Opener != nil {

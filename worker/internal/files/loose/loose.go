@@ -235,7 +235,8 @@ func Dirs(all []File) (list files.List) {
 			}
 		}
 		if len(sent) > 1 {
-			list = append(list, files.Dir{Number: files.Loose + i, Inside: place, Host: place, Skip: func(name string) bool { return !sent[name] }})
+			skip := func(name string) bool { return !sent[name] }
+			list = append(list, files.Dir{Number: files.Loose + i, Inside: place, Host: place, Skip: skip, Picked: true})
 		}
 	}
 	return list

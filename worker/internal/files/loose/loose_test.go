@@ -3,14 +3,19 @@ package loose
 import (
 	"encoding/binary"
 	"fmt"
+	"io"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"drover/internal/workload"
+	"drover/worker/internal/files"
+	"drover/worker/internal/files/mirror"
 )
 
 // control returns a control segment of PostgreSQL 17 that lists these handles with their counts of references.
@@ -67,5 +72,37 @@ func TestATreeHasTheFilesThatItWritesAndThoseThatPostgreSQLLists(t *testing.T) {
 		if _, there := At(name(n)); there == (n == pinned) { // the others are in use, or not the tree's
 			t.Errorf("file %d is there: %v", n, there)
 		}
+	}
+}
+
+// CRIU links a file while the first pass of a freeze runs, perhaps between the choice of names and the listing.
+func TestANameThatOnePassHasLeftOutComesWithTheNext(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	for _, name := range []string{"sem.a", "link_remap.1"} {
+		if err := os.WriteFile(from+"/"+name, []byte(name), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	time.Sleep(50 * time.Millisecond) // until the directory's time would show any further change
+	sender := files.NewSender(slog.New(slog.DiscardHandler))
+	defer sender.Close()
+	pass := func(when mirror.When, all ...File) {
+		t.Helper()
+		list := Dirs(all)
+		list[0].Host = from
+		err := files.Pipe(func(out io.Writer) error {
+			_, err := sender.Pass(t.Context(), list, func() []int { return nil }, mirror.Look{When: when, Last: when == mirror.Again}, out)
+			return err
+		}, func(in io.Reader) error {
+			return mirror.Apply(t.Context(), in, func(mirror.Copy) (mirror.Volume, error) { return files.Dir{Host: to}.OpenCopy() })
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	pass(mirror.Still, File{Path: Memory + "/sem.a"})
+	pass(mirror.Again, File{Path: Memory + "/sem.a"}, File{Path: Memory + "/link_remap.1"})
+	if got, err := os.ReadFile(to + "/link_remap.1"); string(got) != "link_remap.1" {
+		t.Errorf("the copy has %q: %v", got, err)
 	}
 }

@@ -95,6 +95,8 @@ type Volume struct {
 	Number int
 	Dir    *os.File
 	Skip   func(path string) bool // selects the paths that are not copied
+	// Picked says that Skip may differ from pass to pass. Neither times nor events show that, so each pass lists all names.
+	Picked bool
 	// About is passed to Apply's open function.
 	About string
 	// Key is the key of the local files, or nil if they are not encrypted. The stream carries plain content.
@@ -277,7 +279,7 @@ func (v *volume) pass(ctx context.Context, what Volume, l Look, out *comparer) (
 	if err := v.say(record{Do: doVolume, Volume: what.Number, About: what.About, New: v.passes == 1}); err != nil {
 		return err
 	}
-	if v.look.When == Again && !v.following() && v.sameNames() {
+	if v.look.When == Again && !what.Picked && !v.following() && v.sameNames() {
 		return v.again(ctx)
 	}
 	all, gone, err := v.survey(ctx, what)
