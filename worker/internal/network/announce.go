@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"net"
 	"net/netip"
 	"os"
@@ -20,19 +21,27 @@ import (
 const (
 	announcements = 3
 	announceEvery = 50 * time.Millisecond
+	// A link may drop an announcement: its queue is full, or the TimedFence of an expired lease still stands. It is then
+	// tried again, for about as long as a neighbour takes to ask by itself.
+	droppedEvery = 200 * time.Millisecond
+	droppedFor   = time.Minute
 )
 
 // Announce tells the neighbours that the address is here. IPv4 uses gratuitous ARP, as both request and reply because
 // systems differ; IPv6 uses an unsolicited neighbour advertisement. The first is sent before Announce returns, even
 // behind a fence, so call it only if the address may be visible. Two more follow in the background, unless the address
 // is fenced or removed. In a workload's own namespace, the link's other addresses are announced with it.
+//
+// The error is an errs.NotFound if the address is not here. After an error in sending, the background goes on trying.
 func Announce(ctx context.Context, nsPath string, addr netip.Addr) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	var senders []*sender
+	var here bool
 	err := within(nsPath, func() error {
 		return eachAddress(addr, func(h *netlink.Handle, a netlink.Addr) error {
+			here = true
 			s, err := newSender(h, a.LinkIndex, addr)
 			if s != nil {
 				senders = append(senders, s)
@@ -43,35 +52,45 @@ func Announce(ctx context.Context, nsPath string, addr netip.Addr) error {
 			return err
 		})
 	})
-	if err == nil && len(senders) == 0 {
-		err = errs.New(errs.NotFound, "no link in %s has it", where(nsPath))
-	}
-	for _, s := range senders {
-		if err == nil {
-			err = s.send()
-		}
-	}
-	if err != nil {
+	switch {
+	case err != nil:
 		closeAll(senders)
-		return errs.New(errs.KindOf(err), "announce address %s: %w", addr, err)
+	case !here:
+		err = errs.New(errs.NotFound, "no link in %s has it", where(nsPath))
+	case len(senders) == 0:
+		err = errs.New(errs.Unavailable, "it is on no Ethernet link that is up in %s", where(nsPath))
+	default:
+		err = sendAll(senders)
+		go repeat(nsPath, addr, senders, err)
 	}
-	go repeat(nsPath, addr, senders)
-	return nil
+	return errs.Wrap(err, "announce address %s", addr)
 }
 
-// repeat sends the later announcements, for about 100 ms.
-func repeat(nsPath string, addr netip.Addr, senders []*sender) {
+// repeat sends the later announcements, for about 100 ms. One that was dropped does not count. err is the result of the
+// first.
+func repeat(nsPath string, addr netip.Addr, senders []*sender, err error) {
 	defer closeAll(senders)
-	for range announcements - 1 {
-		wait.For(announceEvery)
+	for left, began := announcements, time.Now(); time.Since(began) < droppedFor; err = sendAll(senders) {
+		pause := droppedEvery
+		if !errors.Is(err, unix.ENOBUFS) { // any other failure counts: the link may have gone
+			left, pause = left-1, announceEvery
+		}
+		if left == 0 {
+			return
+		}
+		wait.For(pause)
 		// Check explicitly, because packet sockets bypass nftables.
 		if fenced, err := Fenced(context.Background(), nsPath, addr); err != nil || fenced || !addressIn(nsPath, addr) {
 			return
 		}
-		for _, s := range senders {
-			_ = s.send() // the first one went out; the link may have gone since
-		}
 	}
+}
+
+func sendAll(senders []*sender) (err error) {
+	for _, s := range senders {
+		err = errors.Join(err, s.send())
+	}
+	return err
 }
 
 func addressIn(nsPath string, addr netip.Addr) (held bool) {

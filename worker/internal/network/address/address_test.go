@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -20,6 +23,7 @@ import (
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/network/address/addresstest"
+	"drover/worker/internal/tree/cgroup"
 )
 
 // TestMain runs the tests as a host of their own, in new namespaces.
@@ -90,4 +94,46 @@ func TestALinkThatCannotBeAskedDoesNotSayThatAnAddressIsFree(t *testing.T) {
 	if who != "" || !errors.Is(err, address.ErrUnknown) {
 		t.Errorf("got %q, %v", who, err)
 	}
+}
+
+// The lease of a source that is rolled back may have expired, and it goes only after the rollback.
+func TestADroppedAnnouncementHoldsUpNothingAndIsSentLater(t *testing.T) {
+	h, neighbour := onASegment(t)
+	a, at := h.Of(workload.Spec{Name: "db", Kind: workload.Run, Address: "10.0.0.50/24", Link: "up"}), net.ParseIP("10.0.0.50")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	mount, err := cgroup.Mount()
+	must(err)
+	group, err := os.MkdirTemp(mount, "drover-test-")
+	must(err)
+	defer os.Remove(group)
+	must(a.Attach(t.Context(), true))
+	defer func() { must(a.Detach(t.Context())) }()
+	expired, err := a.Timed(group)
+	must(err)
+	must(expired.Raise(0, func() error { return nil }))
+
+	target := net.HardwareAddr{2, 0, 0, 0, 0, 1}
+	var seen *netlink.Handle
+	must(network.Within(neighbour, func() (err error) {
+		seen, err = netlink.NewHandle(unix.NETLINK_ROUTE)
+		return err
+	}))
+	defer seen.Close()
+	link, err := seen.LinkByName("eth0")
+	must(err)
+	must(seen.NeighSet(&netlink.Neigh{LinkIndex: link.Attrs().Index, State: netlink.NUD_STALE, IP: at, HardwareAddr: target}))
+
+	must(errors.Join(a.Publish(t.Context()), expired.Remove()))
+	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); runtime.Gosched() {
+		all, _ := seen.NeighList(link.Attrs().Index, netlink.FAMILY_V4) // an interrupted list is asked for again
+		if slices.ContainsFunc(all, func(n netlink.Neigh) bool { return n.IP.Equal(at) && !slices.Equal(n.HardwareAddr, target) }) {
+			return
+		}
+	}
+	t.Error("the neighbour still sends to the target")
 }

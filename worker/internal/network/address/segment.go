@@ -43,13 +43,15 @@ func CanAsk(link string, address netip.Prefix) error {
 }
 
 // publish opens the fence in a namespace, announces the address and calls then. It deletes the fence's rules last,
-// because that is slow.
+// because that is slow. A failed announcement only delays clients, so it does not hold up the tree.
 func (s segment) publish(ctx context.Context, ns string, then func()) error {
 	if err := network.Open(ctx, ns, s.Addr()); err != nil {
 		return err
 	}
-	if err := network.Announce(ctx, ns, s.Addr()); err != nil {
+	if err := network.Announce(ctx, ns, s.Addr()); errs.KindOf(err) == errs.NotFound {
 		return err
+	} else if err != nil && ctx.Err() == nil {
+		s.host.Log.Warn("neighbours may not find a workload at once", "workload", s.workload, "error", err)
 	}
 	then() // not concurrently with Unfence: a half-removed fence may look closed
 	return network.Unfence(ctx, ns, s.Addr())
