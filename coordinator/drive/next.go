@@ -331,12 +331,17 @@ func (v *View) step(s record.Step) Action {
 }
 
 // goBack resumes the source once the target's tree is proven dead. If that tree may have changed shared files, the
-// source's memory no longer matches them. Then the source stays held until a person decides.
+// source's memory no longer matches them. Then the source stays held until a person decides. It also does if the tree may
+// have served beyond a probation whose end only a lost record knew.
 func (v *View) goBack(proof reason.Reason) []Action {
 	m := v.Migration
 	if shared := v.changed(proof); len(shared) > 0 {
 		return v.wait(reason.New(reason.WaitsForDecision, "%s; it ran there on the shared files in %s, and the copy that %s holds remembers them as they were before the move: going on with it may damage them",
 			proof.Text, strings.Join(shared, " and "), m.Source).WithCommand("decide with drover resolve %s", m.ID))
+	}
+	if m.Reconstructed() && proof.Code != reason.NeverRan && !v.cold() {
+		return v.wait(reason.New(reason.WaitsForDecision, "%s; the record of this move was lost, so %s may have served there long after its probation: going back to %s loses all that it has written since the move",
+			proof.Text, m.Workload, m.Source).WithCommand("decide with drover resolve %s", m.ID))
 	}
 	next := "see the workload's log on " + m.Target
 	if v.cold() {

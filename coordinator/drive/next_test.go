@@ -3,6 +3,7 @@ package drive
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/reason"
 	workerapi "drover/worker/api"
 )
 
@@ -316,5 +318,29 @@ func TestOnlySilenceCountsAsLost(t *testing.T) {
 	s.fail(errs.New(errs.Unavailable, "x"), t0.Add(time.Minute))
 	if s.Lost != t0 {
 		t.Errorf("it is lost since %v, not since the first failure", s.Lost)
+	}
+}
+
+func TestOnlyAPersonReclaimsAMoveThatHasServedUnderALostRecord(t *testing.T) {
+	rebuilt := func(v *View) { v.Migration.Transitions[1].Note = record.NoteReconstructed }
+	for name, c := range map[string]struct {
+		view  View
+		waits bool
+	}{
+		"the target has rebooted":         {view(migration.Committed, rebuilt, targetRebooted), true},
+		"only its worker knows of that":   {view(migration.Committed, rebuilt, target(workerapi.StepFailed, signal(9))), true},
+		"it crashes after the rebuild":    {view(migration.Released, rebuilt, target(workerapi.StepReleased, crashed)), true},
+		"it has never run":                {view(migration.Committed, rebuilt, target(workerapi.StepFailed, neverRan)), false},
+		"the record has seen all of that": {view(migration.Released, targetRebooted), false},
+	} {
+		var waits, reclaims bool
+		for _, a := range Next(c.view) {
+			step, _ := a.Change.(record.Step)
+			waits = waits || a.Why.Code == reason.WaitsForDecision
+			reclaims = reclaims || slices.Contains(step.Events, migration.EvReclaim)
+		}
+		if waits != c.waits || reclaims == c.waits {
+			t.Errorf("%s: %s", name, words(Next(c.view)))
+		}
 	}
 }

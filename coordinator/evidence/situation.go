@@ -19,6 +19,7 @@ type Word struct {
 	Early bool // it is silent, but not for long enough to conclude anything
 	Lives bool // it reports the workload alive at the commit's epoch or later
 	Files bool // target: all of the tree's files are on its disks
+	Lost  bool // it reports that the workload went down with the host, at the commit's epoch or later
 }
 
 // Take copies a session's state into w.
@@ -143,6 +144,10 @@ func (a *assessment) alive(first string) {
 func (a *assessment) unfit() {
 	m := a.m
 	a.because("%s", m.Note)
+	if m.Reconstructed() {
+		a.unproven()
+		return
+	}
 	since := at(m.Entered(migration.Frozen))
 	if len(a.spec.Shared()) == 0 {
 		a.may(api.TargetIsDead, m.Target, fmt.Sprintf("read what %s wrote before it ended (drover logs %s): see that it had not done its work", m.Workload, m.Workload),
@@ -153,6 +158,25 @@ func (a *assessment) unfit() {
 	a.may(api.TargetIsDead, m.Target, fmt.Sprintf("see that nothing has changed in those files since %s, or put them back as they were then, from a snapshot, say", since), fmt.Sprintf(
 		"RECLAIM: %s owns %s again, at epoch %d, and lets it go on as it was when it was frozen, on the files as they are now. A database whose files are newer than its memory damages them", m.Source, m.Workload, m.Epoch+2))
 	a.giveUp()
+}
+
+// unproven is unfit for a migration whose record was lost. Nobody knows how long its tree has served on the target, nor,
+// after a reboot, whether its files had reached the disks.
+func (a *assessment) unproven() {
+	m := a.m
+	first := fmt.Sprintf("see how long %s has run on %s (drover logs %[1]s), and copy what you need of its files there", m.Workload, m.Target)
+	if shared := a.spec.Shared(); len(shared) > 0 {
+		first += fmt.Sprintf("; put the shared files in %s back as they were before the move", strings.Join(shared, " and "))
+	}
+	a.may(api.TargetIsDead, m.Target, first, fmt.Sprintf(
+		"RECLAIM: %s owns %s again, at epoch %d, as it was before the move. All that it has written on %s is lost", m.Source, m.Workload, m.Epoch+2, m.Target))
+	if !a.target.Lost {
+		a.giveUp()
+		return
+	}
+	a.may(api.SourceIsDead, m.Source,
+		fmt.Sprintf("see that the files of %s are whole on %s: they may not be if that host went down just after the move", m.Workload, m.Target),
+		fmt.Sprintf("%s ends its copy, and %s stays on %s with what it has written, as after any crash of a host", m.Source, m.Workload, m.Target))
 }
 
 // giveUp offers the choice to end the source's copy, if the target has all files that moved with the tree.

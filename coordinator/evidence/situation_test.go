@@ -140,3 +140,20 @@ func TestAPersonsWordIsEvidenceAndStaysUnknown(t *testing.T) {
 		t.Errorf("shown %q, not known %q, wrong %q", e.Holds, e.Unknown, e.Wrong)
 	}
 }
+
+func TestAPersonMayKeepTheFilesOfATargetThatWentDownUnderALostRecord(t *testing.T) {
+	m := waiting(migration.Committed, func(m *record.Migration) {
+		m.NoteCode, m.Transitions = reason.WaitsForDecision, []api.Transition{{Note: record.NoteReconstructed}}
+	})
+	w := record.Workload{Spec: workload.Spec{Volumes: []workload.Volume{{Host: "/srv", Inside: "/data"}}}}
+	for hasFiles, want := range map[bool][]api.Decision{true: {api.TargetIsDead, api.SourceIsDead}, false: {api.TargetIsDead}} {
+		failed := with(says(target(9, workerapi.StepFailed)), func(w *Word) { w.Lost = hasFiles })
+		var may []api.Decision
+		for _, c := range Assess(m, w, says(source(9, workerapi.StepStaged)), failed).Choices {
+			may = append(may, c.Decision)
+		}
+		if !slices.Equal(may, want) {
+			t.Errorf("the target has its files: %t; got %v", hasFiles, may)
+		}
+	}
+}

@@ -11,6 +11,15 @@ import (
 	workerapi "drover/worker/api"
 )
 
+// NoteReconstructed is the note of the last transition that a rebuild or a takeover has written for a migration.
+const NoteReconstructed = "reconstructed from what the hosts had done"
+
+// Reconstructed reports whether a rebuild or a takeover has recorded m. The lost record may have ended its probation, and
+// no host can tell: they learn of that only when they are told to finish.
+func (m Migration) Reconstructed() bool {
+	return slices.ContainsFunc(m.Transitions, func(t api.Transition) bool { return t.Note == NoteReconstructed })
+}
+
 // move is a migration as its hosts know it.
 type move struct {
 	workerapi.Part                // what is the same on both
@@ -87,7 +96,7 @@ func (r *rebuilder) outcome(m *move) migration.Phase {
 	_, hasSource := r.surveys[m.Source]
 	_, hasTarget := r.surveys[m.Target]
 	trees := r.trees[m.Spec.Name]
-	arrived := trees[m.Target].Epoch > m.Epoch && lives[trees[m.Target].State] == Started
+	arrived := trees[m.Target].Epoch > m.Epoch && slices.Contains([]Life{Started, Exited, Lost}, lives[trees[m.Target].State])
 	frozen := m.source.Step != workerapi.StepOpen && m.source.Step != workerapi.StepReady
 	switch {
 	case m.heard(migration.Reclaim), trees[m.Source].Epoch == m.Epoch+2 && lives[trees[m.Source].State] == Started:
@@ -97,7 +106,7 @@ func (r *rebuilder) outcome(m *move) migration.Phase {
 	case m.source.Step == workerapi.StepDone, m.target.Step == workerapi.StepDone, arrived && !m.target.Open(),
 		m.target.Step == workerapi.StepReleased && !m.source.Open():
 		return migration.Released
-	case m.target.Verdict == migration.Commit && r.Migrations[m.Migration].ProbationOver: // no host can tell, if both have rebooted
+	case r.Migrations[m.Migration].ProbationOver: // no host can tell, if both have rebooted or the target is off
 		return migration.Released
 	case !hasTarget && frozen && len(m.Spec.Shared()) > 0: // the target may have changed those files: a person decides
 		return migration.Committed
@@ -132,7 +141,7 @@ func (r *rebuilder) reopen(w Workload, m *move) error {
 	}
 	err := Step{
 		Migration: m.Migration, From: migration.Admitted, Epoch: m.Epoch, Events: events,
-		Note: "reconstructed from what the hosts had done", Reason: "the coordinators' majority was lost",
+		Note: NoteReconstructed, Reason: "the coordinators' majority was lost",
 	}.apply(r.State, r.c)
 	if err == nil && phase == migration.Released {
 		err = Note{Migration: m.Migration, Phase: phase, ProbationOver: true}.apply(r.State, r.c)
@@ -143,6 +152,9 @@ func (r *rebuilder) reopen(w Workload, m *move) error {
 		r.Migrations[m.Migration] = now
 	}
 	r.note("migration %s of %s goes on from %s", m.Migration, w.Name, phase)
+	if _, answers := r.surveys[m.Target]; !answers && phase == migration.Reclaimed {
+		r.note("%s goes back to %s as it was before the move: what it has written on %s is lost", w.Name, m.Source, m.Target)
+	}
 	w = r.Workloads[w.Name]
 	if _, has := r.trees[w.Name][w.Owner]; !has && phase != migration.Committed {
 		r.put(r.lose(w))

@@ -47,6 +47,8 @@ func TestARebuildFollowsTheHostsWhateverTheRecordSaw(t *testing.T) {
 		{"the source is dead", "", "running 2 released commit", "b 2 started", migration.Released},
 		{"the source has finished, the target has rebooted", "fenced 2 done commit", "lost 2 failed commit", "b 2 started", migration.Released},
 		{"the target has finished", "held 1 staged", "running 2", "b 2 started", migration.Released},
+		{"the target has finished, and rebooted", "held 1 staged", "lost 2", "b 2 started", migration.Released},
+		{"both have rebooted", "lost 1 failed commit", "lost 2 failed commit", "b 2 started", migration.Committed},
 		{"the target is off", "held 1 staged commit", "off", "a 3 started", migration.Reclaimed},
 		{"shared files, the target is off", "held 1 staged", "off", "b 2 started", migration.Committed},
 		{"it was aborted, then recovered on the target", "migrating 1 open", "running 2 undone abort", "b 2 started", ""},
@@ -61,7 +63,7 @@ func TestARebuildFollowsTheHostsWhateverTheRecordSaw(t *testing.T) {
 			_, err := b.Rebuild("c1", Rebuilt{Generation: 1, Off: []string{"b", "c"}}, surveys)
 			w := b.Workloads["w"]
 			got, phase := fmt.Sprintf("%s %d %s", w.Owner, w.Epoch, w.Life), b.Migrations[w.Migration].Phase
-			if err != nil || got != c.want || phase != c.phase {
+			if err != nil || got != c.want || phase != c.phase || b.Migrations[w.Migration].Reconstructed() != (phase != "") {
 				t.Errorf("%s, record %d: got %s %s (%v), want %s %s", c.what, i, got, phase, err, c.want, c.phase)
 			}
 		}
@@ -70,14 +72,27 @@ func TestARebuildFollowsTheHostsWhateverTheRecordSaw(t *testing.T) {
 
 // The source was down when probation ended, and the target has served until it went down too.
 func TestARebuildDoesNotPutAMoveOnProbationAgain(t *testing.T) {
-	b := settled(t).do(Format{To: 3}, admit("m"),
-		step(migration.Admitted, 1, migration.EvBegin, migration.EvFreeze, migration.EvStaged, migration.EvHeld, migration.EvCommit, migration.EvReleased),
-		Note{Migration: "m", Phase: migration.Released, ProbationOver: true})
-	_, err := b.Rebuild("c1", Rebuilt{Generation: 1, Off: []string{"c"}}, map[string]workerapi.Survey{
+	for _, off := range [][]string{{"c"}, {"b", "c"}} {
+		b := settled(t).do(Format{To: 3}, admit("m"),
+			step(migration.Admitted, 1, migration.EvBegin, migration.EvFreeze, migration.EvStaged, migration.EvHeld, migration.EvCommit, migration.EvReleased),
+			Note{Migration: "m", Phase: migration.Released, ProbationOver: true})
+		surveys := map[string]workerapi.Survey{
+			"a": surveyed(migration.Source, "lost 1 failed commit", false), "b": surveyed(migration.Target, "lost 2 failed commit", false),
+		}
+		delete(surveys, off[0])
+		_, err := b.Rebuild("c1", Rebuilt{Generation: 1, Off: off}, surveys)
+		if m := b.Migrations["m"]; err != nil || !m.ProbationOver || b.Workloads["w"].Owner != "b" {
+			t.Errorf("with %v off, a RECLAIM can take back what the target has written: %+v, %v", off, m, err)
+		}
+	}
+}
+
+func TestATakeoverKnowsThatAMovesProbationMayBeOver(t *testing.T) {
+	got, err := New().Reconstruct("w", map[string]workerapi.Survey{
 		"a": surveyed(migration.Source, "lost 1 failed commit", false), "b": surveyed(migration.Target, "lost 2 failed commit", false),
-	})
-	if m := b.Migrations["m"]; err != nil || !m.ProbationOver || b.Workloads["w"].Owner != "b" {
-		t.Errorf("a RECLAIM can take back what the target has written: %+v, %v", m, err)
+	}, nil, "ada", time.Now())
+	if err != nil || got.Workload.Owner != "b" || got.Migration == nil || !got.Migration.Reconstructed() {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	stored "drover/coordinator/record"
 	"drover/internal/migration"
 	"drover/testenv/year/script"
 )
@@ -20,6 +21,7 @@ type record struct {
 	asked     time.Time               // when the look began that last has the newest of
 	last      map[string]api.Workload // also of those that are gone
 	rollbacks map[string]rollback
+	settled   time.Time // when the round before has ended; only settling uses it
 }
 
 // rollback is a time whose writes to a workload drover has given up.
@@ -71,7 +73,14 @@ func (w *world) lookAtMigrations() bool {
 				back.from = t.Time
 			case migration.Reclaimed:
 				back.to = t.Time
-				w.record.gaveUp(string(m.ID), back)
+				// A rebuilt record lacks the time of COMMIT. It may give up writes only on a person's or a host's word.
+				vouched := strings.HasPrefix(t.Note, "on the word of ") || t.Note == stored.NoteReconstructed
+				if vouched && (stored.Migration{Transitions: m.Transitions}).Reconstructed() {
+					back.from = w.record.settled
+				}
+				if back.from.Before(back.to) {
+					w.record.gaveUp(string(m.ID), back)
+				}
 			}
 		}
 	}

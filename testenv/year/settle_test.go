@@ -61,6 +61,7 @@ func (w *world) settle() {
 		return
 	}
 	w.intents.Clear()
+	w.record.settled = time.Now()
 	w.removeScratch()
 	w.measure()
 }
@@ -127,6 +128,7 @@ func (s *settling) undoOf(d definition) *obstacle {
 		return hindered(5, "%s is removed", d.name)
 	case w.Migration != "":
 		s.try("limit", d.name, "none")
+		s.decide(w)
 		return hindered(5, "%s is moving: %v", d.name, w.Reasons)
 	case state == workload.Exited && asked(ended):
 		s.try("start", d.name)
@@ -160,6 +162,16 @@ func (s *settling) undoOf(d definition) *obstacle {
 		}
 	}
 	return nil
+}
+
+// decide resolves a move that waits for a person. It takes the last choice, which keeps the target's writes if any does.
+func (s *settling) decide(w api.Workload) {
+	var now api.Situation
+	waits := slices.ContainsFunc(w.Reasons, func(r reason.Reason) bool { return r.Code == reason.WaitsForDecision })
+	if waits && s.ask(&now, "resolve", string(w.Migration)) && len(now.Choices) > 0 {
+		c := now.Choices[len(now.Choices)-1]
+		s.try("resolve", string(w.Migration), "--"+string(c.Decision), "--vouch", c.Host, "--reason", "looked at its files")
+	}
 }
 
 func (s *settling) follow(advice string) {

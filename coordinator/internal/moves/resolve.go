@@ -61,6 +61,7 @@ func (mv *Moves) wordOf(ctx context.Context, m record.Migration, role migration.
 	word := evidence.Word{Answer: api.Answer{Host: name, Role: role, Heard: said.At, Boot: mv.fleet.Boot(name)}}
 	if st, ok := mv.fleet.Status(name, m.Workload); ok {
 		word.Lives = st.Epoch > m.Epoch && (st.State == workload.Running || st.State == workload.Stopped)
+		word.Lost = st.Epoch > m.Epoch && st.State == workload.Lost
 	}
 	h, err := mv.node.Host(name)
 	if err != nil {
