@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +30,11 @@ func BenchmarkColdDatabase(b *testing.B) {
 		cold := outage(b, db, func() error {
 			m, err := c.Migrate(b.Context(), nil, db.Name, c.Workers[i%2].Name, "--mode", "cold", "--deadline", "1h")
 			progress("recorded %s, predicted %s; %s\n%s", m.Blackout, m.Downtime.Predicted, phases(m), roundsOf(m))
+			for line := range strings.Lines(c.Workers[(i+1)%2].Daemon.Log()) {
+				if strings.Contains(line, string(m.ID)) && strings.Contains(line, " took=") { // the stop, and the last files
+					progress("%s", strings.TrimSpace(line))
+				}
+			}
 			return err
 		})
 		if err := db.Check(b.Context()); err != nil {

@@ -80,6 +80,16 @@ func (x *table) writeDirectly(at int64) error {
 	return err
 }
 
+// evicted returns a function that calls do when the file has left the page cache.
+func (x *table) evicted(do func() error) func() error {
+	return func() error {
+		for _, n := range x.source.volumes[3].nodes {
+			n.content.mapped.Close()
+		}
+		return errors.Join(unix.Fadvise(x.fd, 0, 0, unix.FADV_DONTNEED), do())
+	}
+}
+
 // pinned returns a function that calls do while a pipe holds the folio of a page.
 func (x *table) pinned(page int64, do func() error) func() error {
 	return func() error {
@@ -110,6 +120,24 @@ func TestOnlyWhatWasWrittenIsRead(t *testing.T) {
 		}
 	}
 	t.Errorf("for two writes %d bytes were read and %d sent", found.Looked, found.Sent)
+}
+
+func TestWhatHasOnlyLeftTheCacheIsNotRead(t *testing.T) {
+	x := newTable(t, block)
+	var found Found
+	for range 5 { // the kernel may drop an event meanwhile
+		x.settle()
+		var cached unix.Cachestat_t
+		look := func() error { return unix.Cachestat(uint(x.fd), &unix.CachestatRange{}, &cached, 0) }
+		if err := errors.Join(x.evicted(look)(), x.scribble(100*block, block)); err != nil {
+			t.Fatal(err)
+		}
+		found = x.pass(Still)
+		if x.equal("a write"); cached.Cache < tableSize/block/2 && found.Looked <= tableSize/16 {
+			return
+		}
+	}
+	t.Errorf("for one write %d bytes were read, or the file has stayed in the cache", found.Looked)
 }
 
 // Each change comes alone, so that no other one has the file read whole.
@@ -143,6 +171,9 @@ func TestEventsTellEachKindOfChange(t *testing.T) {
 			{"a clone into such a folio", x.pinned(72, func() error {
 				return unix.IoctlFileCloneRange(x.fd, &unix.FileCloneRange{Src_fd: int64(x.fd), Src_length: block, Dest_offset: 74 * block})
 			})},
+			{"a write to what is not cached", x.evicted(func() error { return x.scribble(600*block, 100) })},
+			{"a hole in that", x.evicted(allocate(unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 910))},
+			{"the first direct write, into that", x.evicted(func() error { x.pass(Still); return x.writeDirectly(901 * block) })},
 			{"direct writes", twice(func() error { return x.writeDirectly(400 * block) })},
 			{"a hole", allocate(unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 800)},
 			{"a direct write into the hole", func() error { return x.writeDirectly(801 * block) }},

@@ -129,6 +129,9 @@ var kinds = []struct {
 	{name: "very long write", rare: true, do: func(w *torturer) error { return w.write("long", 0, len(w.long)) }},
 	{name: "direct", do: (*torturer).writeDirectly, optional: true},
 	{name: "asynchronous", do: (*torturer).submit, optional: true},
+	{name: "evict", do: func(w *torturer) error {
+		return w.between(func(_, to int) error { return unix.Fadvise(to, 0, 0, unix.FADV_DONTNEED) })
+	}},
 	{name: "store", do: func(w *torturer) error { w.store(); return nil }},
 	{name: "another's store", rare: true, do: (*torturer).fork},
 	{name: "map, store and unmap", do: func(w *torturer) error {

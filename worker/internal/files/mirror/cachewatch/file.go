@@ -17,6 +17,8 @@ type Volume struct {
 	device   uint64 // as stat(2) shows it
 	super    uint64 // as the events do
 	btrfs    bool
+	// direct says that only direct writes change what is not in the cache, and that they are reported.
+	direct bool
 }
 
 // Open prepares to watch files on the file system of a directory. It fails where events cannot be had or trusted.
@@ -47,6 +49,7 @@ func Open(dir *os.File) (*Volume, error) {
 		v.Close()
 		return nil, fmt.Errorf("try the page cache's events: %w", err)
 	}
+	v.direct = fs.Type == unix.EXT4_SUPER_MAGIC && v.reportsDirectWrites(dir)
 	return v, nil
 }
 
@@ -75,8 +78,10 @@ type File struct {
 	key      key
 	changed  ranges // since the last Take
 	dirty    ranges // may change without an event
+	uncached ranges // have left the cache, and count as changed once the cache is bypassed
 	reshaped bool
 	btrfs    bool
+	buffered bool // all writes have surely gone through the cache
 }
 
 // evictLocked notes that a folio has left the cache.
@@ -90,7 +95,17 @@ func (w *File) evictLocked(folio Range) {
 		largest := page / 8 * page // what a page table maps
 		folio.End = (folio.End + largest - 1) / largest * largest
 	}
-	w.changed.add(folio)
+	if w.buffered {
+		w.uncached.add(folio)
+	} else {
+		w.changed.add(folio)
+	}
+}
+
+// bypassLocked notes that the file may be written directly. All evictions count from now on, also the earlier ones.
+func (w *File) bypassLocked() {
+	w.buffered = false
+	w.changed.add(w.uncached.take()...)
 }
 
 // Watch starts watching a file, which initially counts as entirely changed. f need not stay open.
@@ -103,7 +118,7 @@ func (v *Volume) Watch(f *os.File) (*File, error) {
 		return nil, errors.New("it is on another file system")
 	}
 	l := v.listener
-	w := &File{listener: l, key: keyOf(v.super, st.Ino), btrfs: v.btrfs}
+	w := &File{listener: l, key: keyOf(v.super, st.Ino), btrfs: v.btrfs, buffered: v.direct}
 	w.dirty.add(everything)
 	l.mu.Lock()
 	defer l.mu.Unlock()

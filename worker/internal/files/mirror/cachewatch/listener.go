@@ -38,6 +38,7 @@ type listener struct {
 	files    map[key][]*File
 	stamps   map[key][]*Stamps
 	lost     uint64 // events, as last counted
+	unseen   uint64 // direct reads and writes, as last counted
 	unread   uint64 // how often the ring could not be read
 }
 
@@ -171,6 +172,8 @@ func (l *listener) drainLocked() {
 				f.dirty.add(folio)
 			case evicted:
 				f.evictLocked(folio)
+			case bypassed:
+				f.bypassLocked()
 			default:
 				f.reshaped = true
 			}
@@ -181,20 +184,28 @@ func (l *listener) drainLocked() {
 // catchUpLocked brings all files up to date, also if events were lost.
 func (l *listener) catchUpLocked() {
 	l.drainLocked()
-	if lost, err := l.countLostLocked(false); err != nil || lost != l.lost {
+	if lost, err := l.countLostLocked(dirtied, evicted, reshaped); err != nil || lost != l.lost {
 		l.lost = lost
 		l.distrustLocked()
 	}
+	if unseen, err := l.countLostLocked(bypassed); err != nil || unseen != l.unseen {
+		l.unseen = unseen
+		for _, same := range l.files {
+			for _, f := range same {
+				f.bypassLocked()
+			}
+		}
+	}
 }
 
-// countLostLocked counts the events for which the ring had no room, or the kernel did not run the program: one of
-// those for stamps, or one of the others.
-func (l *listener) countLostLocked(stamps bool) (lost uint64, err error) {
+// countLostLocked counts the events for which the ring had no room, and those of these kinds for which the kernel did
+// not run the program.
+func (l *listener) countLostLocked(kinds ...int32) (lost uint64, err error) {
 	if err := l.overflows.Lookup(uint32(0), &lost); err != nil {
 		return 0, err
 	}
 	for t, p := range l.programs {
-		if (t.kind == stamped) != stamps {
+		if !slices.Contains(kinds, t.kind) {
 			continue
 		}
 		stats, err := p.Stats()

@@ -78,3 +78,40 @@ func (v *Volume) probe(dir *os.File) error {
 	}
 	return nil
 }
+
+// reportsDirectWrites reports whether a direct write to a scratch file gives its event. Some mounts make none directly.
+func (v *Volume) reportsDirectWrites(dir *os.File) bool {
+	fd, err := openScratch(dir)
+	if err != nil {
+		return false
+	}
+	f := os.NewFile(uintptr(fd), "a scratch file")
+	defer f.Close()
+	w, err := v.Watch(f)
+	if err != nil {
+		return false
+	}
+	defer w.Close()
+	aligned, err := unix.Mmap(-1, 0, os.Getpagesize(), unix.PROT_READ, unix.MAP_ANON|unix.MAP_PRIVATE)
+	if err != nil {
+		return false
+	}
+	defer unix.Munmap(aligned)
+	if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_DIRECT); err != nil {
+		return false
+	}
+	for range 2 { // into a hole, and over data
+		v.listener.mu.Lock()
+		w.buffered = true
+		v.listener.mu.Unlock()
+		_, err := unix.Pwrite(fd, aligned, 0)
+		v.listener.mu.Lock()
+		v.listener.drainLocked()
+		seen := !w.buffered
+		v.listener.mu.Unlock()
+		if err != nil || !seen {
+			return false
+		}
+	}
+	return true
+}

@@ -26,6 +26,7 @@ const (
 	evicted
 	reshaped // cut, punched, zeroed or shifted
 	stamped  // given a ctime
+	bypassed // read or written directly
 )
 
 // An event is five numbers of 8 bytes. The programs put it together on their stack, at these offsets from its start.
@@ -62,6 +63,8 @@ var ofFileSystem = map[int64][]tracepoint{
 		{"ext4_zero_range", reshaped, 0, "inode"},
 		{"ext4_collapse_range", reshaped, 0, "inode"},
 		{"ext4_insert_range", reshaped, 0, "inode"},
+		{"iomap_dio_rw_begin", bypassed, 0, "kiocb"},
+		{"iomap_dio_complete", bypassed, 0, "kiocb"}, // of one that has begun before the watch
 	},
 	unix.BTRFS_SUPER_MAGIC: nil, // it has no such tracepoints: see File.evictLocked
 	unix.XFS_SUPER_MAGIC: {
@@ -87,6 +90,8 @@ func (a *assembler) program(t tracepoint, files, ring, lost *ebpf.Map) asm.Instr
 	case "folio":
 		findInode = slices.Concat(a.read(argument, "folio", "mapping"), a.read(asm.R0, "address_space", "host"))
 		describe = a.describeFolio(argument)
+	case "kiocb":
+		findInode = slices.Concat(a.read(argument, "kiocb", "ki_filp"), a.read(asm.R0, "file", "f_inode"))
 	case "xfs_inode":
 		offset, _ := a.field("xfs_inode", "i_vnode")
 		findInode = append(findInode, asm.Add.Imm(asm.R0, offset))

@@ -79,7 +79,7 @@ func (s *Stamps) Take() (inodes map[uint64]bool, complete bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.drainLocked()
-	lost, err := l.countLostLocked(true)
+	lost, err := l.countLostLocked(stamped)
 	inodes, complete = s.inodes, s.inodes != nil && err == nil && lost == s.lost
 	s.inodes, s.lost = map[uint64]bool{}, lost
 	return inodes, complete
