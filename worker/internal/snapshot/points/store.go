@@ -3,7 +3,6 @@ package points
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -18,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/atrest"
-	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/retention"
@@ -190,84 +188,6 @@ const (
 	encryptedFormat = 2
 	packedFormat    = 3
 )
-
-func formatOf(dir string) int {
-	if _, packed := packedIn(dir); packed {
-		return packedFormat
-	}
-	if keyOf(dir) == "" {
-		return plainFormat
-	}
-	return encryptedFormat
-}
-
-// state is the file that marks a point's directory complete and flushed.
-type state struct {
-	Format int `json:"format"`
-	workerapi.Point
-}
-
-func readPoint(dir string) (workerapi.Point, error) {
-	s, err := readState(dir)
-	return s.Point, err
-}
-
-func readState(dir string) (s state, err error) {
-	b, err := readChecked(filepath.Join(dir, stateFile))
-	if err != nil {
-		switch twin, failed := readChecked(filepath.Join(dir, stateTwin)); {
-		case !errors.Is(failed, fs.ErrNotExist):
-			b, err = twin, failed
-		case errors.Is(err, errUnchecked): // of an earlier release
-			err = nil
-		}
-	}
-	if err == nil {
-		err = json.Unmarshal(b, &s)
-	}
-	if err == nil && s.Format != formatOf(dir) {
-		err = errs.New(errs.Refused, "the restore point in %s has format %d, which this release does not know", dir, s.Format)
-		if s.Format == encryptedFormat {
-			err = errors.New(keyFile + " is missing")
-		}
-	}
-	s.Dir = dir
-	return s, err
-}
-
-// writePoint flushes a point's directory and marks it complete.
-func writePoint(dir string, p workerapi.Point) error { return writeState(dir, state{formatOf(dir), p}) }
-
-func writeState(dir string, s state) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	if err := unix.Syncfs(int(d.Fd())); err != nil {
-		return err
-	}
-	text, err := json.Marshal(s)
-	if err == nil {
-		err = writeChecked(filepath.Join(dir, stateFile), text)
-	}
-	if err != nil {
-		return err
-	}
-	if err := writeChecked(filepath.Join(dir, stateTwin), text); err != nil {
-		return err
-	}
-	return unmark(dir)
-}
-
-// writeJSON replaces a file by one that survives a power cut.
-func writeJSON(path string, v any) error {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return durable.Replace(path, b)
-}
 
 // newest returns the newest point, nil if there is none. Store.mu is held.
 func (k *kept) newest() *workerapi.Point {
@@ -443,67 +363,6 @@ func (s *Store) releases(k *kept, side *side) func() {
 		side.use.RUnlock()
 		s.follow(k)
 	}
-}
-
-// droppedPrefix begins the name of a workload's directory while it is removed. What a crash leaves of it would otherwise
-// count as damaged points.
-const droppedPrefix = ".dropped-"
-
-// Drop removes all points of a workload.
-func (s *Store) Drop(ctx context.Context, name string) error {
-	return s.drop(ctx, name, func([]workerapi.Point) error { return nil })
-}
-
-// drop removes all points of a workload, unless may refuses that.
-func (s *Store) drop(ctx context.Context, name string, may func([]workerapi.Point) error) error {
-	s.mu.Lock()
-	k := s.all[name]
-	s.mu.Unlock()
-	if k == nil {
-		return nil
-	}
-	done, err := k.take(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
-	if err := may(s.Points(name)); err != nil {
-		return err
-	}
-	k.copying.Lock()
-	defer k.copying.Unlock()
-	ended, err := s.endHistory(ctx, k)
-	if err != nil {
-		return err
-	}
-	defer ended()
-	for i := range k.sides {
-		k.sides[i].use.Lock()
-		defer k.sides[i].use.Unlock()
-	}
-	dropped := filepath.Join(s.dir, droppedPrefix+name)
-	if os.RemoveAll(dropped) == nil && os.Rename(k.dir, dropped) == nil { // or, on a full disk, they are removed in place
-		_ = durable.Sync(s.dir)
-	}
-	for i := range k.sides {
-		if err := breakPoint(k.sides[i].dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return errs.New(errs.Failed, "remove the restore points of %s: %w", name, err)
-		}
-	}
-	s.mu.Lock()
-	older := k.older
-	k.sides[0].point, k.sides[1].point, k.older, k.log, k.until = nil, nil, nil, nil, nil
-	k.sides[0].seal, k.sides[1].seal, k.condition, k.wholes = nil, nil, condition{}, k.wholes+1
-	s.mu.Unlock()
-	for _, p := range older {
-		s.remove(p.Dir)
-	}
-	for _, dir := range []string{k.dir, dropped} {
-		if err := os.RemoveAll(dir); err != nil {
-			return errs.New(errs.Failed, "remove the restore points of %s: %w", name, err).WithNext("remove %s by hand", dir)
-		}
-	}
-	return nil
 }
 
 // take waits for its turn to change a workload's points.
