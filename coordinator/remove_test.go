@@ -1,8 +1,11 @@
 package coordinator
 
 import (
+	"context"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -95,6 +98,34 @@ func TestAHostThatCannotBeAskedKeepsWhatItHas(t *testing.T) {
 		stays := must(c.any().Remove(t.Context(), "redis", api.RemoveOptions{Force: true}))(t)
 		if len(stays.Unheard) != 1 || stays.Unheard[0] != "alpha" || len(alpha.trees) != 1 {
 			t.Errorf("it stays on %v, and alpha has %d trees", stays.Unheard, len(alpha.trees))
+		}
+	})
+}
+
+func TestARemovalEndsThoughItsCallerHangsUp(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		c.runDB("alpha")
+		ctx, hangUp := context.WithCancel(t.Context())
+		gone := errs.New(errs.NotFound, "it is gone") // which is as good as success
+		c.world.fail(fault{host: "alpha", call: "Remove", after: true, err: gone, then: func() { hangUp(); synctest.Wait() }})
+		if _, err := c.api("c1").Remove(ctx, "redis", api.RemoveOptions{Force: true}); err == nil {
+			t.Error("the caller has heard the answer")
+		}
+		c.waitFor("the record has let go of it too", func() bool { return c.shows() == "nothing" })
+	})
+}
+
+func TestARemovalWhoseAnswerIsLostSaysHowToEndIt(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		c.runDB("alpha")
+		c.world.fail(fault{host: "alpha", call: "Remove", after: true})
+		if err := c.remove(api.RemoveOptions{Force: true}); !strings.Contains(errs.NextOf(err), "repeat the command") {
+			t.Errorf("%v, and next: %s", err, errs.NextOf(err))
+		}
+		if err := c.remove(api.RemoveOptions{Force: true}); err != nil || c.shows() != "nothing" {
+			t.Errorf("repeated, it leaves %s: %v", c.shows(), err)
 		}
 	})
 }

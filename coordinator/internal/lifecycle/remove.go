@@ -58,13 +58,37 @@ func (l *Lifecycle) Remove(ctx context.Context, name string, o api.RemoveOptions
 			return stays, err
 		}
 	}
-	if err := host.Remove(ctx, name, o.Force); err != nil && errs.KindOf(err) != errs.NotFound {
-		return stays, errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
+	err = l.forget(ctx, w, func(ctx context.Context) *errs.Error {
+		if err := host.Remove(ctx, name, o.Force); err != nil && errs.KindOf(err) != errs.NotFound {
+			return errs.New(errs.KindOf(err), "remove %s from %s: %w", name, w.Owner, err)
+		}
+		keep(&stays, w.Owner, owners.Spec, false)
+		stays.Unit, stays.Points = unitLeft(w), l.pointHosts(w)
+		return nil
+	})
+	return stays, err
+}
+
+// forgetWithin bounds forget. The owner may have to end a tree first.
+const forgetWithin = 10 * time.Minute
+
+// forget has a workload's owner let go of it by order, and then removes it from the record. It goes on if the caller
+// hangs up, because the workload counts as lost between the two.
+func (l *Lifecycle) forget(ctx context.Context, w record.Workload, order func(context.Context) *errs.Error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forgetWithin)
+	defer cancel()
+	defer context.AfterFunc(l.fleet.Lead, cancel)()
+	if err := order(ctx); err != nil {
+		if kind := errs.KindOf(err); (kind == errs.Unavailable || kind == errs.Timeout) && !errors.Is(err, rpc.ErrUnknownCall) {
+			return err.WithNext("%s may have done it all the same: repeat the command when it answers", w.Owner)
+		}
+		return err
 	}
-	keep(&stays, w.Owner, owners.Spec, false)
-	stays.Unit, stays.Points = unitLeft(w), l.pointHosts(w)
-	l.fleet.Drop(w.Owner, name)
-	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: name, Epoch: w.Epoch})
+	l.fleet.Drop(w.Owner, w.Name)
+	if err := l.node.Record(ctx, record.WorkloadRemove{Name: w.Name, Epoch: w.Epoch}); err != nil {
+		return errs.New(errs.KindOf(err), "host %s has let go of %s, and the record has not: %w", w.Owner, w.Name, err).WithNext("repeat the command")
+	}
+	return nil
 }
 
 // removeLost forgets a workload whose owner is no member any more, and what other hosts have of it.

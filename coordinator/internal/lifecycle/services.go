@@ -243,13 +243,14 @@ func (l *Lifecycle) Release(ctx context.Context, name string) (stays api.Removal
 	if stays, err = l.removeCopies(ctx, w, workload.Status{}, false); err != nil {
 		return stays, err
 	}
-	if err := host.Release(ctx, name, w.Epoch); err != nil && (errs.KindOf(err) != errs.NotFound || errors.Is(err, rpc.ErrUnknownCall)) {
-		return stays, failedOn("release", w, err)
-	}
-	l.fleet.Drop(w.Owner, name)
 	keep(&stays, w.Owner, w.Spec, false)
 	stays.Unit, stays.Address = unitLeft(w), w.Spec.Address
-	return stays, l.node.Record(ctx, record.WorkloadRemove{Name: name, Epoch: w.Epoch})
+	return stays, l.forget(ctx, w, func(ctx context.Context) *errs.Error {
+		if err := host.Release(ctx, name, w.Epoch); err != nil && (errs.KindOf(err) != errs.NotFound || errors.Is(err, rpc.ErrUnknownCall)) {
+			return failedOn("release", w, err)
+		}
+		return nil
+	})
 }
 
 // unitLeft returns the unit of a workload that may have been on other hosts, "" if there is none.
