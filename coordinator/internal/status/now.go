@@ -74,8 +74,10 @@ func (v *Status) statusNow(w record.Workload, now time.Time) (st workload.Status
 		st.State, st.ExitCode, st.Signal, st.Exited = workload.Exited, w.ExitCode, w.Signal, w.ExitedAt
 		why = troubleOf(w, st)
 	case w.Life == record.Lost:
-		st.State, st.Exited, why = workload.Lost, w.ExitedAt, append(why, v.orRecover(w, Lost(w)))
-		if left, _ := v.fleet.Status(w.Owner, w.Name); left.State == workload.Fenced {
+		left, has := v.fleet.Status(w.Owner, w.Name)
+		unknown := !has && host.At.After(w.Since) && !v.fleet.Silent(w.Owner, now) && v.fleet.NewestPoint(w) == nil
+		st.State, st.Exited, why = workload.Lost, w.ExitedAt, append(why, v.orRecover(w, whyLost(w, unknown)))
+		if left.State == workload.Fenced {
 			why = []reason.Reason{takenForDead(w)}
 		}
 	case v.fleet.Silent(w.Owner, now):

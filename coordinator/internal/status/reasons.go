@@ -71,6 +71,17 @@ func Missing(w record.Workload) reason.Reason {
 		WithCommand("look on %s whether it still runs; drover rm --force %s forgets it", w.Owner, w.Name)
 }
 
+// whyLost explains a workload that the record has as lost. unknown says that its host answers and does not have it. If a
+// rebuild has found it so, it was probably removed or released after the record's backup, and it may well run.
+func whyLost(w record.Workload, unknown bool) reason.Reason {
+	if !unknown || !w.FilesUnsure {
+		return Lost(w)
+	}
+	why := Missing(w)
+	why.Since = w.Since
+	return why.WithCommand("if it was removed or released, drover rm %s forgets it; else drover show %[1]s prints the command that starts it anew", w.Name)
+}
+
 // migrationReasons says what a migration waits for, and why it was aborted or its workload given back to the source.
 func migrationReasons(m record.Migration, waits []reason.Reason) (all []reason.Reason) {
 	if !m.Phase.Final() {

@@ -123,3 +123,20 @@ func TestWhatOnlyPeopleNeedToKnowHasReasonsToo(t *testing.T) {
 	has(slowReasons(record.Migration{Phase: migration.Copying}, slow), reason.BandwidthLimited, reason.WorkloadThrottled)
 	has(slowReasons(record.Migration{Phase: migration.Done, Blackout: time.Hour}, slow), reason.BlackoutTooLong)
 }
+
+func TestAWorkloadThatWasReleasedAfterTheBackupHasNotGoneDown(t *testing.T) {
+	for _, c := range []struct {
+		what             string
+		rebuilt, unknown bool
+		missing          bool
+	}{
+		{"a rebuild has not found it, and its host answers", true, true, true},
+		{"its host is off, or has an older tree", true, false, false},
+		{"its host was declared off, and has joined anew", false, true, false},
+	} {
+		w := record.Workload{Name: "db", Owner: "alpha", Life: record.Lost, FilesUnsure: c.rebuilt}
+		if why := whyLost(w, c.unknown); why.Code != reason.WorkloadLost || (why.Text == Missing(w).Text) != c.missing {
+			t.Errorf("%s: %+v", c.what, why)
+		}
+	}
+}
