@@ -154,3 +154,24 @@ func TestATokenIsGoodAtEveryCoordinatorAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// TestAJoiningCoordinatorAdmitsALeaderThatJoinedLate has the leader's joining beyond the first entries that it sends.
+func TestAJoiningCoordinatorAdmitsALeaderThatJoinedLate(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		for range 200 {
+			must(c.any().NewToken(t.Context(), pki.RoleWorker, time.Hour))(t)
+		}
+		c.join("c2")
+		c.join("c3")
+		must(c.any().RemoveCoordinator(t.Context(), "c1"))(t)
+		c.kill(c.coordinators["c1"])
+		c.waitFor("another one leads", func() bool { return c.leader() != nil })
+		id, reply := c.enter("c1", "coordinator", "c1:7201")
+		c.net.Delay(50 * time.Millisecond)
+		again := c.start(Config{Name: "c1", Identity: id, Authority: must(pki.ParseAuthority([]byte(reply.AuthorityKey)))(t)})
+		c.waitFor("it has a record of before the leader's time", func() bool { return len(again.node.View().Members) == 1 })
+		c.net.Reset("c1", c.leader().cfg.Name)
+		c.waitFor("it has all members", func() bool { return len(again.node.View().Members) == 3 })
+		c.net.Delay(0)
+	})
+}
