@@ -75,6 +75,9 @@ func (w *world) doUntil(interrupt time.Duration, args ...string) answer {
 	said := a.out + a.complaint
 	w.trace.note("$ drover %s   (since %s, exit code %d)\n%s", strings.Join(args, " "), began.Format(clock), a.code, said[max(0, len(said)-900):])
 	w.trace.count(map[bool]string{true: "commands that succeeded", false: "commands that failed or were interrupted"}[a.ok()], 1)
+	if (args[0] == "rm" && !slices.Contains(args, "--host") || args[0] == "release") && (a.ok() || a.unavailable()) {
+		w.intents.add(letGo, args[1])
+	}
 	if args[0] == "recover" {
 		w.look()
 	}
@@ -108,6 +111,7 @@ const (
 	ended       intent = "ended"
 	paused      intent = "paused"
 	removed     intent = "removed"
+	letGo       intent = "let go" // removed, and drover has not refused that
 	unprotected intent = "unprotected"
 	limited     intent = "limited"   // of a host, or of "plan"
 	damaged     intent = "damaged"   // its points, by the world

@@ -126,6 +126,9 @@ func (s *settling) undoOf(d definition) *obstacle {
 			s.create(d, s.homeOf(d), false)
 		}
 		return hindered(5, "%s is removed", d.name)
+	case asked(letGo) && strings.Contains(reason.Find(w.Reasons, reason.WorkloadLost).Text, "knows nothing of"):
+		s.try("rm", d.name, "--force") // as health advises: its host has heard of the removal, and this record has not
+		return hindered(5, "%s is half removed", d.name)
 	case w.Migration != "":
 		s.try("limit", d.name, "none")
 		s.decide(w)
