@@ -134,7 +134,7 @@ func (w *world) fullDisk(args []string) {
 
 const pointsDir = "/var/lib/drover/points/"
 
-// damagePoint overwrites a sector of a workload's memory in its points on one host.
+// damagePoint overwrites some of a workload's memory in its points on one host.
 func (w *world) damagePoint(args []string) {
 	m := w.machine(w.record.host("%" + args[0]))
 	w.intents.add(damaged, args[0])
@@ -142,12 +142,23 @@ func (w *world) damagePoint(args []string) {
 		files, _ := filepath.Glob(m.Path(pointsDir + args[0] + "/*/memory/pages"))
 		for _, file := range files {
 			if f, err := os.OpenFile(file, os.O_WRONLY, 0); err == nil {
-				f.WriteAt(slices.Repeat([]byte("rot!"), 1024), 8192)
+				rot(f)
 				f.Close()
 				w.trace.note("damaged on %s: %s", m.Name, file)
 			}
 		}
 	})
+}
+
+// rot overwrites a sector in each stretch of a sparse file. No restore reads a hole, and the next point replaces the
+// pages that a workload keeps writing.
+func rot(f *os.File) {
+	for at, err := f.Seek(0, unix.SEEK_DATA); err == nil; at, err = f.Seek(at, unix.SEEK_DATA) {
+		f.WriteAt(slices.Repeat([]byte("rot!"), 128), at)
+		if at, err = f.Seek(at, unix.SEEK_HOLE); err != nil {
+			return
+		}
+	}
 }
 
 // stepClock does what is nearest to a step of a clock, which test hosts share with this machine. The host is suspended,
