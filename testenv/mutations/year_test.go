@@ -40,19 +40,24 @@ var oldFaults = []breakage{
 		drawn("db", "dead-host|label.workload")},
 	{"a shutdown counts as the workload's own end", []edit{{ends, "case shuttingDown(ctx):", "case false:"}},
 		drawn("box", "reboot|label.workload")},
-	{"a service lacks its address after a boot", []edit{{"worker/workloads/next.go", "if err := h.takeAddress(ctx, r.Spec); err != nil {\n\t\t\t", "if err := error(nil); err != nil {\n\t\t\t"}},
+	{"a service lacks its address after a boot", []edit{
+		{"worker/workloads/next.go", "h.takeAddress(ctx, r.Spec)", "error(nil)"},
+		{"worker/internal/driver/process/process.go", "h.Address(r.Spec).Attach(ctx, false)", "error(nil)"}},
 		drawn("web", "power-cut|label.workload")},
 	{"restore points hold no programs", []edit{{wholePoints, "if !c.whole.omitted && ", "if false && "}, {wholePoints, "if c.whole.omitted {", "if true {"}},
 		drawn("job", "package-upgrade|label.workload")},
 	{"a stored point is never read", []edit{{"worker/internal/snapshot/points/verify.go", "\t\tnames = k.namesLocked()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel", "\t\treturn nil, func() error { s.mu.Unlock(); return nil }()\n\t}\n\ts.mu.Unlock()\n\tctx, cancel"}},
 		drawn("job", "damaged-point|label.workload")},
-	{"ok-to-stop overlooks the only restore points", []edit{{"coordinator/internal/maintenances/stopcheck.go", "if len(points) > 0 {", "if false {"}},
-		drawn("job", "ok-to-stop|cordon")},
+	{"ok-to-stop overlooks the only restore points, which a drain leaves behind", []edit{
+		{"coordinator/internal/maintenances/stopcheck.go", "if len(points) > 0 {", "if false {"},
+		{"coordinator/internal/protection/orders.go", "Cordoned: h.Cordoned, ", ""},
+		{"coordinator/internal/protection/leaving.go", "judged: h.Cordoned", "judged: true"}},
+		drawn("job", "ok-to-stop|label.*|operator.*|host.keep|group.rm|cluster.unmanaged")},
 	{"a restart ends an adopted workload", []edit{
 		{lives, "case w.Life != record.Starting && follows(w, st):", "case false:"},
 		{lives, "w.Life != record.Started && now.Sub(w.Since) > Late", "false"}},
 		drawn("box", "service-restart|ok-to-stop")},
-	{"a workload that is run anew misses its data", []edit{{ownership, "\ts.leave(w)\n", ""}}, drawn("job", "migrate|rm")},
+	{"a workload that is run anew misses its data", []edit{{ownership, "\ts.leave(w)\n", ""}}, drawn("job", "rm|cordon")},
 	{"a crash is not restarted, and raises no alarm", []edit{
 		{"internal/workload/restart.go", "c == Crashed || ", ""},
 		{"coordinator/internal/status/ends.go", "\t\twhy.Code = reason.WorkloadCrashed\n", ""}},
