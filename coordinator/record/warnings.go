@@ -6,6 +6,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/migration"
+	workerapi "drover/worker/api"
 )
 
 // PlanWarnings returns what the doctor has said of the moves of a plan, as long as the record has their migrations.
@@ -42,16 +43,32 @@ func (s *State) warningsOf(set []migration.ID) (all []api.Warning) {
 	return all
 }
 
-// MaintenanceWarnings returns the warnings of a maintenance's plans, from the oldest on, each once.
+// MaintenanceWarnings returns the warnings of a maintenance's plans, from the oldest on, each once. Then come its moves
+// that were rolled back: they may have paused their workloads, and a second try hides them from the plans.
 func (s *State) MaintenanceWarnings(m api.Maintenance) (all []api.Warning) {
-	said := map[api.Warning]bool{}
+	said, plans := map[api.Warning]bool{}, map[string]bool{}
 	for _, p := range s.plansOf(m) {
+		plans[p.Spec.Name] = true
 		for _, w := range s.PlanWarnings(p) {
 			if !said[w] {
 				all, said[w] = append(all, w), true
 			}
 		}
 	}
+	return append(all, s.undone(plans)...)
+}
+
+// undone returns a warning for each move of these plans that has ended on its source.
+func (s *State) undone(plans map[string]bool) (all []api.Warning) {
+	for id, m := range s.Migrations {
+		if m.Plan != "" && plans[m.Plan] && m.Phase == migration.RolledBack {
+			all = append(all, api.Warning{Workload: m.Workload, Finding: workerapi.Finding{
+				Check: "move", Host: m.Target, Verdict: workerapi.Go, Grade: workerapi.Warning,
+				Detail: "it was rolled back: " + m.Reason, Mend: "drover show " + string(id),
+			}})
+		}
+	}
+	slices.SortFunc(all, func(a, b api.Warning) int { return strings.Compare(a.Mend, b.Mend) })
 	return all
 }
 

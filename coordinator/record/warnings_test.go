@@ -34,3 +34,18 @@ func TestASetsWarningsAreGivenOnceEachForItsOwnWorkload(t *testing.T) {
 		}
 	}
 }
+
+func TestAMaintenanceNamesAMoveThatASecondTryHides(t *testing.T) {
+	s := &State{
+		Plans: map[string]api.Plan{"m-drain-1": {Spec: api.PlanSpec{Name: "m-drain-1"}, Items: []api.PlanResult{{Migration: "second"}}}},
+		Migrations: map[migration.ID]Migration{
+			"first":   {Workload: "db", Plan: "m-drain-1", Phase: migration.RolledBack, Reason: "the restore failed"},
+			"second":  {Workload: "db", Plan: "m-drain-1", Phase: migration.Done},
+			"another": {Workload: "db", Plan: "drain-alpha", Phase: migration.RolledBack},
+		},
+	}
+	all := s.MaintenanceWarnings(api.Maintenance{Spec: api.MaintenanceSpec{Name: "m"}})
+	if len(all) != 1 || all[0].Detail != "it was rolled back: the restore failed" || all[0].Mend != "drover show first" {
+		t.Errorf("it warns of %+v", all)
+	}
+}
