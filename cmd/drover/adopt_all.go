@@ -111,6 +111,9 @@ func (a *app) adoptEverything(ctx context.Context, c *cluster, like api.RunReque
 			return err
 		}
 	}
+	if len(done) == 0 && like.Spec.Fallback != "" {
+		a.Say("note: workloads that are adopted already keep their fallback; drover update WORKLOAD --fallback cold changes one")
+	}
 	switch {
 	case ctx.Err() != nil:
 		return errs.New(errs.Failed, "interrupted").WithNext("repeat the command to adopt the rest; drover release WORKLOAD undoes an adoption")

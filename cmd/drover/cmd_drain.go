@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -89,6 +90,9 @@ func (a *app) cmdDrain() *cobra.Command {
 		}
 		if err := a.followPlan(ctx, c, report.Plan); err != nil {
 			a.sayLeft(report.Unmanaged)
+			if ctx.Err() == nil {
+				a.Say("note: a drain leaves its cordons; drover return %s lifts them, and brings back what has moved", strings.Join(hosts, " "))
+			}
 			return err
 		}
 		return a.confirmEmpty(ctx, c, hosts)

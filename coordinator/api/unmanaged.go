@@ -87,7 +87,7 @@ func (u Unmanaged) Names(kept bool) (names []string) {
 func (u Unmanaged) Reason() reason.Reason {
 	if u.Unknown != "" {
 		return reason.New(reason.ServicesUnknown, "what else runs on %s is not known: %s", u.Host, u.Unknown).
-			WithCommand("start or upgrade its worker; or let everything there go down with it: drover host keep %s '*'", u.Host)
+			WithCommand("wait until it has booted, or start or upgrade its worker; or let everything there go down with it from now on: drover host keep %s '*'", u.Host)
 	}
 	names := u.Names(false)
 	if len(names) == 0 {

@@ -135,7 +135,7 @@ func restarting(w *api.Workload) reason.Reason {
 // noHost says why none of the hosts can take a workload.
 func noHost(whyNot string) reason.Reason {
 	return reason.New(reason.NoHostFits, "no host can take it: %s", whyNot).
-		WithCommand("fix one of them (drover doctor WORKLOAD --to HOST says how), or let another host join")
+		WithCommand("uncordon or fix one of them (drover doctor WORKLOAD --to HOST says how), or let another host join")
 }
 
 // undone says why a migration was rolled back.

@@ -37,7 +37,7 @@ func (l *inspection) judgeClientsLeft(found []peers.Tie, neighbours bool) {
 	}
 	f := &findings{host: l.inv.Host, list: l.inv.Findings}
 	if len(local) > 0 {
-		f.warn(workerapi.CheckClients, "move the workloads that use it along, with --with", "programs that stay on this host lose its loopback port %s", l.withClients(local, nil))
+		f.warn(workerapi.CheckClients, "if workloads use it, move them along: migrate has --with, and a drain takes a set", "programs that stay on this host lose its loopback port %s", l.withClients(local, nil))
 	}
 	if len(ofHost) > 0 {
 		by := "address"

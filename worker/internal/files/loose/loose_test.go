@@ -83,7 +83,7 @@ func TestANameThatOnePassHasLeftOutComesWithTheNext(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	time.Sleep(50 * time.Millisecond) // until the directory's time would show any further change
+	time.Sleep(50 * time.Millisecond) //nolint:forbidigo // a directory this old would show any further change in its time
 	sender := files.NewSender(slog.New(slog.DiscardHandler))
 	defer sender.Close()
 	pass := func(when mirror.When, all ...File) {
