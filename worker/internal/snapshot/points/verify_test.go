@@ -93,7 +93,12 @@ func TestDamageIsFoundInTheBackgroundAndRepairedByTheSource(t *testing.T) {
 		if b.begun != 1 {
 			t.Errorf("the points were begun %d times without any damage", b.begun)
 		}
-		sh(t, filepath.Join(s.dir, "db"), zeroTable)
+		func() {
+			k := s.of("db")
+			k.copying.Lock() // or the store may repair one side before the other is damaged
+			defer k.copying.Unlock()
+			sh(t, k.dir, zeroTable)
+		}()
 		b.until("the damage is found", func() bool { return strings.Contains(s.Summary()[0].Damage, "d/large") })
 	})
 	b.until("a whole point", func() bool { return s.Summary()[0].Damaged == 0 })
