@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
 
 	"drover/engine"
@@ -227,9 +226,6 @@ func (l *inspection) process(p *process) error {
 	}
 	if p.shadowStack {
 		l.seen.shadowStacks = append(l.seen.shadowStacks, p.has(""))
-	}
-	if p.tracer != 0 {
-		l.seen.traced = append(l.seen.traced, p.has("process "+strconv.Itoa(p.tracer)))
 	}
 	switch {
 	case p.sessionInside == 0:

@@ -83,9 +83,6 @@ func judgeProcesses(f *findings, inv workerapi.Inventory, s seen) {
 			maxProcesses, maxFiles, maxListeners)
 	}
 	judgeStrays(f, s)
-	if len(s.traced) > 0 {
-		f.no("processes", "detach the debugger", "%s traces %s", s.traced[0].what, who(s.traced))
-	}
 	for _, n := range s.nested {
 		f.no("namespaces", "run it without "+n.what+" namespaces of its own", "process %s lives in a %s namespace below the tree's own", n, n.what)
 		break

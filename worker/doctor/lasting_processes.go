@@ -15,6 +15,8 @@ var (
 		"try again when that child has started its program or ended"}
 	pendingTrap = &hindrance{"processes", "has blocked a pending SIGTRAP, which CRIU cannot dump",
 		"try again when it has taken the signal"}
+	// drover itself traces a process for a moment, for a tracker or a restore point.
+	traced     = &hindrance{"processes", "is traced by process ", "detach the debugger"}
 	otherClock = &hindrance{"namespaces", "has made a time namespace for its children, which CRIU cannot dump",
 		"run it without time namespaces of its own"}
 )
@@ -26,6 +28,9 @@ func (l *inspection) suspectProcess(p *process) {
 			l.suspect(endedMainThread, p.has(""), func() bool { return lacksMainThread(p.pid) })
 		}
 		return
+	}
+	if p.tracer != 0 {
+		l.suspect(traced, p.has(strconv.Itoa(p.tracer)), func() bool { return proc.Status(p.pid).Int("TracerPid") == p.tracer })
 	}
 	for _, tid := range p.trapped {
 		l.suspect(pendingTrap, p.has(""), func() bool { return hasPendingTrap(proc.ThreadStatus(p.pid, tid)) })

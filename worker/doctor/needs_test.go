@@ -96,3 +96,19 @@ func kernelOf(t *testing.T) string {
 	}
 	return unix.ByteSliceToString(name.Release[:])
 }
+
+func TestOnlyATracerThatStaysIsAHindrance(t *testing.T) {
+	for _, stays := range []bool{false, true} {
+		p := process{pid: beforeItsFirstInstruction(t), tracer: unix.Gettid()}
+		l := &inspection{suspected: map[*hindrance]int{}}
+		l.suspectProcess(&p)
+		if !stays {
+			if err := unix.PtraceDetach(p.pid); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := l.lasting(t.Context()); err != nil || (len(l.inv.Findings) > 0) != stays {
+			t.Errorf("the tracer stays: %t; the findings are %+v: %v", stays, l.inv.Findings, err)
+		}
+	}
+}

@@ -14,7 +14,6 @@ type seen struct {
 	seated       bool    // see engine.Options.Seated
 	pidNS        bool    // see engine.Options.PidNS
 	strays       []owner // in the tree's cgroup, but not of the tree
-	traced       []owner // what: the tracer
 	nested       []owner // in a namespace below the root's, of a kind that CRIU cannot nest; what: which
 	shm          []owner // SysV shared memory
 	shadowStacks []owner // processes with a shadow stack
