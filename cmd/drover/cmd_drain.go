@@ -90,7 +90,7 @@ func (a *app) cmdDrain() *cobra.Command {
 		}
 		if err := a.followPlan(ctx, c, report.Plan); err != nil {
 			a.sayLeft(report.Unmanaged)
-			if ctx.Err() == nil {
+			if ctx.Err() == nil && errs.KindOf(err) == errs.Failed {
 				a.Say("note: a drain leaves its cordons; drover return %s lifts them, and brings back what has moved", strings.Join(hosts, " "))
 			}
 			return err
