@@ -1,11 +1,14 @@
 package mirror
 
 import (
+	"bytes"
 	"crypto/rand"
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -140,6 +143,46 @@ func TestWhatHasOnlyLeftTheCacheIsNotRead(t *testing.T) {
 	t.Errorf("for one write %d bytes were read, or the file has stayed in the cache", found.Looked)
 }
 
+// donate exchanges a block of the file for one of a new file, as a defragmenter does with its scratch file.
+func (x *table) donate(page uint64) error {
+	other, err := os.OpenFile(filepath.Dir(x.File.Name()), os.O_RDWR|unix.O_TMPFILE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer other.Close()
+	if _, err := other.WriteAt(bytes.Repeat([]byte{1}, block), int64(page)*block); err != nil {
+		return err
+	}
+	if err := other.Sync(); err != nil {
+		return err
+	}
+	const moveExtents = 0xc028660f // EXT4_IOC_MOVE_EXT
+	move := struct {
+		_, donor                    uint32
+		from, to, blocks, exchanged uint64
+	}{donor: uint32(x.fd), from: page, to: page, blocks: 1}
+	if _, _, e := unix.Syscall(unix.SYS_IOCTL, other.Fd(), moveExtents, uintptr(unsafe.Pointer(&move))); e != 0 {
+		return e
+	}
+	return x.scribble(0, 1) // the exchange leaves the file's times as they are
+}
+
+func TestAFirstChangeBesideTheCacheIsSeen(t *testing.T) {
+	for what, change := range map[string]func(*table) error{
+		"a direct write":        func(x *table) error { return x.writeDirectly(901 * block) },
+		"an exchange of blocks": func(x *table) error { return x.donate(901) },
+	} {
+		x := newTable(t, block)
+		x.settle()
+		err := x.evicted(func() error { x.pass(Still); return change(x) })()
+		if err != nil && !errors.Is(err, unix.ENOTTY) { // -on may name another file system
+			t.Fatalf("%s: %v", what, err)
+		}
+		x.pass(Still)
+		x.equal(what)
+	}
+}
+
 // Each change comes alone, so that no other one has the file read whole.
 func TestEventsTellEachKindOfChange(t *testing.T) {
 	for _, folio := range []int{block, 2 << 20} {
@@ -173,7 +216,6 @@ func TestEventsTellEachKindOfChange(t *testing.T) {
 			})},
 			{"a write to what is not cached", x.evicted(func() error { return x.scribble(600*block, 100) })},
 			{"a hole in that", x.evicted(allocate(unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 910))},
-			{"the first direct write, into that", x.evicted(func() error { x.pass(Still); return x.writeDirectly(901 * block) })},
 			{"direct writes", twice(func() error { return x.writeDirectly(400 * block) })},
 			{"a hole", allocate(unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 800)},
 			{"a direct write into the hole", func() error { return x.writeDirectly(801 * block) }},

@@ -6,7 +6,7 @@
 //   - its folio was dirty already. Further writes give no event, so such a part counts as changed until Settle has found
 //     it clean;
 //   - its folio has left the cache. Direct writes, clones and the removal of a file all evict what they replace. ext4 has
-//     no clones, so there an eviction counts only once the file is read or written directly;
+//     no clones, so there an eviction counts only once the file is read or written directly, or gives up blocks;
 //   - the file was cut, punched or zeroed. The kernel may then clear a part of a large folio in silence, so the whole
 //     file counts as changed; on btrfs, the rest of that folio.
 //

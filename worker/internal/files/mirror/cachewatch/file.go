@@ -17,7 +17,7 @@ type Volume struct {
 	device   uint64 // as stat(2) shows it
 	super    uint64 // as the events do
 	btrfs    bool
-	// direct says that only direct writes change what is not in the cache, and that they are reported.
+	// direct says that whatever changes a part that is not in the cache is reported.
 	direct bool
 }
 

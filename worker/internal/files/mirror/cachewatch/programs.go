@@ -26,7 +26,7 @@ const (
 	evicted
 	reshaped // cut, punched, zeroed or shifted
 	stamped  // given a ctime
-	bypassed // read or written directly
+	bypassed // read or written directly, or given other blocks
 )
 
 // An event is five numbers of 8 bytes. The programs put it together on their stack, at these offsets from its start.
@@ -64,7 +64,8 @@ var ofFileSystem = map[int64][]tracepoint{
 		{"ext4_collapse_range", reshaped, 0, "inode"},
 		{"ext4_insert_range", reshaped, 0, "inode"},
 		{"iomap_dio_rw_begin", bypassed, 0, "kiocb"},
-		{"iomap_dio_complete", bypassed, 0, "kiocb"}, // of one that has begun before the watch
+		{"iomap_dio_complete", bypassed, 0, "kiocb"},    // of one that has begun before the watch
+		{"ext4_es_remove_extent", bypassed, 0, "inode"}, // also when two files exchange blocks, by EXT4_IOC_MOVE_EXT
 	},
 	unix.BTRFS_SUPER_MAGIC: nil, // it has no such tracepoints: see File.evictLocked
 	unix.XFS_SUPER_MAGIC: {
