@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -14,6 +15,35 @@ import (
 // causeLines is how many lines of a failed test's output the summary repeats.
 const causeLines = 15
 
+var (
+	message = regexp.MustCompile(`^\s+\w+\.go:\d+: `) // begins what a test has logged
+	hostLog = regexp.MustCompile(`^\s+(\w+\.go:\d+: )?--- [a-z]`)
+)
+
+// cause picks the lines of a test's output that most likely say why it has failed: the beginnings of its last messages
+// before the logs of its hosts. Output without messages, as the compiler's, gives its first lines.
+func cause(output string) []string {
+	const each = 3
+	lines := strings.Split(strings.TrimRight(output, "\n"), "\n")
+	var picked []string
+	left := 0
+	for _, line := range lines {
+		if hostLog.MatchString(line) {
+			break
+		}
+		if message.MatchString(line) || strings.HasPrefix(line, "panic: ") {
+			left = each
+		}
+		if left > 0 {
+			picked, left = append(picked, line), left-1
+		}
+	}
+	if picked == nil {
+		return lines[:min(len(lines), causeLines)]
+	}
+	return picked[max(0, len(picked)-causeLines):]
+}
+
 // results counts the tests of a stage and prints its progress. It is safe for concurrent use.
 type results struct {
 	out io.Writer
@@ -22,7 +52,7 @@ type results struct {
 	passed int
 	failed []string
 	times  strings.Builder
-	causes strings.Builder // the first lines of each failure
+	causes strings.Builder // a few lines of each failure
 }
 
 // pass counts a test.
@@ -39,9 +69,8 @@ func (r *results) fail(name string, seconds float64, output string) {
 	defer r.mu.Unlock()
 	r.failed = append(r.failed, name)
 	fmt.Fprintf(&r.times, "%7.1f s  %s (failed)\n", seconds, name)
-	lines := strings.Split(strings.TrimRight(output, "\n"), "\n")
 	fmt.Fprintf(&r.causes, "%s:\n", name)
-	for _, line := range lines[:min(len(lines), causeLines)] {
+	for _, line := range cause(output) {
 		fmt.Fprintf(&r.causes, "    %.400s\n", line)
 	}
 	fmt.Fprintf(r.out, "%s\nFAIL\t%s\t%.1fs\n", strings.TrimRight(output, "\n"), name, seconds)
@@ -55,7 +84,7 @@ func (r *results) ok(name, took string) {
 }
 
 // save writes two files named after the stage: in times/ a line for each test, with its seconds first, and in
-// failures/ the first lines of each failure.
+// failures/ a few lines of each failure.
 func (r *results) save(bed, stage string) error {
 	for dir, text := range map[string]string{"times": r.times.String(), "failures": r.causes.String()} {
 		if err := os.MkdirAll(filepath.Join(bed, dir), 0o755); err != nil {

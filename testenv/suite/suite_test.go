@@ -68,6 +68,20 @@ func TestUnitTestsThatDoNotPassFailTheStage(t *testing.T) {
 	}
 }
 
+func TestTheSummaryHasTheLastWordsBeforeTheLogs(t *testing.T) {
+	steps := strings.Repeat("    a_test.go:1: a step\n"+strings.Repeat("        its output\n", 20), 20)
+	logs := "    logs.go:3: --- alpha: the journal\n" + strings.Repeat("    logs.go:3: noise\n", 20)
+	for output, want := range map[string]string{
+		steps + "    a_test.go:2: the cause\n" + logs:          "the cause",
+		steps + "panic: the cause\n" + logs:                    "the cause",
+		"p.go:3:1: undefined\n" + strings.Repeat("more\n", 50): "undefined",
+	} {
+		if got := cause(output); len(got) > causeLines || !strings.Contains(strings.Join(got, "\n"), want) {
+			t.Errorf("the summary should have %q, and is %q", want, got)
+		}
+	}
+}
+
 func TestEachTestOnHostsRunsOnceAndMustPass(t *testing.T) {
 	all, err := listTests(t.Context(), module(t, map[string]string{"mixed/p_test.go": mixed + "func TestLeaves(*testing.T) { os.Exit(0) }"}), 2)
 	if err != nil {
