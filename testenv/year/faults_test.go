@@ -138,6 +138,7 @@ const pointsDir = "/var/lib/drover/points/"
 func (w *world) damagePoint(args []string) {
 	m := w.machine(w.record.host("%" + args[0]))
 	w.intents.add(damaged, args[0])
+	w.ever.add(damaged, args[0])
 	m.read(func() {
 		files, _ := filepath.Glob(m.Path(pointsDir + args[0] + "/*/memory/pages"))
 		for _, file := range files {

@@ -181,11 +181,24 @@ func (s *settling) follow(advice string) {
 	if !s.due(advice) {
 		return
 	}
-	if s.followed[advice]++; s.followed[advice] > 2 && strings.Contains(advice, "with --skip") { // its second offer
-		s.do(append(script.Advised(advice, ""), "--skip")...)
-	} else {
+	s.followed[advice]++
+	switch args := script.Advised(advice, ""); {
+	case s.followed[advice] <= 2 || args == nil:
 		s.obey(advice, "")
+	case strings.Contains(advice, "with --skip"): // its second offer
+		s.do(append(args, "--skip")...)
+	case strings.Contains(advice, "drover mute "+reason.OlderDamaged):
+		s.do("mute", reason.OlderDamaged, "24h")
+	default: // it has not helped, and its error may say why
+		s.doAndObey(attention, args...)
 	}
+}
+
+// livesWith reports whether a problem is muted on health's own advice, and is about points that the world has damaged.
+func (s *settling) livesWith(c api.Check, text string) bool {
+	return c.Muted != nil && c.Code == reason.OlderDamaged && slices.ContainsFunc(script.Workloads, func(name string) bool {
+		return s.ever.has(damaged, name) && strings.Contains(text, " of "+name+" on ")
+	})
 }
 
 // endPlans resumes what is paused, cancels what is scheduled, and waits for the rest.
@@ -244,11 +257,11 @@ func (s *settling) followAdvice() (o *obstacle) {
 		return hindered(5, "health does not know all hosts")
 	}
 	for _, c := range health.Checks {
-		if c.Muted != nil {
+		if c.Muted != nil && c.Code != reason.OlderDamaged {
 			s.try("unmute", c.Code)
 		}
 		for _, p := range c.Problems {
-			if c.Code != reason.WorkloadRestarted {
+			if c.Code != reason.WorkloadRestarted && !s.livesWith(c, p.Text) {
 				s.follow(p.Command)
 				o = cmp.Or(o, hindered(5, "health says %s of %s: %s → %s", c.Code, p.Name, p.Text, p.Command))
 			}

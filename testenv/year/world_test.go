@@ -46,6 +46,7 @@ type world struct {
 	trace      *trace
 	record     *record
 	intents    *intents
+	ever       intents // those that outlast their round
 	copies     *copies
 	clients    []*client
 	footprints []footprint

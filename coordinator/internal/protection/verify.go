@@ -189,7 +189,8 @@ func damageReasons(host string, points []workerapi.KeptPoints) (all []reason.Rea
 				WithCommand("check that disk; this repairs what another host has: drover points verify %s", name))
 		case kept.Damaged > 0:
 			all = append(all, reason.New(reason.OlderDamaged, "of the older restore points of %s on %s, %d cannot be restored", name, host, kept.Damaged).
-				WithCommand("check that disk; they stay until --keep ends them, and this repairs what another host has: drover points verify %s", name))
+				WithCommand("check that disk; this repairs what another host has: drover points verify %s; "+
+					"the rest stays until --keep ends it, and this silences the warning: drover mute %s 24h", name, reason.OlderDamaged))
 		case kept.Overdue:
 			all = append(all, reason.New(reason.PointsUnverified, "%s has not verified the restore points of %s within its period", host, name).
 				WithCommand("if that recurs, raise its verify_points_share; to read them now: drover points verify %s", name))

@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"strings"
 	"testing"
 
 	"drover/internal/reason"
@@ -16,5 +17,13 @@ func TestDamagedAndUnverifiedPointsHaveReasons(t *testing.T) {
 		if all := damageReasons("beta", []workerapi.KeptPoints{{Count: 1}, kept}); len(all) != 1 || all[0].Code != code {
 			t.Errorf("%+v gives %+v, not %s", kept, all, code)
 		}
+	}
+}
+
+func TestDamageThatNoHostCanRepairHasAnAdviceToo(t *testing.T) {
+	advice := damageReasons("beta", []workerapi.KeptPoints{{Workload: "db", Damaged: 1}})[0].Command
+	repair, mute := strings.Index(advice, "drover points verify db"), strings.Index(advice, "drover mute "+reason.OlderDamaged)
+	if repair < 0 || mute < repair {
+		t.Errorf("the advice should be to repair, and then to mute: %s", advice)
 	}
 }
