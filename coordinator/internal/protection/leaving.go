@@ -102,7 +102,7 @@ func (pr *Protector) storedOn(h record.Host) stored {
 // HostReasons says which restore points are yet to leave a host or cannot, which it keeps that nothing explains, and
 // whether it has room.
 func (pr *Protector) HostReasons(h record.Host) (all []reason.Reason) {
-	all = damageReasons(h.Name, pr.fleet.Report(h.Name).Facts.Points)
+	all = damageReasons(h.Name, pr.fleet.Report(h.Name).Facts.Points, pr.reported)
 	s, because := pr.storedOn(h), ""
 	if s.why != "" {
 		because = ": " + s.why

@@ -3,6 +3,7 @@ package protection
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -179,12 +180,31 @@ func (pr *Protector) KeepVerified(ctx context.Context) {
 	}
 }
 
-// damageReasons says which of a host's restore points are damaged, or have not been verified in time.
-func damageReasons(host string, points []workerapi.KeptPoints) (all []reason.Reason) {
+// reported returns what the hosts that answer keep of a workload. The caller may be reading the record.
+func (pr *Protector) reported(name string) (all []workerapi.KeptPoints) {
+	pr.protections.mu.Lock()
+	hosts := slices.Collect(maps.Keys(pr.protections.stored))
+	pr.protections.mu.Unlock()
+	for _, host := range hosts {
+		for _, kept := range pr.fleet.Report(host).Facts.Points {
+			if kept.Workload == name && !pr.fleet.Silent(host, time.Now()) {
+				all = append(all, kept)
+			}
+		}
+	}
+	return all
+}
+
+// damageReasons says which of a host's restore points are damaged, or have not been verified in time. Its newest counts
+// as an older one when the workload has an intact point of a later epoch, for then this host may never get another.
+func damageReasons(host string, points []workerapi.KeptPoints, everywhere func(name string) []workerapi.KeptPoints) (all []reason.Reason) {
 	for _, kept := range points {
 		name := kept.Workload
+		follows := func(other workerapi.KeptPoints) bool {
+			return other.Epoch > kept.Epoch && other.Damage == "" && !other.Apart
+		}
 		switch {
-		case kept.Damage != "":
+		case kept.Damage != "" && !slices.ContainsFunc(everywhere(name), follows):
 			all = append(all, reason.New(reason.PointDamaged, "the newest restore point of %s on %s is damaged: %s", name, host, kept.Damage).
 				WithCommand("check that disk; this repairs what another host has: drover points verify %s", name))
 		case kept.Damaged > 0:

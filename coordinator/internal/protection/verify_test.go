@@ -8,22 +8,40 @@ import (
 	workerapi "drover/worker/api"
 )
 
+func elsewhere(all ...workerapi.KeptPoints) func(string) []workerapi.KeptPoints {
+	return func(string) []workerapi.KeptPoints { return all }
+}
+
 func TestDamagedAndUnverifiedPointsHaveReasons(t *testing.T) {
 	for code, kept := range map[string]workerapi.KeptPoints{
 		reason.PointDamaged:     {Damage: "bits", Damaged: 1, Overdue: true},
 		reason.OlderDamaged:     {Damaged: 2},
 		reason.PointsUnverified: {Overdue: true},
 	} {
-		if all := damageReasons("beta", []workerapi.KeptPoints{{Count: 1}, kept}); len(all) != 1 || all[0].Code != code {
+		if all := damageReasons("beta", []workerapi.KeptPoints{{Count: 1}, kept}, elsewhere()); len(all) != 1 || all[0].Code != code {
 			t.Errorf("%+v gives %+v, not %s", kept, all, code)
 		}
 	}
 }
 
 func TestDamageThatNoHostCanRepairHasAnAdviceToo(t *testing.T) {
-	advice := damageReasons("beta", []workerapi.KeptPoints{{Workload: "db", Damaged: 1}})[0].Command
+	advice := damageReasons("beta", []workerapi.KeptPoints{{Workload: "db", Damaged: 1}}, elsewhere())[0].Command
 	repair, mute := strings.Index(advice, "drover points verify db"), strings.Index(advice, "drover mute "+reason.OlderDamaged)
 	if repair < 0 || mute < repair {
 		t.Errorf("the advice should be to repair, and then to mute: %s", advice)
+	}
+}
+
+func TestADamagedPointFromBeforeAMoveIsAnOlderOne(t *testing.T) {
+	damaged := []workerapi.KeptPoints{{Epoch: 2, Damage: "bits", Damaged: 1}}
+	for other, code := range map[workerapi.KeptPoints]string{
+		{Epoch: 3}:                 reason.OlderDamaged,
+		{Epoch: 2}:                 reason.PointDamaged,
+		{Epoch: 3, Apart: true}:    reason.PointDamaged,
+		{Epoch: 3, Damage: "bits"}: reason.PointDamaged,
+	} {
+		if all := damageReasons("beta", damaged, elsewhere(other)); len(all) != 1 || all[0].Code != code {
+			t.Errorf("beside %+v it gives %+v, not %s", other, all, code)
+		}
 	}
 }
