@@ -153,8 +153,8 @@ var (
 	clause = regexp.MustCompile("(^|[:;,] |[(`]| or | then )$")
 	// told matches the words after a command that a message reports on, and does not suggest.
 	told = regexp.MustCompile(`^ ?(has replaced|printed|prints|wrote|is started)\b`)
-	// operand matches an argument: a value of the program's, a placeholder in capitals or a keyword.
-	operand = regexp.MustCompile(filled + `|^[A-Z]+$|=|^(none|anywhere)$`)
+	// operand matches an argument: a value of the program's, a placeholder in capitals, a keyword, a code or hours.
+	operand = regexp.MustCompile(filled + `|^[A-Z]+$|=|^(none|anywhere|older-point-damaged|\d+h)$`)
 )
 
 // suggestion is a command that a message names.

@@ -210,7 +210,7 @@ func damageReasons(host string, points []workerapi.KeptPoints, everywhere func(n
 		case kept.Damaged > 0:
 			all = append(all, reason.New(reason.OlderDamaged, "of the older restore points of %s on %s, %d cannot be restored", name, host, kept.Damaged).
 				WithCommand("check that disk; this repairs what another host has: drover points verify %s; "+
-					"the rest stays until --keep ends it, and this silences the warning: drover mute %s 24h", name, reason.OlderDamaged))
+					"the rest stays until --keep ends it, and this silences the warning: drover mute older-point-damaged 24h", name))
 		case kept.Overdue:
 			all = append(all, reason.New(reason.PointsUnverified, "%s has not verified the restore points of %s within its period", host, name).
 				WithCommand("if that recurs, raise its verify_points_share; to read them now: drover points verify %s", name))
