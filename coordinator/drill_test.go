@@ -211,3 +211,23 @@ func TestAPointOnTheWorkloadsOwnHostProvesNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestADrillTakesAPointThatIsApartIfOnlyItsOwnHostHasABetterOne(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		_, beta := c.protected()
+		c.addHost("gamma")
+		c.finish(c.migrate("redis", "beta", workerapi.MoveOptions{}).ID)
+		c.waitFor("another host has a point", func() bool { n := c.newest(); return n != nil && n.Hosts[0] != "beta" })
+		other := c.newest().Hosts[0]
+		c.world.mu.Lock()
+		beta.points.kept["redis"] = []workerapi.Point{{Workload: "redis", Epoch: 1, Time: time.Now().Add(-time.Minute), Dir: "/points/own"}}
+		for i := range c.world.hosts[other].points.kept["redis"] {
+			p := &c.world.hosts[other].points.kept["redis"][i]
+			p.With, p.Apart = []string{"db"}, true
+		}
+		c.world.mu.Unlock()
+		if r := must(c.drill(ofRedis()))(t)["redis"]; r.State != api.DrillPassed || r.Host != other {
+			t.Errorf("it was drilled so: %+v", r)
+		}
+	})
+}

@@ -285,16 +285,9 @@ func (d *drill) one(ctx context.Context, i int, w record.Workload, p api.Probing
 // be lost with that host.
 func (d *drill) choose(ctx context.Context, w record.Workload, to string) (api.Point, error) {
 	o := api.RecoverOptions{Point: d.req.Point, To: to}
-	point, err := d.recovery.ChoosePoint(ctx, w, o)
-	if err != nil || to != "" || w.Ended() || point.Host != w.Owner {
-		return point, err
+	if to == "" && !w.Ended() {
+		return d.recovery.ChooseWithoutOwner(ctx, w, o)
 	}
-	newest := d.fleet.NewestPoint(w)
-	if newest == nil {
-		return point, errs.New(errs.NotFound, "no host but its own, %s, keeps a restore point of %s", w.Owner, w.Name).
-			WithNext("drover show %s", w.Name)
-	}
-	o.To = newest.Hosts[0]
 	return d.recovery.ChoosePoint(ctx, w, o)
 }
 

@@ -270,7 +270,22 @@ func (rc *Recovery) ChoosePoint(
 			return api.Point{}, err
 		}
 	}
+	return rc.chooseAmong(ctx, w, o, rc.protection.PointsOf(ctx, []record.Workload{w}))
+}
+
+// ChooseWithoutOwner returns the restore point that a recovery would use if the workload's host were lost now.
+func (rc *Recovery) ChooseWithoutOwner(ctx context.Context, w record.Workload, o api.RecoverOptions) (api.Point, error) {
 	all := rc.protection.PointsOf(ctx, []record.Workload{w})
+	had := len(all.Points)
+	all.Points = slices.DeleteFunc(all.Points, func(p api.Point) bool { return p.Host == w.Owner })
+	if had > 0 && len(all.Points)+len(all.Unheard) == 0 {
+		return api.Point{}, errs.New(errs.NotFound, "no host but its own, %s, keeps a restore point of %s", w.Owner, w.Name).
+			WithNext("drover show %s", w.Name)
+	}
+	return rc.chooseAmong(ctx, w, o, all)
+}
+
+func (rc *Recovery) chooseAmong(ctx context.Context, w record.Workload, o api.RecoverOptions, all api.PointList) (api.Point, error) {
 	if len(all.Points) == 0 {
 		return api.Point{}, noPoints(w, all.Unheard)
 	}
