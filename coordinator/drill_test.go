@@ -216,18 +216,56 @@ func TestADrillTakesAPointThatIsApartIfOnlyItsOwnHostHasABetterOne(t *testing.T)
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		_, beta := c.protected()
 		c.addHost("gamma")
+		c.run("db", "beta")
 		c.finish(c.migrate("redis", "beta", workerapi.MoveOptions{}).ID)
 		c.waitFor("another host has a point", func() bool { n := c.newest(); return n != nil && n.Hosts[0] != "beta" })
-		other := c.newest().Hosts[0]
 		c.world.mu.Lock()
-		beta.points.kept["redis"] = []workerapi.Point{{Workload: "redis", Epoch: 1, Time: time.Now().Add(-time.Minute), Dir: "/points/own"}}
-		for i := range c.world.hosts[other].points.kept["redis"] {
-			p := &c.world.hosts[other].points.kept["redis"][i]
-			p.With, p.Apart = []string{"db"}, true
+		for _, h := range c.world.hosts {
+			for i := range h.points.kept["redis"] {
+				p := &h.points.kept["redis"][i]
+				p.With, p.Apart = []string{"db"}, true
+			}
 		}
+		beta.points.kept["redis"] = []workerapi.Point{{Workload: "redis", Epoch: 1, Time: time.Now().Add(-time.Minute), Dir: "/points/own"}}
 		c.world.mu.Unlock()
-		if r := must(c.drill(ofRedis()))(t)["redis"]; r.State != api.DrillPassed || r.Host != other {
+		if r := must(c.drill(ofRedis()))(t)["redis"]; r.State != api.DrillPassed || r.Host == "beta" {
 			t.Errorf("it was drilled so: %+v", r)
+		}
+	})
+}
+
+func TestADrillChoosesAgainIfItsHostLosesThePointMeanwhile(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		_, beta := c.protected()
+		gamma := c.addHost("gamma")
+		p := everyMinute("beta", "gamma")
+		p.Copies = 2
+		c.protect(p)
+		c.waitFor("both have a point", func() bool { n := c.newest(); return n != nil && len(n.Hosts) == 2 })
+		setFree := func(free int64) {
+			c.world.mu.Lock()
+			defer c.world.mu.Unlock()
+			beta.free, gamma.free = free, free
+		}
+		setFree(1 << 20)
+		c.waitFor("neither has room", func() bool {
+			fleet := c.leader().lead.Load().fleet
+			return fleet.Report("beta").Facts.MemoryFree+fleet.Report("gamma").Facts.MemoryFree == 2<<20
+		})
+		first := ""
+		var last api.DrillResult
+		err := c.any().Drill(t.Context(), ofRedis(), func(p api.DrillProgress) error {
+			if last = p.DrillResult; first == "" && p.Waits != "" {
+				first = p.Host
+				c.world.mu.Lock()
+				delete(c.world.hosts[first].points.kept, "redis")
+				c.world.mu.Unlock()
+				setFree(1 << 30)
+			}
+			return nil
+		})
+		if err != nil || last.State != api.DrillPassed || first == "" || last.Host == first {
+			t.Errorf("it waited for %s, and ended so: %+v, %v", first, last, err)
 		}
 	})
 }

@@ -5,6 +5,7 @@ package drills
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -262,12 +263,23 @@ func (d *drill) say(i int, r api.DrillResult) {
 }
 
 // one drills one workload: it chooses the point as a recovery would, waits for room on its host, and has it restored
-// there.
+// there. If that host has no point to use by then, it chooses again.
 func (d *drill) one(ctx context.Context, i int, w record.Workload, p api.Probing, r *api.DrillResult) error {
-	point, err := d.choose(ctx, w, d.req.To)
-	if err != nil {
-		return err
+	for tries := 1; ; tries++ {
+		point, err := d.choose(ctx, w, d.req.To)
+		if err != nil {
+			return err
+		}
+		if err = d.at(ctx, i, w, point, p, r); !errors.Is(err, errChoiceOutdated) || tries == pointTries {
+			return err
+		}
 	}
+}
+
+var errChoiceOutdated = errors.New("its restore points have changed")
+
+// at drills a workload on the host of a point.
+func (d *drill) at(ctx context.Context, i int, w record.Workload, point api.Point, p api.Probing, r *api.DrillResult) error {
 	r.Host = point.Host
 	leave, err := d.awaitRoom(ctx, i, w, point, *r)
 	if err != nil {
@@ -285,7 +297,7 @@ func (d *drill) one(ctx context.Context, i int, w record.Workload, p api.Probing
 // be lost with that host.
 func (d *drill) choose(ctx context.Context, w record.Workload, to string) (api.Point, error) {
 	o := api.RecoverOptions{Point: d.req.Point, To: to}
-	if to == "" && !w.Ended() {
+	if d.req.To == "" && !w.Ended() {
 		return d.recovery.ChooseWithoutOwner(ctx, w, o)
 	}
 	return d.recovery.ChoosePoint(ctx, w, o)
@@ -334,13 +346,13 @@ func (d *drill) restore(
 	ctx, cancel := context.WithTimeout(ctx, restoreIn+p.Within)
 	defer cancel()
 	for tries := 1; ; tries++ {
-		point, err := d.choose(ctx, w, host)
-		if err != nil {
-			return report, err
-		}
 		worker, err := d.fleet.Awake(host)
 		if err != nil {
 			return report, err
+		}
+		point, err := d.choose(ctx, w, host)
+		if err != nil {
+			return report, errs.New(errs.KindOf(err), "%w: %w", errChoiceOutdated, err).WithNext("try again")
 		}
 		now, err := d.node.Workload(w.Name) // its points may have got their key since the drill began
 		if err != nil {
