@@ -337,6 +337,14 @@ func TestAContainerIsFollowedThroughRestartsAndReboots(t *testing.T) {
 	on(t, s.beta, "! podman start db")
 	s.do(t, "start", "db")
 	s.awaitNext(t, w, workload.StoppedBy)
+
+	// podman is killed in a start, after its runtime has started the program: it never learns that the container runs.
+	on(t, s.beta, "podman stop db")
+	s.awaitEnd(t, "db", workload.StoppedBy)
+	on(t, s.beta, "podman init db; crun start $(podman inspect --format '{{.ID}}' db)")
+	hosttest.Eventually(t, "it counts as running", func() bool { w = s.workload(t, "db"); return w.Status.State == workload.Running })
+	s.do(t, "restart", "db")
+	s.awaitNext(t, w, workload.Restarted)
 	s.move(t, "db", "alpha")
 	hosttest.Eventually(t, "it has its data", func() bool { return s.redis(t, "get", "orders") == "1" })
 }

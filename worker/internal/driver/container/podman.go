@@ -110,6 +110,7 @@ type podmanContainer struct {
 	RestartCount int
 	Dependencies []string
 	State        struct {
+		Status                                    string
 		Running, Paused, StoppedByUser, OOMKilled bool
 		Pid, ConmonPid, ExitCode                  int
 		FinishedAt                                time.Time
@@ -119,7 +120,7 @@ type podmanContainer struct {
 	Config      struct {
 		secretUse
 		Tty, SystemdMode             bool
-		Timeout                      int
+		Timeout, StopTimeout         int
 		Labels                       map[string]string
 		StartupHealthCheck           *struct{}
 		SdNotifyMode, SdNotifySocket string
@@ -149,7 +150,7 @@ func (i podmanContainer) container() Container {
 		Restarts: i.RestartCount, StoppedByUser: i.State.StoppedByUser, Finished: i.State.FinishedAt,
 		ExitCode: i.State.ExitCode, OutOfMemory: i.State.OOMKilled, AutoRemove: i.HostConfig.AutoRemove,
 	}
-	if i.State.Running || i.State.Paused {
+	if i.State.Running || i.State.Paused || i.runsUnnoted() {
 		c.Pid, c.Monitor = i.State.Pid, i.State.ConmonPid
 	}
 	if log := i.HostConfig.LogConfig.Path; filepath.Dir(log) == i.StaticDir {
@@ -279,37 +280,6 @@ func (p podman) restorePolicy(ctx context.Context, i podmanContainer) (string, e
 		policy = "always"
 	}
 	return policy, os.Remove(filepath.Join(i.StaticDir, policyNote))
-}
-
-// Start implements Manager.
-func (p podman) Start(ctx context.Context, id string) error {
-	return p.ask(ctx, nil, "container", "start", id)
-}
-
-// StartBarred lifts a container's bar and starts it. It stays disarmed.
-func StartBarred(ctx context.Context, id string) error {
-	c, err := podman{}.Inspect(ctx, id)
-	if err == nil {
-		err = podman{}.unbar(ctx, c)
-	}
-	if err != nil {
-		return err
-	}
-	return podman{}.Start(ctx, id)
-}
-
-// Stop ends a container, if it is there.
-func Stop(ctx context.Context, id string) error {
-	return podman{}.ask(ctx, nil, "container", "stop", "--ignore", id)
-}
-
-// Restart ends a container and starts it again. A grace of 0 is the container's own.
-func Restart(ctx context.Context, id string, grace time.Duration) error {
-	args := []string{"container", "restart"}
-	if grace > 0 {
-		args = append(args, "--time", strconv.Itoa(int(grace.Round(time.Second).Seconds())))
-	}
-	return finish(podman{}.command(context.WithoutCancel(ctx), "", append(args, id)...)) // an interrupted one would leave it stopped
 }
 
 type podmanImage struct {

@@ -78,6 +78,8 @@ func (i podmanContainer) remarks() (found remarks) {
 			"start it with --sdnotify=conmon; in Quadlet, with Notify=healthy or without Notify="},
 		{len(i.Dependencies) > 0, "depends on another container", "start it without --requires, and with namespaces of its own"},
 		{i.State.Paused, "is paused", "podman unpause " + i.Name},
+		{i.runsUnnoted(), "runs, but podman has not finished starting or stopping it",
+			"if that stays: podman stop " + i.Name + ", then podman start " + i.Name},
 		{i.Image == "", "has no image", "start it from an image, or use `drover run NAME --rootfs PATH`"},
 		{!runtime.MatchString(i.OCIRuntime), "is run by " + i.OCIRuntime, "start it with crun or runc"},
 		{i.Config.Tty, "has a terminal", "start it without --tty"},
