@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +19,13 @@ import (
 
 func (h *fakeWorker) Remains(context.Context, string) (workerapi.Remains, error) {
 	return call(h, "Remains", func() (workerapi.Remains, error) {
-		return workerapi.Remains{Survey: workerapi.Survey{Workloads: h.statuses(), Points: h.keptPoints()}}, nil
+		survey := workerapi.Survey{Workloads: h.statuses(), Points: h.keptPoints(), Sources: map[string]string{}}
+		for name, points := range h.points.kept {
+			for _, p := range points {
+				survey.Sources[name] = p.Source
+			}
+		}
+		return workerapi.Remains{Survey: survey}, nil
 	})
 }
 
@@ -123,6 +130,23 @@ func TestScheduledBackupsFollowANewHostAndSayWhenTheyFail(t *testing.T) {
 		c.awaitClusterReason(reason.BackupFailed, false)
 		if now := must(c.any().Cluster(ctx))(t).Backups.Stored[0]; !now.Time.After(first.Time) {
 			t.Errorf("the newest backup is still %+v", now)
+		}
+	})
+}
+
+func TestAWorkloadThatIsTakenOverFromItsPointsHasNotGoneDownWithAHostThatAnswers(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.addHost("alpha")
+		beta := c.addHost("beta")
+		c.world.mu.Lock()
+		beta.points.kept = map[string][]workerapi.Point{"redis": {{Workload: "redis", Epoch: 3, Source: "alpha", Time: time.Now(), Dir: "/points/redis"}}}
+		c.world.mu.Unlock()
+		admin := api.DisastersOf(c.any())
+		c.waitFor("its points are reported", func() bool { return len(must(admin.Unknown(t.Context()))(t)) > 0 })
+		must(admin.TakeOver(t.Context(), "redis", api.TakeOverRequest{Reason: "fire"}))(t)
+		c.waitFor("its host is said to lack it", func() bool { return strings.Contains(c.why(reason.WorkloadLost).Text, "alpha answers") })
+		if next := c.why(reason.WorkloadLost).Command; !strings.HasPrefix(next, "drover recover redis") {
+			t.Errorf("the advice is: %s", next)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/pki"
 	"drover/internal/textfile"
+	"drover/internal/workload"
 )
 
 var pageJoin = page{
@@ -131,6 +133,7 @@ func (a *app) workerJoiner(flags *pflag.FlagSet) (setup.Member, joinConfig, erro
 		return configs.Write(file, "drover join", &cfg)
 	}
 	m := setup.Member{Role: pki.RoleWorker, Name: cfg.Name, Address: cfg.Advertise, Dir: cfg.IdentityDir()}
+	m.JoinedFile = filepath.Join(cfg.StateDir, workload.JoinedFile)
 	return m, joinConfig{file, write, func() error { return nil }}, nil // workers are root
 }
 

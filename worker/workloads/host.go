@@ -129,6 +129,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		cfg.Prober = &network.Prober{}
 	}
 	stored, err := records.OpenStore(cfg.StateDir)
+	if err == nil {
+		err = stored.ForgetOldCluster()
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -75,8 +75,10 @@ func (v *Status) statusNow(w record.Workload, now time.Time) (st workload.Status
 		why = troubleOf(w, st)
 	case w.Life == record.Lost:
 		left, has := v.fleet.Status(w.Owner, w.Name)
-		unknown := !has && host.At.After(w.Since) && !v.fleet.Silent(w.Owner, now) && v.fleet.NewestPoint(w) == nil
-		st.State, st.Exited, why = workload.Lost, w.ExitedAt, append(why, v.orRecover(w, whyLost(w, unknown)))
+		unknown := !has && host.At.After(w.Since) && !v.fleet.Silent(w.Owner, now)
+		lost := v.orRecover(w, whyLost(w, unknown && v.fleet.NewestPoint(w) == nil))
+		lost.Text = whyLost(w, unknown).Text // with restore points too, but the advice is then to recover it
+		st.State, st.Exited, why = workload.Lost, w.ExitedAt, append(why, lost)
 		if left.State == workload.Fenced {
 			why = []reason.Reason{takenForDead(w)}
 		}

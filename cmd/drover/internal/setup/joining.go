@@ -12,6 +12,7 @@ import (
 
 	"drover/coordinator/api"
 	"drover/internal/compat"
+	"drover/internal/durable"
 	"drover/internal/errs"
 	"drover/internal/pki"
 	"drover/transfer/link"
@@ -25,6 +26,7 @@ type Member struct {
 	Role, Name, Address string
 	Dir                 string // for its identity
 	AuthorityFile       string // coordinators only
+	JoinedFile          string // workers only: workload.JoinedFile in the state directory
 }
 
 // Join joins the cluster with a token. It stores only the identity. It can be repeated if the answer was lost.
@@ -133,6 +135,11 @@ func (m Member) keep(token pki.Token, key *pki.Key, reply api.JoinReply) error {
 		}
 		if err := SaveAuthorities(m.AuthorityFile, authority, next); err != nil {
 			return err
+		}
+	}
+	if _, err := pki.LoadKey(m.Dir); err != nil && m.JoinedFile != "" { // else it has only renewed expired certificates
+		if err := durable.Replace(m.JoinedFile, nil); err != nil {
+			return errs.New(errs.Failed, "note that %s has joined: %w", m.Name, err)
 		}
 	}
 	return id.Save(m.Dir)

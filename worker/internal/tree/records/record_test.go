@@ -2,7 +2,9 @@ package records
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -57,5 +59,33 @@ func TestTheRecordOfAWorkloadThatMovedAwayHasNothingSecret(t *testing.T) {
 	left, err := json.Marshal(r.Left(2))
 	if err != nil || strings.Contains(string(left), "SECRET") || !strings.Contains(string(left), `"epoch":2`) {
 		t.Errorf("left is %s, %v", left, err)
+	}
+}
+
+func TestANewClusterMayUseANameThatTheOldOneHasRemoved(t *testing.T) {
+	dir := t.TempDir()
+	start := func() *Store {
+		s, err := OpenStore(dir)
+		if err := errors.Join(err, s.ForgetOldCluster()); err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	removed := Record{Spec: workload.Spec{Name: "removed"}, Epoch: 5, State: Gone}
+	if err := errors.Join(start().Put(removed), start().Put(Record{Spec: workload.Spec{Name: "runs"}, Epoch: 5, State: workload.Running})); err != nil {
+		t.Fatal(err)
+	}
+	if start().Get("removed").NotOlder(1) == nil {
+		t.Error("after a restart, a late order of its own cluster is taken")
+	}
+	if err := os.WriteFile(filepath.Join(dir, workload.JoinedFile), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	start()
+	if s := start(); s.Get("removed").NotOlder(1) != nil || s.Get("runs").Epoch != 5 {
+		t.Errorf("after a join it has %+v", s.All())
+	}
+	if err := start().Put(removed); err != nil || start().Get("removed").NotOlder(1) == nil {
+		t.Errorf("it forgets the new cluster's epochs too: %v", err)
 	}
 }

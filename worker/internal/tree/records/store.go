@@ -35,6 +35,27 @@ func OpenStore(dir string) (*Store, error) {
 	return s, err
 }
 
+// ForgetOldCluster drops the epochs at which workloads have left this host, if it has joined a cluster since the last
+// call. They were kept to refuse late orders of the cluster before, and would refuse the new one's, which counts anew.
+func (s *Store) ForgetOldCluster() error {
+	joined := filepath.Join(s.dir, workload.JoinedFile)
+	if _, err := os.Stat(joined); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for _, r := range s.All() {
+		if r.State != Gone {
+			continue
+		}
+		r.Epoch = 0
+		if err := s.Put(r); err != nil {
+			return err
+		}
+	}
+	return errors.Join(os.Remove(joined), durable.Sync(s.dir))
+}
+
 // Get returns a workload's record. An unknown one is gone, at epoch 0.
 func (s *Store) Get(name string) Record {
 	s.mu.Lock()
