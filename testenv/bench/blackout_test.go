@@ -16,6 +16,7 @@ import (
 	"drover/testenv/host"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/redisload"
+	"drover/testenv/release"
 )
 
 const (
@@ -141,9 +142,15 @@ func newCluster(b *testing.B) (*cluster.Cluster, *host.Host) {
 // newHosts makes a cluster of three coordinators and two workers, and a host for the client. The cluster's hosts have the extra programs.
 func newHosts(b *testing.B, with ...string) (*cluster.Cluster, *host.Host) {
 	b.Helper()
-	bed := hosttest.Bed(b)
+	bed, program := hosttest.Bed(b), hosttest.Build(b, "./cmd/drover")
+	if *ofRelease != "" {
+		var err error
+		if program, err = release.Build(b.Context(), *ofRelease, release.Drover); err != nil {
+			b.Fatal(err)
+		}
+	}
 	c, err := cluster.New(b.Context(), bed, cluster.Options{
-		Drover: hosttest.Build(b, "./cmd/drover"), Coordinators: []string{"ceres", "pallas", "vesta"}, Workers: []string{"alpha", "beta"}, With: with,
+		Drover: program, Coordinators: []string{"ceres", "pallas", "vesta"}, Workers: []string{"alpha", "beta"}, With: with,
 		Args: []string{"--keep-store", "0s"}, // every move is to a host that has no page of the tree
 	})
 	if err != nil {

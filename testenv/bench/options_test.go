@@ -23,6 +23,7 @@ var (
 	trackers  = flag.String("trackers", "", "compare: drover's trackers, the one to judge by first; else all that work here")
 	repeat    = flag.Int("repeat", 0, "compare: moves of each case by each method; 0: 3, and 20 of the headline by the method to judge by")
 	headline  = flag.Bool("headline", false, "compare: only the 1 GiB redis with 10,000 writes a second over 10 Gbit/s, only by the method to judge by")
+	ofRelease = flag.String("release", "", "measure the drover of this commit instead")
 	reportTo  = flag.String("report", "", "compare: folder to write the report to")
 )
 

@@ -34,20 +34,13 @@ func BenchmarkYield(b *testing.B) {
 
 func kept(b *testing.B, c *cluster.Cluster, processes int, policy migration.Policy) {
 	b.Helper()
-	drover := func(args ...string) string {
-		out, err := c.Drover(b.Context(), args...)
-		if err != nil {
-			b.Fatal(err)
-		}
-		return out
-	}
-	drover("run", "lookups", "--host", "alpha", "--", "python3", "-c", lookupsSource, strconv.Itoa(processes), fmt.Sprint(512*mib))
+	drover(b, c, "run", "lookups", "--host", "alpha", "--", "python3", "-c", lookupsSource, strconv.Itoa(processes), fmt.Sprint(512*mib))
 	hosttest.Eventually(b, "all processes work", func() bool {
-		return batches(drover("logs", "lookups"), time.Unix(0, 0), time.Now()).processes == processes
+		return batches(drover(b, c, "logs", "lookups"), time.Unix(0, 0), time.Now()).processes == processes
 	})
 	if processes < runtime.NumCPU() {
 		progress("%d busy processes keep %.0f %% beside a plain copy of memory on the free CPU", processes,
-			100*besideACopy(func() string { return drover("logs", "lookups") }))
+			100*besideACopy(func() string { return drover(b, c, "logs", "lookups") }))
 	}
 	for i := range max(1, *repeat) {
 		alone := time.Now()
@@ -65,7 +58,7 @@ func kept(b *testing.B, c *cluster.Cluster, processes int, policy migration.Poli
 		for _, t := range m.Transitions {
 			at[t.Phase] = t.Time
 		}
-		log := drover("logs", "lookups")
+		log := drover(b, c, "logs", "lookups")
 		usual := batches(log, alone, begun)
 		share := func(from, to time.Time) string {
 			w := batches(log, from, to)
@@ -75,7 +68,7 @@ func kept(b *testing.B, c *cluster.Cluster, processes int, policy migration.Poli
 			processes, policy, share(at[migration.Copying], at[migration.Frozen]), share(at[migration.Released], filled),
 			m.Blackout.Round(time.Millisecond), m.Downtime.Predicted.Round(time.Millisecond))
 	}
-	drover("rm", "--force", "lookups")
+	drover(b, c, "rm", "--force", "lookups")
 }
 
 // besideACopy returns the share of its operations that the program keeps while one thread only copies memory. No move

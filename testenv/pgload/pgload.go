@@ -6,6 +6,7 @@
 package pgload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,12 +35,16 @@ type Server struct {
 	Buffers string // shared_buffers, as 128MB
 	Scale   int    // of pgbench's tables: 16 MB each
 	Client  *host.Host
+
+	Connections int // max_connections; 0 is PostgreSQL's 100
+
+	told int // transactions of the Works that have ended
 }
 
 func (s *Server) command() []string {
 	return []string{
 		programs + "postgres", "-D", s.Dir, "-c", "listen_addresses=" + s.Address, "-c", "unix_socket_directories=",
-		"-c", "shared_buffers=" + s.Buffers,
+		"-c", "shared_buffers=" + s.Buffers, "-c", fmt.Sprint("max_connections=", cmp.Or(s.Connections, 100)),
 	}
 }
 
@@ -193,6 +198,18 @@ type Work struct {
 type Seen struct {
 	Transactions int
 	Longest      time.Duration // that one took
+
+	ends []time.Time
+}
+
+// Rate returns the transactions a second that ended between two times.
+func (s Seen) Rate(from, to time.Time) (rate float64) {
+	for _, at := range s.ends {
+		if at.After(from) && !at.After(to) {
+			rate += 1 / to.Sub(from).Seconds()
+		}
+	}
+	return rate
 }
 
 // Begin runs pgbench with that many clients, one connection each, until End. rate limits the transactions per second; 0
@@ -229,13 +246,15 @@ func (w *Work) End(ctx context.Context) (seen Seen, err error) {
 		return seen, fmt.Errorf("transactions failed: %s", w.said)
 	}
 	seen.Transactions, _ = strconv.Atoi(told[1]) // digits
-	if err := w.logged(func(took time.Duration, _ time.Time) { seen.Longest = max(seen.Longest, took) }); err != nil {
+	if err := w.logged(func(took time.Duration, ended time.Time) {
+		seen.Longest, seen.ends = max(seen.Longest, took), append(seen.ends, ended)
+	}); err != nil {
 		return seen, err
 	}
 	got, err := w.server.Query(ctx, balance)
-	if err == nil && got != told[1]+"|t" {
-		err = fmt.Errorf("the clients were told of %s transactions; the server has, and its tables agree: %s",
-			told[1], got)
+	if w.server.told += seen.Transactions; err == nil && got != fmt.Sprint(w.server.told, "|t") {
+		err = fmt.Errorf("the clients were told of %d transactions; the server has, and its tables agree: %s",
+			w.server.told, got)
 	}
 	return seen, err
 }

@@ -1,0 +1,142 @@
+package bench
+
+import (
+	_ "embed"
+	"flag"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/internal/migration"
+	"drover/testenv/cluster"
+	"drover/testenv/host"
+	"drover/testenv/host/hosttest"
+	"drover/testenv/pgload"
+)
+
+var (
+	//go:embed wide.py
+	wideSource string
+	//go:embed plain.sh
+	plainScript string
+
+	only = flag.String("only", "", "wide trees and databases: measure those whose name this regular expression matches")
+)
+
+func chosen(name string) bool { return regexp.MustCompile(*only).MatchString(name) }
+
+// wideTrees are idle and have almost no memory. Each prints "ready".
+var wideTrees = []struct {
+	name    string
+	command []string
+}{
+	{"100-processes", []string{"sh", "-c", "for i in $(seq 100); do sleep 100000 & done; echo ready; wait"}},
+	{"500-threads", []string{"python3", "-c", wideSource, "500", "0"}},
+	{"2000-sockets", []string{"python3", "-c", wideSource, "0", "2000"}},
+}
+
+// BenchmarkWideTrees compares the pause of each wide tree with plain CRIU's dump and restore of it on one host. The two
+// take turns.
+func BenchmarkWideTrees(b *testing.B) {
+	machine(b)
+	c, _ := newHosts(b, "python")
+	for b.Loop() {
+		for _, tree := range wideTrees {
+			if !chosen(tree.name) {
+				continue
+			}
+			drover(b, c, append([]string{"run", "wide", "--host", "alpha", "--address", droverAddress + "/24", "--"}, tree.command...)...)
+			hosttest.Eventually(b, "it is ready", func() bool { return strings.Contains(drover(b, c, "logs", "wide"), "ready") })
+			var ours, predicted, plain []time.Duration
+			for i := range max(3, *repeat) {
+				m, err := c.Migrate(b.Context(), nil, "wide", c.Workers[(i+1)%2].Name, "--probation", probation)
+				if err != nil {
+					b.Fatal(err)
+				}
+				ours, predicted = append(ours, m.Blackout), append(predicted, m.Downtime.Predicted)
+				plain = append(plain, plainCRIU(b, c.Workers[0].Host, tree.command))
+				progress("%s: %s after %d rounds, predicted %s; plain CRIU %s; %s", tree.name, m.Blackout.Round(time.Millisecond),
+					m.Progress.Round, m.Downtime.Predicted.Round(time.Millisecond), plain[i].Round(time.Millisecond), phases(m))
+			}
+			drover(b, c, "rm", "--force", "wide")
+			b.Logf("%s: drover %.0f ms, predicted %.0f ms; plain CRIU %.0f ms", tree.name, median(ours), median(predicted), median(plain))
+			b.ReportMetric(median(ours)/median(plain), "×CRIU/"+tree.name)
+		}
+	}
+}
+
+func drover(b *testing.B, c *cluster.Cluster, args ...string) string {
+	b.Helper()
+	out, err := c.Drover(b.Context(), args...)
+	if err != nil {
+		b.Fatal(err)
+	}
+	return out
+}
+
+func plainCRIU(b *testing.B, on *host.Host, command []string) time.Duration {
+	b.Helper()
+	said := hosttest.Run(b, on, append([]string{"unshare", "-npfm", "--mount-proc", "bash", "-c", plainScript, "plain"}, command...)...)
+	took, err := strconv.ParseInt(strings.TrimSpace(said), 10, 64)
+	if err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(took)
+}
+
+// BenchmarkWideDatabase moves a PostgreSQL with 512 MB of buffers and 400 MB of tables, under a light load from many
+// connections and under one that saturates the CPUs.
+func BenchmarkWideDatabase(b *testing.B) {
+	machine(b)
+	c, client := newHosts(b)
+	db := &pgload.Server{
+		Name: "db", Dir: host.Disk + "/db", Address: "10.77.0.52", Buffers: "512MB", Scale: 25, Connections: 200, Client: client,
+	}
+	if err := db.Start(b.Context(), c, c.Workers[0]); err != nil {
+		b.Fatal(err)
+	}
+	at := 0
+	for b.Loop() {
+		for _, load := range []struct {
+			name          string
+			clients, rate int
+		}{{"light", 100, 300}, {"saturated", 8, 0}} {
+			for _, policy := range []migration.Policy{migration.MustMove, migration.Fast} {
+				if name := fmt.Sprint(load.name, "-", policy); chosen(name) {
+					from, to := c.Workers[at], c.Workers[1-at]
+					moveDatabase(b, name, db, db.Begin(b.Context(), load.clients, load.rate), func() (api.Migration, error) {
+						return c.Migrate(b.Context(), nil, db.Name, to.Name, "--policy", string(policy), "--probation", probation)
+					})
+					hosttest.Run(b, from.Host, "sh", "-c", "rm -rf "+db.Dir+"*") // the next move finds no files either
+					at = 1 - at
+				}
+			}
+		}
+	}
+}
+
+// moveDatabase reports a move's pause and length, and how many of their transactions the clients keep while it copies.
+func moveDatabase(b *testing.B, name string, db *pgload.Server, work *pgload.Work, move func() (api.Migration, error)) {
+	b.Helper()
+	const settles, usual = 3 * time.Second, 5 * time.Second
+	time.Sleep(settles + usual)
+	began := time.Now()
+	m, err := move()
+	if err != nil {
+		b.Fatal(err)
+	}
+	seen, err := work.End(b.Context())
+	if err != nil {
+		b.Fatalf("%s: %v", db.Name, err)
+	}
+	run := runOf(m, began)
+	frozen := began.Add(time.Duration(float64(run.Phases[string(migration.Frozen)]) * float64(time.Millisecond)))
+	keeps := 100 * seen.Rate(began, frozen) / seen.Rate(began.Add(-usual), began)
+	progress("%s: predicted %s; %s\n%s", name, m.Downtime.Predicted, phases(m), roundsOf(m))
+	b.Logf("%s: pause %s, longest transaction %s, whole move %.1f s; keeps %.0f %% of its transactions while it is copied",
+		name, m.Blackout.Round(time.Millisecond), seen.Longest.Round(time.Millisecond), float64(run.Total)/1000, keeps)
+}
