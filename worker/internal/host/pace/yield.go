@@ -16,7 +16,7 @@ type allowance struct {
 }
 
 var yields = map[Stance]allowance{
-	Yielding: {least: 0.05, tolerance: 0.03},
+	Yielding: {least: 0.07, tolerance: 0.03},
 	Pressing: {least: 0.3, tolerance: 0.15},
 }
 
@@ -28,24 +28,29 @@ const (
 	cpuBound = 0.8
 	// saturated is the part of all CPUs from which every wait of a cgroup counts, even if it waited before.
 	saturated = 0.75
+	// spare is how many CPUs must have been idle for no wait to count. A program then waits for a CPU to wake up, or for
+	// its own threads, and not for copying.
+	spare = 0.2
+	// recent is the weight of a look in the average of idle CPUs, which the kernel counts in ticks.
+	recent = 0.3
 	// The factors by which the share changes at each look.
 	shrink, grow = 0.6, 1.1
 )
 
 // Yield returns a CPU whose share shrinks while copying makes one of these cgroups wait, and grows again while it does
-// not. All moves on a host count towards it. It never waits for a priority that does not yield, or without pressure
-// information (psi=0).
+// not or CPUs are idle. All moves on a host count towards it. It never waits for a priority that does not yield, or
+// without pressure information (psi=0).
 func Yield(s Stance, groups ...string) *CPU {
 	m, ok := yields[s]
 	if !ok {
 		return nil
 	}
 	g := newGovernor(m, runtime.NumCPU(), demands(groups))
-	g.used = processorTime()
+	g.used, g.idled = processorTime(), idleTime()
 	c := newCPU(g.share, clock())
 	c.adjust = func(at, used time.Duration) float64 {
 		if at-g.at >= lookEvery {
-			g.look(at, used, demands(groups))
+			g.look(at, used, idleTime(), demands(groups))
 		}
 		return g.share
 	}
@@ -66,24 +71,26 @@ type governor struct {
 	usual []demand  // before copying began
 	peak  []float64 // the most CPUs that each cgroup has used
 	share float64   // in CPUs
+	idle  float64   // CPUs, lately
 
-	at, used time.Duration // of the last look
-	groups   []demand
+	at, used, idled time.Duration // of the last look
+	groups          []demand
 }
 
 func newGovernor(m allowance, cores int, groups []demand) *governor {
 	return &governor{allowance: m, cores: float64(cores), share: float64(cores), usual: groups, peak: make([]float64, len(groups)), groups: groups}
 }
 
-// look adjusts the share to new readings. used is this process's CPU time.
-func (g *governor) look(at, used time.Duration, now []demand) {
+// look adjusts the share to new readings. used is this process's CPU time, and idled that which nobody has used.
+func (g *governor) look(at, used, idled time.Duration, now []demand) {
 	elapsed := float64(at - g.at)
-	if g.harms(elapsed, now) {
+	g.idle += recent * (float64(max(0, idled-g.idled))/elapsed - g.idle)
+	if g.harms(elapsed, now) && g.idle < spare {
 		g.share = max(g.least*g.cores, shrink*min(g.share, float64(used-g.used)/elapsed))
 	} else {
 		g.share = min(g.cores, grow*g.share)
 	}
-	g.at, g.used, g.groups = at, used, now
+	g.at, g.used, g.idled, g.groups = at, used, idled, now
 }
 
 // harms reports whether a cgroup that is limited by the CPUs has waited too long since the last look.

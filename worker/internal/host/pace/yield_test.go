@@ -11,19 +11,26 @@ import (
 // tree models a cgroup: the CPUs that it gets and the part of the time that it waits, while copying uses some CPUs.
 type tree func(copying float64) (ran, waited float64)
 
-// govern copies beside a tree on two CPUs for ten seconds. It returns the mean share and the tree's mean wait.
+// govern copies beside a tree on two CPUs, none of which is idle.
 func govern(s Stance, usual float64, t tree) (share, waited float64) {
+	return governBeside(2, s, usual, t)
+}
+
+// governBeside copies for ten seconds, while other programs want that many CPUs. It returns the mean share and the
+// tree's mean wait.
+func governBeside(others float64, s Stance, usual float64, t tree) (share, waited float64) {
 	const looks = 200
 	now := demand{lately: usual}
 	g := newGovernor(yields[s], 2, []demand{now})
-	var at, used time.Duration
+	var at, used, idled time.Duration
 	for range looks {
 		copying := min(g.share, 1) // it has no use for more
 		r, w := t(copying)
 		part := func(f float64) time.Duration { return time.Duration(f * float64(lookEvery)) }
 		at, used, now.ran, now.waited = at+lookEvery, used+part(copying), now.ran+part(r), now.waited+part(w)
 		share, waited = share+g.share/looks, waited+w/looks
-		g.look(at, used, []demand{now})
+		idled += part(max(0, 2-copying-r-others))
+		g.look(at, used, idled, []demand{now})
 	}
 	return share, waited
 }
@@ -43,9 +50,9 @@ func TestCopyingTakesWhatABusyWorkloadLeaves(t *testing.T) {
 		{"it serves a few requests", Yielding, 0, steady(0.2, 0.2), 2, 2},
 		{"it takes turns with its client", Yielding, 0, steady(0.5, 0.4), 2, 2},
 		{"it waited as much before", Yielding, 0.1, steady(0.9, 0.1), 2, 2},
-		{"it wants all CPUs", Yielding, 0, saturating, 0.1, 0.12},
+		{"it wants all CPUs", Yielding, 0, saturating, 0.14, 0.16},
 		{"it wants all CPUs, and must move", Pressing, 0, saturating, 0.6, 0.62},
-		{"its threads wait for each other", Yielding, 1, steady(1.9, 1), 0.1, 0.12},
+		{"its threads wait for each other", Yielding, 1, steady(1.9, 1), 0.14, 0.16},
 	} {
 		if share, _ := govern(c.priority, c.usual, c.tree); share < c.least-0.001 || share > c.most+0.001 {
 			t.Errorf("%s: copying gets %.3f CPUs, want %.2f to %.2f", c.why, share, c.least, c.most)
@@ -61,6 +68,21 @@ func TestCopyingFindsTheShareFromWhichAThreadLosesItsCPU(t *testing.T) {
 	})
 	if share < 0.8*knee || waited > yields[Yielding].tolerance {
 		t.Errorf("copying gets %.2f CPUs, and the thread waits for %.1f %% of the time", share, 100*waited)
+	}
+}
+
+func TestCopyingTakesTheCPUsThatAreIdle(t *testing.T) {
+	// A database with many connections: they wake up often, and all at once.
+	share, _ := governBeside(0.2, Yielding, 0, func(float64) (float64, float64) { return 0.9, 0.4 })
+	if share < 0.6 || share > 0.9 {
+		t.Errorf("0.9 CPUs are left, and copying gets %.2f", share)
+	}
+}
+
+func TestIdleTimeIsThatOfTheCPUsThatMayBeUsed(t *testing.T) {
+	const stat = "cpu  9 0 9 700 70 0 0 0\ncpu0 3 0 3 100 10 0 0 0\ncpu1 3 0 3 200 20 0 0 0\ncpu9 3 0 3 400 40 0 0 0\nintr 1 2 3 4 5 6\n"
+	if got := idleIn(stat, func(cpu int) bool { return cpu != 1 }); got != 550*tick {
+		t.Errorf("they were idle for %s", got)
 	}
 }
 
