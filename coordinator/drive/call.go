@@ -180,7 +180,7 @@ func (d *driver) open(a Action, w workerapi.Worker) func(context.Context) answer
 	protected := d.workload.Protection != nil
 	var past []workerapi.PastMove
 	d.log.Read(func(s *record.State) {
-		if past = Past(s, m.Source, m.Target); m.Options.IsCold() {
+		if past = PastOf(s, m.Workload, m.Source, m.Target); m.Options.IsCold() {
 			past = PastCold(s, m.Workload)
 		}
 	})

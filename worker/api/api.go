@@ -315,7 +315,7 @@ type Expected struct {
 	Link time.Duration `json:"link_ns"` // sending what is dirty
 }
 
-// PastMove holds the timing of an earlier move between the same hosts.
+// PastMove holds the timing of an earlier move, which corrects a prediction.
 type PastMove struct {
 	Way  string        `json:"way"`
 	Own  time.Duration `json:"own_ns"`  // predicted, as Expected.Own

@@ -35,7 +35,7 @@ const progressEvery = 250 * time.Millisecond
 
 // round sends the memory and files that changed since the previous round, while the tree runs.
 func (s *source) round(ctx context.Context) error {
-	load := s.load()
+	load, shape := s.load(), s.shape()
 	n, begun := s.progress().Round+1, time.Now()
 	since, throttle := begun.Sub(s.lookedAt), s.looked
 	s.lookedAt, s.looked = begun, s.progress().Throttle
@@ -83,7 +83,7 @@ func (s *source) round(ctx context.Context) error {
 		N: n, Track: stats, PagesSent: cost.PagesSent, PagesFound: cost.PagesFound, WireBytes: cost.WireBytes, Took: time.Since(begun),
 	}})
 	last := &s.rounds[len(s.rounds)-1]
-	last.Load, last.Trip, last.Scanning = load, cost.Trip, scanning
+	last.Load, last.Trip, last.Scanning, last.Shape = load, cost.Trip, scanning, shape
 	if len(s.rounds) > keptRounds { // a waiting source makes any number of rounds
 		s.rounds = append([]cutover.Round(nil), s.rounds[1:]...)
 	}

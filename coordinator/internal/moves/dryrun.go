@@ -91,7 +91,7 @@ func (d *dryRun) run(ctx context.Context, f func(api.DryRun) error) error {
 		HostLimit: &src.Bandwidth,
 	}
 	d.node.Read(func(s *record.State) {
-		if req.Past = drive.Past(s, src.Name, dst.Name); d.options.IsCold() {
+		if req.Past = drive.PastOf(s, d.workload.Name, src.Name, dst.Name); d.options.IsCold() {
 			req.Past = drive.PastCold(s, d.workload.Name)
 		}
 	})

@@ -20,9 +20,9 @@ const (
 	outlier = 1.5
 )
 
-// correction returns the ratio of actual to predicted host time in past moves between the same hosts, which are listed
-// newest first. Only moves of the same way count. Those of similar length weigh most, because the fixed and per-page
-// costs are off by different factors.
+// correction returns the ratio of actual to predicted host time in past moves, which are listed newest first. Only
+// moves of the same way count. Those of similar length weigh most, because the fixed and per-page costs are off by
+// different factors.
 func correction(past []workerapi.PastMove, way string, own time.Duration) float64 {
 	var all []sample
 	age := 1.0

@@ -87,7 +87,7 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 		return s, Freeze
 	}
 	if !s.settled {
-		if last.N < l.Rounds && (!stalled(rounds) || yieldedForSize(l, rounds)) {
+		if last.N < l.Rounds && (last.N == 1 || !p.littleToGain(l)) && (!stalled(rounds) || yieldedForSize(l, rounds)) {
 			return s, Again
 		}
 		s = State{settled: true, Best: p.Blackout}
@@ -98,6 +98,8 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 	switch {
 	case s.Waited < l.Patience:
 		return s, Again
+	case !l.Strict && p.littleToGain(l):
+		return s, Freeze
 	case s.Throttle > 0 && !s.throttleJudged(l, rounds):
 		return s, Again
 	case s.Throttle < l.Throttle:
@@ -110,6 +112,12 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 	}
 	s.tries++
 	return s, Again
+}
+
+// littleToGain reports whether the blackout would exceed the budget without any writes, and they cause less than a tenth
+// of it. Neither rounds nor a throttle are then worth their time.
+func (p Prediction) littleToGain(l Limits) bool {
+	return p.idle > l.Downtime && 10*(p.Blackout-p.idle) < p.Blackout
 }
 
 // worthARound reports whether one more round is likely to shorten a blackout that is within the budget already.

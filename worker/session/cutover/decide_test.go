@@ -224,3 +224,39 @@ func TestARoundThatMostlyReadsDoesNotLowerTheLinksRate(t *testing.T) {
 		t.Errorf("the rate fell from %.0f to %.0f", want, got)
 	}
 }
+
+// shaped returns rounds of a tree with that shape, each of which finds half as many pages as the one before.
+func shaped(s Shape) []Round {
+	all := rounds(4000, 2000, 1000)
+	for i := range all {
+		all[i].Shape = s
+	}
+	return all
+}
+
+func TestThreadsSocketsAndDescriptorsLengthenThePause(t *testing.T) {
+	plain := Predict(shaped(Shape{}), 4000, Watched).Blackout
+	for _, s := range []Shape{{Threads: 500}, {Sockets: 2000}, {Descriptors: 10_000}} {
+		if got := Predict(shaped(s), 4000, Watched).Blackout; got < plain+100*time.Millisecond {
+			t.Errorf("%+v: %s, and %s without them", s, got, plain)
+		}
+	}
+}
+
+func TestAWideTreeIsNeitherCopiedNorThrottledInVain(t *testing.T) {
+	made := shaped(Shape{Threads: 2000})
+	for _, c := range []struct {
+		why    string
+		limits Limits
+		want   Choice
+	}{
+		{"rounds still shrink", Limits{Rounds: 16, Downtime: 300 * time.Millisecond}, Freeze},
+		{"it may be throttled", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Throttle: 80}, Freeze},
+		{"its hosts may become less busy", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Patience: time.Second}, Again},
+		{"it is strict", Limits{Rounds: 16, Downtime: 300 * time.Millisecond, Strict: true}, GiveUp},
+	} {
+		if s, got := (State{}).Next(c.limits, made, Predict(made, 4000, Watched)); got != c.want || s.Throttle > 0 {
+			t.Errorf("%s: choice %d with a throttle of %d %%, want %d", c.why, got, s.Throttle, c.want)
+		}
+	}
+}

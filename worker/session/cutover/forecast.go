@@ -41,7 +41,7 @@ func Forecast(l Limits, made []Round, pages uint64, c Costs) workerapi.Forecast 
 		stats := measured.Track
 		stats.Scanned, stats.Emitted, stats.Again = pages, uint64(dirty), 0
 		closing := s.Closes(l, rounds)
-		last = Round{Closing: closing, Since: since, Throttle: throttle, Files: files, Load: measured.Load, Trip: measured.Trip, Scanning: measured.Scanning, Round: workerapi.Round{
+		last = Round{Closing: closing, Since: since, Throttle: throttle, Files: files, Shape: measured.Shape, Load: measured.Load, Trip: measured.Trip, Scanning: measured.Scanning, Round: workerapi.Round{
 			N: last.N + 1, Track: stats, PagesSent: uint64(dirty), WireBytes: uint64(wire), Took: idle + seconds(wire/now.Rate),
 		}}
 		if !closing {

@@ -48,7 +48,11 @@ const (
 	// eachMapping is the time that the kernel and CRIU need to dump and restore one mapping (docs/memory.md).
 	eachMapping = 25 * time.Microsecond
 	// eachProcess is CRIU's work on a process, in the dump and in the restore.
-	eachProcess = 6 * time.Millisecond
+	eachProcess = 8 * time.Millisecond
+	// The same for the parts of a Shape.
+	eachThread     = time.Millisecond
+	eachSocket     = 250 * time.Microsecond
+	eachDescriptor = 30 * time.Microsecond
 	// trips is the number of round trips for the verdict. The coordinators are assumed to be as far away as the target.
 	trips = 2
 	// mostCrowded caps the slowdown expected from other programs.
@@ -66,6 +70,17 @@ const (
 	// minSample is the fewest bytes from which a round gives a meaningful link rate.
 	minSample = 1 << 20
 )
+
+// Shape counts what CRIU dumps and restores one by one, apart from processes and mappings.
+type Shape struct {
+	Threads     int // without the first of each process
+	Descriptors int // in all processes
+	Sockets     int // each once
+}
+
+func (s Shape) cost() time.Duration {
+	return time.Duration(s.Threads)*eachThread + time.Duration(s.Descriptors)*eachDescriptor + time.Duration(s.Sockets)*eachSocket
+}
 
 // Files is a round's work on the tree's mirrored files.
 type Files struct {
@@ -105,6 +120,7 @@ type Round struct {
 	Throttle int           // in force during Since, in percent
 	Limit    int64         // of bandwidth, in bytes a second; 0 is none
 	Files    Files
+	Shape    Shape
 	Load     float64       // other programs' threads for each CPU, when it began
 	Trip     time.Duration // the shortest round trip to the target so far
 	Scanning time.Duration // part of Took that the tracker spent finding and reading pages
@@ -187,6 +203,7 @@ func Predict(rounds []Round, pages uint64, c Costs) Prediction {
 	reading, sending := float64(time.Duration(read)*c.dirty), p.Link // what the writes cost
 	if n := len(rounds); n >= 1 {
 		p.Own += time.Duration(rounds[n-1].Track.Processes)*eachProcess + time.Duration(rounds[n-1].Track.Shared)*c.shared
+		p.Own += rounds[n-1].Shape.cost()
 		p.Own = time.Duration(float64(p.Own-look)*crowded(rounds)) + look
 		reading *= crowded(rounds)
 		p.Link += trips * rounds[n-1].Trip
