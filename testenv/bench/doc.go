@@ -12,4 +12,9 @@
 // hand. With -buffers 64 it takes a minute:
 //
 //	go test ./testenv/bench -run '^$' -bench Database -benchtime 1x -timeout 60m -v
+//
+// BenchmarkWideTrees and BenchmarkWideDatabase move trees with many processes, threads or sockets. -only chooses among
+// them, and -release COMMIT measures an earlier drover:
+//
+//	go test ./testenv/bench -run '^$' -bench Wide -benchtime 1x -timeout 60m -v
 package bench
