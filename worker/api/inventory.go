@@ -32,6 +32,10 @@ type Inventory struct {
 	Truncated  bool            `json:"truncated,omitempty"`
 	// StoppedPids are those stopped by a signal before anything began, in the tree's own pid namespace.
 	StoppedPids []int `json:"stopped_pids,omitempty"`
+	// Paused says that drover has left the tree stopped, so that it has to arrive stopped. KeepStopped are then those of
+	// StoppedPids that `drover continue` leaves alone.
+	Paused      bool  `json:"left_stopped,omitempty" since:"7,needed"`
+	KeepStopped []int `json:"keep_stopped,omitempty" since:"7"`
 	// Format is the newest format that the source reads and writes (compat.Format); 0 is the first release, which
 	// compares no file's content.
 	Format int `json:"format,omitempty" since:"2"`
@@ -98,6 +102,14 @@ type Inventory struct {
 	OwnListeners []Listener `json:"own_listeners,omitempty" since:"7"`
 	ColdFindings []Finding  `json:"cold_findings,omitempty" since:"7"`
 	Cold         bool       `json:"cold,omitempty" since:"7,needed"`
+}
+
+// StaysStopped returns the processes that stay stopped when the tree is continued.
+func (i Inventory) StaysStopped() []int {
+	if i.Paused {
+		return i.KeepStopped
+	}
+	return i.StoppedPids
 }
 
 // Memory returns the tree's memory size.

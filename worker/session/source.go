@@ -95,6 +95,11 @@ func (s *source) lend(ctx context.Context) (err error) {
 
 // connect creates the tracker and opens the stream to the target.
 func (s *source) connect(ctx context.Context) (err error) {
+	arrivesStopped := s.req.Inventory.Paused && s.req.Options.FinalState == migration.Stopped
+	if l, ok := s.tree.(tree.Pausable); ok && l.Paused() && !arrivesStopped && !s.req.DryRun {
+		return errs.New(errs.Conflict, "%s is stopped, and was not when its move was admitted", s.req.Spec.Name).
+			WithNext("try again, or first: drover continue %s", s.req.Spec.Name)
+	}
 	tracker, shared := "", []track.Piece(nil)
 	if !s.cold() {
 		rounds := filepath.Join(s.dir, "rounds")

@@ -13,7 +13,7 @@ func (s *source) shape() (shape cutover.Shape) {
 	}
 	pids := proc.Tree(s.tree.Tree().Pid, s.tree.Tree().Cgroup)
 	for _, pid := range pids {
-		shape.Threads += max(0, int(proc.Status(pid).Int("Threads"))-1)
+		shape.Threads += max(0, proc.Status(pid).Int("Threads")-1)
 	}
 	sockets := map[uint64]bool{}
 	for d := range proc.Descriptors(pids...) {

@@ -95,7 +95,7 @@ func (h *Host) reserve(
 	old.Service.Returns = false // the service stays disarmed for the incoming tree
 	r := records.Record{
 		Spec: inv.Spec, Epoch: epoch, State: records.Reserved, Boot: h.boot,
-		Migration: id, Role: migration.Target, KeepStopped: inv.StoppedPids, Options: inv.Options, Service: old.ServiceFor(inv.Spec),
+		Migration: id, Role: migration.Target, KeepStopped: inv.StaysStopped(), Options: inv.Options, Service: old.ServiceFor(inv.Spec),
 	}
 	r.Probation, r.Place = r.Spec.Restart != "", resources.Awaited(inv.SingleFiles)
 	d := drivers.For(r.Spec)

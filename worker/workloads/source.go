@@ -351,3 +351,6 @@ func (l *sourceTree) Shut() tree.Gate {
 
 // ShutInSet implements tree.SetMember.
 func (l *sourceTree) ShutInSet(b inflight.Bridged) tree.Gate { return l.h.shut(l.rec, false, b) }
+
+// Paused implements tree.Pausable.
+func (l *sourceTree) Paused() bool { return l.rec.Before == workload.Stopped }

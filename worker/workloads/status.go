@@ -55,6 +55,9 @@ func (h *Host) status(e *entry) workload.Status {
 		return s
 	}
 	s.Pid, s.Cgroup = r.Pid, r.Place.Cgroup
+	if r.State == workload.Stopped {
+		s.KeepStopped = r.KeepStopped
+	}
 	s.OutputHeld, s.Filling = r.OutputHeld, e.filling.Load()
 	s.Abandoned = r.IsAbandoned() && !isOnlyHeld(r)
 	resident := int64(0)

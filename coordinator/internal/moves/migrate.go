@@ -82,9 +82,13 @@ func (mv *Moves) admit(ctx context.Context, w record.Workload, req api.MigrateRe
 		if err := m.Spec.MayStayStopped(); err != nil && stops {
 			return api.Migration{}, err
 		}
+		options := m.seen.options(req.Options)
+		if m.seen.Inventory.Paused { // its processes are restored as they are, and only continue lets them run
+			options.FinalState = migration.Stopped
+		}
 		all = append(all, record.Admit{
 			Migration: newMigrationID(m.Name), Workload: m.Name, Source: m.Owner, Target: seen.target, Epoch: m.Epoch,
-			SourceBoot: seen.sourceBoot, TargetBoot: seen.targetBoot, Options: m.seen.options(req.Options), Plan: req.Plan,
+			SourceBoot: seen.sourceBoot, TargetBoot: seen.targetBoot, Options: options, Plan: req.Plan,
 			Deadline: deadline, Findings: m.seen.notable(), Found: m.seen.Inventory.Spec.Found(),
 		})
 	}

@@ -271,6 +271,11 @@ func TestWhatWasStoppedBeforeStaysStopped(t *testing.T) {
 	is(s.beta, [2]string{"T", "S"})
 	s.move(t, "pair", "alpha", "--final-state", "stopped")
 	is(s.alpha, [2]string{"T", "T"})
+	s.move(t, "pair", "beta") // a stopped workload arrives stopped
+	if state := s.workload(t, "pair").Status.State; state != workload.Stopped {
+		t.Errorf("its processes are stopped, and it is %s", state)
+	}
+	s.move(t, "pair", "alpha")
 	s.do(t, "continue", "pair")
 	is(s.alpha, [2]string{"T", "S"})
 	s.do(t, "rm", "--force", "pair")

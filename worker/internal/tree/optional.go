@@ -64,6 +64,12 @@ type Extensible interface {
 	AddFound(ctx context.Context, dirs []string) error
 }
 
+// Pausable is a SourceTree that may have been left stopped.
+type Pausable interface {
+	// Paused reports whether it was waiting for `drover continue` when it was lent.
+	Paused() bool
+}
+
 // Gated is a SourceTree whose new TCP connections can be held back, so that none is half open at the freeze.
 type Gated interface {
 	// Shut starts holding back new connections, if this host can. The caller must open the gate again.

@@ -20,6 +20,8 @@ const (
 	extraTries = 4
 	// negligible is the part of a blackout that is not worth another round.
 	negligible = 3 * time.Millisecond
+	// long is the blackout of a tree whose processes, threads or sockets take much more time than the fixed costs.
+	long = 500 * time.Millisecond
 	// mostClosing is the number of pages (1 GiB) above which rounds keep yielding, as long as each halves what is left.
 	mostClosing = 1 << 18
 )
@@ -114,10 +116,10 @@ func (s State) Next(l Limits, rounds []Round, p Prediction) (State, Choice) {
 	return s, Again
 }
 
-// littleToGain reports whether the blackout would exceed the budget without any writes, and they cause less than a tenth
-// of it. Neither rounds nor a throttle are then worth their time.
+// littleToGain reports whether the blackout would be long and over the budget without any writes, and they cause less
+// than a tenth of it. Neither rounds nor a throttle are then worth their time.
 func (p Prediction) littleToGain(l Limits) bool {
-	return p.idle > l.Downtime && 10*(p.Blackout-p.idle) < p.Blackout
+	return p.idle > max(l.Downtime, long) && 10*(p.Blackout-p.idle) < p.Blackout
 }
 
 // worthARound reports whether one more round is likely to shorten a blackout that is within the budget already.
