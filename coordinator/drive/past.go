@@ -16,6 +16,8 @@ const (
 )
 
 // Past returns the measured and expected times of the latest recorded moves from source to target, newest first.
+//
+// Deprecated: it lets one workload's error correct another's prediction. Use PastOf.
 func Past(s *record.State, source, target string) []workerapi.PastMove {
 	return timesOf(latest(s, func(m record.Migration) bool { return live(m) && m.Source == source && m.Target == target }))
 }

@@ -135,7 +135,7 @@ func moveDatabase(b *testing.B, name string, db *pgload.Server, work *pgload.Wor
 	}
 	run := runOf(m, began)
 	frozen := began.Add(time.Duration(float64(run.Phases[string(migration.Frozen)]) * float64(time.Millisecond)))
-	keeps := 100 * seen.Rate(began, frozen) / seen.Rate(began.Add(-usual), began)
+	keeps := 100 * work.Rate(began, frozen) / work.Rate(began.Add(-usual), began)
 	progress("%s: predicted %s; %s\n%s", name, m.Downtime.Predicted, phases(m), roundsOf(m))
 	b.Logf("%s: pause %s, longest transaction %s, whole move %.1f s; keeps %.0f %% of its transactions while it is copied",
 		name, m.Blackout.Round(time.Millisecond), seen.Longest.Round(time.Millisecond), float64(run.Total)/1000, keeps)

@@ -192,19 +192,18 @@ type Work struct {
 	log    string // on the client
 	ended  chan error
 	said   string
+	ends   *[]time.Time // of its transactions; a pointer keeps Work comparable
 }
 
 // Seen is what the clients saw.
 type Seen struct {
 	Transactions int
 	Longest      time.Duration // that one took
-
-	ends []time.Time
 }
 
-// Rate returns the transactions a second that ended between two times.
-func (s Seen) Rate(from, to time.Time) (rate float64) {
-	for _, at := range s.ends {
+// Rate returns the transactions a second that ended between two times. Call it after End.
+func (w *Work) Rate(from, to time.Time) (rate float64) {
+	for _, at := range *w.ends {
 		if at.After(from) && !at.After(to) {
 			rate += 1 / to.Sub(from).Seconds()
 		}
@@ -215,7 +214,7 @@ func (s Seen) Rate(from, to time.Time) (rate float64) {
 // Begin runs pgbench with that many clients, one connection each, until End. rate limits the transactions per second; 0
 // means unlimited.
 func (s *Server) Begin(ctx context.Context, clients, rate int) *Work {
-	w := &Work{server: s, log: "/tmp/" + s.Name + "-work", ended: make(chan error, 1)}
+	w := &Work{server: s, log: "/tmp/" + s.Name + "-work", ended: make(chan error, 1), ends: new([]time.Time)}
 	argv := append(s.pgbench(), "-n", "-c", strconv.Itoa(clients), "-T", "86400", "-l", "--log-prefix="+w.log)
 	if rate > 0 {
 		argv = append(argv, "-R", strconv.Itoa(rate))
@@ -247,7 +246,7 @@ func (w *Work) End(ctx context.Context) (seen Seen, err error) {
 	}
 	seen.Transactions, _ = strconv.Atoi(told[1]) // digits
 	if err := w.logged(func(took time.Duration, ended time.Time) {
-		seen.Longest, seen.ends = max(seen.Longest, took), append(seen.ends, ended)
+		seen.Longest, *w.ends = max(seen.Longest, took), append(*w.ends, ended)
 	}); err != nil {
 		return seen, err
 	}
