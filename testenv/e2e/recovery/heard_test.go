@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -73,6 +74,9 @@ func (h *heard) first(from string) witness.Beat {
 
 // oneAnswers holds if clients have received no beat of the old host since an instant.
 func (h *heard) oneAnswers(was, is string, since time.Time) error {
-	old := safety.Copy{Host: was, Runs: h.last(was, time.Now()).Seen.After(since)}
-	return safety.OneRuns([]safety.Copy{old, {Host: is, Runs: true}})
+	last := h.last(was, time.Now())
+	if err := safety.OneRuns([]safety.Copy{{Host: was, Runs: last.Seen.After(since)}, {Host: is, Runs: true}}); err != nil {
+		return fmt.Errorf("%w: beat %s came %s too late; the first of the other was %s", err, last, last.Seen.Sub(since), h.first(is))
+	}
+	return nil
 }

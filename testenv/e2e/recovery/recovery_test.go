@@ -81,8 +81,10 @@ func TestAWorkloadWithoutAnAddressIsNotHeardWhenItsHostComesBack(t *testing.T) {
 	f.speaks(t, alpha)
 
 	f.cutOff(t, alpha)
-	over := time.Now()
 	f.drover(t, "recover", name, "--off", "alpha", "--reason", "a test has struck it")
+	// A point that was taken in the middle of a beat sends that beat from beta under alpha's name.
+	hosttest.Eventually(t, "it counts on beta", func() bool { return f.heard.first("beta").Count > 0 })
+	over := time.Now()
 	f.repair(t, alpha, true)
 	f.fenced(t, alpha)
 	if err := f.heard.oneAnswers("alpha", "beta", over); err != nil {
