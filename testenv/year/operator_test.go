@@ -87,6 +87,9 @@ func (w *world) doUntil(interrupt time.Duration, args ...string) answer {
 // obey types what an advice offers, if anything. dead names a host that is off, or is "".
 func (w *world) obey(advice, dead string) (typed bool) {
 	args := script.Advised(advice, dead)
+	if len(args) > 1 && args[0] == "adopt" && args[1] == "--all" {
+		args = w.withAddresses(args)
+	}
 	if args != nil {
 		w.trace.note("obeying: %s", advice)
 		w.trace.count("pieces of advice that were followed", 1)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"drover/coordinator/api"
 	"drover/testenv/host/hosttest"
 )
 
@@ -95,6 +96,22 @@ func (w *world) create(d definition, host string, old bool) bool {
 		}
 	}
 	return w.do(d.declaration(host, old)...).ok()
+}
+
+// withAddresses adds to a command that adopts all services the addresses that the operator knows them to have.
+func (w *world) withAddresses(adoptAll []string) []string {
+	var found []api.Service
+	w.ask(&found, append(slices.Clone(adoptAll), "--dry-run")...)
+	var list []string
+	for _, d := range definitions {
+		if d.address != "" && slices.ContainsFunc(found, func(s api.Service) bool { return s.Spec != nil && s.Spec.Name == d.name }) {
+			list = append(list, d.name+"="+d.address+"/24")
+		}
+	}
+	if list == nil {
+		return adoptAll
+	}
+	return append(adoptAll, "--address", strings.Join(list, ","))
 }
 
 func (w *world) protect(d definition) bool {
