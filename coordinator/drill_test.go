@@ -234,6 +234,26 @@ func TestADrillTakesAPointThatIsApartIfOnlyItsOwnHostHasABetterOne(t *testing.T)
 	})
 }
 
+func TestADrillWaitsAWhileForTheHostOfItsPoint(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.protected()
+		c.cut("beta", true)
+		if r, _ := c.drill(ofRedis()); r["redis"].State != api.DrillFailed || !strings.Contains(r["redis"].Error, "beta") {
+			t.Errorf("with a host that stays away: %+v", r)
+		}
+		var last api.DrillResult
+		err := c.any().Drill(t.Context(), ofRedis(), func(p api.DrillProgress) error {
+			if last = p.DrillResult; p.Waits != "" {
+				c.cut("beta", false)
+			}
+			return nil
+		})
+		if err != nil || last.State != api.DrillPassed {
+			t.Errorf("with a host that comes back: %+v, %v", last, err)
+		}
+	})
+}
+
 func TestADrillChoosesAgainIfItsHostLosesThePointMeanwhile(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		_, beta := c.protected()

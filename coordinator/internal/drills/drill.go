@@ -48,6 +48,7 @@ func New(
 const (
 	lookForRoom = 500 * time.Millisecond // hosts say once a second what they have free
 	roomWithin  = 30 * time.Second       // for memory that no other drill has
+	hostWithin  = 10 * time.Second       // for a host with a point to answer
 	pointTries  = 10                     // for a point that is not just being replaced
 	restoreIn   = time.Hour              // bounds what a host takes besides the probes
 	endWithin   = 10 * time.Second       // for how a drill ended
@@ -266,12 +267,29 @@ func (d *drill) say(i int, r api.DrillResult) {
 // there. If that host has no point to use by then, it chooses again.
 func (d *drill) one(ctx context.Context, i int, w record.Workload, p api.Probing, r *api.DrillResult) error {
 	for tries := 1; ; tries++ {
-		point, err := d.choose(ctx, w, d.req.To)
+		point, err := d.awaitPoint(ctx, i, w, *r)
 		if err != nil {
 			return err
 		}
 		if err = d.at(ctx, i, w, point, p, r); !errors.Is(err, errChoiceOutdated) || tries == pointTries {
 			return err
+		}
+	}
+}
+
+// awaitPoint chooses a workload's point. It waits hostWithin for hosts that do not answer, whose workers may be restarting.
+func (d *drill) awaitPoint(ctx context.Context, i int, w record.Workload, r api.DrillResult) (api.Point, error) {
+	for since := time.Now(); ; {
+		point, err := d.choose(ctx, w, d.req.To)
+		if err == nil || errs.KindOf(err) != errs.Unavailable || time.Since(since) > hostWithin {
+			return point, err
+		}
+		if r.Waits != err.Error() {
+			r.Waits = err.Error()
+			d.say(i, r)
+		}
+		if !wait.Sleep(ctx, lookForRoom) {
+			return point, ctx.Err()
 		}
 	}
 }
