@@ -169,6 +169,21 @@ func TestAStartWhoseAnswerIsLostIsInTheRecordIfItRuns(t *testing.T) {
 	}
 }
 
+// TestAStartOfWhatItsHostHasForgottenSaysHowToGoOn: a record from a backup has a workload that was removed since.
+func TestAStartOfWhatItsHostHasForgottenSaysHowToGoOn(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		_, beta := c.endedOnBeta()
+		c.world.mu.Lock()
+		delete(beta.trees, "redis")
+		c.world.mu.Unlock()
+		_, err := c.leader().lead.Load().lifecycle.StartAgain(t.Context(), "redis")
+		if wantKind(t, "its start", err, errs.NotFound); !strings.Contains(errs.NextOf(err), "drover rm redis") {
+			t.Fatal(err, errs.NextOf(err))
+		}
+		must(c.any().Remove(t.Context(), "redis", api.RemoveOptions{}))(t)
+	})
+}
+
 // TestATreeThatLivesIsNotExitedWhateverTheRecordWasTold: a copy of a worker's disk that was booted somewhere says that its trees were lost.
 func TestATreeThatLivesIsNotExitedWhateverTheRecordWasTold(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {

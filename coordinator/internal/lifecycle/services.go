@@ -8,6 +8,7 @@ import (
 	"drover/coordinator/api"
 	"drover/coordinator/internal/base"
 	"drover/coordinator/internal/fleet"
+	"drover/coordinator/internal/status"
 	"drover/coordinator/life"
 	"drover/coordinator/record"
 	"drover/internal/errs"
@@ -53,6 +54,8 @@ func (l *Lifecycle) startAgain(ctx context.Context, name string) (api.Workload, 
 	}
 	st, err := l.fleet.StatusOn(ctx, w.Owner, name)
 	switch {
+	case err != nil && errs.KindOf(err) == errs.NotFound:
+		return api.Workload{}, errs.New(errs.NotFound, "start %s: %w", name, err).WithNext("%s", status.ForgetOrRenew(name))
 	case err != nil:
 		return api.Workload{}, err
 	case st.State == workload.Stopped, st.State == workload.Fenced:

@@ -79,7 +79,12 @@ func whyLost(w record.Workload, unknown bool) reason.Reason {
 	}
 	why := Missing(w)
 	why.Since = w.Since
-	return why.WithCommand("if it was removed or released, drover rm %s forgets it; else drover show %[1]s prints the command that starts it anew", w.Name)
+	return why.WithCommand("%s", ForgetOrRenew(w.Name))
+}
+
+// ForgetOrRenew is the advice for a workload that has ended, and of which its host has nothing.
+func ForgetOrRenew(name string) string {
+	return fmt.Sprintf("if it was removed or released, drover rm %s forgets it; else drover show %[1]s prints the command that starts it anew", name)
 }
 
 // migrationReasons says what a migration waits for, and why it was aborted or its workload given back to the source.
