@@ -3,8 +3,10 @@ package criu
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -12,6 +14,7 @@ import (
 
 	"drover/engine"
 	"drover/engine/internal/vmflags"
+	"drover/internal/parallel"
 	"drover/internal/proc"
 )
 
@@ -92,19 +95,19 @@ func cover(pid int) *os.File {
 
 // write fills the replacement files. The tree must be frozen.
 func (a *accounts) write() error {
-	for pid, file := range a.files {
+	return parallel.Each(slices.Collect(maps.Keys(a.files)), func(pid int) error {
 		account, err := accountOf(pid)
 		if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH) {
-			continue // it has ended
+			return nil // it has ended
 		}
 		if err == nil {
-			_, err = file.WriteAt(account, 0)
+			_, err = a.files[pid].WriteAt(account, 0)
 		}
 		if err != nil {
 			return fmt.Errorf("describe the mappings of pid %d: %w", pid, err)
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // accountOf returns the smaps text of a process. It falls back to the real file if vmflags fails, for example on an

@@ -241,6 +241,9 @@ func (d *dump) toHold(ctx, moving context.Context, opts *rpc.CriuOpts, req engin
 					return false, false
 				}
 			}
+			if d.left != nil {
+				d.left.lookAhead()
+			}
 			go func() { surveyed <- surveyOf(d.tree) }()
 			if d.reading = true; req.AtFreeze != nil {
 				ended := make(chan error, 1)

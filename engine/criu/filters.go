@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math"
+	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -12,6 +13,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/iouring"
+	"drover/internal/parallel"
 	"drover/internal/proc"
 )
 
@@ -21,11 +23,14 @@ import (
 // the filter is suspended and that there is none to read.
 
 // mostFilters returns the largest number of seccomp filters on any thread of a tree.
-func mostFilters(t engine.Tree) (most int) {
-	for status := range proc.ThreadStatuses(proc.Tree(t.Pid, t.Cgroup)) {
-		most = max(most, filtersIn(status))
+func mostFilters(t engine.Tree) int {
+	var threads []int
+	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
+		tids, _ := proc.Threads(pid) // a process that has ended has none
+		threads = append(threads, tids...)
 	}
-	return most
+	filters, _ := parallel.Map(threads, func(tid int) (int, error) { return filtersIn(proc.Status(tid)), nil })
+	return slices.Max(append(filters, 0))
 }
 
 // filtersIn returns the number of filters in a thread's status (proc_pid_status(5)). It returns math.MaxInt for strict

@@ -141,6 +141,11 @@ func (s *standIn) Close() error {
 
 func (s *standIn) work() {
 	raw, err := s.listener.SyscallConn()
+	if err == nil { // CRIU and its stand-in take turns on one CPU; Linux before 6.6 wakes another
+		err = raw.Control(func(fd uintptr) {
+			_ = unix.IoctlSetInt(int(fd), unix.SECCOMP_IOCTL_NOTIF_SET_FLAGS, unix.SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP)
+		})
+	}
 	for err == nil {
 		var n seccompNotif
 		if err = s.next(raw, &n); err != nil {
@@ -155,12 +160,19 @@ func (s *standIn) work() {
 
 var errNoCaller = errors.New("no process uses the seccomp filter any more")
 
+// nextWithin is how many milliseconds a thread waits for the next call before it leaves that to Go's poller, which is
+// slower to wake. Close waits for it.
+const nextWithin = 10
+
 // next waits for the next intercepted call.
 func (s *standIn) next(raw rawReader, n *seccompNotif) error {
 	var failed error
 	err := raw.Read(func(fd uintptr) bool {
 		ready := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
-		if _, failed = unix.Poll(ready, 0); failed != nil {
+		if _, failed = unix.Poll(ready, nextWithin); errors.Is(failed, unix.EINTR) {
+			_, failed = unix.Poll(ready, 0)
+		}
+		if failed != nil {
 			return !errors.Is(failed, unix.EINTR)
 		}
 		if ready[0].Revents&unix.POLLIN == 0 {

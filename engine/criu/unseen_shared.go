@@ -17,8 +17,7 @@ import (
 type unseenShared struct {
 	tree engine.Tree
 
-	found  bool // mapped is known
-	mapped track.Shared
+	mapped *track.Seeker // nil until CRIU asks
 
 	mu     sync.Mutex
 	hidden []*hiddenPiece
@@ -55,8 +54,8 @@ func (u *unseenShared) hide(file *os.File) bool {
 	if unix.Fstat(int(file.Fd()), &st) != nil || st.Dev != memoryDevice() || st.Size%image.PageSize != 0 {
 		return false
 	}
-	if !u.found { // the tree is frozen
-		u.mapped, u.found = track.FindShared(u.tree), true
+	if u.mapped == nil { // the tree is frozen
+		u.mapped = track.Seek(u.tree)
 	}
 	own, err := u.mapped.Open(st.Dev, st.Ino)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"unsafe"
 
@@ -105,7 +106,8 @@ func TestAProcessOfManyMappingsIsAskedAboutOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, room := range []uint64{mostRegions, 1} { // for regions in an answer
-		a := asker{pagemap: pagemap, room: room, unseen: &unseen{tree: engine.Tree{Pid: os.Getpid()}, spaces: map[int]*unseenSpace{}}}
+		a := asker{pagemap: pagemap, room: room, unseen: &unseen{spaces: map[int]*unseenSpace{}}}
+		a.unseen.members = sync.OnceValue(func() []member { return membersToHide(engine.Tree{Pid: os.Getpid()}) })
 		for line := range strings.Lines(string(maps)) {
 			var m image.Range
 			if _, err := fmt.Sscanf(line, "%x-%x", &m.Start, &m.End); err != nil {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"drover/internal/parallel"
 )
 
 // perProcess lists the images that every live process has, with their magic numbers (criu/include/magic.h). If one is
@@ -30,24 +32,20 @@ func check(dir string, lazy bool) error {
 	if err != nil {
 		return err
 	}
-	for _, t := range tasks {
-		if t.State != Alive && t.State != Stopped {
-			continue // a zombie has no memory
-		}
-		if err := checkProcess(dir, t.Pid); err != nil {
-			return err
-		}
+	if err := parallel.Each(tasks, func(t Task) error { return checkProcess(dir, t) }); err != nil {
+		return err
 	}
 	spaces, err := Spaces(dir)
 	if err != nil {
 		return err
 	}
+	ids, err := parallel.Map(spaces, func(s Space) (uint32, error) { return checkSpace(dir, s, lazy) })
+	if err != nil {
+		return err
+	}
 	owner := map[uint32]Space{}
-	for _, s := range spaces {
-		id, err := checkSpace(dir, s, lazy)
-		if err != nil {
-			return err
-		}
+	for i, s := range spaces {
+		id := ids[i]
 		if other, taken := owner[id]; taken {
 			return bad(PagesName(id), "it belongs to %s and to %s", other, s)
 		}
@@ -56,17 +54,20 @@ func check(dir string, lazy bool) error {
 	return nil
 }
 
-func checkProcess(dir string, pid int) error {
+func checkProcess(dir string, t Task) error {
+	if t.State != Alive && t.State != Stopped {
+		return nil // a zombie has no memory
+	}
 	for kind, magic := range perProcess {
 		most := uint32(maxRecord)
 		if kind == "mm" {
 			most = maxMM
 		}
-		if err := eachRecordOf(dir, fmt.Sprintf("%s-%d.img", kind, pid), magic, most, func([]byte) error { return nil }); err != nil {
+		if err := eachRecordOf(dir, fmt.Sprintf("%s-%d.img", kind, t.Pid), magic, most, func([]byte) error { return nil }); err != nil {
 			return err
 		}
 	}
-	pagemap := PagemapName(Space{Process, uint64(pid)})
+	pagemap := PagemapName(Space{Process, uint64(t.Pid)})
 	if _, err := os.Stat(filepath.Join(dir, pagemap)); err != nil {
 		return bad(pagemap, "it is missing")
 	}

@@ -137,7 +137,7 @@ func TestAProcessMayHaveEveryMappingThatLinuxAllows(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, PagemapName(Space{Process, 7})), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := checkProcess(dir, 7); err != nil {
+	if err := checkProcess(dir, Task{Pid: 7, State: Alive}); err != nil {
 		t.Error(err)
 	}
 }

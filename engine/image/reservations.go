@@ -7,6 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"drover/internal/parallel"
 )
 
 // smallReservation is the size below which reserved address space is left to CRIU, because mapping it as memory is
@@ -22,16 +24,16 @@ const vmaNoWrite = 1 << 29
 // exceed the host's memory, or at any size if overcommit is off. The images must be complete, including pagemaps.
 func MapReservations(dir string) error {
 	all, err := filepath.Glob(filepath.Join(dir, "mm-*.img"))
-	for _, path := range all {
+	if err != nil {
+		return err
+	}
+	return parallel.Each(all, func(path string) error {
 		var pid uint64
 		if _, err := fmt.Sscanf(filepath.Base(path), "mm-%d.img", &pid); err != nil {
 			return bad(filepath.Base(path), "its name has no pid")
 		}
-		if err := mapReservations(dir, pid); err != nil {
-			return err
-		}
-	}
-	return err
+		return mapReservations(dir, pid)
+	})
 }
 
 func mapReservations(dir string, pid uint64) error {

@@ -3,7 +3,6 @@ package track
 import (
 	"slices"
 
-	"drover/engine"
 	"drover/engine/image"
 )
 
@@ -12,7 +11,7 @@ import (
 type Changes struct {
 	same    map[image.Space][]span // sorted by address
 	watched []*watch               // the processes that same covers
-	tree    engine.Tree
+	pieces  Shared
 	hasher  *hasher // has the hashes of shared memory as last emitted
 	buf     []byte  // the tracker's buffer; zeroing a new one would lengthen the blackout
 	stats   RoundStats

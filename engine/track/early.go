@@ -30,16 +30,12 @@ func (c *Changes) HandOver(ctx context.Context, emit func(s image.Space, addr ui
 }
 
 func (c *Changes) handOver(ctx context.Context, w *watch, r *reader) error {
-	maps, err := w.process.maps()
-	if err != nil {
-		return err
-	}
 	same, lost, handed := c.same[w.space], []span(nil), uint64(0)
 	var read []span
 	present := w.present
 	r.begin(w.process, w.space, &handed)
 	r.lost = func(addr uint64) { lost = append(lost, span{addr, addr + image.PageSize}) }
-	for _, m := range maps {
+	for _, m := range w.frozen {
 		if !m.anonymous() || !strings.HasPrefix(m.perm, "r") || strings.Contains(m.perm, "x") {
 			continue
 		}
@@ -90,7 +86,7 @@ func (w *watch) pagesOf(m mapping, present *[]span) (there []span, err error) {
 // handOverShared does HandOver's work for shared memory by hashing all of it.
 func (c *Changes) handOverShared(ctx context.Context, emit func(s image.Space, addr uint64, data []byte) error) error {
 	pass := c.hasher.pass(emit, &c.shared)
-	for id, piece := range FindShared(c.tree) {
+	for id, piece := range c.pieces {
 		if piece.later {
 			continue
 		}

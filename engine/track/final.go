@@ -18,8 +18,11 @@ import (
 // One scan covers all mappings. It does not ask whether a page is file-backed: the kernel would have to read every page
 // descriptor, which takes more than twice as long as the rest.
 func (w *watch) unchanged() (known []span, err error) {
-	w.present = nil
+	w.present, w.frozen = nil, nil
 	maps, err := w.process.maps()
+	if err == nil {
+		w.frozen = maps
+	}
 	end := uint64(0) // excludes vsyscall, which lies outside the user address space
 	for _, m := range maps {
 		if !m.kernelOwned() {

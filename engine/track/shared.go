@@ -37,11 +37,58 @@ type object struct {
 func FindShared(t engine.Tree) Shared {
 	all := Shared{}
 	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
-		if maps, err := (&process{pid: pid}).maps(); err == nil {
-			all.add(pid, maps)
-		}
+		all.addOf(pid)
 	}
 	return all
+}
+
+// addOf adds the pieces that a process maps, unless it has ended.
+func (s Shared) addOf(pid int) {
+	if maps, err := (&process{pid: pid}).maps(); err == nil {
+		s.add(pid, maps)
+	}
+}
+
+// Seeker opens the shared memory of a frozen tree. It reads the mappings of only as many processes as that takes, and of
+// each once. It is not safe for concurrent use.
+type Seeker struct {
+	unread []int
+	found  Shared
+}
+
+// Seek returns the Seeker of a frozen tree.
+func Seek(t engine.Tree) *Seeker { return &Seeker{proc.Tree(t.Pid, t.Cgroup), Shared{}} }
+
+// Open is like Shared.Open.
+func (s *Seeker) Open(device, inode uint64) (*os.File, error) {
+	for _, has := s.found[objectID{device, inode}]; !has && s.readNext(); {
+		_, has = s.found[objectID{device, inode}]
+	}
+	return s.found.Open(device, inode)
+}
+
+// openSpace opens the piece that has an ID in the images.
+func (s *Seeker) openSpace(id uint64) (*os.File, error) {
+	for {
+		for known, piece := range s.found {
+			if known.inode == id {
+				return piece.open()
+			}
+		}
+		if !s.readNext() {
+			return nil, engine.ErrGone
+		}
+	}
+}
+
+// readNext adds the pieces of another process, and reports whether there was one.
+func (s *Seeker) readNext() bool {
+	if len(s.unread) == 0 {
+		return false
+	}
+	s.found.addOf(s.unread[0])
+	s.unread = s.unread[1:]
+	return true
 }
 
 // Piece identifies a shared memory object. Name is the kernel's name, or for a memfd the name it was created with.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
 
 	"drover/engine"
 	"drover/engine/image"
@@ -14,24 +15,26 @@ import (
 
 // Still reads the memory of a tree that a dump holds frozen. It is not safe for concurrent use.
 type Still struct {
-	tree   engine.Tree
-	pids   map[uint64]int // by pid in the tree's own namespace
-	shared Shared         // nil until it is needed
-	space  image.Space    // the open space
-	open   *process       // set if the open space is a process
-	piece  *os.File       // set if the open space is shared memory
+	pids   func() map[uint64]int // by pid in the tree's own namespace
+	shared *Seeker
+	space  image.Space // the open space
+	open   *process    // set if the open space is a process
+	piece  *os.File    // set if the open space is shared memory
 }
 
 // OpenStill lists the tree's processes and returns a reader for their memory.
 func OpenStill(t engine.Tree) (*Still, error) {
-	s := &Still{tree: t, pids: map[uint64]int{}}
-	for _, pid := range proc.Tree(t.Pid, t.Cgroup) {
-		s.pids[uint64(proc.InnerPid(pid))] = pid
-	}
-	if len(s.pids) == 0 {
+	pids := proc.Tree(t.Pid, t.Cgroup)
+	if len(pids) == 0 {
 		return nil, fmt.Errorf("read memory of pid %d: %w", t.Pid, engine.ErrGone)
 	}
-	return s, nil
+	return &Still{shared: &Seeker{pids, Shared{}}, pids: sync.OnceValue(func() map[uint64]int {
+		onHost := map[uint64]int{}
+		for _, pid := range pids {
+			onHost[uint64(proc.InnerPid(pid))] = pid
+		}
+		return onHost
+	})}, nil
 }
 
 // Read reads whole pages of a space at addr into buf. A missing page is an error, because it existed at the dump.
@@ -58,23 +61,15 @@ func (s *Still) Read(sp image.Space, addr uint64, buf []byte) error {
 // turnTo opens a space.
 func (s *Still) turnTo(sp image.Space) (err error) {
 	if sp.Kind == image.Process {
-		host, ok := s.pids[sp.ID]
+		host, ok := s.pids()[sp.ID]
 		if !ok {
 			return engine.ErrGone
 		}
 		s.open, err = openProcess(host)
 		return err
 	}
-	if s.shared == nil {
-		s.shared = FindShared(s.tree)
-	}
-	for id, piece := range s.shared {
-		if id.inode == sp.ID {
-			s.piece, err = piece.open()
-			return err
-		}
-	}
-	return engine.ErrGone
+	s.piece, err = s.shared.openSpace(sp.ID)
+	return err
 }
 
 // readPiece implements Read for shared memory.

@@ -49,6 +49,7 @@ type watch struct {
 	recent []span
 	// present holds the sorted, populated ranges that unchanged found in watched mappings.
 	present []span
+	frozen  []mapping // the mappings that unchanged has read; nil if it could not
 }
 
 // attach starts to watch a process but registers no memory yet. contains reports whether a pid is still in the tree.

@@ -5,17 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"drover/engine"
 	"drover/engine/image"
 	"drover/engine/track/inject"
 	"drover/internal/errs"
+	"drover/internal/parallel"
 	"drover/internal/proc"
 )
 
@@ -182,18 +181,10 @@ func (w *wpTracker) fallBackToHash(pid int, why error) {
 
 func (w *wpTracker) Changed(ctx context.Context) (*Changes, error) {
 	begin := time.Now()
-	c := &Changes{same: map[image.Space][]span{}, tree: w.tree, hasher: w.hasher, buf: w.buf, stats: RoundStats{Tracker: w.Name()}}
+	c := &Changes{same: map[image.Space][]span{}, pieces: Shared{}, hasher: w.hasher, buf: w.buf, stats: RoundStats{Tracker: w.Name()}}
 	pids := proc.Tree(w.tree.Pid, w.tree.Cgroup)
-	clean := make([][]span, len(pids))
-	var looks errgroup.Group
-	looks.SetLimit(runtime.GOMAXPROCS(0)) // the tree is frozen, so use every core
-	for i, pid := range pids {
-		looks.Go(func() (err error) {
-			clean[i], err = w.unchanged(ctx, pid)
-			return err
-		})
-	}
-	if err := looks.Wait(); err != nil {
+	clean, err := parallel.Map(pids, func(pid int) ([]span, error) { return w.unchanged(ctx, pid) })
+	if err != nil {
 		return nil, err
 	}
 	for i, pid := range pids {
@@ -201,12 +192,22 @@ func (w *wpTracker) Changed(ctx context.Context) (*Changes, error) {
 			c.add(one.space, clean[i], one.process.pages())
 			c.watched = append(c.watched, one)
 		}
+		c.pieces.add(pid, w.frozenMaps(pid))
 	}
 	if c.stats.Processes = len(pids); len(pids) == 0 {
 		return nil, errs.New(errs.Failed, "track pid %d: %w", w.tree.Pid, engine.ErrGone)
 	}
 	c.stats.Took = time.Since(begin)
 	return c, nil
+}
+
+// frozenMaps returns a process's mappings, if possible those that unchanged has read. One that has ended has none.
+func (w *wpTracker) frozenMaps(pid int) []mapping {
+	if one := w.watched[pid]; one != nil && one.frozen != nil {
+		return one.frozen
+	}
+	maps, _ := (&process{pid: pid}).maps()
+	return maps
 }
 
 // unchanged returns a process's ranges that still hold what was last emitted, or none if that is unknown.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/parallel"
 	"drover/internal/proc"
 	"drover/worker/internal/tree/cgroup"
 )
@@ -35,16 +36,20 @@ func Read(g cgroup.Group) (*Settings, error) {
 	s.Limits, s.Left = readLimits(g)
 	s.Outgrows = outgrows(g, s.Limits, pids)
 	usual := usualProcessors(g)
-	for id := range threadsOf(pids) {
+	ids := slices.Collect(threadsOf(pids))
+	threads, err := parallel.Map(ids, func(id threadID) (Thread, error) {
 		t, err := id.read(usual)
 		if ended(err) {
-			continue
+			return Thread{}, nil
 		}
-		if err != nil {
-			return nil, errs.New(errs.Failed, "read the settings of thread %d: %w", id.tid, err)
-		}
+		return t, errs.WrapAs(errs.Failed, err, "read the settings of thread %d", id.tid)
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, t := range threads {
 		if t != (Thread{}) {
-			s.Threads[id.inside()] = t
+			s.Threads[ids[i].inside()] = t
 		}
 	}
 	return s, nil
@@ -72,14 +77,14 @@ func (s *Settings) Apply(g cgroup.Group, root int) (missed []string, err error) 
 	}
 	failed := limits.set(g) // first: a cpuset changes the CPUs of all threads
 	usual, offered := usualProcessors(g), Offered(g)
-	for id := range threadsOf(pids) {
+	refused, _ := parallel.Map(slices.Collect(threadsOf(pids)), func(id threadID) ([]error, error) {
 		var want Thread
 		if len(s.Threads) > 0 {
 			want = s.Threads[id.inside()]
 		}
-		failed = append(failed, id.set(want, usual, offered)...)
-	}
-	for _, err := range failed {
+		return id.set(want, usual, offered), nil
+	})
+	for _, err := range append(failed, slices.Concat(refused...)...) {
 		missed = append(missed, err.Error())
 	}
 	slices.Sort(missed)
