@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"drover/coordinator/api"
+	"drover/coordinator/record"
 	"drover/internal/atrest"
 	"drover/internal/errs"
 	"drover/internal/reason"
@@ -221,6 +222,30 @@ func TestTheKeyOfPointsIsInNoAnswer(t *testing.T) {
 			if text, err := json.Marshal(answer); err != nil || bytes.Contains(text, key) {
 				t.Errorf("%T has it: %v", answer, err)
 			}
+		}
+	})
+}
+
+func TestALateFailureOfAnOrderToTheFormerOwnerIsNoProblem(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		c.protected()
+		c.addHost("gamma")
+		asked, moved := make(chan struct{}), make(chan struct{})
+		c.world.fail(fault{host: "alpha", call: "Protect", then: func() { close(asked); <-moved }})
+		p := everyMinute()
+		p.Every = 2 * time.Minute
+		must(c.leader().node.Propose(t.Context(), "ada", record.WorkloadProtect{Name: "redis", Protection: &p}))(t)
+		<-asked
+		c.finish(c.migrate("redis", "gamma", workerapi.MoveOptions{}).ID)
+		c.waitFor("gamma takes points", func() bool {
+			c.world.mu.Lock()
+			defer c.world.mu.Unlock()
+			return c.world.hosts["gamma"].points.taking["redis"] != nil
+		})
+		close(moved)
+		time.Sleep(time.Minute) //nolint:forbidigo // in a bubble's time
+		if why := must(c.any().Workload(t.Context(), "redis"))(t).Reasons; len(why) > 0 {
+			t.Error(why)
 		}
 	})
 }

@@ -309,6 +309,9 @@ func (pr *Protector) tellOfPoints(ctx context.Context, a protect.Action) {
 	a.Order.At = time.Now()
 	a.Order.Until = a.Order.At.Add(pointsPermit)
 	err := pr.carryOut(ctx, a)
+	if w, _ := pr.node.Workload(a.Workload); a.Do == protect.Begin && err != nil && w.Epoch != a.Order.Epoch {
+		return // the failure says nothing about the next owner, which may have its order already
+	}
 	p := &pr.protections
 	p.mu.Lock()
 	defer p.mu.Unlock()
