@@ -29,6 +29,8 @@ func (a answer) unavailable() bool {
 	return a.code == errs.Unavailable.ExitCode() || a.code == errs.Timeout.ExitCode() || a.code < 0
 }
 
+func (a answer) interrupted() bool { return strings.Contains(a.complaint, "drover: interrupted") }
+
 // advice returns the next step of its error.
 func (a answer) advice() string {
 	_, next, _ := strings.Cut(a.complaint, "\n  → ")
@@ -75,7 +77,7 @@ func (w *world) doUntil(interrupt time.Duration, args ...string) answer {
 	said := a.out + a.complaint
 	w.trace.note("$ drover %s   (since %s, exit code %d)\n%s", strings.Join(args, " "), began.Format(clock), a.code, said[max(0, len(said)-900):])
 	w.trace.count(map[bool]string{true: "commands that succeeded", false: "commands that failed or were interrupted"}[a.ok()], 1)
-	if (args[0] == "rm" && !slices.Contains(args, "--host") || args[0] == "release") && (a.ok() || a.unavailable()) {
+	if (args[0] == "rm" && !slices.Contains(args, "--host") || args[0] == "release") && (a.ok() || a.unavailable() || a.interrupted()) {
 		w.intents.add(letGo, args[1])
 	}
 	if args[0] == "recover" {
