@@ -22,6 +22,15 @@ type fileSum struct {
 // most 64 KiB) are passed to the target. size is the number of bytes that r must yield, or -1 for any. A different size
 // fails the stream, because the target already has part of the file.
 func (s *Sender) File(kind string, meta []byte, size int64, r io.Reader) error {
+	if err := s.QueueFile(kind, meta, size, r); err != nil {
+		return err
+	}
+	return s.flush()
+}
+
+// QueueFile is File for one of many small files. Its end may wait for the next File, EndRound or Finish, so that the
+// pipeline handles them in batches.
+func (s *Sender) QueueFile(kind string, meta []byte, size int64, r io.Reader) error {
 	if len(kind) == 0 || len(kind) > kindMax || len(meta) > metaMax {
 		return errs.New(errs.Invalid, "file of kind %q with %d bytes of metadata: at most %d and %d bytes: %w", kind, len(meta), kindMax, metaMax, ErrMisuse)
 	}
@@ -37,7 +46,7 @@ func (s *Sender) File(kind string, meta []byte, size int64, r io.Reader) error {
 		return s.fatal(errs.New(errs.Failed, "send file of kind %s: it has %d bytes, not %d: it was changed meanwhile", kind, f.size, size))
 	}
 	tail := append(binary.LittleEndian.AppendUint64(nil, f.size), f.sum[:]...)
-	return s.frame(&outFrame{kind: fClose, sealed: plainFrame(fClose, tail)}, f)
+	return s.add(item{op: opFrame, frame: &outFrame{kind: fClose, sealed: plainFrame(fClose, tail)}, file: f}, nil)
 }
 
 func (s *Sender) content(f *fileSum, r io.Reader) error {
@@ -71,7 +80,7 @@ const minCompressedFile = 2 << 10
 // with their FILE and CLOSE frames.
 func (s *Sender) data(buf []byte) error {
 	if len(buf)-headSize >= minCompressedFile {
-		return s.frame(&outFrame{kind: fData, buf: buf}, nil)
+		return s.frame(&outFrame{kind: fData, buf: buf})
 	}
 	defer putBuffer(buf)
 	if len(buf) == headSize {
@@ -82,8 +91,8 @@ func (s *Sender) data(buf []byte) error {
 
 // frame queues a frame after all earlier calls. It ends the block, so the pipeline's depth limits the frames in
 // progress.
-func (s *Sender) frame(f *outFrame, ends *fileSum) error {
-	if err := s.add(item{op: opFrame, frame: f, file: ends}, nil); err != nil {
+func (s *Sender) frame(f *outFrame) error {
+	if err := s.add(item{op: opFrame, frame: f}, nil); err != nil {
 		return err
 	}
 	return s.flush()

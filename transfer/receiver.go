@@ -248,7 +248,15 @@ func (r *Receiver) startLocked() {
 	r.all.Go(func() {
 		for {
 			f, err := r.merge.take(r.ctx)
-			if err != nil || frames.put(r.ctx, &received{frame: f}) != nil {
+			if err != nil {
+				return
+			}
+			if f.codec == None && f.kind != fPut && f.raw <= minCompressedFile {
+				err = frames.pass(r.ctx, &received{frame: f, payload: f.body})
+			} else {
+				err = frames.put(r.ctx, &received{frame: f})
+			}
+			if err != nil {
 				return
 			}
 		}

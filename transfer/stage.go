@@ -11,19 +11,29 @@ import (
 type stage[T any] struct {
 	jobs  chan *ticket[T]
 	queue chan *ticket[T]
+	room  chan struct{} // has one element for each item in queue that was put
 }
 
 type ticket[T any] struct {
 	item T
-	done chan struct{}
+	done chan struct{} // nil if it needs no work
 }
+
+// passing is how many items that need no work a stage holds. They are small, and a short queue would make the goroutines
+// take turns for each.
+const passing = 128
 
 // newStage makes a stage that holds depth items besides those being worked on.
 func newStage[T any](depth int) *stage[T] {
-	return &stage[T]{jobs: make(chan *ticket[T], depth), queue: make(chan *ticket[T], depth)}
+	return &stage[T]{jobs: make(chan *ticket[T], depth), queue: make(chan *ticket[T], depth+passing), room: make(chan struct{}, depth)}
 }
 
 func (s *stage[T]) put(ctx context.Context, item T) error {
+	select {
+	case s.room <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	t := &ticket[T]{item, make(chan struct{})}
 	for _, c := range []chan *ticket[T]{s.queue, s.jobs} {
 		select {
@@ -37,10 +47,8 @@ func (s *stage[T]) put(ctx context.Context, item T) error {
 
 // pass queues an item that needs no work.
 func (s *stage[T]) pass(ctx context.Context, item T) error {
-	t := &ticket[T]{item, make(chan struct{})}
-	close(t.done)
 	select {
-	case s.queue <- t:
+	case s.queue <- &ticket[T]{item: item}:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -65,8 +73,11 @@ func (s *stage[T]) each(ctx context.Context, f func(T) error) error {
 	for {
 		select {
 		case t := <-s.queue:
-			if wait.On(ctx, t.done) != nil {
-				return context.Cause(ctx)
+			if t.done != nil {
+				<-s.room
+				if wait.On(ctx, t.done) != nil {
+					return context.Cause(ctx)
+				}
 			}
 			if err := f(t.item); err != nil {
 				return err

@@ -30,7 +30,7 @@ func whileMoving(ctx context.Context, within time.Duration, moved func() uint64)
 	}
 	ctx, end := context.WithCancelCause(ctx)
 	go func() {
-		last, since := moved(), time.Now()
+		last, since := uint64(0), time.Now() // a look now would compete with CRIU
 		look := time.NewTicker(within / 20)
 		defer look.Stop()
 		for {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"drover/internal/osfile"
 )
 
 // Magic numbers of CRIU's images (criu/include/magic.h).
@@ -55,7 +57,7 @@ func NewPagemapWriter(dir string, s Space, pagesID uint32) (*PagemapWriter, erro
 }
 
 func create(path string) (*os.File, error) {
-	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	return osfile.OpenPlain(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 }
 
 // Run appends present pages. data must be a multiple of PageSize long, and addresses must increase from call to call.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"drover/engine"
+	"drover/internal/osfile"
 )
 
 // More of CRIU's magic numbers (criu/include/magic.h).
@@ -39,7 +40,7 @@ func eachRecord(dir, name string, magic uint32, f func(record []byte) error) err
 
 // eachRecordOf works like eachRecord, but limits each record to most bytes.
 func eachRecordOf(dir, name string, magic, most uint32, f func(record []byte) error) error {
-	file, err := os.Open(filepath.Join(dir, name))
+	file, err := osfile.OpenPlain(filepath.Join(dir, name), os.O_RDONLY, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return bad(name, "it is missing")
 	}

@@ -14,6 +14,8 @@ import (
 	"os"
 	"strconv"
 	"sync"
+
+	"drover/internal/osfile"
 )
 
 // These stand for a pid. They hold also where /proc is of another pid namespace than the caller's.
@@ -57,7 +59,7 @@ var (
 
 // read returns a file's text, up to a limit.
 func read(path string, limit int64) (string, error) {
-	f, err := os.Open(path)
+	f, err := osfile.OpenPlain(path, os.O_RDONLY, 0)
 	if err != nil {
 		return "", err
 	}
@@ -71,7 +73,7 @@ func read(path string, limit int64) (string, error) {
 
 // eachLine calls f with each line of a file, until it returns false. The line is valid only during the call.
 func eachLine(path string, f func(line []byte) bool) error {
-	file, err := os.Open(path)
+	file, err := osfile.OpenPlain(path, os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/migration"
+	"drover/internal/osfile"
 	"drover/internal/workload"
 	"drover/transfer"
 	"drover/worker/internal/host/pace"
@@ -213,7 +214,7 @@ func (in *incoming) imageFile(name string) (io.WriteCloser, error) {
 	if name == "" || len(name) > 128 || filepath.Base(name) != name || filepath.Ext(name) != ".img" || name[0] == '.' {
 		return nil, errs.New(errs.Invalid, "received an image with the invalid name %q", name)
 	}
-	f, err := os.OpenFile(filepath.Join(in.reservation.Images(), name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := osfile.OpenPlain(filepath.Join(in.reservation.Images(), name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, errs.New(errs.Failed, "write image: %w", err)
 	}

@@ -165,7 +165,7 @@ func (o *outgoing) changes(f func(io.Writer) error) error {
 }
 
 func (o *outgoing) imageFile(f *os.File) error {
-	return o.File(kindImage, []byte(filepath.Base(f.Name())), -1, f)
+	return o.QueueFile(kindImage, []byte(filepath.Base(f.Name())), -1, f)
 }
 
 // tell sends a status message.

@@ -13,6 +13,7 @@ import (
 	"drover/engine/image"
 	"drover/engine/track"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/worker/session/cutover"
 )
 
@@ -127,7 +128,7 @@ func (p *spaceSender) send(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	written, err := os.Open(filepath.Join(dir, image.PagesName(id)))
+	written, err := osfile.OpenPlain(filepath.Join(dir, image.PagesName(id)), os.O_RDONLY, 0)
 	if err != nil {
 		return errs.New(errs.Failed, "read pages: %w", err)
 	}

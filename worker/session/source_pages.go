@@ -16,6 +16,7 @@ import (
 	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
+	"drover/internal/osfile"
 	"drover/transfer"
 	workerapi "drover/worker/api"
 	"drover/worker/internal/files/mirror"
@@ -314,7 +315,7 @@ func (s *source) sendRest(ctx context.Context) error {
 		if !travels(e.Name()) {
 			continue
 		}
-		f, err := os.Open(filepath.Join(path, e.Name()))
+		f, err := osfile.OpenPlain(filepath.Join(path, e.Name()), os.O_RDONLY, 0)
 		if err != nil {
 			return errs.New(errs.Failed, "read image: %w", err)
 		}

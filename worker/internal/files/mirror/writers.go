@@ -71,6 +71,9 @@ func (w *Writers) watches(device uint64) bool { return w.watch != nil && w.watch
 // direct notes the files that a process has open for direct writes.
 func (w *Writers) direct(pid int, asynchronous bool) {
 	for d := range proc.Descriptors(pid) {
+		if d.Object() != "" { // no file, and that is cheaper to learn than its flags
+			continue
+		}
 		var st unix.Stat_t
 		flags := proc.FDInfo(pid, d.FD).OpenFlags()
 		writes := flags&unix.O_DIRECT != 0 && flags&unix.O_ACCMODE != unix.O_RDONLY

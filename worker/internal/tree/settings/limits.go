@@ -204,7 +204,7 @@ func parent(g cgroup.Group) (above cgroup.Group, ok bool) {
 
 // content returns what a file of the kernel's holds, "" if it is not there.
 func content(dir, file string) string {
-	b, _ := os.ReadFile(filepath.Join(dir, file))
+	b, _ := osfile.ReadPlain(filepath.Join(dir, file))
 	return strings.TrimSpace(string(b))
 }
 

@@ -1,0 +1,34 @@
+package osfile
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// OpenPlain is os.OpenFile for a file that never blocks. It saves the system calls with which that tries Go's poller,
+// which are most of the cost of a small file in memory or in /proc.
+func OpenPlain(path string, flags int, mode uint32) (*os.File, error) {
+	for {
+		fd, err := unix.Open(path, flags|unix.O_CLOEXEC, mode)
+		if err == nil {
+			return os.NewFile(uintptr(fd), path), nil
+		}
+		if !errors.Is(err, unix.EINTR) {
+			return nil, &fs.PathError{Op: "open", Path: path, Err: err}
+		}
+	}
+}
+
+// ReadPlain is os.ReadFile for such a file.
+func ReadPlain(path string) ([]byte, error) {
+	f, err := OpenPlain(path, os.O_RDONLY, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(f)
+}
