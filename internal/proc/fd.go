@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"cmp"
 	"errors"
 	"iter"
 	"os"
@@ -21,20 +22,30 @@ type Descriptor struct {
 
 // EachDescriptor calls f with each descriptor of a process, the lowest first. It stops at the first error.
 func EachDescriptor(pid int, f func(Descriptor) error) error {
+	return WithDescriptors(pid, func(all []Descriptor) error {
+		for _, d := range all {
+			if err := f(d); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// WithDescriptors calls f with all descriptors of a process. They are valid only during the call.
+func WithDescriptors(pid int, f func([]Descriptor) error) error {
 	dir, err := os.Open(Path(pid, "fd"))
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
 	names, err := dir.Readdirnames(0)
-	at := int(dir.Fd())
-	for _, name := range names {
+	at, all := int(dir.Fd()), make([]Descriptor, len(names))
+	for i, name := range names {
 		fd, _ := strconv.Atoi(name)
-		if err := f(Descriptor{pid, fd, at, name}); err != nil {
-			return err
-		}
+		all[i] = Descriptor{pid, fd, at, name}
 	}
-	return err
+	return cmp.Or(f(all), err)
 }
 
 var errEnough = errors.New("the caller has left its loop")

@@ -14,7 +14,7 @@ import (
 // limit: 524 bytes for IPv4. The kernel computes it again when the socket's IP options are set. A restored socket has
 // none, so setting none changes nothing else.
 func FixSegments(pids []int) error {
-	err := each(pids, func(s socket) error {
+	err := eachAtOnce(pids, func(s socket) error {
 		if s.kind != unix.SOCK_STREAM || s.protocol != unix.IPPROTO_TCP {
 			return nil
 		}

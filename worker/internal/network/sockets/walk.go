@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"drover/internal/errs"
+	"drover/internal/parallel"
 	"drover/internal/proc"
 )
 
@@ -46,22 +47,43 @@ func eachOf(pid int, seen map[string]bool, f func(socket) error) error {
 	}
 	defer unix.Close(process)
 	for _, number := range numbers {
-		s, err := duplicate(process, pid, number)
-		if err != nil {
-			if err = unlessGone(err); err != nil {
-				return err
-			}
-			continue
-		}
-		if s.family == unix.AF_INET || s.family == unix.AF_INET6 {
-			err = f(s)
-		}
-		unix.Close(s.fd)
-		if err != nil {
+		if err := visit(process, pid, number, f); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// eachAtOnce is like each, on all cores. It calls f for every descriptor of a socket that several share.
+func eachAtOnce(pids []int, f func(socket) error) error {
+	return parallel.Each(pids, func(pid int) error {
+		process, err := unix.PidfdOpen(pid, 0)
+		if err != nil {
+			return unlessGone(err)
+		}
+		defer unix.Close(process)
+		return unlessGone(proc.WithDescriptors(pid, func(all []proc.Descriptor) error {
+			return parallel.Each(all, func(d proc.Descriptor) error {
+				if !strings.HasPrefix(d.Object(), "socket:") {
+					return nil
+				}
+				return visit(process, pid, d.FD, f)
+			})
+		}))
+	})
+}
+
+// visit calls f with a duplicate of a descriptor, if that is still an internet socket.
+func visit(process, pid, number int, f func(socket) error) error {
+	s, err := duplicate(process, pid, number)
+	if err != nil {
+		return unlessGone(err)
+	}
+	defer unix.Close(s.fd)
+	if s.family != unix.AF_INET && s.family != unix.AF_INET6 {
+		return nil
+	}
+	return f(s)
 }
 
 // duplicate takes a duplicate of a descriptor of pid, whose pidfd is process. The caller closes its fd.
