@@ -45,13 +45,14 @@ var (
 )
 
 const (
-	// eachMapping is the time that the kernel and CRIU need to dump and restore one mapping (docs/memory.md).
-	eachMapping = 25 * time.Microsecond
+	// eachMapping is the time that the kernel and CRIU need to dump and restore one mapping (docs/memory.md). Most are
+	// of libraries, whose relocated pages go through CRIU's images.
+	eachMapping = 70 * time.Microsecond
 	// eachProcess is CRIU's work on a process, in the dump and in the restore.
-	eachProcess = 8 * time.Millisecond
+	eachProcess = 5 * time.Millisecond
 	// The same for the parts of a Shape.
-	eachThread     = time.Millisecond
-	eachSocket     = 250 * time.Microsecond
+	eachThread     = 600 * time.Microsecond
+	eachSocket     = 200 * time.Microsecond
 	eachDescriptor = 30 * time.Microsecond
 	// trips is the number of round trips for the verdict. The coordinators are assumed to be as far away as the target.
 	trips = 2
