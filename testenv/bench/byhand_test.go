@@ -19,8 +19,12 @@ import (
 	"drover/testenv/host/hosttest"
 )
 
-//go:embed byhand.sh
-var byHandScript string
+var (
+	//go:embed byhand.sh
+	byHandScript string
+	//go:embed postcopy.sh
+	postCopyScript string
+)
 
 const (
 	byHandAddress = "10.77.0.51"
@@ -31,25 +35,29 @@ const (
 // byHand moves a program without drover.
 type byHand struct {
 	*ground
-	method   string
-	pid      int // the same on every host it comes to
-	on, off  *cluster.Member
-	logFile  string
-	hasRedis bool
+	method  string
+	pid     int // the same on every host it comes to
+	on, off *cluster.Member
+	logFile string
+	serves  bool
 }
 
 // byHandMethods are those that work here: rounds of CRIU's own need soft-dirty.
-func (g *ground) byHandMethods() []string {
-	if !g.softDirty {
-		return []string{report.Baseline}
+func (g *ground) byHandMethods(s study) []string {
+	all := []string{report.Baseline}
+	if g.softDirty {
+		all = append(all, report.PreDumps, report.Phaul)
 	}
-	return []string{report.Baseline, report.PreDumps, report.Phaul}
+	if s.postCopy {
+		all = append(all, report.PostCopy)
+	}
+	return all
 }
 
 func startByHand(b *testing.B, g *ground, name string, c report.Case) *byHand {
 	b.Helper()
-	m := &byHand{ground: g, on: g.Workers[0], off: g.Workers[1], logFile: "/var/log/" + name + ".log", hasRedis: isRedis(c)}
-	if m.hasRedis {
+	m := &byHand{ground: g, on: g.Workers[0], off: g.Workers[1], logFile: "/var/log/" + name + ".log", serves: isServer(c)}
+	if m.serves {
 		hosttest.Run(b, m.on.Host, "ip", "address", "add", byHandAddress+"/24", "dev", "eth0")
 		hosttest.Run(b, m.on.Host, "arping", "-q", "-U", "-c", "1", "-I", "eth0", byHandAddress) // it may have been elsewhere
 	}
@@ -65,7 +73,7 @@ func (m *byHand) log(context.Context) (string, error) {
 }
 
 func (m *byHand) end(ctx context.Context) error {
-	_, err := m.on.Run(ctx, "kill", "-9", strconv.Itoa(m.pid))
+	_, err := m.on.Run(ctx, "sh", "-c", "kill -9 $0 $(cat /proc/$0/task/$0/children)", strconv.Itoa(m.pid))
 	for _, w := range []*cluster.Member{m.on, m.off} { // a failed move may leave the address on either
 		_, failed := w.Run(ctx, "ip", "address", "flush", "dev", "eth0", "to", byHandAddress+"/32")
 		err = errors.Join(err, failed)
@@ -101,7 +109,7 @@ func (m *byHand) leave(ctx context.Context) (images int64, err error) {
 
 func (m *byHand) command(ctx context.Context, target string) *exec.Cmd {
 	address := ""
-	if m.hasRedis {
+	if m.serves {
 		address = byHandAddress
 	}
 	if m.method == report.Phaul {
@@ -111,8 +119,14 @@ func (m *byHand) command(ctx context.Context, target string) *exec.Cmd {
 	if m.method == report.PreDumps {
 		rounds = 8 // as many as phaul would make
 	}
-	cmd := m.on.Command(ctx, "bash", "-c", byHandScript)
-	cmd.Env = append(cmd.Env, "PID="+strconv.Itoa(m.pid), "TARGET="+target, "LOG="+m.logFile, "ADDRESS="+address, "ROUNDS="+strconv.Itoa(rounds))
+	script := byHandScript
+	if m.method == report.PostCopy {
+		script = postCopyScript
+	}
+	source, _, _ := strings.Cut(m.on.Options.Address, "/")
+	cmd := m.on.Command(ctx, "bash", "-c", script)
+	cmd.Env = append(cmd.Env, "PID="+strconv.Itoa(m.pid), "SOURCE="+source, "TARGET="+target, "LOG="+m.logFile, "ADDRESS="+address,
+		"ROUNDS="+strconv.Itoa(rounds))
 	return cmd
 }
 
@@ -151,9 +165,13 @@ func (m *byHand) move(ctx context.Context, _ *sights) (run report.Run, err error
 		return run, err
 	}
 	m.on, m.off = m.off, m.on
+	end, stopped := at["restored"], at["dumped"]-int64(frozen) // phaul restores before the dump has ended
+	if m.method == report.PostCopy {                           // CRIU notes no time of the freeze
+		end, stopped = max(end, at["dumped"]), at["begun"]
+	}
 	return report.Run{
-		Blackout: report.InMillis(time.Duration(at["restored"]-at["dumped"]) + frozen), // phaul restores before the dump has ended
-		Total:    report.InMillis(time.Duration(at["restored"] - at["begun"])),
+		Blackout: report.InMillis(time.Duration(at["restored"] - stopped)),
+		Total:    report.InMillis(time.Duration(end - at["begun"])),
 		Wire:     after - before, Memory: images, Rounds: rounds,
 	}, nil
 }

@@ -27,7 +27,7 @@ func BenchmarkCompare(b *testing.B) {
 	}
 	for b.Loop() {
 		began, load := time.Now(), loadAverage(b)
-		g := newGround(b)
+		g := newGround(b, extras(chosen)...)
 		d := report.Data{Command: command(), Date: began, Machine: machineData(b, g, load), Best: method(g.trackers[0]), LeftOut: g.leftOut}
 		roads := newRoads(g)
 		for i, s := range chosen {
@@ -59,7 +59,7 @@ func (g *ground) compare(b *testing.B, name string, s study) (all []report.Run) 
 	b.Helper()
 	if !s.bestOnly {
 		m := startByHand(b, g, "by-hand-"+name, s.Case)
-		all = append(all, g.moves(b, m, s, g.byHandMethods(), func(method string) { m.method = method })...)
+		all = append(all, g.moves(b, m, s, g.byHandMethods(s), func(method string) { m.method = method })...)
 	}
 	m := startDrover(b, g, name, s.Case)
 	m.cutFor = linkNamed(s.Link).cut
@@ -80,9 +80,12 @@ func (g *ground) moves(b *testing.B, m mover, s study, methods []string, use fun
 	c := s.Case
 	g.shape(b, host.Shape{}) // to be filled at once
 	var l load
-	if isRedis(c) {
+	switch {
+	case isRedis(c):
 		l = loadRedis(b, g, c, m.address())
-	} else {
+	case isServer(c):
+		l = loadWeb(b, g.client, m.address(), webClients[c.Program])
+	default:
 		l = loadSelf(b, m.log)
 	}
 	by, ok := m.(*byHand)

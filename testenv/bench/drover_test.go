@@ -32,7 +32,7 @@ const (
 func startDrover(b *testing.B, g *ground, name string, c report.Case) *droverMove {
 	b.Helper()
 	args := []string{"run", name, "--host", g.Workers[0].Name}
-	if isRedis(c) {
+	if isServer(c) {
 		args = append(args, "--address", droverAddress+"/24")
 	}
 	if _, err := g.Drover(b.Context(), append(append(args, "--"), commandOf(c)...)...); err != nil {

@@ -28,14 +28,16 @@ type ground struct {
 	loop      float64    // what bareLoop said of the first redis; 0 before
 }
 
-func newGround(b *testing.B) *ground {
+func newGround(b *testing.B, with ...string) *ground {
 	b.Helper()
-	c, client := newHosts(b)
+	c, client := newHosts(b, with...)
 	g := &ground{Cluster: c, client: client}
 	hosttest.Install(b, "./testenv/victims/dirtier", "/usr/local/bin/dirtier", c.Workers[0].Host, c.Workers[1].Host)
 	for _, m := range c.Workers {
-		if err := os.WriteFile(m.Path(heapProgram), heapSource, 0o644); err != nil {
-			b.Fatal(err)
+		for path, text := range map[string][]byte{heapProgram: heapSource, javaProgram: javaSource, nginxConfig: nginxSource} {
+			if err := os.WriteFile(m.Path(path), text, 0o644); err != nil {
+				b.Fatal(err)
+			}
 		}
 	}
 	g.findTrackers(b)
@@ -115,7 +117,7 @@ type mover interface {
 	move(ctx context.Context, see *sights) (report.Run, error)
 	// log is the end of what the program has said.
 	log(ctx context.Context) (string, error)
-	// address is where a redis is reached.
+	// address is where a server is reached.
 	address() string
 	// end ends the program.
 	end(ctx context.Context) error

@@ -16,8 +16,11 @@ import (
 	"drover/testenv/victims/vital"
 )
 
-// isRedis says whether a case's program is a server with an address and clients; the others tell about themselves.
+// isRedis says whether a case's program is a redis.
 func isRedis(c report.Case) bool { return c.Program == "redis" || c.Program == report.Busy }
+
+// isServer says whether it has an address.
+func isServer(c report.Case) bool { return isRedis(c) || webClients[c.Program] > 0 }
 
 //go:embed heap.py
 var heapSource []byte
@@ -44,6 +47,10 @@ func commandOf(c report.Case) []string {
 		return []string{"python3", heapProgram, "objects", fmt.Sprint(c.Size)}
 	case report.Repeated:
 		return []string{"python3", heapProgram, "pages", fmt.Sprint(c.Size)}
+	case report.JVM:
+		return []string{"java", "-XX:-UsePerfData", javaProgram}
+	case report.Nginx:
+		return []string{"nginx", "-e", "stderr", "-c", nginxConfig}
 	case "redis", report.Busy:
 		return []string{"redis-server", "--save", "", "--appendonly", "no", "--bind", "0.0.0.0", "--protected-mode", "no"}
 	}

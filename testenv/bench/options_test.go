@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +17,7 @@ import (
 
 // What BenchmarkCompare measures. Without any of programs, sizes, loads and links it is the standing selection.
 var (
-	programs  = flag.String("programs", "", "compare: programs, of redis, dirtier, python, busy (a redis that is asked without pause), repeated (pages)")
+	programs  = flag.String("programs", "", "compare: programs, of redis, dirtier, python, busy (a redis that is asked without pause), repeated (pages), jvm, nginx")
 	sizes     = flag.String("sizes", "", "compare: memory of the program, as 64M,1G")
 	loads     = flag.String("loads", "", "compare: redis: writes a second; dirtier: per cent of its memory a second")
 	linkNames = flag.String("links", "", "compare: links, of unlimited, 10g, 10g-busy, 1g-near, 1g, 200m, 1g-cut")
@@ -64,6 +65,7 @@ func linkNamed(name string) link {
 type study struct {
 	report.Case
 	bestOnly bool // only by the method to judge by: it is about drover alone
+	postCopy bool // also by CRIU's post-copy
 	most     int  // moves by the method to judge by, where -repeat does not say; 0 is as many as by the others
 }
 
@@ -85,7 +87,14 @@ func product(programs []string, sizes []int64, loads map[string][]float64, links
 			for _, load := range loads[p] {
 				for _, s := range sizes {
 					c := report.Case{Program: p, Size: s, Load: load, Link: linkNamed(l).name}
-					all = append(all, study{Case: c, bestOnly: linkNamed(l).cut > 0 || linkNamed(l).busy || p == report.Busy || p == report.Repeated})
+					if webClients[p] > 0 { // it has one size
+						c.Size = 0
+					}
+					one := study{Case: c, bestOnly: linkNamed(l).cut > 0 || linkNamed(l).busy || p == report.Busy || p == report.Repeated}
+					one.postCopy = c.Link == report.TenGigabit && isServer(c) && s <= 1024*mib // CRIU has too few descriptors for more
+					if !slices.Contains(all, one) {
+						all = append(all, one)
+					}
 				}
 			}
 		}
@@ -97,7 +106,7 @@ const mib = 1 << 20
 
 // theHeadline is the case that everything is about. The worst of its moves counts as well, so that there are many.
 func theHeadline() study {
-	return study{Case: report.Case{Program: "redis", Size: 1024 * mib, Load: 10_000, Link: report.TenGigabit}, most: 20}
+	return study{Case: report.Case{Program: "redis", Size: 1024 * mib, Load: 10_000, Link: report.TenGigabit}, most: 20, postCopy: true}
 }
 
 // standing is the selection that fits into half an hour and that the figures to reach are judged by.
@@ -109,6 +118,8 @@ func standing() []study {
 		some("redis", "10g", 10_000, 64*mib, 256*mib),
 		[]study{theHeadline()},
 		some("redis", "10g", 0, 64*mib, 1024*mib, 4096*mib),
+		some(report.JVM, "10g", 0, 0),
+		some(report.Nginx, "10g", 0, 0),
 		some("python", "10g", 0, 64*mib, 1024*mib),
 		some(report.Repeated, "10g", 0, 512*mib),
 		some(report.Busy, "10g", 0, 256*mib),
@@ -124,10 +135,20 @@ func standing() []study {
 }
 
 // allLoads are those that are compared, by program.
-var allLoads = map[string][]float64{"redis": {0, 5_000, 10_000}, "dirtier": {0.1, 1, 10, 50}, "python": {0}, report.Busy: {0}, report.Repeated: {0}}
+var allLoads = map[string][]float64{
+	"redis": {0, 5_000, 10_000}, "dirtier": {0.1, 1, 10, 50}, "python": {0}, report.Busy: {0}, report.Repeated: {0}, report.JVM: {0}, report.Nginx: {0},
+}
 
 // asFlag are programs whose names are long.
-var asFlag = map[string]string{"busy": report.Busy, "repeated": report.Repeated}
+var asFlag = map[string]string{"busy": report.Busy, "repeated": report.Repeated, "jvm": report.JVM, "nginx": report.Nginx}
+
+// extras returns the programs that the hosts need beside their own.
+func extras(chosen []study) []string {
+	if slices.ContainsFunc(chosen, func(s study) bool { return s.Program == report.JVM }) {
+		return []string{"java"}
+	}
+	return nil
+}
 
 // studies are what the flags choose.
 func studies() ([]study, error) {
@@ -165,7 +186,8 @@ func studies() ([]study, error) {
 			}
 			same = append(same, f)
 		}
-		load = map[string][]float64{"redis": same, "dirtier": same, "python": {0}, report.Busy: {0}, report.Repeated: {0}}
+		load = maps.Clone(allLoads)
+		load["redis"], load["dirtier"] = same, same
 	}
 	if *linkNames != "" {
 		over = strings.Split(*linkNames, ",")

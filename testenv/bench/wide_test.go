@@ -49,8 +49,7 @@ func BenchmarkWideTrees(b *testing.B) {
 			if !chosen(tree.name) {
 				continue
 			}
-			drover(b, c, append([]string{"run", "wide", "--host", "alpha", "--address", droverAddress + "/24", "--"}, tree.command...)...)
-			hosttest.Eventually(b, "it is ready", func() bool { return strings.Contains(drover(b, c, "logs", "wide"), "ready") })
+			startWideTree(b, c, "wide", droverAddress, tree.command)
 			var ours, predicted, plain []time.Duration
 			for i := range max(3, *repeat) {
 				m, err := c.Migrate(b.Context(), nil, "wide", c.Workers[(i+1)%2].Name, "--probation", probation)
@@ -67,6 +66,12 @@ func BenchmarkWideTrees(b *testing.B) {
 			b.ReportMetric(median(ours)/median(plain), "×CRIU/"+tree.name)
 		}
 	}
+}
+
+func startWideTree(b *testing.B, c *cluster.Cluster, name, address string, command []string) {
+	b.Helper()
+	drover(b, c, append([]string{"run", name, "--host", "alpha", "--address", address + "/24", "--"}, command...)...)
+	hosttest.Eventually(b, "it is ready", func() bool { return strings.Contains(drover(b, c, "logs", name), "ready") })
 }
 
 func drover(b *testing.B, c *cluster.Cluster, args ...string) string {
@@ -93,18 +98,12 @@ func plainCRIU(b *testing.B, on *host.Host, command []string) time.Duration {
 func BenchmarkWideDatabase(b *testing.B) {
 	machine(b)
 	c, client := newHosts(b)
-	db := &pgload.Server{
-		Name: "db", Dir: host.Disk + "/db", Address: "10.77.0.52", Buffers: "512MB", Scale: 25, Connections: 200, Client: client,
-	}
-	if err := db.Start(b.Context(), c, c.Workers[0]); err != nil {
-		b.Fatal(err)
-	}
-	at := 0
+	db, at := startWideDatabase(b, c, client), 0
 	for b.Loop() {
 		for _, load := range []struct {
 			name          string
 			clients, rate int
-		}{{"light", 100, 300}, {"saturated", 8, 0}} {
+		}{{"light", lightClients, lightRate}, {"saturated", 8, 0}} {
 			for _, policy := range []migration.Policy{migration.MustMove, migration.Fast} {
 				if name := fmt.Sprint(load.name, "-", policy); chosen(name) {
 					from, to := c.Workers[at], c.Workers[1-at]
@@ -117,6 +116,20 @@ func BenchmarkWideDatabase(b *testing.B) {
 			}
 		}
 	}
+}
+
+// The light load, in connections and transactions a second.
+const lightClients, lightRate = 100, 300
+
+func startWideDatabase(b *testing.B, c *cluster.Cluster, client *host.Host) *pgload.Server {
+	b.Helper()
+	db := &pgload.Server{
+		Name: "db", Dir: host.Disk + "/db", Address: "10.77.0.52", Buffers: "512MB", Scale: 25, Connections: 200, Client: client,
+	}
+	if err := db.Start(b.Context(), c, c.Workers[0]); err != nil {
+		b.Fatal(err)
+	}
+	return db
 }
 
 // moveDatabase reports a move's pause and length, and how many of their transactions the clients keep while it copies.

@@ -68,15 +68,16 @@ type Link struct {
 
 // Case is what is moved, and over which link: the runs of a case differ in method only.
 type Case struct {
-	Program string  `json:"program"` // "redis", "dirtier", "python", Busy or Repeated
+	Program string  `json:"program"` // "redis", "dirtier", "python", Busy, Repeated, JVM or Nginx
 	Size    int64   `json:"size"`    // bytes of memory that it was told to hold
 	Load    float64 `json:"load"`    // redis: writes a second; dirtier: per cent of its memory a second
 	Link    string  `json:"link"`
 }
 
-// Methods that drover is compared with. The latter two are for kernels with soft-dirty.
+// Methods that drover is compared with. The last two are for kernels with soft-dirty.
 const (
 	Baseline = "criu | tar | zstd -1 | ssh | criu"
+	PostCopy = "criu --lazy-pages"
 	PreDumps = "criu pre-dump | tar | zstd -1 | ssh | criu"
 	Phaul    = "go-criu's phaul over ssh"
 )

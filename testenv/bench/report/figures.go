@@ -22,6 +22,12 @@ const Busy = "redis, asked without pause"
 // Repeated is a program with half zero pages and half identical pages.
 const Repeated = "zero and repeated pages"
 
+// Wide servers, which have one size.
+const (
+	JVM   = "JVM with 500 threads"
+	Nginx = "nginx with 10,000 connections"
+)
+
 // Verdicts on a figure.
 const (
 	reached     = "reached"
@@ -46,6 +52,7 @@ func goals(d Data) []goal {
 	all := grouped(d.Runs)
 	best := find(all, func(s series) bool { return s.method == d.Best })
 	out := headline(best)
+	out = append(out, besidePeers(all, best)...)
 	out = append(out, shorter(all, best, 1<<30, 75), shorter(all, best, 64<<20, 15), growth(all, best))
 	out = append(out, firstRoundBytes(all, best), repeatedPages(best), laterRounds(best))
 	out = append(out, firstRoundRate(d.Loop, best), linkUse(GigabitNear, d.Links, best), linkUse(Gigabit, d.Links, best))
@@ -72,6 +79,25 @@ func headline(best []series) []goal {
 		worst = worst.against(b.max, 250, func(ms float64) string { return fmt.Sprintf("%s of %d", millisText(ms), b.n) })
 	}
 	return []goal{typical, worst}
+}
+
+// besidePeers compares the headline's blackout with post-copy's, and its total time with the baseline's.
+func besidePeers(all, best []series) []goal {
+	const what = ", 1 GiB redis, 10,000 writes/s, 10 Gbit/s: "
+	pause := goal{what: "blackout" + what + "times shorter than post-copy's", want: "≥ 5"}
+	whole := goal{what: "total" + what + "part of the baseline's", want: "≤ 50 %"}
+	c := Case{Program: "redis", Size: 1 << 30, Load: 10_000, Link: TenGigabit}
+	for _, ours := range find(best, func(s series) bool { return s.Case == c }) {
+		for _, theirs := range find(all, func(s series) bool { return s.Case == c }) {
+			switch theirs.method {
+			case PostCopy:
+				pause = pause.against(-theirs.of(blackout).median/ours.of(blackout).median, -5, func(f float64) string { return figure(-f) })
+			case Baseline:
+				whole = whole.against(ours.of(total).median/theirs.of(total).median, 0.5, percentText)
+			}
+		}
+	}
+	return []goal{pause, whole}
 }
 
 // byHand returns the baseline's median blackout in a case, 0 if it was not measured.
@@ -317,7 +343,7 @@ func failures(all []series) []string {
 	for _, s := range all {
 		for _, why := range s.failed {
 			line, _, _ := strings.Cut(why, "\n")
-			out = append(out, fmt.Sprintf("%s, %s, %s, %s, %s: %s", s.Program, bytesText(float64(s.Size)), s.loadText(), s.Link, s.method, line))
+			out = append(out, fmt.Sprintf("%s, %s, %s, %s, %s: %s", s.Program, s.sizeText(), s.loadText(), s.Link, s.method, line))
 		}
 	}
 	return out

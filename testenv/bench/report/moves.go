@@ -11,7 +11,7 @@ import (
 func Moves(runs []Run) string {
 	var b strings.Builder
 	for _, s := range grouped(runs) {
-		fmt.Fprintf(&b, "%s, %s, %s, %s, %s: %s moves\n", s.Program, bytesText(float64(s.Size)), s.loadText(), s.Link, s.method, s.movesText())
+		fmt.Fprintf(&b, "%s, %s, %s, %s, %s: %s moves\n", s.Program, s.sizeText(), s.loadText(), s.Link, s.method, s.movesText())
 		s.tell(&b, "blackout", blackout, millisText)
 		s.tell(&b, "client gap", gap, millisText)
 		s.tell(&b, "prediction off by", func(r Run) (float64, bool) {

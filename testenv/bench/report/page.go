@@ -64,6 +64,8 @@ This page and its pictures are written by ` + "`make bench-report`" + `; the raw
 hosts, over the same link, the same program is moved by
 
 - ` + "`" + Baseline + "`" + `: ` + "`criu dump` to a tmpfs, then `tar | zstd -1 | ssh`, then `criu restore`" + ` on the other host. The SSH connection is made beforehand;
+- ` + "`" + PostCopy + "`" + `, CRIU's post-copy, for servers of up to 1 GiB over 10 Gbit/s: the same without the memory, which follows over plain TCP while the
+  program runs. It has no way back, and the program is lost if either host or the link fails meanwhile;
 - drover, with each tracker that works on this machine's kernel.
 
 It was made with
@@ -73,10 +75,10 @@ const columns = `
 What the columns mean:
 
 - blackout: from the freeze to the first instruction on the other host. drover's is what its record says; the baseline's is counted
-  from CRIU's own note of the freeze to the end of ` + "`criu restore`" + `.
+  from CRIU's own note of the freeze to the end of ` + "`criu restore`" + `, and post-copy's from the removal of the address, just before the dump.
 - client gap: the longest time in which a client that asks a thousand times a second had no answer, TCP's own waits included; the
   dirtier and the Python programs, which have no client, time their own turns.
-- total: from the command to the first instruction on the other host.
+- total: from the command to the first instruction on the other host; for post-copy, until the source has served its last page.
 - on the wire: what the source's network card sent in that time, SSH included.
 - rounds: of copying while the program runs. predicted: the blackout as drover expected it when it granted the freeze.
 - memory: on the source, above the tree's own. drover: the peak resident memory of its worker; baseline: the images in the tmpfs.
@@ -86,7 +88,8 @@ What the columns mean:
   the rate is no longer met. while filled in: the same while the released program's memory is put in place, from its first operation on; it is
   told where that took a tenth of a second at least.
 - redis holds JSON documents of 1000 bytes, the dirtier pages of which one word in eight is noise, python dictionaries with a few
-  members, or, as "zero and repeated pages", two strings. The size is what they were told to hold.
+  members, or, as "zero and repeated pages", two strings. The size is what they were told to hold. The JVM's threads rest, and so do all
+  of nginx's connections but one; each connection must answer after the moves.
 `
 
 func links(b *strings.Builder, all []Link) {
@@ -117,7 +120,7 @@ func tables(b *strings.Builder, all []series) {
 		row(b, "memory", "load", "by", "moves", "blackout", "client gap", "total", "on the wire", "rounds", "predicted", "memory", "slow-down", "while filled in")
 		rule(b, 13)
 		for _, s := range group {
-			row(b, bytesText(float64(s.Size)), s.loadText(), s.method, s.movesText(),
+			row(b, s.sizeText(), s.loadText(), s.method, s.movesText(),
 				s.of(blackout).text(millisText), s.of(gap).text(millisText), s.of(total).text(millisText), s.of(wire).text(bytesText),
 				s.of(rounds).text(figure), s.of(predicted).text(millisText), s.of(memory).text(bytesText), s.of(Run.SlowDown).text(percentText),
 				s.of(Run.SlowDownFilling).text(percentText))

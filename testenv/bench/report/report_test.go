@@ -71,6 +71,7 @@ func TestGoalsAreJudgedByTheirBounds(t *testing.T) {
 		"median above":        {moves(big, ours, 100, 121, 130), headline + ": median", "missed: 121 ms"},
 		"worst above":         {moves(big, ours, 100, 110, 251), headline + ": worst", "missed: 251 ms of 3"},
 		"75 times":            {append(moves(big, ours, 100), moves(big, Baseline, 7500)...), headline + ": times shorter than the baseline's", "reached: 75"},
+		"post-copy":           {append(moves(big, ours, 100), moves(big, PostCopy, 400)...), headline + ": times shorter than post-copy's", "missed: 4"},
 		"not 75 times":        {append(moves(big, ours, 100), moves(big, Baseline, 2900)...), headline + ": times shorter than the baseline's", "missed: 29"},
 		"flat":                {slices.Concat(moves(redis(64<<20, 0, TenGigabit), ours, 50), moves(redis(64<<20+gib, 0, TenGigabit), ours, 110), moves(redis(64<<20, 0, TenGigabit), Baseline, 500), moves(redis(64<<20+gib, 0, TenGigabit), Baseline, 6500)), "growth of the blackout with private memory, against the baseline's", "missed: 1 : 100; 60 ms a GiB, from 64 MiB to 1.06 GiB"},
 		"prediction":          {[]Run{{Case: big, Method: ours, Blackout: 150, Predicted: 100}}, "predicted against measured blackout", "missed: off by 50 %, at worst 1.5 times"},

@@ -45,7 +45,9 @@ func gap(r Run) (float64, bool)      { return float64(r.Gap), true }
 func total(r Run) (float64, bool)    { return float64(r.Total), true }
 func wire(r Run) (float64, bool)     { return float64(r.Wire), true }
 func memory(r Run) (float64, bool)   { return float64(r.Memory), true }
-func rounds(r Run) (float64, bool)   { return float64(r.Copying()), r.Method != Baseline }
+func rounds(r Run) (float64, bool) {
+	return float64(r.Copying()), r.Method != Baseline && r.Method != PostCopy
+}
 func predicted(r Run) (float64, bool) {
 	return float64(r.Predicted), r.Predicted > 0
 }

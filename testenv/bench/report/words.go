@@ -50,6 +50,14 @@ func bitsText(rate float64) string {
 	return figure(rate/1e6) + " Mbit/s"
 }
 
+// sizeText says how much memory a case's program was told to hold.
+func (c Case) sizeText() string {
+	if c.Size == 0 {
+		return "–"
+	}
+	return bytesText(float64(c.Size))
+}
+
 // loadText says what a case's program does.
 func (c Case) loadText() string {
 	switch c.Program {
