@@ -1,6 +1,6 @@
 # Moves the tree of process PID to the host TARGET as people do by hand, with CRIU, tar, zstd and SSH; runs on the source, in bash.
 # Set: PID TARGET LOG (the tree's log file, which is moved along) ADDRESS (of a server, else empty) ROUNDS (of pre-dump, at most; 0 is
-# a dump alone). /run/images is there on both hosts and empty.
+# a dump alone) LOCK (CRIU's; with skip the address goes first). /run/images is there on both hosts and empty.
 # Says: begun, dumped and restored, each with the time in nanoseconds, and of each round the pages that it wrote.
 set -eo pipefail
 options="--tcp-established --manage-cgroups=ignore"
@@ -26,10 +26,10 @@ for ((n = 1; n <= ROUNDS; n++)); do
 	before=$written
 done
 mkdir /run/images/final
-# Without its address the tree gets no packets. CRIU's own lock fails beyond a thousand connections.
-[ -z "$ADDRESS" ] || ip address del "$ADDRESS/24" dev eth0
-criu dump -t "$PID" -D /run/images/final -o log ${last:+--track-mem $last} $options --network-lock skip || complain /run/images/final/log
+[ "$LOCK" != skip ] || ip address del "$ADDRESS/24" dev eth0
+criu dump -t "$PID" -D /run/images/final -o log ${last:+--track-mem $last} $options --network-lock "$LOCK" || complain /run/images/final/log
 echo dumped "$(date +%s%N)"
+[ -z "$ADDRESS" ] || [ "$LOCK" = skip ] || ip address del "$ADDRESS/24" dev eth0
 pack run/images/final "${LOG#/}" | to_target "
 	zstd -d -q -c | tar -C / -xf -
 	[ -z '$ADDRESS' ] || ip address add '$ADDRESS/24' dev eth0

@@ -38,6 +38,7 @@ type byHand struct {
 	method  string
 	pid     int // the same on every host it comes to
 	on, off *cluster.Member
+	lock    string // CRIU's --network-lock
 	logFile string
 	serves  bool
 }
@@ -57,6 +58,9 @@ func (g *ground) byHandMethods(s study) []string {
 func startByHand(b *testing.B, g *ground, name string, c report.Case) *byHand {
 	b.Helper()
 	m := &byHand{ground: g, on: g.Workers[0], off: g.Workers[1], logFile: "/var/log/" + name + ".log", serves: isServer(c)}
+	if m.lock = "nftables"; webClients[c.Program] > 1000 { // its library takes no descriptor above 1023
+		m.lock = "skip"
+	}
 	if m.serves {
 		hosttest.Run(b, m.on.Host, "ip", "address", "add", byHandAddress+"/24", "dev", "eth0")
 		hosttest.Run(b, m.on.Host, "arping", "-q", "-U", "-c", "1", "-I", "eth0", byHandAddress) // it may have been elsewhere
@@ -126,7 +130,7 @@ func (m *byHand) command(ctx context.Context, target string) *exec.Cmd {
 	source, _, _ := strings.Cut(m.on.Options.Address, "/")
 	cmd := m.on.Command(ctx, "bash", "-c", script)
 	cmd.Env = append(cmd.Env, "PID="+strconv.Itoa(m.pid), "SOURCE="+source, "TARGET="+target, "LOG="+m.logFile, "ADDRESS="+address,
-		"ROUNDS="+strconv.Itoa(rounds))
+		"ROUNDS="+strconv.Itoa(rounds), "LOCK="+m.lock)
 	return cmd
 }
 

@@ -91,7 +91,7 @@ func product(programs []string, sizes []int64, loads map[string][]float64, links
 						c.Size = 0
 					}
 					one := study{Case: c, bestOnly: linkNamed(l).cut > 0 || linkNamed(l).busy || p == report.Busy || p == report.Repeated}
-					one.postCopy = c.Link == report.TenGigabit && isServer(c) && s <= 1024*mib // CRIU has too few descriptors for more
+					one.postCopy = c.Link == report.TenGigabit && (webClients[p] > 0 || p == "redis" && load > 0 && s <= 1024*mib)
 					if !slices.Contains(all, one) {
 						all = append(all, one)
 					}

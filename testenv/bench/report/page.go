@@ -64,7 +64,7 @@ This page and its pictures are written by ` + "`make bench-report`" + `; the raw
 hosts, over the same link, the same program is moved by
 
 - ` + "`" + Baseline + "`" + `: ` + "`criu dump` to a tmpfs, then `tar | zstd -1 | ssh`, then `criu restore`" + ` on the other host. The SSH connection is made beforehand;
-- ` + "`" + PostCopy + "`" + `, CRIU's post-copy, for servers of up to 1 GiB over 10 Gbit/s: the same without the memory, which follows over plain TCP while the
+- ` + "`" + PostCopy + "`" + `, CRIU's post-copy, for loaded servers of up to 1 GiB over 10 Gbit/s: the same without the memory, which follows over plain TCP while the
   program runs. It has no way back, and the program is lost if either host or the link fails meanwhile;
 - drover, with each tracker that works on this machine's kernel.
 
@@ -75,7 +75,7 @@ const columns = `
 What the columns mean:
 
 - blackout: from the freeze to the first instruction on the other host. drover's is what its record says; the baseline's is counted
-  from CRIU's own note of the freeze to the end of ` + "`criu restore`" + `, and post-copy's from the removal of the address, just before the dump.
+  from CRIU's own note of the freeze to the end of ` + "`criu restore`" + `, and post-copy's from the start of CRIU.
 - client gap: the longest time in which a client that asks a thousand times a second had no answer, TCP's own waits included; the
   dirtier and the Python programs, which have no client, time their own turns.
 - total: from the command to the first instruction on the other host; for post-copy, until the source has served its last page.
