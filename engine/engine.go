@@ -120,6 +120,11 @@ const Seat = "seat"
 // process. Later dumps need Options.PidNS.
 const Init = "init"
 
+// IPC is the key in RestoreRequest.Inherit for an IPC namespace in which the caller has made System V segments. Each must be
+// the file that image.GiveSegments names for its id, if it names one. The engine may give the tree that namespace instead
+// of copying them.
+const IPC = "ipc"
+
 // Lender is the key in RestoreRequest.Inherit for a pidfd of a process with further files to inherit, which need not exist
 // before AtReady returns. The process lists them with image.Lend, and keeps them open until the hold.
 const Lender = "lender"

@@ -57,6 +57,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	opts.InheritFd = slices.Concat(inherit, late)
 	opts.MntnsCompatMode = new(r.repairs.terminal)
 	opts.LazyPages = new(req.Lazy)
+	opts.JoinNs = append(opts.JoinNs, r.memory.join...)
 	if req.Options.Root != "" {
 		opts.Root = new(req.Options.Root)
 	}
@@ -122,6 +123,7 @@ func (e *Engine) startRestore(req engine.RestoreRequest) (_ *restore, _ []*rpc.I
 	delete(given, engine.Launcher)
 	delete(given, engine.Seat)
 	delete(given, engine.Init)
+	delete(given, engine.IPC)
 	var files []*os.File
 	var inherit []*rpc.InheritFd
 	for _, key := range slices.Sorted(maps.Keys(given)) {
@@ -190,6 +192,9 @@ type restore struct {
 // giveUp kills a CRIU that has not been sent a request yet, and unlocks the network.
 func (r *restore) giveUp() {
 	r.s.kill()
+	if r.memory != nil {
+		r.memory.detach()
+	}
 	r.leaveNetwork()
 }
 
@@ -249,6 +254,11 @@ func (r *restore) ready(ctx context.Context, req *engine.RestoreRequest) (err er
 	}
 	if r.memory, err = newSegments(osfile.Path(r.s.images, "."), req.Inherit); err != nil {
 		return err
+	}
+	if r.confiner.init == 0 && !req.Options.FromInside() { // else CRIU cannot open this process's descriptors
+		if err := r.memory.useReady(req.Inherit[engine.IPC]); err != nil {
+			return err
+		}
 	}
 	check := image.Check
 	if req.Lazy {

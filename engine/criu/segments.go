@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/checkpoint-restore/go-criu/v8/rpc"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
@@ -18,7 +19,7 @@ import (
 
 // segments fills System V shared memory from files that the caller gives to a restore. CRIU creates the segments empty,
 // with the tree's IPC namespace, and rebuilds the processes while they are being filled. Those of the host's
-// namespace are in segments_host.go.
+// namespace are in segments_host.go, and those that need no copy in segments_ready.go.
 type segments struct {
 	dir    string // of the images
 	host   []*hostSegment
@@ -26,6 +27,9 @@ type segments struct {
 	copied atomic.Uint64       // in bytes
 	stop   context.CancelFunc
 	ended  func() error // waits until the segments are filled; nil before begin
+
+	attached [][]byte             // those that were ready, until the tree has them
+	join     []*rpc.JoinNamespace // their namespace
 }
 
 // newSegments changes the images in dir so that CRIU creates the segments empty, and looks up their content in files,

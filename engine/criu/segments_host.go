@@ -88,6 +88,10 @@ func (s *segments) renewGuards() {
 }
 
 func (s *segments) detach() {
+	for _, memory := range s.attached {
+		_ = unix.SysvShmDetach(memory) // it is attached
+	}
+	s.attached = nil
 	for _, h := range s.host {
 		if h.memory != nil {
 			_ = unix.SysvShmDetach(h.memory) // it is attached

@@ -21,13 +21,34 @@ func OnlyAttachSegments(dir string) error {
 	if err != nil {
 		return err
 	}
+	tasks, err := ReadTasks(dir)
+	if err == nil {
+		err = attachIn(dir, tasks, segments, false)
+	}
+	if err != nil {
+		return err
+	}
+	return joinIPC(dir, tasks[0].Pid)
+}
+
+// AttachSegments makes a restore of the images in dir attach these segments of the tree's own namespace without creating
+// them. CRIU must be told to join a namespace that has them.
+func AttachSegments(dir string, these []Segment) error {
+	tasks, err := ReadTasks(dir)
+	if err == nil {
+		err = attachIn(dir, tasks, these, true)
+	}
+	if err != nil {
+		return err
+	}
+	return dropSegments(dir, these)
+}
+
+// attachIn rewrites the tasks' mappings of the segments. Unless others is set, they may map no other segment.
+func attachIn(dir string, tasks []Task, segments []Segment, others bool) error {
 	sizes := map[uint64]uint64{}
 	for _, s := range segments {
 		sizes[s.ID] = uint64(s.Size+PageSize-1) / PageSize * PageSize
-	}
-	tasks, err := ReadTasks(dir)
-	if err != nil {
-		return err
 	}
 	for _, t := range tasks {
 		if t.State == Zombie {
@@ -35,7 +56,7 @@ func OnlyAttachSegments(dir string) error {
 		}
 		name, out := fmt.Sprintf("mm-%d.img", t.Pid), imageHead(magicMM)
 		err := eachRecordOf(dir, name, magicMM, maxMM, func(b []byte) error {
-			a := attacher{name: name, sizes: sizes}
+			a := attacher{name: name, sizes: sizes, others: others}
 			mm, err := a.rewrite(b)
 			out = withRecord(out, mm)
 			return err
@@ -47,13 +68,14 @@ func OnlyAttachSegments(dir string) error {
 			return err
 		}
 	}
-	return joinIPC(dir, tasks[0].Pid)
+	return nil
 }
 
 // attacher rewrites the mappings of one process.
 type attacher struct {
-	name  string
-	sizes map[uint64]uint64 // of the segments, in whole pages
+	name   string
+	sizes  map[uint64]uint64 // of the segments, in whole pages
+	others bool              // mappings of other segments are left to CRIU
 
 	id, next, end uint64 // of an attachment that has further mappings: its segment, where they begin, and where it ends
 }
@@ -92,6 +114,8 @@ func (a *attacher) attach(record []byte, vma fields) ([]byte, error) {
 	start, offset, id := vma.number(1), vma.number(3), vma.number(4)
 	prot, fd := vma.number(5)&^unix.PROT_EXEC, id
 	switch size, known := a.sizes[id]; {
+	case !known && a.others:
+		return record, nil
 	case !known:
 		return nil, bad(a.name, "System V segment %d is not in the images", id)
 	case offset == 0 && a.next == a.end:

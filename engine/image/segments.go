@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 const (
@@ -20,6 +21,9 @@ type Segment struct {
 	ID   uint64 // its id in the IPC namespace, and the ID of its Space
 	Size int64
 	Huge bool // it has huge pages
+
+	Key            int32
+	UID, GID, Mode uint32
 }
 
 // ReadSegments returns a dump's System V segments. It cannot read images from before CRIU 3.17, which store the pages
@@ -40,13 +44,38 @@ func ReadSegments(dir string) (all []Segment, err error) {
 			id, _ := desc.one(7)
 			size, _ := f.one(2)
 			huge, _ := f.one(4)
-			all = append(all, Segment{ID: id, Size: int64(size), Huge: huge != 0})
+			all = append(all, Segment{
+				ID: id, Size: int64(size), Huge: huge != 0,
+				Key: int32(desc.number(1)), UID: uint32(desc.number(2)), GID: uint32(desc.number(3)), Mode: uint32(desc.number(6)),
+			})
 			return nil
 		}); err != nil {
 			return nil, err
 		}
 	}
 	return all, nil
+}
+
+// dropSegments removes segments from the images of their namespace, so that CRIU does not create them.
+func dropSegments(dir string, these []Segment) error {
+	files, err := filepath.Glob(filepath.Join(dir, segmentImages))
+	for _, path := range files {
+		out := imageHead(magicSegments)
+		err := eachRecord(dir, filepath.Base(path), magicSegments, func(b []byte) error {
+			f, _ := parse(b)
+			if desc, _ := f.message(1); !slices.ContainsFunc(these, func(s Segment) bool { return s.ID == desc.number(7) }) {
+				out = withRecord(out, b)
+			}
+			return nil
+		})
+		if err == nil {
+			err = replace(path, out)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return err
 }
 
 // GiveSegments records in dir that the restore takes the content of System V segments from memory files. names maps

@@ -95,22 +95,21 @@ func (s *Seeker) readNext() bool {
 type Piece struct {
 	ID   uint64 // of its Space
 	Name string
+	Size int64 // in bytes
 }
 
 // Pieces lists all pieces, the largest first. One that is unmapped meanwhile is left out.
 func (s Shared) Pieces() (all []Piece) {
-	sizes := map[uint64]int64{}
 	for id, at := range s {
 		name, err := os.Readlink(at.path())
 		st, err2 := os.Stat(at.path())
 		if err != nil || err2 != nil {
 			continue
 		}
-		sizes[id.inode] = st.Size()
-		all = append(all, Piece{id.inode, strings.TrimPrefix(strings.TrimSuffix(name, " (deleted)"), "/memfd:")})
+		all = append(all, Piece{id.inode, strings.TrimPrefix(strings.TrimSuffix(name, " (deleted)"), "/memfd:"), st.Size()})
 	}
 	slices.SortFunc(all, func(a, b Piece) int {
-		return cmp.Or(cmp.Compare(sizes[b.ID], sizes[a.ID]), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(b.Size, a.Size), cmp.Compare(a.ID, b.ID))
 	})
 	return all
 }

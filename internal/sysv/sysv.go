@@ -119,9 +119,7 @@ func Make(s Segment) (memory []byte, err error) {
 	if memory, err = unix.SysvShmAttach(id, 0, 0); err != nil {
 		return nil, errors.Join(err, Remove(id))
 	}
-	var desc unix.SysvShmDesc
-	desc.Perm.Uid, desc.Perm.Gid, desc.Perm.Mode = s.UID, s.GID, s.Mode&0o777
-	_, err = unix.SysvShmCtl(id, unix.IPC_SET, &desc)
+	err = Give(id, s.UID, s.GID, s.Mode)
 	if err == nil && s.Mode&locked != 0 {
 		_, err = unix.SysvShmCtl(id, lock, nil)
 	}
@@ -132,6 +130,14 @@ func Make(s Segment) (memory []byte, err error) {
 		err = Remove(id)
 	}
 	return memory, err
+}
+
+// Give sets a segment's owner and permissions.
+func Give(id int, uid, gid, mode uint32) error {
+	var desc unix.SysvShmDesc
+	desc.Perm.Uid, desc.Perm.Gid, desc.Perm.Mode = uid, gid, mode&0o777
+	_, err := unix.SysvShmCtl(id, unix.IPC_SET, &desc)
+	return err
 }
 
 // Remove makes a segment end with its last mapping. One that is gone is no error.

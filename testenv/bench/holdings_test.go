@@ -108,12 +108,17 @@ func BenchmarkHoldings(b *testing.B) {
 	took := map[string][]time.Duration{}
 	for b.Loop() {
 		for _, h := range holdings {
-			took[h.name] = append(took[h.name], h.moves(b, c)...)
+			if chosen(h.name) {
+				took[h.name] = append(took[h.name], h.moves(b, c)...)
+			}
 		}
 	}
 	for _, h := range holdings {
+		if took[h.name] == nil {
+			continue
+		}
 		had := median(took[h.name])
-		if h.than == "" {
+		if took[h.than] == nil {
 			b.Logf("%-52s %5.0f ms", h.name, had)
 			continue
 		}

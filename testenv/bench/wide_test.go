@@ -24,7 +24,7 @@ var (
 	//go:embed plain.sh
 	plainScript string
 
-	only = flag.String("only", "", "wide trees and databases: measure those whose name this regular expression matches")
+	only = flag.String("only", "", "wide trees, wide databases and holdings: measure those whose name this regular expression matches")
 )
 
 func chosen(name string) bool { return regexp.MustCompile(*only).MatchString(name) }

@@ -128,7 +128,7 @@ func (o *outgoing) announceShared(shared []track.Piece) error {
 	}
 	pieces := []sharedmem.Piece{}
 	for _, p := range shared[:min(len(shared), sharedmem.MaxPieces)] {
-		pieces = append(pieces, sharedmem.Piece{ID: p.ID, Name: p.Name})
+		pieces = append(pieces, sharedmem.Piece{ID: p.ID, Name: p.Name, Size: p.Size})
 	}
 	meta, err := json.Marshal(pieces)
 	if err != nil {

@@ -172,7 +172,7 @@ func (t *target) work(ctx context.Context) error {
 	defer unlock()
 	in := &incoming{ctx: ctx, reservation: t.reservation, migration: t.req.Migration, epoch: t.req.Epoch, tree: t.req.Inventory.Memory(), room: t.host.memory.StoreRoom(t.req.Migration), take: t.setPriority}
 	in.shared, in.begun = sharedmem.New(t.req.Inventory.Memory().Distinct), make(chan struct{})
-	in.lean = t.lean
+	in.lean, in.shared.OwnIPC = t.lean, t.req.Inventory.OwnIPCNS
 	defer in.shared.Close()
 	stream := transfer.NewReceiver(in)
 	keep := !t.req.DryRun // which leaves nothing but what it has found

@@ -34,6 +34,7 @@ func TestProgramsMove(t *testing.T) {
 		{"node", nodeMoves},
 		{"a Go server without multipath TCP", goServerMoves},
 		{"a pair that shares System V memory", func(t *testing.T, s *stage) { pairMoves(t, s, "sysv") }},
+		{"System V objects of several kinds, of another user", systemVMoves},
 		{"processes that write to System V memory and leave some", segmentsMove},
 		{"a pair that shares anonymous memory", func(t *testing.T, s *stage) { pairMoves(t, s, "anonymous") }},
 		{"a pair that shares a memory file", func(t *testing.T, s *stage) { pairMoves(t, s, "memfd") }},
@@ -333,6 +334,23 @@ func pairMoves(t *testing.T, s *stage, kind string) {
 			t.Errorf("the pair says %v", r)
 		}
 		last = r["rounds"]
+	})
+}
+
+// systemVMoves has a segment that the target makes ahead, beside objects that CRIU makes.
+func systemVMoves(t *testing.T, s *stage) {
+	s.do(t, "run", "objects", "--host", "alpha", "--", "setpriv", "--reuid", "65534", "--regid", "65533", "--clear-groups", "sh", "-c",
+		"ipcmk -S 2 -p 660; ipcmk -Q; ipcmk -M 8192 -p 604; exec shm -kind sysv -key -77 -say 100ms")
+	last, first := 0, ""
+	thereAndBack(t, s, "objects", func(t *testing.T, moves int) {
+		r := saysMore(t, s, "objects", "rounds", last)
+		has := s.do(t, "exec", "objects", "--", "ipcs")
+		if last = r["rounds"]; moves == 0 {
+			first = has
+		}
+		if r["faults"] != 0 || has != first || strings.Count(has, "\n0x") != 4 {
+			t.Errorf("it says %v, and has\n%s\nafter\n%s", r, has, first)
+		}
 	})
 }
 

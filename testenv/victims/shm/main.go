@@ -25,6 +25,7 @@ func main() {
 	size := vital.Size(1 << 20)
 	flag.Var(&size, "size", "how much memory to share")
 	kind := flag.String("kind", "memfd", "of memory: memfd, anonymous, sysv (needs an IPC namespace of its own to be moved) or the path of a file")
+	key := flag.Int("key", unix.IPC_PRIVATE, "of sysv memory")
 	child := flag.Int("child", -1, "set by shm itself for its child: the id of sysv memory, or 0")
 	say := flag.Duration("say", time.Second, "how often to report; 0 is only at the end")
 	lasts := flag.Duration("for", 0, "how long to play; 0 is until a signal")
@@ -37,7 +38,7 @@ func main() {
 		}
 		vital.Exit(err, 0)
 	}
-	t, stop, err := lay(*kind, size)
+	t, stop, err := lay(*kind, *key, size)
 	if err != nil {
 		vital.Exit(err, 0)
 	}
@@ -47,13 +48,13 @@ func main() {
 }
 
 // lay makes the memory and starts the child on it; stop ends the child and removes the memory.
-func lay(kind string, size vital.Size) (t *table, stop func() error, err error) {
+func lay(kind string, key int, size vital.Size) (t *table, stop func() error, err error) {
 	cmd := exec.Command("/proc/self/exe", "-kind", kind, "-size", size.String(), "-child")
 	cmd.Args[0] = "shm"
 	cmd.Stderr = os.Stderr
 	id, remove := 0, func() error { return nil }
 	if kind == "sysv" {
-		id, err = unix.SysvShmGet(unix.IPC_PRIVATE, int(size), 0o600)
+		id, err = unix.SysvShmGet(key, int(size), unix.IPC_CREAT|0o640)
 		remove = func() error { _, err := unix.SysvShmCtl(id, unix.IPC_RMID, nil); return err }
 	} else {
 		var file *os.File

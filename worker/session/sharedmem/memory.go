@@ -4,14 +4,17 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"drover/engine"
 	"drover/engine/image"
 	"drover/internal/errs"
 	"drover/internal/osfile"
@@ -27,6 +30,10 @@ const zeroName = "/dev/zero"
 
 // Memory is the shared memory of one incoming tree. Its methods are used by one goroutine at a time.
 type Memory struct {
+	// OwnIPC says that the tree has an IPC namespace of its own. Set it before Begin.
+	OwnIPC bool
+
+	ipc      *os.File   // has the tree's segments; nil if the engine makes them all
 	prefix   string     // for file names in the images; must not clash with the tree's
 	mu       sync.Mutex // guards files while they are made
 	files    []*os.File
@@ -47,8 +54,9 @@ type likeness struct {
 
 // Piece is a piece of shared memory that a tree has before it moves.
 type Piece struct {
-	ID   uint64 `json:"id"`   // of its Space
-	Name string `json:"name"` // its memfd name
+	ID   uint64 `json:"id"`             // of its Space
+	Name string `json:"name"`           // its memfd name
+	Size int64  `json:"size,omitempty"` // in bytes; older sources send none
 }
 
 // New returns the Memory of a tree. Up to ahead bytes may be placed before the tree is frozen.
@@ -60,25 +68,51 @@ func New(ahead int64) *Memory {
 }
 
 // Begin creates MaxPieces empty files. A memfd cannot be renamed, so the first ones are named after pieces and the rest
-// for anonymous memory. Call it once, before any method other than Bytes and Close.
+// for anonymous memory. With OwnIPC, a segment's file is the segment itself.
+// Call it once, before any method other than Bytes and Close.
 func (m *Memory) Begin(pieces []Piece) error {
-	for i := range MaxPieces {
-		name := zeroName
-		if i < len(pieces) {
-			name = pieces[i].Name
+	pieces, most := distinct(pieces), MaxPieces
+	var segments map[uint64]*os.File
+	if m.OwnIPC {
+		if m.ipc, segments = makeSegments(pieces[:min(len(pieces), most-1)]); m.ipc != nil {
+			most-- // the namespace takes a descriptor too
 		}
-		fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
-		if err != nil {
-			return errs.New(errs.Failed, "make files for shared memory: %w", err)
+	}
+	defer func() { osfile.CloseAll(slices.Collect(maps.Values(segments))) }()
+	for i := range most {
+		p, file := Piece{Name: zeroName}, (*os.File)(nil)
+		if i < len(pieces) {
+			p = pieces[i]
+		}
+		if _, is := p.segment(); is {
+			file = segments[p.ID]
+			delete(segments, p.ID)
+		}
+		if file == nil {
+			fd, err := unix.MemfdCreate(p.Name, unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
+			if err != nil {
+				return errs.New(errs.Failed, "make files for shared memory: %w", err)
+			}
+			file = os.NewFile(uintptr(fd), p.Name)
 		}
 		m.mu.Lock()
-		m.files = append(m.files, os.NewFile(uintptr(fd), name))
+		m.files = append(m.files, file)
 		m.mu.Unlock()
 		if i < len(pieces) {
-			m.piece(pieces[i].ID)
+			m.piece(p.ID)
 		}
 	}
 	return nil
+}
+
+// distinct leaves out pieces whose ID an earlier one has. A segment's id may be another piece's inode.
+func distinct(pieces []Piece) (all []Piece) {
+	for _, p := range pieces {
+		if !slices.ContainsFunc(all, func(q Piece) bool { return q.ID == p.ID }) {
+			all = append(all, p)
+		}
+	}
+	return all
 }
 
 // Inherit returns the files, keyed for engine.RestoreRequest.Inherit. The Memory still owns them.
@@ -86,6 +120,9 @@ func (m *Memory) Inherit() map[string]*os.File {
 	all := map[string]*os.File{}
 	for i, f := range m.files {
 		all[image.MemfdKey(m.name(i))] = f
+	}
+	if m.ipc != nil {
+		all[engine.IPC] = m.ipc
 	}
 	return all
 }
@@ -118,6 +155,9 @@ func (m *Memory) Close() {
 		m.left.Add(max(allocated(m.pieces[id].file), m.pieces[id].moved))
 	}
 	osfile.CloseAll(m.files)
+	if m.ipc != nil {
+		m.ipc.Close()
+	}
 }
 
 // Place writes a piece's current pages ahead of the freeze, so that only changed ones remain to be written then. It
@@ -227,7 +267,7 @@ func (m *Memory) become(p *piece, like image.Memfd) (bool, error) {
 }
 
 // Finish rewrites the images in dir to refer to the completed pieces' files, and frees the other pieces. The engine
-// moves System V pages out of their file.
+// moves System V pages out of a file that is not their segment.
 func (m *Memory) Finish(dir string) error {
 	for id, p := range m.pieces {
 		if m.given[id] == "" { // the tree no longer has it

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"drover/engine"
 	"drover/engine/image"
 	"drover/transfer"
 	"drover/transfer/transfertest"
@@ -106,6 +107,9 @@ func TestMemoryIsWhatTheTreeHadWhenItStoodStill(t *testing.T) {
 	const readWrite, readOnly = unix.O_RDWR | largeFile, unix.O_RDONLY | largeFile
 	mapping := description(5, 0, 0)
 	heap := []sharedmem.Piece{{ID: id + 1, Name: "other"}, {ID: id, Name: "heap"}}
+	segment := func(size int64) []sharedmem.Piece {
+		return []sharedmem.Piece{{ID: id, Name: "/SYSVffffffb3", Size: size}}
+	}
 	for _, c := range []struct {
 		what   string
 		known  []sharedmem.Piece // before it comes
@@ -124,13 +128,20 @@ func TestMemoryIsWhatTheTreeHadWhenItStoodStill(t *testing.T) {
 		{"a memfd that ends within a page", heap, memfdImages("heap", size-page+100, 0), size, false},
 		{"sealed", heap, memfdImages("heap", size, unix.F_SEAL_WRITE), size, false},
 		{"System V memory", nil, segmentImages(size), size, true},
+		{"System V memory that was known", segment(size), segmentImages(size), size, true},
+		{"System V memory that was smaller", segment(page), segmentImages(size), size, true},
 		{"System V memory that ends within a page", nil, segmentImages(size - page + 100), size, false},
 		{"no images yet", nil, nil, size, false},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			memory := sharedmem.New(c.ahead)
 			defer memory.Close()
+			memory.OwnIPC = true
 			must(t, memory.Begin(c.known))
+			given, announced := memory.Inherit(), len(c.known) > 0 && c.known[0].Size > 0
+			if len(given) != sharedmem.MaxPieces || (given[engine.IPC] != nil) != announced {
+				t.Errorf("the engine gets %v", given)
+			}
 			to := &target{memory: memory, dir: t.TempDir()}
 			a, b := transfertest.Pipe()
 			received := make(chan error, 1)
