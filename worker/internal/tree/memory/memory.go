@@ -51,8 +51,8 @@ func proportional(pids []int) (bytes int64) {
 // addShared adds the pieces of shared memory that a process has mapped, with their size.
 func addShared(pid int, sizes map[[2]uint64]int64) {
 	_ = proc.EachSharedMapping(pid, func(m proc.Mapping) { // one that has ended has none
-		id := [2]uint64{m.Device, m.Inode}
-		if _, known := sizes[id]; known || m.Inode == 0 {
+		id := [2]uint64{m.Device, m.Inode} // the first System V segment of a namespace has the inode 0
+		if _, known := sizes[id]; known {
 			return
 		}
 		var fs unix.Statfs_t

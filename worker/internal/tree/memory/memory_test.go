@@ -1,11 +1,16 @@
 package memory
 
 import (
+	"maps"
 	"os"
+	"slices"
 	"testing"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"drover/internal/sysv"
+	"drover/internal/thread"
 )
 
 const mib = 1 << 20
@@ -52,6 +57,23 @@ func TestWhatProcessesShareCountsOnce(t *testing.T) {
 	}
 	near("read", g.Read(pids, atOnce, true).Distinct, before.Distinct+private+shared)
 	near("read in a move", g.Read(nil, 0, false).Distinct, before.Distinct+private+shared)
+}
+
+func TestTheFirstSegmentOfANamespaceCounts(t *testing.T) {
+	var segment []byte
+	err := thread.Doomed(func() error { return unix.Unshare(unix.CLONE_NEWIPC) }, func() (err error) {
+		segment, err = sysv.Make(sysv.Segment{ID: 0, Size: mib})
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = unix.SysvShmDetach(segment) }()
+	clear(segment)
+	sizes := map[[2]uint64]int64{}
+	if addShared(os.Getpid(), sizes); !slices.Contains(slices.Collect(maps.Values(sizes)), mib) {
+		t.Errorf("it has the shared memory %v", sizes)
+	}
 }
 
 // forkSleeper makes a child with this process's memory that does nothing. Go's runtime does not work in it.
