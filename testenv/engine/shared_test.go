@@ -216,7 +216,7 @@ func TestSharedMemoryIsRestoredFromAFile(t *testing.T) {
 					if must(t, err); len(readOnly) > 0 {
 						t.Errorf("%v are mapped for reading", readOnly)
 					}
-				} else if all, err := image.ReadSegments(dir); err != nil || !slices.Equal(all, []image.Segment{{ID: space.ID, Size: 2 << 20}}) {
+				} else if all, err := image.ReadSegments(dir); err != nil || !slices.Equal(all, []image.Segment{{ID: space.ID, Size: 2 << 20, Mode: 0o640}}) {
 					t.Fatalf("the images have %+v, %v, the processes %+v", all, err, shared)
 				}
 				still, err := track.OpenStill(v.tree)
