@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"drover/internal/errs"
+	"drover/testenv/cluster"
 	"drover/testenv/host/hosttest"
 	"drover/testenv/release"
 )
@@ -54,6 +55,24 @@ func moveContainerFlows(t *testing.T) {
 		}
 		s.do(t, "rm", "--force", "db")
 	}
+}
+
+// moveContainerSegment moves a container whose processes play in System V memory.
+func moveContainerSegment(t *testing.T) {
+	s := containerStage(t, false)
+	hosttest.Install(t, "./testenv/victims/shm", "/usr/local/bin/shm", s.alpha.Host)
+	hosttest.Image(t, s.alpha.Host, "shm", "/usr/local/bin/shm")
+	on(t, s.alpha, "podman run -d --name db --log-driver k8s-file shm /usr/local/bin/shm -kind sysv -key 77 -say 100ms")
+	s.do(t, "adopt", "db", "--container", "podman:db", "--host", "alpha")
+	for _, to := range []*cluster.Member{s.beta, s.alpha} {
+		s.move(t, "db", to.Name)
+		before := on(t, to, "podman logs --tail 1 db")
+		hosttest.Eventually(t, "they play on", func() bool {
+			now := on(t, to, "podman logs --tail 1 db")
+			return now != before && strings.Contains(now, `"faults":0`)
+		})
+	}
+	s.do(t, "rm", "--force", "db")
 }
 
 // moveContainerUnits moves the container of a unit that does not come along, and rolls one of Quadlet's back.

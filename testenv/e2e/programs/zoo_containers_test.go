@@ -86,6 +86,7 @@ func moveContainerKinds(t *testing.T) {
 		"-p 6379:6379 --security-opt seccomp=unconfined --health-cmd 'redis-cli ping' --health-interval 1h",
 	}
 	t.Run("flows", moveContainerFlows)
+	t.Run("segment", moveContainerSegment)
 	t.Run("units", moveContainerUnits)
 	t.Run("tail", moveTail)
 	t.Run("older", refuseOlderTargets)
