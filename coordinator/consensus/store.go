@@ -5,10 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
+
+	"drover/internal/durable"
 )
 
 // store keeps Raft's log and the node's term and vote in one file. Each value has a checksum over key and value, and
@@ -32,19 +36,43 @@ var (
 
 // openStore opens the file, making it if there is none. It must have been verified and renewed.
 func openStore(path string) (*store, error) {
+	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		if err := writeStore(path, func(*bbolt.Tx) error { return nil }); err != nil {
+			return nil, err
+		}
+	}
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: 2 * time.Second})
 	if err != nil {
 		return nil, err
 	}
-	err = db.Update(func(tx *bbolt.Tx) error {
-		_, err1 := tx.CreateBucketIfNotExists(logBucket)
-		_, err2 := tx.CreateBucketIfNotExists(stableBucket)
-		return errors.Join(err1, err2)
-	})
-	if err != nil {
-		return nil, errors.Join(err, db.Close())
-	}
 	return &store{db, path}, nil
+}
+
+// writeStore makes a store with what fill puts into its empty buckets. The file gets its name only when it is whole, so
+// that a crash leaves none that looks damaged.
+func writeStore(path string, fill func(*bbolt.Tx) error) error {
+	fresh := path + ".new"
+	if err := os.RemoveAll(fresh); err != nil { // what a crash left
+		return err
+	}
+	db, err := bbolt.Open(fresh, 0o600, nil)
+	if err == nil {
+		err = errors.Join(db.Update(func(tx *bbolt.Tx) error {
+			_, err1 := tx.CreateBucket(logBucket)
+			_, err2 := tx.CreateBucket(stableBucket)
+			if err := errors.Join(err1, err2); err != nil {
+				return err
+			}
+			return fill(tx)
+		}), db.Close())
+	}
+	if err == nil {
+		err = os.Rename(fresh, path)
+	}
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(fresh))
+	}
+	return durable.Sync(filepath.Dir(path))
 }
 
 func (s *store) Close() error { return s.db.Close() }

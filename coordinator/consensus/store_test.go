@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"go.etcd.io/bbolt"
 )
 
 // entries makes the log entries from first to last, with data of drawn sizes.
@@ -138,5 +139,29 @@ func TestALogWhoseBoundsLackItsEndDoesNotOpenIfAPageHasLostEntries(t *testing.T)
 		if found == 0 {
 			t.Errorf("%d entries from 3 on: no page was tried", n)
 		}
+	}
+}
+
+func TestACrashInTheFirstStartLeavesNoLogThatLooksDamaged(t *testing.T) {
+	path := filepath.Join(t.TempDir(), logFile)
+	if err := os.WriteFile(path+".new", []byte("torn"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := writeStore(path, func(*bbolt.Tx) error {
+		_, err := os.Stat(path)
+		return err
+	})
+	if !errors.Is(err, os.ErrNotExist) {
+		t.Fatalf("the log has its name before it is whole: %v", err)
+	}
+	s, err := openStore(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := verifyStore(path); err != nil {
+		t.Error(err)
 	}
 }

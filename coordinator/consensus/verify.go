@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
-	"drover/internal/durable"
 	"drover/internal/errs"
 )
 
@@ -98,40 +97,16 @@ func renew(path string) error {
 	if err != nil {
 		return err
 	}
-	fresh := path + ".new"
-	err = errors.Join(copyTo(fresh, old), old.Close())
-	if err == nil {
-		err = os.Rename(fresh, path)
-	}
-	if err != nil {
-		return errors.Join(err, os.RemoveAll(fresh))
-	}
-	return durable.Sync(filepath.Dir(path))
-}
-
-func copyTo(path string, old *bbolt.DB) error {
-	if err := os.RemoveAll(path); err != nil { // what a crash left
-		return err
-	}
-	db, err := bbolt.Open(path, 0o600, nil)
-	if err != nil {
-		return err
-	}
-	err = old.View(func(from *bbolt.Tx) error {
-		return db.Update(func(to *bbolt.Tx) error {
+	return errors.Join(old.View(func(from *bbolt.Tx) error {
+		return writeStore(path, func(to *bbolt.Tx) error {
 			for _, name := range [][]byte{logBucket, stableBucket} {
-				b, err := to.CreateBucket(name)
-				if err == nil {
-					err = from.Bucket(name).ForEach(b.Put)
-				}
-				if err != nil {
+				if err := from.Bucket(name).ForEach(to.Bucket(name).Put); err != nil {
 					return err
 				}
 			}
 			return writeBounds(to) // the old ones may be short (verifyBounds)
 		})
-	})
-	return errors.Join(err, db.Close())
+	}), old.Close())
 }
 
 func verifyBuckets(tx *bbolt.Tx) (first, last uint64, err error) {
