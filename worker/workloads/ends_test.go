@@ -23,3 +23,22 @@ func TestAWorkerThatIsEndingStillSeesThatItsHostShutsDown(t *testing.T) {
 		t.Errorf("it is %s: %+v", r.State, r.End)
 	}
 }
+
+func TestAContainerWhoseRestartAPowerCutHasInterruptedWentDownWithItsHost(t *testing.T) {
+	for _, c := range []struct {
+		end           workload.End
+		boots, starts bool
+		state         workload.State
+	}{
+		{workload.End{Cause: workload.Restarted, Restarting: true}, true, true, workload.Lost},
+		{workload.End{Cause: workload.Crashed, Restarting: true}, true, true, workload.Lost},
+		{workload.End{Cause: workload.Restarted, Restarting: true}, false, false, workload.Lost},
+		{workload.End{Cause: workload.StoppedBy}, true, false, workload.Exited},
+	} {
+		r := records.Record{State: workload.Exited, Boot: "before"}
+		r.End, r.Service.Manager, r.Service.Name = &c.end, "podman", "box"
+		if r = afterBoot(r, "now", c.boots); r.State != c.state || r.End.Restarting != c.starts || r.StartDue != c.starts {
+			t.Errorf("%+v: it is %s, %+v, due: %t", c, r.State, r.End, r.StartDue)
+		}
+	}
+}

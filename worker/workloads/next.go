@@ -102,7 +102,7 @@ func (h *Host) settleBoot(ctx context.Context, e *entry) error {
 	if !r.HasEnded() || r.Boot == h.boot || r.Settled == h.boot {
 		return nil
 	}
-	enabled := false
+	boots := false
 	if r.Service.Name != "" {
 		ctx, cancel := context.WithTimeout(ctx, askWithin)
 		defer cancel()
@@ -110,19 +110,26 @@ func (h *Host) settleBoot(ctx context.Context, e *entry) error {
 		if err != nil {
 			return err
 		}
-		enabled = (now.Boots || r.Service.Disarmed && r.Service.Boots) && (r.State == workload.Lost || r.Service.IsUnit())
+		boots = now.Boots || r.Service.Disarmed && r.Service.Boots
 	}
-	end := *r.End
-	if end.Restarting = r.Standing(h.boot).StartsAfterBoot(enabled); end.Restarting {
-		if r.State != workload.Lost {
-			r.State, end = workload.Lost, workload.End{Cause: workload.HostDown, At: time.Now().UTC(), Restarting: true}
-		}
-		// systemd has tried already, unless the unit is pinned, but perhaps before the workload had its address.
-		r.StartDue, r.Asks = r.Armed(h.boot), !r.Armed(h.boot)
-	}
-	r.End, r.Settled = &end, h.boot
-	h.keep(e, r)
+	h.keep(e, afterBoot(r, h.boot, boots))
 	return nil
+}
+
+// afterBoot returns an ended workload's record for a new boot. boots says that its service starts with the host; a
+// container does so only if it ran or was about to. A workload whose restart the boot has cut short went down with its host.
+func afterBoot(r records.Record, boot string, boots bool) records.Record {
+	end, wanted := *r.End, r.End.Restarts()
+	end.Restarting = r.Standing(boot).StartsAfterBoot(boots && (r.State == workload.Lost || wanted || r.Service.IsUnit()))
+	cutShort := wanted && end.Cause == workload.Restarted && !r.Service.Ends && r.Stopping != records.ByCession
+	if r.State != workload.Lost && (end.Restarting || cutShort) {
+		r.State, end = workload.Lost, workload.End{Cause: workload.HostDown, At: time.Now().UTC(), Restarting: end.Restarting}
+	}
+	if end.Restarting { // systemd has tried already, unless the unit is pinned, but perhaps before the workload had its address
+		r.StartDue, r.Asks = r.Armed(boot), !r.Armed(boot)
+	}
+	r.End, r.Settled = &end, boot
+	return r
 }
 
 // lookAtService follows the tree that a service's manager has started, or notes whether one is coming.
