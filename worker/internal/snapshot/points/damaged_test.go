@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -67,6 +68,23 @@ func TestAFirstPointThatNeverComesLeavesNothing(t *testing.T) {
 	if err := <-received; err == nil {
 		t.Error("nothing was taken for a point")
 	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("left: %v, %v", left, err)
+	}
+}
+
+func TestACrashInTheFirstPointLeavesNothing(t *testing.T) {
+	dir := t.TempDir()
+	for _, begun := range []string{"db", "web/a"} {
+		if err := os.MkdirAll(filepath.Join(dir, begun), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s, err := OpenStore(dir, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Close()
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left: %v, %v", left, err)
 	}

@@ -109,7 +109,9 @@ func OpenStore(dir string, log *slog.Logger) (*Store, error) {
 	}
 	for _, n := range names {
 		if n.IsDir() && workload.ValidName("workload", n.Name()) == nil {
-			s.load(s.of(n.Name()))
+			k := s.of(n.Name())
+			s.load(k)
+			_ = unix.Rmdir(k.dir) // it is empty if a crash has cut the first point short, and nobody would drop it
 		} else if strings.HasPrefix(n.Name(), droppedPrefix) {
 			s.remove(filepath.Join(dir, n.Name()))
 		}
