@@ -99,12 +99,13 @@ func TestAStretchEndsAtWhatIsNotRegistered(t *testing.T) {
 		{start: 0x600000, end: 0x601000, perm: "rw-s"},
 		{start: 0x601000, end: 0x602000, perm: "r--p", name: "[vvar]"},
 		{start: 0x700000, end: 0x701000, perm: "rw-p"},
+		{start: 0xffffffffff600000, end: 0xffffffffff601000, perm: "--xp", name: "[vsyscall]"},
 	}
 	var got []string
 	for s := range eachStretch(maps) {
 		got = append(got, fmt.Sprintf("%x-%x:%d", s.start, s.end, len(s.maps)))
 	}
-	if want := fmt.Sprintf("%x-600000:2 602000-701000:1", 16*image.PageSize); strings.Join(got, " ") != want {
+	if want := "400000-600000:2 602000-701000:1"; strings.Join(got, " ") != want {
 		t.Errorf("%v, want %s", got, want)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -43,6 +42,7 @@ type watch struct {
 	space   image.Space
 	pidfd   int
 	uffd    inject.Uffd
+	layout  proc.Layout
 	owed    map[uint64]bool // pages that were protected but could not be read
 	// recent holds the sorted ranges that the last round found. A writer that pinned a page before it was protected (a
 	// device, process_vm_writev) can still write unnoticed, so each range is emitted once more.
@@ -80,10 +80,12 @@ func (w *watch) open(ctx context.Context, i *inject.Injector, pid int, contains 
 	if w.process, err = openProcess(pid); err != nil {
 		return err
 	}
-	return nil
+	w.layout, err = proc.OpenLayout(pid)
+	return err
 }
 
 func (w *watch) close() {
+	w.layout.Close()
 	for _, fd := range []int{w.uffd.FD, w.pidfd} {
 		if fd >= 0 {
 			unix.Close(fd)
@@ -158,76 +160,6 @@ func usesDirectIO(pid int) bool {
 		}
 	}
 	return false
-}
-
-// stretch is a group of neighbouring private mappings plus the gaps around them, up to the next mapping that must not
-// be registered. The kernel splits a mapping if a registered range ends inside it, which makes the program's mremap
-// fail. So a range must not end where the program may be changing its mappings.
-type stretch struct {
-	span
-	maps []mapping
-}
-
-func eachStretch(maps []mapping) iter.Seq[stretch] {
-	return func(yield func(stretch) bool) {
-		from := uint64(16 * image.PageSize) // vm.mmap_min_addr
-		for i := 0; i < len(maps); i++ {
-			first := i
-			for i < len(maps) && maps[i].private() && !maps[i].kernelOwned() {
-				i++
-			}
-			s := stretch{span{from, 0}, maps[first:i]}
-			if i < len(maps) {
-				s.end, from = maps[i].start, maps[i].end
-			} else {
-				s.end = maps[i-1].end
-			}
-			if len(s.maps) > 0 && !yield(s) {
-				return
-			}
-		}
-	}
-}
-
-// register registers a stretch and returns the query for each mapping. A known mapping is scanned for written pages. A
-// new one is scanned for all pages, because its page table bits are unreliable. One that cannot be registered, or
-// belongs to another userfaultfd, is scanned without protection.
-func (w *watch) register(group stretch) []query {
-	asked := make([]query, len(group.maps))
-	for i, m := range group.maps {
-		asked[i] = written.of(m)
-		if w.unregistered(m.start) {
-			asked[i] = every.of(m)
-		}
-	}
-	first, last := group.maps[0].start, group.maps[len(group.maps)-1].end
-	if register(w.uffd.FD, w.edge(first, group.start, 0), w.edge(last, group.end, image.PageSize)) == nil {
-		return asked
-	}
-	for i, m := range group.maps {
-		if register(w.uffd.FD, m.start, m.end) != nil {
-			asked[i] = own.of(m)
-		}
-	}
-	return asked
-}
-
-// edge returns where to end a registration in the gap between a stretch's outermost mapping, at inner, and its
-// neighbour, at outer. Either may have grown into the gap since the mappings were listed, and may still be growing. The
-// page on the stretch's side of an edge begins back bytes before it.
-func (w *watch) edge(inner, outer, back uint64) uint64 {
-	for _, at := range []uint64{inner, (inner/2 + outer/2) &^ (image.PageSize - 1), outer} {
-		if !w.unregistered(at - back) { // the kernel splits neither a hole nor what is registered
-			return at
-		}
-	}
-	return inner
-}
-
-// unregistered reports whether a page is in a mapping that no userfaultfd watches.
-func (w *watch) unregistered(page uint64) bool {
-	_, _, err := w.process.next(page, page+image.PageSize, whether)
-	return errors.Is(err, unix.EPERM)
 }
 
 // protect returns the ranges of a mapping that match, and protects them.

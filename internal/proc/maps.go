@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -117,4 +118,35 @@ func flagged(smaps io.Reader, flag string) (has bool, err error) {
 		return !has
 	})
 	return has, err
+}
+
+// Layout tells where single mappings of a process lie, without listing all. It keeps to the address space that the
+// process had when it was opened.
+type Layout struct{ maps *os.File }
+
+// OpenLayout opens the layout of a process. The caller closes it.
+func OpenLayout(pid int) (Layout, error) {
+	f, err := os.Open(Path(pid, "maps"))
+	return Layout{f}, err
+}
+
+// Close may be called for the zero Layout.
+func (l Layout) Close() { l.maps.Close() }
+
+// Extent is where a mapping lies.
+type Extent struct {
+	Start, End uint64
+	Shared     bool
+}
+
+// Across returns the mapping that has pages on both sides of an address. It finds none before Linux 6.11.
+func (l Layout) Across(addr uint64) (Extent, bool) {
+	const procmapQuery, mayShare = 0xc0686611, 1 << 3 // include/uapi/linux/fs.h
+	q := struct {
+		size, _, addr, start, end, flags uint64
+		_                                [7]uint64
+	}{addr: addr}
+	q.size = uint64(unsafe.Sizeof(q))
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, l.maps.Fd(), procmapQuery, uintptr(unsafe.Pointer(&q)))
+	return Extent{q.start, q.end, q.flags&mayShare != 0}, errno == 0 && q.start != addr
 }
