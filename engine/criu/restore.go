@@ -57,7 +57,7 @@ func (e *Engine) Restore(ctx context.Context, req engine.RestoreRequest) (engine
 	opts.InheritFd = slices.Concat(inherit, late)
 	opts.MntnsCompatMode = new(r.repairs.terminal)
 	opts.LazyPages = new(req.Lazy)
-	opts.JoinNs = append(opts.JoinNs, r.memory.join...)
+	opts.JoinNs = slices.Concat(opts.JoinNs, r.memory.join, r.confiner.join(r.s.cmd.Process.Pid))
 	if req.Options.Root != "" {
 		opts.Root = new(req.Options.Root)
 	}

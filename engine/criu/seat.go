@@ -28,6 +28,7 @@ type confiner struct {
 
 	seat     int               // 0 if there is none
 	spaces   map[string]string // the seat's namespaces, by kind
+	emptyIPC bool              // the seat has an IPC namespace of its own, without System V objects
 	injector *inject.Injector  // nil until it is needed
 	usher    *inject.Injector  // nil unless one is needed
 	ushers   bool              // it is at work
@@ -64,6 +65,7 @@ func (c *confiner) begin(ctx context.Context, s *swrk, given map[string]*os.File
 		return err
 	}
 	into := inject.Namespaces{Of: c.seat, Kinds: sandboxKinds | ownIPC(c.seat)}
+	c.emptyIPC = seat != nil && !sharesIPC(c.seat) && noOwnSystemV(c.seat) == nil
 	if init != nil {
 		c.depth, c.older = len(proc.Status(c.init).Words("NSpid")), proc.Children(os.Getpid())
 		if c.useImages, err = s.openImages(ctx, c.injector); err != nil {
@@ -75,6 +77,16 @@ func (c *confiner) begin(ctx context.Context, s *swrk, given map[string]*os.File
 	}
 	err = errors.Join(s.enter(ctx, c.injector, into), c.startUsher())
 	return cmp.Or(lives(seat, errSeatGone), lives(init, errInitGone), err) // else their pids may be others'
+}
+
+// join returns the namespaces that the tree joins. CRIU would make a new IPC namespace, and the commands that the manager
+// starts later would not see the tree's objects. So the tree gets the seat's, in which CRIU runs, unless another unit has
+// objects there that might be in the way.
+func (c *confiner) join(criu int) []*rpc.JoinNamespace {
+	if !c.emptyIPC || c.entersUsers() { // such images describe no IPC namespace, and the tree stays in CRIU's
+		return nil
+	}
+	return []*rpc.JoinNamespace{{Ns: new("ipc"), NsFile: new(proc.Path(proc.InnerPid(criu), "ns/ipc"))}}
 }
 
 // lives returns gone if the process of a pidfd has ended. pidfd may be nil.

@@ -273,7 +273,7 @@ func TestAHardenedServiceMovesAndIsConfinedAsBefore(t *testing.T) {
 }
 
 func TestAHardenedServiceIsRestoredDrilledAndRecovered(t *testing.T) {
-	h := newHardened(t, "ProcSubset=pid\n") // the other test has mounts below /proc instead
+	h := newHardened(t, "ProcSubset=pid\nPrivateIPC=yes\n") // the other test has mounts below /proc instead
 	h.do(t, "checkpoint", "tight", "--dir", "/srv/saved", "--final-state", "dead")
 	h.awaitState(t, "tight", workload.Exited)
 	h.do(t, "restore", "tight", "--host", "alpha", "--dir", "/srv/saved")
