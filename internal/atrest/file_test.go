@@ -227,3 +227,25 @@ func bench(b *testing.B, do func(*File, []byte, int64) (int, error)) {
 		}
 	}
 }
+
+// A copy, or a file system with large blocks, has data where the file had holes.
+func TestAFileWithoutItsHolesHasTheSameSums(t *testing.T) {
+	k := newKey(t)
+	for _, size := range []int{rows*BlockSize - 40, rows * BlockSize, rows*BlockSize + 40, SegmentSize - 1} {
+		sparse, dense := newFile(t, k), newFile(t, k)
+		_, err := sparse.WriteAt(bytes.Repeat([]byte{1}, size), 0)
+		if err := errors.Join(err, sparse.Truncate(int64(size))); err != nil {
+			t.Fatal(err)
+		}
+		stored, err := os.ReadFile(sparse.OS().Name())
+		if err := errors.Join(err, os.WriteFile(dense.OS().Name(), stored, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		want, _ := sparse.ReadSegment(0, nil)
+		got, err := dense.ReadSegment(0, func(int64, []byte) error { return nil })
+		segments, _ := dense.Segments()
+		if err != nil || got != want || got == (Sum{}) || len(segments) != 1 {
+			t.Errorf("%d bytes: the sum is %x, want %x, in the segments %v: %v", size, got, want, segments, err)
+		}
+	}
+}

@@ -159,13 +159,17 @@ func (f *File) nextGroup(block int64) (int64, error) {
 	case errors.Is(err, unix.ENXIO):
 		return noGroup, nil
 	case errors.Is(err, unix.EINVAL), errors.Is(err, unix.EOPNOTSUPP): // the file system knows no holes
-		size, err := f.Size()
-		if block/rows*rows >= blocksOf(size) {
-			return noGroup, err
-		}
-		return block / rows * rows, err
+		data = rowOf(block)
+	case err != nil:
+		return 0, err
 	}
-	return data / (group * BlockSize) * rows, err
+	// The hole at the file's end may lie where the next table would, and a file system may call any hole data.
+	first := data / (group * BlockSize) * rows
+	size, err := f.Size()
+	if first >= blocksOf(size) {
+		return noGroup, err
+	}
+	return first, err
 }
 
 // Segments lists those that have anything on the disk. The others are holes.
