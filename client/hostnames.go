@@ -18,6 +18,7 @@ type hostNames struct {
 	api.Archive
 	api.Verifier
 	api.Discoverer
+	api.Networker
 }
 
 // HostName returns the name of the one host that text spells, such as beta for Beta, beta.lan or beta:7202. If there is

@@ -8,6 +8,7 @@ import (
 	"drover/internal/reason"
 	"drover/internal/recoverykey"
 	"drover/internal/retention"
+	"drover/internal/routes"
 	"drover/internal/workload"
 )
 
@@ -52,6 +53,24 @@ type (
 	RestartPolicy = workload.Restart
 	// Fallback says what a drain does with a workload that cannot move live.
 	Fallback = workload.Fallback
+	// Port is a published port of a workload.
+	Port = workload.Port
+	// Network is a cluster network.
+	Network = routes.Network
+	// Announce says how the network outside learns where an address is.
+	Announce = routes.Announce
+	// Passing is what goes through a host for a workload that is elsewhere.
+	Passing = routes.Passing
+	// Connection is a TCP connection as its workload sees it.
+	Connection = routes.Connection
+	// TunnelReport is what a host says of its part in the networks.
+	TunnelReport = routes.Report
+	// TunnelEnd is a host's number and its address in the tunnel.
+	TunnelEnd = routes.Member
+	// Unclaimed is an address that the provider does not route to its owner yet.
+	Unclaimed = routes.Unclaimed
+	// RoutesVersion names the routes that a host has.
+	RoutesVersion = routes.Version
 	// Resolved is what a workload's first host has looked up for it.
 	Resolved = workload.Resolved
 	// Image holds the defaults of an OCI image.

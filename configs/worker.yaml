@@ -77,6 +77,27 @@ maintenance_commands: run
 # enforced. Empty: none.
 watchdog: ""
 
+# The tunnel of the cluster's networks: the address at which the other hosts reach it, and its UDP port. It is made
+# when the cluster has a network. Empty: the address in advertise. See docs/network.md.
+tunnel_address: ""
+tunnel_port: 7203
+
+# The packet mark and the routing table for traffic that waits on the target of a move. Change them if other software
+# uses the same.
+divert_mark: 53763
+divert_table: 7203
+
+# For networks with --announce table: the routing table that BIRD or FRR exports.
+announce_table: 7204
+
+# For networks with --announce hook: the program that tells the provider, such as /etc/drover/announce. Empty: this host
+# takes no workload of such a network.
+announce_hook: ""
+
+# How a workload that has moved here answers until the network has followed its address: both (directly and through its
+# last host) or direct. Choose direct if the network does not filter source addresses, or datagrams arrive twice.
+announce_replies: both
+
 log:
   # debug, info, warn or error. Errors report something lost or abandoned, never a retry.
   level: info

@@ -78,7 +78,13 @@ func (c *Coordinator) API() api.Coordinator { return service{c} }
 type service struct{ *Coordinator }
 
 func (s service) Run(ctx context.Context, req api.RunRequest) (api.Workload, error) {
-	return asLeader(s.Coordinator, func(l *lead) (api.Workload, error) { return l.lifecycle.Start(ctx, req) })
+	return asLeader(s.Coordinator, func(l *lead) (api.Workload, error) {
+		w, err := l.lifecycle.Start(ctx, req)
+		if err == nil && w.Spec.Network != "" { // its clients may try it at once, through any host
+			l.networks.Await(ctx)
+		}
+		return w, err
+	})
 }
 
 // New starts a coordinator's Raft node from its data directory. It serves nothing until Run. Always call Run, even with

@@ -16,6 +16,7 @@ import (
 	"drover/coordinator/internal/lifecycle"
 	"drover/coordinator/internal/maintenances"
 	"drover/coordinator/internal/moves"
+	"drover/coordinator/internal/networks"
 	"drover/coordinator/internal/plans"
 	"drover/coordinator/internal/protection"
 	"drover/coordinator/internal/recovery"
@@ -32,6 +33,7 @@ type lead struct {
 	lifecycle    *lifecycle.Lifecycle
 	moves        *moves.Moves
 	discovery    *discovery.Discovery
+	networks     *networks.Networks
 	heartbeats   *heartbeats.Receiver
 	protection   *protection.Protector
 	archive      *archive.Archive
@@ -53,6 +55,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.lifecycle = lifecycle.New(n, l.fleet, l.status)
 	l.moves = moves.New(n, c.members, l.fleet, l.status)
 	l.discovery = discovery.New(n, l.fleet, l.moves)
+	l.networks = networks.New(n, l.fleet)
 	l.heartbeats = heartbeats.New(n, c.members, l.fleet, l.lifecycle, l.moves)
 	l.protection = protection.New(n, c.members, l.fleet, l.status, l.moves)
 	l.recovery = recovery.New(n, c.members, l.fleet, l.status, l.lifecycle, l.protection, term)
@@ -63,6 +66,7 @@ func (c *Coordinator) newLead(ctx context.Context, term uint64) *lead {
 	l.drills = drills.New(n, l.fleet, l.status, l.protection, l.recovery)
 	l.plans = plans.New(n, l.fleet, l.status, l.moves, l.drills, l.discovery)
 	l.maintenances = maintenances.New(n, c.members, l.fleet, l.status, l.plans, l.discovery, l.lifecycle)
+	l.maintenances.Networks = l.networks
 	l.takeover = takeover.New(n, l.fleet, l.lifecycle)
 	l.backups = backups.New(n, c.members, l.fleet, c.cfg.RecoveryKey)
 	l.health = health.New(n, c.members, l.fleet, l.status, l.plans, l.maintenances)

@@ -30,6 +30,8 @@ var belowOperator = map[string][]struct{ path, body string }{
 	"POST /v1/overview":                  {{"", `{"rows":100,"audit":true}`}},
 	"GET /v1/health":                     {{}},
 	"GET /v1/explanation":                {{"/v1/explanation?name=redis", ""}, {"/v1/explanation?name=maintenance/m", ""}, {"/v1/explanation?name=alpha", ""}, {"/v1/explanation?name={id}", ""}},
+	"GET /v1/networks":                   {{}},
+	"GET /v1/hosts/{name}/passing":       {{"/v1/hosts/alpha/passing", ""}},
 	"GET /v1/hosts":                      {{}},
 	"GET /v1/workloads":                  {{}, {"/v1/workloads?spec-once", ""}},
 	"GET /v1/workloads/{name}":           {{"/v1/workloads/redis", ""}, {"/v1/workloads/web", ""}},

@@ -19,7 +19,13 @@ func (s service) RestartWorkload(ctx context.Context, name string, grace time.Du
 }
 
 func (s service) UpdateWorkload(ctx context.Context, name string, req api.UpdateRequest) (api.Updated, error) {
-	return asLeader(s.Coordinator, func(l *lead) (api.Updated, error) { return l.lifecycle.Update(ctx, name, req) })
+	return asLeader(s.Coordinator, func(l *lead) (api.Updated, error) {
+		out, err := l.lifecycle.Update(ctx, name, req)
+		if err == nil && out.Workload.Spec.Network != "" {
+			l.networks.Await(ctx)
+		}
+		return out, err
+	})
 }
 
 func (s service) Release(ctx context.Context, name string) (api.Removal, error) {

@@ -31,7 +31,7 @@ func (o *adoptAll) add(flags *pflag.FlagSet) {
 // check refuses arguments and flags that do not fit --all, or its absence. It reads the list of addresses.
 func (o *adoptAll) check(cmd *cobra.Command, args []string, address string) (err error) {
 	ofOne := func(flag string) bool {
-		return !slices.Contains([]string{"host", "fallback", "address"}, flag) && cmd.Flags().Changed(flag)
+		return !slices.Contains([]string{"host", "fallback", "address", "network"}, flag) && cmd.Flags().Changed(flag)
 	}
 	switch stray := slices.IndexFunc(treeFlagNames, ofOne); {
 	case !o.on && len(args) == 0:
@@ -42,6 +42,8 @@ func (o *adoptAll) check(cmd *cobra.Command, args []string, address string) (err
 		return badUse(cmd, "NAME and --all exclude each other")
 	case o.on && stray >= 0:
 		return badUse(cmd, "--%s is for one tree, not for --all", treeFlagNames[stray])
+	case o.on && address != "" && cmd.Flags().Changed("network"):
+		return badUse(cmd, "with --all, --network gives each service an address, and excludes --address")
 	case o.on:
 		o.addresses, err = parseAddresses(address)
 	}

@@ -205,6 +205,7 @@ func TestTheCommandThatStartsALostWorkloadAnewHasAllOfItsSpec(t *testing.T) {
 		{Kind: workload.Adopt, Find: workload.Find{Container: "podman:web"}, FindVolumes: true, Fallback: workload.Stay},
 		{Kind: workload.Adopt, Find: workload.Find{Cgroup: "/web.slice"}, ResetConnections: true},
 		{Kind: workload.Adopt, Find: workload.Find{Pid: 1}},
+		{Kind: workload.Run, Command: []string{"x"}, Tmp: workload.Own, Run: workload.Hosts, Network: "inner", Address: "fd00::5/128", Publish: []workload.Port{{Host: 80, Inside: 8080}, {Host: 53, Inside: 53, UDP: true}}},
 	}
 	for i := range specs {
 		specs[i].Name = "web"

@@ -24,6 +24,8 @@ Services that drover does not manage stay behind, and are named. Unless drover c
 
 By default, enough moves run at once to keep the links busy, and each host cuts over one at a time. --max-parallel sets a fixed number. With --bandwidth the default is 2 per host and 4 in total.
 
+Connections of a workload in a network may still pass through a drained host. --cut-after waits for them to end, and then resets the rest.
+
 --dry-run prints the targets, the expected duration, the longest pause and the workloads that cannot move. It exits with 0 whatever it finds.
 
 The plan is called drain-HOST. A scheduled drain does not prevent another one: if it has that name, the new plan is drain-now-HOST, drain-once-HOST (--at) or drain-cron-HOST.
@@ -49,6 +51,7 @@ func (a *app) cmdDrain() *cobra.Command {
 	var detach bool
 	var sel selectorFlag
 	var move moveFlags
+	var cut time.Duration
 	cmd := a.command(pageDrain, nil)
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 		if at != "" && req.Cron != "" {
@@ -56,6 +59,9 @@ func (a *app) cmdDrain() *cobra.Command {
 		}
 		if cmd.Flags().Changed("to") && (len(req.To) == 0 || slices.Contains(req.To, "")) {
 			return badUse(cmd, "--to names no host")
+		}
+		if cmd.Flags().Changed("cut-after") && (detach || at != "" || req.Cron != "" || cut < 0) {
+			return badUse(cmd, "--cut-after takes a time from 0s on, and does not go with --detach, --at or --cron: this command does the waiting")
 		}
 		if req.At, err = parseAt(at, time.Now()); err != nil {
 			return badUse(cmd, "--at: %s", err)
@@ -95,9 +101,17 @@ func (a *app) cmdDrain() *cobra.Command {
 			}
 			return err
 		}
+		if cmd.Flags().Changed("cut-after") {
+			if err := a.cutAfter(ctx, c, hosts, cut); err != nil {
+				return err
+			}
+		} else {
+			a.sayPassing(ctx, c, hosts)
+		}
 		return a.confirmEmpty(ctx, c, hosts)
 	})
 	flags := cmd.Flags()
+	configs.DurationVar(flags, &cut, "cut-after", 0, cutAfterUsage)
 	configs.DurationVar(flags, &req.Deadline, "deadline", 0, "start no move after this time (default: no deadline)")
 	flags.IntVar(&req.MaxParallel, "max-parallel", 0, "number of concurrent moves (default: enough to keep the links busy)")
 	flags.StringSliceVar(&req.To, "to", nil, "the only hosts that may get the workloads (default: any)")

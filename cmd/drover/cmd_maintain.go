@@ -83,6 +83,7 @@ drover maintenance resume maint-1 --skip`,
 
 func (a *app) cmdMaintain() *cobra.Command {
 	var spec api.MaintenanceSpec
+	var cut time.Duration
 	var sel selectorFlag
 	var move moveFlags
 	var dry, detach bool
@@ -110,6 +111,9 @@ func (a *app) cmdMaintain() *cobra.Command {
 		if cmd.Flags().Changed("window") && spec.Window == "" {
 			return badUse(cmd, "--window is empty")
 		}
+		if cmd.Flags().Changed("cut-after") {
+			spec.CutAfter = &cut
+		}
 		if err := spec.Check(); err != nil {
 			return err
 		}
@@ -122,6 +126,7 @@ func (a *app) cmdMaintain() *cobra.Command {
 	flags.BoolVar(&spec.NoReboot, "no-reboot", false, "expect no reboot; continue when the command exits with 0")
 	flags.BoolVar(&spec.Return, "return", false, "bring a host's workloads back when it is done")
 	flags.BoolVar(&spec.RestartStale, "restart-stale", false, "at the end, restart the workloads on these hosts that map replaced files")
+	configs.DurationVar(flags, &cut, "cut-after", 0, cutAfterUsage)
 	flags.StringVar(&spec.Window, "window", "", "maintenance window, such as 'Sat 02:00-06:00 Europe/Paris' or 'Mon-Fri 22:00-04:00 UTC'")
 	configs.DurationVar(flags, &spec.Timeout, "timeout", 30*time.Minute, "time allowed from the start of the command until the host is back")
 	flags.StringVar(&spec.Name, "name", "", "name of the maintenance (default: maint-1, maint-2, …)")

@@ -17,7 +17,7 @@ import (
 var pageRun = page{
 	use:   "run NAME -- COMMAND",
 	short: "start a workload on a host",
-	long: `Starts COMMAND as the workload NAME, with its own cgroup and its own pid, mount, IPC and UTS namespaces. With --address it also gets a network namespace, and the address and open connections move with it. While it runs or is being restarted, repeating the command changes nothing, also after a move. Use drover update to change it, and drover start once it has ended.
+	long: `Starts COMMAND as the workload NAME, with its own cgroup and its own pid, mount, IPC and UTS namespaces. With --network or --address it also gets a network namespace, and its address and open connections move with it. --address alone needs hosts in one subnet. While it runs or is being restarted, repeating the command changes nothing, also after a move. Use drover update to change it, and drover start once it has ended.
 
 --restart on-failure starts COMMAND again after a crash or a reboot, and always also after it has finished. The delay doubles from 0.25 s to a minute while it keeps ending. After drover stop it stays stopped.
 
@@ -37,6 +37,7 @@ Programs, libraries and --rootfs are copied to a target where they differ. An OC
 
 Without --user, COMMAND has full root access to its host. The namespaces are not a security boundary.`,
 	example: `drover run web --address 10.0.0.50/24 -- nginx -g 'daemon off;'
+drover run api --network inner --publish 8080 -- ./api --port 8080
 drover run cache --host alpha --volume /srv/cache:/data --user 999:999 -- redis-server --dir /data
 drover run db --protect 1m --volume /srv/db:/data -- postgres -D /data
 drover run job --env SEED=7 --dir /srv/job -- ./work --quiet`,
@@ -138,6 +139,7 @@ func (a *app) cmdRun() *cobra.Command {
 				return err
 			}
 		}
+		spec = spec.Addressed(workload.Spec{})
 		return spec.Validate()
 	}
 	addLabels(cmd, &labelled)
@@ -149,6 +151,8 @@ func (a *app) cmdRun() *cobra.Command {
 	flags.StringVar((*string)(&spec.Tmp), "tmp", string(workload.Own), "which /tmp to use: own (in memory, moves with the tree) or host")
 	flags.StringVar((*string)(&spec.Run), "run", string(workload.Hosts), "which /run to use: host or own (in memory, moves with the tree)")
 	flags.StringVar(&spec.Address, "address", "", "address that moves with the tree, such as 10.0.0.50/24; creates a network namespace")
+	flags.StringVar(&spec.Network, "network", "", networkUsage)
+	flags.Var((*portsFlag)(&spec.Publish), "publish", publishUsage)
 	flags.StringVar(&spec.Gateway, "gateway", "", "default route, with --address")
 	flags.StringVar(&spec.Link, "link", "", "host interface for --address (default: the one in the same subnet)")
 	flags.StringArrayVar(&volumes, "volume", nil, "host directory or file to mount, as HOST:INSIDE[:shared]; a missing directory is created; moves with the tree unless shared (repeatable)")

@@ -19,11 +19,11 @@ var pageUpdate = page{
 	short: "change a workload's command, environment, limits or volumes",
 	long: `Changes what the flags name, and the command if one follows --. Everything else stays, as do the workload's files, output and restore points.
 
-A running tree is restarted if it cannot take the change. --limit, --restart, --no-find-volumes, --fallback and --reset-connections need no restart. If the new tree does not start, the old settings run again. A workload that has ended stays so.
+A running tree is restarted if it cannot take the change. --limit, --restart, --publish, --no-find-volumes, --fallback and --reset-connections need no restart. If the new tree does not start, the old settings run again. A workload that has ended stays so.
 
 The command prints each difference, and whether it restarted the tree. It never prints a value of the environment.
 
-Of an adopted workload only the volumes, --fallback and --reset-connections can be changed, and an --address added, without a restart. Its --volume has the form DIRECTORY[:shared].`,
+Of an adopted workload only the volumes, --fallback and --reset-connections can be changed, and an --address or --network added, without a restart. Its --volume has the form DIRECTORY[:shared].`,
 	example: `drover update job --env SEED=8 --restart on-failure
 drover update job --limit memory=1GiB,cpu=none --dry-run
 drover update job --volume /srv/results:/srv/results -- ./work --verbose`,
@@ -35,6 +35,7 @@ drover update job --volume /srv/results:/srv/results -- ./work --verbose`,
 
 // specEdit is the flags of drover update.
 type specEdit struct {
+	unpublish              portsFlag
 	flags                  *pflag.FlagSet
 	command, env, unset    []string
 	volumes, removeVolumes []string
@@ -44,7 +45,7 @@ type specEdit struct {
 }
 
 // sandboxFlags change what only a workload that drover starts has.
-var sandboxFlags = []string{"env", "unset-env", "env-file", "limit", "user", "dir", "restart", "tmp", "run"}
+var sandboxFlags = []string{"env", "unset-env", "env-file", "limit", "user", "dir", "restart", "tmp", "run", "publish", "unpublish"}
 
 func (a *app) cmdUpdate() *cobra.Command {
 	var e specEdit
@@ -81,7 +82,7 @@ func (a *app) cmdUpdate() *cobra.Command {
 		case dash == len(args):
 			return badUse(cmd, "COMMAND is missing after --")
 		}
-		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "no-find-volumes", "reset-connections", "fallback", "address"}), e.flags.Changed) {
+		if e.command = args[1:]; len(e.command) == 0 && !slices.ContainsFunc(slices.Concat(sandboxFlags, []string{"volume", "remove-volume", "no-find-volumes", "reset-connections", "fallback", "address", "network"}), e.flags.Changed) {
 			return badUse(cmd, "nothing is to be changed: give a flag such as --env, or a command after --")
 		}
 		var warnings []string
@@ -107,6 +108,9 @@ func (a *app) cmdUpdate() *cobra.Command {
 	e.flags.BoolVar(&e.to.ResetConnections, "reset-connections", false, resetUsage+"; =false refuses such moves again")
 	e.flags.Var((*fallbackFlag)(&e.to.Fallback), "fallback", fallbackUsage)
 	e.flags.StringVar(&e.to.Address, "address", "", "address that moves with the tree, such as 10.0.0.50/24")
+	e.flags.StringVar(&e.to.Network, "network", "", networkUsage)
+	e.flags.Var((*portsFlag)(&e.to.Publish), "publish", "port to publish, as [HOSTPORT:]PORT[/udp]; replaces one with the same HOSTPORT (repeatable)")
+	e.flags.Var(&e.unpublish, "unpublish", "published port to close, as HOSTPORT[/udp]; its connections go on (repeatable)")
 	e.flags.StringVar(&e.to.User, "user", "", "USER[:GROUP], as names or numbers")
 	e.flags.StringVar(&e.to.Dir, "dir", "", "working directory inside the root")
 	e.flags.StringVar((*string)(&e.to.Tmp), "tmp", "", "which /tmp to use: own or host")
@@ -130,6 +134,9 @@ func (e *specEdit) check(cmd *cobra.Command) error {
 	if e.flags.Changed("address") && e.to.Address == "" {
 		return badUse(cmd, "--address needs a value, such as 10.0.0.50/24")
 	}
+	if e.flags.Changed("network") && e.to.Network == "" && e.to.Address == "" {
+		return badUse(cmd, "--network needs a name; drover networks lists them")
+	}
 	if e.flags.Changed("tmp") && e.to.Tmp == "" || e.flags.Changed("run") && e.to.Run == "" {
 		return badUse(cmd, "--tmp and --run need a value: host or own")
 	}
@@ -140,7 +147,7 @@ func (e *specEdit) check(cmd *cobra.Command) error {
 func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 	s = have.WithFound(nil).Unresolved()
 	if !s.Traits().Sandboxed && (len(e.command) > 0 || slices.ContainsFunc(sandboxFlags, e.flags.Changed)) {
-		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --address, --fallback and --reset-connections", s.Name).
+		return s, errs.New(errs.Invalid, "%s is adopted: drover can change only its volumes, --address, --network, --fallback and --reset-connections", s.Name).
 			WithNext("change its unit or container, then drover restart %s", s.Name)
 	}
 	if len(e.command) > 0 {
@@ -159,6 +166,18 @@ func (e *specEdit) of(have workload.Spec) (s workload.Spec, err error) {
 	} {
 		if e.flags.Changed(flag) {
 			set()
+		}
+	}
+	if e.flags.Changed("network") && e.to.Network != s.Network { // what it has does not fit the other network
+		s.Network, s.Address, s.Gateway, s.Link = e.to.Network, e.to.Address, "", ""
+	}
+	s = s.Addressed(have)
+	s.Publish = slices.DeleteFunc(slices.Clone(s.Publish), func(p workload.Port) bool {
+		return slices.ContainsFunc(e.unpublish, p.Clashes) || !slices.Contains(e.to.Publish, p) && slices.ContainsFunc(e.to.Publish, p.Clashes)
+	})
+	for _, p := range e.to.Publish {
+		if !slices.Contains(s.Publish, p) {
+			s.Publish = append(s.Publish, p)
 		}
 	}
 	s.Limits = e.limits.of(s.Limits)

@@ -15,7 +15,7 @@ type treeFlags struct {
 }
 
 // treeFlagNames are the flags of treeFlags that are only for a tree that is not adopted.
-var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "address", "link", "fallback"}
+var treeFlagNames = []string{"host", "pid", "cgroup", "unit", "container", "volume", "no-find-volumes", "address", "link", "network", "fallback"}
 
 const resetUsage = "let its moves reset the connections that cannot move with it"
 
@@ -30,12 +30,13 @@ func (t *treeFlags) add(flags *pflag.FlagSet) {
 	flags.BoolVar(&t.given.ResetConnections, "reset-connections", false, resetUsage)
 	flags.Var((*fallbackFlag)(&t.given.Fallback), "fallback", fallbackUsage)
 	flags.Var((*addressFlag)(&t.given.Address), "address", "host address that moves with the tree, such as 10.0.0.51/24")
+	flags.StringVar(&t.given.Network, "network", "", networkUsage)
 	flags.StringVar(&t.given.Link, "link", "", "host interface for --address (default: the one that has the address)")
 }
 
 // spec returns the valid spec that adopts the tree under a name. It also gives the host its default.
 func (t *treeFlags) spec(name string) (s workload.Spec, err error) {
-	s = t.given
+	s = t.given.Addressed(workload.Spec{})
 	s.Name, s.Kind, s.FindVolumes = name, workload.Adopt, !t.noFind
 	if s.Volumes, err = parseVolumes(t.dirs, false); err != nil {
 		return s, err

@@ -49,6 +49,8 @@ type MaintenanceSpec struct {
 	Options     workerapi.MoveOptions `json:"options"`
 	// RestartStale restarts, at the end, the workloads on these hosts that map replaced files.
 	RestartStale bool `json:"restart_stale,omitempty" since:"7,needed"`
+	// CutAfter is how long connections may pass through a drained host before they are reset. With nil it waits for them.
+	CutAfter *time.Duration `json:"cut_after_ns,omitempty" since:"8,needed"`
 }
 
 // Check validates the spec. The record checks the hosts.
@@ -63,6 +65,8 @@ func (s MaintenanceSpec) Check() error {
 		return errs.New(errs.Invalid, "%d hosts at once (--by) is not between 1 and %d", s.AtOnce, maxWave)
 	case s.Timeout < 10*time.Second || s.Timeout > 24*time.Hour:
 		return errs.New(errs.Invalid, "a timeout of %s is not between 10s and 24h", s.Timeout)
+	case s.CutAfter != nil && *s.CutAfter < 0:
+		return errs.New(errs.Invalid, "connections cannot be reset after %s", *s.CutAfter)
 	case s.MaxParallel < 0:
 		return errs.New(errs.Invalid, "%d moves at once are not possible", s.MaxParallel)
 	case len(s.Name) > maxMaintenanceName:

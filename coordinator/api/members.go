@@ -6,6 +6,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/reason"
 	"drover/internal/recoverykey"
+	"drover/internal/routes"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -129,6 +130,10 @@ type HeartbeatReply struct {
 	Pulses bool `json:"pulses,omitempty" since:"3"`
 	// Coordinators are the coordinators' addresses. They are left out if the host has them already.
 	Coordinators []string `json:"coordinators,omitempty" since:"4"`
+	// Routes is what the host lacks of the cluster's networks, or nil.
+	Routes *routes.Update `json:"routes,omitempty" since:"8"`
+	// Cordoned tells a host that it takes no new connections for workloads that are elsewhere.
+	Cordoned bool `json:"cordoned,omitempty" since:"8"`
 }
 
 // VerdictReply is a migration's recorded state.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"drover/internal/errs"
+	"drover/internal/routes"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -18,10 +19,11 @@ type Pulse struct {
 	ID   uint64 `json:"id"`             // random, not 0
 	Base uint64 `json:"base,omitempty"` // ID of the earlier pulse; 0 if this one is complete
 
-	Facts      *workerapi.HostFacts `json:"facts,omitempty"` // nil if only the next three fields changed
+	Facts      *workerapi.HostFacts `json:"facts,omitempty"` // nil if only the next four fields changed
 	MemoryFree int64                `json:"memory_free"`
 	DiskFree   int64                `json:"disk_free"`
 	Load1      float64              `json:"load1"`
+	Routes     routes.Version       `json:"routes,omitzero" since:"8"`
 
 	// Workloads is nil if Usage and Points cover all changes. Both refer to indexes in the earlier list.
 	Workloads *[]workload.Status       `json:"workloads,omitempty"`
@@ -43,7 +45,7 @@ type PulseReply struct {
 func NewPulse(id, base uint64, before, now Heartbeat) Pulse {
 	p := Pulse{
 		ID: id, Base: base, Sessions: now.Sessions,
-		MemoryFree: now.Facts.MemoryFree, DiskFree: now.Facts.DiskFree, Load1: now.Facts.Load1,
+		MemoryFree: now.Facts.MemoryFree, DiskFree: now.Facts.DiskFree, Load1: now.Facts.Load1, Routes: now.Facts.Routes,
 	}
 	if p.setGauges(&before.Facts); base == 0 || !reflect.DeepEqual(&before.Facts, &now.Facts) {
 		p.Facts = &now.Facts
@@ -107,7 +109,7 @@ func (p Pulse) After(before Heartbeat) (Heartbeat, error) {
 }
 
 func (p Pulse) setGauges(f *workerapi.HostFacts) {
-	f.MemoryFree, f.DiskFree, f.Load1 = p.MemoryFree, p.DiskFree, p.Load1
+	f.MemoryFree, f.DiskFree, f.Load1, f.Routes = p.MemoryFree, p.DiskFree, p.Load1, p.Routes
 }
 
 func usageOf(i int, st *workload.Status) [5]int64 {

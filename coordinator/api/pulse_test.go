@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"net/netip"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -35,7 +36,7 @@ func TestPulsesSayTheSameAsHeartbeats(t *testing.T) {
 			if err == nil {
 				heard, err = p.After(heard)
 			}
-			if diff := cmp.Diff(now, heard, cmpopts.EquateEmpty()); err != nil || diff != "" {
+			if diff := cmp.Diff(now, heard, cmpopts.EquateEmpty(), cmpopts.EquateComparable(netip.AddrPort{})); err != nil || diff != "" {
 				t.Fatalf("%s: %v\n%s", text, err, diff)
 			}
 			said = now

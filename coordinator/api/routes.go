@@ -10,6 +10,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/pki"
 	"drover/internal/recoverykey"
+	"drover/internal/routes"
 	"drover/internal/rpc"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
@@ -289,6 +290,19 @@ var Routes = []Route{
 	}),
 	route("POST /v1/unmanaged/rules", NeedOperator, func(r *http.Request, c Coordinator, in UnmanagedChange) (UnmanagedRules, error) {
 		return DiscovererOf(c).ChangeUnmanaged(r.Context(), in)
+	}),
+	plain("GET /v1/networks", NeedMember, func(ctx context.Context, c Coordinator) ([]Network, error) { return NetworkerOf(c).Networks(ctx) }),
+	route("POST /v1/networks", NeedAdmin, func(r *http.Request, c Coordinator, in routes.Network) (Network, error) {
+		return NetworkerOf(c).AddNetwork(r.Context(), in)
+	}),
+	named("POST /v1/networks/{name}/remove", NeedAdmin, func(ctx context.Context, c Coordinator, name string, _ rpc.None) (rpc.None, error) {
+		return rpc.None{}, NetworkerOf(c).RemoveNetwork(ctx, name)
+	}),
+	named("GET /v1/hosts/{name}/passing", NeedMember, func(ctx context.Context, c Coordinator, name string, _ rpc.None) ([]routes.Passing, error) {
+		return NetworkerOf(c).Passing(ctx, name)
+	}),
+	named("POST /v1/hosts/{name}/cut", NeedOperator, func(ctx context.Context, c Coordinator, name string, _ rpc.None) ([]routes.Passing, error) {
+		return NetworkerOf(c).CutPassing(ctx, name)
 	}),
 	route("POST /v1/mutes", NeedMover, func(r *http.Request, c Coordinator, in MuteRequest) (Health, error) {
 		return c.Mute(r.Context(), in)

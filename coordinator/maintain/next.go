@@ -28,11 +28,12 @@ type Facts struct {
 type Host struct {
 	Cordoned  bool
 	CordonFor record.CordonFor
-	Boot      string    // "" unless its worker reports and has been the same for a while
-	Heard     time.Time // its last heartbeat
-	Unfit     string    // why it cannot move trees
-	InUse     string    // why it must not go down; only needed once its drain is done
-	Unmanaged string    // the services that go down with it; likewise
+	Boot      string        // "" unless its worker reports and has been the same for a while
+	Heard     time.Time     // its last heartbeat
+	Unfit     string        // why it cannot move trees
+	InUse     string        // why it must not go down; only needed once its drain is done
+	Unmanaged string        // the services that go down with it; likewise
+	Traffic   reason.Reason // what passes through it for workloads that are elsewhere; likewise
 }
 
 // Answer is the result of the last attempt to send a host its order.

@@ -199,13 +199,17 @@ func (d *decider) notDrained(i int) string {
 	if h.InUse == "" && h.Boot == "" {
 		return "its worker is not heard of steadily"
 	}
-	return h.InUse
+	return cmp.Or(h.InUse, h.Traffic.Text)
 }
 
 func (d *decider) awaitSettling(i int) {
 	name := d.m.Hosts[i].Name
 	if d.Hosts[name].InUse != "" && d.Now.Sub(d.Plan.Ended) > settleWithin {
 		d.fail(i, reason.DrainFailed, "%s was drained, but %s", name, d.notDrained(i))
+		return
+	}
+	if h := d.Hosts[name]; h.InUse == "" && h.Traffic.Code != "" {
+		d.wait(h.Traffic)
 		return
 	}
 	d.wait(reason.New(reason.WaitsForHost, "%s was drained, but %s", name, d.notDrained(i)))

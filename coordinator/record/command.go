@@ -10,6 +10,7 @@ import (
 	"drover/internal/compat"
 	"drover/internal/errs"
 	"drover/internal/reason"
+	"drover/internal/routes"
 )
 
 // Type names a command. Never remove or change a name, because existing logs contain it.
@@ -78,6 +79,10 @@ const (
 	TypeBackupsSet       Type = "backups-set"
 
 	TypeUnmanagedSet Type = "unmanaged-set"
+
+	TypeNetworkAdd    Type = "network-add"
+	TypeNetworkRemove Type = "network-remove"
+	TypeHostTunnel    Type = "host-tunnel"
 )
 
 // since is the format that a type of command came with, if it is newer than the first. An older coordinator stops when
@@ -117,6 +122,10 @@ var since = map[Type]int{
 	TypeBackupsSet:       5,
 
 	TypeUnmanagedSet: UnmanagedFormat,
+
+	TypeNetworkAdd:    routes.Format,
+	TypeNetworkRemove: routes.Format,
+	TypeHostTunnel:    routes.Format,
 	// TypeFormat itself is proposed at an older format, once all coordinators have said that they know the newer one.
 }
 
@@ -215,6 +224,10 @@ var decoders = map[Type]func(json.RawMessage) (Change, error){
 	TypeBackupsSet:       decode[BackupsSet],
 
 	TypeUnmanagedSet: decode[UnmanagedSet],
+
+	TypeNetworkAdd:    decode[NetworkAdd],
+	TypeNetworkRemove: decode[NetworkRemove],
+	TypeHostTunnel:    decode[HostTunnel],
 }
 
 func decode[T Change](data json.RawMessage) (Change, error) {

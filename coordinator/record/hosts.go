@@ -255,7 +255,7 @@ func (r HostRemove) apply(s *State, c meta) error {
 	if owned > 0 {
 		return conflict("host %s still has %d workloads, %s among them", r.Name, owned, first).WithNext("drover drain %s", r.Name)
 	}
-	delete(s.Hosts, r.Name)
+	s.dropHost(r.Name)
 	s.dropUsedTokens("worker", r.Name)
 	return nil
 }
@@ -278,7 +278,7 @@ func (r HostRemove) applyOff(s *State, c meta) error {
 			s.put(s.lost(w, c.time))
 		}
 	}
-	delete(s.Hosts, r.Name)
+	s.dropHost(r.Name)
 	return nil
 }
 

@@ -12,6 +12,7 @@ type index struct {
 	protected map[string]bool
 	lost      map[string]bool
 	stored    map[string]bool
+	reroutes  []reroute // the last changes of the routes, up to Routing.Count
 }
 
 // Owned returns the names of a host's workloads, sorted. The caller must not change the list.
@@ -32,6 +33,9 @@ func (s *State) put(w Workload) {
 	if was, ok := s.Workloads[w.Name]; ok && was.Owner != w.Owner {
 		s.drop(w.Name)
 	}
+	if !s.Workloads[w.Name].route().Equal(w.route()) {
+		s.rerouted(reroute{workload: w.Name})
+	}
 	if w.Output != nil && !w.holdsOutputAt(w.Output.Epoch) {
 		w.Output = nil
 	}
@@ -47,6 +51,9 @@ func (s *State) put(w Workload) {
 }
 
 func (s *State) drop(name string) {
+	if s.Workloads[name].Spec.Network != "" {
+		s.rerouted(reroute{workload: name})
+	}
 	owner := s.Workloads[name].Owner
 	left := slices.DeleteFunc(slices.Clone(s.index.owned[owner]), func(n string) bool { return n == name })
 	if s.index.owned[owner] = left; len(left) == 0 {
@@ -81,5 +88,5 @@ func newIndex(all map[string]Workload) index {
 }
 
 func (x index) clone() index {
-	return index{maps.Clone(x.owned), maps.Clone(x.protected), maps.Clone(x.lost), maps.Clone(x.stored)}
+	return index{maps.Clone(x.owned), maps.Clone(x.protected), maps.Clone(x.lost), maps.Clone(x.stored), slices.Clip(x.reroutes)}
 }

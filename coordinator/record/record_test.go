@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -454,13 +457,13 @@ func TestASnapshotIsTheRecord(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(b.State, got, cmp.AllowUnexported(State{}, index{})); d != "" {
+	if d := cmp.Diff(b.State, got, wholeState); d != "" {
 		t.Error(d)
 	}
 	for i := range whole {
 		torn := bytes.Clone(whole)
 		torn[i] ^= 0x20
-		if s, err := Load(bytes.NewReader(torn)); err == nil && cmp.Diff(b.State, s, cmp.AllowUnexported(State{}, index{})) != "" {
+		if s, err := Load(bytes.NewReader(torn)); err == nil && cmp.Diff(b.State, s, wholeState) != "" {
 			t.Fatalf("a snapshot with byte %d changed was taken for another record", i)
 		}
 		if _, err := Load(bytes.NewReader(whole[:i])); err == nil {
@@ -478,3 +481,6 @@ func TestAViewStaysAsItWas(t *testing.T) {
 		t.Error("a later command changed an earlier view")
 	}
 }
+
+// wholeState compares two records with their indexes.
+var wholeState = cmp.Options{cmp.AllowUnexported(State{}, index{}), cmpopts.EquateComparable(netip.AddrPort{})}

@@ -72,6 +72,9 @@ func (u WorkloadUpdate) apply(s *State, _ meta) error {
 	if err != nil {
 		return err
 	}
+	if err := s.MayRoute(u.Spec); err != nil {
+		return err
+	}
 	w.Spec = u.Spec
 	s.put(w)
 	return nil

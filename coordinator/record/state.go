@@ -12,6 +12,7 @@ import (
 	"drover/internal/migration"
 	"drover/internal/reason"
 	"drover/internal/recoverykey"
+	"drover/internal/routes"
 	"drover/internal/workload"
 	workerapi "drover/worker/api"
 )
@@ -58,6 +59,7 @@ type State struct {
 	Backups *api.BackupSchedule `json:"backups,omitempty" since:"5"`
 	// Unmanaged are the rules for services that are no workloads. Its lists are replaced, not changed.
 	Unmanaged api.UnmanagedRules `json:"unmanaged,omitzero" since:"7"`
+	Routing   Routing            `json:"routing,omitzero" since:"8"`
 
 	index index
 }
@@ -94,6 +96,8 @@ type Host struct {
 	CordonFor CordonFor `json:"cordon_for,omitempty" since:"3"`
 	// Keep names the unmanaged services that may go down with it. The list is replaced, not changed.
 	Keep []string `json:"keep,omitempty" since:"7"`
+	// Tunnel is zero until it has reported to a cluster with a network.
+	Tunnel routes.Member `json:"tunnel,omitzero" since:"8"`
 }
 
 // Life is a workload's lifecycle state in the record.

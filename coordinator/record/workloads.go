@@ -34,6 +34,9 @@ func (a WorkloadAdd) apply(s *State, c meta) error {
 	if _, ok := s.Hosts[a.Owner]; !ok {
 		return unknown("host", a.Owner)
 	}
+	if err := s.MayRoute(a.Spec); err != nil {
+		return err
+	}
 	w := Workload{Name: a.Spec.Name, Spec: a.Spec, Owner: a.Owner, Epoch: s.Retired + 1, Life: Starting, Created: c.time, Since: c.time}
 	if w.Group = cmp.Or(a.Group, was.Group); w.Group != "" {
 		if err := workload.ValidName("group", w.Group); err != nil {

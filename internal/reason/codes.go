@@ -18,6 +18,8 @@ const (
 	GroupNotApart     = "group-not-apart"
 	SetApart          = "set-apart"
 	HostInUse         = "host-in-use"
+	ConnectionsPass   = "connections-pass"
+	AddressUnsettled  = "address-unsettled"
 	ServicesUnmanaged = "services-unmanaged"
 	ServicesUnknown   = "services-unknown"
 	OffsiteLate       = "offsite-late"
@@ -137,6 +139,8 @@ var Codes = []struct{ Code, Meaning string }{
 	{GroupNotApart, "Members of a group share, or would share, a host or a label's value that should keep them apart."},
 	{SetApart, "Members of a set live on different hosts, so they may not reach each other."},
 	{HostInUse, "A workload, or the only restore point of one, would go down with the host."},
+	{ConnectionsPass, "Connections of a workload that is elsewhere pass through the host, and would break with it."},
+	{AddressUnsettled, "The network outside still delivers an announced address to the host that its workload has left."},
 	{ServicesUnmanaged, "Services that drover does not manage would go down with the host."},
 	{ServicesUnknown, "The host is silent or runs an older release, so the services that drover does not manage there are not known."},
 	{PointsFull, "A host that stores restore points has no room for more."},

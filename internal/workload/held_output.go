@@ -9,5 +9,5 @@ func (s Spec) MayHoldOutput() error {
 		return nil
 	}
 	return errs.New(errs.Refused, "the output of %s cannot be held: drover has not given it a network of its own", s.Name).
-		WithNext("start it with `drover run NAME --address ADDRESS -- COMMAND`, or leave out --hold-output")
+		WithNext("start it with `drover run NAME --address ADDRESS -- COMMAND` or with --network, or leave out --hold-output")
 }

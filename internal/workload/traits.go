@@ -41,5 +41,5 @@ func (s Spec) Traits() Traits {
 // HasOwnNetwork reports whether drover makes a network namespace for the workload.
 func (s Spec) HasOwnNetwork() bool {
 	t := s.Traits()
-	return (t.Sandboxed || t.Apart) && s.Address != ""
+	return (t.Sandboxed || t.Apart) && (s.Address != "" || s.Network != "")
 }

@@ -10,7 +10,7 @@ import (
 // Updated returns the spec that a workload has after a user has asked for want. It keeps what hosts have found or
 // looked up. restart says that a running tree cannot take the change. It fails for a change that makes another workload.
 func (s Spec) Updated(want Spec) (next Spec, restart bool, err error) {
-	next = want.WithFound(nil).Unresolved()
+	next = want.WithFound(nil).Unresolved().Addressed(s)
 	if err := next.Validate(); err != nil {
 		return s, false, err
 	}
@@ -20,7 +20,7 @@ func (s Spec) Updated(want Spec) (next Spec, restart bool, err error) {
 		differs bool
 	}{
 		{"name", next.Name != s.Name}, {"kind", next.Kind != s.Kind}, {"tree", next.Find != s.Find}, {"--rootfs", next.Rootfs != s.Rootfs},
-		{"--address", !sandboxed && s.Address != "" && (next.Address != s.Address || next.Link != s.Link)},
+		{"--address", !sandboxed && s.Address != "" && (next.Address != s.Address || next.Link != s.Link || next.Network != s.Network)},
 	} {
 		if !fixed.differs {
 			continue
@@ -44,15 +44,15 @@ func (s Spec) Updated(want Spec) (next Spec, restart bool, err error) {
 	}
 	live := s
 	live.Restart, live.Limits, live.FindVolumes = next.Restart, next.Limits, next.FindVolumes
-	live.ResetConnections, live.Fallback = next.ResetConnections, next.Fallback
+	live.ResetConnections, live.Fallback, live.Publish = next.ResetConnections, next.Fallback, next.Publish
 	return next, sandboxed && !live.Equal(next), next.Validate()
 }
 
 // Equal reports whether two specs say the same.
 func (s Spec) Equal(o Spec) bool {
-	if !slices.Equal(s.Command, o.Command) || !slices.Equal(s.Env, o.Env) || !slices.Equal(s.Volumes, o.Volumes) {
+	if !slices.Equal(s.Command, o.Command) || !slices.Equal(s.Env, o.Env) || !slices.Equal(s.Volumes, o.Volumes) || !slices.Equal(s.Publish, o.Publish) {
 		return false
 	}
-	s.Command, s.Env, s.Volumes = o.Command, o.Env, o.Volumes // an empty list is as good as none
+	s.Command, s.Env, s.Volumes, s.Publish = o.Command, o.Env, o.Volumes, o.Publish // an empty list is as good as none
 	return reflect.DeepEqual(s, o)
 }

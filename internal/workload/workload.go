@@ -44,6 +44,11 @@ type Spec struct {
 	Address string `json:"address,omitempty"`
 	Gateway string `json:"gateway,omitempty"` // kind run with an address: default route, may be ""
 	Link    string `json:"link,omitempty"`    // the host's interface the address lives on; default: the one with an address in the same subnet
+	// Network names the cluster network that Address is in, as a single address: "10.88.0.5/32". If Address is "", the
+	// record chooses one.
+	Network string `json:"network,omitempty" since:"8,needed"`
+	// Publish (kind run, with a Network) are the ports of all hosts that lead to the workload.
+	Publish []Port `json:"publish,omitempty" since:"8,needed"`
 
 	Volumes []Volume `json:"volumes,omitempty"` // those that were found come last
 	// FindVolumes makes each move discover the tree's directories and carry them as volumes.
@@ -246,6 +251,9 @@ func (s Spec) Validate() error {
 		if p != "" && (!path.IsAbs(p) || path.Clean(p) != p) {
 			return errs.New(errs.Invalid, "workload %s: %s %q is not a clean absolute path", s.Name, what, p)
 		}
+	}
+	if err := s.checkNetwork(); err != nil {
+		return err
 	}
 	if s.Address != "" {
 		if _, err := netip.ParsePrefix(s.Address); err != nil {

@@ -29,6 +29,7 @@ import (
 	"drover/worker/internal/host/pace"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/quarantine"
+	"drover/worker/internal/network/routed"
 	"drover/worker/internal/snapshot/leases"
 	"drover/worker/internal/snapshot/points"
 	"drover/worker/internal/tree"
@@ -80,6 +81,8 @@ type Config struct {
 	RefuseCommands bool
 	// Watchdog is the device that resets the machine if leases cannot be enforced, "" for none.
 	Watchdog string
+
+	Network NetworkSettings
 
 	// SaveIdentity stores the identity after its certificates are renewed. It may be nil.
 	SaveIdentity func(*pki.Identity) error
@@ -153,6 +156,7 @@ type Agent struct {
 	leases       *leases.Holder
 	hostCommands *hostcommands.Runner
 	addresses    network.Prober
+	router       *routed.Router
 	strangers    map[string]bool
 }
 
@@ -245,6 +249,7 @@ func (a *Agent) prepare() (err error) {
 	if a.images, err = inMemory(a.imagesDir(), a.cfg.MemoryLimit); err != nil {
 		return err
 	}
+	a.openRouter()
 	if err := a.makeParts(); err != nil {
 		return err
 	}
@@ -308,6 +313,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g, ctx := errgroup.WithContext(ctx)
 	a.serve(ctx, g, l)
 	g.Go(func() error { a.warden.Run(ctx); return nil })
+	g.Go(func() error { a.router.Run(ctx); return nil })
 	g.Go(func() error { a.beat(ctx); return nil })
 	g.Go(func() error { a.pollVerdicts(ctx); return nil })
 	g.Go(func() error { a.certs.Run(ctx); return nil })

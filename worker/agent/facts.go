@@ -44,6 +44,7 @@ func (a *Agent) Host(ctx context.Context) (workerapi.HostFacts, error) {
 	f.MemoryFree, f.Kept = max(0, room.Memory), a.Kept()
 	f.Lean = f.Engine.LazyPages && a.cfg.MemoryLimit == 0
 	f.Bridges = true
+	f.Tunnel, f.Routes = a.router.Report()
 	if a.cfg.StoreMemory > 0 || a.cfg.StoreSpill != "" {
 		f.Stores = &workerapi.Stores{Limit: a.cfg.StoreMemory, Memory: max(0, room.Store), Spill: room.Spill}
 	}

@@ -57,6 +57,7 @@ func (a *Agent) beatOnce(ctx context.Context, heart *uplink.Heart) error {
 	}
 	a.learnAddresses(reply.Coordinators)
 	a.leases.Offer(reply.Leases)
+	a.router.Take(reply.Routes, reply.Cordoned)
 	a.compare(here, reply.Epochs)
 	for name, epoch := range reply.Outdated {
 		a.outlived(ctx, name, epoch)

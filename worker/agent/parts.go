@@ -36,7 +36,7 @@ func (a *Agent) makeParts() error {
 			StateDir: a.cfg.StateDir, RunDir: a.cfg.RunDir, CRIU: a.cfg.CRIU, Look: doctor.Look, Frozen: doctor.Frozen, Fit: a.fit, Log: a.log, OutputLimit: a.cfg.OutputLimit,
 			Find: doctor.FindToCopy, Vacant: doctor.Vacant, Prober: &a.addresses, Features: a.features, Leased: leases.Has(a.leaseDir()),
 			Configuration: doctor.Configuration, Reconfigured: doctor.Reconfigured,
-			Listening: doctor.Listening,
+			Listening: doctor.Listening, Router: a.router,
 			Wants: func(ctx context.Context, inv workerapi.Inventory) (*workerapi.Wanted, error) {
 				return doctor.Wants(ctx, inv, digests)
 			},
@@ -49,7 +49,10 @@ func (a *Agent) makeParts() error {
 	a.workloadCalls = a.workloads
 	a.doctorCalls = p.Doctor
 	if a.doctorCalls == nil {
-		a.doctorCalls = doctor.Doctor{Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold}
+		a.doctorCalls = doctor.Doctor{
+			Workloads: a.workloads.Workloads, Facts: a.knownHost, Digests: digests, Peers: &peers.Finder{}, RunDir: a.cfg.RunDir, MayMoveCold: mayMoveCold,
+			Tunnel: a.router,
+		}
 	}
 	return nil
 }

@@ -90,6 +90,9 @@ func (a *Agent) Holder(ctx context.Context, name string, at workerapi.Address) (
 	if err != nil {
 		return "", errs.New(errs.Invalid, "the address of %s: %w", name, err)
 	}
+	if at.Network != "" {
+		return address.Host{Router: a.router}.Of(workload.Spec{Name: name, Address: at.Address, Network: at.Network}).Holder(ctx)
+	}
 	who, err := a.addresses.Glance(ctx, at.Link, prefix, atOnce)
 	if who == "" && err == nil {
 		err = address.CanAsk(at.Link, prefix)

@@ -34,7 +34,8 @@ func (a *Agent) served() workerapi.Worker {
 		workerapi.Archive
 		workerapi.Verifier
 		workerapi.Discoverer
-	}{a, a, services{h, a}, h, archive{a.kept}, a, services{h, a}}
+		workerapi.Router
+	}{a, a, services{h, a}, h, archive{a.kept}, a, services{h, a}, services{h, a}}
 }
 
 // Update also has a restore point taken with the new spec within seconds.

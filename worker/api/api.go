@@ -12,6 +12,7 @@ import (
 	"drover/internal/atrest"
 	"drover/internal/migration"
 	"drover/internal/reason"
+	"drover/internal/routes"
 	"drover/internal/workload"
 )
 
@@ -132,6 +133,9 @@ type HostFacts struct {
 	Lean bool `json:"lean,omitempty" since:"3"`
 	// Bridges is true if the host can move a set whose members talk over a bridge of containers.
 	Bridges bool `json:"bridges,omitempty" since:"6"`
+	// Tunnel is its end of the cluster's networks, and Routes the version that it has of them.
+	Tunnel routes.Report  `json:"tunnel,omitzero" since:"8"`
+	Routes routes.Version `json:"routes,omitzero" since:"8"`
 }
 
 // Stores is a host's room for page stores, if that differs from its free memory.

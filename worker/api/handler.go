@@ -18,6 +18,7 @@ func NewHandler(w Worker) http.Handler {
 	workloadCalls(mux, w)
 	verifierCalls(mux, VerifierOf(w))
 	discovererCalls(mux, DiscovererOf(w))
+	routerCalls(mux, RouterOf(w))
 	serviceCalls(mux, ServicesOf(w))
 	disasterCalls(mux, DisastersOf(w))
 	HandleExec(mux, "POST /v1/workloads/{name}/exec", ExecerOf(w))

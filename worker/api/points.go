@@ -178,4 +178,5 @@ func DamageIn(err error) string {
 type Address struct {
 	Address string `json:"address"`
 	Link    string `json:"link,omitempty"`
+	Network string `json:"network,omitempty" since:"8,needed"`
 }

@@ -27,6 +27,8 @@ type Doctor struct {
 	RunDir    string        // the worker's
 	// MayMoveCold fails if a tree could not be stopped and started again here.
 	MayMoveCold func(context.Context, workload.Status) error
+	// Tunnel may be nil, and then no workload of a cluster network can come.
+	Tunnel Tunnel
 }
 
 // Inspect returns a local workload's inventory. It fails with errs.NotFound for an unknown workload, and with
@@ -144,7 +146,7 @@ func (d Doctor) Judge(ctx context.Context, inv workerapi.Inventory) ([]workerapi
 		return nil, errs.Wrap(err, "look whether %s can take workload %s", facts.Name, inv.Workload)
 	}
 	first, err := judgeContainer(ctx, inv, facts.Name)
-	if inv.Cold {
+	if first = append(first, d.judgeTunnel(ctx, inv, facts.Name)...); inv.Cold {
 		return append(first, judgeCold(inv, p)...), err
 	}
 	first = append(first, judgeOwnNetwork(inv, facts.Name)...)

@@ -173,7 +173,7 @@ func judgeConnections(f *findings, o *engine.Options, inv workerapi.Inventory, s
 	if moving := len(s.connections) - len(bound); moving > 0 {
 		f.flag("tcp", "--tcp-established", "established connections that move with it: %d", moving)
 	}
-	otherwise := "give the workload an address of its own with --address, and let its peers use that; or close the connections"
+	otherwise := "give the workload an address of its own with --address or --network, and let its peers use that; or close the connections"
 	if address.IsValid() {
 		otherwise = fmt.Sprintf("have both ends use its address %s, or close the connections", address.Addr())
 	}

@@ -174,15 +174,16 @@ func judgePids(f *findings, inv workerapi.Inventory, p place) {
 func judgeNetwork(f *findings, inv workerapi.Inventory, p place) {
 	address, has := prefixOf(inv.Spec)
 	switch {
-	case !has:
+	case !has, inv.Spec.Network != "": // see judgeTunnel
 	case p.linkErr != "":
-		f.no("address", "choose a target in the same network, or connect this host to it with an address in "+address.Masked().String(), "%s", p.linkErr)
+		f.no("address", "choose a target in the same network, or connect this host to it with an address in "+address.Masked().String()+
+			"; for hosts in different subnets see drover network add --help", "%s", p.linkErr)
 	case p.addrs[address.Addr()]:
 		f.no("address", "take it off this host", "%s is this host's own", address.Addr())
 	case len(p.holders) > 0:
 		f.no("address", "find who has it, and change one of the two", "%s is answered for by %s, which is not %s", address.Addr(), p.holders[0], inv.Host)
 	case p.unheard:
-		f.no("address", "choose a target in the same Ethernet segment; the network must pass frames from other MAC addresses than the hosts' own",
+		f.no("address", "choose a target in the same Ethernet segment, which must pass frames from other MAC addresses than the hosts' own; or see drover network add --help",
 			"%s does not answer from %s when it is asked for on %s here: clients would not reach it after the move", address.Addr(), inv.Host, p.link)
 	default:
 		f.ok("address", "%s can live on %s and nobody else has it", address.Addr(), p.link)

@@ -231,7 +231,7 @@ func (p *place) lookAtAddress(ctx context.Context, inv workerapi.Inventory) erro
 		}
 	}
 	address, ok := prefixOf(inv.Spec)
-	if !ok {
+	if !ok || inv.Spec.Network != "" {
 		return nil
 	}
 	if p.link, err = network.LinkFor(inv.Spec.Link, address); err != nil {

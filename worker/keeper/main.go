@@ -122,7 +122,14 @@ func (k *keeper) answerNames() (end func()) {
 		k.log.Error("the tree cannot ask name servers on this host's loopback", "error", err)
 		return func() {}
 	}
-	f := names.Forward(udp, tcp, resolvConf)
+	var cluster *names.Cluster
+	if k.config.Cluster != "" {
+		cluster = &names.Cluster{File: k.config.Cluster}
+		if err := network.InterceptNames(k.config.Names, names.Remote(resolvConf)); err != nil {
+			k.log.Error("the tree cannot look up other workloads", "error", err)
+		}
+	}
+	f := names.Forward(udp, tcp, resolvConf, cluster)
 	return func() { _ = f.Close() }
 }
 

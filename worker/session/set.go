@@ -13,6 +13,7 @@ import (
 	"drover/worker/internal/meeting"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/inflight"
+	"drover/worker/internal/tree"
 )
 
 // The points at which the sources of a set meet in each attempt to freeze, and those at which its targets meet.
@@ -68,12 +69,17 @@ func (s *source) beforeFreeze(ctx context.Context) error {
 	return s.meetRunning(ctx)
 }
 
-// meetRunning waits until all members are ready to freeze, and then for this one's turn.
+// meetRunning waits until all members are ready to freeze, and then for this one's turn. It then diverts the tree's
+// packets, so that the tree has read its last datagram when it is frozen.
 func (s *source) meetRunning(ctx context.Context) error {
 	if err := s.meet(ctx, allCaughtUp); err != nil {
 		return err
 	}
-	return s.awaitClients(ctx)
+	if err := s.awaitClients(ctx); err != nil {
+		return err
+	}
+	s.divert(tree.Diversion.All)
+	return nil
 }
 
 // mates returns the inventories of the other members.

@@ -58,8 +58,9 @@ type source struct {
 	asked     chan struct{}           // closed when the target has listed its files; nil if not asked
 	finishing atomic.Bool             // the end of the stream is being sent
 
-	gate   tree.Gate // set just before the freeze; nil if the tree has none
-	drains int       // one for each freeze attempt
+	gate      tree.Gate      // set just before the freeze; nil if the tree has none
+	diversion tree.Diversion // likewise
+	drains    int            // one for each freeze attempt
 
 	set       *meeting.Member // set while work runs; nil if it moves alone
 	order     pairs.Order     // in which the members freeze
@@ -314,6 +315,7 @@ func (s *source) freeze(ctx context.Context) (err error) {
 		if !errors.Is(err, engine.ErrMoment) || !s.lazy() || try == freezeTries || !s.set.Again(allClear) { // a full dump may have mapped pages already
 			return err
 		}
+		s.divert(tree.Diversion.Requests)
 		s.publish(fmt.Sprintf("freeze attempt %d failed, retrying: %s", try, err), func(*workerapi.SessionState) {})
 		if err := s.early.wait(ctx); err != nil { // the stream has one writer at a time
 			return err

@@ -16,6 +16,12 @@ const gateTries = 5
 
 // shutGate holds back the tree's new connections until openGate is called.
 func (s *source) shutGate() {
+	if d, ok := s.tree.(tree.Diverting); ok {
+		var err error
+		s.diversion, err = d.Divert(s.req.Target.Host)
+		s.warnUndiverted(err)
+	}
+	s.divert(tree.Diversion.Requests) // first, or the gate would drop some
 	if member, ok := s.tree.(tree.SetMember); ok && s.set != nil {
 		s.gate = member.ShutInSet(s.bridged())
 	} else if gated, ok := s.tree.(tree.Gated); ok {
@@ -28,6 +34,23 @@ func (s *source) openGate() {
 	if gate := s.gate; gate != nil {
 		s.gate = nil
 		s.ending.Go(gate.Open)
+	}
+	if d := s.diversion; d != nil {
+		s.diversion = nil
+		s.ending.Go(func() { s.warnUndiverted(d.End()) })
+	}
+}
+
+// divert sends some of the tree's packets to wait on the target. The move works without that.
+func (s *source) divert(which func(tree.Diversion) error) {
+	if s.diversion != nil {
+		s.warnUndiverted(which(s.diversion))
+	}
+}
+
+func (s *source) warnUndiverted(err error) {
+	if err != nil {
+		s.log.Warn("packets do not wait in the blackout, so clients wait longer", "error", err)
 	}
 }
 

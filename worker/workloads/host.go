@@ -19,6 +19,7 @@ import (
 	"drover/worker/internal/driver/drivers"
 	"drover/worker/internal/files/programs"
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/routed"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/execs"
 	"drover/worker/internal/tree/memory"
@@ -60,6 +61,8 @@ type Config struct {
 	Features func(context.Context) engine.Features
 	// Prober finds out whether another machine has a workload's address. Open makes one if it is nil.
 	Prober *network.Prober
+	// Router is this host's part of the cluster networks. It may be nil.
+	Router *routed.Router
 	// Leased reports whether this host enforces a lease of the workload. It may be nil.
 	Leased func(name string) bool
 	// OnExit is called, from a goroutine of its own, when a workload has ended that was not being moved.
@@ -167,7 +170,7 @@ func newHost(cfg Config, stored *records.Store, mount string) *Host {
 	h := &Host{cfg: cfg, store: stored, boot: bootID(), log: cfg.Log, all: map[string]*entry{}}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.here = &resources.Host{
-		Store: stored, RunDir: cfg.RunDir, Mount: mount, CRIU: cfg.CRIU, Binary: cfg.Binary, Debug: cfg.Debug, Log: cfg.Log, Prober: cfg.Prober,
+		Store: stored, RunDir: cfg.RunDir, Mount: mount, CRIU: cfg.CRIU, Binary: cfg.Binary, Debug: cfg.Debug, Log: cfg.Log, Prober: cfg.Prober, Router: cfg.Router,
 		Hidden: []string{cfg.StateDir, cfg.RunDir}, Peers: &resources.Peers{}, Wants: cfg.Wants, Vacant: cfg.Vacant, LeavesNetwork: h.endHeldOutput,
 		Go: func(work func(context.Context)) { h.tasks.Go(func() { work(h.ctx) }) },
 	}

@@ -2,6 +2,7 @@ package workloads
 
 import (
 	"context"
+	"errors"
 	"io"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"drover/internal/wait"
 	"drover/internal/workload"
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/routed"
 )
 
 // Brief returns what is recorded of a workload, zero if it is not here. Unlike Get it reads nothing of the tree.
@@ -35,12 +37,31 @@ func (h *Host) TimedFence(st workload.Status) (f network.TimedFence, err error) 
 // Mute drops what the named workloads send out of a link of this host, until the result is closed.
 func (h *Host) Mute(link string, names []string) (io.Closer, error) {
 	var senders []network.Sender
+	tunnelled := false
 	for _, name := range names {
 		if r := h.store.Get(name); r.Listed() { // else it has gone meanwhile
 			senders = append(senders, h.here.Address(r.Spec).Senders(r.Place.Cgroup)...)
+			tunnelled = tunnelled || r.Spec.Network != ""
 		}
 	}
-	return network.Mute(link, senders)
+	muted, err := network.Mute(link, senders)
+	if err != nil || !tunnelled {
+		return muted, err
+	}
+	inside, err := network.Mute(routed.TunnelLink, senders) // on the link, the tunnel's packets are all the host's
+	if err != nil {
+		return nil, errors.Join(err, muted.Close())
+	}
+	return closers{muted, inside}, nil
+}
+
+type closers []io.Closer
+
+func (all closers) Close() (err error) {
+	for _, c := range all {
+		err = errors.Join(err, c.Close())
+	}
+	return err
 }
 
 // errFrozen says why a restore point is not taken.

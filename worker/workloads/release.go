@@ -24,7 +24,8 @@ func (h *Host) Locate(ctx context.Context, spec workload.Spec) (workload.Status,
 	return workload.Status{Name: spec.Name, Spec: spec, State: workload.Running, Pid: t.Pid, Cgroup: t.Cgroup}, err
 }
 
-// Release implements workerapi.Services. The host keeps the address, and the files stay where they are.
+// Release implements workerapi.Services. The files stay where they are. The host keeps the address, unless that is a
+// cluster network's, which the record will give to another.
 func (h *Host) Release(ctx context.Context, name string, epoch migration.Epoch) error {
 	e, err := h.known(name)
 	if err != nil {
@@ -55,7 +56,11 @@ func (h *Host) Release(ctx context.Context, name string, epoch migration.Epoch) 
 		if err := h.giveBackLocked(ctx, e); err != nil {
 			return err
 		}
-		if r = h.record(e); r.HasEnded() && r.Spec.Address != "" { // for the next start by hand
+		if r = h.record(e); r.Spec.Network != "" {
+			if err := h.here.Disconnect(ctx, r.Spec); err != nil {
+				return err
+			}
+		} else if r.HasEnded() && r.Spec.Address != "" { // for the next start by hand
 			if err := h.takeAddress(ctx, r.Spec); err != nil {
 				h.log.Warn("a released service does not get its address", "workload", name, "error", err)
 			}

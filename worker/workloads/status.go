@@ -54,6 +54,9 @@ func (h *Host) status(e *entry) workload.Status {
 		}
 		return s
 	}
+	if _, ok := r.Spec.Routed(); ok && s.Trouble == "" && h.here.Router != nil {
+		s.Trouble = h.here.Router.Trouble(e.name)
+	}
 	s.Pid, s.Cgroup = r.Pid, r.Place.Cgroup
 	if r.State == workload.Stopped {
 		s.KeepStopped = r.KeepStopped

@@ -11,7 +11,7 @@ var builtin = strings.Fields(`
 	rsyslog rsyslogd syslog-ng auditd
 	chrony chronyd ntp ntpd ntpsec
 	networking ifup@* NetworkManager NetworkManager-dispatcher networkd-dispatcher dhclient dhcpcd wpa_supplicant ModemManager
-	avahi-daemon lldpd firewalld fail2ban
+	avahi-daemon lldpd firewalld fail2ban bird bird6 frr
 	sssd sssd-* nscd nslcd gssproxy accounts-daemon rpcbind rpc-statd rpc-gssd nfs-idmapd autofs
 	acpid irqbalance tuned thermald upower udisks2 haveged rng-tools* rngd smartmontools smartd mdmonitor multipathd iscsid
 	dm-event rasdaemon watchdog zfs-zed

@@ -31,6 +31,7 @@ func bounded(hb api.Heartbeat, known func(name string) bool) (api.Heartbeat, err
 			return hb, err
 		}
 	}
+	hb.Facts.Tunnel.Problem = base.Short(hb.Facts.Tunnel.Problem)
 	hb.Workloads = slices.Clone(hb.Workloads)
 	for i, st := range hb.Workloads {
 		if err := workload.ValidName("workload", st.Name); err != nil {

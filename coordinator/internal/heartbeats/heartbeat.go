@@ -17,6 +17,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/migration"
 	"drover/internal/pki"
+	"drover/internal/routes"
 	"drover/transfer/link"
 )
 
@@ -101,6 +102,9 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	var starting, asking []record.Workload
 	rc.node.Read(func(s *record.State) {
 		reply, starting = expected(s, hb)
+		if t := hb.Facts.Tunnel; len(s.Routing.Networks) > 0 && t.Tunnel.IsValid() && t.Tunnel != host.Tunnel.Tunnel && settled {
+			news = append(news, record.HostTunnel{Name: name, Member: t.Member})
+		}
 		for i := range hb.Workloads {
 			if w, ok := s.Workloads[hb.Workloads[i].Name]; ok && w.Owner == name {
 				st := life.Known(hb.Workloads[i], s.FormatNow())
@@ -119,7 +123,7 @@ func (rc *Receiver) HearHost(hb api.Heartbeat, pulse uint64) (reply api.Heartbea
 	}
 	rc.lifecycle.StartBooted(asking)
 	rc.moves.EndStrays(host, hb)
-	return reply, news[:min(len(news), len(reply.Epochs)+1)], nil // also if it names a workload many times
+	return reply, news[:min(len(news), len(reply.Epochs)+2)], nil // also if it names a workload many times
 }
 
 // expected returns the reply to a heartbeat, and the host's workloads whose start has an unknown outcome.
@@ -127,6 +131,9 @@ func expected(s *record.State, hb api.Heartbeat) (reply api.HeartbeatReply, star
 	name := hb.Facts.Name
 	reply = api.HeartbeatReply{
 		Epochs: make(map[string]migration.Epoch, len(s.Owned(name))), Bandwidth: s.Hosts[name].Bandwidth, Outdated: outdated(s, hb),
+	}
+	if hb.Facts.Format >= routes.Format {
+		reply.Routes, reply.Cordoned = s.RoutesSince(hb.Facts.Routes), s.Hosts[name].Cordoned
 	}
 	if trust, signing := members.Trusted(s); signing != nil {
 		reply.Authorities, reply.Signing = trust.Lines(), pki.Format(signing)

@@ -164,6 +164,9 @@ func (l *Lifecycle) Update(ctx context.Context, name string, req api.UpdateReque
 		return out, err
 	}
 	out.Changed, out.Restarted = !next.Equal(w.Spec), restart && !w.Ended()
+	if l.node.Read(func(s *record.State) { err = s.MayRoute(next) }); err != nil { // also for a dry run
+		return out, err
+	}
 	var notes []string
 	if !req.DryRun && (out.Changed || l.updateInterrupted(w)) {
 		if notes, err = l.update(context.WithoutCancel(ctx), name, next, req.Grace, out.Restarted); err != nil {
@@ -194,7 +197,7 @@ func (l *Lifecycle) update(ctx context.Context, name string, next workload.Spec,
 			return nil, err
 		}
 	}
-	free, err := l.ClaimAddress(next)
+	free, err := l.giveAddress(&next)
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +250,9 @@ func (l *Lifecycle) Release(ctx context.Context, name string) (stays api.Removal
 		return stays, err
 	}
 	keep(&stays, w.Owner, w.Spec, false)
-	stays.Unit, stays.Address = unitLeft(w), w.Spec.Address
+	if stays.Unit = unitLeft(w); w.Spec.Network == "" {
+		stays.Address = w.Spec.Address
+	}
 	return stays, l.forget(ctx, w, func(ctx context.Context) *errs.Error {
 		if err := host.Release(ctx, name, w.Epoch); err != nil && (errs.KindOf(err) != errs.NotFound || errors.Is(err, rpc.ErrUnknownCall)) {
 			return failedOn("release", w, err)

@@ -3,7 +3,6 @@ package lifecycle
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"time"
 
 	"drover/coordinator/api"
@@ -31,33 +30,6 @@ func (l *Lifecycle) Starting(name string) (release func(), err error) {
 	if !free {
 		return nil, errs.New(errs.Conflict, "%s is just being started, or its host is being asked whether it was", name).
 			WithNext("drover show %s says what comes of it; then try again", name)
-	}
-	return release, nil
-}
-
-// ClaimAddress claims the address of a workload that is about to start, until release is called. It refuses an address
-// that another living workload has. The record does not know the addresses of machines; the workload's host checks
-// those on its network.
-func (l *Lifecycle) ClaimAddress(spec workload.Spec) (release func(), err error) {
-	address, err := netip.ParsePrefix(spec.Address)
-	if err != nil { // it has none
-		return func() {}, nil //nolint:nilerr // the spec is valid
-	}
-	release, free := l.starts.Take("address " + address.Addr().String())
-	if !free {
-		return nil, errs.New(errs.Conflict, "address %s is just being given to another workload", address.Addr()).WithNext("choose an address that is free")
-	}
-	taken := ""
-	l.node.Read(func(s *record.State) {
-		for _, w := range s.Workloads {
-			if p, err := netip.ParsePrefix(w.Spec.Address); err == nil && p.Addr() == address.Addr() && w.Name != spec.Name && (!w.Ended() || w.End != nil && w.End.Armed) {
-				taken = "workload " + w.Name
-			}
-		}
-	})
-	if taken != "" {
-		release()
-		return nil, workload.AddressTaken(spec, taken)
 	}
 	return release, nil
 }

@@ -39,13 +39,14 @@ func New(n *base.Node, f *fleet.Fleet, v *status.Status) *Lifecycle {
 
 // Start first records the workload, which reserves its name and owner, and then tells the host to start it.
 func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload, error) {
+	was, err := l.node.Workload(req.Spec.Name)
+	req.Spec = req.Spec.Addressed(was.Spec)
 	if err := req.Spec.Validate(); err != nil {
 		return api.Workload{}, err
 	}
-	if w, err := l.node.Workload(req.Spec.Name); err == nil && w.Taken() != nil { // whatever has become of req.Host
-		return api.Workload{}, w.Taken()
+	if err == nil && was.Taken() != nil { // whatever has become of req.Host
+		return api.Workload{}, was.Taken()
 	}
-	var err error
 	if req.Host, err = l.byItsFiles(ctx, req); err != nil {
 		return api.Workload{}, err
 	}
@@ -81,7 +82,7 @@ func (l *Lifecycle) Start(ctx context.Context, req api.RunRequest) (api.Workload
 			return api.Workload{}, err
 		}
 	}
-	free, err := l.ClaimAddress(req.Spec)
+	free, err := l.giveAddress(&req.Spec)
 	if err != nil {
 		return api.Workload{}, err
 	}

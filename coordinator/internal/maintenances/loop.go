@@ -72,6 +72,7 @@ func (ms *Maintenances) advanceMaintenance(
 		facts := ms.maintenanceFacts(m)
 		facts.Quorum, facts.Answers = q, answers
 		ms.noteUnmanaged(ctx, m, facts)
+		ms.noteTraffic(ctx, m, facts)
 		ms.noteDown(m, facts)
 		d := ms.finish(ctx, m, facts, maintain.Next(m, facts))
 		if err = ms.recordDecision(ctx, m, d); err != nil {

@@ -30,6 +30,8 @@ import (
 
 // Maintenances is a leader's maintenances.
 type Maintenances struct {
+	Networks Networks // set before the first call
+
 	node    *base.Node
 	members *members.Members
 	fleet   *fleet.Fleet

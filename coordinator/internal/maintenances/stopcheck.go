@@ -56,6 +56,7 @@ func (ms *Maintenances) CheckStop(ctx context.Context, req api.StopCheck) (api.S
 		report.Reasons = append(report.Reasons, reason.New(reason.NoMajority, "%s", why).
 			WithCommand("stop fewer hosts at once; drover status shows the coordinators"))
 	}
+	report.Reasons = append(report.Reasons, ms.Networks.Depends(ctx, report.Hosts)...)
 	report.Unmanaged = ms.others.Left(ctx, report.Hosts)
 	for _, u := range report.Unmanaged {
 		if u.Refuses && ms.status.DrainedUnheard(u.Host).Code == "" {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cilium/ebpf"
@@ -22,6 +23,7 @@ import (
 // Sender identifies a tree's frames on a host link.
 type Sender struct {
 	MAC    net.HardwareAddr // of a tree with a network of its own
+	Link   int              // of one whose packets the host forwards: the index of the link by which they come in
 	Cgroup uint64           // else the id of its cgroup
 }
 
@@ -49,9 +51,11 @@ func Mute(name string, senders []Sender) (blocked io.Closer, err error) {
 func dropping(senders []Sender) asm.Instructions {
 	const next, drop = -1, 2 // TCX_NEXT, TCX_DROP
 	const sourceAt, sourceSize = 6, 6
-	const frame, mac, cgroup = asm.R6, asm.R7, asm.R8
+	const frame, mac, cgroup, cameBy = asm.R6, asm.R7, asm.R8, asm.R9
+	const ingressAt = 36 // in struct __sk_buff
 	prog := asm.Instructions{
 		asm.Mov.Reg(frame, asm.R1),
+		asm.LoadMem(cameBy, frame, ingressAt, asm.Word),
 		asm.FnSkbCgroupId.Call(),
 		asm.Mov.Reg(cgroup, asm.R0),
 		asm.Mov.Imm(mac, 0),
@@ -71,6 +75,8 @@ func dropping(senders []Sender) asm.Instructions {
 			var padded [8]byte
 			copy(padded[:], s.MAC)
 			has, want = mac, binary.NativeEndian.Uint64(padded[:])
+		} else if s.Link != 0 {
+			has, want = cameBy, uint64(s.Link)
 		}
 		prog = append(prog,
 			asm.LoadImm(asm.R1, int64(want), asm.DWord).WithSymbol(strconv.Itoa(i)),
@@ -116,7 +122,7 @@ func Uplinks() []string {
 	_ = withHandle(func(h *netlink.Handle) error {
 		links, err := list(h.LinkList)
 		for _, l := range links {
-			if have, _ := globalAddresses(h, l); len(have) == 0 || l.Attrs().Flags&net.FlagLoopback != 0 {
+			if have, _ := globalAddresses(h, l); len(have) == 0 || l.Attrs().Flags&net.FlagLoopback != 0 || strings.HasPrefix(l.Attrs().Name, "drover-") {
 				continue
 			}
 			addressed = append(addressed, l.Attrs().Name)

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -34,6 +35,10 @@ type Config struct {
 	Address netip.Prefix // the workload's address with its subnet
 	Gateway netip.Addr   // of the default route; the zero Addr means none
 	Link    string       // the host's link to be on; "" is the one with an address in the same subnet
+	// Veth, if it is set, makes eth0 a veth with that MTU, and names its other end. The caller sets that end up: it is in
+	// the host's network, which is the gateway.
+	Veth string
+	MTU  int
 	// Fenced fences the address before it is configured, so that no other host ever sees it. False does not remove an
 	// existing fence; only Unfence does.
 	Fenced bool
@@ -50,7 +55,7 @@ func Create(ctx context.Context, nsPath string, cfg Config) error {
 	}
 	var parent netlink.Link
 	var err error
-	if cfg.Link != Nowhere {
+	if cfg.Link != Nowhere && cfg.Veth == "" {
 		if parent, err = hostLink(cfg.Link, cfg.Address); err != nil {
 			return err
 		}
@@ -89,7 +94,7 @@ func furnish(ctx context.Context, nsPath string, parent netlink.Link, cfg Config
 		}
 	}
 	if !there {
-		if err := addLink(nsPath, parent); err != nil {
+		if err := addLink(nsPath, parent, cfg); err != nil {
 			return err
 		}
 	}
@@ -106,6 +111,9 @@ func furnish(ctx context.Context, nsPath string, parent netlink.Link, cfg Config
 		if err := setAddress(eth0, cfg.Address); err != nil {
 			return err
 		}
+		if cfg.Veth != "" {
+			return routeToHost(cfg.Address.Addr())
+		}
 		if err := linkUp(eth0); err != nil {
 			return err
 		}
@@ -118,8 +126,8 @@ func furnish(ctx context.Context, nsPath string, parent netlink.Link, cfg Config
 }
 
 // addLink creates the future eth0 directly in the namespace, so that the host's udev rules cannot rename it or change
-// its MAC address. Without a parent it is unconnected.
-func addLink(nsPath string, parent netlink.Link) error {
+// its MAC address. Without a parent or a veth it is unconnected.
+func addLink(nsPath string, parent netlink.Link, cfg Config) error {
 	ns, err := openNamespace(nsPath)
 	if err != nil {
 		return err
@@ -129,6 +137,12 @@ func addLink(nsPath string, parent netlink.Link) error {
 	attrs.Name = fresh
 	attrs.Namespace = netlink.NsFd(int(ns.Fd()))
 	return withHandle(func(h *netlink.Handle) error {
+		if cfg.Veth != "" {
+			outer := netlink.NewLinkAttrs()
+			outer.Name, outer.HardwareAddr, outer.MTU = cfg.Veth, homeMAC, cfg.MTU
+			err := h.LinkAdd(&netlink.Veth{LinkAttrs: outer, PeerName: fresh, PeerHardwareAddr: homeMAC, PeerNamespace: attrs.Namespace})
+			return errs.WrapAs(errs.Failed, err, "make link %s", cfg.Veth)
+		}
 		if parent == nil {
 			// Its other end is in the same namespace and stays down: there is no carrier. Not every kernel has dummy links.
 			if err := h.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: farEnd, PeerNamespace: attrs.Namespace}); err != nil {
@@ -207,6 +221,20 @@ func setGateway(address netip.Prefix, gateway netip.Addr) error {
 		return errs.WrapAs(errs.Failed, err, "set the default route to %s", gateway)
 	})
 }
+
+// routeToHost sends everything out of eth0. Both ends of its veth have the same MAC address, so it needs no ARP.
+func routeToHost(own netip.Addr) error {
+	return withLink(eth0, func(h *netlink.Handle, link netlink.Link) error {
+		if err := openHome(h, link); err != nil {
+			return err
+		}
+		err := h.RouteReplace(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: everywhere(own), Scope: netlink.SCOPE_LINK})
+		return errs.WrapAs(errs.Failed, err, "set the default route")
+	})
+}
+
+// VethMAC returns the MAC address of both ends of a veth between a workload and its host.
+func VethMAC() net.HardwareAddr { return slices.Clone(homeMAC) }
 
 func everywhere(family netip.Addr) *net.IPNet {
 	bits := family.BitLen()

@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"syscall"
@@ -121,3 +122,28 @@ func setPort(offset uint32, port uint16, checksum uint32) []expr.Any {
 }
 
 func bigEndianPort(port uint16) []byte { return []byte{byte(port >> 8), byte(port)} }
+
+// InterceptNames sends the queries over UDP for these name servers to the forwarder too, so that it can answer some
+// itself. Only IPv4 servers count. Unlike the rules for the loopback, these track connections.
+func InterceptNames(nsPath string, servers []netip.Addr) error {
+	servers = slices.DeleteFunc(slices.Clone(servers), netip.Addr.Is6)
+	if len(servers) == 0 {
+		return nil
+	}
+	return withTables(nsPath, func(c *nftables.Conn) error {
+		table := &nftables.Table{Family: nftables.TableFamilyIPv4, Name: "drover-names"}
+		replaceTable(c, table)
+		out := c.AddChain(&nftables.Chain{
+			Table: table, Name: "out", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest,
+		})
+		for _, server := range servers {
+			c.AddRule(&nftables.Rule{Table: table, Chain: out, Exprs: slices.Concat(
+				meta(expr.MetaKeyL4PROTO, unix.IPPROTO_UDP), network(to(server), server.AsSlice()), transport(2, bigEndianPort(dnsPort)),
+				[]expr.Any{
+					&expr.Immediate{Register: 1, Data: systemdResolved}, &expr.Immediate{Register: 2, Data: bigEndianPort(namesPort)},
+					&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1, RegProtoMin: 2, Specified: true},
+				})})
+		}
+		return errs.WrapAs(errs.Failed, c.Flush(), "intercept name lookups in %s", where(nsPath))
+	})
+}

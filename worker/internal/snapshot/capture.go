@@ -182,6 +182,9 @@ func (c *capture) dump(ctx context.Context, req engine.DumpRequest, m *Manifest,
 	if treestate.AddsToNetwork(req.Images) {
 		m.Format = max(m.Format, networkFormat)
 	}
+	if m.Spec.Network != "" {
+		m.Format = routedFormat
+	}
 	return hold, c.sendFiles(ctx, last, c.held) // CRIU has made links to deleted open files
 }
 

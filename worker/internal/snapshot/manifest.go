@@ -49,6 +49,9 @@ const wholeFormat = 4
 // workload with a volume that is a single file or with shared memory among its host's.
 const seatedFormat = 5
 
+// routedFormat is that of a workload in a cluster network, whose address an older release would put on its own link.
+const routedFormat = 6
+
 // Manifest says what a checkpoint holds. A directory is complete when its digest file is there: it is written last.
 type Manifest struct {
 	Format      int                  `json:"format"` // 1, 2 with copies of files, or one of the constants
@@ -247,7 +250,7 @@ func (d *Dir) manifest() (Manifest, error) {
 	}
 	err = json.Unmarshal(b, &m)
 	switch {
-	case err == nil && m.Format > seatedFormat:
+	case err == nil && m.Format > routedFormat:
 		return m, errs.New(errs.Refused, "checkpoint %s has format %d, which this release does not know", d.Path(), m.Format).
 			WithNext("restore it on a host with the release that wrote it")
 	case err != nil || m.Format < 1 || len(m.Files) > maxImages || !m.copiesFit():

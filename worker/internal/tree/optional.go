@@ -82,6 +82,19 @@ type SetMember interface {
 	ShutInSet(inflight.Bridged) Gate
 }
 
+// Diverting is a SourceTree whose packets can wait on the target of its move.
+type Diverting interface {
+	// Divert diverts nothing yet. It returns nil if the tree's address cannot be diverted. The caller ends it.
+	Divert(target string) (Diversion, error)
+}
+
+// Diversion is the interface of routed.Diversion.
+type Diversion interface {
+	Requests() error
+	All() error
+	End() error
+}
+
 // Gate is the interface of inflight.Gate.
 type Gate interface {
 	Drain(ctx context.Context) error

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
+	"drover/internal/workload"
 )
 
 // contradictions returns what the definitions of a file cannot have at the same time.
@@ -23,6 +24,9 @@ func (f File) contradictions() (problems []string) {
 		claims := []string{"the name " + w.Spec.Name}
 		if p, err := netip.ParsePrefix(w.Spec.Address); err == nil {
 			claims = append(claims, "the address "+p.Addr().String())
+		}
+		for _, p := range w.Spec.Publish {
+			claims = append(claims, "the port "+workload.Port{Host: p.Host, Inside: p.Host, UDP: p.UDP}.String())
 		}
 		for _, what := range claims {
 			if first, taken := lines[what]; taken {

@@ -35,7 +35,7 @@ func Aligned(want, have workload.Spec) workload.Spec {
 	if bareUnit(want.Find) == bareUnit(have.Find) {
 		want.Find = have.Find
 	}
-	return want
+	return want.Addressed(have)
 }
 
 func bareUnit(f workload.Find) workload.Find {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"drover/coordinator/api"
+	"drover/coordinator/record"
 	"drover/internal/errs"
 	"drover/internal/workload"
 )
@@ -25,6 +26,9 @@ func Plan(ctx context.Context, c Cluster, f File) ([]Step, error) {
 	for _, w := range f.Workloads {
 		steps = append(steps, p.workload(w))
 	}
+	if err := p.checkNetworks(ctx, c, f); err != nil {
+		return nil, err
+	}
 	for _, w := range f.Workloads {
 		if w.Protection != nil {
 			steps = append(steps, p.protection(w))
@@ -40,6 +44,7 @@ func Plan(ctx context.Context, c Cluster, f File) ([]Step, error) {
 type planner struct {
 	hosts     map[string]string        // their names, by each spelling that was seen
 	spell     func(text string) string // returns a host's name as the cluster has it
+	addresses []string                 // of the hosts
 	workloads map[string]api.Workload
 	groups    map[string]api.GroupRules
 	created   map[string]string // the hosts of new workloads; "" if the cluster chooses
@@ -56,7 +61,7 @@ func look(ctx context.Context, c Cluster) (*planner, error) {
 		return nil, err
 	}
 	for _, h := range hosts {
-		p.hosts[h.Name] = h.Name
+		p.hosts[h.Name], p.addresses = h.Name, append(p.addresses, h.Address)
 	}
 	workloads, err := c.Workloads(ctx)
 	if err != nil {
@@ -70,6 +75,32 @@ func look(ctx context.Context, c Cluster) (*planner, error) {
 		p.groups[g.Name] = g.GroupRules
 	}
 	return p, err
+}
+
+// checkNetworks tries the file's addresses and ports, in its order, on a model of the record.
+func (p *planner) checkNetworks(ctx context.Context, c Cluster, f File) error {
+	if !slices.ContainsFunc(f.Workloads, func(w Workload) bool { return w.Spec.Network != "" }) {
+		return nil
+	}
+	model := record.New()
+	networks, err := c.Networks(ctx)
+	for _, n := range networks {
+		model.Routing.Networks = append(model.Routing.Networks, n.Network)
+	}
+	for name, w := range p.workloads {
+		model.Workloads[name] = record.Workload{Name: name, Spec: w.Spec}
+	}
+	for _, at := range p.addresses {
+		model.Hosts[at] = record.Host{Address: at}
+	}
+	for _, w := range f.Workloads {
+		spec := w.Spec.Addressed(p.workloads[w.Spec.Name].Spec)
+		if refusal := model.MayRoute(spec); refusal != nil {
+			p.refuse(w, refusal)
+		}
+		model.Workloads[spec.Name] = record.Workload{Name: spec.Name, Spec: spec}
+	}
+	return err
 }
 
 func (p *planner) refuse(w Workload, err error) {

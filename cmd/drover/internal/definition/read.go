@@ -103,7 +103,7 @@ func (r *reader) workloads(n *yaml.Node) {
 }
 
 // sandboxKeys are the keys that make no sense for an adopted tree.
-var sandboxKeys = []string{"command", "rootfs", "user", "dir", "env", "env_file", "env_keep", "restart", "limits", "gateway", "tmp", "run", "init", "io_uring"}
+var sandboxKeys = []string{"command", "rootfs", "user", "dir", "env", "env_file", "env_keep", "restart", "limits", "gateway", "publish", "tmp", "run", "init", "io_uring"}
 
 func (r *reader) workload(at *yaml.Node) Workload {
 	w, before := Workload{Line: at.Line}, len(r.problems)
@@ -127,6 +127,8 @@ func (r *reader) workload(at *yaml.Node) Workload {
 		"restart":           func(n *yaml.Node) { s.Restart = r.restart(n) },
 		"limits":            func(n *yaml.Node) { s.Limits = r.limits(n) },
 		"address":           func(n *yaml.Node) { s.Address = r.word(n) },
+		"network":           func(n *yaml.Node) { s.Network = r.word(n) },
+		"publish":           func(n *yaml.Node) { s.Publish = r.ports(n) },
 		"gateway":           func(n *yaml.Node) { s.Gateway = r.word(n) },
 		"link":              func(n *yaml.Node) { s.Link = r.word(n) },
 		"volumes":           func(n *yaml.Node) { volumes = r.list(n) },
@@ -141,6 +143,7 @@ func (r *reader) workload(at *yaml.Node) Workload {
 		"group":             func(n *yaml.Node) { w.Group = new(r.word(n)) },
 		"protect":           func(n *yaml.Node) { w.Protection = r.protection(n) },
 	})
+	*s = s.Addressed(workload.Spec{})
 	adopted := s.Find != (workload.Find{})
 	fillDefaults(s, defaults(adopted, s.Rootfs), given)
 	for _, n := range volumes {
@@ -216,6 +219,18 @@ func (r *reader) fallback(n *yaml.Node) workload.Fallback {
 	fallback, err := workload.ParseFallback(r.keyword(n))
 	r.check(n, err)
 	return fallback
+}
+
+func (r *reader) ports(n *yaml.Node) (all []workload.Port) {
+	for _, item := range r.list(n) {
+		before := len(r.problems)
+		p, err := workload.ParsePort(r.word(item))
+		if len(r.problems) == before {
+			r.check(item, err)
+		}
+		all = append(all, p)
+	}
+	return all
 }
 
 func (r *reader) limits(n *yaml.Node) (l workload.Limits) {

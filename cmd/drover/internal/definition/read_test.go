@@ -160,6 +160,7 @@ func TestWhatIsWrittenHasAllOfAWorkload(t *testing.T) {
 		{Kind: workload.Adopt, Find: workload.Find{Container: "podman:web"}, FindVolumes: true, Fallback: workload.MoveCold},
 		{Kind: workload.Adopt, Find: workload.Find{Cgroup: "/web.slice"}, ResetConnections: true},
 		{Kind: workload.Adopt, Find: workload.Find{Pid: 1}},
+		{Kind: workload.Run, Command: []string{"x"}, Tmp: workload.Own, Run: workload.Hosts, Network: "inner", Address: "fd00::5/128", Publish: []workload.Port{{Host: 80, Inside: 8080}, {Host: 53, Inside: 53, UDP: true}}},
 	}
 	for i, field := range reflect.VisibleFields(reflect.TypeFor[workload.Spec]()) {
 		if field.Name != "Name" && !slices.ContainsFunc(specs, func(s workload.Spec) bool { return !reflect.ValueOf(s).Field(i).IsZero() }) {

@@ -92,6 +92,8 @@ func specSettings(spec workload.Spec) (s settings) {
 	limits.count("cpu_weight", spec.Limits.CPUWeight)
 	s.add("limits", limits.flow(), "{}")
 	s.text("address", spec.Address)
+	s.text("network", spec.Network)
+	s.list("publish", spec.Published())
 	s.text("gateway", spec.Gateway)
 	s.text("link", spec.Link)
 	s.add("tmp", scalar(string(spec.Tmp)), scalar(string(usual.Tmp)))

@@ -14,6 +14,7 @@ type Cluster interface {
 	Hosts(ctx context.Context) ([]api.Host, error)
 	Workloads(ctx context.Context) ([]api.Workload, error)
 	Groups(ctx context.Context) ([]api.WorkloadGroup, error)
+	Networks(ctx context.Context) ([]api.Network, error)
 	HostName(ctx context.Context, text string) string
 	Run(ctx context.Context, req api.RunRequest) (api.Workload, error)
 	UpdateWorkload(ctx context.Context, name string, req api.UpdateRequest) (api.Updated, error)

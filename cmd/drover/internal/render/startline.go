@@ -26,6 +26,10 @@ func StartLine(s workload.Spec, host string) string {
 	add("host", host)
 	add("address", s.Address)
 	add("link", s.Link)
+	add("network", s.Network)
+	for _, port := range s.Published() {
+		add("publish", port)
+	}
 	for _, v := range s.Named() {
 		add("volume", definition.VolumeText(v, s.Traits().Sandboxed))
 	}

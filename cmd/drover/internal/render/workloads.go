@@ -114,6 +114,10 @@ func (v Workload) WriteText(w io.Writer) {
 	Fact(w, "adopted", spec.Find.Text())
 	Fact(w, "command", quoted(spec.Command))
 	Fact(w, "address", spec.Address)
+	Fact(w, "network", spec.Network)
+	if len(spec.Publish) > 0 {
+		Fact(w, "published", strings.Join(spec.Published(), ", ")+", on every host that is not cordoned")
+	}
 	Fact(w, "gateway", spec.Gateway)
 	Fact(w, "rootfs", spec.Rootfs)
 	Fact(w, "own root", l.Status.Root)

@@ -11,6 +11,7 @@ import (
 
 	"drover/internal/workload"
 	"drover/worker/internal/network"
+	"drover/worker/internal/network/routed"
 )
 
 // Address is where clients reach a workload. All methods are idempotent, also across a crash.
@@ -47,6 +48,7 @@ var ErrUnknown = errors.New("this host cannot ask who has the address")
 type Host struct {
 	Dir    string // for network namespaces
 	Prober *network.Prober
+	Router *routed.Router // may be nil if no workload is in a cluster network
 	Log    *slog.Logger
 	// Go runs work in the background, until the worker ends.
 	Go func(work func(context.Context))
@@ -57,6 +59,13 @@ func (h Host) Of(s workload.Spec) Address {
 	prefix, err := netip.ParsePrefix(s.Address)
 	if err != nil {
 		return none{}
+	}
+	if addr, ok := s.Routed(); ok && h.Router != nil {
+		a := inNetwork{host: h, workload: s.Name, addr: addr}
+		if s.HasOwnNetwork() {
+			a.path = filepath.Join(h.Dir, s.Name)
+		}
+		return a
 	}
 	on := segment{host: h, workload: s.Name, link: s.Link, prefix: prefix}
 	if !s.HasOwnNetwork() {

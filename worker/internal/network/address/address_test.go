@@ -19,10 +19,12 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"drover/internal/routes"
 	"drover/internal/workload"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/address"
 	"drover/worker/internal/network/address/addresstest"
+	"drover/worker/internal/network/routed"
 	"drover/worker/internal/tree/cgroup"
 )
 
@@ -136,4 +138,33 @@ func TestADroppedAnnouncementHoldsUpNothingAndIsSentLater(t *testing.T) {
 		}
 	}
 	t.Error("the neighbour still sends to the target")
+}
+
+func TestAnAddressInAClusterNetworkKeepsTheContract(t *testing.T) {
+	const at = "10.99.0.5"
+	for _, kind := range []workload.Kind{workload.Run, workload.Adopt} {
+		t.Run(string(kind), func(t *testing.T) {
+			h, neighbour := onASegment(t)
+			h.Router = routed.Open(t.Context(), routed.Config{
+				Settings: routed.Settings{Address: "10.0.0.1"}, Host: "here", StateDir: t.TempDir(), RunDir: t.TempDir(), Log: h.Log,
+				NetNS: func(name string) string { return filepath.Join(h.Dir, name) },
+			})
+			h.Router.Take(&routes.Update{View: routes.View{
+				Version:  routes.Version{Line: 1, Count: 1},
+				Networks: []routes.Network{{Name: "dc", Range: netip.MustParsePrefix("10.99.0.0/24"), Announce: routes.Table, MTU: 1450}},
+				Members:  map[string]routes.Member{"here": {Number: 1, Tunnel: netip.MustParseAddrPort("10.0.0.1:7203")}},
+			}}, false)
+			defer h.Router.Take(&routes.Update{View: routes.View{Version: routes.Version{Line: 1, Count: 2}}}, false)
+			if err := network.Within(neighbour, func() error { return netlink.RouteAdd(&netlink.Route{Gw: net.ParseIP("10.0.0.1")}) }); err != nil {
+				t.Fatal(err)
+			}
+			addresstest.Run(t, h.Of(workload.Spec{Name: "db", Kind: kind, Network: "dc", Address: at + "/32"}), func(want bool) bool {
+				within := map[bool]time.Duration{false: 50 * time.Millisecond, true: time.Minute}[want]
+				return errors.Is(network.Within(neighbour, func() error {
+					_, err := (&net.Dialer{Timeout: within}).DialContext(t.Context(), "tcp", at+":1")
+					return err
+				}), unix.ECONNREFUSED)
+			})
+		})
+	}
 }

@@ -10,8 +10,9 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"drover/internal/nft"
 )
 
 // dropRequests drops the SYNs for these listeners in the calling thread's network, until the closer is closed, this
@@ -24,50 +25,16 @@ func dropRequests(t Tree, listeners []socket, lifetime time.Duration) (io.Closer
 
 // ownedTable makes a table and has fill add its rules. The table lasts until the closer is closed or this process dies.
 func ownedTable(name string, fill func(*nftables.Conn, *nftables.Table) error) (io.Closer, error) {
-	var owner *netlink.Conn
-	c, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
-		owner = c
-		return nil
-	}))
+	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: name}
+	c, owner, err := nft.Own(table)
 	if err != nil {
 		return nil, err
 	}
-	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: name}
-	if err = addOwnedTable(owner, table); err == nil {
-		err = fill(c, table)
-	}
-	if err != nil {
+	if err := fill(c, table); err != nil {
 		owner.Close()
 		return nil, err
 	}
 	return owner, nil
-}
-
-// addOwnedTable makes a table that goes when its netlink socket is closed (NFT_TABLE_F_OWNER, since Linux 5.12). The
-// library cannot give a table flags.
-func addOwnedTable(c *netlink.Conn, t *nftables.Table) error {
-	const owned = 2
-	attributes, err := netlink.MarshalAttributes([]netlink.Attribute{
-		{Type: unix.NFTA_TABLE_NAME, Data: []byte(t.Name + "\x00")},
-		{Type: unix.NFTA_TABLE_FLAGS, Data: binary.BigEndian.AppendUint32(nil, owned)},
-	})
-	if err != nil {
-		return err
-	}
-	message := func(kind netlink.HeaderType, flags netlink.HeaderFlags, data []byte) netlink.Message {
-		return netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request | flags}, Data: data}
-	}
-	batch := []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES} // struct nfgenmsg
-	_, err = c.SendMessages([]netlink.Message{
-		message(unix.NFNL_MSG_BATCH_BEGIN, 0, batch),
-		message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWTABLE, netlink.Create|netlink.Acknowledge,
-			append([]byte{byte(t.Family), 0, 0, 0}, attributes...)),
-		message(unix.NFNL_MSG_BATCH_END, 0, batch),
-	})
-	if err == nil {
-		_, err = c.Receive()
-	}
-	return err
 }
 
 // addRules adds a rule for each address that is listened at, with a set of its ports whose elements expire.

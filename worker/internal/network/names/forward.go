@@ -33,12 +33,13 @@ type Forwarder struct {
 	udp     *net.UDPConn
 	tcp     *net.TCPListener
 	servers func() []netip.AddrPort
+	cluster *Cluster
 }
 
 // Forward starts forwarding queries from the two sockets to the servers in resolvConf. It takes ownership of the
-// sockets.
-func Forward(udp *net.UDPConn, tcp *net.TCPListener, resolvConf string) *Forwarder {
-	f := &Forwarder{udp: udp, tcp: tcp, servers: func() []netip.AddrPort { return servers(resolvConf) }}
+// sockets. cluster, which may be nil, answers the datagrams that it can.
+func Forward(udp *net.UDPConn, tcp *net.TCPListener, resolvConf string, cluster *Cluster) *Forwarder {
+	f := &Forwarder{udp: udp, tcp: tcp, cluster: cluster, servers: func() []netip.AddrPort { return servers(resolvConf) }}
 	f.start()
 	return f
 }
@@ -80,6 +81,9 @@ func (f *Forwarder) answerDatagrams() {
 
 // ask returns the first name server's answer, or SERVFAIL if none answers.
 func (f *Forwarder) ask(question []byte) []byte {
+	if answer := f.cluster.answer(question); answer != nil {
+		return answer
+	}
 	all := f.servers()
 	for i, server := range all {
 		within := nextTime

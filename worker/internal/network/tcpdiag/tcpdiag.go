@@ -1,4 +1,4 @@
-// Package tcpdiag lists TCP sockets through sock_diag(7). Start with List.
+// Package tcpdiag lists and resets TCP sockets through sock_diag(7). Start with List.
 package tcpdiag
 
 import (
@@ -36,6 +36,35 @@ const (
 	tcpInfo     = 2
 	cgroupID    = 21
 )
+
+// Connected are all states but LISTEN, for List.
+const Connected = 1<<13 - 1 - 1<<10
+
+// Destroy resets sockets of the calling thread's network that List has returned. One that has gone is no error. The
+// kernel needs CONFIG_INET_DIAG_DESTROY.
+func Destroy(all []Socket) error {
+	c, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for _, s := range all {
+		request := make([]byte, requestSize)
+		if copy(request, []byte{unix.AF_INET6, unix.IPPROTO_TCP}); s.Local.Addr().Is4() {
+			request[0] = unix.AF_INET
+		}
+		binary.BigEndian.PutUint16(request[8:], s.Local.Port())
+		binary.BigEndian.PutUint16(request[10:], s.Remote.Port())
+		copy(request[12:], s.Local.Addr().AsSlice())
+		copy(request[28:], s.Remote.Addr().AsSlice())
+		binary.NativeEndian.PutUint64(request[48:], s.Cookie) // without it, the kernel would fall back on the listener
+		_, err := c.Execute(netlink.Message{Header: netlink.Header{Type: unix.SOCK_DESTROY, Flags: netlink.Request | netlink.Acknowledge}, Data: request})
+		if err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ESTALE) {
+			return err
+		}
+	}
+	return nil
+}
 
 // List returns the TCP sockets of the calling thread's network that are in one of these states, a bit for each. The
 // libraries ask for all states, and a server may have a million established connections.

@@ -17,6 +17,7 @@ import (
 	"drover/worker/internal/files/hostmounts"
 	"drover/worker/internal/network"
 	"drover/worker/internal/network/address"
+	"drover/worker/internal/network/routed"
 	"drover/worker/internal/tree/cgroup"
 	"drover/worker/internal/tree/records"
 	"drover/worker/internal/tree/settings"
@@ -32,6 +33,7 @@ type Host struct {
 	Debug  bool
 	Log    *slog.Logger
 	Prober *network.Prober
+	Router *routed.Router // nil if the host has no cluster networks
 	// Hidden are the worker's directories, whose mounts trees do not see.
 	Hidden []string
 	// Peers groups this Host with those of the worker's drills. Drill says that it is one of those.
@@ -53,9 +55,12 @@ type Host struct {
 	roots      sync.Mutex // is held while the root cache is changed
 }
 
+// NetNSDir returns the directory of the workloads' network namespaces.
+func NetNSDir(runDir string) string { return filepath.Join(runDir, "netns") }
+
 // Address returns a workload's address on this host.
 func (h *Host) Address(s workload.Spec) address.Address {
-	return address.Host{Dir: filepath.Join(h.RunDir, "netns"), Prober: h.Prober, Log: h.Log, Go: h.Go}.Of(s)
+	return address.Host{Dir: NetNSDir(h.RunDir), Prober: h.Prober, Router: h.Router, Log: h.Log, Go: h.Go}.Of(s)
 }
 
 // AddressFree refuses a workload whose address this host or another machine in its network has already. A tree in the
@@ -64,11 +69,7 @@ func (h *Host) AddressFree(ctx context.Context, s workload.Spec) error {
 	if !s.HasOwnNetwork() {
 		return nil
 	}
-	who, err := h.Address(s).Holder(ctx)
-	if err != nil || who == "" {
-		return err
-	}
-	return workload.AddressTaken(s, who)
+	return address.Free(ctx, h.Address(s), s)
 }
 
 // Disconnect removes the address and its fence from this host.

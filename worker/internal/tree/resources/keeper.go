@@ -10,6 +10,7 @@ import (
 	"drover/internal/errs"
 	"drover/internal/workload"
 	"drover/worker/internal/files/tmpfs"
+	"drover/worker/internal/network/routed"
 	"drover/worker/internal/tree/records"
 	"drover/worker/keeper"
 )
@@ -36,9 +37,13 @@ func (h *Host) Spawn(ctx context.Context, s workload.Spec, p records.Place) (*ke
 	if a := h.Address(s); a.Connected() {
 		names = a.NetNS()
 	}
+	cluster := ""
+	if _, ok := s.Routed(); ok && names != "" {
+		cluster = routed.NamesFile(h.RunDir)
+	}
 	return keeper.Spawn(ctx, h.KeeperDir(s.Name), keeper.Config{
 		Workload: s.Name, Cgroup: p.Cgroup, Rootfs: Rootfs(p.Rooted(s)), Names: names, CRIU: h.CRIU, Debug: h.Debug,
-		Apart: s.Traits().Apart, OwnPids: p.PidCounter != 0,
+		Apart: s.Traits().Apart, OwnPids: p.PidCounter != 0, Cluster: cluster,
 	}, h.Binary)
 }
 

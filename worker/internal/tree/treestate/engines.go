@@ -13,7 +13,7 @@ import (
 // Dumper returns the engine for all dumps of a tree: of moves, checkpoints and restore points. check, which may be nil,
 // looks at the frozen tree.
 func Dumper(h *resources.Host, r records.Record, e engine.Engine, check func(engine.Tree) error) engine.Engine {
-	return dumper{networker{cutter{examiner{e, check}, h, r}, h, r.Spec}}
+	return dumper{doorman{networker{cutter{examiner{e, check}, h, r}, h, r.Spec}, h, r}}
 }
 
 // examiner is an engine whose dumps fail if the frozen tree could not be restored as it is.

@@ -119,14 +119,15 @@ func writeImage(images *os.File, name string, content any) error {
 	return errs.WrapAs(errs.Failed, err, "write %s", name)
 }
 
-func (found *networking) load(images *os.File) error {
-	f, err := os.OpenFile(filepath.Join(files.Through(images), networkImage), os.O_RDONLY|unix.O_NOFOLLOW, 0)
+// readImage leaves content as it is if there is no such image.
+func readImage(images *os.File, name string, content any) error {
+	f, err := os.OpenFile(filepath.Join(files.Through(images), name), os.O_RDONLY|unix.O_NOFOLLOW, 0)
 	if err == nil {
 		defer f.Close()
-		err = json.NewDecoder(io.LimitReader(f, mostNetworking)).Decode(found)
+		err = json.NewDecoder(io.LimitReader(f, mostNetworking)).Decode(content)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return errs.New(errs.Invalid, "read %s: %w", networkImage, err).WithNext("take the images again")
+		return errs.New(errs.Invalid, "read %s: %w", name, err).WithNext("take the images again")
 	}
 	return nil
 }
@@ -136,7 +137,7 @@ func (n networker) Restore(ctx context.Context, req engine.RestoreRequest) (engi
 	var found networking
 	var target *netstate.Target
 	OnceReady(&req, func() error {
-		if err := found.load(req.Images); err != nil || found.Namespace == nil {
+		if err := readImage(req.Images, networkImage, &found); err != nil || found.Namespace == nil {
 			return err
 		}
 		if target == nil {

@@ -42,7 +42,7 @@ type Restorer struct {
 
 // NewRestorer returns the engine for all restores of a tree.
 func NewRestorer(h *resources.Host, r records.Record, e engine.Engine) *Restorer {
-	return &Restorer{Engine: connector{networker{cutter{e, h, r}, h, r.Spec}, h, r}, h: h, rec: r}
+	return &Restorer{Engine: doorman{connector{networker{cutter{e, h, r}, h, r.Spec}, h, r}, h, r}, h: h, rec: r}
 }
 
 // Restore implements engine.Engine.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"drover/internal/errs"
 	"drover/worker/internal/network/address"
 )
 
@@ -22,7 +23,7 @@ func Run(t *testing.T, a address.Address, answers func(want bool) bool) {
 			t.Fatalf("after %s, another machine gets an answer: %v", what, !want)
 		}
 	}
-	if who, err := a.Holder(ctx); who != "" || err != nil {
+	if who, err := a.Holder(ctx); who != "" || errs.Except(err, address.ErrUnknown) != nil {
 		t.Errorf("a free address is held by %q: %v", who, err)
 	}
 	step("Detach before Attach", false, func() error { return a.Detach(ctx) })

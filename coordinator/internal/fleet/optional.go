@@ -10,3 +10,12 @@ func (f *Fleet) Discoverer(host string) (workerapi.Discoverer, error) {
 	}
 	return workerapi.DiscovererOf(w.(permitting).Worker), nil
 }
+
+// Router is like Awake, for the calls about cluster networks.
+func (f *Fleet) Router(host string) (workerapi.Router, error) {
+	w, err := f.Awake(host)
+	if err != nil {
+		return nil, err
+	}
+	return workerapi.RouterOf(w.(permitting).Worker), nil
+}

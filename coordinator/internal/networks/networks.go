@@ -1,0 +1,163 @@
+// Package networks adds, removes and lists cluster networks, and finds the traffic that depends on a host. Heartbeats
+// bring the routes to the hosts. Start with Networks.
+package networks
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"drover/coordinator/api"
+	"drover/coordinator/internal/base"
+	"drover/coordinator/internal/fleet"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/routes"
+	"drover/internal/wait"
+)
+
+// Networks answers a leader's calls about networks.
+type Networks struct {
+	node  *base.Node
+	fleet *fleet.Fleet
+}
+
+// New returns the Networks of a term that begins.
+func New(n *base.Node, f *fleet.Fleet) *Networks { return &Networks{n, f} }
+
+// List returns all networks, by name.
+func (ns *Networks) List(ctx context.Context) (all []api.Network, err error) {
+	if err := ns.node.Fresh(ctx); err != nil {
+		return nil, err
+	}
+	ns.node.Read(func(s *record.State) {
+		members := map[string]int{}
+		for _, w := range s.Workloads {
+			members[w.Spec.Network]++
+		}
+		lacking := map[string]string{}
+		for name := range s.Hosts {
+			if why := ns.lacks(s, name); why != "" {
+				lacking[name] = why
+			}
+		}
+		for _, n := range s.Routing.Networks {
+			all = append(all, api.Network{Network: n, Workloads: members[n.Name], Lacking: lacking})
+		}
+	})
+	return all, nil
+}
+
+// notYet is why a host lacks the networks that will have them after its next heartbeats.
+const notYet = "it has not taken the networks yet"
+
+// lacks says why a host does not route the cluster's networks, or returns "".
+func (ns *Networks) lacks(s *record.State, host string) string {
+	said := ns.fleet.Report(host)
+	switch facts := said.Facts; {
+	case ns.fleet.Silent(host, time.Now()):
+		return "it does not answer"
+	case !said.At.IsZero() && facts.Format < routes.Format:
+		return "it runs an older release"
+	case facts.Tunnel.Problem != "":
+		return facts.Tunnel.Problem
+	case facts.Tunnel.Number == 0 || facts.Routes.Line != s.RoutesVersion().Line:
+		return notYet
+	}
+	return ""
+}
+
+// takenWithin is how long Add waits for the hosts. Each needs three heartbeats for the first network.
+const takenWithin = 8 * time.Second
+
+// Add implements api.Networker.
+func (ns *Networks) Add(ctx context.Context, n routes.Network) (api.Network, error) {
+	if err := n.Check(); err != nil {
+		return api.Network{}, err
+	}
+	var have routes.Network
+	var err error
+	ns.node.Read(func(s *record.State) {
+		have, _ = s.Network(n.Name) // it may be new
+		if n.MTU = cmp.Or(n.MTU, have.MTU); have.MTU == 0 {
+			n.MTU, err = ns.chooseMTU(s, n.MTU)
+		}
+	})
+	if err == nil && have != n {
+		err = ns.node.Record(ctx, record.NetworkAdd{Network: n})
+	}
+	if err != nil {
+		return api.Network{}, err
+	}
+	await(ctx, takenWithin, func() []string { return ns.behind(nil) })
+	all, err := ns.List(ctx)
+	for _, one := range all {
+		if one.Name == n.Name {
+			return one, nil
+		}
+	}
+	return api.Network{}, cmp.Or(err, error(errs.New(errs.Conflict, "network %s has just been removed", n.Name)))
+}
+
+// chooseMTU checks that the hosts' links carry an MTU. For 0 it returns the largest that they do, up to what Ethernet
+// leaves: a path may be narrower than the links at its ends. The least MTU is always possible, in fragments.
+func (ns *Networks) chooseMTU(s *record.State, asked int) (int, error) {
+	const ethernet = 1500
+	mtu := cmp.Or(asked, ethernet-routes.Overhead(netip.IPv4Unspecified()))
+	for _, h := range base.Sorted(s.Hosts) {
+		t := ns.fleet.Report(h.Name).Facts.Tunnel
+		if t.MTU == 0 {
+			continue
+		}
+		overhead := routes.Overhead(t.Tunnel.Addr())
+		if most := max(t.MTU-overhead, routes.MinMTU); asked > most {
+			return 0, errs.New(errs.Refused, "the link of host %s has an MTU of %d, which leaves %d for a network", h.Name, t.MTU, most).
+				WithNext("raise it, or leave out --mtu")
+		}
+		if asked == 0 {
+			mtu = min(mtu, max(min(t.MTU, ethernet)-overhead, routes.MinMTU))
+		}
+	}
+	return mtu, nil
+}
+
+// Remove implements api.Networker.
+func (ns *Networks) Remove(ctx context.Context, name string) error {
+	return ns.node.Record(ctx, record.NetworkRemove{Name: name})
+}
+
+// followWithin is how long a call waits for the hosts to take a change of the routes, and to say so.
+const followWithin = 3 * time.Second
+
+// Await waits for the hosts to take the routes as they are now, and returns those that have not, apart from some.
+func (ns *Networks) Await(ctx context.Context, except ...string) (late []string) {
+	var now routes.Version
+	ns.node.Read(func(s *record.State) { now = s.RoutesVersion() })
+	return await(ctx, followWithin, func() []string {
+		return slices.DeleteFunc(ns.behind(&now), func(h string) bool { return slices.Contains(except, h) })
+	})
+}
+
+func await(ctx context.Context, within time.Duration, late func() []string) (hosts []string) {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	wait.Until(ctx, 50*time.Millisecond, func() bool { hosts = late(); return len(hosts) == 0 })
+	return hosts
+}
+
+// behind returns the hosts that will have newer routes after their next heartbeats. If since is not nil, only changes up
+// to that version count.
+func (ns *Networks) behind(since *routes.Version) (hosts []string) {
+	ns.node.Read(func(s *record.State) {
+		want := *cmp.Or(since, new(s.RoutesVersion()))
+		for _, h := range base.Sorted(s.Hosts) {
+			have := ns.fleet.Report(h.Name).Facts.Routes
+			if why := ns.lacks(s, h.Name); why == notYet || why == "" && have.Count < want.Count {
+				hosts = append(hosts, h.Name)
+			}
+		}
+	})
+	return hosts
+}

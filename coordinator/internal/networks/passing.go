@@ -1,0 +1,165 @@
+package networks
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"drover/coordinator/internal/base"
+	"drover/coordinator/record"
+	"drover/internal/errs"
+	"drover/internal/reason"
+	"drover/internal/routes"
+	"drover/internal/wait"
+	workerapi "drover/worker/api"
+)
+
+// askWithin bounds a host's look through its connection tracker.
+const askWithin = 10 * time.Second
+
+// Passing implements api.Networker.
+func (ns *Networks) Passing(ctx context.Context, host string) ([]routes.Passing, error) {
+	return ns.ask(ctx, host, workerapi.PassingQuery{})
+}
+
+// ask returns nothing for a host that has never been part of a network.
+func (ns *Networks) ask(ctx context.Context, host string, q workerapi.PassingQuery) ([]routes.Passing, error) {
+	h, err := ns.node.Host(host)
+	if err != nil || h.Tunnel.Number == 0 {
+		return nil, err
+	}
+	worker, err := ns.fleet.Router(host)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	all, err := worker.Passing(ctx, q)
+	return all, errs.Wrap(err, "ask host %s which connections pass through it", host)
+}
+
+// Limits of Cut: the connections in one call, and how long their resets take to pass the host.
+const (
+	resetsAtOnce = 4096
+	resetsPass   = 200 * time.Millisecond
+)
+
+// Cut implements api.Networker. The owners reset their ends while the host still translates, so that the peers hear it.
+func (ns *Networks) Cut(ctx context.Context, host string) ([]routes.Passing, error) {
+	all, err := ns.ask(ctx, host, workerapi.PassingQuery{List: true})
+	all = slices.DeleteFunc(all, func(p routes.Passing) bool { return p.Count() == 0 })
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	for i, p := range all {
+		if err := ns.reset(ctx, p); err != nil {
+			return nil, errs.New(errs.KindOf(err), "reset the connections of %s that pass through %s: %w", p.Workload, host, err).WithNext("repeat the command")
+		}
+		all[i].Connections = nil
+		ns.node.Log.Info("connections were reset, so that a host can stop", "host", host, "workload", p.Workload, "connections", p.Count(), "by", base.By(ctx))
+	}
+	wait.Sleep(ctx, resetsPass)
+	_, err = ns.ask(ctx, host, workerapi.PassingQuery{Forget: true})
+	return all, err
+}
+
+func (ns *Networks) reset(ctx context.Context, p routes.Passing) error {
+	w, err := ns.node.Workload(p.Workload)
+	if err != nil || w.Ended() { // it has gone, and its end of each with it
+		return nil
+	}
+	if w.Migration != "" {
+		return errs.New(errs.Conflict, "migration %s moves it", w.Migration)
+	}
+	owner, err := ns.fleet.Router(w.Owner)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	for some := range slices.Chunk(p.Connections, resetsAtOnce) {
+		if err := owner.Reset(ctx, w.Name, some); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Depends returns what would break in the networks if the hosts were switched off now. A host that is silent carries
+// nothing that is known.
+func (ns *Networks) Depends(ctx context.Context, hosts []string) (all []reason.Reason) {
+	var used bool
+	ns.node.Read(func(s *record.State) { used = len(s.Routing.Networks) > 0 })
+	if !used {
+		return nil
+	}
+	if names := ns.Await(ctx, hosts...); len(names) > 0 {
+		all = append(all, reason.New(reason.WaitsForHost, "the newest routes have not reached %s, which may still send through %s", base.Listed(names), base.Listed(hosts)).
+			WithCommand("ask again in a few seconds"))
+	}
+	for _, host := range hosts {
+		if !ns.fleet.Silent(host, time.Now()) {
+			all = append(all, ns.through(ctx, host)...)
+		}
+	}
+	return append(all, ns.unclaimed(hosts)...)
+}
+
+// through returns a reason for each workload whose traffic passes through a host.
+func (ns *Networks) through(ctx context.Context, host string) []reason.Reason {
+	passing, err := ns.Passing(ctx, host)
+	if err != nil {
+		return []reason.Reason{reason.New(reason.WaitsForHost, "%v", err).WithCommand("ask again in a few seconds")}
+	}
+	return reasonsOf(host, passing)
+}
+
+func reasonsOf(host string, passing []routes.Passing) (all []reason.Reason) {
+	for _, p := range passing {
+		if p.Count() > 0 {
+			all = append(all, reason.New(reason.ConnectionsPass, "%s through %s (%s)", counted(p), host, kinds(p)).
+				WithCommand("if they may be reset: drover drain %s --cut-after 0s", host))
+		}
+		if p.Enters {
+			all = append(all, reason.New(reason.AddressUnsettled, "the network still delivers packets for %s to %s", p.Workload, host).
+				WithCommand("ask again in a few seconds; if that stays so, see to the routing daemon or the provider"))
+		}
+	}
+	return all
+}
+
+func counted(p routes.Passing) string {
+	if p.Count() == 1 {
+		return "1 connection of " + p.Workload + " passes"
+	}
+	return fmt.Sprintf("%d connections of %s pass", p.Count(), p.Workload)
+}
+
+func kinds(p routes.Passing) string {
+	var parts []string
+	for _, port := range slices.Sorted(maps.Keys(p.Incoming)) {
+		parts = append(parts, fmt.Sprintf("%d to port %d", p.Incoming[port], port))
+	}
+	if p.Outgoing > 0 {
+		parts = append(parts, fmt.Sprintf("%d outgoing", p.Outgoing))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// unclaimed returns a reason for each address that the provider may still route to one of the hosts.
+func (ns *Networks) unclaimed(hosts []string) (all []reason.Reason) {
+	ns.node.Read(func(s *record.State) {
+		for _, h := range base.Sorted(s.Hosts) {
+			for _, u := range ns.fleet.Report(h.Name).Facts.Tunnel.Unclaimed {
+				if slices.Contains(hosts, u.Entry) {
+					all = append(all, reason.New(reason.AddressUnsettled, "the provider still routes the address of %s to %s, and not to %s", u.Workload, u.Entry, h.Name).
+						WithCommand("ask again in a few seconds; drover show %s says if the hook fails", u.Workload))
+				}
+			}
+		}
+	})
+	return all
+}

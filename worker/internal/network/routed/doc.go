@@ -1,0 +1,18 @@
+// Package routed is a host's part of the cluster networks. It routes every workload's address to its owner through a
+// VXLAN tunnel, translates published ports and outgoing connections, and announces addresses.
+//
+// All state is in the kernel, so traffic goes on while the worker is down. The main routing table has up to three routes
+// to an address, and the first of them wins:
+//
+//  1. to the workload's link on this host or, from its freeze on, to the target of its move;
+//  2. to the owner that the record names;
+//  3. unreachable, for the whole range.
+//
+// A workload's link has a neighbour entry only while the workload is released. Until then the kernel queues what is
+// routed there. A source sends to that queue through a second tunnel device, whose packets are looked up in a table of
+// their own: the target's main table still leads to the source.
+//
+// A wrong route loses packets, and no more. Fences and the verdict decide which copy can answer.
+//
+// Start with Router, then read place.go and rules.go.
+package routed

@@ -1,0 +1,184 @@
+package routed
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/google/nftables"
+
+	"drover/internal/errs"
+	"drover/internal/routes"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/tcpdiag"
+)
+
+// Doors says through which hosts, by their numbers, a workload talks to the world outside the cluster's networks. They
+// go with its images, so that its connections go on from another host.
+type Doors struct {
+	// Host translates its outgoing connections, except those in Tails. It is 0 if nobody will.
+	Host  int    `json:"host,omitempty"`
+	Tails []Tail `json:"tails,omitempty"`
+	// Entry is where the network delivers its announced address, or 0.
+	Entry int `json:"entry,omitempty"`
+}
+
+// Tail is an outgoing connection that began on an earlier host.
+type Tail struct {
+	routes.Connection
+	Host int `json:"host"`
+}
+
+func keyOf(c routes.Connection) string {
+	return string(slices.Concat(c.Local.Addr().AsSlice(), portField(c.Local.Port()), c.Peer.Addr().AsSlice(), portField(c.Peer.Port())))
+}
+
+func tailOf(e nftables.SetElement) Tail {
+	end := func(b []byte) netip.AddrPort {
+		return netip.AddrPortFrom(addrOf(b[:len(b)-4]), binary.BigEndian.Uint16(b[len(b)-4:]))
+	}
+	half := len(e.Key) / 2
+	return Tail{routes.Connection{Local: end(e.Key[:half]), Peer: end(e.Key[half:])}, routes.NumberOf(addrOf(e.Val))}
+}
+
+// DoorsOf returns the doors of a frozen workload. moves says that this host is there for it afterwards; it may not be
+// when a restore point is restored.
+func (r *Router) DoorsOf(addr netip.Addr, moves bool) (d Doors, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if n, _ := r.view.NetworkOf(addr); n.Announce != routes.Private {
+		if moves {
+			d.Entry = r.tunnel.number
+			if earlier := entryOf(addr); earlier != 0 {
+				d.Entry = earlier
+			}
+		}
+		return d, nil
+	}
+	if moves {
+		d.Host = r.tunnel.number
+	}
+	all, err := elementsOf(tails(addr))
+	for _, e := range all {
+		if bytes.HasPrefix(e.Key, addr.AsSlice()) {
+			d.Tails = append(d.Tails, tailOf(e))
+		}
+	}
+	return d, errs.WrapAs(errs.Failed, err, "list the connections of %s through other hosts", addr)
+}
+
+// entryOf returns the number of the host to which the network may still deliver an address that is here, or 0.
+func entryOf(addr netip.Addr) int {
+	find := func(s *nftables.Set) (value []byte, found bool) {
+		all, _ := elementsOf(s) // without the set, nothing is sent both ways
+		if i := slices.IndexFunc(all, func(e nftables.SetElement) bool { return addrOf(e.Key) == addr }); i >= 0 {
+			return all[i].Val, true
+		}
+		return nil, false
+	}
+	if host, known := find(entry(addr)); known {
+		if _, still := find(unsettled(addr)); still {
+			return routes.NumberOf(addrOf(host))
+		}
+	}
+	return 0
+}
+
+// Arrive gives a workload that is being restored its doors. open are its connections.
+func (r *Router) Arrive(addr netip.Addr, d Doors, open []routes.Connection) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	earlier := map[routes.Connection]int{}
+	for _, t := range d.Tails {
+		earlier[t.Connection] = t.Host
+	}
+	here := Doors{Entry: d.Entry}
+	for _, c := range open {
+		_, inside := r.view.NetworkOf(c.Peer.Addr())
+		if c.Local.Addr() != addr || inside || routes.HostRange(addr).Contains(c.Peer.Addr()) {
+			continue
+		}
+		host, older := earlier[c]
+		if !older {
+			host = d.Host
+		}
+		here.Tails = append(here.Tails, Tail{c, host})
+	}
+	return errs.WrapAs(errs.Failed, r.setDoorsLocked(addr, here), "lead the connections of %s through the hosts where they began", addr)
+}
+
+func (r *Router) setDoorsLocked(addr netip.Addr, d Doors) error {
+	elsewhere := func(host int) bool { return host != 0 && host != r.tunnel.number }
+	key, want := addr.AsSlice(), map[string][]byte{}
+	for _, t := range d.Tails {
+		if elsewhere(t.Host) {
+			want[keyOf(t.Connection)] = routes.HostAddress(t.Host, addr).AsSlice()
+		}
+	}
+	_, err := replace(tails(addr), key, want)
+	if !elsewhere(d.Entry) || r.cfg.NoSourceFilter {
+		return errors.Join(err, take(unsettled(addr), key), take(entry(addr), key))
+	}
+	return errors.Join(err, put(entry(addr), key, routes.HostAddress(d.Entry, addr).AsSlice()), put(unsettled(addr), key, nil))
+}
+
+// pruneTails forgets the connections that have ended, so that a later one with the same ports begins here.
+func (r *Router) pruneTails() {
+	r.mu.Lock()
+	families := familiesOf(r.view.Networks)
+	r.mu.Unlock()
+	for _, like := range families {
+		all, _ := elementsOf(tails(like)) // repair sees to a missing table
+		byAddress := map[netip.Addr]map[string][]byte{}
+		for _, e := range all {
+			addr := tailOf(e).Local.Addr()
+			if byAddress[addr] == nil {
+				byAddress[addr] = map[string][]byte{}
+			}
+			byAddress[addr][string(e.Key)] = e.Val
+		}
+		for addr, have := range byAddress {
+			r.keepOpen(addr, have)
+		}
+	}
+}
+
+// keepOpen keeps those tails of an address that have a socket. A workload that is not released may get its sockets yet.
+func (r *Router) keepOpen(addr netip.Addr, have map[string][]byte) {
+	var name string
+	released := func(h *netlink.Handle, p place) error {
+		if name, _ = r.routeOfLocked(addr); name == "" || !p.released(h) {
+			return errNotReleased
+		}
+		return nil
+	}
+	if r.at(addr, "look at", released) != nil {
+		return
+	}
+	var sockets []tcpdiag.Socket
+	if network.Within(r.cfg.NetNS(name), func() (err error) { sockets, err = tcpdiag.List(tcpdiag.Connected); return err }) != nil {
+		return // it is being removed
+	}
+	open := map[string][]byte{}
+	for _, s := range sockets {
+		if key := keyOf(routes.Connection{Local: s.Local, Peer: s.Remote}); have[key] != nil {
+			open[key] = have[key]
+		}
+	}
+	if len(open) == len(have) {
+		return
+	}
+	_ = r.at(addr, "prune", func(h *netlink.Handle, p place) error { // it is tried again
+		if err := released(h, p); err != nil {
+			return err
+		}
+		_, err := replace(tails(addr), addr.AsSlice(), open)
+		return err
+	})
+}
+
+var errNotReleased = errors.New("its workload does not run here")

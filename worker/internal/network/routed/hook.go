@@ -1,0 +1,211 @@
+package routed
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"drover/internal/routes"
+)
+
+const (
+	hookWithin = time.Minute
+	// An address is checked every checkSoon until it has been here for settleTime, and then every checkEvery.
+	checkSoon, settleTime, checkEvery = time.Second, 15 * time.Second, time.Minute
+	// claimAgain is how long a provider has to follow a claim. retryEvery is the pause after a claim that failed.
+	claimAgain, retryEvery = 30 * time.Second, 3 * time.Second
+	// overdue is when a claim that the provider has not followed is a trouble.
+	overdue = 2 * time.Minute
+	// confirmedFor is how long a leader's word that this host owns an address lets it claim that again. Providers know no
+	// epochs: a host that is cut off must not take the address from its successor.
+	confirmedFor = 3 * time.Second
+	hooksAtOnce  = 8
+)
+
+// claim is an address that a provider is to route to this host.
+type claim struct {
+	workload, network string
+	released          bool      // here, and not claimed since
+	since             time.Time // when it came here, or was last found to be elsewhere
+	claimed, next     time.Time
+	here              bool   // by the last check
+	entry             string // the host that the provider has routed it to
+	failure           string
+	busy              bool
+}
+
+// claims are those of the released workloads on this host.
+type claims struct {
+	wake chan struct{}
+
+	mu sync.Mutex
+	of map[netip.Addr]*claim
+}
+
+// add begins to keep an address claimed. anew has it claimed at once; otherwise it is checked first.
+func (cs *claims) add(addr netip.Addr, workload, network string, anew bool) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.of == nil {
+		cs.of = map[netip.Addr]*claim{}
+	}
+	if cs.of[addr] == nil || anew {
+		cs.of[addr] = &claim{workload: workload, network: network, released: anew, since: time.Now()}
+	}
+	nudge(cs.wake)
+}
+
+func (cs *claims) drop(addr netip.Addr) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	delete(cs.of, addr)
+}
+
+func (cs *claims) unclaimed() (all []routes.Unclaimed) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for _, c := range cs.of {
+		if !c.here {
+			all = append(all, routes.Unclaimed{Workload: c.workload, Entry: c.entry, Why: c.failure})
+		}
+	}
+	slices.SortFunc(all, func(a, b routes.Unclaimed) int { return strings.Compare(a.Workload, b.Workload) })
+	return all
+}
+
+func (cs *claims) trouble(workload string) string {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for addr, c := range cs.of {
+		if c.workload == workload && c.failure != "" {
+			return fmt.Sprintf("the provider does not route %s to its host, and this is tried again: %s", addr, c.failure)
+		}
+	}
+	return ""
+}
+
+// keepClaims calls the hook for each address that is due, until ctx is done.
+func (r *Router) keepClaims(ctx context.Context) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	room := make(chan struct{}, hooksAtOnce)
+	for {
+		var tick <-chan time.Time
+		r.claims.mu.Lock()
+		for addr, c := range r.claims.of {
+			if tick == nil {
+				tick = time.After(checkSoon / 4)
+			}
+			if !c.busy && time.Now().After(c.next) {
+				c.busy = true
+				calls.Go(func() {
+					room <- struct{}{}
+					defer func() { <-room }()
+					r.tend(ctx, addr, c)
+				})
+			}
+		}
+		r.claims.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.claims.wake:
+		case <-tick:
+		}
+	}
+}
+
+// tend checks one address, and claims it if that is due.
+func (r *Router) tend(ctx context.Context, addr netip.Addr, shared *claim) {
+	current := func(f func()) bool {
+		r.claims.mu.Lock()
+		defer r.claims.mu.Unlock()
+		f()
+		return r.claims.of[addr] == shared
+	}
+	var c claim
+	entry := r.entryHost(addr)
+	if !current(func() { shared.entry = entry; c = *shared }) {
+		return
+	}
+	var err error
+	if !c.released {
+		if err = r.callHook(ctx, "check", addr, c); err != nil && c.here {
+			c.since, c.claimed = time.Now(), time.Time{}
+		}
+		c.here = err == nil
+	}
+	c.next = time.Now().Add(checkSoon)
+	switch {
+	case c.here:
+		if c.failure = ""; time.Since(c.since) > settleTime {
+			c.next = time.Now().Add(checkEvery)
+		}
+	case (c.released || time.Since(c.claimed) > claimAgain && r.confirmed(c.workload)) && current(func() {}):
+		if err := r.callHook(ctx, "claim", addr, c); err != nil {
+			if c.failure == "" && ctx.Err() == nil {
+				r.cfg.Log.Warn("an address could not be claimed; retrying", "workload", c.workload, "address", addr, "error", err)
+			}
+			c.failure, c.next = err.Error(), time.Now().Add(retryEvery)
+		} else if c.claimed = time.Now(); time.Since(c.since) < overdue {
+			c.failure = ""
+		}
+	case time.Since(c.since) > overdue && err != nil:
+		c.failure = err.Error()
+	}
+	c.released, c.busy = false, false
+	current(func() { *shared = c })
+}
+
+// confirmed reports whether a leader has just said that this host owns a workload.
+func (r *Router) confirmed(workload string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.view.Routes[workload].Owner == r.cfg.Host && time.Since(r.heard) < confirmedFor
+}
+
+// entryHost names the host of entryOf, or returns "".
+func (r *Router) entryHost(addr netip.Addr) string {
+	number := entryOf(addr)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name, m := range r.view.Members {
+		if m.Number == number {
+			return name
+		}
+	}
+	return ""
+}
+
+// lastWords keeps the end of what is written to it.
+type lastWords struct{ text []byte }
+
+func (w *lastWords) Write(b []byte) (int, error) {
+	const most = 200
+	w.text = append(w.text, b...)
+	w.text = w.text[max(0, len(w.text)-most):]
+	return len(b), nil
+}
+
+func (r *Router) callHook(ctx context.Context, verb string, addr netip.Addr, c claim) error {
+	ctx, cancel := context.WithTimeout(ctx, hookWithin)
+	defer cancel()
+	var said lastWords
+	cmd := exec.CommandContext(ctx, r.cfg.Hook, verb, addr.String())
+	cmd.Env = append(os.Environ(), "DROVER_WORKLOAD="+c.workload, "DROVER_NETWORK="+c.network, "DROVER_HOST="+r.cfg.Host)
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &said, &said, time.Second
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	if err := cmd.Run(); err != nil && (cmd.ProcessState == nil || !cmd.ProcessState.Success()) {
+		return fmt.Errorf("%s %s %s: %w: %q", r.cfg.Hook, verb, addr, err, bytes.TrimSpace(said.text))
+	}
+	return nil
+}

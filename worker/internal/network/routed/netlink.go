@@ -1,0 +1,70 @@
+package routed
+
+import (
+	"encoding/binary"
+	"net"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/routes"
+)
+
+// ours is the protocol number by which drover knows its routes and rules.
+const ours = 203
+
+func withHandle(f func(*netlink.Handle) error) error {
+	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		return errs.New(errs.Failed, "open a netlink socket: %w", err)
+	}
+	defer h.Close()
+	return f(h)
+}
+
+// setDestination tells a tunnel link the address and port of a member. The library cannot give a port.
+func setDestination(index int, m routes.Member) error {
+	req := nl.NewNetlinkRequest(unix.RTM_NEWNEIGH, unix.NLM_F_CREATE|unix.NLM_F_REPLACE|unix.NLM_F_ACK)
+	req.AddData(&netlink.Ndmsg{Family: unix.AF_BRIDGE, Index: uint32(index), State: netlink.NUD_PERMANENT, Flags: netlink.NTF_SELF})
+	req.AddData(nl.NewRtAttr(netlink.NDA_LLADDR, macOf(m.Number)))
+	req.AddData(nl.NewRtAttr(netlink.NDA_DST, m.Tunnel.Addr().AsSlice()))
+	req.AddData(nl.NewRtAttr(netlink.NDA_PORT, binary.BigEndian.AppendUint16(nil, m.Tunnel.Port())))
+	_, err := req.Execute(unix.NETLINK_ROUTE, 0)
+	return err
+}
+
+// removeRoute removes the route that has the same destination, table and priority, and the same link if it names one.
+func removeRoute(h *netlink.Handle, r netlink.Route) error {
+	r = netlink.Route{Dst: r.Dst, Table: r.Table, Priority: r.Priority, LinkIndex: r.LinkIndex, Protocol: ours, Scope: netlink.SCOPE_NOWHERE}
+	return errs.Except(h.RouteDel(&r), unix.ESRCH, unix.ENODEV)
+}
+
+// ourRoutes lists drover's routes in all tables.
+func ourRoutes(h *netlink.Handle) ([]netlink.Route, error) {
+	return h.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Protocol: ours}, netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
+}
+
+func linkAt(index int) netlink.Link {
+	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
+}
+
+func familyOf(a netip.Addr) int {
+	if a.Is4() {
+		return unix.AF_INET
+	}
+	return unix.AF_INET6
+}
+
+func addrOf(ip net.IP) netip.Addr {
+	addr, _ := netip.AddrFromSlice(ip)
+	return addr.Unmap()
+}
+
+func ipNet(p netip.Prefix) *net.IPNet {
+	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
+}
+
+func only(a netip.Addr) *net.IPNet { return ipNet(netip.PrefixFrom(a, a.BitLen())) }

@@ -1,0 +1,133 @@
+package routed
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/routes"
+	"drover/worker/internal/network"
+	"drover/worker/internal/network/tcpdiag"
+)
+
+// flowFilter selects entries of the connection tracker.
+type flowFilter func(*netlink.ConntrackFlow) bool
+
+// MatchConntrackFlow implements netlink.CustomConntrackFilter.
+func (f flowFilter) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool { return f(flow) }
+
+func forgetFlows(like netip.Addr, which flowFilter) {
+	_, _ = netlink.ConntrackDeleteFilters(netlink.ConntrackTable, netlink.InetFamily(familyOf(like)), which) // they expire anyway
+}
+
+// forgetFlowsOf drops the translations for addresses that their workloads have given up.
+func forgetFlowsOf(gone []netip.Addr) {
+	for _, like := range both {
+		if slices.ContainsFunc(gone, func(a netip.Addr) bool { return a.Is4() == like.Is4() }) {
+			forgetFlows(like, func(f *netlink.ConntrackFlow) bool {
+				return slices.Contains(gone, addrOf(f.Forward.SrcIP)) || slices.Contains(gone, addrOf(f.Reverse.SrcIP))
+			})
+		}
+	}
+}
+
+// forgetDatagramsTo drops the untranslated flows to ports that have just been published. A client that goes on sending
+// would keep its flow, and never reach the workload.
+func forgetDatagramsTo(like netip.Addr, ports []uint16) {
+	if len(ports) > 0 {
+		forgetFlows(like, func(f *netlink.ConntrackFlow) bool {
+			return f.Forward.Protocol == unix.IPPROTO_UDP && slices.Contains(ports, f.Forward.DstPort) &&
+				f.Reverse.SrcIP.Equal(f.Forward.DstIP) && f.Reverse.DstIP.Equal(f.Forward.SrcIP)
+		})
+	}
+}
+
+// census counts what passes through the host, by the addresses of the workloads that are elsewhere.
+type census struct {
+	of     map[netip.Addr]*routes.Passing
+	tunnel tunnel
+	list   bool
+}
+
+// count counts a flow, and reports whether it is an open connection that the host translates for one of the workloads.
+func (c census) count(f *netlink.ConntrackFlow) bool {
+	tcp, ok := f.ProtoInfo.(*netlink.ProtoInfoTCP)
+	if !ok || tcp.State < nl.TCP_CONNTRACK_ESTABLISHED || tcp.State > nl.TCP_CONNTRACK_CLOSE_WAIT {
+		return false
+	}
+	ends := func(t netlink.IPTuple) routes.Connection {
+		return routes.Connection{Local: netip.AddrPortFrom(addrOf(t.SrcIP), t.SrcPort), Peer: netip.AddrPortFrom(addrOf(t.DstIP), t.DstPort)}
+	}
+	out, back, passes := ends(f.Forward), ends(f.Reverse), false
+	if p := c.of[back.Local.Addr()]; p != nil && back.Local.Addr() != out.Peer.Addr() && back.Peer.Addr() == c.tunnel.own(back.Peer.Addr()) {
+		if p.Incoming[out.Peer.Port()]++; c.list {
+			p.Connections = append(p.Connections, back)
+		}
+		passes = true
+	}
+	if p := c.of[out.Local.Addr()]; p != nil && back.Peer.Addr() != out.Local.Addr() {
+		if p.Outgoing++; c.list {
+			p.Connections = append(p.Connections, out)
+		}
+		passes = true
+	}
+	return passes
+}
+
+// Passing returns what goes through this host for workloads that are elsewhere, by name. list names each connection, and
+// forget stops translating them.
+func (r *Router) Passing(list, forget bool) ([]routes.Passing, error) {
+	r.mu.Lock()
+	c, families := census{map[netip.Addr]*routes.Passing{}, r.tunnel, list}, familiesOf(r.view.Networks)
+	for name, route := range r.view.Routes {
+		if route.Owner != r.cfg.Host {
+			c.of[route.Address] = &routes.Passing{Workload: name, Incoming: map[uint16]int{}}
+		}
+	}
+	r.mu.Unlock()
+	for _, like := range families {
+		if _, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, netlink.InetFamily(familyOf(like)),
+			flowFilter(func(f *netlink.ConntrackFlow) bool { return c.count(f) && forget })); err != nil {
+			return nil, errs.New(errs.Failed, "list the tracked connections: %w", err)
+		}
+		entered, _ := elementsOf(entering(like)) // without the table, nothing is forwarded
+		for _, e := range entered {
+			if p := c.of[addrOf(e.Key)]; p != nil {
+				p.Enters = true
+			}
+		}
+	}
+	var all []routes.Passing
+	for p := range maps.Values(c.of) {
+		if p.Count() > 0 || p.Enters {
+			all = append(all, *p)
+		}
+	}
+	slices.SortFunc(all, func(a, b routes.Passing) int { return strings.Compare(a.Workload, b.Workload) })
+	return all, nil
+}
+
+// Reset resets connections of a workload that has a namespace here. Its program gets an error, and the peer a reset.
+func (r *Router) Reset(workload string, connections []routes.Connection) error {
+	named := map[routes.Connection]bool{}
+	for _, c := range connections {
+		named[c] = true
+	}
+	err := network.Within(r.cfg.NetNS(workload), func() error {
+		all, err := tcpdiag.List(tcpdiag.Connected)
+		if err != nil {
+			return err
+		}
+		return tcpdiag.Destroy(slices.DeleteFunc(all, func(s tcpdiag.Socket) bool { return !named[routes.Connection{Local: s.Local, Peer: s.Remote}] }))
+	})
+	if errs.KindOf(err) == errs.NotFound { // its connections have ended with it
+		return nil
+	}
+	return errs.WrapAs(errs.Failed, err, "reset connections of workload %s", workload)
+}

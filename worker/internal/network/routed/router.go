@@ -1,0 +1,295 @@
+package routed
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"drover/internal/durable"
+	"drover/internal/errs"
+	"drover/internal/routes"
+	"drover/internal/wait"
+)
+
+// Defaults of Settings.
+const (
+	DefaultPort          = 7203
+	DefaultMark          = 53763
+	DefaultTable         = 7203
+	DefaultAnnounceTable = 7204
+)
+
+// Settings are what a host's configuration says about networks. The zero value has the defaults.
+type Settings struct {
+	Address string // of the tunnel: an IP address or a name
+	Port    int
+	// Mark and Table steer packets to the queue of a move's target. AnnounceTable is for a routing daemon to export.
+	Mark, Table, AnnounceTable int
+	Hook                       string // the program that claims addresses from a provider
+	// NoSourceFilter says that the network accepts an announced address as a source from any host.
+	NoSourceFilter bool
+}
+
+// Config is what a Router is opened with.
+type Config struct {
+	Settings
+	Host             string
+	StateDir, RunDir string
+	NetNS            func(workload string) string // returns the path of a workload's namespace
+	Log              *slog.Logger
+}
+
+// Router carries out the record's routes on this host. It changes nothing until the cluster has a network. It is safe
+// for concurrent use.
+type Router struct {
+	cfg     Config
+	report  atomic.Pointer[routes.Report]
+	claims  claims
+	probes  probes
+	address lookup        // used by repair alone
+	dirty   chan struct{} // the view is to be saved
+	due     chan struct{} // the tunnel's address is to be looked up
+
+	mu         sync.Mutex
+	view       routes.View
+	cordoned   bool
+	heard      time.Time // when the leader last confirmed the view
+	end        underlay
+	tunnel     tunnel // zero unless the view is carried out
+	diversions map[netip.Addr]netip.Addr
+}
+
+// stored is the file from which a host that has booted knows its routes.
+type stored struct {
+	Format   int         `json:"format"`
+	View     routes.View `json:"view"`
+	Cordoned bool        `json:"cordoned,omitempty"`
+}
+
+const storedFormat = 1
+
+// Open carries out the routes that this host had last. A failure shows in Report, and Run tries again.
+func Open(ctx context.Context, cfg Config) *Router {
+	cfg.Port, cfg.Mark = cmp.Or(cfg.Port, DefaultPort), cmp.Or(cfg.Mark, DefaultMark)
+	cfg.Table, cfg.AnnounceTable = cmp.Or(cfg.Table, DefaultTable), cmp.Or(cfg.AnnounceTable, DefaultAnnounceTable)
+	r := &Router{cfg: cfg, dirty: make(chan struct{}, 1), due: make(chan struct{}, 1), diversions: map[netip.Addr]netip.Addr{}}
+	r.claims.wake = make(chan struct{}, 1)
+	var s stored
+	b, err := os.ReadFile(r.file())
+	if err == nil {
+		err = json.Unmarshal(b, &s)
+	}
+	if err == nil && s.Format == storedFormat {
+		r.view, r.cordoned = s.View, s.Cordoned
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		cfg.Log.Warn("the stored routes cannot be read; the leader will send them again", "file", r.file(), "error", err)
+	}
+	r.endProbe(ctx)
+	r.repair(ctx)
+	return r
+}
+
+func (r *Router) file() string { return filepath.Join(r.cfg.StateDir, "routes.json") }
+
+// Report returns what this host tells the leader.
+func (r *Router) Report() (routes.Report, routes.Version) {
+	report := *r.report.Load()
+	report.Unclaimed = r.claims.unclaimed()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return report, r.view.Version
+}
+
+// Trouble says why clients may not reach a workload of a network, or returns "".
+func (r *Router) Trouble(workload string) string {
+	if problem := r.report.Load().Problem; problem != "" {
+		return "its host does not route its network: " + problem
+	}
+	return r.claims.trouble(workload)
+}
+
+// Take carries out a leader's reply to a heartbeat. u is nil if the routes are as they were.
+func (r *Router) Take(u *routes.Update, cordoned bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if u != nil && (!u.Follows(r.view.Version) || u.Version == routes.Version{} && r.ownsAnyLocked()) {
+		return // a record that has never had a network cannot explain those of the workloads here
+	}
+	r.heard = time.Now()
+	ports := cordoned != r.cordoned
+	if r.cordoned = cordoned; u == nil && (!ports || len(r.view.Networks) == 0) {
+		return
+	}
+	if u == nil {
+		u = &routes.Update{View: routes.View{Version: r.view.Version, Networks: r.view.Networks}, Since: r.view.Version}
+	}
+	was := map[string]routes.Route{}
+	for name := range u.Routes {
+		was[name] = r.view.Routes[name]
+	}
+	if len(u.Members) > 0 {
+		for name, route := range r.view.Routes {
+			if _, changed := u.Members[route.Owner]; changed {
+				was[name] = route
+			}
+		}
+	}
+	_, own := u.Members[r.cfg.Host]
+	whole := u.Since == routes.Version{} || own || !reflect.DeepEqual(u.Networks, r.view.Networks) || r.tunnel.index == 0
+	if r.view.Apply(*u); whole {
+		r.noteLocked(r.syncLocked())
+	} else if err := r.changeLocked(was, len(u.Members) > 0, ports); err != nil {
+		r.noteLocked(err)
+	}
+	if nudge(r.dirty); !r.end.at.IsValid() {
+		nudge(r.due)
+	}
+}
+
+// nudge wakes the reader of a channel that has room for one.
+func nudge(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+func (r *Router) ownsAnyLocked() bool {
+	for _, route := range r.view.Routes {
+		if route.Owner == r.cfg.Host && exists(LinkOf(route.Address)) {
+			return true
+		}
+	}
+	return false
+}
+
+// noteLocked publishes the outcome of carrying out the view.
+func (r *Router) noteLocked(err error) {
+	report := routes.Report{Member: routes.Member{Number: r.view.Members[r.cfg.Host].Number, Tunnel: r.end.at}, MTU: r.end.mtu}
+	if err != nil {
+		report.Problem = err.Error()
+		if next := errs.NextOf(err); next != "" {
+			report.Problem += "; " + next
+		}
+	}
+	if was := r.report.Swap(&report); err != nil && (was == nil || was.Problem != report.Problem) {
+		r.cfg.Log.Warn("this host does not route the cluster's networks; retrying", "error", report.Problem)
+	}
+}
+
+// repairEvery is how often Run looks whether other software has removed something, as a firewall's reload does.
+const repairEvery = 3 * time.Second
+
+// Run keeps the routes in force, stores them and claims announced addresses, until ctx is done. It leaves the kernel's
+// state as it is.
+func (r *Router) Run(ctx context.Context) {
+	var work sync.WaitGroup
+	defer work.Wait()
+	work.Go(func() { r.keepClaims(ctx) })
+	work.Go(func() {
+		for wait.On(ctx, r.dirty) == nil {
+			r.save()
+		}
+	})
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.due:
+		case <-time.After(repairEvery):
+		}
+		r.repair(ctx)
+		r.pruneTails()
+	}
+}
+
+// repair carries out the whole view again if that has failed, or something of it is missing.
+func (r *Router) repair(ctx context.Context) {
+	r.mu.Lock()
+	used := len(r.view.Networks) > 0
+	r.mu.Unlock()
+	addr, err := r.address.find(ctx, r.cfg.Address, used)
+	end := underlayAt(addr, r.cfg.Port)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	changed := end != r.end
+	switch r.end = end; {
+	case len(r.view.Networks) == 0 && r.tunnel.index == 0:
+		r.noteLocked(nil)
+	case err != nil:
+		r.noteLocked(err)
+	case changed || r.report.Load().Problem != "" || !r.intactLocked():
+		r.noteLocked(r.syncLocked())
+	default:
+		r.passDockerLocked()
+	}
+}
+
+func (r *Router) save() {
+	r.mu.Lock()
+	b, err := json.Marshal(stored{storedFormat, r.view, r.cordoned})
+	none := r.view.Version == routes.Version{}
+	r.mu.Unlock()
+	if none {
+		err = errs.Except(os.Remove(r.file()), fs.ErrNotExist)
+	} else if err == nil {
+		err = durable.Replace(r.file(), b)
+	}
+	if err != nil {
+		r.cfg.Log.Warn("after a reboot this host has its routes only when a leader answers", "error", err)
+	}
+}
+
+// knownWithin is how long a workload's start waits for its network, which comes with the next heartbeats.
+const knownWithin = 5 * time.Second
+
+// Network returns the network of an address, once this host routes it. It fails with errs.Refused if the host cannot
+// have a workload in it.
+func (r *Router) Network(ctx context.Context, addr netip.Addr) (routes.Network, error) {
+	for end := time.Now().Add(knownWithin); ; {
+		r.mu.Lock()
+		n, known := r.view.NetworkOf(addr)
+		known = known && r.tunnel.index != 0
+		r.mu.Unlock()
+		switch {
+		case known && n.Announce == routes.Hook && r.cfg.Hook == "":
+			return n, errs.New(errs.Refused, "network %s is announced by a hook, and host %s has none", n.Name, r.cfg.Host).
+				WithNext("set announce_hook in its worker's configuration, and restart the worker")
+		case known:
+			return n, nil
+		case time.Now().After(end) || !wait.Sleep(ctx, 20*time.Millisecond):
+			why := cmp.Or(r.report.Load().Problem, "no leader has told it of the network")
+			return n, errs.New(errs.Refused, "host %s does not route %s: %s", r.cfg.Host, addr, why).WithNext("drover networks shows the state of the hosts")
+		}
+	}
+}
+
+// Other returns the workload to which the record has given an address, unless that is the named one.
+func (r *Router) Other(workload string, addr netip.Addr) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if name, _ := r.routeOfLocked(addr); name != workload {
+		return name
+	}
+	return ""
+}
+
+// routeOfLocked returns the workload that has an address, and its route.
+func (r *Router) routeOfLocked(addr netip.Addr) (string, routes.Route) {
+	for name, route := range r.view.Routes {
+		if route.Address == addr {
+			return name, route
+		}
+	}
+	return "", routes.Route{}
+}

@@ -1,0 +1,267 @@
+package routed
+
+import (
+	"encoding/binary"
+	"errors"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	mdnetlink "github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/errs"
+	"drover/internal/routes"
+	"drover/worker/internal/network"
+)
+
+// Priorities of the chains.
+const (
+	beforeFences = -310 // and so before the connection tracker
+	afterDNAT    = -99  // other software's translations come first
+	beforeSNAT   = 99
+	last         = 300
+)
+
+// Of include/uapi/linux/netfilter: NFT_DYNSET_OP_DELETE, the state "invalid" and IPS_DST_NAT.
+const deleteElement, invalid, wasDNAT = 2, 1, 1 << 5
+
+// ruleset writes the chains of one family.
+type ruleset struct {
+	c     *nftables.Conn
+	table *nftables.Table
+	like  netip.Addr
+	r     *Router
+	// The ranges of the networks: all, the private and the announced ones.
+	all, private, announced []netip.Prefix
+}
+
+// loadRulesLocked replaces the rules of each family in one transaction, and keeps the elements of the sets. It removes a
+// table that is not needed.
+func (r *Router) loadRulesLocked() error {
+	for _, like := range both {
+		s := ruleset{table: tableFor(like, tableName), like: like, r: r}
+		for _, n := range r.view.Networks {
+			switch {
+			case n.Range.Addr().Is4() != like.Is4():
+				continue
+			case n.Announce == routes.Private:
+				s.private = append(s.private, n.Range)
+			default:
+				s.announced = append(s.announced, n.Range)
+			}
+			s.all = append(s.all, n.Range)
+		}
+		carries := len(r.view.Networks) > 0 && like.Is4() == r.end.at.Addr().Is4()
+		if !carries && len(s.all) == 0 && hasTable(like) != nil {
+			continue
+		}
+		if err := s.load(carries); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// load writes the table. carries says that the tunnel's own packets are of this family.
+func (s ruleset) load(carries bool) (err error) {
+	if s.c, err = nftables.New(nftables.WithSockOptions(roomy)); err != nil {
+		return err
+	}
+	if s.c.AddTable(s.table); len(s.all) == 0 {
+		if s.c.DelTable(s.table); !carries {
+			return s.c.Flush()
+		}
+		s.c.AddTable(s.table)
+	}
+	for _, set := range []func(netip.Addr) *nftables.Set{members, published, tails, entry, unsettled, entering, away, waiting} {
+		err = errors.Join(err, s.c.AddSet(set(s.like), nil))
+	}
+	if carries {
+		s.guardPort()
+	}
+	if len(s.all) > 0 {
+		s.steer()
+		s.publish()
+		s.leave()
+	}
+	if err := errors.Join(err, s.c.Flush()); err != nil || !carries {
+		return err
+	}
+	return s.r.admitLocked()
+}
+
+// admitLocked opens the tunnel's port to the members, and to nobody else.
+func (r *Router) admitLocked() error {
+	like, allowed := r.end.at.Addr(), map[string][]byte{}
+	for _, m := range r.view.Members {
+		if m.Tunnel.Addr().Is4() == like.Is4() {
+			allowed[string(m.Tunnel.Addr().AsSlice())] = nil
+		}
+	}
+	_, err := replace(members(like), nil, allowed)
+	return err
+}
+
+func (s ruleset) filter(name string, hook *nftables.ChainHook, priority int) func(...part) {
+	return addChain(s.c, s.table, name, nftables.ChainTypeFilter, hook, priority)
+}
+
+// guardPort lets only members send to the tunnel. A workload's packets would leave with a member's address.
+func (s ruleset) guardPort() {
+	input, port := s.filter("input", nftables.ChainHookInput, 0), portIs(s.r.cfg.Port)
+	input(isUDP, port, not(in(source, s.like, members(s.like))), drop)
+	input(isUDP, port, fromOurs, drop)
+	s.filter("forward", nftables.ChainHookForward, 0)(fromOurs, isUDP, port, in(destination, s.like, members(s.like)), drop)
+}
+
+// sendOn sends a packet to the gateway in the first register through a link, past the fences of the host.
+func sendOn(index int) part {
+	return slices.Concat(mark(network.CRIUMark), load(second, native(uint32(index))), duplicate, drop)
+}
+
+// steer writes what is decided before the connection tracker and the fences see a packet.
+func (s ruleset) steer() {
+	like, own := s.like, s.r.tunnel.own(s.like)
+	tunnelIndex, queueIndex := s.r.tunnel.index, s.r.tunnel.queue
+	add := s.filter("prerouting", nftables.ChainHookPrerouting, beforeFences)
+	add(marked(network.CRIUMark), accept)
+	for _, p := range s.private {
+		if s.r.end.link != "" {
+			add(from(s.r.end.link), within(destination, p), drop) // a neighbour could route the range to this host
+		}
+	}
+	for _, p := range s.announced {
+		outside := slices.Concat(within(destination, p), not(fromOurs), not(from("lo")))
+		add(outside, note(destination, like, entering(like), unix.NFT_DYNSET_OP_UPDATE))
+		add(outside, in(destination, like, unsettled(like)), note(destination, like, unsettled(like), deleteElement))
+	}
+
+	// Addresses that the host holds. Their packets are sent on or queued, and their answers come through the tunnel.
+	add(from(queueLink), mapped(destination, like, waiting(like), second), load(1, nextHop(like).AsSlice()), mark(network.CRIUMark), duplicate, drop)
+	add(mapped(destination, like, away(like), 1), sendOn(queueIndex))
+	answers := slices.Concat(from(TunnelLink), in(source, like, away(like)))
+	add(answers, not(local(destination)), mark(network.CRIUMark))
+	add(answers, is(destination, own), mark(network.CRIUMark))
+	// The host's own packets take the loopback to the rule above: TCP would hear of a drop on the way out, and count the
+	// segment as unsent. They have CRIU's mark as far as the loopback, and a priority that tells them from CRIU's own.
+	s.filter("output", nftables.ChainHookOutput, beforeFences)(
+		not(marked(network.CRIUMark)), in(destination, like, away(like)), not(in(source, like, away(like))),
+		mark(network.CRIUMark), setMeta(expr.MetaKeyPRIORITY, s.r.cfg.Mark))
+
+	n := words(like)
+	add(fromOurs, isTCP, part{
+		loadAddress(source, like, first), loadPort(source, first+n), loadAddress(destination, like, first+n+1), loadPort(destination, first+2*n+1),
+		lookUp(tails(like), first, 1),
+	}, load(second, native(uint32(tunnelIndex))), duplicate, drop)
+
+	// Only what this host translates or receives is tracked. Of all else it may see one direction, or a packet twice.
+	add(local(destination), accept)
+	add(is(source, probeAddress(like)), accept)
+	for _, p := range append(slices.Clip(s.all), routes.HostRange(like)) {
+		add(fromOurs, within(destination, p), untracked, accept)
+	}
+	for _, p := range s.announced {
+		add(fromOurs, within(source, p), untracked, accept)
+		if s.r.end.link != "" {
+			add(from(s.r.end.link), within(destination, p), untracked, accept)
+		}
+	}
+	add(fromBridge, accept) // the host translates what its containers send
+	for _, p := range s.announced {
+		add(within(destination, p), untracked)
+	}
+}
+
+// publish leads published ports to their workloads. A program of the host that listens on one keeps it.
+func (s ruleset) publish() {
+	translate := slices.Concat(local(destination), part{
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: first}, loadPort(destination, first+1), lookUp(published(s.like), first, 1),
+		&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(s.table.Family), RegAddrMin: 1, RegProtoMin: first + words(s.like), Specified: true},
+	})
+	add := addChain(s.c, s.table, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, afterDNAT)
+	add(part{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}, compare(expr.CmpOpLte, []byte{1})}, accept) // any socket
+	add(translate)
+	loopback := netip.MustParsePrefix("127.0.0.0/8")
+	if s.like.Is6() {
+		loopback = netip.MustParsePrefix("::1/128")
+	}
+	addChain(s.c, s.table, "publish-here", nftables.ChainTypeNAT, nftables.ChainHookOutput, afterDNAT)(not(within(destination, loopback)), translate)
+}
+
+// leave writes what happens to a packet on its way out.
+func (s ruleset) leave() {
+	like := s.like
+	add := addChain(s.c, s.table, "translate", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, beforeSNAT)
+	add(is(source, probeAddress(like)), masquerade)
+	for _, p := range s.all { // the answers must come back through this host
+		add(within(destination, p), tracked(expr.CtKeySTATUS, wasDNAT), load(1, s.r.tunnel.own(like).AsSlice()),
+			part{&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(s.table.Family), RegAddrMin: 1}})
+	}
+	for _, p := range s.private {
+		add(within(source, p), not(toOurs), not(local(source)), masquerade)
+	}
+
+	add = s.filter("postrouting", nftables.ChainHookPostrouting, last)
+	for _, value := range []int{s.r.cfg.Mark, network.CRIUMark} { // the tunnel would route its own packet by the mark
+		add(marked(value), toOurs, mark(0))
+	}
+	add(marked(network.CRIUMark), metaIs(expr.MetaKeyPRIORITY, native(uint32(s.r.cfg.Mark))), mark(0), setMeta(expr.MetaKeyPRIORITY, 0))
+	// What arrives for a queue that has gone must not go back to its source. A route cannot say so: the check of sources
+	// would use it too.
+	s.filter("queued", nftables.ChainHookForward, 0)(from(queueLink), to(TunnelLink), drop)
+	add(toOurs, isRedirect(like), drop) // forwarding into the tunnel again is no detour to correct
+	add(toOurs, accept)
+	for _, p := range s.private {
+		add(within(source, p), not(to("lo")), tracked(expr.CtKeySTATE, invalid), drop) // it has not been translated
+	}
+	if len(s.announced) > 0 { // the network takes the address only from the host that it delivers to, whichever that is now
+		add(in(source, like, unsettled(like)), not(to("lo")), mapped(source, like, entry(like), 1), load(second, native(uint32(s.r.tunnel.index))), duplicate)
+	}
+}
+
+// syncPortsLocked publishes the ports of the view. A cordoned host takes new connections only for its own workloads,
+// or those through it would never end.
+func (r *Router) syncPortsLocked() error {
+	for _, like := range familiesOf(r.view.Networks) {
+		want := map[string][]byte{}
+		for _, route := range r.view.Routes {
+			if route.Address.Is4() != like.Is4() || r.cordoned && route.Owner != r.cfg.Host {
+				continue
+			}
+			for _, p := range route.Publish {
+				protocol := byte(unix.IPPROTO_TCP)
+				if p.UDP {
+					protocol = unix.IPPROTO_UDP
+				}
+				want[string(slices.Concat([]byte{protocol, 0, 0, 0}, portField(p.Host)))] = slices.Concat(route.Address.AsSlice(), portField(p.Inside))
+			}
+		}
+		added, err := replace(published(like), nil, want)
+		if err != nil {
+			return errs.New(errs.Failed, "publish ports: %w", err)
+		}
+		var udp []uint16
+		for _, e := range added {
+			if e.Key[0] == unix.IPPROTO_UDP {
+				udp = append(udp, binary.BigEndian.Uint16(e.Key[4:]))
+			}
+		}
+		forgetDatagramsTo(like, udp)
+	}
+	return nil
+}
+
+// roomy lets a netlink socket send the rules of all networks at once, and take their acknowledgements.
+func roomy(c *mdnetlink.Conn) error {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return err
+	}
+	return raw.Control(func(fd uintptr) {
+		for _, option := range []int{unix.SO_SNDBUFFORCE, unix.SO_RCVBUFFORCE} {
+			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, option, 4<<20) // the default does for a few networks
+		}
+	})
+}

@@ -1,0 +1,156 @@
+package routed
+
+import (
+	"bytes"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/google/nftables"
+
+	"drover/internal/nft"
+)
+
+// tableName is that of the networks' nftables table in each family. The family inet cannot duplicate packets.
+const tableName = "drover-networks"
+
+func tableFor(like netip.Addr, name string) *nftables.Table {
+	if like.Is4() {
+		return &nftables.Table{Family: nftables.TableFamilyIPv4, Name: name}
+	}
+	return &nftables.Table{Family: nftables.TableFamilyIPv6, Name: name}
+}
+
+func addressType(like netip.Addr) nftables.SetDatatype {
+	if like.Is4() {
+		return nftables.TypeIPAddr
+	}
+	return nftables.TypeIP6Addr
+}
+
+func setOf(like netip.Addr, name string) *nftables.Set {
+	return &nftables.Set{Table: tableFor(like, tableName), Name: name, KeyType: addressType(like)}
+}
+
+func mapOf(like netip.Addr, name string, key, value nftables.SetDatatype) *nftables.Set {
+	return &nftables.Set{Table: tableFor(like, tableName), Name: name, IsMap: true, KeyType: key, DataType: value}
+}
+
+// members has the addresses that may send to the tunnel's port.
+func members(like netip.Addr) *nftables.Set { return setOf(like, "members") }
+
+// published leads from a protocol and a port of the host to a workload's address and port.
+func published(like netip.Addr) *nftables.Set {
+	return mapOf(like, "published", nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService),
+		nftables.MustConcatSetType(addressType(like), nftables.TypeInetService))
+}
+
+// tails leads from an outgoing TCP connection of a workload to the host that translates it.
+func tails(like netip.Addr) *nftables.Set {
+	addr, port := addressType(like), nftables.TypeInetService
+	return mapOf(like, "tails", nftables.MustConcatSetType(addr, port, addr, port), addr)
+}
+
+// entry leads from an announced address to the host that the network has delivered it to. The address is in unsettled
+// until the first packet for it comes here from outside.
+func entry(like netip.Addr) *nftables.Set {
+	return mapOf(like, "entry", addressType(like), addressType(like))
+}
+
+func unsettled(like netip.Addr) *nftables.Set {
+	s := setOf(like, "unsettled")
+	s.Dynamic, s.Size = true, mostAddresses
+	return s
+}
+
+// entering has the announced addresses for which packets have come from outside within enteringFor.
+func entering(like netip.Addr) *nftables.Set {
+	s := setOf(like, "entering")
+	s.Dynamic, s.Size, s.HasTimeout, s.Timeout = true, mostAddresses, true, enteringFor
+	return s
+}
+
+const (
+	enteringFor   = 3 * time.Second
+	mostAddresses = 1 << 16
+)
+
+// away leads from an address that the host holds to the host on which its workload runs, or is about to.
+func away(like netip.Addr) *nftables.Set {
+	return mapOf(like, "away", addressType(like), addressType(like))
+}
+
+// waiting leads from an address that the host holds to its link.
+func waiting(like netip.Addr) *nftables.Set {
+	return mapOf(like, "waiting", addressType(like), nftables.TypeIFIndex)
+}
+
+func withTables(f func(*nftables.Conn) error) error {
+	c, done, err := nft.Open()
+	if err != nil {
+		return err
+	}
+	defer done()
+	return f(c)
+}
+
+// hasTable fails if the table of a family is missing.
+func hasTable(like netip.Addr) error {
+	return withTables(func(c *nftables.Conn) error {
+		_, err := c.ListTableOfFamily(tableName, tableFor(like, tableName).Family)
+		return err
+	})
+}
+
+func elementsOf(s *nftables.Set) (all []nftables.SetElement, err error) {
+	return all, withTables(func(c *nftables.Conn) error {
+		all, err = c.GetSetElements(s)
+		return err
+	})
+}
+
+// elementsAtOnce fit into one netlink attribute.
+const elementsAtOnce = 512
+
+// replace makes those elements of a set whose keys begin with prefix be the wanted ones. It returns those that it has added.
+func replace(s *nftables.Set, prefix []byte, want map[string][]byte) (added []nftables.SetElement, err error) {
+	return added, withTables(func(c *nftables.Conn) error {
+		have, err := c.GetSetElements(s)
+		if err != nil {
+			return err
+		}
+		var gone []nftables.SetElement
+		there := map[string]bool{}
+		for _, e := range have {
+			if value, ok := want[string(e.Key)]; ok && bytes.Equal(value, e.Val) {
+				there[string(e.Key)] = true
+			} else if bytes.HasPrefix(e.Key, prefix) {
+				gone = append(gone, nftables.SetElement{Key: e.Key})
+			}
+		}
+		for key, value := range want {
+			if !there[key] {
+				added = append(added, nftables.SetElement{Key: []byte(key), Val: value})
+			}
+		}
+		for some := range slices.Chunk(gone, elementsAtOnce) {
+			err = errors.Join(err, c.SetDeleteElements(s, some), c.Flush())
+		}
+		for some := range slices.Chunk(added, elementsAtOnce) {
+			err = errors.Join(err, c.SetAddElements(s, some), c.Flush())
+		}
+		return err
+	})
+}
+
+// put sets an element, and take deletes one.
+func put(s *nftables.Set, key, value []byte) error {
+	_, err := replace(s, key, map[string][]byte{string(key): value})
+	return err
+}
+
+func take(s *nftables.Set, key []byte) error {
+	_, err := replace(s, key, nil)
+	return err
+}

@@ -1,0 +1,236 @@
+package routed
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"drover/internal/durable"
+	"drover/internal/errs"
+	"drover/internal/routes"
+)
+
+// Priorities of the routes to an address in the main table, and of the rules. The lowest wins.
+const (
+	hereMetric, recordMetric, rangeMetric = 10, 20, 30
+	rulePriority                          = 90
+)
+
+// syncLocked makes the kernel agree with the whole view, from any state.
+func (r *Router) syncLocked() error {
+	number := r.view.Members[r.cfg.Host].Number
+	switch {
+	case len(r.view.Networks) == 0:
+		return r.removeAllLocked()
+	case number == 0 || !r.end.at.IsValid(): // the record gives it a number when it has heard its address
+		return nil
+	}
+	return withHandle(func(h *netlink.Handle) error {
+		t, err := r.makeTunnelLocked(h, number)
+		if err != nil {
+			r.tunnel = tunnel{}
+			return err
+		}
+		r.tunnel = t
+		if err = r.loadRulesLocked(); err != nil {
+			err = errs.New(errs.Failed, "load the rules of table %s: %w", tableName, err).WithNext("the kernel needs nftables with nat, masq, fib, socket and dup")
+		} else {
+			err = r.startTunnelLocked(h) // only now is its port closed to strangers
+		}
+		if err != nil {
+			r.tunnel = tunnel{}
+			return err
+		}
+		r.passDockerLocked()
+		return errors.Join(r.syncPeersLocked(h), r.syncPolicyLocked(h), r.syncRoutesLocked(h), r.syncPortsLocked(), r.writeNamesLocked())
+	})
+}
+
+// changeLocked carries out an update that has changed the routes in was, other hosts' ends of the tunnel, or which
+// ports are published.
+func (r *Router) changeLocked(was map[string]routes.Route, peers, ports bool) error {
+	return withHandle(func(h *netlink.Handle) error {
+		var all []error
+		if peers {
+			all = append(all, r.admitLocked(), r.syncPeersLocked(h))
+		}
+		var gone []netip.Addr
+		names := false
+		for name, old := range was { // first, because another workload may have the address now
+			now := r.view.Routes[name]
+			ports, names = ports || len(old.Publish)+len(now.Publish) > 0, names || old.Address != now.Address
+			if old.Address.IsValid() && old.Address != now.Address {
+				all, gone = append(all, r.routeLocked(h, "", routes.Route{Address: old.Address})), append(gone, old.Address)
+			}
+		}
+		for name := range was {
+			if now, ok := r.view.Routes[name]; ok {
+				all = append(all, r.routeLocked(h, name, now))
+			}
+		}
+		if ports {
+			all = append(all, r.syncPortsLocked())
+		}
+		if names {
+			all = append(all, r.writeNamesLocked())
+		}
+		forgetFlowsOf(gone)
+		return errors.Join(all...)
+	})
+}
+
+// routeLocked carries out one route of the record. One without an owner is removed.
+func (r *Router) routeLocked(h *netlink.Handle, name string, route routes.Route) error {
+	addr, owned := route.Address, route.Owner == r.cfg.Host
+	var err error
+	if m, ok := r.view.Members[route.Owner]; ok && !owned {
+		err = h.RouteReplace(r.via(addr, routes.HostAddress(m.Number, addr), r.tunnel.index, unix.RT_TABLE_MAIN, recordMetric))
+	} else {
+		err = removeRoute(h, netlink.Route{Dst: only(addr), Priority: recordMetric})
+	}
+	switch p := r.placeOf(h, addr); {
+	case p.released(h):
+		if owned {
+			err = errors.Join(err, r.announceLocked(h, p, name, route.Epoch, false))
+		}
+	case !owned: // the record has moved on, and is right by now
+		err = errors.Join(err, r.withdrawLocked(h, addr), r.redirectLocked(p, route.Owner))
+	}
+	return errs.WrapAs(errs.Failed, err, "route %s", addr)
+}
+
+// via returns a route to an address through a gateway on a link.
+func (r *Router) via(addr, gateway netip.Addr, index, table, metric int) *netlink.Route {
+	route := &netlink.Route{
+		Dst: only(addr), Gw: gateway.AsSlice(), Src: r.tunnel.own(addr).AsSlice(), LinkIndex: index, Table: table, Priority: metric, Protocol: ours,
+	}
+	if addr.Is4() {
+		route.Flags = int(netlink.FLAG_ONLINK)
+	}
+	return route
+}
+
+func (r *Router) syncRoutesLocked(h *netlink.Handle) error {
+	var all []error
+	wanted := map[string]bool{}
+	for _, n := range r.view.Networks {
+		wanted[n.Range.String()] = true
+		all = append(all, h.RouteReplace(&netlink.Route{Dst: ipNet(n.Range), Type: unix.RTN_UNREACHABLE, Priority: rangeMetric, Protocol: ours}))
+	}
+	for name, route := range r.view.Routes {
+		if _, in := r.view.NetworkOf(route.Address); in {
+			wanted[only(route.Address).String()] = true
+			all = append(all, r.routeLocked(h, name, route))
+		}
+	}
+	have, err := ourRoutes(h)
+	for _, route := range have {
+		recorded := route.Table == unix.RT_TABLE_MAIN && (route.Priority == recordMetric || route.Priority == rangeMetric)
+		if recorded && !wanted[route.Dst.String()] {
+			all = append(all, removeRoute(h, route))
+		}
+	}
+	return errors.Join(append(all, err, r.syncPlacesLocked(h))...)
+}
+
+// policyLocked returns the rules that send diverted packets to their table.
+func (r *Router) policyLocked() (rules []*netlink.Rule) {
+	for _, like := range familiesOf(r.view.Networks) {
+		arriving, marked := netlink.NewRule(), netlink.NewRule()
+		arriving.IifName, marked.Mark = queueLink, uint32(r.cfg.Mark)
+		for _, rule := range []*netlink.Rule{arriving, marked} {
+			rule.Family, rule.Priority, rule.Table, rule.Protocol = familyOf(like), rulePriority, r.cfg.Table, ours
+			rules = append(rules, rule)
+		}
+	}
+	return rules
+}
+
+func ourRules(h *netlink.Handle) ([]netlink.Rule, error) {
+	all, err := h.RuleList(netlink.FAMILY_ALL)
+	return slices.DeleteFunc(all, func(rule netlink.Rule) bool { return rule.Protocol != ours }), err
+}
+
+func (r *Router) syncPolicyLocked(h *netlink.Handle) error {
+	want := r.policyLocked()
+	have, err := ourRules(h)
+	all := []error{err}
+	for _, rule := range have {
+		i := slices.IndexFunc(want, func(w *netlink.Rule) bool {
+			return w.Family == rule.Family && w.Table == rule.Table && w.Mark == rule.Mark && w.IifName == rule.IifName
+		})
+		if i < 0 {
+			all = append(all, h.RuleDel(&rule))
+		} else {
+			want = slices.Delete(want, i, i+1)
+		}
+	}
+	for _, rule := range want {
+		all = append(all, h.RuleAdd(rule))
+	}
+	return errs.WrapAs(errs.Failed, errors.Join(all...), "set the rules for routing table %d", r.cfg.Table)
+}
+
+// intactLocked reports whether the links, the rules and the forwarding are still there.
+func (r *Router) intactLocked() bool {
+	return r.tunnel.index != 0 && withHandle(func(h *netlink.Handle) error {
+		for _, index := range []int{r.tunnel.index, r.tunnel.queue} {
+			if l, err := h.LinkByIndex(index); err != nil || l.Attrs().RawFlags&unix.IFF_UP == 0 {
+				return unix.ENODEV
+			}
+		}
+		if have, err := ourRules(h); err != nil || len(have) != len(r.policyLocked()) {
+			return unix.ENOENT
+		}
+		for _, like := range familiesOf(r.view.Networks) {
+			if err := cmp.Or(forward(like), hasTable(like)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}) == nil
+}
+
+// removeAllLocked removes what the networks have needed, except the host's forwarding: others may count on it by now.
+func (r *Router) removeAllLocked() error {
+	if r.tunnel.index == 0 && !exists(TunnelLink) {
+		return nil
+	}
+	return withHandle(func(h *netlink.Handle) error {
+		have, err := ourRoutes(h)
+		all := []error{err}
+		for _, route := range have {
+			all = append(all, removeRoute(h, route))
+		}
+		r.passDockerLocked()
+		all = append(all, r.syncPolicyLocked(h), removeLink(h, queueLink), removeLink(h, TunnelLink), r.loadRulesLocked(), r.writeNamesLocked())
+		if err := errors.Join(all...); err != nil {
+			return fmt.Errorf("remove the tunnel: %w", err)
+		}
+		r.tunnel = tunnel{}
+		return nil
+	})
+}
+
+// NamesFile returns the path of the file that has the workloads' names and addresses, in the form of hosts(5).
+func NamesFile(runDir string) string { return filepath.Join(runDir, "network-names") }
+
+func (r *Router) writeNamesLocked() error {
+	file := NamesFile(r.cfg.RunDir)
+	if len(r.view.Networks) == 0 {
+		return errs.Except(os.Remove(file), fs.ErrNotExist)
+	}
+	var text []byte
+	for name, route := range r.view.Routes {
+		text = fmt.Appendf(text, "%s %s\n", route.Address, name)
+	}
+	return errs.Wrap(durable.Replace(file, text), "list the workloads' names")
+}
