@@ -15,10 +15,10 @@ ARCH     = $(shell $(GO) env GOARCH)
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 
-LONG := sim chaos soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd service-life cold-moves year year-faults mutations fuzz test-vm
+LONG := sim chaos chaos-network soak powercut repeats recoveries failovers held-output damages drills situations zoo older-systemd service-life cold-moves year year-faults mutations fuzz test-vm
 
 .PHONY: help build install deb tarball criu-deb testbed test test-unit test-core test-hosts test-rest test-race test-sim test-long \
-	layers-core layers-rest $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-page bench-report bench-report-vm demo lab lint apidiff clean
+	layers-core layers-rest $(LONG) lost-site failover-times bench bench-fleet bench-watching bench-networks bench-page bench-report bench-report-vm demo lab lint apidiff clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z -]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
@@ -64,7 +64,7 @@ layers-core:
 	$(GO) run ./testenv/testbed build podman
 
 layers-rest:
-	for with in 'podman mariadb' 'podman tools' python watching jq criu-4.3 patches tools 'python tools'; do $(GO) run ./testenv/testbed build $$with || exit; done
+	for with in 'podman mariadb' 'podman tools' python watching jq criu-4.3 patches tools 'python tools' bird; do $(GO) run ./testenv/testbed build $$with || exit; done
 	-$(GO) run ./testenv/testbed s3 # without it only one test fails
 
 test-hosts: test-core test-rest ## real CRIU on real hosts: namespaces on this machine (needs root); PARALLEL=1 runs them in turn
@@ -101,6 +101,9 @@ test-hosts: testbed ## real CRIU on real hosts: namespaces on this machine (need
 
 chaos: testbed ## whoever dies, one copy lives: every kill point three times, some hours; CHAOS='-points target.*CRIU -stop 2s' chooses
 	$(GO) test -timeout 24h -count 1 -run 'TestKillPoints$$' -v ./testenv/e2e/moves -args -rounds 3 -stop 30s -beat 5ms $(CHAOS)
+
+chaos-network: testbed ## every kill point once, with the tree in a cluster network
+	$(GO) test -timeout 24h -count 1 -run 'TestKillPoints$$' -v ./testenv/e2e/moves -args -network -rounds 1 $(CHAOS)
 
 soak: testbed ## 500 moves of ten trees between three hosts in a row, under random faults; SOAK='-seed 7' draws those of an earlier one
 	$(GO) test -timeout 24h -count 1 -run TestMovesUnderRandomFaults -v ./testenv/e2e/moves -args -soak 500 -beat 5ms $(SOAK)
@@ -168,6 +171,9 @@ bench-fleet: ## the figures of docs/fleets.md: 1,000 and 10,000 model hosts, and
 
 bench-watching: ## what an overview and an explanation cost the leader of 10,000 workloads
 	$(GO) test -v -count 1 ./coordinator -run TestWatchingFigures -fleet.hosts 1000
+
+bench-networks: testbed ## clients' gaps in moves between subnets, and the tunnel beside plain routing
+	$(GO) test -timeout 30m -run '^$$' -bench . -benchtime 9x ./testenv/e2e/networks
 
 bench-page: testbed ## first content and weight of drover web in Chromium
 	$(GO) test -run '^$$' -bench Page -benchtime 1x ./testenv/e2e/watching

@@ -38,6 +38,10 @@ type Options struct {
 	With         []string // extra programs for all hosts; see rootfs.Extras
 	Systemd      bool     // the workers' hosts run systemd, and the workers are units of it, without Args and Under
 
+	// Routed puts each worker into a subnet of its own, 10.77.N.0/24, behind the host "router", which filters source
+	// addresses. The coordinators share 10.77.0.0/24 with the router.
+	Routed bool
+
 	// WithOn names extras that single hosts have besides With: {"beta": {rootfs.NewerCRIU}}. To change the CRIU of a
 	// running host, see host.Host.UpgradeCRIU.
 	WithOn map[string][]string
@@ -50,6 +54,7 @@ type Cluster struct {
 	Bed          *host.Bed
 	Coordinators []*Member
 	Workers      []*Member
+	Router       *host.Host // nil unless Options.Routed
 	options      Options
 }
 
@@ -65,11 +70,17 @@ type Member struct {
 // New creates the hosts, starts the cluster and waits until the coordinators see every worker as up.
 func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
 	for name := range o.WithOn {
-		if !slices.Contains(o.Coordinators, name) && !slices.Contains(o.Workers, name) {
+		if !slices.Contains(o.Coordinators, name) && !slices.Contains(o.Workers, name) && (!o.Routed || name != routerName) {
 			return nil, errs.New(errs.Invalid, "WithOn names %q, which is no host of the cluster", name)
 		}
 	}
 	c := &Cluster{Bed: bed, options: o}
+	if o.Routed {
+		var err error
+		if c.Router, err = bed.Host(ctx, routerName, host.Options{Address: "10.77.0.1/24", With: o.WithOn[routerName]}); err != nil {
+			return nil, fmt.Errorf("make the router: %w", err)
+		}
+	}
 	for _, name := range o.Coordinators {
 		m, err := c.addHost(ctx, name, host.Options{})
 		if err != nil {
@@ -79,7 +90,7 @@ func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
 		c.Coordinators = append(c.Coordinators, m)
 	}
 	for _, name := range o.Workers {
-		m, err := c.addHost(ctx, name, host.Options{Systemd: o.Systemd})
+		m, err := c.addHost(ctx, name, host.Options{Systemd: o.Systemd, Router: c.Router})
 		if err != nil {
 			return nil, err
 		}
@@ -123,10 +134,18 @@ func New(ctx context.Context, bed *host.Bed, o Options) (*Cluster, error) {
 	})
 }
 
+const routerName = "router"
+
 // addHost makes a host that has the drover program.
 func (c *Cluster) addHost(ctx context.Context, name string, o host.Options) (*Member, error) {
 	c.progress("start the host %s", name)
-	o.Address = fmt.Sprintf("10.77.0.%d/24", 11+len(c.Coordinators)+len(c.Workers))
+	subnet := 0
+	if o.Router != nil {
+		subnet = 1 + len(c.Workers)
+	}
+	if o.Address = fmt.Sprintf("10.77.%d.%d/24", subnet, 11+len(c.Coordinators)+len(c.Workers)); c.Router != nil {
+		o.Gateway = fmt.Sprintf("10.77.%d.1", subnet)
+	}
 	o.With = slices.Concat(c.options.With, c.options.WithOn[name])
 	h, err := c.Bed.Host(ctx, name, o)
 	if err != nil {

@@ -23,6 +23,8 @@ const Path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 // Options are a host's properties; the zero value is a host without an address.
 type Options struct {
 	Address  string   // of eth0, with its prefix: "10.77.0.1/24"; "" for none
+	Gateway  string   // of its default route; "" for none
+	Router   *Host    // if set, its only neighbour, which must stay up; see router.go
 	FirstPid int      // where its pids start; 0 for a range of its own in the bed
 	With     []string // extra programs; see rootfs.Extras
 	Systemd  bool     // its first process is systemd; see systemd.go
@@ -54,7 +56,7 @@ func newHost(b *Bed, name string, index int, o Options) *Host {
 		o.FirstPid = 1000 + index%9*pidsApart
 	}
 	h := &Host{Name: name, Options: o, bed: b, dir: filepath.Join(b.dir, name), cgroup: b.cgroup.child(name)}
-	h.link = &Link{host: h, index: index, segment: b.segment}
+	h.link = &Link{host: h, index: index, segment: b.segment, home: b.segment.bridge}
 	return h
 }
 
@@ -89,7 +91,7 @@ func (h *Host) boot(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := h.link.plug(h.pid, h.Options.Address); err != nil {
+	if err := h.link.plug(h.pid); err != nil {
 		return err
 	}
 	if err := os.WriteFile(h.pidFile(), []byte(strconv.Itoa(h.pid)), 0o600); err != nil {

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ type Link struct {
 	host    *Host
 	index   int
 	segment *segment
+	home    *netlink.Bridge // the segment's, or its own if it is behind a router
 
 	mu    sync.Mutex
 	end   netlink.Link // the end outside the host; nil when unplugged
@@ -42,7 +44,7 @@ type shaper interface {
 }
 
 // plug connects a host that has just come up.
-func (l *Link) plug(pid int, address string) error {
+func (l *Link) plug(pid int) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	inside, err := netns.GetFromPid(pid)
@@ -50,6 +52,12 @@ func (l *Link) plug(pid int, address string) error {
 		return fmt.Errorf("open the host's network: %w", err)
 	}
 	defer inside.Close()
+	o := l.host.Options
+	if o.Router != nil && l.home == l.segment.bridge {
+		if err := l.behindRouter(); err != nil {
+			return err
+		}
+	}
 	name := fmt.Sprintf("cable%d", l.index)
 	pair := &netlink.Veth{
 		LinkAttrs: netlink.LinkAttrs{Name: name}, PeerName: "eth0",
@@ -62,48 +70,22 @@ func (l *Link) plug(pid int, address string) error {
 		return fmt.Errorf("find its cable: %w", err)
 	}
 	l.shape, l.cut = Shape{}, false
-	if err := l.segment.net.LinkSetMaster(l.end, l.segment.bridge); err != nil {
+	if err := l.segment.net.LinkSetMaster(l.end, l.home); err != nil {
 		return fmt.Errorf("plug its cable in: %w", err)
 	}
 	if err := l.segment.net.LinkSetUp(l.end); err != nil {
 		return fmt.Errorf("start its cable: %w", err)
 	}
-	return configure(inside, address)
+	if err := cmp.Or(startLink(inside, "lo", ""), startLink(inside, "eth0", o.Address)); err != nil || o.Gateway == "" {
+		return err
+	}
+	return setGateway(inside, o.Gateway)
 }
 
 // mac is an address that stays the same when the host is booted again.
 func (l *Link) mac() net.HardwareAddr {
 	sum := sha256.Sum256([]byte(l.host.bed.ID + "/" + l.host.Name))
 	return net.HardwareAddr{0x02, sum[0], sum[1], sum[2], sum[3], byte(l.index)}
-}
-
-// configure starts lo and eth0 inside the host.
-func configure(inside netns.NsHandle, address string) error {
-	h, err := netlink.NewHandleAt(inside, unix.NETLINK_ROUTE)
-	if err != nil {
-		return err
-	}
-	defer h.Close()
-	for _, name := range []string{"lo", "eth0"} {
-		link, err := h.LinkByName(name)
-		if err != nil {
-			return fmt.Errorf("find its %s: %w", name, err)
-		}
-		if name == "eth0" && address != "" {
-			addr, err := netlink.ParseAddr(address)
-			if err != nil {
-				return fmt.Errorf("address %q: %w", address, err)
-			}
-			addr.Flags = unix.IFA_F_NODAD
-			if err := h.AddrAdd(link, addr); err != nil {
-				return fmt.Errorf("add address %s: %w", address, err)
-			}
-		}
-		if err := h.LinkSetUp(link); err != nil {
-			return fmt.Errorf("start its %s: %w", name, err)
-		}
-	}
-	return nil
 }
 
 // unplug removes the cable of a host that went down; its veth may be gone already.
@@ -172,7 +154,7 @@ func (l *Link) route() error {
 	case l.shaper != nil:
 		return l.segment.net.LinkSetMaster(l.end, l.bridge)
 	default:
-		return l.segment.net.LinkSetMaster(l.end, l.segment.bridge)
+		return l.segment.net.LinkSetMaster(l.end, l.home)
 	}
 }
 
@@ -195,7 +177,7 @@ func (l *Link) addDetour() (err error) {
 	if err != nil {
 		return err
 	}
-	far, err := l.segment.addTap(farName, l.segment.bridge)
+	far, err := l.segment.addTap(farName, l.home)
 	if err != nil {
 		near.Close()
 		return err

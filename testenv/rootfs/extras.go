@@ -35,6 +35,7 @@ var extras = []extra{
 	{name: "zoo", packages: []string{"apache2", "ffmpeg", "memcached", "prometheus", "python3-pika", "rabbitmq-server"}}, // for TestZoo of testenv/e2e/programs
 	{name: "watching", packages: []string{"chromium-headless-shell", "fonts-inter-variable", "prometheus"}},              // for testenv/e2e/watching
 	{name: "tools", packages: []string{"tmux", "logrotate", "aardvark-dns", "sssd-proxy", "libnss-sss"}},
+	{name: "bird", packages: []string{"bird2"}},
 	{name: OlderSystemd, packages: []string{"libgcrypt20", "libkmod2", "libip4tc2"}, suite: olderSystemdSuite, args: olderSystemdArgs},
 	{name: Patches, packages: []string{"apt"}, args: patchesArgs()},
 	// This one stays last, so that hosts with and without it share all other layers.

@@ -15,6 +15,7 @@ var coreTests = map[string][]string{
 		"TestASourceGoesOnWhenTheTargetsHostDiesBeforeTheVerdict", // ABORT
 		"TestATreeIsReclaimedWhenItsNewHostHasRebooted",           // RECLAIM
 	},
+	"testenv/e2e/networks": {"TestConnectionsSurviveMovesBetweenSubnets"},
 	"testenv/e2e/programs": {
 		"TestAContainerMovesAndPodmanKnowsIt",
 		"TestAServiceMovesToTheSystemdOfAnotherHost",

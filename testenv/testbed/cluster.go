@@ -32,6 +32,7 @@ type lab struct {
 	workers      []string
 	with         extras
 	systemd      bool
+	routed       bool
 }
 
 // parseLab reads and checks the arguments of `testbed cluster`; what it prints about them goes to help.
@@ -46,6 +47,7 @@ func parseLab(args []string, help io.Writer) (lab, error) {
 	flags.StringSliceVar(&l.workers, "workers", []string{"alpha", "beta", "gamma"}, "names of the workers' hosts")
 	with := withFlag(flags, "python")
 	flags.BoolVar(&l.systemd, "systemd", false, "run systemd on the workers' hosts, and the workers as its units")
+	flags.BoolVar(&l.routed, "routed", false, "put each worker into a subnet of its own, behind a router that filters source addresses")
 	flags.StringVar(&l.drover, "drover", "", "drover program to run (default: built from the source tree)")
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, pflag.ErrHelp) {
@@ -139,7 +141,7 @@ func (l lab) run(ctx context.Context) (err error) {
 		program = built
 	}
 	c, err := cluster.New(ctx, bed, cluster.Options{
-		Drover: program, Coordinators: l.coordinatorHosts(), Workers: l.workers, Systemd: l.systemd, Progress: say,
+		Drover: program, Coordinators: l.coordinatorHosts(), Workers: l.workers, Systemd: l.systemd, Routed: l.routed, Progress: say,
 		With: l.with.all, WithOn: l.with.on,
 	})
 	if err != nil {
@@ -165,14 +167,18 @@ func howTo(c *cluster.Cluster, name string) string {
 	}
 	exec := fmt.Sprintf("%s exec %s", calledAs(), name)
 	first, worker := c.Coordinators[0].Name, c.Workers[0].Name
+	add, address := "", "--address 10.77.0.50/24"
+	if c.Router != nil {
+		add, address = fmt.Sprintf("\n  %s %s drover network add inner 10.88.0.0/16", exec, first), "--network inner --publish 6379"
+	}
 	fmt.Fprintf(&b, `
-  %[1]s %[2]s drover hosts
-  %[1]s %[2]s drover run redis --host %[3]s --address 10.77.0.50/24 -- redis-server --protected-mode no
+  %[1]s %[2]s drover hosts%[5]s
+  %[1]s %[2]s drover run redis --host %[3]s %[6]s -- redis-server --protected-mode no
   %[1]s %[3]s bash
   %[1]s %[3]s ip link set eth0 down     # cuts it off; "up" brings it back
   %[4]s off %[3]s     # cuts its power; "on" boots it
 It stays open until ctrl-C.
-`, exec, first, worker, fmt.Sprintf("%s power %s", calledAs(), name))
+`, exec, first, worker, fmt.Sprintf("%s power %s", calledAs(), name), add, address)
 	return b.String()
 }
 

@@ -124,6 +124,7 @@ func (w *world) takeOver([]string) {
 			w.joinLocked(m)
 			release()
 		}
+		w.addNetwork()
 		return w.insist("take over", func() bool {
 			return w.do("take-over", "--all", "--recovery-key", recoveryKey, "--reason", "fire").ok()
 		})

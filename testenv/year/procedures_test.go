@@ -13,7 +13,7 @@ import (
 // declareAgain repeats the command that made a workload.
 func (w *world) declareAgain(args []string) {
 	d := defined(args[0])
-	w.doAndObey(attention, d.declaration(w.homeOf(d), false)...)
+	w.doAndObey(attention, w.declaration(d, w.homeOf(d), false)...)
 }
 
 // homeOf returns the host to name for a workload that is made anew. drover has to know where a run has left its files.

@@ -57,8 +57,15 @@ func unitFiles() (script string) {
 	return script
 }
 
+// siteNetwork adds the network of cache and db. A world that begins under the last release has none.
+var siteNetwork = strings.Fields("network add site 10.77.0.52/31 --announce table")
+
+func (w *world) inNetwork(d definition) bool {
+	return w.routed && (d.name == "cache" || d.name == "db")
+}
+
 // declaration returns the command that makes it a workload. A run needs no host.
-func (d definition) declaration(host string, old bool) []string {
+func (w *world) declaration(d definition, host string, old bool) []string {
 	line := "adopt " + d.name + " --unit " + d.name + ".service"
 	switch d.kind {
 	case container:
@@ -66,7 +73,9 @@ func (d definition) declaration(host string, old bool) []string {
 	case run:
 		line = "run " + d.name + " --volume /srv/" + d.name + ":/data"
 	}
-	if d.address != "" {
+	if w.inNetwork(d) {
+		line += " --network site --address " + d.address
+	} else if d.address != "" {
 		line += " --address " + d.address + "/24"
 	}
 	if host != "" {
@@ -88,24 +97,30 @@ func (w *world) create(d definition, host string, old bool) bool {
 		if d.kind == container {
 			script = "podman start box || podman run -d --name box --restart always --ip 10.88.5.1 -p 7004:7004 -v box:/data ledger " + d.command()
 		}
-		if d.address != "" {
+		if d.address != "" && !w.inNetwork(d) {
 			script = "ip addr replace " + d.address + "/24 dev eth0; " + script
 		}
 		if !w.on(w.machine(host), script) {
 			return false
 		}
 	}
-	return w.do(d.declaration(host, old)...).ok()
+	return w.do(w.declaration(d, host, old)...).ok()
 }
 
 // withAddresses adds to a command that adopts all services the addresses that the operator knows them to have.
+// One that is in the network is adopted by itself first.
 func (w *world) withAddresses(adoptAll []string) []string {
 	var found []api.Service
 	w.ask(&found, append(slices.Clone(adoptAll), "--dry-run")...)
 	var list []string
 	for _, d := range definitions {
-		if d.address != "" && slices.ContainsFunc(found, func(s api.Service) bool { return s.Spec != nil && s.Spec.Name == d.name }) {
+		if d.address == "" || !slices.ContainsFunc(found, func(s api.Service) bool { return s.Spec != nil && s.Spec.Name == d.name }) {
+			continue
+		}
+		if !w.inNetwork(d) {
 			list = append(list, d.name+"="+d.address+"/24")
+		} else if i := slices.Index(adoptAll, "--host"); i < 0 || !w.do(w.declaration(d, adoptAll[i+1], false)...).ok() {
+			return nil // it would be adopted without its address
 		}
 	}
 	if list == nil {
@@ -122,8 +137,15 @@ func (w *world) labelSet() bool {
 	return w.do("label", "workload", "web", "store", "drover/set=web").ok()
 }
 
+func (w *world) addNetwork() {
+	if w.routed {
+		w.insist("add the network", func() bool { return w.do(siteNetwork...).ok() })
+	}
+}
+
 // populate creates all workloads and starts their clients.
 func (w *world) populate(old bool) {
+	w.addNetwork()
 	for _, d := range definitions {
 		w.insist("create "+d.name, func() bool { return w.create(d, d.home, old) })
 		if d.protection != "" {

@@ -33,6 +33,8 @@ const (
 
 // world is a cluster with its workloads, their clients, and an operator at a desk.
 type world struct {
+	routed bool // see inNetwork
+
 	t    *testing.T
 	ctx  context.Context // ends with the first breach, which is its cause
 	stop context.CancelCauseFunc
@@ -108,7 +110,7 @@ func open(t *testing.T, old bool) *world {
 			t.Fatal(err)
 		}
 	}
-	w := &world{t: t, present: hosttest.Build(t, built.Drover), trace: &trace{counts: map[string]int{}}, record: newRecord(), intents: &intents{}}
+	w := &world{t: t, present: hosttest.Build(t, built.Drover), trace: &trace{counts: map[string]int{}}, record: newRecord(), intents: &intents{}, routed: !old}
 	o := cluster.Options{Drover: w.present, Coordinators: script.Coordinators, Workers: script.Workers, Systemd: true, With: []string{"podman"}}
 	server := hosttest.Build(t, "./testenv/victims/ledger")
 	_, err := rootfs.Layers(t.Context(), os.Stderr, o.With...)
@@ -140,6 +142,7 @@ func open(t *testing.T, old bool) *world {
 	w.copies = &copies{}
 	w.every(100*time.Millisecond, w.watchCopies)
 	w.every(100*time.Millisecond, w.bootWhatIsOff)
+	w.background.Go(func() { cluster.FollowAnnouncements(w.ctx, w.desk, c.Workers) })
 	w.populate(old)
 	w.every(time.Second, func() { w.look() })
 	return w

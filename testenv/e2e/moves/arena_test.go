@@ -103,7 +103,7 @@ func (a *arena) close(t *testing.T) {
 }
 
 // numbers are what differs between a process, a network namespace, a client's port or a database's memory and what takes its place.
-var numbers = regexp.MustCompile(`process \d+ |net:\[\d+\]|\(\d+\)|PostgreSQL\.\d+`)
+var numbers = regexp.MustCompile(`process \d+ |net:\[\d+\]|\(\d+\)|PostgreSQL\.\d+|drover-init \d+`)
 
 // present counts what exists on the hosts, processes by their command lines.
 func (a *arena) present(t *testing.T) map[string]int {

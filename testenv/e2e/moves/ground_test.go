@@ -47,6 +47,9 @@ func newGroundOf(t *testing.T, options cluster.Options) *ground {
 	if options.Drover == "" {
 		options.Drover = hosttest.Build(t, "./cmd/drover")
 	}
+	if *inNetwork { // no router filters sources here, so the witness would hear beats twice
+		options.Args = append(options.Args, "--announce-replies", "direct")
+	}
 	g.Cluster, err = cluster.New(t.Context(), bed, options)
 	if err != nil {
 		t.Fatal(err)
@@ -60,6 +63,10 @@ func newGroundOf(t *testing.T, options cluster.Options) *ground {
 	}
 	if g.client, err = bed.Host(t.Context(), "client", host.Options{Address: "10.77.0.99/24"}); err != nil {
 		t.Fatal(err)
+	}
+	if *inNetwork {
+		g.drover(t, "network", "add", "site", "10.77.0.48/28", "--announce", "table")
+		go cluster.FollowAnnouncements(t.Context(), g.client, g.Workers)
 	}
 	g.warm(t)
 	g.before = g.footprint(t)

@@ -19,6 +19,7 @@ var (
 	soakMoves   = flag.Int("soak", 0, "how many moves under random faults there are in a row; 0 is ten")
 	powerMoves  = flag.Int("powermoves", 0, "how many moves there are between hosts that may lose power; 0 is six")
 	powerCuts   = flag.Int("cuts", 10, "at how many instants of such a move each host's power is cut")
+	inNetwork   = flag.Bool("network", false, "give the services addresses in a cluster network, for the kill points")
 	update      = flag.Bool("update", false, "write the golden trace instead of comparing with it")
 )
 

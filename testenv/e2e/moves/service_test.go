@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -71,8 +72,12 @@ func (g *ground) start(t *testing.T, name, on string, n int, s shape) *service {
 		sv.base = g.createDatabase(t, name, volume, address, g.worker(t, on))
 		count += " & " + strings.Join(sv.base.server.Command(), " ")
 	}
-	g.drover(t, "run", name, "--host", on, "--address", address+"/24", "--volume", volume+":"+volume, "--",
-		"sh", "-c", count+" & exec echo serve -listen "+address+":7000")
+	at := []string{"--address", address + "/24"}
+	if *inNetwork {
+		at = []string{"--network", "site", "--address", address}
+	}
+	g.drover(t, slices.Concat([]string{"run", name, "--host", on}, at,
+		[]string{"--volume", volume + ":" + volume, "--", "sh", "-c", count + " & exec echo serve -listen " + address + ":7000"})...)
 	sv.dial(t)
 	if s.database {
 		sv.base.begin(t)
@@ -156,7 +161,7 @@ func (s *service) report(t *testing.T, on *cluster.Member, what string, wanted f
 // copies counts the processes of the service on a host, in whatever state. Those that PostgreSQL's first process starts come and go.
 func (s *service) copies(h *host.Host) int {
 	out, err := h.Run(context.Background(), "sh", "-c", fmt.Sprintf(`for p in $(cat $(find /sys/fs/cgroup/drover/%s -name cgroup.procs 2>/dev/null) /dev/null); do
-		grep -qsa bin/postgres "/proc/$(sed -n 's/^PPid:.//p' /proc/$p/status 2>/dev/null)/cmdline" || echo $p
+		grep -qsa bin/postgres "/proc/$(sed -n 's/^PPid:.//p' /proc/$p/status 2>/dev/null)/cmdline" || [ ! -e /proc/$p ] || echo $p
 	done`, s.name))
 	if err != nil {
 		return -1

@@ -50,6 +50,8 @@ var operators = []Event{
 	event(Verb, "maintenance cancel", 4, "MAINTENANCE"),
 	event(Verb, "maintenance pause", 4, "MAINTENANCE"),
 	event(Verb, "maintenance resume", 4, "MAINTENANCE {|--skip|--again}"),
+	event(Verb, "network add", 3, "spare 10.66.0.0/24 {|--announce table}"),
+	event(Verb, "network rm", 3, "spare"),
 	event(Procedure, "ok-to-stop", 6, "$H {drained|drained|cordoned}"),
 	event(Verb, "plan cancel", 4, "PLAN"),
 	event(Verb, "plan limit", 4, "{1|none}"),
@@ -76,7 +78,7 @@ var operators = []Event{
 // ReadOnly lists the verbs that change nothing in a cluster.
 var ReadOnly = []string{
 	"completion", "config check", "config sample", "discover", "doctor", "drills", "explain", "groups", "health", "help",
-	"hosts", "logs", "maintenance list", "maintenance show", "maintenance watch", "metrics", "migrations", "notify",
+	"hosts", "logs", "maintenance list", "maintenance show", "maintenance watch", "metrics", "migrations", "networks", "notify",
 	"operator list", "plan show", "plan watch", "plans", "points", "points cp", "points ls", "prove", "show", "status",
 	"top", "unknown", "version", "watch", "workloads",
 }

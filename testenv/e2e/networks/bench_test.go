@@ -1,0 +1,108 @@
+package networks
+
+import (
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"drover/testenv/cluster"
+	"drover/testenv/host"
+	"drover/testenv/host/hosttest"
+)
+
+func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+
+// gaps moves web back and forth, and reports by how much each client's longest wait exceeds the blackout: the median of
+// the moves, and the worst. settled returns when the network has followed a move.
+func (s *site) gaps(b *testing.B, at string, settled func(from string)) {
+	clients := map[string]*client{"request": s.requests(s.client, at), "download": s.download(s.client, at), "connect": s.newConnections(s.client, at)}
+	beyond, lost, hosts := map[string][]float64{}, 0, []string{"alpha", "beta"}
+	for b.Loop() {
+		missing := s.datagrams(s.client, at)
+		for _, c := range clients {
+			c.gap()
+		}
+		m := s.move("web", hosts[1])
+		settled(hosts[0])
+		for name, c := range clients {
+			s.goOn(c)
+			beyond[name] = append(beyond[name], float64((c.gap()-m.Blackout).Microseconds())/1000)
+		}
+		lost, beyond["blackout"] = lost+missing(), append(beyond["blackout"], float64(m.Blackout.Microseconds())/1000)
+		slices.Reverse(hosts)
+	}
+	for name, all := range beyond {
+		b.ReportMetric(median(all), name+"-ms")
+		b.ReportMetric(slices.Max(all), name+"-worst-ms")
+	}
+	b.ReportMetric(float64(lost), "datagrams-lost")
+	b.ReportMetric(0, "ns/op")
+}
+
+func BenchmarkGapsThroughAPublishedPort(b *testing.B) {
+	s := newSite(b, cluster.Options{})
+	s.drover("network add inner 10.88.0.0/16")
+	s.run("web", "--host alpha --network inner --publish 7000 --publish 7000/udp")
+	s.gaps(b, s.door("gamma", 7000), func(string) {})
+}
+
+func BenchmarkGapsWhileAProviderSwitches(b *testing.B) {
+	p := newProvider(b, cluster.Options{}, 3*time.Second)
+	p.gaps(b, p.run("web", "--host alpha --network vpc"), func(from string) { p.eventually("ok-to-stop " + from) })
+}
+
+// BenchmarkTunnel compares one connection between two hosts: to a workload through the tunnel, to one by plain routing,
+// and to a program in the host's own network.
+func BenchmarkTunnel(b *testing.B) {
+	s := newSite(b, cluster.Options{Workers: []string{"alpha", "beta"}})
+	alpha := s.worker("alpha").Host
+	s.drover("network add dc 10.99.0.0/24 --announce table")
+	web := s.run("web", "--host alpha --network dc")
+	s.sh(s.Router, "ip route add 10.99.0.1 via "+addressOf(alpha))
+	hosttest.Start(b, alpha, "traffic", traffic)
+	ways := []struct {
+		name string
+		from *host.Host
+		at   string
+	}{{"tunnel", s.worker("beta").Host, web}, {"routed", s.client, web}, {"host", s.client, s.door("alpha", 7000)}}
+	measured := map[string][]float64{}
+	for b.Loop() {
+		for _, w := range ways {
+			s.reach(w.from, w.at)
+			measured[w.name+"-Gbit/s"] = append(measured[w.name+"-Gbit/s"], s.throughput(w.from, w.at))
+			measured[w.name+"-trip-µs"] = append(measured[w.name+"-trip-µs"], s.roundTrip(w.from, w.at))
+		}
+	}
+	for unit, all := range measured {
+		b.ReportMetric(median(all), unit)
+	}
+	b.ReportMetric(0, "ns/op")
+}
+
+func (s *site) throughput(from *host.Host, at string) float64 {
+	const size = 2 << 30
+	c, err := ask(s.t.Context(), from, at, "download 0")
+	must(s.t, err)
+	defer c.Close()
+	began := time.Now()
+	_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, io.LimitReader(c, size), make([]byte, 256<<10))
+	must(s.t, err)
+	return size * 8 / float64(time.Since(began).Nanoseconds())
+}
+
+func (s *site) roundTrip(from *host.Host, at string) float64 {
+	c, err := ask(s.t.Context(), from, at, "echo")
+	must(s.t, err)
+	defer c.Close()
+	var all []float64
+	for b := []byte{0}; len(all) < 5000; {
+		began := time.Now()
+		_, err := c.Write(b)
+		must(s.t, err)
+		_, err = io.ReadFull(c, b)
+		must(s.t, err)
+		all = append(all, float64(time.Since(began).Nanoseconds())/1000)
+	}
+	return median(all)
+}

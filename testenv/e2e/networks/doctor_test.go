@@ -1,0 +1,89 @@
+package networks
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"drover/testenv/cluster"
+	"drover/testenv/host"
+	"drover/testenv/host/hosttest"
+)
+
+func TestTheDoctorNamesWhatStopsTheTunnel(t *testing.T) {
+	s := newSite(t, cluster.Options{Workers: []string{"alpha", "beta"}, Args: []string{"--tunnel-port", "4789", "--divert-mark", "77", "--divert-table", "77"}})
+	alpha, beta := s.worker("alpha").Host, s.worker("beta").Host
+	s.drover("network add inner 10.88.0.0/16")
+	web := s.run("web", "--host alpha --network inner --publish 7000")
+
+	const forward = "nft add table ip fault; nft add chain ip fault f '{ type filter hook forward priority 0; }'; nft add rule ip fault f "
+	for _, c := range []struct {
+		on         *host.Host
+		rule, says string
+	}{
+		{s.Router, "udp dport 4789 drop", "a UDP port is closed"},
+		{s.Router, "meta l4proto udp meta length gt 1400 drop", "the MTU on the way is below 1500"},
+		{beta, "drop", "a firewall on beta drops the packets that it forwards"},
+	} {
+		s.sh(c.on, forward+c.rule)
+		hosttest.Eventually(t, "the doctor says: "+c.says, func() bool {
+			out, err := s.try("doctor web --to beta")
+			return err != nil && strings.Contains(strings.Join(strings.Fields(out), " "), c.says)
+		})
+		s.sh(c.on, "nft delete table ip fault")
+	}
+
+	t.Run("docker's policy does not", func(t *testing.T) {
+		s := s.with(t)
+		s.sh(beta, "iptables-nft -N DOCKER-USER; iptables-nft -A FORWARD -j DOCKER-USER; iptables-nft -P FORWARD DROP")
+		c := s.requests(s.client, s.door("beta", 7000))
+		s.eventually("migrate web --to beta")
+		s.goOn(c)
+		if rules := s.sh(beta, "iptables-nft -S FORWARD"); strings.Count(rules, "drover-+") != 2 {
+			t.Errorf("iptables shows: %s", rules)
+		}
+	})
+	t.Run("a machine that is no member cannot use the tunnel", func(t *testing.T) {
+		s := s.with(t)
+		s.reach(alpha, web)
+		mac := strings.Fields(s.sh(beta, "ip -br link show drover-vx"))[2]
+		s.sh(s.client, "ip link add vx type vxlan id 7203 dstport 4789 remote "+addressOf(beta)+"; ip link set vx up; ip addr add 198.19.9.9/32 dev vx;"+
+			"ip route add 10.88.0.1 dev vx; ip neigh add 10.88.0.1 lladdr "+mac+" dev vx")
+		s.sh(beta, "nft add table ip count; nft add chain ip count c '{ type filter hook prerouting priority -400; }';"+
+			"nft add rule ip count c ip saddr "+addressOf(s.client)+" udp dport 4789 counter; nft add rule ip count c ip saddr 198.19.9.9 counter")
+		s.sh(s.client, "ping -c 3 -i 0.01 -W 0.1 10.88.0.1 || true")
+		hosttest.Eventually(t, "its packets arrive", func() bool { return !strings.Contains(s.sh(beta, "nft list table ip count"), "4789 counter packets 0") })
+		if counted := s.sh(beta, "nft list table ip count"); !strings.Contains(counted, "198.19.9.9 counter packets 0") {
+			t.Errorf("they have left the tunnel: %s", counted)
+		}
+	})
+	t.Run("bad input", func(t *testing.T) {
+		s := s.with(t)
+		for line, says := range map[string]string{
+			"network add other 10.89.0.0/16 --mtu 9000":         "leaves 1450 for a network",
+			"update web --network none --dry-run":               `no network is called "none"`,
+			"network add other 10.88.4.0/24":                    "overlaps 10.88.0.0/16",
+			"network add inner 10.88.0.0/16 --announce table":   "network inner exists already",
+			"network add other 10.77.0.0/16":                    "the address of a member",
+			"network add other 10.89.0.1/16":                    "write 10.89.0.0/16",
+			"network add other 198.18.0.0/15":                   "is reserved",
+			"network add other 10.89.0.0/16 --announce bgp":     "by table or by hook",
+			"run x --network none -- true":                      `no network is called "none"`,
+			"run x --network inner --address 10.88.0.1 -- true": "workload web has it",
+			"run x --network inner --address 10.9.0.1 -- true":  "is not in 10.88.0.0/16",
+			"run x --address 10.88.0.9/16 -- true":              "add --network inner",
+			"run x --network inner --publish 7000 -- true":      "published by workload web",
+			"run x --network inner --publish 7202 -- true":      "the cluster uses it",
+			"run x --network inner --publish 70000 -- true":     "from 1 to 65535",
+			"run x --publish 80 -- true":                        "--publish needs --network",
+		} {
+			s.refused(line, says)
+		}
+		file := "workloads:\r\n- {name: first, command: sleep 9}\r\n- {name: second, command: sleep 9, network: inner, publish: [7000]}\r\n"
+		must(t, os.WriteFile(s.Coordinators[0].Path("/tmp/workloads.yaml"), []byte(file), 0o600))
+		s.refused("apply /tmp/workloads.yaml", "line 3: port 7000 is published by workload web", "nothing was changed")
+		s.drover("network add inner 10.88.0.0/16")
+		s.drover("network add vpc 10.99.0.0/31 --announce hook")
+		s.refused("run x --network vpc --host alpha -- true", "set announce_hook")
+	})
+}
