@@ -37,7 +37,7 @@ Programs, libraries and --rootfs are copied to a target where they differ. An OC
 
 Without --user, COMMAND has full root access to its host. The namespaces are not a security boundary.`,
 	example: `drover run web --address 10.0.0.50/24 -- nginx -g 'daemon off;'
-drover run api --network inner --publish 8080 -- ./api --port 8080
+drover run kv --network inner --publish 6379 -- redis-server
 drover run cache --host alpha --volume /srv/cache:/data --user 999:999 -- redis-server --dir /data
 drover run db --protect 1m --volume /srv/db:/data -- postgres -D /data
 drover run job --env SEED=7 --dir /srv/job -- ./work --quiet`,
