@@ -129,7 +129,7 @@ func (k *keeper) answerNames() (end func()) {
 			k.log.Error("the tree cannot look up other workloads", "error", err)
 		}
 	}
-	f := names.Forward(udp, tcp, resolvConf, cluster)
+	f := names.ForwardIn(cluster, udp, tcp, resolvConf)
 	return func() { _ = f.Close() }
 }
 
