@@ -51,7 +51,21 @@ func (s Service) unit() string {
 	return s.Unit
 }
 
+// errJobEnded says that a unit's job has ended after its state was read. Together the two would make a unit that has just
+// started look like one that nothing starts.
+var errJobEnded = errors.New("its state keeps changing")
+
 func unitNow(ctx context.Context, name string) (now Now, err error) {
+	const tries = 10
+	for range tries {
+		if now, err = readNow(ctx, name); !errors.Is(err, errJobEnded) {
+			break
+		}
+	}
+	return now, err
+}
+
+func readNow(ctx context.Context, name string) (now Now, err error) {
 	err = withUnit(ctx, name, func(c *dbus.Conn, u unit) error {
 		job := ""
 		if u.hasJob {
@@ -59,9 +73,11 @@ func unitNow(ctx context.Context, name string) (now Now, err error) {
 			if err != nil {
 				return err
 			}
-			if i := slices.IndexFunc(jobs, func(j dbus.JobStatus) bool { return j.Unit == u.name }); i >= 0 {
-				job = jobs[i].JobType
+			i := slices.IndexFunc(jobs, func(j dbus.JobStatus) bool { return j.Unit == u.name })
+			if i < 0 {
+				return errJobEnded
 			}
+			job = jobs[i].JobType
 		}
 		now = Now{
 			State: State{Restart: u.restart, Wanted: u.refused, Exit: u.exit}, Up: u.active && !u.remains, Main: u.main, Began: u.began, Boots: u.boots(ctx, c),
